@@ -17,7 +17,7 @@ tests:
       - { series: 'raftmq_disk_wait_seconds{instance="a-0"}', values: 0+60x800 }
       - { series: 'raftmq_disk_unconsumed_deletions_total{instance="a-0"}', values: 0+1x800 }
       - { series: 'raftmq_store_log_damaged_entries{instance="a-0"}', values: 1x800 }
-      - { series: 'raftmq_store_state_damaged{instance="a-0"}', values: 1x800 }
+      - { series: 'raftmq_store_snapshot_failing{instance="a-0"}', values: 1x800 }
       - { series: 'raftmq_store_rebuilding{instance="a-0"}', values: 1x800 }
       - { series: 'raftmq_store_last_repair_timestamp_seconds{instance="a-0"}', values: 41000x800 }
       - { series: 'raftmq_store_last_error_timestamp_seconds{instance="a-0"}', values: 41000x800 }
@@ -78,7 +78,7 @@ tests:
       - { series: 'raftmq_disk_wait_seconds{instance="a-0"}', values: 0.5x800 }
       - { series: 'raftmq_disk_unconsumed_deletions_total{instance="a-0"}', values: 3x800 }
       - { series: 'raftmq_store_log_damaged_entries{instance="a-0"}', values: 0x800 }
-      - { series: 'raftmq_store_state_damaged{instance="a-0"}', values: 0x800 }
+      - { series: 'raftmq_store_snapshot_failing{instance="a-0"}', values: 0x800 }
       - { series: 'raftmq_store_rebuilding{instance="a-0"}', values: 0x800 }
       - { series: 'raftmq_store_last_repair_timestamp_seconds{instance="a-0"}', values: 600x800 }
       - { series: 'raftmq_store_last_error_timestamp_seconds{instance="a-0"}', values: 0x800 }

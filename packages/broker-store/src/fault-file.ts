@@ -17,7 +17,7 @@ export interface FaultRecord {
   /** The last time that damage ceased to exist, and where it was. */
   readonly lastRepair: {
     readonly atMs: number;
-    readonly store: DerivedStore | 'commitlog' | 'raft' | 'archive';
+    readonly store: DerivedStore | 'commitlog' | 'raft' | 'archive' | 'install';
   } | null;
   /** When tombstones last replaced damaged log entries; absent if they never did. */
   readonly lastLossAtMs?: number;

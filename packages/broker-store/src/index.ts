@@ -76,6 +76,7 @@ export {
   type Identity,
 } from './identity.js';
 export { InstallInbox } from './install/install-inbox.js';
+export { type LocalSnapshot } from './install/local-snapshot.js';
 export { SavedStateSource } from './install/saved-state-source.js';
 export { MemoryKvEngine } from './kv/memory-engine.js';
 export { openRocksDb } from './kv/rocksdb-engine.js';

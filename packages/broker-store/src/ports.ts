@@ -188,6 +188,7 @@ export interface Checkpoint {
 
 /** Describes the entry at the applied index of an installed snapshot. */
 export interface InstalledAt {
+  /** 0 if it is unknown. */
   readonly term: number;
   readonly storeTimestampMs: number;
 }

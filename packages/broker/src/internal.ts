@@ -29,6 +29,7 @@ export { ArchiveSync } from './maintenance/archive/archive-sync.js';
 export { archivedAt } from './maintenance/archive/inventory.js';
 export { type ArchivePeers, type ArchiveSyncOptions } from './maintenance/archive/options.js';
 export { RetentionGuard } from './leader/retention/retention-guard.js';
+export { SnapshotWriter } from './maintenance/damage/snapshot-writer.js';
 export { StorageFaults } from './maintenance/damage/storage-faults.js';
 export { Checkpoints } from './state/checkpoints.js';
 export {

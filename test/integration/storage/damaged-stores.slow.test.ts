@@ -50,8 +50,11 @@ function flipBitInLargest(directory: string, pattern: RegExp): void {
   writeFileSync(path!, bytes, { flag: 'r+' });
 }
 
-async function damageState(node: ClusterNode): Promise<void> {
+const snapshotOf = ({ dataDir }: ClusterNode): string => join(dataDir, 'install', 'snapshot');
+
+async function damageState(node: ClusterNode, alsoSnapshot = false): Promise<void> {
   await node.stop();
+  if (alsoSnapshot) rmSync(snapshotOf(node));
   flipBitInLargest(join(node.dataDir, 'state'), /\.sst$/);
   await node.start();
 }
@@ -81,7 +84,7 @@ async function receive(consumer: SimpleConsumer, count: number): Promise<string>
 }
 
 async function expectResolved(cluster: Cluster, node: ClusterNode, store: string): Promise<void> {
-  const note = `note broker-a replica ${node.id}: damage in its "${store}" directory was resolved`;
+  const note = `note broker-a replica ${node.id}[, \\d]*: damage in its "${store}" directory was resolved`;
   await cluster.eventually('doctor finds all well, and notes the damage', async () => {
     expect(await cluster.transcript('doctor')).toMatch(new RegExp(`^0 all is well.*${note}`, 's'));
     return true;
@@ -107,12 +110,12 @@ test('a single replica rebuilds its state from the log, and delivers every delay
   );
 });
 
-test('a leader with a damaged state store gets a snapshot from its successor', async () => {
+test('a leader with a damaged state store and no local snapshot gets one from its successor', async () => {
   const cluster = await startCluster({ replicas: 3, settings: SHORT_LOG });
   const victim = await cluster.follower();
   await sendDelayed(cluster);
   await compactLog(cluster, victim);
-  await damageState(victim);
+  await damageState(victim, true);
   await cluster.eventually('the damage is found', async () => {
     if (isSetAside(victim)) return true;
     await cluster.run('raft', 'transfer', victim.group, '--to', String(victim.id));
@@ -131,22 +134,14 @@ test('a leader with a damaged state store gets a snapshot from its successor', a
   expect([await cluster.leader(), await countDelayed(cluster)]).toEqual([victim, TIMERS]);
 });
 
-test('a master reports its damaged state store until its slave is back, and then copies that one', async () => {
+test('a master without a state store and a local snapshot waits for its slave, and copies that state', async () => {
   const cluster = await startCluster({ pair: 'ASYNC_MASTER', settings: SHORT_LOG });
   const [master, slave] = [cluster.node(0), cluster.node(1)];
   await sendDelayed(cluster);
   await compactLog(cluster, master);
   await cluster.converged();
   await slave.stop();
-  await damageState(master);
-  await master.ready();
-  await expect(countDelayed(cluster)).rejects.toThrow('could not access its storage; try again');
-  expect(await cluster.transcript('doctor')).toMatch(/^1 FAILING: .* state store is damaged/);
-  expect(await master.metric('raftmq_store_state_damaged')).toBe(1);
-  expect(isSetAside(master)).toBe(false);
-
-  await master.stop();
-  await master.start();
+  await damageState(master, true);
   await cluster.eventually('the master waits for its slave', async () =>
     /^1 FAILING: .* rebuilding its "state"/.test(await cluster.transcript('doctor')),
   );
@@ -156,42 +151,55 @@ test('a master reports its damaged state store until its slave is back, and then
   expect([await cluster.converged(), await countDelayed(cluster)]).toEqual([master, TIMERS]);
 });
 
-test('a master keeps serving when the snapshot for its empty slave is damaged', async () => {
-  const cluster = await startCluster({ pair: 'ASYNC_MASTER', settings: SHORT_LOG });
-  const [master, slave] = [cluster.node(0), cluster.node(1)];
+test('three replicas with short logs lose their state stores at once, and each rebuilds its own', async () => {
+  const cluster = await startCluster({ replicas: 3, settings: SHORT_LOG });
   await sendDelayed(cluster);
-  await compactLog(cluster, master);
-  await slave.stop();
-  rmSync(slave.dataDir, { recursive: true });
-  await damageState(master);
-  await slave.start();
-  await waitFor(
-    async () => (await master.metric('raftmq_store_state_damaged')) === 1,
-    'the snapshot has met the damage',
-  );
-  await (await cluster.producer()).send({ topic: 'filler', body: 'still accepted' });
-  expect(isSetAside(master)).toBe(false);
+  const nodes = cluster.brokers();
+  for (const node of nodes) await compactLog(cluster, node);
+  for (const node of nodes) await node.stop();
+  const [first, second, third] = nodes.map(({ dataDir }) => join(dataDir, 'state'));
+  rmSync(first!, { recursive: true });
+  flipBitInLargest(second!, /MANIFEST/);
+  flipBitInLargest(third!, /CURRENT/);
+  await Promise.all(nodes.map((node) => node.start()));
+  await expectResolved(cluster, nodes[0]!, 'state');
+  await cluster.converged();
+  expect(await countDelayed(cluster)).toBe(TIMERS);
 });
 
-test('a single replica with a compacted log keeps its damaged state store, and says what to do', async () => {
+test('a single replica with a short log repairs its state store and its snapshot from each other', async () => {
   const cluster = await startCluster({ settings: SHORT_LOG });
   const node = cluster.node();
   await sendDelayed(cluster);
   await compactLog(cluster, node);
+  const producer = await cluster.producer();
+  await producer.send({ topic: 'filler', body: 'after the snapshot', keys: ['late'] });
   await damageState(node);
-  await node.ready();
-  await expect(countDelayed(cluster)).rejects.toMatchObject({ retryable: true });
-  await node.restart();
-  expect(await cluster.transcript('doctor')).toMatch(/^1 FAILING: .* restore a backup/);
-  expect(await cluster.transcript('raft add broker-a 1@127.0.0.1:1@127.0.0.1:2')).toContain(
-    'damaged state store',
-  );
-  await (await cluster.producer()).send({ topic: 'filler', body: 'still accepted' });
+  await cluster.eventually('the damage is found', async () => {
+    await countDelayed(cluster);
+    return isSetAside(node);
+  });
+  await expectResolved(cluster, node, 'state');
+  expect(await countDelayed(cluster)).toBe(TIMERS);
+  expect(await cluster.transcript('message query --topic filler --key late')).toMatch(/^0 .*late/s);
+
+  rmSync(snapshotOf(node));
+  await expectResolved(cluster, node, 'install');
+  // RocksDB notices this at its next flush, and then refuses every write.
+  rmSync(join(node.dataDir, 'state'), { recursive: true });
+  await cluster.eventually('the store is back', async () => {
+    await producer.send({ topic: 'filler', body: 'causes a checkpoint' });
+    return existsSync(join(node.dataDir, 'state'));
+  });
+  await expectResolved(cluster, node, 'state');
+  expect(await countDelayed(cluster)).toBe(TIMERS);
+
   await node.stop();
-  for (const path of filesBelow(join(node.dataDir, 'state')))
-    if (/MANIFEST/.test(path)) rmSync(path);
-  await expect(node.start()).rejects.toThrow('Restore a backup');
-  expect(isSetAside(node)).toBe(false);
+  flipBitInLargest(join(node.dataDir, 'install'), /snapshot$/);
+  flipBitInLargest(join(node.dataDir, 'state'), /CURRENT/);
+  const before = readdirSync(join(node.dataDir, 'state'));
+  await expect(node.start()).rejects.toThrow('raftmq restore topic');
+  expect(readdirSync(join(node.dataDir, 'state'))).toEqual(expect.arrayContaining(before));
 });
 
 test('a damaged ConsumeQueue is rebuilt, and its messages arrive as first attempts', async () => {

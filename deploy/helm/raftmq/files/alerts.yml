@@ -77,13 +77,13 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has damaged log entries that no running replica can repair'
           description: Start the replicas that are down. "raftmq doctor" says whether an intact copy may exist.
-      - alert: RaftmqStateDamaged
-        expr: raftmq_store_state_damaged == 1
+      - alert: RaftmqSnapshotFailing
+        expr: raftmq_store_snapshot_failing == 1
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: The state store of {{ $labels.instance }} is damaged, and nothing can replace it
-          description: Delayed messages and transactions may stall. Start the other replicas, or restore a backup if there are none.
+          summary: '{{ $labels.instance }} cannot write a snapshot of its state, so its log keeps growing'
+          description: Free space on its disk, or enlarge it. "raftmq doctor" shows the cause.
       - alert: RaftmqRebuildUnfinished
         expr: raftmq_store_rebuilding == 1
         for: 10m

@@ -1,6 +1,6 @@
 import { crc32, MqError } from '@raftmq/base';
 import { type ArchiveFileInfo, type ArchivePart } from '../archive/ports.js';
-import { readBlocks } from '../install/install-inbox.js';
+import { readBlocks } from '../install/snapshot-file.js';
 import { encodeEnd, encodeHead, encodeRows } from '../install/state-blocks.js';
 import { type KvPair } from '../ports.js';
 import { type BackupFile, type BackupStore } from './backup-store.js';

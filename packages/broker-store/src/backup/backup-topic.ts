@@ -14,7 +14,7 @@ import {
 import { ENTRY_HEADER_SIZE_BYTES, entryType, type Entry } from '@raftmq/raft';
 import { type ArchivedQueue } from '../archive/ports.js';
 import { scanInSteps } from '../commitlog/scan.js';
-import { readBlocks } from '../install/install-inbox.js';
+import { readBlocks } from '../install/snapshot-file.js';
 import { archivedRecords } from './archived-records.js';
 import { type BackupStore } from './backup-store.js';
 import { type BackupSegment } from './check-backup.js';

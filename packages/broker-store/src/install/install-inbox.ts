@@ -1,7 +1,7 @@
 /*
  * The storage side of InstallSnapshot (R14, `docs/internals/adr/0011-install-snapshot.md`). SavedStateSource
  * reads a snapshot on the sender, state-blocks.ts defines its format, and InstallInbox stages and
- * installs it on the receiver.
+ * installs it on the receiver, where it becomes the LocalSnapshot.
  *
  * Invariant: a running replica only stages the snapshot. The next startup installs it in idempotent
  * steps, so a crash leaves either the old state or an install that can be resumed.
@@ -10,24 +10,13 @@
  * backup uses the same files.
  */
 
-import {
-  assert,
-  errorText,
-  isMqError,
-  MqError,
-  type Disk,
-  type DiskFile,
-  type Logger,
-} from '@raftmq/base';
+import { assert, errorText, isMqError, MqError, type DiskFile } from '@raftmq/base';
 import { entryType, type StateInbox } from '@raftmq/raft';
 import { CommitLog, type CommitLogOptions } from '../commitlog/commit-log.js';
-import { type KvPair, type PortableState } from '../ports.js';
-import {
-  BLOCK_HEADER_SIZE_BYTES,
-  decodeBlock,
-  type StateBlock,
-  type StateHead,
-} from './state-blocks.js';
+import { type PortableState } from '../ports.js';
+import { LocalSnapshot, type SnapshotPlace } from './local-snapshot.js';
+import { isIntact, readBlock, readRows } from './snapshot-file.js';
+import { decodeBlock, type StateHead } from './state-blocks.js';
 
 /** The snapshot being received. Discarded at startup. */
 const INCOMING = 'incoming';
@@ -39,21 +28,15 @@ const LOG_BEGINS = 'log-begins';
 /** Disk space that a snapshot must leave free for votes, log entries and checkpoints. */
 const KEPT_FREE_BYTES = 64 * 1024 ** 2;
 
-export interface InstallInboxOptions {
-  readonly disk: Disk;
-  /** `<data>/install`. */
-  readonly directory: string;
-  readonly logger: Logger;
-}
-
 /**
  * Stages a snapshot in `<data>/install`. The next startup opens the log and the state through
  * {@link openLog} and {@link install}, whose steps are all idempotent.
  *
- *   incoming ──fsync──► received ──► [log-begins, log reset] ──► rows replaced ──► empty
+ *   incoming ──fsync──► received ──► [log-begins, log reset] ──► rows replaced ──► snapshot
  */
 export class InstallInbox implements StateInbox {
-  readonly #options: InstallInboxOptions;
+  readonly local: LocalSnapshot;
+  readonly #options: SnapshotPlace;
   #received: StateHead | null;
   #logBegins: boolean;
   #file: DiskFile | null = null;
@@ -61,20 +44,27 @@ export class InstallInbox implements StateInbox {
   #rowCount = 0;
   #ended = false;
 
-  private constructor(options: InstallInboxOptions, received: StateHead | null, begins: boolean) {
+  private constructor(
+    options: SnapshotPlace,
+    local: LocalSnapshot,
+    received: StateHead | null,
+    begins: boolean,
+  ) {
+    this.local = local;
     this.#options = options;
     this.#received = received;
     this.#logBegins = begins;
   }
 
   /** Loads a snapshot that an earlier process received, and deletes an incomplete snapshot. */
-  static async open(options: InstallInboxOptions): Promise<InstallInbox> {
+  static async open(options: SnapshotPlace): Promise<InstallInbox> {
     const { disk, directory } = options;
     await disk.makeDirectory(directory);
     const names = await disk.list(directory);
     if (names.includes(INCOMING)) await disk.unlink(`${directory}/${INCOMING}`);
     const received = names.includes(RECEIVED) ? await readReceivedHead(options) : null;
-    const inbox = new InstallInbox(options, received, names.includes(LOG_BEGINS));
+    const local = await LocalSnapshot.open(options);
+    const inbox = new InstallInbox(options, local, received, names.includes(LOG_BEGINS));
     if (received === null) await inbox.#clear();
     return inbox;
   }
@@ -101,34 +91,37 @@ export class InstallInbox implements StateInbox {
   }
 
   /**
-   * Replaces the saved state with the snapshot, unless `log` can catch that state up by itself, and
-   * deletes the snapshot.
+   * Replaces the saved state with a received snapshot, unless `log` can catch that state up by
+   * itself. Then restores a state that is still missing or outdated from the local snapshot.
    * @param log the result of {@link openLog}
+   * @returns whether the state was restored from the local snapshot
    */
-  async install(log: CommitLog, state: PortableState): Promise<void> {
-    const received = this.#received;
-    if (received === null || log.isIncomplete) return;
-    const { logger } = this.#options;
-    const { appliedIndex, at } = received;
-    const savedIndex = await state.savedIndex();
-    const hasState =
-      savedIndex > 0 && savedIndex + 1 >= log.firstIndex && !isLostAfter(log, savedIndex);
-    if (hasState || appliedIndex + 1 < log.firstIndex) {
-      logger.info({ savedIndex, appliedIndex }, 'received snapshot is no longer needed');
-    } else {
-      try {
-        await state.replace(appliedIndex, at, this.#rows());
-        logger.info({ appliedIndex }, 'snapshot installed');
-      } catch (error) {
-        // The partial install is void. The state is then missing, so a new snapshot is requested.
-        if (!isMqError(error) || error.code !== 'BAD_REQUEST') throw error;
-        logger.error(
-          { reason: errorText(error) },
-          'snapshot install failed: the received snapshot is unreadable',
-        );
-      }
+  async install(log: CommitLog, state: PortableState): Promise<boolean> {
+    if (this.#received !== null && !log.isIncomplete) {
+      await this.#installReceived(this.#received, log, state);
+      await this.#clear();
     }
-    await this.#clear();
+    return this.local.reaches(log.firstIndex) && this.local.restore(state);
+  }
+
+  async #installReceived(head: StateHead, log: CommitLog, state: PortableState): Promise<void> {
+    const { disk, directory, logger } = this.#options;
+    const { appliedIndex, at } = head;
+    const path = `${directory}/${RECEIVED}`;
+    const savedIndex = await state.savedIndex();
+    const leadsOn = (index: number): boolean =>
+      index + 1 >= log.firstIndex && !isLostAfter(log, index);
+    const hasBoth = savedIndex > 0 && leadsOn(savedIndex) && leadsOn(this.local.index);
+    // A crash may have come between the replacement of the rows and the rename.
+    const isNeeded = savedIndex === appliedIndex || !hasBoth;
+    if (!isNeeded || appliedIndex + 1 < log.firstIndex || appliedIndex < this.local.index)
+      return logger.info({ savedIndex, appliedIndex }, 'received snapshot is no longer needed');
+    // The state stays missing, so a new snapshot is requested.
+    if (!(await isIntact(disk, path)))
+      return logger.error({}, 'snapshot install failed: the received snapshot is unreadable');
+    if (savedIndex < appliedIndex) await state.replace(appliedIndex, at, readRows(disk, path));
+    await this.local.adopt(path);
+    logger.info({ appliedIndex }, 'snapshot installed');
   }
 
   async begin(): Promise<void> {
@@ -175,6 +168,12 @@ export class InstallInbox implements StateInbox {
       await file.sync();
       this.#file = null;
       await file.close();
+      // The next start may discard the log for it.
+      if (!(await isIntact(disk, file.path)))
+        throw new MqError(
+          'BAD_REQUEST',
+          'the snapshot was damaged when it was written to the disk',
+        );
       await disk.rename(`${directory}/${INCOMING}`, `${directory}/${RECEIVED}`);
       await disk.syncDirectory(directory);
     });
@@ -219,16 +218,6 @@ export class InstallInbox implements StateInbox {
     );
   }
 
-  async *#rows(): AsyncIterable<readonly KvPair[]> {
-    const { disk, directory } = this.#options;
-    const file = await disk.open(`${directory}/${RECEIVED}`, { create: false });
-    try {
-      for await (const block of readBlocks(file)) if (block.kind === 'rows') yield block.rows;
-    } finally {
-      await file.close();
-    }
-  }
-
   async #markLogReset(): Promise<void> {
     const { disk, directory } = this.#options;
     const file = await disk.open(`${directory}/${LOG_BEGINS}`, { create: true });
@@ -268,35 +257,8 @@ function reaches(log: CommitLog, { base }: StateHead): boolean {
   return base.index <= log.lastIndex && log.termAt(base.index) === base.term;
 }
 
-/**
- * Reads all blocks of a snapshot file.
- * @throws MqError BAD_REQUEST if a block is corrupted or missing
- */
-export async function* readBlocks(
-  file: Pick<DiskFile, 'read' | 'path' | 'sizeBytes'>,
-): AsyncGenerator<StateBlock, void, void> {
-  for (let at = 0; ;) {
-    const bytes = await readBlock(file, at);
-    const block = decodeBlock(bytes);
-    yield block;
-    if (block.kind === 'end') return;
-    at += bytes.length;
-  }
-}
-
-async function readBlock(
-  file: Pick<DiskFile, 'read' | 'path' | 'sizeBytes'>,
-  at: number,
-): Promise<Buffer> {
-  const head = await file.read(at, BLOCK_HEADER_SIZE_BYTES);
-  const sizeBytes = head.length < BLOCK_HEADER_SIZE_BYTES ? 0 : head.readUInt32BE(0);
-  if (sizeBytes < BLOCK_HEADER_SIZE_BYTES || at + sizeBytes > file.sizeBytes())
-    throw new MqError('BAD_REQUEST', 'the received snapshot ends early');
-  return file.read(at, sizeBytes);
-}
-
 /** Returns null if the head is unreadable; the snapshot is then requested again. */
-async function readReceivedHead(options: InstallInboxOptions): Promise<StateHead | null> {
+async function readReceivedHead(options: SnapshotPlace): Promise<StateHead | null> {
   const { disk, directory, logger } = options;
   const file = await disk.open(`${directory}/${RECEIVED}`, { create: false });
   try {

@@ -12,7 +12,10 @@ import { encodeEnd, encodeHead, encodeRows } from './state-blocks.js';
 /** Maximum row bytes per block. A single larger row gets its own block. */
 const BLOCK_ROWS_BYTES = 256 * 1024;
 
-type Log = Pick<CommitLogReader, 'base' | 'firstIndex' | 'lastIndex' | 'read'>;
+type Log = Pick<
+  CommitLogReader,
+  'base' | 'firstIndex' | 'lastIndex' | 'lastStoreTimestampMs' | 'read'
+>;
 
 /**
  * Provides snapshots, which consist of the saved state and the log's base, to replicas that the log
@@ -41,7 +44,17 @@ export class SavedStateSource implements StateSource {
     return index;
   }
 
-  async open(): Promise<StateReader | null> {
+  open(): Promise<StateReader | null> {
+    return this.#openWith(null);
+  }
+
+  /** Like {@link open}, for the local snapshot, which is needed most when an entry is damaged. */
+  openLocal(): Promise<(StateReader & { readonly appliedIndex: number }) | null> {
+    return this.#openWith({ term: 0, storeTimestampMs: this.#log.lastStoreTimestampMs });
+  }
+
+  /** @param unknown stands in for the last applied entry if that is damaged */
+  async #openWith(unknown: InstalledAt | null): Promise<SavedStateReader | null> {
     for (;;) {
       await this.#save();
       const snapshot = await this.#state.snapshot();
@@ -49,7 +62,7 @@ export class SavedStateSource implements StateSource {
       const { appliedIndex } = snapshot;
       const { base, lastIndex } = this.#log;
       if (base.index <= appliedIndex && appliedIndex <= lastIndex) {
-        const at = this.#entryAt(appliedIndex);
+        const at = this.#entryAt(appliedIndex) ?? unknown;
         if (at === null) return snapshot.close().then(() => null);
         const head = encodeHead({ appliedIndex, at, base });
         const reader = new SavedStateReader(snapshot, head, base.index, () =>
@@ -85,6 +98,7 @@ export class SavedStateSource implements StateSource {
 }
 
 class SavedStateReader implements StateReader {
+  readonly appliedIndex: number;
   readonly baseIndex: number;
   readonly #snapshot: StateSnapshot;
   readonly #closed: () => void;
@@ -95,6 +109,7 @@ class SavedStateReader implements StateReader {
   constructor(snapshot: StateSnapshot, head: Buffer, baseIndex: number, closed: () => void) {
     this.#snapshot = snapshot;
     this.#head = head;
+    this.appliedIndex = snapshot.appliedIndex;
     this.baseIndex = baseIndex;
     this.#closed = closed;
   }

@@ -1,5 +1,5 @@
 import { checkFormatVersion, type DiskFile } from '@raftmq/base';
-import { readBlocks } from './install-inbox.js';
+import { readBlocks } from './snapshot-file.js';
 
 /** The row whose first byte is the format version. Only a state without any data lacks it. */
 const VERSION_ROW = Buffer.from('r/shared/values');

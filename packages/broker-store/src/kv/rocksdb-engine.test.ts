@@ -61,8 +61,7 @@ test.each(Object.keys(operations))(
     await expect(operations[operation]!(second)).rejects.toMatchObject(named);
     expect(reported.splice(0)[0]).toMatchObject({ ...named, store: 'state', isDamage: true });
     await second.close().catch(() => undefined);
-    await expect(openRocksDb(path)).rejects.toMatchObject(named);
-    await (await openRocksDb(path, { onReadFailure, acceptsDamage: true })).close();
+    await expect(openRocksDb(path, { onReadFailure })).rejects.toMatchObject(named);
     expect(reported).toMatchObject([named]);
   },
 );

@@ -63,8 +63,6 @@ function loadLibrary(): typeof RocksDbNative.default {
 
 export interface RocksDbOptions {
   readonly onReadFailure?: OnReadFailure;
-  /** Opens a directory with recorded damage too, and only reports that. Default: false. */
-  readonly acceptsDamage?: boolean;
 }
 
 /**
@@ -73,17 +71,14 @@ export interface RocksDbOptions {
  *   for another reason
  */
 export async function openRocksDb(path: string, options: RocksDbOptions = {}): Promise<KvEngine> {
-  const { onReadFailure = (): void => undefined, acceptsDamage = false } = options;
+  const { onReadFailure = (): void => undefined } = options;
   const reported = (reason: string): ReadFailure => {
     const failure = new ReadFailure('state', path, reason);
     onReadFailure(failure);
     return failure;
   };
   const marker = `${path}/${MARKER_NAME}`;
-  if (existsSync(marker)) {
-    const failure = reported(await readFile(marker, 'utf8').catch(errorText));
-    if (!acceptsDamage) throw failure;
-  }
+  if (existsSync(marker)) throw reported(await readFile(marker, 'utf8').catch(errorText));
   const RocksDB = loadLibrary();
   const usage = await nodeDisk.usage(dirname(path)).catch(() => null);
   const diskBytes = usage?.totalBytes || Infinity;

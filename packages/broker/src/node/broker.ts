@@ -354,6 +354,7 @@ export class Broker {
     this.#registerOnce();
     metadataSync.start();
     this.#replica.faults.start();
+    this.#replica.snapshots.start();
   }
 
   #openReplica(): Promise<Replica> {

@@ -4,14 +4,18 @@ import {
   KvStateStore,
   openRocksDb,
   ReadFailure,
+  type LocalSnapshot,
 } from '@raftmq/broker-store';
 import { type StorageFaults } from '../maintenance/damage/storage-faults.js';
+import { stateLost } from '../state/recovery.js';
 import { type BrokerStateMachine } from '../state/state-machine.js';
 
 /** The first attempt, and one after discarding each of the two stores. */
 const ATTEMPTS_MAX = 3;
 /** After this many reopenings in a row, more than one ConsumeQueue file is probably damaged. */
 const ALL_QUEUES_FROM_REOPENINGS = 2;
+/** The damaged store is kept if the disk has this many times the size of the snapshot free. */
+const KEPT_FROM_FREE_FACTOR = 3;
 
 interface Stores {
   readonly consumeQueues: FileConsumeQueueStore;
@@ -22,6 +26,8 @@ interface DerivedStoresOptions {
   readonly dataDir: string;
   /** Other replicas exist and can send a snapshot. */
   readonly hasPeers: boolean;
+  readonly snapshot: LocalSnapshot;
+  readonly firstLogIndex: number;
   readonly faults: StorageFaults;
   readonly logger: Logger;
   readonly lifecycle: Lifecycle;
@@ -31,15 +37,13 @@ interface DerivedStoresOptions {
 
 /**
  * Opens the ConsumeQueues and the state store, and recovers the state machine. Damaged ConsumeQueues
- * are deleted. A damaged state store is moved to `state.damaged` if the log or another replica can
- * replace it; otherwise it is used as far as it can be read.
+ * are deleted. A damaged state store is moved to `state.damaged`, unless nothing can replace it.
  * @throws MqError LOG_CORRUPTED if the state can be neither loaded nor replaced; DISK_FAILED
  */
 export async function openDerivedStores(
   options: DerivedStoresOptions,
 ): Promise<Stores & { readonly state: BrokerStateMachine }> {
-  const { dataDir, hasPeers, faults, lifecycle, recover } = options;
-  const isReplaceable = (): boolean => hasPeers || faults.hasWholeLog;
+  const { dataDir, faults, lifecycle, recover } = options;
   const onReadFailure = faults.readFailed;
   const directory = `${dataDir}/queues`;
   const { rebuilding, reopenings } = faults.record;
@@ -54,8 +58,7 @@ export async function openDerivedStores(
         directory,
         onReadFailure,
       });
-      const acceptsDamage = !isReplaceable();
-      const engine = await openRocksDb(`${dataDir}/state`, { onReadFailure, acceptsDamage });
+      const engine = await openRocksDb(`${dataDir}/state`, { onReadFailure });
       stateStore = new KvStateStore(engine);
       const stores = { consumeQueues, stateStore };
       const state = await recover(stores);
@@ -66,34 +69,32 @@ export async function openDerivedStores(
       await Promise.allSettled([stateStore?.close(), consumeQueues?.close()]);
       if (attempt === ATTEMPTS_MAX || !isMqError(error) || error.code !== 'LOG_CORRUPTED')
         throw error;
-      const store = error instanceof ReadFailure ? error.store : null;
-      if (store === 'queues') await nodeDisk.removeDirectory(directory);
+      if (error instanceof ReadFailure && error.store === 'queues')
+        await nodeDisk.removeDirectory(directory);
       // Also for a row that cannot be decoded.
-      else if (isReplaceable()) await setStateAside(options, error);
-      else throw store === 'state' ? irreplaceable(error) : error;
+      else await setStateAside(options, error);
     }
   }
 }
 
+/** @throws MqError LOG_CORRUPTED, and changes nothing, if the store cannot be replaced */
 async function setStateAside(options: DerivedStoresOptions, damage: MqError): Promise<void> {
-  const { dataDir, faults, logger } = options;
+  const { dataDir, snapshot, faults, logger } = options;
+  const hasSnapshot = await snapshot.verifyAll();
+  if (!options.hasPeers && !snapshot.reaches(options.firstLogIndex))
+    throw damage instanceof ReadFailure ? stateLost(damage.message) : damage;
   const [directory, aside] = [`${dataDir}/state`, `${dataDir}/state.damaged`];
   // An incomplete rebuild is worth less than the store that it was to replace.
   const keepsEarlier = faults.record.rebuilding.includes('state') && (await nodeDisk.exists(aside));
   await nodeDisk.removeDirectory(keepsEarlier ? directory : aside);
   if (!keepsEarlier) await nodeDisk.rename(directory, aside);
+  const { freeBytes } = await nodeDisk.usage(dataDir);
+  const isKept = !hasSnapshot || freeBytes >= KEPT_FROM_FREE_FACTOR * snapshot.sizeBytes;
+  if (!isKept) await nodeDisk.removeDirectory(aside);
   await nodeDisk.syncDirectory(dataDir);
   faults.rebuilds('state');
   logger.error(
-    { reason: damage.message, movedTo: aside },
+    { reason: damage.message, movedTo: isKept ? aside : null },
     'the saved state is damaged; rebuilding it',
-  );
-}
-
-function irreplaceable(damage: MqError): MqError {
-  return new MqError(
-    'LOG_CORRUPTED',
-    `the state store is damaged (${damage.message}). It cannot be rebuilt, because the log is ` +
-      'incomplete and this broker group has no other replica. Restore a backup with "raftmq restore"',
   );
 }

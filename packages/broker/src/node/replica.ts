@@ -25,6 +25,7 @@ import {
   type FileConsumeQueueStore,
   InstallInbox,
   type KvStateStore,
+  type LocalSnapshot,
   lockDataDirectory,
   MessageIndex,
   readRestoredBackupId,
@@ -55,6 +56,7 @@ import { acceptsLoss, type BrokerSettings } from '../config/settings.js';
 import { archivedAt } from '../maintenance/archive/inventory.js';
 import { DiskLatency } from '../maintenance/health/disk-latency.js';
 import { type SmallFile } from '../maintenance/damage/scrub-targets.js';
+import { SnapshotWriter } from '../maintenance/damage/snapshot-writer.js';
 import { StorageFaults } from '../maintenance/damage/storage-faults.js';
 import { Checkpoints } from '../state/checkpoints.js';
 import { RecentSends } from '../state/recent-sends.js';
@@ -113,6 +115,9 @@ export interface Replica {
   readonly checkpoints: Checkpoints;
   /** Serves snapshots to other replicas. */
   readonly stateSource: SavedStateSource;
+  /** The second copy of the state, and what writes it. */
+  readonly snapshot: LocalSnapshot;
+  readonly snapshots: SnapshotWriter;
   readonly peerRegistry: PeerRegistry;
   readonly transport: TcpTransport;
   readonly driver: RaftDriver;
@@ -213,17 +218,20 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
   const identity: Identity =
     known ?? (await createIdentity(nodeDisk, dataDir, expected, clock.wallMs(), backupName));
 
+  const snapshot = inbox.local;
   const hasPeers = !peerRegistry.isAlone;
   const { sendDedupWindowMs, maxSendDedupEntries, sendDedupRebuildBytes } = settings;
   const isOff = sendDedupWindowMs === 0 || maxSendDedupEntries === 0;
   const { consumeQueues, stateStore, state } = await openDerivedStores({
     dataDir,
     hasPeers,
+    snapshot,
+    firstLogIndex: log.firstIndex,
     faults,
     logger,
     lifecycle,
     recover: async (stores) => {
-      await inbox.install(log, stores.stateStore);
+      if (await inbox.install(log, stores.stateStore)) faults.rebuilds('state');
       return openBrokerState({
         ...stores,
         log,
@@ -288,6 +296,17 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
     options.changed();
   });
   const stateSource = new SavedStateSource(stateStore, log, () => checkpoints.save());
+  const snapshots = new SnapshotWriter({
+    snapshot,
+    stateSource,
+    checkpoints,
+    state,
+    log,
+    faults,
+    clock,
+    logger,
+  });
+  lifecycle.opened('snapshot writer', () => snapshots.close());
   const elections = await ElectionFile.open({ disk: nodeDisk, directory: dataDir, logger });
   lifecycle.opened('election history', () => elections.close());
   const isHeld = startsHeld(start, peerRegistry);
@@ -345,6 +364,8 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
     state,
     checkpoints,
     stateSource,
+    snapshot,
+    snapshots,
     peerRegistry,
     transport,
     driver,

@@ -373,6 +373,7 @@ export class Servers {
       consumeQueues,
       messageIndex,
       parts.replica.faults,
+      parts.replica.snapshots,
       state.tables,
       messaging.format,
       parts.groupClock,
@@ -450,7 +451,6 @@ export class Servers {
         settings,
         driver,
         transport: replica.transport,
-        faults: replica.faults,
         copies: parts.archive.sync.copies,
         formatVersion: () => messaging.format.version,
         removed: () => log.membership?.removed ?? [],
@@ -477,6 +477,7 @@ export class Servers {
       }),
       findings: async () => [
         ...replica.faults.findings(),
+        ...replica.snapshots.findings(),
         ...parts.nameGuard.findings(),
         ...(parts.messaging.role.writable ? parts.namesrvFindings() : []),
         ...findings(await this.#vitals()),

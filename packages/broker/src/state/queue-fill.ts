@@ -1,5 +1,5 @@
 import { assert, atOnce, MqError, type Steps } from '@raftmq/base';
-import { type ConsumeQueueStore, type TermSink } from '@raftmq/broker-store';
+import { type ConsumeQueueStore, type InstalledAt, type TermSink } from '@raftmq/broker-store';
 import { isStoredMessage, StoredView } from '@raftmq/protocol';
 import { ENTRY_HEADER_SIZE_BYTES, entryType, isTombstone, type Entry } from '@raftmq/raft';
 import { isCommandOfKind, isRunHead } from './commands/index.js';
@@ -19,8 +19,8 @@ export interface QueueFillOptions {
   readonly recentSends: RecentSends | null;
   /** The applied index of the snapshot. */
   readonly throughIndex: number;
-  /** The entry at `throughIndex`. The term is null for a checkpoint of this replica. */
-  readonly at: { readonly term: number | null; readonly storeTimestampMs: number };
+  /** The entry at `throughIndex`.  */
+  readonly at: InstalledAt;
 }
 
 /**
@@ -68,11 +68,11 @@ export class QueueFill {
     }
     this.#takenIndex = entry.index;
     if (entry.index < this.throughIndex) return;
-    if (at.term !== null && entry.term !== at.term) {
+    if (at.term !== 0 && entry.term !== at.term) {
       throw new MqError(
         'LOG_CORRUPTED',
         `the snapshot ends at entry ${entry.index} of term ${at.term}, but the group committed an entry of term ` +
-          `${entry.term}: a majority lost acknowledged entries. Remove the state directory of this replica to get a new ` +
+          `${entry.term}: a majority lost acknowledged entries. Remove the directories "state" and "install" of this replica to get a new ` +
           'snapshot from the leader.',
       );
     }

@@ -71,7 +71,7 @@ export async function openBrokerState(options: RecoveryOptions): Promise<BrokerS
   if (installed !== undefined) return filling(installed);
   await cutQueues(tables, consumeQueues);
   if (!(await fillShortQueues(tables, options, appliedIndex)))
-    return filling({ term: null, storeTimestampMs: log.lastStoreTimestampMs });
+    return filling({ term: 0, storeTimestampMs: log.lastStoreTimestampMs });
   if (recentSends !== null) {
     const bytesMax = options.sendDedupRebuildBytes ?? 0;
     rebuildDedupWindow(recentSends, { tables, log, logger, throughIndex: appliedIndex, bytesMax });
@@ -86,10 +86,16 @@ export async function openBrokerState(options: RecoveryOptions): Promise<BrokerS
 function stateMissing(appliedIndex: number, firstIndex: number): MqError {
   const found =
     appliedIndex === 0 ? 'there is no state' : `the last checkpoint is at entry ${appliedIndex}`;
+  return stateLost(`${found}, and the log begins at entry ${firstIndex}`);
+}
+
+/** The error of a single replica that has lost both its state store and its local snapshot. */
+export function stateLost(reason: string): MqError {
   return new MqError(
     'LOG_CORRUPTED',
-    `${found}, and the log begins at entry ${firstIndex}: topics and consumer progress before it cannot be rebuilt. Restore the ` +
-      'state directory as it was at the last shutdown; this broker group has no other replica to send a snapshot.',
+    `the state cannot be rebuilt (${reason}): the local snapshot is damaged or missing too, and ` +
+      'this broker group has no other replica. Keep this data directory. Copy its messages into a ' +
+      'running cluster with "raftmq restore topic", or restore a backup with "raftmq restore"',
   );
 }
 

@@ -24,7 +24,7 @@ export const FINDING_PARAMETERS = {
   'readers-unknown': ['brokerGroups'],
   'unconsumed-deleted': ['topics'],
   'deleted-unread': ['group', 'topic', 'count', 'time'],
-  'state-damaged': ['reason'],
+  'snapshot-failing': ['reason'],
   rebuilding: ['store'],
   'archive-missing': ['count', 'size'],
   'archive-damaged': ['count'],

@@ -969,7 +969,7 @@ export declare namespace adminProto {
     readonly skipped: readonly SkippedBody[];
   }
   interface ScrubDamage {
-    /** "commitlog", "state", "queues", "index", "raft", "archive" or "s3". */ readonly target: string;
+    /** "commitlog", "install", "state", "queues", "index", "raft", "archive" or "s3". */ readonly target: string;
     /** The number of damaged places; at least 1. */ readonly count: number;
   }
   interface ScrubPass {

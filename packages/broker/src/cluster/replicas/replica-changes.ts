@@ -41,7 +41,6 @@ export interface ReplicaChangesOptions {
   readonly transport: Pick<TcpTransport, 'listen' | 'port'>;
   readonly formatVersion: () => number;
   readonly removed: () => readonly number[];
-  readonly faults: { readonly isStateDamaged: boolean };
   /** See `ArchiveCopies`. */
   readonly copies: {
     checkRemoval(nodeId: number): Promise<string>;
@@ -111,10 +110,6 @@ export class ReplicaChanges {
     if (slaveId !== null && member === undefined && !peersConnected.includes(slaveId))
       throw refused(`slave ${slaveId} is down and has to become a voter too: start or remove it`);
     if (member?.address === address) return this.#progressOf(id);
-    if (this.#options.faults.isStateDamaged)
-      throw refused(
-        `replica ${settings.nodeId} has a damaged state store, which a new replica cannot copy; see "raftmq doctor"`,
-      );
     if (settings.forgetPeers)
       throw refused(
         `replica ${settings.nodeId} runs with forgetPeers, and would forget the new replica at its next start; restart it without forgetPeers first`,

@@ -111,6 +111,7 @@ function start() {
     settings: { ...defaultsOf(brokerSettings) },
     disk: { totalBytes: 1e9, freeBytes: 1e9, check: async () => undefined },
     stateSource: { keepFromIndex: Infinity },
+    snapshots: { covers: async (_endPosition: number, _isUrgent: boolean) => true },
     driver: {
       status: () => status,
       transferLeadership: async (id: number) => (world.leaderId = id),

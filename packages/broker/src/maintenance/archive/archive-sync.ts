@@ -50,6 +50,7 @@ export class ArchiveSync {
   readonly #fetcher: Fetcher;
   readonly #cleaner: Cleaner;
   readonly #server: PartServer;
+  readonly #lastIndexAtStart: number;
   /** An earlier end of the log that is not archived yet, with its monotonic time. */
   #unarchived = { position: 0, atMs: Infinity };
   /** By the start of a file, which its replacements share. In monotonic time. */
@@ -73,6 +74,7 @@ export class ArchiveSync {
         options.onRepaired?.();
       },
     };
+    this.#lastIndexAtStart = options.log.lastIndex;
     this.#server = new PartServer(this.#context);
     this.copies = new ArchiveCopies(this.#context);
     this.#segments = new Segments(this.#context);
@@ -227,10 +229,21 @@ export class ArchiveSync {
         this.#lackedSinceMs.set(file.fromPosition, before.get(file.fromPosition) ?? nowMs);
     this.#progress = this.#summarize(lacked);
     this.#logProgress(nowMs);
-    this.#fetcher.want(lacked);
+    const isReplaying = this.#isReplaying();
+    this.#fetcher.want(isReplaying ? [] : lacked);
     this.copies.check(lacked.filter(({ isReadable }) => !isReadable).length);
     await this.#segments.rollIfDue();
-    await this.#cleaner.run();
+    if (!isReplaying) await this.#cleaner.run();
+  }
+
+  /**
+   * Whether the catalog may be older than the files, as after a rebuild of the state store. A replay
+   * that waits at a damaged entry does not count, because it may need a file or a deletion.
+   */
+  #isReplaying(): boolean {
+    const { state, log } = this.#context;
+    const endIndex = Math.min(this.#lastIndexAtStart, log.lastIndex);
+    return state.appliedIndex < endIndex && log.damage.length === 0;
   }
 
   #summarize(lacked: readonly LackedFile[]): ArchiveProgress {

@@ -87,7 +87,7 @@ export class Cleaner {
     const { log, logger, reopen } = this.#context;
     if (this.#isClosed || !this.#segments.hasArchivedDamage()) return;
     const endPosition = replacedThrough(this.#context, log, log.damage[0]!);
-    if (endPosition === null) return;
+    if (endPosition === null || (await this.#segments.isNeededForState(endPosition))) return;
     while (log.firstPosition < endPosition) {
       const { start, lastIndex } = log.oldestSegment;
       await log.compactThrough(lastIndex);
@@ -168,6 +168,7 @@ export class Cleaner {
       const segment = log.oldestSegment;
       if (
         this.#isKept(segment) ||
+        (await this.#segments.isNeededForState(segment.end)) ||
         !(await this.#isReplaced(segment, catalog)) ||
         this.#isKept(segment)
       )

@@ -9,6 +9,7 @@ import { type NodeId, type RaftStatus } from '@raftmq/raft';
 import { type BrokerSettings } from '../../config/settings.js';
 import { type Checkpoints } from '../../state/checkpoints.js';
 import { type BrokerStateMachine } from '../../state/state-machine.js';
+import { type SnapshotWriter } from '../damage/snapshot-writer.js';
 import { type DiskWatermark } from '../health/disk-watermark.js';
 
 export interface PartRequest {
@@ -60,6 +61,7 @@ export interface ArchiveSyncOptions {
   readonly driver: { status(): RaftStatus; transferLeadership(target: NodeId): Promise<void> };
   /** Has the first index that replicas installing a snapshot still need. */
   readonly stateSource: { readonly keepFromIndex: number };
+  readonly snapshots: Pick<SnapshotWriter, 'covers'>;
   readonly peers: ArchivePeers;
   readonly disk: Pick<DiskWatermark, 'freeBytes' | 'totalBytes' | 'check'>;
   /** Whether a job or an upload reads or writes this file, or its proposal is undecided. */

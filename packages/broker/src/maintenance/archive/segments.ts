@@ -66,6 +66,12 @@ export class Segments {
     );
   }
 
+  /** Whether a rebuild of the state store would replay the log before `endPosition`. */
+  async isNeededForState(endPosition: number): Promise<boolean> {
+    const isUrgent = this.#isSpaceShort() || this.hasArchivedDamage();
+    return !(await this.#context.snapshots.covers(endPosition, isUrgent));
+  }
+
   /** Only deletion ends such damage, and no follower can be sent the log across it. */
   hasArchivedDamage(): boolean {
     const { archive, driver, log, state } = this.#context;

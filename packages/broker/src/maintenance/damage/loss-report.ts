@@ -1,5 +1,5 @@
 import { setImmediate } from 'node:timers/promises';
-import { isMqError, readUInt32 } from '@raftmq/base';
+import { isMqError, MqError, readUInt32 } from '@raftmq/base';
 import { type CommitLog, type ConsumeQueueStore } from '@raftmq/broker-store';
 import { isStoredMessage, StoredView } from '@raftmq/protocol';
 import {
@@ -16,6 +16,7 @@ import { decodeCommand, isCommandOfKind } from '../../state/commands/index.js';
 import { type OffsetRange } from '../../state/lost-entries.js';
 import { type BrokerStateMachine } from '../../state/state-machine.js';
 import { type Tables } from '../../state/tables/tables.js';
+import { type SnapshotWriter } from './snapshot-writer.js';
 
 const READ_BYTES = 1024 * 1024;
 
@@ -25,6 +26,7 @@ export interface DamagedReplica {
   readonly consumeQueues: ConsumeQueueStore;
   readonly state: BrokerStateMachine;
   readonly checkpoints: Pick<Checkpoints, 'saveDurably'>;
+  readonly snapshots: Pick<SnapshotWriter, 'saveThrough'>;
   readonly peerRegistry: Pick<PeerRegistry, 'known'>;
   readonly driver: Pick<RaftDriver, 'status' | 'retryRepair' | 'lossAccepted'>;
 }
@@ -38,6 +40,16 @@ export async function lossReport(replica: DamagedReplica): Promise<LossReport> {
   const appliedIndex = state.tablesIndex;
   const isRebuildingQueues = state.filling;
   await checkpoints.saveDurably();
+  // The log cannot be replayed across a tombstone of an applied entry.
+  const lastApplied = log.damage.findLast(({ fromIndex }) => fromIndex <= appliedIndex);
+  const snapshotFailure = await replica.snapshots.saveThrough(
+    Math.min(appliedIndex, lastApplied?.throughIndex ?? 0),
+  );
+  if (snapshotFailure !== null)
+    throw new MqError(
+      'PRECONDITION_FAILED',
+      `a replica must write a snapshot of its state before the loss, and cannot: ${snapshotFailure}; see "raftmq doctor"`,
+    );
   const { damage, firstIndex, lastIndex, headerlessCount } = log;
   const { writable, repair } = driver.status();
   if (repair?.silentPeers?.length !== 0) driver.retryRepair();

@@ -2,11 +2,13 @@ import {
   type ArchiveFiles,
   type CommitLog,
   type FileConsumeQueueStore,
+  type LocalSnapshot,
   type MessageIndex,
   type Verifiable,
   type VerifiedSlice,
 } from '@raftmq/broker-store';
 import { type ScrubTarget } from './scrub.js';
+import { type SnapshotWriter } from './snapshot-writer.js';
 import { type StorageFaults } from './storage-faults.js';
 
 type ScrubbedLog = Pick<
@@ -25,6 +27,8 @@ interface Stores {
   readonly log: ScrubbedLog;
   readonly archive: ArchiveFiles;
   readonly stateStore: Verifiable;
+  readonly snapshot: LocalSnapshot;
+  readonly snapshots: Pick<SnapshotWriter, 'isOutdated'>;
   readonly consumeQueues: FileConsumeQueueStore;
   readonly messageIndex: MessageIndex;
   readonly faults: Pick<StorageFaults, 'record' | 'failed' | 'smallFileRestored'>;
@@ -34,17 +38,24 @@ interface Stores {
 const RANGE_BYTES = 64 * 1024 * 1024;
 
 /**
- * What a pass verifies, in order, by the name of its directory. The log is first, because the
- * derived stores are rebuilt from it.
+ * What a pass verifies, in order, by the name of its directory. The log and the local snapshot
+ * are first, because the derived stores are rebuilt from them.
  */
 export function scrubTargets(stores: Stores, lackedArchiveFiles: () => number): ScrubTarget[] {
-  const { log, archive, stateStore, consumeQueues, messageIndex, faults } = stores;
+  const { log, archive, stateStore, snapshot, snapshots, consumeQueues, messageIndex, faults } =
+    stores;
   return [
     {
       name: 'commitlog',
       sizeBytes: () => Math.max(0, log.durablePosition - log.firstPosition),
       verify: (cursor, bytesMax) => verifyLog(log, cursor, bytesMax),
       unrepaired: () => log.damage.length,
+    },
+    {
+      name: 'install',
+      sizeBytes: () => snapshot.sizeBytes,
+      verify: (cursor, bytesMax) => snapshot.verify(cursor, bytesMax),
+      unrepaired: () => Number(snapshots.isOutdated),
     },
     {
       name: 'state',

@@ -4,13 +4,11 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { MqError, silentLogger } from '@raftmq/base';
 import { FaultFile, ReadFailure, type CommitLog } from '@raftmq/broker-store';
-import { type PeerStatus } from '@raftmq/raft';
 import { ManualClock } from '../../testing/single-node.js';
 import { StorageFaults, type WatchedReplica } from './storage-faults.js';
 
 const STATE_DAMAGE = new ReadFailure('state', '/data/state', 'block checksum mismatch');
 const NO_FILES = new ReadFailure('state', '/data/state', 'Too many open files', false);
-const FOLLOWER = { id: 1, state: 'replicate', recovery: 'none' } as PeerStatus;
 
 let dataDir = '';
 let clock: ManualClock;
@@ -25,15 +23,13 @@ afterEach(async () => {
   rmSync(dataDir, { recursive: true, force: true });
 });
 
-/** One run of a leader whose log is compacted, with one follower. */
+/** One run of a leader. */
 class Run {
   faults!: StorageFaults;
   readonly events: string[] = [];
   readonly verified: number[] = [];
-  peersConnected = [1];
   completeIndex = 0;
   readonly log = {
-    firstIndex: 50,
     durablePosition: 1_000,
     damage: [] as CommitLog['damage'],
     verify: (position: number) => Promise.resolve((this.verified.push(position), position + 100)),
@@ -68,10 +64,7 @@ async function start(
   prepare(run);
   await run.faults.watchLog(run.log);
   run.faults.watchReplica({
-    status: () => ({
-      ...{ role: 'leader', leaderId: 0, commitIndex: 100, leaderCommitIndex: 0 },
-      ...{ peers: [FOLLOWER], peersConnected: run.peersConnected },
-    }),
+    status: () => ({ role: 'leader', commitIndex: 100, leaderCommitIndex: 0 }),
     completeIndex: () => run.completeIndex,
     abandonCheckpoints: () => void (run.events.includes('abandon') || run.events.push('abandon')),
     reopen: () => void run.events.push('reopen'),
@@ -92,31 +85,6 @@ test('a damaged state store ends the checkpoints at once, and the data is reopen
   await run.fail(STATE_DAMAGE);
   expect(run.events).toEqual(['abandon', 'reopen']);
   expect([run.faults.condition, run.codes]).toEqual(['damaged', ['rebuilding']]);
-});
-
-test('a damaged state store stays in use, and is reported, until something can replace it', async () => {
-  const run = await start((run) => (run.peersConnected = []));
-  await run.fail(STATE_DAMAGE);
-  await clock.advance(5_000);
-  expect(run.events).toEqual([]);
-  expect([...run.faults.findings()]).toMatchObject([{ code: 'state-damaged', failing: true }]);
-  run.faults.failed(STATE_DAMAGE);
-  expect(run.events.splice(0)).toEqual([STATE_DAMAGE.message]);
-  run.peersConnected = [1];
-  await clock.advance(1_000);
-  expect(run.events).toEqual(['abandon', 'reopen']);
-});
-
-test.each([
-  ['intact', [], ['abandon', 'reopen']],
-  ['damaged', [{ fromIndex: 3, throughIndex: 3, fromPosition: 0, endPosition: 9 }], []],
-])('a log from entry 1 that is %s', async (_, damage, events) => {
-  const run = await start((run) => {
-    run.peersConnected = [];
-    Object.assign(run.log, { firstIndex: 1, damage });
-  });
-  await run.fail(STATE_DAMAGE);
-  expect(run.events).toEqual(events);
 });
 
 test('a damaged ConsumeQueue file is deleted, and one that could not be opened is kept', async () => {

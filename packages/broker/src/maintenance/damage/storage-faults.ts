@@ -9,8 +9,7 @@
  *   damaged log             remember it; the Raft driver repairs it
  *   failed write or sync    remember it, and stop the process (R25)
  *
- * Invariants: no checkpoint is written once the replica is to reopen its data. A replica gives up a
- * damaged state store only if the log or another replica can replace it.
+ * Invariant: no checkpoint is written once the replica is to reopen its data.
  */
 
 import {
@@ -48,10 +47,7 @@ export interface StorageFaultsOptions {
 
 /** The open replica, as the handler needs it. */
 export interface WatchedReplica {
-  readonly status: () => Pick<
-    RaftStatus,
-    'role' | 'leaderId' | 'commitIndex' | 'leaderCommitIndex' | 'peers' | 'peersConnected'
-  >;
+  readonly status: () => Pick<RaftStatus, 'role' | 'commitIndex' | 'leaderCommitIndex'>;
   /** The last entry that both the tables and the ConsumeQueues reflect; 0 during a queue fill. */
   readonly completeIndex: () => number;
   readonly abandonCheckpoints: () => void;
@@ -59,7 +55,7 @@ export interface WatchedReplica {
   readonly reopen: (() => void) | undefined;
 }
 
-type WatchedLog = Pick<CommitLog, 'firstIndex' | 'durablePosition' | 'damage' | 'verify'>;
+type WatchedLog = Pick<CommitLog, 'durablePosition' | 'damage' | 'verify'>;
 
 /** `damaged` if damage is not repaired, else `rebuilding` if a store is incomplete, else empty. */
 export type StorageCondition = '' | 'damaged' | 'rebuilding';
@@ -81,8 +77,6 @@ export class StorageFaults {
   readonly #logLimiter = new LogRateLimiter(LOG_INTERVAL_MS);
   #log: WatchedLog | null = null;
   #replica: WatchedReplica | null = null;
-  /** The damage of the state store that is in use. */
-  #stateDamage: ReadFailure | null = null;
   /** The failure for which the data is about to be reopened. */
   #reopensFor: ReadFailure | null = null;
   /** A rebuild is complete at this index: the first commit index that it has seen. */
@@ -146,6 +140,9 @@ export class StorageFaults {
   /** Records that the scrub has written the identity or a file in `raft/` again. */
   readonly smallFileRestored = (): void => this.#file.update(this.#repairOf('raft'));
 
+  /** Records that a damaged or missing local snapshot was written again. */
+  readonly snapshotRepaired = (): void => this.#file.update(this.#repairOf('install'));
+
   /** For `ArchiveSyncOptions.onRepaired`. */
   readonly archiveRepaired = (): void => this.#file.update(this.#repairOf('archive'));
 
@@ -169,12 +166,8 @@ export class StorageFaults {
     const suppressed = this.#logLimiter.pass(clock.monotonicMs());
     if (suppressed !== null)
       logger.error({ store, error: message, isDamage, suppressed }, 'local read failed');
-    if (isDamage && store === 'state') this.#stateDamage ??= failure;
-    else {
-      if (isDamage) this.#deleteQueueFile(failure.path);
-      this.#reopenFor(failure);
-    }
-    this.#reopenIfReplaceable();
+    if (isDamage && store === 'queues') this.#deleteQueueFile(failure.path);
+    this.#reopenFor(failure);
     this.#checkIn(0);
   };
 
@@ -190,7 +183,6 @@ export class StorageFaults {
 
   /** Records that the damaged files of a store are gone. */
   rebuilds(store: DerivedStore): void {
-    if (store === 'state') this.#stateDamage = null;
     const { rebuilding } = this.#file.record;
     if (!rebuilding.includes(store)) this.#file.update({ rebuilding: [...rebuilding, store] });
   }
@@ -199,29 +191,19 @@ export class StorageFaults {
     return this.#file.record;
   }
 
-  /** Whether the state store that is in use has known damage. */
-  get isStateDamaged(): boolean {
-    return this.#stateDamage !== null;
-  }
-
-  /** Whether the log alone can rebuild the state: it begins at entry 1, and has no known damage. */
-  get hasWholeLog(): boolean {
-    return this.#log?.firstIndex === 1 && this.#log.damage.length === 0;
-  }
-
   /** What other replicas need to know before they stop, or transfer leadership to this one. */
   get condition(): StorageCondition {
     const { logDamage, rebuilding } = this.#file.record;
-    if (logDamage.length > 0 || this.#stateDamage !== null) return 'damaged';
+    if (logDamage.length > 0 || this.#isStateDamaged) return 'damaged';
     return rebuilding.length > 0 ? 'rebuilding' : '';
   }
 
   findings(): Iterable<HealthFinding> {
     const { rebuilding } = this.#file.record;
-    const isReplaced = this.#stateDamage !== null && this.#reopensFor !== null;
     return storageFindings({
-      stateDamage: isReplaced ? null : (this.#stateDamage?.message ?? null),
-      rebuilding: isReplaced ? [...new Set([...rebuilding, 'state' as const])] : rebuilding,
+      rebuilding: this.#isStateDamaged
+        ? [...new Set([...rebuilding, 'state' as const])]
+        : rebuilding,
       isLeader: this.#replica?.status().role === 'leader',
     });
   }
@@ -233,11 +215,6 @@ export class StorageFaults {
   metrics(brokerGroup: string): ProbedMetric[] {
     const seconds = (event: { atMs: number } | null): number => (event?.atMs ?? 0) / 1000;
     return withLabels({ broker_group: brokerGroup }, [
-      gauge(
-        'raftmq_store_state_damaged',
-        '1 while the replica uses a damaged state store, because nothing can replace it.',
-        () => Number(this.isStateDamaged),
-      ),
       gauge(
         'raftmq_store_rebuilding',
         '1 while the state store or a ConsumeQueue is rebuilt after damage.',
@@ -256,6 +233,11 @@ export class StorageFaults {
     ]);
   }
 
+  /** True only until the data is reopened. */
+  get #isStateDamaged(): boolean {
+    return this.#reopensFor?.store === 'state' && this.#reopensFor.isDamage;
+  }
+
   #deleteQueueFile(path: string): void {
     this.rebuilds('queues');
     try {
@@ -271,20 +253,6 @@ export class StorageFaults {
     this.#replica.abandonCheckpoints();
   }
 
-  /** Until a new state can be had, a damaged one serves more requests than none. */
-  #reopenIfReplaceable(): void {
-    if (this.#stateDamage === null || this.#replica === null) return;
-    const { role, leaderId, peers, peersConnected } = this.#replica.status();
-    const hasDonor =
-      role === 'leader'
-        ? peers.some(
-            ({ id, state, recovery }) =>
-              peersConnected.includes(id) && recovery !== 'lost-disk' && state !== 'needs-install',
-          )
-        : leaderId !== null;
-    if (hasDonor || this.hasWholeLog) this.#reopenFor(this.#stateDamage);
-  }
-
   /** Not within the failed read, whose caller is still running. */
   #checkIn(delayMs: number): void {
     if (!this.#isRunning) return;
@@ -293,12 +261,11 @@ export class StorageFaults {
   }
 
   #check(): void {
-    this.#reopenIfReplaceable();
     if (this.#reopensFor !== null) return this.#reopen(this.#reopensFor);
     const nowMs = this.#options.clock.monotonicMs();
     const { rebuilding, reopenings } = this.#file.record;
     if (rebuilding.length > 0) this.#checkRebuild(rebuilding);
-    if (rebuilding.length > 0 || this.#stateDamage !== null) this.#stableSinceMs = nowMs;
+    if (rebuilding.length > 0) this.#stableSinceMs = nowMs;
     else if (reopenings === 0) return;
     else if (nowMs - this.#stableSinceMs >= STABLE_MS) return this.#file.update({ reopenings: 0 });
     this.#checkIn(CHECK_INTERVAL_MS);
@@ -329,7 +296,7 @@ export class StorageFaults {
     onFatal(givesUp ? keepsFailing(this.#file.path, failure.message) : failure);
   }
 
-  #repairOf(store: DerivedStore | 'commitlog' | 'raft' | 'archive'): Partial<FaultRecord> {
+  #repairOf(store: NonNullable<FaultRecord['lastRepair']>['store']): Partial<FaultRecord> {
     return { lastRepair: { atMs: Math.round(this.#options.clock.wallMs()), store } };
   }
 

@@ -6,23 +6,13 @@ const NOTICE_MS = 24 * 3_600_000;
 const CHECK_DISK = 'check the kernel log and the health of the disk, and replace it if this recurs';
 
 interface StorageVitals {
-  /** The damage of a state store that nothing can replace now. */
-  readonly stateDamage: string | null;
   readonly rebuilding: readonly DerivedStore[];
   readonly isLeader: boolean;
 }
 
 /** The damage to derived stores that is not resolved yet. */
 export function* storageFindings(vitals: StorageVitals): Iterable<HealthFinding> {
-  const { stateDamage: reason, rebuilding, isLeader } = vitals;
-  if (reason !== null)
-    yield finding(
-      'state-damaged',
-      { reason },
-      `its state store is damaged, and neither its log nor another replica can replace it now; delayed messages and transactions may stall (${reason})`,
-      'start the other replicas of its broker group, and it rebuilds the store; if there are none, restore a backup',
-      isLeader,
-    );
+  const { rebuilding, isLeader } = vitals;
   for (const store of rebuilding)
     yield finding(
       'rebuilding',

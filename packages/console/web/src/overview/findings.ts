@@ -87,9 +87,9 @@ const PROBLEMS: Texts = {
     'Unconsumed messages of {{topics}} were deleted in the last hour to free disk space.',
     '最近一小时内，为释放磁盘空间删除了 {{topics}} 中未消费的消息。',
   ],
-  'state-damaged': [
-    'The state store is damaged, and neither the log nor another replica can replace it now. Delayed messages and transactions may stall. Cause: {{reason}}',
-    '状态存储已损坏，目前无法从日志或其他副本重建。定时消息和事务可能停滞。原因：{{reason}}',
+  'snapshot-failing': [
+    'The replica cannot write a snapshot of its state, and deletes no log until it can. Cause: {{reason}}',
+    '该副本无法写入状态快照，在写入成功之前不会删除日志。原因：{{reason}}',
   ],
   rebuilding: [
     'The replica is rebuilding its “{{store}}” directory after damage.',
@@ -345,9 +345,9 @@ const REMEDIES: Texts = {
     'Speed up the consumers, or enlarge the disk. To refuse sends instead, set diskRetention to consumed.',
     '请加快消费或扩容磁盘。如需改为拒绝发送，请将 diskRetention 设为 consumed。',
   ],
-  'state-damaged': [
-    'Start the other replicas of the broker group, and the replica rebuilds the store. If there are none, restore a backup.',
-    '请启动该 Broker 组的其他副本，该副本随后会自动重建状态存储。如果没有其他副本，请从备份恢复。',
+  'snapshot-failing': [
+    'Free space on its disk, or enlarge it. If it has space, check the health of the disk.',
+    '请释放磁盘空间或扩容。如果空间充足，请检查磁盘健康状况。',
   ],
   rebuilding: KEEP_OTHERS,
   'archive-missing': KEEP_OTHERS,

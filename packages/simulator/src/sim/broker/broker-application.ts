@@ -6,7 +6,9 @@ import {
   type ArchiveFiles,
   type CommitLog,
   type JournalLimits,
+  type LocalSnapshot,
   type PortableState,
+  SavedStateSource,
   type StateStore,
 } from '@raftmq/broker-store';
 import {
@@ -15,6 +17,7 @@ import {
   MessagingService,
   openBrokerState,
   RecentSends,
+  SnapshotWriter,
   type BrokerStateMachine,
   type MetadataSync,
   type MessagingServiceSettings,
@@ -34,7 +37,7 @@ import {
 } from '../cluster/application.js';
 import { mutateStateMachine, mutateStore } from './broker-mutations.js';
 import { type Mutation } from '../cluster/mutations.js';
-import { type FailingReads } from './failing-reads.js';
+import { NO_FAULTS, type FailingReads } from './failing-reads.js';
 import { SimKv } from './sim-kv.js';
 
 /** The configuration shared by all replicas of the simulated broker group. */
@@ -78,7 +81,10 @@ export interface RemotingServer {
 }
 
 /** What the archive of a process is built on. */
-export interface ArchiveParts extends Pick<Parts, 'state' | 'checkpoints' | 'consumeQueues'> {
+export interface ArchiveParts extends Pick<
+  Parts,
+  'state' | 'checkpoints' | 'snapshots' | 'consumeQueues'
+> {
   readonly context: ApplicationContext;
 }
 
@@ -107,6 +113,9 @@ export class BrokerHost implements ApplicationHost<BrokerApplication> {
   allowLogLoss?: NonNullable<ApplicationHost['allowLogLoss']>;
   /** Null if no read fails in this run. */
   failingReads: FailingReads | null = null;
+  /** Called if a start finds no state from which the log continues. */
+  onStateLost = (_message: string): void => undefined;
+  readonly rebuildsState = true;
   /** The number of processes that have opened the ConsumeQueues. */
   starts = 0;
   readonly #random: Prng;
@@ -132,10 +141,6 @@ export class BrokerHost implements ApplicationHost<BrokerApplication> {
     return BrokerApplication.open(this, context, this.#kv, secrets);
   }
 
-  get isStateDamaged(): boolean {
-    return this.failingReads?.isStateDamaged ?? false;
-  }
-
   powerLoss(): void {
     this.#kv?.powerLoss();
     this.failingReads?.powerLoss();
@@ -152,6 +157,7 @@ interface Parts {
   readonly portableState: PortableState;
   readonly state: BrokerStateMachine;
   readonly checkpoints: Checkpoints;
+  readonly snapshots: SnapshotWriter;
   readonly faults: StorageFaults | null;
   readonly archive: OpenedArchive | null;
 }
@@ -169,6 +175,7 @@ export class BrokerApplication implements Application {
   readonly remoting: RemotingServer | null;
   readonly clock: Clock;
   readonly #parts: Parts;
+  readonly #snapshot: LocalSnapshot;
   #proposer: Proposer | null = null;
 
   private constructor(
@@ -179,6 +186,7 @@ export class BrokerApplication implements Application {
   ) {
     const { state, consumeQueues } = parts;
     this.#parts = parts;
+    this.#snapshot = context.inbox.local;
     parts.faults?.watchReplica({
       status: () => this.#proposer!.status(),
       completeIndex: () => (state.filling ? 0 : state.appliedIndex),
@@ -240,7 +248,7 @@ export class BrokerApplication implements Application {
     if (++host.starts >= setup.queueJournal.fromStart) consumeQueues.useJournal();
     const engine = kv.attach(simProcess);
     const portableState = new KvStateStore(failingReads?.engine(engine) ?? engine);
-    await inbox.install(log, portableState);
+    if (await inbox.install(log, portableState)) faults?.rebuilds('state');
     const stateStore = mutateStore(host.mutation, portableState);
     const randomBytes = (sizeBytes: number): Buffer =>
       Buffer.from(Array.from({ length: sizeBytes }, () => secrets.integer(0, 255)));
@@ -255,6 +263,8 @@ export class BrokerApplication implements Application {
       mayBeMissing: true,
       onFatal,
     });
+    if (state.tablesIndex + 1 < log.firstIndex)
+      host.onStateLost(`has no state, and its log begins at entry ${log.firstIndex}`);
     const checkpoints = new Checkpoints({
       state,
       consumeQueues,
@@ -265,9 +275,15 @@ export class BrokerApplication implements Application {
       settings: setup.state,
       onFatal,
     });
-    const archive =
-      host.openArchive && (await host.openArchive({ context, state, checkpoints, consumeQueues }));
-    const parts = { consumeQueues, stateStore, portableState, state, checkpoints, faults, archive };
+    const snapshots = new SnapshotWriter({
+      ...{ state, checkpoints, log, clock, logger },
+      snapshot: inbox.local,
+      stateSource: new SavedStateSource(portableState, log, () => checkpoints.save()),
+      faults: faults ?? { record: NO_FAULTS, snapshotRepaired: () => undefined },
+    });
+    const stores = { state, checkpoints, snapshots, consumeQueues };
+    const archive = host.openArchive && (await host.openArchive({ context, ...stores }));
+    const parts = { ...stores, stateStore, portableState, faults, archive };
     return new BrokerApplication(host, context, parts, randomBytes);
   }
 
@@ -289,6 +305,11 @@ export class BrokerApplication implements Application {
 
   get durableIndex(): number {
     return this.#parts.checkpoints.savedIndex;
+  }
+
+  compactableThrough(index: number): number {
+    void this.#parts.snapshots.saveThrough(index);
+    return Math.min(index, this.#snapshot.index);
   }
 
   digest(): string {
@@ -327,6 +348,7 @@ export class BrokerApplication implements Application {
   started(): void {
     this.#parts.faults?.start();
     this.#parts.checkpoints.start();
+    this.#parts.snapshots.start();
     this.sync?.start();
     this.archive?.start();
   }
@@ -341,6 +363,7 @@ export class BrokerApplication implements Application {
   async close(): Promise<void> {
     const { checkpoints, stateStore, consumeQueues } = this.#parts;
     if (this.archive !== null) await this.archive.close();
+    await this.#parts.snapshots.close();
     await checkpoints.stop();
     await stateStore.close();
     await consumeQueues.close();

@@ -135,6 +135,7 @@ export class BrokerLoad implements Load<BrokerApplication> {
       () => this.#producers,
     );
     const host = new BrokerHost(setup, streams, random, this.#mutation, this.#share);
+    host.onStateLost = (what): void => this.#world.report('state-is-rebuilt', `n${node} ${what}`);
     if (this.#hasReadFaults) host.failingReads = new FailingReads();
     if (this.#scenario.remoting !== undefined) {
       const site = { ...this.#clientTools(), nodeId: node, nodes: () => this.#nodes };
@@ -204,11 +205,11 @@ export class BrokerLoad implements Load<BrokerApplication> {
       this.#failNextRead(random);
       const leader = this.#nodes.find(({ role }) => role.role === 'leader');
       const node = leader && random.withProbability(0.7) ? leader : random.pick(this.#nodes);
-      if (!node.serving) return;
-      // A damaged state store is discarded at the next start, so others must be able to replace it.
-      const mayLoseState = this.#nodes.length > 2 && this.#nodes.every(({ hasState }) => hasState);
-      const planned = this.#hosts.get(node.id)!.failingReads!.plan(random, mayLoseState);
-      if (planned !== null) this.#world.note(node.id, planned);
+      const hitsAll = random.withProbability(0.2);
+      for (const { id, serving } of hitsAll ? this.#nodes : [node]) {
+        const planned = serving ? this.#hosts.get(id)!.failingReads!.plan(random, hitsAll) : null;
+        if (planned !== null) this.#world.note(id, planned);
+      }
     });
   }
 
@@ -286,12 +287,7 @@ export class BrokerLoad implements Load<BrokerApplication> {
   }
 
   beforeLastStart(node: BrokerNode): void {
-    // The state can be rebuilt from a complete log, or installed from another replica.
-    const canComeBack =
-      node.firstLogIndex === 1 ||
-      (this.#scenario.cluster.ownRetention &&
-        (this.#nodes.length > 2 || this.#scenario.cluster.compactEveryMs < Infinity));
-    if (canComeBack && this.#random.withProbability(0.5)) this.#hosts.get(node.id)!.wipeState();
+    if (this.#random.withProbability(0.5)) this.#hosts.get(node.id)!.wipeState();
   }
 
   #clients(): readonly SimClient[] {

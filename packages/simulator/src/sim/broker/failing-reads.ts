@@ -16,40 +16,36 @@ type ReadFault = 'damage' | 'error';
 /** Fewer than the handler accepts in a row. */
 const FAULTS_MAX = 4;
 
+export const NO_FAULTS: FaultRecord = {
+  logDamage: [],
+  rebuilding: [],
+  reopenings: 0,
+  lastRepair: null,
+  lastError: null,
+};
+
 /** The failing reads of one machine. */
 export class FailingReads {
   /** The handler of the running process. */
   handler!: StorageFaults;
   /** A read of the running process has failed without damage. */
   mustReopen = false;
-  #record: FaultRecord = {
-    logDamage: [],
-    rebuilding: [],
-    reopenings: 0,
-    lastRepair: null,
-    lastError: null,
-  };
+  #record = NO_FAULTS;
   #planned: { readonly store: 'state' | 'queues'; readonly fault: ReadFault } | null = null;
   #isStateDamaged = false;
   /** The ConsumeQueue file that cannot be read until it is deleted. */
   #damagedFile: SimInode | null = null;
   #faults = 0;
 
-  /** Whether the state store is damaged, or is about to be. */
-  get isStateDamaged(): boolean {
-    return (
-      this.#isStateDamaged || (this.#planned?.store === 'state' && this.#planned.fault === 'damage')
-    );
-  }
-
   /**
    * Makes the next read of one store fail.
+   * @param damagesState whether the fault must be damage of the state store
    * @returns what was planned; null if this machine has had enough faults
    */
-  plan(random: Prng, mayLoseState: boolean): string | null {
+  plan(random: Prng, damagesState: boolean): string | null {
     if (this.#faults === FAULTS_MAX) return null;
-    const store = random.pick(['state', 'queues'] as const);
-    const isDamage = random.withProbability(0.7) && (store === 'queues' || mayLoseState);
+    const store = damagesState ? 'state' : random.pick(['state', 'queues'] as const);
+    const isDamage = damagesState || random.withProbability(0.7);
     this.#planned = { store, fault: isDamage ? 'damage' : 'error' };
     return `the next read of ${store} fails with ${this.#planned.fault}`;
   }
@@ -105,7 +101,12 @@ export class FailingReads {
       range: (...range) => pairs.range(...range).then(checked),
       close: () => pairs.close(),
     });
-    return { ...engine, ...reads(engine), snapshot: () => reads(engine.snapshot()) };
+    // After a compaction has met the damage, RocksDB refuses every write.
+    const write: KvEngine['write'] = async (batch) => {
+      if (this.#isStateDamaged || this.#planned?.fault === 'damage') checked(batch);
+      await engine.write(batch);
+    };
+    return { ...engine, ...reads(engine), write, snapshot: () => reads(engine.snapshot()) };
   }
 
   /** Adds the faults to the reads of ConsumeQueue files. */

@@ -54,6 +54,8 @@ export interface Application {
   save(): Promise<void>;
   /** Entries up to this index are not needed to restart after a power loss. */
   readonly durableIndex: number;
+  /** How much of the log through `index` may be deleted now. It prepares the deletion of the rest. */
+  compactableThrough?(index: number): number;
   /** A digest of the whole state, equal on nodes that applied the same entries. */
   digest(): string;
   /** Called after the driver is created, before it starts. */
@@ -75,8 +77,8 @@ export interface ApplicationHost<A extends Application = Application> {
   open(context: ApplicationContext): Promise<A>;
   /** The machine lost power: what was not flushed may be gone. Called after the process died. */
   powerLoss(): void;
-  /** Whether the saved state is of no use to another replica, although it exists. */
-  readonly isStateDamaged?: boolean;
+  /** Whether the machine replaces a lost state without another replica. */
+  readonly rebuildsState?: boolean;
   /** Called before a fault replaces the disk. False prevents it: no other replica has the data. */
   allowDiskLoss?(): boolean;
   /**

@@ -30,6 +30,7 @@ const inArchive = inWorkload('archive');
 const archive = (name: string): string => `broker-store/src/archive/${name}.ts`;
 const CATALOG = 'broker/src/state/commands/archive.ts';
 const CLEANER = 'broker/src/maintenance/archive/cleaner.ts';
+const SNAPSHOTS = 'broker/src/maintenance/damage/snapshot-writer.ts';
 const JOBS = 'broker/src/leader/archive/jobs.ts';
 const TIER = 'broker/src/leader/tier/archive-tier.ts';
 
@@ -339,8 +340,8 @@ export const sourceMutations = {
   ]),
   'state-damage-ignored': inBroker('a replica keeps running on a damaged state store', [
     FAULTS,
-    'hasDonor || this.hasWholeLog',
-    'false',
+    'this.#reopenFor(failure);',
+    "if (store !== 'state' || !isDamage) this.#reopenFor(failure);",
   ]),
   'damaged-queue-kept': inBroker('a replica reopens its data with the damaged ConsumeQueue file', [
     FAULTS,
@@ -456,6 +457,11 @@ export const sourceMutations = {
     'await this.#isDurable(state.appliedIndex)',
     'true',
   ]),
+  'deleted-before-snapshot': inArchive(
+    'a segment is deleted without a local snapshot of the state',
+    [SNAPSHOTS, 'this.#catalogEnd() < endPosition) return false;', 'true) return true;'],
+    [SNAPSHOTS, '!snapshot.reaches(log.firstIndex) ||', ''],
+  ),
   'undecided-file-deleted': inArchive('a file is deleted while its proposal is undecided', [
     JOBS,
     'await this.#propose(term, [{ kind: "replace-files",',

@@ -222,6 +222,7 @@ export const mutationSeeds: Readonly<Record<Mutation, number>> = {
   'deleted-before-fetch': 1,
   'deleted-before-majority': 0,
   'catalog-not-saved': 1,
+  'deleted-before-snapshot': 1,
   'undecided-file-deleted': 0,
   'stale-job-listed': 2,
   'unavailable-is-deleted': 5,

@@ -240,11 +240,7 @@ export class Nemesis {
         return victim.disk.slowUntil(this.#world.nowMs + lengthMs, slowness);
       }
       case 'lose-state':
-        // Only if all other nodes have their state, so that one of them can send a snapshot.
-        if (this.#nodes.some((node) => node !== victim && !node.hasState)) return;
-        victim.kill();
-        victim.wipeState();
-        return this.#later(lengthMs, () => victim.boot());
+        return this.#loseState(victim, lengthMs);
       case 'transfer':
         return this.#transfer();
       case 'wall-jump':
@@ -258,6 +254,19 @@ export class Nemesis {
         return this.#stallFollower(lengthMs);
       case 'narrow-link':
         return this.#narrow(victim, this.#random.pick(this.#nodes), lengthMs);
+    }
+  }
+
+  /** Removes the saved state of one node, or of all nodes at once if they can rebuild it. */
+  #loseState(victim: SimNode, lengthMs: number): void {
+    const { rebuildsState } = victim;
+    if (!rebuildsState && this.#nodes.some((node) => node !== victim && !node.hasState)) return;
+    for (const node of rebuildsState && this.#random.withProbability(0.4)
+      ? this.#nodes
+      : [victim]) {
+      node.kill();
+      node.wipeState();
+      this.#later(lengthMs, () => node.boot());
     }
   }
 

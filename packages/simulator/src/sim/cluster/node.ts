@@ -138,6 +138,8 @@ export class SimNode<A extends Application = Application> implements WatchedNode
     );
     this.disk.onError = (simProcess, label, error) => {
       if (label.includes('/archive')) return;
+      // The previous local snapshot stays, and the write starts again with a new file.
+      if (/\/install(\/snapshot|$)/.test(label)) return;
       if (label.includes('/install/incoming') && 'code' in error && error.code === 'ENOSPC') {
         // Outside the archive, this is the only disk error that a process may survive.
         this.#diskErrorPlanned = false;
@@ -187,9 +189,13 @@ export class SimNode<A extends Application = Application> implements WatchedNode
   /** Whether the node has a state from which its log continues. */
   get hasState(): boolean {
     const [log, application] = [this.#log, this.#application];
-    if (this.#host.isStateDamaged === true) return false;
     if (log === null || application === null) return this.#hadState;
     return application.appliedIndex + 1 >= log.firstIndex;
+  }
+
+  /** See {@link ApplicationHost.rebuildsState}. */
+  get rebuildsState(): boolean {
+    return this.#host.rebuildsState ?? false;
   }
 
   /** See {@link ApplicationHost.allowDiskLoss}. */
@@ -435,7 +441,8 @@ export class SimNode<A extends Application = Application> implements WatchedNode
   compact(index: number, force = false): void {
     if (this.#log === null || this.#source === null || this.#stopping) return;
     const keepFromIndex = force ? Infinity : this.#source.keepFromIndex;
-    const throughIndex = Math.min(index, keepFromIndex - 1);
+    const wantedIndex = Math.min(index, keepFromIndex - 1);
+    const throughIndex = this.#application!.compactableThrough?.(wantedIndex) ?? wantedIndex;
     const { retentionMs } = this.#shared.scenario;
     const done =
       retentionMs === undefined
