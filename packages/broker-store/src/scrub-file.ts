@@ -27,6 +27,8 @@ export interface ScrubProgress {
   verifiedAtMs: number;
   current: ScrubPass | null;
   last: ScrubPass | null;
+  /** Where the next background pass continues in the bucket, and what the current one may still read there. */
+  remote?: { cursor: string; leftBytes: number };
 }
 
 interface ScrubFileOptions {

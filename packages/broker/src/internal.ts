@@ -16,6 +16,8 @@ export {
 export { MetadataSync } from './cluster/metadata/metadata-sync.js';
 export { ownersOf, type PlacementSources } from './api/common/message-owners.js';
 export { ArchiveTier } from './leader/tier/archive-tier.js';
+export { BucketScrub } from './leader/tier/bucket-scrub.js';
+export { ObjectHealth } from './leader/tier/object-health.js';
 export { RemoteArchive } from './leader/tier/remote-archive.js';
 export { NextOffsets, RecordsProposer } from './leader/common/proposals.js';
 export { Archiver } from './leader/archive/archiver.js';

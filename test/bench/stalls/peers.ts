@@ -144,6 +144,7 @@ export const PEER_ROWS: Rows = {
   ...row('ReportRetention', () => ({ nodeId: 99 })),
   ...row('RetryRepair'),
   ...row('ListArchiveGaps'),
+  ...row('CheckArchiveObject'),
   ...row('KeepPartialCopies'),
   ...row('ReadArchivePart', archivedPart, ({ content }) => content.length >= 512 * 1024, {
     cluster: { settings: { archiveAfterMs: '1s' } },

@@ -159,6 +159,7 @@ const PEER_ROWS: Record<string, Row> = {
   RetryRepair: 'B',
   ReadArchivePart: 'B',
   ListArchiveGaps: 'B',
+  CheckArchiveObject: 'B',
   KeepPartialCopies: 'B',
   AwaitApplied: 'B',
   AnswerFrame: 'B',

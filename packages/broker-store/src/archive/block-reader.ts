@@ -147,7 +147,7 @@ export class BlockReader {
       return readRemote(info, 'data', at, sizeBytes);
     };
     return this.#readAhead(tables, blockNumber, read, this.#limits.readAheadBytes, () =>
-      this.#remote.onRemoteDamage?.(info, block),
+      this.#remote.onRemoteDamage?.(info),
     );
   }
 

@@ -191,8 +191,8 @@ export interface ArchiveFiles extends ArchiveReader, Verifiable {
   readRemote:
     | ((file: ArchiveFileInfo, part: ArchivePart, at: number, sizeBytes: number) => Promise<Buffer>)
     | null;
-  /** Called when a block from {@link readRemote} does not have this CRC-32. */
-  onRemoteDamage?: (file: ArchiveFileInfo, block: PartInfo & { readonly at: number }) => void;
+  /** Called when a block from {@link readRemote} has a wrong checksum. */
+  onRemoteDamage?: (file: ArchiveFileInfo) => void;
   close(): Promise<void>;
 }
 

@@ -66,6 +66,7 @@ export function openArchive(parts: ArchiveParts): ArchiveLoops {
     peers,
     disk: parts.disk,
     isInUse: (name) => archiver.isInUse(name),
+    verifyObject: s3.health.verifyData,
     onRepaired: replica.faults.archiveRepaired,
     onFatal: replica.faults.failed,
   });
@@ -79,7 +80,7 @@ export function openArchive(parts: ArchiveParts): ArchiveLoops {
       archiver,
       peers,
       calls: parts.peers,
-      remote: s3.remote,
+      objects: s3.health,
     }),
     start: () => {
       sync.start();

@@ -8,17 +8,23 @@ import {
 } from '@raftmq/base';
 import { S3Bucket } from '@raftmq/broker-store';
 import { type HealthFinding } from '@raftmq/protocol';
+import { type PeerCalls } from '../cluster/peers/peer-calls.js';
 import { type BrokerSettings } from '../config/settings.js';
 import { NextOffsets, RecordsProposer } from '../leader/common/proposals.js';
 import { ArchiveTier } from '../leader/tier/archive-tier.js';
+import { BucketScrub } from '../leader/tier/bucket-scrub.js';
+import { ObjectHealth } from '../leader/tier/object-health.js';
 import { RemoteArchive } from '../leader/tier/remote-archive.js';
-import { tierFindings, tierMetrics } from '../leader/tier/tier-health.js';
+import { tierFindings, tierMetrics, tierNotices } from '../leader/tier/tier-health.js';
+import { objectChecks } from '../maintenance/archive/peer-calls.js';
 import { type ScrubTarget } from '../maintenance/damage/scrub.js';
+import { type Command } from '../state/commands/index.js';
 import { type Replica } from './replica.js';
 
 interface TierParts {
   readonly settings: BrokerSettings;
   readonly replica: Replica;
+  readonly peers: PeerCalls;
   readonly isDiskShort: () => boolean;
   readonly groupClock: Clock;
   readonly logger: Logger;
@@ -27,11 +33,12 @@ interface TierParts {
 
 export interface S3Tier {
   readonly tier: ArchiveTier;
-  readonly remote: RemoteArchive;
+  readonly health: ObjectHealth;
   readonly scrubTarget: ScrubTarget;
   /** Call it after the other loops have started, so that none waits for S3 while it stops. */
   start(): void;
   findings(): Iterable<HealthFinding>;
+  notices(): Iterable<HealthFinding>;
   metrics(brokerGroup: string): ProbedMetric[];
 }
 
@@ -43,37 +50,40 @@ export function openTier(parts: TierParts): S3Tier {
   const bucket = new S3Bucket();
   // Loading blocks the event loop, so it precedes Raft. The access check reports a failure.
   if (settings.archiveBucket !== '') bucket.load().catch(() => undefined);
-  const common = { bucket, table: () => tables.archive, settings, clock, logger };
-  const remote = new RemoteArchive({ ...common, replicaId: identity.incarnation.split('/')[0]! });
-  archive.readRemote = remote.read;
-  archive.onRemoteDamage = remote.noteDamage;
   const proposer = new RecordsProposer(driver, new NextOffsets(tables), tables);
+  const common = {
+    ...{ bucket, settings, clock, logger },
+    table: () => tables.archive,
+    status: () => driver.status(),
+    propose: (command: Command) => proposer.command(command),
+  };
+  const remote = new RemoteArchive({ ...common, replicaId: identity.incarnation.split('/')[0]! });
+  const health = new ObjectHealth({ ...common, remote, ask: objectChecks(parts.peers) });
+  archive.readRemote = remote.read;
+  archive.onRemoteDamage = (file): void => health.suspect(file, 'data');
   const tier = new ArchiveTier({
     ...common,
     remote,
+    health,
     files: archive,
     role: () => state.role,
-    propose: (command) => proposer.command(command),
     isDiskShort,
     newId: () => randomBytes(8).toString('hex'),
   });
+  const all = { tier, remote, health };
   return {
     tier,
-    remote,
-    scrubTarget: {
-      name: 's3',
-      isRemote: true,
-      sizeBytes: () => 0,
-      verify: (cursor) => remote.verify(cursor),
-      unrepaired: () => remote.missing.length,
-    },
+    health,
+    scrubTarget: new BucketScrub({ ...common, ...all }),
     start: () => {
-      remote.start();
-      tier.start();
-      lifecycle.opened('S3 tier', () => [tier, remote, bucket].forEach((one) => one.close()));
+      for (const loop of [remote, health, tier]) loop.start();
+      lifecycle.opened('S3 tier', () =>
+        [tier, health, remote, bucket].forEach((one) => one.close()),
+      );
     },
-    findings: () => tierFindings(tier, remote),
+    findings: () => tierFindings(all),
+    notices: () => tierNotices(tier),
     metrics: (brokerGroup) =>
-      withLabels({ broker_group: brokerGroup }, tierMetrics(tier, remote, tables.archive.bucket)),
+      withLabels({ broker_group: brokerGroup }, tierMetrics(all, tables.archive.bucket)),
   };
 }

@@ -475,6 +475,7 @@ export class Servers {
         clock,
         hold: (...hold) => parts.archive.sync.hold(...hold),
       }),
+      notices: () => [...replica.faults.notices(), ...parts.archive.s3.notices()],
       findings: async () => [
         ...replica.faults.findings(),
         ...replica.snapshots.findings(),

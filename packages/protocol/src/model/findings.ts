@@ -40,6 +40,7 @@ export const FINDING_PARAMETERS = {
   'dead-lettering': ['group', 'count', 'minutes'],
   's3-failing': ['reason'],
   's3-object-missing': ['count', 'path'],
+  's3-foreign-objects': ['count', 'path'],
   's3-backlog': ['count', 'age'],
   memory: [],
   certificate: ['daysLeft'],

@@ -42,6 +42,15 @@ export declare namespace peerProto {
     /** A gRPC status code. */ readonly status: number;
     /** The response if the status is OK, otherwise the error text. */ readonly content: Buffer;
   }
+  interface CheckArchiveObjectRequest {
+    readonly name: string;
+    readonly location: string;
+    /** data or index. */ readonly part: string;
+    /** For the leader: it records damage before it responds. */ readonly isReport: boolean;
+  }
+  interface CheckArchiveObjectResponse {
+    /** intact, damaged, missing or unknown. */ readonly state: string;
+  }
   interface ClientsLostRequest { readonly clientIds: readonly string[]; }
   interface ClientsLostResponse { }
   /** Calls between broker groups, on their gRPC ports. Followers forward them to their leader. */
@@ -217,6 +226,7 @@ export declare namespace peerProto {
     /** The caller has new copies of damaged log entries. */ RetryRepair: { kind: 'unary'; request: RetryRepairRequest; response: RetryRepairResponse };
     /** Bytes of an archive file, for a replica that lacks it. */ ReadArchivePart: { kind: 'unary'; request: ReadArchivePartRequest; response: ReadArchivePartResponse };
     /** The log positions that this replica can read neither from its log nor from archive files. */ ListArchiveGaps: { kind: 'unary'; request: ListArchiveGapsRequest; response: ListArchiveGapsResponse };
+    /** Verifies the whole checksum of an object in the bucket, through this replica's endpoint. */ CheckArchiveObject: { kind: 'unary'; request: CheckArchiveObjectRequest; response: CheckArchiveObjectResponse };
     /** Keeps the local files and segments of ranges that an operator gives up, in `archive.damaged`. */ KeepPartialCopies: { kind: 'unary'; request: KeepPartialCopiesRequest; response: KeepPartialCopiesResponse };
   }
   interface PullPosition { readonly group: string; readonly topic: string; readonly queueId: number; readonly offset: number; }

@@ -14,14 +14,14 @@ export const BROKER_OPERATIONS = operations({
     permission: () => [onCluster('Get')],
     isDiagnostic: true,
     audit: null,
-    handle: async ({ findings, faults, facts, driver, groupClock, messaging, state }) => {
+    handle: async ({ findings, notices, facts, driver, groupClock, messaging, state }) => {
       const unread = (kind: 'findings' | 'notices'): ReturnType<typeof unreadFindings> =>
         messaging.role.writable
           ? unreadFindings(state.tables.deletedUnread, groupClock.wallMs(), kind)
           : [];
       return {
         findings: [...(await findings()), ...unread('findings')],
-        notices: [...faults.notices(), ...unread('notices')],
+        notices: [...notices(), ...unread('notices')],
         leaderChanges: driver.leaderChanges,
         facts: facts(),
         nowMs: Math.round(groupClock.wallMs()),

@@ -59,9 +59,10 @@ export interface AdminServices extends ApiServices {
   readonly archiveSync: ArchiveSync;
   readonly stopCheck: StopCheck;
   readonly scrub: Scrub;
-  readonly faults: Pick<StorageFaults, 'condition' | 'notices'>;
+  readonly faults: Pick<StorageFaults, 'condition'>;
   readonly isDiskHanging: () => boolean;
   readonly backups: BackupReader;
+  readonly notices: () => Iterable<HealthFinding>;
   readonly findings: () => Promise<Iterable<HealthFinding>>;
   readonly facts: () => adminProto.NodeFacts;
   readonly debugInfo: () => Promise<DebugInfo>;

@@ -1,6 +1,6 @@
 import { buffer } from 'node:stream/consumers';
-import { beforeEach, expect, jest, test } from '@jest/globals';
-import { crc32, isMqError, silentLogger } from '@raftmq/base';
+import { beforeEach, describe, expect, jest, test } from '@jest/globals';
+import { crc32, isMqError, silentLogger, type MqError } from '@raftmq/base';
 import { type ArchiveBucket, type ArchiveFileInfo } from '@raftmq/broker-store';
 import { forceMembership, type Entry, type LogStorage } from '@raftmq/raft';
 import { applyCommand, type ApplyContext, type Command } from '../../state/commands/index.js';
@@ -8,8 +8,10 @@ import { Tables } from '../../state/tables/tables.js';
 import { ManualClock, MemoryStateStore, settle } from '../../testing/single-node.js';
 import { ArchiveTier } from './archive-tier.js';
 import { ObjectMissing } from './bucket-calls.js';
+import { BucketScrub } from './bucket-scrub.js';
+import { ObjectHealth } from './object-health.js';
 import { RemoteArchive } from './remote-archive.js';
-import { tierFindings } from './tier-health.js';
+import { tierFindings, tierNotices } from './tier-health.js';
 
 const [HOUR_MS, DAY_MS] = [3_600_000, 86_400_000];
 const UNAVAILABLE = { code: 'ARCHIVE_UNAVAILABLE' };
@@ -40,29 +42,85 @@ class Fixture {
     table: () => this.tables.archive,
     logger: silentLogger,
   };
-  readonly remote = new RemoteArchive({
-    ...this.#common,
-    replicaId: '0',
-    limits: { maxReads: 2, maxWaitingReads: 2 },
-  });
+  /** The connected replicas, by node ID. They share the tables, and the first leads. */
+  readonly replicas: ReturnType<Fixture['join']>[] = [];
+  readonly leader = this.join(this.bucket);
+  readonly remote = this.leader.remote;
   readonly tier = new ArchiveTier({
     ...this.#common,
-    remote: this.remote,
+    ...this.leader,
     files: {
       holds: (name, part) => this.local.has(`${name}.${part}`),
       readPart: async (name, part, at, size) =>
         this.local.get(`${name}.${part}`)?.subarray(at, at + size) ?? null,
+      markDamaged: () => undefined,
     },
     role: () => this.role,
     propose: (command) => this.propose(command),
     isDiskShort: () => this.isDiskShort,
     newId: () => String(++this.#ids),
-    limits: { smallFileBytes: 1_000, minEarlyBytes: 200, chunkBytes: 300 },
+    limits: { smallFileBytes: 1_000, minEarlyBytes: 200, chunkBytes: 300, maxObsolete: 3 },
   });
 
   constructor() {
-    this.remote.start();
     this.tier.start();
+  }
+
+  /** Starts a replica that reaches the bucket through `bucket`. */
+  join(bucket: ArchiveBucket = { ...this.bucket }): {
+    bucket: ArchiveBucket;
+    remote: RemoteArchive;
+    health: ObjectHealth;
+    scrub: BucketScrub;
+  } {
+    const id = this.replicas.length;
+    const limits = { maxReads: 8, maxWaitingReads: 8 };
+    const remote = new RemoteArchive({ ...this.#common, bucket, replicaId: String(id), limits });
+    const status = () => ({
+      ...{ id, leaderId: 0, writable: id === 0 && this.role.writable },
+      members: this.replicas.map((_, other) => ({ id: other, voter: true })) as never,
+      peersConnected: [...this.replicas.keys()].filter((other) => other !== id),
+    });
+    const health = new ObjectHealth({
+      ...{ ...this.#common, remote, status, limits: { chunkBytes: 300 } },
+      propose: (command) => this.propose(command),
+      ask: (other, check) => this.replicas[other]!.health.serve(check),
+    });
+    const scrub = new BucketScrub({ ...this.#common, remote, status, health });
+    remote.start();
+    health.start();
+    this.replicas.push({ bucket, remote, health, scrub });
+    return this.replicas[id]!;
+  }
+
+  /** The recorded damage, as `NAME.PART`. */
+  get recorded(): string[] {
+    return [...this.tables.archive.damaged.values()].flatMap(({ name, damagedObjects }) =>
+      damagedObjects!.map((part) => `${name}.${part}`),
+    );
+  }
+
+  /** Uploads files, and deletes their local data. */
+  async addUploaded(...names: string[]): Promise<void> {
+    for (const name of names) await this.add(name);
+    await this.after();
+    for (const name of names) this.local.delete(`${name}.data`);
+  }
+
+  flipBit(name: string): void {
+    this.objects.get(`${this.file(name).location}.data`)![500]! ^= 1;
+  }
+
+  /** Runs a pass at each replica. @returns the damaged objects that they found */
+  async scrub(): Promise<number> {
+    let found = 0;
+    for (const { scrub } of this.replicas)
+      for (let cursor: string | null = ''; cursor !== null;) {
+        const slice = await scrub.verify(cursor, 300);
+        [cursor, found] = [slice.next, found + slice.damaged];
+      }
+    await this.after();
+    return found;
   }
 
   get uploaded(): string[] {
@@ -72,7 +130,7 @@ class Fixture {
   }
 
   get findings(): string[] {
-    return [...tierFindings(this.tier, this.remote)].map(({ code }) => code);
+    return [...tierFindings({ ...this.leader, tier: this.tier })].map(({ code }) => code);
   }
 
   file(name: string): ArchiveFileInfo {
@@ -233,7 +291,9 @@ test('a restored broker group uses its own folder, and leaves the objects of the
   const log = { lastIndex: 1, endPosition: 0, lastStoreTimestampMs: 0, termAt: () => 1, append };
   await forceMembership(log as unknown as LogStorage, 0, { members: [], removed: [] });
   f.local.delete('b.data');
+  expect([...tierNotices(f.tier)]).toMatchObject([{ code: 's3-foreign-objects' }]);
   await f.after();
+  expect([...tierNotices(f.tier)]).toEqual([]);
   expect(f.file('b').location).toBe('s3://one/mq/a-4/b-5');
   await f.replace(['b'], null, 2);
   await f.after(DAY_MS);
@@ -253,50 +313,191 @@ test('wrong credentials are reported before a file is due, and cause no proposal
   expect([f.findings, f.uploaded]).toEqual([[], ['a']]);
 });
 
-test('reads are limited, fail at once after a timeout, and recover without a reader', async () => {
-  await f.add('a');
-  await f.after();
-  const request = jest.spyOn(f.bucket, 'read').mockImplementation(never);
-  const read = () => f.remote.read(f.file('a'), 'data', 0, 1).catch((error: unknown) => error);
-  const reads = [read(), read(), read(), read()];
-  expect(await read()).toMatchObject(UNAVAILABLE);
-  await f.clock.advance(5_000);
-  expect(await Promise.all([...reads, read()])).toMatchObject(Array(5).fill(UNAVAILABLE));
-  expect([request.mock.calls.length, f.findings]).toEqual([2, ['s3-failing']]);
-  request.mockRestore();
-  await f.after();
-  expect([f.findings, String(await read())]).toEqual([[], 'a']);
-});
-
-test('the scrub finds missing objects; an index is uploaded again, and data stays unavailable', async () => {
-  await f.add('a');
-  await f.add('b');
-  for (const name of ['a.data', 'b.data']) f.local.delete(name);
-  const [a, b] = [f.file('a'), f.file('b')];
-  const data = f.objects.get(`${a.location}.data`)!;
-  f.objects.delete(`${a.location}.data`);
-  f.objects.delete(`${b.location}.index`);
-  expect(await f.remote.verify('')).toMatchObject({ damaged: 1, next: '1' });
-  expect(await f.remote.verify('1')).toMatchObject({ damaged: 1, next: '2' });
-  await f.after();
-  expect(await f.remote.verify('1')).toMatchObject({ damaged: 0 });
-  await expect(f.remote.read(a, 'data', 0, 1)).rejects.toMatchObject(UNAVAILABLE);
-  await expect(f.remote.read(a, 'data', 0, 1)).rejects.toThrow(ObjectMissing);
-  expect(f.findings).toEqual(['s3-object-missing']);
-  f.objects.set(`${a.location}.data`, data);
-  await f.after();
-  expect(f.findings).toEqual([]);
-});
-
-test('a damaged block is reported until it is intact', async () => {
-  await f.add('a');
-  f.local.delete('a.data');
-  const block = f.objects.get(`${f.file('a').location}.data`)!.subarray(10, 20);
-  f.remote.noteDamage(f.file('a'), { at: 10, sizeBytes: 10, checksum: crc32(block) });
-  block[0]! ^= 1;
+test('a large purge does not stop uploads, but many deletions that fail do', async () => {
+  await f.addUploaded('a', 'b', 'c', 'd');
+  await f.replace(['a', 'b', 'c', 'd'], null, 4);
+  await f.add('e');
+  expect([f.uploaded, f.findings]).toEqual([['e'], []]);
+  const remove = jest.spyOn(f.bucket, 'remove').mockRejectedValue(new Error('denied'));
+  await f.after(DAY_MS);
+  await f.add('f');
+  expect([f.uploaded, f.findings]).toEqual([['e'], ['s3-failing']]);
+  remove.mockRestore();
   await f.after(HOUR_MS);
-  expect(f.findings).toEqual(['s3-object-missing']);
-  block[0]! ^= 1;
+  await f.after(HOUR_MS);
+  expect([f.uploaded, f.objects.size]).toEqual([['e', 'f'], 4]);
+});
+
+test('obsolete objects are deleted by their age, also after a restart', async () => {
+  await f.addUploaded('b', 'a');
+  await f.replace(['b'], null, 1);
+  await f.after(HOUR_MS);
+  const { location } = f.file('a');
+  await f.replace(['a'], null, 2);
+  const rows = [...f.tables.rows()].sort((a, b) => a.key.localeCompare(b.key));
+  f.tables = new Tables(new MemoryStateStore());
+  f.tables.load(new Map(rows.map((row) => [row.key, row.encode()])));
+  await f.after(23 * HOUR_MS);
+  expect([...f.tables.archive.bucket.obsolete.keys()]).toEqual([location]);
+});
+
+test('idle passes visit neither the files nor the obsolete locations', async () => {
+  await f.addUploaded('a', 'b');
+  await f.replace(['a'], null, 1);
   await f.after();
-  expect(f.findings).toEqual([]);
+  const { catalog, bucket } = f.tables.archive;
+  const files = jest.fn(() => []);
+  Object.defineProperty(catalog, 'files', { get: files });
+  bucket.release(`${f.file('b').location}-later`, f.clock.wallMs());
+  const sinceMs = jest.fn(() => Infinity);
+  Object.defineProperty([...bucket.obsolete.values()][1], 'sinceMs', { get: sinceMs });
+  await f.after(HOUR_MS);
+  expect([files.mock.calls, sinceMs.mock.calls]).toEqual([[], []]);
+});
+
+describe('reads', () => {
+  const read = (name: string) =>
+    f.remote.read(f.file(name), 'data', 0, 1).then(String, ({ code }: MqError) => code);
+
+  beforeEach(() => f.addUploaded('a', 'b'));
+
+  test('of a hanging object leave slots for the others, and then fail at once', async () => {
+    const { read: respond } = f.bucket;
+    const request = jest
+      .spyOn(f.bucket, 'read')
+      .mockImplementation((path, ...rest) =>
+        path.includes('/a-1/a-') ? never() : respond(path, ...rest),
+      );
+    const reads = Array.from({ length: 20 }, () => read('a'));
+    expect([await reads[4], await read('b')]).toEqual([UNAVAILABLE.code, 'b']);
+    await f.clock.advance(5_000);
+    expect(await Promise.all(reads)).toEqual(Array(20).fill(UNAVAILABLE.code));
+    await f.after();
+    expect([await read('a'), await read('b')]).toEqual([UNAVAILABLE.code, 'b']);
+    expect([f.findings, f.recorded]).toEqual([['s3-failing'], []]);
+    expect(f.leader.scrub.skip('')).toBe('0 a index 0 0');
+    request.mockRestore();
+    await f.after();
+    await f.after();
+    expect([f.findings, await read('a')]).toEqual([[], 'a']);
+  });
+
+  test('all fail at once during an outage, and recover without a reader', async () => {
+    const request = jest.spyOn(f.bucket, 'read').mockImplementation(never);
+    const reads = [read('a'), read('a'), read('a')];
+    await f.clock.advance(6_000);
+    expect(await Promise.all([...reads, read('b')])).toEqual(Array(4).fill(UNAVAILABLE.code));
+    expect([f.findings, f.recorded, f.leader.scrub.skip('')]).toEqual([['s3-failing'], [], null]);
+    request.mockRestore();
+    await f.after();
+    await f.after();
+    expect([f.findings, await read('a'), await read('b')]).toEqual([[], 'a', 'b']);
+  });
+});
+
+describe('the health of an object', () => {
+  const useWrongEndpoint = ({ bucket }: { bucket: ArchiveBucket }) =>
+    jest.spyOn(bucket, 'read').mockResolvedValue(null);
+  const confirmLoss = () => f.leader.health.confirmLoss([f.file('a')]);
+
+  beforeEach(() => f.addUploaded('a', 'b', 'c', 'd'));
+
+  test('is verified by the scrub, in which each byte is read by one replica', async () => {
+    const [, ...followers] = [f.leader, f.join(), f.join()];
+    await f.after();
+    const readBytes = () =>
+      f.replicas.reduce((sum, { remote }) => sum + remote.counts.readBytes, 0);
+    expect([await f.scrub(), readBytes()]).toEqual([0, 8_000]);
+    expect(followers.some(({ scrub }) => scrub.sizeBytes() > 0)).toBe(true);
+    for (const name of f.uploaded) f.flipBit(name);
+    expect(await f.scrub()).toBe(4);
+    expect(f.recorded.sort()).toEqual(['a.data', 'b.data', 'c.data', 'd.data']);
+  });
+
+  test('survives a restart, and is cleared only when the whole object is intact', async () => {
+    f.flipBit('a');
+    f.join().health.suspect(f.file('a'), 'data');
+    await f.after();
+    f.reload();
+    await f.remote.read(f.file('a'), 'data', 0, 100);
+    await f.after(DAY_MS);
+    expect([f.findings, f.join().scrub.unrepaired()]).toEqual([['s3-object-missing'], 1]);
+    await confirmLoss();
+    f.flipBit('a');
+    await expect(confirmLoss()).rejects.toThrow('intact at replica 0');
+    await f.after(HOUR_MS);
+    expect([f.findings, f.recorded]).toEqual([[], []]);
+  });
+
+  test('is not recorded after one wrong response', async () => {
+    f.leader.health.suspect(f.file('a'), 'data');
+    await f.after();
+    expect([f.findings, f.recorded]).toEqual([[], []]);
+  });
+
+  test('is verified anew before a local copy is deleted', async () => {
+    expect(await f.leader.health.verifyData(f.file('a'))).toBe(true);
+    f.flipBit('a');
+    expect(await f.leader.health.verifyData(f.file('a'))).toBe(false);
+    await f.after();
+    expect(f.recorded).toEqual(['a.data']);
+  });
+
+  test.each(['s3://one/mq', ''])(
+    'is restored by an upload to a new location, with archiveBucket "%s"',
+    async (archiveBucket) => {
+      f.settings.archiveBucket = archiveBucket;
+      const [a, b] = [f.file('a'), f.file('b')];
+      f.flipBit('a');
+      f.objects.delete(`${b.location}.index`);
+      await expect(f.remote.read(b, 'index', 0, 1)).rejects.toThrow(ObjectMissing);
+      await f.scrub();
+      await f.after(2 * DAY_MS);
+      expect([f.recorded, f.objects.has(`${a.location}.data`)]).toEqual([['a.data'], true]);
+      f.write('a', 0);
+      await f.after();
+      await f.after(DAY_MS);
+      expect([f.findings, f.objects.has(`${a.location}.data`)]).toEqual([[], false]);
+      expect([await f.scrub(), f.objects.size]).toEqual([0, 8]);
+    },
+  );
+
+  test.each([
+    ['the leader', 3, 0],
+    ['a follower', 3, 1],
+    ['a single broker', 1, 0],
+  ])('is not changed by a wrong endpoint of %s', async (_, count, id) => {
+    while (f.replicas.length < count) f.join();
+    const { health, remote } = f.replicas[id]!;
+    const request = useWrongEndpoint(f.replicas[id]!);
+    await expect(remote.read(f.file('a'), 'data', 0, 1)).rejects.toMatchObject(UNAVAILABLE);
+    await f.after(HOUR_MS);
+    expect([f.recorded, health.doubt]).toEqual([[], expect.stringContaining('endpoint')]);
+    await expect(confirmLoss()).rejects.toThrow('no message is given up');
+    request.mockRestore();
+    for (let i = 0; i < 3; i++) await f.after();
+    expect([health.damaged, health.doubt]).toEqual([[], null]);
+  });
+
+  test('lets no intact block be given up through a wrong endpoint, or during an outage', async () => {
+    const follower = f.join();
+    f.flipBit('a');
+    await f.scrub();
+    const request = useWrongEndpoint(f.leader);
+    await expect(confirmLoss()).rejects.toThrow('missing at replica 0, damaged at replica 1');
+    request.mockRestore();
+    jest.spyOn(follower.bucket, 'read').mockRejectedValue(new Error('503'));
+    await expect(confirmLoss()).rejects.toThrow('unknown at replica 1');
+  });
+
+  test('in an empty bucket is recorded by a single broker once the operator confirms it', async () => {
+    f.objects.clear();
+    await f.scrub();
+    await f.add('e');
+    expect([f.recorded, f.objects.size]).toEqual([[], 0]);
+    f.objects.set('s3://one/mq/a-1/objects-lost', Buffer.from('x'));
+    await f.after();
+    expect([f.recorded.length, f.uploaded.at(-1)]).toEqual([8, 'e']);
+    await confirmLoss();
+  });
 });

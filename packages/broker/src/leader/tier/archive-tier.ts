@@ -1,13 +1,22 @@
 /*
  * The S3 tier. The leader moves archive files to a bucket and deletes obsolete objects;
- * remote-archive.ts reads them on every replica.
+ * remote-archive.ts reads them on every replica. object-health.ts records the objects that are missing
+ * or damaged, which a read or bucket-scrub.ts finds; such a file is uploaded again.
  *
  * Invariants: a location is in the replicated state before its first byte is written, and until it
  * is deleted. It is written once. The catalog lists it only after both objects were read back with
  * the checksums of the catalog. No decision depends on a listing or a conditional write.
  */
 
-import { crc32, errorText, MqError, type CancelTimer, type Clock, type Logger } from '@raftmq/base';
+import {
+  Cached,
+  crc32,
+  errorText,
+  MqError,
+  type CancelTimer,
+  type Clock,
+  type Logger,
+} from '@raftmq/base';
 import {
   hasRecords,
   type ArchiveBucket,
@@ -19,6 +28,7 @@ import { type RoleStatus } from '@raftmq/raft';
 import { type Command } from '../../state/commands/index.js';
 import { type ArchiveTable } from '../../state/tables/archive-table.js';
 import { BucketCalls, objectOf, PARTS, pathIn } from './bucket-calls.js';
+import { type ObjectHealth } from './object-health.js';
 import { type RemoteArchive } from './remote-archive.js';
 
 const LIMITS = {
@@ -32,7 +42,7 @@ const LIMITS = {
   smallFileBytes: 8 * 1024 ** 2,
   /** A smaller file frees too little space to be uploaded early. */
   minEarlyBytes: 256 * 1024,
-  /** Uploads pause while this many locations wait for their deletion. */
+  /** Uploads pause while deletions fail, and this many locations are overdue for their deletion. */
   maxObsolete: 50_000,
   chunkBytes: 2 * 1024 ** 2,
 };
@@ -44,7 +54,8 @@ const DELETIONS_PER_PASS = 32;
 export interface ArchiveTierOptions {
   readonly bucket: ArchiveBucket;
   readonly remote: RemoteArchive;
-  readonly files: Pick<ArchiveFiles, 'holds' | 'readPart'>;
+  readonly files: Pick<ArchiveFiles, 'holds' | 'readPart' | 'markDamaged'>;
+  readonly health: Pick<ObjectHealth, 'doubt' | 'isTrusted' | 'suspect'>;
   readonly table: () => ArchiveTable;
   readonly role: () => Pick<RoleStatus, 'writable' | 'term'>;
   /** Resolves when the command has taken effect. */
@@ -72,6 +83,12 @@ interface Failure {
   readonly retryAtMs: number;
 }
 
+/** A file that needs an upload, from a time in Unix milliseconds on. */
+interface Candidate {
+  readonly file: ArchiveFileInfo;
+  readonly dueAtMs: number;
+}
+
 type Operation = 'upload' | 'delete';
 
 /** Runs on every replica, and acts while the replica leads. */
@@ -83,6 +100,8 @@ export class ArchiveTier {
   readonly #options: ArchiveTierOptions;
   readonly #limits: typeof LIMITS;
   readonly #calls: BucketCalls;
+  readonly #candidates = new Cached<Candidate[]>();
+  readonly #foreign = new Cached<readonly ArchiveFileInfo[]>();
   #dueSinceMs = new Map<string, number>();
   /** The replicated state holds one upload, so all that propose a change of it take turns. */
   #turn: Promise<unknown> = Promise.resolve();
@@ -94,6 +113,14 @@ export class ArchiveTier {
     this.#options = options;
     this.#limits = { ...LIMITS, ...options.limits };
     this.#calls = new BucketCalls(options.clock, this.#limits.timeoutMs);
+  }
+
+  /** The listed files whose objects belong to a backup, or to the original of a restore. */
+  get foreign(): readonly ArchiveFileInfo[] {
+    const { catalog, bucket } = this.#options.table();
+    return this.#foreign.get([catalog], () =>
+      catalog.files.filter(({ location }) => location !== '' && !bucket.owns(location)),
+    );
   }
 
   start(delayMs = this.#limits.intervalMs): void {
@@ -112,21 +139,25 @@ export class ArchiveTier {
   /**
    * Lets the archiver propose the output of a job. If an input is in the bucket, the followers may
    * have deleted its data, and the leader's disk would have the only copy. The output is then
-   * uploaded first; without `archiveBucket`, beside that input.
+   * uploaded first; without `archiveBucket`, beside an input that is not foreign.
    */
   async replace(
     inputs: readonly ArchiveFileInfo[],
     output: ArchiveFileInfo,
     propose: (output: ArchiveFileInfo) => Promise<void>,
   ): Promise<void> {
-    const { table, settings, remote } = this.#options;
+    const { table, remote } = this.#options;
     const undecided = this.#proposed?.location === table().bucket.upload ? this.#proposed : null;
-    const location = inputs
+    const locations = inputs
       .map(({ name }) => (name === undecided?.name ? undecided : table().file(name))?.location)
-      .find(Boolean);
-    if (location === undefined || !hasRecords(output)) return propose(output);
-    if (remote.accessError) throw new MqError('ARCHIVE_UNAVAILABLE', remote.accessError);
-    const prefix = settings.archiveBucket || location.split('/').slice(0, -2).join('/');
+      .filter((location): location is string => Boolean(location));
+    if (locations.length === 0 || !hasRecords(output)) return propose(output);
+    const prefix = this.#prefixFor(locations);
+    const obstacle =
+      prefix === ''
+        ? `archive files that a restore left in S3, such as ${locations[0]}, cannot be rewritten without a bucket: set archiveBucket`
+        : (remote.accessError ?? this.#options.health.doubt);
+    if (obstacle) throw new MqError('ARCHIVE_UNAVAILABLE', obstacle);
     await this.#inTurn(async () => {
       const uploaded = await this.#upload(output, prefix, () => true).catch((error: unknown) => {
         this.counts.failures.upload++;
@@ -137,8 +168,15 @@ export class ArchiveTier {
     });
   }
 
+  /** Where the successor of files at these locations goes; '' if there is no such place. */
+  #prefixFor(locations: readonly string[]): string {
+    const { table, settings } = this.#options;
+    const own = locations.find((location) => table().bucket.owns(location)) ?? '';
+    return settings.archiveBucket || own.split('/').slice(0, -2).join('/');
+  }
+
   async #pass(): Promise<boolean> {
-    const { role, remote } = this.#options;
+    const { role, remote, health } = this.#options;
     const due = this.#dueFiles();
     if (!role().writable) {
       this.failures.clear();
@@ -146,10 +184,12 @@ export class ArchiveTier {
     }
     // Each attempt adds an obsolete location, so none is made during a known outage.
     const hasUploaded =
-      remote.accessError === null &&
+      (remote.accessError === null || this.#options.settings.archiveBucket === '') &&
+      health.doubt === null &&
       (await this.#attempt('upload', due, ([file]) => this.#inTurn(() => this.#move(file!))));
     await this.#track([]).catch(() => undefined);
-    const hasDeleted = await this.#attempt('delete', this.#dueDeletions(), (all) =>
+    const countMax = DELETIONS_PER_PASS + (this.failures.get('delete')?.count ?? 0);
+    const hasDeleted = await this.#attempt('delete', this.#dueDeletions(countMax), (all) =>
       this.#delete(all),
     );
     return hasUploaded || hasDeleted;
@@ -186,18 +226,15 @@ export class ArchiveTier {
     }
   }
 
-  /** Oldest first. Also updates {@link backlog}. */
+  /** Repairs first, then files that free a short disk, foreign files, and the rest by age. Also updates {@link backlog}. */
   #dueFiles(): ArchiveFileInfo[] {
-    const { role, table, settings, clock, isDiskShort } = this.#options;
-    const isActive = role().writable && settings.archiveBucket !== '';
-    const [isShort, wallMs, nowMs] = [
-      isActive && isDiskShort(),
-      clock.wallMs(),
-      clock.monotonicMs(),
-    ];
-    const due = (isActive ? table().catalog.files : []).filter(
-      (file) => this.#isDue(file, wallMs - file.throughMs, isShort) && this.#canUpload(file),
-    );
+    const { role, clock } = this.#options;
+    const [wallMs, nowMs] = [clock.wallMs(), clock.monotonicMs()];
+    const due: ArchiveFileInfo[] = [];
+    for (const { file, dueAtMs } of role().writable ? this.#candidatesByTime() : []) {
+      if (dueAtMs > wallMs) break;
+      if (this.#canUpload(file)) due.push(file);
+    }
     this.#dueSinceMs = new Map(due.map(({ name }) => [name, this.#dueSinceMs.get(name) ?? nowMs]));
     this.backlog = {
       files: due.length,
@@ -207,24 +244,36 @@ export class ArchiveTier {
     return due;
   }
 
-  #isDue(file: ArchiveFileInfo, ageMs: number, isDiskShort: boolean): boolean {
-    const { remote, settings } = this.#options;
-    if (file.location !== '')
-      return (
-        !this.#options.table().bucket.owns(file.location) ||
-        PARTS.some((part) => remote.isMissing(file, part))
-      );
-    const { sizeBytes } = file.data;
-    if (isDiskShort && sizeBytes >= this.#limits.minEarlyBytes) return true;
-    const factor = sizeBytes < this.#limits.smallFileBytes ? SMALL_FILE_FACTOR : 1;
-    return ageMs >= settings.localRetentionMs * factor;
+  /** Visits the files only after a change, so that an idle pass does not grow with the history. */
+  #candidatesByTime(): Candidate[] {
+    const { table, settings, isDiskShort } = this.#options;
+    const { catalog } = table();
+    const isShort = settings.archiveBucket !== '' && isDiskShort();
+    const inputs = [catalog, isShort, settings.archiveBucket, settings.localRetentionMs];
+    return this.#candidates.get(inputs, () =>
+      catalog.files
+        .map((file) => ({ file, dueAtMs: this.#dueAtMs(file, isShort) }))
+        .filter(
+          ({ file, dueAtMs }) => dueAtMs < Infinity && this.#prefixFor([file.location]) !== '',
+        )
+        .sort((a, b) => a.dueAtMs - b.dueAtMs),
+    );
+  }
+
+  #dueAtMs(file: ArchiveFileInfo, isDiskShort: boolean): number {
+    const { table, settings } = this.#options;
+    const { location, data } = file;
+    if (!hasRecords(file)) return Infinity;
+    if (file.damagedObjects !== undefined) return -1;
+    if (location !== '') return table().bucket.owns(location) ? Infinity : 1;
+    if (isDiskShort && data.sizeBytes >= this.#limits.minEarlyBytes) return 0;
+    const factor = data.sizeBytes < this.#limits.smallFileBytes ? SMALL_FILE_FACTOR : 1;
+    return file.throughMs + settings.localRetentionMs * factor;
   }
 
   #canUpload(file: ArchiveFileInfo): boolean {
-    const { files, remote } = this.#options;
-    const hasSource = (part: ArchivePart): boolean =>
-      files.holds(file.name, part) || (file.location !== '' && !remote.isMissing(file, part));
-    return hasRecords(file) && PARTS.every(hasSource);
+    const { files, health } = this.#options;
+    return PARTS.every((part) => files.holds(file.name, part) || health.isTrusted(file, part));
   }
 
   #inTurn(work: () => Promise<void>): Promise<void> {
@@ -234,12 +283,13 @@ export class ArchiveTier {
   }
 
   async #move(file: ArchiveFileInfo): Promise<void> {
-    const { table, role, propose, settings } = this.#options;
+    const { table, role, propose } = this.#options;
     const { term } = role();
     const isWanted = (): boolean => role().term === term && table().file(file.name) !== undefined;
     try {
       if (!isWanted()) return;
-      const add = (this.#proposed = await this.#upload(file, settings.archiveBucket, isWanted));
+      const prefix = this.#prefixFor([file.location]);
+      const add = (this.#proposed = await this.#upload(file, prefix, isWanted));
       await propose({ kind: 'replace-files', term, remove: [file.name], add, dropBefore: 0 });
     } catch (error) {
       if (isWanted()) throw error;
@@ -254,8 +304,9 @@ export class ArchiveTier {
   ): Promise<ArchiveFileInfo> {
     const { table, role, propose, settings, newId, logger } = this.#options;
     const { bucket } = table();
-    if (bucket.obsolete.size >= this.#limits.maxObsolete)
-      throw new Error(`${bucket.obsolete.size} obsolete files must be deleted from S3 first`);
+    const { maxObsolete } = this.#limits;
+    if (this.failures.has('delete') && this.#dueDeletions(maxObsolete).length >= maxObsolete)
+      throw new Error(`the deletion of ${maxObsolete} or more obsolete files from S3 fails`);
     const owner = bucket.owner || `${settings.brokerGroup}-${newId()}`;
     const location = pathIn(prefix, `${owner}/${file.name}-${newId()}`);
     await propose({ kind: 'track-objects', owner, upload: location, deleted: [] });
@@ -274,13 +325,14 @@ export class ArchiveTier {
     location: string,
     isCurrent: () => boolean,
   ): Promise<void> {
-    const { bucket, files, remote } = this.#options;
+    const { bucket, files, remote, health } = this.#options;
     const { chunkBytes } = this.#limits;
     const calls = this.#calls;
     const { sizeBytes, checksum } = file[part];
     async function* verified(
       source: string,
       read: (at: number, sizeBytes: number) => Promise<Buffer | null>,
+      onDamage?: () => void,
     ): AsyncGenerator<Buffer> {
       let [at, found] = [0, 0];
       while (at < sizeBytes && isCurrent() && !calls.isClosed) {
@@ -289,15 +341,24 @@ export class ArchiveTier {
         [at, found] = [at + chunk.length, crc32(chunk, found)];
         yield chunk;
       }
+      if (at === sizeBytes && found !== checksum) onDamage?.();
       if (at !== sizeBytes || found !== checksum)
         throw new MqError('ARCHIVE_UNAVAILABLE', `${source} is incomplete or has a wrong checksum`);
     }
     const path = objectOf(location, part);
-    const chunks = verified(`archive file ${file.name}.${part}`, (at, length) =>
+    const source = `archive file ${file.name}.${part}`;
+    const chunks =
       file.location === '' || files.holds(file.name, part)
-        ? files.readPart(file.name, part, at, Math.min(length, HASHED_BYTES_MAX))
-        : remote.read(file, part, at, length),
-    );
+        ? verified(
+            source,
+            (at, length) => files.readPart(file.name, part, at, Math.min(length, HASHED_BYTES_MAX)),
+            () => files.markDamaged(file.name, part, 'it has a wrong checksum'),
+          )
+        : verified(
+            source,
+            (at, length) => remote.read(file, part, at, length),
+            () => health.suspect(file, part),
+          );
     await calls.run(path, sizeBytes, (signal) => bucket.write(path, chunks, signal));
     const stored = verified(path, (at, length) =>
       calls.run(path, length, (signal) => bucket.read(path, at, length, signal)),
@@ -305,13 +366,9 @@ export class ArchiveTier {
     while (!(await stored.next()).done);
   }
 
-  #dueDeletions(): string[] {
+  #dueDeletions(countMax: number): string[] {
     const { table, clock } = this.#options;
-    const beforeMs = clock.wallMs() - this.#limits.deleteAfterMs;
-    const due = [];
-    for (const [location, { sinceMs }] of table().bucket.obsolete)
-      if (sinceMs <= beforeMs) due.push(location);
-    return due;
+    return table().bucket.obsoleteAt(clock.wallMs() - this.#limits.deleteAfterMs, countMax);
   }
 
   async #delete(locations: readonly string[]): Promise<void> {

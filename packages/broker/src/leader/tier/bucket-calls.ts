@@ -1,5 +1,5 @@
 import { MqError, type Clock } from '@raftmq/base';
-import { type ArchivePart } from '@raftmq/broker-store';
+import { type ArchiveFileInfo, type ArchivePart } from '@raftmq/broker-store';
 
 export const PARTS: readonly ArchivePart[] = ['data', 'index'];
 
@@ -8,6 +8,21 @@ const BYTES_PER_MS_MIN = 262;
 
 export function objectOf(location: string, part: ArchivePart): string {
   return `${location}.${part}`;
+}
+
+/** One of the two objects of a file that has a location. */
+export interface StoredObject {
+  readonly file: ArchiveFileInfo;
+  readonly part: ArchivePart;
+}
+
+export function pathOf({ file, part }: StoredObject): string {
+  return objectOf(file.location, part);
+}
+
+/** The object with which an operator confirms that an empty folder is the right one. Usually absent. */
+export function markerOf(location: string): string {
+  return `${location.slice(0, location.lastIndexOf('/'))}/objects-lost`;
 }
 
 /** Joins `archiveBucket`, which may end with a slash, and a name. */

@@ -1,24 +1,30 @@
-import { crc32, errorText, MqError, type CancelTimer, type Clock, type Logger } from '@raftmq/base';
 import {
-  type ArchiveBucket,
-  type ArchiveFileInfo,
-  type ArchivePart,
-  type Verifiable,
-  type VerifiedSlice,
-} from '@raftmq/broker-store';
+  Cached,
+  errorText,
+  MqError,
+  type CancelTimer,
+  type Clock,
+  type Logger,
+} from '@raftmq/base';
+import { type ArchiveBucket, type ArchiveFileInfo, type ArchivePart } from '@raftmq/broker-store';
 import { type ArchiveTable } from '../../state/tables/archive-table.js';
 import {
   BucketCalls,
   BucketTimeout,
+  markerOf,
   ObjectMissing,
   objectOf,
   PARTS,
   pathIn,
+  pathOf,
+  type StoredObject,
 } from './bucket-calls.js';
+import { ReadSlots } from './read-slots.js';
 
 const LIMITS = {
   timeoutMs: 5_000,
-  maxReads: 16,
+  /** One object gets a quarter of these two. */
+  maxReads: 32,
   maxWaitingReads: 1_024,
   /** The interval of the checks while something fails. */
   retryMs: 2_000,
@@ -27,6 +33,9 @@ const LIMITS = {
 };
 /** The access check makes four requests, and may have to obtain credentials. It gets 8 s more. */
 const ACCESS_COST_BYTES = 2 * 1024 ** 2;
+/** After a failed read, the bucket gets this share of `timeoutMs` to show that it responds. */
+const PROBE_TIMEOUT_SHARE = 1 / 5;
+const RETRIES_PER_CHECK = 8;
 
 export interface RemoteArchiveOptions {
   readonly bucket: ArchiveBucket;
@@ -39,36 +48,36 @@ export interface RemoteArchiveOptions {
   readonly limits?: Partial<typeof LIMITS>;
 }
 
-interface Block {
+interface Read extends StoredObject {
   readonly at: number;
   readonly sizeBytes: number;
-  readonly checksum: number;
-}
-
-interface StoredPart {
-  readonly file: ArchiveFileInfo;
-  readonly part: ArchivePart;
-  readonly damaged?: Block;
 }
 
 /**
  * One replica's access to the archive files in S3. It reads from the locations in the catalog,
- * whatever `archiveBucket` is now. After a timeout, reads from that bucket fail at once until a
- * background check gets a response.
+ * whatever `archiveBucket` is now. After a timeout, reads of that object fail at once until a
+ * background check gets a response. If the bucket does not respond to a probe either, all reads do.
  */
-export class RemoteArchive implements Verifiable {
+export class RemoteArchive {
   readonly counts = { reads: 0, readBytes: 0, failedReads: 0 };
   /** Why this replica cannot write to `archiveBucket`; undefined before the first check. */
   accessError: string | null | undefined;
+  /** Called when the bucket responds that an object does not exist, or is too short. */
+  onMissing: (file: ArchiveFileInfo, part: ArchivePart) => void = () => undefined;
   readonly #options: RemoteArchiveOptions;
   readonly #limits: typeof LIMITS;
   readonly #calls: BucketCalls;
-  /** The last read, if it failed, by bucket name. */
-  readonly #failures = new Map<string, StoredPart & { readonly error: unknown }>();
-  /** By object; the least recently checked is first. */
-  readonly #missing = new Map<string, StoredPart>();
-  readonly #waiting: (() => void)[] = [];
-  #reading = 0;
+  readonly #probes: BucketCalls;
+  readonly #slots: ReadSlots;
+  /** The last read of each listed object, if it failed. By path, the least recently tried first. */
+  readonly #failures = new Map<string, Read & { readonly error: unknown }>();
+  /** The last probe of each bucket, if it failed. By bucket name. */
+  readonly #outages = new Map<
+    string,
+    { readonly file: ArchiveFileInfo; readonly error: unknown }
+  >();
+  readonly #probing = new Set<string>();
+  readonly #newest = new Cached<ReadonlyMap<string, ArchiveFileInfo>>();
   #nextReadCheckMs = -Infinity;
   #nextAccessCheckMs = -Infinity;
   #cancel: CancelTimer | null = null;
@@ -77,21 +86,25 @@ export class RemoteArchive implements Verifiable {
     this.#options = options;
     this.#limits = { ...LIMITS, ...options.limits };
     this.#calls = new BucketCalls(options.clock, this.#limits.timeoutMs);
+    this.#probes = new BucketCalls(options.clock, this.#limits.timeoutMs * PROBE_TIMEOUT_SHARE);
+    this.#slots = new ReadSlots(this.#limits);
   }
 
   /** Why reads fail, or null. */
   get readError(): string | null {
-    for (const { error } of this.#failures.values()) return errorText(error);
+    for (const known of [this.#failures, this.#outages])
+      for (const { error } of known.values()) return errorText(error);
     return null;
   }
 
-  /** The objects of listed files that were not found, or are damaged. */
-  get missing(): string[] {
-    return [...this.#missing].flatMap(([path, { file }]) => (this.#isListed(file) ? [path] : []));
+  /** Whether the last read of the object failed. It is repeated in the background. */
+  hasFailed(object: StoredObject): boolean {
+    return this.#failures.has(pathOf(object));
   }
 
-  isMissing({ location }: ArchiveFileInfo, part: ArchivePart): boolean {
-    return this.#missing.size > 0 && this.#missing.has(objectOf(location, part));
+  /** Whether the bucket of a file fails as a whole. */
+  hasOutage(file: ArchiveFileInfo): boolean {
+    return this.#outages.has(bucketOf(file));
   }
 
   start(): void {
@@ -104,6 +117,7 @@ export class RemoteArchive implements Verifiable {
   close(): void {
     this.#cancel?.();
     this.#calls.close();
+    this.#probes.close();
   }
 
   /** Repeats the access check soon. */
@@ -120,7 +134,7 @@ export class RemoteArchive implements Verifiable {
   ): Promise<Buffer> => {
     this.counts.reads++;
     try {
-      const bytes = await this.#readInTurn({ file, part }, at, sizeBytes);
+      const bytes = await this.#readInTurn({ file, part, at, sizeBytes });
       if (bytes === null)
         throw new ObjectMissing(
           'ARCHIVE_UNAVAILABLE',
@@ -138,104 +152,114 @@ export class RemoteArchive implements Verifiable {
     }
   };
 
-  /** For `ArchiveFiles.onRemoteDamage`. The object counts as missing until the block is intact. */
-  readonly noteDamage = (file: ArchiveFileInfo, damaged: Block): void => {
-    const path = objectOf(file.location, 'data');
-    if (!this.#missing.has(path))
-      this.#options.logger.error({ path }, 'an object of the archive is damaged in S3');
-    this.#missing.set(path, { file, part: 'data', damaged });
-  };
-
-  /** Checks that both objects of one file exist with their full size. The cursor is a position. */
-  async verify(cursor: string): Promise<VerifiedSlice> {
-    const file = this.#files().find(({ fromPosition }) => fromPosition >= Number(cursor));
-    if (file === undefined) return { next: null, sizeBytes: 0, damaged: 0 };
-    let damaged = 0;
-    for (const part of PARTS)
-      if ((await this.#readInTurn({ file, part }, file[part].sizeBytes - 1, 1)) === null) damaged++;
-    return { next: String(file.endPosition), sizeBytes: PARTS.length, damaged };
+  /** Whether the bucket has the other part of a file, its newest file, or the operator's marker. */
+  async findsOtherObject({ file }: StoredObject): Promise<boolean> {
+    const { location } = this.#newestFiles().get(bucketOf(file)) ?? file;
+    const paths = PARTS.flatMap((part) => [
+      objectOf(file.location, part),
+      objectOf(location, part),
+    ]);
+    for (const path of new Set([...paths, markerOf(file.location)]))
+      if ((await this.#get(this.#calls, path, 0, 1).catch(() => null)) !== null) return true;
+    return false;
   }
 
-  #files(): ArchiveFileInfo[] {
-    return this.#options.table().catalog.files.filter(({ location }) => location !== '');
+  /** By bucket name. */
+  #newestFiles(): ReadonlyMap<string, ArchiveFileInfo> {
+    const { catalog } = this.#options.table();
+    return this.#newest.get([catalog], () => {
+      const uploaded = catalog.files.filter(({ location }) => location !== '');
+      return new Map(uploaded.map((file) => [bucketOf(file), file]));
+    });
   }
 
-  #isListed({ name, location }: ArchiveFileInfo): boolean {
-    return this.#options.table().file(name)?.location === location;
-  }
-
-  async #readInTurn(stored: StoredPart, at: number, sizeBytes: number): Promise<Buffer | null> {
-    const { maxReads, maxWaitingReads } = this.#limits;
+  #readInTurn(read: Read): Promise<Buffer | null> {
+    const path = pathOf(read);
     const failAfterTimeout = (): void => {
-      const error = this.#failures.get(bucketOf(stored.file))?.error;
-      if (error instanceof BucketTimeout) throw error;
+      for (const failure of [this.#outages.get(bucketOf(read.file)), this.#failures.get(path)])
+        if (failure?.error instanceof BucketTimeout) throw failure.error;
     };
     failAfterTimeout();
-    if (this.#waiting.length >= maxWaitingReads)
-      throw new Error(`${maxWaitingReads} reads are already waiting. Try again.`);
-    if (this.#reading < maxReads) this.#reading++;
-    else await new Promise<void>((resolve) => this.#waiting.push(resolve));
-    try {
+    return this.#slots.run(path, () => {
       failAfterTimeout();
-      return await this.#request(stored, at, sizeBytes);
-    } finally {
-      const next = this.#waiting.shift();
-      if (next === undefined) this.#reading--;
-      else next();
-    }
+      return this.#request(read);
+    });
   }
 
-  async #request(
-    { file, part }: StoredPart,
+  async #get(
+    calls: BucketCalls,
+    path: string,
     at: number,
     sizeBytes: number,
   ): Promise<Buffer | null> {
-    const { bucket, logger } = this.#options;
-    const [path, name] = [objectOf(file.location, part), bucketOf(file)];
+    const { bucket } = this.#options;
+    const bytes = await calls.run(path, sizeBytes, (signal) =>
+      bucket.read(path, at, sizeBytes, signal),
+    );
+    return bytes?.length === sizeBytes ? bytes : null;
+  }
+
+  async #request(read: Read): Promise<Buffer | null> {
+    const { file, part, at, sizeBytes } = read;
+    const path = pathOf(read);
     try {
-      const bytes = await this.#calls.run(path, sizeBytes, (signal) =>
-        bucket.read(path, at, sizeBytes, signal),
-      );
-      if (this.#failures.delete(name)) logger.info({ bucket: name }, 'reads from S3 work again');
-      if (bytes === null && !this.#missing.has(path)) {
-        logger.error({ path }, 'an object of the archive is missing in S3');
-        this.#missing.set(path, { file, part });
-      }
+      const bytes = await this.#get(this.#calls, path, at, sizeBytes);
+      this.#failures.delete(path);
+      this.#endOutage(bucketOf(file));
+      if (bytes === null) this.onMissing(file, part);
       return bytes;
     } catch (error) {
-      if (!this.#failures.has(name) && !this.#calls.isClosed)
-        logger.warn({ error: errorText(error) }, 'a read from S3 failed');
-      this.#failures.set(name, { file, part, error });
+      if (this.#failures.size === 0 && !this.#calls.isClosed)
+        this.#options.logger.warn({ error: errorText(error) }, 'a read from S3 failed');
+      this.#failures.delete(path);
+      this.#failures.set(path, { ...read, error });
+      if (!this.hasOutage(file)) void this.#probe(file, this.#probes);
       throw error;
     }
   }
 
-  /** Reads the damaged block, or else the last byte. */
-  async #isIntact(one: StoredPart): Promise<boolean> {
-    const { file, part, damaged } = one;
-    const { at, sizeBytes } = damaged ?? { at: file[part].sizeBytes - 1, sizeBytes: 1 };
-    const bytes = await this.#request(one, at, sizeBytes).catch(() => null);
-    return bytes !== null && (damaged === undefined || crc32(bytes) === damaged.checksum);
+  /** Tells an outage from a fault of single objects. That an object is absent is also a response. */
+  async #probe(file: ArchiveFileInfo, calls: BucketCalls): Promise<void> {
+    const name = bucketOf(file);
+    if (this.#probing.has(name)) return;
+    this.#probing.add(name);
+    try {
+      await this.#get(calls, markerOf(file.location), 0, 1);
+      this.#endOutage(name);
+    } catch (error) {
+      this.#outages.set(name, { file, error });
+    } finally {
+      this.#probing.delete(name);
+    }
   }
 
-  /** Repeats the failed reads, and regularly reads from the newest file in each bucket. */
+  #endOutage(name: string): void {
+    if (!this.#outages.delete(name)) return;
+    this.#options.logger.info({ bucket: name }, 'reads from S3 work again');
+    for (const [path, { file }] of this.#failures)
+      if (bucketOf(file) === name) this.#failures.delete(path);
+  }
+
+  /** Repeats failed requests, and regularly reads from the newest file in each bucket. */
   async #checkReads(): Promise<void> {
-    for (const known of [this.#failures, this.#missing])
-      for (const [key, { file }] of known) if (!this.#isListed(file)) known.delete(key);
-    const due = new Map<string, StoredPart>();
-    const nowMs = this.#options.clock.monotonicMs();
-    if (nowMs >= this.#nextReadCheckMs) {
-      for (const file of this.#files()) due.set(bucketOf(file), { file, part: 'data' });
-      if (due.size > 0) this.#nextReadCheckMs = nowMs + this.#limits.readCheckIntervalMs;
+    const { table, clock } = this.#options;
+    const newest = this.#newestFiles();
+    for (const name of this.#outages.keys()) if (!newest.has(name)) this.#outages.delete(name);
+    const due: Read[] = [];
+    for (const [path, read] of this.#failures) {
+      if (table().file(read.file.name)?.location !== read.file.location)
+        this.#failures.delete(path);
+      else if (due.push(read) === RETRIES_PER_CHECK) break;
     }
-    for (const [name, failed] of this.#failures) due.set(name, failed);
-    await Promise.all([...due.values()].map((one) => this.#isIntact(one)));
-    for (const [path, one] of this.#missing) {
-      this.#missing.delete(path);
-      this.#missing.set(path, one);
-      if (!(await this.#isIntact(one))) break;
-      this.#missing.delete(path);
+    if (newest.size > 0 && clock.monotonicMs() >= this.#nextReadCheckMs) {
+      this.#nextReadCheckMs = clock.monotonicMs() + this.#limits.readCheckIntervalMs;
+      for (const file of newest.values())
+        due.push({ file, part: 'data', at: file.data.sizeBytes - 1, sizeBytes: 1 });
     }
+    await Promise.allSettled([
+      ...due.map((read) => this.#request(read)),
+      ...[...this.#outages.values()].map(({ file }) => this.#probe(file, this.#calls)),
+    ]);
   }
 
   async #checkAccess(): Promise<void> {

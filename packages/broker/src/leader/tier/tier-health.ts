@@ -2,18 +2,39 @@ import { counter, formatDuration, gauge, samplesBy, type ProbedMetric } from '@r
 import { finding, type HealthFinding } from '@raftmq/protocol';
 import { type BucketTable } from '../../state/tables/bucket-table.js';
 import { type ArchiveTier } from './archive-tier.js';
+import { type ObjectHealth } from './object-health.js';
 import { type RemoteArchive } from './remote-archive.js';
 
 const BACKLOG_WAIT_MAX_MS = 3_600_000;
 
+interface TierParts {
+  readonly tier: ArchiveTier;
+  readonly remote: RemoteArchive;
+  readonly health: ObjectHealth;
+}
+
 /** Why this replica's requests to S3 fail, or null. */
-function failureOf(tier: ArchiveTier, remote: RemoteArchive): string | null {
-  return remote.readError ?? remote.accessError ?? [...tier.failures.values()][0]?.reason ?? null;
+function failureOf({ tier, remote, health }: TierParts): string | null {
+  const changes = [...tier.failures.values()];
+  return remote.readError ?? remote.accessError ?? health.doubt ?? changes[0]?.reason ?? null;
+}
+
+/** What an operator should know, although nothing is wrong. */
+export function* tierNotices({ foreign }: ArchiveTier): Iterable<HealthFinding> {
+  if (foreign.length === 0) return;
+  const [count, path] = [foreign.length, foreign[0]!.location];
+  yield finding(
+    's3-foreign-objects',
+    { count, path },
+    `archive files that are still read from the backup, or from the objects of the original cluster: ${count}, such as ${path}`,
+    'keep those objects until this note is gone; with archiveBucket set, the leader copies them',
+  );
 }
 
 /** What is wrong with the S3 tier, as one replica sees it. */
-export function* tierFindings(tier: ArchiveTier, remote: RemoteArchive): Iterable<HealthFinding> {
-  const reason = failureOf(tier, remote);
+export function* tierFindings(parts: TierParts): Iterable<HealthFinding> {
+  const { tier, health } = parts;
+  const reason = failureOf(parts);
   if (reason !== null)
     yield finding(
       's3-failing',
@@ -21,13 +42,13 @@ export function* tierFindings(tier: ArchiveTier, remote: RemoteArchive): Iterabl
       `its requests to S3 fail, so uploads or reads of old messages wait (${reason})`,
       'check the S3 server, and the endpoint, credentials and permissions of this replica',
     );
-  const { missing } = remote;
+  const missing = health.damaged;
   if (missing.length > 0)
     yield finding(
       's3-object-missing',
       { count: missing.length, path: missing[0]! },
       `objects of the archive that are missing or damaged in S3: ${missing.length}, such as ${missing[0]}`,
-      'check the endpoint of this replica and the lifecycle rules of the bucket, and put the objects back; if no copy exists, see "raftmq raft accept-loss BROKER_GROUP"',
+      'start all replicas, because a copy on any disk repairs an object; otherwise check the lifecycle rules of the bucket, and put the objects back; if no copy exists, see "raftmq raft accept-loss BROKER_GROUP"',
       true,
     );
   const { files, waitMs } = tier.backlog;
@@ -41,19 +62,16 @@ export function* tierFindings(tier: ArchiveTier, remote: RemoteArchive): Iterabl
   );
 }
 
-export function tierMetrics(
-  tier: ArchiveTier,
-  remote: RemoteArchive,
-  table: BucketTable,
-): ProbedMetric[] {
+export function tierMetrics(parts: TierParts, table: BucketTable): ProbedMetric[] {
+  const { tier, remote, health } = parts;
   return [
     gauge('raftmq_s3_failing', '1 while requests of this replica to S3 fail.', () =>
-      Number(failureOf(tier, remote) !== null),
+      Number(failureOf(parts) !== null),
     ),
     gauge(
       'raftmq_s3_missing_objects',
-      'Objects of the archive that this replica found missing or damaged in S3.',
-      () => remote.missing.length,
+      'Objects of the archive that are recorded as missing or damaged in S3, or that this replica has yet to report.',
+      () => health.damaged.length,
     ),
     gauge(
       'raftmq_s3_upload_backlog_bytes',
@@ -69,6 +87,11 @@ export function tierMetrics(
       'raftmq_s3_obsolete_files',
       'Replaced files and abandoned uploads that wait for their deletion from S3.',
       () => table.obsolete.size,
+    ),
+    gauge(
+      'raftmq_s3_foreign_files',
+      'Archive files that a restored broker group still reads from objects that it does not own.',
+      () => tier.foreign.length,
     ),
     counter(
       'raftmq_s3_uploaded_bytes_total',

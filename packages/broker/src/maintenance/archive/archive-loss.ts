@@ -11,7 +11,7 @@ import { type RaftDriver } from '@raftmq/raft';
 import { type adminProto } from '@raftmq/rpc';
 import { type PeerCalls } from '../../cluster/peers/peer-calls.js';
 import { type Archiver } from '../../leader/archive/archiver.js';
-import { type RemoteArchive } from '../../leader/tier/remote-archive.js';
+import { type ObjectHealth } from '../../leader/tier/object-health.js';
 import { type Tables } from '../../state/tables/tables.js';
 import { type LostFiles } from '../damage/loss-acceptance.js';
 import { refusal } from '../damage/loss-plan.js';
@@ -27,7 +27,7 @@ interface ArchiveLossOptions {
   readonly driver: Pick<RaftDriver, 'status'>;
   readonly copies: Pick<ArchiveCopies, 'lostWithout'>;
   readonly archiver: Pick<Archiver, 'salvage'>;
-  readonly remote: Pick<RemoteArchive, 'isMissing'>;
+  readonly objects: Pick<ObjectHealth, 'confirmLoss'>;
   readonly peers: ArchivePeers;
   readonly calls: Pick<PeerCalls, 'ask'>;
   readonly faults: { readonly lossAccepted: () => void };
@@ -50,8 +50,7 @@ export class ArchiveLoss {
   async find(): Promise<LostFiles> {
     const { settings, archive, driver, copies } = this.#options;
     const lost = await copies.lostWithout(null);
-    const files =
-      lost.files.length > 0 ? lost.files.slice(0, FILES_MAX) : await this.#lostInBucket();
+    const files = lost.files.slice(0, FILES_MAX);
     if (files.length > 0 && lost.silent.length > 0)
       throw refusal(
         `replica ${lost.silent.join(', ')} of ${settings.brokerGroup} does not respond, and may have an intact copy. Start it; if its disk is gone, start it with an empty data directory`,
@@ -60,6 +59,7 @@ export class ArchiveLoss {
       throw refusal(
         `only the leader of ${settings.brokerGroup} can give up archive files: run the command again when "raftmq raft status" shows one`,
       );
+    await this.#options.objects.confirmLoss(files);
     return {
       archiveFiles: files.map(({ name, fromMs, throughMs }) => ({
         name,
@@ -103,30 +103,6 @@ export class ArchiveLoss {
         `partial copies cannot be set aside (${errorText(error)}): check the disk, and run the command again`,
       );
     }
-  }
-
-  /** Only an object that the bucket reports as missing is lost. An outage loses nothing. */
-  async #lostInBucket(): Promise<ArchiveFileInfo[]> {
-    const { settings, archive, state, driver, remote, peers } = this.#options;
-    const { id: ownId, members } = driver.status();
-    const lost: ArchiveFileInfo[] = [];
-    for (const file of state.tables.archive.catalog.files) {
-      const { name } = file;
-      const part = (['data', 'index'] as const).find(
-        (one) => remote.isMissing(file, one) && !archive.holds(name, one),
-      );
-      if (part === undefined) continue;
-      for (const { id } of members)
-        if (
-          id !== ownId &&
-          (await peers.read(id, { name, part, at: 0, bytesMax: 1 }))?.length !== 0
-        )
-          throw refusal(
-            `replica ${id} may have archive file ${name}: run "raftmq raft transfer ${settings.brokerGroup} --to ${id}", so that it uploads the file again`,
-          );
-      if (lost.push(file) === FILES_MAX) break;
-    }
-    return lost;
   }
 
   /** For each queue, one range with its live messages in these files. */

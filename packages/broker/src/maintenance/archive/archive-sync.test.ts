@@ -86,7 +86,14 @@ class FakeLog {
 function start() {
   const [clock, archive, log] = [new ManualClock(), new FakeArchive(), new FakeLog()];
   const table = new ArchiveTable({ changed: () => undefined, dropped: () => undefined });
-  const world = { saves: true, sources: [2], inUse: '', leaderId: 0, fatal: 0 };
+  const world = {
+    saves: true,
+    sources: [2],
+    inUse: '',
+    leaderId: 0,
+    fatal: 0,
+    verifyObject: async () => true,
+  };
   const gaps = new Map<number, PositionRange[]>();
   const fileGaps = new Map<number, PositionRange[]>([[2, []]]);
   const peerOf = (id: number) => ({
@@ -122,6 +129,7 @@ function start() {
       gaps: async (id: number, filesOnly = false) => (filesOnly ? fileGaps : gaps).get(id) ?? null,
     },
     isInUse: (name: string) => name === world.inUse,
+    verifyObject: () => world.verifyObject(),
     onFatal: () => world.fatal++,
   };
   const sync = new ArchiveSync(options as unknown as ArchiveSyncOptions);
@@ -294,16 +302,51 @@ test('a leader that has lost the start of its log reports that, and hands over',
   ]);
 });
 
+const LOCATION = 's3://bucket/owner/a';
+
+function startWithBucket() {
+  const all = start();
+  const table = all.state.tables.archive;
+  table.bucket.startUpload('owner', '', 0);
+  all.archive.readRemote = async () => CONTENT;
+  return { ...all, table };
+}
+
 test('a hanging bucket keeps the uploaded data, and delays nothing else', async () => {
-  const { archive, list, after } = start();
-  let respond = (_: Buffer): void => undefined;
-  archive.readRemote = () => new Promise((resolve) => (respond = resolve));
-  list(archive.add(fileOf('a', 0, 100, 's3://bucket/a')));
+  const { archive, world, list, after } = startWithBucket();
+  let respond = (_: boolean): void => undefined;
+  world.verifyObject = () => new Promise((resolve) => (respond = resolve));
+  list(archive.add(fileOf('a', 0, 100, LOCATION)));
   await after();
   list(fileOf('b', 100, 200));
   expect([await after(), archive.holds('a', 'data')]).toEqual(['200 a b', true]);
-  respond(CONTENT);
+  respond(true);
   expect([await after(), archive.holds('a', 'data')]).toEqual(['200 a b', false]);
+});
+
+test.each(['fails its verification', 'is foreign', 'is recorded as damaged meanwhile'])(
+  'uploaded data is kept if the object %s',
+  async (fault) => {
+    const { archive, world, table, list, after } = startWithBucket();
+    const file = fileOf('a', 0, 100, fault === 'is foreign' ? 's3://bucket/other/a' : LOCATION);
+    world.sources = [];
+    archive.receive = async () => undefined;
+    world.verifyObject = async () => {
+      if (fault.includes('recorded')) table.markObject(file, 'data', true);
+      return !fault.includes('fails');
+    };
+    list(archive.add(file));
+    expect([await after(), archive.holds('a', 'data')]).toEqual(['100 a', true]);
+  },
+);
+
+test('the data of a damaged object is fetched from another replica', async () => {
+  const { archive, table, list, after } = startWithBucket();
+  list(archive.add(fileOf('a', 0, 100, LOCATION)));
+  expect([await after(), archive.holds('a', 'data')]).toEqual(['100 a', false]);
+  table.markObject(table.file('a')!, 'data', true);
+  await after();
+  expect(archive.holds('a', 'data')).toBe(true);
 });
 
 test('a leader that lacks a file finds the replica with the only copy', async () => {

@@ -8,6 +8,7 @@
 
 import { errorText, LogRateLimiter } from '@raftmq/base';
 import {
+  isInBucket,
   type ArchiveCatalog,
   type ArchiveFileInfo,
   type ArchivePart,
@@ -143,18 +144,20 @@ export class Cleaner {
   }
 
   /**
-   * Keeps the data if this replica cannot read the object, as with wrong credentials. A restored
-   * catalog has the locations of the original until the replica has caught up with a leader.
+   * This replica verifies the object itself, directly before the deletion: the object may have changed
+   * since its upload, and this may be the last copy. A restored catalog seems to own the locations of
+   * the original until the replica has caught up with a leader.
    */
   async #deleteUploaded(file: ArchiveFileInfo): Promise<void> {
-    const { archive, state } = this.#context;
-    const isCurrent = (): boolean =>
-      this.#areOldProposalsDecided() && state.tables.archive.file(file.name) === file;
-    if (!isCurrent()) return;
-    const lastByte = await archive.readRemote!(file, 'data', file.data.sizeBytes - 1, 1).catch(
-      () => null,
-    );
-    if (lastByte !== null && isCurrent()) await this.#remove(file.name, 'data');
+    const { state, verifyObject } = this.#context;
+    const mayDelete = (): boolean =>
+      isInBucket(file) &&
+      state.tables.archive.bucket.owns(file.location) &&
+      state.tables.archive.file(file.name) === file &&
+      this.#areOldProposalsDecided() &&
+      !this.#isRetained(file.name);
+    if (mayDelete() && (await verifyObject(file)) && mayDelete())
+      await this.#remove(file.name, 'data');
   }
 
   #hasData({ name }: ArchiveFileInfo): boolean {
@@ -228,14 +231,14 @@ export class Cleaner {
     return leaderId !== null && appliedIndex <= log.lastIndex && log.termAt(appliedIndex) === term;
   }
 
+  #isRetained(name: string): boolean {
+    const isHeldBack = this.#currentHolds().some(({ files }) => files.has(name));
+    return this.#isClosed || this.#context.isInUse(name) || isHeldBack;
+  }
+
   async #remove(name: string, part?: ArchivePart): Promise<void> {
-    const { archive, isInUse, clock, logger } = this.#context;
-    if (
-      this.#isClosed ||
-      isInUse(name) ||
-      this.#currentHolds().some(({ files }) => files.has(name))
-    )
-      return;
+    const { archive, clock, logger } = this.#context;
+    if (this.#isRetained(name)) return;
     try {
       await archive.remove(name, part);
     } catch (error) {

@@ -1,5 +1,6 @@
 import { type Clock, type Logger } from '@raftmq/base';
 import {
+  type ArchiveFileInfo,
   type ArchiveFiles,
   type ArchivePart,
   type CommitLog,
@@ -66,6 +67,8 @@ export interface ArchiveSyncOptions {
   readonly disk: Pick<DiskWatermark, 'freeBytes' | 'totalBytes' | 'check'>;
   /** Whether a job or an upload reads or writes this file, or its proposal is undecided. */
   readonly isInUse: (name: string) => boolean;
+  /** Downloads the data object of a file, and tells whether it has the right checksum. Never rejects. */
+  readonly verifyObject: (file: ArchiveFileInfo) => Promise<boolean>;
   /** Called when a damaged file was replaced. */
   readonly onRepaired?: () => void;
   /** Closes the data directory, and opens it again. */

@@ -2,12 +2,19 @@
 
 import { type peerProto, type UnaryHandlers } from '@raftmq/rpc';
 import { type PeerCalls } from '../../cluster/peers/peer-calls.js';
+import {
+  type ObjectHealth,
+  type ObjectHealthOptions,
+  type ObjectState,
+} from '../../leader/tier/object-health.js';
 import { type ArchiveLoss } from './archive-loss.js';
 import { type ArchiveSync } from './archive-sync.js';
 import { type ArchivePeers } from './options.js';
 
 const READ_TIMEOUT_MS = 20_000;
 const GAPS_TIMEOUT_MS = 1_000;
+/** The replica downloads a whole object. */
+const CHECK_TIMEOUT_MS = 60_000;
 
 export function archivePeers(peers: Pick<PeerCalls, 'ask'>): ArchivePeers {
   return {
@@ -18,9 +25,17 @@ export function archivePeers(peers: Pick<PeerCalls, 'ask'>): ArchivePeers {
   };
 }
 
+export function objectChecks(peers: Pick<PeerCalls, 'ask'>): ObjectHealthOptions['ask'] {
+  return async (nodeId, check) => {
+    const response = await peers.ask(nodeId, 'CheckArchiveObject', check, CHECK_TIMEOUT_MS);
+    return (response?.state ?? 'unknown') as ObjectState;
+  };
+}
+
 export function archiveHandlers(loops: {
   sync: ArchiveSync;
   loss: ArchiveLoss;
+  s3: { health: ObjectHealth };
 }): UnaryHandlers<peerProto.Peer> {
   const { sync, loss } = loops;
   return {
@@ -28,6 +43,12 @@ export function archiveHandlers(loops: {
       unary: async (request) => {
         const part = request.part === 'index' ? 'index' : 'data';
         return { content: (await sync.serve({ ...request, part })) ?? Buffer.alloc(0) };
+      },
+    },
+    CheckArchiveObject: {
+      unary: async (request) => {
+        const part = request.part === 'index' ? 'index' : 'data';
+        return { state: await loops.s3.health.serve({ ...request, part }) };
       },
     },
     KeepPartialCopies: { unary: ({ ranges }) => loss.keepPartialCopies(ranges).then(() => ({})) },

@@ -33,6 +33,7 @@ function replicaOf(slices: number, otherSlices = 1) {
   const targetOf = (name: string, count: number): ScrubTarget => ({
     name,
     isRemote: name === 'b',
+    skip: (cursor) => (cursor === '1' && name === 'b' ? '2' : null),
     sizeBytes: () => count * SLICE_BYTES,
     async verify(cursor) {
       const slice = Number(cursor);
@@ -145,6 +146,30 @@ test('an outage of a remote target makes the pass incomplete, and is no damage',
   await replica.clock.advance(10_000);
   const { damage, isIncomplete } = scrub.passes.last!;
   expect([damage, isIncomplete, scrub.unrepaired().get('b')]).toEqual([{}, true, 0]);
+});
+
+test('a large remote target is verified in parts, and does not delay the local ones', async () => {
+  const replica = replicaOf(2, 5);
+  Object.assign(replica.settings, { scrubIntervalMs: MINUTE_MS, maxScrubBytesPerSecond: 10_000 });
+  const first = await replica.start();
+  await replica.clock.advance(5 * MINUTE_MS);
+  await first.close();
+  const scrub = await replica.start();
+  await replica.clock.advance(10 * MINUTE_MS);
+  expect(replica.reads.slice(0, 14).join(' ')).toBe('a0 a1 b0 b1 a0 a1 b2 b3 a0 a1 b4 a0 a1 b0');
+  replica.reads.length = 0;
+  await scrub.request(64 * MIB);
+  await replica.clock.advance(1_000);
+  expect(replica.reads.join(' ')).toBe('a0 a1 b0 b1 b2 b3 b4');
+});
+
+test('an unreadable place of a remote target does not hide the places after it', async () => {
+  const replica = replicaOf(1, 3);
+  replica.failures = { b1: Infinity };
+  const scrub = await replica.start();
+  await scrub.request(64 * MIB);
+  await replica.clock.advance(10_000);
+  expect([replica.reads.at(-1), scrub.passes.last!.isIncomplete]).toEqual(['b2', true]);
 });
 
 describe('the scrub is overdue', () => {

@@ -30,8 +30,13 @@ import { type BrokerSettings } from '../../config/settings.js';
 export interface ScrubTarget extends Verifiable {
   /** Appears in the progress file, in metrics and in the admin API. */
   readonly name: string;
-  /** Whether a failed read is an outage, which makes the pass incomplete but is no damage. */
+  /**
+   * Set for at most one target. A failed read of it is no damage, and only makes the pass incomplete.
+   * If it is large, background passes verify it in parts, so that it does not delay the local targets.
+   */
   readonly isRemote?: boolean;
+  /** The cursor after a place that cannot be read; null skips the rest of the target. */
+  skip?(cursor: string): string | null;
   /** An estimate of the bytes that a pass verifies; 0 if there is none. */
   sizeBytes(): number;
   /** The number of damaged places that wait for their repair, if the store tracks them. */
@@ -74,7 +79,7 @@ export class Scrub {
   #verifiedBytes = 0;
   #failedAttempts = 0;
   /** When the last slice began, in monotonic time, and its size for the rate limit. */
-  #lastSlice = { atMs: -Infinity, sizeBytes: 0 };
+  #lastSlice = { atMs: -Infinity, sizeBytes: 0, hasFailed: false };
   #savedAtMs = -Infinity;
   #isSaved = true;
   #cancel: CancelTimer | null = null;
@@ -135,7 +140,8 @@ export class Scrub {
    */
   async request(bytesPerSecond: number): Promise<void> {
     const { current } = this.#progress;
-    const pass = current !== null && current.requestedBytesPerSecond > 0 ? current : this.#begin();
+    const pass =
+      current !== null && current.requestedBytesPerSecond > 0 ? current : this.#begin(true);
     pass.requestedBytesPerSecond = bytesPerSecond;
     await this.#save();
     this.reschedule();
@@ -223,13 +229,23 @@ export class Scrub {
     return startedAtMs + share * (endMs - startedAtMs);
   }
 
-  #begin(): ScrubPass {
-    const { targets, clock } = this.#options;
+  #begin(isRequested = false): ScrubPass {
+    const { targets, clock, settings } = this.#options;
     this.#failedAttempts = 0;
+    let [localBytes, remoteBytes] = [0, 0];
+    for (const target of targets)
+      if (target.isRemote) remoteBytes += target.sizeBytes();
+      else localBytes += target.sizeBytes();
+    const intervalBytes = (settings.maxScrubBytesPerSecond * settings.scrubIntervalMs) / 1000;
+    const leftBytes = isRequested
+      ? Number.MAX_SAFE_INTEGER
+      : Math.max(localBytes, Math.floor(intervalBytes) - localBytes);
+    const cursor = isRequested ? '' : (this.#progress.remote?.cursor ?? '');
+    this.#progress.remote = { cursor, leftBytes };
     return (this.#progress.current = {
       startedAtMs: clock.wallMs(),
       requestedBytesPerSecond: 0,
-      totalBytes: targets.reduce((total, target) => total + target.sizeBytes(), 0),
+      totalBytes: localBytes + Math.min(remoteBytes, leftBytes),
       verifiedBytes: 0,
       target: targets[0]!.name,
       cursor: '',
@@ -245,10 +261,18 @@ export class Scrub {
     // Another version of RaftMQ, with other targets, has saved this pass.
     if (target === undefined) [target, pass.cursor] = [targets[0]!, ''];
     pass.target = target.name;
-    this.#lastSlice = { atMs: clock.monotonicMs(), sizeBytes: SLICE_BYTES };
+    this.#lastSlice = { atMs: clock.monotonicMs(), sizeBytes: SLICE_BYTES, hasFailed: false };
     this.#isSaved = false;
-    const cursor = await this.#verify(pass, target);
+    const remote = target.isRemote ? this.#progress.remote : undefined;
+    pass.cursor = remote?.cursor ?? pass.cursor;
+    let cursor = await this.#verify(pass, target);
     if (pass !== this.#progress.current) return;
+    if (remote !== undefined) {
+      // After an outage, the next pass continues at the same place.
+      remote.cursor = cursor ?? (this.#lastSlice.hasFailed ? remote.cursor : '');
+      if (!this.#lastSlice.hasFailed) remote.leftBytes -= this.#lastSlice.sizeBytes;
+      if (remote.leftBytes <= 0) cursor = null;
+    }
     pass.cursor = cursor ?? '';
     if (cursor === null) {
       const next = targets[targets.indexOf(target) + 1];
@@ -271,16 +295,17 @@ export class Scrub {
       if (next === null) this.#unreadable.delete(name);
       return next;
     } catch (error) {
+      this.#lastSlice.hasFailed = true;
       if (this.#failedAttempts++ === 0 && !target.isRemote) this.#count(pass, name, 1);
       if (this.#failedAttempts < ATTEMPTS_MAX) return pass.cursor;
       this.#options.logger.error(
         { target: name, error: errorText(error) },
-        'scrub cannot read stored data; skipping the rest of this target',
+        'scrub cannot read stored data; skipping it',
       );
       this.#failedAttempts = 0;
       if (!target.isRemote) this.#unreadable.add(name);
       pass.isIncomplete = true;
-      return null;
+      return target.skip?.(pass.cursor) ?? null;
     }
   }
 

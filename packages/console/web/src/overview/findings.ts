@@ -135,6 +135,10 @@ const PROBLEMS: Texts = {
     'Objects of the archive that are missing or damaged in S3: {{count}}, such as {{path}}.',
     'S3 中有 {{count}} 个归档对象缺失或损坏，例如 {{path}}。',
   ],
+  's3-foreign-objects': [
+    'Archive files that are still read from the backup, or from the objects of the original cluster: {{count}}, such as {{path}}.',
+    '仍有 {{count}} 个归档文件从备份或原集群的对象中读取，例如 {{path}}。',
+  ],
   's3-backlog': [
     'Archive files that wait for their upload to S3: {{count}}, the first for {{age}}.',
     '{{count}} 个归档文件正在等待上传到 S3，最早的已等待 {{age}}。',
@@ -378,8 +382,12 @@ const REMEDIES: Texts = {
     '请检查 S3 服务，以及该副本的端点、凭证和权限。',
   ],
   's3-object-missing': [
-    'Check the endpoint of this replica and the lifecycle rules of the bucket, and put the objects back. If no copy exists, see “raftmq raft accept-loss {{brokerGroup}}”.',
-    '请检查该副本的端点和存储桶的生命周期规则，并恢复这些对象。如果没有任何拷贝，请参阅“raftmq raft accept-loss {{brokerGroup}}”。',
+    'Start all replicas, because a copy on any disk repairs an object. Otherwise, check the lifecycle rules of the bucket, and put the objects back. If no copy exists, see “raftmq raft accept-loss {{brokerGroup}}”.',
+    '请启动所有副本，任何磁盘上的拷贝都能修复对象。否则，请检查存储桶的生命周期规则，并恢复这些对象。如果没有任何拷贝，请参阅“raftmq raft accept-loss {{brokerGroup}}”。',
+  ],
+  's3-foreign-objects': [
+    'Keep those objects until this note is gone. With archiveBucket set, the leader copies them.',
+    '在此提示消失之前，请保留这些对象。设置 archiveBucket 后，Leader 会复制它们。',
   ],
   's3-backlog': [
     'If the number does not fall, check the bandwidth to S3, and watch the disk space.',

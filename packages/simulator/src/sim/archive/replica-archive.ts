@@ -4,12 +4,15 @@ import {
   writeArchiveFile,
   type ArchiveFileInfo,
   type ArchiveJob,
+  type Verifiable,
 } from '@raftmq/broker-store';
 import {
   Archiver,
   ArchiveSync,
   ArchiveTier,
+  BucketScrub,
   NextOffsets,
+  ObjectHealth,
   PairChanges,
   type PairChangesOptions,
   RecordsProposer,
@@ -59,7 +62,9 @@ export class ReplicaArchive implements OpenedArchive {
   /** These exist once the driver does. */
   archiver!: Archiver;
   sync!: ArchiveSync;
+  health!: ObjectHealth;
   #remote!: RemoteArchive;
+  #bucketScrub!: BucketScrub;
   #tier!: ArchiveTier;
   #proposer!: RecordsProposer;
   readonly #site: ArchiveSite;
@@ -107,17 +112,19 @@ export class ReplicaArchive implements OpenedArchive {
       bucket: bucket.attach(node),
       settings: setup.settings,
       table: () => tables.archive,
+      status: () => node.driver!.status(),
+      propose: (command: Command) => this.#proposer.command(command),
       isDiskShort: () => this.#site.nodes().some((one) => freeBytes(one) < DISK_BYTES),
     };
     this.#proposer = new RecordsProposer(proposer, new NextOffsets(tables), tables);
     this.#remote = new RemoteArchive({ ...shared, replicaId: `n${node.id}`, limits: setup.remote });
-    this.store.readRemote = this.#remote.read;
+    this.#attachHealth({ ...shared, remote: this.#remote });
     this.#tier = new ArchiveTier({
       ...shared,
       remote: this.#remote,
+      health: this.health,
       files: this.store,
       role: () => state.role,
-      propose: (command) => this.#proposer.command(command),
       newId: () => random.integer(0, 2 ** 30).toString(36),
       limits: setup.tier,
     });
@@ -133,13 +140,35 @@ export class ReplicaArchive implements OpenedArchive {
     tables.archive.watchers.add(() => void this.#after('apply', 0));
   }
 
+  #attachHealth(shared: Omit<ConstructorParameters<typeof ObjectHealth>[0], 'ask'>): void {
+    const { setup, unitMs } = this.#site;
+    const health = (this.health = new ObjectHealth({
+      ...shared,
+      ask: async (id, check) =>
+        (await this.#call(id, (peer) => peer.health.serve(check))) ?? 'unknown',
+      limits: { retryMs: unitMs, chunkBytes: setup.tier.chunkBytes },
+    }));
+    this.#bucketScrub = new BucketScrub({ ...shared, health });
+    this.store.readRemote = this.#remote.read;
+    this.store.onRemoteDamage = (file): void => health.suspect(file, 'data');
+  }
+
   start(): void {
-    for (const loop of [this.#remote, this.#tier, this.archiver, this.sync]) loop.start();
-    this.#scrub('');
+    for (const loop of [this.#remote, this.health, this.#tier, this.archiver, this.sync])
+      loop.start();
+    this.#scrub(this.store);
+    const bucket = this.#bucketScrub;
+    this.#scrub({
+      verify: (cursor, bytesMax) =>
+        bucket
+          .verify(cursor, bytesMax)
+          .catch(() => ({ next: bucket.skip(cursor), sizeBytes: 0, damaged: 0 })),
+    });
   }
 
   stop(): void {
     this.#tier.close();
+    this.health.close();
     this.#remote.close();
     this.#stopped = Promise.all([this.archiver.close(), this.sync.close()]);
   }
@@ -161,7 +190,7 @@ export class ReplicaArchive implements OpenedArchive {
 
   /** The objects that the replica reports as missing or damaged. */
   damagedObjects(): readonly string[] {
-    return this.#remote.missing;
+    return this.health.damaged;
   }
 
   /** The location of the file with this position in the replica's catalog; '' if it has none. */
@@ -235,6 +264,7 @@ export class ReplicaArchive implements OpenedArchive {
       peers: this.#peers(),
       disk,
       isInUse: (name) => this.archiver.isInUse(name),
+      verifyObject: this.health.verifyData,
       reopen: () => this.#parts.context.restart('stop'),
       limits: setup.sync,
     } satisfies Partial<ArchiveSyncOptions>;
@@ -323,11 +353,11 @@ export class ReplicaArchive implements OpenedArchive {
     });
   }
 
-  #scrub(cursor: string): void {
+  #scrub(target: Verifiable, cursor = ''): void {
     const { clock, onFatal } = this.#parts.context;
     clock.setTimer(this.#site.unitMs * (cursor === '' ? 4 : 0.1), () => {
       if (this.#stopped !== null) return;
-      this.store.verify(cursor, 65_536).then(({ next }) => this.#scrub(next ?? ''), onFatal);
+      target.verify(cursor, 65_536).then(({ next }) => this.#scrub(target, next ?? ''), onFatal);
     });
   }
 }
