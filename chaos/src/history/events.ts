@@ -135,7 +135,7 @@ interface Blackout extends Span {
 
 /** The test runner itself was suspended. All rules still apply, but nearby gaps are not counted. */
 interface Stall extends Span {
-  readonly op: 'standstill';
+  readonly op: 'suspended';
 }
 
 export interface NodeState {

@@ -64,7 +64,7 @@ export function summarize(
 ): Summary {
   const { target, clients, workloads } = plan;
   const { fromMs, toMs } = spanOf(events);
-  const stalls = only(events, 'standstill');
+  const stalls = only(events, 'suspended');
   const effective = only(events, 'fault').filter((fault) => fault.struck);
   const struck = effective.filter(
     (fault) =>

@@ -383,7 +383,7 @@ export class TestRun {
       const fromMs = nowMs();
       await sleep(WATCH_EVERY_MS);
       const toMs = nowMs();
-      if (toMs - fromMs > STALL_MS_MIN) this.#env.history.add({ op: 'standstill', fromMs, toMs });
+      if (toMs - fromMs > STALL_MS_MIN) this.#env.history.add({ op: 'suspended', fromMs, toMs });
     }
   }
 

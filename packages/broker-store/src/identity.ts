@@ -1,6 +1,5 @@
 import { randomBytes } from 'node:crypto';
 import { checkFormatVersion, crc32, FORMAT_VERSION_MIN, MqError, type Disk } from '@raftmq/base';
-import { checkSnapshotFormat } from './install/stored-format.js';
 import { readText, writeText } from './text-files.js';
 
 const FILE_NAME = 'identity.json';
@@ -49,20 +48,14 @@ export async function readIdentity(
 }
 
 /**
- * Checks the format version of a data directory, without writing to it. A restored directory has no
- * identity before its first start, so its staged snapshot decides.
- * @throws MqError VERSION_UNSUPPORTED, and like {@link readIdentity}
+ * Whether `<data>/identity.json` exists.
+ * @throws MqError VERSION_UNSUPPORTED; DATA_DIRECTORY_MISMATCH if the file is corrupted
  */
-export async function requireSupportedData(disk: Disk, dataDirectory: string): Promise<void> {
+export async function hasSupportedIdentity(disk: Disk, dataDirectory: string): Promise<boolean> {
   const path = `${dataDirectory}/${FILE_NAME}`;
-  if (await disk.exists(path)) {
-    decodeIdentity(path, await readText(disk, path));
-    return;
-  }
-  const snapshot = `${dataDirectory}/install/received`;
-  if (!(await disk.exists(snapshot))) return;
-  const file = await disk.open(snapshot, { create: false });
-  await checkSnapshotFormat(snapshot, file).finally(() => file.close());
+  if (!(await disk.exists(path))) return false;
+  decodeIdentity(path, await readText(disk, path));
+  return true;
 }
 
 /**

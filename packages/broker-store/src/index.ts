@@ -123,4 +123,4 @@ export {
 export { markedNameConflict, markNameConflict, NAME_CONFLICT_FILE_NAME } from './name-conflict.js';
 export { type SegmentRange } from './commitlog/segment-list.js';
 export { TermHash } from './messageindex/term-hash.js';
-export { requireSupportedData } from './identity.js';
+export { requireSupportedData } from './install/stored-format.js';

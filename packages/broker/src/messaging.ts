@@ -526,7 +526,7 @@ export interface ReceiptMessaging {
   ): Promise<void>;
 }
 
-export type TransactionState = 'pending' | 'parked' | 'committed' | 'rolled-back' | 'discarded';
+export type TransactionState = 'pending' | 'parked' | 'committed' | 'rolled-back';
 
 /** A transaction as operators see it. */
 export interface TransactionStatus {

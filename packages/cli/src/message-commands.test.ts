@@ -148,6 +148,7 @@ describe('message trace', () => {
     fake.traces = [
       {
         message: { ...message, body: Buffer.alloc(0), bodyComplete: false },
+        committedOffsets: [],
         events: [
           { ...event, what: 'DELIVERED', timestamp, clientId: 'c1', invisibleMs: 500 },
           { ...event, what: 'INVISIBLE_CHANGED', timestamp, leaseId: 8, invisibleMs: 1_000 },
@@ -184,7 +185,7 @@ test.each([
 ])('%s fails after an incomplete search, and claims no absence', async (line, messages) => {
   const gaps = { missingBytes: 9, missing: [] };
   fake.found = { messages, more: false, ...gaps };
-  fake.traces = [{ message, events: [], groups: [], complete: true, ...gaps }];
+  fake.traces = [{ message, events: [], groups: [], committedOffsets: [], complete: true, ...gaps }];
   const { code, notes } = await run(line);
   expect(code).toBe(1);
   expect(notes).toContain('9 bytes of the log could not be searched');

@@ -91,7 +91,7 @@ async function manyMembers(context: RowContext) {
 async function largeFrame(context: RowContext) {
   const { name } = context;
   clients.push(await joinGroups(context, name, [name]));
-  const [client] = (await ask(context, 'FindClassicClients', { kind: 'client', name })).clients;
+  const [client] = (await ask(context, 'FindRemotingClients', { kind: 'client', name })).clients;
   assert(client !== undefined, 'the client is registered');
   const frame = encodeFrame({ code: requestCode.CONSUME_MESSAGE_DIRECTLY, body: BODY });
   return { connectionId: client.connectionId, frame, timeoutMs: TIMEOUT_MS };
@@ -164,9 +164,9 @@ export const PEER_ROWS: Rows = {
     (context) => connect(context, clientType.PUSH_CONSUMER),
     ({ members }) => members.length > 0,
   ),
-  ...row('HandCommand', largeCommand, ({ written }) => written),
+  ...row('SendClientCommand', largeCommand, ({ written }) => written),
   ...row('AskClient', largeCommand, ({ error }) => error === ''),
-  ...row('AskClassicClient', largeFrame, ({ frame }) => frame.length > 0),
+  ...row('AskRemotingClient', largeFrame, ({ frame }) => frame.length > 0),
   ...row('ClientsLost', ({ name }) => ({ clientIds: listOf(100_000, (i) => `${name}-${i}`) })),
   ...row('NoteRemotingGroups', ({ name }) => {
     const groups = listOf(20_000, (i) => `${name}-${i}`);
@@ -186,7 +186,7 @@ export const PEER_ROWS: Rows = {
     rows: listOf(501, (i) => ({ subject: `group ${i}`.padEnd(261, 'x'), lag: i })),
   })),
   ...row('ListMembers', manyMembers, ({ members }) => members.length === 100_000, ALONE),
-  ...row('FindClassicClients', manyMembers, (found) => found.clients.length === 100_000, ALONE),
+  ...row('FindRemotingClients', manyMembers, (found) => found.clients.length === 100_000, ALONE),
   ...row(
     'ListPullPositions',
     async (context) => {

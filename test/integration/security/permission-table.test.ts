@@ -148,7 +148,7 @@ const ADMIN_ROWS: Record<string, Row> = {
 
 const PEER_ROWS: Record<string, Row> = {
   FindProducers: 'B',
-  HandCommand: 'B',
+  SendClientCommand: 'B',
   FindMembers: 'B',
   ListMembers: 'B',
   NoteSample: 'B',
@@ -162,10 +162,10 @@ const PEER_ROWS: Record<string, Row> = {
   CheckArchiveObject: 'B',
   KeepPartialCopies: 'B',
   AwaitApplied: 'B',
-  AnswerFrame: 'B',
+  ForwardFrame: 'B',
   ForwardCalls: 'B',
-  FindClassicClients: 'B',
-  AskClassicClient: 'B',
+  FindRemotingClients: 'B',
+  AskRemotingClient: 'B',
   NoteQueueOwner: 'B',
   NoteRemotingGroups: 'B',
   NoteFilters: 'B',

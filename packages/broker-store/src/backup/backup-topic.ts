@@ -54,7 +54,7 @@ interface Unfinished {
 
 type Records = AsyncGenerator<readonly Buffer[], void>;
 const TIMER_PREFIX = 'c/timer/';
-/** The value of a `standing/<broker group>` record after a decommission. */
+/** The value of a `broker-state/<broker group>` record after a decommission. */
 const HAS_LEFT = 2;
 
 /** Reads one topic from a broker group's backup. Yields stored records, a few MiB at a time. */
@@ -190,7 +190,7 @@ export class BackupTopic {
     const value = openMetadataValue(this.#open(row));
     if (value === null) return;
     if (kind === 'broker') this.#brokerGroups.add(name);
-    else if (kind === 'standing' && value.next() === HAS_LEFT) this.#leftGroups.add(name);
+    else if (kind === 'broker-state' && value.next() === HAS_LEFT) this.#leftGroups.add(name);
     else if (kind === 'topic' && name === this.#name) this.#topicGroups = decodeTopicGroups(value);
   }
 

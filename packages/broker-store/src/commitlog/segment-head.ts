@@ -13,14 +13,14 @@ import {
  *   page 0, written when the file is created
  *   offset size field
  *        0    4 magic 0x524d5153 ("RMQS")
- *        4    4 format version: 1, or 2 with the membership fields after the checksum
+ *        4    4 format version: 1
  *        8    8 start: log position of the first entry; equals the file name
  *       16    8 firstIndex: index of the first entry
  *       24    8 prevTerm: term of the previous entry, 0 if there is none
  *       32    8 prevStoreTimestampMs: store timestamp of the previous entry, 0 if there is none
  *       40    4 CRC-32 of the 40 bytes above
  *       44    8 prevMembership: index of the last membership entry before this segment
- *       52    4 size of its payload
+ *       52    4 size of its payload; 0 without such an entry
  *       56    4 CRC-32 of the 12 bytes above and the payload
  *       60      payload
  *
@@ -41,9 +41,6 @@ import {
 export const SEGMENT_HEAD_SIZE_BYTES = 3 * 4096;
 const SEGMENT_MAGIC = 0x524d5153;
 const SEGMENT_FORMAT_VERSION = 1;
-/** Used once the log has a membership entry, so that older versions reject the segment. */
-const WITH_MEMBERSHIP_VERSION = 2;
-const HEADER_SIZE_BYTES = 44;
 const MEMBERSHIP_OFFSET = 60;
 const MARK_MAGIC = 0x524d5144;
 export const MARK_SIZE_BYTES = 56;
@@ -99,33 +96,31 @@ export function fileOffsetOf(start: number, position: number): number {
 export function encodeSegmentHeader(origin: SegmentOrigin): Buffer {
   const page = Buffer.alloc(PAGE_SIZE_BYTES);
   page.writeUInt32BE(SEGMENT_MAGIC, 0);
-  const { prevMembership } = origin;
-  page.writeUInt32BE(prevMembership === null ? SEGMENT_FORMAT_VERSION : WITH_MEMBERSHIP_VERSION, 4);
+  page.writeUInt32BE(SEGMENT_FORMAT_VERSION, 4);
   writeInt64(page, origin.start, 8);
   writeInt64(page, origin.firstIndex, 16);
   writeInt64(page, origin.prevTerm, 24);
   writeInt64(page, origin.prevStoreTimestampMs, 32);
   page.writeUInt32BE(crc32(page.subarray(0, 40)), 40);
-  if (prevMembership !== null) writeMembership(page, prevMembership);
+  writeMembership(page, origin.prevMembership);
   return page;
 }
 
-function writeMembership(page: Buffer, membership: Membership): void {
-  const payload = encodeMembership(membership);
+function writeMembership(page: Buffer, membership: Membership | null): void {
+  const payload = membership === null ? Buffer.alloc(0) : encodeMembership(membership);
   assert(payload.length <= MEMBERSHIP_SIZE_BYTES_MAX, 'the names of the replicas fit into a page');
-  writeInt64(page, membership.index, 44);
+  writeInt64(page, membership?.index ?? 0, 44);
   page.writeUInt32BE(payload.length, 52);
   page.writeUInt32BE(crc32(payload, crc32(page.subarray(44, 56))), 56);
   payload.copy(page, MEMBERSHIP_OFFSET);
 }
 
-/** @returns null if the membership is corrupted */
-function readMembership(page: Buffer): Membership | null {
+/** @returns null if the payload is corrupted */
+function membershipPayload(page: Buffer): Buffer | null {
   const end = MEMBERSHIP_OFFSET + page.readUInt32BE(52);
   if (end > PAGE_SIZE_BYTES || page.length < end) return null;
   const payload = page.subarray(MEMBERSHIP_OFFSET, end);
-  if (page.readUInt32BE(56) !== crc32(payload, crc32(page.subarray(44, 56)))) return null;
-  return decodeMembership(payload, readInt64(page, 44));
+  return page.readUInt32BE(56) === crc32(payload, crc32(page.subarray(44, 56))) ? payload : null;
 }
 
 /**
@@ -133,18 +128,17 @@ function readMembership(page: Buffer): Membership | null {
  * @returns null if the header is invalid; `'newer'` if a newer version wrote it
  */
 export function decodeSegmentHeader(page: Buffer): SegmentOrigin | 'newer' | null {
-  if (page.length < HEADER_SIZE_BYTES || page.readUInt32BE(0) !== SEGMENT_MAGIC) return null;
+  if (page.length < MEMBERSHIP_OFFSET || page.readUInt32BE(0) !== SEGMENT_MAGIC) return null;
   if (page.readUInt32BE(40) !== crc32(page.subarray(0, 40))) return null;
-  const version = page.readUInt32BE(4);
-  if (version !== SEGMENT_FORMAT_VERSION && version !== WITH_MEMBERSHIP_VERSION) return 'newer';
-  const prevMembership = version === WITH_MEMBERSHIP_VERSION ? readMembership(page) : null;
-  if (version === WITH_MEMBERSHIP_VERSION && prevMembership === null) return null;
+  if (page.readUInt32BE(4) !== SEGMENT_FORMAT_VERSION) return 'newer';
+  const payload = membershipPayload(page);
+  if (payload === null) return null;
   return {
     start: readInt64(page, 8),
     firstIndex: readInt64(page, 16),
     prevTerm: readInt64(page, 24),
     prevStoreTimestampMs: readInt64(page, 32),
-    prevMembership,
+    prevMembership: payload.length === 0 ? null : decodeMembership(payload, readInt64(page, 44)),
   };
 }
 

@@ -100,8 +100,7 @@ export function unwrittenEntries(header: Buffer): number {
 }
 
 /**
- * Whether this is a valid header for a file that starts at `fromOffset`. An older format is
- * invalid, so that the file is rebuilt.
+ * Whether this is a valid header for a file that starts at `fromOffset`.
  * @throws MqError VERSION_UNSUPPORTED if a newer version wrote it
  */
 export function isQueueFileHeader(header: Buffer, fromOffset: number): boolean {

@@ -9,10 +9,10 @@ import { type InstalledAt, type KvPair, type LogBase } from '../ports.js';
  *        0    4 sizeBytes of the whole block
  *        4    4 CRC-32 checksum of the rest of the block
  *        8    1 kind: 1 head, 2 rows, 3 end
- *        9      head   format version 1 (value 1, or 2 with a membership);
+ *        9      head   format version 1 (value 1);
  *                      applied index 8, its term 8, its store timestamp 8;
  *                      the log's base: index 8, term 8, end position 8, store timestamp 8;
- *                      in version 2: index 8 and payload of the membership entry at the base
+ *                      index 8 and payload of the membership entry at the base, if any
  *               rows   per row: key size 4, value size 4, key, value
  *               end    number of rows 8
  *
@@ -22,7 +22,6 @@ const blockKind = { head: 1, rows: 2, end: 3 } as const;
 
 export const BLOCK_HEADER_SIZE_BYTES = 9;
 const FORMAT_VERSION = 1;
-const WITH_MEMBERSHIP_VERSION = 2;
 const HEAD_SIZE_BYTES = BLOCK_HEADER_SIZE_BYTES + 57;
 const ROW_HEADER_SIZE_BYTES = 8;
 
@@ -45,7 +44,7 @@ export function encodeHead({ appliedIndex, at, base }: StateHead): Buffer {
   const payload = membership === null ? null : encodeMembership(membership);
   const moreBytes = payload === null ? 0 : 8 + payload.length;
   const block = newBlock(blockKind.head, HEAD_SIZE_BYTES + moreBytes);
-  block[BLOCK_HEADER_SIZE_BYTES] = payload === null ? FORMAT_VERSION : WITH_MEMBERSHIP_VERSION;
+  block[BLOCK_HEADER_SIZE_BYTES] = FORMAT_VERSION;
   let end = writeInt64(block, appliedIndex, BLOCK_HEADER_SIZE_BYTES + 1);
   end = writeInt64(block, at.term, end);
   end = writeInt64(block, at.storeTimestampMs, end);
@@ -101,7 +100,7 @@ export function decodeBlock(block: Buffer): StateBlock {
 
 function readHead(block: Buffer): StateHead {
   const version = block[BLOCK_HEADER_SIZE_BYTES];
-  if (version !== FORMAT_VERSION && version !== WITH_MEMBERSHIP_VERSION)
+  if (version !== FORMAT_VERSION)
     throw newer(`state format ${version}`);
   const numbers: number[] = [];
   for (let at = BLOCK_HEADER_SIZE_BYTES + 1; at < HEAD_SIZE_BYTES; at += 8)
@@ -116,7 +115,7 @@ function readHead(block: Buffer): StateHead {
     number,
   ];
   const membership =
-    version === FORMAT_VERSION
+    block.length === HEAD_SIZE_BYTES
       ? null
       : decodeMembership(block.subarray(HEAD_SIZE_BYTES + 8), readInt64(block, HEAD_SIZE_BYTES));
   return {

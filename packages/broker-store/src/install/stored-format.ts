@@ -1,4 +1,5 @@
-import { checkFormatVersion, type DiskFile } from '@raftmq/base';
+import { checkFormatVersion, type Disk, type DiskFile } from '@raftmq/base';
+import { hasSupportedIdentity } from '../identity.js';
 import { readBlocks } from './snapshot-file.js';
 
 /** The row whose first byte is the format version. Only a state without any data lacks it. */
@@ -17,4 +18,17 @@ export async function checkSnapshotFormat(
     const row = block.kind === 'rows' && block.rows.find(({ key }) => key.equals(VERSION_ROW));
     if (row) return checkFormatVersion(subject, row.value[0]!);
   }
+}
+
+/**
+ * Checks the format version of a data directory, without writing to it. A restored directory has no
+ * identity before its first start, so its staged snapshot decides.
+ * @throws MqError VERSION_UNSUPPORTED; DATA_DIRECTORY_MISMATCH if the identity is corrupted
+ */
+export async function requireSupportedData(disk: Disk, dataDirectory: string): Promise<void> {
+  if (await hasSupportedIdentity(disk, dataDirectory)) return;
+  const snapshot = `${dataDirectory}/install/received`;
+  if (!(await disk.exists(snapshot))) return;
+  const file = await disk.open(snapshot, { create: false });
+  await checkSnapshotFormat(snapshot, file).finally(() => file.close());
 }

@@ -5,24 +5,6 @@ import { type MetadataTable } from '../state/tables/metadata-table.js';
 import { LIVE_SETTINGS, LiveSettings } from './live-settings.js';
 import { brokerSettings } from './settings.js';
 
-/** The record keys that differ from the names of their settings. */
-const STORED_KEYS = {
-  maxAutoCreatedGroups: 'setting/autoCreateGroupsMax',
-  maxOpenMessages: 'setting/openMessagesMax',
-  maxPollers: 'setting/pollersMax',
-  maxPollersPerQueue: 'setting/pollersPerQueueMax',
-  maxLiteTopics: 'setting/liteTopicsMax',
-  maxPendingTransactions: 'setting/transactionPendingMax',
-  maxParkedTransactions: 'setting/transactionParkedMax',
-  maxQueryMessages: 'setting/queryMessagesMax',
-  maxQueryResponseBytes: 'setting/queryAnswerBytesMax',
-  maxTraceScanBytes: 'setting/traceScanBytesMax',
-  maxQueries: 'setting/queriesMax',
-  maxTopics: 'setting/topicsMax',
-};
-const RENAMED = Object.entries(STORED_KEYS) as [keyof typeof STORED_KEYS, string][];
-const nameIn = (key: string): string => key.slice('setting/'.length);
-
 function follow(records: Map<string, Buffer>) {
   const live = new LiveSettings(defaultsOf(brokerSettings), silentLogger);
   let notify: (name: string) => void = () => undefined;
@@ -34,28 +16,22 @@ function follow(records: Map<string, Buffer>) {
   return { live, notify };
 }
 
-test.each(RENAMED)('%s is written as %s', (name, key) => {
-  const { live } = follow(new Map());
-  const text = String(brokerSettings[name].default - 1);
-  expect(live.recordOf(name, text)).toEqual([key, Buffer.from(text)]);
-  expect(() => live.recordOf(nameIn(key), text)).toThrow('no such setting');
-  expect(live.recordOf(name, '')).toEqual([key, null]);
-});
-
-test.each(RENAMED)('%s is read from %s at startup and when it changes', (name, key) => {
+test('a setting is read from its record at startup and when it changes', () => {
+  const name = 'maxTopics';
+  const key = `setting/${name}`;
   const initial = brokerSettings[name].default;
   const records = new Map([[key, Buffer.from(String(initial - 1))]]);
   const { live, notify } = follow(records);
   expect(live.current[name]).toBe(initial - 1);
   expect([...live.list()]).toContainEqual(expect.objectContaining({ name, source: 'cluster' }));
   records.delete(key);
-  notify(nameIn(key));
+  notify(name);
   expect(live.current[name]).toBe(initial);
 });
 
-test('every other live setting is stored under its current name', () => {
+test('every live setting is stored under its name', () => {
   const { live } = follow(new Map());
-  for (const name of LIVE_SETTINGS.filter((one) => !Object.hasOwn(STORED_KEYS, one)))
+  for (const name of LIVE_SETTINGS)
     expect(live.recordOf(name, '')[0]).toBe(`setting/${name}`);
 });
 

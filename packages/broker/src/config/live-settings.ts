@@ -49,9 +49,7 @@ export class LiveSettings {
         );
       }
     };
-    table.watchKind('setting', (storedName) =>
-      take(LIVE_SETTINGS.find((name) => recordKey(name) === `setting/${storedName}`) ?? storedName),
-    );
+    table.watchKind('setting', take);
     for (const name of LIVE_SETTINGS) take(name);
   }
 
@@ -154,22 +152,6 @@ export class LiveSettings {
   }
 }
 
-/** The record keys that differ from the name of their setting. They are stored, so they cannot change. */
-const RECORD_KEYS = new Map<string, string>([
-  ['maxAutoCreatedGroups', 'setting/autoCreateGroupsMax'],
-  ['maxOpenMessages', 'setting/openMessagesMax'],
-  ['maxPollers', 'setting/pollersMax'],
-  ['maxPollersPerQueue', 'setting/pollersPerQueueMax'],
-  ['maxLiteTopics', 'setting/liteTopicsMax'],
-  ['maxPendingTransactions', 'setting/transactionPendingMax'],
-  ['maxParkedTransactions', 'setting/transactionParkedMax'],
-  ['maxQueryMessages', 'setting/queryMessagesMax'],
-  ['maxQueryResponseBytes', 'setting/queryAnswerBytesMax'],
-  ['maxTraceScanBytes', 'setting/traceScanBytesMax'],
-  ['maxQueries', 'setting/queriesMax'],
-  ['maxTopics', 'setting/topicsMax'],
-] satisfies [Name, string][]);
-
 function recordKey(name: string): string {
-  return RECORD_KEYS.get(name) ?? `setting/${name}`;
+  return `setting/${name}`;
 }

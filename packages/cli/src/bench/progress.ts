@@ -61,7 +61,7 @@ export class Progress {
     return elapsedMs;
   }
 
-  /** Samples until the benchmark ends or the request fails, as with a proxy or an older broker. */
+  /** Samples until the benchmark ends or the request fails, as with a proxy. */
   async #watch(): Promise<void> {
     while (!this.#over) {
       const uses = await this.#admin.replicas

@@ -83,7 +83,7 @@ function roleOf({ pairRole }: ReplicaInfo, isLeader: boolean): string {
 export const clusterNodesCommand: Command = {
   positionals: [],
   options: { ...ADMIN_OPTIONS, ...JSON_OPTION },
-  notes: ['LAG is in log entries. A replica that is down or runs an older version shows "-".'],
+  notes: ['LAG is in log entries. A replica that is down shows "-".'],
   run: async ({ options, output }) => {
     const { nodes } = await withAdmin(options, (admin) => admin.cluster.diagnose());
     if (options.flag('json')) return printJson(output, { nodes });

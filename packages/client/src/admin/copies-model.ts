@@ -62,7 +62,7 @@ export interface TopicQueues {
   readonly lastPositions: readonly number[];
   /** The number of pending and parked transactions. */
   readonly openTransactions: number;
-  /** The topic's own limits. Older brokers do not report them. */
+  /** The topic's own limits. */
   readonly retention?: TopicRetention | null;
   /** With `withOffsets`: the consumer groups that read the topic. */
   readonly readers: readonly {

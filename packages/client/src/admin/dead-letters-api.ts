@@ -215,8 +215,7 @@ export class DeadLettersApi {
    * Discards exactly these dead letters: they no longer count as waiting, and cannot be resent. They
    * stay in the dead-letter topic until retention deletes them. If the call throws, some of them may
    * be discarded; you can safely repeat it.
-   * @throws MqError `CONSUMER_GROUP_NOT_FOUND`; `HA_NOT_AVAILABLE` if a broker group is down;
-   *   `PRECONDITION_FAILED` before an upgrade to format version 5 is finalized
+   * @throws MqError `CONSUMER_GROUP_NOT_FOUND`; `HA_NOT_AVAILABLE` if a broker group is down
    */
   async discard(consumerGroup: string, letters: readonly DeadLetterRef[]): Promise<DiscardResult> {
     const failures: DiscardResult['failures'][number][] = [];

@@ -216,7 +216,7 @@ function* ofGroup(replicas: Replicas): Iterable<Finding> {
             'not-examined',
             { error: failure },
             `the health check of the replica failed (${failure})`,
-            'read its log; upgrade it if it runs an older version',
+            'read its log',
           ),
         };
   }

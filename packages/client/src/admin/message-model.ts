@@ -191,8 +191,7 @@ export type TraceEventKind =
   | 'INVISIBLE_CHANGED'
   | 'DEAD_LETTERED'
   | 'COMMITTED'
-  | 'ROLLED_BACK'
-  | 'DISCARDED';
+  | 'ROLLED_BACK';
 
 /** An event in the history of a stored message. */
 export interface TraceEvent {
@@ -232,9 +231,9 @@ export interface MessageTrace {
   }[];
   /**
    * The committed offset of each of `groups` in the message's queue, which is the only record that
-   * pull consumers leave. Older brokers do not report it.
+   * pull consumers leave.
    */
-  readonly committedOffsets?: readonly number[];
+  readonly committedOffsets: readonly number[];
   /** False if a limit was reached, so that the latest events or copies may be missing. */
   readonly complete: boolean;
   /** Bytes of log that were not searched, because their index is being rebuilt or their archive file is unavailable. */

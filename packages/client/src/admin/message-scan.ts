@@ -1,4 +1,3 @@
-import { MqError } from '@raftmq/base';
 import { type adminProto } from '@raftmq/rpc';
 import { type AdminCalls, type AdminRequest } from './admin-calls.js';
 import { decodeCursor, encodeCursor, type Positions } from './cursor.js';
@@ -49,27 +48,13 @@ export async function scan(calls: AdminCalls, options: ScanMessagesOptions): Pro
     // The next page reports those that it examines again.
     const isPassed = ({ queueId: id, queueOffset }: adminProto.SkippedBody): boolean =>
       order === 'newest' ? queueOffset >= offsets[id]! : queueOffset < offsets[id]!;
-    skippedBodies.push(...skippedIn(name, response.progress!, options.body).filter(isPassed));
+    skippedBodies.push(...response.progress!.skipped.filter(isPassed));
     scanned += response.progress!.scanned - returned;
     remaining += response.progress!.remaining + returned;
   }
   if (order === 'tail' && !positions.has(STARTED)) positions.set(STARTED, [Date.now()]);
   const skipped = countSkipped(skippedBodies);
   return { messages: found, cursor: encodeCursor(positions), scanned, skipped, remaining, missing };
-}
-
-/** @throws MqError UNSUPPORTED if the broker ignored the body filter */
-export function skippedIn(
-  brokerGroup: string,
-  progress: adminProto.ScanProgress,
-  bodyFilter = '',
-): readonly adminProto.SkippedBody[] {
-  if (bodyFilter === '') return [];
-  if (progress.bodiesFiltered) return progress.skipped;
-  throw new MqError(
-    'UNSUPPORTED',
-    `${brokerGroup} runs a version that cannot search bodies; upgrade its brokers`,
-  );
 }
 
 /** Counts skipped bodies by their reason. */

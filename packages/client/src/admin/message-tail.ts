@@ -4,7 +4,7 @@ import { noTopic } from '@raftmq/protocol';
 import { type AdminCalls, checkResult } from './admin-calls.js';
 import { byStoreTime, DEFAULT_MAX_BODY_BYTES, foundMessage } from './found-message.js';
 import { type FoundMessage, type SkippedBodies } from './message-model.js';
-import { countSkipped, skippedIn } from './message-scan.js';
+import { countSkipped } from './message-scan.js';
 import { type BrokerGroupInfo } from './model.js';
 import { leaderFirst } from './replica-view.js';
 
@@ -97,7 +97,7 @@ export class MessageTail {
         ...start,
       });
       checkResult(page.result);
-      const skipped = skippedIn(group, page.progress!, body);
+      const { skipped } = page.progress!;
       this.#offsets.set(group, page.nextOffsets);
       this.#hasMore ||= page.nextPosition > 0;
       if (offsets === undefined && last === 0) return [];

@@ -196,11 +196,8 @@ export interface RaftGroupStatus {
   readonly replicas: readonly RaftReplicaStatus[];
 }
 
-/**
- * The state of a transaction. A `parked` transaction is no longer checked. A `discarded` one was
- * dropped by an earlier build, at its limit for parked transactions.
- */
-export type TransactionState = 'pending' | 'parked' | 'committed' | 'rolled-back' | 'discarded';
+/** The state of a transaction. A `parked` transaction is no longer checked. */
+export type TransactionState = 'pending' | 'parked' | 'committed' | 'rolled-back';
 
 /** A transaction on one broker group. */
 export interface TransactionInfo {

@@ -28,7 +28,7 @@ export interface NodeInfo {
   readonly formatVersion: number | null;
   /** The newest format version that the replica supports. */
   readonly formatVersionMax: number | null;
-  /** The version and resource usage; also null if the replica runs an older version. */
+  /** The version and resource usage; also null if its health check failed. */
   readonly facts: NodeFacts | null;
 }
 

@@ -146,16 +146,10 @@ async function* follow(
       if (failure.code === 'UNAUTHORIZED' || failure.code === 'BAD_REQUEST') throw failure;
       // A repair may restart the replica, which then continues its pass.
       if (isLate || !isTransportFailure(error))
-        return yield { ...state, state: 'failed', failure: failureText(failure) };
+        return yield { ...state, state: 'failed', failure: failure.message };
     }
     await sleep(pollMs);
   }
-}
-
-function failureText({ code, message }: MqError): string {
-  return code === 'NOT_IMPLEMENTED'
-    ? 'it runs an older build of RaftMQ, which has no scrub; upgrade it'
-    : message;
 }
 
 function describeEnded(

@@ -6,7 +6,7 @@ import { type MetadataChange } from './model.js';
 export interface SettingValue {
   /** The name of the setting, such as `logLevel`. */
   readonly name: string;
-  /** What the setting does, in English; empty if the brokers are too old to report it. */
+  /** What the setting does, in English. */
   readonly description: string;
   /** The value, as text. */
   readonly value: string;

@@ -123,10 +123,9 @@ export class TopicsApi {
     const { topic, retentionMs, retentionBytes } = shares[0]!.row;
     const tiers = { logBytes: 0, archiveBytes: 0, s3Bytes: 0 };
     for (const { row } of shares) {
-      // An older broker has only the log.
-      tiers.logBytes += row.tiers?.logBytes ?? Math.max(0, row.sizeBytes);
-      tiers.archiveBytes += row.tiers?.archiveBytes ?? 0;
-      tiers.s3Bytes += row.tiers?.s3Bytes ?? 0;
+      tiers.logBytes += row.tiers!.logBytes;
+      tiers.archiveBytes += row.tiers!.archiveBytes;
+      tiers.s3Bytes += row.tiers!.s3Bytes;
     }
     return {
       summary,

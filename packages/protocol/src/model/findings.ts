@@ -93,7 +93,7 @@ type FindingParameters<Code extends FindingCode> = Readonly<
 export interface HealthFinding {
   /** A stable identifier, such as `replica-down`. The troubleshooting guide lists all codes. */
   readonly code: FindingCode;
-  /** The values that `what` and `remedy` mention, by name; empty from older brokers. */
+  /** The values that `what` and `remedy` mention, by name. */
   readonly parameters: Readonly<Record<string, string>>;
   /** Whether client requests fail because of the problem. */
   readonly failing: boolean;

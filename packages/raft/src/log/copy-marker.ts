@@ -5,7 +5,7 @@ const NAME = /^trail-(\d+)$/;
 /**
  * Detects a backup that was copied over a newer data directory. The marker is an empty file,
  * `trail-N`, that is renamed as the replica runs, so such a copy leaves two markers. A directory
- * without a marker is new, or was written by an older version.
+ * without a marker is new.
  */
 export class CopyMarker {
   readonly #disk: Disk;

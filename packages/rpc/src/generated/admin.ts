@@ -965,7 +965,6 @@ export declare namespace adminProto {
   interface ScanProgress {
     /** The messages that this call examined, and those in the range that follow. */ readonly scanned: number;
     readonly remaining: number;
-    /** Whether the request had a body filter. An older broker ignores the filter, and does not set this. */ readonly bodiesFiltered: boolean;
     readonly skipped: readonly SkippedBody[];
   }
   interface ScrubDamage {
@@ -1082,7 +1081,7 @@ export declare namespace adminProto {
     /** Pending or parked. */ readonly openTransactions: number;
     readonly readers: readonly ReaderOffsets[];
     /** With with_offsets: the log position of each queue's newest message; -1 if it has none. */ readonly lastPositions: readonly number[];
-    /** Absent from older brokers. */ readonly retention: TopicLimits | null;
+    /** The topic's own limits. */ readonly retention: TopicLimits | null;
   }
   interface TopicReader { readonly topic: string; readonly group: string; }
   interface TopicStats {
@@ -1116,7 +1115,7 @@ export declare namespace adminProto {
   interface TopicTiers { readonly logBytes: number; readonly archiveBytes: number; readonly s3Bytes: number; }
   interface TraceEvent {
     readonly timestamp: number;
-    /** DELIVERED, ACKED, INVISIBLE_CHANGED, DEAD_LETTERED; COMMITTED, ROLLED_BACK, DISCARDED of a half message. */ readonly what: string;
+    /** DELIVERED, ACKED, INVISIBLE_CHANGED, DEAD_LETTERED; COMMITTED, ROLLED_BACK of a half message. */ readonly what: string;
     readonly group: string;
     /** The client that received the message. */ readonly clientId: string;
     /** The lease that the client presented. */ readonly leaseId: number;
@@ -1140,7 +1139,7 @@ export declare namespace adminProto {
   interface Transaction {
     readonly transactionId: string;
     readonly topic: string;
-    /** pending, parked, committed, rolled-back, discarded (parked, and given up at the limit). */ readonly state: string;
+    /** pending, parked, committed, rolled-back. */ readonly state: string;
     /** Who sent the message. */ readonly clientId: string;
     readonly bodySizeBytes: number;
     /** Times are Unix milliseconds, 0 = none. */ readonly storedAtMs: number;

@@ -117,13 +117,6 @@ export declare namespace peerProto {
     /** Of a remoting member, which holds leases under this name. */ readonly connectionId: string;
   }
   interface GroupTopics { readonly group: string; readonly topics: readonly string[]; }
-  interface HandCommandRequest {
-    readonly clientId: string;
-    /** An encoded apache.rocketmq.v2.TelemetryCommand. */ readonly command: Buffer;
-  }
-  interface HandCommandResponse {
-    /** False when the client has no stream here, or does not read it. */ readonly written: boolean;
-  }
   interface KeepPartialCopiesRequest {
     /** Ascending. */ readonly ranges: readonly ArchiveGap[];
   }
@@ -201,7 +194,7 @@ export declare namespace peerProto {
   /** Calls between the replicas of one broker group outside Raft, on their gRPC ports. They are not forwarded: each call concerns the replica that receives it. Replicas of different builds make these calls during a rolling upgrade, so the method names cannot change. */
   interface Peer {
     /** Producers with an open Telemetry stream at this replica that declared a topic. */ FindProducers: { kind: 'unary'; request: FindProducersRequest; response: FindProducersResponse };
-    /** Writes a command to the Telemetry stream of a client of this replica. */ HandCommand: { kind: 'unary'; request: HandCommandRequest; response: HandCommandResponse };
+    /** Writes a command to the Telemetry stream of a client of this replica. */ SendClientCommand: { kind: 'unary'; request: SendClientCommandRequest; response: SendClientCommandResponse };
     /** Members of a consumer group with an open Telemetry stream at this replica. */ FindMembers: { kind: 'unary'; request: FindMembersRequest; response: FindMembersResponse };
     /** The members of all consumer groups, of both protocols, that are connected to this replica. */ ListMembers: { kind: 'unary'; request: ListMembersRequest; response: ListMembersResponse };
     /** From the leader: one sample of rates and lag, which every replica keeps in memory for an hour. */ NoteSample: { kind: 'unary'; request: NoteSampleRequest; response: NoteSampleResponse };
@@ -209,10 +202,10 @@ export declare namespace peerProto {
     /** To the leader: the connections of these clients to the calling replica broke after a silence. */ ClientsLost: { kind: 'unary'; request: ClientsLostRequest; response: ClientsLostResponse };
     /** The build and the format versions of this replica. */ GetFeatures: { kind: 'unary'; request: GetFeaturesRequest; response: GetFeaturesResponse };
     /** Waits up to 500 ms until this replica has applied an entry, and returns its position. */ AwaitApplied: { kind: 'unary'; request: AwaitAppliedRequest; response: AwaitAppliedResponse };
-    /** To the leader: executes a forwarded remoting request. Fails with UNAVAILABLE on a follower. */ AnswerFrame: { kind: 'unary'; request: RemotingFrame; response: RemotingFrame };
+    /** To the leader: executes a forwarded remoting request. Fails with UNAVAILABLE on a follower. */ ForwardFrame: { kind: 'unary'; request: RemotingFrame; response: RemotingFrame };
     /** To the leader: executes forwarded unary calls, and streams their results as they finish. */ ForwardCalls: { kind: 'serverStream'; request: ForwardCallsRequest; response: ForwardCallsResponse };
-    /** The remoting clients that are connected to this replica. */ FindClassicClients: { kind: 'unary'; request: FindRemotingClientsRequest; response: FindRemotingClientsResponse };
-    /** Writes a request to a remoting client of this replica. */ AskClassicClient: { kind: 'unary'; request: AskRemotingClientRequest; response: RemotingFrame };
+    /** The remoting clients that are connected to this replica. */ FindRemotingClients: { kind: 'unary'; request: FindRemotingClientsRequest; response: FindRemotingClientsResponse };
+    /** Writes a request to a remoting client of this replica. */ AskRemotingClient: { kind: 'unary'; request: AskRemotingClientRequest; response: RemotingFrame };
     /** From the leader: a remoting consumer locked or unlocked queues. */ NoteQueueOwner: { kind: 'unary'; request: NoteQueueOwnerRequest; response: NoteQueueOwnerResponse };
     /** The consumer groups with remoting members at the caller, if all replicas share one address. */ NoteRemotingGroups: { kind: 'unary'; request: NoteRemotingGroupsRequest; response: NoteRemotingGroupsResponse };
     /** To the leader: the filters that a member has declared at the caller. Responds when they are recorded. */ NoteFilters: { kind: 'unary'; request: NoteFiltersRequest; response: NoteFiltersResponse };
@@ -282,6 +275,13 @@ export declare namespace peerProto {
     /** Messages per second. */ readonly inRate: number;
     readonly outRate: number;
     readonly lag: number;
+  }
+  interface SendClientCommandRequest {
+    readonly clientId: string;
+    /** An encoded apache.rocketmq.v2.TelemetryCommand. */ readonly command: Buffer;
+  }
+  interface SendClientCommandResponse {
+    /** False when the client has no stream here, or does not read it. */ readonly written: boolean;
   }
   interface SlaveOffset {
     readonly group: string;

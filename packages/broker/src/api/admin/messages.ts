@@ -94,7 +94,7 @@ export const MESSAGE_OPERATIONS = operations({
       return {
         ...(await wireResponse(services, caller, { ...response, missingBytes: 0 }, bodySizeMax)),
         nextOffsets,
-        progress: { scanned, remaining, skipped, bodiesFiltered: request.body !== '' },
+        progress: { scanned, remaining, skipped },
       };
     },
   },

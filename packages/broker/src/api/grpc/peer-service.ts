@@ -20,7 +20,7 @@ export function peerHandlers({
         clientIds: registry.grpc.producersOf(topic, Math.min(countMax, PRODUCERS_MAX)),
       }),
     },
-    HandCommand: {
+    SendClientCommand: {
       unary: ({ clientId, command }) => ({
         written: registry.grpc.streamOf(clientId)?.send(command) ?? false,
       }),

@@ -63,21 +63,21 @@ describe('producers available for transaction checks', () => {
 
   test('are asked through the replica that holds their stream', () => {
     const stream = producer('a', 'orders');
-    const { FindProducers, HandCommand } = peerHandlers({
+    const { FindProducers, SendClientCommand } = peerHandlers({
       registry,
       clientCommands: new ClientCommands(registry.grpc, clock),
       lostClients: { take: () => Promise.resolve() },
     }) as unknown as Record<string, { unary: (request: object) => object }>;
     expect(FindProducers!.unary({ topic: 'orders', countMax: 5 })).toEqual({ clientIds: ['a'] });
     const command = Buffer.from('command');
-    expect(HandCommand!.unary({ clientId: 'a', command })).toEqual({ written: true });
+    expect(SendClientCommand!.unary({ clientId: 'a', command })).toEqual({ written: true });
     expect(stream.sent).toEqual([command]);
-    expect(HandCommand!.unary({ clientId: 'b', command })).toEqual({ written: false });
+    expect(SendClientCommand!.unary({ clientId: 'b', command })).toEqual({ written: false });
     // A newer stream of the same client takes over.
     const newer = producer('a', 'orders');
-    expect(HandCommand!.unary({ clientId: 'a', command })).toEqual({ written: true });
+    expect(SendClientCommand!.unary({ clientId: 'a', command })).toEqual({ written: true });
     expect([stream.sent.length, newer.sent.length]).toEqual([1, 1]);
     newer.reads = false;
-    expect(HandCommand!.unary({ clientId: 'a', command })).toEqual({ written: false });
+    expect(SendClientCommand!.unary({ clientId: 'a', command })).toEqual({ written: false });
   });
 });

@@ -87,7 +87,7 @@ const TIMEOUT_MS = 28_000;
 const SMALL_BYTES_MAX = 8 * 1024;
 /** Carries the id of the client's connection in a forwarded request. */
 const CONNECTION_FIELD = 'raftmqConnection';
-const RESPONSE_FRAME_PATH = `/${PEER_SERVICE}/AnswerFrame`;
+const FORWARD_FRAME_PATH = `/${PEER_SERVICE}/ForwardFrame`;
 
 /** The requests of SDKs that write every time, and those whose repetition writes nothing. */
 const CHARGED: readonly string[] = ['ACK_MESSAGE', 'CHANGE_MESSAGE_INVISIBLETIME'];
@@ -111,7 +111,7 @@ interface NamedMethod {
 export class RemotingApi {
   readonly #services: RemotingServices;
   readonly #known = new Map<number, NamedMethod>();
-  readonly #frames = loadService(PEER_SERVICE).get('AnswerFrame')!.request;
+  readonly #frames = loadService(PEER_SERVICE).get('ForwardFrame')!.request;
 
   constructor(services: RemotingServices) {
     this.#services = services;
@@ -152,15 +152,15 @@ export class RemotingApi {
   peerHandlers(): UnaryHandlers<peerProto.Peer> {
     const { registry, remoting, membership, orderlyLocks: owners } = this.#services;
     return {
-      AnswerFrame: {
+      ForwardFrame: {
         unary: ({ frame }, context) => this.#forwarded(frame, context),
       },
-      FindClassicClients: {
+      FindRemotingClients: {
         unary: async (search) => ({
           clients: await collect(registry.remoting.search(search as ClientSearch)),
         }),
       },
-      AskClassicClient: {
+      AskRemotingClient: {
         async unary(question) {
           const response = await remoting.invokeLocal(question);
           return { frame: response === null ? undefined : encodeFrame(response) };
@@ -290,7 +290,7 @@ export class RemotingApi {
     // Replaces any value that the client sent.
     Object.assign(request.fields, { [CONNECTION_FIELD]: connectionId });
     const context: CallContext = {
-      path: RESPONSE_FRAME_PATH,
+      path: FORWARD_FRAME_PATH,
       caller,
       peer,
       deadlineMs,

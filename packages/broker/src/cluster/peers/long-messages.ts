@@ -17,7 +17,7 @@ import {
 export const LONG_METHODS: ReadonlySet<string> = new Set([
   'AttachSlave',
   'ClientsLost',
-  'FindClassicClients',
+  'FindRemotingClients',
   'ListArchiveGaps',
   'ListMembers',
   'ListPullPositions',

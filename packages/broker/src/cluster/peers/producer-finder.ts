@@ -59,7 +59,7 @@ export class ProducerFinder implements ProducerLink {
     if (nodeId === this.#peers.nodeId)
       return this.#registry.streamOf(clientId)?.send(command) ?? false;
     const request = { clientId, command };
-    const response = await this.#peers.ask(nodeId, 'HandCommand', request, SEND_TIMEOUT_MS);
+    const response = await this.#peers.ask(nodeId, 'SendClientCommand', request, SEND_TIMEOUT_MS);
     return response?.written === true;
   }
 }

@@ -44,7 +44,7 @@ export class RemotingFinder {
     const others = isHere
       ? []
       : await this.#peers.askOthers(
-          'FindClassicClients',
+          'FindRemotingClients',
           { publishesTo: '', ...search },
           PEER_ROUND_TRIP_MS,
         );
@@ -79,7 +79,7 @@ export class RemotingFinder {
     if (near !== undefined) return this.invoke(near, frame, timeoutMs);
     const found = await Promise.all(
       otherReplicas.map((at) =>
-        this.#peers.askAt(at, 'FindClassicClients', search, PEER_ROUND_TRIP_MS),
+        this.#peers.askAt(at, 'FindRemotingClients', search, PEER_ROUND_TRIP_MS),
       ),
     );
     const index = found.findIndex((response) => response?.clients[0] !== undefined);
@@ -87,7 +87,7 @@ export class RemotingFinder {
     const invocation = { connectionId: found[index]!.clients[0]!.connectionId, frame, timeoutMs };
     const response = await this.#peers.askAt(
       otherReplicas[index]!,
-      'AskClassicClient',
+      'AskRemotingClient',
       invocation,
       timeoutMs + PEER_ROUND_TRIP_MS,
     );
@@ -113,7 +113,7 @@ export class RemotingFinder {
     if (nodeId === this.#peers.nodeId) return this.invokeLocal(invocation);
     const response = await this.#peers.ask(
       nodeId,
-      'AskClassicClient',
+      'AskRemotingClient',
       invocation,
       timeoutMs + PEER_ROUND_TRIP_MS,
     );

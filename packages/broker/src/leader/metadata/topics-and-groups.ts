@@ -173,7 +173,6 @@ export class TopicsAndGroups implements Metadata {
       topic: known?.topic ?? topic,
       ifMissing: onDemand,
       ...(shrinks ? { mayShrink: true } : {}),
-      // Until shared metadata is enabled, some replicas may not be able to decode `scope`.
       ...((here || known !== null) && tables.metadata.isOpen ? { scope: 'here' } : {}),
     };
     const move = placement.moveForPut(

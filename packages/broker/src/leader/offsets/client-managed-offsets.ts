@@ -253,7 +253,7 @@ export class ClientManagedOffsets {
     const { groupOffsets, cursors, leadership } = this.#options;
     const commits = offsets.map(async ({ offset, baseOffset, topicEpoch, ...queue }) => {
       const { epoch } = groupOffsets.queueRow(queue.topic, queue.queueId);
-      if (topicEpoch !== 0 && topicEpoch !== epoch) return;
+      if (topicEpoch !== epoch) return;
       if ((groupOffsets.committed(queue) ?? -1) !== baseOffset) return;
       // The consumer may not have learned of a reset.
       if (cursors.find(queue.group, queue.topic)?.resetOffsets.has(queue.queueId)) return;

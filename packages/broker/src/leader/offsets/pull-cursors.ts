@@ -63,8 +63,6 @@ const SAVES_PER_STEP = 16;
 const SAVE_RETRY_MS = 1_000;
 const RECORD_KIND = 'cursors';
 const RECORD_VERSION = 1;
-/** The version of a record with verified consumers. */
-const VERIFIED_VERSION = 2;
 /** For each group and topic. A consumer that is evicted gets messages again after a failover. */
 const VERIFIED_CONSUMERS_MAX = 1_000;
 /** Ends a record that omits stale consumers: a consumer with no name and no queues. */
@@ -500,7 +498,7 @@ export class PullCursors {
     if (this.#loaded === null || this.#loaded.has(key)) return 0;
     this.#loaded.add(key);
     const value = metadata.value(key);
-    if (value?.[0] !== RECORD_VERSION && value?.[0] !== VERIFIED_VERSION) return 0;
+    if (value?.[0] !== RECORD_VERSION) return 0;
     const entry = new TopicCursors(group, topic);
     this.#entries.set(`${topic}/${group}`, entry);
     if (groups.has(group)) this.#decode(entry, value, key);
@@ -543,7 +541,7 @@ export class PullCursors {
   /** See `docs/internals/formats/commands.md`. */
   #encode(entry: TopicCursors): Buffer {
     const writer = new BinaryWriter();
-    writer.byte(entry.verified.size > 0 ? VERIFIED_VERSION : RECORD_VERSION);
+    writer.byte(RECORD_VERSION);
     writer.varint(Math.floor(entry.changedAtMs));
     writer.varint(this.#options.tables.topics.get(entry.topic)?.epoch ?? 0);
     writer.flag(entry.startsAtFirst);
@@ -555,9 +553,8 @@ export class PullCursors {
       if (!consumers.has(name)) consumers.set(name, []);
       consumers.get(name)!.push([cursor, queueId]);
     }
-    const parts = [writer.finish()];
-    if (entry.verified.size > 0) parts.push(this.#encodeVerified(entry));
-    let sizeBytes = parts[0]!.length + (parts[1]?.length ?? 0) + OMISSION.length;
+    const parts = [writer.finish(), this.#encodeVerified(entry)];
+    let sizeBytes = parts[0]!.length + parts[1]!.length + OMISSION.length;
     for (const [name, cursors] of consumers) {
       const part = encodeConsumer(name, cursors);
       sizeBytes += part.length;
@@ -588,7 +585,7 @@ export class PullCursors {
   #decode(entry: TopicCursors, value: Buffer, key: string): void {
     const reader = new BinaryReader(value, 0, value.length, key);
     const { tables, clock } = this.#options;
-    const hasVerified = reader.byte() === VERIFIED_VERSION;
+    reader.byte();
     entry.changedAtMs = reader.varint();
     entry.awaitedUntilMs = clock.monotonicMs() + RETURN_MS;
     const isSameTopic = reader.varint() === tables.topics.get(entry.topic)?.epoch;
@@ -596,7 +593,7 @@ export class PullCursors {
     for (let left = reader.count(2); left > 0; left--)
       entry.resetOffsets.set(reader.varint(), reader.varint());
     if (!isSameTopic) entry.resetOffsets.clear();
-    for (let name = hasVerified ? reader.text() : ''; name !== ''; name = reader.text()) {
+    for (let name = reader.text(); name !== ''; name = reader.text()) {
       const queues = new Map<number, number>();
       for (let left = reader.count(2); left > 0; left--)
         queues.set(reader.varint(), reader.varint());

@@ -28,7 +28,7 @@ export interface SlaveOffset extends GroupQueue {
   readonly offset: number;
   /** The replicated offset at that time, or -1. If that has changed, this offset is obsolete. */
   readonly baseOffset: number;
-  /** The epoch of the topic at that time; 0 from an older slave. */
+  /** The epoch of the topic at that time. */
   readonly topicEpoch: number;
 }
 

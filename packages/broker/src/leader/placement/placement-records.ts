@@ -43,7 +43,7 @@ export interface Fences {
 export const ALL_GROUPS = '*';
 
 /** The kind of placement records. It is part of their stored keys, so it cannot be renamed. */
-export const PLACEMENT_KIND = 'homes';
+export const PLACEMENT_KIND = 'placement';
 export const placementKey = (topic: string): string => `${PLACEMENT_KIND}/${topic}`;
 
 /** The topic in a {@link placementKey}; null for a key of another kind. */
@@ -59,7 +59,7 @@ export const fencesKey = (topic: string, brokerGroup: string): string =>
  */
 export const finishedKey = (topic: string, brokerGroup: string, group: string): string =>
   `finished/${topic}/${brokerGroup}/${group}`;
-export const brokerGroupStateKey = (brokerGroup: string): string => `standing/${brokerGroup}`;
+export const brokerGroupStateKey = (brokerGroup: string): string => `broker-state/${brokerGroup}`;
 
 /** A state is stored as its index in this list. */
 const brokerGroupStates: readonly BrokerGroupState[] = ['active', 'decommissioning', 'left'];

@@ -41,7 +41,7 @@ export const PLACEMENT_RECORD_KINDS = [
   'topic',
   'group',
   'broker',
-  'standing',
+  'broker-state',
   PLACEMENT_KIND,
   'fences',
   'finished',
@@ -80,8 +80,8 @@ export class Placement {
    */
   changed(kind: string, name: string): void {
     this.#brokerGroupState = null;
-    if (kind === 'broker' || kind === 'standing') this.#named = new WeakMap();
-    if (kind === 'broker' || kind === 'standing' || kind === 'group') this.#moves.clear();
+    if (kind === 'broker' || kind === 'broker-state') this.#named = new WeakMap();
+    if (kind === 'broker' || kind === 'broker-state' || kind === 'group') this.#moves.clear();
     else this.#moves.delete(name);
   }
 

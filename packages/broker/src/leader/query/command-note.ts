@@ -9,7 +9,7 @@ export interface TraceTarget {
 }
 
 /** How a transaction ended. */
-export type TransactionEnd = 'COMMITTED' | 'ROLLED_BACK' | 'DISCARDED';
+export type TransactionEnd = 'COMMITTED' | 'ROLLED_BACK';
 
 /** The effect of a command on one message, derived from the command alone. */
 export interface CommandNote {

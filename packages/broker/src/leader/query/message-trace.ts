@@ -190,8 +190,7 @@ function outcomeEvents({ outcome, position }: FoundMessage): TraceEvent[] {
 }
 
 function endOf({ outcome }: TransactionOutcome): TransactionEnd {
-  if (outcome === outcomeCode.COMMITTED) return 'COMMITTED';
-  return outcome === outcomeCode.ROLLED_BACK ? 'ROLLED_BACK' : 'DISCARDED';
+  return outcome === outcomeCode.COMMITTED ? 'COMMITTED' : 'ROLLED_BACK';
 }
 
 /** The consume status of one offset, according to the group's delivery row. */

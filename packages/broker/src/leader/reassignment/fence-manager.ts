@@ -84,7 +84,7 @@ export class FenceManager {
     const { leadership, placement } = this.#options;
     if (!leadership.serves) return;
     // A broker group that has left is no longer waited for, which can unblock any topic.
-    if (kind === 'broker' || kind === 'standing') return this.#checkAll();
+    if (kind === 'broker' || kind === 'broker-state') return this.#checkAll();
     if (placement.of(topic) === null) return;
     this.#opened.add(topic);
     this.#due.add(topic);

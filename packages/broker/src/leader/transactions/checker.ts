@@ -377,7 +377,7 @@ export class TransactionChecker {
    * it is missing, and the row's new state.
    */
   async #park(row: HalfRow, term: number): Promise<void> {
-    const { tables, proposer, settings, probe, logger } = this.#options;
+    const { tables, proposer, probe, logger } = this.#options;
     const record = await tables.cold.get(halfKey(row.number));
     // A later term handles the row itself, and another leader may have parked it already.
     if (term !== this.#term || record === null || row.removed) return;
@@ -387,12 +387,10 @@ export class TransactionChecker {
       queues: 1,
       permission: READ_WRITE,
     } as const;
-    // Nothing is discarded: only transactions that are open now can be parked before this one.
-    const parkedMax = Math.max(settings.maxParkedTransactions, tables.halves.openCount);
     const proposed = proposer.propose([
       { command: { kind: 'put-topic', ifMissing: true, topic } },
       this.#parkedCopy(record, row),
-      { command: { kind: 'park-half', number: row.number, parkedMax } },
+      { command: { kind: 'park-half', number: row.number } },
     ]);
     this.#parking.add([[row, true]], proposed);
     await proposed;

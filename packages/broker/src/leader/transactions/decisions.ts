@@ -165,7 +165,6 @@ function conflictingDecision(outcome: TransactionOutcome): MqError {
   const description = {
     [outcomeCode.COMMITTED]: 'committed',
     [outcomeCode.ROLLED_BACK]: 'rolled back',
-    [outcomeCode.DISCARDED]: 'discarded (too many parked transactions)',
   }[outcome.outcome];
   const when = new Date(outcome.decidedAtMs).toISOString();
   return new MqError(

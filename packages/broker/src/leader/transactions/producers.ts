@@ -24,7 +24,7 @@ export const noProducers: ProducerLink = {
 };
 
 /** The prefix of remoting client ids, which are stored. No topic name can start with it. */
-const REMOTING = 'classic:';
+const REMOTING = 'remoting:';
 
 /**
  * The client id under which a remoting send is stored.

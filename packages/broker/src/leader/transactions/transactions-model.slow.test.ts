@@ -91,7 +91,7 @@ class NaiveReader {
       const half = this.#open(command.number);
       if (half !== undefined) half.state = command.commit ? 'committed' : 'rolled-back';
     }
-    if (command.kind === 'park-half') this.#park(command.number, command.parkedMax);
+    if (command.kind === 'park-half') this.#park(command.number);
     if (command.kind === 'resume-halves') {
       for (const number of command.numbers) {
         const half = this.#open(number);
@@ -110,13 +110,11 @@ class NaiveReader {
     this.#byNumber.set(++this.#last, id);
   }
 
-  #park(number: number, parkedMax: number): void {
+  #park(number: number): void {
     const half = this.#open(number);
     if (half?.state !== 'pending') return;
     expect(half.checks).toBe(CHECK_MAX);
     half.state = 'parked';
-    const parked = [...this.reported.values()].filter((other) => other.state === 'parked');
-    expect(parked.length).toBeLessThanOrEqual(parkedMax);
   }
 
   #open(number: number): Reported | undefined {

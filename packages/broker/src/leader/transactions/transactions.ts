@@ -489,14 +489,13 @@ function statusOfRow(row: HalfRow): TransactionStatus {
 const outcomeState: Readonly<Record<number, TransactionState>> = {
   [outcomeCode.COMMITTED]: 'committed',
   [outcomeCode.ROLLED_BACK]: 'rolled-back',
-  [outcomeCode.DISCARDED]: 'discarded',
 };
 
 function statusOfOutcome(outcome: TransactionOutcome): TransactionStatus {
   return {
     transactionId: outcome.transactionId,
     topic: outcome.topic,
-    state: outcomeState[outcome.outcome] ?? 'discarded',
+    state: outcomeState[outcome.outcome]!,
     clientId: outcome.clientId,
     bodySizeBytes: outcome.bodySizeBytes,
     storedAtMs: outcome.storedAtMs,

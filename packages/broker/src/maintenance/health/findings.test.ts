@@ -65,9 +65,9 @@ test.each<[string, Partial<Vitals>]>([
   expect(found.map(({ code, failing }) => code + (failing ? '!' : '')).join()).toBe(expected);
 });
 
-test('a replica that is silent to a repair may need an upgrade', () => {
+test('a replica that is silent to a repair is named', () => {
   const [found] = findings({ ...healthy, raft: repairing([1, 2]) });
-  expect(found!.remedy).toMatch(/reconnect replica 1, 2.*upgrade/);
+  expect(found!.remedy).toMatch(/reconnect replica 1, 2,/);
 });
 
 test('a finding has the values of its sentence as parameters', () => {

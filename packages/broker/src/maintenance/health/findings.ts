@@ -129,7 +129,7 @@ function ofDamagedLog(
     `${entries} damaged and not repaired yet${effect}`,
     silentPeers === null || isArchived
       ? WAIT
-      : `start or reconnect replica ${silentPeers.join(', ')}, which may have an intact copy; if it runs an older version of RaftMQ, upgrade it`,
+      : `start or reconnect replica ${silentPeers.join(', ')}, which may have an intact copy`,
   );
 }
 

@@ -213,7 +213,7 @@ const commands: readonly Command[] = [
       { number: 300, checksBefore: 14 },
     ],
   },
-  { kind: 'park-half', number: 7, parkedMax: 100_000 },
+  { kind: 'park-half', number: 7 },
   { kind: 'resume-halves', firstCheckAfterMs: 0, numbers: [1, 2, 3_000] },
   {
     kind: 'forget-outcomes',

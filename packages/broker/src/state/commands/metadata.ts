@@ -97,7 +97,7 @@ export const mergeMetadataKind: CommandKind<MergeMetadata> = {
     for (const record of records) {
       const isTaken = metadata.merge(record, index);
       // The state of this broker group affects the routes of all topics.
-      if (isTaken && record.key === `standing/${metadata.brokerGroup}`)
+      if (isTaken && record.key === `broker-state/${metadata.brokerGroup}`)
         context.topicChanged('', false);
     }
     metadata.forget(forgotten);
@@ -115,7 +115,7 @@ export type ChangeScope = 'here' | 'followed';
 
 const changeScopes: readonly (ChangeScope | undefined)[] = [undefined, 'here', 'followed'];
 
-/** Writes the optional last byte of a command. Omitting it keeps the older encoding. */
+/** Writes the optional last byte of a command. */
 export function writeScope(writer: BinaryWriter, scope: ChangeScope | undefined): void {
   if (scope !== undefined) writer.byte(changeScopes.indexOf(scope));
 }

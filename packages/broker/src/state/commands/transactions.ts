@@ -66,8 +66,6 @@ export interface CountChecks {
 export interface ParkHalf {
   readonly kind: 'park-half';
   readonly number: number;
-  /** Beyond this number, the oldest are discarded. Only entries of earlier builds reach it. */
-  readonly parkedMax: number;
 }
 
 /** Resumes transaction checks for parked half messages. */
@@ -187,19 +185,13 @@ export const countChecksKind: CommandKind<CountChecks> = {
 
 export const parkHalfKind: CommandKind<ParkHalf> = {
   number: 33,
-  write: (writer, command) => {
-    writer.varint(command.number);
-    writer.varint(command.parkedMax);
-  },
-  read: (reader) => ({ kind: 'park-half', number: reader.varint(), parkedMax: reader.varint() }),
-  apply: ({ tables, nowMs }, { number, parkedMax }) => {
+  write: (writer, command) => writer.varint(command.number),
+  read: (reader) => ({ kind: 'park-half', number: reader.varint() }),
+  apply: ({ tables, nowMs }, { number }) => {
     const { halves } = tables;
     const row = halves.get(number);
     if (row === undefined || row.parked) return null;
     halves.park(row, nowMs);
-    while (halves.parkedCount > parkedMax) {
-      halves.decide(halves.oldestParked()!, outcomeCode.DISCARDED, 0, nowMs);
-    }
     return null;
   },
 };

@@ -59,7 +59,7 @@ class FileRow implements Row {
   }
 }
 
-/** Exists only once the position is above 0, so that older builds can load the state until then. */
+/** Exists only once the position is above 0. */
 class StartRow implements Row {
   readonly key = 'archive/start';
   changed = false;

@@ -20,7 +20,7 @@ export interface HalfMessage {
 }
 
 /** How a transaction ended. The numbers are stored in rows. */
-export const outcomeCode = { COMMITTED: 1, ROLLED_BACK: 2, DISCARDED: 3 } as const;
+export const outcomeCode = { COMMITTED: 1, ROLLED_BACK: 2 } as const;
 
 /** An ended transaction, retained as a cold row for a limited time. */
 export interface TransactionOutcome extends HalfMessage {
@@ -239,11 +239,6 @@ export class HalfTable {
     row.checks = 0;
     row.nextCheckMs = nextCheckMs;
     this.#touch(row);
-  }
-
-  /** The half message that was parked first. */
-  oldestParked(): HalfRow | undefined {
-    return this.#parked.values().next().value;
   }
 
   /** Removes the half messages of a deleted topic. Outcomes are retained. */

@@ -95,7 +95,6 @@ const EVENT_STYLES = {
   DEAD_LETTERED: { tone: 'bad', icon: 'deadLetter' },
   COMMITTED: { tone: 'good', icon: 'transaction' },
   ROLLED_BACK: { tone: 'neutral', icon: 'close' },
-  DISCARDED: { tone: 'bad', icon: 'close' },
 } as const;
 
 function stepOfEvent({
@@ -204,7 +203,7 @@ export function outcomesOf(traces: readonly Trace[]): readonly Outcome[] {
           } as const
         )[status],
         deliveries: own.filter(({ what }) => what === 'DELIVERED'),
-        committedOffset: committedOffsets?.[i],
+        committedOffset: committedOffsets[i],
         offset: message.queueOffset,
       });
     });

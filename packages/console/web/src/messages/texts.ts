@@ -198,7 +198,6 @@ export const t = defineTexts('messages', {
   DEAD_LETTERED: ['Moved to the dead-letter queue of {{group}}', '进入 {{group}} 的死信队列'],
   COMMITTED: ['Transaction committed', '事务已提交'],
   ROLLED_BACK: ['Transaction rolled back', '事务已回滚'],
-  DISCARDED: ['Discarded at the limit for parked transactions', '因挂起的事务达到上限而被丢弃'],
   export: ['Export', '导出'],
   exportHelp: [
     'Saves the message as a JSON file, with its whole body of {{size}}.',

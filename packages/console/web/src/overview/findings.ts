@@ -451,8 +451,8 @@ const REMEDIES: Texts = {
     '如果差距持续增大，请检查其磁盘和网络。',
   ],
   'log-damaged': [
-    'Make sure that all replicas run. Upgrade a replica that runs an older version of RaftMQ, and stop no other meanwhile.',
-    '请确保所有副本都在运行。如有副本运行旧版本的 RaftMQ，请将其升级，期间不要停止其他副本。',
+    'Make sure that all replicas run. Stop none of them meanwhile.',
+    '请确保所有副本都在运行。期间不要停止任何副本。',
   ],
   'log-lost': [
     'Run “raftmq raft accept-loss {{brokerGroup}}” to see which messages are lost, and to continue without them.',
@@ -479,8 +479,8 @@ const REMEDIES: Texts = {
     '请重启该副本，在此之前不要停止其他副本。仅当其他副本没有损坏的日志条目时，才可替换它。',
   ],
   'not-examined': [
-    'Read its log, and upgrade it if it runs an older version.',
-    '请查看其日志；如果版本较旧，请升级。',
+    'Read its log.',
+    '请查看其日志。',
   ],
   'leader-unsteady': [
     'Check the CPU, memory and network of its machines. The elections show the causes.',

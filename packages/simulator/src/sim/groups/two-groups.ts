@@ -259,7 +259,7 @@ export class TwoGroups {
 function isStepOfMove(command: Command | null): boolean {
   return (
     command?.kind === 'merge-metadata' &&
-    command.records.some(({ key }) => /^(homes|fences|finished|standing)\//.test(key))
+    command.records.some(({ key }) => /^(placement|fences|finished|broker-state)\//.test(key))
   );
 }
 
