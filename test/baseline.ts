@@ -1,5 +1,6 @@
-import { mkdirSync, rmSync } from 'node:fs';
+import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
+import { FORMAT_VERSION_MAX } from '@raftmq/base';
 import { CHECKOUT } from './checkout.js';
 import { runTool } from './tools.js';
 
@@ -26,6 +27,29 @@ export function buildCommit(revision: string): string {
   runTool('npm', ['ci', '--ignore-scripts'], { cwd });
   runTool(process.execPath, ['scripts/bundle.mjs'], { cwd });
   return cwd;
+}
+
+/**
+ * Copies this build, and lets the copy support one more format version, so that processes have an
+ * upgrade to finalize.
+ *
+ * @returns the `raftmq` command of the copy
+ */
+export function nextFormatLauncher(): string {
+  const checkout = join(CHECKOUT, '.build', 'nightly', 'next-format');
+  rmSync(checkout, { recursive: true, force: true });
+  for (const name of ['bin', 'bundle', 'package.json']) {
+    const path = join('packages/cli', name);
+    cpSync(join(CHECKOUT, path), join(checkout, path), { recursive: true });
+  }
+  const bundles = join(checkout, 'packages/cli/bundle');
+  const definition = (version: number): string => `FORMAT_VERSION_MAX = ${version};`;
+  for (const name of readdirSync(bundles).filter((one) => one.endsWith('.js'))) {
+    const code = readFileSync(join(bundles, name), 'utf8');
+    const raised = code.replace(definition(FORMAT_VERSION_MAX), definition(FORMAT_VERSION_MAX + 1));
+    writeFileSync(join(bundles, name), raised);
+  }
+  return launcherOf(checkout);
 }
 
 /** The `raftmq` command of a built checkout. */

@@ -142,7 +142,7 @@ const BENCH: Readonly<Record<string, Program>> = {
   failover: {
     source: 'bench/failover.ts',
     summary:
-      'time from a leader kill to the next send on slow disks, compared with the last release',
+      'time from a leader kill to the next send on slow disks, compared with the baseline',
     nightlyArgs: '--sync-ms 1000 --rounds 3 --base none',
   },
   'raft-transport': {
@@ -155,7 +155,7 @@ const BENCH: Readonly<Record<string, Program>> = {
   },
   regression: {
     source: 'bench/regression.ts',
-    summary: 'CPU time per message of eight loads, compared with the last release',
+    summary: 'CPU time per message of eight loads, compared with the baseline',
   },
   scrub: {
     source: 'bench/scrub.ts',

@@ -1,20 +1,24 @@
-/* Rolling upgrades from the baseline (`test/baseline.ts`), and the ways back to it. */
-import { existsSync, readdirSync, rmSync } from 'node:fs';
+/*
+ * Rolling upgrades from the baseline (`test/baseline.ts`), and the ways back to it. The new build is
+ * this one with a next format version.
+ */
+import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { FORMAT_VERSION_MAX } from '@raftmq/base';
 import { waitFor } from '@raftmq/base/testing';
 import { AdminClient, type MessageView } from '@raftmq/client';
-import { baselineCheckout, launcherOf } from '../baseline.js';
+import { baselineCheckout, launcherOf, nextFormatLauncher } from '../baseline.js';
 import { CHECKOUT } from '../checkout.js';
-import { archiveLog, segmentStartsOf } from '../harness/archive-log.js';
+import { archiveLog } from '../harness/archive-log.js';
 import { ADMIN } from '../harness/grpc-caller.js';
 import {
   autoClose,
   createCluster,
   filesOf,
   RAFTMQ,
-  raftmqInProcess,
+  runNode,
   temporaryDirectory,
   type Cluster,
   type ClusterNode,
@@ -25,14 +29,18 @@ import { runTool } from '../tools.js';
 const TOPICS = { plain: 'NORMAL', later: 'DELAY', open: 'TRANSACTION', held: 'NORMAL' } as const;
 const DELAY_MS = 10_000;
 const PAUSE_MS = 40;
+const OLD = FORMAT_VERSION_MAX;
+const NEXT = OLD + 1;
 
 let old: string;
+let next: string;
 let cluster: Cluster;
 let isLoaded = true;
 let isConsuming = true;
 
 beforeAll(() => {
   old = launcherOf(baselineCheckout());
+  next = nextFormatLauncher();
 });
 beforeEach(async () => {
   isLoaded = isConsuming = true;
@@ -66,9 +74,6 @@ async function restartAll(replicas: readonly ClusterNode[], launcher: string): P
   await Promise.all(replicas.map((node) => node.ready()));
 }
 
-const hasArchive = ({ dataDir }: ClusterNode): boolean =>
-  existsSync(join(dataDir, 'archive')) && readdirSync(join(dataDir, 'archive')).length > 0;
-
 /** Reads a topic with a new consumer group until it has all these bodies, without their padding. */
 async function expectStored(
   topic: string,
@@ -89,9 +94,9 @@ async function expectStored(
   }, `${group} has read all messages of ${topic}`);
 }
 
-/** Runs a command of this build. @returns its exit code, followed by its output */
+/** Runs a command of the new build. @returns its exit code, followed by its output */
 async function raftmq(...words: string[]): Promise<string> {
-  const { code, stdout, stderr } = await raftmqInProcess(words);
+  const { code, stdout, stderr } = await runNode([next, ...words]);
   return `${code}: ${stdout}${stderr}`;
 }
 
@@ -171,17 +176,16 @@ test('upgrade, go back, upgrade again and finalize: everything pending is delive
     }
   };
 
-  await roll(RAFTMQ, group.slice(0, 2));
+  await roll(next, group.slice(0, 2));
   await expect(admin.cluster.finalizeUpgrade()).rejects.toThrow('replica 2 of broker-a reads');
-  await roll(RAFTMQ, group.slice(2));
+  await roll(next, group.slice(2));
   await cluster.converged(group);
-  // The old build cannot read archive files, so this must have no effect yet.
+  // Each build then reads archive files that the other has written.
   await admin.settings.set('archiveAfterMs', '1s');
   await roll(old);
-  await roll(RAFTMQ);
-  expect(await admin.cluster.upgradeStatus()).toMatchObject({ state: 'pending', formatVersion: 3 });
-  expect(group.filter(hasArchive)).toEqual([]);
-  expect(await admin.cluster.finalizeUpgrade()).toEqual({ from: 3, to: 5 });
+  await roll(next);
+  expect(await admin.cluster.upgradeStatus()).toMatchObject({ state: 'pending', formatVersion: OLD });
+  expect(await admin.cluster.finalizeUpgrade()).toEqual({ from: OLD, to: NEXT });
   await archiveLog(cluster, group);
 
   for (const node of group) {
@@ -189,9 +193,9 @@ test('upgrade, go back, upgrade again and finalize: everything pending is delive
     const before = filesOf(node.dataDir);
     await restart(node, old);
     expect(await node.exited()).toBe(1);
-    expect(node.output).toMatch(/^raftmq broker: \S+ has format version 5, .*newer version$/m);
+    expect(node.output).toMatch(new RegExp(`^raftmq broker: .* version ${NEXT}, .*newer version$`, 'm'));
     expect(filesOf(node.dataDir)).toEqual(before);
-    await restart(node, RAFTMQ);
+    await restart(node, next);
     await node.ready();
   }
 
@@ -215,65 +219,34 @@ test('upgrade, go back, upgrade again and finalize: everything pending is delive
   say(`delivered: ${counts.join(', ')}; ${held.length} leases of the old build acknowledged`);
 });
 
-test('a log that the old build has shortened is archived with all its remaining messages', async () => {
-  const group = await createGroup('broker-a', 3);
-  await restartAll(group, old);
-  const { admin } = cluster;
-  await cluster.createTopic('kept', 'NORMAL', 1);
-  const producer = await cluster.producer();
-  const bodies = Array.from({ length: 100 }, (_, n) => String(n));
-  for (const body of bodies) await producer.send({ topic: 'kept', body: body.padEnd(60_000) });
-  await expectStored('kept', bodies, 'first');
-  await admin.settings.set('retentionBytes', '3MiB');
-  // In the old build, each replica deletes on its own, and the next leader may have deleted more.
-  await waitFor(
-    () => group.every((node) => segmentStartsOf(node).length <= 3),
-    'retention has reached its limit on every replica',
-  );
-  await admin.settings.unset('retentionBytes');
-  await cluster.converged(group);
-  const offsets = async () => (await admin.topics.describe('kept'))[0]!.queues[0]!;
-  const { minOffset, maxOffset } = await offsets();
-  expect(minOffset).toBeGreaterThan(0);
-  expect(minOffset).toBeLessThan(maxOffset);
-
-  for (const node of group) await restartAll([node], RAFTMQ);
-  await admin.cluster.finalizeUpgrade();
-  await archiveLog(cluster, group);
-  for (const node of group) {
-    await admin.brokerGroups.transferLeadership('broker-a', { to: node.id });
-    await expectStored('kept', bodies.slice(minOffset), `at-${node.id}`);
-    expect(await offsets()).toMatchObject({ minOffset, maxOffset });
-  }
-  await cluster.converged(group);
-});
 
 test('several broker groups are finalized together, also after an interruption', async () => {
   const namesrv = (await (await cluster.createNameserver({}, { launcher: old })).start()).grpc;
   const admin = autoClose(new AdminClient({ namesrv }));
   const upgrade = (action: string): Promise<string> =>
     raftmq('cluster', 'upgrade', action, '--namesrv', namesrv);
-  const expectVersions = (expected: string): Promise<unknown> =>
+  const expectVersions = (finalized: number, pending: number): Promise<unknown> =>
     waitFor(async () => {
       const { replicas } = await admin.cluster.upgradeStatus().catch(() => ({ replicas: [] }));
-      return replicas.map((one) => one.formatVersion ?? '-').join('') === expected;
-    }, `the replicas have the format versions ${expected}`);
+      const versions = replicas.map((one) => one.formatVersion ?? '-').join('');
+ return versions === `${NEXT}`.repeat(finalized) + `${OLD}`.repeat(pending);
+    }, `${finalized} replicas have the next format version, and ${pending} the old one`);
   const [a, b] = [await createGroup('broker-a', 3), await createGroup('broker-b', 1)];
   await restartAll([...a, ...b], old);
 
-  await restartAll(a, RAFTMQ);
-  await expectVersions('3333');
-  await restartAll([cluster.nameserver], RAFTMQ);
+  await restartAll(a, next);
+  await expectVersions(0, 4);
+  await restartAll([cluster.nameserver], next);
   await cluster.ready();
-  await expectVersions('3333');
-  expect(await upgrade('finalize')).toMatch(/^1: .*replica 0 of broker-b reads .* up to 3/);
+  await expectVersions(0, 4);
+  expect(await upgrade('finalize')).toMatch(new RegExp(`^1: .*replica 0 of broker-b reads .* up to ${OLD}`));
   await admin.topics.create({ name: 'mixed', type: 'NORMAL', queues: 1, permission: 6 });
   expect(await admin.topics.describe('mixed')).toHaveLength(2);
   await b[0]!.stop('SIGTERM');
   expect(await upgrade('finalize')).toMatch(/^1: .*replica 0 of broker-b does not respond/);
-  await restartAll(b, RAFTMQ);
-  await restartAll(await createGroup('broker-c', 1), RAFTMQ);
-  await expectVersions('33333');
+  await restartAll(b, next);
+  await restartAll(await createGroup('broker-c', 1), next);
+  await expectVersions(0, 5);
 
   // This is the state after a command that was interrupted after the first broker group.
   const leader = await waitFor(async () => {
@@ -281,8 +254,8 @@ test('several broker groups are finalized together, also after an interruption',
     return a.find(({ id }) => id === status!.leader);
   }, 'broker-a has a leader');
   const caller = cluster.grpc(leader);
-  await caller.outcome('FinalizeUpgrade', { formatVersion: 5 }, ADMIN);
-  await expectVersions('55533');
+  await caller.outcome('FinalizeUpgrade', { formatVersion: NEXT }, ADMIN);
+  await expectVersions(3, 2);
   const follower = a.find((node) => node !== leader)!;
   await follower.stop('SIGKILL');
   const status = await upgrade('status');
@@ -290,8 +263,8 @@ test('several broker groups are finalized together, also after an interruption',
   expect(status).toContain('broker-a cannot go back');
   expect(await upgrade('finalize')).toMatch(/^0: nothing to finalize/);
 
-  await restartAll([follower, ...(await createGroup('broker-d', 1))], RAFTMQ);
-  await expectVersions('555555');
+  await restartAll([follower, ...(await createGroup('broker-d', 1))], next);
+  await expectVersions(6, 0);
   await restart(b[0]!, old);
   expect(await b[0]!.exited()).toBe(1);
 });
@@ -307,7 +280,7 @@ test('the old build starts from a backup that this build took before finalizing'
   await restartAll([original!], old);
   await run('topic create orders --queues 1', original!);
   await run('message send --topic orders --body before-upgrade', original!);
-  await restartAll([original!], RAFTMQ);
+  await restartAll([original!], next);
   await run('message send --topic orders --body after-upgrade', original!);
   await run(`backup --to ${backup}`, original!);
   const [generation] = /\d{8}T[\d.]+Z/.exec(await raftmq('backup', 'list', '--from', backup))!;
@@ -331,8 +304,8 @@ test('the old build starts from a backup that this build took before finalizing'
   await restore([tooNew!]);
   await restart(tooNew!, old);
   expect(await tooNew!.exited()).toBe(1);
-  expect(tooNew!.output).toContain('has format version 5');
-  await restartAll([tooNew!], RAFTMQ);
+  expect(tooNew!.output).toContain(`has format version ${NEXT}`);
+  await restartAll([tooNew!], next);
 });
 
 test('the chaos checks pass while every restart switches a broker between the two builds', () => {

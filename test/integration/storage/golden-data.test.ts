@@ -2,24 +2,21 @@
  * Every build opens the golden data of every supported format version, computes the same bytes from
  * its log, and refuses older data. If this test fails, a format has changed without a new version.
  *
- *   format-N/unjoined   killed before the broker group had a format version
- *   format-N/killed     the same directory with messages, killed before its first checkpoint
+ *   format-N/killed     a directory with messages, killed before its first checkpoint
  *   format-N/stopped    the same directory after a restart, a backup and a graceful stop
- *   format-N/archived   from version 5: the same after its messages have moved to an archive file
- *   format-1, format-2  written by builds of these versions
- *   format-[12]-*       what the baseline (`test/baseline.ts`) makes of those two
+ *   format-N/archived   the same after its messages have moved to an archive file
+ *   format-5*           a directory, a backup and a restored directory of an unsupported version
  *
- * `REWRITE=N` rewrites version N: the oldest with the baseline, a newer one with this build. Never
- * rewrite a version that was released. Use Node.js 24, so that older versions are tested with its codec.
+ * `REWRITE=N` rewrites version N. Never rewrite a version that was released. Use Node.js 24, so that
+ * older versions of Node.js are tested with its codec.
  */
-import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, test } from '@jest/globals';
 import { FORMAT_VERSION_MAX, FORMAT_VERSION_MIN, systemClock, type Clock } from '@raftmq/base';
 import { waitFor } from '@raftmq/base/testing';
 import { roleEntries, type SimpleConsumer } from '@raftmq/client';
 import { KvStateStore, openRocksDb } from '@raftmq/broker-store';
-import { baselineCheckout, launcherOf } from '../../baseline.js';
 import { CHECKOUT } from '../../checkout.js';
 import { archiveLog } from '../../harness/archive-log.js';
 import {
@@ -100,11 +97,11 @@ async function fill(cluster: Cluster): Promise<void> {
 
 async function writeGolden(version: number): Promise<void> {
   const golden = goldenOf(`format-${version}`);
-  const launcher = version === FORMAT_VERSION_MIN ? launcherOf(baselineCheckout()) : RAFTMQ;
   const bootIdFile = join(temporaryDirectory(), 'boot-id');
   writeFileSync(bootIdFile, 'golden');
-  const settings = { segmentSizeBytes: '64KiB', checkpointIntervalMs: '10m', bootIdFile };
-  const cluster = await createCluster({ processes: true, secure: true, launcher, settings });
+  const settings = {
+ segmentSizeBytes: '64KiB', checkpointIntervalMs: '10m', bootIdFile, initialFormatVersion: version };
+  const cluster = await createCluster({ processes: true, secure: true, settings });
   const node = cluster.node();
   const save = async (name: string, signal: NodeJS.Signals): Promise<void> => {
     await node.stop(signal);
@@ -113,9 +110,7 @@ async function writeGolden(version: number): Promise<void> {
     cpSync(node.dataDir, join(golden, name), { recursive: true, filter });
   };
   rmSync(golden, { recursive: true, force: true });
-  await node.start({ namesrvAddr: '127.0.0.1:1' });
-  await waitFor(() => node.output.includes('new broker group is waiting'), 'the broker waits');
-  await save('unjoined', 'SIGKILL');
+  mkdirSync(golden);
   await fill(await cluster.start());
   writeFileSync(
     join(golden, 'settings.json'),
@@ -123,7 +118,7 @@ async function writeGolden(version: number): Promise<void> {
   );
   await save('killed', 'SIGKILL');
   const backUp = async (name: string): Promise<void> => {
-    const backup = [launcher, 'backup', '--to', join(golden, name)];
+    const backup = [RAFTMQ, 'backup', '--to', join(golden, name)];
     expect(await runNode(backup, undefined, cluster.variables())).toMatchObject({ code: 0 });
   };
   await cluster.start();
@@ -221,26 +216,15 @@ describe.each(VERSIONS)('format version %d', (version) => {
   });
 
   type Case = [name: string, prepare: (dataDir: string) => unknown];
-  const archived: Case[] = [
+  test.each<Case>([
     ['a directory with an archive', (to) => copyOf(`${golden}/archived`, to)],
     ['a backup with an archive', (to) => restore(goldenOf(`${golden}/archived-backup`), to)],
-  ];
-
-  test.each<Case>([
-    ...archived,
     ['the directory of a stopped broker', (to) => copyOf(`${golden}/stopped`, to)],
     [
       'a directory without a checkpoint',
       async (to) => {
         expect(await rowsOf(copyOf(`${golden}/killed`))).toEqual({});
         copyOf(`${golden}/killed`, to);
-      },
-    ],
-    [
-      'a directory that is not marked with its version yet',
-      (to) => {
-        copyOf(`${golden}/killed`, to);
-        copyOf(`${golden}/unjoined/identity.json`, join(to, 'identity.json'));
       },
     ],
     [
@@ -253,10 +237,7 @@ describe.each(VERSIONS)('format version %d', (version) => {
     await prepare(dataDir);
     const cluster = await open(dataDir, createdAtMs + 2 * DELAY_MS);
     const settings = readFileSync(goldenOf(`${golden}/settings.json`), 'utf8');
-    const { waitingMessagesBytes: _removed, ...supported } = JSON.parse(settings);
-    expect(await liveSettingsOf(cluster)).toEqual(supported);
-    // Versions 3 and 4 store a limit of 1 byte, which deletes every message from version 5 on.
-    await cluster.admin.settings.unset('retentionBytes');
+    expect(await liveSettingsOf(cluster)).toEqual(JSON.parse(settings));
     expect(await cluster.admin.cluster.finalizeUpgrade()).toEqual({
       from: version,
       to: FORMAT_VERSION_MAX,
@@ -273,47 +254,30 @@ describe.each(VERSIONS)('format version %d', (version) => {
       shop.send({ topic: 'ordered', body: 'denied', messageGroup: 'm' }),
     ).rejects.toMatchObject({ code: 'UNAUTHORIZED' });
   });
-
-  test('a broker group that had no format version yet gets one', async () => {
-    const { admin } = await open(copyOf(`${golden}/unjoined`), createdAtMs, false);
-    expect(await admin.cluster.upgradeStatus()).toMatchObject({
-      formatVersion: FORMAT_VERSION_MAX,
-    });
-  });
 });
 
-describe('older format versions', () => {
-  const refusalOf = (version: number): RegExp =>
-    new RegExp(`has format version ${version}, .* needs at least .*cluster upgrade finalize`);
+describe('an unsupported format version', () => {
+  const refusal = /has format version 5, .* cannot be upgraded: .* an empty data directory/;
 
-  test.each([
-    ['format-1', 1],
-    ['format-2', 2],
-    ['format-2-restored', 2],
-  ])('the data directory %s is refused and left unchanged', async (name, version) => {
-    const dataDir = copyOf(name);
-    await expect(startCluster({ settings: { dataDir } })).rejects.toThrow(refusalOf(version));
-    expect(filesOf(dataDir)).toEqual(filesOf(goldenOf(name)));
-  });
+  test.each(['format-5', 'format-5-restored'])(
+    'the data directory %s is refused and left unchanged',
+    async (name) => {
+      const dataDir = copyOf(name);
+      await expect(startCluster({ settings: { dataDir } })).rejects.toThrow(refusal);
+      expect(filesOf(dataDir)).toEqual(filesOf(goldenOf(name)));
+    },
+  );
 
-  test.each([1, 2])('a backup of version %d is refused and left unchanged', async (version) => {
-    const name = `format-${version}-backup`;
-    const [backup, dataDir] = [copyOf(name), temporaryDirectory()];
-    const refusal = expect.stringMatching(refusalOf(version));
-    expect(await restore(backup, dataDir)).toMatchObject({ code: 1, stderr: refusal });
+  test('a backup is refused and left unchanged', async () => {
+    const [backup, dataDir] = [copyOf('format-5-backup'), temporaryDirectory()];
+    const text = expect.stringMatching(refusal);
+    expect(await restore(backup, dataDir)).toMatchObject({ code: 1, stderr: text });
     expect(await raftmqInProcess(['backup', 'verify', '--from', backup])).toMatchObject({
       code: 1,
-      stdout: refusal,
+      stdout: text,
     });
-    expect(filesOf(backup)).toEqual(filesOf(goldenOf(name)));
+    expect(filesOf(backup)).toEqual(filesOf(goldenOf('format-5-backup')));
     expect(filesOf(dataDir)).toEqual([]);
-  });
-
-  test('a log that begins at version 1 is replayed if the upgrade was finalized', async () => {
-    const dataDir = copyOf('format-1-finalized');
-    rmSync(join(dataDir, 'state'), { recursive: true });
-    const cluster = await open(dataDir, identityOf(dataDir).createdAtMs + 2 * DELAY_MS, false);
-    expect(await receivePending(cluster)).toEqual(PENDING);
   });
 });
 
