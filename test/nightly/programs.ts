@@ -141,8 +141,7 @@ const BENCH: Readonly<Record<string, Program>> = {
   },
   failover: {
     source: 'bench/failover.ts',
-    summary:
-      'time from a leader kill to the next send on slow disks, compared with the baseline',
+    summary: 'time from a leader kill to the next send on slow disks, compared with the baseline',
     nightlyArgs: '--sync-ms 1000 --rounds 3 --base none',
   },
   'raft-transport': {

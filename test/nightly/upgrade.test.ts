@@ -184,7 +184,10 @@ test('upgrade, go back, upgrade again and finalize: everything pending is delive
   await admin.settings.set('archiveAfterMs', '1s');
   await roll(old);
   await roll(next);
-  expect(await admin.cluster.upgradeStatus()).toMatchObject({ state: 'pending', formatVersion: OLD });
+  expect(await admin.cluster.upgradeStatus()).toMatchObject({
+    state: 'pending',
+    formatVersion: OLD,
+  });
   expect(await admin.cluster.finalizeUpgrade()).toEqual({ from: OLD, to: NEXT });
   await archiveLog(cluster, group);
 
@@ -193,7 +196,9 @@ test('upgrade, go back, upgrade again and finalize: everything pending is delive
     const before = filesOf(node.dataDir);
     await restart(node, old);
     expect(await node.exited()).toBe(1);
-    expect(node.output).toMatch(new RegExp(`^raftmq broker: .* version ${NEXT}, .*newer version$`, 'm'));
+    expect(node.output).toMatch(
+      new RegExp(`^raftmq broker: .* version ${NEXT}, .*newer version$`, 'm'),
+    );
     expect(filesOf(node.dataDir)).toEqual(before);
     await restart(node, next);
     await node.ready();
@@ -219,7 +224,6 @@ test('upgrade, go back, upgrade again and finalize: everything pending is delive
   say(`delivered: ${counts.join(', ')}; ${held.length} leases of the old build acknowledged`);
 });
 
-
 test('several broker groups are finalized together, also after an interruption', async () => {
   const namesrv = (await (await cluster.createNameserver({}, { launcher: old })).start()).grpc;
   const admin = autoClose(new AdminClient({ namesrv }));
@@ -229,7 +233,7 @@ test('several broker groups are finalized together, also after an interruption',
     waitFor(async () => {
       const { replicas } = await admin.cluster.upgradeStatus().catch(() => ({ replicas: [] }));
       const versions = replicas.map((one) => one.formatVersion ?? '-').join('');
- return versions === `${NEXT}`.repeat(finalized) + `${OLD}`.repeat(pending);
+      return versions === `${NEXT}`.repeat(finalized) + `${OLD}`.repeat(pending);
     }, `${finalized} replicas have the next format version, and ${pending} the old one`);
   const [a, b] = [await createGroup('broker-a', 3), await createGroup('broker-b', 1)];
   await restartAll([...a, ...b], old);
@@ -239,7 +243,9 @@ test('several broker groups are finalized together, also after an interruption',
   await restartAll([cluster.nameserver], next);
   await cluster.ready();
   await expectVersions(0, 4);
-  expect(await upgrade('finalize')).toMatch(new RegExp(`^1: .*replica 0 of broker-b reads .* up to ${OLD}`));
+  expect(await upgrade('finalize')).toMatch(
+    new RegExp(`^1: .*replica 0 of broker-b reads .* up to ${OLD}`),
+  );
   await admin.topics.create({ name: 'mixed', type: 'NORMAL', queues: 1, permission: 6 });
   expect(await admin.topics.describe('mixed')).toHaveLength(2);
   await b[0]!.stop('SIGTERM');

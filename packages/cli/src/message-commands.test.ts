@@ -185,7 +185,9 @@ test.each([
 ])('%s fails after an incomplete search, and claims no absence', async (line, messages) => {
   const gaps = { missingBytes: 9, missing: [] };
   fake.found = { messages, more: false, ...gaps };
-  fake.traces = [{ message, events: [], groups: [], committedOffsets: [], complete: true, ...gaps }];
+  fake.traces = [
+    { message, events: [], groups: [], committedOffsets: [], complete: true, ...gaps },
+  ];
   const { code, notes } = await run(line);
   expect(code).toBe(1);
   expect(notes).toContain('9 bytes of the log could not be searched');

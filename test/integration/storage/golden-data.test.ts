@@ -100,7 +100,11 @@ async function writeGolden(version: number): Promise<void> {
   const bootIdFile = join(temporaryDirectory(), 'boot-id');
   writeFileSync(bootIdFile, 'golden');
   const settings = {
- segmentSizeBytes: '64KiB', checkpointIntervalMs: '10m', bootIdFile, initialFormatVersion: version };
+    segmentSizeBytes: '64KiB',
+    checkpointIntervalMs: '10m',
+    bootIdFile,
+    initialFormatVersion: version,
+  };
   const cluster = await createCluster({ processes: true, secure: true, settings });
   const node = cluster.node();
   const save = async (name: string, signal: NodeJS.Signals): Promise<void> => {

@@ -100,8 +100,7 @@ export function decodeBlock(block: Buffer): StateBlock {
 
 function readHead(block: Buffer): StateHead {
   const version = block[BLOCK_HEADER_SIZE_BYTES];
-  if (version !== FORMAT_VERSION)
-    throw newer(`state format ${version}`);
+  if (version !== FORMAT_VERSION) throw newer(`state format ${version}`);
   const numbers: number[] = [];
   for (let at = BLOCK_HEADER_SIZE_BYTES + 1; at < HEAD_SIZE_BYTES; at += 8)
     numbers.push(readInt64(block, at));

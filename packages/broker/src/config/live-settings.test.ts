@@ -31,8 +31,7 @@ test('a setting is read from its record at startup and when it changes', () => {
 
 test('every live setting is stored under its name', () => {
   const { live } = follow(new Map());
-  for (const name of LIVE_SETTINGS)
-    expect(live.recordOf(name, '')[0]).toBe(`setting/${name}`);
+  for (const name of LIVE_SETTINGS) expect(live.recordOf(name, '')[0]).toBe(`setting/${name}`);
 });
 
 test('no setting of access control, and no path or address, can be changed at run time', () => {

@@ -186,12 +186,7 @@ export interface ScanResult {
 
 /** The kinds of trace events. The last three end the transaction of a half message. */
 export type TraceEventKind =
-  | 'DELIVERED'
-  | 'ACKED'
-  | 'INVISIBLE_CHANGED'
-  | 'DEAD_LETTERED'
-  | 'COMMITTED'
-  | 'ROLLED_BACK';
+  'DELIVERED' | 'ACKED' | 'INVISIBLE_CHANGED' | 'DEAD_LETTERED' | 'COMMITTED' | 'ROLLED_BACK';
 
 /** An event in the history of a stored message. */
 export interface TraceEvent {

@@ -478,10 +478,7 @@ const REMEDIES: Texts = {
     'Restart the replica, and do not stop another one until then. Replace it only if no other replica has damaged log entries.',
     '请重启该副本，在此之前不要停止其他副本。仅当其他副本没有损坏的日志条目时，才可替换它。',
   ],
-  'not-examined': [
-    'Read its log.',
-    '请查看其日志。',
-  ],
+  'not-examined': ['Read its log.', '请查看其日志。'],
   'leader-unsteady': [
     'Check the CPU, memory and network of its machines. The elections show the causes.',
     '请检查其机器的 CPU、内存和网络。原因见选举记录。',
