@@ -20,6 +20,7 @@ const never = (): Promise<never> => new Promise(() => undefined);
 class Fixture {
   tables = new Tables(new MemoryStateStore());
   role = { writable: true, term: 1 };
+  readonly pair = { slaveId: null as number | null, lastIndex: 9, slaveIndex: 0 };
   isDiskShort = false;
   readonly clock = new ManualClock();
   readonly settings = { brokerGroup: 'a', archiveBucket: 's3://one/mq/', localRetentionMs: 0 };
@@ -56,6 +57,7 @@ class Fixture {
       markDamaged: () => undefined,
     },
     role: () => this.role,
+    status: () => ({ ...this.pair, peers: [{ id: 1, matchIndex: this.pair.slaveIndex }] as never }),
     propose: (command) => this.propose(command),
     isDiskShort: () => this.isDiskShort,
     newId: () => String(++this.#ids),
@@ -326,6 +328,17 @@ test('a large purge does not stop uploads, but many deletions that fail do', asy
   await f.after(HOUR_MS);
   await f.after(HOUR_MS);
   expect([f.uploaded, f.objects.size]).toEqual([['e', 'f'], 4]);
+});
+
+test('a master keeps obsolete objects that its absent slave still lists', async () => {
+  f.pair.slaveId = 1;
+  await f.addUploaded('a');
+  await f.replace(['a'], null, 1);
+  await f.after(7 * DAY_MS);
+  expect(f.objects.size).toBe(2);
+  Object.assign(f.pair, { lastIndex: 20, slaveIndex: 9 });
+  await f.after();
+  expect(f.objects.size).toBe(0);
 });
 
 test('obsolete objects are deleted by their age, also after a restart', async () => {

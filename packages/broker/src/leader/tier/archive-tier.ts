@@ -24,7 +24,7 @@ import {
   type ArchiveFiles,
   type ArchivePart,
 } from '@raftmq/broker-store';
-import { type RoleStatus } from '@raftmq/raft';
+import { type RaftStatus, type RoleStatus } from '@raftmq/raft';
 import { type Command } from '../../state/commands/index.js';
 import { type ArchiveTable } from '../../state/tables/archive-table.js';
 import { BucketCalls, objectOf, PARTS, pathIn } from './bucket-calls.js';
@@ -42,7 +42,7 @@ const LIMITS = {
   smallFileBytes: 8 * 1024 ** 2,
   /** A smaller file frees too little space to be uploaded early. */
   minEarlyBytes: 256 * 1024,
-  /** Uploads pause while deletions fail, and this many locations are overdue for their deletion. */
+  /** Uploads pause while deletions make no progress, and this many locations are overdue. */
   maxObsolete: 50_000,
   chunkBytes: 2 * 1024 ** 2,
 };
@@ -58,6 +58,7 @@ export interface ArchiveTierOptions {
   readonly health: Pick<ObjectHealth, 'doubt' | 'isTrusted' | 'suspect'>;
   readonly table: () => ArchiveTable;
   readonly role: () => Pick<RoleStatus, 'writable' | 'term'>;
+  readonly status: () => Pick<RaftStatus, 'slaveId' | 'lastIndex' | 'peers'>;
   /** Resolves when the command has taken effect. */
   readonly propose: (command: Command) => Promise<unknown>;
   /** May change at any time. */
@@ -107,6 +108,14 @@ export class ArchiveTier {
   #turn: Promise<unknown> = Promise.resolve();
   /** The last move that was proposed. */
   #proposed: ArchiveFileInfo | null = null;
+  /** A log index that follows the entries that made locations obsolete until `obsoleteAtMs`. */
+  #awaited: {
+    readonly term: number;
+    readonly index: number;
+    readonly obsoleteAtMs: number;
+  } | null = null;
+  /** The slave, if there is one, knows of every location that was obsolete at this time. */
+  #deletableAtMs = -Infinity;
   #cancel: CancelTimer | null = null;
 
   constructor(options: ArchiveTierOptions) {
@@ -305,8 +314,11 @@ export class ArchiveTier {
     const { table, role, propose, settings, newId, logger } = this.#options;
     const { bucket } = table();
     const { maxObsolete } = this.#limits;
-    if (this.failures.has('delete') && this.#dueDeletions(maxObsolete).length >= maxObsolete)
-      throw new Error(`the deletion of ${maxObsolete} or more obsolete files from S3 fails`);
+    const isStalled = this.failures.has('delete') || this.#dueDeletions(1).length === 0;
+    if (isStalled && bucket.obsoleteAt(this.#overdueAtMs(), maxObsolete).length >= maxObsolete)
+      throw new Error(
+        `${maxObsolete} or more obsolete files are overdue in S3, because their deletion fails or waits for the slave`,
+      );
     const owner = bucket.owner || `${settings.brokerGroup}-${newId()}`;
     const location = pathIn(prefix, `${owner}/${file.name}-${newId()}`);
     await propose({ kind: 'track-objects', owner, upload: location, deleted: [] });
@@ -366,9 +378,22 @@ export class ArchiveTier {
     while (!(await stored.next()).done);
   }
 
+  #overdueAtMs(): number {
+    return this.#options.clock.wallMs() - this.#limits.deleteAfterMs;
+  }
+
+  /** A master commits alone, and a slave that is promoted must find the objects that it lists. */
   #dueDeletions(countMax: number): string[] {
-    const { table, clock } = this.#options;
-    return table().bucket.obsoleteAt(clock.wallMs() - this.#limits.deleteAfterMs, countMax);
+    const { table, role, status } = this.#options;
+    const { bucket } = table();
+    const [{ term }, obsoleteAtMs] = [role(), this.#overdueAtMs()];
+    if (bucket.obsoleteAt(obsoleteAtMs, 1).length === 0) return [];
+    const { slaveId, peers, lastIndex } = status();
+    if (this.#awaited?.term !== term) this.#awaited = { term, index: lastIndex, obsoleteAtMs };
+    const slaveIndex = peers.find(({ id }) => id === slaveId)?.matchIndex ?? 0;
+    if (slaveId === null || slaveIndex >= this.#awaited.index)
+      [this.#deletableAtMs, this.#awaited] = [this.#awaited.obsoleteAtMs, null];
+    return bucket.obsoleteAt(this.#deletableAtMs, countMax);
   }
 
   async #delete(locations: readonly string[]): Promise<void> {
