@@ -75,7 +75,7 @@ export {
   readIdentity,
   type Identity,
 } from './identity.js';
-export { InstallInbox } from './install/install-inbox.js';
+export { type InstallGuard, InstallInbox } from './install/install-inbox.js';
 export { type LocalSnapshot } from './install/local-snapshot.js';
 export { SavedStateSource } from './install/saved-state-source.js';
 export { MemoryKvEngine } from './kv/memory-engine.js';
@@ -118,7 +118,8 @@ export {
   markSuperseded,
   setAsideSuperseded,
   storedNodeId,
-  supersededDirectory,
+  supersededDirectories,
+  SupersededFiles,
 } from './superseded.js';
 export { markedNameConflict, markNameConflict, NAME_CONFLICT_FILE_NAME } from './name-conflict.js';
 export { type SegmentRange } from './commitlog/segment-list.js';

@@ -2,14 +2,21 @@ import { mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync 
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
-import { nodeDisk, silentLogger } from '@raftmq/base';
+import { crc32, nodeDisk, silentLogger, systemClock } from '@raftmq/base';
+import { ArchiveStore } from './archive/archive-store.js';
+import { type ArchiveFileInfo } from './archive/ports.js';
 import { createIdentity } from './identity.js';
-import { markSuperseded, setAsideSuperseded, storedNodeId } from './superseded.js';
+import {
+  markSuperseded,
+  setAsideSuperseded,
+  storedNodeId,
+  supersededDirectories,
+  SupersededFiles,
+} from './superseded.js';
 
 let data: string;
 const namesIn = (...path: string[]): string[] => readdirSync(join(data, ...path)).sort();
-const setAside = (maxUsedPercent = 100): Promise<boolean> =>
-  setAsideSuperseded(nodeDisk, data, maxUsedPercent, silentLogger);
+const setAside = (): Promise<boolean> => setAsideSuperseded(nodeDisk, data, silentLogger);
 
 beforeEach(async () => {
   data = mkdtempSync(join(tmpdir(), 'raftmq-superseded-'));
@@ -34,8 +41,36 @@ test('an interrupted move continues, and every later start joins', async () => {
   expect(await storedNodeId(nodeDisk, data)).toBe(0);
 });
 
-test('the data is deleted if the disk has no space for two copies', async () => {
+test('a second promotion keeps the data of the first', async () => {
+  for (let i = 0; i < 2; i++) {
+    await markSuperseded(nodeDisk, data, 3);
+    await setAside();
+  }
+  const kept = ['superseded', 'superseded.2'].map((name) => join(data, name));
+  expect(await supersededDirectories(nodeDisk, data)).toEqual(kept);
+  expect(namesIn('superseded', 'commitlog')).toEqual(['0']);
+});
+
+test('an archive file leaves the directory only as a verified copy', async () => {
+  mkdirSync(join(data, 'archive'));
+  for (const name of ['good', 'bad']) writeFileSync(join(data, 'archive', `${name}.data`), name);
   await markSuperseded(nodeDisk, data, 3);
-  expect(await setAside(0)).toBe(true);
-  expect(namesIn()).toEqual(['rejoin', 'tls']);
+  await setAside();
+  const superseded = await SupersededFiles.open(nodeDisk, data);
+  const archive = await ArchiveStore.open({
+    ...{ disk: nodeDisk, directory: join(data, 'archive') },
+    ...{ clock: systemClock, logger: silentLogger },
+    catalog: () => ({ startPosition: 0, endPosition: 0, files: [] }),
+  });
+  const part = { sizeBytes: 4, checksum: crc32(Buffer.from('good')) };
+  const move = (name: string): Promise<void> =>
+    superseded.moveInto(archive, { name, data: part } as ArchiveFileInfo, 'data');
+  await move('good');
+  await expect(move('bad')).rejects.toThrow('checksum');
+  await archive.close();
+  expect([namesIn('archive'), namesIn('superseded', 'archive')]).toEqual([
+    ['good.data'],
+    ['bad.data'],
+  ]);
+  expect(superseded.has('bad', 'data')).toBe(false);
 });

@@ -4,16 +4,22 @@
  *
  *   rejoin        the node ID under which an empty data directory joins
  *   superseding/  exists while the files are being moved; the next start continues
- *   superseded/   the moved files, which are a data directory of their own
+ *   superseded/   the moved files; after further promotions also superseded.2/ and so on
+ *
+ * Invariant: nothing here is deleted, except an archive file of which `archive/` has a verified copy.
  */
 
 import { type Disk, type Logger } from '@raftmq/base';
+import { partPath } from './archive/part.js';
+import { type ArchiveFileInfo, type ArchiveFiles, type ArchivePart } from './archive/ports.js';
 import { FAULT_FILE_NAME } from './fault-file.js';
 import { readText, writeText } from './text-files.js';
 
 const REJOIN = 'rejoin';
 const MOVING = 'superseding';
 const KEPT = 'superseded';
+const KEPT_NAME = /^superseded(\.\d+)?$/;
+const CHUNK_BYTES = 512 * 1024;
 const IDENTITY = 'identity.json';
 /** Everything that derives from the log. Certificates, the audit log and the lock stay. */
 const MOVED = [
@@ -49,49 +55,92 @@ export async function storedNodeId(disk: Disk, dataDir: string): Promise<number 
 
 /**
  * Moves the data aside if {@link markSuperseded} was called. Call it with the directory locked.
- * The data is deleted instead if a second copy would fill the disk.
- * @param maxUsedPercent the disk usage that both copies together may reach
  * @returns whether an empty data directory must join its group instead of forming one
  */
 export async function setAsideSuperseded(
   disk: Disk,
   dataDir: string,
-  maxUsedPercent: number,
   logger: Logger,
 ): Promise<boolean> {
-  const [moving, kept] = [`${dataDir}/${MOVING}`, `${dataDir}/${KEPT}`];
+  const moving = `${dataDir}/${MOVING}`;
   if (await disk.exists(moving)) {
     for (const name of MOVED)
       if (await disk.exists(`${dataDir}/${name}`))
         await disk.rename(`${dataDir}/${name}`, `${moving}/${name}`);
     await disk.syncDirectory(moving);
-    await disk.removeDirectory(kept);
-    const { freeBytes, totalBytes } = await disk.usage(dataDir);
-    const spareBytes = freeBytes - totalBytes * (1 - maxUsedPercent / 100);
-    const logBytes = await filesSizeBytes(disk, `${moving}/commitlog`);
-    if (logBytes + (await filesSizeBytes(disk, `${moving}/archive`)) < spareBytes) {
-      await disk.rename(moving, kept);
-      logger.warn({ directory: kept }, 'data of the old master was set aside');
-    } else {
-      await disk.removeDirectory(moving);
-      logger.warn({ freeBytes }, 'data of the old master was deleted: no space for two copies');
-    }
+    let kept = `${dataDir}/${KEPT}`;
+    for (let n = 2; await disk.exists(kept); n++) kept = `${dataDir}/${KEPT}.${n}`;
+    await disk.rename(moving, kept);
     await disk.syncDirectory(dataDir);
+    logger.warn({ directory: kept }, 'data of the old master was set aside');
   }
   return disk.exists(`${dataDir}/${REJOIN}`);
 }
 
-/** The directory with the data that was set aside; null if there is none. */
-export async function supersededDirectory(disk: Disk, dataDir: string): Promise<string | null> {
-  return (await disk.exists(`${dataDir}/${KEPT}`)) ? `${dataDir}/${KEPT}` : null;
+/** The directories with data that was set aside. */
+export async function supersededDirectories(disk: Disk, dataDir: string): Promise<string[]> {
+  const names = (await disk.list(dataDir)).filter((name) => KEPT_NAME.test(name));
+  return names.sort().map((name) => `${dataDir}/${name}`);
 }
 
-async function filesSizeBytes(disk: Disk, directory: string): Promise<number> {
-  let sizeBytes = 0;
-  for (const name of (await disk.exists(directory)) ? await disk.list(directory) : []) {
-    const file = await disk.open(`${directory}/${name}`, { create: false });
-    sizeBytes += file.sizeBytes();
-    await file.close();
+/**
+ * The archive files that were set aside. Only a file that the new master lists may return, because
+ * the others can have messages of the lost history at the same positions.
+ */
+export class SupersededFiles {
+  readonly #disk: Disk;
+  /** The directory of each `NAME.PART`. */
+  readonly #directories: Map<string, string>;
+
+  static async open(disk: Disk, dataDir: string): Promise<SupersededFiles> {
+    const directories = new Map<string, string>();
+    for (const kept of await supersededDirectories(disk, dataDir)) {
+      const directory = `${kept}/archive`;
+      // The files can also be fetched from the master.
+      for (const name of await disk.list(directory).catch(() => []))
+        directories.set(name, directory);
+    }
+    return new SupersededFiles(disk, directories);
   }
-  return sizeBytes;
+
+  private constructor(disk: Disk, directories: Map<string, string>) {
+    this.#disk = disk;
+    this.#directories = directories;
+  }
+
+  has(name: string, part: ArchivePart): boolean {
+    return this.#directories.has(`${name}.${part}`);
+  }
+
+  /**
+   * Copies a part into the archive, which verifies it, and then deletes the original.
+   * @throws if the part is damaged or the disk fails. The original stays, and is offered again only
+   *   if the disk was full
+   */
+  async moveInto(
+    archive: Pick<ArchiveFiles, 'receive'>,
+    file: ArchiveFileInfo,
+    part: ArchivePart,
+  ): Promise<void> {
+    const key = `${file.name}.${part}`;
+    const path = partPath(this.#directories.get(key)!, file.name, part);
+    try {
+      await archive.receive(file, part, this.#chunks(path));
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== 'ENOSPC') this.#directories.delete(key);
+      throw error;
+    }
+    this.#directories.delete(key);
+    await this.#disk.unlink(path);
+  }
+
+  async *#chunks(path: string): AsyncIterable<Buffer> {
+    const file = await this.#disk.open(path, { create: false });
+    try {
+      for (let at = 0; at < file.sizeBytes(); at += CHUNK_BYTES)
+        yield await file.read(at, Math.min(CHUNK_BYTES, file.sizeBytes() - at));
+    } finally {
+      await file.close();
+    }
+  }
 }

@@ -154,6 +154,12 @@ export interface StateReader {
  * without it. After any other disk error the process must stop (R25).
  */
 export interface StateInbox {
+  /**
+   * Called repeatedly while this replica must discard log that `source` has deleted. The inbox gets
+   * from there what replaces that log.
+   * @returns whether it has that. Default: true
+   */
+  prepare?(source: NodeId): boolean;
   /** Discards any staged data. */
   begin(): Promise<void>;
   /** @throws MqError BAD_REQUEST if this is not the expected block; restart the transfer */

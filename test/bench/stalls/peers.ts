@@ -145,6 +145,8 @@ export const PEER_ROWS: Rows = {
   ...row('RetryRepair'),
   ...row('ListArchiveGaps'),
   ...row('CheckArchiveObject'),
+  ...row('ListArchiveFiles'),
+  ...row('HoldArchiveFiles', async () => ({ files: Buffer.of(0) })),
   ...row('KeepPartialCopies'),
   ...row('ReadArchivePart', archivedPart, ({ content }) => content.length >= 512 * 1024, {
     cluster: { settings: { archiveAfterMs: '1s' } },

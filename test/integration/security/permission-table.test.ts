@@ -160,6 +160,8 @@ const PEER_ROWS: Record<string, Row> = {
   ReadArchivePart: 'B',
   ListArchiveGaps: 'B',
   CheckArchiveObject: 'B',
+  ListArchiveFiles: 'B',
+  HoldArchiveFiles: 'B',
   KeepPartialCopies: 'B',
   AwaitApplied: 'B',
   ForwardFrame: 'B',

@@ -3,17 +3,20 @@
  * reads a snapshot on the sender, state-blocks.ts defines its format, and InstallInbox stages and
  * installs it on the receiver, where it becomes the LocalSnapshot.
  *
- * Invariant: a running replica only stages the snapshot. The next startup installs it in idempotent
- * steps, so a crash leaves either the old state or an install that can be resumed.
+ * Invariants:
+ * - A running replica only stages the snapshot. The next startup installs it in idempotent steps, so
+ *   a crash leaves either the old state or an install that can be resumed.
+ * - The log is reset only if this replica holds the archive files that replace it.
  *
  * RaftDriver streams the blocks; the broker calls `openLog` and `install` at startup. Restoring a
  * backup uses the same files.
  */
 
 import { assert, errorText, isMqError, MqError, type DiskFile } from '@raftmq/base';
-import { entryType, type StateInbox } from '@raftmq/raft';
+import { entryType, type NodeId, type StateInbox } from '@raftmq/raft';
 import { CommitLog, type CommitLogOptions } from '../commitlog/commit-log.js';
 import { type PortableState } from '../ports.js';
+import { readText, writeText } from '../text-files.js';
 import { LocalSnapshot, type SnapshotPlace } from './local-snapshot.js';
 import { isIntact, readBlock, readRows } from './snapshot-file.js';
 import { decodeBlock, type StateHead } from './state-blocks.js';
@@ -22,11 +25,21 @@ import { decodeBlock, type StateHead } from './state-blocks.js';
 const INCOMING = 'incoming';
 /** The complete, durable snapshot. */
 const RECEIVED = 'received';
+/** As text: the position before which local archive files replace the log. Written before `received`. */
+const REPLACED = 'replaced';
 /** A marker that exists from when the old log is abandoned until the snapshot is installed. */
 const LOG_BEGINS = 'log-begins';
 
 /** Disk space that a snapshot must leave free for votes, log entries and checkpoints. */
 const KEPT_FREE_BYTES = 64 * 1024 ** 2;
+
+/** Gets the archive files that replace the log, before a snapshot does. */
+export interface InstallGuard {
+  /** See `StateInbox.prepare`. */
+  prepare(source: NodeId): boolean;
+  /** Verified local files have the live messages of the log before this position. */
+  readonly replacedEndPosition: number;
+}
 
 /**
  * Stages a snapshot in `<data>/install`. The next startup opens the log and the state through
@@ -35,6 +48,8 @@ const KEPT_FREE_BYTES = 64 * 1024 ** 2;
  *   incoming ──fsync──► received ──► [log-begins, log reset] ──► rows replaced ──► snapshot
  */
 export class InstallInbox implements StateInbox {
+  /** Without one, a snapshot replaces the log unconditionally. */
+  guard: InstallGuard | null = null;
   readonly local: LocalSnapshot;
   readonly #options: SnapshotPlace;
   #received: StateHead | null;
@@ -72,7 +87,8 @@ export class InstallInbox implements StateInbox {
   /**
    * Opens the CommitLog. If the log does not reach the snapshot's base, it is first reset to that
    * base. No committed entry is lost: the snapshot covers all entries up to the base, and
-   * conflicting local entries can never be committed.
+   * conflicting local entries can never be committed. The snapshot is discarded instead if the log
+   * has entries before the base for which the guard had no files.
    * @throws the same errors as `CommitLog.open`
    */
   async openLog(options: CommitLogOptions): Promise<CommitLog> {
@@ -82,6 +98,11 @@ export class InstallInbox implements StateInbox {
       const log = await CommitLog.open(options);
       // The terms of an incomplete log are uncertain. The snapshot waits for the next start.
       if (log.isIncomplete || reaches(log, received)) return log;
+      if (!(await this.#isReplaced(log, received))) {
+        this.#options.logger.warn({}, 'snapshot discarded: archive files must be fetched first');
+        await this.#clear();
+        return log;
+      }
       await log.close();
       await this.#markLogReset();
     }
@@ -122,6 +143,10 @@ export class InstallInbox implements StateInbox {
     if (savedIndex < appliedIndex) await state.replace(appliedIndex, at, readRows(disk, path));
     await this.local.adopt(path);
     logger.info({ appliedIndex }, 'snapshot installed');
+  }
+
+  prepare(source: NodeId): boolean {
+    return this.guard?.prepare(source) ?? true;
   }
 
   async begin(): Promise<void> {
@@ -174,6 +199,8 @@ export class InstallInbox implements StateInbox {
           'BAD_REQUEST',
           'the snapshot was damaged when it was written to the disk',
         );
+      if (this.guard !== null)
+        await writeText(disk, directory, REPLACED, `${this.guard.replacedEndPosition}\n`);
       await disk.rename(`${directory}/${INCOMING}`, `${directory}/${RECEIVED}`);
       await disk.syncDirectory(directory);
     });
@@ -218,6 +245,14 @@ export class InstallInbox implements StateInbox {
     );
   }
 
+  async #isReplaced(log: CommitLog, { base }: StateHead): Promise<boolean> {
+    const { disk, directory } = this.#options;
+    const path = `${directory}/${REPLACED}`;
+    if (!(await disk.exists(path))) return true;
+    const replacedEnd = Math.max(log.firstPosition, Number(await readText(disk, path)));
+    return Math.min(log.endPosition, base.endPosition) <= replacedEnd;
+  }
+
   async #markLogReset(): Promise<void> {
     const { disk, directory } = this.#options;
     const file = await disk.open(`${directory}/${LOG_BEGINS}`, { create: true });
@@ -226,10 +261,10 @@ export class InstallInbox implements StateInbox {
     this.#logBegins = true;
   }
 
-  /** Deletes the snapshot before the marker, which has no meaning by itself. */
+  /** Deletes the snapshot before the markers, which have no meaning by themselves. */
   async #clear(): Promise<void> {
     const { disk, directory } = this.#options;
-    for (const name of [RECEIVED, LOG_BEGINS]) {
+    for (const name of [RECEIVED, LOG_BEGINS, REPLACED]) {
       const path = `${directory}/${name}`;
       if (!(await disk.exists(path))) continue;
       await disk.unlink(path);

@@ -468,7 +468,7 @@ export class Broker {
       ...this.#common,
       channel,
       offsets: this.#messaging.keptOffsets,
-      missingArchiveFiles: this.#archive.sync.missingOrDamaged,
+      archiveSync: this.#archive.sync,
       tables: this.#replica.state.tables,
     });
     this.#pair = new PairSupervisor({

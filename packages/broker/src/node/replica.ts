@@ -33,6 +33,7 @@ import {
   requireSupportedData,
   SavedStateSource,
   setAsideSuperseded,
+  SupersededFiles,
   type Identity,
 } from '@raftmq/broker-store';
 import { type Authorizer } from '@raftmq/auth';
@@ -118,6 +119,8 @@ export interface Replica {
   /** The second copy of the state, and what writes it. */
   readonly snapshot: LocalSnapshot;
   readonly snapshots: SnapshotWriter;
+  readonly inbox: InstallInbox;
+  readonly supersededFiles: SupersededFiles;
   readonly peerRegistry: PeerRegistry;
   readonly transport: TcpTransport;
   readonly driver: RaftDriver;
@@ -138,7 +141,8 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
   const lock = await lockDataDirectory(dataDir);
   lifecycle.opened('data directory lock', () => lock.release());
   await requireSupportedData(nodeDisk, dataDir);
-  const rejoins = await setAsideSuperseded(nodeDisk, dataDir, settings.diskRefusePercent, logger);
+  const rejoins = await setAsideSuperseded(nodeDisk, dataDir, logger);
+  const supersededFiles = await SupersededFiles.open(nodeDisk, dataDir);
   const expected = { cluster, group, nodeId };
   const known = await readIdentity(nodeDisk, dataDir, expected);
   const mustExist = known !== null;
@@ -366,6 +370,8 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
     stateSource,
     snapshot,
     snapshots,
+    inbox,
+    supersededFiles,
     peerRegistry,
     transport,
     driver,

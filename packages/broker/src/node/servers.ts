@@ -18,7 +18,7 @@ import {
 } from '@raftmq/base';
 import { GuardedServer, type Authorizer } from '@raftmq/auth';
 import { type HealthFinding, parseDelayLevels } from '@raftmq/protocol';
-import { supersededDirectory } from '@raftmq/broker-store';
+import { supersededDirectories } from '@raftmq/broker-store';
 import { isPairRole, type GroupClock, raftMetrics } from '@raftmq/raft';
 import {
   Health,
@@ -330,6 +330,7 @@ export class Servers {
       },
       installedBytes: () => driver.status().installedBytes,
       installObstacle: () => driver.status().installObstacle,
+      shortfall: () => this.#parts.archive.sync.completeness.awaited(),
       commitIndex: () => driver.status().commitIndex,
       appliedIndex: () => driver.status().appliedIndex,
       joinsAfter: () => metadataSync.waitsFor,
@@ -516,7 +517,7 @@ export class Servers {
         (await runYielding(services.subscriptions.findInconsistentGroup())),
       unready: this.readiness.reasons(),
       pairObstacle: this.#parts.pairObstacle(),
-      supersededDirectory: await supersededDirectory(nodeDisk, settings.dataDir),
+      supersededDirectories: await supersededDirectories(nodeDisk, settings.dataDir),
       raft: replica.driver.status(),
       monotonicMs: groupClock.monotonicMs(),
       settings,

@@ -150,18 +150,20 @@ export const raftPromoteCommand: Command = {
   positionals: ['BROKER_GROUP'],
   options: {
     'dry-run': { doc: 'only check the slave, and report what could be lost' },
+    'allow-message-loss': { doc: 'promote a slave that lacks confirmed messages' },
     ...ADMIN_OPTIONS,
     ...JSON_OPTION,
   },
   notes: [
-    'Refused while the master is alive. When the old master starts again, it sets its data aside and becomes the slave.',
+    'Refused while the master is alive, and without --allow-message-loss if the slave is known to lack confirmed messages. When the old master starts again, it sets its data aside and becomes the slave.',
   ],
   run: async ({ positionals: [group = ''], options, output }) => {
     const dryRun = options.flag('dry-run');
+    const request = { brokerGroup: group, allowMessageLoss: options.flag('allow-message-loss') };
     const promotion = await withAdmin(options, async ({ replicas }) => {
-      const plan = await replicas.promote({ brokerGroup: group, dryRun: true });
+      const plan = await replicas.promote({ ...request, dryRun: true });
       if (!options.flag('json')) for (const line of lossLines(plan)) output.data(line);
-      return dryRun ? plan : replicas.promote({ brokerGroup: group });
+      return dryRun ? plan : replicas.promote(request);
     });
     const { nodeId, synchronous } = promotion;
     printChange(
@@ -193,7 +195,7 @@ function lossLines(plan: Promotion): readonly string[] {
     ...(plan.missingArchiveFiles === 0
       ? []
       : [
-          `The slave lacks ${counted(plan.missingArchiveFiles, 'archive file')} with older messages that got SEND_OK. To keep those, save the "archive" directory of master ${oldMasterId} before you start it again.`,
+          `The slave lacks ${counted(plan.missingArchiveFiles, 'archive file')} with older messages that got SEND_OK. They are unavailable until master ${oldMasterId} returns with its disk.`,
         ]),
   ];
 }

@@ -48,14 +48,26 @@ function changeCommand(
         default: '30s',
         doc: 'fail after this long without progress; copying itself has no time limit',
       },
+      ...(kind !== 'add' && {
+        'allow-message-loss': {
+          doc: 'proceed although the replica may have the only copy of some messages',
+        },
+      }),
       ...ADMIN_OPTIONS,
       ...JSON_OPTION,
     },
     run: async ({ positionals: [group = '', ...replicas], options, output }) => {
       const timeoutMs = options.durationMs('timeout', 100, TIMEOUT_MS_MAX);
       const onProgress = progressNotes(output);
+      const allowMessageLoss = kind !== 'add' && options.flag('allow-message-loss');
       const voters = await withAdmin(options, (admin) =>
-        admin.replicas[kind]({ brokerGroup: group, replicas, timeoutMs, onProgress }),
+        admin.replicas[kind]({
+          brokerGroup: group,
+          replicas,
+          timeoutMs,
+          onProgress,
+          allowMessageLoss,
+        }),
       );
       const ids = replicas.map(idOf).join(' and ');
       printChange(

@@ -22,6 +22,8 @@ export interface ReplicaChangeOptions {
   readonly onProgress?: (replica: string, progress: ReplicaProgress) => void;
   /** Maximum time without progress in milliseconds. Copying is progress. Default: 30,000. */
   readonly timeoutMs?: number;
+  /** Removes or replaces a replica that may have the only copy of some messages. Default: false. */
+  readonly allowMessageLoss?: boolean | undefined;
 }
 
 /** The progress of a membership change. */
@@ -96,6 +98,8 @@ export interface PromoteOptions {
   readonly brokerGroup: string;
   /** Only checks that the slave can be promoted, and reports what could be lost. Default: false. */
   readonly dryRun?: boolean | undefined;
+  /** Promotes a slave that is known to lack confirmed messages. Default: false. */
+  readonly allowMessageLoss?: boolean | undefined;
 }
 
 /** What a promotion does. Everything that only the old master has after `lastIndex` is lost. */
@@ -138,10 +142,15 @@ export class ReplicasApi {
   /**
    * Makes the slave of a master-slave pair its master. The old master can then rejoin only as the
    * slave.
-   * @throws MqError `PRECONDITION_FAILED` if the master is alive, or no complete slave responds;
+   * @throws MqError `PRECONDITION_FAILED` if the master is alive, no slave with a whole log responds, or
+   * the slave lacks confirmed messages and `allowMessageLoss` is not set;
    * `BAD_REQUEST` if the broker group is unknown
    */
-  async promote({ brokerGroup, dryRun = false }: PromoteOptions): Promise<Promotion> {
+  async promote({
+    brokerGroup,
+    dryRun = false,
+    allowMessageLoss = false,
+  }: PromoteOptions): Promise<Promotion> {
     const { replicas, leaderId } = await this.#calls.brokerGroup(brokerGroup);
     const slave = replicas.find(({ pairRole }) => pairRole === 'slave');
     if (slave === undefined) {
@@ -156,7 +165,7 @@ export class ReplicasApi {
     const { result, ...promotion } = await this.#calls.unary(
       [slave.grpcAddress],
       'PromoteSlave',
-      { brokerGroup, dryRun },
+      { brokerGroup, dryRun, allowMessageLoss },
       CHANGE_TIMEOUT_MS,
     );
     checkResult(result);
@@ -347,9 +356,14 @@ export class ReplicasApi {
     replica: string,
     options: ReplicaChangeOptions,
   ): Promise<readonly number[]> {
-    const { brokerGroup, onProgress, timeoutMs = STALL_TIMEOUT_MS } = options;
+    const {
+      brokerGroup,
+      onProgress,
+      timeoutMs = STALL_TIMEOUT_MS,
+      allowMessageLoss = false,
+    } = options;
     for (let progressAtMs = performance.now(); ; await sleep(POLL_MS)) {
-      const progress = await this.#poll(addresses, { kind, replica });
+      const progress = await this.#poll(addresses, { kind, replica, allowMessageLoss });
       onProgress?.(replica, progress);
       const { stage, voters } = progress;
       if (stage === 'done') return voters;

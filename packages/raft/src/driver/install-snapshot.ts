@@ -66,7 +66,19 @@ export class InstallSnapshot {
   ): void {
     if (!needsInstall && !this.#options.stateMissing()) return;
     const source = core.leaderId === core.id ? currentSlave(core) : core.leaderId;
-    if (source !== null) this.#receiver.needed(source);
+    if (source === null) return;
+    if (!needsInstall || this.#options.parts.inbox.prepare?.(source) !== false)
+      this.#receiver.needed(source);
+  }
+
+  /** See {@link SnapshotReceiver.isFinal}. */
+  get isFinal(): boolean {
+    return this.#receiver.isFinal;
+  }
+
+  /** See {@link SnapshotReceiver.cancel}. */
+  cancel(): void {
+    this.#receiver.cancel();
   }
 
   received(message: StateMessage): void {

@@ -59,6 +59,8 @@ export interface LogRepairOptions {
     'id' | 'term' | 'members' | 'voters' | 'recovery' | 'commitIndex' | 'slave'
   >;
   readonly appliedIndex: () => number;
+  /** See `StateInbox.prepare`. */
+  readonly prepareDiscard: (source: NodeId) => boolean;
   readonly transport: Pick<Transport, 'send' | 'isConnected'>;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -451,7 +453,10 @@ export class LogRepair {
         );
       return outcome === 'absent' && mayBeUncommitted;
     });
-    return voters.length > 0 && lacking.length >= majority(voters.length);
+    if (voters.length === 0 || lacking.length < majority(voters.length)) return false;
+    // The intact entries after the damage are discarded too.
+    const source = lacking.find((voter) => responses.get(voter)!.outcome === 'deleted');
+    return source === undefined || this.#options.prepareDiscard(source);
   }
 
   async #discardFrom(index: number): Promise<void> {

@@ -347,12 +347,14 @@ export class RaftDriver {
    */
   promote(dryRun = false): PromotionRefusal | null {
     const { stateMissing, appliedIndex } = this.#applier;
-    const isInstalling = (this.#installSnapshot?.receivedBytes ?? null) !== null;
+    const isInstalling = this.#installSnapshot?.isFinal === true;
     if (!this.#takesPart() || stateMissing || isInstalling || appliedIndex > this.#log.lastIndex)
       return 'incomplete';
     const refusal = this.#core!.promotionRefusal;
-    if (refusal === null && !dryRun) this.#input({ kind: 'promote' });
-    return refusal;
+    if (refusal !== null || dryRun) return refusal;
+    this.#installSnapshot?.cancel();
+    this.#input({ kind: 'promote' });
+    return null;
   }
 
   /** Keeps this replica from leading, while its slave may have been promoted; false ends that. */
@@ -524,6 +526,7 @@ export class RaftDriver {
       parts,
       core: () => this.#core!,
       appliedIndex: () => this.#applier.appliedIndex,
+      prepareDiscard: (source) => this.#options.installSnapshot?.inbox.prepare?.(source) ?? true,
       transport,
       clock,
       logger,

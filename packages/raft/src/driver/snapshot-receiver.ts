@@ -25,6 +25,8 @@ interface Transfer {
   requestedAtMs: number;
   /** Whether the inbox is writing or being cleared. Nothing is requested meanwhile. */
   busy: boolean;
+  /** The last block has arrived. */
+  hasEnded?: true;
 }
 
 /** The disk was full, once or several times in a row. */
@@ -76,6 +78,18 @@ export class SnapshotReceiver {
     return this.#transfer === null ? (this.#noSpace?.reason ?? null) : null;
   }
 
+  /** Whether a whole snapshot has arrived, so that the next start may install it. */
+  get isFinal(): boolean {
+    return this.#complete || this.#transfer?.hasEnded === true;
+  }
+
+  /** Abandons a transfer that is not final. The replica continues with its own log and state. */
+  cancel(): void {
+    this.#cancelTimer();
+    this.#transfer = null;
+    this.#noSpace = null;
+  }
+
   /** Starts fetching a snapshot from `peer`, unless a transfer is running or complete. */
   needed(peer: NodeId): void {
     if (this.#transfer !== null || this.#complete || this.#stopped) return;
@@ -103,6 +117,7 @@ export class SnapshotReceiver {
       case 'unknown':
         return this.#abort('the sender has closed the transfer');
       case 'end':
+        transfer.hasEnded = true;
         return this.#runInboxWork(transfer, () => inbox.finish(), null);
       case 'more':
         this.#receivedBytes += message.body.length;
@@ -130,8 +145,7 @@ export class SnapshotReceiver {
 
   stop(): void {
     this.#stopped = true;
-    this.#cancelTimer();
-    this.#transfer = null;
+    this.cancel();
   }
 
   /** @param nextBlock the block to request after `work`; null if the transfer is then complete */

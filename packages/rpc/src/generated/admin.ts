@@ -166,6 +166,7 @@ export declare namespace adminProto {
   interface ChangeReplicasRequest {
     /** add, remove, replace. */ readonly kind: string;
     /** id@raftHost:raftPort@grpcHost:grpcPort; to remove one, its id alone. */ readonly replica: string;
+    /** Removes or replaces a replica that may have the only copy of some messages. */ readonly allowMessageLoss: boolean;
   }
   interface ChangeReplicasResponse {
     readonly result: AdminResult | null;
@@ -738,6 +739,7 @@ export declare namespace adminProto {
   interface PromoteSlaveRequest {
     readonly brokerGroup: string;
     /** Only checks, and reports what could be lost. */ readonly dryRun: boolean;
+    /** Promotes a slave that lacks confirmed messages. */ readonly allowMessageLoss: boolean;
   }
   interface PromoteSlaveResponse {
     readonly result: AdminResult | null;

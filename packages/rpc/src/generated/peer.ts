@@ -117,10 +117,24 @@ export declare namespace peerProto {
     /** Of a remoting member, which holds leases under this name. */ readonly connectionId: string;
   }
   interface GroupTopics { readonly group: string; readonly topics: readonly string[]; }
+  interface HoldArchiveFilesRequest {
+    /** As in ListArchiveFilesResponse. */ readonly files: Buffer;
+  }
+  interface HoldArchiveFilesResponse {
+    /** Whether this replica has all of them. */ readonly isHeld: boolean;
+  }
   interface KeepPartialCopiesRequest {
     /** Ascending. */ readonly ranges: readonly ArchiveGap[];
   }
   interface KeepPartialCopiesResponse { }
+  interface ListArchiveFilesRequest {
+    /** Only the files that end after this log position. */ readonly fromPosition: number;
+  }
+  interface ListArchiveFilesResponse {
+    /** Their number as a varint, then each as in the command replace-files. In log order. */ readonly files: Buffer;
+    /** Where the list ends. */ readonly endPosition: number;
+    /** Where the log of this replica starts. */ readonly logPosition: number;
+  }
   interface ListArchiveGapsRequest {
     /** Only the files of the durable catalog count as readable. */ readonly filesOnly: boolean;
   }
@@ -220,6 +234,8 @@ export declare namespace peerProto {
     /** Bytes of an archive file, for a replica that lacks it. */ ReadArchivePart: { kind: 'unary'; request: ReadArchivePartRequest; response: ReadArchivePartResponse };
     /** The log positions that this replica can read neither from its log nor from archive files. */ ListArchiveGaps: { kind: 'unary'; request: ListArchiveGapsRequest; response: ListArchiveGapsResponse };
     /** Verifies the whole checksum of an object in the bucket, through this replica's endpoint. */ CheckArchiveObject: { kind: 'unary'; request: CheckArchiveObjectRequest; response: CheckArchiveObjectResponse };
+    /** The end of the catalog, for a replica that must fetch files before it installs a snapshot. */ ListArchiveFiles: { kind: 'unary'; request: ListArchiveFilesRequest; response: ListArchiveFilesResponse };
+    /** Makes this replica fetch archive files, even if its catalog does not list them yet. */ HoldArchiveFiles: { kind: 'unary'; request: HoldArchiveFilesRequest; response: HoldArchiveFilesResponse };
     /** Keeps the local files and segments of ranges that an operator gives up, in `archive.damaged`. */ KeepPartialCopies: { kind: 'unary'; request: KeepPartialCopiesRequest; response: KeepPartialCopiesResponse };
   }
   interface PullPosition { readonly group: string; readonly topic: string; readonly queueId: number; readonly offset: number; }

@@ -103,6 +103,23 @@ describe('a snapshot install', () => {
     expect(await rowsOf(to)).toEqual([96, 200, undefined]);
   });
 
+  it.each([0, 1])(
+    'resets the log only if files replace all of it (%d bytes lacking)',
+    async (lacking) => {
+      const { machine: from, entries } = await leader();
+      const to = new Machine(2);
+      await to.disk.drive(to.start());
+      await to.disk.drive(to.log.append(entries.slice(0, 20)));
+      await to.save(15, 300);
+      to.inbox.guard = { prepare: () => true, replacedEndPosition: to.log.endPosition - lacking };
+      await transfer(from, to);
+      await to.disk.drive(to.log.close());
+      await to.disk.drive(to.start());
+      const expected = lacking === 0 ? [from.log.base.index, 95] : [20, 15];
+      expect([to.log.lastIndex, await to.state.savedIndex()]).toEqual(expected);
+    },
+  );
+
   it('keeps a matching log, and a state that continues from that log', async () => {
     const { machine: from, entries } = await leader();
     for (const saved of [0, 99]) {

@@ -41,11 +41,12 @@ export const REPLICA_OPERATIONS = operations({
     runsOn: 'leader',
     // The leader connects to the address in the request, and sends the whole log there.
     permission: () => [SUPER_USER],
-    audit: ({ kind, replica }, response) => ({
+    audit: ({ kind, replica, allowMessageLoss }, response) => ({
       resource: 'Cluster',
       details: {
         change: kind,
         replica,
+        allowMessageLoss: allowMessageLoss || undefined,
         stage: response?.stage,
         warning: response?.warning || undefined,
       },
@@ -56,9 +57,9 @@ export const REPLICA_OPERATIONS = operations({
   PromoteSlave: {
     runsOn: 'replica',
     permission: () => [SUPER_USER],
-    audit: ({ brokerGroup }, response) => ({
+    audit: ({ brokerGroup, allowMessageLoss }, response) => ({
       resource: `BrokerGroup:${brokerGroup}`,
-      details: { lastIndex: response?.lastIndex },
+      details: { lastIndex: response?.lastIndex, allowMessageLoss: allowMessageLoss || undefined },
     }),
     handle: ({ pairChanges }, request) => pairChanges.promote(request),
   },

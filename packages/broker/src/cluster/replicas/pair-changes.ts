@@ -26,8 +26,11 @@ export interface PairChangesOptions {
   readonly addresses: GroupAddresses;
   readonly offsets: Pick<ClientManagedOffsets, 'commitFromSlave'>;
   readonly tables: Pick<Tables, 'shared' | 'metadata'>;
-  /** The number of archive files that this replica has yet to fetch or repair. */
-  readonly missingArchiveFiles: () => number;
+  /** See `ArchiveSync`. */
+  readonly archiveSync: {
+    promote(request: { dryRun: boolean; allowsMessageLoss: boolean }): Promise<void>;
+    missingOrDamaged(): number;
+  };
   readonly channel: (address: string) => RpcChannel;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -110,7 +113,11 @@ export class PairChanges {
    * At the slave: becomes the master, and waits until that is durable.
    * @throws MqError PRECONDITION_FAILED, and nothing was changed; REQUEST_TIMEOUT
    */
-  async promote({ brokerGroup, dryRun }: adminProto.PromoteSlaveRequest): Promise<Promotion> {
+  async promote({
+    brokerGroup,
+    dryRun,
+    allowMessageLoss,
+  }: adminProto.PromoteSlaveRequest): Promise<Promotion> {
     const { settings, driver, log, addresses, channel, logger } = this.#options;
     if (brokerGroup !== settings.brokerGroup)
       throw new MqError('BAD_REQUEST', `this broker belongs to ${settings.brokerGroup}`);
@@ -128,9 +135,9 @@ export class PairChanges {
       lastIndex,
       lastStoredAtMs: log.lastStoreTimestampMs,
       logUnverified: recovery === 'log-unverified',
-      missingArchiveFiles: this.#options.missingArchiveFiles(),
+      missingArchiveFiles: this.#options.archiveSync.missingOrDamaged(),
     };
-    this.#check(driver.promote(dryRun));
+    await this.#options.archiveSync.promote({ dryRun, allowsMessageLoss: allowMessageLoss });
     if (dryRun) return promotion;
     logger.warn(promotion, 'slave promoted; entries that only the old master has are lost');
     await this.#untilWritable();

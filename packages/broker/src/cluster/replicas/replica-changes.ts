@@ -43,7 +43,7 @@ export interface ReplicaChangesOptions {
   readonly removed: () => readonly number[];
   /** See `ArchiveCopies`. */
   readonly copies: {
-    checkRemoval(nodeId: number): Promise<string>;
+    checkRemoval(nodeId: number, allowsMessageLoss: boolean): Promise<string>;
     successor(): Promise<number | null>;
   };
   readonly addresses: GroupAddresses;
@@ -67,9 +67,13 @@ export class ReplicaChanges {
    * Starts the change unless it is already in the log, and reports its progress.
    * @throws MqError BAD_REQUEST, PRECONDITION_FAILED; nothing was changed
    */
-  async advance({ kind, replica }: adminProto.ChangeReplicasRequest): Promise<ChangeProgress> {
+  async advance({
+    kind,
+    replica,
+    allowMessageLoss,
+  }: adminProto.ChangeReplicasRequest): Promise<ChangeProgress> {
     if (kind === 'remove') {
-      if (/^\d{1,2}$/.test(replica)) return this.#remove(Number(replica));
+      if (/^\d{1,2}$/.test(replica)) return this.#remove(Number(replica), allowMessageLoss);
       throw new MqError(
         'BAD_REQUEST',
         `"${replica}" is not a replica id: see "raftmq raft status"`,
@@ -81,23 +85,28 @@ export class ReplicaChanges {
         `the kind of change is "${kind}"; it must be add, remove or replace`,
       );
     const peer = readPeer(replica);
-    if (peer !== null) return this.#addOrReplace(kind, peer);
+    if (peer !== null) return this.#addOrReplace(kind, peer, allowMessageLoss);
     throw new MqError('BAD_REQUEST', `the replica is "${replica}"; it must read ${PEER_FORM}`);
   }
 
-  async #remove(id: number): Promise<ChangeProgress> {
+  async #remove(id: number, allowsLoss: boolean): Promise<ChangeProgress> {
     const { driver, settings, removed, copies } = this.#options;
     if (removed().includes(id))
       return this.#progress(driver.status().membersCommitted ? 'done' : 'committing');
-    if (id !== settings.nodeId) return this.#begin({ kind: 'remove', id }, 'committing');
+    if (id !== settings.nodeId)
+      return this.#begin({ kind: 'remove', id }, 'committing', allowsLoss);
     if (this.#options.addresses.voters.length === 1)
       throw refused(`replica ${id} is the last one of its group: add another one first`);
-    await copies.checkRemoval(id);
+    await copies.checkRemoval(id, allowsLoss);
     await driver.transferLeadership(await copies.successor());
     return this.#progress('waiting');
   }
 
-  async #addOrReplace(kind: 'add' | 'replace', peer: Peer): Promise<ChangeProgress> {
+  async #addOrReplace(
+    kind: 'add' | 'replace',
+    peer: Peer,
+    allowsLoss: boolean,
+  ): Promise<ChangeProgress> {
     const { driver, settings, removed } = this.#options;
     const id = peer.nodeId;
     const address = memberAddress(peer);
@@ -122,12 +131,13 @@ export class ReplicaChanges {
     return this.#begin(
       { kind: member === undefined ? 'add' : 'replace', id, address },
       'connecting',
+      allowsLoss,
     );
   }
 
-  async #begin(change: MemberChange, then: Stage): Promise<ChangeProgress> {
+  async #begin(change: MemberChange, then: Stage, allowsLoss: boolean): Promise<ChangeProgress> {
     const { driver, copies } = this.#options;
-    const warning = change.kind === 'add' ? '' : await copies.checkRemoval(change.id);
+    const warning = change.kind === 'add' ? '' : await copies.checkRemoval(change.id, allowsLoss);
     const refusal = driver.changeMembers(change, await this.#knownAddresses(change));
     if (refusal === null) return { ...this.#progress(then), warning };
     const { membersCommitted, peersConnected } = driver.status();

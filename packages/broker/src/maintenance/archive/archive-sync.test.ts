@@ -1,6 +1,11 @@
 import { expect, test } from '@jest/globals';
 import { crc32, defaultsOf, silentLogger } from '@raftmq/base';
-import { type ArchiveFileInfo, type ArchivePart, type PositionRange } from '@raftmq/broker-store';
+import {
+  type InstallGuard,
+  type ArchiveFileInfo,
+  type ArchivePart,
+  type PositionRange,
+} from '@raftmq/broker-store';
 import { brokerSettings } from '../../config/settings.js';
 import { ArchiveTable } from '../../state/tables/archive-table.js';
 import { ManualClock } from '../../testing/single-node.js';
@@ -92,8 +97,11 @@ function start() {
     inUse: '',
     leaderId: 0,
     fatal: 0,
+    isPromoted: false,
     verifyObject: async () => true,
   };
+  /** The files of the other replicas, and those that they fetch on request. */
+  const others = { files: [] as ArchiveFileInfo[], holds: false };
   const gaps = new Map<number, PositionRange[]>();
   const fileGaps = new Map<number, PositionRange[]>([[2, []]]);
   const peerOf = (id: number) => ({
@@ -107,6 +115,7 @@ function start() {
     ...{ id: 0, term: 1, leaderId: 0, writable: true, commitIndex: 1_000, peersConnected: [1, 2] },
     members: [0, 1, 2].map((id) => ({ id, voter: true })),
     peers: [1, 2].map(peerOf),
+    installObstacle: null,
   };
   const state = { tables: { archive: table }, appliedIndex: 1_000, filling: false };
   const checkpoints = {
@@ -119,7 +128,9 @@ function start() {
     disk: { totalBytes: 1e9, freeBytes: 1e9, check: async () => undefined },
     stateSource: { keepFromIndex: Infinity },
     snapshots: { covers: async (_endPosition: number, _isUrgent: boolean) => true },
+    inbox: { guard: null as InstallGuard | null },
     driver: {
+      promote: (dryRun: boolean) => ((world.isPromoted ||= !dryRun), null),
       status: () => status,
       transferLeadership: async (id: number) => (world.leaderId = id),
     },
@@ -127,6 +138,11 @@ function start() {
       read: async (id: number, { at }: PartRequest) =>
         world.sources.includes(id) ? CONTENT.subarray(at) : null,
       gaps: async (id: number, filesOnly = false) => (filesOnly ? fileGaps : gaps).get(id) ?? null,
+      files: async () => {
+        const endPosition = others.files.at(-1)!.endPosition;
+        return { files: others.files, endPosition, logPosition: endPosition };
+      },
+      hold: async () => others.holds,
     },
     isInUse: (name: string) => name === world.inUse,
     verifyObject: () => world.verifyObject(),
@@ -135,7 +151,7 @@ function start() {
   const sync = new ArchiveSync(options as unknown as ArchiveSyncOptions);
   sync.start();
   return {
-    ...{ ...options, sync, world, status, gaps, fileGaps },
+    ...{ ...options, sync, world, others, status, gaps, fileGaps },
     list: (file: ArchiveFileInfo, ...remove: string[]) => table.replace(remove, file, 0),
     /** Lets time pass, and returns the start of the log and the local files. */
     after: async (durationMs = 1_000) => {
@@ -356,14 +372,17 @@ test('a leader that lacks a file finds the replica with the only copy', async ()
   list(file);
   gaps.set(1, [file]);
   expect(await codes()).toBe('archive-missing');
-  expect(await sync.copies.checkRemoval(2)).toMatch('may have the only intact copy');
+  const silent = sync.copies.checkRemoval(2, false).catch(String);
+  await after(6_000);
+  expect(await silent).toMatch(/may have the only intact copy.*--allow-message-loss/);
+  expect(await sync.copies.checkRemoval(2, true)).toMatch('may have the only intact copy');
   gaps.set(2, [file]);
   await after(6_000);
   expect([world.leaderId, await codes()]).toEqual([0, 'archive-lost archive-missing']);
   gaps.set(2, []);
   await after(6_000);
-  expect([world.leaderId, await sync.copies.checkRemoval(1)]).toEqual([2, '']);
-  const refusal = sync.copies.checkRemoval(2).catch(String);
+  expect([world.leaderId, await sync.copies.checkRemoval(1, false)]).toEqual([2, '']);
+  const refusal = sync.copies.checkRemoval(2, false).catch(String);
   await after(6_000);
   expect(await refusal).toMatch('has the only intact copy');
 });
@@ -376,7 +395,7 @@ test.each([
   const file = archive.add(fileOf('a', 0, 100));
   list(file);
   gaps.set(1, [file]);
-  const checks = [sync.copies.checkTarget(1), sync.copies.checkRemoval(0)];
+  const checks = [sync.copies.checkTarget(1), sync.copies.checkRemoval(0, false)];
   const results = Promise.all(checks.map((check) => check.catch(String)));
   await after(fetchMs);
   gaps.set(1, []);
@@ -419,4 +438,116 @@ test('an idle replica does not visit its files, and still notices damage', async
   expect(archive.visits).toBe(0);
   archive.damaged.add('f7');
   expect(sync.condition).toBe('damaged');
+});
+
+test('the log through damage waits for a majority, which fetches the files on request', async () => {
+  const { archive, log, others, status, fileGaps, list, after } = start();
+  log.damage = [fileOf('', 50, 51)];
+  Object.assign(status, { repair: { silentPeers: [] } });
+  fileGaps.set(2, [fileOf('', 0, Infinity)]);
+  list(archive.add(fileOf('a', 0, 100)));
+  expect(await after()).toBe('0 a');
+  others.holds = true;
+  expect(await after()).toBe('100 a');
+});
+
+test('fetches the files that another replica asks it to hold', async () => {
+  const { sync, after } = start();
+  const files = [fileOf('a', 900, 2_000)];
+  expect([sync.holdFiles(files), await after(), sync.holdFiles(files)]).toEqual([
+    false,
+    '0 a',
+    true,
+  ]);
+});
+
+/** A replica whose leader, replica 2, has archived three files and deleted its log. */
+function behind(slave?: 'sync' | 'async') {
+  const f = start();
+  f.others.files = [fileOf('a', 0, 600), fileOf('b', 600, 1_200), fileOf('c', 1_200, 2_000)];
+  f.gaps.set(2, []);
+  Object.assign(f.status, { writable: false, leaderId: 2, peers: [], leaderCommitIndex: 2_000 });
+  if (slave) {
+    const members = [
+      { id: 0, voter: false, slave },
+      { id: 2, voter: true },
+    ];
+    Object.assign(f.status, { members, slaveId: 0, lastIndex: 1_000 });
+  }
+  const promote = (allowsMessageLoss = false) =>
+    f.sync.promote({ dryRun: false, allowsMessageLoss });
+  return { ...f, guard: f.inbox.guard!, promote };
+}
+
+test('an install waits for the files that replace the log, and for no others', async () => {
+  const { guard, world, sync, after } = behind();
+  world.sources = [];
+  expect([guard.prepare(2), await after(), guard.prepare(2)]).toEqual([false, '0', false]);
+  expect([guard.replacedEndPosition, sync.condition]).toEqual([0, 'rebuilding']);
+  world.sources = [2];
+  expect([await after(6_000), guard.prepare(2)]).toEqual(['0 a b', true]);
+  expect(guard.replacedEndPosition).toBe(1_200);
+});
+
+test.each([
+  ['all files', () => null, '0 a b c'],
+  ['no file that its master lacks', (f) => f.gaps.set(2, [f.others.files[2]!]), '0 a b'],
+] as [string, (f: ReturnType<typeof behind>) => unknown, string][])(
+  'the install of a slave waits for %s',
+  async (_, change, expected) => {
+    const f = behind('sync');
+    change(f);
+    f.guard.prepare(2);
+    expect([(await f.after()).split(' ').sort().join(' '), f.guard.prepare(2)]).toEqual([
+      expected,
+      true,
+    ]);
+  },
+);
+
+test('a full replica deletes the segments of each file that it has fetched for an install', async () => {
+  const { guard, disk, after } = behind('sync');
+  disk.freeBytes = 0.02e9;
+  guard.prepare(2);
+  expect([await after(2_000), guard.prepare(2)]).toEqual(['600 a b', true]);
+});
+
+test('a synchronous slave that waits for an install is promoted with its own log', async () => {
+  const { guard, world, sync, promote, after } = behind('sync');
+  guard.prepare(2);
+  await after();
+  await promote();
+  expect([world.isPromoted, await after(0), sync.condition]).toEqual([true, '0 a', '']);
+});
+
+test.each<['sync' | 'async', string, (f: ReturnType<typeof behind>) => unknown]>([
+  ['sync', 'cannot read 1 of', (f) => ((f.log.firstPosition = 100), f.list(fileOf('x', 0, 100)))],
+  ['sync', 'damaged log entries', (f) => f.log.damage.push(fileOf('', 5, 6))],
+  ['sync', 'end of its log', (f) => Object.assign(f.status, { recovery: 'log-unverified' })],
+  ['async', 'is behind', () => null],
+])('the promotion of a %s slave needs consent: %s', async (mode, reason, change) => {
+  const f = behind(mode);
+  change(f);
+  await expect(f.promote()).rejects.toThrow(new RegExp(`${reason}.*--allow-message-loss`));
+  expect(f.world.isPromoted).toBe(false);
+  await f.promote(true);
+  expect(f.world.isPromoted).toBe(true);
+});
+
+test('a replica waits to be complete only while another one may have what it lacks', async () => {
+  const { log, world, status, gaps, sync, list, after } = start();
+  const file = fileOf('a', 0, 100);
+  [log.firstPosition, world.sources, status.peersConnected] = [100, [], [1]];
+  const kind = () => after().then(() => sync.completeness.awaited()?.kind);
+  list(file);
+  expect(sync.completeness.awaited()?.kind).toBe('missing');
+  gaps.set(1, [file]);
+  expect(await kind()).toBe('missing');
+  Object.assign(status, { role: 'leader' });
+  expect(await kind()).toBeUndefined();
+  gaps.set(2, []);
+  expect(await kind()).toBe('missing');
+  Object.assign(status, { role: 'follower' });
+  gaps.set(2, [file]);
+  expect(await kind()).toBeUndefined();
 });

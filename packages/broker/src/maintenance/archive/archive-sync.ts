@@ -7,22 +7,39 @@
  *   cleaner.ts    deletes redundant segments and files, once a majority has the files (file-quorum.ts)
  *   segments.ts   closes the active segment, and tells which segments are still needed
  *   copies.ts     what the other replicas can read; the transfer of leadership
+ *   completeness.ts    whether this replica is complete
+ *   expected-files.ts  the files that must be fetched before a snapshot replaces the log
+ *   promotion.ts       whether a promotion would lose messages
+ *   returning-files.ts the files that an old master takes back from `superseded/`
  */
 
-import { counter, gauge, withLabels, type CancelTimer, type ProbedMetric } from '@raftmq/base';
-import { type PositionRange } from '@raftmq/broker-store';
+import {
+  MqError,
+  counter,
+  gauge,
+  withLabels,
+  type CancelTimer,
+  type ProbedMetric,
+} from '@raftmq/base';
+import { type ArchiveFileInfo, type PositionRange } from '@raftmq/broker-store';
 import { type StorageCondition } from '../damage/storage-faults.js';
 import { Cleaner, type HeldData } from './cleaner.js';
+import { firstEndingAfter } from '../../state/combined-log.js';
+import { Completeness } from './completeness.js';
 import { ArchiveCopies } from './copies.js';
+import { ExpectedFiles } from './expected-files.js';
 import { Fetcher } from './fetcher.js';
 import { lackedFiles, type LackedFile } from './inventory.js';
 import {
   SYNC_LIMITS,
   type ArchiveSyncOptions,
+  type FileListing,
   type PartRequest,
   type SyncContext,
 } from './options.js';
 import { PartServer } from './part-server.js';
+import { removeFilesAfterLog, requireNoLoss } from './promotion.js';
+import { ReturningFiles } from './returning-files.js';
 import { Segments } from './segments.js';
 
 /** What a replica lacks of the listed files. */
@@ -41,10 +58,15 @@ export interface ArchiveProgress {
 const WAKE_DELAY_MS = 20;
 /** The archiver waits up to 15 minutes to fill a file, and leaves a little log without messages. */
 const [ARCHIVE_GRACE_MS, ARCHIVE_REST_BYTES] = [30 * 60_000, 2 * 1024 * 1024];
+/** A listing of this many files fits into one response. */
+const LISTED_FILES_MAX = 10_000;
 const PROGRESS_INTERVAL_MS = 30_000;
 
 export class ArchiveSync {
   readonly copies: ArchiveCopies;
+  readonly completeness: Completeness;
+  readonly #expected: ExpectedFiles;
+  readonly #returning: ReturningFiles;
   readonly #context: SyncContext;
   readonly #segments: Segments;
   readonly #fetcher: Fetcher;
@@ -68,7 +90,10 @@ export class ArchiveSync {
     this.#context = {
       ...options,
       limits: { ...SYNC_LIMITS, ...options.limits },
-      isInUse: (name) => this.#fetcher.isFetching(name) || options.isInUse(name),
+      isInUse: (name) =>
+        this.#fetcher.isFetching(name) || this.#expected.has(name) || options.isInUse(name),
+      isExpected: (name) => this.#expected.has(name),
+      installWait: () => this.#expected.wait(),
       onRepaired: () => {
         this.#server.reset();
         options.onRepaired?.();
@@ -79,7 +104,15 @@ export class ArchiveSync {
     this.copies = new ArchiveCopies(this.#context);
     this.#segments = new Segments(this.#context);
     this.#fetcher = new Fetcher(this.#context, this.#wake);
-    this.#cleaner = new Cleaner(this.#context, this.#segments);
+    this.#expected = new ExpectedFiles(
+      this.#context,
+      (file) => this.#fetcher.failureOf(file),
+      this.#wake,
+    );
+    options.inbox.guard = this.#expected;
+    this.#returning = new ReturningFiles(this.#context, this.#wake);
+    this.completeness = new Completeness(this.#context);
+    this.#cleaner = new Cleaner(this.#context, this.#segments, this.#expected);
     this.#progress = this.#summarize([]);
   }
 
@@ -111,7 +144,7 @@ export class ArchiveSync {
     this.#cancel?.();
     this.#context.state.tables.archive.watchers.delete(this.#wake);
     this.#cleaner.close();
-    await this.#fetcher.close();
+    await Promise.all([this.#fetcher.close(), this.#returning.close()]);
     await this.#running;
   }
 
@@ -136,6 +169,45 @@ export class ArchiveSync {
     return filesOnly ? this.#cleaner.fileGaps() : this.copies.gaps();
   }
 
+  /** The listed files that end after a position, for a replica that needs a snapshot. */
+  listFiles(fromPosition: number): FileListing {
+    const { state, log } = this.#context;
+    const { files, endPosition } = state.tables.archive.catalog;
+    const first = firstEndingAfter(files, fromPosition);
+    return {
+      files: files.slice(first, first + LISTED_FILES_MAX),
+      endPosition: files[first + LISTED_FILES_MAX]?.fromPosition ?? endPosition,
+      logPosition: log.firstPosition,
+    };
+  }
+
+  /** See `ExpectedFiles.hold`. */
+  holdFiles(files: readonly ArchiveFileInfo[]): boolean {
+    return this.#expected.hold(files);
+  }
+
+  /**
+   * Makes this slave the master. The promotion is durable once the replica is writable.
+   * @throws MqError PRECONDITION_FAILED if it would lose confirmed messages and that is not allowed,
+   *   or if `RaftDriver.promote` refuses
+   */
+  async promote(request: { dryRun: boolean; allowsMessageLoss: boolean }): Promise<void> {
+    const check = (dryRun: boolean): void => {
+      if (!request.allowsMessageLoss) requireNoLoss(this.#context);
+      const refusal = this.#context.driver.promote(dryRun);
+      if (refusal !== null)
+        throw new MqError(
+          'PRECONDITION_FAILED',
+          `this replica cannot be promoted now (${refusal})`,
+        );
+    };
+    check(true);
+    if (request.dryRun) return;
+    this.#expected.cancel();
+    await removeFilesAfterLog(this.#context);
+    check(false);
+  }
+
   progress(): ArchiveProgress {
     return this.#summarize(lackedFiles(this.#context));
   }
@@ -148,9 +220,9 @@ export class ArchiveSync {
 
   /** What other replicas need to know before they stop, or transfer leadership to this one. */
   get condition(): StorageCondition {
-    const { damagedFiles, missingFiles } = this.progress();
-    if (damagedFiles > 0) return 'damaged';
-    return missingFiles > 0 ? 'rebuilding' : '';
+    const kind = this.completeness.awaited()?.kind;
+    if (kind === undefined) return '';
+    return kind === 'damaged' ? 'damaged' : 'rebuilding';
   }
 
   /** A lower bound on how far archiving is behind `archiveAfterMs`; 0 while the delay is normal. */
@@ -230,7 +302,10 @@ export class ArchiveSync {
     this.#progress = this.#summarize(lacked);
     this.#logProgress(nowMs);
     const isReplaying = this.#isReplaying();
-    this.#fetcher.want(isReplaying ? [] : lacked);
+    this.#fetcher.want(
+      this.#returning.take(isReplaying ? [] : lacked).concat(this.#expected.check()),
+    );
+    this.completeness.check();
     this.copies.check(lacked.filter(({ isReadable }) => !isReadable).length);
     await this.#segments.rollIfDue();
     if (!isReplaying) await this.#cleaner.run();
@@ -238,12 +313,14 @@ export class ArchiveSync {
 
   /**
    * Whether the catalog may be older than the files, as after a rebuild of the state store. A replay
-   * that waits at a damaged entry does not count, because it may need a file or a deletion.
+   * that waits at a damaged entry or for a snapshot does not count, because it may need a file or a deletion.
    */
   #isReplaying(): boolean {
     const { state, log } = this.#context;
     const endIndex = Math.min(this.#lastIndexAtStart, log.lastIndex);
-    return state.appliedIndex < endIndex && log.damage.length === 0;
+    return (
+      state.appliedIndex < endIndex && log.damage.length === 0 && this.#expected.wait() === null
+    );
   }
 
   #summarize(lacked: readonly LackedFile[]): ArchiveProgress {

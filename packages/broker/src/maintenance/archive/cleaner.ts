@@ -3,7 +3,8 @@
  *
  * Invariant: it never deletes the replica's last copy of a live message. Data is redundant only if it
  * precedes the catalog, or other intact local data covers its range, according to a catalog that is
- * in the durable checkpoint. A segment also waits until a majority has its files.
+ * in the durable checkpoint, or that of a replica whose snapshot it needs. A segment also waits until a
+ * majority has its files.
  */
 
 import { errorText, LogRateLimiter } from '@raftmq/base';
@@ -16,6 +17,7 @@ import {
   type SegmentRange,
 } from '@raftmq/broker-store';
 import { holdPercent } from '../../leader/retention/disk-levels.js';
+import { type ExpectedFiles } from './expected-files.js';
 import { FileQuorum } from './file-quorum.js';
 import { differences, isCovered, overlaps, replacedThrough } from './inventory.js';
 import { usedPercent, type SyncContext } from './options.js';
@@ -35,6 +37,7 @@ export class Cleaner {
   readonly #context: SyncContext;
   readonly #segments: Segments;
   readonly #quorum: FileQuorum;
+  readonly #expected: Pick<ExpectedFiles, 'freeableEndPosition'>;
   readonly #lastIndexAtStart: number;
   readonly #holds = new Map<string, HeldData & { readonly untilMs: number }>();
   readonly #logLimiter = new LogRateLimiter(LOG_INTERVAL_MS);
@@ -43,10 +46,15 @@ export class Cleaner {
   #deletingUploaded: Promise<void> | null = null;
   #isClosed = false;
 
-  constructor(context: SyncContext, segments: Segments) {
+  constructor(
+    context: SyncContext,
+    segments: Segments,
+    expected: Pick<ExpectedFiles, 'freeableEndPosition'>,
+  ) {
+    this.#expected = expected;
     this.#context = context;
     this.#segments = segments;
-    this.#quorum = new FileQuorum(context);
+    this.#quorum = new FileQuorum(context, () => segments.hasArchivedDamage());
     this.#lastIndexAtStart = context.log.lastIndex;
   }
 
@@ -85,10 +93,16 @@ export class Cleaner {
 
   /** A rebuild of the ConsumeQueues cannot pass damage. Its catalog is from the saved state. */
   async #unblockRebuild(): Promise<void> {
-    const { log, logger, reopen } = this.#context;
+    const { log, state, logger, reopen } = this.#context;
     if (this.#isClosed || !this.#segments.hasArchivedDamage()) return;
     const endPosition = replacedThrough(this.#context, log, log.damage[0]!);
     if (endPosition === null || (await this.#segments.isNeededForState(endPosition))) return;
+    this.#quorum.reset();
+    const range = { fromPosition: log.firstPosition, endPosition };
+    if (!(await this.#quorum.has(state.tables.archive.catalog, range))) return;
+    // The damage can be repaired, or a file be found damaged, during the wait.
+    if (this.#isClosed || !this.#segments.hasArchivedDamage()) return;
+    if (replacedThrough(this.#context, log, log.damage[0]!) !== endPosition) return;
     while (log.firstPosition < endPosition) {
       const { start, lastIndex } = log.oldestSegment;
       await log.compactThrough(lastIndex);
@@ -131,9 +145,14 @@ export class Cleaner {
   async #isReplaced(segment: SegmentRange, catalog: ArchiveCatalog): Promise<boolean> {
     const { archive } = this.#context;
     const range = { fromPosition: segment.start, endPosition: segment.end };
+    // The source of the snapshot has deleted the segment, so a majority has had its files.
+    if (segment.end <= this.#expected.freeableEndPosition)
+      return (
+        (await this.#isDurable(segment.lastIndex)) &&
+        segment.end <= this.#expected.freeableEndPosition
+      );
     if (!isCovered(archive, catalog, range) || this.#segments.isInDedupWindow(segment))
       return false;
-    if (this.#segments.hasArchivedDamage()) return true;
     // A file can be found damaged during the wait.
     return (await this.#quorum.has(catalog, range)) && isCovered(archive, catalog, range);
   }

@@ -2,7 +2,8 @@ import { errorText, MqError } from '@raftmq/base';
 import { isInBucket, type ArchiveFileInfo, type PositionRange } from '@raftmq/broker-store';
 import { type NodeId } from '@raftmq/raft';
 import { currentFollowers } from '../../cluster/peers/current-followers.js';
-import { lackedFiles, neededFiles, overlaps } from './inventory.js';
+import { shortfallOf } from './completeness.js';
+import { neededFiles, overlaps } from './inventory.js';
 import { type SyncContext } from './options.js';
 
 /** How long a transfer or a removal waits for fetches. It must end before the client's timeout. */
@@ -33,8 +34,8 @@ export class ArchiveCopies {
       if (gaps.at(-1)?.endPosition === fromPosition) ({ fromPosition } = gaps.pop()!);
       gaps.push({ fromPosition, endPosition });
     };
-    for (const { file, isReadable } of lackedFiles(this.#context))
-      if (!isReadable) add(file.fromPosition, file.endPosition);
+    for (const range of shortfallOf(this.#context)?.ranges ?? [])
+      add(range.fromPosition, range.endPosition);
     const { endPosition } = state.tables.archive.catalog;
     add(Math.max(endPosition, log.endPosition), Number.MAX_SAFE_INTEGER);
     return gaps;
@@ -86,28 +87,32 @@ export class ArchiveCopies {
   }
 
   /**
-   * Call it before a replica is removed or replaced. One that does not respond may be lost, so its
-   * removal must remain possible.
-   * @returns a warning for the operator, or ''
-   * @throws MqError PRECONDITION_FAILED if the replica still has the only copy of a file after 5 s
+   * Call it before a replica is removed or replaced.
+   * @returns why that can lose messages, if the operator allows it; otherwise ''
+   * @throws MqError PRECONDITION_FAILED if the replica may still have the only copy of a file after 5 s
    */
-  checkRemoval(nodeId: NodeId): Promise<string> {
-    return this.#awaitFetches(() => this.#checkRemoval(nodeId));
+  checkRemoval(nodeId: NodeId, allowsMessageLoss: boolean): Promise<string> {
+    return this.#awaitFetches(async () => {
+      const risk = await this.#riskOfRemoval(nodeId);
+      if (risk === '') return '';
+      if (allowsMessageLoss)
+        return `${risk}: keep its "archive" directory, and run "raftmq doctor"`;
+      throw new MqError(
+        'PRECONDITION_FAILED',
+        `${risk}: keep it running until "raftmq doctor" shows that the other replicas have fetched them. If it is lost, add --allow-message-loss`,
+      );
+    });
   }
 
-  async #checkRemoval(nodeId: NodeId): Promise<string> {
+  async #riskOfRemoval(nodeId: NodeId): Promise<string> {
     const { files } = await this.lostWithout(nodeId);
     if (files.length === 0) return '';
     const there = await this.unreadableAt([nodeId]);
-    if (there.silent.length > 0)
-      return `replica ${nodeId} may have the only intact copy of ${files.length} of the archive files: keep its "archive" directory, and run "raftmq doctor"`;
-    const alsoLost = new Set(there.files.map(({ name }) => name));
+    const isSilent = there.silent.length > 0;
+    const alsoLost = new Set(isSilent ? [] : there.files.map(({ name }) => name));
     const count = files.filter(({ name }) => !alsoLost.has(name)).length;
     if (count === 0) return '';
-    throw new MqError(
-      'PRECONDITION_FAILED',
-      `replica ${nodeId} has the only intact copy of ${count} of the archive files: wait until "raftmq doctor" shows that the other replicas have fetched them`,
-    );
+    return `replica ${nodeId} ${isSilent ? 'may have' : 'has'} the only intact copy of ${count} of the archive files`;
   }
 
   /** Repeats a failing check, because a replica that installed a snapshot is still fetching files. */

@@ -108,8 +108,9 @@ export class Fetcher {
   async #drain(queue: FetchQueue): Promise<void> {
     const { clock } = this.#context;
     for (let next = queue.waiting.pop(); next !== undefined; next = queue.waiting.pop()) {
-      if (queue.isRebuild && this.#needsLogToVote()) return;
       const { file } = next;
+      if (queue.isRebuild && !this.#context.isExpected(file.name) && this.#needsLogToVote())
+        continue;
       const isDue = (this.#failures.get(file)?.retryAtMs ?? -Infinity) <= clock.monotonicMs();
       if (!isDue || !this.#isWanted(next) || this.isFetching(file.name)) continue;
       queue.current = next;
@@ -127,7 +128,8 @@ export class Fetcher {
 
   #isWanted({ file, part }: Fetch): boolean {
     const { state, archive } = this.#context;
-    const isListed = state.tables.archive.file(file.name) === file;
+    const isListed =
+      state.tables.archive.file(file.name) === file || this.#context.isExpected(file.name);
     return !this.#isClosed && isListed && lacksPart(archive, file, part);
   }
 

@@ -1,20 +1,28 @@
 import { LogRateLimiter } from '@raftmq/base';
-import { isInBucket, type ArchiveCatalog, type PositionRange } from '@raftmq/broker-store';
+import {
+  isInBucket,
+  type ArchiveCatalog,
+  type ArchiveFileInfo,
+  type PositionRange,
+} from '@raftmq/broker-store';
 import { type NodeId } from '@raftmq/raft';
 import { overlaps } from './inventory.js';
 import { type SyncContext } from './options.js';
 
 /**
  * Tells whether a majority of the voters has the archive files for a segment. Until then, no replica
- * may delete it: that replica could send a snapshot, which discards the log of its receiver.
+ * may delete it: a replica that needs a snapshot could find no intact copy of those files.
  */
 export class FileQuorum {
   readonly #context: SyncContext;
+  readonly #blocksFollowers: () => boolean;
   readonly #gaps = new Map<NodeId, Promise<readonly PositionRange[] | null>>();
   readonly #logLimiter = new LogRateLimiter(60_000);
   #waitsSinceMs: number | null = null;
 
-  constructor(context: SyncContext) {
+  /** @param blocksFollowers whether damage in the log keeps followers from learning of the files */
+  constructor(context: SyncContext, blocksFollowers: () => boolean) {
+    this.#blocksFollowers = blocksFollowers;
     this.#context = context;
   }
 
@@ -42,7 +50,7 @@ export class FileQuorum {
   }
 
   /** Resolves as soon as enough replicas have confirmed. */
-  #hasMajority(files: readonly PositionRange[]): Promise<boolean> {
+  #hasMajority(files: readonly ArchiveFileInfo[]): Promise<boolean> {
     const { id: ownId, members, peersConnected } = this.#context.driver.status();
     const voters = members.filter(({ voter }) => voter).map(({ id }) => id);
     let count = 0;
@@ -56,9 +64,11 @@ export class FileQuorum {
     });
   }
 
-  async #holds(id: NodeId, files: readonly PositionRange[]): Promise<boolean> {
+  async #holds(id: NodeId, files: readonly ArchiveFileInfo[]): Promise<boolean> {
     if (!this.#gaps.has(id)) this.#gaps.set(id, this.#context.peers.gaps(id, true));
     const gaps = await this.#gaps.get(id)!;
-    return gaps !== null && !files.some((file) => overlaps(gaps, file));
+    if (gaps === null) return false;
+    if (!files.some((file) => overlaps(gaps, file))) return true;
+    return this.#blocksFollowers() && (await this.#context.peers.hold(id, files)) === true;
   }
 }

@@ -2,11 +2,13 @@ import { type Clock, type Logger } from '@raftmq/base';
 import {
   type ArchiveFileInfo,
   type ArchiveFiles,
+  type InstallInbox,
+  type SupersededFiles,
   type ArchivePart,
   type CommitLog,
   type PositionRange,
 } from '@raftmq/broker-store';
-import { type NodeId, type RaftStatus } from '@raftmq/raft';
+import { type NodeId, type RaftDriver } from '@raftmq/raft';
 import { type BrokerSettings } from '../../config/settings.js';
 import { type Checkpoints } from '../../state/checkpoints.js';
 import { type BrokerStateMachine } from '../../state/state-machine.js';
@@ -20,12 +22,26 @@ export interface PartRequest {
   readonly bytesMax: number;
 }
 
+/** The end of a catalog. */
+export interface FileListing {
+  /** In log order. */
+  readonly files: readonly ArchiveFileInfo[];
+  /** No other file has live messages between the requested position and this one. */
+  readonly endPosition: number;
+  /** Where the log of the listing replica starts. */
+  readonly logPosition: number;
+}
+
 /** Calls to the other replicas. They resolve with null if the replica does not respond in time. */
 export interface ArchivePeers {
   /** Calls `ArchiveSync.serve`. The result is empty if the replica has no intact copy. */
   read(nodeId: NodeId, request: PartRequest): Promise<Buffer | null>;
   /** Calls `ArchiveSync.gaps`. */
   gaps(nodeId: NodeId, filesOnly?: boolean): Promise<readonly PositionRange[] | null>;
+  /** Calls `ArchiveSync.listFiles`. */
+  files(nodeId: NodeId, fromPosition: number): Promise<FileListing | null>;
+  /** Calls `ArchiveSync.holdFiles`. */
+  hold(nodeId: NodeId, files: readonly ArchiveFileInfo[]): Promise<boolean | null>;
 }
 
 export const SYNC_LIMITS = {
@@ -59,7 +75,11 @@ export interface ArchiveSyncOptions {
   >;
   readonly state: Pick<BrokerStateMachine, 'tables' | 'appliedIndex' | 'filling'>;
   readonly checkpoints: Pick<Checkpoints, 'savedIndex' | 'saveDurably'>;
-  readonly driver: { status(): RaftStatus; transferLeadership(target: NodeId): Promise<void> };
+  readonly driver: Pick<RaftDriver, 'status' | 'transferLeadership' | 'promote'>;
+  /** Gets a guard, so that a snapshot install waits for the files that replace the log. */
+  readonly inbox: Pick<InstallInbox, 'guard'>;
+  /** What this replica set aside when its slave was promoted. */
+  readonly supersededFiles?: Pick<SupersededFiles, 'has' | 'moveInto'>;
   /** Has the first index that replicas installing a snapshot still need. */
   readonly stateSource: { readonly keepFromIndex: number };
   readonly snapshots: Pick<SnapshotWriter, 'covers'>;
@@ -99,9 +119,13 @@ export interface ArchiveSyncOptions {
 /** The options with all limits set. */
 export interface SyncContext extends ArchiveSyncOptions {
   readonly limits: typeof SYNC_LIMITS;
+  /** See `ExpectedFiles.has`. */
+  readonly isExpected: (name: string) => boolean;
+  /** See `ExpectedFiles.wait`. */
+  readonly installWait: () => string | null;
 }
 
 /** The disk usage in percent; 0 if it is unknown. */
-export function usedPercent({ freeBytes, totalBytes }: SyncContext['disk']): number {
+export function usedPercent({ freeBytes, totalBytes }: Omit<SyncContext['disk'], 'check'>): number {
   return totalBytes === 0 ? 0 : 100 * (1 - freeBytes / totalBytes);
 }

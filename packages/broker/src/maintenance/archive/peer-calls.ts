@@ -1,5 +1,6 @@
 /* Both sides of the calls with which replicas copy archive files. */
 
+import { type ArchiveFileInfo } from '@raftmq/broker-store';
 import { type peerProto, type UnaryHandlers } from '@raftmq/rpc';
 import { type PeerCalls } from '../../cluster/peers/peer-calls.js';
 import {
@@ -7,11 +8,14 @@ import {
   type ObjectHealthOptions,
   type ObjectState,
 } from '../../leader/tier/object-health.js';
+import { BinaryReader, BinaryWriter } from '../../state/common/binary.js';
+import { readFileInfo, writeFileInfo } from '../../state/tables/archive-table.js';
 import { type ArchiveLoss } from './archive-loss.js';
 import { type ArchiveSync } from './archive-sync.js';
 import { type ArchivePeers } from './options.js';
 
 const READ_TIMEOUT_MS = 20_000;
+const LIST_TIMEOUT_MS = 5_000;
 const GAPS_TIMEOUT_MS = 1_000;
 /** The replica downloads a whole object. */
 const CHECK_TIMEOUT_MS = 60_000;
@@ -22,6 +26,18 @@ export function archivePeers(peers: Pick<PeerCalls, 'ask'>): ArchivePeers {
       (await peers.ask(nodeId, 'ReadArchivePart', request, READ_TIMEOUT_MS))?.content ?? null,
     gaps: async (nodeId, filesOnly = false) =>
       (await peers.ask(nodeId, 'ListArchiveGaps', { filesOnly }, GAPS_TIMEOUT_MS))?.gaps ?? null,
+    files: async (nodeId, fromPosition) => {
+      const listing = await peers.ask(
+        nodeId,
+        'ListArchiveFiles',
+        { fromPosition },
+        LIST_TIMEOUT_MS,
+      );
+      return listing && { ...listing, files: decodeFiles(listing.files) };
+    },
+    hold: async (nodeId, files) =>
+      (await peers.ask(nodeId, 'HoldArchiveFiles', { files: encodeFiles(files) }, GAPS_TIMEOUT_MS))
+        ?.isHeld ?? null,
   };
 }
 
@@ -52,6 +68,25 @@ export function archiveHandlers(loops: {
       },
     },
     KeepPartialCopies: { unary: ({ ranges }) => loss.keepPartialCopies(ranges).then(() => ({})) },
+    ListArchiveFiles: {
+      unary: ({ fromPosition }) => {
+        const listing = sync.listFiles(fromPosition);
+        return { ...listing, files: encodeFiles(listing.files) };
+      },
+    },
+    HoldArchiveFiles: { unary: ({ files }) => ({ isHeld: sync.holdFiles(decodeFiles(files)) }) },
     ListArchiveGaps: { unary: ({ filesOnly }) => ({ gaps: sync.gaps(filesOnly) }) },
   };
+}
+
+function encodeFiles(files: readonly ArchiveFileInfo[]): Buffer {
+  const writer = new BinaryWriter();
+  writer.varint(files.length);
+  for (const file of files) writeFileInfo(writer, file);
+  return writer.finish();
+}
+
+function decodeFiles(bytes: Buffer): ArchiveFileInfo[] {
+  const reader = new BinaryReader(bytes, 0, bytes.length, 'a list of archive files');
+  return Array.from({ length: reader.count(1) }, () => readFileInfo(reader));
 }

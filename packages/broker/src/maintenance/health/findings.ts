@@ -18,7 +18,7 @@ export interface Vitals {
   /** Why the replica does not take its part in a master-slave pair. */
   readonly pairObstacle?: string | null;
   /** Where the data of this old master was set aside. */
-  readonly supersededDirectory?: string | null;
+  readonly supersededDirectories?: readonly string[];
   readonly monotonicMs: number;
   readonly settings: {
     readonly brokerGroup: string;
@@ -79,6 +79,8 @@ export function* findings(vitals: Vitals): Iterable<HealthFinding> {
   const { id, slaveId = null } = vitals.raft;
   const hasPairFinding = slaveId === id || (vitals.pairObstacle ?? null) !== null;
   for (const { reason, detail } of vitals.unready) {
+    // The findings about the log and the archive say what is missing.
+    if (reason === 'incomplete') continue;
     // The usual remedies are for elections. `master-down` and `pair-blocked` describe a pair.
     if (
       hasPairFinding &&
@@ -138,7 +140,7 @@ function isLeaderless({ unready }: Vitals): boolean {
 }
 
 function* ofPair(vitals: Vitals): Iterable<HealthFinding> {
-  const { raft, pairObstacle: reason = null, supersededDirectory: directory = null } = vitals;
+  const { raft, pairObstacle: reason = null, supersededDirectories = [] } = vitals;
   if (reason !== null)
     yield finding('pair-blocked', { reason }, reason, 'see the guide to master-slave pairs');
   const slave = raft.peers.find(({ id }) => id === raft.slaveId);
@@ -158,12 +160,12 @@ function* ofPair(vitals: Vitals): Iterable<HealthFinding> {
       ADD_SLAVE,
       true,
     );
-  if (directory !== null)
+  for (const directory of supersededDirectories)
     yield finding(
       'superseded-data',
       { directory },
       `its data from before the promotion is kept in ${directory}`,
-      'delete that directory when you no longer need the messages that only the old master had',
+      'delete that directory when no archive file is reported as missing, and you no longer need the messages that only the old master had',
     );
 }
 

@@ -27,6 +27,8 @@ export interface ReadinessSource {
   readonly installedBytes: () => number | null;
   /** Why the snapshot install is blocked; otherwise null. */
   readonly installObstacle: () => string | null;
+  /** See `Completeness.awaited`. Default: null. */
+  readonly shortfall?: () => { readonly kind: string; readonly detail: string } | null;
   readonly commitIndex: () => number;
   readonly appliedIndex: () => number;
   /** Why a new broker group does not serve yet; null = it does. */
@@ -46,6 +48,7 @@ export interface UnreadyReason {
     | 'learning'
     | 'recovering'
     | 'installing'
+    | 'incomplete'
     | 'catching-up'
     | 'behind'
     | 'users-unknown'
@@ -56,7 +59,7 @@ export interface UnreadyReason {
 
 /**
  * Decides whether clients should be sent here. A replica is ready if it knows a leader (or is a
- * writable one), has caught up once since startup, is not lagging, has a full vote, has disk space,
+ * writable one), has caught up once since startup, is not lagging, has a full vote, is complete, has disk space,
  * and is not shutting down.
  */
 export class Readiness {
@@ -107,6 +110,11 @@ export class Readiness {
           'this replica is behind the start of the log of the leader and is installing a snapshot, ' +
           `${installedBytes} bytes received so far`,
       });
+    }
+    const shortfall = this.#source.shortfall?.() ?? null;
+    if (shortfall !== null && (shortfall.kind !== 'behind' || installedBytes === null)) {
+      const reason = shortfall.kind === 'behind' ? 'installing' : 'incomplete';
+      reasons.push({ reason, detail: `this replica ${shortfall.detail}` });
     }
     if (!this.#caughtUp) {
       const detail =

@@ -1,6 +1,7 @@
 import { pauseOn, type Prng } from '@raftmq/base';
 import {
   ArchiveStore,
+  SupersededFiles,
   writeArchiveFile,
   type ArchiveFileInfo,
   type ArchiveJob,
@@ -49,6 +50,8 @@ export interface ArchiveSite {
   readonly freeBytes: (node: BrokerNode) => number;
 }
 
+type Parts = ArchiveParts & { readonly supersededFiles: SupersededFiles };
+
 /** The archive of a node's process; null unless the process serves. */
 export function archiveOf(node: BrokerNode | undefined): ReplicaArchive | null {
   return node?.serving === true ? (node.application!.archive as ReplicaArchive) : null;
@@ -69,7 +72,8 @@ export class ReplicaArchive implements OpenedArchive {
   #proposer!: RecordsProposer;
   readonly #site: ArchiveSite;
   readonly #node: BrokerNode;
-  readonly #parts: ArchiveParts;
+  readonly #parts: Parts;
+  #promotionBegins = (): void => undefined;
   #stopped: Promise<unknown> | null = null;
 
   static async open(site: ArchiveSite, node: BrokerNode, parts: ArchiveParts) {
@@ -79,15 +83,11 @@ export class ReplicaArchive implements OpenedArchive {
       catalog: () => parts.state.tables.archive.catalog,
       limits: site.setup.store,
     });
-    return new ReplicaArchive(site, node, parts, store);
+    const supersededFiles = await SupersededFiles.open(parts.context.disk, parts.context.directory);
+    return new ReplicaArchive(site, node, { ...parts, supersededFiles }, store);
   }
 
-  private constructor(
-    site: ArchiveSite,
-    node: BrokerNode,
-    parts: ArchiveParts,
-    store: ArchiveStore,
-  ) {
+  private constructor(site: ArchiveSite, node: BrokerNode, parts: Parts, store: ArchiveStore) {
     this.#site = site;
     this.#node = node;
     this.#parts = parts;
@@ -214,21 +214,19 @@ export class ReplicaArchive implements OpenedArchive {
       },
       channel: () => unreachable,
     } as unknown as Pick<PairChangesOptions, 'settings' | 'transport' | 'addresses' | 'channel'>;
+    this.#promotionBegins = begins;
     return new PairChanges({
       ...context,
       ...unused,
       driver: {
         status: () => driver.status(),
         changeMembers: (...change) => driver.changeMembers(...change),
-        promote: (dryRun) => {
-          if (dryRun !== true && driver.promote(true) === null) begins();
-          return driver.promote(dryRun);
-        },
+        promote: (dryRun) => driver.promote(dryRun),
       },
       offsets: this.#node.application!.messaging.keptOffsets,
       tables: state.tables,
-      missingArchiveFiles: this.sync.missingOrDamaged,
-    }).promote({ brokerGroup: 'sim', dryRun: false });
+      archiveSync: this.sync,
+    }).promote({ brokerGroup: 'sim', dryRun: false, allowMessageLoss: false });
   }
 
   /** Proposes a change that was planned earlier, and that the state machine must reject. */
@@ -255,6 +253,10 @@ export class ReplicaArchive implements OpenedArchive {
     return {
       driver: {
         status: () => driver.status(),
+        promote: (dryRun) => {
+          if (dryRun !== true && driver.promote(true) === null) this.#promotionBegins();
+          return driver.promote(dryRun);
+        },
         transferLeadership: (target) => {
           faults.count('handover');
           return driver.transferLeadership(target);
@@ -320,6 +322,8 @@ export class ReplicaArchive implements OpenedArchive {
     const { faults } = this.#site;
     return {
       gaps: (id, filesOnly) => this.#call(id, async ({ sync }) => sync.gaps(filesOnly)),
+      files: (id, position) => this.#call(id, async ({ sync }) => sync.listFiles(position)),
+      hold: (id, files) => this.#call(id, async ({ sync }) => sync.holdFiles(files)),
       read: async (id, request) => {
         const chunk = await this.#call(id, async (peer) => {
           const bytes = await peer.sync.serve(request).catch(() => null);

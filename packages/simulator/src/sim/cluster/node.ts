@@ -618,11 +618,8 @@ export class SimNode<A extends Application = Application> implements WatchedNode
   /** The simulated state store is not in files, so an empty directory stands for it. */
   async #setAside(disk: Disk): Promise<void> {
     const state = `${this.#directory}/state`;
-    // In half of the starts, the disk has no space for two copies.
-    const maxUsedPercent = this.#diskErrors.pick([0, 90]);
     this.#isRejoining = false;
-    if (await setAsideSuperseded(disk, this.#directory, maxUsedPercent, silentLogger))
-      this.nodeConfig.join = true;
+    if (await setAsideSuperseded(disk, this.#directory, silentLogger)) this.nodeConfig.join = true;
     if (await disk.exists(state)) return;
     this.#host.wipeState();
     this.#power.copied(this.chain);

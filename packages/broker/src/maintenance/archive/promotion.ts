@@ -1,0 +1,34 @@
+import { MqError } from '@raftmq/base';
+import { shortfallOf } from './completeness.js';
+import { differences } from './inventory.js';
+import { type SyncContext } from './options.js';
+
+/**
+ * Why a promotion of this slave would lose messages that its master confirmed; null if nothing is
+ * known of such a loss. A synchronous master confirms nothing while its slave is behind.
+ */
+function lossOfPromotion(context: SyncContext): string | null {
+  const { id, members, recovery, lastIndex, leaderCommitIndex } = context.driver.status();
+  const shortfall = shortfallOf(context);
+  if (shortfall !== null && shortfall.kind !== 'behind') return shortfall.detail;
+  if (recovery === 'log-unverified') return 'may have lost the end of its log';
+  const isSynchronous = members.some((member) => member.id === id && member.slave === 'sync');
+  const isBehind = shortfall !== null || leaderCommitIndex > lastIndex;
+  return isBehind && !isSynchronous ? 'is behind its asynchronous master' : null;
+}
+
+/** Deletes the files that were fetched for a snapshot. After a promotion, their positions are reused. */
+export async function removeFilesAfterLog({ archive, state, log }: SyncContext): Promise<void> {
+  for (const { name, info } of differences(archive, state.tables.archive.catalog).unlisted)
+    if (info !== null && info.endPosition > log.endPosition) await archive.remove(name);
+}
+
+/** @throws MqError PRECONDITION_FAILED if {@link lossOfPromotion} finds a loss */
+export function requireNoLoss(context: SyncContext): void {
+  const loss = lossOfPromotion(context);
+  if (loss === null) return;
+  throw new MqError(
+    'PRECONDITION_FAILED',
+    `slave ${context.driver.status().id} ${loss}, so a promotion would lose confirmed messages: start the master. If the master is lost, add --allow-message-loss`,
+  );
+}
