@@ -5,7 +5,13 @@ import { baseSeed, expectClean, uncoveredInArchive } from './runs.js';
 const FRESH_SEEDS = 12;
 
 it(`fresh seeds run every step of the archive (repeat with RAFTMQ_SIM_SEED=${baseSeed})`, async () => {
-  const wanted = [...ARCHIVE_STEPS, 'archived read', 'file rewritten', 'file damaged'];
+  const wanted = [
+    ...ARCHIVE_STEPS,
+    'archived read',
+    'file rewritten',
+    'file damaged',
+    'trim for disk',
+  ];
   expect(await uncoveredInArchive(wanted, FRESH_SEEDS)).toEqual([]);
 });
 

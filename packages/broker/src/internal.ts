@@ -32,6 +32,14 @@ export { archivedAt } from './maintenance/archive/inventory.js';
 export { type ArchivePeers, type ArchiveSyncOptions } from './maintenance/archive/options.js';
 export { RetentionGuard } from './leader/retention/retention-guard.js';
 export { SnapshotWriter } from './maintenance/damage/snapshot-writer.js';
+export { DiskWatermark } from './maintenance/health/disk-watermark.js';
+export { LiveSettings } from './config/live-settings.js';
+export {
+  openRetention,
+  openRetentionInputs,
+  type Retention,
+  type RetentionInputs,
+} from './node/open-retention.js';
 export { StorageFaults } from './maintenance/damage/storage-faults.js';
 export { Checkpoints } from './state/checkpoints.js';
 export {

@@ -18,7 +18,9 @@ import { type ReadableQueues } from '../state/trimmed-queues.js';
 
 interface RetentionOptions {
   readonly live: LiveSettings;
-  readonly members: Pick<GroupAddresses, 'peers' | 'voters' | 'serves'>;
+  readonly members: Pick<GroupAddresses, 'voters' | 'serves'> & {
+    readonly peers: readonly { readonly nodeId: number }[];
+  };
   readonly replica: {
     readonly state: BrokerStateMachine;
     readonly log: CommitLog;

@@ -57,7 +57,7 @@ export class ArchiveChecker {
   readonly listed = new Map<string, ArchiveFileInfo>();
   /** The commands that changed the catalog. */
   changes: { readonly index: number; readonly command: ReplaceFiles }[] = [];
-  /** The topics that an operator has asked to purge. No other topic may be trimmed. */
+  /** The topics that an operator has asked to purge. */
   readonly purged = new Set<string>();
   readonly #world: World;
   readonly #oracle: LogOracle;
@@ -137,8 +137,6 @@ export class ArchiveChecker {
       } else if (isCommandMagic(record.readUInt32BE(4))) {
         const command = decodeCommand(record, 0, record.length);
         if (command.kind === 'replace-files') this.#replaced(entry, command);
-        if (command.kind === 'trim-topic' && !this.purged.has(command.topic))
-          this.#world.report('keeps-live-messages', `${command.topic} is trimmed without a purge`);
       }
     }
   }

@@ -20,6 +20,7 @@ import { Copies, describeRecord } from './copies.js';
 import { PartDamage } from './part-damage.js';
 import { checkRead, mismatch, unrepaired } from './read-checks.js';
 import { archiveOf, ReplicaArchive, type ArchiveSite } from './replica-archive.js';
+import { drawRetention, RetentionChecker } from './retention-checker.js';
 import { SimBucket } from './sim-bucket.js';
 import { diskStep, StepFaults } from './steps.js';
 
@@ -48,7 +49,12 @@ export class ArchiveLoad extends BrokerLoad {
       world.nowMs < (this.#fullUntilMs.get(node) ?? 0) ? 0 : setup.freeBytes;
     const nodes = (): readonly BrokerNode[] => this.#nodes;
     const copies = new Copies(checker, bucket, nodes);
-    this.#site = { ...shared, setup, checker, bucket, copies, freeBytes, nodes };
+    const retention = new RetentionChecker(drawRetention(scenario, parent.fork('retention')), {
+      ...shared,
+      oracle: this.watch.oracle,
+      purged: checker.purged,
+    });
+    this.#site = { ...shared, setup, retention, checker, bucket, copies, freeBytes, nodes };
     this.#damage = new PartDamage(this.#site);
   }
 
@@ -89,6 +95,7 @@ export class ArchiveLoad extends BrokerLoad {
   override committed(entry: Entry, results: readonly unknown[]): void {
     const { checker, faults } = this.#site;
     const known = checker.changes.length;
+    this.#site.retention.committed(entry, results);
     super.committed(entry, results);
     checker.committed(entry, results);
     for (const { add } of checker.changes.slice(known).map(({ command }) => command))
@@ -222,7 +229,8 @@ export class ArchiveLoad extends BrokerLoad {
     const { messaging, clock } = leader.application!;
     if (checker.changes.length > 0 && faults.strikes(0.05))
       archiveOf(leader)!.proposeStale(random.pick(checker.changes).command);
-    if (!faults.strikes(setup.purgeProbability / 2)) return;
+    if (this.#site.retention.setup.cause !== 'purge' || !faults.strikes(setup.purgeProbability / 2))
+      return;
     const share = random.pick([0.3, 0.7, 1]);
     const beforeMs = random.pick([Infinity, clock.wallMs() - unitMs * 15 * random.next()]);
     for (const name of this.watch.oracle.topics.keys()) {

@@ -99,7 +99,7 @@ export function drawArchiveSetup({ unitMs, cluster }: BrokerScenario, random: Pr
       archiveFetchBytesPerSecond: (random.pick([16_384, 1_048_576]) * 1000) / unitMs,
       archiveBucket: random.withProbability(0.6) ? 's3://bucket' : '',
       localRetentionMs: unitMs * random.pick([0, 6]),
-      // Only archived commands expire: messages are trimmed by purges.
+      // For archived commands. `drawRetention` has the limits of messages.
       retentionMs: random.pick([unitMs, 72 * 3_600_000, 72 * 3_600_000]),
       diskRefusePercent: 99,
       segmentSizeBytes: cluster.segmentSizeBytes,

@@ -33,6 +33,8 @@ import { type World } from '../world.js';
 import { type ArchiveChecker } from './archive-checker.js';
 import { DISK_BYTES, type ArchiveSetup } from './archive-scenario.js';
 import { type Copies } from './copies.js';
+import { ReplicaRetention } from './replica-retention.js';
+import { type RetentionChecker } from './retention-checker.js';
 import { type SimBucket } from './sim-bucket.js';
 import { type Step, type StepFaults } from './steps.js';
 
@@ -44,6 +46,7 @@ export interface ArchiveSite {
   readonly setup: ArchiveSetup;
   readonly faults: StepFaults;
   readonly checker: ArchiveChecker;
+  readonly retention: RetentionChecker;
   readonly bucket: SimBucket;
   readonly copies: Copies;
   readonly nodes: () => readonly BrokerNode[];
@@ -60,6 +63,7 @@ export function archiveOf(node: BrokerNode | undefined): ReplicaArchive | null {
 /** The production archive code of one simulated process. */
 export class ReplicaArchive implements OpenedArchive {
   readonly store: ArchiveStore;
+  readonly retention: ReplicaRetention | null = null;
   /** The name of the file that a job is writing. */
   jobName: string | null = null;
   /** These exist once the driver does. */
@@ -92,6 +96,12 @@ export class ReplicaArchive implements OpenedArchive {
     this.#node = node;
     this.#parts = parts;
     this.store = store;
+    if (site.retention.setup.cause === 'purge') return;
+    this.retention = new ReplicaRetention({
+      ...{ ...site, ...parts, node, archive: store },
+      archiveBucket: site.setup.settings.archiveBucket,
+      call: (id, run) => this.#call(id, (peer) => run(peer.retention!)),
+    });
   }
 
   attach(application: BrokerApplication): void {
@@ -137,6 +147,7 @@ export class ReplicaArchive implements OpenedArchive {
       limits: setup.archiver,
     });
     this.sync = new ArchiveSync({ ...shared, ...this.#syncOptions() });
+    this.retention?.attach(application.messaging, this.archiver);
     tables.archive.watchers.add(() => void this.#after('apply', 0));
   }
 
@@ -154,6 +165,7 @@ export class ReplicaArchive implements OpenedArchive {
   }
 
   start(): void {
+    this.retention?.start();
     for (const loop of [this.#remote, this.health, this.#tier, this.archiver, this.sync])
       loop.start();
     this.#scrub(this.store);
@@ -167,6 +179,7 @@ export class ReplicaArchive implements OpenedArchive {
   }
 
   stop(): void {
+    this.retention?.stop();
     this.#tier.close();
     this.health.close();
     this.#remote.close();

@@ -60,6 +60,11 @@ export const ARCHIVE_EVENTS = [
   'bucket error',
   'archived read',
   'unavailable read',
+  'trim for age',
+  'trim for size',
+  'trim for disk',
+  'trim for full disk',
+  'topic refused',
 ] as const;
 
 /** The step that an operation of a `SimDisk` is, if any. */

@@ -23,6 +23,7 @@ import {
   type MessagingServiceSettings,
   type ProducerLink,
   type RemotingServices,
+  type RetentionInputs,
   type StateSettings,
   type StorageFaults,
   type TimerSettings,
@@ -91,6 +92,8 @@ export interface ArchiveParts extends Pick<
 /** The archive of a process, with its loops. */
 export interface OpenedArchive {
   readonly store: ArchiveFiles;
+  /** Null if only purges trim. */
+  readonly retention: { readonly inputs: RetentionInputs } | null;
   /** Called after the driver is created. */
   attach(application: BrokerApplication): void;
   start(): void;
@@ -202,6 +205,7 @@ export class BrokerApplication implements Application {
       consumeQueues,
       log: context.log,
       ...(parts.archive !== null && { archive: parts.archive.store }),
+      ...(parts.archive?.retention && { agePolicy: parts.archive.retention.inputs.agePolicy }),
       clock: context.clock,
       logger: context.logger,
       settings: host.setup.messaging,

@@ -28,6 +28,7 @@ const FAULTS = 'broker/src/maintenance/damage/storage-faults.ts';
 const PULLS = 'broker/src/leader/offsets/client-managed-offsets.ts';
 const inArchive = inWorkload('archive');
 const archive = (name: string): string => `broker-store/src/archive/${name}.ts`;
+const retention = (name: string): string => `broker/src/leader/retention/${name}.ts`;
 const CATALOG = 'broker/src/state/commands/archive.ts';
 const CLEANER = 'broker/src/maintenance/archive/cleaner.ts';
 const SNAPSHOTS = 'broker/src/maintenance/damage/snapshot-writer.ts';
@@ -446,6 +447,21 @@ export const sourceMutations = {
     'broker/src/maintenance/archive/inventory.ts',
     'if (!isHeld(archive, files[i])) return false;',
     '',
+  ]),
+  'backlog-trimmed': inArchive('a full disk trims unconsumed messages by default', [
+    retention('disk-policy'),
+    'forced = deletesAll ?',
+    'forced = true ?',
+  ]),
+  'trim-ignores-reset': inArchive('a trim for disk space ignores a reset that its scan missed', [
+    retention('topic-retention'),
+    'this.rewinds.limit(name, wanted)',
+    'wanted',
+  ]),
+  'own-limits-only': inArchive('the leader ignores the retention settings of other replicas', [
+    retention('group-limits'),
+    'live.isClusterWide(name)',
+    'true',
   ]),
   'deleted-before-majority': inArchive('a segment is deleted before a majority has its files', [
     'broker/src/maintenance/archive/file-quorum.ts',
