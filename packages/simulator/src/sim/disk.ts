@@ -66,6 +66,11 @@ export class SimDisk {
     this.#stalledUntilMs = Math.max(this.#stalledUntilMs, atMs);
   }
 
+  /** The end of the last stall or slowness. */
+  get slowUntilMs(): number {
+    return Math.max(this.#stalledUntilMs, this.#slowUntilMs);
+  }
+
   /** Until then every sync takes so many times longer. */
   slowUntil(atMs: number, slowness: number): void {
     this.#slowUntilMs = atMs;

@@ -59,6 +59,8 @@ export class ArchiveChecker {
   changes: { readonly index: number; readonly command: ReplaceFiles }[] = [];
   /** The topics that an operator has asked to purge. */
   readonly purged = new Set<string>();
+  /** By damaged object: the entry from which on every replica must report it. */
+  readonly foundAt = new Map<string, number>();
   readonly #world: World;
   readonly #oracle: LogOracle;
   readonly #objects: ReadonlyMap<string, SimInode>;
@@ -111,6 +113,7 @@ export class ArchiveChecker {
       if (file.locatedAt > index) file.locatedAt = Infinity;
     }
     this.changes = this.changes.filter((change) => change.index <= index);
+    for (const [path, at] of this.foundAt) if (at > index) this.foundAt.delete(path);
     this.listed.clear();
     this.#endPosition = 0;
     for (const { command } of this.changes) this.#list(command);
@@ -136,6 +139,8 @@ export class ArchiveChecker {
         this.#records.set(position, message);
       } else if (isCommandMagic(record.readUInt32BE(4))) {
         const command = decodeCommand(record, 0, record.length);
+        if (command.kind === 'mark-object' && command.isDamaged)
+          this.foundAt.set(`${command.location}.${command.part}`, entry.index);
         if (command.kind === 'replace-files') this.#replaced(entry, command);
       }
     }

@@ -17,6 +17,7 @@ import { type DiskError } from '../disk.js';
 import { ArchiveChecker, describeMessage, PARTS } from './archive-checker.js';
 import { drawArchiveSetup } from './archive-scenario.js';
 import { Copies, describeRecord } from './copies.js';
+import { FoundDamage } from './found-damage.js';
 import { PartDamage } from './part-damage.js';
 import { checkRead, mismatch, unrepaired } from './read-checks.js';
 import { archiveOf, ReplicaArchive, type ArchiveSite } from './replica-archive.js';
@@ -29,6 +30,7 @@ export class ArchiveLoad extends BrokerLoad {
   readonly #scenario: BrokerScenario;
   readonly #fullUntilMs = new Map<BrokerNode, number>();
   readonly #damage: PartDamage;
+  readonly #found: FoundDamage;
   #logDamage: LogDamage | null = null;
   #nodes: readonly BrokerNode[] = [];
 
@@ -56,6 +58,7 @@ export class ArchiveLoad extends BrokerLoad {
     });
     this.#site = { ...shared, setup, retention, checker, bucket, copies, freeBytes, nodes };
     this.#damage = new PartDamage(this.#site);
+    this.#found = new FoundDamage(this.#site);
   }
 
   override get counts(): LoadCounts {
@@ -203,6 +206,7 @@ export class ArchiveLoad extends BrokerLoad {
       const lost = copies.findLost();
       if (lost !== undefined)
         world.violate('keeps-live-messages', `no copy of ${describeRecord(lost)} is left`);
+      this.#found.check();
       const leader = this.#nodes.find(({ role }) => role.writable);
       const victim = leader && random.withProbability(0.3) ? leader : random.pick(this.#nodes);
       const untilMs = world.nowMs + unitMs * 5 * random.next();
