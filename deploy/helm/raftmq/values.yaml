@@ -208,6 +208,9 @@ restore:
   claimName: ''
   # From `raftmq backup list`. Empty = the newest; set it if backups are still being taken.
   generation: ''
+  # Where the archive files that were in S3 go. Empty = broker.archive.bucket; none = the volumes.
+  archiveBucket: ''
+  # With `from`, these credentials must also read and write the archive bucket.
   s3:
     endpoint: ''
     region: ''

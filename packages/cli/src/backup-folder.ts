@@ -10,6 +10,7 @@ import {
 } from '@raftmq/broker-store';
 import { type OptionTable, type ParsedOptions, UsageError } from './command.js';
 
+export const S3_LOCATION = /^s3:\/\/[\w.-]+(\/[^/]+)*$/;
 const S3_HEADING = 'S3 options:';
 
 /** For a location in S3-compatible storage. */
@@ -60,7 +61,7 @@ export async function locationOf(options: ParsedOptions, flag: string): Promise<
       `--${unused} needs --${flag} s3://BUCKET/PREFIX; ${folder} is a directory`,
     );
   }
-  if (!/^s3:\/\/[\w.-]+(\/[^/]+)*$/.test(folder))
+  if (!S3_LOCATION.test(folder))
     throw new UsageError(`--${flag} must be a directory or s3://BUCKET/PREFIX`);
   const endpoint = options.text('s3-endpoint');
   if (!isS3Endpoint(endpoint))

@@ -46,7 +46,8 @@ initContainers:
       {{- with $restore.generation }}
       - {{ printf "--generation=%s" . | quote }}
       {{- end }}
-    {{- include "raftmq.s3" $restore.s3 | nindent 4 }}
+      - {{ printf "--archive-bucket=%s" (or $restore.archiveBucket (dig "archive" "bucket" "" $broker) "none") | quote }}
+    {{- include "raftmq.s3" (ternary $restore.s3 (dig "archive" "s3" dict $broker) (ne $restore.from "")) | nindent 4 }}
     volumeMounts:
       - { name: data, mountPath: /var/lib/raftmq }
       {{- if $restore.claimName }}

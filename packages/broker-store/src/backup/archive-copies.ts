@@ -16,30 +16,41 @@ const FILE_ROW = 'r/archive-file/';
 
 /** Decodes the rows of the catalog among the rows of a snapshot. */
 export function listedFiles(rows: readonly KvPair[], path: string): ArchiveFileInfo[] {
-  return rows.filter(isFileRow).map(({ value }) => readUpToLocation(new RowReader(value, path)));
+  return rows.filter(isFileRow).map(({ value }) => {
+    const row = new RowReader(value, path);
+    return { ...readUpToLocation(row), location: row.text() };
+  });
 }
 
-/**
- * Yields a snapshot whose catalog has no locations in S3. With them, a restored replica would delete
- * its copies, and rely on objects that belong to the original.
- */
-export async function* withLocalFiles(state: BackupFile): AsyncGenerator<Buffer> {
-  const local = ({ key, value }: KvPair): KvPair => {
+/** Yields a snapshot whose catalog has other locations in S3. */
+export async function* withLocations(
+  state: BackupFile,
+  relocate: (location: string) => string,
+): AsyncGenerator<Buffer> {
+  const relocated = ({ key, value }: KvPair): KvPair => {
     const row = new RowReader(value, state.path);
     readUpToLocation(row);
-    return { key, value: Buffer.concat([value.subarray(0, row.readBytes), Buffer.of(0)]) };
+    const head = value.subarray(0, row.readBytes);
+    const location = Buffer.from(relocate(row.text()));
+    const rest = value.subarray(row.readBytes);
+    return { key, value: Buffer.concat([head, varint(location.length), location, rest]) };
   };
   for await (const block of readBlocks(state))
     if (block.kind === 'head') yield encodeHead(block.head);
     else if (block.kind === 'end') yield encodeEnd(block.rowCount);
-    else yield encodeRows(block.rows.map((row) => (isFileRow(row) ? local(row) : row)));
+    else yield encodeRows(block.rows.map((row) => (isFileRow(row) ? relocated(row) : row)));
+}
+
+function varint(value: number): Buffer {
+  if (value < 0x80) return Buffer.of(value);
+  return Buffer.concat([Buffer.of(0x80 | (value & 0x7f)), varint(value >>> 7)]);
 }
 
 function isFileRow({ key }: KvPair): boolean {
   return key.toString('latin1', 0, FILE_ROW.length) === FILE_ROW;
 }
 
-function readUpToLocation(row: RowReader): ArchiveFileInfo {
+function readUpToLocation(row: RowReader): Omit<ArchiveFileInfo, 'location'> {
   const name = row.text();
   // The name comes from the server, and becomes part of a path.
   if (!/^[\w-]+$/.test(name)) row.unsupported();
@@ -52,7 +63,6 @@ function readUpToLocation(row: RowReader): ArchiveFileInfo {
     data: { sizeBytes: row.next(), checksum: row.next() },
     index: { sizeBytes: row.next(), checksum: row.next() },
     hasLoss: row.next() === 1,
-    location: '',
   };
 }
 

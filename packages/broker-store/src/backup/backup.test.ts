@@ -29,7 +29,7 @@ import { makeEntries, makeEntriesBehind } from '../testing/entries.js';
 import { diskBackupStore, type BackupStore } from './backup-store.js';
 import { checkBackup } from './check-backup.js';
 import { generationAt, listGenerations, type BackupManifest } from './manifest.js';
-import { restoreBackup } from './restore-backup.js';
+import { restoreBackup, type RestoreOptions } from './restore-backup.js';
 import { readRestoredBackupId } from './restored.js';
 import { expireGenerations } from './retention.js';
 import { takeBackup, type CopiedReplica, type TakeBackupOptions } from './take-backup.js';
@@ -112,7 +112,7 @@ class FakeReplica implements CopiedReplica {
         value: Buffer.of(FORMAT_VERSION_MIN, ...varint(last.index), 1, this.secret),
       },
       { key: Buffer.from('r/topic/T'), value: Buffer.from(`as of ${last.index}`) },
-      ...this.archive.map((name, i) => fileRow(name, i, `s3://bucket/${name}`)),
+      ...this.archive.map((name, i) => fileRow(name, i, `s3://bucket/old/folder/${name}`)),
     ]);
     yield encodeEnd(3 + this.archive.length);
   }
@@ -162,13 +162,16 @@ async function newest(): Promise<BackupManifest | null> {
 
 const restore = async (...names: string[]): Promise<void> => restoreFrom((await newest())!, names);
 
-async function restoreFrom(manifest: BackupManifest, names: readonly string[]): Promise<void> {
+async function restoreFrom(manifest: BackupManifest, names: readonly string[], more: Partial<RestoreOptions> = {}): Promise<void> {
   await restoreBackup({
     ...{ disk: nodeDisk, store, directory, manifest, logger: silentLogger },
     segments: await checkBackup(store, directory, manifest),
     segmentSizeBytes: 2 * SEGMENT_BYTES,
     dataDirectories: names.map((name) => join(root, name)),
+    archiveBucket: null,
+    openBucket: () => Promise.reject(new Error('the bucket does not respond')),
     progress: () => undefined,
+    ...more,
   });
 }
 
@@ -354,16 +357,43 @@ describe('archive files', () => {
     await expectRestored(second, 'bc');
   });
 
-  test('a restored catalog does not refer to the bucket of the original', async () => {
+  test('a restore to the disk does not refer to the bucket of the original', async () => {
     await backup(replica);
     await restore('a');
-    expect((await opened('a')).state.rows.get('archive-file/b')).toEqual(fileRow('b', 1, '').value);
+    const { state, firstIndex, frames } = await opened('a');
+    expect(state.rows.get('archive-file/b')).toEqual(fileRow('b', 1, '').value);
+    // No replica can derive the original locations from the log.
+    expect([firstIndex, frames]).toEqual([2, replica.log.slice(1).map(({ frame }) => frame)]);
   });
 
-  test('only a generation with archive files needs a newer program', async () => {
-    expect((await backup(replica)).formatVersion).toBe(3);
-    replica.archive = [];
-    expect((await backup(replica)).formatVersion).toBe(2);
+  test.each([
+    ['', 'old', ['a.index', 'b.data', 'b.index']],
+    ['s3://bucket/new', 'new', ['a.data', 'a.index', 'b.data', 'b.index']],
+  ])('a restore to "%s" needs no disk for data in S3', async (archiveBucket, prefix, uploads) => {
+    const pathOf = (object: string): string => join(root, object.slice('s3://'.length));
+    const written: string[] = [];
+    const bucket: BackupStore = {
+      ...store,
+      open: (object) => store.open(pathOf(object)),
+      write: (object, chunks) => (written.push(object), store.write(pathOf(object), chunks)),
+    };
+    await store.write(pathOf('s3://bucket/old/folder/a.data'), [Buffer.from('a.data')]);
+    await store.write(pathOf('s3://bucket/old/folder/b.data'), [Buffer.from('x.data')]);
+    const manifest = await backup(replica);
+    await expect(restoreFrom(manifest, ['a'], { archiveBucket })).rejects.toThrow(
+      /does not respond.*--archive-bucket none/,
+    );
+    await restoreFrom(manifest, ['a'], { archiveBucket, openBucket: async () => bucket });
+
+    const folder = `s3://bucket/${prefix}/folder`;
+    expect(written).toEqual(uploads.map((name) => `${folder}/${name}`));
+    expect(readFileSync(pathOf(`${folder}/b.data`), 'utf8')).toBe('b.data');
+    expect(readdirSync(join(root, 'a/archive'))).toEqual(['a.index', 'b.index']);
+    const { rows } = (await opened('a')).state;
+    expect(rows.get('archive-file/b')).toEqual(fileRow('b', 1, `${folder}/b`).value);
+    await restore('b');
+    const idOf = (name: string) => readRestoredBackupId(nodeDisk, join(root, name), ME);
+    expect(await idOf('a')).not.toBe(await idOf('b'));
   });
 
   test('a file that is replaced during the backup leads to a new snapshot', async () => {
@@ -540,18 +570,9 @@ describe('generations', () => {
 
   test('a backup of format 1 is refused, and is not continued', async () => {
     writeFormat1Manifest();
-    const refusal = 'has format 1, and this program reads 2 and 3: use RaftMQ 0.0.1';
+    const refusal = 'has format 1, and this program reads only format 4: restore it with RaftMQ 0.0.1';
     await expect(listGenerations(store, directory)).rejects.toThrow(refusal);
     await expect(backup(new FakeReplica(makeEntries({ count: 9 })))).rejects.toThrow(refusal);
     expect(readdirSync(directory)).toEqual(['manifest.json']);
-  });
-
-  test('the generations after one of format 1 stay usable', async () => {
-    const manifest = await backup(new FakeReplica(makeEntries({ count: 9 })));
-    writeFormat1Manifest();
-    expect(await listGenerations(store, directory)).toMatchObject([
-      { error: { code: 'VERSION_UNSUPPORTED' } },
-      { manifest },
-    ]);
   });
 });

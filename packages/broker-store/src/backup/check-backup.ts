@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto';
 import { crc32 } from '@raftmq/base';
 import { PARTS } from '../archive/part.js';
+import { type PartInfo } from '../archive/ports.js';
 import { scanEntries } from '../commitlog/scan.js';
 import {
   decodeSegmentHeader,
@@ -9,7 +10,7 @@ import {
   type SegmentOrigin,
 } from '../commitlog/segment-head.js';
 import { checkSnapshotFormat } from '../install/stored-format.js';
-import { type BackupStore } from './backup-store.js';
+import { type BackupFile, type BackupStore } from './backup-store.js';
 import {
   copyPathOf,
   damaged,
@@ -120,15 +121,25 @@ async function checkArchive(
   for (const copy of archive)
     for (const part of PARTS)
       await withPart(store, copyPathOf(directory, copy, part), async (file) => {
-        let checksum = 0;
-        for (let at = 0; at < file.sizeBytes(); at += CHUNK_SIZE_BYTES) {
-          const bytes = await file.read(at, CHUNK_SIZE_BYTES);
-          checksum = crc32(bytes, checksum);
-          progress(bytes.length);
-        }
-        if (file.sizeBytes() !== copy[part].sizeBytes || checksum !== copy[part].checksum)
+        if (!(await isIntact(file, copy[part], progress)))
           throw damaged(file.path, 'the file does not match the checksum in the manifest');
       });
+}
+
+/** Reads a whole file, and compares it with the size and the checksum of an archive part. */
+export async function isIntact(
+  file: BackupFile,
+  expected: PartInfo,
+  progress: (readBytes: number) => void,
+): Promise<boolean> {
+  if (file.sizeBytes() !== expected.sizeBytes) return false;
+  let checksum = 0;
+  for (let at = 0; at < file.sizeBytes(); at += CHUNK_SIZE_BYTES) {
+    const bytes = await file.read(at, CHUNK_SIZE_BYTES);
+    checksum = crc32(bytes, checksum);
+    progress(bytes.length);
+  }
+  return checksum === expected.checksum;
 }
 
 /** @throws MqError BACKUP_DAMAGED */

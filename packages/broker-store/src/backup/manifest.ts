@@ -3,10 +3,8 @@ import { PARTS } from '../archive/part.js';
 import { type ArchiveFileInfo, type ArchivePart } from '../archive/ports.js';
 import { type BackupFile, type BackupStore } from './backup-store.js';
 
-const FORMAT_VERSION = 3;
-/** A generation without archive files keeps this format, which older builds can continue. */
-const LOG_ONLY_VERSION = 2;
-/** Also matches `manifest.json` of the unsupported format 1, so that it is reported. */
+const FORMAT_VERSION = 4;
+/** Also matches the names of unsupported formats, so that they are reported. */
 const MANIFEST_NAME = /^manifest(-\d{8}T\d{6}\.\d{3}Z)?\.json$/;
 const GENERATION = /(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d\.\d{3})Z/;
 
@@ -46,8 +44,8 @@ export interface BackupManifest {
   readonly fromPosition: number;
   /** SHA-256 digest of the state file, in lowercase hex. */
   readonly stateSha256: string;
-  /** `History.idAt(endPosition)`. Older builds omit it. */
-  readonly historyId?: string;
+  /** `History.idAt(endPosition)`. */
+  readonly historyId: string;
   /** The log, oldest first. Generations share these files. */
   readonly segments: readonly SegmentFile[];
   /** The older messages, oldest first. Generations share these files, and the log can overlap them. */
@@ -146,9 +144,7 @@ export async function listGenerations(
       const manifest = decodeManifest(path, bytes.toString('utf8'));
       generations.push({ id: manifest.generation, path, manifest, error: null });
     } catch (error) {
-      // A generation of format 1 does not affect the generations that continue it.
-      const isContinued = name === 'manifest.json' && names.length > 1;
-      if (!isMqError(error) || !(error.code === 'BACKUP_DAMAGED' || isContinued)) throw error;
+      if (!isMqError(error) || error.code !== 'BACKUP_DAMAGED') throw error;
       generations.push({ id: generationAt(writtenAtMs(name)), path, manifest: null, error });
     }
   }
@@ -164,12 +160,10 @@ function decodeManifest(path: string, text: string): BackupManifest {
     const { checksum, ...manifest } = JSON.parse(text) as BackupManifest & { checksum: string };
     const isIntact = checksum === checksumOf(manifest);
     if (isIntact && manifest.formatVersion === FORMAT_VERSION) return manifest;
-    if (isIntact && manifest.formatVersion === LOG_ONLY_VERSION)
-      return { ...manifest, archive: [] };
     if (isIntact || manifest.formatVersion > FORMAT_VERSION)
       throw new MqError(
         'VERSION_UNSUPPORTED',
-        `${path} has format ${manifest.formatVersion}, and this program reads ${LOG_ONLY_VERSION} and ${FORMAT_VERSION}: use RaftMQ ${manifest.raftmqVersion}`,
+        `${path} has format ${manifest.formatVersion}, and this program reads only format ${FORMAT_VERSION}: restore it with RaftMQ ${manifest.raftmqVersion}, and take new backups into an empty location`,
       );
   } catch (error) {
     if (isMqError(error)) throw error;
@@ -184,8 +178,7 @@ export async function writeManifest(
   directory: string,
   contents: Omit<BackupManifest, 'formatVersion'>,
 ): Promise<BackupManifest> {
-  const formatVersion = contents.archive.length > 0 ? FORMAT_VERSION : LOG_ONLY_VERSION;
-  const manifest = { formatVersion, ...contents };
+  const manifest = { formatVersion: FORMAT_VERSION, ...contents };
   const text = JSON.stringify({ ...manifest, checksum: checksumOf(manifest) }, null, 2);
   await store.write(`${directory}/manifest-${manifest.generation}.json`, [
     Buffer.from(`${text}\n`, 'utf8'),

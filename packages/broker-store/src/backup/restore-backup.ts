@@ -1,6 +1,7 @@
-import { MqError, type Disk, type DiskFile, type Logger } from '@raftmq/base';
-import { FileHardStateStore } from '@raftmq/raft';
+import { errorText, MqError, type Disk, type DiskFile, type Logger } from '@raftmq/base';
+import { FileHardStateStore, readEntry, readEntryHeader, ENTRY_HEADER_SIZE_BYTES } from '@raftmq/raft';
 import { partPath, PARTS } from '../archive/part.js';
+import { type ArchivePart } from '../archive/ports.js';
 import {
   encodeMark,
   encodeSegmentHeader,
@@ -8,20 +9,22 @@ import {
   markOffset,
   SEGMENT_HEAD_SIZE_BYTES,
   segmentFileName,
+  type SegmentOrigin,
 } from '../commitlog/segment-head.js';
 import { lockDataDirectory } from '../directory-lock.js';
-import { withLocalFiles } from './archive-copies.js';
+import { withLocations } from './archive-copies.js';
 import { type BackupStore } from './backup-store.js';
-import { type BackupSegment } from './check-backup.js';
+import { isIntact, type BackupSegment } from './check-backup.js';
 import {
-  archiveBytesOf,
   copyPathOf,
   openPart,
   stateFileOf,
   withPart,
+  type ArchiveCopy,
   type BackupManifest,
 } from './manifest.js';
 import { markRestored, RESTORING } from './restored.js';
+import { advance } from './take-backup.js';
 
 const COPY_SIZE_BYTES = 8 * 1024 ** 2;
 /** A broker keeps each segment open, so the small segments of frequent backups are joined. */
@@ -41,38 +44,50 @@ export interface RestoreOptions {
   readonly segments: readonly BackupSegment[];
   /** The target data directories. Each must be empty, or left by an interrupted restore. */
   readonly dataDirectories: readonly string[];
+  /**
+   * Where the files that were in S3 go: `s3://BUCKET/PREFIX`, '' for their original location, or null
+   * for the data directories.
+   */
+  readonly archiveBucket: string | null;
+  /** Has the objects of the archive. Called only if a file goes to S3. */
+  readonly openBucket: () => Promise<BackupStore>;
   /** Consecutive segments are joined up to this size. Default: 128 MiB. */
   readonly segmentSizeBytes?: number;
   readonly logger: Logger;
-  readonly progress: (writtenBytes: number) => void;
+  /** Counts the bytes of the backup that are restored, once for each data directory. */
+  readonly progress: (doneBytes: number) => void;
 }
 
 /**
  * Restores a backup into new data directories. Each gets the state as a staged snapshot
  * (`docs/internals/adr/0011-install-snapshot.md`), its archive files, and a log that ends at the
- * snapshot's index. The broker's first start installs the snapshot.
+ * snapshot's index. The broker's first start installs the snapshot. The data of files that were in S3
+ * goes to the bucket instead, unless an intact object is there already.
  * @throws MqError DATA_DIRECTORY_MISMATCH if a directory is not empty; DISK_FULL;
- *   DATA_DIRECTORY_LOCKED
+ *   DATA_DIRECTORY_LOCKED; BACKUP_STORAGE_FAILED
  */
 export async function restoreBackup(options: RestoreOptions): Promise<void> {
   const { disk, directory, manifest, dataDirectories, logger } = options;
   for (const one of dataDirectories) await requireEmpty(disk, one);
   await requireSpace(options);
+  const relocate = (location: string): string => newLocation(options, location);
   const locks = [];
   try {
     for (const one of dataDirectories) {
       locks.push(await lockDataDirectory(one));
       await begin(disk, one);
     }
+    const inBucket = manifest.archive.filter(({ location }) => relocate(location) !== '');
+    await restoreObjects(options, inBucket);
     const runs = joined(options);
     for (const run of runs) await copySegments(options, run, run === runs.at(-1));
     for (const file of manifest.archive)
-      for (const part of PARTS) {
+      for (const part of localParts(options, file)) {
         const chunks = contents(options, copyPathOf(directory, file, part));
         await writeFiles(options, partPath('archive', file.name, part), chunks);
       }
     await withPart(options.store, stateFileOf(directory, manifest), (state) =>
-      writeFiles(options, 'install/received', withLocalFiles(state)),
+      writeFiles(options, 'install/received', withLocations(state, relocate)),
     );
     for (const one of dataDirectories) {
       const votes = new FileHardStateStore({ disk, directory: `${one}/raft`, logger });
@@ -81,10 +96,52 @@ export async function restoreBackup(options: RestoreOptions): Promise<void> {
       await votes.close();
       for (const name of ['archive', 'commitlog', 'install'])
         await disk.syncDirectory(`${one}/${name}`);
-      await markRestored(disk, one, manifest);
+      await markRestored(disk, one, manifest, inBucket.map(({ location }) => relocate(location)));
     }
   } finally {
     for (const lock of locks) await lock.release();
+  }
+}
+
+/** Keeps the folder and the name, so that the original prefix gives the original location. */
+function newLocation({ archiveBucket }: RestoreOptions, location: string): string {
+  if (archiveBucket === null || location === '') return '';
+  return archiveBucket === '' ? location : [archiveBucket, ...location.split('/').slice(-2)].join('/');
+}
+
+function localParts(options: RestoreOptions, { location }: ArchiveCopy): readonly ArchivePart[] {
+  return newLocation(options, location) === '' ? PARTS : ['index'];
+}
+
+/** Writes the objects that are missing or damaged, and reads them back. */
+async function restoreObjects(options: RestoreOptions, files: readonly ArchiveCopy[]): Promise<void> {
+  if (files.length === 0) return;
+  const { directory, dataDirectories, progress } = options;
+  try {
+    const bucket = await options.openBucket();
+    for (const file of files) {
+      const location = newLocation(options, file.location);
+      if (!location.split('/').at(-1)!.startsWith(file.name))
+        throw new Error(`${location} is not a location of the archive file ${file.name}`);
+      for (const part of PARTS) {
+        const path = `${location}.${part}`;
+        const isStored = async (): Promise<boolean> => {
+          const object = await bucket.open(path);
+          return object !== null && isIntact(object, file[part], () => undefined).finally(() => object.close());
+        };
+        if (await isStored()) continue;
+        await bucket.write(path, contents(options, copyPathOf(directory, file, part)));
+        if (!(await isStored())) throw new Error(`${path} has a wrong checksum after its upload`);
+      }
+      progress(file.data.sizeBytes * dataDirectories.length);
+    }
+  } catch (error) {
+    throw new MqError(
+      'BACKUP_STORAGE_FAILED',
+      `the ${files.length} archive files that were in S3 cannot be restored there (${errorText(error)}). ` +
+        'Set the RAFTMQ_S3_* and AWS_* variables of the brokers, choose another bucket with ' +
+        '--archive-bucket, or restore them to the data directory with --archive-bucket none.',
+    );
   }
 }
 
@@ -104,18 +161,14 @@ async function requireEmpty(disk: Disk, dataDirectory: string): Promise<void> {
   );
 }
 
-async function requireSpace({
-  disk,
-  directory,
-  manifest,
-  ...options
-}: RestoreOptions): Promise<void> {
-  const { store, segments, dataDirectories } = options;
+async function requireSpace(options: RestoreOptions): Promise<void> {
+  const { disk, directory, manifest, store, segments, dataDirectories } = options;
   // The state exists twice while the snapshot is installed.
   let neededBytes =
     2 * (await withPart(store, stateFileOf(directory, manifest), (file) => file.sizeBytes()));
   for (const { origin, end } of segments) neededBytes += end - origin.start;
-  neededBytes += archiveBytesOf(manifest);
+  for (const file of manifest.archive)
+    for (const part of localParts(options, file)) neededBytes += file[part].sizeBytes;
   const onSameDisk = new Map<number, number>();
   for (const one of dataDirectories) {
     await disk.makeDirectory(one);
@@ -155,21 +208,39 @@ function joined({
 }
 
 /** Writes consecutive segments as one, with a new durable mark. */
-function copySegments(
+async function copySegments(
   options: RestoreOptions,
   run: readonly BackupSegment[],
   isLast: boolean,
 ): Promise<void> {
-  const [{ origin }, { end }] = [run[0]!, run.at(-1)!];
+  const origin = await restoredOrigin(options, run[0]!);
+  const { end } = run.at(-1)!;
   const head = Buffer.concat([encodeSegmentHeader(origin)], SEGMENT_HEAD_SIZE_BYTES);
   const mark = { sequence: 1, durableEnd: end, batchEnd: end, strict: true, followed: !isLast };
   encodeMark(head.subarray(markOffset(mark.sequence)), mark);
   async function* chunks(): AsyncGenerator<Buffer> {
     yield head;
-    for (const one of run)
-      yield* contents(options, one.path, head.length, fileOffsetOf(one.origin.start, one.end));
+    for (const { path, origin: { start }, end } of run)
+      yield* contents(options, path, fileOffsetOf(start, Math.max(start, origin.start)), fileOffsetOf(start, end));
   }
   return writeFiles(options, `commitlog/${segmentFileName(origin.start)}`, chunks());
+}
+
+/**
+ * A replica that replayed the log from entry 1 would get the original locations. If those change, the
+ * log therefore starts at entry 2, and such a replica installs a snapshot. Entry 1 has no message.
+ */
+async function restoredOrigin(
+  options: RestoreOptions,
+  { path, origin }: BackupSegment,
+): Promise<SegmentOrigin> {
+  const isMoved = ({ location }: ArchiveCopy): boolean => newLocation(options, location) !== location;
+  if (origin.firstIndex > 1 || !options.manifest.archive.some(isMoved)) return origin;
+  return withPart(options.store, path, async (file) => {
+    const header = await file.read(SEGMENT_HEAD_SIZE_BYTES, ENTRY_HEADER_SIZE_BYTES);
+    const frame = await file.read(SEGMENT_HEAD_SIZE_BYTES, readEntryHeader(header, 0)!.sizeBytes);
+    return advance(origin, readEntry(frame)!);
+  });
 }
 
 /** Yields a range of a backup file, and reads one chunk ahead. */

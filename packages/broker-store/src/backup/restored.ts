@@ -13,14 +13,18 @@ interface Restored extends Omit<ExpectedIdentity, 'nodeId'> {
   readonly beginning: string;
 }
 
-/** Completes a restore by recording which backup the directory contains. */
+/**
+ * Completes a restore by recording which backup the directory contains.
+ * @param locations of the archive files in S3. Replicas that differ in them have different states.
+ */
 export async function markRestored(
   disk: Disk,
   dataDirectory: string,
   { cluster, group, index, term, stateSha256, endPosition }: BackupManifest,
+  locations: readonly string[],
 ): Promise<void> {
   const checksum = crc32(
-    Buffer.from(`${cluster}/${group}/${term}/${endPosition}/${stateSha256}`, 'utf8'),
+    Buffer.from([cluster, group, term, endPosition, stateSha256, ...locations].join('/'), 'utf8'),
   );
   const beginning = `${index}.${checksum.toString(16).padStart(8, '0')}`;
   const restored: Restored = { cluster, group, beginning };

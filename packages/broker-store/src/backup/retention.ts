@@ -11,7 +11,7 @@ import {
 /** A younger file without a manifest may belong to a run that is still in progress. */
 const ABANDONED_AFTER_MS = 24 * 3_600_000;
 /** The files that backups write, apart from manifests. Other files are never deleted. */
-const STATE_NAME = /^(state-(\d+|incoming|\d{8}T[\d.]+Z(\.tmp)?)|manifest-.*\.json\.tmp)$/;
+const STATE_NAME = /^(state-\d{8}T[\d.]+Z(\.tmp)?|manifest-.*\.json\.tmp)$/;
 const SEGMENT_NAME = /^\d{20}/;
 const ARCHIVE_NAME = /\.(data|index)-\d{8}T[\d.]+Z(\.tmp)?$/;
 

@@ -330,7 +330,8 @@ function originAfter(last: StateHead['base']): SegmentOrigin {
   };
 }
 
-function advance(origin: SegmentOrigin, entry: Entry): SegmentOrigin {
+/** The origin of a segment that starts after `entry`, which is the first entry at `origin`. */
+export function advance(origin: SegmentOrigin, entry: Entry): SegmentOrigin {
   if (entry.position !== origin.start || entry.index !== origin.firstIndex) throw damagedEntry();
   const { index, term, storeTimestampMs } = entry;
   const endPosition = entry.position + entry.frame.length;

@@ -1,5 +1,5 @@
 import { nodeDisk, silentLogger } from '@raftmq/base';
-import { backupBytesOf, checkBackup, dataIn, restoreBackup } from '@raftmq/broker-store';
+import { backupBytesOf, checkBackup, dataIn, restoreBackup, S3Bucket } from '@raftmq/broker-store';
 import {
   ByteProgress,
   chosenBackup,
@@ -7,8 +7,9 @@ import {
   FROM_OPTIONS,
   GENERATION_OPTION,
   locationOf,
+  S3_LOCATION,
 } from '../backup-folder.js';
-import { type Command, JSON_OPTION, printChange } from '../command.js';
+import { type Command, JSON_OPTION, printChange, UsageError } from '../command.js';
 
 /** `raftmq restore`. */
 export const restoreCommand: Command = {
@@ -25,17 +26,25 @@ export const restoreCommand: Command = {
       doc: 'the empty data directory of a replica',
       multiple: true,
     },
+    'archive-bucket': {
+      value: 'LOCATION',
+      doc: 'where the archive files that were in S3 go: s3://BUCKET/PREFIX, or "none" for the data directory; default: their original location',
+    },
     'if-empty': { doc: 'do nothing, and exit with code 0, if the data directories have data' },
     ...JSON_OPTION,
   },
   notes: [
     'Restore the same generation for every replica of the broker group, then start them all.',
     'All checksums are verified before anything is written.',
+    'The archive bucket is reached with the RAFTMQ_S3_* and AWS_* variables, as by a broker. Only missing and damaged objects are uploaded.',
   ],
   run: async ({ options, output }) => {
     options.required('from');
     options.required('data-dir');
     const dataDirectories = options.list('data-dir');
+    const archiveBucket = options.text('archive-bucket').replace(/\/$/, '');
+    if (!['', 'none'].includes(archiveBucket) && !S3_LOCATION.test(archiveBucket))
+      throw new UsageError('--archive-bucket must be s3://BUCKET/PREFIX or "none"');
     const contents = await Promise.all(dataDirectories.map((one) => dataIn(nodeDisk, one)));
     if (options.flag('if-empty') && contents.every((names) => names.length > 0)) {
       const text = `nothing is restored, because there is data in ${dataDirectories.join(', ')}`;
@@ -61,6 +70,8 @@ export const restoreCommand: Command = {
       manifest,
       segments,
       dataDirectories,
+      archiveBucket: archiveBucket === 'none' ? null : archiveBucket,
+      openBucket: () => new S3Bucket().load(),
       logger: silentLogger,
       progress: (bytes) =>
         writing.add(bytes, Math.min(1, writing.bytes / (allBytes * dataDirectories.length))),
