@@ -1,5 +1,5 @@
 import { readdirSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { expect } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
 import { archiveLog } from '../harness/archive-log.js';
@@ -18,7 +18,7 @@ const isUploaded = (cluster: Cluster): boolean =>
   readdirSync(join(cluster.node().dataDir, 'archive'))[0]!.endsWith('.index');
 
 testWith('minio')(
-  'a backup has the files that are in S3, and its restore needs no bucket',
+  'a backup has the files that are in S3, and restores them to the disk or to a bucket',
   async () => {
     const s3 = await startS3Server('minio');
     autoClose({ close: () => s3.stop() });
@@ -40,7 +40,15 @@ testWith('minio')(
 
     s3.setOutage('reset');
     const restored = await createCluster(options);
-    await restored.run('restore', '--from', backup, '--data-dir', restored.node().dataDir);
+    await restored.run(
+      'restore',
+      '--from',
+      backup,
+      '--data-dir',
+      restored.node().dataDir,
+      '--archive-bucket',
+      'none',
+    );
     await restored.start();
     expect(await restored.run('message', 'list', '--topic', 'orders')).toContain('uploaded');
 
@@ -50,5 +58,22 @@ testWith('minio')(
       'the files are uploaded again',
     );
     expect(await s3.keys()).toEqual(expect.arrayContaining(objects));
+
+    const folder = `s3://${s3.bucket}/${dirname(objects[0]!)}`;
+    await restored.run('restore', 'topic', 'orders', '--from-archive', folder, '--as', 'copy');
+    expect(await restored.run('message', 'list', '--topic', 'copy')).toContain('uploaded');
+    await restored.stop();
+
+    const moved = await createCluster(options);
+    const to = ['--data-dir', moved.node().dataDir, '--archive-bucket', `s3://${s3.bucket}/moved`];
+    await moved.run('restore', '--from', backup, ...to);
+    expect(isUploaded(moved)).toBe(true);
+    const before = await s3.keys();
+    await moved.start();
+    expect(await moved.run('message', 'list', '--topic', 'orders')).toContain('uploaded');
+    await waitFor(
+      async () => (await s3.keys()).length >= before.length + objects.length,
+      'the broker group has copied the objects into its own folder',
+    );
   },
 );

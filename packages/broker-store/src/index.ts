@@ -42,6 +42,8 @@ export { FileIndex } from './archive/file-index.js';
 export { hasRecords } from './archive/data-format.js';
 export { readDataPart, recordsOf, type DataPiece } from './archive/data-reader.js';
 export { diskBackupStore, type BackupStore } from './backup/backup-store.js';
+export { ArchivedTopic } from './backup/archived-topic.js';
+export { type TopicSource } from './backup/topic-source.js';
 export { BackupTopic } from './backup/backup-topic.js';
 export { checkBackup } from './backup/check-backup.js';
 export { ElectionFile } from './election-file.js';

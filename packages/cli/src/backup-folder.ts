@@ -53,21 +53,37 @@ export interface BackupLocation {
 
 /** @throws UsageError if the value of `flag` or an S3 option is invalid */
 export async function locationOf(options: ParsedOptions, flag: string): Promise<BackupLocation> {
-  const folder = options.required(flag).replace(/(?<=[^/:])\/+$/, '');
-  if (!/^\w+:\//.test(folder)) {
-    const unused = Object.keys(S3_OPTIONS).find((name) => options.isFlag(name));
-    if (unused === undefined) return { store: diskBackupStore(nodeDisk), folder };
+  return (await locationsOf(options, flag, [options.required(flag)]))[0]!;
+}
+
+/** Like {@link locationOf}, for the values of a flag that can be repeated. */
+export async function locationsOf(
+  options: ParsedOptions,
+  flag: string,
+  values: readonly string[],
+): Promise<BackupLocation[]> {
+  const folders = values.map((value) => value.replace(/(?<=[^/:])\/+$/, ''));
+  const urls = folders.filter((folder) => /^\w+:\//.test(folder));
+  const unused = Object.keys(S3_OPTIONS).find((name) => options.isFlag(name));
+  if (urls.length === 0 && unused !== undefined)
     throw new UsageError(
-      `--${unused} needs --${flag} s3://BUCKET/PREFIX; ${folder} is a directory`,
+      `--${unused} needs --${flag} s3://BUCKET/PREFIX; ${folders[0]} is a directory`,
     );
-  }
-  if (!S3_LOCATION.test(folder))
+  if (!urls.every((url) => S3_LOCATION.test(url)))
     throw new UsageError(`--${flag} must be a directory or s3://BUCKET/PREFIX`);
+  const s3 = urls.length > 0 ? await openS3(options) : null;
+  return folders.map((folder) => ({
+    store: urls.includes(folder) ? s3! : diskBackupStore(nodeDisk),
+    folder,
+  }));
+}
+
+function openS3(options: ParsedOptions): Promise<S3Store> {
   const endpoint = options.text('s3-endpoint');
   if (!isS3Endpoint(endpoint))
     throw new UsageError('--s3-endpoint must be a URL, such as https://s3.example.com:9000');
   const [region, pathStyle] = [options.text('s3-region'), options.flag('s3-path-style')];
-  return { store: await S3Store.create({ endpoint, region, pathStyle }), folder };
+  return S3Store.create({ endpoint, region, pathStyle });
 }
 
 /** The backups of one broker group: a subdirectory of the location. */
@@ -197,12 +213,12 @@ export class ByteProgress {
     return `${megabytes(this.#bytes)}, ${megabytes(this.#bytes / seconds)}/s`;
   }
 
-  /** @param share the completed fraction, from 0 to 1 */
-  add(sizeBytes: number, share: number): void {
+  /** @param share the completed fraction, from 0 to 1; null if it is unknown */
+  add(sizeBytes: number, share: number | null): void {
     this.#bytes += sizeBytes;
     const nowMs = performance.now();
     if (nowMs - this.#reportedAtMs < REPORT_INTERVAL_MS) return;
     this.#reportedAtMs = nowMs;
-    this.#report(`${Math.floor(share * 100)} %, ${this.text}`);
+    this.#report(share === null ? this.text : `${Math.floor(share * 100)} %, ${this.text}`);
   }
 }

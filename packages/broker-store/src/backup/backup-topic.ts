@@ -1,17 +1,14 @@
 import {
   groupOfGroupTopic,
-  isStoredMessage,
   propertyName,
   retryTopic,
   storedProperty,
   storedQueueId,
   storedQueueOffset,
-  storedSizeBytes,
   storedTopic,
   topicTypes,
-  type TopicType,
 } from '@raftmq/protocol';
-import { ENTRY_HEADER_SIZE_BYTES, entryType, type Entry } from '@raftmq/raft';
+import { type Entry } from '@raftmq/raft';
 import { type ArchivedQueue } from '../archive/ports.js';
 import { scanInSteps } from '../commitlog/scan.js';
 import { readBlocks } from '../install/snapshot-file.js';
@@ -19,51 +16,36 @@ import { archivedRecords } from './archived-records.js';
 import { type BackupStore } from './backup-store.js';
 import { type BackupSegment } from './check-backup.js';
 import {
+  backupBytesOf,
   damaged,
   openPart,
   stateFileOf,
   type ArchiveCopy,
   type BackupManifest,
 } from './manifest.js';
+import { type Records } from './position-merge.js';
 import { RowReader } from './row-reader.js';
+import {
+  messagesOf,
+  type QueueRow,
+  type TopicRow,
+  type TopicSource,
+  type Unfinished,
+} from './topic-source.js';
 
-/** The fields of a `topic/<name>` row (`docs/internals/formats/commands.md`) that a restore needs. */
-interface TopicRow {
-  /** Index of the entry that created the topic. Earlier messages belong to a deleted namesake. */
-  readonly epoch: number;
-  readonly type: TopicType;
-  readonly queues: number;
-  readonly permission: number;
-  /** The numbers of queues that a FIFO or MIXED topic has had, including the current one. */
-  readonly queueCounts: readonly number[];
-}
-
-/** The offsets of a queue. The log of the backup may start later than `startOffset`. */
-interface QueueRow {
-  readonly startOffset: number;
-  readonly endOffset: number;
-}
-
-/** The messages of a topic that are outside its queues and timers. */
-interface Unfinished {
-  readonly openTransactions: number;
-  /** Numbers of messages by consumer group. */
-  readonly retries: ReadonlyMap<string, number>;
-  readonly deadLetters: ReadonlyMap<string, number>;
-}
-
-type Records = AsyncGenerator<readonly Buffer[], void>;
 const TIMER_PREFIX = 'c/timer/';
 /** The value of a `broker-state/<broker group>` record after a decommission. */
 const HAS_LEFT = 2;
 
 /** Reads one topic from a broker group's backup. Yields stored records, a few MiB at a time. */
-export class BackupTopic {
-  /** Whether message groups of the topic may have moved between broker groups. */
+export class BackupTopic implements TopicSource {
+  readonly id: string;
+  readonly sizeBytes: number;
   wasReassigned = false;
   readonly #store: BackupStore;
   readonly #directory: string;
   readonly #archive: readonly ArchiveCopy[];
+  readonly #segments: readonly BackupSegment[];
   readonly #stateFile: string;
   readonly #name: string;
   /** The rows of this topic, and of all retry and dead-letter topics. */
@@ -75,13 +57,20 @@ export class BackupTopic {
   readonly #leftGroups = new Set<string>();
   /** The broker groups that have the topic's queues; empty means all. */
   #topicGroups: readonly string[] = [];
+  #limitsRecord: MetadataRecord | null = null;
+  /** Of the last topic with this name. */
+  #deletion: Version | null = null;
 
   private constructor(
     store: BackupStore,
     directory: string,
     manifest: BackupManifest,
+    segments: readonly BackupSegment[],
     name: string,
   ) {
+    this.id = manifest.stateSha256;
+    this.sizeBytes = backupBytesOf(manifest);
+    this.#segments = segments;
     this.#store = store;
     this.#directory = directory;
     this.#archive = manifest.archive;
@@ -89,14 +78,18 @@ export class BackupTopic {
     this.#name = name;
   }
 
-  /** Null when the broker group had no such topic at the time of the backup. */
+  /**
+   * @param segments as verified by `checkBackup`
+   * @returns null if the broker group had no such topic at the time of the backup
+   */
   static async find(
     store: BackupStore,
     directory: string,
     manifest: BackupManifest,
+    segments: readonly BackupSegment[],
     name: string,
   ): Promise<BackupTopic | null> {
-    const topic = new BackupTopic(store, directory, manifest, name);
+    const topic = new BackupTopic(store, directory, manifest, segments, name);
     for await (const block of topic.#rows('r/'))
       for (const { key, value } of block) topic.#load(key.split('/').slice(1), value);
     return topic.#topics.has(name) ? topic : null;
@@ -106,28 +99,28 @@ export class BackupTopic {
     return this.#topics.get(this.#name)!;
   }
 
-  /** The broker groups that had queues of the topic, according to the cluster's metadata. */
+  /** Ignores the limits of a deleted topic with the same name, as the broker does. */
+  get limits(): TopicSource['limits'] {
+    const { value = null, version = null } = this.#limitsRecord ?? {};
+    const isCurrent = value !== null && isNewer(version!, this.#deletion);
+    const row = isCurrent ? new RowReader(value, this.#stateFile, null) : null;
+    return { retentionMs: row?.next() ?? 0, retentionBytes: row?.next() ?? 0 };
+  }
+
   get brokerGroups(): readonly string[] {
     const isListed = (name: string): boolean =>
       this.#topicGroups.length === 0 || this.#topicGroups.includes(name);
     return [...this.#brokerGroups].filter((name) => isListed(name) && !this.#leftGroups.has(name));
   }
 
-  /** The queues that have had messages, by ID. */
   get queues(): ReadonlyMap<number, QueueRow> {
     return this.#queues.get(this.#name) ?? new Map();
   }
 
-  /**
-   * Yields the messages in the topic's queues, in store order.
-   * @param segments as verified by `checkBackup`
-   * @throws MqError BACKUP_DAMAGED
-   */
-  stored(segments: readonly BackupSegment[], progress: (readBytes: number) => void): Records {
-    return this.#scan(segments, progress, (topic) => topic === this.#name);
+  stored(progress: (readBytes: number) => void): Records {
+    return this.#scan(progress, (topic) => topic === this.#name);
   }
 
-  /** Yields the delayed messages that were not yet due, in the order of their due times. */
   async *delayed(): AsyncGenerator<readonly { dueMs: number; record: Buffer }[], void> {
     for await (const block of this.#rows(TIMER_PREFIX))
       yield block
@@ -138,14 +131,7 @@ export class BackupTopic {
         }));
   }
 
-  /**
-   * Counts the topic's open transactions, pending retries and dead letters.
-   * @throws MqError BACKUP_DAMAGED
-   */
-  async unfinished(
-    segments: readonly BackupSegment[],
-    progress: (readBytes: number) => void,
-  ): Promise<Unfinished> {
+  async unfinished(progress: (readBytes: number) => void): Promise<Unfinished> {
     const [retries, deadLetters] = [new Map<string, number>(), new Map<string, number>()];
     const isOther = (topic: string): boolean => topic !== this.#name && this.#topics.has(topic);
     const count = (record: Buffer): void => {
@@ -164,7 +150,7 @@ export class BackupTopic {
       for (const { value } of block)
         if (isOther(storedTopic(value)) && this.#isLiveTimer(value)) count(value);
     if ([...this.#queues.keys()].some(isOther))
-      for await (const records of this.#scan(segments, progress, isOther))
+      for await (const records of this.#scan(progress, isOther))
         for (const record of records) {
           const consumed = this.#consumed.get(`${storedTopic(record)}/${storedQueueId(record)}`);
           if (storedQueueOffset(record) >= (consumed ?? 0)) count(record);
@@ -187,8 +173,11 @@ export class BackupTopic {
 
   #loadMetadata([kind, name = '']: readonly string[], row: Buffer): void {
     this.wasReassigned ||= kind === 'fences' && name === this.#name;
-    const value = openMetadataValue(this.#open(row));
-    if (value === null) return;
+    const record = decodeMetadataRow(this.#open(row));
+    if (kind === 'retention' && name === this.#name) this.#limitsRecord = record;
+    if (kind === 'topic' && name === this.#name) this.#deletion = record.deletion;
+    if (record.value === null) return;
+    const value = new RowReader(record.value, this.#stateFile, null);
     if (kind === 'broker') this.#brokerGroups.add(name);
     else if (kind === 'broker-state' && value.next() === HAS_LEFT) this.#leftGroups.add(name);
     else if (kind === 'topic' && name === this.#name) this.#topicGroups = decodeTopicGroups(value);
@@ -214,7 +203,6 @@ export class BackupTopic {
   }
 
   async *#scan(
-    segments: readonly BackupSegment[],
     progress: (readBytes: number) => void,
     isWanted: (topic: string) => boolean,
   ): Records {
@@ -226,18 +214,15 @@ export class BackupTopic {
       progress(file.data.sizeBytes + file.index.sizeBytes);
     }
     const archiveEnd = this.#archive.at(-1)?.endPosition ?? 0;
-    for (const { path, origin, end } of segments) {
+    for (const { path, origin, end } of this.#segments) {
       const records: Buffer[] = [];
-      const take = ({ type, index, position, frame, recordCount }: Entry): void => {
-        if (position >= end) return;
-        progress(frame.length);
-        if (type !== entryType.records || position < archiveEnd) return;
-        for (let at = ENTRY_HEADER_SIZE_BYTES, left = recordCount; left > 0; left--) {
-          const record = frame.subarray(at, at + storedSizeBytes(frame, at));
-          at += record.length;
-          if (isStoredMessage(record) && isWanted(storedTopic(record)))
-            if (this.#isLive(record, index)) records.push(record);
-        }
+      const take = (entry: Entry): void => {
+        if (entry.position >= end) return;
+        progress(entry.frame.length);
+        if (entry.position < archiveEnd) return;
+        for (const record of messagesOf(entry))
+          if (isWanted(storedTopic(record)) && this.#isLive(record, entry.index))
+            records.push(record);
       };
       const file = await openPart(this.#store, path);
       try {
@@ -291,16 +276,32 @@ function decodeTopicRow(row: RowReader): TopicRow {
   };
 }
 
-/** Advances a metadata row to its value. Returns null if the record is a deletion. */
-function openMetadataValue(row: RowReader): RowReader | null {
-  const skipVersion = (): unknown => [row.next(), row.text()];
+interface Version {
+  readonly counter: number;
+  readonly brokerGroup: string;
+}
+
+interface MetadataRecord {
+  readonly version: Version;
+  readonly deletion: Version | null;
+  /** null if the record is a deletion. */
+  readonly value: Buffer | null;
+}
+
+function decodeMetadataRow(row: RowReader): MetadataRecord {
+  const version = (): Version => ({ counter: row.next(), brokerGroup: row.text() });
   row.list(2);
   row.text();
-  skipVersion();
-  if (row.next() === 1) skipVersion();
-  if (row.next() === 0) return null;
-  row.next();
-  return row;
+  return {
+    version: version(),
+    deletion: row.next() === 1 ? version() : null,
+    value: row.next() === 1 ? row.bytes() : null,
+  };
+}
+
+function isNewer(a: Version, b: Version | null): boolean {
+  if (b === null) return true;
+  return a.counter === b.counter ? a.brokerGroup > b.brokerGroup : a.counter > b.counter;
 }
 
 function decodeTopicGroups(value: RowReader): string[] {

@@ -162,7 +162,11 @@ async function newest(): Promise<BackupManifest | null> {
 
 const restore = async (...names: string[]): Promise<void> => restoreFrom((await newest())!, names);
 
-async function restoreFrom(manifest: BackupManifest, names: readonly string[], more: Partial<RestoreOptions> = {}): Promise<void> {
+async function restoreFrom(
+  manifest: BackupManifest,
+  names: readonly string[],
+  more: Partial<RestoreOptions> = {},
+): Promise<void> {
   await restoreBackup({
     ...{ disk: nodeDisk, store, directory, manifest, logger: silentLogger },
     segments: await checkBackup(store, directory, manifest),
@@ -570,7 +574,8 @@ describe('generations', () => {
 
   test('a backup of format 1 is refused, and is not continued', async () => {
     writeFormat1Manifest();
-    const refusal = 'has format 1, and this program reads only format 4: restore it with RaftMQ 0.0.1';
+    const refusal =
+      'has format 1, and this program reads only format 4: restore it with RaftMQ 0.0.1';
     await expect(listGenerations(store, directory)).rejects.toThrow(refusal);
     await expect(backup(new FakeReplica(makeEntries({ count: 9 })))).rejects.toThrow(refusal);
     expect(readdirSync(directory)).toEqual(['manifest.json']);

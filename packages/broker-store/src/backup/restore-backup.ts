@@ -1,5 +1,10 @@
 import { errorText, MqError, type Disk, type DiskFile, type Logger } from '@raftmq/base';
-import { FileHardStateStore, readEntry, readEntryHeader, ENTRY_HEADER_SIZE_BYTES } from '@raftmq/raft';
+import {
+  FileHardStateStore,
+  readEntry,
+  readEntryHeader,
+  ENTRY_HEADER_SIZE_BYTES,
+} from '@raftmq/raft';
 import { partPath, PARTS } from '../archive/part.js';
 import { type ArchivePart } from '../archive/ports.js';
 import {
@@ -96,7 +101,12 @@ export async function restoreBackup(options: RestoreOptions): Promise<void> {
       await votes.close();
       for (const name of ['archive', 'commitlog', 'install'])
         await disk.syncDirectory(`${one}/${name}`);
-      await markRestored(disk, one, manifest, inBucket.map(({ location }) => relocate(location)));
+      await markRestored(
+        disk,
+        one,
+        manifest,
+        inBucket.map(({ location }) => relocate(location)),
+      );
     }
   } finally {
     for (const lock of locks) await lock.release();
@@ -106,7 +116,9 @@ export async function restoreBackup(options: RestoreOptions): Promise<void> {
 /** Keeps the folder and the name, so that the original prefix gives the original location. */
 function newLocation({ archiveBucket }: RestoreOptions, location: string): string {
   if (archiveBucket === null || location === '') return '';
-  return archiveBucket === '' ? location : [archiveBucket, ...location.split('/').slice(-2)].join('/');
+  return archiveBucket === ''
+    ? location
+    : [archiveBucket, ...location.split('/').slice(-2)].join('/');
 }
 
 function localParts(options: RestoreOptions, { location }: ArchiveCopy): readonly ArchivePart[] {
@@ -114,7 +126,10 @@ function localParts(options: RestoreOptions, { location }: ArchiveCopy): readonl
 }
 
 /** Writes the objects that are missing or damaged, and reads them back. */
-async function restoreObjects(options: RestoreOptions, files: readonly ArchiveCopy[]): Promise<void> {
+async function restoreObjects(
+  options: RestoreOptions,
+  files: readonly ArchiveCopy[],
+): Promise<void> {
   if (files.length === 0) return;
   const { directory, dataDirectories, progress } = options;
   try {
@@ -127,7 +142,10 @@ async function restoreObjects(options: RestoreOptions, files: readonly ArchiveCo
         const path = `${location}.${part}`;
         const isStored = async (): Promise<boolean> => {
           const object = await bucket.open(path);
-          return object !== null && isIntact(object, file[part], () => undefined).finally(() => object.close());
+          return (
+            object !== null &&
+            isIntact(object, file[part], () => undefined).finally(() => object.close())
+          );
         };
         if (await isStored()) continue;
         await bucket.write(path, contents(options, copyPathOf(directory, file, part)));
@@ -220,8 +238,17 @@ async function copySegments(
   encodeMark(head.subarray(markOffset(mark.sequence)), mark);
   async function* chunks(): AsyncGenerator<Buffer> {
     yield head;
-    for (const { path, origin: { start }, end } of run)
-      yield* contents(options, path, fileOffsetOf(start, Math.max(start, origin.start)), fileOffsetOf(start, end));
+    for (const {
+      path,
+      origin: { start },
+      end,
+    } of run)
+      yield* contents(
+        options,
+        path,
+        fileOffsetOf(start, Math.max(start, origin.start)),
+        fileOffsetOf(start, end),
+      );
   }
   return writeFiles(options, `commitlog/${segmentFileName(origin.start)}`, chunks());
 }
@@ -234,7 +261,8 @@ async function restoredOrigin(
   options: RestoreOptions,
   { path, origin }: BackupSegment,
 ): Promise<SegmentOrigin> {
-  const isMoved = ({ location }: ArchiveCopy): boolean => newLocation(options, location) !== location;
+  const isMoved = ({ location }: ArchiveCopy): boolean =>
+    newLocation(options, location) !== location;
   if (origin.firstIndex > 1 || !options.manifest.archive.some(isMoved)) return origin;
   return withPart(options.store, path, async (file) => {
     const header = await file.read(SEGMENT_HEAD_SIZE_BYTES, ENTRY_HEADER_SIZE_BYTES);

@@ -6,10 +6,11 @@ export class RowReader {
   readonly #path: string;
   #at = 0;
 
-  constructor(row: Buffer, path: string, version = 1) {
+  /** @param version the first byte of the row; null for a value without one */
+  constructor(row: Buffer, path: string, version: number | null = 1) {
     this.#row = row;
     this.#path = path;
-    if (this.next() !== version) this.unsupported();
+    if (version !== null && this.next() !== version) this.unsupported();
   }
 
   get readBytes(): number {

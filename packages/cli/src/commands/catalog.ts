@@ -647,7 +647,7 @@ const SECTIONS: Readonly<Record<string, readonly Entry[]>> = {
     },
     {
       name: 'restore topic',
-      summary: 'Restore one topic from a backup into a running cluster',
+      summary: 'Restore one topic from a backup or from archive files',
       example: 'raftmq restore topic orders --from /backup/raftmq --as orders-restored',
       load: async () => (await import('./restore-topic.js')).restoreTopicCommand,
     },

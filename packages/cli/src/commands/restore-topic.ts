@@ -1,7 +1,7 @@
 import { MqError } from '@raftmq/base';
-import { backupBytesOf, BackupTopic, checkBackup } from '@raftmq/broker-store';
+import { ArchivedTopic, backupBytesOf, BackupTopic, checkBackup } from '@raftmq/broker-store';
 import { type AdminClient } from '@raftmq/client';
-import { deadLetterTopic } from '@raftmq/protocol';
+import { deadLetterTopic, topicTypes } from '@raftmq/protocol';
 import {
   ByteProgress,
   chosenGeneration,
@@ -9,9 +9,16 @@ import {
   FROM_OPTIONS,
   GENERATION_OPTION,
   locationOf,
+  locationsOf,
   withGeneration,
 } from '../backup-folder.js';
-import { type Command, type CommandContext, JSON_OPTION, printChange } from '../command.js';
+import {
+  type Command,
+  type CommandContext,
+  JSON_OPTION,
+  printChange,
+  UsageError,
+} from '../command.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
 import { parseTime } from '../message-text.js';
 import { type Part } from '../restore/backup-source.js';
@@ -28,13 +35,19 @@ export const restoreTopicCommand: Command = {
   options: {
     ...FROM_OPTIONS,
     ...GENERATION_OPTION,
+    'from-archive': {
+      value: 'LOCATION',
+      doc: 'instead of a backup, read a data directory or the folder of a broker group in the archive bucket; needs no state store',
+      multiple: true,
+    },
+    type: { value: 'TYPE', doc: 'with --from-archive: the type of the topic; default: MIXED' },
     as: { value: 'NAME', doc: 'restore under this name; the topic must not exist yet' },
     since: {
       value: 'TIME',
       doc: 'only messages stored since a time such as 2026-01-31T12:00:00Z, or an age such as 2h',
     },
     'allow-incomplete': {
-      doc: 'exit with code 0 although open transactions, retries, dead letters or broker groups are not restored',
+      doc: 'exit with code 0 although open transactions, retries, dead letters, broker groups or damaged messages are not restored',
     },
     ...ADMIN_OPTIONS,
     ...JSON_OPTION,
@@ -48,12 +61,21 @@ export const restoreTopicCommand: Command = {
 
 async function restore(admin: AdminClient, context: CommandContext): Promise<number> {
   const { positionals, options, output, signal } = context;
-  options.required('from');
+  const isArchive = options.has('from-archive');
+  if (!isArchive) options.required('from');
+  const unused = (isArchive ? ['from', 'generation'] : ['type']).find((flag) => options.has(flag));
+  if (unused !== undefined)
+    throw new UsageError(
+      `--${unused} cannot be used with --${isArchive ? 'from-archive' : 'from'}`,
+    );
   const [topic, text] = [positionals[0]!, options.text('since')];
   const name = options.has('as') ? options.text('as') : topic;
   const since = { text, ms: text === '' ? 0 : parseTime('since', text, Date.now()) };
   await checkName(admin, name);
-  const parts = await checkedParts(topic, context);
+  const archived = isArchive ? await archivedTopic(topic, context) : null;
+  const parts = archived
+    ? [{ brokerGroup: 'archive', topic: archived }]
+    : await checkedParts(topic, context);
   const onProgress = (line: string): void => output.note(line);
   const restore = new TopicRestore({ admin, topic, name, parts, since, signal, onProgress });
   await restore.open();
@@ -62,18 +84,24 @@ async function restore(admin: AdminClient, context: CommandContext): Promise<num
     throw error;
   });
   const verification = await restore.verify();
+  const retention = await restore.restoreLimits();
   const leftOut = await restore.leftOut();
   const { messages, expired, config } = restore;
 
   if (expired > 0) output.note(`skipped ${expired} expired messages`);
   if (config.queues > parts[0]!.topic.row.queues)
     output.note(`${name} has ${config.queues} queues, including those that were being removed`);
-  const omissions = describeLeftOut(leftOut);
+  if (archived !== null)
+    output.note(
+      'archive files do not record the retention limits, purges, pending delayed messages or open transactions of a topic: ' +
+        `${name} has the default retention, and only the messages that had reached its queues`,
+    );
+  const omissions = [...describeLeftOut(leftOut), ...describeDamage(archived)];
   for (const line of [...omissions, ...verification.findingLines()]) output.note(line);
   const { openTransactions: undecided, ...others } = leftOut;
-  const facts = { topic: name, messages, expired, undecided, ...others, verification };
+  const facts = { topic: name, messages, expired, undecided, ...others, retention, verification };
   const verdict = !verification.equal
-    ? ', but differs from the backup'
+    ? `, but differs from the ${isArchive ? 'archive' : 'backup'}`
     : omissions.length > 0
       ? ', but is incomplete'
       : '';
@@ -101,6 +129,39 @@ function describeLeftOut(leftOut: LeftOut): string[] {
   ].map((line) => `not restored: ${line}`);
 }
 
+function describeDamage(topic: ArchivedTopic | null): string[] {
+  const { missingCount = 0, damagedFiles = [] } = topic ?? {};
+  return [
+    ...(missingCount > 0 ? [`not restored: ${missingCount} messages that no file has intact`] : []),
+    ...Array.from(
+      damagedFiles,
+      (path) =>
+        `${path} is damaged, and no other location has an intact copy of that part; it may have had messages of the topic`,
+    ),
+  ];
+}
+
+/** @throws MqError BAD_REQUEST if no file has a message of the topic */
+async function archivedTopic(
+  name: string,
+  { options, output, signal }: CommandContext,
+): Promise<ArchivedTopic> {
+  const type = topicTypes.find((one) => one === (options.text('type') || 'MIXED').toUpperCase());
+  if (type === undefined) throw new UsageError(`--type must be one of ${topicTypes.join(', ')}`);
+  const folders = options.list('from-archive');
+  const locations = await locationsOf(options, 'from-archive', folders);
+  const progress = new ByteProgress((text) => output.note(`searching the files: ${text}`));
+  const topic = await ArchivedTopic.find(locations, name, type, (bytes) => {
+    endIfInterrupted(signal);
+    progress.add(bytes, null);
+  });
+  if (topic !== null) return topic;
+  throw new MqError(
+    'BAD_REQUEST',
+    `no file in ${folders.join(', ')} has a message of topic "${name}"`,
+  );
+}
+
 /**
  * Verifies the backup and returns the parts of the topic, at least one.
  *
@@ -123,8 +184,8 @@ async function checkedParts(
       endIfInterrupted(signal);
       progress.add(bytes, Math.min(1, progress.bytes / allBytes));
     });
-    const topic = await BackupTopic.find(store, directory, manifest, name);
-    if (topic !== null) parts.push({ brokerGroup, manifest, topic, segments });
+    const topic = await BackupTopic.find(store, directory, manifest, segments, name);
+    if (topic !== null) parts.push({ brokerGroup, topic });
   }
   if (parts.length > 0) return parts;
   throw new MqError(

@@ -1,5 +1,5 @@
 /* One topic in the backups of all broker groups, as the source of a copy and its verification. */
-import { type BackupManifest, type BackupTopic, type checkBackup } from '@raftmq/broker-store';
+import { type TopicSource } from '@raftmq/broker-store';
 import {
   propertyName,
   storedExpiryMs,
@@ -11,12 +11,10 @@ import { type SourceLayout } from '../copy/queue-mapping.js';
 import { TIMER_QUEUE_ID, type SourceQueue } from '../copy/topic-copy.js';
 import { queueKey } from '../verify/source.js';
 
-/** The part of the topic in one broker group's backup. */
+/** The part of the topic in one broker group's backup or archive files. */
 export interface Part {
   readonly brokerGroup: string;
-  readonly manifest: BackupManifest;
-  readonly topic: BackupTopic;
-  readonly segments: Awaited<ReturnType<typeof checkBackup>>;
+  readonly topic: TopicSource;
 }
 
 /** Consecutive records of one queue. */
@@ -31,8 +29,8 @@ interface Stored {
 }
 
 /** A queue of a part. Its generation identifies the backup. */
-export function sourceQueue({ brokerGroup, manifest }: Part, queueId: number): SourceQueue {
-  return { brokerGroup, queueId, generation: manifest.stateSha256.slice(0, 16) };
+export function sourceQueue({ brokerGroup, topic }: Part, queueId: number): SourceQueue {
+  return { brokerGroup, queueId, generation: topic.id.slice(0, 16) };
 }
 
 /** How the backed-up cluster placed message groups. */
@@ -98,7 +96,7 @@ async function* inStoreOrder(
 ): AsyncIterable<readonly Stored[]> {
   const readers = parts.map((part) => ({
     part,
-    batches: part.topic.stored(part.segments, progress),
+    batches: part.topic.stored(progress),
     head: [] as readonly Buffer[],
     isDone: false,
   }));

@@ -8,8 +8,7 @@
 import { createHash } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import { MqError } from '@raftmq/base';
-import { backupBytesOf } from '@raftmq/broker-store';
-import { type AdminClient, type TopicInfo } from '@raftmq/client';
+import { type AdminClient, type TopicInfo, type TopicRetention } from '@raftmq/client';
 import { storedQueueOffset, storedStoreTimestampMs, WRITABLE } from '@raftmq/protocol';
 import { ByteProgress } from '../backup-folder.js';
 import { each } from '../copy/each.js';
@@ -89,7 +88,7 @@ export class TopicRestore {
    */
   async open(): Promise<void> {
     const { admin, topic, name, parts, since } = this.#options;
-    const inputs = [topic, since.text, ...parts.map(({ manifest }) => manifest.stateSha256)];
+    const inputs = [topic, since.text, ...parts.map((part) => part.topic.id)];
     const identity = createHash('sha256').update(inputs.join('/')).digest('hex');
     const unmarked = { ...this.config, permission: UNMARKED };
     if (!(await exists(admin, name))) await admin.topics.create(unmarked);
@@ -103,6 +102,9 @@ export class TopicRestore {
       return isUnmarked;
     });
     if (isUnmarked) await admin.topics.createOrUpdate(this.config);
+    // A long copy must not expire, and a size limit would delete messages before the comparison.
+    const retentionMs = parts[0]!.topic.limits?.retentionMs ?? 0;
+    if (retentionMs > 0) await admin.topics.setRetention(name, { retentionMs, retentionBytes: 0 });
     this.#copy = null;
   }
 
@@ -136,11 +138,26 @@ export class TopicRestore {
     return verifier.report;
   }
 
+  /**
+   * Gives the topic the retention limits of its source. Call it after `verify`.
+   * @returns null if they are unknown
+   */
+  async restoreLimits(): Promise<TopicRetention | null> {
+    const { admin, name, parts } = this.#options;
+    const { limits } = parts[0]!.topic;
+    if (limits === null || limits.retentionBytes === 0) return limits;
+    // The size limit applies to each broker group, and their number may have changed.
+    const targetCount = (await admin.topics.describe(name)).length;
+    const retentionBytes = Math.ceil((limits.retentionBytes * parts.length) / targetCount);
+    await admin.topics.setRetention(name, { ...limits, retentionBytes });
+    return { ...limits, retentionBytes };
+  }
+
   async leftOut(): Promise<LeftOut> {
     const progress = this.#progress(() => 'looking for retries and dead letters; read');
     const { parts } = this.#options;
     const all = [];
-    for (const { topic, segments } of parts) all.push(await topic.unfinished(segments, progress));
+    for (const { topic } of parts) all.push(await topic.unfinished(progress));
     const missing = new Set(parts.flatMap(({ topic }) => topic.brokerGroups));
     for (const { brokerGroup } of parts) missing.delete(brokerGroup);
     return {
@@ -197,7 +214,7 @@ export class TopicRestore {
 
   #progress(title: () => string): (readBytes: number) => void {
     const { parts, signal, onProgress } = this.#options;
-    const allBytes = parts.reduce((total, { manifest }) => total + backupBytesOf(manifest), 0);
+    const allBytes = parts.reduce((total, { topic }) => total + topic.sizeBytes, 1);
     const progress = new ByteProgress((text) => onProgress(`${title()} ${text}`));
     return (readBytes) => {
       endIfInterrupted(signal);

@@ -1,0 +1,280 @@
+/*
+ * Reads one topic from the archive files and the log of a broker group, without a state, a catalog or
+ * an index. The copies of several replicas and the bucket fill each other's gaps.
+ */
+import { createHash } from 'node:crypto';
+import { basename } from 'node:path';
+import { MqError } from '@raftmq/base';
+import {
+  READABLE,
+  storedPhysicalOffset,
+  storedQueueId,
+  storedQueueOffset,
+  storedTopic,
+  WRITABLE,
+  type TopicType,
+} from '@raftmq/protocol';
+import { ENTRY_HEADER_SIZE_BYTES, type Entry } from '@raftmq/raft';
+import { readDataPart, recordsOf, type DataPiece } from '../archive/data-reader.js';
+import { COMMANDS } from '../archive/layout.js';
+import { findEntryHeader, scanInSteps } from '../commitlog/scan.js';
+import { fileOffsetOf } from '../commitlog/segment-head.js';
+import { type BackupStore } from './backup-store.js';
+import { openPart, startOf } from './manifest.js';
+import { inLogOrder, mixedLogs, type Records } from './position-merge.js';
+import {
+  messagesOf,
+  type QueueRow,
+  type TopicRow,
+  type TopicSource,
+  type Unfinished,
+} from './topic-source.js';
+
+/** A data directory, a directory of archive files, or the folder of a broker group in a bucket. */
+export interface ArchiveLocation {
+  readonly store: BackupStore;
+  readonly folder: string;
+}
+
+interface StoredFile {
+  readonly store: BackupStore;
+  readonly path: string;
+}
+
+interface DataPart extends StoredFile {
+  fromPosition: number;
+  epoch: number;
+  sizeBytes: number;
+  readonly damage: { readonly at: number; readonly sizeBytes: number }[];
+}
+
+type Block = Extract<DataPiece, { kind: 'block' }>;
+type Progress = (readBytes: number) => void;
+
+export class ArchivedTopic implements TopicSource {
+  readonly queues = new Map<number, QueueRow>();
+  readonly limits = null;
+  readonly brokerGroups = [];
+  readonly wasReassigned = false;
+  /** The files with damage in a part of which no location has an intact copy. */
+  readonly damagedFiles = new Set<string>();
+  /** The messages that no file has, although their queues have earlier and later ones. */
+  missingCount = 0;
+  /** The size of the files that each pass reads. */
+  sizeBytes = 0;
+  readonly #name: string;
+  readonly #type: TopicType;
+  #parts: DataPart[] = [];
+  #segments: StoredFile[] = [];
+  /** That of the newest topic with this name in the archive files. */
+  #epoch = 0;
+  /** The end of the last archive file. */
+  #archiveEnd = 0;
+  /** Earlier messages belong to a deleted topic with the same name. */
+  #fromPosition = 0;
+
+  private constructor(name: string, type: TopicType) {
+    this.#name = name;
+    this.#type = type;
+  }
+
+  /**
+   * Reads all files. Only the first data directory contributes its log, because the ends of several
+   * logs can differ.
+   * @param type that of the restored topic; no file records it
+   * @returns null if no file has a message of the topic
+   * @throws MqError BAD_REQUEST if a location has no files, or they are of several broker groups
+   */
+  static async find(
+    locations: readonly ArchiveLocation[],
+    name: string,
+    type: TopicType,
+    progress: Progress,
+  ): Promise<ArchivedTopic | null> {
+    const topic = new ArchivedTopic(name, type);
+    for (const location of locations) await topic.#add(location, progress);
+    for (const part of topic.#parts)
+      if (!isReplaced(part, topic.#parts)) topic.damagedFiles.add(part.path);
+    topic.#parts = topic.#parts.filter(({ epoch }) => epoch === topic.#epoch);
+    for (const { sizeBytes } of topic.#parts) topic.sizeBytes += sizeBytes;
+    while (!(await topic.#findQueues(progress)));
+    return topic.queues.size > 0 ? topic : null;
+  }
+
+  get row(): TopicRow {
+    const queues = Math.max(...this.queues.keys()) + 1;
+    const permission = READABLE | WRITABLE;
+    return { epoch: this.#epoch, type: this.#type, queues, permission, queueCounts: [] };
+  }
+
+  get id(): string {
+    const facts = [this.#epoch, this.#fromPosition, this.missingCount, ...this.queues];
+    return createHash('sha256').update(JSON.stringify(facts)).digest('hex');
+  }
+
+  async *stored(progress: Progress): Records {
+    const parts = this.#parts.map((part) => ({
+      ...part,
+      open: () => this.#inPart(part, progress),
+    }));
+    const segments = this.#segments.map((segment) => ({
+      fromPosition: segmentStart(segment),
+      open: () => this.#inSegment(segment, progress),
+    }));
+    for await (const records of inLogOrder([...parts, ...segments]))
+      yield records.filter((record) => storedPhysicalOffset(record) >= this.#fromPosition);
+  }
+
+  /** Only the state knows which delayed messages are pending. */
+  async *delayed(): AsyncGenerator<never, void> {}
+
+  unfinished(): Promise<Unfinished> {
+    return Promise.resolve({ openTransactions: 0, retries: new Map(), deadLetters: new Map() });
+  }
+
+  async #add({ store, folder }: ArchiveLocation, progress: Progress): Promise<void> {
+    const filesIn = async (directory: string, pattern: RegExp): Promise<StoredFile[]> =>
+      (await store.list(directory)).flatMap((name) =>
+        pattern.test(name) ? { store, path: `${directory}/${name}` } : [],
+      );
+    const parts: StoredFile[] = [];
+    for (const directory of [folder, `${folder}/archive`, `${folder}/archive.damaged`])
+      parts.push(...(await filesIn(directory, /\.data$/)));
+    const segments = await filesIn(`${folder}/commitlog`, /^\d{20}$/);
+    if (parts.length === 0 && segments.length === 0) {
+      const names = (await store.list(folder)).slice(0, 10).join(', ') || 'nothing';
+      throw new MqError(
+        'BAD_REQUEST',
+        `${folder} has no archive files (it contains ${names}): name a data directory, or the folder of one broker group in the bucket`,
+      );
+    }
+    if (this.#segments.length === 0) this.#segments = segments;
+    for (const file of parts) {
+      const part: DataPart = { ...file, fromPosition: 0, epoch: -1, sizeBytes: 0, damage: [] };
+      for await (const piece of this.#piecesOf(file, (bytes) => {
+        part.sizeBytes += bytes;
+        progress(bytes);
+      }))
+        if (piece.kind === 'header') {
+          part.fromPosition = piece.fromPosition;
+          this.#archiveEnd = Math.max(this.#archiveEnd, piece.endPosition);
+        } else if (piece.kind === 'damage') part.damage.push(piece);
+        else if (this.#isWanted(piece)) part.epoch = Math.max(part.epoch, piece.topicEpoch);
+      // Without its header, a part may be truncated.
+      if (part.damage[0]?.at === 0) part.damage.push({ at: part.sizeBytes, sizeBytes: Infinity });
+      this.#epoch = Math.max(this.#epoch, part.epoch);
+      this.#parts.push(part);
+    }
+  }
+
+  /** @returns false if an offset repeats in the log, where the topic was then recreated */
+  async #findQueues(progress: Progress): Promise<boolean> {
+    const lastPositions = new Map<number, number>();
+    this.queues.clear();
+    this.missingCount = 0;
+    for await (const records of this.stored(progress))
+      for (const record of records) {
+        const [queueId, offset] = [storedQueueId(record), storedQueueOffset(record)];
+        const position = storedPhysicalOffset(record);
+        const { startOffset = offset, endOffset = offset } = this.queues.get(queueId) ?? {};
+        if (offset < endOffset) {
+          if (position < this.#archiveEnd) throw mixedLogs(position);
+          this.#fromPosition = lastPositions.get(queueId)! + 1;
+          return false;
+        }
+        this.missingCount += offset - endOffset;
+        this.queues.set(queueId, { startOffset, endOffset: offset + 1 });
+        lastPositions.set(queueId, position);
+      }
+    return true;
+  }
+
+  #isWanted(piece: DataPiece): piece is Block {
+    return piece.kind === 'block' && piece.topic === this.#name && piece.queueId !== COMMANDS;
+  }
+
+  async *#piecesOf({ store, path }: StoredFile, progress: Progress): AsyncGenerator<DataPiece> {
+    const file = await openPart(store, path);
+    const read = async (at: number, sizeBytes: number): Promise<Buffer> => {
+      const bytes = await file.read(at, sizeBytes);
+      progress(bytes.length);
+      return bytes;
+    };
+    try {
+      yield* readDataPart(read, file.sizeBytes());
+    } finally {
+      await file.close();
+    }
+  }
+
+  /** Keeps the compressed blocks of the topic in memory, and one decompressed block of each queue. */
+  async *#inPart(part: DataPart, progress: Progress): Records {
+    const queues = new Map<number, Block[]>();
+    for await (const piece of this.#piecesOf(part, progress))
+      if (this.#isWanted(piece) && piece.topicEpoch === this.#epoch)
+        if (queues.get(piece.queueId)?.push(piece) === undefined)
+          queues.set(piece.queueId, [piece]);
+    async function* decoded(blocks: readonly Block[]): Records {
+      for (const block of blocks) yield (await recordsOf(block)).map(({ record }) => record);
+    }
+    yield* inLogOrder(
+      Array.from(queues.values(), (blocks) => ({ fromPosition: 0, open: () => decoded(blocks) })),
+    );
+  }
+
+  /** Continues at the next intact entry after damage. */
+  async *#inSegment(segment: StoredFile, progress: Progress): Records {
+    const start = segmentStart(segment);
+    const records: Buffer[] = [];
+    const take = (entry: Entry): void => {
+      progress(entry.frame.length);
+      if (entry.index >= this.#epoch)
+        for (const record of messagesOf(entry))
+          if (storedTopic(record) === this.#name) records.push(record);
+    };
+    const file = await openPart(segment.store, segment.path);
+    try {
+      for (let [end, searchFrom] = [start, start]; ;) {
+        const header = await findEntryHeader(file, start, searchFrom);
+        if (header === null) return;
+        if (header.position > end) this.damagedFiles.add(segment.path);
+        const shiftBytes = header.position - start;
+        const steps = scanInSteps(
+          { read: (at, sizeBytes) => file.read(at + shiftBytes, sizeBytes) },
+          { start: header.position, firstIndex: header.index, prevTerm: 0 },
+          take,
+        );
+        let step = await steps.next();
+        for (; step.done !== true; step = await steps.next()) yield records.splice(0);
+        yield records.splice(0);
+        end = step.value.end;
+        searchFrom = end + 1;
+        // Zeros are space that no entry has used yet.
+        const rest = await file.read(fileOffsetOf(start, end), ENTRY_HEADER_SIZE_BYTES);
+        if (rest.some((byte) => byte !== 0)) this.damagedFiles.add(segment.path);
+      }
+    } finally {
+      await file.close();
+    }
+  }
+}
+
+function segmentStart({ path }: StoredFile): number {
+  return startOf(basename(path));
+}
+
+/** Whether each damaged range of a part is intact in another copy. An object's name has a suffix. */
+function isReplaced({ path, damage }: DataPart, parts: readonly DataPart[]): boolean {
+  if (damage.length === 0) return true;
+  const stemOf = (one: string): string => `${basename(one, '.data')}-`;
+  const copies = parts.filter(
+    (one) => stemOf(one.path).startsWith(stemOf(path)) || stemOf(path).startsWith(stemOf(one.path)),
+  );
+  return damage.every((a) =>
+    copies.some((copy) =>
+      copy.damage.every(
+        (b) => b.at >= a.at + Math.max(1, a.sizeBytes) || a.at >= b.at + Math.max(1, b.sizeBytes),
+      ),
+    ),
+  );
+}
