@@ -35,6 +35,7 @@ export {
 export { PartialRunError } from './archive/archive-reads.js';
 export { ArchiveStore } from './archive/archive-store.js';
 export { ArchiveInputError } from './archive/input-error.js';
+export { mayBePending } from './archive/live-commands.js';
 export { writeArchiveFile } from './archive/write-archive-file.js';
 export { isInBucket } from './archive/ports.js';
 export { CacheBudget } from './archive/cache.js';

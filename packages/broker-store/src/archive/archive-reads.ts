@@ -1,4 +1,4 @@
-import { MqError, Slicer, type Clock } from '@raftmq/base';
+import { MqError, Slicer, type Clock, type Steps } from '@raftmq/base';
 import { isStoredMessage } from '@raftmq/protocol';
 import { type FindRange, type Found } from '../messageindex/message-index.js';
 import { type Term } from '../messageindex/term-collector.js';
@@ -6,9 +6,10 @@ import { type QueueSlice } from '../ports.js';
 import { BlockReader, type BlockLimits } from './block-reader.js';
 import { Coverage, requireSource, type Source, type Span } from './coverage.js';
 import { COMMANDS, queueKey, recordColumn } from './layout.js';
+import { liveRows } from './live-commands.js';
 import { type LoadedBlock } from './loaded-block.js';
 import { type LocalFiles } from './local-files.js';
-import { isUnavailable } from './local-part.js';
+import { isUnavailable, unavailable } from './local-part.js';
 import {
   type ArchiveCatalog,
   type ArchivedQueue,
@@ -16,6 +17,7 @@ import {
   type ArchiveExtent,
   type ArchiveFiles,
   type ArchiveReader,
+  type LiveTopic,
   type PositionRange,
 } from './ports.js';
 import { offsetAt, QueueLookup } from './queue-lookup.js';
@@ -175,6 +177,19 @@ export class ArchiveReads implements ArchiveReader {
 
   extents(name: string): Iterable<ArchiveExtent> | null {
     return this.#local.files.get(name)?.tables?.allExtents() ?? null;
+  }
+
+  *liveCommands(
+    name: string,
+    topic: string,
+    live: LiveTopic,
+  ): Steps<{ count: number; dueTimesMs: number[] }> {
+    const tables = this.#local.files.get(name)?.tables;
+    if (!tables) throw unavailable(`this replica has no index part of archive file ${name}`);
+    const [extent] = tables.extentsOf(queueKey({ topic, topicEpoch: 0, queueId: COMMANDS }));
+    if (extent?.topicEpoch !== live.epoch) return { count: 0, dueTimesMs: [] };
+    const { firstRow, dueTimesMs } = yield* liveRows(tables, extent, live);
+    return { count: extent.firstRow + extent.count - firstRow + dueTimesMs.length, dueTimesMs };
   }
 
   protected coverage(): Coverage {

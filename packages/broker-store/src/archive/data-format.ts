@@ -50,6 +50,8 @@ export interface CommandFacts {
   readonly position: number;
   readonly entryPosition: number;
   readonly storeTimestampMs: number;
+  /** See `ArchiveSink.command`. */
+  readonly dueMs: number;
   /** The upper lanes of the hashes of its index terms. */
   readonly terms: number[];
 }
@@ -159,9 +161,9 @@ export function hasIntactPayload({ sizeBytes }: BlockHeader, stored: Buffer): bo
 /** Encodes the table that follows the records of a block of commands. */
 export function encodeCommandFacts(commands: readonly CommandFacts[]): Buffer {
   const terms = commands.flatMap((command) => command.terms);
-  const bytes = Buffer.allocUnsafe(commands.length * 4 * VARINT_BYTES_MAX + terms.length * 4);
+  const bytes = Buffer.allocUnsafe(commands.length * 5 * VARINT_BYTES_MAX + terms.length * 4);
   let at = 0;
-  for (const column of ['entryPosition', 'storeTimestampMs'] as const) {
+  for (const column of ['entryPosition', 'storeTimestampMs', 'dueMs'] as const) {
     let previous = 0;
     for (const command of commands) {
       const delta = command[column] - previous;
@@ -193,12 +195,14 @@ function parseCommandFacts(bytes: Buffer, count: number): CommandFacts[] {
   const column = (): number[] => Array.from({ length: count }, () => varints.next());
   const sums = (value = 0): number[] =>
     column().map((cell) => (value += cell % 2 === 0 ? cell / 2 : -(cell + 1) / 2));
-  const [entryPositions, timesMs, distances, termCounts] = [sums(), sums(), column(), column()];
+  const [entryPositions, timesMs, dueTimesMs] = [sums(), sums(), sums()];
+  const [distances, termCounts] = [column(), column()];
   let at = varints.at - 4;
   return entryPositions.map((entryPosition, i) => ({
     position: entryPosition + distances[i]!,
     entryPosition,
     storeTimestampMs: timesMs[i]!,
+    dueMs: dueTimesMs[i]!,
     terms: Array.from({ length: termCounts[i]! }, () => readUInt32(bytes, (at += 4))),
   }));
 }

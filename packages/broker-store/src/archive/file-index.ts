@@ -29,6 +29,8 @@ export class FileIndex {
   readonly records: PagedTable;
   /** (position, row in `records`), by position. */
   readonly commands: PagedTable;
+  /** (row in `records`, due time) of the commands that have the body of a message, by row. */
+  readonly bodies: PagedTable;
   readonly #messages: PagedTable;
   /** (hash, position), sorted. */
   readonly terms: PagedTable;
@@ -45,6 +47,7 @@ export class FileIndex {
     this.extents = new PagedTable(footer.extents, part, cache);
     this.records = new PagedTable(footer.records, part, cache);
     this.commands = new PagedTable(footer.commands, part, cache);
+    this.bodies = new PagedTable(footer.bodies, part, cache);
     this.terms = new PagedTable(footer.terms, part, cache);
     this.#messages = new PagedTable(footer.messages, part, cache);
     this.#blocks = new PagedTable(footer.blocks, part, cache);

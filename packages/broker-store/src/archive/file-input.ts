@@ -1,19 +1,13 @@
-import { errorText, type Disk, type DiskFile } from '@raftmq/base';
-import { STRIPE_SIZE_BYTES } from '../messageindex/term-collector.js';
+import { atOnce, errorText, type Disk, type DiskFile } from '@raftmq/base';
 import { CacheBudget } from './cache.js';
 import { endOffsetOf, type DataBuilder, type OpenQueue } from './data-builder.js';
 import { eachRecord, parseBlockHeader } from './data-format.js';
 import { FileIndex } from './file-index.js';
 import { ArchiveInputError } from './input-error.js';
-import { COMMANDS, recordColumn, type Block, type Extent } from './layout.js';
-import { firstWhere } from './paged-table.js';
+import { COMMANDS, type Block, type Extent } from './layout.js';
+import { liveRows } from './live-commands.js';
 import { isDamage, isSamePart, partPath, readSection, type PartReader } from './part.js';
-import {
-  type ArchiveFileInfo,
-  type ArchiveJob,
-  type ArchivePart,
-  type LiveTopic,
-} from './ports.js';
+import { type ArchiveFileInfo, type ArchiveJob, type ArchivePart } from './ports.js';
 
 const PAGE_CACHE_BYTES = 4 * 1024 * 1024;
 
@@ -87,30 +81,45 @@ export class FileInput {
     const topic = this.#job.topics.get(extent.topic);
     if (topic?.epoch !== extent.topicEpoch) return;
     const queue = this.#output.queue(extent.topic, topic, queueId);
-    const liveRow =
+    const { firstRow: liveRow, pendingRows } =
       queueId === COMMANDS
-        ? firstLiveCommand(index, extent, topic)
-        : firstRow -
-          fromOffset +
-          Math.max(fromOffset, topic.startOffsets[queueId] ?? 0, endOffsetOf(queue));
+        ? atOnce(liveRows(index, extent, topic))
+        : {
+            firstRow:
+              firstRow -
+              fromOffset +
+              Math.max(fromOffset, topic.startOffsets[queueId] ?? 0, endOffsetOf(queue)),
+            pendingRows: [],
+          };
+    const pending = new Set(pendingRows);
+    const isLive = (row: number): boolean => row >= liveRow || pending.has(row);
+    const blocks = new Set(pendingRows.map((row) => index.blockOf(row)));
     const lastRow = firstRow + extent.count - 1;
-    if (liveRow > lastRow) return;
-    for (let i = index.blockOf(liveRow), last = index.blockOf(lastRow); i <= last; i++) {
-      await this.#salvaging(() => this.#copyBlock(extent, index.block(i), queue, liveRow));
+    if (liveRow <= lastRow)
+      for (let i = index.blockOf(liveRow), last = index.blockOf(lastRow); i <= last; i++)
+        blocks.add(i);
+    for (const i of blocks) {
+      await this.#salvaging(() => this.#copyBlock(extent, index.block(i), queue, isLive));
       await this.#output.spill();
     }
   }
 
-  async #copyBlock(extent: Extent, row: Block, queue: OpenQueue, liveRow: number): Promise<void> {
+  async #copyBlock(
+    extent: Extent,
+    row: Block,
+    queue: OpenQueue,
+    isLive: (row: number) => boolean,
+  ): Promise<void> {
     const stored = readSection(this.#data, row);
     const block = { ...parseBlockHeader(stored, row.at)!, stored };
-    const dead = Math.max(0, liveRow - row.firstRow);
-    let offset = extent.queueId === COMMANDS ? endOffsetOf(queue) : block.fromOffset + dead;
-    if (dead === 0 && !this.#shouldJoin(extent, row))
+    const live = Array.from({ length: row.count }, (_, i) => isLive(row.firstRow + i));
+    let offset =
+      extent.queueId === COMMANDS ? endOffsetOf(queue) : block.fromOffset + live.indexOf(true);
+    if (!live.includes(false) && !this.#shouldJoin(extent, row))
       return this.#output.addBlock(queue, offset, block);
     let i = 0;
     await eachRecord(block, (bytes, at, command) => {
-      if (i++ >= dead) this.#output.addRecord(queue, offset++, bytes, at, command);
+      if (live[i++]!) this.#output.addRecord(queue, offset++, bytes, at, command);
     });
   }
 
@@ -120,19 +129,4 @@ export class FileInput {
     const hasNeighbors = block.count < extent.count || files.length + segments.length > 1;
     return hasNeighbors && block.recordBytes < this.#output.limits.blockBytes / 4;
   }
-}
-
-/** Only the first command of a stripe in a file has a term, so the commands of a stripe stay together. */
-function firstLiveCommand(index: FileIndex, extent: Extent, topic: LiveTopic): number {
-  const { commandsFromPosition } = topic;
-  const endRow = extent.firstRow + extent.count;
-  if (index.records.cell(endRow - 1, recordColumn.POSITION) < commandsFromPosition) return endRow;
-  const firstLive = firstWhere(
-    extent.firstRow,
-    endRow,
-    (row) => index.records.cell(row, recordColumn.POSITION) >= commandsFromPosition,
-  );
-  const stripeStart =
-    Math.floor(index.entryPosition(firstLive) / STRIPE_SIZE_BYTES) * STRIPE_SIZE_BYTES;
-  return firstWhere(extent.firstRow, endRow, (row) => index.entryPosition(row) >= stripeStart);
 }

@@ -53,6 +53,8 @@ export interface NewExtent extends Extent {
   readonly key: QueueKey;
   readonly isLite: boolean;
   readonly blocks: Block[];
+  /** For each command with a body, its number in the extent and its due time. */
+  readonly bodies: number[];
 }
 
 /**
@@ -97,6 +99,7 @@ export class IndexBuilder {
       key,
       isLite,
       blocks: [],
+      bodies: [],
       topic,
       hash: key.high,
       nameAt: 0,
@@ -116,7 +119,8 @@ export class IndexBuilder {
   addRecord(extent: NewExtent, bytes: Buffer, at: number, command: CommandFacts | null): void {
     const sizeBytes = readUInt32(bytes, at);
     if (command !== null) {
-      const { position, entryPosition } = command;
+      const { position, entryPosition, dueMs } = command;
+      if (dueMs > 0) extent.bodies.push(extent.count, dueMs);
       this.#addRow(extent, position, sizeBytes, position - entryPosition, command.storeTimestampMs);
       for (const hash of command.terms) this.#addTerm(hash, entryPosition);
       return;
@@ -169,6 +173,7 @@ export class IndexBuilder {
       ),
       messages: await this.#writePositions(order, false),
       commands: await this.#writePositions(order, true),
+      bodies: await this.#writeBodies(extents),
       terms: await this.#writeTerms(),
       blocks: await this.#writeObjects(
         extents.flatMap(({ blocks }) => blocks),
@@ -180,6 +185,13 @@ export class IndexBuilder {
       checksum: part.checksum,
     };
     part.append(encodeFooter(footer));
+  }
+
+  #writeBodies(sorted: readonly NewExtent[]): Promise<TableInfo> {
+    const cells = sorted.flatMap(({ bodies, firstRow }) =>
+      bodies.map((cell, i) => (i % 2 === 0 ? firstRow + cell : cell)),
+    );
+    return this.#table(cells.length / 2, 2, (row, column) => cells[2 * row + column]!);
   }
 
   #cell(record: number, column: number): number {

@@ -50,6 +50,7 @@ export interface Footer {
   readonly records: TableInfo;
   readonly messages: TableInfo;
   readonly commands: TableInfo;
+  readonly bodies: TableInfo;
   readonly terms: TableInfo;
   /** The CRC-32 of the bytes before the footer. */
   readonly checksum: number;

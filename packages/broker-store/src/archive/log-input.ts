@@ -65,12 +65,18 @@ export class LogInput extends TermCollector implements ArchiveSink {
       this.#output.addRecord(queue, queueOffset, this.#entry!.frame, at, null);
   }
 
-  command(at: number, topic: string): void {
+  command(at: number, topic: string, dueMs: number): void {
     this.#addCommand();
     const { position, storeTimestampMs } = this.#entry!;
     this.#command = {
       queue: this.#output.queue(topic, this.#topics.get(topic)!, COMMANDS),
-      facts: { position: position + at, entryPosition: position, storeTimestampMs, terms: [] },
+      facts: {
+        position: position + at,
+        entryPosition: position,
+        storeTimestampMs,
+        dueMs,
+        terms: [],
+      },
     };
   }
 

@@ -1,5 +1,6 @@
 /* The interfaces of the archive (`docs/internals/formats/archive.md`). */
 
+import { type Steps } from '@raftmq/base';
 import { type Entry } from '@raftmq/raft';
 import { type FindRange, type Found } from '../messageindex/message-index.js';
 import { type Term } from '../messageindex/term-collector.js';
@@ -57,8 +58,19 @@ export interface LiveTopic {
   readonly startOffsets: readonly number[];
   /** The commands about the topic that precede this position may be dropped. */
   readonly commandsFromPosition: number;
+  /** The exceptions: earlier commands whose messages are not delivered or decided yet. */
+  readonly pending?: PendingMessages | undefined;
   /** The positions of messages that the state machine dropped although the topic existed. */
   readonly dropped?: ReadonlySet<number>;
+}
+
+/** Selects commands by the due times that `ArchiveSink.command` got for them. */
+export interface PendingMessages {
+  /** Commands before this position may be dropped in any case. */
+  readonly fromPosition: number;
+  /** Those that are due at or after this time, or at one of `dueTimesMs`, are kept. */
+  readonly dueFromMs: number;
+  readonly dueTimesMs: ReadonlySet<number>;
 }
 
 /** Describes a file to write. It is plain data, so that it can be sent to a worker thread. */
@@ -81,7 +93,8 @@ export interface ArchiveJob extends PositionRange {
 export interface ArchiveSink extends TermSink {
   /** @param at the start of the record in the frame of the entry */
   queued(at: number, topic: string, queueId: number, queueOffset: number): void;
-  command(at: number, topic: string): void;
+  /** @param dueMs above 0 if the command has the body of a message; see {@link PendingMessages} */
+  command(at: number, topic: string, dueMs: number): void;
 }
 
 /** Selects the live records of an entry. The broker provides it, because it knows the commands. */
@@ -149,6 +162,15 @@ export interface ArchiveReader {
   find(term: Term, range: FindRange): Promise<Found>;
   /** null if this replica lacks the index part. */
   extents(name: string): Iterable<ArchiveExtent> | null;
+  /**
+   * The number of commands about a topic that a job would keep of a file, and the due times of those that
+   * it would keep only as pending.
+   */
+  liveCommands(
+    name: string,
+    topic: string,
+    live: LiveTopic,
+  ): Steps<{ count: number; dueTimesMs: number[] }>;
 }
 
 /** The archive files of one replica. A damaged part is not held, but its intact blocks are read. */

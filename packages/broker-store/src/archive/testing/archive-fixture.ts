@@ -245,7 +245,7 @@ export class ArchiveFixture {
       if (isStoredMessage(frame, at)) {
         sink.queued(at, logged.topic, logged.queueId, logged.offset);
       } else {
-        sink.command(at, logged.topic);
+        sink.command(at, logged.topic, 0);
         sink.queueRange(logged.topic, 0, 0, 1, position);
       }
     }

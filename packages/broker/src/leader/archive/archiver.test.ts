@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { randomBytes } from 'node:crypto';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -8,6 +8,7 @@ import {
   ArchiveStore,
   CommitLog,
   commitLogSettings,
+  messageIdTerm,
   writeArchiveFile,
   type ArchiveJob,
 } from '@raftmq/broker-store';
@@ -215,6 +216,74 @@ test.each([
   expect(await after()).toEqual(['D*']);
   end();
   expect(await after()).toEqual([]);
+});
+
+describe.each(['DELAY', 'TRANSACTION'] as const)('the bodies of a %s topic', (type) => {
+  const ids = ['a', 'early', 'b', 'c', 'late', 'd'];
+  /** Each delivers a pending message. */
+  let ends: Map<string, () => Promise<unknown>>;
+
+  beforeEach(async () => {
+    await create('D', type);
+    ends = new Map();
+    for (const id of ids) {
+      const message = testMessage(id, { messageId: id, body: randomBytes(1_000) });
+      if (type === 'DELAY') {
+        const hours = { early: 10, late: 20 }[id] ?? 0;
+        const dueMs = f.clock.wallMs() + 1_000 + hours * HOUR_MS;
+        await f.service.sends.send('D', [{ ...message, delayMs: dueMs - f.clock.wallMs() }]);
+        ends.set(id, () => {
+          f.clock.nowMs += Math.max(0, dueMs - f.clock.wallMs());
+          return f.clock.advance(2_000);
+        });
+        continue;
+      }
+      const { transactions } = f.service;
+      const { config } = f.state.tables.topics.get('D')!;
+      const halves = [{ ...message, transactionRecoveryMs: null }];
+      const [sent] = await transactions.send(config, halves, 'p');
+      ends.set(id, () => transactions.end('D', sent!.transactionId, true, 1));
+      await f.clock.advance(1);
+    }
+    await deliver('a', 'b', 'c', 'd');
+  });
+
+  async function deliver(...delivered: string[]): Promise<void> {
+    const endOffset = f.consumeQueues.maxOffset('D', 0) + delivered.length;
+    for (const id of delivered) await ends.get(id)!();
+    expect(f.consumeQueues.maxOffset('D', 0)).toBe(endOffset);
+  }
+
+  /** Each id once for every archived record in which a lookup finds it. */
+  async function found(): Promise<string> {
+    await after();
+    const all = { fromPosition: 0, endPosition: Infinity, ascending: true, countMax: 9 };
+    const hits = await Promise.all(ids.map((id) => archive.find(messageIdTerm(id), all)));
+    return hits.flatMap(({ positions }, i) => positions.map(() => ids[i])).join(' ');
+  }
+
+  test('are freed by a purge, except while they are pending', async () => {
+    expect(await found()).toBe('a a early b b c c late d d');
+    await purge('D');
+    expect(await found()).toBe('early late');
+    await deliver('early');
+    // The message in the queue has replaced its command.
+    expect(await found()).toBe('early late');
+    await deliver('late');
+    await purge('D');
+    expect([await found(), catalog().files, errors()]).toEqual(['', [], '']);
+  });
+
+  test('are not archived after a purge, except while they are pending', async () => {
+    await purge('D');
+    expect([await found(), errors()]).toEqual(['early late', '']);
+  });
+
+  test('count toward its size limit', async () => {
+    await f.service.retention.limit('D', { retentionMs: 0, retentionBytes: 5_000 });
+    await f.service.retention.enforce(true);
+    expect(f.service.queues.minOffset('D', 0)).toBe(2);
+  });
 });
 
 test('a segment that was deleted by hand becomes a missing file, and the archive stays', async () => {

@@ -295,6 +295,7 @@ export class Archiver {
       index !== term.updated.index ||
       atMs - term.updated.atMs >= IDLE_INTERVALS * limits.intervalMs
     ) {
+      await term.liveness.readTimers();
       await slicer.run(term.liveness.update(conditions));
       term.updated = { index, atMs };
     }

@@ -1,5 +1,6 @@
 import { Cached, eachInSteps, isMqError, type Steps } from '@raftmq/base';
 import {
+  mayBePending,
   type ArchiveCatalog,
   type ArchiveExtent,
   type ArchiveFileInfo,
@@ -7,10 +8,10 @@ import {
   type LiveTopic,
   type PositionRange,
 } from '@raftmq/broker-store';
-import { isGroupTopic } from '@raftmq/protocol';
 import { firstEndingAfter } from '../../state/combined-log.js';
 import { firstWhere } from '../../state/search.js';
 import { type TopicRow } from '../../state/tables/tables.js';
+import { timerKeyFrom, timerOfKey } from '../../state/tables/timers-row.js';
 import { limitsOf } from '../metadata/retention-limits.js';
 import { type ArchiverOptions } from './options.js';
 import { type Conditions, type FileUsage } from './planner.js';
@@ -27,12 +28,18 @@ const EXTENTS_PER_CALL = 50_000;
 const FILE_COST = 100;
 /** While the disk is short, the oldest commands beyond this share of it are dropped. */
 const COMMANDS_DISK_SHARE = 1 / 20;
-/** The messages of these topics can be in `put-timer` and `put-half` commands. */
-const TYPES_WITH_PENDING: ReadonlySet<string> = new Set(['DELAY', 'TRANSACTION', 'MIXED']);
+/** The pending messages of a topic in one file whose end causes a new measurement. */
+const WATCHED_MAX = 8;
+
+/** A pending message whose command a file keeps. */
+interface Watched {
+  readonly topic: string;
+  readonly dueMs: number;
+}
 
 /**
  * Tracks which records are live, and how much of each archive file they take. A file is measured
- * again only when the start of a queue has moved through its range.
+ * again only when the start of a queue has moved through its range, or a pending message in it has ended.
  *
  * Invariant: a dead message never becomes live, so outdated results only keep too much.
  */
@@ -48,11 +55,14 @@ export class Liveness {
   readonly #stale = new Set<ArchiveFileInfo>();
   /** The files that could not be measured. Each update tries them again. */
   readonly #failed = new Set<ArchiveFileInfo>();
+  readonly #watched = new Map<ArchiveFileInfo, readonly Watched[]>();
   readonly #commandsLimit = new Cached<number>();
   /** Each of its files is measured, stale or failed. */
   #catalog: ArchiveCatalog | null = null;
   #topics = new Map<string, TopicView>();
   #commandsFromPosition = 0;
+  /** No pending timer is due before this time. */
+  #dueFromMs = 0;
   /** Nothing before this position is live. */
   #firstPosition = 0;
 
@@ -75,6 +85,16 @@ export class Liveness {
     return file.hasLoss && file.endPosition > this.#firstPosition;
   }
 
+  /** Finds the oldest timer that is due but has not fired. Call it before {@link update}. */
+  async readTimers(): Promise<void> {
+    const { cold, timers, appliedAtMs } = this.#options.state.tables;
+    const endMs = appliedAtMs + 1;
+    if (endMs <= this.#dueFromMs) return;
+    const [from, before] = [timerKeyFrom(this.#dueFromMs), timerKeyFrom(endMs)];
+    const [first] = timers.pending > 0 ? await cold.range(from, before, 1) : [];
+    this.#dueFromMs = first === undefined ? endMs : timerOfKey(first.key).dueMs;
+  }
+
   /** Reads the topics and their start offsets. */
   *update(conditions: Conditions): Steps<void> {
     const { tables } = this.#options.state;
@@ -83,10 +103,11 @@ export class Liveness {
     if (conditions.isDiskShort) this.#limitCommands(catalog, conditions.totalBytes);
     const topics = new Map<string, TopicView>();
     let firstPosition = endPosition;
+    const halfTimes = yield* this.#halfTimes();
     for (const [name, row] of tables.topics) {
-      const view = yield* this.#view(row, conditions.nowMs);
+      const view = yield* this.#view(row, conditions.nowMs, halfTimes.get(name));
       topics.set(name, view);
-      firstPosition = Math.min(firstPosition, view.commandsFromPosition, ...view.firstPositions);
+      firstPosition = Math.min(firstPosition, firstCommand(view), ...view.firstPositions);
     }
     const changed: PositionRange[] = [];
     yield* eachInSteps(this.#topics, 16, ([name, before]) => {
@@ -97,6 +118,14 @@ export class Liveness {
       if (through >= endPosition) this.logVersion++;
     });
     this.#markStale(catalog, changed);
+    yield* eachInSteps(this.#watched, 64, ([file, watched]) => {
+      const isPending = ({ topic, dueMs }: Watched): boolean => {
+        const pending = topics.get(topic)?.pending;
+        return pending !== undefined && mayBePending(pending, dueMs);
+      };
+      if (tables.archive.file(file.name) !== file) this.#watched.delete(file);
+      else if (!watched.every(isPending)) this.#stale.add(file);
+    });
     if (firstPosition !== this.#firstPosition) this.filesVersion++;
     this.#topics = topics;
     this.#firstPosition = firstPosition;
@@ -142,7 +171,11 @@ export class Liveness {
     this.#catalog = catalog;
   }
 
-  *#view(row: TopicRow, nowMs: number): Steps<TopicView> {
+  *#view(
+    row: TopicRow,
+    nowMs: number,
+    halfTimes: ReadonlySet<number> | undefined,
+  ): Steps<TopicView> {
     const { state, settings } = this.#options;
     const { name, type } = row.config;
     const before = this.#topics.get(name);
@@ -162,18 +195,25 @@ export class Liveness {
     }
     const retentionMs = limitsOf(state.tables.metadata, name).retentionMs || settings.retentionMs;
     const firstPosition = Math.min(...firstPositions);
-    const isEmptied = firstPosition === Infinity && startOffsets.some((offset) => offset > 0);
-    const pendingFrom = this.#pendingFrom(row, isEmptied, nowMs - retentionMs);
+    // A lookup by ID reads the commands with bodies, which precede the messages that they become.
+    const ageFrom = row.mayHavePending ? this.#positionAt(nowMs - retentionMs) : Infinity;
+    const limit = this.#commandsFromPosition;
     const commandsFromPosition = Math.max(
-      this.#commandsFromPosition,
-      Math.min(firstPosition, pendingFrom),
+      limit,
+      Math.min(firstPosition, Math.max(ageFrom, row.trimPosition)),
     );
+    const fromPosition = Math.max(limit, ageFrom);
+    const pending =
+      fromPosition < commandsFromPosition
+        ? { fromPosition, dueFromMs: this.#dueFromMs, dueTimesMs: halfTimes ?? new Set<number>() }
+        : undefined;
     yield;
     return {
       epoch: row.epoch,
       isLite: type === 'LITE',
       startOffsets,
       commandsFromPosition,
+      pending,
       firstPositions,
       retentionMs,
     };
@@ -195,17 +235,20 @@ export class Liveness {
     }
   }
 
-  /** From where commands are kept so that delayed and half messages can be found by their ids. */
-  #pendingFrom({ config }: TopicRow, isEmptied: boolean, sinceMs: number): number {
-    const { timers, halves, archive } = this.#options.state.tables;
-    if (!TYPES_WITH_PENDING.has(config.type) && !isGroupTopic(config.name)) return Infinity;
-    if (isEmptied && timers.pending + halves.pendingCount + halves.parkedCount === 0)
-      return Infinity;
-    const { files, endPosition } = archive.catalog;
-    return (
-      files[firstWhere(0, files.length, (i) => files[i]!.throughMs >= sinceMs)]?.fromPosition ??
-      endPosition
-    );
+  /** The start of the first file with entries from this time on. */
+  #positionAt(timeMs: number): number {
+    const { files, endPosition } = this.#options.state.tables.archive.catalog;
+    const first = firstWhere(0, files.length, (i) => files[i]!.throughMs >= timeMs);
+    return files[first]?.fromPosition ?? endPosition;
+  }
+
+  /** By topic, the times at which its undecided half messages were stored. */
+  *#halfTimes(): Steps<Map<string, Set<number>>> {
+    const times = new Map<string, Set<number>>();
+    yield* eachInSteps(this.#options.state.tables.halves.rows(), 512, ({ topic, storedAtMs }) => {
+      times.set(topic, (times.get(topic) ?? new Set<number>()).add(storedAtMs));
+    });
+    return times;
   }
 
   #limitCommands(catalog: ArchiveCatalog, diskBytes: number): void {
@@ -220,9 +263,10 @@ export class Liveness {
     this.#commandsFromPosition = Math.max(this.#commandsFromPosition, position);
   }
 
-  /** @returns the number of extents */
+  /** @returns the cost, in extents */
   *#measure(file: ArchiveFileInfo): Steps<number> {
     const bytesByRetention = new Map<number, number>();
+    const watched: Watched[] = [];
     let [count, liveBytes, commandBytes] = [0, 0, 0];
     let deadBytes = -(this.#residueBytes.get(file) ?? 0);
     this.#setUsage(file, null);
@@ -231,10 +275,14 @@ export class Liveness {
     try {
       const extents = this.#options.archive.extents(file.name);
       if (extents === null) return 0;
-      yield* eachInSteps(extents, 128, (extent) => {
+      for (const extent of extents) {
+        if (++count % 128 === 0) yield;
         const topic = this.#topics.get(extent.topic);
-        const bytes = Math.ceil(Math.max(1, extent.storedBytes) * liveShare(extent, file, topic));
-        count++;
+        const live =
+          extent.queueId < 0
+            ? yield* this.#liveCommands(file, extent, watched)
+            : liveCount(extent, topic);
+        const bytes = Math.ceil((Math.max(1, extent.storedBytes) * live) / extent.count);
         liveBytes += bytes;
         deadBytes += extent.storedBytes - bytes;
         if (extent.queueId < 0) commandBytes += bytes;
@@ -243,11 +291,13 @@ export class Liveness {
             topic.retentionMs,
             (bytesByRetention.get(topic.retentionMs) ?? 0) + bytes,
           );
-      });
+      }
     } catch (error) {
       if (isMqError(error)) return count;
       throw error;
     }
+    if (watched.length > 0) this.#watched.set(file, watched);
+    else this.#watched.delete(file);
     const [retentionMs = Infinity] =
       [...bytesByRetention].find(([, bytes]) => bytes > liveBytes / 2) ?? [];
     this.#failed.delete(file);
@@ -257,6 +307,20 @@ export class Liveness {
       commandBytes,
       retentionMs,
     });
+    return count;
+  }
+
+  /** The number of live commands in an extent. Adds some of the pending ones to `watched`. */
+  *#liveCommands(file: ArchiveFileInfo, extent: ArchiveExtent, watched: Watched[]): Steps<number> {
+    const { topic } = extent;
+    const view = this.#topics.get(topic);
+    if (view?.epoch !== extent.topicEpoch || firstCommand(view) >= file.endPosition) return 0;
+    if (view.commandsFromPosition <= file.fromPosition) return extent.count;
+    yield;
+    const { count, dueTimesMs } = yield* this.#options.archive.liveCommands(file.name, topic, view);
+    const stride = Math.ceil(dueTimesMs.length / WATCHED_MAX);
+    for (let i = 0; i < dueTimesMs.length; i += stride)
+      watched.push({ topic, dueMs: dueTimesMs[i]! });
     return count;
   }
 }
@@ -270,21 +334,15 @@ export function liveCount(
   return Math.max(0, Math.min(count, fromOffset + count - (topic.startOffsets[queueId] ?? 0)));
 }
 
-function liveShare(
-  extent: ArchiveExtent,
-  file: ArchiveFileInfo,
-  topic: LiveTopic | undefined,
-): number {
-  if (extent.queueId >= 0) return liveCount(extent, topic) / extent.count;
-  return Number(
-    topic?.epoch === extent.topicEpoch && topic.commandsFromPosition < file.endPosition,
-  );
+/** No command about the topic is live before this position. */
+function firstCommand({ pending, commandsFromPosition }: LiveTopic): number {
+  return pending?.fromPosition ?? commandsFromPosition;
 }
 
 /** Between the lowest and the highest of these positions, the usage of files may have changed. */
 function changedPositions(before: TopicView, after: TopicView | undefined): number[] {
   if (after?.epoch !== before.epoch || after.retentionMs !== before.retentionMs)
-    return [before.commandsFromPosition, ...before.firstPositions, Infinity];
+    return [firstCommand(before), ...before.firstPositions, Infinity];
   const positions: number[] = [];
   after.startOffsets.forEach((offset, id) => {
     if (offset !== (before.startOffsets[id] ?? 0))
@@ -292,5 +350,7 @@ function changedPositions(before: TopicView, after: TopicView | undefined): numb
   });
   if (after.commandsFromPosition !== before.commandsFromPosition)
     positions.push(before.commandsFromPosition, after.commandsFromPosition);
+  if (firstCommand(after) !== firstCommand(before))
+    positions.push(firstCommand(before), firstCommand(after));
   return positions;
 }

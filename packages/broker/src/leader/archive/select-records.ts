@@ -1,5 +1,5 @@
 import { readUInt32 } from '@raftmq/base';
-import { type ArchiveJob, type ArchiveSink } from '@raftmq/broker-store';
+import { mayBePending, type ArchiveJob, type ArchiveSink } from '@raftmq/broker-store';
 import { isStoredMessage, storedTopic, StoredView } from '@raftmq/protocol';
 import { ENTRY_HEADER_SIZE_BYTES, entryType, type Entry } from '@raftmq/raft';
 import {
@@ -56,10 +56,14 @@ export function selectRecord(
   const command = decodeCommand(entry.frame, at, readUInt32(entry.frame, at)) as ArchivedCommand;
   const name = topicOf(command);
   const topic = topics.get(name);
-  if (topic === undefined || entry.position + at < topic.commandsFromPosition) return false;
+  if (topic === undefined) return false;
+  const { commandsFromPosition, pending } = topic;
+  const dueMs = dueMsOf(command, entry);
+  const isPending = pending !== undefined && mayBePending(pending, dueMs);
+  if (entry.position + at < (isPending ? pending.fromPosition : commandsFromPosition)) return false;
   if (!isOfEpoch(entry, at, name, topic.epoch)) return false;
   if (sink === undefined) return true;
-  sink.command(at, name);
+  sink.command(at, name, dueMs);
   commandTerms(command, sink, entry.position);
   return true;
 }
@@ -79,6 +83,12 @@ function selectMessage(
   if (!isOfEpoch(entry, at, lastTopic, topic.epoch) || topic.dropped?.has(position)) return false;
   sink?.queued(at, lastTopic, queueId, queueOffset);
   return true;
+}
+
+/** A half message has no due time, so the time at which it was stored identifies it. */
+function dueMsOf(command: ArchivedCommand, { storeTimestampMs }: Entry): number {
+  if (command.kind === 'put-timer') return command.dueMs;
+  return command.kind === 'put-half' ? storeTimestampMs : 0;
 }
 
 function topicOf(command: ArchivedCommand): string {
