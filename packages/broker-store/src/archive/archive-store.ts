@@ -172,6 +172,11 @@ export class ArchiveStore extends ArchiveReads implements ArchiveFiles {
         () => this.sizeBytes,
       ),
       gauge(
+        'raftmq_archive_index_bytes',
+        'Size of the index parts of archive files, which stay on this disk when their data moves to S3.',
+        () => this.indexBytes,
+      ),
+      gauge(
         'raftmq_archive_open_files',
         'Open file descriptors for archive reads.',
         () => local.handles.count,

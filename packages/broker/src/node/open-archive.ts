@@ -11,7 +11,7 @@ import { type BrokerSettings } from '../config/settings.js';
 import { Archiver } from '../leader/archive/archiver.js';
 import { JobThread } from '../leader/archive/job-thread.js';
 import { type MessagingService } from '../leader/messaging-service.js';
-import { archiveFindings } from '../maintenance/archive/archive-findings.js';
+import { archiveFindings, indexFindings } from '../maintenance/archive/archive-findings.js';
 import { ArchiveLoss } from '../maintenance/archive/archive-loss.js';
 import { ArchiveSync } from '../maintenance/archive/archive-sync.js';
 import { archivePeers } from '../maintenance/archive/peer-calls.js';
@@ -97,7 +97,11 @@ export function openArchive(parts: ArchiveParts): ArchiveLoops {
         brokerGroup: settings.brokerGroup,
         isLeader: messaging.role.writable,
       };
-      return [...(await archiveFindings(sync, vitals)), ...s3.findings()];
+      return [
+        ...(await archiveFindings(sync, vitals)),
+        ...indexFindings(replica.archive, parts.disk, settings),
+        ...s3.findings(),
+      ];
     },
     metrics: (brokerGroup) => [sync, s3, archiver].flatMap((loop) => loop.metrics(brokerGroup)),
   };

@@ -30,6 +30,7 @@ export const FINDING_PARAMETERS = {
   'archive-damaged': ['count'],
   'archive-lost': ['count', 'file'],
   'archive-under-replicated': ['count'],
+  'archive-index-large': ['percent'],
   'archive-failing': ['reason'],
   'archive-overdue': ['age'],
   'damage-resolved': ['store', 'time'],

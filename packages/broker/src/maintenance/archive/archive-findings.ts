@@ -1,6 +1,9 @@
 import { formatDuration } from '@raftmq/base';
+import { type ArchiveFiles } from '@raftmq/broker-store';
 import { finding, type HealthFinding } from '@raftmq/protocol';
 import { type ArchiverFailure } from '../../leader/archive/failures.js';
+import { cleanupPercent, type DiskSettings } from '../../leader/retention/disk-levels.js';
+import { type DiskWatermark } from '../health/disk-watermark.js';
 import { type ArchiveProgress, type ArchiveSync } from './archive-sync.js';
 
 interface ArchiveVitals {
@@ -11,6 +14,8 @@ interface ArchiveVitals {
 
 /** A job may fail once or twice because its inputs changed. */
 const FAILURES_MIN = 3;
+/** Index parts below this share of the disk are not blamed for filling it. */
+const INDEX_DISK_SHARE = 1 / 10;
 const KEEP_OTHERS =
   'keep the other replicas of its broker group running, and start those that are down';
 
@@ -35,6 +40,23 @@ export async function archiveFindings(
     true,
   );
   return [lost, ...findings];
+}
+
+/** Names the index parts if they are a main reason for a short disk. Uploads do not free them. */
+export function* indexFindings(
+  { indexBytes, sizeBytes }: Pick<ArchiveFiles, 'indexBytes' | 'sizeBytes'>,
+  { totalBytes, usedPercent }: Pick<DiskWatermark, 'totalBytes' | 'usedPercent'>,
+  settings: DiskSettings,
+): Iterable<HealthFinding> {
+  const isLarge = indexBytes * 2 >= sizeBytes && indexBytes >= totalBytes * INDEX_DISK_SHARE;
+  if (!isLarge || usedPercent < cleanupPercent(settings)) return;
+  const percent = Math.floor((100 * indexBytes) / totalBytes);
+  yield finding(
+    'archive-index-large',
+    { percent },
+    `the index parts of archive files take ${percent} % of the disk, and stay on it when their messages move to S3`,
+    'enlarge the disk, add a broker group, or keep fewer messages with "raftmq topic retention TOPIC" or "raftmq topic purge TOPIC"',
+  );
 }
 
 function* lackFindings(progress: ArchiveProgress, isLeader: boolean): Iterable<HealthFinding> {

@@ -115,6 +115,10 @@ const PROBLEMS: Texts = {
     'An archive file cannot be written, so disk space is not freed. Cause: {{reason}}',
     '无法写入归档文件，磁盘空间因此无法释放。原因：{{reason}}',
   ],
+  'archive-index-large': [
+    'The index parts of archive files take {{percent}} % of the disk. They stay on it when their messages move to S3.',
+    '归档文件的索引部分占用了 {{percent}}% 的磁盘空间。消息移至 S3 后，索引仍保留在本地磁盘上。',
+  ],
   'archive-overdue': [
     'Archiving is at least {{age}} behind archiveAfterMs, so the log grows.',
     '归档比 archiveAfterMs 至少滞后 {{age}}，日志因此持续增长。',
@@ -367,6 +371,10 @@ const REMEDIES: Texts = {
   'archive-failing': [
     'Remove the cause, or transfer the leadership to another replica.',
     '请排除故障原因，或将 Leader 转移到其他副本。',
+  ],
+  'archive-index-large': [
+    'Enlarge the disk, add a broker group, or keep fewer messages: lower the retention of the largest topics, or purge them.',
+    '请扩容磁盘、增加 Broker 组，或减少保留的消息：缩短最大主题的保留期限，或清空这些主题。',
   ],
   'archive-overdue': [
     'Read the broker’s log for failed archive jobs. If there are none, give it more CPU or a faster disk.',
