@@ -10,6 +10,9 @@ it(`fresh seeds run every step of the archive (repeat with RAFTMQ_SIM_SEED=${bas
     'archived read',
     'file rewritten',
     'file damaged',
+    'object damaged',
+    'log damaged',
+    'promotion',
     'trim for disk',
   ];
   expect(await uncoveredInArchive(wanted, FRESH_SEEDS)).toEqual([]);

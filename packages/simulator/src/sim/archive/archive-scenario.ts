@@ -7,7 +7,7 @@ import { type FaultKind } from '../cluster/scenario.js';
 /** By seed: three replicas, a synchronous pair, and a single broker. */
 const NODE_COUNTS = [3, 2, 1];
 /** These faults need a majority that outlives them. */
-const GROUP_FAULTS: readonly FaultKind[] = ['old-copy', 'power-loss-behind', 'lose-state'];
+const GROUP_FAULTS: readonly FaultKind[] = ['old-copy', 'power-loss-behind'];
 
 /**
  * Adapts a broker scenario to the archive: tiny segments, consumers that lag or start again, and

@@ -500,6 +500,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
           if (members === null) return this.nodeConfig.voters.length > 1;
           return canRecoverLog(this.id, members, hasLostEnd);
         },
+        mayAwaitOperator: scenario.nodeCount === 1,
         tailLost: (last) => manifest.markLogUnverified(last),
       },
     });

@@ -40,7 +40,7 @@ import { type Violation, World } from '../world.js';
  * in every seed, under the `raft`, `broker` and `pairs` workloads. `subscriptions`: the broker with
  * members that change their filters, as in a fifth of the `broker` seeds without `remoting`.
  * `deployments`: only such members, on a pair, on two broker groups, or on two pairs. `archive`: the
- * broker with archive files and a bucket.
+ * broker with archive files and a bucket, on three replicas, a pair or a single broker.
  */
 export type WorkloadName =
   | 'raft'
