@@ -7,12 +7,12 @@ import { apacheSdkPath } from './clients/apache-sdk.js';
 import { CLIENTS, GRPC_CLIENTS, type ClientName } from './clients/sdk.js';
 import { FAMILIES, FAULTS } from './faults/catalog.js';
 import { FAULTS_OF_A_PAIR } from './faults/pairs.js';
-import { STORAGE_WORKLOADS, WORKLOADS, type Workload } from './history/events.js';
+import { WORKLOADS, type Workload } from './history/events.js';
 import { externalTarget } from './targets/external.js';
 import { localTarget } from './targets/local.js';
 import { DURABILITIES, type Durability } from './targets/raftmq-cluster.js';
 import { rocketMqTarget } from './targets/rocketmq.js';
-import { type Target } from './targets/target.js';
+import { type Capability, type Target } from './targets/target.js';
 
 /** The checkers hold the whole history in memory. */
 export const MESSAGES_MAX = 1_000_000;
@@ -71,6 +71,12 @@ const COMMAND = {
       doc:
         'give each broker a file system of this size, and write it 15 times per hour, with dead ' +
         'letters, abandoned groups and S3 outages; implies --durability SYNC_FLUSH',
+    },
+    minio: {
+      value: 'PROGRAM',
+      doc:
+        'start this MinIO server, move messages to the archive and to S3 within seconds, and ' +
+        'fail if a selected fault never has an effect; implies --durability SYNC_FLUSH',
     },
     'old-build': {
       value: 'DIR',
@@ -200,8 +206,16 @@ export function readOptions(argv: readonly string[]): Options | string {
       'the official SDK is not installed: run "npm install rocketmq-client-nodejs" here, or use --clients raftmq',
     );
   const hasSmallDisks = values['small-disks'] !== undefined;
-  if (hasSmallDisks && !clients.includes('raftmq'))
-    throw new Error('--small-disks needs the raftmq client in --clients');
+  const hasMinio = values.minio !== undefined;
+  if ((hasSmallDisks || hasMinio) && !clients.includes('raftmq'))
+    throw new Error(`--${hasMinio ? 'minio' : 'small-disks'} needs the raftmq client in --clients`);
+  const lacking: Capability[] = [
+    hasSmallDisks || hasMinio ? 'whole-log' : 'archive',
+    // S3 refuses the requests of a machine with a wrong clock.
+    hasMinio ? 'clock' : 'minio',
+    ...(hasStandby ? [] : (['mirror'] as const)),
+    ...(isPair ? [] : (['pair'] as const)),
+  ];
   const mix = listOf('fault', valueOf('mix'), MIX);
   const seed =
     values.seed === undefined ? randomInt(1e6) : number('seed', values.seed, count, 0, 2 ** 32);
@@ -217,15 +231,13 @@ export function readOptions(argv: readonly string[]): Options | string {
     targets: targetsOf(values, parsed.values.get('set') ?? [], hasStandby),
     faults: [...FAULTS]
       .filter(([name, { family }]) => mix.includes(name) || mix.includes(family))
-      .filter(([, { needs }]) => hasStandby || !needs.includes('mirror'))
-      .filter(([, { needs }]) => !needs.includes(hasSmallDisks ? 'whole-log' : 'archive'))
-      .filter(([name, { family }]) =>
-        isPair ? FAULTS_OF_A_PAIR.includes(name) : family !== 'pair',
-      )
+      .filter(([, { needs }]) => !needs.some((one) => lacking.includes(one)))
+      .filter(([name]) => !isPair || FAULTS_OF_A_PAIR.includes(name))
       .map(([name]) => name),
     workloads: [
       ...listOf('workload', valueOf('workloads'), WORKLOADS),
-      ...(hasSmallDisks ? STORAGE_WORKLOADS : []),
+      ...(hasSmallDisks ? (['bulk', 'dead'] as const) : []),
+      ...(hasMinio ? (['lagging'] as const) : []),
     ],
     clients,
     remotingJars: jars === undefined ? undefined : resolve(jars),
@@ -295,8 +307,10 @@ function targetsOf(values: Values, assignments: readonly string[], hasStandby: b
       'endpoints',
       'rocketmq',
     );
+  if (values.minio !== undefined)
+    refuse('cannot be used with --minio', 'durability', 'small-disks', 'switchover', 'endpoints', 'rocketmq');
   // In the other modes, the active cluster may lose messages that the standby already has.
-  const modes = values.durability ?? (hasStandby || isPair || diskSize ? 'SYNC_FLUSH' : 'all');
+  const modes = values.durability ?? (hasStandby || isPair || diskSize || values.minio ? 'SYNC_FLUSH' : 'all');
   if (hasStandby && modes !== 'SYNC_FLUSH')
     refuse('must be SYNC_FLUSH with --switchover', 'durability');
   if (hasStandby) refuse('cannot be used with --switchover', 'endpoints', 'rocketmq');
@@ -318,6 +332,8 @@ function targetsOf(values: Values, assignments: readonly string[], hasStandby: b
       hasStandby,
       isSecure: values.secure === 'true',
       hasRemotingDefaults: values['remoting-defaults'] === 'true',
+      // A name without a slash is looked up in PATH.
+      minioProgram: values.minio?.includes('/') ? resolve(values.minio) : values.minio,
       oldBuild: values['old-build'],
       diskBytes:
         diskSize === undefined

@@ -101,3 +101,19 @@ describeWith('jdk', 'maven')('three minutes of faults', () => {
     timeoutMs,
   );
 });
+
+describeWith('minio')('one round of the faults of the archive, with MinIO', () => {
+  test.each([
+    ['replicas', '--mix archive,damage-logs'],
+    ['pair', '--pair --mix archive,damage-logs,promote'],
+  ])(
+    '%s: no guarantee is violated, and each fault has an effect',
+    (name, flags) => {
+      const out = `${OUT}-minio-${name}`;
+      rmSync(out, { recursive: true, force: true });
+      const args = `chaos --minio minio --rounds 1 --rate 40 ${flags}`.split(' ');
+      runTool(process.execPath, [RAFTMQ, ...args, '--out', out], { timeoutMs });
+    },
+    timeoutMs,
+  );
+});

@@ -6,6 +6,7 @@
  * RaftMQ cannot hide itself. Called by the test runner and by main.ts.
  */
 import { only, type Event } from '../history/events.js';
+import { checkArchive, type ArchiveFigures } from './archive.js';
 import { checkDecisions } from './decisions.js';
 import { checkDoctor } from './doctor.js';
 import { Evidence } from './evidence.js';
@@ -26,6 +27,8 @@ export interface Verdict {
   readonly failoverLoss: { count: number; longestMs: number };
   /** null unless the run used small disks. */
   readonly storage: StorageFigures | null;
+  /** null unless the run used MinIO. */
+  readonly archive: ArchiveFigures | null;
 }
 
 /** Checks a history against every rule. After a switchover, the rules apply to both clusters. */
@@ -76,6 +79,7 @@ function checkCluster(events: readonly Event[], guarantees: Guarantees): Verdict
   checkDoctor(evidence, events);
   checkSmallDisks(evidence, events);
   const storage = checkStorage(evidence, events);
+  const archive = checkArchive(evidence, events);
   for (const { rule, atMs, text } of only(events, 'trouble')) evidence.find(rule, atMs, text);
   return {
     findings: evidence.findings,
@@ -83,6 +87,7 @@ function checkCluster(events: readonly Event[], guarantees: Guarantees): Verdict
     oldestLossMs: Math.round(oldestLossMs),
     failoverLoss,
     storage,
+    archive,
   };
 }
 

@@ -8,6 +8,11 @@ import { auditGroupOf, nameOf, PAUSE_MS, timed, type JobContext } from './job.js
 import { started } from './raftmq-sdk.js';
 import { BATCH_MESSAGES, INVISIBLE_MS, type Incoming } from './sdk.js';
 
+/** The consumer of the `lagging` workload works for this time, and then pauses. */
+const LAGGING_WORK_MS = 5_000;
+/** Long enough for the first waiting messages to move to an archive file, or on to S3. */
+const LAGGING_PAUSE_MS = { min: 10_000, max: 45_000 };
+
 /** What the test runner has stopped. */
 export interface Stopped {
   readonly sending: boolean;
@@ -72,7 +77,13 @@ export async function consume(
   while (!stopped.consuming) {
     const receiver = await until('a consumer to start', Infinity, () => sdk.receiver!(name, name));
     const leavesAtMs = workload === 'churn' ? nowMs() + random.integer(1_000, 5_000) : Infinity;
+    let pausesAtMs = workload === 'lagging' ? 0 : Infinity;
     while (!stopped.consuming) {
+      if (nowMs() > pausesAtMs) {
+        const endMs = nowMs() + random.integer(LAGGING_PAUSE_MS.min, LAGGING_PAUSE_MS.max);
+        await until('the end of the pause', Infinity, () => stopped.sending || nowMs() > endMs);
+        pausesAtMs = nowMs() + LAGGING_WORK_MS;
+      }
       const [call, messages = []] = await timed(() => receiver.receive());
       const ids = messages.map((message) => note(message, call, INVISIBLE_MS));
       if (nowMs() > leavesAtMs && !stopped.sending) break;

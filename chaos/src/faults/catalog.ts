@@ -5,6 +5,7 @@
  * Each fault starts on a healthy cluster and declares the capabilities that it needs from the
  * target. The test runner injects one fault at a time.
  */
+import { archiveFaults } from './archive.js';
 import { damageFaults } from './damage.js';
 import { type FaultKind, type FaultKinds } from './fault.js';
 import { fileFaults } from './files.js';
@@ -21,6 +22,7 @@ export const FAMILIES: Readonly<Record<string, FaultKinds>> = {
   disk: diskFaults,
   files: fileFaults,
   damage: damageFaults,
+  archive: archiveFaults,
   clock: clockFaults,
   operator: operatorFaults,
   pair: pairFaults,

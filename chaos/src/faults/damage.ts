@@ -2,46 +2,59 @@
  * Faults that damage the files of all replicas at once. One intact copy of each log entry remains,
  * so the brokers must repair everything by themselves. The only operator action is a scrub.
  */
-import { closeSync, existsSync, openSync, readSync, statSync, writeSync } from 'node:fs';
+import { closeSync, existsSync, openSync, readFileSync, statSync, writeSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type Prng } from '@raftmq/base';
+import { errorText, type Prng } from '@raftmq/base';
 import { type Machine } from '../machines/machine.js';
 import { filesBelow } from '../machines/power-loss.js';
 import { nowMs, until } from '../util/time.js';
+import { corrupt } from './corruption.js';
 import {
   describeVictim,
   shuffled,
   type FaultContext,
   type FaultKind,
   type FaultKinds,
+  type FaultResult,
 } from './fault.js';
 import { commonEntries, lastEntry, placeOf, separateRanges, type Range } from './log-files.js';
 
-const FIRST_SEGMENT = '0'.repeat(20);
-const BLOCK_SIZES_BYTES = [512, 4096];
+/** In the log of a broker that has found damage. */
+const DAMAGE_REPORT = /damage|corrupt|checksum|object.* missing/i;
 /** A broker gives up a disk that keeps needing rebuilds, unless a minute passes without one. */
 const REBUILD_PAUSE_MS = 65_000;
 /** By cluster, when the last fault that causes rebuilds ended. */
 const rebuiltAtMs = new WeakMap<object, number>();
 
 /** A part of a file that may be damaged. */
-interface Place extends Range {
+export interface Place extends Range {
   readonly machine: Machine;
   readonly path: string;
+  /** For a file that never changes: the content that a repair must restore. */
+  readonly original?: Buffer;
 }
 
 /**
  * Chooses places for damage in two steps: while all brokers run, and after some have stopped.
  */
-type Chooser = (context: FaultContext<Machine>) => Promise<() => Place[]>;
+type Chooser = (context: FaultContext<Machine>) => Promise<() => Promise<Place[]>>;
 
-const machinesOf = ({ leader, followers }: FaultContext<Machine>): Machine[] => [
+/** One kind of data to damage. */
+export interface Damage {
+  readonly choose: Chooser;
+  /** The fault counts only if it has changed a file of every broker. */
+  readonly isEverywhere?: true;
+  /** A broker repairs this damage with a rebuild. */
+  readonly rebuilds?: true;
+}
+
+export const machinesOf = ({ leader, followers }: FaultContext<Machine>): Machine[] => [
   leader,
   ...followers,
 ];
 
-const logOf = (machine: Machine): string => join(machine.dataDirectory, 'commitlog');
+export const logOf = (machine: Machine): string => join(machine.dataDirectory, 'commitlog');
 const inLog = (machine: Machine, range: Range): Place[] => {
   const place = placeOf(logOf(machine), range);
   return place === null ? [] : [{ machine, ...place }];
@@ -71,7 +84,7 @@ const inLogs: Chooser = async (context) => {
       inLog(machines[n % machines.length]!, range),
     ),
   );
-  return () => {
+  return async () => {
     const stopped = machines.find(({ isRunning }) => !isRunning);
     const last = stopped && random.withProbability(0.5) && lastEntry(logOf(stopped));
     return last ? [...places, ...inLog(stopped, last)] : places;
@@ -79,8 +92,8 @@ const inLogs: Chooser = async (context) => {
 };
 
 /** One file of each replica, whose path in the data directory matches. */
-function inFiles(pattern: RegExp): Chooser {
-  return async (context) => () =>
+export function inFiles(pattern: RegExp): Chooser {
+  return async (context) => async () =>
     machinesOf(context).flatMap((machine) => {
       const places = filesBelow(machine.dataDirectory)
         .filter((path) => pattern.test(relative(machine.dataDirectory, path)))
@@ -93,52 +106,41 @@ function inFiles(pattern: RegExp): Chooser {
     });
 }
 
-/** A log without its first segment cannot rebuild the state, so one state store must stay intact. */
-const inState: Chooser = async (context) => {
-  const places = await inFiles(/^state\/.*\.sst$/)(context);
-  const isWhole = (machine: Machine): boolean => existsSync(join(logOf(machine), FIRST_SEGMENT));
-  return () => {
-    const spared = machinesOf(context).every(isWhole) ? null : context.victim;
-    return places().filter(({ machine }) => machine !== spared);
-  };
-};
-const inDerived = inFiles(/^(queues\/|index\/|commitlog\/\d+\.idx$)/);
+const LOGS: Damage = { choose: inLogs };
+export const STATE: Damage = { choose: inFiles(/^state\/.*\.sst$/), isEverywhere: true, rebuilds: true };
+const DERIVED: Damage = { choose: inFiles(/^(queues\/|index\/|commitlog\/\d+\.idx$)/), rebuilds: true };
 
 /** On one replica only, so that the others have an intact copy. */
-const inArchive: Chooser = async (context) => {
-  const places = await inFiles(/^archive\/.*\.(data|index)$/)(context);
-  return () => places().filter(({ machine }) => machine === context.victim);
+const ARCHIVE: Damage = {
+  async choose(context) {
+    const places = await inFiles(/^archive\/.*\.(data|index)$/)(context);
+    return async () => (await places()).filter(({ machine }) => machine === context.victim);
+  },
 };
 
-/** Flips a bit or zeroes a block in place, and changes no byte outside `from` and `end`. */
-function damage({ path, from, end }: Place, random: Prng): string {
-  const at = random.integer(from, end - 1);
-  const fd = openSync(path, 'r+');
+/** Writes only the changed bytes, because a broker may write to the same file. */
+function damage(place: Place, random: Prng): string | null {
+  const fd = openSync(place.path, 'r+');
   try {
-    if (random.withProbability(0.5)) {
-      const byte = Buffer.alloc(1);
-      readSync(fd, byte, 0, 1, at);
-      writeSync(fd, Buffer.of(byte[0]! ^ (1 << random.integer(0, 7))), 0, 1, at);
-      return `a bit at ${at}`;
-    }
-    const blockBytes = random.pick(BLOCK_SIZES_BYTES);
-    const block = at - (at % blockBytes);
-    const start = Math.max(from, block);
-    const sizeBytes = Math.min(end, block + blockBytes) - start;
-    writeSync(fd, Buffer.alloc(sizeBytes), 0, sizeBytes, start);
-    return `${sizeBytes} zeros at ${start}`;
+    const bytes = readFileSync(fd);
+    if (bytes.length < place.end) return null;
+    const { from, end, text } = corrupt(bytes, place, random);
+    writeSync(fd, bytes, from, end - from, from);
+    return text;
   } finally {
     closeSync(fd);
   }
 }
 
-/** @returns a description of each place that was damaged */
-function damageAll(places: readonly Place[], random: Prng): string[] {
+/** @returns the places that were damaged, each with a description */
+export function damageAll(places: readonly Place[], random: Prng): (Place & { text: string })[] {
   return places.flatMap((place) => {
     const { machine, path } = place;
     const name = `${machine.name}${machine.isRunning ? '' : ' (stopped)'}`;
     try {
-      return `${name} ${relative(machine.dataDirectory, path)}: ${damage(place, random)}`;
+      const how = damage(place, random);
+      const text = `${name} ${relative(machine.dataDirectory, path)}: ${how}`;
+      return how === null ? [] : [{ ...place, text }];
     } catch (error) {
       // A running broker may have deleted the file.
       if ((error as NodeJS.ErrnoException).code === 'ENOENT') return [];
@@ -147,8 +149,14 @@ function damageAll(places: readonly Place[], random: Prng): string[] {
   });
 }
 
+/** @returns a function that names the brokers that have logged damage since this call */
+export function watchForDamage(context: FaultContext<Machine>): () => string[] {
+  const logs = machinesOf(context).map((machine) => [machine.name, machine.watchLog()] as const);
+  return () => logs.filter(([, logged]) => DAMAGE_REPORT.test(logged())).map(([name]) => name);
+}
+
 /** Scrubs until a pass finds nothing. @returns the number of damaged places that it found */
-async function scrubUntilIntact({ cluster, env, recover }: FaultContext): Promise<number> {
+export async function scrubUntilIntact({ cluster, env, recover }: FaultContext): Promise<number> {
   let found = 0;
   await until('a scrub that finds no damage', env.timeoutMs, async () => {
     await recover();
@@ -160,48 +168,71 @@ async function scrubUntilIntact({ cluster, env, recover }: FaultContext): Promis
   return found;
 }
 
-function damageFault(what: string, choosers: readonly Chooser[]): FaultKind<Machine> {
+/** Runs a fault that causes rebuilds, after a pause if another one has just ended. */
+export async function waitBetweenRebuilds<T>({ cluster }: FaultContext, inject: () => Promise<T>): Promise<T> {
+  await sleep(Math.max(0, (rebuiltAtMs.get(cluster) ?? -Infinity) + REBUILD_PAUSE_MS - nowMs()));
+  const result = await inject();
+  rebuiltAtMs.set(cluster, nowMs());
+  return result;
+}
+
+async function injectDamage(context: FaultContext<Machine>, damages: readonly Damage[]): Promise<FaultResult> {
+  const { random, env } = context;
+  const machines = machinesOf(context);
+  // An earlier fault may have left damage in the copy that must stay intact.
+  await scrubUntilIntact(context);
+  const chosen = [];
+  for (const { choose } of damages) chosen.push(await choose(context));
+  const stopped = machines.filter(() => random.withProbability(0.5));
+  await Promise.all(stopped.map((one) => (random.withProbability(0.5) ? one.kill() : one.stop())));
+  for (const machine of stopped) machine.clearJournals();
+  const noticed = watchForDamage(context);
+  const damaged: (Place & { text: string })[][] = [];
+  for (const places of chosen) damaged.push(damageAll(await places(), random));
+  const isComplete = damages.every(({ isEverywhere }, i) => {
+    const { size } = new Set(damaged[i]!.map(({ machine }) => machine));
+    return size >= (isEverywhere ? machines.length : 1);
+  });
+  const texts = damaged.flat().map(({ text }) => text).join(', ');
+  try {
+    await context.recover();
+    // Clients run beside the damage, and may find it first.
+    await context.hold();
+    const found = await scrubUntilIntact(context);
+    for (const { path, original } of damaged.flat())
+      if (original !== undefined)
+        await until(`the repair of ${path}`, env.timeoutMs, () => !existsSync(path) || original.equals(readFileSync(path)));
+    const names = noticed();
+    return {
+      detail: `${texts}; the scrub found ${found}, and ${names.join(', ') || 'no broker'} logged damage`,
+      struck: isComplete && found + names.length > 0,
+    };
+  } catch (error) {
+    throw new Error(`${errorText(error)}; the damage was: ${texts}`);
+  }
+}
+
+export function damageFault(what: string, damages: readonly Damage[]): FaultKind<Machine> {
   return {
     what,
     needs: ['files', 'scrub'],
-    async inject(context) {
-      const { random, cluster } = context;
-      const rebuilds = choosers.some((choose) => choose === inState || choose === inDerived);
-      if (rebuilds && rebuiltAtMs.has(cluster))
-        await sleep(Math.max(0, rebuiltAtMs.get(cluster)! + REBUILD_PAUSE_MS - nowMs()));
-      // An earlier fault may have left damage in the copy that must stay intact.
-      await scrubUntilIntact(context);
-      const chosen = [];
-      for (const choose of choosers) chosen.push(await choose(context));
-      const stopped = machinesOf(context).filter(() => random.withProbability(0.5));
-      await Promise.all(
-        stopped.map((one) => (random.withProbability(0.5) ? one.kill() : one.stop())),
-      );
-      for (const machine of stopped) machine.clearJournals();
-      const parts = damageAll(
-        chosen.flatMap((places) => places()),
-        random,
-      );
-      await context.recover();
-      // Clients run beside the damage, and may find it first.
-      await context.hold();
-      const found = await scrubUntilIntact(context);
-      if (rebuilds) rebuiltAtMs.set(cluster, nowMs());
-      return { detail: `${parts.join(', ')}; the scrub found ${found}`, struck: parts.length > 0 };
-    },
+    inject: (context) =>
+      damages.some(({ rebuilds }) => rebuilds)
+        ? waitBetweenRebuilds(context, () => injectDamage(context, damages))
+        : injectDamage(context, damages),
   };
 }
 
 export const damageFaults: FaultKinds<Machine> = {
   'damage-logs': damageFault(
     'flip bits and zero blocks in the commit logs of all brokers, running or stopped',
-    [inLogs],
+    [LOGS],
   ),
-  'damage-state': damageFault('the same in their state stores', [inState]),
-  'damage-derived': damageFault('the same in their ConsumeQueues and indexes', [inDerived]),
-  'damage-all': damageFault('all three kinds of damage at once', [inLogs, inState, inDerived]),
+  'damage-state': damageFault('the same in their state stores', [STATE]),
+  'damage-derived': damageFault('the same in their ConsumeQueues and indexes', [DERIVED]),
+  'damage-all': damageFault('all three kinds of damage at once', [LOGS, STATE, DERIVED]),
   'damage-archive': {
-    ...damageFault('damage an archive file of one broker; requires --small-disks', [inArchive]),
+    ...damageFault('damage an archive file of one broker; requires --small-disks or --minio', [ARCHIVE]),
     needs: ['files', 'scrub', 'archive'],
   },
   'damage-copy-down': {
@@ -221,7 +252,7 @@ export const damageFaults: FaultKinds<Machine> = {
       await victim.kill();
       // The first byte of an entry is not zero, so both kinds of damage change it.
       const places = others.flatMap((machine) => inLog(machine, { from, end: from + 1 }));
-      const parts = damageAll(places, context.random);
+      const parts = damageAll(places, context.random).map(({ text }) => text);
       await until('a scrub', env.timeoutMs, () => cluster.scrub!());
       await context.hold();
       await scrubUntilIntact(context);

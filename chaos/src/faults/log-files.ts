@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { type Prng } from '@raftmq/base';
 
 const SEGMENT_HEAD_BYTES = 12_288;
+const PREVIOUS_TIME_AT = 32;
 const ENTRY_HEADER_BYTES = 56;
 const MEMBERSHIP_TYPE = 3;
 /** Limits the reads for one fault. */
@@ -40,6 +41,18 @@ export function commonEntries(directories: readonly string[], random: Prng): Ran
   const segments = logs[0]!.filter((one) => one.end > from && one.from < end);
   while (segments.length > SEGMENTS_MAX) segments.splice(random.integer(0, segments.length - 2), 1);
   return segments.flatMap(entriesOf).filter((entry) => entry.from >= from && entry.end <= end);
+}
+
+/** The positions in a log. The end is exact only while nothing writes to it. */
+export function positionsOf(directory: string): Range {
+  const segments = segmentsOf(directory);
+  const last = segments.at(-1)!;
+  return { from: segments[0]!.from, end: entriesOf(last).at(-1)?.end ?? last.from };
+}
+
+/** The store timestamp of the last entry that a log has deleted, in Unix milliseconds; 0 for none. */
+export function deletedThroughMs(directory: string): number {
+  return Number(readFileSync(segmentsOf(directory)[0]!.path).readBigUInt64BE(PREVIOUS_TIME_AT));
 }
 
 /** The last whole entry of a log that nothing writes to; none if its last segment is empty. */

@@ -1,5 +1,7 @@
 import { type Machine } from '../machines/machine.js';
 import { until } from '../util/time.js';
+import { archiveFaults } from './archive.js';
+import { damageFaults } from './damage.js';
 import { type FaultContext, type FaultKinds } from './fault.js';
 
 function promote({ cluster, env }: FaultContext): Promise<void> {
@@ -77,6 +79,6 @@ export const FAULTS_OF_A_PAIR: readonly string[] = [
   'pause-follower',
   'kill-nameservers',
   'rolling-restart',
-  'damage-logs',
-  'damage-copy-down',
+  ...Object.keys(damageFaults),
+  ...Object.keys(archiveFaults).filter((name) => name !== 'lead-installed'),
 ];

@@ -16,8 +16,8 @@ export const WORKLOADS = [
   'offsets',
   ...REMOTING_WORKLOADS,
 ] as const;
-/** The additional workloads of a run on small disks. Only `@raftmq/client` runs them. */
-export const STORAGE_WORKLOADS = ['bulk', 'dead'] as const;
+/** The additional workloads of a run on small disks or with MinIO. Only `@raftmq/client` runs them. */
+export const STORAGE_WORKLOADS = ['bulk', 'dead', 'lagging'] as const;
 /** The incompressible bytes in each message of the `bulk` workload. */
 export const BULK_BYTES = 512 * 1024;
 /** Each workload has its own topic and consumer group. */
@@ -188,6 +188,20 @@ interface Storage {
   readonly failures: number;
 }
 
+/** At `atMs`, no broker had a message in its log that was stored before `throughMs`. */
+interface Archived {
+  readonly op: 'archived';
+  readonly atMs: number;
+  readonly throughMs: number;
+}
+
+/** The end of a run with MinIO: the number of data parts in the bucket, and the selected faults. */
+interface MinioRun {
+  readonly op: 'minio';
+  readonly faults: readonly string[];
+  readonly objects: number;
+}
+
 /** A failure that the test runner observed directly. */
 interface Trouble {
   readonly op: 'trouble';
@@ -218,6 +232,8 @@ export type Event = {
   | Outage
   | Usage
   | Storage
+  | Archived
+  | MinioRun
   | Trouble
 );
 

@@ -15,6 +15,7 @@ import {
   readdirSync,
   readFileSync,
   rmSync,
+  statSync,
   writeFileSync,
 } from 'node:fs';
 import { join } from 'node:path';
@@ -90,6 +91,12 @@ export class Machine implements Server {
     const lines = readFileSync(this.#logFile, 'utf8').split('\n');
     // The lines of a stack are indented.
     return (lines.findLast((line) => /^\S/.test(line)) ?? '').slice(0, 500);
+  }
+
+  /** @returns a function that returns what the server has logged since this call */
+  watchLog(): () => string {
+    const { size } = statSync(this.#logFile);
+    return () => readFileSync(this.#logFile).toString('utf8', size);
   }
 
   async start(): Promise<void> {

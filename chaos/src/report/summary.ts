@@ -12,7 +12,9 @@ const NEAR_MS = 2_000;
 interface FaultRow {
   /** `all` in the last row. */
   readonly kind: string;
+  /** The injections that had an effect, and all injections. */
   readonly count: number;
+  readonly attempts: number;
   /** By client. */
   readonly gapMs: Readonly<Record<string, Percentiles>>;
   /** Sends in flight during these faults that were not acknowledged after all retries. */
@@ -77,6 +79,7 @@ export function summarize(
   const rowOf = (kind: string, faults: readonly Fault[]): FaultRow => ({
     kind,
     count: faults.length,
+    attempts: only(events, 'fault').filter((fault) => kind === 'all' || fault.kind === kind).length,
     gapMs: Object.fromEntries(
       gaps.map(([client, of]) => [client, percentilesOf(faults.map((fault) => of.get(fault)!))]),
     ),

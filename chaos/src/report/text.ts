@@ -56,6 +56,13 @@ function storageText({ storage }: Summary): string[] {
   ];
 }
 
+function archiveText({ archive }: Summary): string[] {
+  if (archive === null) return [];
+  return [
+    `Archive: ${figure(archive.deliveries)} deliveries during the faults were of messages that no log had. MinIO has ${figure(archive.objects)} data objects.`,
+  ];
+}
+
 /** Summarizes the run in sentences. */
 export function sentences(summary: Summary): string[] {
   const { sends, faults, impossible, missed, uncounted } = summary;
@@ -65,6 +72,7 @@ export function sentences(summary: Summary): string[] {
     ...losses(summary),
     ...switchoverText(summary),
     ...storageText(summary),
+    ...archiveText(summary),
     ...(uncounted > 0
       ? [
           `${uncounted} more faults were checked but not counted, because the test runner was suspended around them.`,
@@ -94,14 +102,16 @@ export function faultTable({ clients, faults }: Summary): string[][] {
   return [
     [
       'fault',
-      'N',
+      'hits',
+      'tries',
       ...clients.flatMap((client) => [`${client}: gap p50`, 'p99', 'max']),
       'failed sends',
     ],
-    ...faults.map(({ kind, count, gapMs, failedSends }) => [
+    ...faults.map(({ kind, count, attempts, gapMs, failedSends }) => [
       kind,
       ...[
         count,
+        attempts,
         ...Object.values(gapMs).flatMap(({ p50, p99, max }) => [p50, p99, max]),
         failedSends,
       ].map(figure),

@@ -18,11 +18,14 @@ import {
 } from '../clients/job.js';
 import { runs, type ClientName } from '../clients/sdk.js';
 import { FAULTS } from '../faults/catalog.js';
+import { logOf } from '../faults/damage.js';
 import { shuffled, type FaultResult, type FaultContext } from '../faults/fault.js';
+import { deletedThroughMs } from '../faults/log-files.js';
 import { only, type Event, type Workload } from '../history/events.js';
 import { HistoryReader } from '../history/files.js';
 import { check } from '../checkers/check.js';
 import { faultCodes } from '../checkers/doctor.js';
+import { type Machine } from '../machines/machine.js';
 import { type Server, type Environment } from '../machines/server.js';
 import { type Cluster, type Target, type TopicType } from '../targets/target.js';
 import { nowMs, until, within } from '../util/time.js';
@@ -34,7 +37,9 @@ const TOPIC_TYPES: Partial<Record<Workload, TopicType>> = {
   delay: 'DELAY',
   orderly: 'MIXED',
 };
+const MINIO_TRIES_MAX = 3;
 const WATCH_EVERY_MS = 500;
+const WATCH_LOGS_EVERY_MS = 2_000;
 /** How long producers send without consumers before a switchover, and at the standby after it. */
 const SWITCHOVER_SEND_MS = 3_000;
 /** The longest pause between two faults. */
@@ -99,13 +104,14 @@ export class TestRun {
     const { history, timeoutMs } = this.#env;
     try {
       await this.#begin();
-      const { standby, smallDisks } = this.#cluster;
+      const { standby, smallDisks, minio } = this.#cluster;
       const switchover =
         standby && new Switchover(this.#cluster, standby, `${this.#prefix}-control`, timeoutMs);
       await switchover?.sendControlMessage();
       void this.#watchLeader();
       void this.#watchForStalls();
       void this.#checkUnauthorizedAccess();
+      if (minio !== undefined) void this.#watchLogs();
       smallDisks?.start(createPrng(this.#plan.seed).fork('outages'), this.#plan.print);
       await this.#injectAll().catch((error: unknown) => this.#recordProblem('stuck', error));
       smallDisks?.stop();
@@ -113,6 +119,10 @@ export class TestRun {
       await this.#command('stop-sending');
       await this.#audit();
       smallDisks?.record();
+      if (minio !== undefined) {
+ const objects = (await minio.keys()).filter((key) => key.endsWith('.data')).length;
+ history.add({ op: 'minio', objects, faults: this.#plan.faults });
+ }
     } finally {
       this.#isOver = true;
       await Promise.all(this.#processes.map((one) => one.close()));
@@ -144,7 +154,7 @@ export class TestRun {
         const auditGroup = auditGroupOf(this.#prefix, workload);
         await cluster.createGroup(auditGroup, false);
         // Until the final read, this is an abandoned group.
-        if (cluster.smallDisks !== undefined && isAudited(workload))
+        if ((cluster.smallDisks ?? cluster.minio) !== undefined && isAudited(workload))
           await cluster.startAtFirst!(auditGroup, name);
       });
     }
@@ -235,7 +245,10 @@ export class TestRun {
       for (const kind of shuffled(faults, random)) {
         await sleep(random.integer(Math.round(0.3 * quietMs), quietMs));
         if (nowMs() > endMs || signal.aborted) return;
-        await this.#inject(kind, random.fork(`${round} ${kind}`));
+        // With MinIO, a fault that never has an effect fails the run.
+        const tries = this.#cluster.minio === undefined ? 1 : MINIO_TRIES_MAX;
+        const faultRandom = random.fork(`${round} ${kind}`);
+        for (let i = 0; i < tries; i++) if (await this.#inject(kind, faultRandom)) break;
         // Wipe a corrupt data directory, as the broker's error message advises.
         for (const broker of this.#cluster.brokers)
           if (broker.detectedCorruption === true)
@@ -247,7 +260,8 @@ export class TestRun {
     }
   }
 
-  async #inject(kind: string, random: Prng, victim?: Server): Promise<void> {
+  /** @returns whether the fault had an effect */
+  async #inject(kind: string, random: Prng, victim?: Server): Promise<boolean> {
     const { history, network } = this.#env;
     const context = await this.#context(kind, random);
     const fault = FAULTS.get(kind)!;
@@ -271,6 +285,7 @@ export class TestRun {
     this.#plan.print(
       `${String(this.#acknowledged).padStart(7)} acknowledged  ${kind}: ${result.detail}${result.struck === false ? ' (no effect)' : ''}`,
     );
+    return result.struck !== false;
   }
 
   async #hold(kind: string, durationMs: number): Promise<void> {
@@ -367,6 +382,20 @@ export class TestRun {
       if (leader !== null)
         this.#env.history.add({ op: 'node', atMs, node: leader.name, state: 'leader' });
       await sleep(this.#cluster.smallDisks ? SMALL_DISKS_WATCH_EVERY_MS : WATCH_EVERY_MS);
+    }
+  }
+
+  /** Records which messages can be read only from the archive. */
+  async #watchLogs(): Promise<void> {
+    while (!this.#isOver) {
+      try {
+        const logs = (this.#cluster.brokers as Machine[]).map(logOf);
+        const ageMs = Date.now() - Math.min(...logs.map(deletedThroughMs));
+        this.#env.history.add({ op: 'archived', atMs: nowMs(), throughMs: nowMs() - ageMs });
+      } catch {
+        // A broker has just deleted a segment, or has no log.
+      }
+      await sleep(WATCH_LOGS_EVERY_MS);
     }
   }
 

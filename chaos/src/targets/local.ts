@@ -6,6 +6,7 @@ import { loopbackPortIsFree, PortAllocator } from '@raftmq/cli';
 import { CLIENTS } from '../clients/sdk.js';
 import { STORAGE_WORKLOADS, WORKLOADS } from '../history/events.js';
 import { Machine } from '../machines/machine.js';
+import { Minio } from '../machines/minio.js';
 import {
   DURABILITIES,
   guaranteesOf,
@@ -33,6 +34,12 @@ const SETTINGS = {
   diskCheckIntervalMs: 500,
   diskRefusePercent: 99,
 };
+
+/**
+ * A small file moves to S3 after four times `localRetentionMs`. A replica that is down for more than
+ * ten seconds needs a snapshot.
+ */
+const MINIO_SETTINGS = { archiveAfterMs: '5s', localRetentionMs: '4s', absentReplicaMs: '1s' };
 
 /** Consumers that lag at all read from the slave. */
 const PAIR_SETTINGS = { slaveReadEnable: true, slaveReadLagBytes: 1024 };
@@ -64,7 +71,10 @@ export function localTarget(
     hasRemotingDefaults,
     oldBuild,
     diskBytes,
+    minioProgram,
   }: {
+    /** Set for a run that moves its messages to MinIO within seconds. */
+    readonly minioProgram?: string | undefined;
     /** Set for a run on small disks. */
     readonly diskBytes?: number | undefined;
     readonly hasStandby: boolean;
@@ -79,7 +89,7 @@ export function localTarget(
     : `${replicas} replicas, ${Object.values(DURABILITIES[durability]).join(' and ')}`;
   return {
     name: durability,
-    title: `RaftMQ, ${layout}${isSecure ? ', authentication and mutual TLS' : ''}`,
+    title: `RaftMQ, ${layout}${isSecure ? ', authentication and mutual TLS' : ''}${minioProgram === undefined ? '' : ', MinIO'}`,
     guarantees: { ...guaranteesOf(durability), promotionLossMs: isPair ? UNCONFIRMED_MS : 0 },
     // gRPC has one status for a refusal and for a send that only the master has stored.
     hasDefiniteErrors: !isPair,
@@ -95,8 +105,9 @@ export function localTarget(
       'disk',
       'files',
       'clock',
-      diskBytes === undefined ? 'whole-log' : 'archive',
-      ...(oldBuild === undefined ? (['scrub'] as const) : []),
+      'scrub',
+      (diskBytes ?? minioProgram) === undefined ? 'whole-log' : 'archive',
+      ...(minioProgram === undefined ? [] : (['minio'] as const)),
       ...(hasStandby ? (['mirror'] as const) : []),
       ...(isPair ? (['pair'] as const) : []),
     ],
@@ -105,6 +116,8 @@ export function localTarget(
     async open(env) {
       const ports = new PortAllocator(loopbackPortIsFree, Math.random);
       const smallDisks = diskBytes === undefined ? undefined : new SmallDisks(env, diskBytes);
+      const minio =
+        minioProgram === undefined ? undefined : await Minio.start(env, minioProgram, await ports.any());
       const all = {
         ...SETTINGS,
         // The tuned remoting client polls routes every second.
@@ -112,6 +125,7 @@ export function localTarget(
         ...DURABILITIES[durability],
         ...(isPair && PAIR_SETTINGS),
         ...(await smallDisks?.open()),
+        ...(minio && { ...MINIO_SETTINGS, archiveBucket: minio.url }),
         ...settings,
       };
       const security = isSecure ? createSecurity(join(env.machinesDirectory, 'secrets')) : null;
@@ -119,6 +133,8 @@ export function localTarget(
       const cluster = await open(env, setup, '', replicas);
       cluster.smallDisks = smallDisks;
       for (const broker of cluster.brokers) smallDisks?.mount(broker as Machine);
+      cluster.minio = minio;
+      for (const broker of cluster.brokers) await minio?.attach(broker as Machine);
       if (hasStandby) cluster.standby = await openStandby(env, setup, cluster.endpoints);
       return cluster;
     },
@@ -210,8 +226,6 @@ async function open(
           bootIdFile: machine.bootIdFile,
           ...security?.brokerSettings,
           ...settings,
-          // An older build may not know this setting.
-          ...(build !== undefined && { maxDrainMs: undefined }),
           ...(isPair && {
             peers: [],
             brokerId: id,

@@ -3,6 +3,7 @@ import { remotingRequest, responseCode } from '@raftmq/protocol';
 import { RemotingClient } from '@raftmq/rpc';
 import { REMOTING_DUPLICATES, type Guarantees } from '../checkers/rules.js';
 import { checkListens } from './listens.js';
+import { type Minio } from '../machines/minio.js';
 import { type Server } from '../machines/server.js';
 import { type Login } from '../clients/sdk.js';
 import { type SmallDisks } from './small-disks.js';
@@ -61,6 +62,7 @@ export class RaftMqCluster implements Cluster {
   nameServerEndpoints: string | undefined;
   standby: Standby | undefined;
   smallDisks: SmallDisks | undefined;
+  minio: Minio | undefined;
   term = 0;
   readonly #group: string;
   readonly #replicas: readonly Replica[];
@@ -228,6 +230,7 @@ export class RaftMqCluster implements Cluster {
   close(): void {
     this.#admin.close();
     this.smallDisks?.close();
+    this.minio?.close();
     this.standby?.cluster.close();
   }
 

@@ -8,6 +8,7 @@
 import { type ClientName, type Login } from '../clients/sdk.js';
 import { type Workload } from '../history/events.js';
 import { type Guarantees } from '../checkers/rules.js';
+import { type Minio } from '../machines/minio.js';
 import { type Server, type Environment } from '../machines/server.js';
 import { type SmallDisks } from './small-disks.js';
 
@@ -25,6 +26,7 @@ export type Capability =
   | 'files'
   | 'scrub'
   | 'archive'
+  | 'minio'
   | 'whole-log'
   | 'clock'
   | 'mirror'
@@ -60,6 +62,7 @@ export interface Cluster {
   readonly nameServerEndpoints?: string | undefined;
   readonly standby?: Standby | undefined;
   readonly smallDisks?: SmallDisks | undefined;
+  readonly minio?: Minio | undefined;
   /** The highest Raft term seen. */
   readonly term?: number;
   /** How the test runner connects, and how the clients do. Default: anonymously. */
