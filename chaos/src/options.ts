@@ -308,9 +308,17 @@ function targetsOf(values: Values, assignments: readonly string[], hasStandby: b
       'rocketmq',
     );
   if (values.minio !== undefined)
-    refuse('cannot be used with --minio', 'durability', 'small-disks', 'switchover', 'endpoints', 'rocketmq');
+    refuse(
+      'cannot be used with --minio',
+      'durability',
+      'small-disks',
+      'switchover',
+      'endpoints',
+      'rocketmq',
+    );
   // In the other modes, the active cluster may lose messages that the standby already has.
-  const modes = values.durability ?? (hasStandby || isPair || diskSize || values.minio ? 'SYNC_FLUSH' : 'all');
+  const modes =
+    values.durability ?? (hasStandby || isPair || diskSize || values.minio ? 'SYNC_FLUSH' : 'all');
   if (hasStandby && modes !== 'SYNC_FLUSH')
     refuse('must be SYNC_FLUSH with --switchover', 'durability');
   if (hasStandby) refuse('cannot be used with --switchover', 'endpoints', 'rocketmq');

@@ -378,7 +378,14 @@ describe('on small disks', () => {
 });
 
 describe('with MinIO', () => {
-  const fault = { op: 'fault', kind: 'flip-object', detail: '', ...at(900), wholeMs: 2_000, failovers: 0 } as const;
+  const fault = {
+    op: 'fault',
+    kind: 'flip-object',
+    detail: '',
+    ...at(900),
+    wholeMs: 2_000,
+    failovers: 0,
+  } as const;
   const run = { op: 'minio', objects: 1, faults: ['flip-object'] } as const;
   /** Message 0 has left the logs before its delivery. */
   const archived = { op: 'archived', atMs: 50, throughMs: 20 } as const;
@@ -387,7 +394,11 @@ describe('with MinIO', () => {
   test.each<[string, Rule[], Event[]]>([
     ['a fault with an effect', [], [hit, archived, run]],
     ['a fault without an effect', ['untested'], [{ ...fault, struck: false }, archived, run]],
-    ['a fault that was never tried', ['untested'], [hit, archived, { ...run, faults: ['wipe-disk'] }]],
+    [
+      'a fault that was never tried',
+      ['untested'],
+      [hit, archived, { ...run, faults: ['wipe-disk'] }],
+    ],
     ['deliveries from the log only', ['untested'], [hit, { ...archived, atMs: 200 }, run]],
     ['an empty bucket', ['untested'], [hit, archived, { ...run, objects: 0 }]],
   ])('%s', (_, rules, events) => {

@@ -19,7 +19,8 @@ export const RULES = {
   misreported: 'raftmq doctor missed a lasting fault, or kept a finding after the recovery',
   refused: 'a send was refused for lack of space, although no backlog filled the small disks',
   grown: 'the memory or the open files of the brokers grew during a run on small disks',
-  untested: 'in a run with MinIO, a selected fault never had an effect, or the archive was not used',
+  untested:
+    'in a run with MinIO, a selected fault never had an effect, or the archive was not used',
   crashed: 'a process exited unexpectedly',
   stuck: 'the cluster did not recover from a fault, or a workload made no progress',
 } as const;

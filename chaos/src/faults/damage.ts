@@ -107,8 +107,15 @@ export function inFiles(pattern: RegExp): Chooser {
 }
 
 const LOGS: Damage = { choose: inLogs };
-export const STATE: Damage = { choose: inFiles(/^state\/.*\.sst$/), isEverywhere: true, rebuilds: true };
-const DERIVED: Damage = { choose: inFiles(/^(queues\/|index\/|commitlog\/\d+\.idx$)/), rebuilds: true };
+export const STATE: Damage = {
+  choose: inFiles(/^state\/.*\.sst$/),
+  isEverywhere: true,
+  rebuilds: true,
+};
+const DERIVED: Damage = {
+  choose: inFiles(/^(queues\/|index\/|commitlog\/\d+\.idx$)/),
+  rebuilds: true,
+};
 
 /** On one replica only, so that the others have an intact copy. */
 const ARCHIVE: Damage = {
@@ -169,14 +176,20 @@ export async function scrubUntilIntact({ cluster, env, recover }: FaultContext):
 }
 
 /** Runs a fault that causes rebuilds, after a pause if another one has just ended. */
-export async function waitBetweenRebuilds<T>({ cluster }: FaultContext, inject: () => Promise<T>): Promise<T> {
+export async function waitBetweenRebuilds<T>(
+  { cluster }: FaultContext,
+  inject: () => Promise<T>,
+): Promise<T> {
   await sleep(Math.max(0, (rebuiltAtMs.get(cluster) ?? -Infinity) + REBUILD_PAUSE_MS - nowMs()));
   const result = await inject();
   rebuiltAtMs.set(cluster, nowMs());
   return result;
 }
 
-async function injectDamage(context: FaultContext<Machine>, damages: readonly Damage[]): Promise<FaultResult> {
+async function injectDamage(
+  context: FaultContext<Machine>,
+  damages: readonly Damage[],
+): Promise<FaultResult> {
   const { random, env } = context;
   const machines = machinesOf(context);
   // An earlier fault may have left damage in the copy that must stay intact.
@@ -193,7 +206,10 @@ async function injectDamage(context: FaultContext<Machine>, damages: readonly Da
     const { size } = new Set(damaged[i]!.map(({ machine }) => machine));
     return size >= (isEverywhere ? machines.length : 1);
   });
-  const texts = damaged.flat().map(({ text }) => text).join(', ');
+  const texts = damaged
+    .flat()
+    .map(({ text }) => text)
+    .join(', ');
   try {
     await context.recover();
     // Clients run beside the damage, and may find it first.
@@ -201,7 +217,11 @@ async function injectDamage(context: FaultContext<Machine>, damages: readonly Da
     const found = await scrubUntilIntact(context);
     for (const { path, original } of damaged.flat())
       if (original !== undefined)
-        await until(`the repair of ${path}`, env.timeoutMs, () => !existsSync(path) || original.equals(readFileSync(path)));
+        await until(
+          `the repair of ${path}`,
+          env.timeoutMs,
+          () => !existsSync(path) || original.equals(readFileSync(path)),
+        );
     const names = noticed();
     return {
       detail: `${texts}; the scrub found ${found}, and ${names.join(', ') || 'no broker'} logged damage`,
@@ -232,7 +252,9 @@ export const damageFaults: FaultKinds<Machine> = {
   'damage-derived': damageFault('the same in their ConsumeQueues and indexes', [DERIVED]),
   'damage-all': damageFault('all three kinds of damage at once', [LOGS, STATE, DERIVED]),
   'damage-archive': {
-    ...damageFault('damage an archive file of one broker; requires --small-disks or --minio', [ARCHIVE]),
+    ...damageFault('damage an archive file of one broker; requires --small-disks or --minio', [
+      ARCHIVE,
+    ]),
     needs: ['files', 'scrub', 'archive'],
   },
   'damage-copy-down': {

@@ -28,7 +28,10 @@ export class Minio {
   /** The value of the setting `archiveBucket`. */
   readonly url = `s3://${BUCKET}/archive`;
   readonly #port: number;
-  readonly #credentials = { accessKeyId: 'chaos', secretAccessKey: randomBytes(16).toString('hex') };
+  readonly #credentials = {
+    accessKeyId: 'chaos',
+    secretAccessKey: randomBytes(16).toString('hex'),
+  };
   readonly #client: S3Client;
   readonly #relays = new Map<Machine, Relay>();
 

@@ -120,9 +120,9 @@ export class TestRun {
       await this.#audit();
       smallDisks?.record();
       if (minio !== undefined) {
- const objects = (await minio.keys()).filter((key) => key.endsWith('.data')).length;
- history.add({ op: 'minio', objects, faults: this.#plan.faults });
- }
+        const objects = (await minio.keys()).filter((key) => key.endsWith('.data')).length;
+        history.add({ op: 'minio', objects, faults: this.#plan.faults });
+      }
     } finally {
       this.#isOver = true;
       await Promise.all(this.#processes.map((one) => one.close()));

@@ -117,7 +117,9 @@ export function localTarget(
       const ports = new PortAllocator(loopbackPortIsFree, Math.random);
       const smallDisks = diskBytes === undefined ? undefined : new SmallDisks(env, diskBytes);
       const minio =
-        minioProgram === undefined ? undefined : await Minio.start(env, minioProgram, await ports.any());
+        minioProgram === undefined
+          ? undefined
+          : await Minio.start(env, minioProgram, await ports.any());
       const all = {
         ...SETTINGS,
         // The tuned remoting client polls routes every second.
