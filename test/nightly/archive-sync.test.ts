@@ -66,7 +66,7 @@ test('archived messages survive a rebuild, damage and a failover, until no copy 
   // The other two find their damage when the scrubbed replica fetches from them.
   cluster.brokers().forEach(damage);
   await cluster.cli(`raft scrub broker-a ${other.id} --timeout 1s`);
-  await prints(cluster, 'doctor', /no replica has an intact copy of 1 archive file/);
+  await prints(cluster, 'doctor', /no replica has an intact copy of a block of 1 archive file/);
   expect(await cluster.transcript(`${ACCEPT} --yes`)).toMatch(
     /^0 [^]*orders +0 [^]*continues without/,
   );

@@ -8,6 +8,7 @@ import {
   STRIPE_SIZE_BYTES,
 } from '../messageindex/term-collector.js';
 import { isUnavailable } from './local-part.js';
+import { type ArchiveFileInfo } from './ports.js';
 import { ArchiveFixture, type LoggedRecord } from './testing/archive-fixture.js';
 
 const SEEDS = 8;
@@ -21,10 +22,12 @@ class Model {
   readonly f = new ArchiveFixture(2 ** 33 - 30_000);
   readonly lost = new Set<LoggedRecord>();
   readonly below: (end: number) => number;
+  readonly pageRows: number;
 
   constructor(seed: number) {
     const prng = createPrng(seed);
     this.below = (end) => Math.floor(prng.next() * end);
+    this.pageRows = this.pick([1, 5, 64]);
   }
 
   pick<T>(items: readonly T[]): T {
@@ -38,7 +41,12 @@ class Model {
   async open(): Promise<void> {
     const cacheBytes = this.pick([20_000, 1_000_000]);
     await this.f.open({
-      limits: { blockCacheBytes: cacheBytes, pageCacheBytes: cacheBytes, openFilesMax: 3 },
+      limits: {
+        blockCacheBytes: cacheBytes,
+        pageCacheBytes: cacheBytes,
+        openFilesMax: 3,
+        pageRows: this.pageRows,
+      },
     });
   }
 
@@ -46,7 +54,7 @@ class Model {
     const { f, below } = this;
     f.limits = {
       blockBytes: this.pick([500, 4000]),
-      pageRows: this.pick([1, 5, 64]),
+      pageRows: this.pageRows,
       bufferBytes: this.pick([1, 1e6]),
       codec: this.pick(['none', 'deflate'] as const),
     };
@@ -105,7 +113,7 @@ class Model {
         await store.remove(name);
   }
 
-  /** Damage makes reads fail, never wrong. A salvage job loses only what cannot be read. */
+  /** Damage makes reads fail, never wrong. An index part is rebuilt, and a job loses only what cannot be read. */
   async damage(): Promise<void> {
     const { f } = this;
     await this.removeUnlisted();
@@ -122,10 +130,16 @@ class Model {
       });
     }
     if (unreadable.length > 0) ok(f.store.isDamaged(file.name));
-    if (part === 'index') f.flipBit(f.path(file, part), at);
-    else for (const record of unreadable) this.lost.add(record);
-    await f.archive({ files: [file], salvage: true });
+    if (part === 'index') return this.rebuildIndex(file);
+    for (const record of unreadable) this.lost.add(record);
+    await f.combine([file], { acceptsLoss: unreadable.length > 0 });
     await this.removeUnlisted();
+  }
+
+  /** The store refuses an index part that differs from the one that the job wrote. */
+  async rebuildIndex(file: ArchiveFileInfo): Promise<void> {
+    const { repair } = this.f.store;
+    await repair.assemble(file, 'index', await repair.localCopies(file.name, 'data'));
   }
 
   async checkRecord(logged: LoggedRecord): Promise<void> {
@@ -226,6 +240,7 @@ test.each(Array.from({ length: SEEDS }, (_, i) => i + 1))(
         await model[
           model.pick(['grow', 'grow', 'grow', 'trim', 'trim', 'merge', 'damage', 'open'] as const)
         ]();
+      for (const file of model.f.catalog.files) await model.rebuildIndex(file);
       await model.check();
     } finally {
       await model.f.remove();

@@ -88,9 +88,15 @@ describe('a job', () => {
 
   test('merges files that span more than 4 GiB', async () => {
     const records = send(3);
-    await f.archive();
+    const first = await f.archive();
     f.endPosition += 2 ** 34;
-    await f.archive({ segments: [], salvage: true });
+    const missing = {
+      ...first,
+      name: 'missing',
+      fromPosition: first.endPosition,
+      endPosition: f.endPosition,
+    };
+    await f.combine([missing], { acceptsLoss: true });
     f.roll();
     records.push(...send(3));
     await f.archive();
@@ -126,12 +132,18 @@ describe('a job', () => {
 });
 
 describe('the store', () => {
-  test('reads a Zstandard file that Node.js 24 wrote', async () => {
+  test('reads a Zstandard file that Node.js 24 wrote, and rebuilds its index part', async () => {
     const records = send(12);
     cpSync(`${__dirname}/testing/zstd`, f.directory, { recursive: true });
     const file = (await f.open()).local()[0]!.info!;
     expect(payloadOf(readFileSync(f.path(file, 'data')).subarray(DATA_HEADER_BYTES))[0]).toBe(2);
     f.list(file);
+    await f.open({ limits: { pageRows: 8 } });
+    await f.store.repair.assemble(
+      file,
+      'index',
+      await f.store.repair.localCopies(file.name, 'data'),
+    );
     await expectReadable(records);
     expect(f.store.readQueue(records[0]!, 0, 32).count).toBe(12);
     expect((await f.store.find(keyTerm('t', 'k'), EVERYTHING)).positions).toHaveLength(12);

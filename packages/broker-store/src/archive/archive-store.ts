@@ -20,8 +20,10 @@ import { type VerifiedSlice } from '../ports.js';
 import { ArchiveReads, type ArchiveReadsOptions } from './archive-reads.js';
 import { type BlockLimits } from './block-reader.js';
 import { CacheBudget } from './cache.js';
+import { WRITE_LIMITS } from './data-builder.js';
 import { isHeld, LocalFiles, type LocalFile } from './local-files.js';
 import { OpenFiles } from './open-files.js';
+import { PartRepair } from './part-repair.js';
 import { PARTS } from './part.js';
 import { type ArchiveFileInfo, type ArchiveFiles, type ArchivePart } from './ports.js';
 import { FilterBudget } from './queue-filter.js';
@@ -31,6 +33,8 @@ interface ArchiveStoreLimits extends BlockLimits {
   readonly pageCacheBytes: number;
   readonly filterBytes: number;
   readonly openFilesMax: number;
+  /** As in the jobs that wrote the files, so that a rebuilt index part has the same bytes. */
+  readonly pageRows: number;
 }
 
 export interface ArchiveStoreOptions extends ArchiveReadsOptions {
@@ -47,11 +51,13 @@ const defaults: ArchiveStoreLimits = {
   pageCacheBytes: 16 * 1024 * 1024,
   filterBytes: 128 * 1024 * 1024,
   openFilesMax: 64,
+  pageRows: WRITE_LIMITS.pageRows,
 };
 
 /** The archive files of one replica. */
 export class ArchiveStore extends ArchiveReads implements ArchiveFiles {
   readonly directory: string;
+  readonly repair: PartRepair;
   readonly #local: LocalFiles;
   readonly #pages: CacheBudget;
 
@@ -80,6 +86,7 @@ export class ArchiveStore extends ArchiveReads implements ArchiveFiles {
     );
     super(options, local, limits);
     this.directory = options.directory;
+    this.repair = new PartRepair(options, local, limits.pageRows);
     this.#local = local;
     this.#pages = pages;
   }
@@ -127,13 +134,8 @@ export class ArchiveStore extends ArchiveReads implements ArchiveFiles {
     return this.#local.add(file);
   }
 
-  receive(
-    file: ArchiveFileInfo,
-    part: ArchivePart,
-    chunks: AsyncIterable<Buffer>,
-    salvages = false,
-  ): Promise<void> {
-    return this.#local.receive(file, part, chunks, salvages);
+  receive(file: ArchiveFileInfo, part: ArchivePart, chunks: AsyncIterable<Buffer>): Promise<void> {
+    return this.#local.receive(file, part, chunks);
   }
 
   async readPart(

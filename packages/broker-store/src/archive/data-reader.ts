@@ -7,6 +7,7 @@ import {
   BLOCK_MARKER,
   DATA_HEADER_BYTES,
   eachRecord,
+  fileIdOf,
   hasIntactPayload,
   parseBlockHeader,
   parseDataHeader,
@@ -15,16 +16,19 @@ import {
   type DataHeader,
 } from './data-format.js';
 import { FILE_VERSION } from './layout.js';
-import { type ArchivedRecord } from './ports.js';
+import { type ArchivedRecord, type ArchiveFileInfo } from './ports.js';
 
 /** Reads up to `sizeBytes` of one copy of a part. The result is empty only at the end of the copy. */
 export type ReadCopy = (at: number, sizeBytes: number) => Promise<Buffer>;
 
-/** Bytes of a data part that no copy has intact. */
-export interface DataDamage {
-  readonly kind: 'damage';
+interface ByteRange {
   readonly at: number;
   readonly sizeBytes: number;
+}
+
+/** Bytes of a data part that no copy has intact. */
+export interface DataDamage extends ByteRange {
+  readonly kind: 'damage';
   /** Set if the range is one block, whose header is intact. */
   readonly header: BlockHeader | null;
 }
@@ -42,7 +46,7 @@ const EMPTY = Buffer.alloc(0);
  * @throws MqError VERSION_UNSUPPORTED, and the errors of `read`
  */
 export async function* readDataPart(read: ReadCopy, sizeBytes: number): AsyncGenerator<DataPiece> {
-  const copy = new BufferedCopy(read, sizeBytes, CHUNK_BYTES);
+  const copy = new BufferedCopy(read, sizeBytes);
   const header = parseDataHeader(await copy.bytes(0, DATA_HEADER_BYTES));
   if (header !== null && header.version !== FILE_VERSION)
     throw new MqError(
@@ -51,21 +55,23 @@ export async function* readDataPart(read: ReadCopy, sizeBytes: number): AsyncGen
     );
   if (header === null) yield { kind: 'damage', at: 0, sizeBytes: DATA_HEADER_BYTES, header };
   else yield { kind: 'header', ...header };
-  yield* blocksOf([copy], header?.sizeBytes ?? sizeBytes, header?.fileId);
+  yield* blocksOf([copy], 0, header?.sizeBytes ?? sizeBytes, header?.fileId);
 }
 
 /**
  * Yields each block of a data part from the first copy that has it intact. A later copy is read only
  * where the earlier ones fail. The pieces cover the part after its header, in order.
+ * @param range limits the pieces to a range that starts and ends between blocks
  * @throws the errors of the copies
  */
 export function combineCopies(
+  { name, data }: ArchiveFileInfo,
   copies: readonly ReadCopy[],
-  { sizeBytes, fileId }: Pick<DataHeader, 'sizeBytes' | 'fileId'>,
-  chunkBytes = CHUNK_BYTES,
+  range: ByteRange = { at: 0, sizeBytes: data.sizeBytes },
 ): AsyncGenerator<BlockOrDamage> {
-  const buffered = copies.map((read) => new BufferedCopy(read, sizeBytes, chunkBytes));
-  return blocksOf(buffered, sizeBytes, fileId);
+  const end = range.at + range.sizeBytes;
+  const buffered = copies.map((read) => new BufferedCopy(read, end));
+  return blocksOf(buffered, range.at, end, fileIdOf(name));
 }
 
 /** Decompresses a block. The records are views of one buffer. */
@@ -84,11 +90,12 @@ export async function recordsOf(block: DataBlock): Promise<ArchivedRecord[]> {
 /** @param fileId if it is unknown, that of the first block counts */
 async function* blocksOf(
   copies: readonly BufferedCopy[],
-  sizeBytes: number,
+  from: number,
+  end: number,
   fileId: number | undefined,
 ): AsyncGenerator<BlockOrDamage> {
-  for (let at = DATA_HEADER_BYTES; at < sizeBytes;) {
-    const piece = await pieceAt(copies, at, sizeBytes, fileId);
+  for (let at = Math.max(from, DATA_HEADER_BYTES); at < end;) {
+    const piece = await pieceAt(copies, at, end, fileId);
     if (piece.kind === 'block') fileId = piece.fileId;
     at += piece.sizeBytes;
     yield piece;
@@ -117,17 +124,15 @@ async function pieceAt(
 /** Reads a copy in consecutive chunks, as long as the caller moves forward without a gap. */
 class BufferedCopy {
   readonly #read: ReadCopy;
-  readonly #chunkBytes: number;
   #sizeBytes: number;
   #at = 0;
   #buffer: Buffer = EMPTY;
   /** No header starts between the last search and this offset. */
   #searchedTo = 0;
 
-  constructor(read: ReadCopy, sizeBytes: number, chunkBytes: number) {
+  constructor(read: ReadCopy, sizeBytes: number) {
     this.#read = read;
     this.#sizeBytes = sizeBytes;
-    this.#chunkBytes = chunkBytes;
   }
 
   /** Fewer bytes only at the end of the copy. */
@@ -140,7 +145,7 @@ class BufferedCopy {
     }
     const chunks: Buffer[] = [];
     while (end < Math.min(at + sizeBytes, this.#sizeBytes)) {
-      const chunk = await this.#read(end, Math.min(this.#chunkBytes, this.#sizeBytes - end));
+      const chunk = await this.#read(end, Math.min(CHUNK_BYTES, this.#sizeBytes - end));
       if (chunk.length === 0) this.#sizeBytes = end;
       chunks.push(chunk);
       end += chunk.length;
@@ -160,8 +165,8 @@ class BufferedCopy {
 
   /** The offset of the first intact header in [from, end); `end` if there is none. */
   async nextHeader(from: number, end: number, fileId: number | undefined): Promise<number> {
-    for (let at = Math.max(from, this.#searchedTo); at < end; at += this.#chunkBytes) {
-      const count = Math.min(this.#chunkBytes, end - at);
+    for (let at = Math.max(from, this.#searchedTo); at < end; at += CHUNK_BYTES) {
+      const count = Math.min(CHUNK_BYTES, end - at);
       const bytes = await this.bytes(at, count + BLOCK_HEADER_BYTES_MAX);
       let i = bytes.indexOf(BLOCK_MARKER);
       for (; i >= 0 && i < count; i = bytes.indexOf(BLOCK_MARKER, i + 1)) {

@@ -19,7 +19,6 @@ export class FileInput {
   readonly #output: DataBuilder;
   readonly #opened = new Map<ArchivePart, DiskFile>();
   readonly #data: PartReader;
-  #hasLoss: boolean;
 
   constructor(disk: Disk, job: ArchiveJob, file: ArchiveFileInfo, output: DataBuilder) {
     this.#disk = disk;
@@ -27,24 +26,23 @@ export class FileInput {
     this.#file = file;
     this.#output = output;
     this.#data = this.#reader('data');
-    this.#hasLoss = file.hasLoss;
   }
 
-  /**
-   * @returns whether messages of the range are lost
-   * @throws ArchiveInputError, unless the job salvages
-   */
-  async copy(): Promise<boolean> {
+  /** @throws ArchiveInputError */
+  copy(): Promise<void> {
+    return this.withIndex(async (index) => {
+      for (const extent of index.allExtents()) await this.#copyExtent(index, extent);
+    });
+  }
+
+  /** @throws ArchiveInputError */
+  async withIndex<T>(use: (index: FileIndex) => Promise<T> | T): Promise<T> {
     try {
-      await this.#salvaging(async () => {
-        const part = this.#reader('index');
-        const index = new FileIndex(part, this.#file.name, new CacheBudget(PAGE_CACHE_BYTES));
-        if (!isSamePart(index.info.index, this.#file.index))
-          throw part.damaged('its checksum differs from the catalog');
-        for (let row = 0; row < index.extents.rows; row++)
-          await this.#salvaging(() => this.#copyExtent(index, index.extent(row)));
-      });
-      return this.#hasLoss;
+      const part = this.#reader('index');
+      const index = new FileIndex(part, this.#file.name, new CacheBudget(PAGE_CACHE_BYTES));
+      if (!isSamePart(index.info.index, this.#file.index))
+        throw part.damaged('its checksum differs from the catalog');
+      return await use(index);
     } finally {
       for (const file of this.#opened.values()) await file.close();
     }
@@ -65,15 +63,6 @@ export class FileInput {
       }
     };
     return { sizeBytes: this.#file[part].sizeBytes, readSync, damaged };
-  }
-
-  async #salvaging(copy: () => Promise<void> | void): Promise<void> {
-    try {
-      await copy();
-    } catch (error) {
-      if (!this.#job.salvage || !(error instanceof ArchiveInputError)) throw error;
-      this.#hasLoss = true;
-    }
   }
 
   async #copyExtent(index: FileIndex, extent: Extent): Promise<void> {
@@ -99,7 +88,7 @@ export class FileInput {
       for (let i = index.blockOf(liveRow), last = index.blockOf(lastRow); i <= last; i++)
         blocks.add(i);
     for (const i of blocks) {
-      await this.#salvaging(() => this.#copyBlock(extent, index.block(i), queue, isLive));
+      await this.#copyBlock(extent, index.block(i), queue, isLive);
       await this.#output.spill();
     }
   }

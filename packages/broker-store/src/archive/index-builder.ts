@@ -87,6 +87,13 @@ export class IndexBuilder {
     return this.#recordCount * RECORD_BYTES + this.#terms.count * TERM_BYTES;
   }
 
+  /** The positions of the records that were added, sorted. */
+  positions(): Float64Array {
+    return new Float64Array(this.#recordCount)
+      .map((_, i) => this.#cell(i, recordColumn.POSITION))
+      .sort();
+  }
+
   /** The extents of a queue are added in offset order. */
   addExtent(
     queue: Pick<BlockContents, 'topic' | 'topicEpoch' | 'queueId' | 'isLite'>,

@@ -24,6 +24,10 @@ export function isHeld(part: LocalPart | null | undefined): boolean {
   return part?.isDamaged === false;
 }
 
+export function isPartName(name: string, part: ArchivePart): boolean {
+  return PART_NAME.test(`${name}.${part}`);
+}
+
 interface LocalFilesOptions {
   readonly disk: Disk;
   readonly directory: string;
@@ -131,31 +135,35 @@ export class LocalFiles {
     });
   }
 
-  async receive(
-    file: ArchiveFileInfo,
-    part: ArchivePart,
-    chunks: AsyncIterable<Buffer>,
-    salvages: boolean,
-  ): Promise<void> {
-    const { disk, directory } = this.#options;
-    const path = partPath(directory, file.name, part);
-    if (!PART_NAME.test(`${file.name}.${part}`)) throw unavailable(`${path} has an invalid name`);
-    if (!this.#isListed) await this.#change(() => Promise.resolve());
-    if (this.#receiving.has(path)) throw unavailable(`${path} is already being received`);
-    this.#receiving.add(path);
-    const writer = new PartWriter(disk, path);
-    try {
-      await disk.makeDirectory(directory);
+  receive(file: ArchiveFileInfo, part: ArchivePart, chunks: AsyncIterable<Buffer>): Promise<void> {
+    return this.store(file, part, async (writer) => {
       for await (const chunk of chunks) {
         this.#requireOpen();
         writer.append(chunk);
         if (writer.sizeBytes > file[part].sizeBytes) break;
         await writer.flush();
       }
-      if (!isSamePart(writer, file[part])) {
-        if (salvages) return await this.#keepDamaged(file.name, part, writer);
+    });
+  }
+
+  /** Keeps what `write` writes, in place of a damaged part, if it has the checksum of the catalog. */
+  async store(
+    file: ArchiveFileInfo,
+    part: ArchivePart,
+    write: (writer: PartWriter) => Promise<void>,
+  ): Promise<void> {
+    const { disk, directory } = this.#options;
+    const path = partPath(directory, file.name, part);
+    if (!isPartName(file.name, part)) throw unavailable(`${path} has an invalid name`);
+    if (!this.#isListed) await this.#change(() => Promise.resolve());
+    if (this.#receiving.has(path)) throw unavailable(`${path} is already being received`);
+    this.#receiving.add(path);
+    const writer = new PartWriter(disk, path);
+    try {
+      await disk.makeDirectory(directory);
+      await write(writer);
+      if (!isSamePart(writer, file[part]))
         throw unavailable(`the received copy of ${path} has a wrong size or checksum`);
-      }
       await writer.finish();
       await this.#change(async () => {
         await writer.rename();
@@ -220,20 +228,6 @@ export class LocalFiles {
     this.#isClosed = true;
     await this.#lastChange;
     await this.handles.close();
-  }
-
-  async #keepDamaged(name: string, part: ArchivePart, writer: PartWriter): Promise<void> {
-    const { disk, directory } = this.#options;
-    const local = new LocalPart(this, partPath(directory, name, part));
-    local.isDamaged = local.hasChanged = true;
-    await writer.finish();
-    await this.#change(async () => {
-      if (this.files.get(name)?.[part]) return writer.discard();
-      await (await disk.open(local.path + DAMAGED_SUFFIX, { create: true })).close();
-      await disk.syncDirectory(directory);
-      await writer.rename();
-      await this.#register(name, part, local);
-    });
   }
 
   /** Runs the changes of the directory sequentially, and only after it was listed. */

@@ -1,4 +1,4 @@
-import { type Disk, type DiskFile } from '@raftmq/base';
+import { assert, type Disk, type DiskFile } from '@raftmq/base';
 import { ENTRY_HEADER_SIZE_BYTES, isTombstone, readEntryHeader, type Entry } from '@raftmq/raft';
 import { readOrZeros } from '../commitlog/media-errors.js';
 import { scanInSteps } from '../commitlog/scan.js';
@@ -11,7 +11,12 @@ import { ForwardedTerms } from './index-builder.js';
 import { ArchiveInputError } from './input-error.js';
 import { COMMANDS } from './layout.js';
 import { isDamage } from './part.js';
-import { type ArchiveJob, type ArchiveSink, type SelectRecords } from './ports.js';
+import {
+  type ArchiveJob,
+  type ArchiveSink,
+  type PositionRange,
+  type SelectRecords,
+} from './ports.js';
 
 /** Copies the selected records of log segments into a new file. */
 export class LogInput extends TermCollector implements ArchiveSink {
@@ -24,6 +29,7 @@ export class LogInput extends TermCollector implements ArchiveSink {
   readonly #maxTableBytes: number;
   readonly #output: DataBuilder;
   readonly #topics: ArchiveJob['topics'];
+  readonly #segments: ArchiveJob['segments'];
   readonly #select: SelectRecords;
   #entry: Entry | null = null;
   /** The command whose terms are being received. */
@@ -36,11 +42,25 @@ export class LogInput extends TermCollector implements ArchiveSink {
     this.#output = output;
     this.#topics = job.topics;
     this.#maxTableBytes = job.maxTableBytes ?? Infinity;
+    this.#segments = job.segments;
     this.#select = select;
   }
 
-  /** @throws ArchiveInputError unless the segment has intact entries for the whole range */
-  async copy(
+  /** @throws ArchiveInputError unless the segments of the job have intact entries for the whole range */
+  async copy(disk: Disk, { fromPosition, endPosition }: PositionRange): Promise<void> {
+    const segments = this.#segments;
+    assert(
+      fromPosition === endPosition || (segments[0]?.start ?? Infinity) <= fromPosition,
+      `the inputs of the job continue at position ${fromPosition}`,
+    );
+    for (const [i, segment] of segments.entries()) {
+      const from = Math.max(fromPosition, segment.start);
+      const end = Math.min(this.earlyEnd ?? endPosition, segments[i + 1]?.start ?? Infinity);
+      if (from < end) await this.#copySegment(disk, segment, from, end);
+    }
+  }
+
+  async #copySegment(
     disk: Disk,
     { path, start }: ArchiveJob['segments'][number],
     from: number,

@@ -31,6 +31,14 @@ export function isDamage(error: unknown): boolean {
   return isMissing(error) || isMediaError(error);
 }
 
+/** @returns null if the file is missing, or has a media error */
+export function openIfReadable(disk: Disk, path: string): Promise<DiskFile | null> {
+  return disk.open(path, { create: false }).catch((error: unknown) => {
+    if (isDamage(error)) return null;
+    throw error;
+  });
+}
+
 export function isSamePart(a: PartInfo, b: PartInfo): boolean {
   return a.sizeBytes === b.sizeBytes && a.checksum === b.checksum;
 }

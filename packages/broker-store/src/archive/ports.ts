@@ -73,6 +73,15 @@ export interface PendingMessages {
   readonly dueTimesMs: ReadonlySet<number>;
 }
 
+export interface Combination {
+  /** The path of a copy of the data part of `files[0]`. */
+  readonly remains: string;
+  /** The undamaged ranges of the log within the file, in order. */
+  readonly logRanges: readonly PositionRange[];
+  /** Omits the live records that no input has, instead of failing. An operator has accepted that. */
+  readonly acceptsLoss: boolean;
+}
+
 /** Describes a file to write. It is plain data, so that it can be sent to a worker thread. */
 export interface ArchiveJob extends PositionRange {
   readonly name: string;
@@ -83,8 +92,11 @@ export interface ArchiveJob extends PositionRange {
   /** The segment files with the rest of the range, and the position at which each starts. */
   readonly segments: readonly { readonly path: string; readonly start: number }[];
   readonly topics: ReadonlyMap<string, LiveTopic>;
-  /** Omits damaged blocks and missing files instead of failing. An operator has accepted the loss. */
-  readonly salvage: boolean;
+  /**
+   * Makes the job replace the damaged or missing file `files[0]`. It takes each record from any input
+   * that has it intact. The other `files` are within the range, and may overlap or be damaged.
+   */
+  readonly combine?: Combination | undefined;
   /** When its tables need this much memory, the file ends early, within the next 4 MiB of the log. */
   readonly maxTableBytes?: number | undefined;
 }
@@ -195,16 +207,8 @@ export interface ArchiveFiles extends ArchiveReader, Verifiable {
   sourcesOf(file: ArchiveFileInfo): readonly ArchiveFileInfo[];
   /** Registers the output of a job. */
   add(file: ArchiveFileInfo): Promise<void>;
-  /**
-   * Verifies a copy and stores it durably, in place of a damaged part. After a failure, nothing changed.
-   * @param salvages a wrong copy is no error, and is stored as damaged if there is no local part
-   */
-  receive(
-    file: ArchiveFileInfo,
-    part: ArchivePart,
-    chunks: AsyncIterable<Buffer>,
-    salvages?: boolean,
-  ): Promise<void>;
+  /** Verifies a copy and stores it durably, in place of a damaged part. After a failure, nothing changed. */
+  receive(file: ArchiveFileInfo, part: ArchivePart, chunks: AsyncIterable<Buffer>): Promise<void>;
   /** Raw bytes for a peer, a backup or an upload; null if the part is not local. */
   readPart(name: string, part: ArchivePart, at: number, bytesMax: number): Promise<Buffer | null>;
   /** Deletes one part, or both. Reads in progress complete or use the replacement. */

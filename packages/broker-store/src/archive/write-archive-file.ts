@@ -1,4 +1,5 @@
 import { assert, atOnce, type Disk } from '@raftmq/base';
+import { CombinedInput } from './combined-input.js';
 import { DataBuilder, WRITE_LIMITS, type ArchiveWriteLimits } from './data-builder.js';
 import { fileIdOf } from './data-format.js';
 import { FileInput } from './file-input.js';
@@ -61,36 +62,26 @@ async function copyInputs(
   selectRecords: SelectRecords,
   output: DataBuilder,
 ): Promise<Pick<ArchiveFileInfo, 'endPosition' | 'fromMs' | 'throughMs' | 'hasLoss'>> {
-  const { files, segments } = job;
-  let { endPosition } = job;
+  const { files, endPosition } = job;
+  if (job.combine !== undefined) {
+    const hasLoss = await new CombinedInput(disk, job, output).copy(selectRecords);
+    return { endPosition, fromMs: files[0]!.fromMs, throughMs: files[0]!.throughMs, hasLoss };
+  }
   let position = job.fromPosition;
-  let hasLoss = false;
-  const cover = (from: number, end: number): void => {
-    assert(
-      from === position || (job.salvage && from > position),
-      `the inputs of ${job.name} continue at position ${position}`,
-    );
-    hasLoss ||= from > position;
-    position = end;
-  };
   for (const file of files) {
-    cover(file.fromPosition, file.endPosition);
-    if (await new FileInput(disk, job, file, output).copy()) hasLoss = true;
+    assert(
+      file.fromPosition === position,
+      `the inputs of the job continue at position ${position}`,
+    );
+    await new FileInput(disk, job, file, output).copy();
+    position = file.endPosition;
   }
   const log = new LogInput(output, job, selectRecords);
-  for (const [i, segment] of segments.entries()) {
-    const from = Math.max(position, segment.start);
-    const end = Math.min(endPosition, segments[i + 1]?.start ?? Infinity);
-    if (from >= end) continue;
-    cover(from, end);
-    await log.copy(disk, segment, from, end);
-    if (log.earlyEnd !== undefined) position = endPosition = log.earlyEnd;
-  }
-  cover(endPosition, endPosition);
+  await log.copy(disk, { fromPosition: position, endPosition });
   return {
-    endPosition,
+    endPosition: log.earlyEnd ?? endPosition,
     fromMs: files[0]?.fromMs ?? log.fromMs ?? 0,
     throughMs: log.throughMs ?? files.at(-1)?.throughMs ?? 0,
-    hasLoss: hasLoss || log.hasLoss,
+    hasLoss: log.hasLoss || files.some(({ hasLoss }) => hasLoss),
   };
 }

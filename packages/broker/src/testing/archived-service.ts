@@ -53,7 +53,7 @@ export class ArchivedService {
         { epoch, isLite: config.type === 'LITE', startOffsets: [], commandsFromPosition: 0 },
       ]),
     );
-    const inputs = { files: [], segments: [{ path, start: 0 }], topics, salvage: false };
+    const inputs = { files: [], segments: [{ path, start: 0 }], topics };
     const job = { name, directory, fromPosition, endPosition, ...inputs };
     const file = { ...(await writeArchiveFile(nodeDisk, job, selectRecords)), location: name };
     for (const part of [`${name}.data`, `${name}.index`])

@@ -77,20 +77,20 @@ function lossLines(group: string, loss: Loss): readonly string[] {
 }
 
 function archiveLines(group: string, loss: Loss): readonly string[] {
-  const { archiveFiles, nodeIds, writerId } = loss;
+  const { archiveFiles, nodeIds } = loss;
   const rows = archiveFiles.map(({ name, fromMs, throughMs }) => [
     name,
     timeText(fromMs),
     timeText(throughMs),
   ]);
   return [
-    `No replica of ${group} (${nodeIds.join(', ')}) has an intact copy of ${counted(rows.length, 'archive file')}.`,
+    `No replica of ${group} (${nodeIds.join(', ')}) has an intact copy of some blocks of ${counted(rows.length, 'archive file')}.`,
     ...table(['FILE', 'STORED FROM', 'STORED THROUGH'], rows),
     ...offsetTable(loss),
     archiveFiles.every(({ hasIndex }) => hasIndex)
-      ? 'Lost: at most the messages above.'
+      ? 'Lost: the messages above. The same blocks can also have had delivery records, which traces show.'
       : 'Lost: at most the messages that were stored at these times. Some offsets are unknown, because an index is lost.',
-    `Consumers get only what replica ${writerId} can still read of the files, even if the partial copy of another replica has more.`,
+    'Every block that a replica or the bucket has intact is kept.',
     'Each replica keeps its partial copies in the directory archive.damaged, until you delete it.',
   ];
 }

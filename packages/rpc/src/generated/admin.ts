@@ -656,7 +656,7 @@ export declare namespace adminProto {
     /** The file name, without `.data` or `.index`. */ readonly name: string;
     /** The store time of its first log entry, in Unix milliseconds. */ readonly fromMs: number;
     /** The store time of its last log entry, in Unix milliseconds. */ readonly throughMs: number;
-    /** Whether its index is intact. Otherwise its offsets are unknown. */ readonly hasIndex: boolean;
+    /** Whether its index or its block headers name all lost offsets. */ readonly hasIndex: boolean;
   }
   interface LostOffsets {
     readonly topic: string;

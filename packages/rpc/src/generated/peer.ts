@@ -244,9 +244,10 @@ export declare namespace peerProto {
     /** data or index. */ readonly part: string;
     readonly at: number;
     /** At most 512 KiB are returned. */ readonly bytesMax: number;
+    /** Counts the local copies from 0: the part in the archive, then those that were set aside. */ readonly copy: number;
   }
   interface ReadArchivePartResponse {
-    /** Empty unless this replica has an intact copy. */ readonly content: Buffer;
+    /** Empty at the end of the copy, or if there is none. It may be damaged. */ readonly content: Buffer;
   }
   /** A client as the member of one group. */
   interface RemotingClientInfo {

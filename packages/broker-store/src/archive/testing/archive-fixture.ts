@@ -21,6 +21,7 @@ import {
   type ArchiveJob,
   type ArchivePart,
   type ArchiveSink,
+  type Combination,
   type LiveTopic,
 } from '../ports.js';
 import { writeArchiveFile } from '../write-archive-file.js';
@@ -153,7 +154,6 @@ export class ArchiveFixture {
         files,
         fromPosition,
         endPosition,
-        salvage: false,
         ...job,
       },
       (entry, _, sink) => this.#select(entry, sink),
@@ -178,6 +178,21 @@ export class ArchiveFixture {
     await this.store.add(file);
     this.list(file);
     return file;
+  }
+
+  /** Replaces a file with what its data part, the other files and the ranges of the log have. */
+  combine(
+    files: readonly ArchiveFileInfo[],
+    options: Partial<Combination> = {},
+  ): Promise<ArchiveFileInfo> {
+    const file = files[0]!;
+    const combine = {
+      remains: this.path(file, 'data'),
+      logRanges: [],
+      acceptsLoss: false,
+      ...options,
+    };
+    return this.archive({ files, endPosition: file.endPosition, combine });
   }
 
   path({ name }: ArchiveFileInfo, part: ArchivePart): string {

@@ -17,7 +17,6 @@ import { CombinedLog } from '../../state/combined-log.js';
 import { TrimmedQueues } from '../../state/trimmed-queues.js';
 import { ServiceFixture, testMessage } from '../../testing/service-fixture.js';
 import { settle } from '../../testing/single-node.js';
-import { ObjectMissing } from '../tier/bucket-calls.js';
 import { Archiver } from './archiver.js';
 import { selectRecords } from './select-records.js';
 
@@ -299,7 +298,7 @@ test('a segment that was deleted by hand becomes a missing file, and the archive
     code: 'ARCHIVE_UNAVAILABLE',
   });
   expect([await after(30_000), errors()]).toEqual([['T0+1', '', 'T2+1'], '']);
-  await archiver.salvage(catalog().files[1]!.name);
+  await archiver.repair(catalog().files[1]!.name, [], true);
   expect(catalog().files.map(({ hasLoss }) => hasLoss)).toEqual([false, true, false]);
   expect(f.state.tables.topics.get('T')!.queues[0]!.startOffset).toBe(0);
 });
@@ -388,7 +387,7 @@ test('a file without a source stays listed until it is salvaged', async () => {
   await archiveOnly('T');
   await after();
   expect(catalog().files[1]!.name).toBe(name);
-  await archiver.salvage(name);
+  await archiver.repair(name, [], true);
   expect(await after()).toEqual(['T0+1', '', 'T2+1']);
   expect(catalog().files[1]!.hasLoss).toBe(true);
 });
@@ -396,7 +395,7 @@ test('a file without a source stays listed until it is salvaged', async () => {
 test('a file with lost messages is dropped only after their offsets are trimmed', async () => {
   const name = await archiveOnly('T');
   await archive.remove(name);
-  await archiver.salvage(name);
+  await archiver.repair(name, [], true);
   expect(await after()).toEqual(['']);
   await purge('T');
   expect(await after()).toEqual([]);
@@ -419,28 +418,19 @@ test('the small rest of a closed segment is archived early', async () => {
   expect(await after(0)).toEqual(['T0+10', 'U0+1']);
 });
 
-test.each<[string, (data: Buffer) => Buffer, RegExp]>([
-  ['damaged', (data) => data.fill(0, 100, 200), /^[TU]0\+1$/],
-  ['truncated', (data) => data.subarray(0, -1), /^[TU]0\+1$/],
-  ['missing', () => Buffer.alloc(0), /^$/],
-])(
-  'the salvage of a %s object keeps its intact blocks, and fails during an outage',
-  async (_, damage, kept) => {
-    const name = await archiveOnly('TU');
-    const data = damage((await archive.readPart(name, 'data', 0, 1e6))!);
-    f.state.tables.archive.replace([name], { ...catalog().files[0]!, location: 'x' }, 0);
-    await archive.remove(name, 'data');
-    archive.readRemote = () => Promise.reject(new Error('outage'));
-    await expect(archiver.salvage(name)).rejects.toThrow('outage');
-    archive.readRemote = async (_file, _part, at, sizeBytes) => {
-      if (at + sizeBytes > data.length) throw new ObjectMissing('ARCHIVE_UNAVAILABLE');
-      return data.subarray(at, at + sizeBytes);
-    };
-    await archiver.salvage(name);
-    expect((await after()).join()).toMatch(kept);
-    expect([catalog().files[0]!.hasLoss, archive.holds(name, 'data')]).toEqual([true, false]);
-  },
-);
+test('a repair keeps the intact blocks of a copy, and drops the others only if that is accepted', async () => {
+  const name = await archiveOnly('TU');
+  const data = (await archive.readPart(name, 'data', 0, 1e6))!.fill(0, 100, 200);
+  await archive.remove(name, 'data');
+  const copy = async (at: number, sizeBytes: number) => data.subarray(at, at + sizeBytes);
+  await expect(
+    archiver.repair(name, [() => Promise.reject(new Error('outage'))], true),
+  ).rejects.toThrow('outage');
+  await expect(archiver.repair(name, [copy])).rejects.toThrow('no intact copy');
+  await archiver.repair(name, [copy], true);
+  expect((await after()).join()).toMatch(/^[TU]0\+1$/);
+  expect(catalog().files[0]!.hasLoss).toBe(true);
+});
 
 test('a file in S3 is downloaded for a rewrite, and a stalled bucket blocks no other job', async () => {
   const name = await archiveOnly('UTTTTTTT');

@@ -27,7 +27,7 @@ import {
   type CancelTimer,
   type ProbedMetric,
 } from '@raftmq/base';
-import { type ArchiveFileInfo } from '@raftmq/broker-store';
+import { type ArchiveFileInfo, type ReadCopy } from '@raftmq/broker-store';
 import { notLeading } from '../common/leadership.js';
 import { Downloads } from './downloads.js';
 import { Failures, type ArchiverFailure } from './failures.js';
@@ -36,7 +36,7 @@ import { Liveness } from './liveness.js';
 import { endOfEntry, LogPlanner } from './log-planner.js';
 import { archiverLimits, type ArchiverLimits, type ArchiverOptions } from './options.js';
 import { fits, nextPlanMs, planFiles, type Conditions, type FileFacts } from './planner.js';
-import { hasRequiredParts, lostLogFile, planRegeneration, planSalvage } from './repairs.js';
+import { hasRequiredParts, lostLogFile, planCombination, planRegeneration } from './repairs.js';
 
 export interface ArchiverStatus {
   /** Empty at a follower. */
@@ -143,27 +143,30 @@ export class Archiver {
   }
 
   /**
-   * Replaces a listed file with what this replica can still read of it. The other messages are lost.
+   * Replaces a listed file with the records that the copies of its data part, the older files and the log
+   * have between them.
+   * @param acceptsLoss drops the other records. Otherwise the job fails if any of them is live.
    * @throws MqError HA_NOT_AVAILABLE at a follower, PRECONDITION_FAILED if the file is not listed; the
-   *   error of the job
+   *   errors of the copies and of the job
    */
-  salvage(name: string): Promise<void> {
-    return this.#enqueue(async () => {
-      const term = this.#currentTerm();
-      if (term === null || this.#jobs.isUndecided) throw notLeading();
-      const file = this.#options.state.tables.archive.file(name);
-      if (file === undefined)
-        throw new MqError(
-          'PRECONDITION_FAILED',
-          `archive file ${name} was replaced; run the command again`,
-        );
-      if (file.location !== '') await this.#downloads.fetchRemains(file);
-      await this.#survey(term);
-      await this.#run(
-        term,
-        planRegeneration(this.#options, file) ?? planSalvage(this.#options, file),
+  async repair(name: string, copies: readonly ReadCopy[], acceptsLoss = false): Promise<void> {
+    const { archive, state } = this.#options;
+    const listed = (): ArchiveFileInfo => {
+      const file = state.tables.archive.file(name);
+      if (file !== undefined) return file;
+      throw new MqError(
+        'PRECONDITION_FAILED',
+        `archive file ${name} was replaced; run the command again`,
       );
-    });
+    };
+    await archive.repair.withRemains(listed(), copies, (remains) =>
+      this.#enqueue(async () => {
+        const term = this.#currentTerm();
+        if (term === null || this.#jobs.isUndecided) throw notLeading();
+        await this.#survey(term);
+        await this.#run(term, planCombination(this.#options, listed(), { remains, acceptsLoss }));
+      }),
+    );
   }
 
   metrics(brokerGroup: string): ProbedMetric[] {

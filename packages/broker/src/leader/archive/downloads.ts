@@ -1,6 +1,5 @@
 import { MqError } from '@raftmq/base';
 import { type ArchiveFileInfo, type ArchiveFiles } from '@raftmq/broker-store';
-import { ObjectMissing } from '../tier/bucket-calls.js';
 
 const CHUNK_BYTES = 4 * 1024 * 1024;
 
@@ -44,41 +43,6 @@ export class Downloads {
     } finally {
       this.#isRunning = false;
     }
-  }
-
-  /**
-   * Fetches what is left of a damaged or truncated object.
-   * @throws MqError ARCHIVE_UNAVAILABLE during an outage, which must not add to the loss
-   */
-  async fetchRemains(file: ArchiveFileInfo): Promise<void> {
-    if (!this.canStart)
-      throw new MqError(
-        'ARCHIVE_UNAVAILABLE',
-        `archive file ${file.name} cannot be downloaded now; run the command again`,
-      );
-    this.#names = new Set([file.name]);
-    if (this.#archive.holds(file.name, 'data') || (await this.#readOrNull(file, 0, 1)) === null)
-      return;
-    await this.#archive.receive(file, 'data', this.#remains(file), true);
-  }
-
-  async *#remains(file: ArchiveFileInfo): AsyncIterable<Buffer> {
-    for (let at = 0, bytesMax = CHUNK_BYTES; at < file.data.sizeBytes && bytesMax > 0;) {
-      const sizeBytes = Math.min(bytesMax, file.data.sizeBytes - at);
-      const chunk = await this.#readOrNull(file, at, sizeBytes);
-      if (chunk === null) bytesMax = sizeBytes >>> 1;
-      else {
-        at += sizeBytes;
-        yield chunk;
-      }
-    }
-  }
-
-  #readOrNull(file: ArchiveFileInfo, at: number, sizeBytes: number): Promise<Buffer | null> {
-    return this.#archive.readRemote!(file, 'data', at, sizeBytes).catch((error: unknown) => {
-      if (error instanceof ObjectMissing) return null;
-      throw error;
-    });
   }
 
   async *#chunks(file: ArchiveFileInfo): AsyncIterable<Buffer> {

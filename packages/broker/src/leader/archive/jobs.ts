@@ -11,7 +11,10 @@ import { type ArchiverOptions } from './options.js';
 import { checkOutput, logRangeOf, withDroppedMessages } from './output-check.js';
 
 /** A file to write, and the listed files that it replaces. */
-export interface JobPlan extends Pick<ArchiveJob, 'fromPosition' | 'endPosition' | 'files'> {
+export interface JobPlan extends Pick<
+  ArchiveJob,
+  'fromPosition' | 'endPosition' | 'files' | 'combine'
+> {
   readonly kind: 'archive' | 'rewrite' | 'merge' | 'regenerate' | 'salvage';
   readonly replaces: readonly ArchiveFileInfo[];
 }
@@ -70,7 +73,13 @@ export class Jobs {
     for (const { name } of plan.files) this.#inUse.add(name);
     try {
       await this.#saveCheckpoint(term);
-      const job = this.#jobOf(term, plan, topics);
+      let job = this.#jobOf(term, plan, topics);
+      // No check of the output would notice such messages.
+      if (plan.combine !== undefined)
+        job = {
+          ...job,
+          topics: (await withDroppedMessages(this.#options, job).catch(() => null)) ?? topics,
+        };
       const output = await this.#write(job).catch(async (error: unknown) => {
         const corrected = await this.#inspectInputs(term, job, error);
         if (corrected === null) throw error;
@@ -109,7 +118,6 @@ export class Jobs {
     const unique = [term, Math.floor(clock.wallMs()).toString(36), ++this.#sequence].join('-');
     const name = `${String(fromPosition).padStart(16, '0')}-${unique}`;
     const segments = log.segmentsIn(logRangeOf(plan).fromPosition, endPosition);
-    const salvage = plan.kind === 'salvage';
     return {
       name,
       directory: archive.directory,
@@ -118,7 +126,7 @@ export class Jobs {
       files,
       segments,
       topics,
-      salvage,
+      combine: plan.combine,
       maxTableBytes: plan.kind === 'archive' ? TABLE_BYTES_MAX : undefined,
     };
   }

@@ -57,7 +57,7 @@ export interface ArchiverOptions {
   >;
   /** The store itself, which covers only the log and still lists trimmed messages. */
   readonly consumeQueues: ReadableQueues;
-  readonly archive: ArchiveFiles & Pick<ArchiveStore, 'markDamaged'>;
+  readonly archive: ArchiveFiles & Pick<ArchiveStore, 'markDamaged' | 'repair'>;
   readonly checkpoints: Pick<Checkpoints, 'savedIndex' | 'saveDurably'>;
   readonly disk: Pick<Disk, 'usage'>;
   readonly runJob: RunArchiveJob;

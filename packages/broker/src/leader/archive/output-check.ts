@@ -30,15 +30,18 @@ class QueueOffsets extends Map<
 /** The part of its range that a job reads from the log. */
 export function logRangeOf({
   files,
+  combine,
   fromPosition,
   endPosition,
-}: Pick<ArchiveJob, 'files' | keyof PositionRange>): PositionRange {
+}: Pick<ArchiveJob, 'files' | 'combine' | keyof PositionRange>): PositionRange {
+  if (combine !== undefined)
+    return { fromPosition: combine.logRanges[0]?.fromPosition ?? endPosition, endPosition };
   return { fromPosition: files.at(-1)?.endPosition ?? fromPosition, endPosition };
 }
 
 /**
  * Checks that a new file has exactly the live offsets that its input files and the ConsumeQueues have
- * in its range. It may have fewer only after an accepted loss.
+ * in its range. A job that combines damaged inputs makes that comparison itself.
  * @throws MqError INTERNAL_ERROR
  */
 export function* checkOutput(
@@ -50,7 +53,7 @@ export function* checkOutput(
   if (output.fromPosition !== job.fromPosition || output.endPosition !== job.endPosition)
     throw mismatch(job, 'covers another range of the log');
   yield* addFile(sources, job, output.name, found);
-  if (job.salvage) return;
+  if (job.combine !== undefined) return;
   for (const { name } of job.files) yield* addFile(sources, job, name, expected);
   if (job.segments.length > 0) yield* addLog(sources, job, expected);
   const mayLack = output.hasLoss && job.segments.length > 0;

@@ -3,6 +3,7 @@ import {
   type ArchiveCatalog,
   type ArchiveFileInfo,
   type ArchiveFiles,
+  type PositionRange,
 } from '@raftmq/broker-store';
 import { type JobPlan } from './jobs.js';
 import { type ArchiverOptions } from './options.js';
@@ -33,7 +34,8 @@ export function lostLogFile(
     endPosition: log.firstPosition,
     fromMs,
     throughMs: Math.max(fromMs, log.oldestSegment.firstStoreTimestampMs),
-    data: { sizeBytes: log.firstPosition - endPosition, checksum: 0 },
+    // Even the shortest range must count as a file with records.
+    data: { sizeBytes: Math.max(log.firstPosition - endPosition, 1024), checksum: 0 },
     index: { sizeBytes: 1, checksum: 0 },
     hasLoss: false,
     location: '',
@@ -43,42 +45,44 @@ export function lostLogFile(
 /** Writes a file again from the older files and the log; null if they do not cover its range. */
 export function planRegeneration(sources: Sources, file: ArchiveFileInfo): JobPlan | null {
   const { fromPosition, endPosition } = file;
-  const { files, gap } = olderSources(sources, file);
-  return gap === null
-    ? { kind: 'regenerate', fromPosition, endPosition, files, replaces: [file] }
-    : null;
-}
-
-/** Writes a file again from whatever is left of it. */
-export function planSalvage(sources: Sources, file: ArchiveFileInfo): JobPlan {
-  const { name, fromPosition, endPosition } = file;
-  const { archive } = sources;
-  const older = olderSources(sources, file);
-  const hasBlocks = archive.isDamaged(name) || archive.holds(name, 'data');
-  const usesFile =
-    older.gap === null || (hasBlocks && archive.holds(name, 'index')) || isWhole(older.gap, file);
-  const files = usesFile ? [file] : [...older.files, older.gap!];
-  return { kind: 'salvage', fromPosition, endPosition, files, replaces: [file] };
-}
-
-function isWhole(part: ArchiveFileInfo, { fromPosition, endPosition }: ArchiveFileInfo): boolean {
-  return part.fromPosition === fromPosition && part.endPosition === endPosition;
-}
-
-/** The intact older files from the start of `file`, and a missing file for what the log lacks after them. */
-function olderSources(
-  { archive, log }: Sources,
-  file: ArchiveFileInfo,
-): { files: ArchiveFileInfo[]; gap: ArchiveFileInfo | null } {
+  const { archive, log } = sources;
+  const logPosition = Math.min(endPosition, log.firstPosition);
   const files: ArchiveFileInfo[] = [];
-  const endPosition = Math.min(file.endPosition, log.firstPosition);
-  let { fromPosition } = file;
+  let position = fromPosition;
   for (const source of archive.sourcesOf(file)) {
     const isIntact = archive.holds(source.name, 'index') && archive.holds(source.name, 'data');
-    if (fromPosition >= endPosition || !isIntact) break;
+    if (position >= logPosition || !isIntact) break;
     files.push(source);
-    fromPosition = source.endPosition;
+    position = source.endPosition;
   }
-  if (fromPosition >= endPosition) return { files, gap: null };
-  return { files, gap: { ...file, name: `${file.name}-lost`, fromPosition, endPosition } };
+  return position < logPosition
+    ? null
+    : { kind: 'regenerate', fromPosition, endPosition, files, replaces: [file] };
+}
+
+/** Writes a file again from its remains, the other local files in its range, and the log. */
+export function planCombination(
+  { archive, log }: Sources,
+  file: ArchiveFileInfo,
+  { remains, acceptsLoss }: { readonly remains: string; readonly acceptsLoss: boolean },
+): JobPlan {
+  const { fromPosition, endPosition } = file;
+  const others = [...archive.local()]
+    .flatMap(({ name, info }) => (name === file.name ? [] : (info ?? [])))
+    .filter((one) => one.fromPosition >= fromPosition && one.endPosition <= endPosition);
+  const logRanges: PositionRange[] = [];
+  let position = Math.max(fromPosition, log.firstPosition);
+  for (const damage of [...log.damage, { fromPosition: endPosition, endPosition }]) {
+    const end = Math.min(damage.fromPosition, endPosition);
+    if (position < end) logRanges.push({ fromPosition: position, endPosition: end });
+    position = Math.max(position, damage.endPosition);
+  }
+  return {
+    kind: acceptsLoss ? 'salvage' : 'regenerate',
+    fromPosition,
+    endPosition,
+    files: [file, ...others],
+    replaces: [file],
+    combine: { remains, logRanges, acceptsLoss },
+  };
 }

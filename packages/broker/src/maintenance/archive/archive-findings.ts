@@ -29,13 +29,14 @@ export async function archiveFindings(
   const findings = [...lackFindings(progress, isLeader)];
   if (!isLeader) return findings;
   findings.push(...jobFindings(vitals.failures, sync.overdueMs));
-  const { files, silent } = await sync.copies.lostWithout(null);
+  const { files: unreadable, silent } = await sync.copies.lostWithout(null);
+  const files = unreadable.filter((one) => sync.isLost(one));
   if (files.length === 0 || silent.length > 0) return findings;
   const [count, file] = [files.length, files[0]!.name];
   const lost = finding(
     'archive-lost',
     { count, file },
-    `no replica has an intact copy of ${filesText(count)} (the first is ${file})`,
+    `no replica has an intact copy of a block of ${filesText(count)} (the first is ${file})`,
     `run "raftmq raft accept-loss ${brokerGroup}" to see which messages are lost, and to continue without them`,
     true,
   );

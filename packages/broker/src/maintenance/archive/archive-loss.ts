@@ -1,43 +1,38 @@
-/* `raftmq raft accept-loss` for archive files of which no replica has an intact copy. */
+/* `raftmq raft accept-loss` for the blocks of archive files of which no source has an intact copy. */
 
-import { eachInSteps, errorText, runYielding, type Logger, type Steps } from '@raftmq/base';
+import { errorText, type Logger } from '@raftmq/base';
 import {
   type ArchiveFileInfo,
-  type ArchiveFiles,
   type CommitLog,
   type PositionRange,
+  type ReadCopy,
 } from '@raftmq/broker-store';
-import { type RaftDriver } from '@raftmq/raft';
 import { type adminProto } from '@raftmq/rpc';
 import { type PeerCalls } from '../../cluster/peers/peer-calls.js';
 import { type Archiver } from '../../leader/archive/archiver.js';
 import { type ObjectHealth } from '../../leader/tier/object-health.js';
-import { type Tables } from '../../state/tables/tables.js';
 import { type LostFiles } from '../damage/loss-acceptance.js';
 import { refusal } from '../damage/loss-plan.js';
 import { type ArchiveCopies } from './copies.js';
-import { type ArchivePeers } from './options.js';
+import { lossOf, type FileLoss } from './lost-messages.js';
+import { type SyncContext } from './options.js';
+import { PartCopies } from './part-copies.js';
 import { keepPartialCopies } from './partial-copies.js';
 
-interface ArchiveLossOptions {
+interface ArchiveLossOptions extends Pick<SyncContext, 'archive' | 'state' | 'driver' | 'peers'> {
   readonly settings: { readonly brokerGroup: string };
-  readonly archive: ArchiveFiles;
   readonly log: CommitLog;
-  readonly state: { readonly tables: Tables };
-  readonly driver: Pick<RaftDriver, 'status'>;
   readonly copies: Pick<ArchiveCopies, 'lostWithout'>;
-  readonly archiver: Pick<Archiver, 'salvage'>;
+  readonly archiver: Pick<Archiver, 'repair'>;
   readonly objects: Pick<ObjectHealth, 'confirmLoss'>;
-  readonly peers: ArchivePeers;
   readonly calls: Pick<PeerCalls, 'ask'>;
   readonly faults: { readonly lossAccepted: () => void };
   readonly logger: Logger;
 }
 
 /** Further files need another request, so that each ends within its deadline. */
-const FILES_MAX = 200;
+const [FILES_MAX, READ_BYTES_MAX] = [200, 512 * 1024 * 1024];
 const KEEP_TIMEOUT_MS = 5_000;
-const EXTENTS_PER_STEP = 256;
 
 export class ArchiveLoss {
   readonly #options: ArchiveLossOptions;
@@ -46,32 +41,32 @@ export class ArchiveLoss {
     this.#options = options;
   }
 
-  /** @throws MqError PRECONDITION_FAILED if a replica may have a copy, or this one does not lead */
+  /** @throws MqError PRECONDITION_FAILED if a source may have a copy, or this replica does not lead */
   async find(): Promise<LostFiles> {
-    const { settings, archive, driver, copies } = this.#options;
-    const lost = await copies.lostWithout(null);
-    const files = lost.files.slice(0, FILES_MAX);
-    if (files.length > 0 && lost.silent.length > 0)
+    const { settings, driver, copies } = this.#options;
+    const { files, silent } = await copies.lostWithout(null);
+    if (files.length > 0 && silent.length > 0)
       throw refusal(
-        `replica ${lost.silent.join(', ')} of ${settings.brokerGroup} does not respond, and may have an intact copy. Start it; if its disk is gone, start it with an empty data directory`,
+        `replica ${silent.join(', ')} of ${settings.brokerGroup} does not respond, and may have an intact copy. Start it; if its disk is gone, start it with an empty data directory`,
       );
     if (files.length > 0 && !driver.status().writable)
       throw refusal(
         `only the leader of ${settings.brokerGroup} can give up archive files: run the command again when "raftmq raft status" shows one`,
       );
-    await this.#options.objects.confirmLoss(files);
+    const losses = await this.#lossesOf(files);
+    await this.#options.objects.confirmLoss([...losses.keys()]);
     return {
-      archiveFiles: files.map(({ name, fromMs, throughMs }) => ({
+      archiveFiles: [...losses].map(([{ name, fromMs, throughMs }, { isListed }]) => ({
         name,
         fromMs,
         throughMs,
-        hasIndex: archive.holds(name, 'index'),
+        hasIndex: isListed,
       })),
-      queues: await runYielding(this.#offsetsIn(files)),
+      queues: joined([...losses.values()].flatMap(({ queues }) => queues)),
     };
   }
 
-  /** Replaces each file with what this replica can still read of it. */
+  /** Replaces each file with the records that any source still has of it. */
   async accept({ archiveFiles }: LostFiles): Promise<void> {
     const { archiver, faults, logger, state, driver, calls } = this.#options;
     const { id: ownId, members } = driver.status();
@@ -83,7 +78,10 @@ export class ArchiveLoss {
           `replica ${id} did not set its partial copies aside, so nothing was given up: read its log, and run the command again`,
         );
     for (const { name, fromMs, throughMs } of archiveFiles) {
-      await archiver.salvage(name);
+      const file = state.tables.archive.file(name);
+      if (file === undefined)
+        throw refusal(`archive file ${name} was replaced; run the command again`);
+      await archiver.repair(name, await this.#copiesOf(file), true);
       logger.error(
         { file: name, fromMs, throughMs },
         'loss of an archive file accepted by an operator',
@@ -105,26 +103,45 @@ export class ArchiveLoss {
     }
   }
 
-  /** For each queue, one range with its live messages in these files. */
-  *#offsetsIn(files: readonly ArchiveFileInfo[]): Steps<adminProto.LostOffsets[]> {
-    const { archive, state } = this.#options;
-    const queues = new Map<string, adminProto.LostOffsets>();
-    for (const { name } of files) {
-      const extents = archive.holds(name, 'index') ? archive.extents(name) : null;
-      yield* eachInSteps(extents ?? [], EXTENTS_PER_STEP, (extent) => {
-        const { topic, queueId } = extent;
-        const row = state.tables.topics.get(topic);
-        const queue = row?.epoch === extent.topicEpoch ? row.queues[queueId] : undefined;
-        const endOffset = extent.fromOffset + extent.count;
-        if (queue === undefined || endOffset <= queue.startOffset) return;
-        const fromOffset = Math.max(
-          (queues.get(queue.key) ?? extent).fromOffset,
-          queue.startOffset,
-        );
-        queues.set(queue.key, { topic, queueId, fromOffset, endOffset });
-      });
-      yield;
+  /** Leaves out the files that the broker repairs by itself. */
+  async #lossesOf(files: readonly ArchiveFileInfo[]): Promise<Map<ArchiveFileInfo, FileLoss>> {
+    const { repair } = this.#options.archive;
+    const losses = new Map<ArchiveFileInfo, FileLoss>();
+    let readBytes = 0;
+    for (const file of files) {
+      const damage = await repair.findDamage(file, await this.#copiesOf(file));
+      const loss = await lossOf(this.#options, file, damage);
+      if (loss === null) continue;
+      losses.set(file, loss);
+      readBytes += damage.reduce((rest, { sizeBytes }) => rest - sizeBytes, file.data.sizeBytes);
+      if (losses.size === FILES_MAX || readBytes >= READ_BYTES_MAX) break;
     }
-    return [...queues.values()];
+    return losses;
   }
+
+  /** A read fails if any source does, because an outage must not add to the loss. */
+  async #copiesOf(file: ArchiveFileInfo): Promise<ReadCopy[]> {
+    const requireAll = (): void => {
+      if (copies.silence === '') return;
+      throw refusal(
+        `a source that may have blocks of archive file ${file.name} cannot be read (${copies.silence}): make it available, and run the command again`,
+      );
+    };
+    const copies = new PartCopies(this.#options, file, false, (read) => read().finally(requireAll));
+    requireAll();
+    return copies.of('data');
+  }
+}
+
+/** Joins the adjacent ranges of each queue, which must be in offset order. */
+function joined(ranges: readonly adminProto.LostOffsets[]): adminProto.LostOffsets[] {
+  const queues = new Map<string, adminProto.LostOffsets[]>();
+  for (const range of ranges) {
+    const key = `${range.topic}/${range.queueId}`;
+    const list = queues.get(key) ?? [];
+    const { fromOffset } = list.at(-1)?.endOffset === range.fromOffset ? list.pop()! : range;
+    list.push({ ...range, fromOffset });
+    queues.set(key, list);
+  }
+  return [...queues.values()].flat();
 }

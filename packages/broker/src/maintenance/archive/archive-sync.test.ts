@@ -2,6 +2,8 @@ import { expect, test } from '@jest/globals';
 import { crc32, defaultsOf, silentLogger } from '@raftmq/base';
 import {
   type InstallGuard,
+  MissingBlock,
+  type ReadCopy,
   type ArchiveFileInfo,
   type ArchivePart,
   type PositionRange,
@@ -26,6 +28,11 @@ function fileOf(
   return { name, fromPosition, endPosition, location, ...rest };
 }
 
+async function hasBlock(copies: readonly ReadCopy[]): Promise<boolean> {
+  for (const read of copies) if ((await read(0, CONTENT.length)).length > 0) return true;
+  return false;
+}
+
 class FakeArchive {
   /** By `NAME.PART`, in the order of arrival. */
   readonly parts = new Map<string, ArchiveFileInfo>();
@@ -46,6 +53,19 @@ class FakeArchive {
     this.content.subarray(at, at + size);
   sourcesOf = () => this.local().map(({ info }) => info);
 
+  /** A file has one block. */
+  repair = {
+    localCopies: async () => [],
+    assemble: async (file: ArchiveFileInfo, part: ArchivePart, copies: readonly ReadCopy[]) => {
+      if (!(await hasBlock(copies))) throw new MissingBlock(0);
+      this.#store(file, part);
+    },
+    findDamage: async (_: unknown, copies: readonly ReadCopy[], within: readonly unknown[]) =>
+      within.length === 0 || (await hasBlock(copies)) ? [] : [{ at: 0, sizeBytes: CONTENT.length }],
+    lostRecords: async () => ({ runs: [], isComplete: this.hasOtherSources }),
+  };
+  hasOtherSources = false;
+
   get version() {
     return [...this.parts.keys(), '', ...this.damaged].join();
   }
@@ -56,7 +76,13 @@ class FakeArchive {
   }
 
   async receive(file: ArchiveFileInfo, part: ArchivePart, chunks: AsyncIterable<Buffer>) {
-    for await (const _ of chunks);
+    let sizeBytes = 0;
+    for await (const chunk of chunks) sizeBytes += chunk.length;
+    if (sizeBytes < CONTENT.length) throw new Error('wrong size');
+    this.#store(file, part);
+  }
+
+  #store(file: ArchiveFileInfo, part: ArchivePart) {
     this.damaged.delete(file.name);
     this.parts.set(`${file.name}.${part}`, file);
   }
@@ -95,6 +121,7 @@ function start() {
     saves: true,
     sources: [2],
     inUse: '',
+    repaired: '',
     leaderId: 0,
     fatal: 0,
     isPromoted: false,
@@ -136,7 +163,7 @@ function start() {
     },
     peers: {
       read: async (id: number, { at }: PartRequest) =>
-        world.sources.includes(id) ? CONTENT.subarray(at) : null,
+        world.sources.includes(id) ? CONTENT.subarray(at) : gaps.has(id) ? Buffer.alloc(0) : null,
       gaps: async (id: number, filesOnly = false) => (filesOnly ? fileGaps : gaps).get(id) ?? null,
       files: async () => {
         const endPosition = others.files.at(-1)!.endPosition;
@@ -146,6 +173,7 @@ function start() {
     },
     isInUse: (name: string) => name === world.inUse,
     verifyObject: () => world.verifyObject(),
+    repairFile: async (name: string) => void (world.repaired = name),
     onFatal: () => world.fatal++,
   };
   const sync = new ArchiveSync(options as unknown as ArchiveSyncOptions);
@@ -387,6 +415,19 @@ test('a leader that lacks a file finds the replica with the only copy', async ()
   expect(await refusal).toMatch('has the only intact copy');
 });
 
+test('a leader replaces a file whose missing blocks cost nothing, once every source has responded', async () => {
+  const { archive, log, world, gaps, list, after, codes } = start();
+  const file = fileOf('a', 0, 100);
+  [log.firstPosition, world.sources, archive.hasOtherSources] = [100, [], true];
+  list(file);
+  gaps.set(1, [file]);
+  await after(6_000);
+  expect(world.repaired).toBe('');
+  gaps.set(2, [file]);
+  await after(6_000);
+  expect([world.repaired, await codes()]).toEqual(['a', 'archive-missing']);
+});
+
 test.each([
   [1_000, [1, '']],
   [6_000, [expect.stringMatching('cannot read 1'), expect.stringMatching('only intact copy')]],
@@ -407,8 +448,20 @@ test.each([0, 1])('a replica verifies the part that it serves (%d damaged)', asy
   const { archive, sync, list } = start();
   list(archive.add(fileOf('a', 0, 100)));
   archive.content = Buffer.from(CONTENT).fill(count, 0, 1);
-  for (const at of [0, 600]) await sync.serve({ name: 'a', part: 'data', at, bytesMax: 600 });
+  for (const at of [0, 600])
+    await sync.serve({ name: 'a', part: 'data', at, bytesMax: 600, copy: 0 });
   expect(archive.damaged.size).toBe(count);
+});
+
+test('a replica verifies its part when another one has found no use for it', async () => {
+  const { archive, sync, list } = start();
+  list(archive.add(fileOf('a', 0, 100)));
+  archive.content = Buffer.from(CONTENT).fill(1, 700, 701);
+  const request = { name: 'a', part: 'data', at: 600, bytesMax: 200 } as const;
+  await sync.serve({ ...request, copy: 0 });
+  expect(archive.damaged.size).toBe(0);
+  await sync.serve({ ...request, copy: 1 });
+  expect(archive.damaged.size).toBe(1);
 });
 
 test('reports archiving that keeps failing or is overdue', async () => {

@@ -3,7 +3,7 @@
  * replication, rebuild and repair, and the only code that shortens the log.
  *
  *   inventory.ts  what this replica lacks
- *   fetcher.ts    copies it from other replicas or the bucket
+ *   fetcher.ts    assembles it from other replicas, the bucket and local copies (part-copies.ts)
  *   cleaner.ts    deletes redundant segments and files, once a majority has the files (file-quorum.ts)
  *   segments.ts   closes the active segment, and tells which segments are still needed
  *   copies.ts     what the other replicas can read; the transfer of leadership
@@ -156,7 +156,7 @@ export class ArchiveSync {
     this.#cleaner.hold(key, data, durationMs);
   }
 
-  /** Reads for another replica; null unless the part is held intact. */
+  /** Reads for another replica; null if there is no such copy. */
   serve(request: PartRequest): Promise<Buffer | null> {
     return this.#server.read(request);
   }
@@ -206,6 +206,13 @@ export class ArchiveSync {
     this.#expected.cancel();
     await removeFilesAfterLog(this.#context);
     check(false);
+  }
+
+  /** Whether this leader has asked every source for a file, and none has some of its live records. */
+  isLost(file: ArchiveFileInfo): boolean {
+    return (
+      this.#fetcher.isLost(file) || this.#context.state.tables.archive.file(file.name) === undefined
+    );
   }
 
   progress(): ArchiveProgress {

@@ -1,10 +1,16 @@
 import { errorText, LogRateLimiter } from '@raftmq/base';
-import { type ArchiveFileInfo, type ArchivePart } from '@raftmq/broker-store';
-import { type NodeId } from '@raftmq/raft';
-import { isRemote, lacksPart, type LackedFile } from './inventory.js';
+import {
+  isInBucket,
+  MissingBlock,
+  type ArchiveFileInfo,
+  type ArchivePart,
+  type DataDamage,
+  type ReadCopy,
+} from '@raftmq/broker-store';
+import { lacksPart, type LackedFile } from './inventory.js';
+import { lossOf } from './lost-messages.js';
 import { type SyncContext } from './options.js';
-
-type Source = NodeId | 'bucket';
+import { PartCopies, type Supervise } from './part-copies.js';
 
 interface Fetch {
   readonly file: ArchiveFileInfo;
@@ -20,14 +26,25 @@ interface FetchQueue {
   running: Promise<void> | null;
 }
 
-interface Failure {
+interface Problem {
   readonly reason: string;
+  /** The ranges of the data part that no source provided. */
+  readonly damage?: readonly DataDamage[];
+  /** Whether every source has responded, and live records are in none of them. */
+  readonly isLost?: boolean;
+  /** How much was read, if every source has responded. */
+  readonly readBytes?: number;
+}
+
+interface Failure extends Problem {
   readonly delayMs: number;
   readonly retryAtMs: number;
 }
 
 /** Keeps a replica from asking for thousands of unavailable files in a tight loop. */
 const FAILURE_PAUSE_MS = 50;
+/** Each attempt reads the damaged ranges at every source, so a large one is repeated less often. */
+const RETRY_BYTES_PER_MS = 1024;
 const LOG_INTERVAL_MS = 30_000;
 /**
  * The shares of the space above `diskRefusePercent` that a fetch leaves free. A file that replaces
@@ -37,7 +54,8 @@ const [REBUILD_RESERVE, REPLACEMENT_RESERVE] = [0.8, 0.05];
 const REPLACEMENT_RESERVE_MAX_BYTES = 256 * 1024 * 1024;
 
 /**
- * Copies parts from other replicas or the bucket. Files that replace local or damaged data have their
+ * Gets the parts that this replica lacks. It assembles a data part from whichever source has each block
+ * intact, and rebuilds an index part that none has. Files that replace local or damaged data have their
  * own queue without a rate limit, so that a rebuild never makes the log grow.
  */
 export class Fetcher {
@@ -91,6 +109,11 @@ export class Fetcher {
     return this.#failures.get(file)?.reason ?? '';
   }
 
+  /** Whether the last fetch of a file found that no source has some of its live records. */
+  isLost(file: ArchiveFileInfo): boolean {
+    return this.#failures.get(file)?.isLost === true;
+  }
+
   async close(): Promise<void> {
     this.#isClosed = true;
     for (const interrupt of this.#interrupts) interrupt();
@@ -114,13 +137,13 @@ export class Fetcher {
       const isDue = (this.#failures.get(file)?.retryAtMs ?? -Infinity) <= clock.monotonicMs();
       if (!isDue || !this.#isWanted(next) || this.isFetching(file.name)) continue;
       queue.current = next;
-      const reason = await this.#fetch(next, queue.isRebuild);
+      const problem = await this.#fetch(next, queue.isRebuild);
       queue.current = null;
-      if (reason === null) {
+      if (problem === null) {
         this.#failures.delete(file);
         if (!queue.isRebuild) this.#onFetched();
       } else if (this.#isWanted(next)) {
-        this.#noteFailure(next, reason);
+        this.#noteFailure(next, problem);
         await this.#pause(FAILURE_PAUSE_MS);
       }
     }
@@ -134,37 +157,79 @@ export class Fetcher {
   }
 
   /** @returns why it failed, or null */
-  async #fetch(fetch: Fetch, isRebuild: boolean): Promise<string | null> {
+  async #fetch(fetch: Fetch, isRebuild: boolean): Promise<Problem | null> {
     const { archive, disk, logger, onRepaired } = this.#context;
     const { file, part } = fetch;
-    const reasons: string[] = [];
     const wasDamaged = archive.isDamaged(file.name);
-    for (const source of this.#sources(file, isRebuild)) {
-      await disk.check();
-      if (!this.#hasSpace(file[part].sizeBytes, isRebuild))
-        return `the disk has no space for ${file[part].sizeBytes} more bytes`;
-      try {
-        await archive.receive(file, part, this.#chunks(fetch, source, isRebuild));
-      } catch (error) {
-        reasons.push(`${source === 'bucket' ? source : `replica ${source}`}: ${errorText(error)}`);
-        continue;
-      }
-      if (wasDamaged) {
-        logger.warn({ file: file.name, part, source }, 'damaged archive file repaired');
-        onRepaired?.();
-      }
-      return null;
+    await disk.check();
+    if (!this.#hasSpace(file[part].sizeBytes, isRebuild))
+      return { reason: `the disk has no space for ${file[part].sizeBytes} more bytes` };
+    // The leader has new files first. A rebuild spares it.
+    const copies = new PartCopies(this.#context, file, isRebuild, (read, request) =>
+      this.#read(fetch, isRebuild, read, request),
+    );
+    try {
+      const isCopied = part === 'index' && (await this.#copyIndex(file, copies));
+      const damage = isCopied ? [] : await this.#assemble(fetch, await copies.of('data'));
+      if (damage.length > 0) return await this.#explain(file, damage, copies);
+    } catch (error) {
+      return { reason: errorText(error) };
     }
-    return reasons.join('; ') || 'no other replica is connected';
+    if (wasDamaged) {
+      logger.warn({ file: file.name, part }, 'damaged archive file repaired');
+      onRepaired?.();
+    }
+    return null;
   }
 
-  /** The leader has new files first. A rebuild spares it. */
-  #sources(file: ArchiveFileInfo, isRebuild: boolean): Source[] {
-    const { driver, archive } = this.#context;
-    const { peersConnected, leaderId } = driver.status();
-    const rank = (id: NodeId): number => Number((id === leaderId) === isRebuild);
-    const peers = [...peersConnected].sort((a, b) => rank(a) - rank(b));
-    return isRemote(archive, file) ? [...peers, 'bucket'] : peers;
+  /** @returns whether a source had an intact copy */
+  async #copyIndex(file: ArchiveFileInfo, copies: PartCopies): Promise<boolean> {
+    const { archive, limits } = this.#context;
+    for (const read of await copies.of('index')) {
+      const chunks = chunksOf(read, file.index.sizeBytes, limits.chunkBytes);
+      if (
+        await archive.receive(file, 'index', chunks).then(
+          () => true,
+          () => false,
+        )
+      )
+        return true;
+    }
+    return false;
+  }
+
+  /** @returns the ranges that no copy has; none if the part was stored */
+  async #assemble({ file, part }: Fetch, copies: readonly ReadCopy[]): Promise<DataDamage[]> {
+    const { repair } = this.#context.archive;
+    const known = await repair.findDamage(file, copies, this.#failures.get(file)?.damage ?? []);
+    if (known.length > 0) return known;
+    try {
+      await repair.assemble(file, part, copies);
+      return [];
+    } catch (error) {
+      if (!(error instanceof MissingBlock)) throw error;
+      const rest = { at: error.at, sizeBytes: file.data.sizeBytes - error.at };
+      const damage = await repair.findDamage(file, copies, [rest]);
+      if (damage.length === 0) throw error;
+      return damage;
+    }
+  }
+
+  /** If the damage costs no live record, the leader also replaces the file. */
+  async #explain(
+    file: ArchiveFileInfo,
+    damage: DataDamage[],
+    copies: PartCopies,
+  ): Promise<Problem> {
+    const { archive, driver, repairFile } = this.#context;
+    const reason = `no intact copy of the block at offset ${damage[0]!.at}`;
+    if (copies.silence !== '') return { reason: `${reason}; ${copies.silence}`, damage };
+    if (isInBucket(file)) archive.onRemoteDamage?.(file);
+    const problem = { reason, damage, readBytes: copies.readBytes };
+    if (!driver.status().writable) return problem;
+    if ((await lossOf(this.#context, file, damage)) !== null) return { ...problem, isLost: true };
+    await this.#unlessClosed(repairFile(file.name, await copies.of('data')));
+    return problem;
   }
 
   #hasSpace(sizeBytes: number, isRebuild: boolean): boolean {
@@ -176,35 +241,34 @@ export class Fetcher {
     return disk.totalBytes === 0 || disk.freeBytes - sizeBytes >= reserveBytes;
   }
 
-  async *#chunks(fetch: Fetch, source: Source, isRebuild: boolean): AsyncIterable<Buffer> {
-    const { archive, peers, settings, limits, clock } = this.#context;
-    const { file, part } = fetch;
-    for (let at = 0; at < file[part].sizeBytes;) {
-      if (!this.#isWanted(fetch)) throw new Error('the file is no longer needed');
-      const bytesMax = Math.min(limits.chunkBytes, file[part].sizeBytes - at);
-      // The log and the other queue use the same disk.
-      if (!this.#hasSpace(bytesMax, isRebuild)) throw new Error('the local disk is full');
-      const startedAtMs = clock.monotonicMs();
-      const chunk = await this.#unlessClosed(
-        source === 'bucket'
-          ? archive.readRemote!(file, part, at, bytesMax)
-          : peers.read(source, { name: file.name, part, at, bytesMax }),
-      );
-      if (chunk === null || chunk.length === 0) throw new Error('no intact copy, or no response');
-      at += chunk.length;
-      this.fetchedBytes += chunk.length;
-      yield chunk;
-      const dueAtMs = startedAtMs + (1000 * chunk.length) / settings.archiveFetchBytesPerSecond;
-      if (isRebuild) await this.#pause(dueAtMs - clock.monotonicMs());
-    }
+  async #read(
+    fetch: Fetch,
+    isRebuild: boolean,
+    read: () => Promise<Buffer>,
+    { sizeBytes, isRemote }: Parameters<Supervise>[1],
+  ): Promise<Buffer> {
+    const { settings, clock } = this.#context;
+    // The log and the other queue use the same disk.
+    if (!this.#hasSpace(sizeBytes, isRebuild)) throw new Error('the local disk is full');
+    const startedAtMs = clock.monotonicMs();
+    const chunk = this.#isWanted(fetch) ? await this.#unlessClosed(read()) : null;
+    if (chunk === null) throw new Error('the file is no longer needed');
+    if (!isRemote) return chunk;
+    this.fetchedBytes += chunk.length;
+    const dueAtMs = startedAtMs + (1000 * chunk.length) / settings.archiveFetchBytesPerSecond;
+    if (isRebuild) await this.#pause(dueAtMs - clock.monotonicMs());
+    return chunk;
   }
 
-  #noteFailure({ file, part }: Fetch, reason: string): void {
+  #noteFailure({ file, part }: Fetch, problem: Problem): void {
+    const { reason, damage = [], readBytes = 0 } = problem;
     const { clock, limits, logger } = this.#context;
     const nowMs = clock.monotonicMs();
     const last = this.#failures.get(file);
     const delayMs = Math.min(limits.retryMaxMs, 2 * (last?.delayMs ?? FAILURE_PAUSE_MS));
-    this.#failures.set(file, { reason, delayMs, retryAtMs: nowMs + delayMs });
+    const damagedBytes = damage.reduce((total, one) => total + one.sizeBytes, 0);
+    const readMs = Math.min(damagedBytes, readBytes) / RETRY_BYTES_PER_MS;
+    this.#failures.set(file, { ...problem, delayMs, retryAtMs: nowMs + Math.max(delayMs, readMs) });
     this.failedFetches++;
     // A follower that catches up asks for files that the leader has replaced already.
     if (delayMs === limits.retryMaxMs && this.#logLimiter.pass(nowMs) !== null)
@@ -226,5 +290,18 @@ export class Fetcher {
       this.#interrupts.add(interrupt);
       work.finally(() => this.#interrupts.delete(interrupt)).then(resolve, reject);
     });
+  }
+}
+
+async function* chunksOf(
+  read: ReadCopy,
+  sizeBytes: number,
+  chunkBytes: number,
+): AsyncIterable<Buffer> {
+  for (let at = 0; at < sizeBytes;) {
+    const chunk = await read(at, Math.min(chunkBytes, sizeBytes - at));
+    if (chunk.length === 0) return;
+    at += chunk.length;
+    yield chunk;
   }
 }

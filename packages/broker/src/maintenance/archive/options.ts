@@ -5,6 +5,8 @@ import {
   type InstallInbox,
   type SupersededFiles,
   type ArchivePart,
+  type ArchiveStore,
+  type ReadCopy,
   type CommitLog,
   type PositionRange,
 } from '@raftmq/broker-store';
@@ -20,6 +22,8 @@ export interface PartRequest {
   readonly part: ArchivePart;
   readonly at: number;
   readonly bytesMax: number;
+  /** Selects one of `PartRepair.localCopies`. */
+  readonly copy: number;
 }
 
 /** The end of a catalog. */
@@ -34,7 +38,7 @@ export interface FileListing {
 
 /** Calls to the other replicas. They resolve with null if the replica does not respond in time. */
 export interface ArchivePeers {
-  /** Calls `ArchiveSync.serve`. The result is empty if the replica has no intact copy. */
+  /** Calls `ArchiveSync.serve`. The result is empty if the replica has no such copy, or at its end. */
   read(nodeId: NodeId, request: PartRequest): Promise<Buffer | null>;
   /** Calls `ArchiveSync.gaps`. */
   gaps(nodeId: NodeId, filesOnly?: boolean): Promise<readonly PositionRange[] | null>;
@@ -57,7 +61,7 @@ export const SYNC_LIMITS = {
 };
 
 export interface ArchiveSyncOptions {
-  readonly archive: ArchiveFiles;
+  readonly archive: ArchiveFiles & Pick<ArchiveStore, 'repair'>;
   readonly log: Pick<
     CommitLog,
     | 'firstIndex'
@@ -65,6 +69,7 @@ export interface ArchiveSyncOptions {
     | 'firstPosition'
     | 'endPosition'
     | 'termAt'
+    | 'entryAt'
     | 'damage'
     | 'segmentsIn'
     | 'roll'
@@ -89,6 +94,8 @@ export interface ArchiveSyncOptions {
   readonly isInUse: (name: string) => boolean;
   /** Downloads the data object of a file, and tells whether it has the right checksum. Never rejects. */
   readonly verifyObject: (file: ArchiveFileInfo) => Promise<boolean>;
+  /** Calls `Archiver.repair`. */
+  readonly repairFile: (name: string, copies: readonly ReadCopy[]) => Promise<void>;
   /** Called when a damaged file was replaced. */
   readonly onRepaired?: () => void;
   /** Closes the data directory, and opens it again. */

@@ -4,8 +4,8 @@ import { type PartRequest, type SyncContext } from './options.js';
 const CHECKSUMS_MAX = 256;
 
 /**
- * Reads parts for other replicas. It verifies a part that is read from its start to its end: otherwise
- * they would reject a damaged copy until the next scrub, while this replica counts it as intact.
+ * Reads parts for other replicas, also damaged ones, whose intact blocks they can use. It verifies a part
+ * that is read from its start to its end, so that this replica need not wait for the scrub to repair it.
  */
 export class PartServer {
   readonly #context: SyncContext;
@@ -16,10 +16,30 @@ export class PartServer {
     this.#context = context;
   }
 
-  async read({ name, part, at, bytesMax }: PartRequest): Promise<Buffer | null> {
-    const { archive, state, limits } = this.#context;
-    if (at < 0 || bytesMax <= 0 || !archive.holds(name, part)) return null;
-    const sizeBytes = Math.min(bytesMax, limits.chunkBytes);
+  /** @returns null if there is no such copy */
+  async read(request: PartRequest): Promise<Buffer | null> {
+    const { archive, limits } = this.#context;
+    const { name, part, at, copy } = request;
+    const sizeBytes = Math.min(request.bytesMax, limits.chunkBytes);
+    if (at < 0 || sizeBytes <= 0) return null;
+    // A replica asks for the second copy only if it found the first one damaged.
+    if (copy === 1) await this.#verify(request);
+    const held =
+      copy === 0 && archive.holds(name, part) ? await this.#readHeld(request, sizeBytes) : null;
+    return held ?? (await archive.repair.localCopies(name, part))[copy]?.(at, sizeBytes) ?? null;
+  }
+
+  async #verify(request: PartRequest): Promise<void> {
+    const { archive, limits } = this.#context;
+    for (let at = 0; archive.holds(request.name, request.part);) {
+      const bytes = await this.#readHeld({ ...request, at }, limits.chunkBytes);
+      if (bytes?.length !== limits.chunkBytes) return;
+      at += bytes.length;
+    }
+  }
+
+  async #readHeld({ name, part, at }: PartRequest, sizeBytes: number): Promise<Buffer | null> {
+    const { archive, state } = this.#context;
     // The store records the damage that makes a read fail.
     const bytes = await archive.readPart(name, part, at, sizeBytes).catch(() => null);
     const expected = state.tables.archive.file(name)?.[part];
@@ -32,7 +52,6 @@ export class PartServer {
         this.#checksums.delete(this.#checksums.keys().next().value!);
     } else if (checksum !== expected.checksum) {
       archive.markDamaged(name, part, 'it has a wrong size or checksum');
-      return null;
     }
     return bytes;
   }

@@ -85,7 +85,7 @@ export class ReplicaArchive implements OpenedArchive {
       ...parts.context,
       directory: `${parts.context.directory}/archive`,
       catalog: () => parts.state.tables.archive.catalog,
-      limits: site.setup.store,
+      limits: { ...site.setup.store, pageRows: site.setup.write.pageRows },
     });
     const supersededFiles = await SupersededFiles.open(parts.context.disk, parts.context.directory);
     return new ReplicaArchive(site, node, { ...parts, supersededFiles }, store);
@@ -280,6 +280,7 @@ export class ReplicaArchive implements OpenedArchive {
       disk,
       isInUse: (name) => this.archiver.isInUse(name),
       verifyObject: this.health.verifyData,
+      repairFile: (name, copies) => this.archiver.repair(name, copies),
       reopen: () => this.#parts.context.restart('stop'),
       limits: setup.sync,
     } satisfies Partial<ArchiveSyncOptions>;

@@ -3,7 +3,7 @@ import {
   FileConsumeQueueStore,
   KvStateStore,
   ReadFailure,
-  type ArchiveFiles,
+  type ArchiveStore,
   type CommitLog,
   type JournalLimits,
   type LocalSnapshot,
@@ -91,7 +91,7 @@ export interface ArchiveParts extends Pick<
 
 /** The archive of a process, with its loops. */
 export interface OpenedArchive {
-  readonly store: ArchiveFiles;
+  readonly store: ArchiveStore;
   /** Null if only purges trim. */
   readonly retention: { readonly inputs: RetentionInputs } | null;
   /** Called after the driver is created. */

@@ -1,0 +1,155 @@
+import { posix } from 'node:path';
+import { MqError, Slicer, type Clock, type Disk } from '@raftmq/base';
+import { readOrZeros } from '../commitlog/media-errors.js';
+import { supersededDirectories } from '../superseded.js';
+import { encodeDataHeader, fileIdOf, type DataBlock } from './data-format.js';
+import { combineCopies, type DataDamage, type ReadCopy } from './data-reader.js';
+import { isPartName, type LocalFiles } from './local-files.js';
+import { lostRecords, type LostRecords } from './lost-records.js';
+import { openIfReadable, partPath, PartWriter, TEMPORARY_SUFFIX } from './part.js';
+import { type ArchiveFileInfo, type ArchivePart } from './ports.js';
+import { writeIndexOf } from './rebuild-index.js';
+
+interface PartRepairOptions {
+  readonly disk: Disk;
+  readonly directory: string;
+  readonly clock: Clock;
+}
+
+/** No copy of a data part has the block at this offset intact. */
+export class MissingBlock extends MqError {
+  readonly at: number;
+
+  constructor(at: number) {
+    super('ARCHIVE_UNAVAILABLE', `no intact copy of the block at offset ${at}`);
+    this.at = at;
+  }
+}
+
+/** Makes the parts of a file from copies of its data part, each of which may be damaged or short. */
+export class PartRepair {
+  readonly #options: PartRepairOptions;
+  readonly #local: LocalFiles;
+  readonly #pageRows: number;
+  #remainsCount = 0;
+
+  constructor(options: PartRepairOptions, local: LocalFiles, pageRows: number) {
+    this.#options = options;
+    this.#local = local;
+    this.#pageRows = pageRows;
+  }
+
+  /**
+   * The copies of a part in the data directory, whether intact or not: the one in the archive, and those
+   * that were set aside. They return zeros for the pages that the disk cannot read.
+   */
+  async localCopies(name: string, part: ArchivePart): Promise<ReadCopy[]> {
+    const { disk, directory } = this.#options;
+    if (!isPartName(name, part)) return [];
+    const superseded = await supersededDirectories(disk, posix.dirname(directory));
+    const copies: ReadCopy[] = [];
+    for (const one of [
+      directory,
+      `${directory}.damaged`,
+      ...superseded.map((kept) => `${kept}/archive`),
+    ]) {
+      const path = partPath(one, name, part);
+      if (await disk.exists(path)) copies.push(copyAt(disk, path));
+    }
+    return copies;
+  }
+
+  /**
+   * Assembles the data part from the first intact copy of each block, or rebuilds the index part from
+   * those blocks. Like `ArchiveFiles.receive`, it stores only a part with the checksum of the catalog.
+   * @throws MissingBlock; the errors of the copies and of the disk
+   */
+  assemble(file: ArchiveFileInfo, part: ArchivePart, copies: readonly ReadCopy[]): Promise<void> {
+    const options = { pageRows: this.#pageRows, slicer: new Slicer(this.#options.clock) };
+    return this.#local.store(file, part, async (writer) => {
+      if (part === 'index')
+        return writeIndexOf(file, this.#allBlocks(file, copies), writer, options);
+      writer.append(headerOf(file));
+      for await (const { stored } of this.#allBlocks(file, copies)) {
+        writer.append(stored);
+        if (writer.isFull) await writer.flush();
+      }
+    });
+  }
+
+  /**
+   * The ranges of a data part that no copy has intact.
+   * @param within an earlier result, to read only those ranges
+   */
+  async findDamage(
+    file: ArchiveFileInfo,
+    copies: readonly ReadCopy[],
+    within: readonly Pick<DataDamage, 'at' | 'sizeBytes'>[] = [
+      { at: 0, sizeBytes: file.data.sizeBytes },
+    ],
+  ): Promise<DataDamage[]> {
+    const damage: DataDamage[] = [];
+    for (const range of within)
+      for await (const piece of combineCopies(file, copies, range))
+        if (piece.kind === 'damage') damage.push(piece);
+    return damage;
+  }
+
+  /** The records in the damaged ranges that are neither in another local file nor in the log. */
+  lostRecords(
+    file: ArchiveFileInfo,
+    damage: readonly DataDamage[],
+    isInLog: (position: number) => Promise<boolean>,
+  ): Promise<LostRecords> {
+    return lostRecords(this.#local, file, damage, {
+      isInLog,
+      slicer: new Slicer(this.#options.clock),
+    });
+  }
+
+  /** Calls `use` with the path of a temporary data part that has every block that any copy has intact. */
+  async withRemains<T>(
+    file: ArchiveFileInfo,
+    copies: readonly ReadCopy[],
+    use: (path: string) => Promise<T>,
+  ): Promise<T> {
+    const { disk, directory } = this.#options;
+    const path = `${directory}/${file.name}.remains-${++this.#remainsCount}`;
+    const writer = new PartWriter(disk, path);
+    try {
+      await disk.makeDirectory(directory);
+      writer.append(headerOf(file));
+      for await (const piece of combineCopies(file, copies)) {
+        if (piece.kind === 'damage') continue;
+        // A block is valid only at its offset.
+        writer.append(Buffer.concat([Buffer.alloc(piece.at - writer.sizeBytes), piece.stored]));
+        if (writer.isFull) await writer.flush();
+      }
+      await writer.finish();
+      return await use(path + TEMPORARY_SUFFIX);
+    } finally {
+      await writer.discard();
+    }
+  }
+
+  async *#allBlocks(file: ArchiveFileInfo, copies: readonly ReadCopy[]): AsyncIterable<DataBlock> {
+    for await (const piece of combineCopies(file, copies)) {
+      if (piece.kind === 'damage') throw new MissingBlock(piece.at);
+      yield piece;
+    }
+  }
+}
+
+function headerOf(file: ArchiveFileInfo): Buffer {
+  return encodeDataHeader({ ...file, fileId: fileIdOf(file.name), sizeBytes: file.data.sizeBytes });
+}
+
+/** Reads a file that may be missing or have media errors. */
+function copyAt(disk: Disk, path: string): ReadCopy {
+  return async (at, sizeBytes) => {
+    const file = await openIfReadable(disk, path);
+    return file === null
+      ? Buffer.alloc(0)
+      : readOrZeros(file, at, sizeBytes).finally(() => file.close());
+  };
+}
