@@ -42,7 +42,7 @@ test('archived messages survive a rebuild, damage and a failover, until no copy 
   const [leader, rebuilt] = [await cluster.leader(), await cluster.follower()];
   await rebuilt.kill();
   rmSync(rebuilt.dataDir, { recursive: true });
-  await (await rebuilt.start()).ready();
+  await rebuilt.start();
   await prints(cluster, 'doctor', /has yet to fetch \d+ archive file/);
   await prints(cluster, `raft may-stop broker-a ${leader.id}`, /^3 .*is rebuilding its data/);
   await prints(cluster, `raft transfer broker-a --to ${rebuilt.id}`, /cannot read \d+ of the/);

@@ -468,6 +468,10 @@ export const sourceMutations = {
     'files.length === 0',
     'true',
   ]),
+  'installed-before-fetch': inArchive(
+    'a snapshot replaces the log before the replica has the files for it',
+    ['broker/src/maintenance/archive/archive-sync.ts', 'options.inbox.guard = this.#expected;', ''],
+  ),
   'catalog-not-saved': inArchive('data is deleted before the catalog is in a durable checkpoint', [
     CLEANER,
     'await this.#isDurable(state.appliedIndex)',

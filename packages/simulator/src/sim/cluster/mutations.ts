@@ -224,6 +224,7 @@ export const mutationSeeds: Readonly<Record<Mutation, number>> = {
   'trim-ignores-reset': 0,
   'own-limits-only': 0,
   'deleted-before-majority': 0,
+  'installed-before-fetch': 1,
   'catalog-not-saved': 1,
   'deleted-before-snapshot': 1,
   'undecided-file-deleted': 0,
