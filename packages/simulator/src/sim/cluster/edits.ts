@@ -512,6 +512,16 @@ export const sourceMutations = {
     '!(await stored.next()).done',
     'false',
   ]),
+  'object-damage-forgotten': inArchive('a restart forgets that an object is damaged', [
+    'broker/src/state/tables/archive-table.ts',
+    'withDamage(file, damaged)',
+    'file',
+  ]),
+  'object-not-verified': inArchive('a replica deletes its copy without reading the object', [
+    CLEANER,
+    '(await verifyObject(file))',
+    'true',
+  ]),
   'location-reused': inArchive('a second upload of a file overwrites the first', [
     TIER,
     '${file.name}-${newId()}',

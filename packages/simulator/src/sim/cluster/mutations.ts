@@ -233,6 +233,8 @@ export const mutationSeeds: Readonly<Record<Mutation, number>> = {
   'jobs-do-not-shrink': 11,
   'archive-error-fatal': 0,
   'upload-unverified': 0,
+  'object-damage-forgotten': 0,
+  'object-not-verified': 0,
   'location-reused': 0,
   'abandoned-upload-kept': 0,
   'replacement-not-uploaded': 0,
