@@ -35,7 +35,8 @@ async function planFor(read: number, behind: number, changes: Changes): Promise<
       ...{ logBytes: storeBytes, blockedSegment: null, ...changes },
     }),
   );
-  const names = (all: readonly TopicUsage[]): string => all.map(({ topic }) => topic.config.name).join();
+  const names = (all: readonly TopicUsage[]): string =>
+    all.map(({ topic }) => topic.config.name).join();
   const oldest = (one: Oldest | null): string[] =>
     one === null ? [] : [`oldest ${one.sizeBytes / UNIT_BYTES} of ${names(one.topics)}`];
   return [
