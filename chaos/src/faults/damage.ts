@@ -21,7 +21,7 @@ import {
 import { commonEntries, lastEntry, placeOf, separateRanges, type Range } from './log-files.js';
 
 /** In the log of a broker that has found damage. */
-const DAMAGE_REPORT = /damage|corrupt|checksum|object.* missing/i;
+const DAMAGE_REPORT = /^\S+ (WARN|ERROR) .*(damaged|checksum)/m;
 /** A broker gives up a disk that keeps needing rebuilds, unless a minute passes without one. */
 const REBUILD_PAUSE_MS = 65_000;
 /** By cluster, when the last fault that causes rebuilds ended. */
