@@ -591,3 +591,14 @@ describe('RaftDriver: after a power loss', () => {
     expect(group.members[0]!.fatals).toHaveLength(1);
   });
 });
+
+describe('RaftDriver: promotion', () => {
+  it('counts a replica as incomplete while a snapshot has put its state ahead of its log', async () => {
+    const { driver, machine } = await new Group(1).startAndElect();
+    const refusals = [0, 1].map((ahead) => {
+      Object.assign(machine, { tablesIndex: driver.status().lastIndex + ahead });
+      return driver.promote(true);
+    });
+    expect(refusals).toEqual(['not-a-slave', 'incomplete']);
+  });
+});

@@ -348,7 +348,9 @@ export class RaftDriver {
   promote(dryRun = false): PromotionRefusal | null {
     const { stateMissing, appliedIndex } = this.#applier;
     const isInstalling = this.#installSnapshot?.isFinal === true;
-    if (!this.#takesPart() || stateMissing || isInstalling || appliedIndex > this.#log.lastIndex)
+    // After a snapshot install, the state reflects entries that the log has yet to receive.
+    const stateIndex = this.#options.stateMachine.tablesIndex ?? appliedIndex;
+    if (!this.#takesPart() || stateMissing || isInstalling || stateIndex > this.#log.lastIndex)
       return 'incomplete';
     const refusal = this.#core!.promotionRefusal;
     if (refusal !== null || dryRun) return refusal;
