@@ -2,6 +2,7 @@ import { errorText, MqError } from '@raftmq/base';
 import { isInBucket, type ArchiveFileInfo, type PositionRange } from '@raftmq/broker-store';
 import { type NodeId } from '@raftmq/raft';
 import { currentFollowers } from '../../cluster/peers/current-followers.js';
+import { firstEndingAfter } from '../../state/combined-log.js';
 import { shortfallOf } from './completeness.js';
 import { neededFiles, overlaps } from './inventory.js';
 import { type SyncContext } from './options.js';
@@ -50,8 +51,11 @@ export class ArchiveCopies {
     const all = await Promise.all(
       nodeIds.map(async (id) => (id === ownId ? this.gaps() : peers.gaps(id))),
     );
+    const from = Math.max(...all.map((gaps) => (gaps ? (gaps[0]?.fromPosition ?? Infinity) : 0)));
     return {
-      files: files.filter((file) => all.every((gaps) => gaps === null || overlaps(gaps, file))),
+      files: files
+        .slice(firstEndingAfter(files, from))
+        .filter((file) => all.every((gaps) => gaps === null || overlaps(gaps, file))),
       silent: nodeIds.filter((_, i) => all[i] === null),
     };
   }

@@ -6,6 +6,7 @@ import {
   type PositionRange,
 } from '@raftmq/broker-store';
 import { type NodeId } from '@raftmq/raft';
+import { firstEndingAfter } from '../../state/combined-log.js';
 import { overlaps } from './inventory.js';
 import { type SyncContext } from './options.js';
 
@@ -34,7 +35,9 @@ export class FileQuorum {
   /** @param range this replica has its files */
   async has(catalog: ArchiveCatalog, range: PositionRange): Promise<boolean> {
     const { clock, limits, logger } = this.#context;
-    const files = catalog.files.filter((file) => !isInBucket(file) && overlaps([range], file));
+    const files = catalog.files
+      .slice(firstEndingAfter(catalog.files, range.fromPosition))
+      .filter((file) => !isInBucket(file) && overlaps([range], file));
     if (files.length === 0 || (await this.#hasMajority(files))) {
       this.#waitsSinceMs = null;
       return true;
