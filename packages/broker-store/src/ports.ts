@@ -2,7 +2,10 @@ import { type Steps } from '@raftmq/base';
 import { type StoredView } from '@raftmq/protocol';
 import { type Entry, type LogStorage, type Membership } from '@raftmq/raft';
 
-/** An ordered key-value engine with atomic batches: RocksDB, or memory in the simulator. */
+/**
+ * An ordered key-value engine with atomic batches: RocksDB, or memory in the simulator. Keys that
+ * start with 0xff 0xff belong to the engine.
+ */
 export interface KvEngine {
   get(key: Buffer): Promise<Buffer | null>;
   /** Visits all pairs whose key starts with `prefix`, ascending. `visit` must not throw. */

@@ -1,6 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import {
   appendFileSync,
+  cpSync,
   mkdtempSync,
   readdirSync,
   readFileSync,
@@ -19,8 +20,9 @@ const KEY = Buffer.from('k');
 let path: string;
 afterEach(() => rmSync(path, { recursive: true }));
 
+/** The value fills a block of its own, which opening the engine does not read. */
 async function writeTable(engine: KvEngine): Promise<void> {
-  await engine.write({ puts: [{ key: KEY, value: randomBytes(1_000) }], deletes: [] });
+  await engine.write({ puts: [{ key: KEY, value: randomBytes(20_000) }], deletes: [] });
   await engine.flush();
 }
 
@@ -63,6 +65,27 @@ test.each(Object.keys(operations))(
     await second.close().catch(() => undefined);
     await expect(openRocksDb(path, { onReadFailure })).rejects.toMatchObject(named);
     expect(reported).toMatchObject([named]);
+  },
+);
+
+test.each([0, 1])(
+  'a MANIFEST that ends after %i of 2 tables is damage if later writes exist',
+  async (tables) => {
+    path = mkdtempSync(join(tmpdir(), 'raftmq-rocksdb-'));
+    const [live, killed] = [join(path, 'live'), join(path, 'killed')];
+    const engine = await openRocksDb(live);
+    const name = readdirSync(live).find((one) => one.startsWith('MANIFEST'))!;
+    const manifests = [];
+    for (let i = 0; i < 2; i++) {
+      manifests.push(readFileSync(join(live, name)));
+      await writeTable(engine);
+    }
+    await engine.write({ puts: [{ key: KEY, value: KEY }], deletes: [] });
+    cpSync(live, killed, { recursive: true });
+    await engine.close();
+    writeFileSync(join(killed, name), manifests[tables]!);
+    await expect(openRocksDb(killed)).rejects.toThrow('writes before batch 3 are missing');
+    await (await openRocksDb(live)).close();
   },
 );
 

@@ -14,7 +14,7 @@ import { readFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import type * as RocksDbNative from 'rocksdb-native';
 import { type RocksDb } from 'rocksdb-native';
-import { MqError, errorText, nodeDisk } from '@raftmq/base';
+import { MqError, errorText, nodeDisk, readInt64, writeInt64 } from '@raftmq/base';
 import { type KvBatch, type KvEngine, type KvPair, type KvSnapshot } from '../ports.js';
 import { isProcessError, ReadFailure, type OnReadFailure } from '../read-failure.js';
 import { limitInfoLog } from './info-log.js';
@@ -41,6 +41,13 @@ const DAMAGED =
  * Records corruption found at run time. Otherwise RocksDB would reopen and fail at the same block.
  */
 const MARKER_NAME = 'DAMAGED';
+/**
+ * RocksDB takes a damaged record length in its MANIFEST for the end of that file. It then opens
+ * without the later table files, but with the writes that followed them. To show such a gap, each
+ * batch replaces the key with the number of its predecessor by its own; the key of batch 0 stays.
+ */
+const BATCH_PREFIX = Buffer.from([0xff, 0xff]);
+const NO_VALUE = Buffer.alloc(1);
 /** The binding's messages for a read that a shutdown has overtaken. */
 const CLOSED = /session is closed|destroyed/i;
 
@@ -100,7 +107,20 @@ export async function openRocksDb(path: string, options: RocksDbOptions = {}): P
     if (DAMAGED.test(reason)) throw reported(reason);
     throw new MqError('DISK_FAILED', `RocksDB cannot open ${path}: ${reason}`, { cause: error });
   }
-  return new RocksDbEngine(db, path, onReadFailure, await limitInfoLog(path));
+  const engine = new RocksDbEngine(db, path, onReadFailure, await limitInfoLog(path));
+  try {
+    await engine.checkBatches();
+  } catch (error) {
+    await engine.close().catch(() => undefined);
+    throw error;
+  }
+  return engine;
+}
+
+function batchKey(number: number): Buffer {
+  const key = Buffer.concat([BATCH_PREFIX, Buffer.alloc(8)]);
+  writeInt64(key, number, BATCH_PREFIX.length);
+  return key;
 }
 
 /** Unwraps RocksDB's message; the binding's own message is only "Batch was not applied". */
@@ -114,6 +134,9 @@ class RocksDbEngine implements KvEngine {
   readonly #path: string;
   readonly #onReadFailure: OnReadFailure;
   readonly #onClose: (() => void) | undefined;
+  #lastBatch = 0;
+  /** Batches must reach RocksDB in the order of their numbers. */
+  #writing: Promise<unknown> = Promise.resolve();
 
   constructor(db: RocksDb, path: string, onReadFailure: OnReadFailure, onClose?: () => void) {
     this.#db = db;
@@ -122,13 +145,21 @@ class RocksDbEngine implements KvEngine {
     this.#onClose = onClose;
   }
 
+  /** Call before the first write. @throws ReadFailure if batches before the last one are missing */
+  async checkBatches(): Promise<void> {
+    const keys = await this.range(batchKey(0), batchKey(Number.MAX_SAFE_INTEGER), 3);
+    const numbers = keys.map(({ key }) => readInt64(key, BATCH_PREFIX.length));
+    if (numbers.length > 0 && (numbers.length !== 2 || numbers[0] !== 0))
+      throw this.#report(`writes before batch ${numbers.at(-1)} are missing`, true);
+    this.#lastBatch = numbers[1] ?? 0;
+  }
+
   get(key: Buffer): Promise<Buffer | null> {
     return this.#db.get(key).catch((error: unknown) => this.#readFailed(error));
   }
 
   async scan(prefix: Buffer, visit: (pair: KvPair) => void): Promise<void> {
-    const end = prefixEnd(prefix);
-    const bounds = end === null ? { gte: prefix } : { gte: prefix, lt: end };
+    const bounds = { gte: prefix, lt: prefixEnd(prefix) ?? BATCH_PREFIX };
     try {
       // Events, because `for await` costs several promises for each pair.
       await new Promise<void>((resolve, reject) => {
@@ -166,12 +197,22 @@ class RocksDbEngine implements KvEngine {
     return pairs;
   }
 
-  async write(batch: KvBatch): Promise<void> {
-    const writes = this.#db.write({ capacity: batch.puts.length + batch.deletes.length });
+  write(batch: KvBatch): Promise<void> {
+    const written = this.#writing.then(() => this.#write(batch));
+    this.#writing = written.catch(() => undefined);
+    return written;
+  }
+
+  async #write(batch: KvBatch): Promise<void> {
+    const writes = this.#db.write({ capacity: batch.puts.length + batch.deletes.length + 2 });
     try {
       for (const { key, value } of batch.puts) writes.tryPut(key, value);
       for (const key of batch.deletes) writes.tryDelete(key);
+      if (this.#lastBatch === 0) writes.tryPut(batchKey(0), NO_VALUE);
+      else writes.tryDelete(batchKey(this.#lastBatch));
+      writes.tryPut(batchKey(this.#lastBatch + 1), NO_VALUE);
       await writes.flush();
+      this.#lastBatch++;
     } catch (error) {
       this.#writeFailed(error);
     } finally {
