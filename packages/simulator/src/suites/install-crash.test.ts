@@ -20,8 +20,7 @@ const plan = { count: 100, payloadBytes: 2_000, term: 1 };
 /** One machine: its disk, and its saved state. */
 class Machine {
   readonly disk: MemoryDisk;
-  readonly kv = new MemoryKvEngine();
-  readonly state = new KvStateStore(this.kv);
+  state = new KvStateStore(new MemoryKvEngine());
   readonly #options: CommitLogOptions;
   log!: CommitLog;
   inbox!: InstallInbox;
@@ -50,6 +49,23 @@ class Machine {
     );
     await this.state.save(appliedIndex, { puts, deletes: new Set() }, NOTHING);
     await this.state.flush();
+  }
+
+  async writeSnapshot(): Promise<void> {
+    const reader = await new SavedStateSource(this.state, this.log, async () => undefined).open();
+    await this.inbox.local.write(reader!, async () => undefined);
+  }
+
+  async restartWithoutState(): Promise<void> {
+    await this.disk.crash(true);
+    this.state = new KvStateStore(new MemoryKvEngine());
+    await this.disk.drive(this.start());
+  }
+
+  async flipBit(path: string, at: number): Promise<void> {
+    const file = await this.disk.open(path, { create: false });
+    await file.write([Buffer.from([(await file.read(at, 1))[0]! ^ 1])], at);
+    await file.sync();
   }
 }
 
@@ -217,6 +233,7 @@ describe('a snapshot install', () => {
         replaced++;
         expect([appliedIndex, rows]).toEqual([95, 200]);
         expect(to.log.base).toEqual(from.log.base);
+        expect(to.inbox.local.index).toBe(95);
       }
     }
     expect(Math.min(kept, replaced)).toBeGreaterThan(10);
@@ -249,6 +266,95 @@ describe('a snapshot install', () => {
       await expect(to.inbox.write(sent.at(-1)!)).rejects.toMatchObject({ code: 'BAD_REQUEST' });
       await expect(to.inbox.finish()).rejects.toMatchObject({ code: 'BAD_REQUEST' });
     }
+  });
+});
+
+describe('the local snapshot', () => {
+  const SNAPSHOT = '/data/install/snapshot';
+
+  it('is the received one after an install, and replaces a state that is lost later', async () => {
+    const to = new Machine(2);
+    await to.disk.drive(to.start());
+    await transfer((await leader()).machine, to);
+    await to.disk.drive(to.start());
+    await to.restartWithoutState();
+    expect(await rowsOf(to)).toEqual([95, 200, 1]);
+  });
+
+  it('replaces an older state, and leaves a newer one', async () => {
+    const { machine } = await leader();
+    await machine.disk.drive(machine.writeSnapshot());
+    for (const [saved, expected] of [
+      [99, [99, 200, undefined]],
+      [90, [95, 200, 1]],
+    ] as const) {
+      await machine.save(saved, 1);
+      await machine.disk.drive(machine.start());
+      expect(await rowsOf(machine)).toEqual(expected);
+    }
+  });
+
+  it('is the old or the new one, wherever the power loss occurs', async () => {
+    const indexes = new Set<number>();
+    for (let steps = 0; steps < 30; steps++) {
+      const { machine } = await leader();
+      await machine.disk.drive(machine.writeSnapshot());
+      await machine.save(99, 200);
+      let isWritten = false;
+      void machine.writeSnapshot().then(() => (isWritten = true));
+      for (let i = 0; i < steps; i++) await oneStep(machine.disk);
+      const allowed = isWritten ? [99] : [95, 99];
+      await machine.restartWithoutState();
+      const [index, rows] = await rowsOf(machine);
+      expect([allowed.includes(index), rows]).toEqual([true, 200]);
+      expect(await machine.disk.list('/data/install')).toEqual(['snapshot']);
+      indexes.add(index);
+    }
+    expect([...indexes]).toEqual([95, 99]);
+  });
+
+  it.each([20, 400_000])('restores nothing with a flipped bit in byte %i', async (at) => {
+    const { machine } = await leader();
+    await machine.disk.drive(machine.writeSnapshot());
+    await machine.disk.drive(machine.flipBit(SNAPSHOT, at));
+    await machine.save(90, 1);
+    await machine.disk.drive(machine.start());
+    expect([await rowsOf(machine), machine.inbox.local.index]).toEqual([[90, 200, undefined], 0]);
+  });
+
+  it('is verified in slices, and reported when it is damaged', async () => {
+    const { machine } = await leader();
+    const { disk, inbox } = machine;
+    let losses = 0;
+    inbox.local.onLost = (): void => void losses++;
+    await disk.drive(machine.writeSnapshot());
+    await disk.drive(machine.flipBit(SNAPSHOT, 400_000));
+    const first = await disk.drive(inbox.local.verify('', 100_000));
+    expect([first.damaged, losses]).toEqual([0, 0]);
+    const second = await disk.drive(inbox.local.verify(first.next!, 100_000));
+    expect([second.damaged, second.next, losses, inbox.local.index]).toEqual([1, null, 1, 0]);
+  });
+
+  it('is not replaced by a file that reads back differently, or that does not fit', async () => {
+    const { machine } = await leader();
+    const { disk, inbox } = machine;
+    await disk.drive(machine.writeSnapshot());
+    await machine.save(99, 200);
+    const blocks = [Buffer.alloc(100)];
+    const garbage = { next: async () => blocks.pop() ?? null };
+    await expect(disk.drive(inbox.local.write(garbage, async () => undefined))).rejects.toThrow(
+      'does not contain what was written',
+    );
+    disk.freeBytes = 300_000;
+    await expect(disk.drive(machine.writeSnapshot())).rejects.toThrow(/needs 7\d{5} bytes/);
+    // The second attempt only measures the state.
+    disk.failNext = `write ${SNAPSHOT}.next`;
+    await expect(disk.drive(machine.writeSnapshot())).rejects.toMatchObject({ code: 'DISK_FULL' });
+    expect([await disk.list('/data/install'), inbox.local.index]).toEqual([['snapshot'], 95]);
+    disk.failNext = null;
+    disk.freeBytes = 800_000;
+    await disk.drive(machine.writeSnapshot());
+    expect(inbox.local.index).toBe(99);
   });
 });
 

@@ -246,6 +246,23 @@ test('confirms only the files that it has, and that its durable catalog lists', 
   expect(await starts()).toEqual([100, 200]);
 });
 
+test('keeps the log that a rebuild of the state would replay', async () => {
+  const { archive, snapshots, list, after } = start();
+  snapshots.covers = async (endPosition) => endPosition <= 250;
+  list(archive.add(fileOf('a', 0, 500)));
+  expect(await after()).toBe('200 a');
+});
+
+test('neither fetches nor deletes by a catalog that the replay of its log may change', async () => {
+  const { archive, state, list, after } = start();
+  state.appliedIndex = 600;
+  list(archive.add(fileOf('a', 0, 100)));
+  list(fileOf('merged since', 100, 200));
+  expect(await after()).toBe('0 a');
+  state.appliedIndex = 1_000;
+  expect(await after()).toBe('200 a merged since');
+});
+
 test('keeps what the next start and the slowest follower need', async () => {
   const { archive, world, status, stateSource, settings, list, after } = start();
   archive.add(fileOf('old', 0, 100));
