@@ -67,7 +67,7 @@ test('a replica that lost its disk gets a snapshot after archiving has shortened
   await expectIntact(messages);
 });
 
-test('a replica that lost its state keeps its log', async () => {
+test('a replica that lost its state and its local snapshot keeps its log', async () => {
   const leader = await cluster.leader();
   await outgrow(leader);
   const victim = await cluster.follower();
@@ -75,7 +75,7 @@ test('a replica that lost its state keeps its log', async () => {
   const messages = await send(cluster, TOPIC, 100, leader.grpc);
   const first = firstSegment(victim);
   await victim.whileDown(() => {
-    rmSync(join(victim.dataDir, 'state'), { recursive: true });
+    for (const name of ['state', 'install']) rmSync(join(victim.dataDir, name), { recursive: true });
   });
   await waitFor(() => existsSync(join(victim.dataDir, 'state')), 'it runs again');
   await expectIntact(messages);

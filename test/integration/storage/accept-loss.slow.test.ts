@@ -109,13 +109,15 @@ test.each(TOPOLOGIES)('in %s, consumers wait until a loss is accepted', async (_
   }
 });
 
-test('a single broker starts with lost entry headers, and later rebuilds its ConsumeQueues', async () => {
+test('a single broker starts with lost entry headers, and later rebuilds its ConsumeQueues and its state', async () => {
   const cluster = await filledCluster({ replicas: 1 });
   await restartAll(cluster, () => damage(cluster, 15, 8_000));
   await accept(cluster, /^0 [^]*orders +0 +15 +16 +2\nLost: 2 messages\./);
   await expectAllBut(cluster, [15, 16]);
   await restartAll(cluster, () => cluster.brokers().forEach((node) => remove(node, 'queues')));
   await expectAllBut(cluster, [15, 16], 'rebuilt');
+  await restartAll(cluster, () => remove(cluster.node(), 'state'));
+  await expectAllBut(cluster, [15, 16], 'restored');
 });
 
 test('the list of lost messages is called incomplete while the ConsumeQueues are rebuilt', async () => {
