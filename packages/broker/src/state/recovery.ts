@@ -95,7 +95,7 @@ export function stateLost(reason: string): MqError {
     'LOG_CORRUPTED',
     `the state cannot be rebuilt (${reason}): the local snapshot is damaged or missing too, and ` +
       'this broker group has no other replica. Keep this data directory. Copy its messages into a ' +
-      'running cluster with "raftmq restore topic", or restore a backup with "raftmq restore"',
+      'running cluster with "raftmq restore topic --from-archive", or restore a backup with "raftmq restore"',
   );
 }
 

@@ -514,7 +514,7 @@ export class RaftDriver {
       throw new MqError(
         'LOG_CORRUPTED',
         `the state cannot be rebuilt from the log: entry ${index} is lost, and this broker group has ` +
-          'no other replica to send a snapshot. Copy its messages with "raftmq restore topic", or restore a backup.',
+          'no other replica to send a snapshot. Copy its messages with "raftmq restore topic --from-archive", or restore a backup.',
       );
     this.#options.logger.warn({ index }, 'a lost log entry must be replaced by a snapshot');
     this.#resignation.reason = 'no usable state';
