@@ -75,7 +75,8 @@ test('a replica that lost its state and its local snapshot keeps its log', async
   const messages = await send(cluster, TOPIC, 100, leader.grpc);
   const first = firstSegment(victim);
   await victim.whileDown(() => {
-    for (const name of ['state', 'install']) rmSync(join(victim.dataDir, name), { recursive: true });
+    for (const name of ['state', 'install'])
+      rmSync(join(victim.dataDir, name), { recursive: true });
   });
   await waitFor(() => existsSync(join(victim.dataDir, 'state')), 'it runs again');
   await expectIntact(messages);
