@@ -9,7 +9,7 @@ import { type InstalledAt, type KvPair, type LogBase } from '../ports.js';
  *        0    4 sizeBytes of the whole block
  *        4    4 CRC-32 checksum of the rest of the block
  *        8    1 kind: 1 head, 2 rows, 3 end
- *        9      head   format version 1 (value 1);
+ *        9      head   format version, 1 byte with the value 1;
  *                      applied index 8, its term 8, its store timestamp 8;
  *                      the log's base: index 8, term 8, end position 8, store timestamp 8;
  *                      index 8 and payload of the membership entry at the base, if any

@@ -130,7 +130,6 @@ export class Acceptor {
         encodeResponse({
           ...fields,
           permanent: rosterRefusal?.permanent ?? false,
-          servesRepairs: true,
         }),
         [],
       );

@@ -95,8 +95,6 @@ export interface HelloResponse {
   readonly known: boolean;
   /** Whether the responder has log entries. */
   readonly hasLog: boolean;
-  /** Whether the responder knows repair requests. One that does not would close the connection. */
-  readonly servesRepairs: boolean;
 }
 
 /** The identity of this replica. */
@@ -197,7 +195,6 @@ export function commonVersion(hello: Hello, self: Identity): number {
 const KNOWN = 1;
 const HAS_LOG = 2;
 const FOR_GOOD = 4;
-const SERVES_REPAIRS = 8;
 
 /** Encodes the response to a hello. */
 export function encodeResponse(response: HelloResponse): Buffer {
@@ -207,8 +204,7 @@ export function encodeResponse(response: HelloResponse): Buffer {
   frame[at++] =
     (response.known ? KNOWN : 0) |
     (response.hasLog ? HAS_LOG : 0) |
-    (response.permanent ? FOR_GOOD : 0) |
-    (response.servesRepairs ? SERVES_REPAIRS : 0);
+    (response.permanent ? FOR_GOOD : 0);
   for (const text of texts) at = writeText(frame, text, at);
   return sealFrame(frame);
 }
@@ -223,7 +219,6 @@ export function decodeResponse(kind: number, control: Buffer): HelloResponse {
   const known = (flags & KNOWN) !== 0;
   const hasLog = (flags & HAS_LOG) !== 0;
   const permanent = (flags & FOR_GOOD) !== 0;
-  const servesRepairs = (flags & SERVES_REPAIRS) !== 0;
   const refused = reader.text();
   const incarnation = reader.text();
   return {
@@ -234,7 +229,6 @@ export function decodeResponse(kind: number, control: Buffer): HelloResponse {
     version,
     known,
     hasLog,
-    servesRepairs,
   };
 }
 

@@ -51,7 +51,6 @@ export class PeerLink {
   readonly #logLimiter = new LogRateLimiter(LOG_INTERVAL_MS);
   #connection: Connection | null = null;
   #up = false;
-  #servesRepairs = false;
   #session: string | null = null;
   /** The address of the last attempt. */
   #address: string | null = null;
@@ -87,7 +86,6 @@ export class PeerLink {
       probe.droppedNotConnected++;
       return;
     }
-    if (message.kind === 'repair-request' && !this.#servesRepairs) return;
     const size = messageSizeBytes(message);
     if (connection.pendingBytes + size > pendingBytesMax) {
       probe.droppedOverCap++;
@@ -164,7 +162,6 @@ export class PeerLink {
     }
     this.#cancelTimer();
     this.#up = true;
-    this.#servesRepairs = response.servesRepairs;
     this.#session = response.session;
     this.#pauseMs = this.#options.reconnectMinMs;
     probe.connects++;

@@ -222,7 +222,6 @@ const accepted: HelloResponse = {
   version: 1,
   known: true,
   hasLog: false,
-  servesRepairs: false,
 };
 
 /** A node 1 that accepts every hello, and then neither reads nor speaks. */
@@ -451,14 +450,4 @@ describe('replica identity (R22):', () => {
     const { a, b } = await startPair({ hasLog: () => true });
     expect([...a.replicaStates, ...b.replicaStates]).toEqual([]);
   });
-});
-
-test('no repair request goes to a peer of a version that does not know it', async () => {
-  const { transport } = await startNode(0, new Map([[1, await startStalledPeer()]]));
-  await waitFor(() => transport.isConnected(1), 'connected');
-  const range = { fromIndex: 1, throughIndex: 1, anchorIndex: 1, anchorTerm: 1 };
-  const part = { offset: 0, sizeBytesMax: 1 };
-  transport.send({ kind: 'repair-request', from: 0, to: 1, term: 1, id: 1, ...range, ...part });
-  transport.send(vote(0, 1, 1));
-  expect(transport.probes.get(1)?.sentMessages).toBe(1);
 });

@@ -106,7 +106,7 @@ export class FailedCopies {
       (/^\d{1,4}$/.test(short) ? Number(short) : null);
     const named = namedTopic(record, this.#tables);
     return {
-      // Only the broker records a queue. Without one, a client or an earlier version named the topic.
+      // Only the broker records a queue. Without one, a client named the topic.
       topic: queueId === null ? this.#confined(named, group) : named,
       queueId,
       queueOffset: isDead ? numberIn(record, deadLetterProperty.ORIGIN_QUEUE_OFFSET) : null,
