@@ -80,7 +80,8 @@ export class RemoteArchive {
   readonly #newest = new Cached<ReadonlyMap<string, ArchiveFileInfo>>();
   #nextReadCheckMs = -Infinity;
   #nextAccessCheckMs = -Infinity;
-  #cancel: CancelTimer | null = null;
+  /** By check: ends the pause before it is repeated. */
+  readonly #pauses = new Map<unknown, CancelTimer>();
 
   constructor(options: RemoteArchiveOptions) {
     this.#options = options;
@@ -108,14 +109,21 @@ export class RemoteArchive {
   }
 
   start(): void {
-    void Promise.all([this.#checkAccess(), this.#checkReads()]).then(() => {
+    // An access check that hangs must not delay the end of an outage.
+    this.#repeat(() => this.#checkAccess());
+    this.#repeat(() => this.#checkReads());
+  }
+
+  #repeat(check: () => Promise<void>): void {
+    void check().then(() => {
       if (this.#calls.isClosed) return;
-      this.#cancel = this.#options.clock.setTimer(this.#limits.retryMs, () => this.start());
+      const again = (): void => this.#repeat(check);
+      this.#pauses.set(check, this.#options.clock.setTimer(this.#limits.retryMs, again));
     });
   }
 
   close(): void {
-    this.#cancel?.();
+    for (const cancel of this.#pauses.values()) cancel();
     this.#calls.close();
     this.#probes.close();
   }

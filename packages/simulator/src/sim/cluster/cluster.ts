@@ -196,13 +196,14 @@ export class Cluster<A extends Application = Application> {
   heal(): void {
     this.nemesis.heal();
     this.load.stop();
-    if (this.scenario.flushDiskType === 'SYNC_FLUSH' && !damagesLogs(this.scenario))
+    const { flushDiskType, faults } = this.scenario;
+    if (flushDiskType === 'SYNC_FLUSH' && (!damagesLogs(this.scenario) || faults.includes('old-copy')))
       this.#trustLogsIfNeeded();
   }
 
   /**
    * Follows the guide for a group that waits for all replicas after a torn write, while one has
-   * lost its disk (R22, R40). Without damage, the torn entries were never acknowledged.
+   * lost its disk (R22, R40). The torn entries were never acknowledged, or the third replica has them.
    */
   #trustLogsIfNeeded(): void {
     this.world.schedule(10 * this.scenario.core.minElectionTimeoutMs!, null, 'operator', () => {
