@@ -138,7 +138,8 @@ export class CombinedLog {
 
   /** @throws MqError ARCHIVE_UNAVAILABLE */
   readRecord(position: number, sizeBytes: number): Promise<Buffer | null> {
-    if (position >= (this.#archiveOf(position)?.catalog.endPosition ?? Infinity))
+    // After a follower has truncated a damaged end of its log, its queues point beyond that end.
+    if (position >= (this.#archiveOf(position)?.catalog.endPosition ?? this.#log.endPosition))
       return Promise.reject(
         new MqError('ARCHIVE_UNAVAILABLE', `this replica has lost the log at position ${position}`),
       );

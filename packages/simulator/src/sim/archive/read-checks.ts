@@ -69,12 +69,17 @@ function mayFail(site: ArchiveSite, node: BrokerNode, path: string, startedAtMs:
 }
 
 /** A listed part that is damaged on a disk, or is damaged or missing in the bucket; null if none is. */
-export function unrepaired({ checker, copies }: ArchiveSite): string | null {
+export function unrepaired({ checker, copies, nodes }: ArchiveSite): string | null {
+  const describe = (node: BrokerNode): string => {
+    const archive = archiveOf(node);
+    const errors = archive?.archiver.status().failures.map(({ error }) => error) ?? [];
+    return `n${node.id}: ${[archive?.sync.progress().failure, ...errors].join('; ')}`;
+  };
   for (const name of checker.listed.keys())
     for (const place of PARTS.flatMap((part) => copies.placesOf(checker.file(name), part))) {
       const { node, file, path } = place;
       const isDue = node === null || (file.damagedOn.has(node) && copies.inodeOf(place) !== null);
-      if (isDue && !copies.isIntact(place)) return `${path} stays damaged`;
+      if (isDue && !copies.isIntact(place)) return `${path} stays damaged (${nodes().map(describe).join(', ')})`;
     }
   return null;
 }

@@ -126,6 +126,7 @@ export class Cluster<A extends Application = Application> {
       new SteadyTime(world, scenario.faultLengthMaxMs * 2),
       ...(scenario.leaderStays ? [new LeaderStays(world, scenario.safetyMs)] : []),
       ...(this.operator === null ? [] : [this.operator]),
+      ...(this.pairOperator instanceof SyncPairOperator ? [this.pairOperator] : []),
       ...(this.#lastingFault === null ? [] : [this.#lastingFault]),
     ];
     network.onSend = (message) => {

@@ -1,14 +1,17 @@
 import { type Prng } from '@raftmq/base';
+import { type Invariant, type WatchedNode } from './invariants.js';
 import { type Load } from './load.js';
 import { type SimNode } from './node.js';
 import { type OperatedPair } from './pair-operator.js';
 
 /**
  * Operates a synchronous pair. It attaches the slave, takes it away for a while, and fails the
- * master, often right after the slave has returned. It never forces a promotion: if the slave
+ * master, often right after the slave has returned or installed a snapshot.
+ * It never forces a promotion: if the slave
  * refuses, it starts the master again. After a promotion, the old master mostly returns with its data.
  */
-export class SyncPairOperator {
+export class SyncPairOperator implements Invariant {
+  readonly name = 'operator';
   promotions = 0;
   readonly #pair: OperatedPair & { readonly load: Load };
   readonly #random: Prng;
@@ -29,6 +32,17 @@ export class SyncPairOperator {
   start(): void {
     this.#wait(6);
     this.#repeat();
+  }
+
+  /** Often fails the master while its slave has a snapshot, but not yet the log up to it. */
+  installed({ id }: WatchedNode): void {
+    const { world, nodes, nemesis } = this.#pair;
+    world.schedule(this.#random.next() * this.#unitMs * 0.05, null, 'operator', () => {
+      const master = nodes.find((node) => node.id !== id && node.role.writable);
+      if (master === undefined || !nemesis.running || (this.#failed ?? this.#absent) !== null) return;
+      this.#failsNext = this.#random.withProbability(0.5);
+      if (this.#failsNext) this.#disturb(master, this.#other(master));
+    });
   }
 
   #wait(unitsMax: number): void {
