@@ -61,7 +61,9 @@ export class Coverage {
 
   /** The other files that can have a record of the span. A position has the same record in each. */
   alternatives({ listed, source }: Span, position: number): Source[] {
-    return [this.#own(listed), ...this.#older(listed, () => true)].filter(
+    // The intact files may end early, where the log takes over.
+    const older = new Set([...this.#older(listed, isReadable), ...this.#older(listed, () => true)]);
+    return [this.#own(listed), ...older].filter(
       (other): other is Source =>
         other !== null &&
         other.file !== source?.file &&

@@ -27,9 +27,12 @@ export function shortfallOf(context: SyncContext): Shortfall | null {
   const { endPosition } = state.tables.archive.catalog;
   const files = lackedFiles(context).filter(({ isReadable }) => !isReadable);
   // Earlier damage is either covered by a file, or makes that file unreadable.
-  const damage = log.damage
+  const damage: PositionRange[] = log.damage
     .filter((range) => range.endPosition > endPosition)
     .map((range) => ({ ...range, fromPosition: Math.max(range.fromPosition, endPosition) }));
+  // The start has truncated a damaged end of the log.
+  if (state.appliedIndex > log.lastIndex)
+    damage.push({ fromPosition: log.endPosition, endPosition: log.endPosition + 1 });
   const ranges = [...files.map(({ file }) => file), ...damage];
   if (damage.length > 0) return { kind: 'damaged', detail: 'has damaged log entries', ranges };
   if (files.length > 0)
@@ -53,6 +56,10 @@ export class Completeness {
     this.#context = context;
   }
 
+  get isComplete(): boolean {
+    return shortfallOf(this.#context) === null;
+  }
+
   /**
    * The shortfall, unless no other replica can supply any of it. Data that is lost everywhere must
    * not take the broker group out of service, and neither must a stopped follower: the leader does
@@ -73,7 +80,7 @@ export class Completeness {
   /** Call it regularly. It asks the other members only while this replica is incomplete. */
   check(): void {
     const { driver, peers, onFatal } = this.#context;
-    if (shortfallOf(this.#context) === null) return this.#gaps.clear();
+    if (this.isComplete) return this.#gaps.clear();
     if (this.#isAsking) return;
     this.#isAsking = true;
     const { id: ownId, members } = driver.status();

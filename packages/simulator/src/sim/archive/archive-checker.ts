@@ -61,6 +61,8 @@ export class ArchiveChecker {
   readonly purged = new Set<string>();
   /** By damaged object: the entry from which on every replica must report it. */
   readonly foundAt = new Map<string, number>();
+  /** By location: the entry that announced its upload; Infinity if a promotion has lost that entry. */
+  readonly trackedAt = new Map<string, number>();
   readonly #world: World;
   readonly #oracle: LogOracle;
   readonly #objects: ReadonlyMap<string, SimInode>;
@@ -114,6 +116,7 @@ export class ArchiveChecker {
     }
     this.changes = this.changes.filter((change) => change.index <= index);
     for (const [path, at] of this.foundAt) if (at > index) this.foundAt.delete(path);
+    for (const [location, at] of this.trackedAt) if (at > index) this.trackedAt.set(location, Infinity);
     this.listed.clear();
     this.#endPosition = 0;
     for (const { command } of this.changes) this.#list(command);
@@ -141,6 +144,7 @@ export class ArchiveChecker {
         const command = decodeCommand(record, 0, record.length);
         if (command.kind === 'mark-object' && command.isDamaged)
           this.foundAt.set(`${command.location}.${command.part}`, entry.index);
+        if (command.kind === 'track-objects') this.trackedAt.set(command.upload, entry.index);
         if (command.kind === 'replace-files') this.#replaced(entry, command);
       }
     }

@@ -31,6 +31,8 @@ export class ArchiveLoad extends BrokerLoad {
   readonly #fullUntilMs = new Map<BrokerNode, number>();
   readonly #damage: PartDamage;
   readonly #found: FoundDamage;
+  /** By slave that is asked for a promotion: ends the history of its master. */
+  readonly #promotions = new Map<ReplicaArchive | null, () => void>();
   #logDamage: LogDamage | null = null;
   #nodes: readonly BrokerNode[] = [];
 
@@ -81,6 +83,8 @@ export class ArchiveLoad extends BrokerLoad {
     for (const node of nodes) {
       node.disk.perform = (label, effect) => this.#perform(node, label, effect);
       node.disk.onStart = (label) => {
+        // A promotion begins with the deletion of the files that are ahead of the slave's log.
+        if (/^unlink .*archive/.test(label)) this.#promotions.get(archiveOf(node))?.();
         if (/^unlink .*(commitlog\/\d+|\.data)$/.test(label))
           this.#damage.checkCopies('keeps-live-messages', `"${label}"`, node);
       };
@@ -126,18 +130,22 @@ export class ArchiveLoad extends BrokerLoad {
 
   promote(slave: BrokerNode, begins: () => void): void {
     const { world, faults } = this.#site;
+    const archive = archiveOf(slave)!;
     const begun = (): void => {
+      if (!this.#promotions.delete(archive)) return;
       begins();
       faults.count('promotion');
       // The slave cannot know of damage in the bucket that no replica has reported.
       this.#damage.checkCopies('confirmed-survives', 'the promotion', slave, () => true);
     };
-    archiveOf(slave)!
+    if (this.#promotions.has(archive)) return;
+    this.#promotions.set(archive, begun);
+    archive
       .promote(begun)
       .catch((error: unknown) => {
         if (isMqError(error)) faults.count('promotion refused');
         else world.report('no-crash', String((error as Error).stack));
-      });
+      }).finally(() => this.#promotions.delete(archive));
   }
 
   override async finish(leader: () => BrokerNode | null, within: Within): Promise<string | null> {

@@ -95,7 +95,9 @@ export function mismatch(site: ArchiveSite): string | null {
   if (local !== undefined && setup.settings.archiveBucket !== '')
     return `${local.name} was not uploaded`;
   const objects = files.flatMap(({ location }) => PARTS.map((part) => `${location}.${part}`));
-  const extra = [...bucket.objects.keys()].find((path) => !objects.includes(path));
+  // A promotion can discard the entries that name an object. It then stays in the bucket.
+  const isKnown = (path: string): boolean => checker.trackedAt.get(path.replace(/\.\w+$/, '')) !== Infinity;
+  const extra = [...bucket.objects.keys()].find((path) => !objects.includes(path) && isKnown(path));
   if (extra !== undefined) return `${extra} was not deleted`;
   for (const node of nodes()) {
     const problem = diskMismatch(site, node);

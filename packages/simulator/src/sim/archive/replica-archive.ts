@@ -193,7 +193,7 @@ export class ReplicaArchive implements OpenedArchive {
 
   /** Whether the replica reports that it has all its data. */
   get isComplete(): boolean {
-    return this.sync.missingOrDamaged() === 0 && this.#node.log!.damage.length === 0;
+    return this.sync.completeness.isComplete;
   }
 
   /** Whether the replica knows that its copy of a file is damaged. */
@@ -340,8 +340,8 @@ export class ReplicaArchive implements OpenedArchive {
       hold: (id, files) => this.#call(id, async ({ sync }) => sync.holdFiles(files)),
       read: async (id, request) => {
         const chunk = await this.#call(id, async (peer) => {
-          const bytes = await peer.sync.serve(request).catch(() => null);
-          if (bytes !== null) await peer.#after('peer: serve', 0);
+          const bytes = await peer.sync.serve(request).then((read) => read ?? Buffer.alloc(0), () => null);
+          if (bytes?.length) await peer.#after('peer: serve', 0);
           return bytes;
         });
         if (chunk === null) return null;
