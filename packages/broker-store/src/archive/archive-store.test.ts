@@ -206,6 +206,18 @@ describe('the store', () => {
     expect(f.store.sourcesOf(file)).toEqual([older]);
   });
 
+  test('uses an intact older file, although an index part alone reaches further', async () => {
+    const records = send(3);
+    const intact = await f.archive();
+    send(3);
+    const longer = await f.archive({ files: [intact, await f.archive()] });
+    const listed = await f.archive({ files: [longer] });
+    await f.store.remove(listed.name);
+    await f.store.remove(longer.name, 'data');
+    await f.store.remove([...f.store.local()].find(({ info }) => info!.fromPosition > 0)!.name);
+    await expectReadable(records);
+  });
+
   test('completes the reads of a file that is replaced', async () => {
     const records = send(200);
     const older = await f.archive();

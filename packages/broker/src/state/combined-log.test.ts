@@ -32,3 +32,13 @@ test('never takes damage after the archive for deleted messages', async () => {
   await expect(damagedLog().readRecord(100, 8)).rejects.toMatchObject({ code: 'LOG_CORRUPTED' });
   await expect(damagedLog().entryAt(100)).rejects.toMatchObject({ code: 'LOG_CORRUPTED' });
 });
+
+test('never takes a record beyond a truncated end of the log for a deleted message', async () => {
+  const reads = {
+    cachedRecord: () => null,
+    readRecord: async () => null,
+    entryAt: async () => null,
+  };
+  const log = new CombinedLog({ firstPosition: 0, endPosition: 200, ...reads });
+  await expect(log.readRecord(200, 8)).rejects.toMatchObject({ code: 'ARCHIVE_UNAVAILABLE' });
+});

@@ -406,6 +406,19 @@ describe('reads', () => {
     await f.after();
     expect([f.findings, await read('a'), await read('b')]).toEqual([[], 'a', 'b']);
   });
+
+  test('recover from an outage while the access check hangs', async () => {
+    const request = jest.spyOn(f.bucket, 'read').mockImplementation(never);
+    const failed = read('a');
+    await f.clock.advance(4_000);
+    jest.spyOn(f.bucket, 'checkAccess').mockImplementation(never);
+    f.leader.remote.writeFailed();
+    await f.clock.advance(2_000);
+    expect([await failed, await read('b')]).toEqual([UNAVAILABLE.code, UNAVAILABLE.code]);
+    request.mockRestore();
+    await f.clock.advance(8_000);
+    expect(await read('b')).toBe('b');
+  });
 });
 
 describe('the health of an object', () => {

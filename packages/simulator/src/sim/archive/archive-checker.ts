@@ -116,7 +116,8 @@ export class ArchiveChecker {
     }
     this.changes = this.changes.filter((change) => change.index <= index);
     for (const [path, at] of this.foundAt) if (at > index) this.foundAt.delete(path);
-    for (const [location, at] of this.trackedAt) if (at > index) this.trackedAt.set(location, Infinity);
+    for (const [location, at] of this.trackedAt)
+      if (at > index) this.trackedAt.set(location, Infinity);
     this.listed.clear();
     this.#endPosition = 0;
     for (const { command } of this.changes) this.#list(command);

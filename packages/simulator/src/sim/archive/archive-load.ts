@@ -145,7 +145,8 @@ export class ArchiveLoad extends BrokerLoad {
       .catch((error: unknown) => {
         if (isMqError(error)) faults.count('promotion refused');
         else world.report('no-crash', String((error as Error).stack));
-      }).finally(() => this.#promotions.delete(archive));
+      })
+      .finally(() => this.#promotions.delete(archive));
   }
 
   override async finish(leader: () => BrokerNode | null, within: Within): Promise<string | null> {

@@ -79,7 +79,8 @@ export function unrepaired({ checker, copies, nodes }: ArchiveSite): string | nu
     for (const place of PARTS.flatMap((part) => copies.placesOf(checker.file(name), part))) {
       const { node, file, path } = place;
       const isDue = node === null || (file.damagedOn.has(node) && copies.inodeOf(place) !== null);
-      if (isDue && !copies.isIntact(place)) return `${path} stays damaged (${nodes().map(describe).join(', ')})`;
+      if (isDue && !copies.isIntact(place))
+        return `${path} stays damaged (${nodes().map(describe).join(', ')})`;
     }
   return null;
 }
@@ -96,7 +97,8 @@ export function mismatch(site: ArchiveSite): string | null {
     return `${local.name} was not uploaded`;
   const objects = files.flatMap(({ location }) => PARTS.map((part) => `${location}.${part}`));
   // A promotion can discard the entries that name an object. It then stays in the bucket.
-  const isKnown = (path: string): boolean => checker.trackedAt.get(path.replace(/\.\w+$/, '')) !== Infinity;
+  const isKnown = (path: string): boolean =>
+    checker.trackedAt.get(path.replace(/\.\w+$/, '')) !== Infinity;
   const extra = [...bucket.objects.keys()].find((path) => !objects.includes(path) && isKnown(path));
   if (extra !== undefined) return `${extra} was not deleted`;
   for (const node of nodes()) {

@@ -340,7 +340,10 @@ export class ReplicaArchive implements OpenedArchive {
       hold: (id, files) => this.#call(id, async ({ sync }) => sync.holdFiles(files)),
       read: async (id, request) => {
         const chunk = await this.#call(id, async (peer) => {
-          const bytes = await peer.sync.serve(request).then((read) => read ?? Buffer.alloc(0), () => null);
+          const bytes = await peer.sync.serve(request).then(
+            (read) => read ?? Buffer.alloc(0),
+            () => null,
+          );
           if (bytes?.length) await peer.#after('peer: serve', 0);
           return bytes;
         });

@@ -198,7 +198,10 @@ export class Cluster<A extends Application = Application> {
     this.nemesis.heal();
     this.load.stop();
     const { flushDiskType, faults } = this.scenario;
-    if (flushDiskType === 'SYNC_FLUSH' && (!damagesLogs(this.scenario) || faults.includes('old-copy')))
+    if (
+      flushDiskType === 'SYNC_FLUSH' &&
+      (!damagesLogs(this.scenario) || faults.includes('old-copy'))
+    )
       this.#trustLogsIfNeeded();
   }
 

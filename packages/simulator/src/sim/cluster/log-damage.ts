@@ -210,7 +210,7 @@ function knowsPeersWithout({ id, nodeConfig, log }: SimNode, lost: readonly Entr
 
 function segmentsOf(node: SimNode): SegmentFile[] {
   return [...node.disk.directory.files()]
-    .filter(([path]) => /commitlog\/\d+$/.test(path))
+    .filter(([path]) => /^\/n\d+\/commitlog\/\d+$/.test(path))
     .map(([path, inode]) => ({ path, inode, start: Number(path.slice(-20)) }))
     .sort((a, b) => a.start - b.start);
 }

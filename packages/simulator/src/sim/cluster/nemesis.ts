@@ -369,8 +369,8 @@ export class Nemesis {
   /** Stalls the same follower each time, as long as the leader does not change. */
   #stallFollower(lengthMs: number): void {
     const leader = this.#leader();
-    if (leader === null) return;
-    const follower = this.#nodes.find((node) => node !== leader)!;
+    const follower = this.#nodes.find((node) => node !== leader);
+    if (leader === null || follower === undefined) return;
     const pairs = [[leader, follower] as const, [follower, leader] as const];
     this.#setModes(pairs, 'hold', lengthMs);
   }

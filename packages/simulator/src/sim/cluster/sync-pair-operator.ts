@@ -39,7 +39,8 @@ export class SyncPairOperator implements Invariant {
     const { world, nodes, nemesis } = this.#pair;
     world.schedule(this.#random.next() * this.#unitMs * 0.05, null, 'operator', () => {
       const master = nodes.find((node) => node.id !== id && node.role.writable);
-      if (master === undefined || !nemesis.running || (this.#failed ?? this.#absent) !== null) return;
+      if (master === undefined || !nemesis.running || (this.#failed ?? this.#absent) !== null)
+        return;
       this.#failsNext = this.#random.withProbability(0.5);
       if (this.#failsNext) this.#disturb(master, this.#other(master));
     });
