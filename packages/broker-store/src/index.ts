@@ -29,6 +29,7 @@ export {
   type ArchiveReader,
   type ArchiveSink,
   type LiveTopic,
+  type PeerInput,
   type PositionRange,
   type RunArchiveJob,
 } from './archive/ports.js';

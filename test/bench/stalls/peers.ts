@@ -147,6 +147,8 @@ export const PEER_ROWS: Rows = {
   ...row('CheckArchiveObject'),
   ...row('ListArchiveFiles'),
   ...row('HoldArchiveFiles', async () => ({ files: Buffer.of(0) })),
+  ...row('ListRepairInputs'),
+  ...row('ReadLogEntries'),
   ...row('KeepPartialCopies'),
   ...row('ReadArchivePart', archivedPart, ({ content }) => content.length >= 512 * 1024, {
     cluster: { settings: { archiveAfterMs: '1s' } },

@@ -1,4 +1,4 @@
-/* A promotion while the slave lacks archive files. */
+/* A pair in which only one replica has some archived messages. */
 
 import { randomBytes } from 'node:crypto';
 import { readdirSync, rmSync } from 'node:fs';
@@ -38,6 +38,23 @@ test('a slave that waits for a snapshot is promoted with the messages that it co
   await master.stop();
   await prints(cluster, PROMOTE, /^0 /);
   expect(bodiesIn(await pull(slave))[0]).toBe('confirmed');
+});
+
+test('a master that has lost its files writes them again from the log of its returning slave', async () => {
+  const cluster = await startPair();
+  const [master, slave] = [cluster.node(0), cluster.node(1)];
+  await cluster.converged();
+  await slave.stop();
+  await archiveLog(cluster, [master]);
+  await master.stop();
+  const archive = join(master.dataDir, 'archive');
+  for (const name of readdirSync(archive)) if (name.endsWith('.data')) rmSync(join(archive, name));
+  await Promise.all([master.start(), slave.start()]);
+  await cluster.eventually(
+    'the message is back',
+    async () => bodiesIn(await pull(master))[0] === 'confirmed',
+  );
+  await slave.ready();
 });
 
 test('the old master gives back the files that its promoted slave lacked', async () => {

@@ -161,6 +161,8 @@ const PEER_ROWS: Record<string, Row> = {
   ListArchiveGaps: 'B',
   CheckArchiveObject: 'B',
   ListArchiveFiles: 'B',
+  ListRepairInputs: 'B',
+  ReadLogEntries: 'B',
   HoldArchiveFiles: 'B',
   KeepPartialCopies: 'B',
   AwaitApplied: 'B',

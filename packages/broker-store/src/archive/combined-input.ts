@@ -34,6 +34,7 @@ export class CombinedInput {
   readonly #combination: Combination;
   readonly #output: DataBuilder;
   readonly #opened: DiskFile[] = [];
+  readonly #logParts: PartWriter[] = [];
   readonly #blocks = new Map<OpenQueue, FoundBlock[]>();
   /** The ranges for which one input has every record. */
   readonly #whole: PositionRange[] = [];
@@ -50,24 +51,24 @@ export class CombinedInput {
    * @throws ArchiveInputError if the log is damaged, or a record is missing and that is not accepted
    */
   async copy(select: SelectRecords): Promise<boolean> {
-    const { name, directory, files } = this.#job;
+    const { directory, files, segments } = this.#job;
+    const { remains, logRanges, peerInputs = [] } = this.#combination;
     const replaced = files[0]!;
-    const logPath = `${directory}/${name}.log`;
-    const logPart = new PartWriter(this.#disk, logPath);
+    const parts = files.map((file) => ({
+      ...file,
+      path: file === replaced ? remains : partPath(directory, file.name, 'data'),
+    }));
     try {
-      for (const file of files) {
-        const path =
-          file === replaced ? this.#combination.remains : partPath(directory, file.name, 'data');
+      for (const part of [...parts, ...peerInputs.filter(({ kind }) => kind === 'data')])
         // The output of an abandoned job can lack messages that the replaced file has.
-        if ((await this.#scan(path)) && (replaced.hasLoss || !file.hasLoss)) this.#whole.push(file);
-      }
-      const hasTombstones = await this.#writeLog(logPart, select);
-      if ((await this.#scan(logPath + TEMPORARY_SUFFIX)) && !hasTombstones)
-        this.#whole.push(...this.#combination.logRanges);
+        if ((await this.#scan(part.path)) && (replaced.hasLoss || !part.hasLoss)) this.#whole.push(part);
+      await this.#scanLog(segments, logRanges, select);
+      for (const log of peerInputs.filter(({ kind }) => kind === 'log'))
+        await this.#scanLog([{ path: log.path, start: log.fromPosition }], [log], select);
       for (const [queue, blocks] of this.#blocks) await this.#copyQueue(queue, blocks);
     } finally {
       for (const file of this.#opened) await file.close();
-      await logPart.discard();
+      for (const part of this.#logParts) await part.discard();
     }
     if (this.#isCovered() || (await this.#hasListedRecords())) return replaced.hasLoss;
     if (this.#combination.acceptsLoss) return true;
@@ -77,11 +78,15 @@ export class CombinedInput {
     );
   }
 
-  /**
-   * Makes a data part of the log, so that it is an input like the others.
-   * @returns whether the log has tombstones
-   */
-  async #writeLog(part: PartWriter, select: SelectRecords): Promise<boolean> {
+  /** Makes a data part of a log, so that it is an input like the others. */
+  async #scanLog(
+    segments: ArchiveJob['segments'],
+    ranges: readonly PositionRange[],
+    select: SelectRecords,
+  ): Promise<void> {
+    const path = `${this.#job.directory}/${this.#job.name}.log-${this.#logParts.length}`;
+    const part = new PartWriter(this.#disk, path);
+    this.#logParts.push(part);
     const { limits } = this.#output;
     const builder = new DataBuilder(
       part,
@@ -89,10 +94,10 @@ export class CombinedInput {
       new IndexBuilder(part, limits.pageRows, atOnce),
       limits,
     );
-    const log = new LogInput(builder, this.#job, select);
-    for (const range of this.#combination.logRanges) await log.copy(this.#disk, range);
+    const log = new LogInput(builder, { ...this.#job, segments }, select);
+    for (const range of ranges) await log.copy(this.#disk, range);
     await builder.finish({ ...this.#job.files[0]!, hasLoss: log.hasLoss });
-    return log.hasLoss;
+    if ((await this.#scan(path + TEMPORARY_SUFFIX)) && !log.hasLoss) this.#whole.push(...ranges);
   }
 
   /** @returns whether the data part is intact */

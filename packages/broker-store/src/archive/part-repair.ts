@@ -1,14 +1,17 @@
 import { posix } from 'node:path';
 import { MqError, Slicer, type Clock, type Disk } from '@raftmq/base';
 import { readOrZeros } from '../commitlog/media-errors.js';
+import { SEGMENT_HEAD_SIZE_BYTES } from '../commitlog/segment-head.js';
 import { supersededDirectories } from '../superseded.js';
 import { encodeDataHeader, fileIdOf, type DataBlock } from './data-format.js';
 import { combineCopies, type DataDamage, type ReadCopy } from './data-reader.js';
 import { isPartName, type LocalFiles } from './local-files.js';
 import { lostRecords, type LostRecords } from './lost-records.js';
 import { openIfReadable, partPath, PartWriter, TEMPORARY_SUFFIX } from './part.js';
-import { type ArchiveFileInfo, type ArchivePart } from './ports.js';
+import { type ArchiveFileInfo, type ArchivePart, type PeerInput } from './ports.js';
 import { writeIndexOf } from './rebuild-index.js';
+
+const PEER_READ_BYTES = 512 * 1024;
 
 interface PartRepairOptions {
   readonly disk: Disk;
@@ -129,6 +132,37 @@ export class PartRepair {
       return await use(path + TEMPORARY_SUFFIX);
     } finally {
       await writer.discard();
+    }
+  }
+
+  /** Calls `use` with temporary copies of the inputs. Each is read until it returns no more bytes. */
+  async withPeerInputs<T>(
+    inputs: readonly (PeerInput & { readonly read: ReadCopy })[],
+    use: (copies: (PeerInput & { readonly path: string })[]) => Promise<T>,
+  ): Promise<T> {
+    const { disk, directory } = this.#options;
+    const writers: PartWriter[] = [];
+    const copies: (PeerInput & { path: string })[] = [];
+    try {
+      for (const { read, ...input } of inputs) {
+        const path = `${directory}/peer-input-${++this.#remainsCount}`;
+        const writer = new PartWriter(disk, path);
+        writers.push(writer);
+        const isLog = input.kind === 'log';
+        if (isLog) writer.append(Buffer.alloc(SEGMENT_HEAD_SIZE_BYTES));
+        let at = 0;
+        for (let bytes; (bytes = await read(at, PEER_READ_BYTES)).length > 0; at += bytes.length) {
+          writer.append(bytes);
+          await writer.flush();
+        }
+        if (at === 0) continue;
+        await writer.finish();
+        const endPosition = isLog ? input.fromPosition + at : input.endPosition;
+        copies.push({ ...input, endPosition, path: path + TEMPORARY_SUFFIX });
+      }
+      return await use(copies);
+    } finally {
+      for (const writer of writers) await writer.discard();
     }
   }
 

@@ -73,11 +73,19 @@ export interface PendingMessages {
   readonly dueTimesMs: ReadonlySet<number>;
 }
 
+/** What another replica has within a file: the data part of an older file, or a range of its log. */
+export interface PeerInput extends PositionRange {
+  readonly kind: 'data' | 'log';
+  readonly hasLoss: boolean;
+}
+
 export interface Combination {
   /** The path of a copy of the data part of `files[0]`. */
   readonly remains: string;
   /** The undamaged ranges of the log within the file, in order. */
   readonly logRanges: readonly PositionRange[];
+  /** Local copies. That of a log is a segment file whose head is not used. */
+  readonly peerInputs?: readonly (PeerInput & { readonly path: string })[];
   /** Omits the live records that no input has, instead of failing. An operator has accepted that. */
   readonly acceptsLoss: boolean;
 }

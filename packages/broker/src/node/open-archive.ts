@@ -67,7 +67,7 @@ export function openArchive(parts: ArchiveParts): ArchiveLoops {
     disk: parts.disk,
     isInUse: (name) => archiver.isInUse(name),
     verifyObject: s3.health.verifyData,
-    repairFile: (name, copies) => archiver.repair(name, copies),
+    repairFile: (name, copies, inputs) => archiver.repair(name, copies, false, inputs),
     onRepaired: replica.faults.archiveRepaired,
     onFatal: replica.faults.failed,
   });

@@ -453,10 +453,10 @@ export class LogRepair {
         );
       return outcome === 'absent' && mayBeUncommitted;
     });
-    if (voters.length === 0 || lacking.length < majority(voters.length)) return false;
+    const isMajority = voters.length > 0 && lacking.length >= majority(voters.length);
     // The intact entries after the damage are discarded too.
     const source = lacking.find((voter) => responses.get(voter)!.outcome === 'deleted');
-    return source === undefined || this.#options.prepareDiscard(source);
+    return isMajority && (source === undefined || this.#options.prepareDiscard(source));
   }
 
   async #discardFrom(index: number): Promise<void> {

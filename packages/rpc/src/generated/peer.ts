@@ -153,6 +153,10 @@ export declare namespace peerProto {
     readonly readers: readonly GroupTopics[];
     /** If false, the list is empty, because only the leader is sure to know all readers. */ readonly isLeader: boolean;
   }
+  interface ListRepairInputsResponse {
+    /** As in ListArchiveFilesResponse, in any order. */ readonly files: Buffer;
+    /** Ascending. */ readonly logRanges: readonly ArchiveGap[];
+  }
   interface Member {
     readonly clientId: string;
     /** A number of apache.rocketmq.v2.ClientType. */ readonly clientType: number;
@@ -235,6 +239,8 @@ export declare namespace peerProto {
     /** The log positions that this replica can read neither from its log nor from archive files. */ ListArchiveGaps: { kind: 'unary'; request: ListArchiveGapsRequest; response: ListArchiveGapsResponse };
     /** Verifies the whole checksum of an object in the bucket, through this replica's endpoint. */ CheckArchiveObject: { kind: 'unary'; request: CheckArchiveObjectRequest; response: CheckArchiveObjectResponse };
     /** The end of the catalog, for a replica that must fetch files before it installs a snapshot. */ ListArchiveFiles: { kind: 'unary'; request: ListArchiveFilesRequest; response: ListArchiveFilesResponse };
+    /** The local archive files and the intact log in a range, for a leader that must write its file again. */ ListRepairInputs: { kind: 'unary'; request: RepairInputRequest; response: ListRepairInputsResponse };
+    /** The first committed entries of such a range of the log. */ ReadLogEntries: { kind: 'unary'; request: RepairInputRequest; response: ReadLogEntriesResponse };
     /** Makes this replica fetch archive files, even if its catalog does not list them yet. */ HoldArchiveFiles: { kind: 'unary'; request: HoldArchiveFilesRequest; response: HoldArchiveFilesResponse };
     /** Keeps the local files and segments of ranges that an operator gives up, in `archive.damaged`. */ KeepPartialCopies: { kind: 'unary'; request: KeepPartialCopiesRequest; response: KeepPartialCopiesResponse };
   }
@@ -248,6 +254,9 @@ export declare namespace peerProto {
   }
   interface ReadArchivePartResponse {
     /** Empty at the end of the copy, or if there is none. It may be damaged. */ readonly content: Buffer;
+  }
+  interface ReadLogEntriesResponse {
+    /** Whole entries in their stored format; empty if this replica cannot read the first. */ readonly frames: Buffer;
   }
   /** A client as the member of one group. */
   interface RemotingClientInfo {
@@ -270,6 +279,11 @@ export declare namespace peerProto {
     /** TAG or SQL92. */ readonly expressionType: string;
     readonly subString: string;
     readonly subVersion: number;
+  }
+  interface RepairInputRequest {
+    /** A replica in another term returns nothing. */ readonly term: number;
+    readonly fromPosition: number;
+    readonly endPosition: number;
   }
   interface ReportDiskRequest {
     readonly nodeId: number;

@@ -27,7 +27,7 @@ import {
   type CancelTimer,
   type ProbedMetric,
 } from '@raftmq/base';
-import { type ArchiveFileInfo, type ReadCopy } from '@raftmq/broker-store';
+import { type ArchiveFileInfo, type PeerInput, type ReadCopy } from '@raftmq/broker-store';
 import { notLeading } from '../common/leadership.js';
 import { Downloads } from './downloads.js';
 import { Failures, type ArchiverFailure } from './failures.js';
@@ -146,10 +146,11 @@ export class Archiver {
    * Replaces a listed file with the records that the copies of its data part, the older files and the log
    * have between them.
    * @param acceptsLoss drops the other records. Otherwise the job fails if any of them is live.
+   * @param inputs the older files and the log of other replicas
    * @throws MqError HA_NOT_AVAILABLE at a follower, PRECONDITION_FAILED if the file is not listed; the
    *   errors of the copies and of the job
    */
-  async repair(name: string, copies: readonly ReadCopy[], acceptsLoss = false): Promise<void> {
+  async repair(name: string, copies: readonly ReadCopy[], acceptsLoss = false, inputs: readonly (PeerInput & { readonly read: ReadCopy })[] = []): Promise<void> {
     const { archive, state } = this.#options;
     const listed = (): ArchiveFileInfo => {
       const file = state.tables.archive.file(name);
@@ -160,12 +161,12 @@ export class Archiver {
       );
     };
     await archive.repair.withRemains(listed(), copies, (remains) =>
-      this.#enqueue(async () => {
+      archive.repair.withPeerInputs(inputs, (peerInputs) => this.#enqueue(async () => {
         const term = this.#currentTerm();
         if (term === null || this.#jobs.isUndecided) throw notLeading();
         await this.#survey(term);
-        await this.#run(term, planCombination(this.#options, listed(), { remains, acceptsLoss }));
-      }),
+        await this.#run(term, planCombination(this.#options, listed(), { remains, acceptsLoss, peerInputs }));
+      })),
     );
   }
 

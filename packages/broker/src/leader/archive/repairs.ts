@@ -64,25 +64,33 @@ export function planRegeneration(sources: Sources, file: ArchiveFileInfo): JobPl
 export function planCombination(
   { archive, log }: Sources,
   file: ArchiveFileInfo,
-  { remains, acceptsLoss }: { readonly remains: string; readonly acceptsLoss: boolean },
+  inputs: Omit<NonNullable<JobPlan['combine']>, 'logRanges'>,
 ): JobPlan {
   const { fromPosition, endPosition } = file;
   const others = [...archive.local()]
     .flatMap(({ name, info }) => (name === file.name ? [] : (info ?? [])))
     .filter((one) => one.fromPosition >= fromPosition && one.endPosition <= endPosition);
-  const logRanges: PositionRange[] = [];
-  let position = Math.max(fromPosition, log.firstPosition);
-  for (const damage of [...log.damage, { fromPosition: endPosition, endPosition }]) {
-    const end = Math.min(damage.fromPosition, endPosition);
-    if (position < end) logRanges.push({ fromPosition: position, endPosition: end });
-    position = Math.max(position, damage.endPosition);
-  }
   return {
-    kind: acceptsLoss ? 'salvage' : 'regenerate',
+    kind: inputs.acceptsLoss ? 'salvage' : 'regenerate',
     fromPosition,
     endPosition,
     files: [file, ...others],
     replaces: [file],
-    combine: { remains, logRanges, acceptsLoss },
+    combine: { ...inputs, logRanges: intactRanges(log, file) },
   };
+}
+
+/** The parts of a range that follow the start of the log, and have no known damage. */
+export function intactRanges(
+  log: Pick<Sources['log'], 'firstPosition' | 'damage'>,
+  { fromPosition, endPosition }: PositionRange,
+): PositionRange[] {
+  const ranges: PositionRange[] = [];
+  let position = Math.max(fromPosition, log.firstPosition);
+  for (const damage of [...log.damage, { fromPosition: endPosition, endPosition }]) {
+    const end = Math.min(damage.fromPosition, endPosition);
+    if (position < end) ranges.push({ fromPosition: position, endPosition: end });
+    position = Math.max(position, damage.endPosition);
+  }
+  return ranges;
 }

@@ -18,6 +18,7 @@ import { lossOf, type FileLoss } from './lost-messages.js';
 import { type SyncContext } from './options.js';
 import { PartCopies } from './part-copies.js';
 import { keepPartialCopies } from './partial-copies.js';
+import { peerInputsOf } from './peer-inputs.js';
 
 interface ArchiveLossOptions extends Pick<SyncContext, 'archive' | 'state' | 'driver' | 'peers'> {
   readonly settings: { readonly brokerGroup: string };
@@ -81,7 +82,8 @@ export class ArchiveLoss {
       const file = state.tables.archive.file(name);
       if (file === undefined)
         throw refusal(`archive file ${name} was replaced; run the command again`);
-      await archiver.repair(name, await this.#copiesOf(file), true);
+      const inputs = await peerInputsOf(this.#options, file);
+      await archiver.repair(name, await this.#copiesOf(file), true, inputs);
       logger.error(
         { file: name, fromMs, throughMs },
         'loss of an archive file accepted by an operator',

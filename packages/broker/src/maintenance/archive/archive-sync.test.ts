@@ -169,6 +169,7 @@ function start() {
         const endPosition = others.files.at(-1)!.endPosition;
         return { files: others.files, endPosition, logPosition: endPosition };
       },
+      inputs: async () => ({ files: [], logRanges: [] }),
       hold: async () => others.holds,
     },
     isInUse: (name: string) => name === world.inUse,

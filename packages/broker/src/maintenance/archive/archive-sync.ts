@@ -9,6 +9,7 @@
  *   copies.ts     what the other replicas can read; the transfer of leadership
  *   completeness.ts    whether this replica is complete
  *   expected-files.ts  the files that must be fetched before a snapshot replaces the log
+ *   peer-inputs.ts     the log and the older files of other replicas, for a file that none has
  *   promotion.ts       whether a promotion would lose messages
  *   returning-files.ts the files that an old master takes back from `superseded/`
  */
@@ -34,10 +35,13 @@ import {
   SYNC_LIMITS,
   type ArchiveSyncOptions,
   type FileListing,
+  type InputListing,
+  type InputRequest,
   type PartRequest,
   type SyncContext,
 } from './options.js';
 import { PartServer } from './part-server.js';
+import { listInputs, readEntries } from './peer-inputs.js';
 import { removeFilesAfterLog, requireNoLoss } from './promotion.js';
 import { ReturningFiles } from './returning-files.js';
 import { Segments } from './segments.js';
@@ -179,6 +183,16 @@ export class ArchiveSync {
       endPosition: files[first + LISTED_FILES_MAX]?.fromPosition ?? endPosition,
       logPosition: log.firstPosition,
     };
+  }
+
+  /** See {@link listInputs}. */
+  listInputs(request: InputRequest): InputListing {
+    return listInputs(this.#context, request);
+  }
+
+  /** See {@link readEntries}. */
+  readEntries(request: InputRequest): Promise<Buffer> {
+    return readEntries(this.#context, request);
   }
 
   /** See `ExpectedFiles.hold`. */

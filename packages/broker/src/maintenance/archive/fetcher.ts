@@ -3,6 +3,7 @@ import {
   isInBucket,
   MissingBlock,
   type ArchiveFileInfo,
+  type ArchiveInputError,
   type ArchivePart,
   type DataDamage,
   type ReadCopy,
@@ -11,6 +12,7 @@ import { lacksPart, type LackedFile } from './inventory.js';
 import { lossOf } from './lost-messages.js';
 import { type SyncContext } from './options.js';
 import { PartCopies, type Supervise } from './part-copies.js';
+import { peerInputsOf } from './peer-inputs.js';
 
 interface Fetch {
   readonly file: ArchiveFileInfo;
@@ -215,7 +217,7 @@ export class Fetcher {
     }
   }
 
-  /** If the damage costs no live record, the leader also replaces the file. */
+  /** If its log and older files, or those of other replicas, have the live records, the leader also replaces the file. */
   async #explain(
     file: ArchiveFileInfo,
     damage: DataDamage[],
@@ -227,9 +229,18 @@ export class Fetcher {
     if (isInBucket(file)) archive.onRemoteDamage?.(file);
     const problem = { reason, damage, readBytes: copies.readBytes };
     if (!driver.status().writable) return problem;
-    if ((await lossOf(this.#context, file, damage)) !== null) return { ...problem, isLost: true };
-    await this.#unlessClosed(repairFile(file.name, await copies.of('data')));
-    return problem;
+    const needsPeers = (await lossOf(this.#context, file, damage)) !== null;
+    const inputs = needsPeers ? await peerInputsOf(this.#context, file) : [];
+    if (needsPeers && inputs.length === 0) return { ...problem, isLost: true };
+    try {
+      await this.#unlessClosed(repairFile(file.name, await copies.of('data'), inputs));
+      return problem;
+    } catch (error) {
+      // An error of the job crosses a thread, which does not keep its class.
+      if (!needsPeers || (error as Partial<ArchiveInputError>).input === undefined) throw error;
+      const readBytes = Math.max(problem.readBytes, file.data.sizeBytes);
+      return { ...problem, readBytes, isLost: true };
+    }
   }
 
   #hasSpace(sizeBytes: number, isRebuild: boolean): boolean {

@@ -8,6 +8,7 @@ import {
   type ArchiveStore,
   type ReadCopy,
   type CommitLog,
+  type PeerInput,
   type PositionRange,
 } from '@raftmq/broker-store';
 import { type NodeId, type RaftDriver } from '@raftmq/raft';
@@ -36,6 +37,17 @@ export interface FileListing {
   readonly logPosition: number;
 }
 
+export interface InputRequest extends PositionRange {
+  /** Of the leader. */
+  readonly term: number;
+}
+
+/** What a replica has within a range. */
+export interface InputListing {
+  readonly files: readonly ArchiveFileInfo[];
+  readonly logRanges: readonly PositionRange[];
+}
+
 /** Calls to the other replicas. They resolve with null if the replica does not respond in time. */
 export interface ArchivePeers {
   /** Calls `ArchiveSync.serve`. The result is empty if the replica has no such copy, or at its end. */
@@ -44,6 +56,10 @@ export interface ArchivePeers {
   gaps(nodeId: NodeId, filesOnly?: boolean): Promise<readonly PositionRange[] | null>;
   /** Calls `ArchiveSync.listFiles`. */
   files(nodeId: NodeId, fromPosition: number): Promise<FileListing | null>;
+  /** Calls `ArchiveSync.listInputs`. */
+  inputs(nodeId: NodeId, request: InputRequest): Promise<InputListing | null>;
+  /** Calls `ArchiveSync.readEntries`. */
+  entries(nodeId: NodeId, request: InputRequest): Promise<Buffer | null>;
   /** Calls `ArchiveSync.holdFiles`. */
   hold(nodeId: NodeId, files: readonly ArchiveFileInfo[]): Promise<boolean | null>;
 }
@@ -95,7 +111,7 @@ export interface ArchiveSyncOptions {
   /** Downloads the data object of a file, and tells whether it has the right checksum. Never rejects. */
   readonly verifyObject: (file: ArchiveFileInfo) => Promise<boolean>;
   /** Calls `Archiver.repair`. */
-  readonly repairFile: (name: string, copies: readonly ReadCopy[]) => Promise<void>;
+  readonly repairFile: (name: string, copies: readonly ReadCopy[], inputs: readonly (PeerInput & { readonly read: ReadCopy })[]) => Promise<void>;
   /** Called when a damaged file was replaced. */
   readonly onRepaired?: () => void;
   /** Closes the data directory, and opens it again. */

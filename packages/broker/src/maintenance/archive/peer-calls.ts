@@ -35,6 +35,12 @@ export function archivePeers(peers: Pick<PeerCalls, 'ask'>): ArchivePeers {
       );
       return listing && { ...listing, files: decodeFiles(listing.files) };
     },
+    inputs: async (nodeId, request) => {
+      const listing = await peers.ask(nodeId, 'ListRepairInputs', request, LIST_TIMEOUT_MS);
+      return listing && { ...listing, files: decodeFiles(listing.files) };
+    },
+    entries: async (nodeId, request) =>
+      (await peers.ask(nodeId, 'ReadLogEntries', request, READ_TIMEOUT_MS))?.frames ?? null,
     hold: async (nodeId, files) =>
       (await peers.ask(nodeId, 'HoldArchiveFiles', { files: encodeFiles(files) }, GAPS_TIMEOUT_MS))
         ?.isHeld ?? null,
@@ -74,6 +80,13 @@ export function archiveHandlers(loops: {
         return { ...listing, files: encodeFiles(listing.files) };
       },
     },
+    ListRepairInputs: {
+      unary: (request) => {
+        const listing = sync.listInputs(request);
+        return { ...listing, files: encodeFiles(listing.files) };
+      },
+    },
+    ReadLogEntries: { unary: async (request) => ({ frames: await sync.readEntries(request) }) },
     HoldArchiveFiles: { unary: ({ files }) => ({ isHeld: sync.holdFiles(decodeFiles(files)) }) },
     ListArchiveGaps: { unary: ({ filesOnly }) => ({ gaps: sync.gaps(filesOnly) }) },
   };

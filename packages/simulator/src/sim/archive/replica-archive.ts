@@ -280,7 +280,7 @@ export class ReplicaArchive implements OpenedArchive {
       disk,
       isInUse: (name) => this.archiver.isInUse(name),
       verifyObject: this.health.verifyData,
-      repairFile: (name, copies) => this.archiver.repair(name, copies),
+      repairFile: (name, copies, inputs) => this.archiver.repair(name, copies, false, inputs),
       reopen: () => this.#parts.context.restart('stop'),
       limits: setup.sync,
     } satisfies Partial<ArchiveSyncOptions>;
@@ -337,6 +337,8 @@ export class ReplicaArchive implements OpenedArchive {
     return {
       gaps: (id, filesOnly) => this.#call(id, async ({ sync }) => sync.gaps(filesOnly)),
       files: (id, position) => this.#call(id, async ({ sync }) => sync.listFiles(position)),
+      inputs: (id, request) => this.#call(id, async ({ sync }) => sync.listInputs(request)),
+      entries: (id, request) => this.#call(id, ({ sync }) => sync.readEntries(request)),
       hold: (id, files) => this.#call(id, async ({ sync }) => sync.holdFiles(files)),
       read: async (id, request) => {
         const chunk = await this.#call(id, async (peer) => {

@@ -1,0 +1,84 @@
+/*
+ * Both sides of the leader's search for records of a file that no source has intact. Another replica
+ * may have them in older files or in its log, and be unable to lead: it is a slave, or needs a snapshot.
+ */
+
+import { MqError } from '@raftmq/base';
+import { type PeerInput, type PositionRange, type ReadCopy } from '@raftmq/broker-store';
+import { entryEnd, type NodeId } from '@raftmq/raft';
+import { intactRanges } from '../../leader/archive/repairs.js';
+import { type InputListing, type InputRequest, type SyncContext } from './options.js';
+
+type Sources = Pick<SyncContext, 'archive' | 'driver' | 'peers'>;
+
+/**
+ * What the other members have within a range. The reads throw like this function.
+ * @throws MqError ARCHIVE_UNAVAILABLE if a member does not respond
+ */
+export async function peerInputsOf(
+  { archive, driver, peers }: Sources,
+  { name, fromPosition, endPosition }: PositionRange & { readonly name: string },
+): Promise<(PeerInput & { readonly read: ReadCopy })[]> {
+  const { id: ownId, members, term } = driver.status();
+  const inputs: (PeerInput & { read: ReadCopy })[] = [];
+  for (const { id } of members.filter((member) => member.id !== ownId)) {
+    const listing = await responseOf(id, peers.inputs(id, { term, fromPosition, endPosition }));
+    for (const file of listing.files) {
+      if (file.name === name || archive.holds(file.name, 'data')) continue;
+      const read: ReadCopy = (at, bytesMax) =>
+        responseOf(id, peers.read(id, { name: file.name, part: 'data', at, bytesMax, copy: 0 }));
+      inputs.push({ ...rangeOf(file), kind: 'data', hasLoss: file.hasLoss, read });
+    }
+    for (const range of listing.logRanges) {
+      const read: ReadCopy = (at) =>
+        responseOf(id, peers.entries(id, { ...range, term, fromPosition: range.fromPosition + at }));
+      inputs.push({ ...rangeOf(range), kind: 'log', hasLoss: false, read });
+    }
+  }
+  return inputs;
+}
+
+/** The local files and the intact log within a range. */
+export function listInputs(context: SyncContext, request: InputRequest): InputListing {
+  const { archive, log } = context;
+  if (!sharesHistory(context, request)) return { files: [], logRanges: [] };
+  const files = [...archive.local()]
+    .flatMap(({ info }) => info ?? [])
+    .filter((file) => file.fromPosition >= request.fromPosition && file.endPosition <= request.endPosition);
+  const endPosition = Math.min(request.endPosition, log.endPosition);
+  return { files, logRanges: intactRanges(log, { ...request, endPosition }) };
+}
+
+/** The frames of the next committed entries of a range; empty if there is none. */
+export async function readEntries(context: SyncContext, request: InputRequest): Promise<Buffer> {
+  const { log, state, driver, limits } = context;
+  const endPosition = Math.min(request.endPosition, request.fromPosition + limits.chunkBytes);
+  const committedIndex = Math.max(state.appliedIndex, driver.status().commitIndex);
+  const frames: Buffer[] = [];
+  for (let at = request.fromPosition; at < endPosition && sharesHistory(context, request); ) {
+    // The log records the damage that makes a read fail.
+    const entry = await log.entryAt(at).catch(() => null);
+    if (entry?.position !== at || entry.index > committedIndex) break;
+    frames.push(entry.frame);
+    at = entryEnd(entry);
+  }
+  return Buffer.concat(frames);
+}
+
+/** An old master never adopts the term of the new one, and has other messages at the same positions. */
+function sharesHistory({ driver }: SyncContext, { term }: InputRequest): boolean {
+  return driver.status().term === term;
+}
+
+function rangeOf({ fromPosition, endPosition }: PositionRange): PositionRange {
+  return { fromPosition, endPosition };
+}
+
+async function responseOf<T>(id: NodeId, call: Promise<T | null>): Promise<T> {
+  const response = await call;
+  if (response !== null) return response;
+  throw new MqError(
+    'ARCHIVE_UNAVAILABLE',
+    `replica ${id} does not respond, and may have the messages in its log or in older archive files: start it`,
+  );
+}
