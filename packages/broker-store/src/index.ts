@@ -34,6 +34,7 @@ export {
   type RunArchiveJob,
 } from './archive/ports.js';
 export { PartialRunError } from './archive/archive-reads.js';
+export { SupersededFiles } from './archive/superseded-files.js';
 export { ArchiveStore } from './archive/archive-store.js';
 export { ArchiveInputError } from './archive/input-error.js';
 export { mayBePending } from './archive/live-commands.js';
@@ -130,7 +131,6 @@ export {
   setAsideSuperseded,
   storedNodeId,
   supersededDirectories,
-  SupersededFiles,
 } from './superseded.js';
 export { markedNameConflict, markNameConflict, NAME_CONFLICT_FILE_NAME } from './name-conflict.js';
 export { type SegmentRange } from './commitlog/segment-list.js';

@@ -5,13 +5,13 @@ import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { crc32, nodeDisk, silentLogger, systemClock } from '@raftmq/base';
 import { ArchiveStore } from './archive/archive-store.js';
 import { type ArchiveFileInfo } from './archive/ports.js';
+import { SupersededFiles } from './archive/superseded-files.js';
 import { createIdentity } from './identity.js';
 import {
   markSuperseded,
   setAsideSuperseded,
   storedNodeId,
   supersededDirectories,
-  SupersededFiles,
 } from './superseded.js';
 
 let data: string;

@@ -10,8 +10,6 @@
  */
 
 import { type Disk, type Logger } from '@raftmq/base';
-import { partPath } from './archive/part.js';
-import { type ArchiveFileInfo, type ArchiveFiles, type ArchivePart } from './archive/ports.js';
 import { FAULT_FILE_NAME } from './fault-file.js';
 import { readText, writeText } from './text-files.js';
 
@@ -19,7 +17,6 @@ const REJOIN = 'rejoin';
 const MOVING = 'superseding';
 const KEPT = 'superseded';
 const KEPT_NAME = /^superseded(\.\d+)?$/;
-const CHUNK_BYTES = 512 * 1024;
 const IDENTITY = 'identity.json';
 /** Everything that derives from the log. Certificates, the audit log and the lock stay. */
 const MOVED = [
@@ -81,66 +78,4 @@ export async function setAsideSuperseded(
 export async function supersededDirectories(disk: Disk, dataDir: string): Promise<string[]> {
   const names = (await disk.list(dataDir)).filter((name) => KEPT_NAME.test(name));
   return names.sort().map((name) => `${dataDir}/${name}`);
-}
-
-/**
- * The archive files that were set aside. Only a file that the new master lists may return, because
- * the others can have messages of the lost history at the same positions.
- */
-export class SupersededFiles {
-  readonly #disk: Disk;
-  /** The directory of each `NAME.PART`. */
-  readonly #directories: Map<string, string>;
-
-  static async open(disk: Disk, dataDir: string): Promise<SupersededFiles> {
-    const directories = new Map<string, string>();
-    for (const kept of await supersededDirectories(disk, dataDir)) {
-      const directory = `${kept}/archive`;
-      // The files can also be fetched from the master.
-      for (const name of await disk.list(directory).catch(() => []))
-        directories.set(name, directory);
-    }
-    return new SupersededFiles(disk, directories);
-  }
-
-  private constructor(disk: Disk, directories: Map<string, string>) {
-    this.#disk = disk;
-    this.#directories = directories;
-  }
-
-  has(name: string, part: ArchivePart): boolean {
-    return this.#directories.has(`${name}.${part}`);
-  }
-
-  /**
-   * Copies a part into the archive, which verifies it, and then deletes the original.
-   * @throws if the part is damaged or the disk fails. The original stays, and is offered again only
-   *   if the disk was full
-   */
-  async moveInto(
-    archive: Pick<ArchiveFiles, 'receive'>,
-    file: ArchiveFileInfo,
-    part: ArchivePart,
-  ): Promise<void> {
-    const key = `${file.name}.${part}`;
-    const path = partPath(this.#directories.get(key)!, file.name, part);
-    try {
-      await archive.receive(file, part, this.#chunks(path));
-    } catch (error) {
-      if ((error as NodeJS.ErrnoException).code !== 'ENOSPC') this.#directories.delete(key);
-      throw error;
-    }
-    this.#directories.delete(key);
-    await this.#disk.unlink(path);
-  }
-
-  async *#chunks(path: string): AsyncIterable<Buffer> {
-    const file = await this.#disk.open(path, { create: false });
-    try {
-      for (let at = 0; at < file.sizeBytes(); at += CHUNK_BYTES)
-        yield await file.read(at, Math.min(CHUNK_BYTES, file.sizeBytes() - at));
-    } finally {
-      await file.close();
-    }
-  }
 }

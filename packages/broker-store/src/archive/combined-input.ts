@@ -61,7 +61,8 @@ export class CombinedInput {
     try {
       for (const part of [...parts, ...peerInputs.filter(({ kind }) => kind === 'data')])
         // The output of an abandoned job can lack messages that the replaced file has.
-        if ((await this.#scan(part.path)) && (replaced.hasLoss || !part.hasLoss)) this.#whole.push(part);
+        if ((await this.#scan(part.path)) && (replaced.hasLoss || !part.hasLoss))
+          this.#whole.push(part);
       await this.#scanLog(segments, logRanges, select);
       for (const log of peerInputs.filter(({ kind }) => kind === 'log'))
         await this.#scanLog([{ path: log.path, start: log.fromPosition }], [log], select);

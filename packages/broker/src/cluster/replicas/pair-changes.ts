@@ -121,7 +121,15 @@ export class PairChanges {
     const { settings, driver, log, addresses, channel, logger } = this.#options;
     if (brokerGroup !== settings.brokerGroup)
       throw new MqError('BAD_REQUEST', `this broker belongs to ${settings.brokerGroup}`);
-    this.#check(driver.promote(true));
+    const refusal = driver.promote(true);
+    const own = driver.status();
+    // With forgetPeers, it would write other entries than those that its state reflects.
+    if (refusal === 'incomplete' && own.recovery !== 'lost-disk' && own.repair === null)
+      throw new MqError(
+        'PRECONDITION_FAILED',
+        `replica ${settings.nodeId} of ${brokerGroup} needs a snapshot of its master, or the log that belongs to it: start the master. If the master is lost, copy the messages from the archive files of this replica with "raftmq restore topic"`,
+      );
+    this.#check(refusal);
     const master = addresses.forPeers().find(({ nodeId }) => addresses.voters.includes(nodeId))!;
     // Only the path between the Raft ports may be broken.
     const found = await raftStatusAt(channel(formatHostPort(master.host, master.port)));

@@ -150,7 +150,12 @@ export class Archiver {
    * @throws MqError HA_NOT_AVAILABLE at a follower, PRECONDITION_FAILED if the file is not listed; the
    *   errors of the copies and of the job
    */
-  async repair(name: string, copies: readonly ReadCopy[], acceptsLoss = false, inputs: readonly (PeerInput & { readonly read: ReadCopy })[] = []): Promise<void> {
+  async repair(
+    name: string,
+    copies: readonly ReadCopy[],
+    acceptsLoss = false,
+    inputs: readonly (PeerInput & { readonly read: ReadCopy })[] = [],
+  ): Promise<void> {
     const { archive, state } = this.#options;
     const listed = (): ArchiveFileInfo => {
       const file = state.tables.archive.file(name);
@@ -161,12 +166,17 @@ export class Archiver {
       );
     };
     await archive.repair.withRemains(listed(), copies, (remains) =>
-      archive.repair.withPeerInputs(inputs, (peerInputs) => this.#enqueue(async () => {
-        const term = this.#currentTerm();
-        if (term === null || this.#jobs.isUndecided) throw notLeading();
-        await this.#survey(term);
-        await this.#run(term, planCombination(this.#options, listed(), { remains, acceptsLoss, peerInputs }));
-      })),
+      archive.repair.withPeerInputs(inputs, (peerInputs) =>
+        this.#enqueue(async () => {
+          const term = this.#currentTerm();
+          if (term === null || this.#jobs.isUndecided) throw notLeading();
+          await this.#survey(term);
+          await this.#run(
+            term,
+            planCombination(this.#options, listed(), { remains, acceptsLoss, peerInputs }),
+          );
+        }),
+      ),
     );
   }
 

@@ -111,7 +111,11 @@ export interface ArchiveSyncOptions {
   /** Downloads the data object of a file, and tells whether it has the right checksum. Never rejects. */
   readonly verifyObject: (file: ArchiveFileInfo) => Promise<boolean>;
   /** Calls `Archiver.repair`. */
-  readonly repairFile: (name: string, copies: readonly ReadCopy[], inputs: readonly (PeerInput & { readonly read: ReadCopy })[]) => Promise<void>;
+  readonly repairFile: (
+    name: string,
+    copies: readonly ReadCopy[],
+    inputs: readonly (PeerInput & { readonly read: ReadCopy })[],
+  ) => Promise<void>;
   /** Called when a damaged file was replaced. */
   readonly onRepaired?: () => void;
   /** Closes the data directory, and opens it again. */

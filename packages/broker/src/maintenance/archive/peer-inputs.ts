@@ -31,7 +31,10 @@ export async function peerInputsOf(
     }
     for (const range of listing.logRanges) {
       const read: ReadCopy = (at) =>
-        responseOf(id, peers.entries(id, { ...range, term, fromPosition: range.fromPosition + at }));
+        responseOf(
+          id,
+          peers.entries(id, { ...range, term, fromPosition: range.fromPosition + at }),
+        );
       inputs.push({ ...rangeOf(range), kind: 'log', hasLoss: false, read });
     }
   }
@@ -44,7 +47,10 @@ export function listInputs(context: SyncContext, request: InputRequest): InputLi
   if (!sharesHistory(context, request)) return { files: [], logRanges: [] };
   const files = [...archive.local()]
     .flatMap(({ info }) => info ?? [])
-    .filter((file) => file.fromPosition >= request.fromPosition && file.endPosition <= request.endPosition);
+    .filter(
+      (file) =>
+        file.fromPosition >= request.fromPosition && file.endPosition <= request.endPosition,
+    );
   const endPosition = Math.min(request.endPosition, log.endPosition);
   return { files, logRanges: intactRanges(log, { ...request, endPosition }) };
 }
@@ -55,7 +61,7 @@ export async function readEntries(context: SyncContext, request: InputRequest): 
   const endPosition = Math.min(request.endPosition, request.fromPosition + limits.chunkBytes);
   const committedIndex = Math.max(state.appliedIndex, driver.status().commitIndex);
   const frames: Buffer[] = [];
-  for (let at = request.fromPosition; at < endPosition && sharesHistory(context, request); ) {
+  for (let at = request.fromPosition; at < endPosition && sharesHistory(context, request);) {
     // The log records the damage that makes a read fail.
     const entry = await log.entryAt(at).catch(() => null);
     if (entry?.position !== at || entry.index > committedIndex) break;
