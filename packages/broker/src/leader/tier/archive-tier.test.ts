@@ -455,6 +455,17 @@ describe('the health of an object', () => {
     expect([f.findings, f.recorded]).toEqual([[], []]);
   });
 
+  test('stays known to a follower until it has applied the record', async () => {
+    const { health } = f.join();
+    jest.spyOn(f.leader.health, 'serve').mockResolvedValue('damaged');
+    f.flipBit('a');
+    health.suspect(f.file('a'), 'data');
+    for (const delayMs of [1, 2_000, 10_000]) {
+      await f.clock.advance(delayMs);
+      expect(health.damaged).toEqual([`${f.file('a').location}.data`]);
+    }
+  });
+
   test('is not recorded after one wrong response', async () => {
     f.leader.health.suspect(f.file('a'), 'data');
     await f.after();

@@ -59,6 +59,8 @@ export class ObjectHealth {
   readonly #limits: typeof LIMITS;
   /** By path, the least recently checked first. At most two for each listed file. */
   readonly #suspects = new Map<string, StoredObject>();
+  /** Former suspects whose record this replica has yet to apply. After `untilMs`, they are suspects again. */
+  readonly #reported = new Map<string, StoredObject & { readonly untilMs: number }>();
   #doubt: { readonly path: string; readonly reason: string } | null = null;
   /** The recorded files that the leader has yet to check in this round. */
   #round: Iterator<ArchiveFileInfo, undefined> | null = null;
@@ -79,7 +81,8 @@ export class ObjectHealth {
     const recorded = [...this.#options.table().damaged.values()].flatMap((file) =>
       file.damagedObjects!.map((part) => objectOf(file.location, part)),
     );
-    return recorded.concat([...this.#suspects.keys()].filter((path) => this.#isOpen(path)));
+    const own = [...this.#suspects.values(), ...this.#reported.values()];
+    return recorded.concat(own.filter((object) => this.#isUnrecorded(object)).map(pathOf));
   }
 
   /** Why this replica may have a wrong endpoint, or null. */
@@ -89,7 +92,7 @@ export class ObjectHealth {
 
   /** Whether the object is neither recorded as damaged nor a suspect. */
   isTrusted(file: ArchiveFileInfo, part: ArchivePart): boolean {
-    return isInBucket(file, part) && !this.#suspects.has(objectOf(file.location, part));
+    return isInBucket(file, part) && !this.#isKnown(objectOf(file.location, part));
   }
 
   start(): void {
@@ -104,7 +107,7 @@ export class ObjectHealth {
   /** Call it when an object was absent, or had a wrong checksum. */
   readonly suspect = (file: ArchiveFileInfo, part: ArchivePart): void => {
     const path = objectOf(file.location, part);
-    if (this.#suspects.has(path) || !this.#isUnrecorded({ file, part })) return;
+    if (this.#isKnown(path) || !this.#isUnrecorded({ file, part })) return;
     this.#options.logger.error({ path }, 'an object of the archive is missing or damaged in S3');
     this.#suspects.set(path, { file, part });
     if (this.#isIdle) this.#schedule(0);
@@ -145,6 +148,10 @@ export class ObjectHealth {
     }
   }
 
+  #isKnown(path: string): boolean {
+    return this.#suspects.has(path) || this.#reported.has(path);
+  }
+
   #isUnrecorded({ file, part }: StoredObject): boolean {
     const listed = this.#options.table().file(file.name);
     return listed?.location === file.location && isInBucket(listed, part);
@@ -169,6 +176,12 @@ export class ObjectHealth {
   /** @returns the pause in milliseconds; null if a new suspect may end it */
   async #pass(): Promise<number | null> {
     const { clock, status } = this.#options;
+    for (const [path, object] of this.#reported) {
+      const isOpen = this.#isUnrecorded(object);
+      if (isOpen && clock.monotonicMs() < object.untilMs) continue;
+      this.#reported.delete(path);
+      if (isOpen) this.#suspects.set(path, object);
+    }
     const isDue = status().writable && clock.monotonicMs() >= this.#nextRoundStepMs;
     if (isDue && (await this.#checkNextRecorded()) && this.#suspects.size === 0) return 0;
     for (const [path, object] of this.#suspects) {
@@ -197,7 +210,7 @@ export class ObjectHealth {
 
   /** @returns the pause before the next report; 0 if the suspect is recorded, or was intact */
   async #report(object: StoredObject): Promise<number> {
-    const { status, ask } = this.#options;
+    const { status, ask, clock } = this.#options;
     const own = await this.#verify(object);
     if (own === 'intact') return 0;
     const { leaderId, writable, id } = status();
@@ -208,7 +221,10 @@ export class ObjectHealth {
       if (state === 'intact')
         this.#doubt = { path: pathOf(object), reason: intactAt(leaderId, object) };
     }
-    return isBad(state) ? 0 : this.#pauseMs(object, own === 'damaged' || state === 'intact');
+    const pauseMs = this.#pauseMs(object, own === 'damaged' || state === 'intact');
+    if (!isBad(state)) return pauseMs;
+    this.#reported.set(pathOf(object), { ...object, untilMs: clock.monotonicMs() + pauseMs });
+    return 0;
   }
 
   #pauseMs({ file, part }: StoredObject, wasDownloaded: boolean): number {
