@@ -1,7 +1,7 @@
 /* The S3 tier on real servers. The tests of each server build on each other. */
 import { randomBytes } from 'node:crypto';
 import { readdirSync, rmSync, statSync } from 'node:fs';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import * as s3 from '@aws-sdk/client-s3';
 import { afterEach, beforeAll, expect, test } from '@jest/globals';
 import { hasRecords } from '@raftmq/broker-store';
@@ -140,3 +140,54 @@ for (const kind of ['minio', 'garage'] as const)
       await untilFinding('s3-object-missing', false);
     });
   });
+
+describeWith('minio')('a damaged object', () => {
+  test('is remembered across a restart, and repaired from a replica that returns', async () => {
+    const server = await startS3Server('minio');
+    onCleanup(() => server.stop());
+    const { bucket: Bucket, client, variables } = server;
+    const settings = { archiveBucket: `s3://${Bucket}/mq`, segmentSizeBytes: '1MiB' };
+    const cluster = await createCluster({ replicas: 3, processes: true, variables, settings });
+    await cluster.start();
+    await cluster.createTopic('old');
+    const bodies = Array.from({ length: 4 }, () => randomBytes(384 * 1024).toString('base64'));
+    const producer = await cluster.producer();
+    for (const body of bodies) await producer.send({ topic: 'old', body });
+    await cluster.run('config', 'set', 'archiveAfterMs', '1s');
+    await cluster.eventually('every replica has replaced its log with a file', () =>
+      cluster
+        .brokers()
+        .every((node) => !readdirSync(join(node.dataDir, 'commitlog')).includes('0'.repeat(20))),
+    );
+    const absent = await cluster.follower();
+    const others = cluster.brokers().filter((node) => node !== absent);
+    const name = basename(filesOf(absent, 'data').sort()[0]!, '.data');
+    await absent.stop();
+    await cluster.run('config', 'set', 'localRetentionMs', '0');
+    await cluster.eventually('the file is only in S3', () =>
+      others.every((node) => !filesOf(node, 'data').some((path) => path.includes(name))),
+    );
+    const Key = (await server.keys()).find((key) => key.includes(name) && key.endsWith('.data'));
+    const { Body } = await client.send(new s3.GetObjectCommand({ Bucket, Key }));
+    const bytes = await Body!.transformToByteArray();
+    bytes[bytes.length >> 1]! ^= 1;
+    await client.send(new s3.PutObjectCommand({ Bucket, Key, Body: bytes }));
+    const untilDamaged = (count: number, nodes: ClusterNode[]) =>
+      cluster.eventually(
+        `each replica reports ${count} damaged objects`,
+        async () =>
+          (await cluster.metricSum(/^raftmq_s3_missing_objects/, nodes)) === count * nodes.length,
+      );
+
+    expect(await cluster.transcript('raft scrub --timeout 1s')).toMatch(/^1 .*damaged.*s3/s);
+    await untilDamaged(1, others);
+    await Promise.all(others.map((node) => node.stop('SIGKILL')));
+    await Promise.all(others.map((node) => node.start()));
+    await untilDamaged(1, others);
+
+    await absent.start();
+    await untilDamaged(0, cluster.brokers());
+    const received = await messagingClient(cluster, 'gRPC').consume('old', bodies.length);
+    expect(received.map((body) => bodies.indexOf(body))).toEqual([...bodies.keys()]);
+  });
+});
