@@ -149,6 +149,18 @@ test('retentionBytes trims the oldest messages, except those that wait or are ke
   expect(await trimmed(10)).toEqual([0, 0, 5, 2]);
 });
 
+test('retentionBytes trims no more delayed messages than it must, although each counts twice', async () => {
+  const { trimmed, group, disk } = await start({ ever: 20 });
+  await keep('ever');
+  await f.service.metadata.putTopic({ name: 'D', type: 'DELAY', queues: 1, permission: 6 });
+  const delayed = { body: Buffer.alloc(UNIT_BYTES - 200), bornTimestampMs: f.clock.wallMs(), deliveryTimestampMs: f.clock.wallMs() + 1_000 };
+  for (let n = 0; n < 10; n++) await f.publish(testMessage(`${sent++}`, delayed), 'D');
+  await trimmed();
+  [group.retentionBytes, disk.usedPercent] = [9 * UNIT_BYTES, 40];
+  await trimmed(10);
+  expect(f.service.queues.minOffset('D', 0)).toBe(6);
+});
+
 test('a full disk trims the largest consumed topic once, and topics with their own limit last', async () => {
   const { trimmed, disk, disks } = await start({ unread: 1, small: 5, own: 44, large: 30 });
   await keep('own');

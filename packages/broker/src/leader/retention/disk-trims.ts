@@ -71,7 +71,7 @@ function levelFor(sizesBytes: number[], wantedBytes: number): number {
 }
 
 /**
- * Trims the oldest messages of these topics: those in a range of `sizeBytes` log positions. The range
+ * Trims the oldest messages of these topics: those in a range of up to `sizeBytes` log positions. The range
  * can contain other records, so this frees at most that much, and the next pass continues.
  * @param waiting see `findWaiting`; null trims those messages too
  * @throws MqError ARCHIVE_UNAVAILABLE
@@ -83,7 +83,8 @@ export function* oldestTrims(
   waiting: Waiting | null,
 ): Steps<Trim[]> {
   const heads: { topic: TopicRow; queueId: number; position: number }[] = [];
-  let endPosition = Infinity;
+  let firstPosition = Infinity;
+  let copiesMax = 1;
   for (const { topic } of usages) {
     const { name } = topic.config;
     for (const [queueId, queue] of topic.queues.entries()) {
@@ -91,10 +92,13 @@ export function* oldestTrims(
       if (start >= (waiting?.get(name)?.[queueId] ?? queue?.endOffset ?? 0)) continue;
       const position = positionOf(queues, name, queueId, start);
       heads.push({ topic, queueId, position });
-      endPosition = Math.min(endPosition, position + sizeBytes);
+      firstPosition = Math.min(firstPosition, position);
+      copiesMax = Math.max(copiesMax, topic.storedCopies);
       yield;
     }
   }
+  // A trim also frees the other copies of a message, which can be outside the range.
+  const endPosition = firstPosition + sizeBytes / copiesMax;
   const starts = new Map<TopicRow, number[]>();
   for (const { topic, queueId, position } of heads) {
     if (position >= endPosition) continue;
