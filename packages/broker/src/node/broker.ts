@@ -44,7 +44,7 @@ import { PairChanges } from '../cluster/replicas/pair-changes.js';
 import { PairSupervisor } from '../cluster/replicas/pair-supervisor.js';
 import { openArchive, type ArchiveLoops } from './open-archive.js';
 import { openMetadataSync } from './open-metadata-sync.js';
-import { openRetention, openRetentionInputs, type RetentionInputs } from './open-retention.js';
+import { openRetention, openRetentionInputs, type Retention, type RetentionInputs } from './open-retention.js';
 import { openUsers } from './open-users.js';
 import { firstAdminOf, type FirstAdmin } from '../leader/users/first-admin.js';
 import { replicaStatus } from './quorum-endpoints.js';
@@ -121,6 +121,7 @@ export class Broker {
   #servers!: Servers;
   #services!: Apis;
   #archive!: ArchiveLoops;
+  #retention!: Retention;
   #pair!: PairSupervisor;
   #drain!: ClientDrain;
   #registration: RegistrationClient | null = null;
@@ -301,6 +302,7 @@ export class Broker {
     this.#services = this.#openApis(inputs.disks, memory);
     this.#archive = this.#openArchive(disk, inputs.disks);
     const retention = openRetention(inputs, this.#messaging, this.#archive.archiver);
+    this.#retention = retention;
     this.#lifecycle.opened('disk retention', () => retention.loop.close());
     const { metadataSync, users } = this.#openMetadata();
     const pairChanges = this.#openPair();
@@ -369,6 +371,7 @@ export class Broker {
       onLogWritten: (sizeBytes) => this.#options.onLogWritten?.(sizeBytes),
       changed: () => {
         if (this.#isServing) this.#services.leaderWatch.check();
+        if (this.#isServing) this.#retention.reportLimits();
         this.#registration?.changed();
         this.#registerOnce();
         this.#metadataSync?.changed();

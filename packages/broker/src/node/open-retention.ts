@@ -48,6 +48,11 @@ export interface Retention extends Pick<RetentionInputs, 'disks' | 'limits'> {
   /** The caller starts and closes it. */
   readonly loop: DiskRetention;
   readonly tierBytes: TierBytes;
+  /**
+   * Has the leader record this replica's settings, unless it has done so. Call it after each change of the
+   * role, the members or the topics, so that the record precedes the messages. It may run during apply.
+   */
+  reportLimits(): void;
   /** Call it after each check of this replica's disk. */
   diskChecked(): void;
   readonly peerHandlers: {
@@ -100,9 +105,21 @@ export function openRetention(
     askReaders: (address) => peers().askAt(address, 'ListReaders', {}, LIST_TIMEOUT_MS),
   });
   /** A replica repeats its report until it has applied the record, so a failure needs no handling. */
-  const record = async (report: peerProto.ReportRetentionRequest): Promise<void> => {
-    const wanted = messaging.role.writable ? limits.recordOf(report) : null;
+  const record = async (request: peerProto.ReportRetentionRequest): Promise<void> => {
+    const wanted = messaging.role.writable ? limits.recordOf(request) : null;
     if (wanted !== null) await messaging.cluster.put(...wanted).catch(() => undefined);
+  };
+  let isReporting = false;
+  const report = async (): Promise<unknown> => {
+    const [own, { leaderId }] = [limits.unrecorded, messaging.role];
+    if (own === null || leaderId === null) return;
+    if (leaderId === own.nodeId) return record(own);
+    return peers().ask(leaderId, 'ReportRetention', own, REPORT_TIMEOUT_MS);
+  };
+  const reportLimits = (): void => {
+    if (isReporting || limits.unrecorded === null) return;
+    isReporting = true;
+    queueMicrotask(() => void report().finally(() => (isReporting = false)));
   };
   const meter = new UsageMeter(state.tables, consumeQueues, archive);
   const loop = new DiskRetention({
@@ -113,17 +130,13 @@ export function openRetention(
     meter,
     remoteReaders,
     hasBucket: () => live.current.archiveBucket !== '',
-    reportLimits: (report) => {
-      const { leaderId } = messaging.role;
-      if (leaderId === report.nodeId) void record(report);
-      else if (leaderId !== null)
-        void peers().ask(leaderId, 'ReportRetention', report, REPORT_TIMEOUT_MS);
-    },
+    reportLimits,
   });
   return {
     disks,
     limits,
     loop,
+    reportLimits,
     tierBytes: new TierBytes({ ...common, meter, isLeader: () => messaging.role.writable }),
     diskChecked: () => {
       disks.checked();
@@ -131,13 +144,13 @@ export function openRetention(
     },
     peerHandlers: {
       ReportDisk: {
-        unary: (report) => {
-          disks.take(report);
+        unary: (request) => {
+          disks.take(request);
           loop.diskChecked();
           return {};
         },
       },
-      ReportRetention: { unary: (report) => record(report).then(() => ({})) },
+      ReportRetention: { unary: (request) => record(request).then(() => ({})) },
       ListPullPositions: { unary: () => remoteReaders.ownPositions() },
       ListReaders: { unary: () => remoteReaders.ownReaders() },
     },

@@ -26,7 +26,6 @@ import {
 } from '@raftmq/base';
 import { type ArchiveFiles, type CommitLog } from '@raftmq/broker-store';
 import { type RoleStatus } from '@raftmq/raft';
-import { type peerProto } from '@raftmq/rpc';
 import { type BrokerStateMachine } from '../../state/state-machine.js';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { limitsOf } from '../metadata/retention-limits.js';
@@ -66,8 +65,8 @@ interface DiskRetentionOptions {
   readonly disks: Pick<GroupDisks, 'own' | 'all' | 'blame'>;
   readonly remoteReaders: Pick<RemoteReaders, 'refresh' | 'unreachable' | 'positions'>;
   readonly limits: Pick<GroupLimits, 'current' | 'unrecorded'>;
-  /** Has the leader record this replica's settings. */
-  readonly reportLimits: (report: peerProto.ReportRetentionRequest) => void;
+  /** Has the leader record this replica's settings, unless it has done so. */
+  readonly reportLimits: () => void;
   readonly agePolicy: () => AgePolicy;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -185,10 +184,9 @@ export class DiskRetention {
   }
 
   async #pass(isUrgent: boolean): Promise<void> {
-    const { state, limits, reportLimits, remoteReaders, messaging, clock } = this.#options;
+    const { state, reportLimits, remoteReaders, messaging, clock } = this.#options;
     const { waitingSinceMs } = this.#options.agePolicy();
-    const { unrecorded } = limits;
-    if (unrecorded !== null) reportLimits(unrecorded);
+    reportLimits();
     this.#lowestShare = this.#fullestShare;
     const isPressed = this.#isPressed;
     await remoteReaders.refresh(isPressed);
@@ -366,7 +364,7 @@ export class DiskRetention {
   /** The term and the settings. A trim is dropped if they have changed since its scan. */
   get #basis(): string {
     const { messaging, limits } = this.#options;
-    return [messaging.role.term, ...Object.values(limits.current)].join();
+    return JSON.stringify([messaging.role.term, limits.current]);
   }
 
   /** Whether this replica has to free disk space. */

@@ -1,6 +1,6 @@
 /*
  * Background tasks and health of a running replica: readiness (`/readyz`), the findings of `raftmq
- * doctor`, the disk and memory watermarks (backpressure), log retention and GC tuning.
+ * doctor`, the disk and memory watermarks (backpressure), and GC tuning.
  *
  * All of it is local to the replica and never writes to the Raft log. `node/broker.ts` starts the
  * tasks; `node/servers.ts` exposes readiness and findings.
