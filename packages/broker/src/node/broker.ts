@@ -44,7 +44,12 @@ import { PairChanges } from '../cluster/replicas/pair-changes.js';
 import { PairSupervisor } from '../cluster/replicas/pair-supervisor.js';
 import { openArchive, type ArchiveLoops } from './open-archive.js';
 import { openMetadataSync } from './open-metadata-sync.js';
-import { openRetention, openRetentionInputs, type Retention, type RetentionInputs } from './open-retention.js';
+import {
+  openRetention,
+  openRetentionInputs,
+  type Retention,
+  type RetentionInputs,
+} from './open-retention.js';
 import { openUsers } from './open-users.js';
 import { firstAdminOf, type FirstAdmin } from '../leader/users/first-admin.js';
 import { replicaStatus } from './quorum-endpoints.js';

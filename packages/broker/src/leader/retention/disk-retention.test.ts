@@ -153,7 +153,11 @@ test('retentionBytes trims no more delayed messages than it must, although each 
   const { trimmed, group, disk } = await start({ ever: 20 });
   await keep('ever');
   await f.service.metadata.putTopic({ name: 'D', type: 'DELAY', queues: 1, permission: 6 });
-  const delayed = { body: Buffer.alloc(UNIT_BYTES - 200), bornTimestampMs: f.clock.wallMs(), deliveryTimestampMs: f.clock.wallMs() + 1_000 };
+  const delayed = {
+    body: Buffer.alloc(UNIT_BYTES - 200),
+    bornTimestampMs: f.clock.wallMs(),
+    deliveryTimestampMs: f.clock.wallMs() + 1_000,
+  };
   for (let n = 0; n < 10; n++) await f.publish(testMessage(`${sent++}`, delayed), 'D');
   await trimmed();
   [group.retentionBytes, disk.usedPercent] = [9 * UNIT_BYTES, 40];

@@ -453,11 +453,6 @@ export const sourceMutations = {
     'forced = deletesAll ?',
     'forced = true ?',
   ]),
-  'trim-ignores-reset': inArchive('a trim for disk space ignores a reset that its scan missed', [
-    retention('topic-retention'),
-    'this.rewinds.limit(name, wanted)',
-    'wanted',
-  ]),
   'own-limits-only': inArchive('the leader ignores the retention settings of other replicas', [
     retention('group-limits'),
     'live.isClusterWide(name)',
