@@ -84,6 +84,8 @@ export class LocalSnapshot implements Verifiable {
       if (!(await isIntact(disk, path)))
         throw new MqError('DISK_FAILED', `${path} does not contain what was written to it`);
       await beforeRename();
+      // The rename would hide that the previous file was removed.
+      await this.checkPresence();
       await this.adopt(path);
     } catch (error) {
       await this.#unlink(path);

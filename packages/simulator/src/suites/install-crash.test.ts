@@ -335,6 +335,17 @@ describe('the local snapshot', () => {
     expect([second.damaged, second.next, losses, inbox.local.index]).toEqual([1, null, 1, 0]);
   });
 
+  it('is reported as removed even if the next one replaces it first', async () => {
+    const { machine } = await leader();
+    const { disk, inbox } = machine;
+    let losses = 0;
+    inbox.local.onLost = (): void => void losses++;
+    await disk.drive(machine.writeSnapshot());
+    await disk.drive(disk.unlink(SNAPSHOT));
+    await disk.drive(machine.writeSnapshot());
+    expect([losses, inbox.local.index]).toEqual([1, 95]);
+  });
+
   it('is not replaced by a file that reads back differently, or that does not fit', async () => {
     const { machine } = await leader();
     const { disk, inbox } = machine;

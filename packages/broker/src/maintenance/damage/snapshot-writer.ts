@@ -82,8 +82,9 @@ export class SnapshotWriter {
    */
   async covers(endPosition: number, isUrgent: boolean): Promise<boolean> {
     const { snapshot, log, clock } = this.#options;
-    if (this.#coveredEnd() >= endPosition) return true;
     if (this.#catalogEnd() < endPosition) return false;
+    await this.#checkPresence();
+    if (this.#coveredEnd() >= endPosition) return true;
     const freedBytes = this.#catalogEnd() - log.firstPosition;
     const idleBytes = (clock.monotonicMs() - this.#writtenAtMs) * IDLE_BYTES_PER_MS;
     if (!isUrgent && snapshot.sizeBytes > SMALL_BYTES + freedBytes + idleBytes) return false;
@@ -166,9 +167,13 @@ export class SnapshotWriter {
     this.#cancelCheck = this.#options.clock.setTimer(delayMs, () => void this.#check());
   }
 
+  /** The scrub reports a file that cannot be read for another reason than damage. */
+  #checkPresence(): Promise<void> {
+    return this.#options.snapshot.checkPresence().catch(() => undefined);
+  }
+
   async #check(): Promise<void> {
-    // The scrub reports a file that cannot be read for another reason than damage.
-    await this.#options.snapshot.checkPresence().catch(() => undefined);
+    await this.#checkPresence();
     if (this.isOutdated || this.#failure !== null) await this.#writeUnlessPaused();
     this.#checkIn(CHECK_INTERVAL_MS);
   }
