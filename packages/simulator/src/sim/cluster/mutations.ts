@@ -225,7 +225,7 @@ export const mutationSeeds: Readonly<Record<Mutation, number>> = {
   'deleted-before-majority': 0,
   'installed-before-fetch': 1,
   'catalog-not-saved': 1,
-  'deleted-before-snapshot': 1,
+  'deleted-before-snapshot': 2,
   'undecided-file-deleted': 0,
   'stale-job-listed': 2,
   'unavailable-is-deleted': 5,
