@@ -514,7 +514,7 @@ export const sourceMutations = {
   ]),
   'object-not-verified': inArchive('a replica deletes its copy without reading the object', [
     CLEANER,
-    '(await verifyObject(file))',
+    'await verifyObject(file)',
     'true',
   ]),
   'location-reused': inArchive('a second upload of a file overwrites the first', [
