@@ -59,7 +59,9 @@ export function listInputs(context: SyncContext, request: InputRequest): InputLi
 export async function readEntries(context: SyncContext, request: InputRequest): Promise<Buffer> {
   const { log, state, driver, limits } = context;
   const endPosition = Math.min(request.endPosition, request.fromPosition + limits.chunkBytes);
-  const committedIndex = Math.max(state.appliedIndex, driver.status().commitIndex);
+  const { id, slaveId, commitIndex } = driver.status();
+  // The whole log of a slave is committed (R33), also before its first copy is complete.
+  const committedIndex = id === slaveId ? log.lastIndex : Math.max(state.appliedIndex, commitIndex);
   const frames: Buffer[] = [];
   for (let at = request.fromPosition; at < endPosition && sharesHistory(context, request);) {
     // The log records the damage that makes a read fail.

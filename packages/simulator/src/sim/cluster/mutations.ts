@@ -223,7 +223,7 @@ export const mutationSeeds: Readonly<Record<Mutation, number>> = {
   'backlog-trimmed': 2,
   'own-limits-only': 42,
   'deleted-before-majority': 0,
-  'installed-before-fetch': 1,
+  'installed-before-fetch': 40,
   'catalog-not-saved': 1,
   'deleted-before-snapshot': 2,
   'undecided-file-deleted': 0,
