@@ -438,6 +438,11 @@ export const sourceMutations = {
     '!isSamePart(writer, file[part])',
     'false',
   ]),
+  'repair-by-file': inArchive('a replica does not serve the intact blocks of a damaged file', [
+    'broker/src/maintenance/archive/part-server.ts',
+    'if (at < 0 || sizeBytes <= 0) return null;',
+    'if (at < 0 || sizeBytes <= 0 || !archive.holds(name, part)) return null;',
+  ]),
   'job-before-checkpoint': inArchive('a job reads entries that no durable checkpoint covers', [
     JOBS,
     'checkpoints.savedIndex < appliedIndex',

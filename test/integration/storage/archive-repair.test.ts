@@ -1,0 +1,80 @@
+import { randomBytes } from 'node:crypto';
+import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { expect, test } from '@jest/globals';
+import { readDataPart } from '@raftmq/broker-store';
+import { archiveLog } from '../../harness/archive.js';
+import { startCluster, type Cluster, type ClusterNode } from '../../harness/index.js';
+
+/** Each fills a block. */
+const BODIES = Array.from({ length: 4 }, () => randomBytes(70_000));
+
+async function archived(replicas: number): Promise<Cluster> {
+  const cluster = await startCluster({ replicas });
+  await cluster.createTopic('orders');
+  for (const body of BODIES) await cluster.remoting().send('orders', body);
+  await archiveLog(cluster);
+  return cluster;
+}
+
+function largestDataPart({ dataDir }: ClusterNode): string {
+  const names = readdirSync(`${dataDir}/archive`).filter((name) => name.endsWith('.data'));
+  const paths = names.map((name) => `${dataDir}/archive/${name}`);
+  return paths.sort((a, b) => statSync(b).size - statSync(a).size)[0]!;
+}
+
+function flipBit(path: string, at: number): void {
+  const bytes = readFileSync(path);
+  bytes[at]! ^= 1;
+  writeFileSync(path, bytes, { flag: 'r+' });
+}
+
+async function damageMessages(node: ClusterNode, offsets: readonly number[]): Promise<void> {
+  const path = largestDataPart(node);
+  const bytes = readFileSync(path);
+  const read = async (at: number, sizeBytes: number) => bytes.subarray(at, at + sizeBytes);
+  for await (const piece of readDataPart(read, bytes.length))
+    if (piece.kind === 'block' && piece.topic === 'orders' && piece.queueId === 0 && offsets.includes(piece.fromOffset))
+      flipBit(path, piece.at + 1_000);
+}
+
+async function expectMessages(cluster: Cluster, offsets: readonly number[]): Promise<void> {
+  for (const queueOffset of offsets) {
+    const client = cluster.remoting(await cluster.leader());
+    const [message] = await cluster.eventually(`offset ${queueOffset} is readable`, () =>
+      client.pull('orders', { queueOffset, maxMsgNums: 1 }),
+    );
+    expect(message!.body.equals(BODIES[queueOffset]!)).toBe(true);
+  }
+}
+
+test('a single broker rebuilds a damaged index part', async () => {
+  const cluster = await archived(1);
+  const path = largestDataPart(cluster.node()).replace(/data$/, 'index');
+  const intact = readFileSync(path);
+  await cluster.node().whileDown(() => flipBit(path, intact.length - 100));
+  await cluster.ready();
+  await expectMessages(cluster, [0, 1, 2, 3]);
+  expect(readFileSync(path).equals(intact)).toBe(true);
+});
+
+test('replicas combine their damaged copies, and give up only a block that none has', async () => {
+  const cluster = await archived(3);
+  const damage = async (...offsets: number[][]): Promise<void> => {
+    for (const [i, node] of cluster.brokers().entries()) await damageMessages(node, offsets[i]!);
+    await cluster.cli('raft scrub --timeout 1s');
+  };
+  const intact = readFileSync(largestDataPart(cluster.node()));
+  await damage([0, 1], [1, 2], [2, 0]);
+  await cluster.eventually('every copy is repaired', () =>
+    cluster.brokers().every((node) => readFileSync(largestDataPart(node)).equals(intact)),
+  );
+
+  await damage([0, 1, 2], [1, 2, 3], [0, 1, 3]);
+  await cluster.eventually('doctor reports the loss', async () =>
+    (await cluster.transcript('doctor')).includes('no replica has an intact copy'),
+  );
+  const { queues } = await cluster.admin.replicas.findLoss({ brokerGroup: 'broker-a' });
+  expect(queues).toEqual([{ topic: 'orders', queueId: 0, fromOffset: 1, endOffset: 2 }]);
+  await cluster.run('raft', 'accept-loss', 'broker-a', '--yes');
+  await expectMessages(cluster, [0, 2, 3]);
+});
