@@ -104,8 +104,8 @@ const PROBLEMS: Texts = {
     '{{count}} 个归档文件已损坏，尚未修复。',
   ],
   'archive-lost': [
-    'Archive files of which no replica has an intact copy: {{count}}. The first is {{file}}.',
-    '{{count}} 个归档文件在所有副本上均无完好拷贝，第一个是 {{file}}。',
+    'Archive files with a block of which no replica has an intact copy: {{count}}. The first is {{file}}.',
+    '{{count}} 个归档文件中有数据块在所有副本上均无完好拷贝，第一个是 {{file}}。',
   ],
   'archive-under-replicated': [
     'New archive files that the replica has lacked for over a minute: {{count}}. It keeps its log and older files instead.',
