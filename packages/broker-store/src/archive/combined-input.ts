@@ -3,6 +3,7 @@ import { readOrZeros } from '../commitlog/media-errors.js';
 import { DataBuilder, endOffsetOf, type OpenQueue } from './data-builder.js';
 import { eachRecord, hasIntactPayload, type BlockHeader } from './data-format.js';
 import { readDataPart, recordsOf } from './data-reader.js';
+import { DescribedRecords } from './described-records.js';
 import { type FileIndex } from './file-index.js';
 import { FileInput } from './file-input.js';
 import { IndexBuilder } from './index-builder.js';
@@ -32,6 +33,7 @@ export class CombinedInput {
   readonly #disk: Disk;
   readonly #job: ArchiveJob;
   readonly #combination: Combination;
+  readonly #described: DescribedRecords;
   readonly #output: DataBuilder;
   readonly #opened: DiskFile[] = [];
   readonly #logParts: PartWriter[] = [];
@@ -44,6 +46,7 @@ export class CombinedInput {
     this.#job = job;
     this.#combination = job.combine!;
     this.#output = output;
+    this.#described = new DescribedRecords(job.topics, output);
   }
 
   /**
@@ -110,6 +113,7 @@ export class CombinedInput {
     const read = (at: number, sizeBytes: number): Promise<Buffer> =>
       readOrZeros(file, at, sizeBytes);
     for await (const piece of readDataPart(read, file.sizeBytes())) {
+      if (path === this.#combination.remains) this.#described.expect(piece);
       if (piece.kind === 'damage') isIntact = false;
       if (piece.kind !== 'block') continue;
       const { stored: _, ...header } = piece;
@@ -136,6 +140,7 @@ export class CombinedInput {
         const key = command?.position ?? offset++;
         if (key < next) return;
         next = key + 1;
+        if (command === null) this.#described.found(queue, key);
         this.#output.addRecord(
           queue,
           command === null ? key : endOffsetOf(queue),
@@ -155,13 +160,13 @@ export class CombinedInput {
     return position >= this.#job.endPosition;
   }
 
-  /** Whether the index part of the replaced file is intact, and the output has all its live records. */
+  /** Whether the output has the live records that the index part of the replaced file lists, or else its block headers. */
   #hasListedRecords(): Promise<boolean> {
     const input = new FileInput(this.#disk, this.#job, this.#job.files[0]!, this.#output);
     return input
       .withIndex((index) => this.#hasRecordsOf(index))
       .catch((error: unknown) => {
-        if (error instanceof ArchiveInputError) return false;
+        if (error instanceof ArchiveInputError) return this.#described.areFound;
         throw error;
       });
   }

@@ -31,6 +31,8 @@ export interface DataDamage extends ByteRange {
   readonly kind: 'damage';
   /** Set if the range is one block, whose header is intact. */
   readonly header: BlockHeader | null;
+  /** The first bytes of that block, which include its header. */
+  readonly start?: Buffer;
 }
 
 export type BlockOrDamage = (DataBlock & { readonly kind: 'block' }) | DataDamage;
@@ -108,17 +110,18 @@ async function pieceAt(
   end: number,
   fileId: number | undefined,
 ): Promise<BlockOrDamage> {
-  let header: BlockHeader | null = null;
+  let damage: DataDamage | null = null;
   for (const copy of copies) {
-    const found = await copy.headerAt(at, fileId);
-    if (found === null) continue;
-    header = found;
+    const header = await copy.headerAt(at, fileId);
+    if (header === null) continue;
     const stored = await copy.bytes(at, header.sizeBytes);
     if (hasIntactPayload(header, stored)) return { kind: 'block', ...header, stored };
+    const start = Buffer.from(stored.subarray(0, BLOCK_HEADER_BYTES_MAX));
+    damage = { kind: 'damage', at, sizeBytes: header.sizeBytes, header, start };
   }
-  if (header !== null) return { kind: 'damage', at, sizeBytes: header.sizeBytes, header };
+  if (damage !== null) return damage;
   for (const copy of copies) end = await copy.nextHeader(at + 1, end, fileId);
-  return { kind: 'damage', at, sizeBytes: end - at, header };
+  return { kind: 'damage', at, sizeBytes: end - at, header: null };
 }
 
 /** Reads a copy in consecutive chunks, as long as the caller moves forward without a gap. */

@@ -123,9 +123,10 @@ export class PartRepair {
       await disk.makeDirectory(directory);
       writer.append(headerOf(file));
       for await (const piece of combineCopies(file, copies)) {
-        if (piece.kind === 'damage') continue;
+        const bytes = piece.kind === 'block' ? piece.stored : piece.start;
+        if (bytes === undefined) continue;
         // A block is valid only at its offset.
-        writer.append(Buffer.concat([Buffer.alloc(piece.at - writer.sizeBytes), piece.stored]));
+        writer.append(Buffer.concat([Buffer.alloc(piece.at - writer.sizeBytes), bytes]));
         if (writer.isFull) await writer.flush();
       }
       await writer.finish();

@@ -229,15 +229,17 @@ export class Fetcher {
     if (isInBucket(file)) archive.onRemoteDamage?.(file);
     const problem = { reason, damage, readBytes: copies.readBytes };
     if (!driver.status().writable) return problem;
-    const needsPeers = (await lossOf(this.#context, file, damage)) !== null;
-    const inputs = needsPeers ? await peerInputsOf(this.#context, file) : [];
-    if (needsPeers && inputs.length === 0) return { ...problem, isLost: true };
+    const loss = await lossOf(this.#context, file, damage);
+    const inputs = loss === null ? [] : await peerInputsOf(this.#context, file);
+    // Block headers have no positions, so only the job can look for their records in the log.
+    const isCertain = archive.holds(file.name, 'index') || loss?.isListed === false;
+    if (loss !== null && isCertain && inputs.length === 0) return { ...problem, isLost: true };
     try {
       await this.#unlessClosed(repairFile(file.name, await copies.of('data'), inputs));
       return problem;
     } catch (error) {
       // An error of the job crosses a thread, which does not keep its class.
-      if (!needsPeers || (error as Partial<ArchiveInputError>).input === undefined) throw error;
+      if (loss === null || (error as Partial<ArchiveInputError>).input === undefined) throw error;
       const readBytes = Math.max(problem.readBytes, file.data.sizeBytes);
       return { ...problem, readBytes, isLost: true };
     }
