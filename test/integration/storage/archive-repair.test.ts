@@ -33,7 +33,12 @@ async function damageMessages(node: ClusterNode, offsets: readonly number[]): Pr
   const bytes = readFileSync(path);
   const read = async (at: number, sizeBytes: number) => bytes.subarray(at, at + sizeBytes);
   for await (const piece of readDataPart(read, bytes.length))
-    if (piece.kind === 'block' && piece.topic === 'orders' && piece.queueId === 0 && offsets.includes(piece.fromOffset))
+    if (
+      piece.kind === 'block' &&
+      piece.topic === 'orders' &&
+      piece.queueId === 0 &&
+      offsets.includes(piece.fromOffset)
+    )
       flipBit(path, piece.at + 1_000);
 }
 
@@ -51,7 +56,9 @@ test('a single broker rebuilds a damaged index part', async () => {
   const cluster = await archived(1);
   const path = largestDataPart(cluster.node()).replace(/data$/, 'index');
   const intact = readFileSync(path);
-  await cluster.node().whileDown(() => flipBit(path, intact.length - 100));
+  await cluster.node().stop();
+  flipBit(path, intact.length - 100);
+  await cluster.node().start();
   await cluster.ready();
   await expectMessages(cluster, [0, 1, 2, 3]);
   expect(readFileSync(path).equals(intact)).toBe(true);

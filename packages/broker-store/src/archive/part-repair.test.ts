@@ -155,15 +155,20 @@ test('combines a damaged file with a damaged older file and a part of the log', 
   expect(await readable()).toEqual([0, 1, 2, 3]);
 });
 
-test.each([1, 3])('without an index part, block %d is replaced from a log that starts at block 2', async (block) => {
-  damageLocally(await damaged(intact, [block]));
-  await f.store.remove(file.name, 'index');
-  const { position, record } = records[1]!;
-  const logRanges = [{ fromPosition: position + record.length, endPosition: file.endPosition }];
-  const output = f.store.repair.withRemains(file, await localCopies(), (remains) => f.combine([file], { remains, logRanges }));
-  if (block === 1) await expect(output).rejects.toThrow('no intact copy');
-  else expect([(await output).hasLoss, await readable()]).toEqual([false, [0, 1, 2, 3]]);
-});
+test.each([1, 3])(
+  'without an index part, block %d is replaced from a log that starts at block 2',
+  async (block) => {
+    damageLocally(await damaged(intact, [block]));
+    await f.store.remove(file.name, 'index');
+    const { position, record } = records[1]!;
+    const logRanges = [{ fromPosition: position + record.length, endPosition: file.endPosition }];
+    const output = f.store.repair.withRemains(file, await localCopies(), (remains) =>
+      f.combine([file], { remains, logRanges }),
+    );
+    if (block === 1) await expect(output).rejects.toThrow('no intact copy');
+    else expect([(await output).hasLoss, await readable()]).toEqual([false, [0, 1, 2, 3]]);
+  },
+);
 
 test('damage in deleted messages is no loss', async () => {
   damageLocally(await damaged(intact, [0]));

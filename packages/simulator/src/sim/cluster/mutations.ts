@@ -218,7 +218,7 @@ export const mutationSeeds: Readonly<Record<Mutation, number>> = {
   'archive-not-synced': 0,
   'archive-name-not-synced': 0,
   'fetch-unverified': 0,
-  'repair-by-file': 0,
+  'repair-by-file': 1,
   'job-before-checkpoint': 0,
   'deleted-before-fetch': 1,
   'backlog-trimmed': 2,
