@@ -186,6 +186,7 @@ export class CommitLog implements CommitLogReader, LogByPosition, RepairableLog 
       ...options,
       terms,
       active: this.#segments.newest,
+      hasPlaceholders: this.#damage.isIncomplete,
       written: (epoch, index, sizeBytes) => {
         if (epoch === this.#epoch) this.#writtenThroughIndex = index;
         this.#hot.evict(this.#writtenThroughIndex);

@@ -48,6 +48,8 @@ export interface LogWriterOptions {
   readonly terms: TermRanges;
   /** The segment that crash recovery left open, which is fully durable. */
   readonly active: Segment;
+  /** Whether the positions and terms of some entries in memory are not the real ones. */
+  readonly hasPlaceholders: boolean;
   /** Entries through `index` are in the page cache, or on disk. */
   readonly written: (epoch: number, index: number, sizeBytes: number) => void;
   readonly failed: (error: MqError) => void;
@@ -359,8 +361,8 @@ export class LogWriter {
     this.#active = next;
     logger.info({ file: next.path, index: next.firstIndex }, 'new commit log segment');
     // A pending truncation can make the in-memory index shorter than the file, so skip the sidecar.
-    // Startup rebuilds a missing sidecar.
-    if (this.#truncateFrom === Infinity)
+    // A sidecar would also make placeholders pass for real entries. Startup rebuilds a missing one.
+    if (this.#truncateFrom === Infinity && !this.#options.hasPlaceholders)
       old.sidecarWork = storeSidecar(disk, directory, old, terms, logger);
   }
 

@@ -62,6 +62,17 @@ async function expectRepair(log: CommitLog, throughIndex = ENTRIES.length): Prom
   await reopened.close();
 }
 
+it('finds a hole again after its segment was closed', async () => {
+  await writeAll();
+  zero(pathOf(12), offsetOf(12), offsetOf(13) + 100);
+  const log = await fixture.open();
+  await log.roll();
+  await log.close();
+  const reopened = await fixture.open();
+  expect([indexes(reopened), reopened.isIncomplete]).toEqual(['12-13', true]);
+  await reopened.close();
+});
+
 describe('damage in an open log', () => {
   beforeEach(writeAll);
 

@@ -85,7 +85,7 @@ export class ArchiveLoad extends BrokerLoad {
       node.disk.onStart = (label) => {
         // A promotion begins with the deletion of the files that are ahead of the slave's log.
         if (/^unlink .*archive/.test(label)) this.#promotions.get(archiveOf(node))?.();
-        if (/^unlink .*(commitlog\/\d+|\.data)$/.test(label))
+        if (/^unlink .*(commitlog\/\d+(\.idx)?|\.data)$/.test(label))
           this.#damage.checkCopies('keeps-live-messages', `"${label}"`, node);
       };
     }

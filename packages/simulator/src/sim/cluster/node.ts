@@ -211,7 +211,8 @@ export class SimNode<A extends Application = Application> implements WatchedNode
   /** Whether its log has an intact copy of an entry of the current history. */
   holds(entry: Entry): boolean {
     const { durable } = this;
-    if (this.isReplaced || durable.isRemoving(entry)) return false;
+    const isDropped = entry.index < (this.#log?.firstIndex ?? 0) || durable.isRemoving(entry);
+    if (this.isReplaced || isDropped) return false;
     return durable.holds(entry) && durable.holds(entry, true);
   }
 
