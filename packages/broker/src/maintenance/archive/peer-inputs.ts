@@ -5,7 +5,7 @@
 
 import { MqError } from '@raftmq/base';
 import { type PeerInput, type PositionRange, type ReadCopy } from '@raftmq/broker-store';
-import { entryEnd, type NodeId } from '@raftmq/raft';
+import { entryEnd, isPromotedSince, type NodeId } from '@raftmq/raft';
 import { intactRanges } from '../../leader/archive/repairs.js';
 import { type InputListing, type InputRequest, type SyncContext } from './options.js';
 
@@ -73,9 +73,13 @@ export async function readEntries(context: SyncContext, request: InputRequest): 
   return Buffer.concat(frames);
 }
 
-/** An old master never adopts the term of the new one, and has other messages at the same positions. */
+/**
+ * An old master has other messages at the same positions. An older term alone is no sign of that: a
+ * replica with a hole in its log keeps its term.
+ */
 function sharesHistory({ driver }: SyncContext, { term }: InputRequest): boolean {
-  return driver.status().term === term;
+  const ownTerm = driver.status().term;
+  return !isPromotedSince(ownTerm, term) && !isPromotedSince(term, ownTerm);
 }
 
 function rangeOf({ fromPosition, endPosition }: PositionRange): PositionRange {

@@ -14,7 +14,7 @@ import { type LoadCounts, type Within } from '../cluster/load.js';
 import { damagesLogs } from '../cluster/scenario.js';
 import { LogDamage } from '../cluster/log-damage.js';
 import { type DiskError } from '../disk.js';
-import { ArchiveChecker, describeMessage, PARTS } from './archive-checker.js';
+import { ArchiveChecker, describeMessage, PARTS, type CommittedMessage } from './archive-checker.js';
 import { drawArchiveSetup } from './archive-scenario.js';
 import { Copies, describeRecord } from './copies.js';
 import { FoundDamage } from './found-damage.js';
@@ -177,10 +177,12 @@ export class ArchiveLoad extends BrokerLoad {
   }
 
   async #readAll(): Promise<void> {
+    const isLive = ({ logged }: CommittedMessage): boolean => this.watch.oracle.deletedAt(logged) === Infinity;
     await Promise.all(
       this.#nodes.map(async (node) => {
         for (const message of this.#site.checker.live())
-          if (!(await checkRead(this.#site, node, message)))
+          // Retention goes on meanwhile.
+          if (isLive(message) && !(await checkRead(this.#site, node, message)) && isLive(message))
             throw new Error(`n${node.id} cannot read ${describeMessage(message)} after the faults`);
       }),
     );
