@@ -198,9 +198,12 @@ export class ArchiveChecker {
    * and in the state to which a power loss would return the node.
    */
   checkDeletion(node: BrokerNode, what: string, effect: () => void): void {
+    const { durableIndex = 0 } = node.application ?? {};
+    // A replica that discards its damaged log for a snapshot never serves from its checkpoint again.
+    const isDiscarding = durableIndex > (node.log?.lastIndex ?? 0);
     const views = [
       ['keeps-live-messages', this.#oracle.lastIndex],
-      ['checkpoint-comes-first', node.application?.durableIndex ?? 0],
+      ['checkpoint-comes-first', isDiscarding ? 0 : durableIndex],
     ] as const;
     const held = views.map(([, index]) => this.live(index).filter(this.#heldBy(node, index)));
     effect();

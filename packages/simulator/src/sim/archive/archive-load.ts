@@ -14,7 +14,12 @@ import { type LoadCounts, type Within } from '../cluster/load.js';
 import { damagesLogs } from '../cluster/scenario.js';
 import { LogDamage } from '../cluster/log-damage.js';
 import { type DiskError } from '../disk.js';
-import { ArchiveChecker, describeMessage, PARTS, type CommittedMessage } from './archive-checker.js';
+import {
+  ArchiveChecker,
+  describeMessage,
+  PARTS,
+  type CommittedMessage,
+} from './archive-checker.js';
 import { drawArchiveSetup } from './archive-scenario.js';
 import { Copies, describeRecord } from './copies.js';
 import { FoundDamage } from './found-damage.js';
@@ -177,7 +182,8 @@ export class ArchiveLoad extends BrokerLoad {
   }
 
   async #readAll(): Promise<void> {
-    const isLive = ({ logged }: CommittedMessage): boolean => this.watch.oracle.deletedAt(logged) === Infinity;
+    const isLive = ({ logged }: CommittedMessage): boolean =>
+      this.watch.oracle.deletedAt(logged) === Infinity;
     await Promise.all(
       this.#nodes.map(async (node) => {
         for (const message of this.#site.checker.live())
