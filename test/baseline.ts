@@ -38,8 +38,12 @@ export function buildCommit(revision: string): string {
 export function nextFormatLauncher(): string {
   const checkout = join(CHECKOUT, '.build', 'nightly', 'next-format');
   rmSync(checkout, { recursive: true, force: true });
-  for (const name of ['bin', 'bundle', 'package.json']) {
-    const path = join('packages/cli', name);
+  for (const path of [
+    'packages/cli/bin',
+    'packages/cli/bundle',
+    'packages/cli/package.json',
+    'proto',
+  ]) {
     cpSync(join(CHECKOUT, path), join(checkout, path), { recursive: true });
   }
   const bundles = join(checkout, 'packages/cli/bundle');

@@ -278,7 +278,7 @@ describe('an unsupported format version', () => {
     expect(await restore(backup, dataDir)).toMatchObject({ code: 1, stderr: text });
     expect(await raftmqInProcess(['backup', 'verify', '--from', backup])).toMatchObject({
       code: 1,
-      stdout: text,
+      stderr: text,
     });
     expect(filesOf(backup)).toEqual(filesOf(goldenOf('format-5-backup')));
     expect(filesOf(dataDir)).toEqual([]);
