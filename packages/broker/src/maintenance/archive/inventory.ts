@@ -26,7 +26,7 @@ export interface LackedFile {
 }
 
 /** Whether this replica reads the data part from the bucket. */
-export function isRemote(archive: ArchiveFiles, file: ArchiveFileInfo): boolean {
+function isRemote(archive: ArchiveFiles, file: ArchiveFileInfo): boolean {
   return file.location !== '' && archive.readRemote !== null;
 }
 
@@ -40,7 +40,7 @@ export function lacksPart(
   return part === 'index' || !isRemote(archive, file) || !isInBucket(file);
 }
 
-export function isHeld(archive: ArchiveFiles, file: ArchiveFileInfo): boolean {
+function isHeld(archive: ArchiveFiles, file: ArchiveFileInfo): boolean {
   return !lacksPart(archive, file, 'index') && !lacksPart(archive, file, 'data');
 }
 
