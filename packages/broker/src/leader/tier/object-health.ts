@@ -114,10 +114,18 @@ export class ObjectHealth {
   };
 
   /** Downloads the data object now, and tells whether it can replace a local copy. Never rejects. */
-  readonly verifyData = async (file: ArchiveFileInfo): Promise<boolean> =>
-    this.isTrusted(file, 'data') &&
-    !this.#options.remote.hasFailed({ file, part: 'data' }) &&
-    (await this.#verify({ file, part: 'data' })) === 'intact';
+  readonly verifyData = async (file: ArchiveFileInfo): Promise<boolean> => {
+    const { remote, table, status, ask } = this.#options;
+    const object = { file, part: 'data' } as const;
+    if (!this.isTrusted(file, 'data') || remote.hasFailed(object)) return false;
+    const state = await this.#verify(object);
+    const { id, leaderId } = status();
+    // Before a snapshot install, only the catalog of the leader lists the object.
+    const isListed = table().file(file.name)?.location === file.location;
+    if (isBad(state) && !isListed && leaderId !== null && leaderId !== id)
+      await ask(leaderId, checkOf(object, true));
+    return state === 'intact';
+  };
 
   /** Responds to another replica. Never rejects. */
   async serve({ name, location, part, isReport }: ObjectCheck): Promise<ObjectState> {

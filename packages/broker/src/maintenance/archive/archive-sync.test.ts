@@ -374,6 +374,25 @@ function startWithBucket() {
   return { ...all, table };
 }
 
+test('keeps a segment and an older file if their replacement has unnoticed damage', async () => {
+  const { archive, world, list, after, codes } = start();
+  world.sources = [];
+  list(archive.add(fileOf('a', 0, 100)));
+  await after();
+  archive.content = Buffer.alloc(CONTENT.length, 1);
+  list(archive.add(fileOf('b', 0, 200)), 'a');
+  expect([await after(), await codes()]).toEqual(['100 a b', 'archive-damaged']);
+});
+
+test('keeps a segment until it has verified the object that replaces it', async () => {
+  const { world, list, after } = startWithBucket();
+  world.verifyObject = async () => false;
+  list(fileOf('a', 0, 100, LOCATION));
+  expect(await after()).toBe('0 a');
+  world.verifyObject = async () => true;
+  expect(await after(6_000)).toBe('100 a');
+});
+
 test('a hanging bucket keeps the uploaded data, and delays nothing else', async () => {
   const { archive, world, list, after } = startWithBucket();
   let respond = (_: boolean): void => undefined;
@@ -558,6 +577,17 @@ test('an install waits for the files that replace the log, and for no others', a
   world.sources = [2];
   expect([await after(6_000), guard.prepare(2)]).toEqual(['0 a b', true]);
   expect(guard.replacedEndPosition).toBe(1_200);
+});
+
+test('an install waits until the objects that replace the log are verified', async () => {
+  const { archive, others, guard, world, after } = behind();
+  archive.readRemote = async () => CONTENT;
+  others.files[0] = fileOf('a', 0, 600, LOCATION);
+  world.verifyObject = async () => false;
+  guard.prepare(2);
+  expect([await after(), guard.prepare(2), guard.replacedEndPosition]).toEqual(['0 a b', false, 0]);
+  world.verifyObject = async () => true;
+  expect([await after(6_000), guard.prepare(2)]).toEqual(['0 a b', true]);
 });
 
 test.each([

@@ -11,6 +11,7 @@
  *   expected-files.ts  the files that must be fetched before a snapshot replaces the log
  *   peer-inputs.ts     the log and the older files of other replicas, for a file that none has
  *   promotion.ts       whether a promotion would lose messages
+ *   replacement-check.ts  verifies files before the data that they replace is deleted
  *   returning-files.ts the files that an old master takes back from `superseded/`
  */
 
@@ -43,6 +44,7 @@ import {
 import { PartServer } from './part-server.js';
 import { listInputs, readEntries } from './peer-inputs.js';
 import { removeFilesAfterLog, requireNoLoss } from './promotion.js';
+import { ReplacementCheck } from './replacement-check.js';
 import { ReturningFiles } from './returning-files.js';
 import { Segments } from './segments.js';
 
@@ -108,15 +110,17 @@ export class ArchiveSync {
     this.copies = new ArchiveCopies(this.#context);
     this.#segments = new Segments(this.#context);
     this.#fetcher = new Fetcher(this.#context, this.#wake);
+    const replacements = new ReplacementCheck(this.#context, this.#wake);
     this.#expected = new ExpectedFiles(
       this.#context,
+      replacements,
       (file) => this.#fetcher.failureOf(file),
       this.#wake,
     );
     options.inbox.guard = this.#expected;
     this.#returning = new ReturningFiles(this.#context, this.#wake);
     this.completeness = new Completeness(this.#context);
-    this.#cleaner = new Cleaner(this.#context, this.#segments, this.#expected);
+    this.#cleaner = new Cleaner(this.#context, this.#segments, this.#expected, replacements);
     this.#progress = this.#summarize([]);
   }
 

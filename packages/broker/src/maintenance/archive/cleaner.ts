@@ -21,6 +21,7 @@ import { type ExpectedFiles } from './expected-files.js';
 import { FileQuorum } from './file-quorum.js';
 import { differences, isCovered, overlaps, replacedThrough } from './inventory.js';
 import { usedPercent, type SyncContext } from './options.js';
+import { type ReplacementCheck } from './replacement-check.js';
 import { type Segments } from './segments.js';
 
 /** What a backup has yet to read. */
@@ -38,6 +39,7 @@ export class Cleaner {
   readonly #segments: Segments;
   readonly #quorum: FileQuorum;
   readonly #expected: Pick<ExpectedFiles, 'freeableEndPosition'>;
+  readonly #replacements: ReplacementCheck;
   readonly #lastIndexAtStart: number;
   readonly #holds = new Map<string, HeldData & { readonly untilMs: number }>();
   readonly #logLimiter = new LogRateLimiter(LOG_INTERVAL_MS);
@@ -50,8 +52,10 @@ export class Cleaner {
     context: SyncContext,
     segments: Segments,
     expected: Pick<ExpectedFiles, 'freeableEndPosition'>,
+    replacements: ReplacementCheck,
   ) {
     this.#expected = expected;
+    this.#replacements = replacements;
     this.#context = context;
     this.#segments = segments;
     this.#quorum = new FileQuorum(context, () => segments.hasArchivedDamage());
@@ -99,7 +103,7 @@ export class Cleaner {
     if (endPosition === null || (await this.#segments.isNeededForState(endPosition))) return;
     this.#quorum.reset();
     const range = { fromPosition: log.firstPosition, endPosition };
-    if (!(await this.#quorum.has(state.tables.archive.catalog, range))) return;
+    if (!(await this.#isSafelyStored(state.tables.archive.catalog, range))) return;
     // The damage can be repaired, or a file be found damaged, during the wait.
     if (this.#isClosed || !this.#segments.hasArchivedDamage()) return;
     if (replacedThrough(this.#context, log, log.damage[0]!) !== endPosition) return;
@@ -154,7 +158,13 @@ export class Cleaner {
     if (!isCovered(archive, catalog, range) || this.#segments.isInDedupWindow(segment))
       return false;
     // A file can be found damaged during the wait.
-    return (await this.#quorum.has(catalog, range)) && isCovered(archive, catalog, range);
+    return (await this.#isSafelyStored(catalog, range)) && isCovered(archive, catalog, range);
+  }
+
+  async #isSafelyStored(catalog: ArchiveCatalog, range: PositionRange): Promise<boolean> {
+    return (
+      (await this.#quorum.has(catalog, range)) && this.#replacements.verify(catalog.files, range)
+    );
   }
 
   async #deleteAllUploaded(catalog: ArchiveCatalog): Promise<void> {
@@ -220,7 +230,12 @@ export class Cleaner {
     for (const file of differences(archive, catalog).unlisted) {
       // A file without its index part may have any range.
       const range = file.info ?? { fromPosition: 0, endPosition: catalog.endPosition + 1 };
-      if (isUnlisted(file) && this.#isRedundant(range, catalog)) await this.#remove(file.name);
+      const mayDelete = (): boolean =>
+        isUnlisted(file) && !this.#isRetained(file.name) && this.#isRedundant(range, catalog);
+      if (!mayDelete()) continue;
+      const hasData = archive.holds(file.name, 'data') || archive.isDamaged(file.name);
+      if (hasData && !(await this.#replacements.verify(catalog.files, range))) continue;
+      if (mayDelete()) await this.#remove(file.name);
     }
   }
 

@@ -3,6 +3,7 @@ import { type NodeId } from '@raftmq/raft';
 import { hasRequiredParts } from '../../leader/archive/repairs.js';
 import { lacksPart, overlaps, type LackedFile } from './inventory.js';
 import { usedPercent, type FileListing, type SyncContext } from './options.js';
+import { type ReplacementCheck } from './replacement-check.js';
 
 /** The listing of the replica whose snapshot this one needs. */
 interface Listing extends FileListing {
@@ -27,6 +28,7 @@ interface Install {
  */
 export class ExpectedFiles implements InstallGuard {
   readonly #context: SyncContext;
+  readonly #replacements: ReplacementCheck;
   readonly #failureOf: (file: ArchiveFileInfo) => string;
   readonly #wake: () => void;
   /** By name: see {@link hold}. */
@@ -37,10 +39,12 @@ export class ExpectedFiles implements InstallGuard {
 
   constructor(
     context: SyncContext,
+    replacements: ReplacementCheck,
     failureOf: (file: ArchiveFileInfo) => string,
     wake: () => void,
   ) {
     this.#context = context;
+    this.#replacements = replacements;
     this.#failureOf = failureOf;
     this.#wake = wake;
   }
@@ -57,7 +61,10 @@ export class ExpectedFiles implements InstallGuard {
   get replacedEndPosition(): number {
     const listing = this.#current()?.listing ?? null;
     if (listing === null) return 0;
-    return this.#unheld(listing.files)[0]?.fromPosition ?? listing.endPosition;
+    const first = listing.files.find(
+      (file) => !hasRequiredParts(this.#context.archive, file) || this.#isUnverified(file),
+    );
+    return first?.fromPosition ?? listing.endPosition;
   }
 
   /** While the install lacks disk space: the position before which files replace the log. Else 0. */
@@ -77,6 +84,11 @@ export class ExpectedFiles implements InstallGuard {
   wait(): string | null {
     if (this.#current() === null) return null;
     const files = this.#awaited();
+    if (
+      files.length === 0 &&
+      this.#current()!.listing?.files.some((file) => this.#isUnverified(file))
+    )
+      return 'keeps its log until it has verified the objects in S3 that replace it, and then installs a snapshot';
     if (files.length === 0) return 'needs a snapshot from the leader';
     const failure = files.map(this.#failureOf).find((reason) => reason !== '');
     return `keeps its log until it has fetched ${files.length} of the archive files, and then installs a snapshot${failure === undefined ? '' : ` (${failure})`}`;
@@ -137,6 +149,15 @@ export class ExpectedFiles implements InstallGuard {
     return files.filter((file) => !hasRequiredParts(this.#context.archive, file));
   }
 
+  /** Whether the file replaces local log with an object that this replica has yet to verify. */
+  #isUnverified(file: ArchiveFileInfo): boolean {
+    const { archive, log } = this.#context;
+    const isInLog = file.fromPosition < log.endPosition && file.endPosition > log.firstPosition;
+    return (
+      isInLog && !archive.holds(file.name, 'data') && !this.#replacements.hasIntactObject(file)
+    );
+  }
+
   #fits(files: readonly ArchiveFileInfo[]): boolean {
     const { disk, settings } = this.#context;
     let { freeBytes } = disk;
@@ -160,6 +181,7 @@ export class ExpectedFiles implements InstallGuard {
   #isPrepared(): boolean {
     const listing = this.#current()?.listing ?? null;
     if (listing === null || this.#awaited().length > 0) return false;
+    if (listing.files.some((file) => this.#isUnverified(file))) return false;
     return listing.endPosition >= Math.min(this.#context.log.endPosition, listing.logPosition);
   }
 
