@@ -440,8 +440,8 @@ export const sourceMutations = {
   ]),
   'repair-by-file': inArchive('a replica does not serve the intact blocks of a damaged file', [
     'broker/src/maintenance/archive/part-server.ts',
-    'if (at < 0 || sizeBytes <= 0) return null;',
-    'if (at < 0 || sizeBytes <= 0 || !archive.holds(name, part)) return null;',
+    'return held ??',
+    'if (held === null) return null; return held ??',
   ]),
   'job-before-checkpoint': inArchive('a job reads entries that no durable checkpoint covers', [
     JOBS,
