@@ -292,15 +292,25 @@ export class ArchiveLoad extends BrokerLoad {
     if (wasUp && node.simProcess === null) faults.bootAfter(node, unitMs / 2);
   }
 
-  /** An entry needs a copy in another log until it is archived. */
+  /**
+   * An entry needs a copy in another log until its records are archived and its effects are in a
+   * snapshot, because every state store may be lost at any time.
+   */
   #allowLogLoss(
     node: BrokerNode,
     entries: readonly Entry[],
     isReplicated: (entry: Entry) => boolean,
   ): boolean {
     const { checker, copies, faults } = this.#site;
+    const savedIndex = Math.max(
+      ...this.#nodes
+        .filter((one) => one === node || one.role.writable)
+        .map(({ application }) => application?.snapshotIndex ?? 0),
+    );
+    const isSaved = (entry: Entry): boolean =>
+      checker.isArchived(entry) && entry.index <= savedIndex;
     const isAllowed =
-      entries.every((entry) => checker.isArchived(entry) || isReplicated(entry)) &&
+      entries.every((entry) => isSaved(entry) || isReplicated(entry)) &&
       copies.areEnough({ node, entries });
     if (isAllowed) faults.count('log damaged');
     return isAllowed;

@@ -311,6 +311,11 @@ export class BrokerApplication implements Application {
     return this.#parts.checkpoints.savedIndex;
   }
 
+  /** The last entry in the local snapshot. */
+  get snapshotIndex(): number {
+    return this.#snapshot.index;
+  }
+
   compactableThrough(index: number): number {
     void this.#parts.snapshots.saveThrough(index);
     return Math.min(index, this.#snapshot.index);
