@@ -108,4 +108,6 @@ test('a topic is restored from damaged copies of data parts and the log, without
   }
   await expect(restore('orders', 'partial', first)).rejects.toThrow(`${largest} is damaged`);
   expect((await bodiesOf(cluster, 'partial')).length).toBeGreaterThanOrEqual(60);
+  const again = ['orders', '--as', 'partial', '--from-archive', first, '--allow-incomplete'];
+  expect(await cluster.run('restore', 'topic', ...again)).toContain('but is incomplete');
 });

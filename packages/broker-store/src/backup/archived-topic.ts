@@ -3,7 +3,7 @@
  * an index. The copies of several replicas and the bucket fill each other's gaps.
  */
 import { createHash } from 'node:crypto';
-import { basename } from 'node:path';
+import { basename, extname } from 'node:path';
 import { MqError } from '@raftmq/base';
 import {
   READABLE,
@@ -58,12 +58,17 @@ export class ArchivedTopic implements TopicSource {
   readonly wasReassigned = false;
   /** The files with damage in a part of which no location has an intact copy. */
   readonly damagedFiles = new Set<string>();
+  /** The names of the files of which the locations have only the index part. */
+  missingFiles: string[] = [];
   /** The messages that no file has, although their queues have earlier and later ones. */
   missingCount = 0;
   /** The size of the files that each pass reads. */
   sizeBytes = 0;
   readonly #name: string;
   readonly #type: TopicType;
+  readonly #indexed = new Set<string>();
+  /** The runs of offsets that {@link missingCount} counts, as `QUEUE FROM END`. */
+  readonly #gaps = new Set<string>();
   #parts: DataPart[] = [];
   #segments: StoredFile[] = [];
   /** That of the newest topic with this name in the archive files. */
@@ -83,7 +88,8 @@ export class ArchivedTopic implements TopicSource {
    * logs can differ.
    * @param type that of the restored topic; no file records it
    * @returns null if no file has a message of the topic
-   * @throws MqError BAD_REQUEST if a location has no files, or they are of several broker groups
+   * @throws MqError BAD_REQUEST if a location has no files, they are of several broker groups, or only
+   *   missing files can have the topic
    */
   static async find(
     locations: readonly ArchiveLocation[],
@@ -93,12 +99,26 @@ export class ArchivedTopic implements TopicSource {
   ): Promise<ArchivedTopic | null> {
     const topic = new ArchivedTopic(name, type);
     for (const location of locations) await topic.#add(location, progress);
+    const found = new Set(topic.#parts.map(({ path }) => fileNameOf(path)));
+    topic.missingFiles = [...topic.#indexed].filter((one) => !found.has(one));
     for (const part of topic.#parts)
       if (!isReplaced(part, topic.#parts)) topic.damagedFiles.add(part.path);
     topic.#parts = topic.#parts.filter(({ epoch }) => epoch === topic.#epoch);
     for (const { sizeBytes } of topic.#parts) topic.sizeBytes += sizeBytes;
     while (!(await topic.#findQueues(progress)));
-    return topic.queues.size > 0 ? topic : null;
+    if (topic.queues.size > 0) return topic;
+    if (topic.missingFiles.length === 0) return null;
+    throw new MqError('BAD_REQUEST', `no message of topic "${name}" was found: ${topic.absence}`);
+  }
+
+  /** Describes {@link missingFiles}, and what to do. */
+  get absence(): string {
+    const { length, 0: first } = this.missingFiles;
+    return `no location has the data of ${length} archive files, such as ${first}. If they are in S3, also name the folder of the broker group in the bucket`;
+  }
+
+  isKnownGap(queueId: number, fromOffset: number, endOffset: number): boolean {
+    return this.#gaps.has(`${queueId} ${fromOffset} ${endOffset}`);
   }
 
   get row(): TopicRow {
@@ -139,7 +159,9 @@ export class ArchivedTopic implements TopicSource {
       );
     const parts: StoredFile[] = [];
     for (const directory of [folder, `${folder}/archive`, `${folder}/archive.damaged`])
-      parts.push(...(await filesIn(directory, /\.data$/)));
+      for (const file of await filesIn(directory, /\.(data|index)$/))
+        if (file.path.endsWith('.data')) parts.push(file);
+        else this.#indexed.add(fileNameOf(file.path));
     const segments = await filesIn(`${folder}/commitlog`, /^\d{20}$/);
     if (parts.length === 0 && segments.length === 0) {
       const names = (await store.list(folder)).slice(0, 10).join(', ') || 'nothing';
@@ -171,6 +193,7 @@ export class ArchivedTopic implements TopicSource {
   async #findQueues(progress: Progress): Promise<boolean> {
     const lastPositions = new Map<number, number>();
     this.queues.clear();
+    this.#gaps.clear();
     this.missingCount = 0;
     for await (const records of this.stored(progress))
       for (const record of records) {
@@ -182,6 +205,7 @@ export class ArchivedTopic implements TopicSource {
           this.#fromPosition = lastPositions.get(queueId)! + 1;
           return false;
         }
+        if (offset > endOffset) this.#gaps.add(`${queueId} ${endOffset} ${offset}`);
         this.missingCount += offset - endOffset;
         this.queues.set(queueId, { startOffset, endOffset: offset + 1 });
         lastPositions.set(queueId, position);
@@ -263,13 +287,15 @@ function segmentStart({ path }: StoredFile): number {
   return startOf(basename(path));
 }
 
-/** Whether each damaged range of a part is intact in another copy. An object's name has a suffix. */
+/** The name of the archive file of a part. Each upload adds 16 random characters to it. */
+function fileNameOf(path: string): string {
+  return basename(path, extname(path)).replace(/-\w{16}$/, '');
+}
+
+/** Whether each damaged range of a part is intact in another copy. */
 function isReplaced({ path, damage }: DataPart, parts: readonly DataPart[]): boolean {
   if (damage.length === 0) return true;
-  const stemOf = (one: string): string => `${basename(one, '.data')}-`;
-  const copies = parts.filter(
-    (one) => stemOf(one.path).startsWith(stemOf(path)) || stemOf(path).startsWith(stemOf(one.path)),
-  );
+  const copies = parts.filter((one) => fileNameOf(one.path) === fileNameOf(path));
   return damage.every((a) =>
     copies.some((copy) =>
       copy.damage.every(

@@ -45,6 +45,8 @@ export interface TopicSource {
   readonly wasReassigned: boolean;
   /** Yields the messages in the topic's queues, in store order. */
   stored(progress: (readBytes: number) => void): Records;
+  /** Whether exactly these offsets are absent from {@link stored}, and the source reports that itself. */
+  isKnownGap?(queueId: number, fromOffset: number, endOffset: number): boolean;
   /** Yields the delayed messages that were not yet due, in the order of their due times. */
   delayed(): AsyncGenerator<readonly { dueMs: number; record: Buffer }[], void>;
   /** Counts the topic's open transactions, pending retries and dead letters. */

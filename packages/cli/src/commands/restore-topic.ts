@@ -133,6 +133,7 @@ function describeDamage(topic: ArchivedTopic | null): string[] {
   const { missingCount = 0, damagedFiles = [] } = topic ?? {};
   return [
     ...(missingCount > 0 ? [`not restored: ${missingCount} messages that no file has intact`] : []),
+    ...(topic?.missingFiles.length ? [`not restored: ${topic.absence}`] : []),
     ...Array.from(
       damagedFiles,
       (path) =>

@@ -188,6 +188,10 @@ export class TopicRestore {
       // Producers may use the topic during the restore.
       allowsOthers: true,
       isSelected: (_, record) => this.#isRecent(record),
+      isKnownGap: ({ brokerGroup, queueId }, fromOffset, endOffset) =>
+        parts
+          .find((part) => part.brokerGroup === brokerGroup)!
+          .topic.isKnownGap?.(queueId, fromOffset, endOffset) === true,
       async *records() {
         for await (const runs of storedRuns(parts, () => undefined)) yield* runs;
       },

@@ -241,7 +241,11 @@ class Comparer {
   /** @param count how many records of this source queue are about to be compared */
   async #compare(walk: Walk, record: Buffer, count: number): Promise<void> {
     const offset = storedQueueOffset(record);
-    this.#noteUnread('source', walk.source, walk.nextOffset, offset);
+    if (
+      offset > walk.nextOffset &&
+      !this.#source.isKnownGap?.(walk.source, walk.nextOffset, offset)
+    )
+      this.#noteUnread('source', walk.source, walk.nextOffset, offset);
     walk.nextOffset = offset + 1;
     let copies = 0;
     for (const span of walk.spans.values()) {
