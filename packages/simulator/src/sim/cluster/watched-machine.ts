@@ -34,6 +34,10 @@ export class WatchedMachine implements StateMachine {
     return this.#machine.appliedIndex;
   }
 
+  get tablesIndex(): number {
+    return this.#machine.tablesIndex ?? this.#machine.appliedIndex;
+  }
+
   *stage(entry: Entry): Steps<void> {
     yield* this.#machine.stage?.(entry) ?? [];
   }
