@@ -504,8 +504,8 @@ export const sourceMutations = {
   ]),
   'archive-error-fatal': inArchive('a disk error stops a replica that fetches an archive file', [
     'broker/src/maintenance/archive/fetcher.ts',
-    'reasons.push(',
-    'if (error.syscall) throw error; reasons.push(',
+    'return await this.#explain(file, damage, copies); } catch (error) {',
+    'return await this.#explain(file, damage, copies); } catch (error) { if (error.syscall) throw error;',
   ]),
   'upload-unverified': inArchive('a location is listed before its objects were read back', [
     TIER,
