@@ -96,7 +96,8 @@ test('a repeated receive gets its lost retry while the new leader loads the leas
 });
 
 test('the offsets of a slave are committed in several entries', async () => {
-  const queue = { topic: 'T', queueId: 0, offset: 1, baseOffset: -1, topicEpoch: 0 };
+  const topicEpoch = a.state.tables.topics.get('T')!.epoch;
+  const queue = { topic: 'T', queueId: 0, offset: 1, baseOffset: -1, topicEpoch };
   const commit = jest.spyOn(a.service.keptOffsets, 'commit');
   const done = a.service.keptOffsets.commitFromSlave(GROUPS.map((group) => ({ ...queue, group })));
   const atFirst = commit.mock.calls.length;

@@ -30,7 +30,7 @@ const settings: MessagingServiceSettings = {
 /** A log whose memory forgets: records that are not `warm` have to be read. */
 class EvictingLog implements RecordLog {
   readonly entryAt = (): Promise<null> => Promise.resolve(null);
-  readonly endPosition = 0;
+  readonly endPosition = Number.MAX_SAFE_INTEGER;
   readonly firstPosition = 0;
   warm: (position: number) => boolean = () => true;
   reads = 0;

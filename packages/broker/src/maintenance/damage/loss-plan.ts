@@ -33,7 +33,7 @@ export function planLoss(
   if (silent.length > 0)
     throw refusal(
       `replica ${silent.join(', ')} of ${brokerGroup} does not respond, and may have an intact copy. ` +
-        'Start it, with this version of RaftMQ; if its disk is gone, start it with an empty data directory',
+        'Start it; if its disk is gone, start it with an empty data directory',
     );
   // Tombstones must have the original sizes if any replica still knows them.
   const [writer] = all
