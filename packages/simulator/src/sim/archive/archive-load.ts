@@ -232,6 +232,7 @@ export class ArchiveLoad extends BrokerLoad {
       if (faults.strikes(0.02)) bucket.fullUntilMs = untilMs;
       if (faults.strikes(0.05)) this.#hangObject();
       if (faults.strikes(0.01)) this.#damage.wipeBucket();
+      if (setup.scattersDamage && faults.strikes(0.2)) this.#damage.scatter();
       if (faults.strikes(setup.damageProbability)) this.#damage.strike();
       if (this.#logDamage !== null && faults.strikes(0.15)) this.#damageLog(victim);
       if (faults.strikes(0.06)) this.#wipe(victim);

@@ -41,6 +41,17 @@ export class PartDamage {
     this.#countSpread(file);
   }
 
+  /** Flips a bit in every copy of the oldest data part, each in another share of it. */
+  scatter(): void {
+    const { checker, copies } = this.#site;
+    const [oldest] = [...checker.listed.values()].sort((a, b) => a.fromPosition - b.fromPosition);
+    if (oldest === undefined) return;
+    const file = checker.file(oldest.name);
+    const places = copies.placesOf(file, 'data');
+    places.forEach((place, i) => this.#damage(place, 'flipped', (i + 0.5) / places.length));
+    this.#countSpread(file);
+  }
+
   /** Deletes every listed object that is not the last copy of a record. */
   wipeBucket(): void {
     const { checker, copies } = this.#site;
@@ -81,12 +92,13 @@ export class PartDamage {
     }
   }
 
-  #damage(place: StoredPart, kind: (typeof KINDS)[number]): void {
+  /** @param share where the fault strikes, from 0 to 1; by default, anywhere */
+  #damage(place: StoredPart, kind: (typeof KINDS)[number], share?: number): void {
     const { world, random, copies, faults, bucket } = this.#site;
     const { node, path, file } = place;
     const inode = copies.inodeOf(place);
     if (inode === null || inode.sizeBytes === 0) return;
-    const at = random.integer(0, inode.sizeBytes - 1);
+    const at = Math.floor((share ?? random.next()) * inode.sizeBytes);
     const source = random.pick([...this.#site.checker.listed.keys()]);
     const inject = (target: SimInode): void => {
       const pageAt = at - (at % PAGE_BYTES);

@@ -32,6 +32,7 @@ const retention = (name: string): string => `broker/src/leader/retention/${name}
 const CATALOG = 'broker/src/state/commands/archive.ts';
 const CLEANER = 'broker/src/maintenance/archive/cleaner.ts';
 const SNAPSHOTS = 'broker/src/maintenance/damage/snapshot-writer.ts';
+const PART_SERVER = 'broker/src/maintenance/archive/part-server.ts';
 const JOBS = 'broker/src/leader/archive/jobs.ts';
 const TIER = 'broker/src/leader/tier/archive-tier.ts';
 
@@ -438,11 +439,11 @@ export const sourceMutations = {
     '!isSamePart(writer, file[part])',
     'false',
   ]),
-  'repair-by-file': inArchive('a replica does not serve the intact blocks of a damaged file', [
-    'broker/src/maintenance/archive/part-server.ts',
-    'return held ??',
-    'if (held === null) return null; return held ??',
-  ]),
+  'repair-by-file': inArchive(
+    'a replica does not serve the intact blocks of a damaged file',
+    [PART_SERVER, 'if (copy === 1)', ''],
+    [PART_SERVER, 'return held ??', 'if (held === null) return null; return held ??'],
+  ),
   'job-before-checkpoint': inArchive('a job reads entries that no durable checkpoint covers', [
     JOBS,
     'checkpoints.savedIndex < appliedIndex',

@@ -218,7 +218,7 @@ export const mutationSeeds: Readonly<Record<Mutation, number>> = {
   'archive-not-synced': 0,
   'archive-name-not-synced': 0,
   'fetch-unverified': 0,
-  'repair-by-file': 1,
+  'repair-by-file': 78,
   'job-before-checkpoint': 0,
   'deleted-before-fetch': 1,
   'backlog-trimmed': 2,
@@ -230,14 +230,14 @@ export const mutationSeeds: Readonly<Record<Mutation, number>> = {
   'undecided-file-deleted': 0,
   'stale-job-listed': 2,
   'unavailable-is-deleted': 5,
-  'jobs-do-not-shrink': 11,
-  'archive-error-fatal': 0,
+  'jobs-do-not-shrink': 8,
+  'archive-error-fatal': 4,
   'upload-unverified': 0,
   'object-damage-forgotten': 9,
   'object-not-verified': 9,
   'location-reused': 0,
   'abandoned-upload-kept': 0,
-  'replacement-not-uploaded': 0,
+  'replacement-not-uploaded': 1,
 };
 
 export function isMutation(name: string): name is Mutation {
