@@ -91,7 +91,7 @@ export function drawArchiveSetup({ unitMs, cluster }: BrokerScenario, random: Pr
     damageProbability: random.pick([0.05, 0.3]),
     wipesDisks:
       cluster.nodeCount === 2 ? random.withProbability(0.3) : cluster.faults.includes('old-copy'),
-    scattersDamage: random.fork('scattered damage').withProbability(0.2),
+    scattersDamage: random.fork('scattered faults').withProbability(0.2),
     purgeProbability: random.pick([0.05, 0.3]),
     settings: {
       ...defaultsOf(brokerSettings),
