@@ -27,7 +27,12 @@ import {
   type CancelTimer,
   type ProbedMetric,
 } from '@raftmq/base';
-import { type ArchiveFileInfo, type PeerInput, type ReadCopy } from '@raftmq/broker-store';
+import {
+  type ArchiveFileInfo,
+  type PeerInput,
+  type PositionRange,
+  type ReadCopy,
+} from '@raftmq/broker-store';
 import { notLeading } from '../common/leadership.js';
 import { Downloads } from './downloads.js';
 import { Failures, type ArchiverFailure } from './failures.js';
@@ -178,6 +183,15 @@ export class Archiver {
         }),
       ),
     );
+  }
+
+  /**
+   * Writes the records of an intact range of the log into a local file that is never listed. It serves
+   * as an older file does. The replica need not lead, but its tables must be those of its saved state.
+   * @throws the errors of the job
+   */
+  copyLog(range: PositionRange): Promise<ArchiveFileInfo> {
+    return this.#enqueue(() => this.#jobs.copyLog(range));
   }
 
   metrics(brokerGroup: string): ProbedMetric[] {

@@ -3,6 +3,8 @@ import {
   type ArchiveFileInfo,
   type ArchiveInputError,
   type ArchiveJob,
+  type LiveTopic,
+  type PositionRange,
 } from '@raftmq/broker-store';
 import { type Command } from '../../state/commands/index.js';
 import { notLeading } from '../common/leadership.js';
@@ -97,6 +99,28 @@ export class Jobs {
     }
   }
 
+  /** See `Archiver.copyLog`. */
+  async copyLog(range: PositionRange): Promise<ArchiveFileInfo> {
+    const { state, log, archive, runJob } = this.#options;
+    const topics = new Map<string, LiveTopic>();
+    for (const [name, { epoch, config, queues }] of state.tables.topics) {
+      const startOffsets = Array.from(queues, (queue) => queue?.startOffset ?? 0);
+      const isLite = config.type === 'LITE';
+      topics.set(name, { epoch, isLite, startOffsets, commandsFromPosition: 0 });
+    }
+    const plan = { ...range, kind: 'regenerate', files: [], replaces: [] } as const;
+    try {
+      const output = await runJob(this.#describe(state.role.term, plan, topics));
+      await archive.add(output);
+      return output;
+    } catch (error) {
+      // The next attempt leaves out the damage that this finds.
+      for (let at = range.fromPosition; at < range.endPosition;)
+        at = await log.verify(at, VERIFY_BYTES);
+      throw error;
+    }
+  }
+
   /** A job may depend only on entries that a power loss cannot take back. */
   async #saveCheckpoint(term: number): Promise<void> {
     const { checkpoints, state } = this.#options;
@@ -111,8 +135,12 @@ export class Jobs {
   }
 
   #jobOf(term: number, plan: JobPlan, topics: ArchiveJob['topics']): ArchiveJob {
-    const { log, archive, clock } = this.#options;
     if (!this.#leads(term)) throw notLeading();
+    return this.#describe(term, plan, topics);
+  }
+
+  #describe(term: number, plan: JobPlan, topics: ArchiveJob['topics']): ArchiveJob {
+    const { log, archive, clock } = this.#options;
     const { fromPosition, endPosition, files } = plan;
     // The time separates the files of a restored cluster, which repeats terms.
     const unique = [term, Math.floor(clock.wallMs()).toString(36), ++this.#sequence].join('-');

@@ -99,6 +99,8 @@ class FakeLog {
   lastIndex = 1_000;
   storedAtMs = 0;
   damage: PositionRange[] = [];
+  isIncomplete = false;
+  segmentsIn = (from: number) => [{ end: from - (from % 100) + 100, isActive: false }];
   activeSegment = { start: 900, sizeBytes: 100, firstStoreTimestampMs: Infinity };
   termAt = () => 1;
   roll = async () => Object.assign(this.activeSegment, { start: 1_000, sizeBytes: 0 });
@@ -124,6 +126,7 @@ function start() {
     repaired: '',
     leaderId: 0,
     fatal: 0,
+    reopened: 0,
     isPromoted: false,
     verifyObject: async () => true,
   };
@@ -175,6 +178,9 @@ function start() {
     isInUse: (name: string) => name === world.inUse,
     verifyObject: () => world.verifyObject(),
     repairFile: async (name: string) => void (world.repaired = name),
+    copyLog: async ({ fromPosition, endPosition }: PositionRange) =>
+      archive.add(fileOf(`${fromPosition}-${endPosition}`, fromPosition, endPosition)),
+    reopen: () => void ((log.damage = []), world.reopened++),
     onFatal: () => world.fatal++,
   };
   const sync = new ArchiveSync(options as unknown as ArchiveSyncOptions);
@@ -323,6 +329,25 @@ test('fetches the file for damage that no replica repairs, and deletes the log t
   Object.assign(status, { repair: { silentPeers: [] } });
   expect(await after()).toBe('200 a');
 });
+
+test.each(['filling', 'incomplete'])(
+  'the only voter copies its %s log before it deletes it without the files',
+  async (kind) => {
+    const { archive, log, state, world, status, list, after } = start();
+    [state.filling, log.isIncomplete] = [kind === 'filling', kind === 'incomplete'];
+    [log.damage, world.sources] = [[fileOf('', 150, 151)], []];
+    Object.assign(status, { writable: false, leaderId: null, repair: { silentPeers: [] } });
+    list(fileOf('a', 0, 120));
+    list(archive.add(fileOf('b', 120, 140)));
+    list(fileOf('c', 140, 500));
+    expect(await after()).toBe('0 b');
+    status.members = [{ id: 0, voter: true }];
+    Object.assign(status, { repair: { silentPeers: [1] } });
+    expect(await after()).toBe('0 b');
+    Object.assign(status, { repair: { silentPeers: [] } });
+    expect([await after(), world.reopened]).toEqual(['200 b 0-120 140-150 151-200', 1]);
+  },
+);
 
 test('a rebuild is limited, starts with the indexes, and does not delay new files', async () => {
   const { archive, log, settings, sync, list, after } = start();

@@ -9,6 +9,7 @@
  *   copies.ts     what the other replicas can read; the transfer of leadership
  *   completeness.ts    whether this replica is complete
  *   expected-files.ts  the files that must be fetched before a snapshot replaces the log
+ *   log-copies.ts      saves the intact part of a log that keeps the only voter from leading
  *   peer-inputs.ts     the log and the older files of other replicas, for a file that none has
  *   promotion.ts       whether a promotion would lose messages
  *   replacement-check.ts  verifies files before the data that they replace is deleted

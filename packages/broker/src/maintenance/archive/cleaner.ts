@@ -19,7 +19,8 @@ import {
 import { holdPercent } from '../../leader/retention/disk-levels.js';
 import { type ExpectedFiles } from './expected-files.js';
 import { FileQuorum } from './file-quorum.js';
-import { differences, isCovered, overlaps, replacedThrough } from './inventory.js';
+import { differences, isCovered, overlaps } from './inventory.js';
+import { LogCopies } from './log-copies.js';
 import { usedPercent, type SyncContext } from './options.js';
 import { type ReplacementCheck } from './replacement-check.js';
 import { type Segments } from './segments.js';
@@ -40,6 +41,7 @@ export class Cleaner {
   readonly #quorum: FileQuorum;
   readonly #expected: Pick<ExpectedFiles, 'freeableEndPosition'>;
   readonly #replacements: ReplacementCheck;
+  readonly #logCopies: LogCopies;
   readonly #lastIndexAtStart: number;
   readonly #holds = new Map<string, HeldData & { readonly untilMs: number }>();
   readonly #logLimiter = new LogRateLimiter(LOG_INTERVAL_MS);
@@ -56,6 +58,7 @@ export class Cleaner {
   ) {
     this.#expected = expected;
     this.#replacements = replacements;
+    this.#logCopies = new LogCopies(context, replacements);
     this.#context = context;
     this.#segments = segments;
     this.#quorum = new FileQuorum(context, () => segments.hasArchivedDamage());
@@ -86,7 +89,8 @@ export class Cleaner {
   /** @throws if a segment cannot be deleted */
   async run(): Promise<void> {
     const { state, log, archive, disk } = this.#context;
-    if (state.filling) return this.#unblockRebuild();
+    if (state.filling) return void (await this.#unblock());
+    if (this.#segments.blocksOnlyVoter() && (await this.#unblock())) return;
     if (state.appliedIndex + 1 < log.firstIndex) return;
     const [{ firstPosition }, { sizeBytes }] = [log, archive];
     await this.#deleteRedundant();
@@ -95,18 +99,24 @@ export class Cleaner {
     if (archive.sizeBytes < sizeBytes) await disk.check();
   }
 
-  /** A rebuild of the ConsumeQueues cannot pass damage. Its catalog is from the saved state. */
-  async #unblockRebuild(): Promise<void> {
-    const { log, state, logger, reopen } = this.#context;
-    if (this.#isClosed || !this.#segments.hasArchivedDamage()) return;
-    const endPosition = replacedThrough(this.#context, log, log.damage[0]!);
-    if (endPosition === null || (await this.#segments.isNeededForState(endPosition))) return;
-    this.#quorum.reset();
-    const range = { fromPosition: log.firstPosition, endPosition };
-    if (!(await this.#isSafelyStored(state.tables.archive.catalog, range))) return;
-    // The damage can be repaired, or a file be found damaged, during the wait.
-    if (this.#isClosed || !this.#segments.hasArchivedDamage()) return;
-    if (replacedThrough(this.#context, log, log.damage[0]!) !== endPosition) return;
+  /**
+   * Deletes the log through damage that neither a rebuild of the ConsumeQueues nor the start of Raft
+   * can pass. Nothing is applied meanwhile, so the catalog is that of the saved state.
+   * @returns whether the replica reopens its data
+   */
+  async #unblock(): Promise<boolean> {
+    const { log, logger, reopen } = this.#context;
+    const { damage } = log;
+    const isBlocked = (): boolean => !this.#isClosed && this.#segments.hasArchivedDamage();
+    if (!isBlocked()) return false;
+    const last = log.segmentsIn(damage[0]!.fromPosition, damage[0]!.endPosition).at(-1);
+    if (last === undefined || last.isActive) return false;
+    const endPosition = last.end;
+    if (await this.#segments.isNeededForState(endPosition)) return false;
+    const firstDamaged = damage[0]!.fromPosition;
+    if (!(await this.#canSpare({ fromPosition: log.firstPosition, endPosition }))) return false;
+    // The damage can be repaired during the wait.
+    if (!isBlocked() || log.damage[0]!.fromPosition !== firstDamaged) return false;
     while (log.firstPosition < endPosition) {
       const { start, lastIndex } = log.oldestSegment;
       await log.compactThrough(lastIndex);
@@ -117,6 +127,19 @@ export class Cleaner {
       'archived log with damage deleted; rebuilding the ConsumeQueues again',
     );
     reopen();
+    return true;
+  }
+
+  async #canSpare(range: PositionRange): Promise<boolean> {
+    const { archive, state } = this.#context;
+    const { catalog } = state.tables.archive;
+    if (this.#segments.blocksOnlyVoter()) return this.#logCopies.secure(catalog, range);
+    this.#quorum.reset();
+    return (
+      isCovered(archive, catalog, range) &&
+      (await this.#isSafelyStored(catalog, range)) &&
+      isCovered(archive, catalog, range)
+    );
   }
 
   /** The checkpoint reports its own failure. */

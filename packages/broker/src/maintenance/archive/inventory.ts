@@ -127,7 +127,7 @@ export function isCovered(
 }
 
 /** The end of the last segment of a damaged range, if local files replace the whole log through it. */
-export function replacedThrough(
+function replacedThrough(
   { archive, state }: Pick<SyncContext, 'archive' | 'state'>,
   log: Pick<CommitLog, 'firstPosition' | 'segmentsIn'>,
   { fromPosition, endPosition }: PositionRange,

@@ -81,6 +81,7 @@ export interface ArchiveSyncOptions {
   readonly log: Pick<
     CommitLog,
     | 'firstIndex'
+    | 'isIncomplete'
     | 'lastIndex'
     | 'firstPosition'
     | 'endPosition'
@@ -110,6 +111,8 @@ export interface ArchiveSyncOptions {
   readonly isInUse: (name: string) => boolean;
   /** Downloads the data object of a file, and tells whether it has the right checksum. Never rejects. */
   readonly verifyObject: (file: ArchiveFileInfo) => Promise<boolean>;
+  /** Calls `Archiver.copyLog`. */
+  readonly copyLog: (range: PositionRange) => Promise<ArchiveFileInfo>;
   /** Calls `Archiver.repair`. */
   readonly repairFile: (
     name: string,

@@ -77,8 +77,22 @@ export class Segments {
     const { archive, driver, log, state } = this.#context;
     const [first] = log.damage;
     if (first === undefined) return false;
-    const hasRepairFailed = (driver.status().repair?.silentPeers ?? null) !== null;
-    return hasRepairFailed && isCovered(archive, state.tables.archive.catalog, first);
+    const silentPeers = driver.status().repair?.silentPeers ?? null;
+    if (silentPeers === null) return false;
+    const { catalog } = state.tables.archive;
+    if (isCovered(archive, catalog, first)) return true;
+    return (
+      silentPeers.length === 0 && first.endPosition <= catalog.endPosition && this.blocksOnlyVoter()
+    );
+  }
+
+  /** Whether the group has no leader for as long as this log has damage. */
+  blocksOnlyVoter(): boolean {
+    const { driver, log, state } = this.#context;
+    if (!state.filling && !log.isIncomplete) return false;
+    const { id, members } = driver.status();
+    const voters = members.filter(({ voter }) => voter);
+    return voters.length === 1 && voters[0]!.id === id;
   }
 
   #shareBytes(): number {

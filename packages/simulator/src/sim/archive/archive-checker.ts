@@ -153,7 +153,9 @@ export class ArchiveChecker {
 
   /** Checks that a job depends only on entries that its replica cannot lose. */
   jobStarted(node: BrokerNode, job: ArchiveJob): void {
-    const { durableIndex } = node.application!;
+    const application = node.application!;
+    // A replica that cannot lead copies its log by the state of its local snapshot.
+    const durableIndex = node.role.writable ? application.durableIndex : application.snapshotIndex;
     for (const message of this.#within(job)) {
       const { logged } = message;
       const index = keeps(job, logged) ? logged.index : this.#oracle.deletedAt(logged);

@@ -280,6 +280,7 @@ export class ReplicaArchive implements OpenedArchive {
       disk,
       isInUse: (name) => this.archiver.isInUse(name),
       verifyObject: this.health.verifyData,
+      copyLog: (range) => this.archiver.copyLog(range),
       repairFile: (name, copies, inputs) => this.archiver.repair(name, copies, false, inputs),
       reopen: () => this.#parts.context.restart('stop'),
       limits: setup.sync,
@@ -301,7 +302,7 @@ export class ReplicaArchive implements OpenedArchive {
   async #run(job: ArchiveJob): Promise<ArchiveFileInfo> {
     const { checker, faults, setup, random, nodes } = this.#site;
     const { context, state } = this.#parts;
-    const { term } = state.role;
+    const { term, writable } = state.role;
     checker.jobStarted(this.#node, job);
     this.#countKind(job);
     await this.#after('job: start', faults.strikes(0.15) ? 2 * random.next() : 0);
@@ -310,6 +311,10 @@ export class ReplicaArchive implements OpenedArchive {
       () => (this.jobName = null),
     );
     checker.jobEnded(this.#node, job, add);
+    if (!writable) {
+      checker.file(add.name).listedAt = state.tablesIndex;
+      return add;
+    }
     const successor = nodes().find(({ role }) => role.writable && role.term > term);
     const remove = job.files.map(({ name }) => name);
     const change = { kind: 'replace-files', term, remove, add, dropBefore: 0 } as const;

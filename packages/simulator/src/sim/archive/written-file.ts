@@ -11,7 +11,10 @@ export interface WrittenFile {
   readonly info: ArchiveFileInfo;
   readonly writer: BrokerNode;
   readonly bytes: Readonly<Record<ArchivePart, Buffer>>;
-  /** The entries that added it to the catalog, and gave it a location; Infinity until then. */
+  /**
+   * The entries that added it to the catalog, and gave it a location; Infinity until then. A copy of
+   * the log (`Archiver.copyLog`) counts like a file that was listed and replaced.
+   */
   listedAt: number;
   locatedAt: number;
   /** The nodes whose copy a fault has damaged, maybe without their knowledge. */
