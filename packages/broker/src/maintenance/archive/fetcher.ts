@@ -232,7 +232,8 @@ export class Fetcher {
     const loss = await lossOf(this.#context, file, damage);
     const inputs = loss === null ? [] : await peerInputsOf(this.#context, file);
     // Block headers have no positions, so only the job can look for their records in the log.
-    const isCertain = archive.holds(file.name, 'index') || loss?.isListed === false;
+    const isCertain =
+      archive.holds(file.name, 'index') || (loss?.isListed === false && !this.#mayCover(file));
     if (loss !== null && isCertain && inputs.length === 0) return { ...problem, isLost: true };
     try {
       await this.#unlessClosed(repairFile(file.name, await copies.of('data'), inputs));
@@ -243,6 +244,15 @@ export class Fetcher {
       const readBytes = Math.max(problem.readBytes, file.data.sizeBytes);
       return { ...problem, readBytes, isLost: true };
     }
+  }
+
+  /** Whether the log or an older file has the start of the range of a file, and so maybe all of it. */
+  #mayCover({ name, fromPosition }: ArchiveFileInfo): boolean {
+    const { archive, log } = this.#context;
+    return (
+      log.firstPosition <= fromPosition ||
+      [...archive.local()].some((one) => one.name !== name && one.info?.fromPosition === fromPosition)
+    );
   }
 
   #hasSpace(sizeBytes: number, isRebuild: boolean): boolean {
