@@ -25,6 +25,11 @@ const VERIFY_BYTES = 256 * 1024;
 /** Many small messages or keys end a new file early. The next job continues there. */
 const TABLE_BYTES_MAX = 96 * 1024 * 1024;
 
+/** The term of the leader that wrote a file; 0 for a file that no job wrote. */
+export function writerTermOf(name: string): number {
+  return Number(/^\d+-(\d+)-/.exec(name)?.[1] ?? 0);
+}
+
 /** Carries out the changes of the catalog, one at a time. Each belongs to one Raft term. */
 export class Jobs {
   readonly #options: ArchiverOptions;

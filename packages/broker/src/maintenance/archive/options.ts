@@ -40,6 +40,8 @@ export interface FileListing {
 export interface InputRequest extends PositionRange {
   /** Of the leader. */
   readonly term: number;
+  /** A term in which the whole range was committed; 0 if none is known. */
+  readonly committedTerm: number;
 }
 
 /** What a replica has within a range. */

@@ -5,7 +5,8 @@
 
 import { MqError } from '@raftmq/base';
 import { type PeerInput, type PositionRange, type ReadCopy } from '@raftmq/broker-store';
-import { entryEnd, isPromotedSince, type NodeId } from '@raftmq/raft';
+import { entryEnd, isPromotedSince, type Entry, type NodeId } from '@raftmq/raft';
+import { writerTermOf } from '../../leader/archive/jobs.js';
 import { intactRanges } from '../../leader/archive/repairs.js';
 import { type InputListing, type InputRequest, type SyncContext } from './options.js';
 
@@ -20,9 +21,10 @@ export async function peerInputsOf(
   { name, fromPosition, endPosition }: PositionRange & { readonly name: string },
 ): Promise<(PeerInput & { readonly read: ReadCopy })[]> {
   const { id: ownId, members, term } = driver.status();
+  const terms = { term, committedTerm: writerTermOf(name) };
   const inputs: (PeerInput & { read: ReadCopy })[] = [];
   for (const { id } of members.filter((member) => member.id !== ownId)) {
-    const listing = await responseOf(id, peers.inputs(id, { term, fromPosition, endPosition }));
+    const listing = await responseOf(id, peers.inputs(id, { ...terms, fromPosition, endPosition }));
     for (const file of listing.files) {
       if (file.name === name || archive.holds(file.name, 'data')) continue;
       const read: ReadCopy = (at, bytesMax) =>
@@ -33,7 +35,7 @@ export async function peerInputsOf(
       const read: ReadCopy = (at) =>
         responseOf(
           id,
-          peers.entries(id, { ...range, term, fromPosition: range.fromPosition + at }),
+          peers.entries(id, { ...range, ...terms, fromPosition: range.fromPosition + at }),
         );
       inputs.push({ ...rangeOf(range), kind: 'log', hasLoss: false, read });
     }
@@ -57,20 +59,33 @@ export function listInputs(context: SyncContext, request: InputRequest): InputLi
 
 /** The frames of the next committed entries of a range; empty if there is none. */
 export async function readEntries(context: SyncContext, request: InputRequest): Promise<Buffer> {
-  const { log, state, driver, limits } = context;
+  const { log, limits } = context;
   const endPosition = Math.min(request.endPosition, request.fromPosition + limits.chunkBytes);
-  const { id, slaveId, commitIndex } = driver.status();
-  // The whole log of a slave is committed (R33), also before its first copy is complete.
-  const committedIndex = id === slaveId ? log.lastIndex : Math.max(state.appliedIndex, commitIndex);
   const frames: Buffer[] = [];
   for (let at = request.fromPosition; at < endPosition && sharesHistory(context, request);) {
     // The log records the damage that makes a read fail.
     const entry = await log.entryAt(at).catch(() => null);
-    if (entry?.position !== at || entry.index > committedIndex) break;
+    if (entry?.position !== at || !isCommitted(context, request, entry)) break;
     frames.push(entry.frame);
     at = entryEnd(entry);
   }
   return Buffer.concat(frames);
+}
+
+/** A replica that waits for a snapshot may have entries without knowing that they are committed. */
+function isCommitted(
+  { log, state, driver }: SyncContext,
+  { committedTerm }: InputRequest,
+  { index, term }: Entry,
+): boolean {
+  const { id, slaveId, commitIndex } = driver.status();
+  if (index <= Math.max(state.appliedIndex, commitIndex)) return true;
+  // The log may have been truncated during the read.
+  if (index < log.firstIndex || index > log.lastIndex || log.termAt(index) !== term) return false;
+  // The whole log of a slave is committed (R33), also before its first copy is complete.
+  if (id === slaveId) return true;
+  // This log is a prefix of that of the leader of its last term, which had all that was committed by then.
+  return committedTerm > 0 && log.termAt(log.lastIndex) >= committedTerm;
 }
 
 /**
