@@ -251,7 +251,9 @@ export class Fetcher {
     const { archive, log } = this.#context;
     return (
       log.firstPosition <= fromPosition ||
-      [...archive.local()].some((one) => one.name !== name && one.info?.fromPosition === fromPosition)
+      [...archive.local()].some(
+        (one) => one.name !== name && one.info?.fromPosition === fromPosition,
+      )
     );
   }
 

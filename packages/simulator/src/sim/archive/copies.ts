@@ -1,9 +1,12 @@
 /*
  * G21's rule, which limits the faults and binds the product: each archived record and each live
  * message has an intact copy in some log, or in a block of an archive file on a disk or in the bucket.
- * Index parts are derived data, and need no copy.
+ * Index parts are derived data, and need no copy. But if a block of a listed file has no intact copy,
+ * something must still say which records it had: its header, the index part, or the logs and older
+ * files of the whole range of the file. Otherwise no replica could tell a repair from a loss.
  */
-import { type ArchivePart } from '@raftmq/broker-store';
+import { type ArchivePart, type PositionRange } from '@raftmq/broker-store';
+import { writerTermOf } from '@raftmq/broker/internal';
 import { type Entry } from '@raftmq/raft';
 import { type BrokerNode } from '../broker/client-network.js';
 import { type SimInode } from '../sim-inode.js';
@@ -85,7 +88,20 @@ export class Copies {
 
   /** Whether each record has a copy on which a fault can rely. */
   areEnough(without?: Without): boolean {
-    return this.#findLost((node, entry) => node.keeps(entry), without) === undefined;
+    const isInLogOf = (node: BrokerNode, entry: Entry): boolean =>
+      node.keeps(entry) && !this.#isUnproven(node, entry);
+    return this.#findLost(isInLogOf, without) === undefined;
+  }
+
+  /**
+   * Whether the node runs on an old copy of its disk, and nothing shows that this archived entry of its
+   * log was committed. A leader must not take it: a later term may have replaced it.
+   */
+  #isUnproven({ takesPart, log, application }: BrokerNode, { index, position }: Entry): boolean {
+    if (takesPart || this.#nodes().length < 3 || index <= (application?.appliedIndex ?? 0))
+      return false;
+    const file = [...this.#checker.listed.values()].find((info) => covers(info, position));
+    return file !== undefined && (log?.termAt(log.lastIndex) ?? 0) < writerTermOf(file.name);
   }
 
   #findLost(
@@ -95,20 +111,45 @@ export class Copies {
     const isLeftOut = (node: BrokerNode | null, entry?: Entry): boolean =>
       node === without?.node &&
       (without.entries?.some(({ index }) => index === entry?.index) ?? true);
-    const isInFile = memoized(
-      ({ file, at, end }: Block) =>
-        file.listedAt < Infinity &&
-        this.placesOf(file, 'data').some(
-          (place) => !isLeftOut(place.node) && this.isIntact(place, at, end),
-        ),
-    );
+    const isStored = (file: WrittenFile, part: ArchivePart, at?: number, end?: number): boolean =>
+      file.listedAt < Infinity &&
+      this.placesOf(file, part).some(
+        (place) => !isLeftOut(place.node) && this.isIntact(place, at, end),
+      );
+    const isInFile = memoized(({ file, at, end }: Block) => isStored(file, 'data', at, end));
     const isInLog = memoized((entry: Entry) =>
       this.#nodes().some((node) => !isLeftOut(node, entry) && isInLogOf(node, entry)),
     );
-    return this.#checker
-      .needed()
-      .find(({ blocks, entry }) => !blocks.findLast(isInFile) && !isInLog(entry));
+    const needed = this.#checker.needed();
+    const isCovered = memoized(({ info }: WrittenFile) => {
+      const older = [
+        ...new Set(needed.flatMap(({ blocks }) => blocks.map(({ file }) => file))),
+      ].filter((file) => covers(info, file.info.fromPosition) && isStored(file, 'data'));
+      return this.#checker.entries
+        .filter(({ position }) => covers(info, position))
+        .every(
+          (entry) => older.some((file) => covers(file.info, entry.position)) || isInLog(entry),
+        );
+    });
+    const isUnknown = memoized((block: Block) => {
+      const { file, headerAt, headerEnd } = block;
+      return (
+        this.#checker.listed.has(file.info.name) &&
+        !isInFile(block) &&
+        !isStored(file, 'data', headerAt, headerEnd) &&
+        !isStored(file, 'index') &&
+        !isCovered(file)
+      );
+    });
+    return needed.find(
+      ({ blocks, entry }) =>
+        (!blocks.findLast(isInFile) && !isInLog(entry)) || blocks.some(isUnknown),
+    );
   }
+}
+
+function covers({ fromPosition, endPosition }: PositionRange, position: number): boolean {
+  return fromPosition <= position && position < endPosition;
 }
 
 export function describeRecord(record: CommittedRecord): string {

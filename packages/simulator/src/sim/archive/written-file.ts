@@ -26,7 +26,13 @@ export interface Block {
   readonly file: WrittenFile;
   readonly at: number;
   readonly end: number;
+  /** The header of the block itself. */
+  readonly headerAt: number;
+  readonly headerEnd: number;
 }
+
+/** Where the header of a block has its own size. */
+const HEADER_SIZE_AT = 6;
 
 /** The block of each record of a file, by the position of the record. */
 export function blocksOf(file: WrittenFile): Map<number, Block> {
@@ -41,11 +47,12 @@ export function blocksOf(file: WrittenFile): Map<number, Block> {
     const { at, sizeBytes } = index.block(i);
     return at + sizeBytes;
   });
-  const blocks = ends.map((end) => ({
-    file,
-    at: Math.max(0, ...ends.filter((other) => other < end)),
-    end,
-  }));
+  const blocks = ends.map((end, i) => {
+    const headerAt = index.block(i).at;
+    const headerEnd = headerAt + file.bytes.data[headerAt + HEADER_SIZE_AT]!;
+    const at = Math.max(0, ...ends.filter((other) => other < end));
+    return { file, at, end, headerAt, headerEnd };
+  });
   const { records } = index;
   return new Map(
     Array.from({ length: records.rows }, (_, row) => [
