@@ -9,6 +9,7 @@
  *   sidecar.ts      the position index of a finished segment
  *   log-damage.ts   the entries that are known to be damaged, until a peer's copy replaces them
  *   segment-copy.ts writes a segment file again that was removed while it is open
+ *   segment-cut.ts  deletes the log up to an entry within a segment
  *   quarantine.ts   keeps unknown files, and the damaged bytes that tombstones replace
  *
  * Invariants: indexes and positions have no gaps; every entry read from disk is verified against
@@ -56,6 +57,7 @@ import { keepDamagedBytes } from './quarantine.js';
 import { resetLog, recoverLog, type RecoveredLog } from './recovery.js';
 import { Segment } from './segment.js';
 import { SegmentCopy, unlinkIfPresent } from './segment-copy.js';
+import { beginCut } from './segment-cut.js';
 import { type PeerRecovery } from './segment-files.js';
 import { isHeadIntact, SEGMENT_HEAD_SIZE_BYTES, segmentFileName } from './segment-head.js';
 import { SegmentList, type SegmentExtent, type SegmentRange } from './segment-list.js';
@@ -543,6 +545,43 @@ export class CommitLog implements CommitLogReader, LogByPosition, RepairableLog 
       dropped.push(this.#forgetOldest());
     }
     return this.#removeFiles(dropped);
+  }
+
+  /**
+   * Makes the log begin at a committed entry within a finished segment, from the next time that it is opened.
+   * @returns false if damage hides the term of the previous entry; nothing has changed then
+   * @throws a disk error; the cut may still take effect
+   */
+  async cutAtReopen(start: number): Promise<boolean> {
+    const segment = this.#segments.ofPosition(start);
+    const firstIndex = segment.indexAt(start);
+    assert(
+      segment !== this.#segments.newest &&
+        firstIndex > segment.firstIndex &&
+        segment.positionOf(firstIndex) === start,
+      'the cut is between two entries of a finished segment',
+    );
+    const last = firstIndex - 1;
+    const prevTerm = this.termAt(last);
+    // A placeholder has the term of the next known entry, which is right if the term before the hole is the same.
+    const hole = this.damage.find((one) => one.fromIndex <= last && last <= one.throughIndex);
+    const isPlaceholder = hole !== undefined && this.nextKnownIndex(last) !== last;
+    if (isPlaceholder && this.termAt(hole.fromIndex - 1) !== prevTerm) return false;
+    const { disk, directory } = this.#options;
+    const membership = membershipThrough(segment.membership, last);
+    const origin = {
+      start,
+      firstIndex,
+      prevTerm,
+      prevStoreTimestampMs: this.#storeTimestampAt(last) ?? segment.prevStoreTimestampMs,
+      prevMembership: (membership?.index ?? Infinity) <= last ? membership : segment.prevMembership,
+    };
+    const cut = this.#compaction
+      .catch(() => undefined)
+      .then(() => beginCut(disk, directory, segment, origin));
+    this.#compaction = cut.catch(() => undefined);
+    await cut;
+    return true;
   }
 
   /** Returns the size of the log and the usage of its file system. */

@@ -6,6 +6,7 @@ import { readOrZeros } from './media-errors.js';
 import { BlockCache, PositionIndex } from './position-index.js';
 import { findEntryHeader, logCorrupted, scanEntries } from './scan.js';
 import { sealedBlocks, storeSidecar } from './sealed-index.js';
+import { finishCuts } from './segment-cut.js';
 import { createSegmentFile, writeMark } from './segment-file.js';
 import {
   openSegments,
@@ -65,6 +66,7 @@ const SEGMENT_SIZE_BYTES_MAX = 2 ** 32 - 1;
 export async function recoverLog(options: RecoveryOptions): Promise<RecoveredLog> {
   const { disk, directory } = options;
   await disk.makeDirectory(directory);
+  await finishCuts(disk, directory);
   const names = await listSegmentFiles(options);
   const found = await openSegments(options, names);
   if (found.length === 0) {

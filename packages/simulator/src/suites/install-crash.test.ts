@@ -375,3 +375,27 @@ async function oneStep(disk: MemoryDisk): Promise<void> {
     await new Promise((resolve) => setImmediate(resolve));
   disk.step();
 }
+
+it('a cut of the log within a segment is atomic, wherever the power loss occurs', async () => {
+  const entries = makeEntries(plan);
+  const firstIndexes = new Set<number>();
+  for (let seed = 0; seed < 40; seed++) {
+    const machine = new Machine(seed);
+    const { disk } = machine;
+    await disk.drive(machine.start());
+    await disk.drive(machine.log.append(entries));
+    const cut = machine.log.cutAtReopen(entries[44]!.position);
+    void cut.then(() => machine.start()).catch(() => undefined);
+    for (let i = 0; i < seed; i++) await oneStep(disk);
+    await disk.crash(true);
+    await disk.drive(machine.start());
+    const { log } = machine;
+    firstIndexes.add(log.firstIndex);
+    const read: Entry[] = [];
+    for (let index = log.firstIndex; index <= 100; index++) read.push(...log.read(index, index, 1));
+    const expected = entries.slice(log.firstIndex - 1);
+    expect(read.every(({ frame }, i) => frame.equals(expected[i]!.frame))).toBe(true);
+    expect((await disk.list('/data/commitlog')).join()).not.toContain('.cut');
+  }
+  expect(firstIndexes).toEqual(new Set([1, 45]));
+});

@@ -105,19 +105,23 @@ export class Cleaner {
    * @returns whether the replica reopens its data
    */
   async #unblock(): Promise<boolean> {
-    const { log, logger, reopen } = this.#context;
+    const { log, state, logger, reopen } = this.#context;
     const { damage } = log;
     const isBlocked = (): boolean => !this.#isClosed && this.#segments.hasArchivedDamage();
     if (!isBlocked()) return false;
     const last = log.segmentsIn(damage[0]!.fromPosition, damage[0]!.endPosition).at(-1);
     if (last === undefined || last.isActive) return false;
-    const endPosition = last.end;
+    // No leader will archive the rest of the segment for the only voter.
+    const archivedEnd = state.tables.archive.catalog.endPosition;
+    const isCut = archivedEnd < last.end && this.#segments.blocksOnlyVoter();
+    const endPosition = isCut ? archivedEnd : last.end;
     if (await this.#segments.isNeededForState(endPosition)) return false;
     const firstDamaged = damage[0]!.fromPosition;
     if (!(await this.#canSpare({ fromPosition: log.firstPosition, endPosition }))) return false;
     // The damage can be repaired during the wait.
     if (!isBlocked() || log.damage[0]!.fromPosition !== firstDamaged) return false;
-    while (log.firstPosition < endPosition) {
+    if (isCut && !(await this.#cut(endPosition))) return false;
+    while (!isCut && log.firstPosition < endPosition) {
       const { start, lastIndex } = log.oldestSegment;
       await log.compactThrough(lastIndex);
       if (log.firstPosition === start) break;
@@ -128,6 +132,19 @@ export class Cleaner {
     );
     reopen();
     return true;
+  }
+
+  /** The copy that it takes may not fit on the disk. */
+  #cut(position: number): Promise<boolean> {
+    const { log, clock, logger } = this.#context;
+    return log.cutAtReopen(position).catch((error: unknown) => {
+      if (this.#logLimiter.pass(clock.monotonicMs()) !== null)
+        logger.error(
+          { position, error: errorText(error) },
+          'the rest of a damaged segment cannot be copied, and the replica cannot lead until it is; check the free space and the health of the disk',
+        );
+      return false;
+    });
   }
 
   async #canSpare(range: PositionRange): Promise<boolean> {

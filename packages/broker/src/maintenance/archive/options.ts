@@ -89,6 +89,7 @@ export interface ArchiveSyncOptions {
     | 'endPosition'
     | 'termAt'
     | 'entryAt'
+    | 'cutAtReopen'
     | 'damage'
     | 'segmentsIn'
     | 'roll'
