@@ -50,16 +50,21 @@ export async function expectClean(
 }
 
 /**
- * Runs at least `seedsMin` fresh seeds of the archive, and more until everything wanted has happened.
+ * Runs at least `seedsMin` seeds of the archive, and more until everything wanted has happened.
+ * @param accepts selects among the seeds from `fromSeed` on
  * @returns what has not happened after ten times as many
  */
 export async function uncoveredInArchive(
   wanted: readonly string[],
   seedsMin: number,
+  fromSeed = baseSeed,
+  accepts: (seed: number) => boolean = () => true,
 ): Promise<readonly string[]> {
   let left = wanted;
+  let seed = fromSeed;
   for (let i = 0; i < seedsMin * (left.length > 0 ? 10 : 1); i++) {
-    const { coverage } = await expectClean('archive', baseSeed + i);
+    while (!accepts(seed)) seed++;
+    const { coverage } = await expectClean('archive', seed++);
     left = left.filter((name) => !(name in coverage));
   }
   return left;
