@@ -9,6 +9,7 @@ import { type World } from '../world.js';
 import { type StepFaults } from './steps.js';
 
 const LARGE_DISK_BYTES = 2 ** 30;
+const TWICE_STORED = ['delay', 'tx'];
 const READS: readonly Command['kind'][] = [
   'deliver',
   'commit-offset',
@@ -54,6 +55,8 @@ export class RetentionChecker {
   readonly #options: RetentionCheckerOptions;
   /** The topics that a consumer group has read at some time. */
   readonly #read = new Set<string>();
+  /** Of each record, by its position. */
+  readonly #sizesBytes = new Map<number, number>();
   /** The entry that recorded the settings of the last replica, which overrule those of the others. */
   #recordedAt = Infinity;
 
@@ -77,6 +80,7 @@ export class RetentionChecker {
       const sizeBytes = frame.readUInt32BE(at);
       if (isCommandMagic(frame.readUInt32BE(at + 4)) && !isMqError(results[i]))
         this.#command(entry, decodeCommand(frame, at, sizeBytes));
+      this.#sizesBytes.set(entry.position + at, sizeBytes);
       at += sizeBytes;
     }
   }
@@ -113,10 +117,21 @@ export class RetentionChecker {
       return ageMs < settings.retentionMs ? `which is only ${ageMs} ms old` : null;
     }
     if (cause === 'size') {
-      const laterBytes = entry.position - message.position;
+      const laterBytes = Math.max(entry.position - message.position, this.#sizeFrom(message));
       return laterBytes < settings.retentionBytes ? `which only ${laterBytes} bytes follow` : null;
     }
     return cause === 'disk' ? this.#unconsumed(message) : null;
+  }
+
+  /** The size of a message and all later ones. A delayed or transactional message counts twice. */
+  #sizeFrom({ position }: LoggedMessage): number {
+    let sizeBytes = 0;
+    for (const [name, { queues }] of this.#options.oracle.topics)
+      for (const later of queues.flat())
+        if (later.position >= position)
+          sizeBytes +=
+            this.#sizesBytes.get(later.position)! * (TWICE_STORED.includes(name) ? 2 : 1);
+    return sizeBytes;
   }
 
   #unconsumed(message: LoggedMessage): string | null {
