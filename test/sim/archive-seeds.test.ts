@@ -20,6 +20,10 @@ it('known seeds run every step and every fault of the archive on all topologies'
   expect(await uncoveredInArchive([...ARCHIVE_STEPS, ...faults], SEEDS, 11)).toEqual([]);
 });
 
+it.each([5008, 5472])('seed %i: a replica with a damaged index is not complete', async (seed) => {
+  await expectClean('archive', seed);
+});
+
 it('a seed of the archive repeats exactly', async () => {
   const { hash } = await expectClean('archive', 0);
   expect((await expectClean('archive', 0)).hash).toBe(hash);

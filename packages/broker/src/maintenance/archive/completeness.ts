@@ -25,7 +25,12 @@ export interface Shortfall {
 export function shortfallOf(context: SyncContext): Shortfall | null {
   const { state, log } = context;
   const { endPosition } = state.tables.archive.catalog;
-  const files = lackedFiles(context).filter(({ isReadable }) => !isReadable);
+  // Lookups go to a damaged index until it is rebuilt, although older files may have the messages.
+  const files = lackedFiles(context).filter(
+    ({ file, parts, isDamaged, isReadable }) =>
+      !isReadable ||
+      (isDamaged && parts.includes('index') && file.fromPosition < log.firstPosition),
+  );
   // Earlier damage is either covered by a file, or makes that file unreadable.
   const damage: PositionRange[] = log.damage
     .filter((range) => range.endPosition > endPosition)
