@@ -1157,7 +1157,7 @@ spec:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: raftmq-reconcile-52bd18ea
+  name: raftmq-reconcile-fcdec635
   namespace: raftmq
   labels:
     app.kubernetes.io/component: jobs
