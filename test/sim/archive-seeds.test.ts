@@ -24,6 +24,10 @@ it.each([5008, 5472])('seed %i: a replica with a damaged index is not complete',
   await expectClean('archive', seed);
 });
 
+it('a damaged block that was read ahead is read again', async () => {
+  await expectClean('archive', 6255);
+});
+
 it('a seed of the archive repeats exactly', async () => {
   const { hash } = await expectClean('archive', 0);
   expect((await expectClean('archive', 0)).hash).toBe(hash);

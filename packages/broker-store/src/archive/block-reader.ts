@@ -1,4 +1,4 @@
-import { errorText } from '@raftmq/base';
+import { crc32, errorText } from '@raftmq/base';
 import { decodeBlock } from './block-codec.js';
 import { Cache, CacheBudget } from './cache.js';
 import { type Source } from './coverage.js';
@@ -161,8 +161,13 @@ export class BlockReader {
   ): Promise<Buffer> {
     const { fetched } = this.#blocksOf(tables);
     try {
-      const stored = await (fetched.get(blockNumber) ??
-        this.#fetch(tables, blockNumber, read, bytesMax));
+      const pending = fetched.get(blockNumber);
+      const earlier = pending && (await pending);
+      if (earlier !== undefined && crc32(earlier) === tables.block(blockNumber).checksum)
+        return earlier;
+      // The part may have been repaired since the earlier read.
+      if (earlier !== undefined) fetched.clear();
+      const stored = await this.#fetch(tables, blockNumber, read, bytesMax);
       return verified(stored, tables.block(blockNumber), {
         damaged: (problem) => {
           onDamage?.();
