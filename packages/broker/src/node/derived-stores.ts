@@ -1,4 +1,4 @@
-import { isMqError, MqError, nodeDisk, type Lifecycle, type Logger } from '@raftmq/base';
+import { isMqError, type MqError, nodeDisk, type Lifecycle, type Logger } from '@raftmq/base';
 import {
   FileConsumeQueueStore,
   KvStateStore,

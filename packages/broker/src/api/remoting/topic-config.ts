@@ -93,7 +93,7 @@ export function topicChange(
 
 /** Creates or updates the topic. Its queues are created at this broker group only. */
 export async function applyTopicChange(
-  { messaging, quotas, settings }: RemotingServices,
+  { messaging, quotas }: RemotingServices,
   caller: Caller,
   { config, options, limits }: TopicChange,
 ): Promise<void> {

@@ -375,7 +375,7 @@ describe('reads', () => {
   beforeEach(() => f.addUploaded('a', 'b'));
 
   test('of a hanging object leave slots for the others, and then fail at once', async () => {
-    const { read: respond } = f.bucket;
+    const respond = f.bucket.read.bind(f.bucket);
     const request = jest
       .spyOn(f.bucket, 'read')
       .mockImplementation((path, ...rest) =>
