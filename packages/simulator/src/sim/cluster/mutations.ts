@@ -135,7 +135,7 @@ export const mutationSeeds: Readonly<Record<Mutation, number>> = {
   'discarded-unproven': 39,
   'damaged-leader-stays': 1872,
   'damage-forgotten': 7,
-  'decommissioned-too-soon': 3,
+  'decommissioned-too-soon': 2,
   'deleted-topics-kept': 2,
   'deletions-unheard': 0,
   'directory-not-synced': 1,
