@@ -376,9 +376,8 @@ describe('archive files', () => {
   ])('a restore to "%s" needs no disk for data in S3', async (archiveBucket, prefix, uploads) => {
     const pathOf = (object: string): string => join(root, object.slice('s3://'.length));
     const written: string[] = [];
-    const bucket: BackupStore = {
-      ...store,
-      open: (object) => store.open(pathOf(object)),
+    const bucket: Awaited<ReturnType<RestoreOptions['openBucket']>> = {
+      read: async (object) => (existsSync(pathOf(object)) ? readFileSync(pathOf(object)) : null),
       write: (object, chunks) => (written.push(object), store.write(pathOf(object), chunks)),
     };
     await store.write(pathOf('s3://bucket/old/folder/a.data'), [Buffer.from('a.data')]);

@@ -128,7 +128,7 @@ async function checkArchive(
 
 /** Reads a whole file, and compares it with the size and the checksum of an archive part. */
 export async function isIntact(
-  file: BackupFile,
+  file: Pick<BackupFile, 'sizeBytes' | 'read'>,
   expected: PartInfo,
   progress: (readBytes: number) => void,
 ): Promise<boolean> {

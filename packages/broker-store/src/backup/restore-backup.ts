@@ -37,6 +37,11 @@ const JOINED_SIZE_BYTES = 128 * 1024 ** 2;
 /** A new file system contains this directory, so it does not count as content. */
 const LOST_AND_FOUND = 'lost+found';
 
+interface ObjectStore extends Pick<BackupStore, 'write'> {
+  /** Exactly this range; null if the object does not exist, or is too short. */
+  read(path: string, at: number, sizeBytes: number): Promise<Buffer | null>;
+}
+
 export interface RestoreOptions {
   /** Has the data directories. */
   readonly disk: Disk;
@@ -55,7 +60,7 @@ export interface RestoreOptions {
    */
   readonly archiveBucket: string | null;
   /** Has the objects of the archive. Called only if a file goes to S3. */
-  readonly openBucket: () => Promise<BackupStore>;
+  readonly openBucket: () => Promise<ObjectStore>;
   /** Consecutive segments are joined up to this size. Default: 128 MiB. */
   readonly segmentSizeBytes?: number;
   readonly logger: Logger;
@@ -140,13 +145,11 @@ async function restoreObjects(
         throw new Error(`${location} is not a location of the archive file ${file.name}`);
       for (const part of PARTS) {
         const path = `${location}.${part}`;
-        const isStored = async (): Promise<boolean> => {
-          const object = await bucket.open(path);
-          return (
-            object !== null &&
-            isIntact(object, file[part], () => undefined).finally(() => object.close())
-          );
-        };
+        const { sizeBytes } = file[part];
+        const read = async (at: number, bytesMax: number): Promise<Buffer> =>
+          (await bucket.read(path, at, Math.min(bytesMax, sizeBytes - at))) ?? Buffer.alloc(0);
+        const isStored = (): Promise<boolean> =>
+          isIntact({ sizeBytes: () => sizeBytes, read }, file[part], () => undefined);
         if (await isStored()) continue;
         await bucket.write(path, contents(options, copyPathOf(directory, file, part)));
         if (!(await isStored())) throw new Error(`${path} has a wrong checksum after its upload`);
