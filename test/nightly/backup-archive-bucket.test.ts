@@ -6,6 +6,7 @@ import { archiveLog } from '../harness/archive-log.js';
 import {
   autoClose,
   createCluster,
+  raftmq,
   startCluster,
   temporaryDirectory,
   type Cluster,
@@ -59,14 +60,18 @@ testWith('minio')(
     );
     expect(await s3.keys()).toEqual(expect.arrayContaining(objects));
 
+    const restoreWithS3 = async (cluster: Cluster, ...args: string[]): Promise<void> => {
+      const variables = { ...cluster.variables(), ...s3.variables };
+      expect(await raftmq(['restore', ...args], variables)).toMatchObject({ code: 0 });
+    };
     const folder = `s3://${s3.bucket}/${dirname(objects[0]!)}`;
-    await restored.run('restore', 'topic', 'orders', '--from-archive', folder, '--as', 'copy');
+    await restoreWithS3(restored, 'topic', 'orders', '--from-archive', folder, '--as', 'copy');
     expect(await restored.run('message', 'list', '--topic', 'copy')).toContain('uploaded');
     await restored.stop();
 
     const moved = await createCluster(options);
     const to = ['--data-dir', moved.node().dataDir, '--archive-bucket', `s3://${s3.bucket}/moved`];
-    await moved.run('restore', '--from', backup, ...to);
+    await restoreWithS3(moved, '--from', backup, ...to);
     expect(isUploaded(moved)).toBe(true);
     const before = await s3.keys();
     await moved.start();
