@@ -47,3 +47,15 @@ export const systemClock: Clock = {
 export function sleep(clock: Pick<Clock, 'setTimer'>, delayMs: number): Promise<void> {
   return new Promise((resolve) => clock.setTimer(delayMs, resolve));
 }
+
+/** Settles like `promise`, or resolves with null after `timeoutMs`. The work itself continues. */
+export function within<T>(
+  clock: Pick<Clock, 'setTimer'>,
+  timeoutMs: number,
+  promise: Promise<T>,
+): Promise<T | null> {
+  return new Promise((resolve, reject) => {
+    const cancel = clock.setTimer(timeoutMs, () => resolve(null));
+    promise.finally(cancel).then(resolve, reject);
+  });
+}

@@ -21,7 +21,7 @@ export {
   writeInt64,
   writeVarint,
 } from './bytes.js';
-export { sleep, systemClock, type CancelTimer, type Clock } from './clock.js';
+export { sleep, systemClock, within, type CancelTimer, type Clock } from './clock.js';
 export {
   bytes,
   choice,

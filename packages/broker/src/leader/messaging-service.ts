@@ -34,7 +34,7 @@ import { CombinedLog, type LocalLog } from '../state/combined-log.js';
 import { DeliveryQueues } from '../state/lite/delivery-queues.js';
 import { LiteService } from './lite/lite-service.js';
 import { PollRegistry } from './receive/poll-registry.js';
-import { type Messaging, type TopicConfig } from '../messaging.js';
+import { type Messaging } from '../messaging.js';
 import { type BrokerStateMachine, type StateListener } from '../state/state-machine.js';
 import { type ApplyEffects } from '../state/tables/tables.js';
 import { timerSettings, type TimerSettings } from './timers/settings.js';
@@ -167,13 +167,12 @@ export class MessagingService implements Messaging, StateListener {
   readonly #leadership = new Leadership();
   readonly #offsets: NextOffsets;
   readonly #queueSelector: QueueSelector;
-  readonly #secret: ReceiptSecret;
   readonly #polls: PollRegistry;
-  readonly #attempts: ReceiveDeduplicator;
   readonly #receiver: Receiver;
-  readonly #renewals: LeaseRenewer;
   readonly #cursors: PullCursors;
   readonly #liteShares: LiteShares;
+  /** What runs during a term as the leader, in the order of its start. */
+  readonly #termServices: readonly { start(): void; stop?(): void }[];
   #groupsChanged: (groups: readonly string[]) => void = () => undefined;
 
   /** Registers the service as the state machine's listener. */
@@ -185,10 +184,8 @@ export class MessagingService implements Messaging, StateListener {
     const limited = { log: (this.timeLimitedLog = new TimeLimitedLog(log, clock)) };
     const leadership = this.#leadership;
     const storeHost = options.storeHost ?? UNKNOWN_HOST;
-    const offsets = new NextOffsets(tables);
+    const offsets = (this.#offsets = new NextOffsets(tables));
     const proposer = new RecordsProposer(options.proposer, offsets, tables);
-    const refusal = (): MqError | null => leadership.refusal();
-    const lastStoreTimestampMs = (): number => tables.appliedAtMs;
     this.outcomes = new ConsumerOutcomes(tables, clock);
     this.placement = new Placement(tables, clock);
     this.#liteShares = new LiteShares(tables.lite, settings);
@@ -202,6 +199,7 @@ export class MessagingService implements Messaging, StateListener {
     const shared = {
       state,
       tables,
+      consumeQueues,
       proposer,
       leadership,
       log,
@@ -209,8 +207,6 @@ export class MessagingService implements Messaging, StateListener {
       logger,
       settings,
       storeHost,
-      refusal,
-      lastStoreTimestampMs,
       brokerGroup,
       placement: this.placement,
       liteShares: this.#liteShares,
@@ -219,22 +215,18 @@ export class MessagingService implements Messaging, StateListener {
       outcomes: this.outcomes,
     };
     const queues = new DeliveryQueues(consumeQueues, tables.lite);
-    const polls = new PollRegistry(clock, settings);
+    const polls = (this.#polls = new PollRegistry(clock, settings));
     const shares = (this.shares = new QueueShares({ ...shared, polls }));
     const subscriptions = new SubscriptionWatch({
       ...shared,
       groupExists: (group) => tables.groups.has(group),
     });
     this.subscriptions = subscriptions;
-    const cursors = (this.#cursors = new PullCursors({
-      ...shared,
-      consumeQueues,
-      polls,
-    }));
+    const cursors = (this.#cursors = new PullCursors({ ...shared, polls }));
     this.format = new GroupFormat(shared);
     this.cluster = new ClusterMetadata(shared);
-    const names = new TopicsAndGroups({ ...shared, consumeQueues });
-    const moving = { ...shared, consumeQueues, names, cluster: this.cluster };
+    const names = (this.metadata = new TopicsAndGroups(shared));
+    const moving = { ...shared, names, cluster: this.cluster };
     this.moves = new GroupReassignment({ ...moving, cursors });
     this.fences = new FenceManager({
       ...moving,
@@ -247,32 +239,22 @@ export class MessagingService implements Messaging, StateListener {
       ...shared,
       randomBytes: options.randomBytes ?? randomBytes,
     });
-    const queueSelector = new QueueSelector(shared);
-    const queueFor = (
-      topic: TopicConfig,
-      messageGroup: string | null,
-      chosen: number | null,
-    ): number => queueSelector.next(topic, messageGroup, chosen);
+    const queueSelector = (this.#queueSelector = new QueueSelector(shared));
     const copies = (this.failedCopies = new FailedCopies(shared));
     const deadLetters = new DeadLetters({ ...shared, ...limited, copies, consumeQueues: queues });
-    const groupOffsets = new GroupOffsets({ ...shared, consumeQueues, cursors });
+    const groupOffsets = new GroupOffsets({ ...shared, cursors });
     this.groupOffsets = groupOffsets;
     const overlaps = (this.overlaps = new Overlaps({
       ...moving,
       ...limited,
       copies,
       groupOffsets,
-      watch: this.subscriptions,
+      watch: subscriptions,
       isDiskFull: options.isDiskFull ?? (() => false),
       endPolls: (group) => polls.timeOutGroup(group),
       rebalance: (group) => shares.notifyChange(group),
     }));
     this.#state = state;
-    this.#offsets = offsets;
-    this.metadata = names;
-    this.#queueSelector = queueSelector;
-    this.#secret = secret;
-    this.#polls = polls;
     const stored = {
       ...shared,
       recent: state.recentSends,
@@ -287,10 +269,14 @@ export class MessagingService implements Messaging, StateListener {
       records: proposer,
       onFatal: state.onFatal,
       isDiskCritical: options.isDiskCritical ?? (() => false),
-      queueFor,
+      queueSelector,
       settings: { ...defaultsOf(timerSettings), ...options.timerSettings },
     });
-    this.transactions = new Transactions({ ...shared, queueFor, replication: options.proposer });
+    this.transactions = new Transactions({
+      ...shared,
+      queueSelector,
+      replication: options.proposer,
+    });
     this.userShares = [
       polls.userShares,
       this.transactions.userShares,
@@ -314,13 +300,12 @@ export class MessagingService implements Messaging, StateListener {
     const { timers } = this;
     const confirmLeading = options.confirmLeading ?? (() => Promise.resolve());
     this.records = {
-      snapshots: new QueueSnapshots({ ...shared, consumeQueues, secret, confirmLeading }),
-      reader: new RecordReader({ ...shared, consumeQueues, timers }),
+      snapshots: new QueueSnapshots({ ...shared, secret, confirmLeading }),
+      reader: new RecordReader({ ...shared, timers }),
       appender: new RecordAppender({ ...stored, queueSelector, timers }),
     };
     this.retention = new TopicRetention({
       ...shared,
-      consumeQueues,
       cluster: this.cluster,
       agePolicy: options.agePolicy ?? (() => topicAgePolicy(clock)),
       purged: (topic) => cursors.topicPurged(topic),
@@ -328,15 +313,10 @@ export class MessagingService implements Messaging, StateListener {
     this.deadLetterResend = new DeadLetterResend({
       ...shared,
       copies,
-      consumeQueues,
       endPolls: (group) => polls.timeOutGroup(group),
     });
-    this.#renewals = new LeaseRenewer({
-      ...shared,
-      clientExpiryMs: settings.clientExpiryMs,
-      unseenMs: settings.renewUnseenMs,
-    });
-    this.#attempts = new ReceiveDeduplicator(shared);
+    const renewals = new LeaseRenewer(shared);
+    const attempts = new ReceiveDeduplicator(shared);
     this.#receiver = new Receiver({
       ...shared,
       ...limited,
@@ -346,33 +326,31 @@ export class MessagingService implements Messaging, StateListener {
       deadLetters,
       secret,
       polls,
-      attempts: this.#attempts,
-      renewals: this.#renewals,
+      attempts,
+      renewals,
     });
     this.lite = new LiteService({
       ...shared,
       queues: consumeQueues,
       offsetByTime: (topic, queueId, timestampMs) =>
         offsetByTimestamp({ consumeQueues, log }, topic, queueId, timestampMs),
-      clientExpiryMs: settings.clientExpiryMs,
     });
     this.consumers = new ConsumerCalls({
       ...shared,
       names,
       secret,
       receiver: this.#receiver,
-      puller: new Puller({ ...shared, consumeQueues, polls, overlaps }),
-      subscriptions: this.subscriptions,
+      puller: new Puller({ ...shared, polls, overlaps }),
+      subscriptions,
       shares,
-      retryDrainer: new RetryTopicDrainer({ ...shared, consumeQueues, receiver: this.#receiver }),
+      retryDrainer: new RetryTopicDrainer({ ...shared, receiver: this.#receiver }),
       groupOffsets,
       lite: this.lite,
-      renewals: this.#renewals,
+      renewals,
       confirmLeading,
     });
     this.keptOffsets = new ClientManagedOffsets({
       ...shared,
-      consumeQueues,
       cursors,
       names,
       shares,
@@ -381,22 +359,33 @@ export class MessagingService implements Messaging, StateListener {
     });
     this.replicaReads = new ReplicaReads({
       ...shared,
-      consumeQueues,
       groupOffsets,
       puller: new Puller({
         ...shared,
-        consumeQueues,
         polls,
         overlaps,
         // The leader counts the messages.
         probe: createMessagingProbe(),
         outcomes: new ConsumerOutcomes(tables, clock),
-        refusal: () => null,
-        allowsUnknownGroups: true,
+        servesInAnyRole: true,
       }),
     });
     const batcher = new AckBatcher(options.proposer);
     this.receipts = new ReceiptCalls({ ...shared, batcher, secret, deadLetters });
+    this.#termServices = [
+      this.consumerTable,
+      attempts,
+      renewals,
+      this.lite,
+      timers,
+      this.retention.task,
+      this.transactions,
+      secret,
+      overlaps,
+      this.fences,
+      this.moves,
+      cursors,
+    ];
     state.setListener(this);
   }
 
@@ -443,20 +432,9 @@ export class MessagingService implements Messaging, StateListener {
   roleChanged(status: RoleStatus): void {
     const change = this.#leadership.become(status);
     if (change === 'began') {
-      this.consumerTable.start();
       this.#offsets.reset();
       this.#receiver.reset();
-      this.#attempts.start();
-      this.#renewals.start();
-      this.lite.start();
-      this.timers.start();
-      this.retention.task.start();
-      this.transactions.start();
-      this.#secret.start();
-      this.overlaps.start();
-      this.fences.start();
-      this.moves.start();
-      this.#cursors.start();
+      for (const service of this.#termServices) service.start();
     } else if (change === 'ended') {
       this.#endTerm();
       this.#polls.failAll(notLeading());
@@ -499,16 +477,8 @@ export class MessagingService implements Messaging, StateListener {
   }
 
   #endTerm(): void {
-    this.overlaps.stop();
-    this.fences.stop();
-    this.#cursors.stop();
-    this.#attempts.stop();
-    this.#renewals.stop();
-    this.lite.stop();
+    for (const service of this.#termServices) service.stop?.();
     this.#liteShares.clear();
     this.metadata.shares.clear();
-    this.timers.stop();
-    this.retention.task.stop();
-    this.transactions.stop();
   }
 }

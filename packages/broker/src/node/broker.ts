@@ -16,6 +16,7 @@ import {
   type DiskUsage,
   type Logger,
   v8Heap,
+  within,
 } from '@raftmq/base';
 import { Authorizer, type Policy } from '@raftmq/auth';
 import { markSuperseded, ScrubFile, sharedBackupIndex } from '@raftmq/broker-store';
@@ -416,8 +417,8 @@ export class Broker {
       clock: this.#clock,
       logger: this.#logger,
     });
-    memory.start();
-    this.#lifecycle.opened('memory watermark', () => memory.close());
+    memory.task.start();
+    this.#lifecycle.opened('memory watermark', () => memory.task.stop());
     return memory;
   }
 
@@ -666,10 +667,6 @@ export class Broker {
   async #transferLeadership(target: number | null = null): Promise<void> {
     const { driver } = this.#replica;
     if (this.#addresses.voters.length <= 1 || driver.role.role !== 'leader') return;
-    let cancel = (): void => undefined;
-    const timeout = new Promise<void>((resolve) => {
-      cancel = this.#clock.setTimer(this.#settings.handoverTimeoutMs, resolve);
-    });
     const transfer = async (): Promise<void> =>
       driver.transferLeadership(target ?? (await this.#archive.sync.copies.successor()));
     const done = transfer().then(
@@ -677,8 +674,7 @@ export class Broker {
       (error: unknown) =>
         this.#logger.warn({ error: errorText(error) }, 'leadership could not be handed over'),
     );
-    await Promise.race([done, timeout]);
-    cancel();
+    await within(this.#clock, this.#settings.handoverTimeoutMs, done);
     // Wait briefly for the new leader, so that held requests are forwarded instead of rejected.
     if (driver.role.leaderId === null)
       await this.#services.leaderWatch.changed(this.#clock.monotonicMs() + SUCCESSOR_WAIT_MS);

@@ -8,10 +8,10 @@ import {
   gauge,
   runYielding,
   samplesBy,
-  sleep,
   withLabels,
   type ProbedMetric,
   type Sample,
+  within,
 } from '@raftmq/base';
 import { type CommitLog } from '@raftmq/broker-store';
 import { clientType, isSystemTopic, retryTopic } from '@raftmq/protocol';
@@ -253,9 +253,9 @@ class StoredFigures {
     this.#services = services;
   }
 
-  refresh(): Promise<void> {
+  refresh(): Promise<unknown> {
     this.#reading ??= this.#read().finally(() => (this.#reading = null));
-    return Promise.race([this.#reading, sleep(this.#services.clock, READ_WAIT_MS)]);
+    return within(this.#services.clock, READ_WAIT_MS, this.#reading);
   }
 
   async #read(): Promise<void> {

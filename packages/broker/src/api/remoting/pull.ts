@@ -1,5 +1,5 @@
 import { onGroup, onTopic, shareUserOf } from '@raftmq/auth';
-import { isMqError, MqError } from '@raftmq/base';
+import { isMqError, MqError, sleep } from '@raftmq/base';
 import {
   checkFlags,
   PULL_FLAGS,
@@ -388,9 +388,7 @@ async function pullWithoutMaster(services: RemotingServices, call: Call): Promis
   // Clients use any broker while the route has no id 0, and return to the master once it has.
   const response = pullResponse(services, request, result, shown, 0);
   if (response.code === responseCode.PULL_NOT_FOUND && request.pollingMs > 0)
-    await new Promise<void>((resolve) => {
-      clock.setTimer(Math.min(request.pollingMs, IDLE_PULL_MS), resolve);
-    });
+    await sleep(clock, Math.min(request.pollingMs, IDLE_PULL_MS));
   return response;
 }
 

@@ -1,5 +1,5 @@
 import { onGroup, onTopic, type Caller, type Permission } from '@raftmq/auth';
-import { Slicer, type CancelTimer, type Clock, type ShareUser, type Steps } from '@raftmq/base';
+import { Slicer, type Clock, type ShareUser, type Steps, PeriodicTask } from '@raftmq/base';
 import { grpcSdk, type ClientLanguage } from '@raftmq/protocol';
 import { RECONNECT_MARGIN_MS } from '../../leader/consumers/timings.js';
 import {
@@ -81,12 +81,17 @@ export class GrpcClients {
   readonly #options: GrpcClientsOptions;
   readonly #clients = new Map<string, Client>();
   #streams = 0;
-  #cancelScan: CancelTimer | null = null;
-  #scanning: Steps<void> | null = null;
+  readonly #scans: PeriodicTask;
 
   constructor(options: GrpcClientsOptions) {
     this.#options = options;
-    this.#schedule();
+    const { clock, scanIntervalMs: intervalMs } = options;
+    this.#scans = new PeriodicTask({
+      clock,
+      intervalMs,
+      run: () => new Slicer(clock).run(this.#scan()),
+    });
+    this.#scans.start();
   }
 
   get size(): number {
@@ -102,9 +107,7 @@ export class GrpcClients {
    * @throws MqError TOO_MANY_REQUESTS for a new client beyond the limit
    */
   seen(clientId: string, told?: Partial<ClientDescription>, user: ShareUser = null): void {
-    const client = this.#client(clientId, user);
-    client.lastSeenMs = this.#options.clock.monotonicMs();
-    client.expired = false;
+    const client = this.#seen(clientId, user);
     if (told !== undefined) client.description = { ...client.description, ...told };
   }
 
@@ -139,9 +142,7 @@ export class GrpcClients {
    * @throws MqError TOO_MANY_REQUESTS for a client beyond the limit
    */
   attach(clientId: string, stream: ClientStream, user: ShareUser = null): void {
-    const client = this.#client(clientId, user);
-    client.lastSeenMs = this.#options.clock.monotonicMs();
-    client.expired = false;
+    const client = this.#seen(clientId, user);
     client.streams.push(stream);
     this.#streams++;
     if (client.streams.length > this.#options.streamsMax) {
@@ -245,9 +246,7 @@ export class GrpcClients {
   }
 
   close(): void {
-    this.#scanning?.return();
-    this.#cancelScan?.();
-    this.#cancelScan = null;
+    this.#scans.stop();
   }
 
   #remove(clientId: string, { user }: Client): void {
@@ -255,32 +254,22 @@ export class GrpcClients {
     this.#options.capacity.release(user);
   }
 
-  #client(clientId: string, user: ShareUser): Client {
+  #seen(clientId: string, user: ShareUser): Client {
     let client = this.#clients.get(clientId);
     if (client === undefined) {
       this.#options.capacity.take(user);
-      client = {
-        user,
-        lastSeenMs: 0,
-        description: unknown,
-        streams: [],
-        expired: false,
-      };
+      client = { user, lastSeenMs: 0, description: unknown, streams: [], expired: false };
       this.#clients.set(clientId, client);
     }
+    client.lastSeenMs = this.#options.clock.monotonicMs();
+    client.expired = false;
     return client;
-  }
-
-  #schedule(): void {
-    const { clock, scanIntervalMs } = this.#options;
-    this.#cancelScan = clock.setTimer(scanIntervalMs, () => {
-      void new Slicer(clock).run((this.#scanning = this.#scan()));
-    });
   }
 
   *#scan(): Steps<void> {
     const oldestMs = this.#options.clock.monotonicMs() - this.#options.expiryMs;
     for (const [clientId, client] of this.#clients) {
+      if (!this.#scans.isStarted) return;
       // An open stream alone proves nothing: a half-open connection looks the same. Heartbeats come
       // every 10 to 30 s.
       if (client.lastSeenMs <= oldestMs && !client.expired) {
@@ -291,6 +280,5 @@ export class GrpcClients {
       }
       yield;
     }
-    this.#schedule();
   }
 }

@@ -1,4 +1,4 @@
-import { type Clock, type ShareUser } from '@raftmq/base';
+import { type Clock, type ShareUser, within } from '@raftmq/base';
 import { type peerProto } from '@raftmq/rpc';
 import { type MessagingService } from '../../leader/messaging-service.js';
 import { REFUSED_MEMBERS } from '../../leader/consumers/consumer-table.js';
@@ -61,15 +61,8 @@ export class FilterReports {
     return {};
   }
 
-  #recorded(group: string): Promise<void> | null {
+  #recorded(group: string): Promise<unknown> | null {
     const recording = this.#options.messaging.overlaps.recording(group);
-    if (recording === null) return null;
-    return new Promise((resolve) => {
-      const cancel = this.#options.clock.setTimer(ROUND_TRIP_MS, resolve);
-      void recording.then(() => {
-        cancel();
-        resolve();
-      });
-    });
+    return recording && within(this.#options.clock, ROUND_TRIP_MS, recording);
   }
 }

@@ -1,4 +1,4 @@
-import { type Clock, type ShareUser } from '@raftmq/base';
+import { type Clock, type ShareUser, within } from '@raftmq/base';
 import { type MessagingService } from '../../leader/messaging-service.js';
 import { type GroupQueue } from '../../messaging.js';
 import { type PeerCalls } from './peer-calls.js';
@@ -77,13 +77,8 @@ export class OrderlyLocks {
     if (decision.queues.length === 0) return;
     this.note(decision, user);
     // A slower follower is still informed after the response.
-    await new Promise<unknown>((resolve, reject) => {
-      const cancel = clock.setTimer(SHORT_WAIT_MS / speed, () => resolve(null));
-      peers
-        .askOthers('NoteQueueOwner', decision, REQUEST_TIMEOUT_MS)
-        .finally(cancel)
-        .then(resolve, reject);
-    });
+    const informed = peers.askOthers('NoteQueueOwner', decision, REQUEST_TIMEOUT_MS);
+    await within(clock, SHORT_WAIT_MS / speed, informed);
   }
 }
 

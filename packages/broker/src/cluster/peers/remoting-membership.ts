@@ -1,4 +1,4 @@
-import { Slicer, type CancelTimer, type Clock } from '@raftmq/base';
+import { Slicer, type CancelTimer, type Clock, PeriodicTask } from '@raftmq/base';
 import { type PeerCalls } from './peer-calls.js';
 import { GATHER_MS, REPORT_INTERVAL_MS } from '../../leader/consumers/timings.js';
 
@@ -37,11 +37,17 @@ export class RemotingMembership {
   readonly #local = new Set<string>();
   readonly #changed = new Set<string>();
   readonly #others = new Map<number, { groups: ReadonlySet<string>; cancel: CancelTimer }>();
-  #cancelReport: CancelTimer = () => undefined;
-  #isClosed = false;
+  readonly #reports: PeriodicTask;
 
   constructor(options: RemotingMembershipOptions) {
     this.#options = options;
+    this.#reports = new PeriodicTask({
+      clock: options.clock,
+      intervalMs: () =>
+        this.#local.size > 0 && options.isAddressShared() ? REPORT_INTERVAL_MS : Infinity,
+      run: () => this.#report(),
+    });
+    this.#reports.start(Infinity);
   }
 
   /** Call when a group's members at this replica have changed, or must rebalance. */
@@ -50,13 +56,13 @@ export class RemotingMembership {
     else this.#local.delete(group);
     this.#update(group);
     if (!this.#options.isAddressShared()) return;
-    if (this.#changed.size === 0) this.#reportIn(GATHER_MS);
+    this.#reports.wake(GATHER_MS);
     this.#changed.add(group);
   }
 
   /** Handles the report of another replica. */
   take({ nodeId, groups, changed }: RemotingGroupsReport): void {
-    if (this.#isClosed) return;
+    if (!this.#reports.isStarted) return;
     const before = this.#others.get(nodeId);
     const after = new Set(groups);
     before?.cancel();
@@ -76,8 +82,7 @@ export class RemotingMembership {
   }
 
   close(): void {
-    this.#isClosed = true;
-    this.#cancelReport();
+    this.#reports.stop();
     for (const { cancel } of this.#others.values()) cancel();
   }
 
@@ -86,19 +91,10 @@ export class RemotingMembership {
     this.#options.setHasMembers(group, this.#local.has(group) || hasRemoteMembers);
   }
 
-  #reportIn(delayMs: number): void {
-    const { clock, peers } = this.#options;
-    this.#cancelReport();
-    if (this.#isClosed) return;
-    this.#cancelReport = clock.setTimer(delayMs, () => {
-      const report = {
-        nodeId: peers.nodeId,
-        groups: [...this.#local],
-        changed: [...this.#changed],
-      };
-      this.#changed.clear();
-      if (report.groups.length > 0) this.#reportIn(REPORT_INTERVAL_MS);
-      void peers.askOthers('NoteRemotingGroups', report, REPORT_INTERVAL_MS);
-    });
+  #report(): void {
+    const { peers } = this.#options;
+    const report = { nodeId: peers.nodeId, groups: [...this.#local], changed: [...this.#changed] };
+    this.#changed.clear();
+    void peers.askOthers('NoteRemotingGroups', report, REPORT_INTERVAL_MS);
   }
 }

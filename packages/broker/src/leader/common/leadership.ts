@@ -1,4 +1,4 @@
-import { MqError } from '@raftmq/base';
+import { MqError, Cancellation } from '@raftmq/base';
 import { type RoleStatus } from '@raftmq/raft';
 
 /** Tracks whether this replica serves clients: it is a writable leader and is not stopping. */
@@ -7,7 +7,13 @@ export class Leadership {
   role: RoleStatus = { role: 'follower', term: 0, leaderId: null, writable: false };
   /** Whether this replica serves clients. */
   serves = false;
+  /** Aborted when this replica stops serving. Work that waits keeps the one in which it began. */
+  term = new Cancellation();
   #stopped = false;
+
+  constructor() {
+    this.term.abort();
+  }
 
   /** Returns null while this replica serves clients, otherwise the error for the client. */
   refusal(): MqError | null {
@@ -28,14 +34,18 @@ export class Leadership {
     const before = this.role;
     this.role = status;
     this.serves = status.writable && !this.#stopped;
-    if (status.writable) return before.writable && before.term === status.term ? null : 'began';
-    return before.writable ? 'ended' : null;
+    const continues = before.writable && status.writable && before.term === status.term;
+    if (continues || !(before.writable || status.writable)) return null;
+    this.term.abort();
+    if (this.serves) this.term = new Cancellation();
+    return status.writable ? 'began' : 'ended';
   }
 
   /** Stops serving permanently. */
   stop(): void {
     this.#stopped = true;
     this.serves = false;
+    this.term.abort();
   }
 }
 

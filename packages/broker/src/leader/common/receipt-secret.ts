@@ -1,14 +1,8 @@
 import { assert } from '@raftmq/base';
 import { RECEIPT_SECRET_SIZE_BYTES, ReceiptHandles, type ReceiptHandle } from '@raftmq/protocol';
-import { type Tables } from '../../state/tables/tables.js';
-import { type Leadership } from './leadership.js';
-import { type RecordsProposer } from './proposals.js';
+import { type LeaderContext } from './context.js';
 
-export interface ReceiptSecretOptions {
-  readonly tables: Tables;
-  readonly proposer: RecordsProposer;
-  readonly leadership: Leadership;
-  readonly brokerGroup: string;
+export interface ReceiptSecretOptions extends LeaderContext {
   readonly randomBytes: (sizeBytes: number) => Buffer;
 }
 

@@ -4,7 +4,7 @@
  * the outcome in the cursor.
  */
 
-import { isMqError, MqError, Slicer, type Clock, type Logger, type ShareUser } from '@raftmq/base';
+import { isMqError, MqError, Slicer, type ShareUser } from '@raftmq/base';
 import { retryTopic, TOOLS_GROUP } from '@raftmq/protocol';
 import {
   type ConsumerMessaging,
@@ -15,11 +15,7 @@ import {
   type PullResult,
 } from '../../messaging.js';
 import { type QueuePlace } from '../../state/commands/index.js';
-import { type Tables } from '../../state/tables/tables.js';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';
-import { type Leadership } from '../common/leadership.js';
-import { type MessagingProbe } from '../common/probe.js';
-import { type MessagingSettings } from '../common/settings.js';
 import { deletedTopicKey } from '../metadata/cluster-deletions.js';
 import { type TopicsAndGroups } from '../metadata/topics-and-groups.js';
 import { type GroupOffsets } from '../offsets/group-offsets.js';
@@ -38,9 +34,9 @@ import {
 } from './decision.js';
 import { type PullCursors } from './pull-cursors.js';
 import { ABSENT_MS, NOTIFY_AGAIN_MS, OWNS_MS } from './timings.js';
+import { type LeaderContext } from '../common/context.js';
 
-export interface ClientManagedOffsetsOptions {
-  readonly tables: Tables;
+export interface ClientManagedOffsetsOptions extends LeaderContext {
   readonly consumeQueues: ReadableQueues;
   readonly consumerTable: ConsumerTable;
   readonly cursors: PullCursors;
@@ -49,11 +45,6 @@ export interface ClientManagedOffsetsOptions {
   readonly names: TopicsAndGroups;
   /** See `QueueShares`. */
   readonly shares: { isShared(queue: GroupQueue): boolean };
-  readonly leadership: Leadership;
-  readonly settings: Pick<MessagingSettings, 'groupConsumeFrom'>;
-  readonly clock: Clock;
-  readonly logger: Logger;
-  readonly probe: MessagingProbe;
 }
 
 const SLAVE_OFFSETS_PER_ENTRY = 250;

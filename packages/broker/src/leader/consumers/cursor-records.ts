@@ -3,24 +3,18 @@
  * next leader also corrects their consumers. See `docs/internals/formats/commands.md`.
  */
 
-import { isMqError, sleep, type Clock } from '@raftmq/base';
+import { isMqError, sleep } from '@raftmq/base';
 import { type MergeMetadata } from '../../state/commands/metadata.js';
 import { BinaryReader, BinaryWriter } from '../../state/common/binary.js';
 import { VALUE_BYTES_MAX } from '../../state/tables/metadata-table.js';
-import { type Tables } from '../../state/tables/tables.js';
-import { type MessagingProbe } from '../common/probe.js';
-import { type RecordsProposer } from '../common/proposals.js';
 import { isBroadcasting } from './client-kind.js';
 import { type ConsumerTable } from './consumer-table.js';
 import { Cursor, TopicCursors, type PlacedCursor, type StoredCursors } from './cursor.js';
 import { IDLE_MS, RECHECK_MS, RETURN_MS } from './timings.js';
+import { type LeaderContext } from '../common/context.js';
 
-export interface CursorRecordsOptions {
+export interface CursorRecordsOptions extends LeaderContext {
   readonly consumerTable: ConsumerTable;
-  readonly tables: Tables;
-  readonly proposer: RecordsProposer;
-  readonly clock: Clock;
-  readonly probe: MessagingProbe;
 }
 
 const RECORD_KIND = 'cursors';

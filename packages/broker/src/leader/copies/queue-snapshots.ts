@@ -1,25 +1,22 @@
-import { Slicer, type Clock, type Steps } from '@raftmq/base';
+import { Slicer, type Steps } from '@raftmq/base';
 import { type BrokerGroupState } from '../../messaging.js';
 import { deliveryEpoch } from '../../state/deliveries/group-deliveries.js';
 import { type CursorRow } from '../../state/tables/cursor-row.js';
-import { type Tables, type TopicRow } from '../../state/tables/tables.js';
+import { type TopicRow } from '../../state/tables/tables.js';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';
-import { type Leadership } from '../common/leadership.js';
 import { type ReceiptSecret } from '../common/receipt-secret.js';
 import { readersOf } from '../metadata/topic-readers.js';
 import { type Placement } from '../placement/placement.js';
 import { generationOf, queueBounds, requireGeneration } from './record-reader.js';
 import { ifAvailable, type CombinedLog } from '../../state/combined-log.js';
 import { limitsOf, type TopicLimits } from '../metadata/retention-limits.js';
+import { type LeaderContext } from '../common/context.js';
 
-export interface QueueSnapshotsOptions {
-  readonly tables: Tables;
-  readonly leadership: Leadership;
+export interface QueueSnapshotsOptions extends LeaderContext {
   readonly consumeQueues: ReadableQueues;
   readonly log: Pick<CombinedLog, 'archive' | 'firstPosition'>;
   readonly placement: Placement;
   readonly secret: ReceiptSecret;
-  readonly clock: Clock;
   readonly confirmLeading: () => Promise<unknown>;
 }
 

@@ -9,7 +9,7 @@
  * Callers: api/admin/records.ts.
  */
 
-import { MqError, readInt64, type Clock, Slicer, type ShareUser } from '@raftmq/base';
+import { MqError, readInt64, Slicer, type ShareUser } from '@raftmq/base';
 import {
   checkStoredMessage,
   COPY_CURSOR_ID_MAX,
@@ -19,18 +19,15 @@ import {
   storedOriginField,
   storedSysFlag,
   sysFlag,
-  type StoredHost,
   largeMessageLimits,
 } from '@raftmq/protocol';
 import { type SealContext } from '@raftmq/raft';
 import { COMMAND_HEADER_SIZE_BYTES } from '../../state/commands/index.js';
 import { cursorName, type CursorRow } from '../../state/tables/cursor-row.js';
-import { type Tables, type TopicRow } from '../../state/tables/tables.js';
-import { type Leadership } from '../common/leadership.js';
+import { type TopicRow } from '../../state/tables/tables.js';
 import {
   OpenProposals,
   RecordsProposal,
-  type LogProgress,
   type NextOffsets,
   type ProposedRecord,
   type Proposer,
@@ -42,6 +39,7 @@ import { skipRecord } from '../timers/timer-proposals.js';
 import { type TimerService } from '../timers/timer-service.js';
 import { requireGeneration, topicChanged } from './record-reader.js';
 import { type LiteShares } from '../lite/lite-shares.js';
+import { type LeaderContext } from '../common/context.js';
 
 const COPIES_MAX = 4_096;
 const SIZE_BYTES_MAX = 8 * 1024 * 1024;
@@ -49,18 +47,13 @@ const SIZE_BYTES_MAX = 8 * 1024 * 1024;
 const UNSLICED_COPIES_MAX = 128;
 const TEXT_BYTES_MAX = { name: 255, key: 2_048, note: 255 } as const;
 
-export interface RecordAppenderOptions {
-  readonly tables: Tables;
-  readonly state: LogProgress;
-  readonly leadership: Leadership;
+export interface RecordAppenderOptions extends Omit<LeaderContext, 'proposer'> {
   readonly proposer: Proposer;
   readonly offsets: NextOffsets;
   readonly placement: Pick<Placement, 'refusal' | 'brokerGroupState'>;
   readonly queueSelector: Pick<QueueSelector, 'liteQueue'>;
   readonly timers: Pick<TimerService, 'checkCapacity' | 'shares'>;
   readonly liteShares: LiteShares;
-  readonly storeHost: StoredHost;
-  readonly clock: Clock;
 }
 
 interface RecordCopy {

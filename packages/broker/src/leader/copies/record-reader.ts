@@ -10,10 +10,10 @@ import {
 import { type Tables, type TopicRow } from '../../state/tables/tables.js';
 import { timerKey, timerOfKey, type TimerName } from '../../state/tables/timers-row.js';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';
-import { type Leadership } from '../common/leadership.js';
 import { readRecords } from '../receive/selected-records.js';
 import { type TimerService } from '../timers/timer-service.js';
 import { type CombinedLog } from '../../state/combined-log.js';
+import { type LeaderContext } from '../common/context.js';
 
 const RECORDS_MAX = 4_096;
 const TIMERS_MAX = 1_024;
@@ -22,9 +22,7 @@ const PAGE_BYTES = 1024 * 1024;
 /** Sorts after the key of every timer. */
 const TIMERS_END = 'timer0';
 
-export interface RecordReaderOptions {
-  readonly tables: Tables;
-  readonly leadership: Leadership;
+export interface RecordReaderOptions extends LeaderContext {
   readonly consumeQueues: ReadableQueues;
   readonly log: Pick<CombinedLog, 'archive' | 'cachedRecord' | 'readRecord' | 'firstPosition'>;
   readonly timers: Pick<TimerService, 'cancel'>;

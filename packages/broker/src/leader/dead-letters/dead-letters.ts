@@ -14,27 +14,15 @@ import { deadLetterReason, deadLetterTopic, storedReconsumeTimes } from '@raftmq
 import { READ_WRITE } from '../../messaging.js';
 import { type QueueReader } from '../../state/lite/delivery-queues.js';
 import { type DeliveryName } from '../../state/commands/index.js';
-import { type Tables } from '../../state/tables/tables.js';
-import { type ConsumerOutcomes } from '../common/consumer-outcomes.js';
-import { type MessagingProbe } from '../common/probe.js';
 import { notLeading } from '../common/leadership.js';
-import {
-  type ProposedRecord,
-  type RecordsProposer,
-  OpenProposals,
-  type LogProgress,
-} from '../common/proposals.js';
+import { type ProposedRecord, OpenProposals } from '../common/proposals.js';
 import { proposedCopy, type DeadLetterCause, type FailedCopies } from './failed-copies.js';
+import { type LeaderContext } from '../common/context.js';
 
-export interface DeadLettersOptions {
-  readonly tables: Tables;
-  readonly state: LogProgress;
+export interface DeadLettersOptions extends LeaderContext {
   readonly consumeQueues: QueueReader;
   readonly log: Pick<CommitLogReader, 'cachedRecord' | 'readRecord'>;
-  readonly proposer: RecordsProposer;
   readonly copies: FailedCopies;
-  readonly probe: MessagingProbe;
-  readonly outcomes: ConsumerOutcomes;
 }
 
 const ATTEMPTS_EXHAUSTED: DeadLetterCause = {

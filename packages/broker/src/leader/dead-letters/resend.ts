@@ -1,4 +1,4 @@
-import { isMqError, MqError, Slicer, type Clock } from '@raftmq/base';
+import { isMqError, MqError, Slicer } from '@raftmq/base';
 import { type CommitLogReader } from '@raftmq/broker-store';
 import {
   deadLetterProperty,
@@ -11,7 +11,7 @@ import {
 } from '@raftmq/protocol';
 import { READ_WRITE } from '../../messaging.js';
 
-import { type Tables, type TopicRow } from '../../state/tables/tables.js';
+import { type TopicRow } from '../../state/tables/tables.js';
 import {
   hasLargeProperties,
   numberIn,
@@ -21,15 +21,10 @@ import {
 } from './failed-copies.js';
 import { offsetByTimestamp } from '../offsets/offset-by-time.js';
 import { groupGone } from '../metadata/group-behavior.js';
-import { type MessagingProbe } from '../common/probe.js';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { notLeading } from '../common/leadership.js';
-import {
-  type ProposedRecord,
-  type RecordsProposer,
-  OpenProposals,
-  type LogProgress,
-} from '../common/proposals.js';
+import { type ProposedRecord, OpenProposals } from '../common/proposals.js';
+import { type LeaderContext } from '../common/context.js';
 
 /** Who receives a resent dead letter: the group that failed, or every group of its topic. */
 export type ResendTarget = 'group' | 'topic';
@@ -95,19 +90,12 @@ interface DiscardOutcome extends Omit<ResendOutcome, 'sent'> {
   readonly discarded: boolean;
 }
 
-export interface DeadLetterResendOptions {
-  readonly tables: Tables;
-  readonly state: LogProgress;
+export interface DeadLetterResendOptions extends LeaderContext {
   readonly consumeQueues: ReadableQueues;
   readonly log: Pick<CommitLogReader, 'cachedRecord' | 'readRecord' | 'firstPosition'>;
-  readonly proposer: RecordsProposer;
   readonly copies: FailedCopies;
   /** Ends the long polls of a consumer group, whose next calls read its retry topic. */
   readonly endPolls: (group: string) => void;
-  readonly probe: MessagingProbe;
-  readonly clock: Clock;
-  /** Returns null while this replica is the leader, otherwise the error for the client. */
-  readonly refusal: () => MqError | null;
 }
 
 /** The maximum number of dead letters per page, and per call that resends or discards. */
@@ -158,7 +146,7 @@ export class DeadLetterResend {
     countMax: number,
     selection = EVERY_LETTER,
   ): Promise<DeadLetterPage> {
-    this.#requireLeader();
+    this.#options.leadership.requireLeader();
     const { consumeQueues, copies } = this.#options;
     const row = this.#topicOf(group);
     if (row === null) return { letters: [], nextOffset: 0, endOffset: 0 };
@@ -204,7 +192,7 @@ export class DeadLetterResend {
     target: ResendTarget = 'group',
     check: ResendCheck = () => undefined,
   ): Promise<readonly ResendOutcome[]> {
-    this.#requireLeader();
+    this.#options.leadership.requireLeader();
     checkCount('resend', offsets.length);
     const row = this.#topicOf(group);
     const outcomes: ResendOutcome[] = [];
@@ -228,7 +216,7 @@ export class DeadLetterResend {
    * @returns one outcome per dead letter, in order
    */
   async discard(group: string, letters: readonly LetterRef[]): Promise<readonly DiscardOutcome[]> {
-    this.#requireLeader();
+    this.#options.leadership.requireLeader();
     checkCount('discard', letters.length);
     const { term } = this.#sending;
     const row = this.#topicOf(group);
@@ -405,11 +393,6 @@ export class DeadLetterResend {
     const row = tables.topics.get(deadLetterTopic(group)) ?? null;
     if (row === null && !tables.groups.has(group)) throw groupGone(group);
     return row;
-  }
-
-  #requireLeader(): void {
-    const refusal = this.#options.refusal();
-    if (refusal !== null) throw refusal;
   }
 }
 

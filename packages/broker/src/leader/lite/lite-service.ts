@@ -14,13 +14,11 @@ import {
   MqError,
   pauseOn,
   type CancelTimer,
-  type Logger,
   type Steps,
   Slicer,
 } from '@raftmq/base';
 import { liteAction, type LiteStart, type TopicReader } from '@raftmq/protocol';
 import { type LiteSubscriptionChange } from '../../messaging.js';
-import { type RecordsProposer } from '../common/proposals.js';
 import {
   LITE_START_BEGINNING,
   LITE_START_END,
@@ -28,7 +26,7 @@ import {
   type LiteSubscribe,
 } from '../../state/commands/lite.js';
 import { decodeStart, encodeStart, startKey } from '../../state/tables/config-codec.js';
-import { type GroupRow, type Tables } from '../../state/tables/tables.js';
+import { type GroupRow } from '../../state/tables/tables.js';
 import { type LiteClientRow, type LiteTopicRow } from '../../state/lite/lite-rows.js';
 import { type ConsumerTable } from '../consumers/consumer-table.js';
 import { toolOptionsOf } from '../metadata/tool-options.js';
@@ -37,18 +35,15 @@ import { recordedReaders } from '../subscriptions/overlap.js';
 import { offsetBefore, type LiteOffsetSource } from './lite-offsets.js';
 import { type LiteSettings } from './settings.js';
 import { type LiteShares } from './lite-shares.js';
+import { type LeaderContext } from '../common/context.js';
+import { type MessagingSettings } from '../common/settings.js';
 
-export interface LiteServiceOptions extends LiteOffsetSource {
-  readonly tables: Tables;
-  readonly proposer: RecordsProposer;
+export interface LiteServiceOptions extends LeaderContext, LiteOffsetSource {
   readonly liteShares: LiteShares;
   readonly consumerTable: Pick<ConsumerTable, 'silentMs'>;
   /** First offset of a queue stored at or after a time. */
   readonly offsetByTime: (topic: string, queueId: number, timestampMs: number) => Promise<number>;
-  readonly logger: Logger;
-  readonly settings: LiteSettings;
-  /** A client that is silent for this long counts as disconnected. */
-  readonly clientExpiryMs: number;
+  readonly settings: MessagingSettings & LiteSettings;
 }
 
 const MINUTE_MS = 60_000;
@@ -264,12 +259,12 @@ export class LiteService {
   }
 
   *#forgetSilent(): Steps<void> {
-    const { tables, consumerTable, clientExpiryMs } = this.#options;
+    const { tables, consumerTable, settings } = this.#options;
     let scanned = 0;
     for (const clientId of tables.lite.clientIds()) {
       const silent = tables.lite
         .subscriptionsOf(clientId)
-        .filter(({ group }) => consumerTable.silentMs(clientId, group) > clientExpiryMs);
+        .filter(({ group }) => consumerTable.silentMs(clientId, group) > settings.clientExpiryMs);
       for (const client of silent) this.#forget(client);
       if (silent.length > 0 || ++scanned % ITEMS_PER_STEP === 0) yield;
     }

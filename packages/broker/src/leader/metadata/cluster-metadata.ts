@@ -8,7 +8,7 @@
  * Callers: the metadata exchange in cluster/, the admin API and leader/reassignment.
  */
 
-import { isMqError, MqError, type Logger } from '@raftmq/base';
+import { isMqError, MqError } from '@raftmq/base';
 import { type GroupConfig, type TopicConfig } from '../../messaging.js';
 import { commandRefusal, type Command } from '../../state/commands/index.js';
 import { type PutTopic } from '../../state/commands/topics.js';
@@ -24,16 +24,9 @@ import {
   pendingWork,
   retainsOffsets,
 } from '../../state/tables/metadata-table.js';
-import { type Tables } from '../../state/tables/tables.js';
-import { type RecordsProposer } from '../common/proposals.js';
 import { newRecord } from '../placement/placement-records.js';
 import { topicsOfGroup } from './group-behavior.js';
-
-export interface ClusterMetadataOptions {
-  readonly tables: Tables;
-  readonly proposer: RecordsProposer;
-  readonly logger: Logger;
-}
+import { type LeaderContext } from '../common/context.js';
 
 /** The maximum number of topics and consumer groups reconciled in one entry. */
 const NAMES_PER_ENTRY = 200;
@@ -43,10 +36,10 @@ const NAMES_PER_ENTRY = 200;
  * and deletes local topics and consumer groups to match ("follows" the records).
  */
 export class ClusterMetadata {
-  readonly #options: ClusterMetadataOptions;
+  readonly #options: LeaderContext;
   #published: () => void = () => undefined;
 
-  constructor(options: ClusterMetadataOptions) {
+  constructor(options: LeaderContext) {
     this.#options = options;
   }
 

@@ -1,12 +1,5 @@
-import { type Logger, gauge, type ProbedMetric, VERSION, FORMAT_VERSION_MAX } from '@raftmq/base';
-import { type Tables } from '../../state/tables/tables.js';
-import { type RecordsProposer } from '../common/proposals.js';
-
-export interface GroupFormatOptions {
-  readonly tables: Tables;
-  readonly proposer: RecordsProposer;
-  readonly logger: Logger;
-}
+import { gauge, type ProbedMetric, VERSION, FORMAT_VERSION_MAX } from '@raftmq/base';
+import { type LeaderContext } from '../common/context.js';
 
 /**
  * The replicated format version of this broker group (ADR 0049). Any replica can read it.
@@ -15,9 +8,9 @@ export interface GroupFormatOptions {
  * can read, and every build computes the same rows from that log.
  */
 export class GroupFormat {
-  readonly #options: GroupFormatOptions;
+  readonly #options: LeaderContext;
 
-  constructor(options: GroupFormatOptions) {
+  constructor(options: LeaderContext) {
     this.#options = options;
   }
 

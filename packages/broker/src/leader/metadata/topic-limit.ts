@@ -1,13 +1,5 @@
 import { MqError } from '@raftmq/base';
-import { type Tables } from '../../state/tables/tables.js';
-import { type MessagingProbe } from '../common/probe.js';
-import { type MessagingSettings } from '../common/settings.js';
-
-interface TopicLimitOptions {
-  readonly tables: Pick<Tables, 'topics'>;
-  readonly settings: Pick<MessagingSettings, 'maxTopics'>;
-  readonly probe: Pick<MessagingProbe, 'topicsRefused'>;
-}
+import { type LeaderContext } from '../common/context.js';
 
 /** The rest of the limit is left for operators, and for the topics that the broker itself needs. */
 const ON_DEMAND_SHARE = 0.9;
@@ -19,11 +11,11 @@ const ON_DEMAND_SHARE = 0.9;
 export class TopicLimit {
   /** The lowest `maxTopics` of the NameServers. */
   nameserverMax: () => number = () => Infinity;
-  readonly #options: TopicLimitOptions;
+  readonly #options: LeaderContext;
   /** New topics that have been proposed, with the number of their proposals in flight. */
   readonly #creating = new Map<string, number>();
 
-  constructor(options: TopicLimitOptions) {
+  constructor(options: LeaderContext) {
     this.#options = options;
   }
 

@@ -11,7 +11,7 @@ import {
 } from '../../messaging.js';
 import { decodeBrokerGroup, decodeClusterTopic } from '../../state/tables/config-codec.js';
 import { retainsOffsets } from '../../state/tables/metadata-table.js';
-import { type Tables, type TopicRow } from '../../state/tables/tables.js';
+import { type TopicRow } from '../../state/tables/tables.js';
 import { type Command } from '../../state/commands/index.js';
 import { newRecord } from '../placement/placement-records.js';
 import { type Placement } from '../placement/placement.js';
@@ -20,22 +20,14 @@ import { type ClusterDeletions } from './cluster-deletions.js';
 import { groupGone, newGroup, topicsOfGroup } from './group-behavior.js';
 import { toolOptionsKey } from './tool-options.js';
 import { TopicLimit } from './topic-limit.js';
-import { type MessagingProbe } from '../common/probe.js';
-import { type Leadership } from '../common/leadership.js';
-import { type RecordsProposer } from '../common/proposals.js';
-import { type MessagingSettings } from '../common/settings.js';
 import { NameShares } from './name-shares.js';
+import { type LeaderContext } from '../common/context.js';
 
 const TOMBSTONES_PER_ENTRY = 256;
 
-export interface TopicsAndGroupsOptions {
-  readonly tables: Tables;
-  readonly proposer: RecordsProposer;
-  readonly leadership: Leadership;
-  readonly settings: MessagingSettings;
+export interface TopicsAndGroupsOptions extends LeaderContext {
   readonly consumeQueues: Pick<ConsumeQueueStore, 'minOffset'>;
   readonly placement: Placement;
-  readonly probe: MessagingProbe;
 }
 
 /** The limit on deleted consumer groups whose offsets are retained. */

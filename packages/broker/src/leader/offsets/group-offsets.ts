@@ -8,7 +8,7 @@
  * Callers: receive/consumer-calls.ts and, for remoting consumers, client-managed-offsets.ts.
  */
 
-import { isMqError, MqError, type Clock } from '@raftmq/base';
+import { isMqError, MqError } from '@raftmq/base';
 import { type CommitLogReader } from '@raftmq/broker-store';
 import { retryTopic, topicNotFound } from '@raftmq/protocol';
 import {
@@ -24,23 +24,16 @@ import {
 } from '../../state/commands/offsets.js';
 import { decodeStart, encodeStart, startKey } from '../../state/tables/config-codec.js';
 import { namesEpoch } from '../../state/deliveries/group-deliveries.js';
-import { type Tables, type TopicRow } from '../../state/tables/tables.js';
+import { type TopicRow } from '../../state/tables/tables.js';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { groupGone } from '../metadata/group-behavior.js';
 import { newRecord } from '../placement/placement-records.js';
 import { offsetByTimestamp } from './offset-by-time.js';
-import { type ConsumerOutcomes } from '../common/consumer-outcomes.js';
-import { type MessagingProbe } from '../common/probe.js';
-import { type RecordsProposer } from '../common/proposals.js';
+import { type LeaderContext } from '../common/context.js';
 
-export interface GroupOffsetsOptions {
-  readonly tables: Tables;
+export interface GroupOffsetsOptions extends LeaderContext {
   readonly consumeQueues: ReadableQueues;
   readonly log: Pick<CommitLogReader, 'cachedRecord' | 'readRecord' | 'firstPosition'>;
-  readonly proposer: RecordsProposer;
-  readonly probe: MessagingProbe;
-  readonly clock: Clock;
-  readonly outcomes: ConsumerOutcomes;
   /** See `PullCursors`. */
   readonly cursors: {
     find(group: string, topic: string): { readonly startsAtFirst: boolean } | undefined;

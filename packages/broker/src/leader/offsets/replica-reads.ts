@@ -8,19 +8,16 @@ import {
   type PullRequest,
   type PullResult,
 } from '../../messaging.js';
-import { type Tables } from '../../state/tables/tables.js';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';
-import { type MessagingSettings } from '../common/settings.js';
 import { groupGone } from '../metadata/group-behavior.js';
 import { type GroupOffsets } from './group-offsets.js';
+import { type LeaderContext } from '../common/context.js';
 
-export interface ReplicaReadsOptions {
-  readonly tables: Tables;
+export interface ReplicaReadsOptions extends LeaderContext {
   readonly consumeQueues: Pick<ReadableQueues, 'maxOffset'>;
   readonly groupOffsets: GroupOffsets;
   /** Serves in any role, and allows unknown groups. */
   readonly puller: { pull(request: PullRequest): Promise<PullResult> };
-  readonly settings: Pick<MessagingSettings, 'autoCreateGroup'>;
 }
 
 /** An offset that a consumer committed at a slave without a master. */

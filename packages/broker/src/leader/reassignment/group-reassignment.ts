@@ -9,7 +9,7 @@
  * Callers: the admin API, through the messaging service.
  */
 
-import { runYielding, MqError, pauseOn, type Clock, type Logger, type Steps } from '@raftmq/base';
+import { runYielding, MqError, pauseOn, type Steps } from '@raftmq/base';
 import { type ConsumeQueueStore } from '@raftmq/broker-store';
 import {
   fifoBrokerGroup,
@@ -21,8 +21,6 @@ import {
 } from '@raftmq/protocol';
 import { type Metadata } from '../../messaging.js';
 import { type MetadataRecord } from '../../state/tables/metadata-table.js';
-import { type Tables } from '../../state/tables/tables.js';
-import { type Leadership } from '../common/leadership.js';
 import { alsoAt, type ClusterMetadata } from '../metadata/cluster-metadata.js';
 import { type PullCursors } from '../consumers/pull-cursors.js';
 import {
@@ -34,17 +32,14 @@ import { hasPlacement, type Placement } from '../placement/placement.js';
 import { readersOf } from '../metadata/topic-readers.js';
 import { countRemainingData } from './remaining-data.js';
 import { isGone } from '../placement/topic-moves.js';
+import { type LeaderContext } from '../common/context.js';
 
-interface GroupReassignmentOptions {
-  readonly tables: Tables;
+export interface GroupReassignmentOptions extends LeaderContext {
   readonly placement: Placement;
   readonly names: Pick<Metadata, 'clusterTopic' | 'owners'>;
   readonly cluster: Pick<ClusterMetadata, 'publish' | 'settle'>;
   readonly consumeQueues: Pick<ConsumeQueueStore, 'minOffset'>;
   readonly cursors: Pick<PullCursors, 'uncommitted'>;
-  readonly leadership: Leadership;
-  readonly clock: Clock;
-  readonly logger: Logger;
 }
 
 type TopicsProgress = Pick<MoveProgress, 'topicsMoving' | 'awaited'>;

@@ -1,11 +1,9 @@
-import { errorText, pauseOn, runYielding, type Clock, type Logger, type Steps } from '@raftmq/base';
+import { errorText, pauseOn, runYielding, type Steps } from '@raftmq/base';
 import { type ConsumeQueueStore } from '@raftmq/broker-store';
 import { fifoBrokerGroup } from '@raftmq/protocol';
 import { DeliveryQueues } from '../../state/lite/delivery-queues.js';
 import { type LiteTopicRow } from '../../state/lite/lite-rows.js';
 import { isSameVersion } from '../../state/tables/metadata-table.js';
-import { type Tables } from '../../state/tables/tables.js';
-import { type Leadership } from '../common/leadership.js';
 import { type ClusterMetadata } from '../metadata/cluster-metadata.js';
 import {
   encodeLitePart,
@@ -15,15 +13,12 @@ import {
 } from '../placement/lite-progress.js';
 import { ALL_GROUPS, finishedKey, newRecord, type Fence } from '../placement/placement-records.js';
 import { type Placement } from '../placement/placement.js';
+import { type LeaderContext } from '../common/context.js';
 
-export interface MovedLiteTopicsOptions {
-  readonly tables: Tables;
+export interface MovedLiteTopicsOptions extends LeaderContext {
   readonly placement: Placement;
   readonly cluster: Pick<ClusterMetadata, 'publish' | 'settle'>;
   readonly consumeQueues: Pick<ConsumeQueueStore, 'minOffset' | 'maxOffset' | 'read'>;
-  readonly leadership: Leadership;
-  readonly clock: Clock;
-  readonly logger: Logger;
 }
 
 /** The delay before a scan grows with the number of lite topics, which bounds its share of CPU. */

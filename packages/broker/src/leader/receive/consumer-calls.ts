@@ -1,4 +1,4 @@
-import { assert, MqError, type Clock, type ShareUser } from '@raftmq/base';
+import { assert, MqError, type ShareUser } from '@raftmq/base';
 import { type LiteService } from '../lite/lite-service.js';
 import {
   notAllowed,
@@ -17,7 +17,6 @@ import {
 import { type ConsumerTable } from '../consumers/consumer-table.js';
 import { toolOptionsOf } from '../metadata/tool-options.js';
 import { type GroupOffsets } from '../offsets/group-offsets.js';
-import { type Leadership } from '../common/leadership.js';
 import { type RetryTopicDrainer } from './retry-topic-drainer.js';
 import { readsLiteTopics, requireLiteStart } from './lite-readers.js';
 import { type Puller } from './puller.js';
@@ -27,13 +26,10 @@ import { type Receiver } from './receiver.js';
 import { type LeaseRenewer } from './lease-renewer.js';
 import { type TopicsAndGroups } from '../metadata/topics-and-groups.js';
 import { type SubscriptionWatch } from '../subscriptions/subscription-watch.js';
-import { type Tables } from '../../state/tables/tables.js';
+import { type LeaderContext } from '../common/context.js';
 
-export interface ConsumerCallsOptions {
-  readonly tables: Tables;
-  readonly clock: Clock;
+export interface ConsumerCallsOptions extends LeaderContext {
   readonly names: TopicsAndGroups;
-  readonly leadership: Leadership;
   readonly secret: ReceiptSecret;
   readonly receiver: Receiver;
   readonly puller: Puller;

@@ -1,12 +1,9 @@
 import { retryTopic, storedQueueId, storedQueueOffset } from '@raftmq/protocol';
 import { type DeliveredMessage, type RetryAccess } from '../../messaging.js';
-import { type Tables } from '../../state/tables/tables.js';
-import { type MessagingSettings } from '../common/settings.js';
+import { type LeaderContext } from '../common/context.js';
 
-export interface DeniedRetriesOptions {
-  readonly tables: Tables;
+export interface DeniedRetriesOptions extends LeaderContext {
   readonly consumeQueues: { minOffset(topic: string, queueId: number): number };
-  readonly settings: Pick<MessagingSettings, 'maxOpenMessages'>;
 }
 
 /**

@@ -1,8 +1,7 @@
-import { type Clock } from '@raftmq/base';
-import { type Tables } from '../../state/tables/tables.js';
-import { type ProposedRecord, type RecordsProposer } from '../common/proposals.js';
+import { type ProposedRecord } from '../common/proposals.js';
 import { type PollRegistry } from './poll-registry.js';
 import { type QueueLock } from './queue-locks.js';
+import { type LeaderContext } from '../common/context.js';
 
 const WRITE_INTERVAL_MS = 5_000;
 /** The maximum number of queues in one proposal. */
@@ -13,11 +12,8 @@ interface Place {
   readonly topic: string;
 }
 
-export interface FilterSkipTrackerOptions {
-  readonly tables: Tables;
-  readonly proposer: RecordsProposer;
+export interface FilterSkipTrackerOptions extends LeaderContext {
   readonly polls: PollRegistry;
-  readonly clock: Clock;
 }
 
 /**

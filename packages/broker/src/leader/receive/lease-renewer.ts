@@ -1,17 +1,10 @@
-import {
-  runYielding,
-  pauseOn,
-  PeriodicTask,
-  type Clock,
-  type Logger,
-  type Steps,
-} from '@raftmq/base';
+import { runYielding, pauseOn, PeriodicTask, type Steps } from '@raftmq/base';
 import { consumeLimits, defaultRetryPolicy, retryWaitMs } from '@raftmq/protocol';
 import { type RenewableLease } from '../../state/deliveries/delivery.js';
-import { type DeliveryRow, type Tables } from '../../state/tables/tables.js';
+import { type DeliveryRow } from '../../state/tables/tables.js';
 import { type ConsumerTable } from '../consumers/consumer-table.js';
-import { type MessagingProbe } from '../common/probe.js';
-import { type ProposedRecord, type RecordsProposer } from '../common/proposals.js';
+import { type ProposedRecord } from '../common/proposals.js';
+import { type LeaderContext } from '../common/context.js';
 
 /** The maximum number of records in one proposal. */
 const RECORDS_MAX = 256;
@@ -20,17 +13,8 @@ const LEASES_MAX = 1_024;
 /** Rows and leases scanned before yielding to the event loop. */
 const ITEMS_PER_STEP = 64;
 
-export interface LeaseRenewerOptions {
-  readonly tables: Tables;
-  readonly proposer: RecordsProposer;
-  readonly clock: Clock;
-  readonly logger: Logger;
-  readonly probe: MessagingProbe;
+export interface LeaseRenewerOptions extends LeaderContext {
   readonly consumerTable: Pick<ConsumerTable, 'silentMs'>;
-  /** A client that is silent for this long counts as disconnected. */
-  readonly clientExpiryMs: number;
-  /** How long after its grant a lease is renewed if the client may never have received it. */
-  readonly unseenMs: number;
 }
 
 /**
@@ -57,8 +41,6 @@ export class LeaseRenewer {
   /** The clients that left since the last scan. */
   #departures = new Map<string, Departure>();
   readonly #scans: PeriodicTask;
-  /** A local counter that changes with leadership, to cancel scans from an earlier term. */
-  #term = 0;
 
   constructor(options: LeaseRenewerOptions) {
     this.#options = options;
@@ -72,7 +54,6 @@ export class LeaseRenewer {
 
   /** Called when leadership begins. */
   start(): void {
-    this.stop();
     this.#responded = new Set();
     this.#departures = new Map();
     // Scan immediately: the previous leader may have left leases that are about to expire.
@@ -80,7 +61,6 @@ export class LeaseRenewer {
   }
 
   stop(): void {
-    this.#term++;
     this.#scans.stop();
   }
 
@@ -101,14 +81,15 @@ export class LeaseRenewer {
   }
 
   async #scan(): Promise<void> {
-    const term = this.#term;
+    const { term } = this.#options.leadership;
     const batch = await runYielding(this.#look(), pauseOn(this.#options.clock));
-    if (term === this.#term) await this.#propose(batch);
+    if (!term.aborted) await this.#propose(batch);
   }
 
   /** Scans all renewable leases. Leases may be added or removed between the steps. */
   *#look(): Steps<RenewBatch> {
-    const { clock, tables, consumerTable, unseenMs, clientExpiryMs } = this.#options;
+    const { clock, tables, consumerTable } = this.#options;
+    const { renewUnseenMs: unseenMs, clientExpiryMs } = this.#options.settings;
     const nowWallMs = clock.wallMs();
     const batch = new RenewBatch();
     const responded = this.#responded;

@@ -1,4 +1,4 @@
-import { isMqError, type Logger } from '@raftmq/base';
+import { isMqError } from '@raftmq/base';
 import { type DeliveredMessage } from '../../messaging.js';
 import { type DeliveryGrant, type DeliveryRun } from '../../state/deliveries/delivery.js';
 import {
@@ -6,14 +6,13 @@ import {
   type ReceiveDeduplicator,
   type PlacedLease,
 } from './receive-deduplicator.js';
-import { type ConsumerOutcomes } from '../common/consumer-outcomes.js';
-import { type MessagingProbe } from '../common/probe.js';
-import { type ProposedRecord, type RecordsProposer } from '../common/proposals.js';
+import { type ProposedRecord } from '../common/proposals.js';
 import { type ReceiptSecret } from '../common/receipt-secret.js';
 import { type QueuePlan } from './queue-locks.js';
 import { type LeaseRenewer } from './lease-renewer.js';
 import { type LoadedRecords } from './selected-records.js';
 import { type ReceiveCall } from './waiting-calls.js';
+import { type LeaderContext } from '../common/context.js';
 
 /** The messages that a call takes from one queue, with their records loaded. */
 export interface LoadedPlan
@@ -25,14 +24,10 @@ export interface LoadedCall {
   readonly plans: readonly LoadedPlan[];
 }
 
-export interface LeasesOptions {
-  readonly proposer: RecordsProposer;
+export interface LeasesOptions extends LeaderContext {
   readonly attempts: ReceiveDeduplicator;
   readonly renewals: LeaseRenewer;
   readonly secret: ReceiptSecret;
-  readonly probe: MessagingProbe;
-  readonly outcomes: ConsumerOutcomes;
-  readonly logger: Logger;
 }
 
 /**

@@ -1,10 +1,8 @@
-import { type Clock } from '@raftmq/base';
 import { consumeLimits } from '@raftmq/protocol';
 import { filterFor, type QueueReader } from '../../state/lite/delivery-queues.js';
 import { type WildcardReader } from '../../state/lite/lite-table.js';
 import { deliveryEpoch } from '../../state/deliveries/group-deliveries.js';
-import { type GroupRow, type Tables, type TopicRow } from '../../state/tables/tables.js';
-import { type MessagingSettings } from '../common/settings.js';
+import { type GroupRow, type TopicRow } from '../../state/tables/tables.js';
 import { toolOptionsOf } from '../metadata/tool-options.js';
 import { type Placement } from '../placement/placement.js';
 import { readsLiteTopics } from './lite-readers.js';
@@ -29,12 +27,10 @@ import {
   type TakenBefore,
 } from './selection.js';
 import { type ReceiveCall } from './waiting-calls.js';
+import { type LeaderContext } from '../common/context.js';
 
-export interface PlannerOptions {
-  readonly tables: Tables;
+export interface PlannerOptions extends LeaderContext {
   readonly consumeQueues: QueueReader;
-  readonly clock: Clock;
-  readonly settings: MessagingSettings;
   readonly placement: Placement;
   readonly skipped: FilterSkipTracker;
   readonly shares: QueueShares;

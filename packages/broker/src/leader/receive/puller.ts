@@ -1,12 +1,9 @@
-import { isMqError, type Clock, type Logger, type MqError } from '@raftmq/base';
+import { isMqError } from '@raftmq/base';
 import { ReadFailure } from '@raftmq/broker-store';
 import { consumeLimits, passesFilter, type MessageFilter } from '@raftmq/protocol';
 import { PULL_KEY, type PollRegistry } from './poll-registry.js';
 import { type FollowerRead, type PullRequest, type PullResult } from '../../messaging.js';
-import { type Tables } from '../../state/tables/tables.js';
 import { groupGone, isPaused } from '../metadata/group-behavior.js';
-import { type ConsumerOutcomes } from '../common/consumer-outcomes.js';
-import { type MessagingProbe } from '../common/probe.js';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { type Placement } from '../placement/placement.js';
 import { type MemberView } from '../subscriptions/member-view.js';
@@ -18,22 +15,16 @@ import { isExpired, readRecords, type RecordLog } from './selected-records.js';
 import { WaitingCall, type WaitingCaller } from './waiting-calls.js';
 import { isArchiveUnavailable } from '../../state/combined-log.js';
 import { RECHECK_MS } from '../consumers/timings.js';
+import { type LeaderContext } from '../common/context.js';
 
-export interface PullerOptions {
-  readonly tables: Tables;
+export interface PullerOptions extends LeaderContext {
   readonly consumeQueues: ReadableQueues;
   readonly log: RecordLog;
   readonly polls: PollRegistry;
   readonly placement: Placement;
   readonly overlaps: Overlaps;
-  readonly clock: Clock;
-  readonly logger: Logger;
-  readonly probe: MessagingProbe;
-  readonly outcomes: ConsumerOutcomes;
-  /** Returns null while this replica is the leader, otherwise the error for the client. */
-  readonly refusal: () => MqError | null;
-  /** Whether a consumer group that does not exist may read. For a replica that cannot create it. */
-  readonly allowsUnknownGroups?: true;
+  /** Serves on a follower or slave too. A group need not exist there, since it cannot be created. */
+  readonly servesInAnyRole?: true;
 }
 
 /** The number of messages that an SQL filter evaluates per batch. */
@@ -108,7 +99,7 @@ export class Puller {
   #attempt(call: PullCall): number | null {
     const { tables, consumeQueues, placement, clock } = this.#options;
     const group = tables.groups.get(call.group);
-    if (group === undefined && this.#options.allowsUnknownGroups !== true) {
+    if (group === undefined && this.#options.servesInAnyRole !== true) {
       call.failed(groupGone(call.group));
       return null;
     }
@@ -152,8 +143,8 @@ export class Puller {
 
   #serve(call: PullCall): void {
     if (call.settled) return;
-    const { clock, polls, probe } = this.#options;
-    const refusal = this.#options.refusal();
+    const { clock, polls, probe, leadership, servesInAnyRole } = this.#options;
+    const refusal = servesInAnyRole ? null : leadership.refusal();
     if (refusal !== null) return call.failed(refusal);
     const recheckAtMs = this.attempt(call);
     if (recheckAtMs === null) return;

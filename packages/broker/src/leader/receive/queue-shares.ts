@@ -1,23 +1,17 @@
-import { sleep, type Clock } from '@raftmq/base';
+import { sleep } from '@raftmq/base';
 import { storedQueueOffset } from '@raftmq/protocol';
 import { type GroupQueue, type PullRequest, type PullResult } from '../../messaging.js';
 import { type Delivery } from '../../state/deliveries/rows.js';
-import { type Tables } from '../../state/tables/tables.js';
 import { type ConsumerTable } from '../consumers/consumer-table.js';
-import { type MessagingProbe } from '../common/probe.js';
-import { type MessagingSettings } from '../common/settings.js';
 import { type PollRegistry } from './poll-registry.js';
 import { type Puller } from './puller.js';
 import { type ReceiveCall } from './waiting-calls.js';
 import { RECHECK_MS, RETURN_MS } from '../consumers/timings.js';
+import { type LeaderContext } from '../common/context.js';
 
-export interface QueueSharesOptions {
-  readonly tables: Tables;
+export interface QueueSharesOptions extends LeaderContext {
   readonly consumerTable: ConsumerTable;
   readonly polls: PollRegistry;
-  readonly clock: Clock;
-  readonly settings: Pick<MessagingSettings, 'pulledQueueHoldMs'>;
-  readonly probe: MessagingProbe;
 }
 
 /** A queue held by remoting consumers. All times in this file are on the monotonic clock. */

@@ -3,25 +3,16 @@ import { retryTopic, type ReceiptHandle } from '@raftmq/protocol';
 import { type AckTarget, type ReceiptMessaging } from '../../messaging.js';
 import { type DeliveryOutcome } from '../../state/deliveries/delivery.js';
 import { type ChangeInvisibleResult } from '../../state/commands/index.js';
-import { type Tables } from '../../state/tables/tables.js';
 import { type DeadLetters } from '../dead-letters/dead-letters.js';
 import { type DeadLetterCause } from '../dead-letters/failed-copies.js';
-import { type Leadership } from '../common/leadership.js';
-import { type ConsumerOutcomes } from '../common/consumer-outcomes.js';
-import { type MessagingProbe } from '../common/probe.js';
-import { type RecordsProposer } from '../common/proposals.js';
 import { type ReceiptSecret } from '../common/receipt-secret.js';
 import { type Ack, type AckBatcher, type AckOutcomes } from './ack-batch.js';
+import { type LeaderContext } from '../common/context.js';
 
-export interface ReceiptCallsOptions {
-  readonly tables: Tables;
-  readonly proposer: RecordsProposer;
+export interface ReceiptCallsOptions extends LeaderContext {
   readonly batcher: AckBatcher;
-  readonly leadership: Leadership;
   readonly secret: ReceiptSecret;
   readonly deadLetters: DeadLetters;
-  readonly probe: MessagingProbe;
-  readonly outcomes: ConsumerOutcomes;
 }
 
 /**

@@ -1,10 +1,9 @@
-import { pauseOn, runYielding, type CancelTimer, type Clock, type Steps } from '@raftmq/base';
+import { pauseOn, runYielding, type Steps } from '@raftmq/base';
 import { defaultRetryPolicy, retryWaitMs } from '@raftmq/protocol';
 import { type DeliveryName } from '../../state/commands/index.js';
-import { type Tables } from '../../state/tables/tables.js';
-import { type MessagingProbe } from '../common/probe.js';
-import { type ProposedRecord, type RecordsProposer } from '../common/proposals.js';
+import { type ProposedRecord } from '../common/proposals.js';
 import { attemptKey, supersededError, type ReceiveCall } from './waiting-calls.js';
+import { type LeaderContext } from '../common/context.js';
 
 /** A lease and the queue it is in. */
 export interface PlacedLease {
@@ -29,13 +28,6 @@ interface Response {
 interface OpenCall {
   readonly call: ReceiveCall;
   readonly over: (() => void)[];
-}
-
-export interface ReceiveDeduplicatorOptions {
-  readonly tables: Tables;
-  readonly proposer: RecordsProposer;
-  readonly probe: MessagingProbe;
-  readonly clock: Clock;
 }
 
 /**
@@ -79,24 +71,21 @@ const LEASES_PER_STEP = 64;
  * for those messages again.
  */
 export class ReceiveDeduplicator {
-  readonly #options: ReceiveDeduplicatorOptions;
+  readonly #options: LeaderContext;
   #responses = new Map<string, Response>();
   #before = new Map<string, Response>();
   readonly #open = new Map<string, OpenCall>();
-  /** The timers of failed returns, at most one per lease; null unless this replica leads. */
-  #retries: Set<CancelTimer> | null = null;
   /** Set while the responses of the previous leader are read from the leases. */
   #loading: Steps<void> | null = null;
   #loaded = Promise.resolve();
 
-  constructor(options: ReceiveDeduplicatorOptions) {
+  constructor(options: LeaderContext) {
     this.#options = options;
   }
 
   /** Called when leadership begins. Clients may never have received the auto-renewed leases. */
   start(): void {
     this.stop();
-    this.#retries = new Set();
     this.#responses = new Map();
     this.#before = new Map();
     this.#loaded = runYielding((this.#loading = this.#load()), pauseOn(this.#options.clock));
@@ -128,8 +117,6 @@ export class ReceiveDeduplicator {
     this.#loading = null;
     for (const { over } of this.#open.values()) for (const resolve of over) resolve();
     this.#open.clear();
-    for (const cancel of this.#retries ?? []) cancel();
-    this.#retries = null;
   }
 
   /**
@@ -174,10 +161,11 @@ export class ReceiveDeduplicator {
    * would cost a delivery attempt, although no consumer has its messages.
    */
   returnLater(call: ReceiveCall, leases: readonly PlacedLease[]): void {
-    const retries = this.#retries;
-    if (retries === null) return;
-    const cancel = this.#options.clock.setTimer(RETURN_RETRY_MS, () => {
-      retries.delete(cancel);
+    const { clock, leadership } = this.#options;
+    const { term } = leadership;
+    if (term.aborted) return;
+    const cancel = clock.setTimer(RETURN_RETRY_MS, () => {
+      term.removeEventListener('abort', cancel);
       // A FIFO queue may have delivered the same lease to a retry of the call.
       const latest = this.#find(call.attemptKey)?.leases ?? [];
       const left = leases.filter((old) =>
@@ -185,11 +173,11 @@ export class ReceiveDeduplicator {
       );
       this.#returnMessages({ group: call.group, topic: call.topic, leases: left }, left)?.catch(
         () => {
-          if (retries === this.#retries) this.returnLater(call, left);
+          if (!term.aborted) this.returnLater(call, left);
         },
       );
     });
-    retries.add(cancel);
+    term.addEventListener('abort', cancel);
   }
 
   /**

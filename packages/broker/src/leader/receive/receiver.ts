@@ -13,18 +13,12 @@
  * Callers: the messaging service, through consumer-calls.ts and receipt-calls.ts.
  */
 
-import { isMqError, MqError, pauseOn, type Clock, type Logger } from '@raftmq/base';
+import { isMqError, MqError, pauseOn } from '@raftmq/base';
 import { ReadFailure } from '@raftmq/broker-store';
 import { storedQueueOffset } from '@raftmq/protocol';
 import { type QueueReader } from '../../state/lite/delivery-queues.js';
 import { type DeliveredMessage, type ReceiveRequest } from '../../messaging.js';
-import { type Tables } from '../../state/tables/tables.js';
-import { type Leadership } from '../common/leadership.js';
-import { type ConsumerOutcomes } from '../common/consumer-outcomes.js';
-import { type MessagingProbe } from '../common/probe.js';
-import { type RecordsProposer } from '../common/proposals.js';
 import { type ReceiptSecret } from '../common/receipt-secret.js';
-import { type MessagingSettings } from '../common/settings.js';
 import { type DeadLetters } from '../dead-letters/dead-letters.js';
 import { type Placement } from '../placement/placement.js';
 import { type MemberView } from '../subscriptions/member-view.js';
@@ -48,12 +42,11 @@ import { type LeaseRenewer } from './lease-renewer.js';
 import { SelectedRecords, type RecordLog } from './selected-records.js';
 import { type CachedRecordLookup } from './selection.js';
 import { ReceiveCall, type ReceiveServer } from './waiting-calls.js';
+import { type LeaderContext } from '../common/context.js';
 
-export interface ReceiverOptions {
-  readonly tables: Tables;
+export interface ReceiverOptions extends LeaderContext {
   readonly consumeQueues: QueueReader;
   readonly log: RecordLog;
-  readonly proposer: RecordsProposer;
   readonly deadLetters: DeadLetters;
   readonly secret: ReceiptSecret;
   readonly attempts: ReceiveDeduplicator;
@@ -62,12 +55,6 @@ export interface ReceiverOptions {
   readonly shares: QueueShares;
   readonly overlaps: Overlaps;
   readonly polls: PollRegistry;
-  readonly leadership: Leadership;
-  readonly clock: Clock;
-  readonly logger: Logger;
-  readonly settings: MessagingSettings;
-  readonly probe: MessagingProbe;
-  readonly outcomes: ConsumerOutcomes;
 }
 
 /** Disk reads per queue for a filter without a match, before other calls are served. */

@@ -1,4 +1,4 @@
-import { isMqError, type Clock } from '@raftmq/base';
+import { isMqError } from '@raftmq/base';
 import { ALL_MESSAGES, retryTopic, storedReconsumeTimes } from '@raftmq/protocol';
 import {
   READABLE,
@@ -6,7 +6,6 @@ import {
   type ReceiveRequest,
   type RetryAccess,
 } from '../../messaging.js';
-import { type MessagingProbe } from '../common/probe.js';
 import { namedTopic } from '../dead-letters/failed-copies.js';
 import { type Receiver } from './receiver.js';
 import { attemptKey } from './waiting-calls.js';
@@ -14,9 +13,7 @@ import { DeniedRetries, type DeniedRetriesOptions } from './denied-retries.js';
 import { isArchiveUnavailable } from '../../state/combined-log.js';
 
 export interface RetryTopicDrainerOptions extends DeniedRetriesOptions {
-  readonly clock: Clock;
   readonly receiver: Receiver;
-  readonly probe: MessagingProbe;
 }
 
 /**

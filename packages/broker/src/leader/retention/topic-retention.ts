@@ -15,16 +15,11 @@ import {
   pauseOn,
   Slicer,
   PeriodicTask,
-  type Clock,
-  type Logger,
 } from '@raftmq/base';
 import { noTopic } from '@raftmq/protocol';
 import { type Command } from '../../state/commands/index.js';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';
-import { type Tables, type TopicRow } from '../../state/tables/tables.js';
-import { type Leadership } from '../common/leadership.js';
-import { type MessagingProbe } from '../common/probe.js';
-import { type RecordsProposer } from '../common/proposals.js';
+import { type TopicRow } from '../../state/tables/tables.js';
 import { type ClusterMetadata } from '../metadata/cluster-metadata.js';
 import { offsetByTimestamp, type OffsetByTimeSource } from '../offsets/offset-by-time.js';
 import { encodeLimits, limitsOf, type TopicLimits } from '../metadata/retention-limits.js';
@@ -33,19 +28,14 @@ import { Rewinds } from './rewinds.js';
 import { TopicSizes } from './topic-sizes.js';
 import { UnreadCounter } from './unread-counter.js';
 import { findWaiting } from './waiting-messages.js';
+import { type LeaderContext } from '../common/context.js';
 
-interface TopicRetentionOptions {
-  readonly tables: Tables;
+export interface TopicRetentionOptions extends LeaderContext {
   readonly consumeQueues: ReadableQueues;
   readonly log: OffsetByTimeSource['log'];
-  readonly proposer: RecordsProposer;
   readonly cluster: Pick<ClusterMetadata, 'put'>;
   readonly purged: (topic: string) => void;
   readonly agePolicy: () => AgePolicy;
-  readonly leadership: Leadership;
-  readonly clock: Clock;
-  readonly logger: Logger;
-  readonly probe: MessagingProbe;
 }
 
 /** New start offsets for a topic. */

@@ -66,7 +66,7 @@ async function lead(
     probe,
     state,
     placement: { refusal: () => null },
-    refusal: () => (leads ? null : (new Error('not leading') as never)),
+    leadership: { refusal: () => (leads ? null : (new Error('not leading') as never)) },
   });
 }
 

@@ -1,4 +1,4 @@
-import { type Clock, type MqError, type Slicer, type Steps } from '@raftmq/base';
+import { type Clock, type Slicer, type Steps } from '@raftmq/base';
 import { type CommitLogReader, type ConsumeQueueStore } from '@raftmq/broker-store';
 import {
   isSentAgain,
@@ -30,6 +30,7 @@ import {
   type MessageRun,
   type MessageRunsOptions,
 } from './message-run.js';
+import { type Leadership } from '../common/leadership.js';
 
 export interface SendDeduplicatorOptions extends MessageRunsOptions {
   /** The deduplication window of recently stored messages; null disables deduplication. */
@@ -40,8 +41,7 @@ export interface SendDeduplicatorOptions extends MessageRunsOptions {
   readonly probe: MessagingProbe;
   readonly state: LogProgress;
   readonly placement: Pick<Placement, 'refusal'>;
-  /** Returns the error if nothing can be stored now, otherwise null. */
-  readonly refusal: () => MqError | null;
+  readonly leadership: Pick<Leadership, 'refusal'>;
 }
 
 /** The messages of one send call. */
@@ -239,7 +239,8 @@ export class SendDeduplicator {
     const left = messages.filter((_, i) => isNew[i]);
     if (left.length > 0) {
       const refusal =
-        this.#options.refusal() ?? this.#options.placement.refusal(call.topic.config, left);
+        this.#options.leadership.refusal() ??
+        this.#options.placement.refusal(call.topic.config, left);
       if (refusal !== null) throw refusal;
       const rest = { ...call, messages: left, prepared: prepared.filter((_, i) => isNew[i]) };
       this.#hashes!.ofMessages(rest);

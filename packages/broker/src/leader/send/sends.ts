@@ -20,7 +20,6 @@ import {
   type PlainSend,
   type PreparedMessage,
   type PrepareOptions,
-  type StoredHost,
 } from '@raftmq/protocol';
 import {
   FEW_MESSAGES_MAX,
@@ -35,9 +34,8 @@ import {
   type TopicConfig,
 } from '../../messaging.js';
 import { nameSalt } from '../../state/tables/id-table.js';
-import { type Tables, type TopicRow } from '../../state/tables/tables.js';
-import { notLeading, type Leadership } from '../common/leadership.js';
-import { type MessagingProbe } from '../common/probe.js';
+import { type TopicRow } from '../../state/tables/tables.js';
+import { notLeading } from '../common/leadership.js';
 import { type Proposer } from '../common/proposals.js';
 import { type ReceiptSecret } from '../common/receipt-secret.js';
 import { type Placement } from '../placement/placement.js';
@@ -45,6 +43,7 @@ import { PlainRecords } from './call-records.js';
 import { type SendDeduplicator } from './send-deduplicator.js';
 import { type QueueSelector } from './queue-selector.js';
 import { type LiteShares } from '../lite/lite-shares.js';
+import { type LeaderContext } from '../common/context.js';
 
 /** How a large send yields to other work. */
 export interface SendSlices {
@@ -53,9 +52,7 @@ export interface SendSlices {
   readonly check: () => void;
 }
 
-export interface SendsOptions {
-  readonly tables: Tables;
-  readonly leadership: Leadership;
+export interface SendsOptions extends LeaderContext {
   readonly placement: Pick<Placement, 'refusal'>;
   readonly queueSelector: QueueSelector;
   readonly deduplicator: SendDeduplicator;
@@ -83,8 +80,6 @@ export interface SendsOptions {
   readonly liteShares: LiteShares;
   readonly replication: Pick<Proposer, 'awaitSlave'>;
   readonly secret: ReceiptSecret;
-  readonly storeHost: StoredHost;
-  readonly probe: MessagingProbe;
 }
 
 /** The maximum stored size of one send call, which must fit into a single log entry. */

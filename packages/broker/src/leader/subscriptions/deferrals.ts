@@ -7,21 +7,12 @@ import {
   storedTopic,
 } from '@raftmq/protocol';
 import { READ_WRITE, type GroupQueue } from '../../messaging.js';
-import { type Tables } from '../../state/tables/tables.js';
-import { type Leadership } from '../common/leadership.js';
-import { type MessagingProbe } from '../common/probe.js';
-import { type RecordsProposer } from '../common/proposals.js';
-import { type MessagingSettings } from '../common/settings.js';
 import { proposedCopy, type FailedCopies } from '../dead-letters/failed-copies.js';
 import { groupGone } from '../metadata/group-behavior.js';
+import { type LeaderContext } from '../common/context.js';
 
-export interface DeferralOptions {
-  readonly tables: Tables;
-  readonly proposer: RecordsProposer;
-  readonly leadership: Leadership;
+export interface DeferralOptions extends LeaderContext {
   readonly copies: FailedCopies;
-  readonly settings: Pick<MessagingSettings, 'maxOpenMessages' | 'clientExpiryMs'>;
-  readonly probe: MessagingProbe;
   /** See `GroupOffsets`. */
   readonly groupOffsets: {
     open(group: string, topic: string): Promise<void>;

@@ -1,4 +1,3 @@
-import { type Clock } from '@raftmq/base';
 import { type CommitLogReader } from '@raftmq/broker-store';
 import {
   ALL_MESSAGES,
@@ -22,7 +21,6 @@ import { MOVE_INTERVAL_MS_MAX, RECHECK_MS, WAIT_MS_MAX } from '../consumers/timi
 export interface MemberViewOptions extends DeferralOptions {
   readonly consumeQueues: ReadableQueues;
   readonly log: Pick<CommitLogReader, 'cachedRecord' | 'readRecord'>;
-  readonly clock: Clock;
   readonly watch: SubscriptionWatch;
 }
 

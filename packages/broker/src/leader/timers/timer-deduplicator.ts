@@ -1,5 +1,5 @@
-import { OpenProposals, type LogProgress } from '../common/proposals.js';
-import { type Clock, type MqError, type ShareUser } from '@raftmq/base';
+import { OpenProposals } from '../common/proposals.js';
+import { type ShareUser } from '@raftmq/base';
 import { type CommitLogReader, type ConsumeQueueStore } from '@raftmq/broker-store';
 import {
   isSentAgain,
@@ -15,16 +15,16 @@ import { decodeCommand, isCommandOfKind, type PutTimer } from '../../state/comma
 import { type RecentSends, type SendHash } from '../../state/recent-sends.js';
 import { type TopicRow } from '../../state/tables/tables.js';
 import { type TimedMessage } from './timer-proposals.js';
+import { type LeaderContext } from '../common/context.js';
 
-export interface TimerDeduplicatorOptions {
+export interface TimerDeduplicatorOptions extends Pick<
+  LeaderContext,
+  'state' | 'leadership' | 'clock'
+> {
   /** The deduplication window of recently stored messages; null disables deduplication. */
   readonly recent: RecentSends | null;
   readonly consumeQueues: Pick<ConsumeQueueStore, 'read'>;
   readonly log: Pick<CommitLogReader, 'cachedRecord' | 'readRecord'>;
-  readonly clock: Clock;
-  readonly state: LogProgress;
-  /** Returns the error if nothing can be stored now, otherwise null. */
-  readonly refusal: () => MqError | null;
   /**
    * Proposes the messages.
    * @returns a timer id or a queue offset for each message
@@ -90,7 +90,7 @@ export class TimerDeduplicator {
     call: TimedCall,
     checkCapacity: (waiting: number) => void,
   ): Promise<readonly TimedPlace[]> {
-    const { recent, refusal } = this.#options;
+    const { recent, leadership } = this.#options;
     if (recent === null) {
       checkCapacity(waitingIn(call));
       return placesOf(call, await this.#options.put(call));
@@ -112,8 +112,7 @@ export class TimerDeduplicator {
     }
     const left = messages.map((_, i) => i).filter((i) => places[i] === null);
     if (left.length > 0) {
-      const refused = refusal();
-      if (refused !== null) throw refused;
+      leadership.requireLeader();
       const rest = {
         ...call,
         messages: left.map((i) => messages[i]!),

@@ -10,14 +10,7 @@
  * state/commands/timers.ts.
  */
 
-import {
-  errorText,
-  MqError,
-  type CancelTimer,
-  type Clock,
-  type Logger,
-  type ShareUser,
-} from '@raftmq/base';
+import { errorText, MqError, type CancelTimer, type ShareUser } from '@raftmq/base';
 import { ReadFailure } from '@raftmq/broker-store';
 import {
   deliveryDelayMs,
@@ -26,15 +19,14 @@ import {
   propertyName,
   storedQueueOffset,
   storedTopic,
-  type StoredHost,
   storedChosenQueue,
 } from '@raftmq/protocol';
 import { type RejectReason } from '@raftmq/raft';
-import { type SendOutcome, type SentMessage, type TopicConfig } from '../../messaging.js';
+import { type SendOutcome, type SentMessage } from '../../messaging.js';
 import { type NextOffsets, type Proposer, type RecordsProposer } from '../common/proposals.js';
 import { requireSlave } from '../common/slave-confirmation.js';
 import { prepareSent, sendSizeBytes, type SendSlices } from '../send/sends.js';
-import { type Tables, type TopicRow } from '../../state/tables/tables.js';
+import { type TopicRow } from '../../state/tables/tables.js';
 import { type TimerEffects, type TimerName } from '../../state/tables/timers-row.js';
 import { PendingTimers } from './pending-timers.js';
 import { countFired, createTimerProbe, type TimerProbe } from './probe.js';
@@ -54,29 +46,20 @@ import {
 } from './timer-proposals.js';
 import { TimerWindow, type WaitingTimer } from './timer-window.js';
 import { TimerShares } from './timer-shares.js';
+import { type QueueSelector } from '../send/queue-selector.js';
+import { type LeaderContext } from '../common/context.js';
 
-export interface TimerServiceOptions extends Omit<TimerDeduplicatorOptions, 'put'> {
-  readonly tables: Tables;
+export interface TimerServiceOptions
+  extends Omit<LeaderContext, 'proposer' | 'settings'>, Omit<TimerDeduplicatorOptions, 'put'> {
   readonly proposer: Proposer;
   readonly records: RecordsProposer;
   readonly offsets: NextOffsets;
-  readonly clock: Clock;
-  readonly logger: Logger;
   readonly settings: Omit<TimerSettings, 'maxTimerDelayMs' | 'messageDelayLevel'>;
-  readonly brokerGroup: string;
   /** Called if timers cannot be loaded, unless the state store has reported the cause itself. */
   readonly onFatal: (error: unknown) => void;
   /** While this is true, due timers wait: firing copies them to the log, which could fill the disk. */
   readonly isDiskCritical: () => boolean;
-  readonly storeHost: StoredHost;
-  /** Selects the queue for a message; see `QueueSelector.next`. */
-  readonly queueFor: (
-    topic: TopicConfig,
-    messageGroup: string | null,
-    chosen: number | null,
-  ) => number;
-  /** The store timestamp of the last applied entry: the log's clock, which never goes back. */
-  readonly lastStoreTimestampMs: () => number;
+  readonly queueSelector: QueueSelector;
 }
 
 /** The limits for one proposal of due timers. */
@@ -117,9 +100,6 @@ export class TimerService {
   #byTopic: PendingTimers | null = null;
   /** Delayed messages that are proposed but not yet counted in the state. */
   #putting = 0;
-  #leading = false;
-  /** A local counter that changes with leadership, to ignore callbacks from an earlier term. */
-  #term = 0;
   #retryAtMs = 0;
   #hasLoadFailed = false;
   #armedForMs = Infinity;
@@ -182,13 +162,10 @@ export class TimerService {
   /** Called when leadership begins, after all earlier committed entries are applied. */
   start(): void {
     this.stop();
-    this.#leading = true;
     this.#scheduleCheck();
   }
 
   stop(): void {
-    this.#leading = false;
-    this.#term++;
     this.#disarm();
     this.#window.reset();
     this.shares.clear();
@@ -201,7 +178,7 @@ export class TimerService {
 
   /** Called by the state machine. Any proposal is deferred until the Raft driver has returned. */
   applied(effects: TimerEffects): void {
-    if (!this.#leading) return;
+    if (!this.#options.leadership.serves) return;
     this.shares.applied(effects);
     for (const timer of effects.put) {
       this.#window.put(timer);
@@ -272,8 +249,7 @@ export class TimerService {
    * @throws MqError RECALL_FAILED if the handle is invalid or the message is no longer pending
    */
   async recall(topic: string, handle: string): Promise<string> {
-    const refusal = this.#options.refusal();
-    if (refusal !== null) throw refusal;
+    this.#options.leadership.requireLeader();
     const messageId = await this.#recalls.recallBy(topic, handle);
     await requireSlave(this.#options.proposer, 'recall');
     return messageId;
@@ -281,8 +257,7 @@ export class TimerService {
 
   /** Like {@link recall}, for a producer that has named its message by id. */
   async recallTimers(timers: readonly TimerName[]): Promise<void> {
-    const refusal = this.#options.refusal();
-    if (refusal !== null) throw refusal;
+    this.#options.leadership.requireLeader();
     this.#recalls.requireEnabled();
     for (const timer of timers) await this.#recalls.recall(timer);
     await requireSlave(this.#options.proposer, 'recall');
@@ -290,10 +265,10 @@ export class TimerService {
 
   #prepare(topic: string, message: SentMessage, sender: number): TimedMessage {
     const { deliveryTimestampMs = null, delayMs = 0 } = message;
-    const { storeHost, clock, lastStoreTimestampMs } = this.#options;
+    const { storeHost, clock, tables } = this.#options;
     const options = { storeHost, sender };
     if (deliveryTimestampMs === null) {
-      const dueMs = delayMs > 0 ? Math.max(clock.wallMs(), lastStoreTimestampMs()) + delayMs : null;
+      const dueMs = delayMs > 0 ? Math.max(clock.wallMs(), tables.appliedAtMs) + delayMs : null;
       return { prepared: prepareSent(message, topic, options), dueMs, position: 0 };
     }
     const brokerProperties = [propertyName.TIMER_DELIVER_MS, String(deliveryTimestampMs)];
@@ -302,7 +277,7 @@ export class TimerService {
     const dueMs = nowMs + deliveryDelayMs(message, deliveryTimestampMs, nowMs);
     // Compare with the log's clock, not the wall clock: the new entry may get the same timestamp as
     // the previous entry.
-    return { prepared, dueMs: dueMs > lastStoreTimestampMs() ? dueMs : null, position: 0 };
+    return { prepared, dueMs: dueMs > tables.appliedAtMs ? dueMs : null, position: 0 };
   }
 
   /** Recalls a pending timer without a handle. @throws MqError see `Recalls.recall` */
@@ -337,12 +312,12 @@ export class TimerService {
 
   /** Schedules a check for due timers in a microtask. */
   #scheduleCheck(): void {
-    if (!this.#leading || this.#armedForMs === -Infinity) return;
+    if (!this.#options.leadership.serves || this.#armedForMs === -Infinity) return;
     this.#disarm();
     this.#armedForMs = -Infinity;
-    const term = this.#term;
+    const { term } = this.#options.leadership;
     queueMicrotask(() => {
-      if (term !== this.#term) return;
+      if (term.aborted) return;
       this.#armedForMs = Infinity;
       this.#fireDue();
     });
@@ -363,7 +338,7 @@ export class TimerService {
 
   #mayFire(): boolean {
     return (
-      this.#leading &&
+      this.#options.leadership.serves &&
       this.#hasInFlightCapacity() &&
       this.#options.clock.monotonicMs() >= this.#retryAtMs
     );
@@ -386,7 +361,7 @@ export class TimerService {
   }
 
   #fire(timers: readonly WaitingTimer[]): void {
-    const { proposer, offsets, clock, queueFor } = this.#options;
+    const { proposer, offsets, clock, queueSelector } = this.#options;
     const messages: FiredMessage[] = [];
     const dueTimesMs: number[] = [];
     for (const { dueMs, record } of timers) {
@@ -394,7 +369,7 @@ export class TimerService {
       if (topic === null) continue;
       messages.push({
         topic: topic.config.name,
-        queueId: queueFor(topic.config, null, storedChosenQueue(record)),
+        queueId: queueSelector.next(topic.config, null, storedChosenQueue(record)),
         record,
       });
       dueTimesMs.push(dueMs);
@@ -404,7 +379,7 @@ export class TimerService {
     const batch: FiringBatch = { timers, sizeBytes, left: timers.length };
     for (const { id } of timers) this.#firing.set(id, batch);
     this.#firingBytes += sizeBytes;
-    const term = this.#term;
+    const { term } = this.#options.leadership;
     const outcome = {
       fired: (results: readonly unknown[]): void => {
         const nowMs = clock.wallMs();
@@ -417,12 +392,12 @@ export class TimerService {
       },
       early: (): void => {
         this.probe.early++;
-        if (term === this.#term) this.#returnMessages(batch);
+        if (!term.aborted) this.#returnMessages(batch);
       },
       // With an unknown outcome, the timers stay claimed until the entry is applied or the term
       // ends.
       rejected: (reason: RejectReason): void => {
-        if (term !== this.#term || reason === 'unknown') return;
+        if (term.aborted || reason === 'unknown') return;
         this.#retryAtMs = clock.monotonicMs() + RETRY_MS;
         this.#returnMessages(batch);
       },
@@ -457,14 +432,14 @@ export class TimerService {
   #load(nowMs: number): void {
     const { logger, onFatal } = this.#options;
     if (this.#hasLoadFailed) return;
-    const term = this.#term;
+    const { term } = this.#options.leadership;
     const loaded = this.#window.cover(nowMs);
     if (loaded === null) return;
     this.probe.loads++;
     loaded.then(
       () => this.#scheduleCheck(),
       (error: unknown) => {
-        if (term !== this.#term) return;
+        if (term.aborted) return;
         // A retry would fail again. The replica gives up leadership, and reopens its data.
         this.#hasLoadFailed = true;
         logger.error({ error: errorText(error) }, 'failed to load delayed messages');
@@ -480,7 +455,7 @@ export class TimerService {
   }
 
   #arm(): void {
-    if (!this.#leading || this.#armedForMs === -Infinity) return;
+    if (!this.#options.leadership.serves || this.#armedForMs === -Infinity) return;
     const { clock } = this.#options;
     const nextMs = this.#nextCheckMs();
     if (nextMs === Infinity) return;
@@ -496,7 +471,6 @@ export class TimerService {
 
   #disarm(): void {
     this.#cancel();
-    this.#cancel = () => undefined;
     this.#armedForMs = Infinity;
   }
 }

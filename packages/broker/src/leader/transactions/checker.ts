@@ -5,16 +5,14 @@ import {
   pauseOn,
   runYielding,
   type CancelTimer,
-  type Clock,
-  type Logger,
   type Steps,
+  type CancelSignal,
 } from '@raftmq/base';
 import {
   encodeRecoverOrphanedTransaction,
   PARKED_TRANSACTIONS_TOPIC,
   PLAIN_READER,
   propertyName,
-  type StoredHost,
   encodeTransactionCheck,
   formatProperties,
   recordOfDelivery,
@@ -26,13 +24,7 @@ import {
 import { READ_WRITE } from '../../messaging.js';
 import { Alarm } from '../common/alarm.js';
 import { halfKey, type HalfRow } from '../../state/tables/half-table.js';
-import { type Tables } from '../../state/tables/tables.js';
-import {
-  type ProposedRecord,
-  type RecordsProposer,
-  OpenProposals,
-  type LogProgress,
-} from '../common/proposals.js';
+import { type ProposedRecord, OpenProposals } from '../common/proposals.js';
 import { copyAsFits } from '../dead-letters/failed-copies.js';
 import { type Decisions } from './decisions.js';
 import { type TransactionProbe } from './probe.js';
@@ -45,20 +37,12 @@ import {
 } from './producers.js';
 import { type TransactionSettings } from './settings.js';
 import { BodyConverter, readsAsStored } from '../common/body-converter.js';
+import { type LeaderContext } from '../common/context.js';
 
-export interface CheckerOptions {
-  readonly tables: Tables;
-  readonly state: LogProgress;
-  readonly proposer: RecordsProposer;
+export interface CheckerOptions extends Omit<LeaderContext, 'settings' | 'probe'> {
   readonly decisions: Decisions;
-  readonly clock: Clock;
-  /** Store timestamp of the last applied entry. */
-  readonly lastStoreTimestampMs: () => number;
-  readonly logger: Logger;
   readonly settings: TransactionSettings;
   readonly probe: TransactionProbe;
-  readonly storeHost: StoredHost;
-  readonly brokerGroup: string;
 }
 
 /** The limit on concurrent checks and parkings, so that a burst cannot fill the memory. */
@@ -112,9 +96,6 @@ export class TransactionChecker {
   /** The rows that have changed since {@link start}, until it has scheduled all others. */
   #scheduled: Set<HalfRow> | null = null;
   #cancelPause: CancelTimer | null = null;
-  #leading = false;
-  /** A local counter that changes with leadership, to ignore work from an earlier term. */
-  #term = 0;
 
   constructor(options: CheckerOptions) {
     this.#options = options;
@@ -131,7 +112,6 @@ export class TransactionChecker {
   /** Called when leadership begins. Schedules a check for every open transaction. */
   start(): void {
     this.stop();
-    this.#leading = true;
     void runYielding((this.#scheduling = this.#scheduleAll()), pauseOn(this.#options.clock));
   }
 
@@ -148,8 +128,6 @@ export class TransactionChecker {
     this.#scheduled = null;
     this.#cancelPause?.();
     this.#cancelPause = null;
-    this.#leading = false;
-    this.#term++;
     this.#active = 0;
     this.#alarm.stop();
     this.#due = [];
@@ -162,7 +140,7 @@ export class TransactionChecker {
 
   /** Called by the state machine when a row was added, changed or removed. */
   changed(row: HalfRow): void {
-    if (!this.#leading) return;
+    if (!this.#options.leadership.serves) return;
     this.#scheduled?.add(row);
     this.#schedule(row);
   }
@@ -174,8 +152,8 @@ export class TransactionChecker {
 
   /** Row times use the log's clock, which pauses while the wall clock is behind it. */
   #logTimeMs(): number {
-    const { clock, lastStoreTimestampMs } = this.#options;
-    return Math.max(clock.wallMs(), lastStoreTimestampMs());
+    const { clock, tables } = this.#options;
+    return Math.max(clock.wallMs(), tables.appliedAtMs);
   }
 
   #setIn(row: HalfRow, delayMs: number): void {
@@ -200,18 +178,18 @@ export class TransactionChecker {
           this.#cancelPause = null;
           this.#pump();
         });
-      void this.#handle(row, this.#term);
+      void this.#handle(row, this.#options.leadership.term);
     }
     if (this.#nextDue < this.#due.length) return;
     this.#due = [];
     this.#nextDue = 0;
   }
 
-  async #handle(row: HalfRow, term: number): Promise<void> {
+  async #handle(row: HalfRow, term: CancelSignal): Promise<void> {
     try {
       await this.#checkOrPark(row, term);
     } catch (error) {
-      if (term !== this.#term) return;
+      if (term.aborted) return;
       if (!isMqError(error)) {
         const { topic, transactionId } = row;
         this.#options.logger.error(
@@ -223,7 +201,7 @@ export class TransactionChecker {
       const unknown = isMqError(error) && error.code === 'REQUEST_TIMEOUT';
       this.#again(row, unknown ? this.#options.settings.transactionCheckIntervalMs : RETRY_MS);
     }
-    if (term !== this.#term) return;
+    if (term.aborted) return;
     this.#active -= weightOf(row);
     this.#pump();
   }
@@ -236,14 +214,14 @@ export class TransactionChecker {
     return row.removed || row.parked || this.#parking.get(row) !== undefined;
   }
 
-  async #checkOrPark(row: HalfRow, term: number): Promise<void> {
+  async #checkOrPark(row: HalfRow, term: CancelSignal): Promise<void> {
     const { settings, decisions, tables } = this.#options;
     if (this.#isOver(row)) return;
     if (decisions.runningFor(row)) return this.#again(row, RETRY_MS);
     const checksBefore = row.checks;
     if (checksBefore >= settings.transactionCheckMax) return this.#park(row, term);
     const topic = await this.#find(audienceOf(row));
-    if (term !== this.#term || row.removed) return;
+    if (term.aborted || row.removed) return;
     if (topic.list.length === 0) return this.#wait(row, topic);
     const stored = await tables.cold.get(halfKey(row.number));
     if (stored === null) return;
@@ -253,13 +231,13 @@ export class TransactionChecker {
     const message = readsAsStored(reader, stored)
       ? stored
       : await this.#bodies.convertOne(stored, reader);
-    if (term !== this.#term || row.removed) return;
+    if (term.aborted || row.removed) return;
     const command = this.#encodeCheck(row, message, checksBefore + 1);
     while (topic.list.length > 0) {
       if (decisions.runningFor(row)) return this.#again(row, RETRY_MS);
       const producer = nextProducer(row, topic.list);
       const written = await this.#producers.sendCheck(producer, command);
-      if (term !== this.#term) return;
+      if (term.aborted) return;
       if (written) return this.#count(row, checksBefore);
       topic.list = topic.list.filter((other) => other !== producer);
       if (row.removed) return;
@@ -324,7 +302,7 @@ export class TransactionChecker {
         this.#topics.delete(audienceOf(row));
         return;
       }
-      void this.#retry(topic, first, rows.slice(1), this.#term);
+      void this.#retry(topic, first, rows.slice(1), this.#options.leadership.term);
     });
   }
 
@@ -332,10 +310,10 @@ export class TransactionChecker {
     topic: TopicProducers,
     first: HalfRow,
     others: readonly HalfRow[],
-    term: number,
+    term: CancelSignal,
   ): Promise<void> {
     await this.#find(audienceOf(first)).catch(() => undefined);
-    if (term !== this.#term) return;
+    if (term.aborted) return;
     if (topic.list.length === 0) {
       topic.waiting = topic.waiting.concat(others);
       return this.#wait(first, topic);
@@ -351,36 +329,36 @@ export class TransactionChecker {
     this.#sent.push({ row, checksBefore });
     if (this.#counting) return;
     this.#counting = true;
-    const term = this.#term;
+    const { term } = this.#options.leadership;
     queueMicrotask(() => void this.#proposeCounts(term));
   }
 
-  async #proposeCounts(term: number): Promise<void> {
+  async #proposeCounts(term: CancelSignal): Promise<void> {
     const { proposer, settings } = this.#options;
     const nextCheckAfterMs = settings.transactionCheckIntervalMs;
-    while (term === this.#term && this.#sent.length > 0) {
+    while (!term.aborted && this.#sent.length > 0) {
       const sent = this.#sent.splice(0, COUNTED_MAX);
       const checks = sent.map(({ row, checksBefore }) => ({ number: row.number, checksBefore }));
       try {
         await proposer.command({ kind: 'count-checks', nextCheckAfterMs, checks });
       } catch {
         // The checks may not have been recorded. Schedule the next checks regardless.
-        if (term !== this.#term) return;
+        if (term.aborted) return;
         for (const { row } of sent) this.#again(row, nextCheckAfterMs);
       }
     }
-    if (term === this.#term) this.#counting = false;
+    if (!term.aborted) this.#counting = false;
   }
 
   /**
    * Parks a half message. One entry holds a copy for operators, the creation of the copy's topic if
    * it is missing, and the row's new state.
    */
-  async #park(row: HalfRow, term: number): Promise<void> {
+  async #park(row: HalfRow, term: CancelSignal): Promise<void> {
     const { tables, proposer, probe, logger } = this.#options;
     const record = await tables.cold.get(halfKey(row.number));
     // A later term handles the row itself, and another leader may have parked it already.
-    if (term !== this.#term || record === null || row.removed) return;
+    if (term.aborted || record === null || row.removed) return;
     const topic = {
       name: PARKED_TRANSACTIONS_TOPIC,
       type: 'MIXED',

@@ -1,4 +1,4 @@
-import { MqError, type Clock } from '@raftmq/base';
+import { MqError } from '@raftmq/base';
 import {
   encodeReason,
   storedProperty,
@@ -7,7 +7,6 @@ import {
   transactionSource,
   storedChosenQueue,
 } from '@raftmq/protocol';
-import { type TopicConfig } from '../../messaging.js';
 import { type EndTransactionResult } from '../../state/commands/index.js';
 import {
   decodeOutcome,
@@ -17,29 +16,14 @@ import {
   type TransactionOutcome,
 } from '../../state/tables/half-table.js';
 import { outcomeKey } from '../../state/tables/transaction-ids.js';
-import { type Tables } from '../../state/tables/tables.js';
-import {
-  type ProposedRecord,
-  type RecordsProposer,
-  OpenProposals,
-  type LogProgress,
-} from '../common/proposals.js';
+import { type ProposedRecord, OpenProposals } from '../common/proposals.js';
 import { type TransactionProbe } from './probe.js';
+import { type QueueSelector } from '../send/queue-selector.js';
+import { type LeaderContext } from '../common/context.js';
 
-export interface DecisionsOptions {
-  readonly tables: Tables;
-  readonly state: LogProgress;
-  readonly proposer: RecordsProposer;
-  readonly clock: Clock;
+export interface DecisionsOptions extends Omit<LeaderContext, 'settings' | 'probe'> {
   readonly probe: TransactionProbe;
-  /** Selects the queue for a message; see `QueueSelector.next`. */
-  readonly queueFor: (
-    topic: TopicConfig,
-    messageGroup: string | null,
-    chosen: number | null,
-  ) => number;
-  /** Returns null while this replica is the leader, otherwise the error for the client. */
-  readonly refusal: () => MqError | null;
+  readonly queueSelector: QueueSelector;
 }
 
 /** A decision that was proposed and is not applied yet. */
@@ -74,8 +58,7 @@ export class Decisions {
   /** @see TransactionMessaging.end */
   async end(topic: string, id: string, commit: boolean, source: number): Promise<number> {
     for (;;) {
-      const refusal = this.#options.refusal();
-      if (refusal !== null) throw refusal;
+      this.#options.leadership.requireLeader();
       const row = this.#options.tables.halves.find(topic, id);
       if (row === undefined) return this.#finished(topic, id, commit);
       const first = this.#running.get(row.number);
@@ -126,21 +109,20 @@ export class Decisions {
 
   /** Creates the record that copies the half message to its queue. */
   async #message(row: HalfRow): Promise<ProposedRecord> {
-    const { tables, queueFor, refusal } = this.#options;
+    const { tables, queueSelector, leadership } = this.#options;
     const { term } = this.#running;
     const copy = await tables.cold.get(halfKey(row.number));
     const topic = tables.topics.get(row.topic);
     // During the read, the topic may have been deleted or the term may have changed. A new term
     // does not know about this decision.
-    const refused = refusal();
-    if (refused !== null) throw refused;
+    leadership.requireLeader();
     if (term !== this.#running.term) throw otherTerm();
     if (copy === null || topic === undefined || row.removed) {
       throw unknownTransaction(row.transactionId);
     }
     const chosen = storedChosenQueue(copy);
     const messageGroup = chosen !== null ? null : storedProperty(copy, propertyName.SHARDING_KEY);
-    const queueId = queueFor(topic.config, messageGroup, chosen);
+    const queueId = queueSelector.next(topic.config, messageGroup, chosen);
     const transactionFlag = sysFlag.TRANSACTION_COMMIT;
     const preparedTransactionOffset = row.number;
     return { copy, queueId, messageGroup, transactionFlag, preparedTransactionOffset };

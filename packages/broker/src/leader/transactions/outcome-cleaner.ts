@@ -1,14 +1,9 @@
-import { PeriodicTask, type Clock, type Logger } from '@raftmq/base';
+import { PeriodicTask } from '@raftmq/base';
 import { ageKey, decodeAge } from '../../state/tables/half-table.js';
-import { type Tables } from '../../state/tables/tables.js';
-import { type RecordsProposer } from '../common/proposals.js';
 import { type TransactionSettings } from './settings.js';
+import { type LeaderContext } from '../common/context.js';
 
-export interface OutcomeCleanerOptions {
-  readonly tables: Tables;
-  readonly proposer: RecordsProposer;
-  readonly clock: Clock;
-  readonly logger: Logger;
+export interface OutcomeCleanerOptions extends Omit<LeaderContext, 'settings'> {
   readonly settings: TransactionSettings;
 }
 

@@ -18,8 +18,6 @@ import {
   pauseOn,
   runYielding,
   UserShares,
-  type Clock,
-  type Logger,
   type ShareUser,
 } from '@raftmq/base';
 import {
@@ -31,7 +29,6 @@ import {
   sysFlag,
   transactionSource,
   type PreparedMessage,
-  type StoredHost,
 } from '@raftmq/protocol';
 import {
   type SentMessage,
@@ -51,19 +48,13 @@ import {
   type HalfRow,
   type TransactionOutcome,
 } from '../../state/tables/half-table.js';
-import { type Tables } from '../../state/tables/tables.js';
 import {
   messageIdOf,
   outcomeKey,
   outcomeKeyPrefix,
   transactionIdOf,
 } from '../../state/tables/transaction-ids.js';
-import {
-  type LogProgress,
-  type ProposedRecord,
-  type Proposer,
-  type RecordsProposer,
-} from '../common/proposals.js';
+import { type ProposedRecord, type Proposer } from '../common/proposals.js';
 import { requireSlave } from '../common/slave-confirmation.js';
 import { sendSizeBytes, type SendSlices } from '../send/sends.js';
 import { TransactionChecker } from './checker.js';
@@ -72,27 +63,13 @@ import { OutcomeCleaner } from './outcome-cleaner.js';
 import { createTransactionProbe, type TransactionProbe } from './probe.js';
 import { type ProducerLink } from './producers.js';
 import { type TransactionSettings } from './settings.js';
+import { type QueueSelector } from '../send/queue-selector.js';
+import { type LeaderContext } from '../common/context.js';
 
-export interface TransactionsOptions {
-  readonly tables: Tables;
-  readonly state: LogProgress;
-  readonly proposer: RecordsProposer;
+export interface TransactionsOptions extends Omit<LeaderContext, 'settings'> {
   readonly replication: Pick<Proposer, 'awaitSlave'>;
-  readonly clock: Clock;
-  /** Store timestamp of the last applied entry. */
-  readonly lastStoreTimestampMs: () => number;
-  readonly logger: Logger;
   readonly settings: TransactionSettings;
-  readonly storeHost: StoredHost;
-  readonly brokerGroup: string;
-  /** Selects the queue for a message; see `QueueSelector.next`. */
-  readonly queueFor: (
-    topic: TopicConfig,
-    messageGroup: string | null,
-    chosen: number | null,
-  ) => number;
-  /** Returns null while this replica is the leader, otherwise the error for the client. */
-  readonly refusal: () => MqError | null;
+  readonly queueSelector: QueueSelector;
 }
 
 const OUTCOMES_PER_ID_MAX = 100;
@@ -160,7 +137,7 @@ export class Transactions implements TransactionMessaging {
     await this.#eachRow((row) => {
       if (isWanted(row)) rows.push(row);
     });
-    this.#requireLeader();
+    this.#options.leadership.requireLeader();
     return rows;
   }
 
@@ -190,7 +167,7 @@ export class Transactions implements TransactionMessaging {
     user: ShareUser = null,
     slices?: SendSlices,
   ): Promise<readonly StoredHalf[]> {
-    this.#requireLeader();
+    this.#options.leadership.requireLeader();
     assert(messages.length > 0, 'a send call has messages');
     const { tables } = this.#options;
     const prepare = (message: SentMessage) => {
@@ -243,13 +220,13 @@ export class Transactions implements TransactionMessaging {
 
   /** The open transaction whose half message has this number; null if it has ended. */
   byNumber(number: number): TransactionStatus | null {
-    this.#requireLeader();
+    this.#options.leadership.requireLeader();
     const row = this.#options.tables.halves.get(number);
     return row === undefined ? null : statusOfRow(row);
   }
 
   async find(id: string): Promise<readonly TransactionStatus[]> {
-    this.#requireLeader();
+    this.#options.leadership.requireLeader();
     const { cold } = this.#options.tables;
     const prefix = outcomeKeyPrefix(id);
     // List the open transactions first, so that none is missed if it ends during the search.
@@ -271,14 +248,14 @@ export class Transactions implements TransactionMessaging {
   }
 
   message(topic: string, transactionId: string): Promise<Buffer | null> {
-    this.#requireLeader();
+    this.#options.leadership.requireLeader();
     const { cold, halves } = this.#options.tables;
     const row = halves.find(topic, transactionId);
     return row === undefined ? Promise.resolve(null) : cold.get(halfKey(row.number));
   }
 
   list(filter: TransactionFilter): readonly TransactionStatus[] {
-    this.#requireLeader();
+    this.#options.leadership.requireLeader();
     const found: TransactionStatus[] = [];
     for (const row of this.#options.tables.halves.rows()) {
       if (filter.topic !== null && row.topic !== filter.topic) continue;
@@ -290,7 +267,7 @@ export class Transactions implements TransactionMessaging {
   }
 
   async resume(topic: string | null, transactionId: string | null): Promise<number> {
-    this.#requireLeader();
+    this.#options.leadership.requireLeader();
     const { tables, proposer, settings } = this.#options;
     const isWanted = (row: HalfRow): boolean =>
       row.parked &&
@@ -347,7 +324,7 @@ export class Transactions implements TransactionMessaging {
     halves: readonly { readonly transactionId: string; number: number; position: number }[],
   ): Promise<void> {
     const { tables, proposer, settings } = this.#options;
-    this.#requireLeader();
+    this.#options.leadership.requireLeader();
     const open = tables.halves.pendingCount + this.#arriving;
     if (open + places.length > settings.maxPendingTransactions) {
       this.probe.halvesRefused += places.length;
@@ -390,9 +367,9 @@ export class Transactions implements TransactionMessaging {
   #hold(number: number, user: ShareUser): void {
     if (user === null) return;
     this.#release(number);
-    const { tables, refusal } = this.#options;
+    const { tables, leadership } = this.#options;
     const row = tables.halves.get(number);
-    if (row === undefined || refusal() !== null) return;
+    if (row === undefined || !leadership.serves) return;
     this.#held.set(number, { user, isPending: !row.parked });
     this.#charge(user, 1, !row.parked);
   }
@@ -446,11 +423,6 @@ export class Transactions implements TransactionMessaging {
       'TOO_MANY_REQUESTS',
       `${max} transactions are pending, which is the limit (setting maxPendingTransactions); list them with "raftmq transaction list", and commit or roll back some of them`,
     );
-  }
-
-  #requireLeader(): void {
-    const refusal = this.#options.refusal();
-    if (refusal !== null) throw refusal;
   }
 }
 

@@ -38,12 +38,13 @@ const REFUSING_INTERVAL_MS = 1_000;
 export class DiskWatermark {
   /** The error for sends while the disk is full; otherwise null. Read-only for other classes. */
   refusal: MqError | null = null;
+  /** As of the last check. Read-only for other classes. */
+  usedPercent = 0;
+  freeBytes = 0;
+  totalBytes = 0;
   /** Called after each check. */
   onChecked = (): void => undefined;
   readonly #options: DiskWatermarkOptions;
-  #usedPercent = 0;
-  #freeBytes = 0;
-  #totalBytes = 0;
   #warning = false;
   #cancel: CancelTimer | null = null;
   #closed = false;
@@ -57,7 +58,7 @@ export class DiskWatermark {
     await this.check();
     if (this.#closed) return;
     const { clock, intervalMs } = this.#options;
-    const fillMs = Math.max(INTERVAL_MIN_MS, Math.floor(this.#freeBytes / WRITE_BYTES_PER_MS));
+    const fillMs = Math.max(INTERVAL_MIN_MS, Math.floor(this.freeBytes / WRITE_BYTES_PER_MS));
     // A slave that catches up keeps writing while sends are refused.
     const safeMs = Math.min(
       this.isExhausted ? Infinity : fillMs,
@@ -66,35 +67,23 @@ export class DiskWatermark {
     this.#cancel = clock.setTimer(Math.min(intervalMs, safeMs), () => void this.start());
   }
 
-  get usedPercent(): number {
-    return this.#usedPercent;
-  }
-
-  get freeBytes(): number {
-    return this.#freeBytes;
-  }
-
-  get totalBytes(): number {
-    return this.#totalBytes;
-  }
-
   get refusing(): boolean {
     return this.refusal !== null;
   }
 
   get isCritical(): boolean {
-    return this.#usedPercent >= criticalPercent(this.#options.settings);
+    return this.usedPercent >= criticalPercent(this.#options.settings);
   }
 
   get isExhausted(): boolean {
-    return this.#usedPercent >= exhaustedPercent(this.#options.settings);
+    return this.usedPercent >= exhaustedPercent(this.#options.settings);
   }
 
   #refuse(): MqError {
     const { path, settings } = this.#options;
     return new MqError(
       'DISK_FULL',
-      `the disk of ${path} is ${this.#usedPercent.toFixed(1)} % full, and sends are refused above ${settings.diskRefusePercent} %: ` +
+      `the disk of ${path} is ${this.usedPercent.toFixed(1)} % full, and sends are refused above ${settings.diskRefusePercent} %: ` +
         'run "raftmq doctor" to see how to free space; sends resume automatically',
     );
   }
@@ -110,9 +99,9 @@ export class DiskWatermark {
     const { path, usage, logger } = this.#options;
     try {
       const { usedBytes, totalBytes, freeBytes } = await usage(path);
-      this.#freeBytes = freeBytes;
-      this.#totalBytes = totalBytes;
-      this.#usedPercent = totalBytes === 0 ? 0 : (usedBytes / totalBytes) * 100;
+      this.freeBytes = freeBytes;
+      this.totalBytes = totalBytes;
+      this.usedPercent = totalBytes === 0 ? 0 : (usedBytes / totalBytes) * 100;
       this.#applyWatermarks();
     } catch (error) {
       logger.warn({ path, error: errorText(error) }, 'failed to read disk usage');
@@ -137,9 +126,9 @@ export class DiskWatermark {
   #applyWatermarks(): void {
     const { path, settings, logger } = this.#options;
     const { diskWarnPercent: warnPercent, diskRefusePercent: refusePercent } = settings;
-    const percent = Math.round(this.#usedPercent * 10) / 10;
-    const refusing = isAbove(this.#usedPercent, refusePercent, this.refusing);
-    const warning = isAbove(this.#usedPercent, warnPercent, this.#warning);
+    const percent = Math.round(this.usedPercent * 10) / 10;
+    const refusing = isAbove(this.usedPercent, refusePercent, this.refusing);
+    const warning = isAbove(this.usedPercent, warnPercent, this.#warning);
     if (refusing !== this.refusing) {
       if (refusing)
         logger.error(

@@ -36,7 +36,7 @@ beforeEach(() => {
     clock,
     logger: { ...silentLogger, warn: record, info: record },
   });
-  memory.start();
+  memory.task.start();
 });
 
 test('in-flight sends may use an eighth of the memory', () => {

@@ -1,6 +1,5 @@
 import { totalmem } from 'node:os';
 import {
-  type CancelTimer,
   type Clock,
   type Logger,
   MqError,
@@ -10,6 +9,7 @@ import {
   type ProbedMetric,
   UserShares,
   type ShareUser,
+  PeriodicTask,
 } from '@raftmq/base';
 
 const CHECK_INTERVAL_MS = 100;
@@ -103,7 +103,7 @@ export class MemoryWatermark {
   #refusedBefore: number | null = null;
   #refusedAtMs = 0;
   #collectAfterMs = 0;
-  #cancel: CancelTimer | null = null;
+  readonly task: PeriodicTask;
   /** `#quiet`: no send since the last check. `#isIdle`: the idle interval is in use. */
   #quiet = false;
   #isIdle = false;
@@ -112,22 +112,15 @@ export class MemoryWatermark {
     this.#options = options;
     this.limitBytes = options.limitBytes;
     this.shareBytes = Math.min(options.limitBytes * CLIENTS_SHARE, CLIENTS_BYTES_MAX);
-  }
-
-  start(): void {
-    const intervalMs = this.#isIdle ? IDLE_INTERVAL_MS : CHECK_INTERVAL_MS;
-    this.#cancel = this.#options.clock.setTimer(intervalMs, () => {
-      this.#check();
-      this.#isIdle = this.#quiet && !this.#full && this.#isHeapSmall();
-      this.#quiet = true;
-      this.start();
+    this.task = new PeriodicTask({
+      clock: options.clock,
+      intervalMs: () => (this.#isIdle ? IDLE_INTERVAL_MS : CHECK_INTERVAL_MS),
+      run: () => {
+        this.#check();
+        this.#isIdle = this.#quiet && !this.#full && this.#isHeapSmall();
+        this.#quiet = true;
+      },
     });
-  }
-
-  close(): void {
-    this.#cancel?.();
-    this.#cancel = null;
-    this.#isIdle = false;
   }
 
   /** The bytes of in-flight sends. */
@@ -142,9 +135,9 @@ export class MemoryWatermark {
   enter(sizeBytes: number, user: ShareUser = null): void {
     this.#quiet = false;
     if (this.#isIdle) {
-      this.close();
+      this.#isIdle = false;
       this.#check();
-      this.start();
+      this.task.wake(CHECK_INTERVAL_MS);
     }
     const requestBytes = this.#requestBytes + sizeBytes;
     const isLate = this.#requestBytes >= this.#waitingBytesMax;

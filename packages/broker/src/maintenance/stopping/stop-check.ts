@@ -1,4 +1,11 @@
-import { LogRateLimiter, type Clock, type Logger, gauge, type ProbedMetric } from '@raftmq/base';
+import {
+  LogRateLimiter,
+  type Clock,
+  type Logger,
+  gauge,
+  type ProbedMetric,
+  sleep,
+} from '@raftmq/base';
 import { type RaftStatus } from '@raftmq/raft';
 import { type adminProto } from '@raftmq/rpc';
 
@@ -93,7 +100,7 @@ export class StopCheck {
       this.#state = 'waiting';
       if (limiter.pass(nowMs) !== null)
         logger.warn({ reason }, 'stop delayed to keep the quorum; still serving');
-      await this.#pause();
+      await sleep(clock, RETRY_MS * (0.5 + Math.random()));
     }
     return false;
   }
@@ -104,11 +111,6 @@ export class StopCheck {
         this.state === 'running' ? 0 : 1,
       ),
     ];
-  }
-
-  #pause(): Promise<void> {
-    const delayMs = RETRY_MS * (0.5 + Math.random());
-    return new Promise((resolve) => this.#options.clock.setTimer(delayMs, resolve));
   }
 
   async #check(): Promise<Obstacle | null> {
