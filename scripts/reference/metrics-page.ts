@@ -82,7 +82,15 @@ function constantLabels(metric: ts.Node): string[] {
   );
 }
 
-/** Reads `counter(name, help, read, labels)` and `{ name, help, kind, labels }`. */
+/** The call `counterMetrics(TABLE, probe)` for a row of a `CounterTable` in the same file. */
+function readerOfRow(row: ts.Node): ts.Node | undefined {
+  const table = ts.findAncestor(row, ts.isVariableDeclaration)?.name.getText();
+  return nodesOf(row.getSourceFile())
+    .filter(ts.isCallExpression)
+    .find((call) => call.getText().startsWith(`counterMetrics(${table},`));
+}
+
+/** Reads `counter(name, help, read, labels)`, a row of a `CounterTable`, and `{ name, help, kind, labels }`. */
 function metricAt({ text: name, parent }: ts.StringLiteral): Metric[] {
   if (
     ts.isCallExpression(parent) &&
@@ -99,6 +107,9 @@ function metricAt({ text: name, parent }: ts.StringLiteral): Metric[] {
       },
     ];
   }
+  const reader = ts.isArrayLiteralExpression(parent) ? readerOfRow(parent) : undefined;
+  if (reader !== undefined)
+    return [{ name, kind: 'counter', help: stringsOf(parent)[1]!, labels: constantLabels(reader) }];
   if (!ts.isPropertyAssignment(parent) || parent.name.getText() !== 'name') return [];
   const field = (key: string): string[] =>
     stringsOf(

@@ -64,7 +64,15 @@ export {
   type ProbedMetric,
   type Sample,
 } from './observability/metrics.js';
-export { counter, gauge, histogram, samplesBy, withLabels } from './observability/metric-kinds.js';
+export {
+  counter,
+  counterMetrics,
+  countersOf,
+  gauge,
+  histogram,
+  samplesBy,
+  withLabels,
+} from './observability/metric-kinds.js';
 export { Meter, type MeterWindow } from './observability/meter.js';
 export { DurationHistogram } from './observability/duration-histogram.js';
 export { ObservabilityServer } from './observability/observability-server.js';

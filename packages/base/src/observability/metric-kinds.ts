@@ -12,6 +12,27 @@ export function counter(
   return { name, help, kind: 'counter', labels, read };
 }
 
+/** Counters that are plain fields of a probe: the name and the help text of each field's metric. */
+export type CounterTable = Readonly<Record<string, readonly [name: string, help: string]>>;
+
+/** The fields of a table's counters, at 0. */
+export function countersOf<T extends CounterTable>(table: T): Record<keyof T & string, number> {
+  return Object.fromEntries(Object.keys(table).map((field) => [field, 0])) as Record<
+    keyof T & string,
+    number
+  >;
+}
+
+/** The metrics that read the fields of a table's counters. */
+export function counterMetrics<T extends CounterTable>(
+  table: T,
+  probe: Readonly<Record<keyof NoInfer<T> & string, number>>,
+): ProbedMetric[] {
+  return Object.entries(table).map(([field, [name, help]]) =>
+    counter(name, help, () => probe[field as keyof T & string]),
+  );
+}
+
 /** A number that goes up and down. */
 export function gauge(name: string, help: string, read: Read, labels: string[] = []): ProbedMetric {
   return { name, help, kind: 'gauge', labels, read };

@@ -1,10 +1,10 @@
 import { afterEach, describe, expect, it } from '@jest/globals';
 import { silentLogger, type DiskUsage } from '@raftmq/base';
 import { type RecoveryKind, type RoleStatus } from '@raftmq/raft';
-import { FakeClock } from '../testing/api-fixture.js';
 import { DiskWatermark } from './health/disk-watermark.js';
 import { ApiProbe } from '../api/common/api-probe.js';
 import { Readiness } from './health/readiness.js';
+import { ManualClock } from '../testing/single-node.js';
 
 const leader: RoleStatus = { role: 'leader', term: 1, leaderId: 0, writable: true };
 const follower: RoleStatus = { role: 'follower', term: 1, leaderId: 1, writable: false };
@@ -25,7 +25,7 @@ it('per-topic counts are deleted with their topics', () => {
 });
 
 describe('the disk watermark', () => {
-  const clock = new FakeClock();
+  const clock = new ManualClock();
   let percent = 10;
   let failing = false;
   const usage = async (): Promise<DiskUsage> => {

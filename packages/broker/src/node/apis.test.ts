@@ -7,11 +7,11 @@ import { openApis } from './apis.js';
 import { type GroupDisks } from '../leader/retention/group-disks.js';
 import { type MemoryWatermark } from '../maintenance/health/memory-watermark.js';
 import { brokerSettings } from '../config/settings.js';
-import { FakeClock } from '../testing/api-fixture.js';
 import { FakeMessaging } from '../testing/fake-messaging.js';
+import { ManualClock } from '../testing/single-node.js';
 
 test('a client that has moved to another replica keeps its in-flight messages', async () => {
-  const clock = new FakeClock();
+  const clock = new ManualClock();
   const messaging = new FakeMessaging();
   const subscriptions = new SubscriptionWatch({
     clock,

@@ -79,30 +79,38 @@ const ROUTE_QUERY_TIMEOUT_MS = 1_000;
 export function openApis(options: ApisOptions): Apis {
   const { settings, addresses, messaging, disk, memory, clock, logger, lifecycle, draining } =
     options;
-  const role = (): RoleStatus => messaging.role;
+  const { subscriptions } = messaging;
   const channels = options.channels ?? new PeerChannels(options.secret, options.tls ?? null);
   lifecycle.opened('connections to peers', () => channels.close());
   const nameservers = openNameservers(settings.namesrvAddr, options);
-  const directory = new GroupDirectory({
+  /** The dependencies that most of the parts share with the handlers. */
+  const common = {
     ownGroup: settings.brokerGroup,
-    role,
+    settings,
+    messaging,
+    nameservers,
+    clock,
+    logger,
+    draining,
+    role: (): RoleStatus => messaging.role,
+    channel: (address: string) => channels.to(address),
+    isAddressShared: () => isAddressShared(settings, addresses),
+  };
+  const directory = new GroupDirectory({
+    ...common,
     ownReplicas: () => addresses.forRoutes(),
     ownPeers: () => addresses.forPeers(),
     metadata: messaging.metadata,
     lookup: nameservers === null ? null : (topic) => nameservers.topicRoute(topic),
-    clock,
-    logger,
     cacheMs: settings.routeCacheMs,
   });
-  const watch = new LeaderWatch({ clock, role });
+  const watch = new LeaderWatch(common);
   const forwarder = new Forwarder({
-    ownGroup: settings.brokerGroup,
+    ...common,
     self: messaging,
     watch,
     leaderAddress: (group) => directory.leaderAddress(group),
     suspect: (group) => directory.suspect(group),
-    channel: (address) => channels.to(address),
-    clock,
     holdMs: settings.forwardHoldMs,
     inFlightMax: settings.maxInflightForwards,
     mayBundle: options.channels === undefined,
@@ -111,7 +119,6 @@ export function openApis(options: ApisOptions): Apis {
     forwarder.close();
     watch.close();
   });
-  const { subscriptions } = messaging;
   const registry = new ClientRegistry({
     clock,
     maxClients: settings.maxClients,
@@ -127,24 +134,15 @@ export function openApis(options: ApisOptions): Apis {
   lifecycle.opened('client registry', () => registry.close());
   const clientCommands = new ClientCommands(registry.grpc, clock);
   const peers = new PeerCalls({
+    ...common,
     nodeId: settings.nodeId,
     replicas: () => addresses.forPeers(),
-    channel: (address) => channels.to(address),
-    logger,
   });
-  const lostClients: LostClients = new LostClients({
-    registry,
-    messaging,
-    role,
-    peers,
-    clock,
-    draining,
-  });
+  const lostClients: LostClients = new LostClients({ ...common, registry, peers });
   const remoting = new RemotingFinder(registry.remoting, peers);
   const membership = new RemotingMembership({
+    ...common,
     peers,
-    clock,
-    isAddressShared: () => isAddressShared(settings, addresses),
     setHasMembers: (group, hasMembers) => messaging.shares.setRemoting(group, hasMembers),
     rebalance: (group) => registry.remoting.rebalance(group),
   });
@@ -159,60 +157,39 @@ export function openApis(options: ApisOptions): Apis {
   });
   lifecycle.opened('reset notifications', () => resets.stop());
   return {
+    ...common,
     resets,
     membership,
     peers,
-    leaderWatch: watch,
-    channel: (address) => channels.to(address),
-    nameservers,
-    ownGroup: settings.brokerGroup,
-    settings,
-    messaging,
     forwarder,
     directory,
-    producers: new ProducerFinder(registry.grpc, remoting, peers),
-    members: new MemberFinder(registry.grpc, clientCommands, remoting, peers),
-    memberList: new MemberList({
-      registry,
-      peers,
-      isLeader: () => messaging.role.writable,
-      isAddressShared: () => isAddressShared(settings, addresses),
-    }),
     remoting,
     clientCommands,
     lostClients,
-    topicSpread: new TopicSpread({
-      cluster: settings.cluster,
-      ownGroup: settings.brokerGroup,
-      nameservers,
-      channel: (address) => channels.to(address),
-      logger,
-    }),
     registry,
     subscriptions,
-    filterReports: new FilterReports({
-      messaging,
-      peers,
-      clock,
-      isAddressShared: () => isAddressShared(settings, addresses),
-    }),
-    clock,
-    logger,
     probe,
+    disk,
+    memory,
+    leaderWatch: watch,
+    producers: new ProducerFinder(registry.grpc, remoting, peers),
+    members: new MemberFinder(registry.grpc, clientCommands, remoting, peers),
+    memberList: new MemberList({
+      ...common,
+      registry,
+      peers,
+      isLeader: () => messaging.role.writable,
+    }),
+    topicSpread: new TopicSpread({ ...common, cluster: settings.cluster }),
+    filterReports: new FilterReports({ ...common, peers }),
     bodies: new BodyConverter(clock, logger, probe),
     largeSends: new LargeSends(clock),
     quotas: new Quotas({
-      ownGroup: settings.brokerGroup,
+      ...common,
       cluster: messaging.cluster,
       leads: () => messaging.role.writable && !draining(),
-      settings,
       audit: options.audit,
-      clock,
-      logger,
     }),
-    draining,
-    disk,
-    memory,
   };
 }
 

@@ -60,6 +60,7 @@ import { checkBrokerSettings, type BrokerSettings } from '../config/settings.js'
 import { reportEvictions } from '../api/grpc/sync-lite-subscription.js';
 import { endTelemetry, pushGroupSettings } from '../api/grpc/telemetry.js';
 import { type Users } from '../api/common/services.js';
+import { type NodeContext } from './context.js';
 
 export interface BrokerOptions {
   readonly settings: BrokerSettings;
@@ -102,9 +103,7 @@ export class Broker {
   readonly #settings: BrokerSettings;
   readonly #live: LiveSettings;
   readonly #logger: Logger;
-  /** The machine's clock, for requests and their deadlines. */
   readonly #clock: Clock;
-  /** The broker group's clock, for timestamps and due times in the log. */
   readonly #groupClock: GroupClock;
   readonly #options: BrokerOptions;
   readonly #authorizer: Authorizer;
@@ -224,11 +223,12 @@ export class Broker {
   }
 
   /** The options that most components take. */
-  get #common() {
+  get #common(): NodeContext {
     return {
       settings: this.#settings,
       addresses: this.#addresses,
       clock: this.#clock,
+      groupClock: this.#groupClock,
       logger: this.#logger,
       lifecycle: this.#lifecycle,
     };
@@ -301,7 +301,6 @@ export class Broker {
       replica: this.#replica,
       disk,
       peers: () => this.#services.peers,
-      groupClock: this.#groupClock,
     });
     this.#messaging = this.#openMessaging(disk, inputs);
     const memory = this.#openMemoryWatermark();
@@ -325,7 +324,6 @@ export class Broker {
       live: this.#live,
       tls: this.#tls,
       authorizer: this.#authorizer,
-      groupClock: this.#groupClock,
       startedAtMs: this.#startedAtMs,
       replica: this.#replica,
       messaging: this.#messaging,
@@ -372,7 +370,6 @@ export class Broker {
       tls: this.#tls,
       peers: this.#peers,
       nameGuard: this.#nameGuard,
-      clock: this.#groupClock,
       onFatal: this.#options.onFatal,
       onLogWritten: (sizeBytes) => this.#options.onLogWritten?.(sizeBytes),
       changed: () => {
@@ -410,12 +407,11 @@ export class Broker {
   #openMemoryWatermark(): MemoryWatermark {
     const settings = this.#settings;
     const memory = new MemoryWatermark({
+      ...this.#common,
       limitBytes: memoryLimit(settings.memoryLimitBytes) / settings.groups,
       proposalBytes: settings.maxQueuedProposalBytes,
       residentBytes: () => process.memoryUsage.rss() / settings.groups,
       heap: v8Heap(),
-      clock: this.#clock,
-      logger: this.#logger,
     });
     memory.task.start();
     this.#lifecycle.opened('memory watermark', () => memory.task.stop());
@@ -465,7 +461,6 @@ export class Broker {
       messaging: this.#messaging,
       api: this.#services,
       metadataSync,
-      groupClock: this.#groupClock,
     });
     return { metadataSync, users };
   }
@@ -493,17 +488,13 @@ export class Broker {
   }
 
   #openMessaging(disk: DiskWatermark, { disks, agePolicy }: RetentionInputs): MessagingService {
-    const { state, driver, consumeQueues, log, archive } = this.#replica;
+    const { driver } = this.#replica;
     const messaging = new MessagingService({
-      state,
+      ...this.#common,
+      ...this.#replica,
       proposer: driver,
       confirmLeading: () => driver.readIndex(),
-      consumeQueues,
-      log,
-      archive,
       clock: this.#groupClock,
-      logger: this.#logger,
-      settings: this.#settings,
       isDiskFull: () => disks.refusal !== null,
       isDiskCritical: () => disk.isCritical,
       agePolicy,
@@ -544,7 +535,6 @@ export class Broker {
       disk,
       diskUsage: this.#diskUsage,
       groupDisks,
-      groupClock: this.#groupClock,
     });
   }
 
@@ -582,12 +572,10 @@ export class Broker {
     const { nameservers } = this.#services;
     if (nameservers === null || this.#settings.machineName === '') return null;
     return new LeaderBalancer({
-      settings: this.#settings,
+      ...this.#common,
       driver: this.#replica.driver,
       cluster: () => nameservers.cluster(),
       statusOf: (nodeId) => replicaStatus({ ...this.#common, services: this.#services }, nodeId),
-      clock: this.#clock,
-      logger: this.#logger,
     });
   }
 
@@ -628,9 +616,8 @@ export class Broker {
       onConflicts: (addresses) => void this.#nameGuard.compareWith(addresses),
       registration: (knownVersion) =>
         brokerRegistration({
+          ...this.#common,
           knownVersion,
-          settings: this.#settings,
-          addresses: this.#addresses,
           messaging: this.#messaging,
           startedAtMs: this.#startedAtMs,
           metricsPort: this.metricsPort,

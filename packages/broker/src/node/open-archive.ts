@@ -1,13 +1,6 @@
-import {
-  type Clock,
-  type Disk,
-  type Lifecycle,
-  type Logger,
-  type ProbedMetric,
-} from '@raftmq/base';
+import { type Disk, type ProbedMetric } from '@raftmq/base';
 import { type HealthFinding } from '@raftmq/protocol';
 import { type PeerCalls } from '../cluster/peers/peer-calls.js';
-import { type BrokerSettings } from '../config/settings.js';
 import { Archiver } from '../leader/archive/archiver.js';
 import { JobThread } from '../leader/archive/job-thread.js';
 import { type MessagingService } from '../leader/messaging-service.js';
@@ -19,18 +12,15 @@ import { type GroupDisks } from '../leader/retention/group-disks.js';
 import { type DiskWatermark } from '../maintenance/health/disk-watermark.js';
 import { openTier, type S3Tier } from './open-tier.js';
 import { type Replica } from './replica.js';
+import { type NodeContext } from './context.js';
 
-interface ArchiveParts {
-  readonly settings: BrokerSettings;
+interface ArchiveParts extends NodeContext {
   readonly replica: Replica;
   readonly messaging: MessagingService;
   readonly peers: PeerCalls;
   readonly disk: DiskWatermark;
   readonly diskUsage: Disk['usage'];
   readonly groupDisks: GroupDisks;
-  readonly groupClock: Clock;
-  readonly logger: Logger;
-  readonly lifecycle: Lifecycle;
 }
 
 /** The loops that write, copy and delete archive files. */

@@ -1,21 +1,14 @@
-import { type Clock, type Lifecycle, type Logger } from '@raftmq/base';
 import { MetadataSync } from '../cluster/metadata/metadata-sync.js';
-import { type GroupAddresses } from '../cluster/nameservers/addresses.js';
-import { type BrokerSettings } from '../config/settings.js';
 import { type MessagingService } from '../leader/messaging-service.js';
 import { type Tables } from '../state/tables/tables.js';
 import { type Apis } from './apis.js';
+import { type NodeContext } from './context.js';
 
-export interface MetadataSyncParts {
-  readonly settings: BrokerSettings;
-  readonly addresses: GroupAddresses;
+export interface MetadataSyncParts extends NodeContext {
   readonly messaging: MessagingService;
   readonly tables: Tables;
   readonly api: Apis;
   readonly isRestored: boolean;
-  readonly clock: Clock;
-  readonly logger: Logger;
-  readonly lifecycle: Lifecycle;
 }
 
 /**

@@ -1,15 +1,8 @@
 import { randomBytes } from 'node:crypto';
-import {
-  withLabels,
-  type Clock,
-  type Lifecycle,
-  type Logger,
-  type ProbedMetric,
-} from '@raftmq/base';
+import { withLabels, type ProbedMetric } from '@raftmq/base';
 import { S3Bucket } from '@raftmq/broker-store';
 import { type HealthFinding } from '@raftmq/protocol';
 import { type PeerCalls } from '../cluster/peers/peer-calls.js';
-import { type BrokerSettings } from '../config/settings.js';
 import { NextOffsets, RecordsProposer } from '../leader/common/proposals.js';
 import { ArchiveTier } from '../leader/tier/archive-tier.js';
 import { BucketScrub } from '../leader/tier/bucket-scrub.js';
@@ -20,15 +13,12 @@ import { objectChecks } from '../maintenance/archive/peer-calls.js';
 import { type ScrubTarget } from '../maintenance/damage/scrub.js';
 import { type Command } from '../state/commands/index.js';
 import { type Replica } from './replica.js';
+import { type NodeContext } from './context.js';
 
-interface TierParts {
-  readonly settings: BrokerSettings;
+interface TierParts extends NodeContext {
   readonly replica: Replica;
   readonly peers: PeerCalls;
   readonly isDiskShort: () => boolean;
-  readonly groupClock: Clock;
-  readonly logger: Logger;
-  readonly lifecycle: Lifecycle;
 }
 
 export interface S3Tier {

@@ -1,8 +1,6 @@
-import { type Clock, type Lifecycle, type Logger } from '@raftmq/base';
 import { PasswordCipher, type Authorizer } from '@raftmq/auth';
 import { type MetadataSync } from '../cluster/metadata/metadata-sync.js';
 import { UserSync } from '../cluster/metadata/user-sync.js';
-import { type BrokerSettings } from '../config/settings.js';
 import { type MessagingService } from '../leader/messaging-service.js';
 import { AdminBootstrap, type FirstAdmin } from '../leader/users/first-admin.js';
 import { UserChanges } from '../leader/users/user-changes.js';
@@ -11,9 +9,9 @@ import { sweepUsers } from '../leader/users/user-sweep.js';
 import { type Apis } from './apis.js';
 import { type Replica } from './replica.js';
 import { type Users } from '../api/common/services.js';
+import { type NodeContext } from './context.js';
 
-export interface UsersParts {
-  readonly settings: BrokerSettings;
+export interface UsersParts extends NodeContext {
   readonly admin: FirstAdmin | null;
   readonly showPassword: (name: string, password: string) => void;
   readonly authorizer: Authorizer;
@@ -21,11 +19,6 @@ export interface UsersParts {
   readonly messaging: MessagingService;
   readonly api: Apis;
   readonly metadataSync: MetadataSync;
-  readonly clock: Clock;
-  /** The broker group's clock, for the versions of records. */
-  readonly groupClock: Clock;
-  readonly logger: Logger;
-  readonly lifecycle: Lifecycle;
 }
 
 /** Connects the user store to the authorizer, and its upkeep to the metadata sync. */

@@ -1,26 +1,21 @@
-import { formatHostPort, type Clock, type Logger } from '@raftmq/base';
+import { formatHostPort } from '@raftmq/base';
 import { MEMBERSHIP_PATH, type MembershipReport } from '@raftmq/protocol';
 import { namedMembers } from '@raftmq/raft';
 import { type adminProto } from '@raftmq/rpc';
-import { type GroupAddresses } from '../cluster/nameservers/addresses.js';
 import { adminStub } from '../cluster/peers/peer-calls.js';
-import { type BrokerSettings } from '../config/settings.js';
 import { type MessagingService } from '../leader/messaging-service.js';
 import { type Apis } from './apis.js';
 import { StopCheck } from '../maintenance/stopping/stop-check.js';
 import { type Replica } from './replica.js';
+import { type NodeContext } from './context.js';
 
 const STATUS_TIMEOUT_MS = 2_000;
 
-interface QuorumParts {
-  readonly settings: BrokerSettings;
+interface QuorumParts extends NodeContext {
   readonly replica: Replica;
-  readonly addresses: GroupAddresses;
   readonly messaging: MessagingService;
   readonly services: Apis;
   readonly draining: () => boolean;
-  readonly clock: Clock;
-  readonly logger: Logger;
 }
 
 /** The status of another replica of this broker group; null if it does not respond. */

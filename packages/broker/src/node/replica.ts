@@ -11,7 +11,6 @@ import {
   nodeDisk,
   systemClock,
   type Disk,
-  type Lifecycle,
   type Logger,
 } from '@raftmq/base';
 import {
@@ -41,7 +40,6 @@ import { type NodeTls } from '@raftmq/rpc';
 import {
   BootManifest,
   canRecoverLog,
-  type GroupClock,
   FileHardStateStore,
   isPairRole,
   namedMembers,
@@ -51,9 +49,8 @@ import {
   type HardStateStore,
   type PeerRegistryOptions,
 } from '@raftmq/raft';
-import { type GroupAddresses } from '../cluster/nameservers/addresses.js';
 import { type Peer } from '../config/node-settings.js';
-import { acceptsLoss, type BrokerSettings } from '../config/settings.js';
+import { acceptsLoss } from '../config/settings.js';
 import { archivedAt } from '../maintenance/archive/inventory.js';
 import { DiskLatency } from '../maintenance/health/disk-latency.js';
 import { type SmallFile } from '../maintenance/damage/scrub-targets.js';
@@ -73,19 +70,14 @@ import {
 } from '../cluster/replicas/first-members.js';
 import { dataIdOf, type DataClaim, type NameGuard } from '../cluster/replicas/name-guard.js';
 import { openDerivedStores } from './derived-stores.js';
+import { type NodeContext } from './context.js';
 
-export interface ReplicaOptions {
-  readonly settings: BrokerSettings;
+export interface ReplicaOptions extends NodeContext {
   readonly authorizer: Authorizer;
   readonly tls: NodeTls;
   /** Ascending by id; empty for a group of one. */
   readonly peers: readonly Peer[];
-  readonly addresses: GroupAddresses;
   readonly nameGuard: Pick<NameGuard, 'checkFounder'>;
-  /** The time of the group. */
-  readonly clock: GroupClock;
-  readonly logger: Logger;
-  readonly lifecycle: Lifecycle;
   readonly onFatal: (error: unknown) => void;
   readonly onLogWritten: (sizeBytes: number) => void;
   /** Role, term, leader, members or topics changed. */
@@ -136,7 +128,7 @@ export interface Replica {
  *   VERSION_UNSUPPORTED, DISK_FAILED
  */
 export async function openReplica(given: ReplicaOptions): Promise<Replica> {
-  const { settings, clock, logger, lifecycle } = given;
+  const { settings, groupClock: clock, logger, lifecycle } = given;
   const { dataDir, cluster, brokerGroup: group, nodeId } = settings;
   const lock = await lockDataDirectory(dataDir);
   lifecycle.opened('data directory lock', () => lock.release());
@@ -455,7 +447,7 @@ function openTransport(
   dataFormat: DataFormat,
   hasLog: (incarnation: string) => boolean,
 ): TcpTransport {
-  const { settings, authorizer, tls, peers, addresses, logger, clock } = options;
+  const { settings, authorizer, tls, peers, addresses, logger, groupClock: clock } = options;
   return new TcpTransport({
     cluster: settings.cluster,
     group: settings.brokerGroup,

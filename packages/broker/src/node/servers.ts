@@ -4,13 +4,10 @@ import {
   errorText,
   exposeMetrics,
   formatHostPort,
-  type Lifecycle,
   MqError,
   nodeDisk,
   ObservabilityServer,
-  type Clock,
   type DebugInfo,
-  type Logger,
   type ProbedMetric,
   shareMetrics,
   type UserShares,
@@ -18,7 +15,7 @@ import {
 import { GuardedServer, type Authorizer } from '@raftmq/auth';
 import { type HealthFinding, parseDelayLevels } from '@raftmq/protocol';
 import { supersededDirectories } from '@raftmq/broker-store';
-import { isPairRole, type GroupClock, raftMetrics } from '@raftmq/raft';
+import { isPairRole, raftMetrics } from '@raftmq/raft';
 import {
   Health,
   newWrongPortResponder,
@@ -32,7 +29,6 @@ import {
   onlyAtAdminPort,
   syncMetadataMethod,
 } from '../api/admin/admin-service.js';
-import { type GroupAddresses } from '../cluster/nameservers/addresses.js';
 import { openRemotingApi, type Apis } from './apis.js';
 import { type LiveSettings } from '../config/live-settings.js';
 import { BUNDLE_PATH } from '../cluster/forwarding/bundle.js';
@@ -72,15 +68,14 @@ import { type MetadataSync } from '../cluster/metadata/metadata-sync.js';
 import { type StopCheck } from '../maintenance/stopping/stop-check.js';
 import { openStopCheck, quorumEndpoints } from './quorum-endpoints.js';
 import { type Replica } from './replica.js';
-import { type BrokerSettings } from '../config/settings.js';
 import { OrderlyLocks } from '../cluster/peers/orderly-locks.js';
 import { type RemotingApi } from '../api/remoting/remoting-api.js';
 import { apiMetrics } from '../api/common/api-metrics.js';
 import { balancerMetrics, type LeaderBalancer } from '../cluster/nameservers/leader-balancer.js';
 import { stateMetrics } from '../state/probe.js';
 import { messagingMetrics, outcomeMetrics } from '../leader/metrics.js';
-import { timerMetrics } from '../leader/timers/metrics.js';
-import { transactionMetrics } from '../leader/transactions/metrics.js';
+import { timerMetrics } from '../leader/timers/probe.js';
+import { transactionMetrics } from '../leader/transactions/probe.js';
 import { type AdminServices } from '../api/admin/operation.js';
 import { TrafficHistory } from '../api/admin/summaries/traffic-history.js';
 import { BackupReader } from '../api/admin/backup-reader.js';
@@ -91,6 +86,7 @@ import { DelayedMessages } from '../leader/query/delayed-messages.js';
 import { peerMethods } from '../cluster/peers/long-messages.js';
 import { ConnectionShares } from '../api/quota/connection-shares.js';
 import { rocketMqMetrics } from '../api/admin/rocketmq-metrics.js';
+import { type NodeContext } from './context.js';
 
 /** How long open calls may take to finish at shutdown. */
 const CLOSE_GRACE_MS = 1_000;
@@ -99,16 +95,10 @@ const ONE_ADDRESS_SHARE = 0.75;
 const MINUTE_MS = 60_000;
 
 /** What a broker has opened before it listens. */
-interface ServedParts {
-  readonly settings: BrokerSettings;
+interface ServedParts extends NodeContext {
   readonly live: LiveSettings;
   readonly tls: NodeTls;
   readonly authorizer: Authorizer;
-  readonly logger: Logger;
-  readonly clock: Clock;
-  readonly groupClock: GroupClock;
-  readonly lifecycle: Lifecycle;
-  readonly addresses: GroupAddresses;
   readonly startedAtMs: number;
   readonly replica: Replica;
   readonly messaging: MessagingService;
@@ -400,7 +390,7 @@ export class Servers {
       ...balancerMetrics(parts.balancer, brokerGroup),
       ...stateMetrics(state, parts.clock, brokerGroup),
       ...messagingMetrics(messaging, brokerGroup),
-      ...timerMetrics(messaging.timers, state.tables.timers, brokerGroup),
+      ...timerMetrics(messaging.timers, brokerGroup),
       ...transactionMetrics(messaging.transactions, isLeader, brokerGroup),
       ...rocketMqMetrics(admin, log, parts.disk),
       ...outcomeMetrics(messaging, state.tables, parts.groupClock, brokerGroup),

@@ -178,10 +178,7 @@ export class Checkpoints {
     state.captureSaved(capture);
     this.#options.saved?.();
     const tookMs = clock.monotonicMs() - startedAtMs;
-    const { probe } = state;
-    probe.checkpoints++;
-    probe.checkpointRows += rowCount(rows) + rowCount(cold);
-    if (tookMs > probe.checkpointMsMax) probe.checkpointMsMax = tookMs;
+    state.probe.checkpoints++;
     logger.debug(
       {
         appliedIndex: capture.appliedIndex,

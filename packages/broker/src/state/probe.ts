@@ -1,31 +1,38 @@
-import { counter, gauge, withLabels, type Clock, type ProbedMetric } from '@raftmq/base';
+import {
+  gauge,
+  withLabels,
+  type Clock,
+  type ProbedMetric,
+  counterMetrics,
+  countersOf,
+} from '@raftmq/base';
 import { type RecentSends } from './recent-sends.js';
 
-/** Counters of the state machine. Metrics copy these plain fields on demand. */
-export interface StateProbe {
-  /** Messages applied since the start, replayed ones included. */
-  messagesApplied: number;
-  messageBytesApplied: number;
-  commandsApplied: number;
-  /** Messages dropped because their topic was deleted before they were applied. */
-  messagesDropped: number;
-  checkpoints: number;
-  /** Checkpoints triggered by the number of changed rows; included in `checkpoints`. */
-  checkpointsEarly: number;
-  checkpointRows: number;
-  checkpointMsMax: number;
-}
+/** The counters of the state machine, and their metrics. */
+const COUNTERS = {
+  messagesApplied: [
+    'raftmq_state_messages_total',
+    'Messages applied since the start, replayed ones included.',
+  ],
+  commandsApplied: [
+    'raftmq_state_commands_total',
+    'Commands applied since the start, replayed ones included.',
+  ],
+  checkpoints: ['raftmq_state_checkpoints_total', 'Checkpoints of the state.'],
+  checkpointsEarly: [
+    'raftmq_state_checkpoints_early_total',
+    'Checkpoints triggered by the number of changed rows (setting maxCheckpointRows).',
+  ],
+} as const;
 
-export function createStateProbe(): StateProbe {
+/** Counters of the state machine. Metrics copy these plain fields on demand. */
+export type StateProbe = ReturnType<typeof createStateProbe>;
+
+export function createStateProbe() {
   return {
-    messagesApplied: 0,
-    messageBytesApplied: 0,
-    commandsApplied: 0,
+    ...countersOf(COUNTERS),
+    /** Messages dropped because their topic was deleted before they were applied. */
     messagesDropped: 0,
-    checkpoints: 0,
-    checkpointsEarly: 0,
-    checkpointRows: 0,
-    checkpointMsMax: 0,
   };
 }
 
@@ -35,22 +42,7 @@ export function stateMetrics(
   brokerGroup: string,
 ): ProbedMetric[] {
   return withLabels({ broker_group: brokerGroup }, [
-    counter(
-      'raftmq_state_messages_total',
-      'Messages applied since the start, replayed ones included.',
-      () => probe.messagesApplied,
-    ),
-    counter(
-      'raftmq_state_commands_total',
-      'Commands applied since the start, replayed ones included.',
-      () => probe.commandsApplied,
-    ),
-    counter('raftmq_state_checkpoints_total', 'Checkpoints of the state.', () => probe.checkpoints),
-    counter(
-      'raftmq_state_checkpoints_early_total',
-      'Checkpoints triggered by the number of changed rows (setting maxCheckpointRows).',
-      () => probe.checkpointsEarly,
-    ),
+    ...counterMetrics(COUNTERS, probe),
     gauge(
       'raftmq_send_dedup_window_seconds',
       'The effective deduplication window: sendDedupWindowMs, or less at a high send rate or after a restart.',

@@ -370,7 +370,6 @@ export class BrokerStateMachine implements StateMachine {
     this.tables.arrived(topic);
     this.#context.followsStored = true;
     this.probe.messagesApplied += count;
-    this.probe.messageBytesApplied += at - rowsEnd;
     return at;
   }
 
@@ -404,7 +403,6 @@ export class BrokerStateMachine implements StateMachine {
     this.tables.arrived(topic);
     if (liteName !== null) this.#applyLite(topic, liteName, queueId, queueOffset, count);
     this.probe.messagesApplied += count;
-    this.probe.messageBytesApplied += staged.end - first.at;
     return true;
   }
 
@@ -460,7 +458,6 @@ export class BrokerStateMachine implements StateMachine {
       return this.#dropped(name);
     this.recentSends?.add(topic.idSalt, message, position, this.#context.nowMs);
     this.probe.messagesApplied++;
-    this.probe.messageBytesApplied += sizeBytes;
     return queueOffset;
   }
 

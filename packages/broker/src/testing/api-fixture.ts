@@ -1,4 +1,4 @@
-import { MqError, silentLogger, type CancelTimer, type Clock } from '@raftmq/base';
+import { MqError, silentLogger } from '@raftmq/base';
 import { type RoleStatus } from '@raftmq/raft';
 import { type CallContext, type RawMethod, type RpcChannel, type StreamWriter } from '@raftmq/rpc';
 import { Forwarder } from '../cluster/forwarding/forwarder.js';
@@ -23,59 +23,12 @@ import { type ApiServices } from '../api/common/services.js';
 import { FakeMessaging } from './fake-messaging.js';
 import { LargeSends } from '../api/common/large-sends.js';
 import { BodyConverter } from '../leader/common/body-converter.js';
+import { ManualClock } from './single-node.js';
 
 /*
  * Test fixture: the APIs over a fake messaging service that records its calls, with a manual clock.
  * Imported by tests only.
  */
-
-/** A clock that moves when told; timers fire in order of their time. */
-export class FakeClock implements Clock {
-  #nowMs: number;
-  #timers: { readonly atMs: number; readonly fire: () => void }[] = [];
-
-  constructor(nowMs = 1_000_000) {
-    this.#nowMs = nowMs;
-  }
-
-  monotonicMs(): number {
-    return this.#nowMs;
-  }
-
-  wallMs(): number {
-    return this.#nowMs;
-  }
-
-  setTimer(delayMs: number, fire: () => void): CancelTimer {
-    const timer = { atMs: this.#nowMs + delayMs, fire };
-    this.#timers.push(timer);
-    return () => {
-      this.#timers = this.#timers.filter((other) => other !== timer);
-    };
-  }
-
-  /** Advances time timer by timer, letting promises settle in between. */
-  async advance(ms: number): Promise<void> {
-    const untilMs = this.#nowMs + ms;
-    for (;;) {
-      await settle();
-      const due = this.#timers
-        .filter((timer) => timer.atMs <= untilMs)
-        .sort((a, b) => a.atMs - b.atMs)[0];
-      if (due === undefined) break;
-      this.#timers = this.#timers.filter((timer) => timer !== due);
-      this.#nowMs = Math.max(this.#nowMs, due.atMs);
-      due.fire();
-    }
-    this.#nowMs = untilMs;
-    await settle();
-  }
-}
-
-/** Lets pending promises settle. */
-export async function settle(): Promise<void> {
-  for (let i = 0; i < 20; i++) await Promise.resolve();
-}
 
 /** Collects what a stream method writes. */
 export class FakeWriter implements StreamWriter<Buffer> {
@@ -137,7 +90,7 @@ export interface ApiFixtureOptions {
 
 /** The API services of replica 0 of broker group `broker-a`. */
 export class ApiFixture {
-  readonly clock: FakeClock;
+  readonly clock: ManualClock;
   readonly messaging = new FakeMessaging();
   readonly probe = new ApiProbe({ wallMs: () => this.clock.wallMs() });
   readonly directory: GroupDirectory;
@@ -156,26 +109,24 @@ export class ApiFixture {
   draining = false;
 
   constructor(options: ApiFixtureOptions = {}) {
-    this.clock = new FakeClock(options.nowMs);
+    this.clock = new ManualClock(options.nowMs);
     const { clock, messaging, probe } = this;
     const role = (): RoleStatus => messaging.role;
     const replicas = options.replicas ?? [{ nodeId: 0, host: '10.0.0.1', port: 8081 }];
+    const common = { ownGroup: 'broker-a', role, clock, logger: silentLogger };
     this.directory = new GroupDirectory({
-      ownGroup: 'broker-a',
-      role,
+      ...common,
       ownReplicas: () => replicas,
       ownPeers: () => replicas,
       metadata: messaging,
       lookup: options.lookup ?? null,
-      clock,
-      logger: silentLogger,
       cacheMs: 5_000,
     });
     const consumerTable = new ConsumerTable({ clock, maxClients: 10, expiryMs: 120_000 });
     this.consumerTable = consumerTable;
     this.subscriptions = new SubscriptionWatch({ clock, logger: silentLogger, consumerTable });
     this.forwarder = new Forwarder({
-      ownGroup: 'broker-a',
+      ...common,
       self: messaging,
       watch: new LeaderWatch({ clock, role }),
       leaderAddress: (group) => this.directory.leaderAddress(group),
@@ -185,7 +136,6 @@ export class ApiFixture {
         (() => {
           throw new Error('nothing is forwarded in this test');
         }),
-      clock,
       holdMs: options.holdMs ?? 5_000,
       inFlightMax: options.inFlightMax ?? 100,
       mayBundle: options.mayBundle ?? true,
@@ -210,16 +160,15 @@ export class ApiFixture {
     });
     this.lostClients = new LostClients({
       registry: this.registry,
+      ...common,
       draining: () => false,
       messaging: options.lostFrom ?? messaging,
-      role,
       peers,
-      clock,
     });
     this.services = {
+      ...common,
       bodies: new BodyConverter(clock, silentLogger, probe),
       largeSends: new LargeSends(clock),
-      ownGroup: 'broker-a',
       settings: {
         autoCreateTopic: options.autoCreateTopic ?? false,
         autoCreateTopicQueues: 8,
@@ -248,16 +197,12 @@ export class ApiFixture {
       clientCommands,
       filterReports: { report: () => null },
       lostClients: this.lostClients,
-      clock,
-      logger: silentLogger,
       probe,
       quotas: new Quotas({
-        ownGroup: 'broker-a',
+        ...common,
         cluster: messaging.cluster,
         leads: () => messaging.role.writable,
         settings: { autoCreateGroup: true, maxQueuedProposals: 32 },
-        clock,
-        logger: silentLogger,
       }),
       draining: () => this.draining,
       disk: this,

@@ -1,10 +1,9 @@
 import { defaultsOf, silentLogger } from '@raftmq/base';
-import { ALL_MESSAGES, liteAction, storedBody, type LiteStart } from '@raftmq/protocol';
+import { liteAction, storedBody, type LiteStart } from '@raftmq/protocol';
 import { MessagingService } from '../leader/messaging-service.js';
 import { messagingServiceSettings } from '../leader/settings.js';
 import { type DeliveredMessage, type ReceiveRequest } from '../messaging.js';
 import { Checkpoints } from '../state/checkpoints.js';
-import { openBrokerState } from '../state/recovery.js';
 import {
   ManualClock,
   MemoryConsumeQueueStore,
@@ -15,6 +14,7 @@ import {
 } from './single-node.js';
 import { stateSettings } from '../state/settings.js';
 import { type BrokerStateMachine } from '../state/state-machine.js';
+import { openState, testMessage, testReceive } from './service-fixture.js';
 
 export const settings = {
   ...defaultsOf(messagingServiceSettings),
@@ -37,19 +37,14 @@ export class Leader {
 
   async start(): Promise<void> {
     const { node, clock, consumeQueues, stateStore } = this;
-    const logger = silentLogger;
-    const onFatal = unexpectedFatal;
     const { log } = node;
-    this.state = await openBrokerState({ stateStore, consumeQueues, log, logger, onFatal });
+    this.state = await openState(node, consumeQueues, stateStore);
+    const common = { state: this.state, consumeQueues, log, clock, logger: silentLogger };
     this.#checkpoints = new Checkpoints({
-      state: this.state,
-      consumeQueues,
+      ...common,
       stateStore,
-      log,
-      clock,
-      logger,
       settings: defaultsOf(stateSettings),
-      onFatal,
+      onFatal: unexpectedFatal,
     });
     for (const entry of log.read(this.state.appliedIndex + 1, log.lastIndex)) {
       this.state.apply(entry, null);
@@ -57,12 +52,8 @@ export class Leader {
     node.machines.length = 0;
     node.machines.push(this.state);
     this.service = new MessagingService({
-      state: this.state,
+      ...common,
       proposer: node,
-      consumeQueues,
-      log,
-      clock,
-      logger,
       settings,
       brokerGroup: 'broker-a',
     });
@@ -87,22 +78,8 @@ export class Leader {
     batch: string | string[],
     tag: string | null = null,
   ): Promise<void> {
-    await this.service.sends.send(
-      'L',
-      [batch].flat().map((body) => ({
-        messageId: `id-${body}`,
-        body: Buffer.from(body),
-        tag,
-        keys: [],
-        userProperties: [],
-        messageGroup: null,
-        traceContext: null,
-        liteTopic,
-        bornTimestampMs: 1,
-        bornHost: 'host',
-        gzip: false,
-      })),
-    );
+    const messages = [batch].flat().map((body) => testMessage(body, { tag, liteTopic }));
+    await this.service.sends.send('L', messages);
   }
 
   subscribe(
@@ -126,20 +103,7 @@ export class Leader {
     clientId: string,
     fields: Partial<ReceiveRequest> = {},
   ): Promise<readonly DeliveredMessage[]> {
-    return this.service.consumers.receive({
-      group: 'g',
-      topic: 'L',
-      queueId: null,
-      batchSize: 16,
-      invisibleMs: 10_000,
-      autoRenew: false,
-      clientId,
-      pollingMs: 0,
-      filter: ALL_MESSAGES,
-      attemptId: null,
-      signal: new AbortController().signal,
-      ...fields,
-    });
+    return this.service.consumers.receive(testReceive({ topic: 'L', clientId, ...fields }));
   }
 
   async ack(messages: readonly DeliveredMessage[], group = 'g'): Promise<void> {

@@ -89,17 +89,9 @@ export class ServiceFixture {
     const clock = new ManualClock();
     const node = new SingleNode(clock);
     const consumeQueues = new MemoryConsumeQueueStore();
-    const state = await openBrokerState({
-      stateStore: new MemoryStateStore(),
-      consumeQueues,
-      log: node.log,
-      logger: silentLogger,
-      onFatal: unexpectedFatal,
-    });
+    const state = await openState(node, consumeQueues);
     node.machines.push(state);
-    const fixture = new ServiceFixture(clock, node, consumeQueues, state, overrides);
-    state.roleChanged({ role: 'leader', term: 1, leaderId: 0, writable: true });
-    await settle();
+    const fixture = await new ServiceFixture(clock, node, consumeQueues, state, overrides).#lead();
     await fixture.service.format.raise(initialFormatVersion);
     return fixture;
   }
@@ -110,22 +102,19 @@ export class ServiceFixture {
     this.service.stop();
     const node = new SingleNode(this.clock);
     const consumeQueues = new MemoryConsumeQueueStore();
-    const state = await openBrokerState({
-      stateStore: new MemoryStateStore(),
-      consumeQueues,
-      log: node.log,
-      logger: silentLogger,
-      onFatal: unexpectedFatal,
-    });
+    const state = await openState(node, consumeQueues);
     await node.log.append(this.node.log.read(1, this.node.log.lastIndex - lostCount));
     for (const entry of node.log.entries) state.apply(entry, null);
     node.machines.push(state);
     await this.clock.advance(1);
     node.beginTerm(lostCount > 0);
-    const fixture = new ServiceFixture(this.clock, node, consumeQueues, state, {});
-    state.roleChanged({ role: 'leader', term: 1, leaderId: 0, writable: true });
+    return new ServiceFixture(this.clock, node, consumeQueues, state, {}).#lead();
+  }
+
+  async #lead(): Promise<this> {
+    this.state.roleChanged({ role: 'leader', term: 1, leaderId: 0, writable: true });
     await settle();
-    return fixture;
+    return this;
   }
 
   async send(...bodies: readonly string[]): Promise<void> {
@@ -143,20 +132,7 @@ export class ServiceFixture {
   }
 
   async receive(fields: Partial<ReceiveRequest> = {}): Promise<readonly SeenMessage[]> {
-    const messages = await this.service.consumers.receive({
-      group: 'g',
-      topic: 'T',
-      queueId: null,
-      batchSize: 16,
-      invisibleMs: 10_000,
-      autoRenew: false,
-      clientId: 'client',
-      pollingMs: 0,
-      filter: ALL_MESSAGES,
-      attemptId: null,
-      signal: new AbortController().signal,
-      ...fields,
-    });
+    const messages = await this.service.consumers.receive(testReceive(fields));
     return messages.map((message) => ({
       body: storedBody(message.record).toString(),
       handle: message.receiptHandle,
@@ -169,6 +145,32 @@ export class ServiceFixture {
     const responses = await this.service.receipts.ack(group, 'T', targets);
     return responses.map((response) => response?.code ?? null);
   }
+}
+
+export function openState(
+  { log }: SingleNode,
+  consumeQueues: MemoryConsumeQueueStore,
+  stateStore = new MemoryStateStore(),
+): Promise<BrokerStateMachine> {
+  const common = { logger: silentLogger, onFatal: unexpectedFatal };
+  return openBrokerState({ ...common, stateStore, consumeQueues, log });
+}
+
+export function testReceive(fields: Partial<ReceiveRequest>): ReceiveRequest {
+  return {
+    group: 'g',
+    topic: 'T',
+    queueId: null,
+    batchSize: 16,
+    invisibleMs: 10_000,
+    autoRenew: false,
+    clientId: 'client',
+    pollingMs: 0,
+    filter: ALL_MESSAGES,
+    attemptId: null,
+    signal: new AbortController().signal,
+    ...fields,
+  };
 }
 
 export function testMessage(body: string, fields: Partial<PublishMessage> = {}): PublishMessage {

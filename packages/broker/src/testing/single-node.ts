@@ -25,10 +25,14 @@ import {
 
 /** A clock that moves when told to; timers fire in order while it moves. */
 export class ManualClock implements Clock {
-  nowMs = 1_700_000_000_000;
+  nowMs: number;
   /** What the wall clock is ahead; may jump. */
   wallOffsetMs = 0;
   #timers: { dueMs: number; fire: () => void }[] = [];
+
+  constructor(nowMs = 1_700_000_000_000) {
+    this.nowMs = nowMs;
+  }
 
   /** The number of timers that have neither fired nor been canceled. */
   get timerCount(): number {
@@ -55,11 +59,9 @@ export class ManualClock implements Clock {
   async advance(durationMs: number): Promise<void> {
     const endMs = this.nowMs + durationMs;
     for (;;) {
-      const next = this.#timers.reduce<{ dueMs: number; fire: () => void } | null>(
-        (first, timer) => (first === null || timer.dueMs < first.dueMs ? timer : first),
-        null,
-      );
-      if (next === null || next.dueMs > endMs) break;
+      const dueMs = this.#timers.reduce((first, timer) => Math.min(first, timer.dueMs), endMs);
+      const next = this.#timers.find((timer) => timer.dueMs === dueMs);
+      if (next === undefined) break;
       this.#timers = this.#timers.filter((timer) => timer !== next);
       this.nowMs = Math.max(this.nowMs, next.dueMs);
       next.fire();

@@ -4,9 +4,10 @@ import { loadService, type RpcStream, type StreamListener } from '@raftmq/rpc';
 import { type FoundMessage } from '../../leader/query/found-message.js';
 import { telemetry } from '../grpc/telemetry.js';
 import { telemetryCommandCodec } from '../../cluster/clients/telemetry-command.js';
-import { callContext, callUnary, ApiFixture, settle } from '../../testing/api-fixture.js';
+import { callContext, callUnary, ApiFixture } from '../../testing/api-fixture.js';
 import { adminMethods } from './admin-service.js';
 import { type AdminServices } from './operation.js';
+import { settle } from '../../testing/single-node.js';
 
 interface Response {
   readonly result: { readonly code: number; readonly message: string };

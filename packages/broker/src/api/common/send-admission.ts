@@ -8,7 +8,6 @@
  * This is the hot path: sending to an existing topic allocates nothing here.
  */
 
-import { type ShareUser } from '@raftmq/base';
 import { type Caller } from '@raftmq/auth';
 import { type TopicType, largeMessageLimits, protocolLimits } from '@raftmq/protocol';
 import { type SendOutcome, type SentMessage } from '../../messaging.js';
@@ -24,18 +23,6 @@ export function bodyBytesMax({ settings }: ApiServices): number {
 /** Like {@link bodyBytesMax}, but never below the default, which clients assume. */
 export function clientBodyBytesMax(services: ApiServices): number {
   return Math.max(bodyBytesMax(services), protocolLimits.bodySizeBytesMax);
-}
-
-/**
- * Reserves memory for a request. Pair every successful call with {@link releaseMemory}.
- * @throws MqError TOO_MANY_REQUESTS
- */
-export function reserveMemory({ memory }: ApiServices, sizeBytes: number, user: ShareUser): void {
-  memory.enter(sizeBytes, user);
-}
-
-export function releaseMemory({ memory }: ApiServices, sizeBytes: number, user: ShareUser): void {
-  memory.leave(sizeBytes, user);
 }
 
 /**

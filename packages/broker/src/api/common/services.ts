@@ -89,7 +89,7 @@ export interface ApiServices {
   };
   /** The memory budget of in-flight requests. */
   readonly memory: {
-    /** @throws MqError TOO_MANY_REQUESTS */
+    /** Pair every successful call with `leave`. @throws MqError TOO_MANY_REQUESTS */
     readonly enter: (sizeBytes: number, user: ShareUser) => void;
     readonly leave: (sizeBytes: number, user: ShareUser) => void;
   };

@@ -45,11 +45,17 @@ async function decide(
   request: EndTransactionRequest,
   topic: string,
 ): Promise<Buffer> {
+  const { forwarder, messaging, probe } = services;
+  const { transactionId, resolution, source } = request;
+  const atLeader = async (): Promise<Buffer> => {
+    const commit = resolution === transactionResolution.COMMIT;
+    const bodySizeBytes = await messaging.transactions.end(topic, transactionId, commit, source);
+    if (bodySizeBytes > 0) probe.sent(topic, 1, bodySizeBytes, 'transaction');
+    return encodeStatusResponse(OK_STATUS);
+  };
   const groups = await groupsToAsk(services, call, topic);
-  const [only] = groups;
-  if (groups.length === 1) return askGroup(services, call, bytes, request, topic, only!);
-  const calls = groups.map((group) => askGroup(services, call, bytes, request, topic, group));
-  return ownerResponse(calls, call.language);
+  const calls = groups.map((group) => forwarder.unary(call, bytes, group, atLeader));
+  return calls.length === 1 ? calls[0]! : ownerResponse(calls, call.language);
 }
 
 /** Whether an error could crash the client, because it may be responding to a transaction check. */
@@ -106,28 +112,6 @@ async function groupsToAsk(
   // A follower may not know the topic yet, so only the leader reports it as missing.
   if (services.messaging.role.writable) throw topicNotFound(topic);
   return [services.ownGroup];
-}
-
-function askGroup(
-  services: ApiServices,
-  call: ApiCall,
-  bytes: Buffer,
-  request: EndTransactionRequest,
-  topic: string,
-  group: string,
-): Promise<Buffer> {
-  return services.forwarder.unary(call, bytes, group, async () => {
-    const { transactionId, resolution, source } = request;
-    const commit = resolution === transactionResolution.COMMIT;
-    const bodySizeBytes = await services.messaging.transactions.end(
-      topic,
-      transactionId,
-      commit,
-      source,
-    );
-    if (bodySizeBytes > 0) services.probe.sent(topic, 1, bodySizeBytes, 'transaction');
-    return encodeStatusResponse(OK_STATUS);
-  });
 }
 
 /**

@@ -13,8 +13,7 @@ import {
 } from '@raftmq/protocol';
 import { type RawMethod } from '@raftmq/rpc';
 import { type GroupQueue, type OffsetQuery } from '../../messaging.js';
-import { requireTopic } from './consume-target.js';
-import { groupOfQueue } from './offset-target.js';
+import { requireTopic, groupOfQueue } from './consume-target.js';
 import { unaryMethod } from './pipeline.js';
 import { groupOf, topicOf, type ApiServices } from '../common/services.js';
 

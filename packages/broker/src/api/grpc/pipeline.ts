@@ -21,7 +21,6 @@ import {
   type ApiCall,
 } from '../../cluster/forwarding/api-call.js';
 import { countCall, type MethodProbe } from '../common/api-probe.js';
-import { releaseMemory, reserveMemory } from '../common/send-admission.js';
 import { type MessagingMethod } from './permissions.js';
 import { reportUnexpected, type ApiServices } from '../common/services.js';
 
@@ -90,7 +89,7 @@ export class Reply implements PendingResponse {
    * @throws MqError TOO_MANY_REQUESTS
    */
   reserveMemory(): void {
-    reserveMemory(this.#services, this.request.length, this.#user);
+    this.#services.memory.enter(this.request.length, this.#user);
     this.#hasMemory = true;
   }
 
@@ -107,7 +106,7 @@ export class Reply implements PendingResponse {
   send(response: Buffer): void {
     const services = this.#services;
     const sizeBytes = this.request.length;
-    if (this.#hasMemory) releaseMemory(services, sizeBytes, this.#user);
+    if (this.#hasMemory) services.memory.leave(sizeBytes, this.#user);
     this.#hasMemory = false;
     if (this.#isCounted) services.quotas.writes.inFlight.add(this.#user, -1);
     this.#isCounted = false;

@@ -1,9 +1,9 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
-import { FakeClock } from '../../testing/api-fixture.js';
 import { peerHandlers } from './peer-service.js';
 import { ClientCommands } from '../../cluster/clients/client-commands.js';
 import { ClientRegistry } from '../../cluster/clients/client-registry.js';
 import { type ClientStream } from '../../cluster/clients/grpc-clients.js';
+import { ManualClock } from '../../testing/single-node.js';
 
 class FakeStream implements ClientStream {
   readonly language = 'JAVA';
@@ -20,11 +20,11 @@ class FakeStream implements ClientStream {
   }
 }
 
-let clock: FakeClock;
+let clock: ManualClock;
 let registry: ClientRegistry;
 
 beforeEach(() => {
-  clock = new FakeClock();
+  clock = new ManualClock();
   registry = new ClientRegistry({
     clock,
     maxClients: 100,

@@ -20,9 +20,8 @@ import {
 import { type RawMethod, type StreamWriter } from '@raftmq/rpc';
 import { lostOffset } from './offset-calls.js';
 import { type PullResult } from '../../messaging.js';
-import { requireTopic } from './consume-target.js';
+import { requireTopic, groupOfQueue } from './consume-target.js';
 import { type ApiCall } from '../../cluster/forwarding/api-call.js';
-import { groupOfQueue } from './offset-target.js';
 import { streamMethod } from './pipeline.js';
 import { writeMessages } from './write-messages.js';
 import { groupOf, topicOf, type ApiServices } from '../common/services.js';
@@ -149,23 +148,17 @@ function statusOfPull(
   language: ClientLanguage,
 ): Status {
   const { queueId, offset } = request;
-  if (result.misplaced === 'before') {
-    return statusOf(
-      new MqError(
-        'OFFSET_NOT_FOUND',
-        `offset ${offset} of queue ${queueId} was deleted by retention; continue at ${result.nextOffset}`,
-      ),
-      language,
-    );
-  }
-  if (result.misplaced === 'behind') {
-    return statusOf(
-      new MqError(
-        'ILLEGAL_OFFSET',
-        `queue ${queueId} has no offset ${offset}; the nearest one is ${result.nextOffset}`,
-      ),
-      language,
-    );
-  }
-  return result.records.length === 0 ? NO_MESSAGE : OK_STATUS;
+  const { misplaced, nextOffset, records } = result;
+  if (misplaced === null) return records.length === 0 ? NO_MESSAGE : OK_STATUS;
+  const error =
+    misplaced === 'before'
+      ? new MqError(
+          'OFFSET_NOT_FOUND',
+          `offset ${offset} of queue ${queueId} was deleted by retention; continue at ${nextOffset}`,
+        )
+      : new MqError(
+          'ILLEGAL_OFFSET',
+          `queue ${queueId} has no offset ${offset}; the nearest one is ${nextOffset}`,
+        );
+  return statusOf(error, language);
 }

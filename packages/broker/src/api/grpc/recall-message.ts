@@ -9,16 +9,21 @@ import {
   topicNotFound,
 } from '@raftmq/protocol';
 import { type RawMethod } from '@raftmq/rpc';
-import { groupWithTopic } from '../common/find-topic.js';
 import { unaryMethod } from './pipeline.js';
 import { topicOf, type ApiServices } from '../common/services.js';
+import { groupOfHandle } from './consume-target.js';
 
 /** RecallMessage: cancels a delayed message before its delivery time. Idempotent. */
 export function recallMessage(services: ApiServices): RawMethod {
   return unaryMethod(services, 'RecallMessage', async (call, bytes) => {
     const request = decodeRecallMessageRequest(bytes);
     const topic = topicOf(request.topic, call);
-    const brokerGroup = await groupOfHandle(services, request.recallHandle, topic);
+    const brokerGroup = await groupOfHandle(
+      services,
+      request.recallHandle,
+      topic,
+      peekRecallHandle,
+    );
     return services.forwarder.unary(call, bytes, brokerGroup, async () => {
       const { messaging } = services;
       const config = messaging.metadata.topic(topic);
@@ -33,19 +38,4 @@ export function recallMessage(services: ApiServices): RawMethod {
       return encodeRecallMessageResponse({ status: OK_STATUS, messageId });
     });
   });
-}
-
-/**
- * The broker group that issued a recall handle. An invalid handle, or one of an unknown broker
- * group, goes to a broker group that has the topic, which reports the error.
- */
-async function groupOfHandle(
-  services: ApiServices,
-  handle: string,
-  topic: string,
-): Promise<string> {
-  const named = peekRecallHandle(handle)?.brokerGroup ?? null;
-  if (named === services.ownGroup) return named;
-  const fallback = await groupWithTopic(services, topic, () => true);
-  return named !== null && services.directory.knows(named) ? named : fallback;
 }

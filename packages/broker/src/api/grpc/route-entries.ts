@@ -39,37 +39,20 @@ export interface ShownBroker {
  */
 export function groupBrokers(group: TopicGroup, schemeInHost: boolean): readonly ShownBroker[] {
   const replicas = leaderFirst(group);
-  const hosts = replicas.map((replica) => replica.host);
-  if (hosts.every((host) => isIPv4(host))) {
-    return [
-      {
-        name: group.group,
-        endpoints: {
-          scheme: addressScheme.IPV4,
-          addresses: addresses(replicas, schemeInHost ? 'ipv4' : null),
-        },
-      },
-    ];
-  }
-  if (hosts.every((host) => isIPv6(host))) {
-    return [
-      {
-        name: group.group,
-        endpoints: {
-          scheme: addressScheme.IPV6,
-          addresses: addresses(replicas, schemeInHost ? 'ipv6' : null),
-        },
-      },
-    ];
+  const families = [
+    { isOwn: isIPv4, scheme: addressScheme.IPV4, prefix: 'ipv4' },
+    { isOwn: isIPv6, scheme: addressScheme.IPV6, prefix: 'ipv6' },
+  ] as const;
+  for (const { isOwn, scheme, prefix } of families) {
+    if (!replicas.every(({ host }) => isOwn(host))) continue;
+    const endpoints = { scheme, addresses: addresses(replicas, schemeInHost ? prefix : null) };
+    return [{ name: group.group, endpoints }];
   }
   return replicas.map((replica, i) => ({
     name: i === 0 ? group.group : `${group.group}@${replica.nodeId}`,
     endpoints: {
-      scheme: isIPv4(replica.host)
-        ? addressScheme.IPV4
-        : isIPv6(replica.host)
-          ? addressScheme.IPV6
-          : addressScheme.DOMAIN_NAME,
+      scheme:
+        families.find(({ isOwn }) => isOwn(replica.host))?.scheme ?? addressScheme.DOMAIN_NAME,
       addresses: addresses([replica], schemeInHost && isIPv6(replica.host) ? 'ipv6' : null),
     },
   }));

@@ -47,7 +47,6 @@ import { apiCall } from '../../cluster/forwarding/api-call.js';
 import { isNotAvailable } from '../../cluster/forwarding/forwarder.js';
 import { PEER_SERVICE } from '../../cluster/peers/peer-calls.js';
 import { countCall } from '../common/api-probe.js';
-import { releaseMemory, reserveMemory } from '../common/send-admission.js';
 import { reportUnexpected } from '../common/services.js';
 import { QuotaExceeded } from '../quota/tenants.js';
 import { type Call, type Method, type Methods, type RemotingServices, type RunAt } from './call.js';
@@ -207,7 +206,7 @@ export class RemotingApi {
       }
       if (services.quotas.isActive) method.admit?.(services, call);
       if ('stores' in method || sizeBytes > SMALL_BYTES_MAX) {
-        reserveMemory(services, sizeBytes, user);
+        services.memory.enter(sizeBytes, user);
         hasCapacity = true;
       }
       const isLarge = 'stores' in method && method.isLarge?.(call.request) === true;
@@ -227,7 +226,7 @@ export class RemotingApi {
         response = { ...response, code: responseCode.FLOW_CONTROL };
     } finally {
       if (isCounted) services.quotas.writes.inFlight.add(user, -1);
-      if (hasCapacity) releaseMemory(services, sizeBytes, user);
+      if (hasCapacity) services.memory.leave(sizeBytes, user);
       countCall(probe.method(name), status, clock.monotonicMs() - startedMs);
     }
     if (response.code !== responseCode.SYSTEM_BUSY) return response;

@@ -35,12 +35,7 @@ import {
 } from '../../leader/dead-letters/failed-copies.js';
 import { recordOf } from '../../leader/query/found-message.js';
 import { type SentMessage } from '../../messaging.js';
-import {
-  checkDiskSpace,
-  releaseMemory,
-  reserveMemory,
-  clientBodyBytesMax,
-} from '../common/send-admission.js';
+import { checkDiskSpace, clientBodyBytesMax } from '../common/send-admission.js';
 import { groupBehavior } from '../common/services.js';
 import {
   requireOwnQueue,
@@ -117,12 +112,12 @@ async function sendBack(services: RemotingServices, call: Call): Promise<FrameCo
       );
   // The request is small, but its copy takes as much of the proposal queue as a send.
   const user = shareUserOf(call.caller);
-  reserveMemory(services, failed.length, user);
+  services.memory.enter(failed.length, user);
   let outcomes;
   try {
     ({ outcomes } = await messaging.sends.send(topic, [copy], senderOf(call), undefined, user));
   } finally {
-    releaseMemory(services, failed.length, user);
+    services.memory.leave(failed.length, user);
   }
   if (outcomes !== null && outcomes[0]!.error !== null) throw outcomes[0]!.error as Error;
   if (isDead) messaging.probe.deadLetters.add(origin.topic, group, 1);

@@ -1,9 +1,9 @@
 import { beforeEach, expect, test } from '@jest/globals';
 import { INTERNAL_CALLER, type Caller } from '@raftmq/auth';
 import { type RemotingConnection } from '@raftmq/rpc';
-import { FakeClock } from '../../testing/api-fixture.js';
 import { ClientRegistry } from './client-registry.js';
 import { RemotingClients, type Membership } from './remoting-clients.js';
+import { ManualClock } from '../../testing/single-node.js';
 
 const user = (userName: string): Caller => ({
   ...INTERNAL_CALLER,
@@ -14,11 +14,11 @@ const user = (userName: string): Caller => ({
   },
 });
 const limitedUsers = () => registry.userShares.flatMap((shares) => shares.usersAtShare());
-let clock: FakeClock;
+let clock: ManualClock;
 let registry: ClientRegistry;
 
 beforeEach(() => {
-  clock = new FakeClock();
+  clock = new ManualClock();
   registry = new ClientRegistry({
     clock,
     maxClients: 32,

@@ -1,16 +1,16 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
-import { FakeClock } from '../../testing/api-fixture.js';
 import { type LostMember } from './connected-client.js';
 import { GrpcClients, type ClientStream } from './grpc-clients.js';
+import { ManualClock } from '../../testing/single-node.js';
 
 const stream: ClientStream = { language: 'JAVA', displace: () => undefined, send: () => true };
-let clock: FakeClock;
+let clock: ManualClock;
 let registry: GrpcClients;
 let lost: LostMember[];
 let expired: string[];
 
 beforeEach(() => {
-  clock = new FakeClock();
+  clock = new ManualClock();
   lost = [];
   expired = [];
   registry = new GrpcClients({

@@ -9,8 +9,9 @@ import {
   statusCode,
 } from '@raftmq/protocol';
 import { RpcError, type CallSettings, type RpcChannel } from '@raftmq/rpc';
-import { callContext, ApiFixture, FakeWriter, settle } from '../../testing/api-fixture.js';
+import { callContext, ApiFixture, FakeWriter } from '../../testing/api-fixture.js';
 import { apiCall, type ApiCall } from './api-call.js';
+import { settle } from '../../testing/single-node.js';
 
 const replicas = [0, 1, 2].map((nodeId) => ({ nodeId, host: `10.0.0.${nodeId}`, port: 8081 }));
 const request = Buffer.from('the same bytes');

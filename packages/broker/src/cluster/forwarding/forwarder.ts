@@ -15,11 +15,12 @@ import {
   nextSlice,
   type CancelTimer,
   type Clock,
-  counter,
   gauge,
   type ProbedMetric,
   UserShares,
   type ShareUser,
+  counterMetrics,
+  countersOf,
 } from '@raftmq/base';
 import { FORWARDED_AGE_HEADER, isOffsetQuery, shareUserOf } from '@raftmq/auth';
 import { peekStatusCode } from '@raftmq/protocol';
@@ -80,6 +81,14 @@ const SCAN_INTERVAL_MS = 50;
 /** Bundles are copied and signed when they are sent, and an election releases all held calls. */
 const SENT_PER_TURN_BYTES = 2 * 1024 * 1024;
 
+/** The counters of forwarding, and their metrics. */
+const COUNTERS = {
+  forwarded: ['raftmq_forward_requests_total', 'Requests forwarded to a leader.'],
+  held: ['raftmq_forward_held_total', 'Requests that had to wait for a leader.'],
+  retries: ['raftmq_forward_retries_total', 'Retries of requests that waited for a leader.'],
+  refused: ['raftmq_forward_refused_total', 'Requests rejected at the limit maxInflightForwards.'],
+} as const;
+
 /**
  * Executes a request at the leader, locally or by forwarding its bytes. While no leader is
  * reachable, the request is held and retried.
@@ -89,8 +98,7 @@ const SENT_PER_TURN_BYTES = 2 * 1024 * 1024;
  * expires. A repeated send is deduplicated by message id, also by the next leader.
  */
 export class Forwarder {
-  /** Requests forwarded, held for a leader, retried, and rejected at the in-flight limit. */
-  readonly counts = { forwarded: 0, held: 0, retries: 0, refused: 0 };
+  readonly counts = countersOf(COUNTERS);
   readonly userShares = new UserShares({
     name: 'forwarded_requests',
     unit: 'requests that wait for a leader',
@@ -562,26 +570,7 @@ export class Forwarder {
 
   metrics(): ProbedMetric[] {
     return [
-      counter(
-        'raftmq_forward_requests_total',
-        'Requests forwarded to a leader.',
-        () => this.counts.forwarded,
-      ),
-      counter(
-        'raftmq_forward_held_total',
-        'Requests that had to wait for a leader.',
-        () => this.counts.held,
-      ),
-      counter(
-        'raftmq_forward_retries_total',
-        'Retries of requests that waited for a leader.',
-        () => this.counts.retries,
-      ),
-      counter(
-        'raftmq_forward_refused_total',
-        'Requests rejected at the limit maxInflightForwards.',
-        () => this.counts.refused,
-      ),
+      ...counterMetrics(COUNTERS, this.counts),
       gauge(
         'raftmq_forward_in_flight',
         'Requests at other replicas or waiting for a leader.',

@@ -1,7 +1,8 @@
 import { afterEach, describe, expect, it, jest } from '@jest/globals';
 import { silentLogger } from '@raftmq/base';
-import { ApiFixture, settle } from '../../testing/api-fixture.js';
+import { ApiFixture } from '../../testing/api-fixture.js';
 import { type RemoteGroupRoute } from './group-directory.js';
+import { settle } from '../../testing/single-node.js';
 
 const route = (group: string, leaderId: number, topic = 'orders'): RemoteGroupRoute => ({
   brokerGroup: group,

@@ -27,7 +27,10 @@ import { type Registration } from './broker-registration.js';
 
 export interface NameserverLinkOptions {
   readonly address: string;
-  /** @param knownVersion the NameServer's topics version; null = none */
+  /**
+   * Builds the current registration; called before each send.
+   * @param knownVersion the NameServer's topics version; null = none
+   */
   readonly registration: (knownVersion: number | null) => Registration;
   /** Signs calls with the cluster secret. */
   readonly sign?: CallSigner | undefined;

@@ -7,27 +7,16 @@
  * from their last known routes. `node/broker.ts` starts the registration.
  */
 
-import { type Clock, type Logger, systemClock } from '@raftmq/base';
+import { type Clock, systemClock } from '@raftmq/base';
 import { finding, type HealthFinding } from '@raftmq/protocol';
-import { type CallSigner, type TlsDialer } from '@raftmq/rpc';
-import { type Registration } from './broker-registration.js';
 import { NameserverLink, type NameserverLinkOptions } from './nameserver-link.js';
 
-export interface RegistrationClientOptions {
+export interface RegistrationClientOptions extends Omit<
+  NameserverLinkOptions,
+  'address' | 'clock' | 'intervalMs'
+> {
   /** `host:port` of each NameServer; empty = this broker registers nowhere. */
   readonly addresses: readonly string[];
-  /**
-   * Builds the current registration; called before each send.
-   * @param knownVersion the NameServer's topics version; null = none
-   */
-  readonly registration: (knownVersion: number | null) => Registration;
-  /** Signs calls with the cluster secret. */
-  readonly sign?: CallSigner | undefined;
-  /** Default: plaintext. */
-  readonly tls?: TlsDialer | null | undefined;
-  readonly access?: NameserverLinkOptions['access'];
-  readonly onConflicts?: NameserverLinkOptions['onConflicts'];
-  readonly logger: Logger;
   readonly clock?: Clock;
   /** Pause between two registrations without a change. Default 30 s. */
   readonly intervalMs?: number;
@@ -46,20 +35,12 @@ export class RegistrationClient {
 
   constructor(options: RegistrationClientOptions) {
     this.#clock = options.clock ?? systemClock;
-    this.#links = options.addresses.map(
-      (address) =>
-        new NameserverLink({
-          address,
-          registration: options.registration,
-          sign: options.sign,
-          tls: options.tls,
-          access: options.access,
-          onConflicts: options.onConflicts,
-          logger: options.logger,
-          clock: this.#clock,
-          intervalMs: options.intervalMs ?? INTERVAL_MS,
-        }),
-    );
+    const common = {
+      ...options,
+      clock: this.#clock,
+      intervalMs: options.intervalMs ?? INTERVAL_MS,
+    };
+    this.#links = options.addresses.map((address) => new NameserverLink({ ...common, address }));
   }
 
   /** The number of NameServers that accepted the latest registration. */

@@ -3,13 +3,13 @@ import { peerHandlers } from '../../api/grpc/peer-service.js';
 import { ClientCommands } from '../clients/client-commands.js';
 import { ClientRegistry } from '../clients/client-registry.js';
 import { type ClientStream } from '../clients/grpc-clients.js';
-import { FakeClock } from '../../testing/api-fixture.js';
 import { MemberFinder } from './member-finder.js';
 import { type PeerCalls } from './peer-calls.js';
+import { ManualClock } from '../../testing/single-node.js';
 
 /* The replica 0 asks for members; replica 1 has some, replica 2 is down. */
 
-const clock = new FakeClock();
+const clock = new ManualClock();
 let registries: ClientRegistry[];
 let remoteCommands: ClientCommands;
 let finder: MemberFinder;

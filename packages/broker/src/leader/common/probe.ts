@@ -1,92 +1,108 @@
+import { counter, counterMetrics, countersOf, withLabels, type ProbedMetric } from '@raftmq/base';
 import { TopicCounts } from './topic-counts.js';
 
+/** The counters of sending and delivery, and their metrics. */
+const COUNTERS = {
+  sendsFailed: [
+    'raftmq_send_failed_total',
+    'Send calls that were not committed, or with an unknown outcome.',
+  ],
+  topicsRefused: [
+    'raftmq_topics_refused_total',
+    'Attempts to create a topic that were rejected because of maxTopics.',
+  ],
+  messagesRepeated: [
+    'raftmq_send_repeated_total',
+    'Duplicate sends that were not stored; the producer got the original offset.',
+  ],
+  messagesDelivered: ['raftmq_delivery_messages_total', 'Messages delivered.'],
+  messagesRedelivered: ['raftmq_delivery_redelivered_total', 'Messages redelivered.'],
+  messagesDeferred: [
+    'raftmq_delivery_deferred_total',
+    'Messages copied to the end of a retry topic, because only another member of the consumer group subscribes to them.',
+  ],
+  messagesAcked: ['raftmq_delivery_acked_total', 'Messages acknowledged.'],
+  staleReceipts: [
+    'raftmq_delivery_stale_receipts_total',
+    'Receipt handles refused as forged, foreign or expired.',
+  ],
+  messagesTrimmed: [
+    'raftmq_topic_trimmed_messages_total',
+    'Messages that were purged, or that retention deleted.',
+  ],
+  deadLettersResent: [
+    'raftmq_dead_letters_resent_total',
+    'Dead letters resent to their consumer group or topic.',
+  ],
+  deadLettersDiscarded: [
+    'raftmq_dead_letters_discarded_total',
+    'Dead letters discarded by an operator.',
+  ],
+  bodiesSkipped: [
+    'raftmq_query_bodies_skipped_total',
+    'Bodies that a search skipped: not JSON, above 256 KiB, or impossible to decompress.',
+  ],
+  messagesExpired: [
+    'raftmq_messages_expired_total',
+    'Messages not delivered to a group because their time to live had expired.',
+  ],
+  receivesRefused: ['raftmq_delivery_refused_total', 'Polls refused at a limit.'],
+  messagesPulled: ['raftmq_pull_messages_total', 'Messages read by pull calls, without a lease.'],
+  stalePulls: [
+    'raftmq_stale_pulls_total',
+    'Remoting pulls that were redirected after an offset reset, a purge or a topic deletion.',
+  ],
+  staleCommits: [
+    'raftmq_stale_commits_total',
+    'Remoting offset commits that were ignored after an offset reset, a purge or a topic deletion.',
+  ],
+  lostOffsets: [
+    'raftmq_lost_offsets_total',
+    'Pulls and commits that were refused because their offset may be from before a promotion, a restore or another loss of log entries.',
+  ],
+  cursorsDropped: [
+    'raftmq_pull_cursors_dropped_total',
+    'Positions of pulling consumers that were evicted or not replicated. These consumers may receive messages again.',
+  ],
+  cursorsRefused: [
+    'raftmq_pull_cursors_refused_total',
+    'Requests refused because the leader tracks 200,000 positions of pulling consumers.',
+  ],
+  sharesChanged: [
+    'raftmq_shared_group_changes_total',
+    'Times that a gRPC consumer joined or left a group with remoting consumers.',
+  ],
+  remotingRetriesReceived: [
+    'raftmq_remoting_retries_received_total',
+    'Retries of remoting consumers that were delivered to gRPC consumers.',
+  ],
+  offsetUpdates: ['raftmq_offset_updates_total', 'Offsets committed by UpdateOffset.'],
+  offsetResets: ['raftmq_offset_resets_total', 'Offset resets of consumer groups.'],
+  leasesRenewed: ['raftmq_delivery_renewed_total', 'Leases renewed for live clients.'],
+} as const;
+
 /** Counters of the messaging service. Metrics copy these plain fields on demand. */
-export interface MessagingProbe {
-  messagesSent: number;
-  messageBytesSent: number;
-  sendsFailed: number;
-  /** Duplicate sends, which were acknowledged but not stored again. */
-  messagesRepeated: number;
-  messagesDelivered: number;
-  /** Deliveries with attempt 2 or later; included in `messagesDelivered`. */
-  messagesRedelivered: number;
-  /** Messages not delivered because their time to live had expired. */
-  messagesExpired: number;
-  /** Purged, or beyond the retention of their topic. */
-  messagesTrimmed: number;
-  messagesAcked: number;
-  staleReceipts: number;
-  /** Copies in a retry topic for a member with another subscription. */
-  messagesDeferred: number;
-  /** By original topic and consumer group. */
-  readonly deadLetters: TopicCounts;
-  /** Dead letters resent to their consumer group or topic. */
-  deadLettersResent: number;
-  deadLettersDiscarded: number;
-  /** Bodies that the body filter of a query could not test. */
-  bodiesSkipped: number;
-  invisibleChanges: number;
-  leasesRenewed: number;
-  leasesReleased: number;
-  /** Deliveries whose messages were returned because the client did not get the response. */
-  deliveriesAborted: number;
-  /** Calls rejected because of too many long polls or too many unacknowledged messages. */
-  receivesRefused: number;
-  /** Read by pull calls, without a lease. */
-  messagesPulled: number;
-  /** Times that a gRPC consumer joined or left a group with remoting consumers. */
-  sharesChanged: number;
-  /** Messages sent back by remoting consumers and then delivered to gRPC consumers. */
-  remotingRetriesReceived: number;
-  offsetUpdates: number;
-  /** Consumer offset resets. */
-  offsetResets: number;
-  /** Pulls that were redirected because they predate a reset, a purge or a topic deletion. */
-  stalePulls: number;
-  /** Commits that were ignored for the same reason. */
-  staleCommits: number;
-  /** Pulls and commits whose offset may be from a lost history. */
-  lostOffsets: number;
-  /** Consumer positions that were not tracked or replicated, because of a limit or a failure. */
-  cursorsDropped: number;
-  /** Requests refused at the limit on cursors. */
-  cursorsRefused: number;
-  /** Topics that were not created because of `maxTopics`. */
-  topicsRefused: number;
+export type MessagingProbe = ReturnType<typeof createMessagingProbe>;
+
+export function createMessagingProbe() {
+  return {
+    ...countersOf(COUNTERS),
+    /** By original topic and consumer group. */
+    deadLetters: new TopicCounts(),
+    messagesSent: 0,
+    leasesReleased: 0,
+    /** Deliveries whose messages were returned because the client did not get the response. */
+    deliveriesAborted: 0,
+  };
 }
 
-export function createMessagingProbe(): MessagingProbe {
-  return {
-    messagesSent: 0,
-    messageBytesSent: 0,
-    sendsFailed: 0,
-    messagesRepeated: 0,
-    messagesDelivered: 0,
-    messagesRedelivered: 0,
-    messagesExpired: 0,
-    messagesTrimmed: 0,
-    messagesAcked: 0,
-    staleReceipts: 0,
-    messagesDeferred: 0,
-    deadLetters: new TopicCounts(),
-    deadLettersResent: 0,
-    deadLettersDiscarded: 0,
-    bodiesSkipped: 0,
-    invisibleChanges: 0,
-    leasesRenewed: 0,
-    leasesReleased: 0,
-    deliveriesAborted: 0,
-    receivesRefused: 0,
-    messagesPulled: 0,
-    sharesChanged: 0,
-    remotingRetriesReceived: 0,
-    offsetUpdates: 0,
-    offsetResets: 0,
-    stalePulls: 0,
-    staleCommits: 0,
-    lostOffsets: 0,
-    cursorsDropped: 0,
-    cursorsRefused: 0,
-    topicsRefused: 0,
-  };
+export function probeMetrics(probe: MessagingProbe, brokerGroup: string): ProbedMetric[] {
+  return withLabels({ broker_group: brokerGroup }, [
+    ...counterMetrics(COUNTERS, probe),
+    counter(
+      'raftmq_delivery_dead_letters_total',
+      'Messages moved to dead-letter queues.',
+      () => probe.deadLetters.total,
+    ),
+  ]);
 }

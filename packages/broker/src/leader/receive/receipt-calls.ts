@@ -104,7 +104,6 @@ export class ReceiptCalls implements ReceiptMessaging {
       probe.staleReceipts++;
       throw error;
     }
-    probe.invisibleChanges++;
     if (isFailure === true) outcomes.count(group, 'failed', 1);
     return secret.handles.lease(group, topic, queueId, result.leaseId).handle(queueOffset, attempt);
   }

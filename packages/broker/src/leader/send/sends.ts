@@ -138,7 +138,7 @@ export class Sends implements SendMessaging {
   }
 
   sendPlain(name: string, send: PlainSend, clientId: string, listener: SendListener): boolean {
-    const { leadership, tables, placement, deduplicator, storeHost, probe } = this.#options;
+    const { leadership, tables, placement, deduplicator, storeHost } = this.#options;
     const topic = tables.topics.get(name);
     if (!leadership.serves || topic === undefined) return false;
     const { type, permission } = topic.config;
@@ -152,9 +152,7 @@ export class Sends implements SendMessaging {
     // The general path checks the format version for a large message.
     if (records.sizeBytes > protocolLimits.bodySizeBytesMax) return false;
     const call = new PlainCall(this.#options, send.count, listener);
-    if (!deduplicator.sendPlain(topic, records, this.#options.queueSelector, call)) return false;
-    probe.messageBytesSent += records.sizeBytes;
-    return true;
+    return deduplicator.sendPlain(topic, records, this.#options.queueSelector, call);
   }
 
   readonly #failed = (error: unknown): never => {
@@ -172,7 +170,7 @@ export class Sends implements SendMessaging {
     const prepared = new Array<PreparedMessage>(messages.length);
     for (let i = 0; i < messages.length; i++)
       prepared[i] = prepareSent(messages[i]!, topic.config.name, options);
-    probe.messageBytesSent += sendSizeBytes(prepared);
+    checkSendSize(prepared);
     const queueId = queueSelector.forCall(topic.config, messages);
     try {
       const result = await deduplicator.send({ topic, queueId, messages, prepared });
@@ -215,7 +213,7 @@ export class Sends implements SendMessaging {
       if (isSmallPart(part)) return this.#store(topic, part, sender);
       const queueId = queueSelector.forCall(topic.config, placed);
       const prepared = await slicer.map(part, (message) => prepareSent(message, name, options));
-      probe.messageBytesSent += sendSizeBytes(prepared);
+      checkSendSize(prepared);
       const call = { topic, queueId, messages: part, prepared };
       const result = await deduplicator.sendLarge(call, slicer, check).catch(this.#failed);
       probe.messagesSent += countNew(part, result.outcomes);
@@ -457,10 +455,10 @@ export function prepareSent(
  * @throws MqError PAYLOAD_TOO_LARGE if several messages exceed `bytesMax`, by default what fits
  *   into one log entry
  */
-export function sendSizeBytes(
+export function checkSendSize(
   messages: readonly PreparedMessage[],
   bytesMax = SEND_SIZE_BYTES_MAX,
-): number {
+): void {
   let sizeBytes = 0;
   for (let i = 0; i < messages.length; i++) sizeBytes += messages[i]!.sizeBytes;
   if (sizeBytes > bytesMax && messages.length > 1) {
@@ -469,5 +467,4 @@ export function sendSizeBytes(
       `the messages of one call take ${sizeBytes} bytes; the limit is ${bytesMax}: send them in several calls`,
     );
   }
-  return sizeBytes;
 }

@@ -25,7 +25,7 @@ import { type RejectReason } from '@raftmq/raft';
 import { type SendOutcome, type SentMessage } from '../../messaging.js';
 import { type NextOffsets, type Proposer, type RecordsProposer } from '../common/proposals.js';
 import { requireSlave } from '../common/slave-confirmation.js';
-import { prepareSent, sendSizeBytes, type SendSlices } from '../send/sends.js';
+import { prepareSent, checkSendSize, type SendSlices } from '../send/sends.js';
 import { type TopicRow } from '../../state/tables/tables.js';
 import { type TimerEffects, type TimerName } from '../../state/tables/timers-row.js';
 import { PendingTimers } from './pending-timers.js';
@@ -206,7 +206,7 @@ export class TimerService {
     const prepare = (message: SentMessage): TimedMessage => this.#prepare(name, message, sender);
     const timed = slices ? await slices.slicer.map(messages, prepare) : messages.map(prepare);
     slices?.check();
-    sendSizeBytes(
+    checkSendSize(
       timed.map(({ prepared }) => prepared),
       protocolLimits.pendingSendSizeBytesMax,
     );

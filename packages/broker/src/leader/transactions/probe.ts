@@ -1,46 +1,69 @@
-import { Meter } from '@raftmq/base';
-import { type BodyProbe } from '../common/body-converter.js';
+import {
+  Meter,
+  counterMetrics,
+  countersOf,
+  gauge,
+  withLabels,
+  type ProbedMetric,
+} from '@raftmq/base';
 import { STATISTICS_WINDOWS } from '../common/statistics-windows.js';
 import { TopicCounts } from '../common/topic-counts.js';
 
-/** The leader's counters for transactional messages. */
-export interface TransactionProbe extends BodyProbe {
-  halvesStored: number;
-  /** The rate of `halvesStored`. */
-  readonly storedRate: Meter;
-  /** Duplicate half messages, which were not stored again. */
-  halvesRepeated: number;
-  /** Half messages rejected because too many transactions are open. */
-  halvesRefused: number;
-  readonly committed: TopicCounts;
-  readonly rolledBack: TopicCounts;
-  /** Commits and rollbacks that were responses to a transaction check. */
-  decidedByCheck: number;
-  /** Decisions rejected because the transaction is unknown or ended differently. */
-  decisionsRefused: number;
-  /** Transaction checks sent to a producer. */
-  checksSent: number;
-  /** Times that a check was due and no producer was connected. */
-  checksWithoutProducer: number;
-  parked: number;
-  resumed: number;
-}
+/** The counters of transactional messages, and their metrics. */
+const COUNTERS = {
+  halvesStored: ['raftmq_transaction_half_messages_total', 'Half messages stored.'],
+  halvesRepeated: [
+    'raftmq_transaction_half_messages_repeated_total',
+    'Duplicate half messages that were not stored.',
+  ],
+  halvesRefused: [
+    'raftmq_transaction_half_messages_refused_total',
+    'Half messages refused because too many wait for a decision.',
+  ],
+  decidedByCheck: [
+    'raftmq_transaction_decided_by_check_total',
+    'Transactions decided in response to a check.',
+  ],
+  decisionsRefused: [
+    'raftmq_transaction_decisions_refused_total',
+    'Decisions about unknown transactions, or contrary to the first one.',
+  ],
+  checksSent: ['raftmq_transaction_checks_total', 'Transaction checks sent to a producer.'],
+  checksWithoutProducer: [
+    'raftmq_transaction_checks_without_producer_total',
+    'Times that a check was due and no producer of the topic was connected.',
+  ],
+  parked: ['raftmq_transaction_parked_total', 'Transactions parked after their last check.'],
+  resumed: ['raftmq_transaction_resumed_total', 'Parked transactions resumed.'],
+} as const;
 
-export function createTransactionProbe(): TransactionProbe {
+/** The leader's counters for transactional messages. */
+export type TransactionProbe = ReturnType<typeof createTransactionProbe>;
+
+export function createTransactionProbe() {
   return {
-    halvesStored: 0,
+    ...countersOf(COUNTERS),
+    /** The rate of `halvesStored`. */
     storedRate: new Meter(STATISTICS_WINDOWS),
-    halvesRepeated: 0,
-    halvesRefused: 0,
     committed: new TopicCounts(),
     rolledBack: new TopicCounts(),
-    decidedByCheck: 0,
-    decisionsRefused: 0,
-    checksSent: 0,
-    checksWithoutProducer: 0,
-    parked: 0,
-    resumed: 0,
+    /** See `BodyProbe`. */
     bodiesConverted: 0,
     bodiesFailed: 0,
   };
+}
+
+/** Only the leader counts and reports transactions, so the values add up over the cluster. */
+export function transactionMetrics(
+  transactions: { readonly probe: TransactionProbe; readonly parkedCount: number },
+  isLeader: () => boolean,
+  brokerGroup: string,
+): ProbedMetric[] {
+  const { probe } = transactions;
+  return withLabels({ broker_group: brokerGroup }, [
+    gauge('raftmq_transaction_parked', 'Transactions that wait for an operator.', () =>
+      isLeader() ? [{ labels: {}, value: transactions.parkedCount }] : [],
+    ),
+    ...counterMetrics(COUNTERS, probe),
+  ]);
 }

@@ -56,7 +56,7 @@ import {
 } from '../../state/tables/transaction-ids.js';
 import { type ProposedRecord, type Proposer } from '../common/proposals.js';
 import { requireSlave } from '../common/slave-confirmation.js';
-import { sendSizeBytes, type SendSlices } from '../send/sends.js';
+import { checkSendSize, type SendSlices } from '../send/sends.js';
 import { TransactionChecker } from './checker.js';
 import { Decisions } from './decisions.js';
 import { OutcomeCleaner } from './outcome-cleaner.js';
@@ -178,7 +178,7 @@ export class Transactions implements TransactionMessaging {
     };
     const all = slices ? await slices.slicer.map(messages, prepare) : messages.map(prepare);
     slices?.check();
-    sendSizeBytes(
+    checkSendSize(
       all.map(({ prepared }) => prepared),
       protocolLimits.pendingSendSizeBytesMax,
     );

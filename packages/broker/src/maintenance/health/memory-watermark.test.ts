@@ -1,10 +1,10 @@
 import { beforeEach, expect, jest, test } from '@jest/globals';
 import { silentLogger } from '@raftmq/base';
-import { FakeClock } from '../../testing/api-fixture.js';
 import { memoryLimit, MemoryWatermark } from './memory-watermark.js';
+import { ManualClock } from '../../testing/single-node.js';
 
 const MIB = 1024 * 1024;
-let clock: FakeClock;
+let clock: ManualClock;
 let residentMib: number;
 let heapMib: number;
 let buffersMib: number;
@@ -14,7 +14,7 @@ let lines: string[];
 let memory: MemoryWatermark;
 
 beforeEach(() => {
-  clock = new FakeClock();
+  clock = new ManualClock();
   [residentMib, heapMib, buffersMib, garbageMib, collections, lines] = [100, 20, 10, 0, 0, []];
   const record = (fields: object, line: string): void =>
     void lines.push(`${line} ${JSON.stringify(fields)}`);
