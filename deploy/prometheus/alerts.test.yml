@@ -82,6 +82,23 @@ tests:
       - expr: count by (consumer_group) (ALERTS{alertname="RaftmqConsumerFailing",alertstate="firing"})
         eval_time: 7m
         exp_samples: [{ labels: '{consumer_group="failing"}', value: 1 }]
+  - name: a blocked queue and a shared client ID are reported within two minutes
+    interval: 30s
+    input_series:
+      - series: raftmq_consumer_blocked_seconds{consumer_group="blocked",topic="t"}
+        values: _ 30+30x3
+      - series: raftmq_consumer_blocked_seconds{consumer_group="slow",topic="t"}
+        values: 20 50 20 50 20
+      - series: raftmq_consumer_shared_client_ids{consumer_group="shared"}
+        values: _ 1x3
+      - series: raftmq_consumer_shared_client_ids{consumer_group="restarted"}
+        values: 1 1 stale
+    promql_expr_test:
+      - expr: count by (alertname, consumer_group) (ALERTS{alertstate="firing"})
+        eval_time: 2m
+        exp_samples:
+          - { labels: '{alertname="RaftmqConsumerBlocked",consumer_group="blocked"}', value: 1 }
+          - { labels: '{alertname="RaftmqSharedClientId",consumer_group="shared"}', value: 1 }
   - name: all is well
     interval: 1m
     input_series:

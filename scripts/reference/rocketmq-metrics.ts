@@ -31,20 +31,4 @@ export const OMITTED_METRICS: readonly (readonly [names: readonly string[], reas
     'Requests do not wait in the queues of thread pools. `nodejs_eventloop_lag_seconds` shows a busy broker.',
   ],
   [['rocketmq_proxy_up'], 'There is no proxy: every broker serves gRPC. Use `raftmq_ready`.'],
-  [
-    [
-      'rocketmq_rpc_latency_milliseconds',
-      'rocketmq_topic_create_execution_time_milliseconds',
-      'rocketmq_consumer_group_create_execution_time_milliseconds',
-    ],
-    'They time remoting requests, into which RocketMQ translates gRPC calls. `raftmq_rpc_request_seconds` times each method of both protocols.',
-  ],
-  [
-    [
-      'rocketmq_message_size',
-      'rocketmq_delay_message_latency_seconds',
-      'rocketmq_finish_message_latency_milliseconds',
-    ],
-    'These histograms take a measurement of every message, and about ten series for each topic. For the average size, divide `rocketmq_throughput_in_total` by `rocketmq_messages_in_total`.',
-  ],
 ];

@@ -3,7 +3,7 @@ import { sources } from './sources.js';
 
 const TIMINGS = 'packages/broker/src/leader/consumers/timings.ts';
 const TRACKING =
-  /^packages\/broker\/src\/(leader\/(consumers|subscriptions|offsets)\/[\w-]+|leader\/receive\/(lease-renewer|queue-shares)|cluster\/clients\/(grpc|remoting)-clients|cluster\/peers\/(filter-reports|lost-clients|member-\w+|orderly-locks|remoting-\w+)|api\/common\/reset-notifier)\.ts$/;
+  /^packages\/broker\/src\/(leader\/(consumers|subscriptions|offsets)\/[\w-]+|leader\/receive\/(consumer-calls|lease-renewer|older-queues|queue-shares)|cluster\/clients\/(client-owners|grpc-clients|remoting-clients)|api\/remoting\/(clients|pull|running-info|start-position)|cluster\/peers\/(filter-reports|lost-clients|member-\w+|orderly-locks|producer-finder|remoting-\w+)|api\/common\/reset-notifier)\.ts$/;
 
 test('the code that tracks consumers has at most 20 time constants, in one file', () => {
   const constants = sources

@@ -21,7 +21,10 @@ function metricsOf(page: string): Map<string, Metric> {
     // OpenTelemetry adds labels that name the library.
     const pairs = [...text!.matchAll(/\b(?!otel_)(\w+)="([^"]*)"/g)];
     const labels = Object.fromEntries(pairs.map(([, label, own]) => [label!, own!]));
-    metrics.get(name!)?.series.push({ labels, value: Number(value) });
+    if (labels['le'] !== undefined)
+      labels['le'] = String(Number(labels['le'].replace('Inf', 'Infinity')));
+    // The buckets stand for a histogram.
+    metrics.get(name!.replace(/_bucket$/, ''))?.series.push({ labels, value: Number(value) });
   }
   return metrics;
 }
@@ -57,12 +60,13 @@ describeWith(
     );
   });
 
-  test('each has the same type and labels', () => {
+  test('each has the same type, labels and buckets', () => {
     const shapes = (metrics: Map<string, Metric>): string[] =>
       [...raftMq.keys()].map((name) => {
         const { kind, series } = metrics.get(name)!;
         const labels = new Set(series.flatMap((one) => Object.keys(one.labels)));
-        return `${name} ${kind} ${[...labels].sort().join()}`;
+        const bounds = new Set(series.map((one) => one.labels['le']));
+        return `${name} ${kind} ${[...labels].sort().join()} ${[...bounds].join()}`;
       });
     expect(shapes(raftMq)).toEqual(shapes(rocketMq));
   });
@@ -83,6 +87,13 @@ describeWith(
     ['timer_dequeue_total', { topic: 'delayed' }, 1],
     ['timing_messages', { topic: 'delayed' }, 2],
     ['broker_permission', {}, 6],
+    ['message_size', { topic: 'pulled', le: '1024' }, 10],
+    ['delay_message_latency_seconds', { topic: 'delayed', le: '60' }, 1],
+    ['delay_message_latency_seconds', { topic: 'delayed', le: '3600' }, 3],
+    ['finish_message_latency_milliseconds', { topic: 'decided', le: '60' }, 1],
+    ['rpc_latency_milliseconds', { request_code: 'heart_beat', le: 'Infinity' }, 2],
+    ['topic_create_execution_time_milliseconds', { le: 'Infinity' }, 4],
+    ['consumer_group_create_execution_time_milliseconds', { le: 'Infinity' }, 4],
   ])('rocketmq_%s has the same label values and the same value', (name, wanted, value) => {
     const [own, original] = [raftMq, rocketMq].map((metrics) =>
       metrics

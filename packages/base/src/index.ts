@@ -74,7 +74,7 @@ export {
   withLabels,
 } from './observability/metric-kinds.js';
 export { Meter, type MeterWindow } from './observability/meter.js';
-export { DurationHistogram } from './observability/duration-histogram.js';
+export { Histogram } from './observability/histogram.js';
 export { ObservabilityServer } from './observability/observability-server.js';
 export { measureProcess, type ProcessUse } from './observability/process-use.js';
 export { TLS_HANDSHAKE, type PortTls } from './port-tls.js';

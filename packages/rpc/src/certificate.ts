@@ -1,5 +1,5 @@
-import type * as SelfSigned from 'selfsigned';
-import { createPrivateKey, X509Certificate } from 'node:crypto';
+import type * as X509 from '@peculiar/x509';
+import { createPrivateKey, KeyObject, webcrypto, X509Certificate } from 'node:crypto';
 import { chmod, mkdir, readFile, rename, writeFile } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
@@ -21,7 +21,8 @@ export interface Certificate {
 
 const CERTIFICATE_FILE = 'server-cert.pem';
 const KEY_FILE = 'server-key.pem';
-const VALID_YEARS = 10;
+const VALID_MS = 3_653 * 86_400_000;
+const ALGORITHM = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };
 
 /**
  * Reads the certificate. In self-signed mode, generates and stores it at the first start (the key
@@ -93,33 +94,34 @@ async function writeWhole(path: string, bytes: Buffer): Promise<void> {
 /**
  * Generates an ECDSA P-256 certificate for this host and loopback. Loads the large library lazily.
  */
-async function makeSelfSigned(): Promise<Certificate> {
+export async function makeSelfSigned(
+  name = 'RaftMQ',
+  notBefore = new Date(),
+  notAfter = new Date(notBefore.getTime() + VALID_MS),
+): Promise<Certificate> {
   // Not `import()`: users run brokers in Jest, which rejects it in installed packages.
   // eslint-disable-next-line @typescript-eslint/no-require-imports
-  const { generate } = require('selfsigned') as typeof SelfSigned;
-  const notBeforeDate = new Date();
-  const notAfterDate = new Date(notBeforeDate);
-  notAfterDate.setFullYear(notAfterDate.getFullYear() + VALID_YEARS);
-  const generated = await generate([{ name: 'commonName', value: 'RaftMQ' }], {
-    keyType: 'ec',
-    curve: 'P-256',
-    algorithm: 'sha256',
-    notBeforeDate,
-    notAfterDate,
+  const x509 = require('@peculiar/x509') as typeof X509;
+  const { digitalSignature, keyEncipherment } = x509.KeyUsageFlags;
+  const keys = await webcrypto.subtle.generateKey(ALGORITHM, true, ['sign', 'verify']);
+  const certificate = await x509.X509CertificateGenerator.createSelfSigned({
+    name: `CN=${name}`,
+    notBefore,
+    notAfter,
+    keys,
+    signingAlgorithm: ALGORITHM,
     extensions: [
-      { name: 'basicConstraints', cA: false },
-      { name: 'keyUsage', digitalSignature: true, keyEncipherment: true },
-      { name: 'extKeyUsage', serverAuth: true },
-      {
-        name: 'subjectAltName',
-        altNames: [
-          { type: 2, value: 'localhost' },
-          { type: 2, value: hostname() },
-          { type: 7, ip: '127.0.0.1' },
-          { type: 7, ip: '::1' },
-        ],
-      },
+      new x509.BasicConstraintsExtension(false),
+      new x509.KeyUsagesExtension(digitalSignature | keyEncipherment),
+      new x509.ExtendedKeyUsageExtension([x509.ExtendedKeyUsage.serverAuth]),
+      new x509.SubjectAlternativeNameExtension([
+        { type: 'dns', value: 'localhost' },
+        { type: 'dns', value: hostname() },
+        { type: 'ip', value: '127.0.0.1' },
+        { type: 'ip', value: '::1' },
+      ]),
     ],
   });
-  return { certificate: Buffer.from(generated.cert), key: Buffer.from(generated.private) };
+  const key = KeyObject.from(keys.privateKey).export({ type: 'pkcs8', format: 'pem' });
+  return { certificate: Buffer.from(`${certificate.toString('pem')}\n`), key: Buffer.from(key) };
 }

@@ -209,9 +209,6 @@ interface Report {
 function expected(incident: string, kind: ConsumerKind): Report {
   const { stage, state: stateOf } = INCIDENTS[incident]!;
   const state = stateOf(kind);
-  // The new leader has delivered nothing to a broadcasting member, and knows of no lag.
-  if (kind.retry === 'never' && incident === 'failover-holding')
-    return { state: 'healthy', findings: [] };
   // A broadcasting member tells the broker nothing, and its filter affects no other member.
   if (kind.retry === 'never')
     return { state: stage === leave ? 'no-members' : 'no-offsets', findings: [] };
@@ -306,3 +303,20 @@ test.each(Object.entries(CONSUMER_KINDS))('the outcomes of %s are counted', asyn
     return failed! >= COUNT && retrying === COUNT;
   }, 'every message has failed, and waits for a retry');
 });
+
+test.each(Object.entries(CONSUMER_KINDS))(
+  'an alert can tell that %s is blocked',
+  async (name, kind) => {
+    const leader = await groups.get(`healthy_${name}`)!.site.cluster.leader();
+    const lines = (await leader.get('/metrics')).body
+      .split('\n')
+      .filter((line) => line.startsWith('raftmq_consumer_blocked_seconds'));
+    const isBlocked = (incident: string): boolean =>
+      lines.some((line) => line.includes(`consumer_group="${incident}_${name}"`));
+    expect(isBlocked('healthy')).toBe(false);
+    expect(isBlocked('blocked-listener')).toBe(kind.retry !== 'never');
+    // Otherwise, its failures are counted, or the broker cannot know of them.
+    if (kind.retry !== 'by the broker')
+      expect(isBlocked('failing-listener')).toBe(kind.retry !== 'never');
+  },
+);

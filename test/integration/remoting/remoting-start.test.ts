@@ -4,7 +4,7 @@
  */
 
 import { beforeAll, expect, test } from '@jest/globals';
-import { messagesIn, responseCode, SUCCESS } from '@raftmq/protocol';
+import { messagesIn, requestCode, responseCode, SUCCESS } from '@raftmq/protocol';
 import { startCluster, type Cluster } from '../../harness/index.js';
 import { heartbeatOf, pullFields, type TestRemotingClient } from '../../harness/remoting-client.js';
 
@@ -49,19 +49,31 @@ async function createWithMessage(name: string): Promise<void> {
 
 test.each([
   ['push', FROM_TIMESTAMP, {}, 'client chooses'],
-  ['unannounced', FROM_TIMESTAMP, null, 'client chooses'],
-  // The heartbeat of a lite pull consumer always names the default.
-  [
-    'lite',
-    FROM_TIMESTAMP,
-    { consumeType: 'CONSUME_ACTIVELY', consumeFromWhere: FROM_LAST },
-    'client chooses',
-  ],
   ['default', FROM_LAST, {}, 0],
 ])('a new group of a %s consumer with %s', async (name, from, heartbeat, expected) => {
   await createWithMessage(name);
   const start = await consumer(name, from, heartbeat);
   expect([await start(), await start()]).toEqual([expected, expected]);
+});
+
+test('a query that overtakes the first heartbeat waits for it', async () => {
+  await createWithMessage('unannounced');
+  const client = cluster.remoting();
+  const start = (await consumer('unannounced', FROM_TIMESTAMP, null, client))();
+  await consumer('unannounced', FROM_TIMESTAMP, {}, client);
+  expect(await start).toBe('client chooses');
+});
+
+// From 5.1.1, it would respond with another offset query, and so on until all its threads wait.
+test.each([
+  ['subscribed', { consumeType: 'CONSUME_ACTIVELY' }],
+  ['assigned', null],
+])('a lite pull consumer with %s queues is not asked for its position', async (name, heartbeat) => {
+  await createWithMessage(name);
+  const client = cluster.remoting();
+  const start = await consumer(name, FROM_LAST, heartbeat, client);
+  expect(await start()).toBe(0);
+  expect(client.asked.map(({ code }) => code)).not.toContain(requestCode.GET_CONSUMER_RUNNING_INFO);
 });
 
 test('a group that started at a time reads all of a queue that is added later', async () => {

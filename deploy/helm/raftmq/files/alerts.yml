@@ -188,6 +188,12 @@ groups:
         annotations:
           summary: Most deliveries to consumer group {{ $labels.consumer_group }} fail
           description: Look for the error in the log of the consumers. `raftmq group describe GROUP` shows how many messages wait for a retry.
+      - alert: RaftmqConsumerBlocked
+        expr: max by (cluster, consumer_group, topic) (raftmq_consumer_blocked_seconds) > 60
+        labels: { severity: warning }
+        annotations:
+          summary: A message has blocked consumer group {{ $labels.consumer_group }} in topic {{ $labels.topic }} for over a minute
+          description: The listener fails or hangs, or the application does not commit. `raftmq group describe GROUP` names the message and the client.
       - alert: RaftmqDeadLetters
         expr: sum by (broker_group) (increase(raftmq_delivery_dead_letters_total[10m])) > 0
         labels: { severity: warning }

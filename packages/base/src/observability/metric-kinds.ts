@@ -38,7 +38,7 @@ export function gauge(name: string, help: string, read: Read, labels: string[] =
   return { name, help, kind: 'gauge', labels, read };
 }
 
-/** A histogram of durations. */
+/** A distribution of values. */
 export function histogram(
   name: string,
   help: string,

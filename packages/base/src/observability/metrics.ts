@@ -1,7 +1,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { collectDefaultMetrics, Registry } from 'prom-client';
 import { assert } from '../assert.js';
-import { type DurationHistogram } from './duration-histogram.js';
+import { type Histogram } from './histogram.js';
 
 /** A scrape yields to the event loop after this many series, and after each slow metric. */
 const SERIES_PER_TURN = 2_048;
@@ -57,12 +57,12 @@ interface MetricHead {
   readonly labels?: readonly string[];
 }
 
-/** A histogram of durations per label set. */
+/** A histogram per label set. */
 export interface ProbedHistogram extends MetricHead {
   readonly kind: 'histogram';
   readonly read: () => readonly {
     readonly labels: Readonly<Record<string, string>>;
-    readonly durations: DurationHistogram;
+    readonly values: Histogram;
   }[];
 }
 
@@ -109,15 +109,15 @@ interface NamedSample extends Sample {
 }
 
 function histogramSamples({ read }: ProbedHistogram): NamedSample[] {
-  return read().flatMap(({ labels, durations }) => {
-    const buckets = durations.buckets();
+  return read().flatMap(({ labels, values }) => {
+    const buckets = values.buckets();
     return [
       ...buckets.map(({ le, count }) => ({
         suffix: '_bucket',
         labels: { ...labels, le: String(le) },
         value: count,
       })),
-      { suffix: '_sum', labels, value: durations.sumSeconds },
+      { suffix: '_sum', labels, value: values.sum },
       { suffix: '_count', labels, value: buckets.at(-1)!.count },
     ];
   });

@@ -3,13 +3,13 @@ import { connect, type Socket } from 'node:net';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { silentLogger } from '../logger.js';
 import { waitFor } from '../testing/index.js';
-import { DurationHistogram } from './duration-histogram.js';
+import { Histogram } from './histogram.js';
 import { createMetricsRegistry, exposeMetrics } from './metrics.js';
 import { ObservabilityServer } from './observability-server.js';
 
 const registry = createMetricsRegistry();
 let things = 0;
-const durations = new DurationHistogram();
+const durations = Histogram.ofLatency();
 let levels = new Map<string, number>();
 exposeMetrics(registry, [
   { name: 'raftmq_test_total', help: 'Something.', kind: 'counter', read: () => things },
@@ -25,7 +25,7 @@ exposeMetrics(registry, [
     help: 'How long.',
     kind: 'histogram',
     labels: ['method'],
-    read: () => [{ labels: { method: 'Send' }, durations }],
+    read: () => [{ labels: { method: 'Send' }, values: durations }],
   },
 ]);
 let reasons: string[] = [];

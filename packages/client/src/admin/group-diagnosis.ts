@@ -70,8 +70,8 @@ export interface OpenMessage {
  * - `unknown`: a broker group did not respond. Parameters: `brokerGroups`.
  * - `retrying`: the consumers keep up, but messages that they sent back wait for a retry.
  *   Parameters: `count`.
- * - `no-offsets`: the members receive messages and commit nothing, as broadcasting consumers do, so
- *   their lag and failures are unknown.
+ * - `no-offsets`: the members commit no offsets, as broadcasting consumers do, so their lag and
+ *   failures are unknown.
  * - `healthy`: none of the above.
  */
 export type GroupDiagnosisCode =
@@ -305,7 +305,8 @@ function stopped(facts: GroupFacts): Cause | undefined {
         'Give each process its own client ID: set a unique instanceName, or the Java system property rocketmq.client.name.',
     };
   }
-  if (conflictTopic === '' || hasNoOffsets(facts) || failing(facts) !== undefined) return undefined;
+  const isBroadcasting = hasNoOffsets(facts) && facts.lastHour.delivered > 0;
+  if (conflictTopic === '' || isBroadcasting || failing(facts) !== undefined) return undefined;
   return {
     code: 'inconsistent-subscriptions',
     severity: 'warning',
@@ -421,10 +422,9 @@ function behind({
   };
 }
 
-/** Whether the members receive messages, and keep their progress to themselves. */
+/** Whether the broker knows nothing about the progress of the members. */
 function hasNoOffsets({ subscriptions, lastHour }: GroupFacts): boolean {
-  const { delivered, succeeded, failed } = lastHour;
-  return subscriptions.length === 0 && delivered > 0 && succeeded + failed === 0;
+  return subscriptions.length === 0 && lastHour.succeeded + lastHour.failed === 0;
 }
 
 function noProblem(facts: GroupFacts): Cause {
@@ -436,7 +436,7 @@ function noProblem(facts: GroupFacts): Cause {
   }
   if (hasNoOffsets(facts)) {
     const message =
-      'The members receive messages and commit no offsets, as broadcasting consumers do. The broker cannot see their lag or their failures.';
+      'The members commit no offsets, as broadcasting consumers do. The broker cannot see their lag or their failures.';
     return { ...ok, code: 'no-offsets', message };
   }
   const message = 'The consumers are keeping up.';

@@ -115,6 +115,7 @@ export const grpcSdk = {
 /** The version codes of RocketMQ releases in remoting frames. */
 const V4_9_3 = 399;
 const V4_9_4 = 401;
+const V5_1_1 = 435;
 
 /** The behaviors of the remoting clients. */
 export const remotingSdk = {
@@ -127,6 +128,12 @@ export const remotingSdk = {
     language === 'JAVA' && version >= V4_9_4 ? JAVA_REMOTING_READER : ZLIB_READER,
   /** Returns a consumer's current subscriptions and its `consumeFromWhere` when the broker asks. */
   reportsRunningInfo: only('JAVA'),
+  /**
+   * For that response, its lite pull consumer queries the offsets that it lacks, on a thread that
+   * also completes its other requests. Asking it during an offset query can block all such threads.
+   */
+  queriesOffsetsWhenAsked: ({ version }: { readonly version: number }): boolean =>
+    version >= V5_1_1,
   /** Leaves the field `_UNIQUE_KEY_QUERY` out of the signature. */
   leavesQueryFlagUnsigned: (version: number): boolean => version <= V4_9_3,
 } as const;

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { connect } from 'node:tls';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { type Clock, silentLogger, systemClock } from '@raftmq/base';
-import { generate } from 'selfsigned';
+import { makeSelfSigned } from '../certificate.js';
 import { NodeTls } from '../tls/node-tls.js';
 import { RpcServer } from './server.js';
 
@@ -52,13 +52,13 @@ const at = (file: 'cert' | 'key'): string => join(directory, `${file}.pem`);
 
 /** Writes a certificate that began 90 days ago and ends in `days`. */
 async function renew(name: string, days: number, files = ['cert', 'key']): Promise<void> {
-  const generated = await generate([{ name: 'commonName', value: name }], {
-    keyType: 'ec',
-    notBeforeDate: new Date(Date.now() - 90 * DAY_MS),
-    notAfterDate: new Date(Date.now() + days * DAY_MS),
-  });
-  if (files.includes('cert')) writeFileSync(at('cert'), generated.cert);
-  if (files.includes('key')) writeFileSync(at('key'), generated.private);
+  const generated = await makeSelfSigned(
+    name,
+    new Date(Date.now() - 90 * DAY_MS),
+    new Date(Date.now() + days * DAY_MS),
+  );
+  if (files.includes('cert')) writeFileSync(at('cert'), generated.certificate);
+  if (files.includes('key')) writeFileSync(at('key'), generated.key);
 }
 
 /** Has the server look, and tells whose certificate a new connection gets. */

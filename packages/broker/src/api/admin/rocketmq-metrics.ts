@@ -6,6 +6,8 @@ import {
   counter,
   eachInSteps,
   gauge,
+  Histogram,
+  histogram,
   runYielding,
   samplesBy,
   withLabels,
@@ -14,12 +16,13 @@ import {
   within,
 } from '@raftmq/base';
 import { type CommitLog } from '@raftmq/broker-store';
-import { clientType, isSystemTopic, retryTopic } from '@raftmq/protocol';
+import { clientType, isSystemTopic, responseCode, retryTopic } from '@raftmq/protocol';
 import { type ConnectedClient } from '../../cluster/clients/connected-client.js';
 import { type TopicCount, type TopicCounts } from '../../leader/common/topic-counts.js';
 import { READ_WRITE, READABLE } from '../../messaging.js';
+import { type ApiProbe, CREATION_BOUNDS_MS, RESPONSE_BOUNDS_MS } from '../common/api-probe.js';
 import { type AdminServices } from './operation.js';
-import { type Backlog } from './summaries/group-summary.js';
+import { type Backlog, groupBy } from './summaries/group-summary.js';
 import { type DiskWatermark } from '../../maintenance/health/disk-watermark.js';
 
 const CONSUMER_LABELS = ['consumer_group', 'topic', 'is_system', 'is_retry'];
@@ -30,7 +33,13 @@ const CLIENTS_PER_STEP = 64;
 /** A scrape waits no longer for reads, because it must also report a disk that hangs. */
 const READ_WAIT_MS = 2_000;
 
+const LONG_POLL = /^(lite_pull_message|pull_message|pop_message|notification)$/;
+const RESPONSE_NAMES = new Map<number, string>(
+  Object.entries(responseCode).map(([name, code]) => [code, name.toLowerCase()]),
+);
+
 type Labels = Sample['labels'];
+type Distributions = { readonly labels: Labels; readonly values: Histogram }[];
 
 export function rocketMqMetrics(
   services: AdminServices,
@@ -47,14 +56,18 @@ export function rocketMqMetrics(
 
   const hasGroup = ({ consumer_group: group }: Labels): boolean =>
     group === undefined || tables.groups.has(group);
+  const kept = (counts: TopicCounts, labelsOf: (count: TopicCount) => Labels): TopicCount[] =>
+    counts.keep((count) => tables.topics.has(count.topic) && hasGroup(labelsOf(count)));
+  const observed = (counts: TopicCounts, labelsOf: (count: TopicCount) => Labels): Distributions =>
+    kept(counts, labelsOf).flatMap((count) =>
+      count.values ? { labels: labelsOf(count), values: count.values } : [],
+    );
   const counted = (
     counts: TopicCounts,
     labelsOf: (count: TopicCount) => Labels,
     figure: 'messages' | 'sizeBytes' = 'messages',
   ): Sample[] =>
-    counts
-      .keep((count) => tables.topics.has(count.topic) && hasGroup(labelsOf(count)))
-      .map((count) => ({ labels: labelsOf(count), value: count[figure] }));
+    kept(counts, labelsOf).map((count) => ({ labels: labelsOf(count), value: count[figure] }));
   const backlogs = (valueOf: (backlog: Backlog) => number) =>
     onLeader(() =>
       stored.backlogs
@@ -85,6 +98,12 @@ export function rocketMqMetrics(
         'rocketmq_consumer_lag_messages',
         'Messages that a consumer group has yet to receive or acknowledge; reported by the leader.',
         () => stored.refresh().then(backlogs(({ lag }) => lag)),
+        CONSUMER_LABELS,
+      ),
+      gauge(
+        'raftmq_consumer_blocked_seconds',
+        'How long one message has blocked an ordered queue, or a consumer has held it without progress.',
+        backlogs(({ blockedMs }) => blockedMs / 1_000),
         CONSUMER_LABELS,
       ),
       gauge(
@@ -124,6 +143,12 @@ export function rocketMqMetrics(
         'rocketmq_throughput_in_total',
         'Bytes of bodies received from producers.',
         () => counted(probe.stored, sentLabels, 'sizeBytes'),
+        SENT_LABELS,
+      ),
+      histogram(
+        'rocketmq_message_size',
+        'The average size in bytes of the bodies of each send; for up to 2,000 topics.',
+        () => observed(probe.stored, sentLabels),
         SENT_LABELS,
       ),
       counter(
@@ -173,6 +198,30 @@ export function rocketMqMetrics(
         'Transactions rolled back.',
         () => counted(transactions.probe.rolledBack, topicLabels),
         ['topic'],
+      ),
+      histogram(
+        'rocketmq_finish_message_latency_milliseconds',
+        'The time from a transactional message to its commit. As in RocketMQ, the values are seconds.',
+        () => observed(transactions.probe.committed, topicLabels),
+        ['topic'],
+      ),
+      histogram(
+        'rocketmq_rpc_latency_milliseconds',
+        'The time from the arrival of a remoting request to its response. Every pull counts as long polling.',
+        () => responseTimes(probe),
+        ['protocol_type', 'request_code', 'response_code', 'is_long_polling', 'result'],
+      ),
+      histogram(
+        'rocketmq_topic_create_execution_time_milliseconds',
+        'The same for the remoting requests that create or update a topic.',
+        () => creationTimes(probe, 'UPDATE_AND_CREATE_TOPIC', { is_system: 'false' }),
+        ['invocation_status', 'is_system'],
+      ),
+      histogram(
+        'rocketmq_consumer_group_create_execution_time_milliseconds',
+        'The same for the remoting requests that create or update a consumer group.',
+        () => creationTimes(probe, 'UPDATE_AND_CREATE_SUBSCRIPTIONGROUP'),
+        ['invocation_status'],
       ),
       gauge(
         'rocketmq_topic_number',
@@ -225,6 +274,12 @@ export function rocketMqMetrics(
           () => counted(timers.probe.put, topicLabels),
           ['topic'],
         ),
+        histogram(
+          'rocketmq_delay_message_latency_seconds',
+          'The delays that producers requested.',
+          () => observed(timers.probe.put, topicLabels),
+          ['topic'],
+        ),
         counter(
           'rocketmq_timer_dequeue_total',
           'Messages delivered at their time.',
@@ -266,6 +321,33 @@ class StoredFigures {
       : new Map();
     this.firstMs = (await stored.extent()).firstMs;
   }
+}
+
+function responseTimes({ methods }: ApiProbe): Distributions {
+  return [...methods.values()].flatMap(({ method, byResponse }) => {
+    const request = method.replace('Remoting.', '').toLowerCase();
+    return Array.from(byResponse, ([code, times]) => ({
+      labels: {
+        protocol_type: 'remoting',
+        request_code: request,
+        response_code: RESPONSE_NAMES.get(code) ?? String(code),
+        is_long_polling: String(LONG_POLL.test(request)),
+        result: 'success',
+      },
+      values: Histogram.merge([times], RESPONSE_BOUNDS_MS),
+    }));
+  });
+}
+
+function creationTimes({ methods }: ApiProbe, request: string, labels: Labels = {}): Distributions {
+  const all = methods.get(`Remoting.${request}`)?.byResponse ?? [];
+  const byStatus = groupBy(all, ([code]) =>
+    code === responseCode.SUCCESS ? 'success' : 'failure',
+  );
+  return Array.from(byStatus, ([status, own]) => ({
+    labels: { invocation_status: status, ...labels },
+    values: Histogram.merge(new Map(own).values(), CREATION_BOUNDS_MS),
+  }));
 }
 
 const topicLabels = ({ topic }: TopicCount): Labels => ({ topic });

@@ -23,7 +23,7 @@ export function apiMetrics(
       () =>
         [...api.methods.values()].map(({ method, durations }) => ({
           labels: { method },
-          durations,
+          values: durations,
         })),
       ['method'],
     ),

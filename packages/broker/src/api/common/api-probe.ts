@@ -1,4 +1,4 @@
-import { DurationHistogram, type Clock } from '@raftmq/base';
+import { type Clock, Histogram } from '@raftmq/base';
 import { type messageType } from '@raftmq/protocol';
 import { Traffic } from './traffic.js';
 import { TopicCounts } from '../../leader/common/topic-counts.js';
@@ -6,12 +6,21 @@ import { TopicCounts } from '../../leader/common/topic-counts.js';
 /** A value of the label `message_type`. */
 export type TypeLabel = Lowercase<keyof typeof messageType>;
 
+/** RocketMQ's buckets for the size of a message. */
+const SIZE_BOUNDS_BYTES = [1, 4, 512, 1_024, 2_048, 4_096].map((kiB) => kiB * 1_024);
+/** RocketMQ's buckets for all remoting requests, and for those that create a topic or group. */
+export const RESPONSE_BOUNDS_MS = [1, 3, 5, 7, 10, 100, 1_000, 2_000, 3_000];
+export const CREATION_BOUNDS_MS = [10, 100, 1_000, 3_000, 5_000];
+const RECORDED_BOUNDS_MS = [...RESPONSE_BOUNDS_MS, 5_000];
+
 /** The requests of one method, counted by status code. */
 export interface MethodProbe {
   readonly method: string;
   readonly byCode: Map<number, number>;
   /** From arrival to response, including the wait of long polls. */
-  readonly durations: DurationHistogram;
+  readonly durations: Histogram;
+  /** The same durations by response code, for remoting methods. */
+  readonly byResponse: Map<number, Histogram>;
 }
 
 /** Request counters of all APIs: plain fields that are read when metrics are scraped. */
@@ -19,7 +28,7 @@ export class ApiProbe {
   readonly methods = new Map<string, MethodProbe>();
   readonly traffic: Traffic;
   /** Messages stored, by topic and message type. */
-  readonly stored = new TopicCounts();
+  readonly stored = new TopicCounts(SIZE_BOUNDS_BYTES);
   /** Messages delivered, by topic and consumer group. */
   readonly delivered = new TopicCounts();
   /** Unexpected errors; see `reportUnexpected`. */
@@ -42,7 +51,12 @@ export class ApiProbe {
   method(name: string): MethodProbe {
     let probe = this.methods.get(name);
     if (probe === undefined) {
-      probe = { method: name, byCode: new Map(), durations: new DurationHistogram() };
+      probe = {
+        method: name,
+        byCode: new Map(),
+        durations: Histogram.ofLatency(),
+        byResponse: new Map(),
+      };
       this.methods.set(name, probe);
     }
     return probe;
@@ -50,7 +64,7 @@ export class ApiProbe {
 
   sent(topic: string, count: number, sizeBytes: number, type: TypeLabel = 'normal'): void {
     this.traffic.countSent(topic, count, sizeBytes);
-    this.stored.add(topic, type, count, sizeBytes);
+    this.stored.add(topic, type, count, sizeBytes)?.add(sizeBytes / count);
   }
 
   /** @param count 0 = the call found nothing */
@@ -64,4 +78,10 @@ export class ApiProbe {
 export function countCall(probe: MethodProbe, code: number, tookMs: number): void {
   probe.byCode.set(code, (probe.byCode.get(code) ?? 0) + 1);
   probe.durations.add(tookMs);
+}
+
+/** Adds the response code of a remoting request to {@link countCall}. */
+export function countResponse({ byResponse }: MethodProbe, code: number, tookMs: number): void {
+  if (!byResponse.has(code)) byResponse.set(code, new Histogram(RECORDED_BOUNDS_MS));
+  byResponse.get(code)!.add(tookMs);
 }

@@ -249,3 +249,19 @@ export async function openGroupTopic(
   }
   await createOnDemand(services, caller, topic, 'NORMAL');
 }
+
+/** Adds to a request what only the client's own replica knows about the client. */
+export function identify(
+  { registry }: RemotingServices,
+  { request, fields, connectionId }: Call,
+): void {
+  const group = fields.text('consumerGroup', '');
+  const membership = registry.remoting.membership(connectionId, group);
+  registry.remoting.used(connectionId);
+  Object.assign(request.fields, {
+    clientId: membership === undefined ? '' : registry.remoting.clientId(connectionId),
+    messageModel: membership?.messageModel ?? '',
+    consumeType: membership?.consumeType ?? '',
+    consumeFromWhere: membership?.consumeFromWhere ?? '',
+  });
+}

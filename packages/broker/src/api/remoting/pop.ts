@@ -25,9 +25,10 @@ import {
   type Call,
   type Methods,
   type RemotingServices,
+  identify,
 } from './call.js';
 import { memberIds } from './clients.js';
-import { remotingFilter, deliver, identify, pollingMs } from './pull.js';
+import { remotingFilter, deliver, pollingMs } from './pull.js';
 import { RECENT_LOG_BYTES } from './start-position.js';
 import { abandonDelivery, readableDeliveries } from '../common/readable-bodies.js';
 import { permittedDeliveries, retryAccessOf } from '../common/retry-permissions.js';

@@ -46,6 +46,7 @@ import {
   requireOwnQueue,
   type Call,
   type Method,
+  identify,
   type Methods,
   type RemotingServices,
 } from './call.js';
@@ -62,13 +63,11 @@ import { queryStartPosition, recordStart, startOffset } from './start-position.j
 import { recordForTool } from './tool-records.js';
 import { requireOrigins } from '../common/retry-permissions.js';
 import { isArchiveUnavailable } from '../../state/combined-log.js';
+import { RECHECK_MS } from '../../leader/consumers/timings.js';
 
 /** Bits of the field `sysFlag` of a pull. */
 const pullFlag = { COMMITS: 1, WAITS: 2, NAMES_FILTER: 4 } as const;
 const REFUSED_FLAGS = refusalsOf(PULL_FLAGS);
-
-/** Nothing arrives at a slave without a master, so an empty pull only pauses for this long. */
-const IDLE_PULL_MS = 2_000;
 
 const pullMethod: Method = {
   admit: admitConsumer,
@@ -83,10 +82,7 @@ export const pullMethods: Methods = {
   PULL_MESSAGE: pullMethod,
   LITE_PULL_MESSAGE: pullMethod,
   QUERY_CONSUMER_OFFSET: {
-    before(services, call, connection) {
-      identify(services, call);
-      return queryStartPosition(services, call, connection);
-    },
+    before: queryStartPosition,
     atLeader: (services, call) =>
       committedOffset(services, call).catch(async (error: unknown) => {
         if (!isArchiveUnavailable(error)) throw error;
@@ -169,22 +165,6 @@ function countDelivered(
 
 function bodyBytesOf(records: readonly Buffer[]): number {
   return records.reduce((total, record) => total + storedBodySizeBytes(record), 0);
-}
-
-/** Adds to a request what only the client's own replica knows about the client. */
-export function identify(
-  { registry }: RemotingServices,
-  { request, fields, connectionId }: Call,
-): void {
-  const group = fields.text('consumerGroup', '');
-  const membership = registry.remoting.membership(connectionId, group);
-  registry.remoting.used(connectionId);
-  Object.assign(request.fields, {
-    clientId: membership === undefined ? '' : registry.remoting.clientId(connectionId),
-    messageModel: membership?.messageModel ?? '',
-    consumeType: membership?.consumeType ?? '',
-    consumeFromWhere: membership?.consumeFromWhere ?? '',
-  });
 }
 
 function clientOf({ fields, connectionId, caller }: Call, kind: ClientKind): PullClient {
@@ -387,8 +367,9 @@ async function pullWithoutMaster(services: RemotingServices, call: Call): Promis
   messaging.replicaReads.notePull(request);
   // Clients use any broker while the route has no id 0, and return to the master once it has.
   const response = pullResponse(services, request, result, shown, 0);
+  // Nothing arrives at a slave without a master, so an empty pull only pauses.
   if (response.code === responseCode.PULL_NOT_FOUND && request.pollingMs > 0)
-    await sleep(clock, Math.min(request.pollingMs, IDLE_PULL_MS));
+    await sleep(clock, Math.min(request.pollingMs, RECHECK_MS));
   return response;
 }
 

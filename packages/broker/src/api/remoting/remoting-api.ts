@@ -46,7 +46,7 @@ import { type ClientSearch } from '../../cluster/clients/remoting-clients.js';
 import { apiCall } from '../../cluster/forwarding/api-call.js';
 import { isNotAvailable } from '../../cluster/forwarding/forwarder.js';
 import { PEER_SERVICE } from '../../cluster/peers/peer-calls.js';
-import { countCall } from '../common/api-probe.js';
+import { countCall, countResponse } from '../common/api-probe.js';
 import { reportUnexpected } from '../common/services.js';
 import { QuotaExceeded } from '../quota/tenants.js';
 import { type Call, type Method, type Methods, type RemotingServices, type RunAt } from './call.js';
@@ -227,8 +227,11 @@ export class RemotingApi {
     } finally {
       if (isCounted) services.quotas.writes.inFlight.add(user, -1);
       if (hasCapacity) services.memory.leave(sizeBytes, user);
-      countCall(probe.method(name), status, clock.monotonicMs() - startedMs);
     }
+    const tookMs = clock.monotonicMs() - startedMs;
+    const counts = probe.method(name);
+    countCall(counts, status, tookMs);
+    countResponse(counts, response.code, tookMs);
     if (response.code !== responseCode.SYSTEM_BUSY) return response;
     return services.quotas.slowDown(call.caller, sizeBytes, response);
   }

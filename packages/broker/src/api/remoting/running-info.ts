@@ -2,6 +2,7 @@ import { MqError, type Clock } from '@raftmq/base';
 import { requestCode, Values } from '@raftmq/protocol';
 import { type RemotingConnection } from '@raftmq/rpc';
 import { type Subscription } from '../../cluster/clients/remoting-clients.js';
+import { REQUEST_TIMEOUT_MS, ROUND_TRIP_MS } from '../../leader/consumers/timings.js';
 
 /** What a consumer reports about itself. Both fields are empty if it does not respond. */
 interface RunningInfo {
@@ -9,13 +10,10 @@ interface RunningInfo {
   readonly consumeFromWhere: string;
 }
 
-const QUERY_TIMEOUT_MS = 3_000;
-/** How long the requests of a connection share one response. */
-const CACHE_MS = 1_000;
 /** fastjson writes a `MessageQueue` object as a key, which is not valid JSON. */
 const OBJECT_KEY = /\{"(?:brokerName|queueId)":[^{}]*\}:/g;
 
-/** By connection and consumer group. */
+/** By connection and consumer group. Requests that arrive together share one response. */
 const queries = new WeakMap<RemotingConnection, Map<string, Promise<RunningInfo>>>();
 
 /** Reads RocketMQ's `SubscriptionData`. */
@@ -41,7 +39,7 @@ export function queryRunningInfo(
   const recent = queries.get(connection)!;
   if (!recent.has(group)) {
     recent.set(group, query(connection, group));
-    clock.setTimer(CACHE_MS, () => recent.delete(group));
+    clock.setTimer(ROUND_TRIP_MS, () => recent.delete(group));
   }
   return recent.get(group)!;
 }
@@ -57,7 +55,7 @@ export function unknownSubscription(group: string): MqError {
 async function query(connection: RemotingConnection, consumerGroup: string): Promise<RunningInfo> {
   const fields = { consumerGroup, clientId: connection.peer };
   const request = { code: requestCode.GET_CONSUMER_RUNNING_INFO, fields };
-  const response = await connection.invoke(request, QUERY_TIMEOUT_MS);
+  const response = await connection.invoke(request, REQUEST_TIMEOUT_MS);
   const json = response?.body.toString().replace(OBJECT_KEY, '"":') ?? '';
   const info = Values.ofJson(Buffer.from(json || '{}'));
   return {

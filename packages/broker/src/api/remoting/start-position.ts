@@ -7,12 +7,13 @@
  */
 
 import { shareUserOf } from '@raftmq/auth';
-import { isMqError } from '@raftmq/base';
+import { isMqError, sleep } from '@raftmq/base';
 import { isGroupTopic, remotingSdk } from '@raftmq/protocol';
 import { type Frame, type RemotingConnection } from '@raftmq/rpc';
 import { type GroupQueue } from '../../messaging.js';
-import { type Call, type RemotingServices } from './call.js';
+import { type Call, identify, type RemotingServices } from './call.js';
 import { queryRunningInfo } from './running-info.js';
+import { GATHER_MS, ROUND_TRIP_MS } from '../../leader/consumers/timings.js';
 
 /**
  * A new group starts at offset 0 if the queue's first message is within this distance of the end of
@@ -22,14 +23,18 @@ export const RECENT_LOG_BYTES = 1024 * 1024 * 1024;
 
 /**
  * Asks a Java client for its `consumeFromWhere`, if its heartbeat cannot tell: a query may overtake
- * the first heartbeat, and that of a lite pull consumer always names the default.
+ * the first heartbeat, and that of a lite pull consumer always names the default. A client
+ * that must not be asked gets a short time for its heartbeat.
  * @returns the field to add to the request
  */
 export function queryStartPosition(
-  { messaging, clock }: RemotingServices,
-  { request, fields }: Call,
+  services: RemotingServices,
+  call: Call,
   connection: RemotingConnection,
 ): Promise<Frame['fields']> | void {
+  const { messaging, clock } = services;
+  const { request, fields } = call;
+  identify(services, call);
   if (!remotingSdk.reportsRunningInfo(request) || isPushConsumer(fields)) return;
   const queue = {
     group: fields.group(),
@@ -38,11 +43,31 @@ export function queryStartPosition(
   };
   if (!fields.flag('setZeroIfNotFound', true) || isGroupTopic(queue.topic)) return;
   if (messaging.groupOffsets.committed(queue) !== null) return;
+  if (remotingSdk.queriesOffsetsWhenAsked(request))
+    return awaitHeartbeat(services, call, connection);
   // A client may take an error for "no offset", and would skip to the end of the queue.
   return queryRunningInfo(clock, connection, queue.group).then(
     ({ consumeFromWhere }) => (consumeFromWhere === '' ? {} : { consumeFromWhere }),
     () => ({}),
   );
+}
+
+/** When the queries of a connection stop waiting for its first heartbeat. */
+const heartbeatDeadlines = new WeakMap<RemotingConnection, number>();
+
+async function awaitHeartbeat(
+  services: RemotingServices,
+  call: Call,
+  connection: RemotingConnection,
+): Promise<Frame['fields']> {
+  const { clock } = services;
+  const endMs = heartbeatDeadlines.get(connection) ?? clock.monotonicMs() + ROUND_TRIP_MS;
+  heartbeatDeadlines.set(connection, endMs);
+  while (call.fields.text('consumeType', '') === '' && clock.monotonicMs() < endMs) {
+    await sleep(clock, GATHER_MS);
+    identify(services, call);
+  }
+  return {};
 }
 
 /** @returns null if the client chooses */

@@ -94,9 +94,7 @@ async function runtimeInfo(services: RemotingServices): Promise<FrameContent> {
     bootTimestamp: startedAtMs,
     runtime: runtimeText(Math.max(0, nowMs - startedAtMs)),
     putMessageFailedTimes: messaging.probe.sendsFailed,
-    putMessageEntireTimeMax: Math.ceil(
-      Math.max(0, ...sends.map(({ durations }) => durations.maxMs)),
-    ),
+    putMessageEntireTimeMax: Math.ceil(Math.max(0, ...sends.map(({ durations }) => durations.max))),
     timerEnqueueTps: rateOf(timers.probe.putRate, TIMER_RATE_WINDOW, nowMs),
     timerDequeueTps: rateOf(timers.probe.firedRate, TIMER_RATE_WINDOW, nowMs),
     timerCongestNum: timers.pending,

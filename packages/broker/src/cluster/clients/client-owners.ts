@@ -1,5 +1,6 @@
 import { type Caller, type Permission, shareUserOf } from '@raftmq/auth';
 import { MqError, type Clock, UserShares, type ShareUser } from '@raftmq/base';
+import { GATHER_MS } from '../../leader/consumers/timings.js';
 
 interface Owner {
   readonly userName: string;
@@ -8,9 +9,6 @@ interface Owner {
   /** Ends the watches of {@link ClientOwners.watch}, by their key. */
   readonly watches: Map<string, () => void>;
 }
-
-/** A client's entry moves to the end of the table at most this often. */
-const REFRESH_MS = 1_000;
 
 /** The error for a request with the client id of another user. It does not name that user. */
 export function foreignClientId({ userName, address }: Caller, clientId: string): MqError {
@@ -55,7 +53,8 @@ export class ClientOwners {
     if (userName === null) return;
     const nowMs = this.#clock.monotonicMs();
     let owner = this.#owners.get(clientId);
-    if (owner?.userName === userName && nowMs - owner.seenAtMs < REFRESH_MS) return;
+    // Moving the entry to the end of the table is too slow for every request.
+    if (owner?.userName === userName && nowMs - owner.seenAtMs < GATHER_MS) return;
     this.#expire();
     owner = this.#owners.get(clientId);
     if (owner === undefined) {

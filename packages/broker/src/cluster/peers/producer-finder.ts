@@ -7,12 +7,10 @@ import {
 import { type GrpcClients } from '../clients/grpc-clients.js';
 import { type RemotingFinder } from './remoting-finder.js';
 import { type PeerCalls } from './peer-calls.js';
+import { REQUEST_TIMEOUT_MS, ROUND_TRIP_MS } from '../../leader/consumers/timings.js';
 
 /** The limit on producers of one topic that a replica reports. */
 export const PRODUCERS_MAX = 64;
-
-const FIND_TIMEOUT_MS = 1_000;
-const SEND_TIMEOUT_MS = 3_000;
 
 /** Finds producers of both protocols at all replicas, and sends them transaction checks. */
 export class ProducerFinder implements ProducerLink {
@@ -43,7 +41,7 @@ export class ProducerFinder implements ProducerLink {
     const others = await this.#peers.askOthers(
       'FindProducers',
       { topic, countMax: PRODUCERS_MAX },
-      FIND_TIMEOUT_MS,
+      ROUND_TRIP_MS,
     );
     return [{ nodeId, response: { clientIds: own } }, ...others].flatMap((found) =>
       found.response.clientIds.map((clientId) => ({ clientId, nodeId: found.nodeId })),
@@ -59,7 +57,12 @@ export class ProducerFinder implements ProducerLink {
     if (nodeId === this.#peers.nodeId)
       return this.#registry.streamOf(clientId)?.send(command) ?? false;
     const request = { clientId, command };
-    const response = await this.#peers.ask(nodeId, 'SendClientCommand', request, SEND_TIMEOUT_MS);
+    const response = await this.#peers.ask(
+      nodeId,
+      'SendClientCommand',
+      request,
+      REQUEST_TIMEOUT_MS,
+    );
     return response?.written === true;
   }
 }

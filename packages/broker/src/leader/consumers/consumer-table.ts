@@ -308,7 +308,7 @@ export class ConsumerTable {
   }
 
   /**
-   * Grants or renews a lock, whoever had it.
+   * Grants or renews a lock, even if another client had it.
    * @param speed how much faster than real ones the timers of a simulated client run
    */
   lock(queue: GroupQueue, clientId: string, user: ShareUser = null, speed = 1): void {

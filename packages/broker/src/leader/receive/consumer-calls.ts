@@ -27,6 +27,7 @@ import { type LeaseRenewer } from './lease-renewer.js';
 import { type TopicsAndGroups } from '../metadata/topics-and-groups.js';
 import { type SubscriptionWatch } from '../subscriptions/subscription-watch.js';
 import { type LeaderContext } from '../common/context.js';
+import { RECHECK_MS } from '../consumers/timings.js';
 
 export interface ConsumerCallsOptions extends LeaderContext {
   readonly names: TopicsAndGroups;
@@ -43,12 +44,6 @@ export interface ConsumerCallsOptions extends LeaderContext {
   /** See `MessagingServiceOptions.confirmLeading`. */
   readonly confirmLeading: () => Promise<unknown>;
 }
-
-/**
- * The longest poll while the group's retry topic has unacknowledged messages. A poll waits only for
- * its own topic, so it would miss their redelivery.
- */
-const RETRY_POLLING_MS = 1_000;
 
 /** Handles receive, pull and consumer offset calls. Creates a consumer group on first use. */
 export class ConsumerCalls implements ConsumerMessaging {
@@ -104,7 +99,8 @@ export class ConsumerCalls implements ConsumerMessaging {
     if (retryDrainer.mayHaveSome(request)) {
       const retries = await retryDrainer.receive(request, sinceMs);
       if (retries.length > 0) return retries;
-      request = { ...request, pollingMs: Math.min(request.pollingMs, RETRY_POLLING_MS) };
+      // A poll waits only for its own topic, so it would miss the redelivery of a retry.
+      request = { ...request, pollingMs: Math.min(request.pollingMs, 2 * RECHECK_MS) };
       leadership.requireLeader();
     }
     const received =

@@ -7,12 +7,6 @@ import { type QueueLock } from './queue-locks.js';
 import { scanQueue } from './selection.js';
 import { ifAvailable } from '../../state/combined-log.js';
 
-/**
- * The recheck interval for a FIFO queue that waits for other queues. Acknowledgments in those
- * queues wake the long polls, but messages skipped by a filter do not.
- */
-export const OTHER_QUEUES_CHECK_MS = 500;
-
 export interface OlderQueuesRequest {
   readonly topic: TopicRow;
   readonly group: GroupRow;

@@ -6,7 +6,7 @@ import { type GroupRow, type TopicRow } from '../../state/tables/tables.js';
 import { toolOptionsOf } from '../metadata/tool-options.js';
 import { type Placement } from '../placement/placement.js';
 import { readsLiteTopics } from './lite-readers.js';
-import { openEnd, OTHER_QUEUES_CHECK_MS } from './older-queues.js';
+import { openEnd } from './older-queues.js';
 import { type FilterSkipTracker } from './filter-skip-tracker.js';
 import {
   backOff,
@@ -28,6 +28,7 @@ import {
 } from './selection.js';
 import { type ReceiveCall } from './waiting-calls.js';
 import { type LeaderContext } from '../common/context.js';
+import { RECHECK_MS } from '../consumers/timings.js';
 
 export interface PlannerOptions extends LeaderContext {
   readonly consumeQueues: QueueReader;
@@ -190,7 +191,8 @@ export class Planner {
       }
       const end = this.#openEnd(call, topic, group, own, lock);
       if (end !== Infinity) {
-        const checkAtMs = this.#options.clock.wallMs() + OTHER_QUEUES_CHECK_MS;
+        // Acknowledgments in the older queues wake the poll, but messages skipped by a filter do not.
+        const checkAtMs = this.#options.clock.wallMs() + RECHECK_MS;
         recheckAtMs = Math.min(recheckAtMs, checkAtMs);
         // A lite topic can also stop at a redelivery, which `openEnd` does not hold back.
         if (lock.lite && (call.view?.stopOffset(lock.queueId) ?? Infinity) !== Infinity) continue;

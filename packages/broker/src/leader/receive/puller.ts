@@ -8,7 +8,7 @@ import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { type Placement } from '../placement/placement.js';
 import { type MemberView } from '../subscriptions/member-view.js';
 import { type Overlaps } from '../subscriptions/overlaps.js';
-import { openEnd, OTHER_QUEUES_CHECK_MS } from './older-queues.js';
+import { openEnd } from './older-queues.js';
 import { filterFor } from '../../state/lite/delivery-queues.js';
 import { scanQueue, type Candidate, filterCost, SCAN_BUDGET } from './selection.js';
 import { isExpired, readRecords, type RecordLog } from './selected-records.js';
@@ -118,7 +118,7 @@ export class Puller {
       row === undefined || group === undefined
         ? Infinity
         : openEnd({ topic: row, group, consumeQueues, placement, filter, locks: [] }, queueId);
-    if (call.nextOffset >= end) return clock.wallMs() + OTHER_QUEUES_CHECK_MS;
+    if (call.nextOffset >= end) return clock.wallMs() + RECHECK_MS;
     const found = scanQueue({
       consumeQueues,
       topic,

@@ -1,5 +1,5 @@
 import {
-  DurationHistogram,
+  Histogram,
   Meter,
   counter,
   counterMetrics,
@@ -10,7 +10,7 @@ import {
   type ProbedMetric,
 } from '@raftmq/base';
 import { STATISTICS_WINDOWS } from '../common/statistics-windows.js';
-import { TopicCounts } from '../common/topic-counts.js';
+import { DELAY_BOUNDS_SECONDS, TopicCounts } from '../common/topic-counts.js';
 
 /** The window over which timer rates are measured. */
 export const TIMER_RATE_WINDOW = { spanMs: 10_000, stepMs: 1_000 };
@@ -35,13 +35,13 @@ export function createTimerProbe() {
   return {
     ...countersOf(COUNTERS),
     /** Delayed messages accepted. */
-    put: new TopicCounts(),
+    put: new TopicCounts(DELAY_BOUNDS_SECONDS),
     fired: new TopicCounts(),
     /** The rates of `put` and `fired`. */
     putRate: new Meter([TIMER_RATE_WINDOW, ...STATISTICS_WINDOWS]),
     firedRate: new Meter([TIMER_RATE_WINDOW]),
     /** The time from a fired message's due time to its commit. */
-    lateness: new DurationHistogram(),
+    lateness: Histogram.ofLatency(),
   };
 }
 
@@ -78,12 +78,12 @@ export function timerMetrics(
     histogram(
       'raftmq_timers_lateness_seconds',
       'Time from the delivery time of a delayed message to its commit.',
-      () => [{ labels: {}, durations: probe.lateness }],
+      () => [{ labels: {}, values: probe.lateness }],
     ),
     gauge(
       'raftmq_timers_lateness_seconds_max',
       'Largest lateness since the start.',
-      () => probe.lateness.maxMs / 1000,
+      () => probe.lateness.max / 1000,
     ),
   ]);
 }

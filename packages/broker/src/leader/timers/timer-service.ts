@@ -220,7 +220,7 @@ export class TimerService {
   }
 
   #put({ topic, timed, queueId }: TimedCall): Promise<readonly number[]> {
-    const { proposer, offsets } = this.#options;
+    const { proposer, offsets, clock } = this.#options;
     const waiting = timed.reduce((sum, { dueMs }) => sum + (dueMs === null ? 0 : 1), 0);
     this.#putting += waiting;
     return new Promise((resolve, reject) => {
@@ -230,8 +230,11 @@ export class TimerService {
         offsets,
         (ids) => {
           this.#putting -= waiting;
-          this.probe.put.add(topic.config.name, '', waiting);
-          this.probe.putRate.add(this.#options.clock.wallMs(), waiting);
+          const nowMs = clock.wallMs();
+          const delays = this.probe.put.add(topic.config.name, '', waiting);
+          for (const { dueMs } of timed)
+            if (dueMs !== null) delays?.add(Math.max(0, dueMs - nowMs) / 1_000);
+          this.probe.putRate.add(nowMs, waiting);
           resolve(ids);
         },
         (error) => {

@@ -156,7 +156,7 @@ describe('delivery', () => {
     expect(service.timers.probe).toMatchObject({
       put: { total: 1 },
       fired: { total: 1 },
-      lateness: { maxMs: 0 },
+      lateness: { max: 0 },
     });
     expect(service.timers.loaded).toBe(0);
   });

@@ -94,7 +94,7 @@ export class Decisions {
   }
 
   async #propose(row: HalfRow, commit: boolean, source: number): Promise<number> {
-    const { proposer, probe } = this.#options;
+    const { proposer, probe, clock } = this.#options;
     const { number } = row;
     const records: ProposedRecord[] = [];
     if (commit) records.push(await this.#message(row));
@@ -103,7 +103,8 @@ export class Decisions {
     if ((results.at(-1) as EndTransactionResult) === 'gone')
       throw unknownTransaction(row.transactionId);
     if (source === transactionSource.SERVER_CHECK) probe.decidedByCheck++;
-    (commit ? probe.committed : probe.rolledBack).add(row.topic, '', 1);
+    const waits = (commit ? probe.committed : probe.rolledBack).add(row.topic, '', 1);
+    waits?.add(Math.max(0, clock.wallMs() - row.storedAtMs) / 1_000);
     return commit ? row.bodySizeBytes : 0;
   }
 

@@ -7,7 +7,7 @@ import {
   type ProbedMetric,
 } from '@raftmq/base';
 import { STATISTICS_WINDOWS } from '../common/statistics-windows.js';
-import { TopicCounts } from '../common/topic-counts.js';
+import { COMMIT_BOUNDS_SECONDS, TopicCounts } from '../common/topic-counts.js';
 
 /** The counters of transactional messages, and their metrics. */
 const COUNTERS = {
@@ -45,7 +45,7 @@ export function createTransactionProbe() {
     ...countersOf(COUNTERS),
     /** The rate of `halvesStored`. */
     storedRate: new Meter(STATISTICS_WINDOWS),
-    committed: new TopicCounts(),
+    committed: new TopicCounts(COMMIT_BOUNDS_SECONDS),
     rolledBack: new TopicCounts(),
     /** See `BodyProbe`. */
     bodiesConverted: 0,

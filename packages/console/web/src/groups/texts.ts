@@ -281,8 +281,8 @@ export const diagnosisTexts = defineTexts('diagnosis', {
   ],
   'no-offsets': ['Progress unknown', '进度未知'],
   'no-offsets-text': [
-    'The members receive messages and commit no offsets, as broadcasting consumers do. The broker cannot see their lag or their failures.',
-    '成员在接收消息，但不提交消费位点（广播消费即是如此）。Broker 无法得知其堆积和消费失败的情况。',
+    'The members commit no offsets, as broadcasting consumers do. The broker cannot see their lag or their failures.',
+    '成员未提交消费位点（广播消费即是如此）。Broker 无法得知其堆积和消费失败的情况。',
   ],
   'failing-messages': ['A message fails', '个别消息失败'],
   'failing-messages-text': [

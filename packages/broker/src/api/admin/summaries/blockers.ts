@@ -2,7 +2,7 @@ import { type adminProto } from '@raftmq/rpc';
 
 /** `raftmq.admin.v1.BlockerKind`. A higher number is the more serious. */
 export const blockerKind = { NONE: 0, FAILING: 1, HELD: 2, ORDERED: 3 } as const;
-type BlockerKind = (typeof blockerKind)[keyof typeof blockerKind];
+export type BlockerKind = (typeof blockerKind)[keyof typeof blockerKind];
 
 /** The first unacknowledged message of a queue, if it was delivered. */
 export interface QueueHead {

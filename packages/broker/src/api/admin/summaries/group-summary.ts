@@ -27,7 +27,7 @@ import { READABLE } from '../../../messaging.js';
 import { type OpenDelivery } from '../../../state/deliveries/delivery.js';
 import { type DeliveryRow, type GroupRow, type TopicRow } from '../../../state/tables/tables.js';
 import { type FilteredBacklog, ReadBudget, tagHashesOf } from '../../common/filtered-backlog.js';
-import { blockerKind, classifyHeads, type QueueHead } from './blockers.js';
+import { type BlockerKind, blockerKind, classifyHeads, type QueueHead } from './blockers.js';
 import { type QueueMessages } from './queue-messages.js';
 import { RECENT_DEAD_LETTERS_MS, type RecentDeadLetters } from './recent-dead-letters.js';
 import { HOUR, MINUTE } from '../../../leader/common/statistics-windows.js';
@@ -88,6 +88,8 @@ export interface Backlog {
   /** The age of the oldest message of the lag, and of the oldest that was not delivered. */
   readonly lagMs: number;
   readonly readyMs: number;
+  /** How long an ordered or held message has stopped a queue at this leader; -1 if none has. */
+  readonly blockedMs: number;
 }
 
 /** By group and topic: the store time of the oldest message, while the offsets stay the same. */
@@ -116,8 +118,8 @@ export class GroupSummaries {
     return this.#summarize(group, await this.#queues(group, pass), pass);
   }
 
-  /** The figures for metrics, which take no call to another replica. */
-  async backlogs(group: GroupRow, pass: Pick<Pass, 'pacer' | 'budget'>): Promise<Backlog[]> {
+  /** The figures for metrics. */
+  async backlogs(group: GroupRow, pass: Pass): Promise<Backlog[]> {
     const { progress: source, messaging } = this.#source;
     const { name } = group.config;
     const undelivered = (progress: GroupProgress): GroupProgress => {
@@ -134,17 +136,22 @@ export class GroupSummaries {
       };
     };
     const backlogs: Backlog[] = [];
-    const queues = await pass.pacer.run(groupProgress(source, name, pass.budget));
-    for (const [topic, own] of groupBy(queues, (queue) => queue.topic)) {
+    const queues = await this.#queues(group, pass);
+    const blockers = blockersOf(queues, pass).filter((one) => one.kind >= blockerKind.HELD);
+    for (const [topic, own] of groupBy(queues, (queue) => queue.progress.topic)) {
       const filters = this.#filters(name, topic);
-      const lagging = own.filter(({ lag }) => lag > 0);
+      const lagging = own.map(({ progress }) => progress).filter(({ lag }) => lag > 0);
       const ready = lagging.map(undelivered).filter(({ lag }) => lag > 0);
       const lag = total(lagging, (queue) => queue.lag);
       const inFlight = lag - total(ready, (queue) => queue.lag);
       const lagMs = await this.#lagMs(group, lagging, filters, pass);
       const readyMs =
         inFlight === 0 ? lagMs : await this.#lagMs(group, ready, filters, pass, this.#oldestReady);
-      backlogs.push({ group: name, topic, lag, inFlight, lagMs, readyMs });
+      const blocked = blockers
+        .filter(({ message }) => message.topic === topic)
+        .map(({ message, stalledMs }) => Math.min(message.openMs, stalledMs));
+      const blockedMs = Math.min(Math.max(-1, ...blocked), this.#ageMs(pass.electedAtMs));
+      backlogs.push({ group: name, topic, lag, inFlight, lagMs, readyMs, blockedMs });
       await pass.pacer.pause();
     }
     return backlogs;
@@ -300,15 +307,10 @@ export class GroupSummaries {
   async #summarize(group: GroupRow, queues: readonly Queue[], pass: Pass): Promise<GroupSummary> {
     const { subscriptions, progress, messaging } = this.#source;
     const { name } = group.config;
-    const heads = queues.flatMap(({ head }) => head ?? []);
-    const kinds = classifyHeads(heads, pass.stalledAfterMs);
-    const blockers = heads
-      .map(({ message }, i) => ({ blocker: message, blockerKind: kinds[i]! }))
-      .filter((one) => one.blockerKind !== blockerKind.NONE)
-      .sort((a, b) => b.blockerKind - a.blockerKind || b.blocker.openMs - a.blocker.openMs);
+    const blockers = blockersOf(queues, pass);
     const topics: adminProto.SubscriptionSummary[] = [];
     for (const [topic, own] of groupBy(queues, (queue) => queue.progress.topic)) {
-      const worst = blockers.find(({ blocker }) => blocker.topic === topic) ?? NO_BLOCKER;
+      const worst = blockers.find(({ message }) => message.topic === topic);
       topics.push(await this.#subscription(group, topic, own, worst, pass));
     }
     const letters = progress.tables.topics.get(deadLetterTopic(name));
@@ -367,7 +369,7 @@ export class GroupSummaries {
     group: GroupRow,
     topic: string,
     queues: readonly Queue[],
-    worst: Pick<adminProto.SubscriptionSummary, keyof typeof NO_BLOCKER>,
+    worst: Blocker | undefined,
     pass: Pass,
   ): Promise<adminProto.SubscriptionSummary> {
     const { progress: source, traffic, clock } = this.#source;
@@ -389,8 +391,8 @@ export class GroupSummaries {
         ((source.tables.topics.get(topic)?.config.permission ?? READABLE) & READABLE) === 0,
       filter: filters[0]?.key.slice(0, FILTER_LENGTH_MAX) ?? '',
       unmatched: await this.#unmatched(topic, queues, filters, pass),
-      blocker: worst.blocker,
-      blockerKind: worst.blockerKind,
+      blocker: worst?.message ?? null,
+      blockerKind: worst?.kind ?? blockerKind.NONE,
       unservedMs: this.#unservedMs(queues, pass),
     };
   }
@@ -495,7 +497,17 @@ export class GroupSummaries {
   }
 }
 
-const NO_BLOCKER = { blocker: null, blockerKind: blockerKind.NONE };
+type Blocker = QueueHead & { readonly kind: BlockerKind };
+
+/** The heads that block their queues, the most serious first. */
+function blockersOf(queues: readonly Queue[], { stalledAfterMs }: Pass): Blocker[] {
+  const heads = queues.flatMap(({ head }) => head ?? []);
+  const kinds = classifyHeads(heads, stalledAfterMs);
+  return heads
+    .map((head, i) => ({ ...head, kind: kinds[i]! }))
+    .filter(({ kind }) => kind !== blockerKind.NONE)
+    .sort((a, b) => b.kind - a.kind || b.message.openMs - a.message.openMs);
+}
 
 function unidentified(
   { topic, queueId, maxOffset }: GroupProgress,

@@ -228,7 +228,7 @@ export class Summaries {
 
   /** The lag of every consumer group in every topic that it reads, up to the limit on series. */
   async backlogs(): Promise<Backlog[]> {
-    const pass = { pacer: new Pacer(SLICE_MS, false), budget: new ReadBudget() };
+    const pass = { ...(await this.#pass(STALLED_AFTER_MS)), pacer: new Pacer(SLICE_MS, false) };
     const backlogs: Backlog[] = [];
     for (const group of this.#tables.groups.values()) {
       if (backlogs.length >= SERIES_MAX) break;
