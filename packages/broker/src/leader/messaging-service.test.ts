@@ -209,7 +209,7 @@ describe('send, receive, ack', () => {
       [0, true],
       [1, false],
     ]);
-    expect(service.probe.messagesSent).toBe(4);
+    expect(outcomes!.filter(({ isNew }) => isNew)).toHaveLength(4);
   });
 
   test('message groups keep their queue; other messages are spread round-robin', async () => {
@@ -675,7 +675,7 @@ describe('ordered groups', () => {
 
 test('group changes are reported on followers too', async () => {
   const notified: string[] = [];
-  service.watchGroups((groups) => notified.push(...groups));
+  service.onGroups = (groups) => notified.push(...groups);
   await service.metadata.putGroup({ name: 'g', fifo: false, maxAttempts: 3 });
   await settle();
   expect(notified).toEqual(['g']);

@@ -173,7 +173,8 @@ export class MessagingService implements Messaging, StateListener {
   readonly #liteShares: LiteShares;
   /** What runs during a term as the leader, in the order of its start. */
   readonly #termServices: readonly { start(): void; stop?(): void }[];
-  #groupsChanged: (groups: readonly string[]) => void = () => undefined;
+  /** Called on every replica, in a microtask, after consumer groups were updated. */
+  onGroups: (groups: readonly string[]) => void = () => undefined;
 
   /** Registers the service as the state machine's listener. */
   constructor(options: MessagingServiceOptions) {
@@ -418,11 +419,6 @@ export class MessagingService implements Messaging, StateListener {
     this.#polls.stop();
   }
 
-  /** Sets the listener for consumer group updates. It runs on every replica, in a microtask. */
-  watchGroups(changed: (groups: readonly string[]) => void): void {
-    this.#groupsChanged = changed;
-  }
-
   /** Has the waiting polls of a consumer group look for messages again. */
   wakePolls(group: string): void {
     this.#polls.wakeGroup(group);
@@ -462,7 +458,7 @@ export class MessagingService implements Messaging, StateListener {
       this.#polls.failAll(new MqError('TOPIC_NOT_FOUND', `topic ${topic} was deleted`), topic);
     }
     const { groupsChanged } = effects;
-    if (groupsChanged.length > 0) queueMicrotask(() => this.#groupsChanged(groupsChanged));
+    if (groupsChanged.length > 0) queueMicrotask(() => this.onGroups(groupsChanged));
     if (!this.#leadership.role.writable) return;
     const { timers, halves } = effects;
     if (timers !== null) this.timers.applied(timers);

@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, it } from '@jest/globals';
 import { silentLogger, type DiskUsage } from '@raftmq/base';
-import { type RecoveryKind, type RoleStatus } from '@raftmq/raft';
+import { type RecoveryKind, type RoleStatus, type RaftStatus } from '@raftmq/raft';
 import { DiskWatermark } from './health/disk-watermark.js';
 import { ApiProbe } from '../api/common/api-probe.js';
 import { Readiness } from './health/readiness.js';
@@ -85,16 +85,13 @@ describe('readiness', () => {
   let joinsAfter: string | null = null;
   let full = false;
   let draining = false;
+  const raft = (indexes = { commitIndex, leaderCommitIndex: commitIndex, appliedIndex }) =>
+    ({ recovery, installedBytes, installObstacle, ...indexes }) as RaftStatus;
   const source = {
     role: () => role,
-    recovery: () => recovery,
+    raft,
     isVoter: () => true,
     missing: () => missing,
-    installedBytes: () => installedBytes,
-    installObstacle: () => installObstacle,
-    commitIndex: () => commitIndex,
-    leaderCommitIndex: () => commitIndex,
-    appliedIndex: () => appliedIndex,
     joinsAfter: () => joinsAfter,
     diskRefusing: () => full,
     draining: () => draining,
@@ -131,8 +128,9 @@ describe('readiness', () => {
   it('waits after a restart for the entries that the leader has committed meanwhile', () => {
     let [own, leaders] = [32, 0];
     const restarted = new Readiness({
-      ...{ ...source, role: () => follower, leaderCommitIndex: () => leaders },
-      ...{ commitIndex: () => own, appliedIndex: () => own },
+      ...source,
+      role: () => follower,
+      raft: () => raft({ commitIndex: own, leaderCommitIndex: leaders, appliedIndex: own }),
     });
     const details = () => restarted.reasons().map(({ detail }) => detail);
     expect(details()).toEqual(['no leader has sent its commit index since startup']);

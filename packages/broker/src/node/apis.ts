@@ -196,7 +196,7 @@ export function openApis(options: ApisOptions): Apis {
 /** Creates the remoting API, and connects its clients with the leader's services. */
 export function openRemotingApi(services: RemotingServices): RemotingApi {
   const { registry, messaging, membership } = services;
-  registry.remoting.watchClustering((group, isSharing) => membership.changed(group, isSharing));
+  registry.remoting.onClustering = (group, isSharing) => membership.changed(group, isSharing);
   messaging.shares.watch((group) => registry.remoting.notify(group));
   return new RemotingApi(services);
 }

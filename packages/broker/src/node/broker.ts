@@ -448,10 +448,10 @@ export class Broker {
     });
     this.#metadataSync = metadataSync;
     reportEvictions(this.#services, this.#replica.state.tables.lite);
-    this.#messaging.watchGroups((groups) => {
+    this.#messaging.onGroups = (groups) => {
       pushGroupSettings(this.#services.registry.grpc, groups);
       metadataSync.changed();
-    });
+    };
     const users = openUsers({
       ...this.#common,
       admin: this.#firstAdmin,

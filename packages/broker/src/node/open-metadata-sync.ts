@@ -34,7 +34,7 @@ export function openMetadataSync(parts: MetadataSyncParts): MetadataSync {
     clock,
     logger,
   });
-  messaging.metadata.holdBack(() => sync.refusal());
+  messaging.metadata.holdBack = () => sync.refusal();
   messaging.metadata.deletions = sync.deletions;
   lifecycle.opened('shared topics and groups', () => sync.stop());
   return sync;

@@ -44,11 +44,11 @@ export function openUsers(parts: UsersParts): Users {
   const changes = new UserChanges({ ...common, propagate: (records) => sync.propagate(records) });
   const bootstrap =
     admin && new AdminBootstrap({ ...common, admin, changes, logger, show: parts.showPassword });
-  metadataSync.afterSync(async () => {
+  metadataSync.afterSync = async () => {
     await bootstrap?.run();
     if (!store.isReady) store.setReady();
     await sweepUsers(store, metadata);
-  });
+  };
   if (settings.accessControl !== 'off') void sync.start();
   return { store, changes, sync };
 }

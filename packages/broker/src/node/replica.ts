@@ -243,7 +243,7 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
   const dataFormat = new DataFormat(nodeDisk, dataDir, identity);
   lifecycle.opened('format version', () => dataFormat.close());
   await dataFormat.raise(state.tables.shared.formatVersion);
-  state.setFormatWatch((version) => void dataFormat.raise(version).catch(onFatal));
+  state.onFormat = (version) => void dataFormat.raise(version).catch(onFatal);
   consumeQueues.useJournal();
   const messageIndex = await MessageIndex.open({
     disk: nodeDisk,
@@ -287,10 +287,10 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
     (caller) => log.lastIndex > sharedBackupIndex(identity.incarnation, caller),
   );
   log.setHasReaders(false);
-  state.setRouteWatch(() => {
+  state.onRoute = () => {
     log.setHasReaders(state.role.role === 'leader');
     options.changed();
-  });
+  };
   const stateSource = new SavedStateSource(stateStore, log, () => checkpoints.save());
   const snapshots = new SnapshotWriter({
     snapshot,

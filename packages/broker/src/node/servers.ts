@@ -257,20 +257,15 @@ export class Servers {
     ];
   }
 
-  #remotingApi({ users, progress, addresses, stored }: AdminServices): RemotingApi {
-    const { services, settings, live, messaging, replica, archive } = this.#parts;
+  #remotingApi(admin: AdminServices): RemotingApi {
+    const { services, settings, addresses, replica, archive } = this.#parts;
     const { state, checkpoints, consumeQueues } = replica;
     return openRemotingApi({
       ...services,
-      users,
-      progress,
-      addresses,
+      ...admin,
+      disk: services.disk,
       raftStatus: () => replica.driver.status(),
-      live,
       startedAtMs: this.#parts.startedAtMs,
-      settings,
-      messaging,
-      stored,
       tables: state.tables,
       clean: {
         log: async () => {
@@ -304,8 +299,7 @@ export class Servers {
     const { driver } = this.#parts.replica;
     return new Readiness({
       role: () => messaging.role,
-      recovery: () => driver.status().recovery,
-      waitsForRepair: () => driver.status().repair?.isBlocking === true,
+      raft: () => driver.status(),
       isVoter: () => addresses.serves(settings.nodeId),
       isPaired: () => isPairRole(settings.brokerRole),
       pairObstacle: this.#parts.pairObstacle,
@@ -314,12 +308,7 @@ export class Servers {
         const ids = addresses.voters;
         return ids.filter((id) => id !== settings.nodeId && !peersConnected.includes(id));
       },
-      installedBytes: () => driver.status().installedBytes,
-      installObstacle: () => driver.status().installObstacle,
       shortfall: () => this.#parts.archive.sync.completeness.awaited(),
-      commitIndex: () => driver.status().commitIndex,
-      leaderCommitIndex: () => driver.status().leaderCommitIndex,
-      appliedIndex: () => driver.status().appliedIndex,
       joinsAfter: () => metadataSync.waitsFor,
       knowsUsers: () => authorizer.isReady,
       diskRefusing: () => disk.refusing,
@@ -404,26 +393,18 @@ export class Servers {
     const { driver, state, log, messageIndex } = replica;
     const { audit } = parts.authorizer;
     const queues = { tables: state.tables, consumeQueues: messaging.queues };
-    const queries = {
-      ...queues,
-      log: messaging.log,
-      messageIndex,
-      settings,
-      clock,
-      storeHost: addresses.storeHost,
-    };
+    const { storeHost } = addresses;
+    const queries = { ...queues, log: messaging.log, messageIndex, settings, clock, storeHost };
     const stored = (this.#stored = new MessageQueries(queries));
     const progress = new ConsumerProgress(replica, messaging, services.subscriptions);
     return {
+      ...parts,
       ...services,
       settings,
-      live: parts.live,
       messaging,
       driver,
       state,
       dataFormat: replica.dataFormat,
-      addresses,
-      groupClock,
       progress,
       summaries: new Summaries({
         ...parts,
@@ -440,7 +421,6 @@ export class Servers {
         letters: messaging.deadLetterResend,
         storedAtMs: (...message) => stored.storedAtMs(...message),
       }),
-      users,
       audit,
       quotaChanges: new QuotaChanges(services.quotas.table, messaging.cluster),
       replicaChanges: new ReplicaChanges({
@@ -454,7 +434,6 @@ export class Servers {
         channel: services.channel,
         clock: groupClock,
       }),
-      pairChanges: parts.pairChanges,
       losses: new LossAcceptance({
         ...services,
         brokerGroup: settings.brokerGroup,
@@ -463,7 +442,6 @@ export class Servers {
       }),
       archiveSync: parts.archive.sync,
       stopCheck: this.stopCheck,
-      scrub: parts.scrub,
       faults: replica.faults,
       isDiskHanging: () => replica.diskLatency.waitMs >= HANGING_MS,
       backups: new BackupReader({

@@ -99,8 +99,10 @@ export class BrokerStateMachine implements StateMachine {
   /** The role last reported by the Raft driver. Only {@link roleChanged} sets it. */
   role: RoleStatus = { role: 'follower', term: 0, leaderId: null, writable: false };
   #listener: StateListener | null = null;
-  #onRoute: () => void = () => undefined;
-  #onFormat: (version: number) => void = () => undefined;
+  /** Called when the role, term, leader or topics change, which NameServers must learn. */
+  onRoute: () => void = () => undefined;
+  /** Called when an applied entry has set the format version. */
+  onFormat: (version: number) => void = () => undefined;
   #terms: AppliedTermSink | null = null;
   /** For the entry that is being applied. A staged entry has passed its terms already. */
   readonly #sinks: MessageSinks;
@@ -172,16 +174,6 @@ export class BrokerStateMachine implements StateMachine {
     listener?.roleChanged(this.role);
   }
 
-  /** Calls `onRoute` when the role, term, leader or topics change, which NameServers must learn. */
-  setRouteWatch(onRoute: () => void): void {
-    this.#onRoute = onRoute;
-  }
-
-  /** Calls `onFormat` when an applied entry has set the format version. */
-  setFormatWatch(onFormat: (version: number) => void): void {
-    this.#onFormat = onFormat;
-  }
-
   /**
    * Calls `onUnsaved` after each batch of entries that leaves at least `unsavedMax` changed rows.
    */
@@ -235,7 +227,7 @@ export class BrokerStateMachine implements StateMachine {
   roleChanged(status: RoleStatus): void {
     this.role = status;
     this.#listener?.roleChanged(status);
-    this.#onRoute();
+    this.onRoute();
   }
 
   applied(): void {
@@ -245,7 +237,7 @@ export class BrokerStateMachine implements StateMachine {
     if (isFull) this.#onUnsaved();
     if (this.#notifiedVersion === this.topicChanges.version) return;
     this.#notifiedVersion = this.topicChanges.version;
-    this.#onRoute();
+    this.onRoute();
   }
 
   /**
@@ -422,7 +414,7 @@ export class BrokerStateMachine implements StateMachine {
       const result = applyCommand(this.#context, command, this.#sinks.terms, entry.position);
       if (command.kind === 'put-timer' && typeof result === 'number') {
         this.#rememberTimer(command.record, result, { position: entry.position + at, sizeBytes });
-      } else if (command.kind === 'set-format') this.#onFormat(this.tables.shared.formatVersion);
+      } else if (command.kind === 'set-format') this.onFormat(this.tables.shared.formatVersion);
       return result;
     }
     throw new MqError(

@@ -1,4 +1,4 @@
-import { MqError, silentLogger } from '@raftmq/base';
+import { MqError, silentLogger, defaultsOf } from '@raftmq/base';
 import { type RoleStatus } from '@raftmq/raft';
 import { type CallContext, type RawMethod, type RpcChannel, type StreamWriter } from '@raftmq/rpc';
 import { Forwarder } from '../cluster/forwarding/forwarder.js';
@@ -24,6 +24,7 @@ import { FakeMessaging } from './fake-messaging.js';
 import { LargeSends } from '../api/common/large-sends.js';
 import { BodyConverter } from '../leader/common/body-converter.js';
 import { ManualClock } from './single-node.js';
+import { brokerSettings } from '../config/settings.js';
 
 /*
  * Test fixture: the APIs over a fake messaging service that records its calls, with a manual clock.
@@ -170,6 +171,7 @@ export class ApiFixture {
       bodies: new BodyConverter(clock, silentLogger, probe),
       largeSends: new LargeSends(clock),
       settings: {
+        ...defaultsOf(brokerSettings),
         autoCreateTopic: options.autoCreateTopic ?? false,
         autoCreateTopicQueues: 8,
         groupConsumeFrom: 'first',

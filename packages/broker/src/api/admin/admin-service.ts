@@ -120,8 +120,9 @@ export function onlyAtAdminPort(adminPort: number): AccessObserver {
 export function adminMethods(services: AdminServices): readonly RawMethod[] {
   return Array.from(loadService(SERVICE), ([name, method]) => {
     const operation = BY_NAME.get(name)!;
-    if (operation.runsOn === 'leader') return leaderMethod(services, method, charged(operation));
-    return (method.responseStream ? streamMethod : replicaMethod)(services, method, operation);
+    if (method.responseStream) return streamMethod(services, method, operation);
+    if (operation.runsOn === 'replica') return replicaMethod(services, method, operation);
+    return leaderMethod(services, method, charged(operation));
   });
 }
 

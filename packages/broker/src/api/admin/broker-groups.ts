@@ -29,7 +29,6 @@ export const BROKER_GROUP_OPERATIONS = operations({
     }),
   },
   PrepareMove: {
-    runsOn: 'leader',
     permission: () => [onCluster('Update')],
     audit: ({ brokerGroup }) => ({
       resource: `BrokerGroup:${brokerGroup}`,
@@ -41,7 +40,6 @@ export const BROKER_GROUP_OPERATIONS = operations({
     }),
   },
   JoinCluster: {
-    runsOn: 'leader',
     permission: () => [onCluster('Update')],
     audit: (_, response) => ({
       resource: 'Cluster',
@@ -51,7 +49,6 @@ export const BROKER_GROUP_OPERATIONS = operations({
     handle: ({ messaging }) => messaging.moves.join(),
   },
   DecommissionBrokerGroup: {
-    runsOn: 'leader',
     // Three for each topic that each consumer group reads.
     valuesMax: 2 ** 21,
     permission: () => [onCluster('Update')],
@@ -73,13 +70,11 @@ export const BROKER_GROUP_OPERATIONS = operations({
     },
   },
   ForgetBrokerGroup: {
-    runsOn: 'leader',
     permission: () => [onCluster('Update')],
     audit: ({ name }) => ({ resource: `BrokerGroup:${name}` }),
     handle: ({ messaging }, { name }) => messaging.metadata.forgetBrokerGroup(name),
   },
   FinalizeUpgrade: {
-    runsOn: 'leader',
     permission: () => [SUPER_USER],
     audit: ({ formatVersion, dryRun }) => ({
       resource: 'Cluster',

@@ -29,7 +29,6 @@ export const BROKER_OPERATIONS = operations({
     },
   },
   GetStats: {
-    runsOn: 'leader',
     permission: () => [onCluster('Get')],
     audit: null,
     handle: ({ summaries }, request) => summaries.stats(request),
@@ -75,7 +74,6 @@ export const BROKER_OPERATIONS = operations({
     }),
   },
   PutSetting: {
-    runsOn: 'leader',
     permission: () => [onCluster('Update')],
     // No live setting is a secret, but a rejected value might be one.
     audit: ({ name, value }, response) => ({

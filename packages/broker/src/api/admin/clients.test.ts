@@ -113,7 +113,7 @@ describe('VerifyMessage', () => {
         clientIds: ['simple', 'node', 'able'],
       });
     }
-    expect(api.probe.telemetryIgnored).toBe(4);
+    expect(api.probe.counts.telemetryIgnored).toBe(4);
   });
 
   it.each([

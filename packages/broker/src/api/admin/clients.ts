@@ -69,7 +69,6 @@ export const CLIENT_OPERATIONS = operations({
     },
   },
   VerifyMessage: {
-    runsOn: 'leader',
     permission: ({ group }) => [onGroup(group, 'Update'), onTopic('', 'Get')],
     audit: ({ group, messageId }, response) => ({
       resource: `Group:${group}`,
@@ -100,7 +99,6 @@ export const CLIENT_OPERATIONS = operations({
     },
   },
   PrintStack: {
-    runsOn: 'leader',
     permission: ({ group }) => [onGroup(group, 'Get')],
     audit: null,
     handle: async ({ members }, request) => {

@@ -11,7 +11,6 @@ import { sortedByName } from './wire/response.js';
 
 export const CONSUMER_GROUP_OPERATIONS = operations({
   PutGroup: {
-    runsOn: 'leader',
     permission: ({ group }) => [onGroup(group?.name ?? '', 'Update')],
     audit: ({ group }) => ({
       resource: `Group:${group?.name ?? ''}`,
@@ -31,7 +30,6 @@ export const CONSUMER_GROUP_OPERATIONS = operations({
     },
   },
   DeleteGroup: {
-    runsOn: 'leader',
     permission: ({ name }) => [onGroup(name, 'Delete')],
     audit: ({ name }) => ({ resource: `Group:${name}` }),
     handle: async ({ messaging, members }, { name, dryRun }) => {
@@ -42,7 +40,6 @@ export const CONSUMER_GROUP_OPERATIONS = operations({
     },
   },
   ListGroups: {
-    runsOn: 'leader',
     // The list contains only what the caller may list.
     permission: ({ name }) => [name === '' ? onSome('Group', 'List') : onGroup(name, 'Get')],
     audit: null,
@@ -67,13 +64,11 @@ export const CONSUMER_GROUP_OPERATIONS = operations({
     },
   },
   SummarizeGroups: {
-    runsOn: 'leader',
     permission: () => [onSome('Group', 'List')],
     audit: null,
     handle: ({ summaries }, request, caller) => summaries.groups(request, visibleTo(caller)),
   },
   InspectGroup: {
-    runsOn: 'leader',
     permission: ({ group }) => [onGroup(group, 'Get')],
     audit: null,
     handle: ({ summaries }, request, caller) => {
@@ -82,7 +77,6 @@ export const CONSUMER_GROUP_OPERATIONS = operations({
     },
   },
   ResetOffset: {
-    runsOn: 'leader',
     // This shows the offsets of the topic, and can subscribe the group to it.
     permission: ({ group, topic }) => [
       onGroup(group, 'Update'),

@@ -8,7 +8,6 @@ import { operations } from './operation.js';
 
 export const DEAD_LETTER_OPERATIONS = operations({
   ListDeadLetters: {
-    runsOn: 'leader',
     permission: ({ group }) => [
       onGroup(group, 'Get'),
       onTopic(deadLetterTopic(group), 'Sub', 'Get'),
@@ -32,7 +31,6 @@ export const DEAD_LETTER_OPERATIONS = operations({
     },
   },
   CountDeadLetters: {
-    runsOn: 'leader',
     permission: () => [onSome('Group', 'Get')],
     audit: null,
     handle: async ({ deadLetterCounts }, _, caller) => ({
@@ -40,7 +38,6 @@ export const DEAD_LETTER_OPERATIONS = operations({
     }),
   },
   CountDeadLetterReasons: {
-    runsOn: 'leader',
     permission: ({ group }) => [onGroup(group, 'Get')],
     audit: null,
     handle: ({ stored, deadLetterCounts }, { group }, caller) => {
@@ -49,7 +46,6 @@ export const DEAD_LETTER_OPERATIONS = operations({
     },
   },
   ResendDeadLetters: {
-    runsOn: 'leader',
     // The handler also checks where each dead letter goes.
     permission: ({ group }) => [onGroup(group, 'Update')],
     audit: ({ group, offsets, toTopic }, response) => ({
@@ -73,7 +69,6 @@ export const DEAD_LETTER_OPERATIONS = operations({
     },
   },
   DiscardDeadLetters: {
-    runsOn: 'leader',
     permission: ({ group }) => [onGroup(group, 'Update')],
     audit: ({ group, letters }, response) => ({
       resource: `Group:${group}`,

@@ -30,7 +30,6 @@ const DECOMPRESSION_BUDGET_BYTES = 2 * DECOMPRESSED_BYTES_MAX;
 
 export const MESSAGE_OPERATIONS = operations({
   GetMessage: {
-    runsOn: 'leader',
     // The handler checks the topics of what it finds.
     permission: ({ topic }) => [
       topic === '' ? onSome('Topic', 'Sub', 'Get') : onTopic(topic, 'Sub', 'Get'),
@@ -47,7 +46,6 @@ export const MESSAGE_OPERATIONS = operations({
     },
   },
   QueryMessages: {
-    runsOn: 'leader',
     permission: ({ topic }) => [onTopic(topic, 'Get')],
     audit: null,
     handle: async (services, request, caller) => {
@@ -69,7 +67,6 @@ export const MESSAGE_OPERATIONS = operations({
     },
   },
   ListMessages: {
-    runsOn: 'leader',
     permission: ({ topic }) => [onTopic(topic, 'Get')],
     audit: null,
     handle: async (services, request, caller) => {
@@ -99,7 +96,6 @@ export const MESSAGE_OPERATIONS = operations({
     },
   },
   SearchMessages: {
-    runsOn: 'leader',
     // The handler checks the topics of what it finds.
     permission: ({ topic }) => [topic === '' ? onSome('Topic', 'Get') : onTopic(topic, 'Get')],
     audit: null,
@@ -131,7 +127,6 @@ export const MESSAGE_OPERATIONS = operations({
     },
   },
   TraceMessage: {
-    runsOn: 'leader',
     // The handler checks the topics of what it finds.
     permission: () => [onSome('Topic', 'Get')],
     audit: null,
@@ -154,7 +149,6 @@ export const MESSAGE_OPERATIONS = operations({
     },
   },
   ListDelayedMessages: {
-    runsOn: 'leader',
     // The handler checks the topics of what it finds.
     permission: ({ topic }) => [topic === '' ? onSome('Topic', 'Get') : onTopic(topic, 'Get')],
     audit: null,
@@ -173,7 +167,6 @@ export const MESSAGE_OPERATIONS = operations({
     },
   },
   RecallDelayedMessage: {
-    runsOn: 'leader',
     permission: ({ topic }) => [onTopic(topic, 'Update')],
     audit: ({ topic, dueMs, id }) => ({
       resource: `Topic:${topic}`,

@@ -10,7 +10,6 @@ import { type PeerCalls } from '../../cluster/peers/peer-calls.js';
 import { type PairChanges } from '../../cluster/replicas/pair-changes.js';
 import { type ReplicaChanges } from '../../cluster/replicas/replica-changes.js';
 import { type LiveSettings } from '../../config/live-settings.js';
-import { type BrokerSettings } from '../../config/settings.js';
 import { type DeadLetterCounts } from '../../leader/dead-letters/counts.js';
 import { type MessagingService } from '../../leader/messaging-service.js';
 import { type DelayedMessages } from '../../leader/query/delayed-messages.js';
@@ -32,7 +31,6 @@ import { type Reply } from './wire/response.js';
 
 /** The dependencies of the admin operations. */
 export interface AdminServices extends ApiServices {
-  readonly settings: BrokerSettings;
   readonly live: LiveSettings;
   readonly messaging: MessagingService;
   readonly driver: RaftDriver;
@@ -71,10 +69,10 @@ export interface AdminServices extends ApiServices {
 /** Everything that the broker defines for one method of the admin API. */
 export interface Operation<Request, Response, Output> {
   /**
-   * `leader`: other replicas forward the request and may retry it, so `handle` must be idempotent.
-   * `replica`: the replica that was called. A stream cannot be forwarded.
+   * `leader`, the default: other replicas forward the request and may retry it, so `handle` must be
+   * idempotent. `replica`: the replica that was called. A stream cannot be forwarded.
    */
-  readonly runsOn: Output extends AsyncIterable<unknown> ? 'replica' : 'leader' | 'replica';
+  readonly runsOn?: Output extends AsyncIterable<unknown> ? 'replica' : 'leader' | 'replica';
   readonly permission: RequiredPermissions<Request>;
   /** Helps to explain why there is no leader, so it accepts users that may be outdated. */
   readonly isDiagnostic?: true;

@@ -11,7 +11,6 @@ const UNLIMITED = -1;
 
 export const QUOTA_OPERATIONS = operations({
   PutQuota: {
-    runsOn: 'leader',
     permission: () => [onCluster('Update')],
     audit: ({ kind, name, limits, remove }) => ({
       resource: `Quota:${kind}/${name}`,
@@ -33,7 +32,6 @@ export const QUOTA_OPERATIONS = operations({
     },
   },
   DeleteQuota: {
-    runsOn: 'leader',
     permission: () => [onCluster('Update')],
     audit: ({ kind, name }) => ({ resource: `Quota:${kind}/${name}` }),
     handle: async ({ quotaChanges }, { kind, name }) => {

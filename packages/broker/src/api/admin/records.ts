@@ -13,7 +13,6 @@ const TOPICS_PER_TURN = 256;
 /** Reads and appends messages exactly as they are stored, for mirror, migrate and restore. */
 export const RECORD_OPERATIONS = operations({
   DescribeQueues: {
-    runsOn: 'leader',
     permission: ({ topic }) => [onTopic(topic, 'Get'), onGroup('', 'Get')],
     audit: null,
     handle: async ({ messaging }, { topic, withOffsets, confirmed }) => {
@@ -32,7 +31,6 @@ export const RECORD_OPERATIONS = operations({
     },
   },
   ReadRecords: {
-    runsOn: 'leader',
     permission: ({ topic }) => [onTopic(topic, 'Get')],
     audit: null,
     handle: async ({ messaging }, request, caller) => {
@@ -51,7 +49,6 @@ export const RECORD_OPERATIONS = operations({
     },
   },
   AppendRecords: {
-    runsOn: 'leader',
     permission: ({ topic }) => [onTopic(topic, 'Update'), onTopic(topic, 'Pub')],
     audit: ({ topic }) => ({ resource: `Topic:${topic}`, repeats: 'stream' }),
     handle: async (services, request, caller) => {
@@ -70,7 +67,6 @@ export const RECORD_OPERATIONS = operations({
     },
   },
   ListTimers: {
-    runsOn: 'leader',
     permission: ({ topic }) => [onTopic(topic, 'Get')],
     audit: null,
     handle: async ({ messaging }, { topic, from }) => {
@@ -91,21 +87,18 @@ export const RECORD_OPERATIONS = operations({
     },
   },
   ReadTimers: {
-    runsOn: 'leader',
     // An ID can identify a message of any topic.
     permission: () => [onTopic('', 'Get')],
     audit: null,
     handle: ({ messaging }, { timers }) => messaging.records.reader.timersNamed(limited(timers)),
   },
   RecallCopiedTimers: {
-    runsOn: 'leader',
     // An ID can identify a message of any topic.
     permission: () => [onTopic('', 'Update')],
     audit: () => ({ resource: 'Topic:*', repeats: 'stream' }),
     handle: ({ messaging }, { timers }) => messaging.records.reader.recallCopies(limited(timers)),
   },
   AdvanceOffsets: {
-    runsOn: 'leader',
     // This shows the offsets of the topic, and can subscribe the group to it.
     permission: ({ group, topic }) => [
       onGroup(group, 'Update'),

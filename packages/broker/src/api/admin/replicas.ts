@@ -13,7 +13,6 @@ export const REPLICA_OPERATIONS = operations({
     handle: raftStatus,
   },
   TransferLeadership: {
-    runsOn: 'leader',
     permission: () => [onCluster('Update')],
     audit: ({ target }) => ({
       resource: 'Cluster',
@@ -38,7 +37,6 @@ export const REPLICA_OPERATIONS = operations({
     },
   },
   ChangeReplicas: {
-    runsOn: 'leader',
     // The leader connects to the address in the request, and sends the whole log there.
     permission: () => [SUPER_USER],
     audit: ({ kind, replica, allowMessageLoss }, response) => ({

@@ -12,7 +12,6 @@ import { sortedByName } from './wire/response.js';
 
 export const TOPIC_OPERATIONS = operations({
   PutTopic: {
-    runsOn: 'leader',
     permission: ({ topic }) => [onTopic(topic?.name ?? '', 'Create')],
     audit: ({ topic, onDemand, minReadQueues }) => ({
       resource: `Topic:${topic?.name ?? ''}`,
@@ -48,7 +47,6 @@ export const TOPIC_OPERATIONS = operations({
     },
   },
   DeleteTopic: {
-    runsOn: 'leader',
     permission: ({ name }) => [onTopic(name, 'Delete')],
     audit: ({ name }) => ({ resource: `Topic:${name}` }),
     handle: async ({ messaging }, { name }) => {
@@ -59,7 +57,6 @@ export const TOPIC_OPERATIONS = operations({
     },
   },
   ListTopics: {
-    runsOn: 'leader',
     // The list contains only what the caller may list.
     permission: ({ name }) => [name === '' ? onSome('Topic', 'List') : onTopic(name, 'Get')],
     audit: null,
@@ -74,7 +71,6 @@ export const TOPIC_OPERATIONS = operations({
     },
   },
   SummarizeTopics: {
-    runsOn: 'leader',
     permission: ({ name }) => [name === '' ? onSome('Topic', 'List') : onTopic(name, 'Get')],
     audit: null,
     handle: ({ summaries }, request, caller) => {
@@ -83,13 +79,11 @@ export const TOPIC_OPERATIONS = operations({
     },
   },
   GetTopicStorage: {
-    runsOn: 'leader',
     permission: ({ topic }) => [onTopic(topic, 'Get')],
     audit: null,
     handle: ({ messaging }, { topic }) => messaging.retention.storage(topic),
   },
   PutTopicRetention: {
-    runsOn: 'leader',
     permission: ({ topic }) => [onTopic(topic, 'Update')],
     audit: ({ topic, retentionMs, retentionBytes }) => ({
       resource: `Topic:${topic}`,
@@ -98,7 +92,6 @@ export const TOPIC_OPERATIONS = operations({
     handle: ({ messaging }, { topic, ...limits }) => messaging.retention.limit(topic, limits),
   },
   PurgeTopic: {
-    runsOn: 'leader',
     permission: ({ topic }) => [onTopic(topic, 'Delete')],
     audit: ({ topic, beforeMs }, response) => ({
       resource: `Topic:${topic}`,
@@ -113,7 +106,6 @@ export const TOPIC_OPERATIONS = operations({
     }),
   },
   ListLiteTopics: {
-    runsOn: 'leader',
     permission: ({ topic }) => [onTopic(topic, 'Get')],
     audit: null,
     handle: ({ stored, state }, request, caller) => {

@@ -18,7 +18,6 @@ const KEY_READS_MAX = { messages: 500, sizeBytes: 4 * 1024 * 1024 } as const;
 
 export const TRANSACTION_OPERATIONS = operations({
   GetTransaction: {
-    runsOn: 'leader',
     // The handler checks the topics of what it finds.
     permission: () => [onSome('Topic', 'Get')],
     audit: null,
@@ -41,7 +40,6 @@ export const TRANSACTION_OPERATIONS = operations({
     },
   },
   ListTransactions: {
-    runsOn: 'leader',
     permission: ({ topic }) => [onTopic(topic, 'Get')],
     audit: null,
     handle: async ({ messaging: { transactions }, clock }, request) => {
@@ -60,7 +58,6 @@ export const TRANSACTION_OPERATIONS = operations({
     },
   },
   ResumeTransactions: {
-    runsOn: 'leader',
     // A commit makes messages appear in the topic.
     permission: ({ topic }) => [onTopic(topic, 'Update'), onTopic(topic, 'Pub')],
     audit: ({ topic, transactionId }, response) => ({
@@ -72,7 +69,6 @@ export const TRANSACTION_OPERATIONS = operations({
     }),
   },
   DecideTransaction: {
-    runsOn: 'leader',
     // A commit makes messages appear in the topic.
     permission: ({ topic }) => [onTopic(topic, 'Update'), onTopic(topic, 'Pub')],
     audit: ({ topic, transactionId, commit }) => ({

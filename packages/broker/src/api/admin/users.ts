@@ -64,7 +64,6 @@ export const USER_OPERATIONS = operations({
   WhoAmI: WHO_AM_I,
   GetLastKnownIdentity: { ...WHO_AM_I, isDiagnostic: true },
   ListUsers: {
-    runsOn: 'leader',
     permission: () => [onCluster('Get')],
     audit: null,
     handle: ({ users: { store } }, { name, filter, cursor }) => {
@@ -74,7 +73,6 @@ export const USER_OPERATIONS = operations({
     },
   },
   CreateUser: {
-    runsOn: 'leader',
     valuesMax: ACL_VALUES_MAX,
     permission: () => [onCluster('Update')],
     audit: userChange,
@@ -91,7 +89,6 @@ export const USER_OPERATIONS = operations({
     },
   },
   UpdateUser: {
-    runsOn: 'leader',
     permission: () => [onCluster('Update')],
     audit: userChange,
     beforeForwarding: encryptPassword,
@@ -109,7 +106,6 @@ export const USER_OPERATIONS = operations({
     },
   },
   DeleteUser: {
-    runsOn: 'leader',
     permission: () => [onCluster('Update')],
     audit: ({ name, force }) => ({
       resource: `User:${name}`,
@@ -120,14 +116,12 @@ export const USER_OPERATIONS = operations({
     }),
   },
   ListAcls: {
-    runsOn: 'leader',
     permission: () => [onCluster('Get')],
     audit: null,
     handle: ({ users: { store }, clock }, { user, resourceFilter, cursor }) =>
       new Slicer(clock).run(aclPage(selectUsers(store, user, '', cursor), resourceFilter)),
   },
   ChangeAcl: {
-    runsOn: 'leader',
     valuesMax: ACL_VALUES_MAX,
     permission: () => [onCluster('Update')],
     audit: ({ user, grant, revoke, replace }) => ({
@@ -144,7 +138,6 @@ export const USER_OPERATIONS = operations({
     },
   },
   CheckAccess: {
-    runsOn: 'leader',
     valuesMax: ACL_VALUES_MAX,
     permission: () => [onCluster('Get')],
     audit: null,

@@ -1,8 +1,8 @@
-import { counter, histogram, type ProbedMetric, type Sample } from '@raftmq/base';
+import { counter, histogram, type ProbedMetric, type Sample, counterMetrics } from '@raftmq/base';
 import { statusCodeName } from '@raftmq/protocol';
 import { type RpcServerProbe } from '@raftmq/rpc';
 import { type MessagingService } from '../../leader/messaging-service.js';
-import { type ApiProbe } from './api-probe.js';
+import { type ApiProbe, API_COUNTERS } from './api-probe.js';
 
 /** The metrics of the requests of all APIs. */
 export function apiMetrics(
@@ -37,31 +37,7 @@ export function apiMetrics(
       'Requests missing from the per-topic statistics for RocketMQ tools because of the row limit.',
       () => api.traffic.unlisted,
     ),
-    counter(
-      'raftmq_api_settings_pushed_total',
-      'Settings sent to consumers whose group had changed.',
-      () => api.settingsPushed,
-    ),
-    counter(
-      'raftmq_api_telemetry_ignored_total',
-      'Telemetry commands that were ignored.',
-      () => api.telemetryIgnored,
-    ),
-    counter(
-      'raftmq_api_telemetry_refused_total',
-      'Telemetry streams closed because of an invalid command or a limit.',
-      () => api.telemetryRefused,
-    ),
-    counter(
-      'raftmq_api_receive_aborted_total',
-      'Receives whose messages were released because the client had disconnected.',
-      () => api.receiveAborted,
-    ),
-    counter(
-      'raftmq_api_receive_lost_total',
-      'Receive responses that were lost, whose messages were released.',
-      () => api.receiveLost,
-    ),
+    ...counterMetrics(API_COUNTERS, api.counts),
     counter(
       'raftmq_body_conversions_total',
       'Compressed bodies that were converted for a client that does not read the stored format.',
@@ -71,11 +47,6 @@ export function apiMetrics(
       'raftmq_body_conversion_failures_total',
       'Compressed bodies that could not be converted because they are malformed or too large.',
       () => api.bodiesFailed + transactions.probe.bodiesFailed,
-    ),
-    counter(
-      'raftmq_follower_read_messages_total',
-      'Messages that this replica delivered from its own disk as a follower or slave.',
-      () => api.followerReads,
     ),
   ];
 }

@@ -1,4 +1,4 @@
-import { type Clock, Histogram } from '@raftmq/base';
+import { type Clock, Histogram, countersOf } from '@raftmq/base';
 import { type messageType } from '@raftmq/protocol';
 import { Traffic } from './traffic.js';
 import { TopicCounts } from '../../leader/common/topic-counts.js';
@@ -13,6 +13,30 @@ export const RESPONSE_BOUNDS_MS = [1, 3, 5, 7, 10, 100, 1_000, 2_000, 3_000];
 export const CREATION_BOUNDS_MS = [10, 100, 1_000, 3_000, 5_000];
 const RECORDED_BOUNDS_MS = [...RESPONSE_BOUNDS_MS, 5_000];
 
+export const API_COUNTERS = {
+  settingsPushed: [
+    'raftmq_api_settings_pushed_total',
+    'Settings sent to consumers whose group had changed.',
+  ],
+  telemetryIgnored: ['raftmq_api_telemetry_ignored_total', 'Telemetry commands that were ignored.'],
+  telemetryRefused: [
+    'raftmq_api_telemetry_refused_total',
+    'Telemetry streams closed because of an invalid command or a limit.',
+  ],
+  receiveAborted: [
+    'raftmq_api_receive_aborted_total',
+    'Receives whose messages were released because the client had disconnected.',
+  ],
+  receiveLost: [
+    'raftmq_api_receive_lost_total',
+    'Receive responses that were lost, whose messages were released.',
+  ],
+  followerReads: [
+    'raftmq_follower_read_messages_total',
+    'Messages that this replica delivered from its own disk as a follower or slave.',
+  ],
+} as const;
+
 /** The requests of one method, counted by status code. */
 export interface MethodProbe {
   readonly method: string;
@@ -26,6 +50,7 @@ export interface MethodProbe {
 /** Request counters of all APIs: plain fields that are read when metrics are scraped. */
 export class ApiProbe {
   readonly methods = new Map<string, MethodProbe>();
+  readonly counts = countersOf(API_COUNTERS);
   readonly traffic: Traffic;
   /** Messages stored, by topic and message type. */
   readonly stored = new TopicCounts(SIZE_BOUNDS_BYTES);
@@ -33,16 +58,8 @@ export class ApiProbe {
   readonly delivered = new TopicCounts();
   /** Unexpected errors; see `reportUnexpected`. */
   unexpectedErrors = 0;
-  receiveAborted = 0;
-  receiveLost = 0;
   bodiesConverted = 0;
   bodiesFailed = 0;
-  telemetryIgnored = 0;
-  /** Settings pushed to consumers because their group's configuration changed. */
-  settingsPushed = 0;
-  telemetryRefused = 0;
-  /** Messages that this replica read for remoting consumers as a follower or slave. */
-  followerReads = 0;
 
   constructor(clock: Pick<Clock, 'wallMs'>) {
     this.traffic = new Traffic(clock);

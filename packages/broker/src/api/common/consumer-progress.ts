@@ -1,3 +1,4 @@
+import { type adminProto } from '@raftmq/rpc';
 import { runYielding, type Steps, counter, withLabels, type ProbedMetric } from '@raftmq/base';
 import { type CommitLogReader } from '@raftmq/broker-store';
 import { ALL_MESSAGES, filterOfKey, tagFilter, type MessageFilter } from '@raftmq/protocol';
@@ -12,30 +13,9 @@ import { type MessagingService } from '../../leader/messaging-service.js';
 import { ifAvailable } from '../../state/combined-log.js';
 import { SERIES_MAX } from '../../leader/common/topic-counts.js';
 
-export interface QueueStats {
-  readonly queueId: number;
-  readonly minOffset: number;
-  /** Next offset to be written. */
-  readonly maxOffset: number;
-}
+export type QueueStats = adminProto.QueueStats;
 
-export interface GroupProgress {
-  readonly topic: string;
-  readonly queueId: number;
-  /** Everything below is acknowledged. */
-  readonly committedOffset: number;
-  readonly maxOffset: number;
-  /** Delivered and not yet acknowledged. */
-  readonly inFlight: number;
-  /** Matching messages that are undelivered or unacknowledged. */
-  readonly lag: number;
-  /** The lag comes from samples: see `FilteredBacklog`. */
-  readonly lagEstimated: boolean;
-  /**
-   * The number of recent messages checked (at most 1,000) if none matches the group's tags; else 0.
-   */
-  readonly refused: number;
-}
+export type GroupProgress = adminProto.GroupProgress;
 
 /**
  * Offsets of the queues of a topic; none for an unknown topic.

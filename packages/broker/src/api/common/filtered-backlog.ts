@@ -2,6 +2,7 @@ import { type Steps } from '@raftmq/base';
 import { type CommitLogReader, type ConsumeQueueStore } from '@raftmq/broker-store';
 import { passesFilter, type MessageFilter } from '@raftmq/protocol';
 import { isArchiveUnavailable } from '../../state/combined-log.js';
+import { firstWhere } from '../../state/search.js';
 
 export interface FilteredBacklogSource {
   readonly consumeQueues: Pick<ConsumeQueueStore, 'read' | 'countTags'>;
@@ -140,12 +141,7 @@ export class FilteredBacklog {
   *#sample(run: QueueRun, filters: readonly MessageFilter[], budget: ReadBudget): Steps<Matches> {
     const { fromOffset, endOffset } = run;
     const all = endOffset - fromOffset;
-    let first = fromOffset;
-    for (let high = endOffset; first < high;) {
-      const middle = first + Math.floor((high - first) / 2);
-      if (this.#recordAt(run, middle) === null) first = middle + 1;
-      else high = middle;
-    }
+    const first = firstWhere(fromOffset, endOffset, (at) => this.#recordAt(run, at) !== null);
     const available = endOffset - first;
     const sampled = budget.share(Math.min(available, RECORDS_MAX));
     let seen = 0;

@@ -41,20 +41,7 @@ import { type LargeSends } from './large-sends.js';
 /** The dependencies of the request handlers. */
 export interface ApiServices {
   readonly ownGroup: string;
-  readonly settings: Pick<
-    BrokerSettings,
-    | 'autoCreateTopic'
-    | 'autoCreateTopicQueues'
-    | 'groupConsumeFrom'
-    | 'groupMaxAttempts'
-    | 'maxLiteSubscriptions'
-    | 'maxRequestTimeoutMs'
-    | 'maxMessageBytes'
-    | 'routeAddress'
-    | 'maxSettingsBytes'
-    | 'maxSettingsPerMinute'
-    | 'maxTimerDelayMs'
-  >;
+  readonly settings: BrokerSettings;
   readonly messaging: Messaging;
   readonly bodies: BodyConverter;
   readonly largeSends: LargeSends;

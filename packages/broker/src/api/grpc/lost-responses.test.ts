@@ -171,7 +171,7 @@ async function hiddenMs(): Promise<number> {
   return Infinity;
 }
 
-const lost = (): number => leader.probe.receiveLost + follower.probe.receiveLost;
+const lost = (): number => leader.probe.counts.receiveLost + follower.probe.counts.receiveLost;
 const places = ['leader', 'follower'] as const;
 
 describe.each(places)('a client that is connected to the %s', (place) => {

@@ -295,7 +295,7 @@ describe('streams', () => {
     const stream = open();
     stream.receive({ verifyMessageResult: { nonce: 'x' } });
     stream.receive({});
-    expect([stream.sent, api.probe.telemetryIgnored]).toEqual([[], 2]);
+    expect([stream.sent, api.probe.counts.telemetryIgnored]).toEqual([[], 2]);
     stream.listener!.message(Buffer.from([0xff, 0xff]));
     expect(stream.failure).toMatchObject({ status: 'INVALID_ARGUMENT' });
   });
@@ -331,7 +331,7 @@ describe('a group that changes', () => {
       subscription: { fifo: true },
     });
     expect([others.sent.length, silent.sent.length]).toEqual([1, 0]);
-    expect(api.probe.settingsPushed).toBe(2);
+    expect(api.probe.counts.settingsPushed).toBe(2);
   });
 
   it('is pushed on the newest stream of a client, unless that is closed or stalled', () => {

@@ -183,7 +183,7 @@ class TelemetrySession implements ClientStream {
       // Same as for an unauthorized client: send the status, then end the stream.
       const status = statusOf(error, this.#call.language);
       this.code = status.code;
-      this.#services.probe.telemetryRefused++;
+      this.#services.probe.counts.telemetryRefused++;
       this.#write({ status });
       this.#stream.end();
     }
@@ -226,7 +226,7 @@ class TelemetrySession implements ClientStream {
     const command = telemetryCommandCodec().encode({ status: OK_STATUS, settings: now });
     if (this.#reply?.equals(command) === true) return;
     if (grpcSdk.appendsBackoffSteps(this.#call) && !differsBeyondWaits(before, now)) return;
-    probe.settingsPushed++;
+    probe.counts.settingsPushed++;
     this.#sentSettings = now;
     this.#reply = command;
     this.#stream.write(command);
@@ -267,7 +267,7 @@ class TelemetrySession implements ClientStream {
     const { settings } = command;
     if (command.command !== 'settings' || settings === null || settings === undefined) {
       // Ignores unsolicited or late responses, and commands of newer SDKs.
-      if (!clientCommands.responded(this.#call.clientId, command)) probe.telemetryIgnored++;
+      if (!clientCommands.responded(this.#call.clientId, command)) probe.counts.telemetryIgnored++;
       return;
     }
     this.#countSettings();
@@ -347,7 +347,7 @@ class TelemetrySession implements ClientStream {
   #fail(error: unknown): void {
     const status: Status = statusOf(error, this.#call.language);
     this.code = status.code;
-    this.#services.probe.telemetryRefused++;
+    this.#services.probe.counts.telemetryRefused++;
     if (!isMqError(error)) reportUnexpected(this.#services, 'Telemetry', error);
     this.#attached = false;
     this.#services.registry.grpc.detach(this.#call.clientId, this);

@@ -58,7 +58,7 @@ export class UndeliveredReturns {
    */
   settle(handles: readonly string[], sent: number, writer: StreamWriter<Buffer>): void {
     if (sent < handles.length) {
-      this.#services.probe.receiveAborted++;
+      this.#services.probe.counts.receiveAborted++;
       this.#release(handles.slice(sent), NOT_SENT);
     }
     if (sent > 0) this.#watch(sent < handles.length ? handles.slice(0, sent) : handles, writer);
@@ -88,7 +88,7 @@ export class UndeliveredReturns {
   }
 
   #lost(handles: readonly string[], options: Return): void {
-    this.#services.probe.receiveLost++;
+    this.#services.probe.counts.receiveLost++;
     this.#release(handles, options);
   }
 

@@ -350,7 +350,7 @@ async function pullAtFollower(
   const response = await forward();
   const { [FOLLOWER_READ_FIELD]: isAgreed, ...fields } = response.fields ?? {};
   if (isAgreed === undefined) return response;
-  services.probe.followerReads += shown.length;
+  services.probe.counts.followerReads += shown.length;
   return { code: responseCode.SUCCESS, fields, body };
 }
 
@@ -363,7 +363,7 @@ async function pullWithoutMaster(services: RemotingServices, call: Call): Promis
   const found = isAhead ? { records: [], nextOffset: request.offset, misplaced: null } : read;
   const result = await resultFor(services, call, found);
   const shown = deliver(services, call, request, shownRecords(services, request, result.records));
-  probe.followerReads += shown.length;
+  probe.counts.followerReads += shown.length;
   messaging.replicaReads.notePull(request);
   // Clients use any broker while the route has no id 0, and return to the master once it has.
   const response = pullResponse(services, request, result, shown, 0);

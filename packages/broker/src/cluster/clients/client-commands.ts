@@ -1,17 +1,11 @@
+import { type peerProto } from '@raftmq/rpc';
 import { MqError, type CancelTimer, type Clock } from '@raftmq/base';
 import { statusCode } from '@raftmq/protocol';
 import { type GrpcClients, type ClientStream } from './grpc-clients.js';
 import { type TelemetryCommand } from './telemetry-command.js';
 
 /** A Telemetry command that expects a response. */
-export interface ClientCommand {
-  readonly clientId: string;
-  /** Correlates the command with its response. */
-  readonly nonce: string;
-  /** An encoded TelemetryCommand. */
-  readonly command: Buffer;
-  readonly timeoutMs: number;
-}
+export type ClientCommand = peerProto.AskClientRequest;
 
 export interface ClientResponse {
   /** Code of the client's Status. */

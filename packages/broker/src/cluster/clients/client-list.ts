@@ -1,18 +1,12 @@
 import { type Steps } from '@raftmq/base';
 import { clientType } from '@raftmq/protocol';
-import { addressOfConnection } from '@raftmq/rpc';
+import { addressOfConnection, type adminProto } from '@raftmq/rpc';
 import { type DeliveryRow } from '../../state/tables/tables.js';
 import { type ClientRegistry } from './client-registry.js';
 import { type ConnectedClient } from './connected-client.js';
 import { type SubscriptionWatch } from '../../leader/subscriptions/subscription-watch.js';
 
-/** `ListClientsRequest`; '' = any. */
-export interface ClientQuery {
-  readonly group: string;
-  readonly topic: string;
-  readonly clientId: string;
-  readonly countMax: number;
-}
+export type ClientQuery = adminProto.ListClientsRequest;
 
 interface ClientSource {
   readonly registry: ClientRegistry;
@@ -30,16 +24,7 @@ interface ClientTopic {
   heldMs: number;
 }
 
-/** `raftmq.admin.v1.KnownClient`. */
-interface KnownClient {
-  /** '' for a lease holder that this replica does not know. */
-  readonly protocol: string;
-  readonly clientId: string;
-  readonly clientType: number;
-  readonly group: string;
-  readonly sdk: string;
-  readonly user: string;
-  readonly address: string;
+interface KnownClient extends adminProto.KnownClient {
   readonly topics: ClientTopic[];
 }
 

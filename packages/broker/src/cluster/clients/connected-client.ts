@@ -1,3 +1,4 @@
+import { type peerProto } from '@raftmq/rpc';
 import { type ShareUser } from '@raftmq/base';
 
 /** The wire protocol of a client: gRPC (RocketMQ 5) or remoting (the 4.x protocol). */
@@ -26,26 +27,11 @@ export interface ConnectedClient {
   readonly subscriptions: ReadonlyMap<string, string>;
 }
 
-/** A connected member of a consumer group; `raftmq.peer.v1.GroupMember`. */
-export interface GroupMember {
-  readonly group: string;
-  readonly clientId: string;
-  /** The connection of a remoting member, which holds leases under this name; otherwise ''. */
-  readonly connectionId: string;
-  /** It is a remoting member in CLUSTERING mode, whose client ID decides which queues it reads. */
-  readonly dividesQueues: boolean;
-  /** Of a remoting member: the time since its first request, and since its last one; otherwise 0. */
-  readonly connectedMs: number;
-  readonly silentMs: number;
-}
+/** A connected member of a consumer group. */
+export type GroupMember = peerProto.GroupMember;
 
-/** A member whose connection has closed; `raftmq.peer.v1.LostMember`. */
-export interface LostMember {
-  readonly clientId: string;
-  readonly group: string;
-  /** The member has left unless the leader hears from it within this time. */
-  readonly reconnectMs: number;
-}
+/** A member whose connection has closed. */
+export type LostMember = peerProto.LostMember;
 
 /** Counts the clients of both protocols against one limit. */
 export interface ClientCapacity {

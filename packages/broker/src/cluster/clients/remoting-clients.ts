@@ -9,7 +9,7 @@ import {
   type Steps,
 } from '@raftmq/base';
 import { clientType, remotingSdk, requestCode, retryTopic } from '@raftmq/protocol';
-import { type RemotingConnection } from '@raftmq/rpc';
+import { type RemotingConnection, type peerProto } from '@raftmq/rpc';
 import { RECONNECT_MARGIN_MS } from '../../leader/consumers/timings.js';
 import {
   type ClientCapacity,
@@ -20,13 +20,7 @@ import {
 import { foreignClientId } from './client-owners.js';
 
 /** A remoting consumer's subscription to one topic. */
-export interface Subscription {
-  readonly topic: string;
-  readonly expressionType: string;
-  readonly subString: string;
-  /** Increases whenever the client resubscribes. */
-  readonly subVersion: number;
-}
+export type Subscription = peerProto.RemotingSubscription;
 
 /** One consumer group in a heartbeat. */
 export interface Membership {
@@ -128,7 +122,8 @@ export class RemotingClients {
   readonly #lost: (member: LostMember) => void;
   readonly #maxSizeBytes: number;
   #sizeBytes = 0;
-  #sharing: (group: string, isSharing: boolean) => void = () => undefined;
+  /** Reports whether a group has local members in CLUSTERING mode. May repeat the same value. */
+  onClustering: (group: string, isSharing: boolean) => void = () => undefined;
 
   /** @param lost called when a connection has stopped being a member of a group */
   constructor(
@@ -186,11 +181,6 @@ export class RemotingClients {
     const client = this.#byConnection.get(connectionId);
     const membership = client?.consumers.get(group);
     return membership === undefined ? null : asConsumer(client!, membership);
-  }
-
-  /** Reports whether a group has local members in CLUSTERING mode. May repeat the same value. */
-  watchClustering(changed: (group: string, isSharing: boolean) => void): void {
-    this.#sharing = changed;
   }
 
   /**
@@ -333,9 +323,9 @@ export class RemotingClients {
       yield { identity, connectionId: connection.id, groups: producers.keys() };
   }
 
-  /** Makes the group's local members rebalance, and reports that to {@link watchClustering}. */
+  /** Makes the group's local members rebalance, and reports that to {@link onClustering}. */
   notify(consumerGroup: string): void {
-    this.#sharing(consumerGroup, this.rebalance(consumerGroup));
+    this.onClustering(consumerGroup, this.rebalance(consumerGroup));
   }
 
   /**

@@ -59,6 +59,15 @@ interface InFlight {
   readonly suspectAtMs: number;
 }
 
+/** A call that waits for a leader, and the two ways to execute it. */
+interface HeldCall<T> {
+  readonly call: ApiCall;
+  readonly group: string;
+  readonly local: () => Promise<T>;
+  readonly remote: (address: string) => Promise<T | null>;
+  readonly hasMoved?: (() => boolean) | undefined;
+}
+
 /** An attempt that was made outside the retry loop, and must be retried. */
 interface FailedAttempt {
   /** The role when the attempt began. */
@@ -153,13 +162,8 @@ export class Forwarder {
         if (!isNotAvailable(error)) throw error;
       }
     }
-    return this.#hold(
-      call,
-      group,
-      local,
-      (address) => this.#unaryAt(address, call, request, group),
-      hasMoved,
-    );
+    const remote = (to: string): Promise<Buffer | null> => this.#unaryAt(to, call, request, group);
+    return this.#hold({ call, group, local, remote, hasMoved });
   }
 
   /**
@@ -198,7 +202,7 @@ export class Forwarder {
           const own = { responded: resolve, failed: reject };
           this.#addToBundle(address, call, request, clock.monotonicMs(), own, () => resolve(null));
         });
-      notify(listener, this.#hold(call, ownGroup, local, remote, hasMoved, failed));
+      notify(listener, this.#hold({ call, group: ownGroup, local, remote, hasMoved }, failed));
     };
     const user = shareUserOf(call.caller);
     const mayForward = role.role !== 'leader' && call.hops < FORWARD_HOPS_MAX && !this.#isFull;
@@ -244,13 +248,13 @@ export class Forwarder {
     local: () => Promise<void>,
   ): Promise<void> {
     if (this.#draining) throw this.#noLeader(group);
-    await this.#hold(
+    await this.#hold({
       call,
       group,
-      async () => (await local(), true),
-      async (address) =>
+      local: async () => (await local(), true),
+      remote: async (address) =>
         (await this.#streamAt(address, call, request, group, writer)) ? true : null,
-    );
+    });
   }
 
   #leads(group: string): boolean {
@@ -262,19 +266,13 @@ export class Forwarder {
   }
 
   /** @param failed the first attempt, if the caller has already made it */
-  #hold<T>(
-    call: ApiCall,
-    group: string,
-    local: () => Promise<T>,
-    remote: (address: string) => Promise<T | null>,
-    hasMoved?: () => boolean,
-    failed?: FailedAttempt,
-  ): Promise<T> {
+  #hold<T>(held: HeldCall<T>, failed?: FailedAttempt): Promise<T> {
+    const { call } = held;
     const { userShares } = this;
     const user = shareUserOf(call.caller);
     const run = (): Promise<T> => {
       userShares.add(user, 1);
-      const result = this.#retry(call, group, local, remote, hasMoved, failed);
+      const result = this.#retry(held, failed);
       return user === null ? result : result.finally(() => userShares.add(user, -1));
     };
     // A refusal means "not executed", so it cannot follow an attempt.
@@ -295,14 +293,8 @@ export class Forwarder {
     return result;
   }
 
-  async #retry<T>(
-    call: ApiCall,
-    group: string,
-    local: () => Promise<T>,
-    remote: (address: string) => Promise<T | null>,
-    hasMoved?: () => boolean,
-    failed?: FailedAttempt,
-  ): Promise<T> {
+  async #retry<T>(held: HeldCall<T>, failed?: FailedAttempt): Promise<T> {
+    const { call, group, hasMoved } = held;
     const { clock, self, watch, holdMs, inFlightMax } = this.#options;
     if (failed === undefined && this.#isFull) {
       this.counts.refused++;
@@ -318,8 +310,7 @@ export class Forwarder {
       if (attempt > 0) this.counts.retries++;
       const failedAttempt = attempt === 0 ? failed : undefined;
       const { term, leaderId } = failedAttempt?.role ?? self.role;
-      const result =
-        failedAttempt === undefined ? await this.#try(call, group, local, remote) : null;
+      const result = failedAttempt === undefined ? await this.#try(held) : null;
       if (result !== null) return result;
       const nowMs = clock.monotonicMs();
       if (nowMs >= untilMs || this.#draining || hasMoved?.() === true)
@@ -335,14 +326,8 @@ export class Forwarder {
   }
 
   /** @returns null if the call should be retried */
-  async #try<T>(
-    call: ApiCall,
-    group: string,
-    local: () => Promise<T>,
-    remote: (address: string) => Promise<T | null>,
-  ): Promise<T | null> {
-    const own = group === this.#options.ownGroup;
-    if (own) {
+  async #try<T>({ call, group, local, remote }: HeldCall<T>): Promise<T | null> {
+    if (group === this.#options.ownGroup) {
       const role = this.#options.self.role;
       if (role.writable) return await orNull(local());
       // Elected but not yet writable: its first entry commits within one round trip, so wait.

@@ -85,7 +85,7 @@ async function start(name: string, options: Partial<MetadataSyncOptions> = {}): 
     logger: silentLogger,
     ...options,
   });
-  service.metadata.holdBack(() => sync.refusal());
+  service.metadata.holdBack = () => sync.refusal();
   service.metadata.deletions = sync.deletions;
   const member = { fixture, sync, responses: true };
   members.set(`${name}:1`, member);

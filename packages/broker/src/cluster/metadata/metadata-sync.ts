@@ -14,13 +14,14 @@ import {
   formatHostPort,
   LogRateLimiter,
   MqError,
-  counter,
   gauge,
   withLabels,
   PeriodicTask,
   type Clock,
   type Logger,
   type ProbedMetric,
+  counterMetrics,
+  countersOf,
 } from '@raftmq/base';
 import { type GroupRoute, type NameserverClient } from '@raftmq/protocol';
 import { type RoleStatus } from '@raftmq/raft';
@@ -88,26 +89,24 @@ const CALL_TIMEOUT_MS = 3_000;
 const SPREAD_TIMEOUT_MS = 2_000;
 const LOG_INTERVAL_MS = 30_000;
 
-/** Counters and gauges for metrics. */
-export interface MetadataProbe {
-  exchanges: number;
-  failures: number;
-  /** Broker groups that were unreachable in the last round. */
-  silent: number;
-}
+const COUNTERS = {
+  exchanges: ['raftmq_metadata_exchanges_total', 'Metadata syncs with another broker group.'],
+  failures: ['raftmq_metadata_exchange_failures_total', 'Metadata syncs that failed.'],
+} as const;
 
 /**
  * Syncs metadata with every other broker group, every few seconds and after each change. Active
  * only on the leader.
  */
 export class MetadataSync {
-  readonly probe: MetadataProbe = { exchanges: 0, failures: 0, silent: 0 };
+  readonly probe = { ...countersOf(COUNTERS), silent: 0 };
   readonly exchange: MetadataExchange;
   readonly deletions: ClusterDeletions;
   readonly #options: MetadataSyncOptions;
   readonly #logLimiter = new LogRateLimiter(LOG_INTERVAL_MS);
   readonly #rounds: PeriodicTask;
-  #afterSync = (): Promise<void> => Promise.resolve();
+  /** Runs on the leader after each round, once this broker group has joined. */
+  afterSync: () => Promise<void> = () => Promise.resolve();
   /** The last response of the NameServers. */
   #routes: readonly GroupRoute[] = [];
   #stopped = false;
@@ -133,7 +132,7 @@ export class MetadataSync {
       run: () => (role().writable ? this.#sync() : undefined),
       onError: (error) => logger.debug({ error: errorText(error) }, 'metadata sync failed'),
     });
-    metadata.watch(() => this.changed());
+    metadata.onPublished = () => this.changed();
   }
 
   start(): void {
@@ -148,11 +147,6 @@ export class MetadataSync {
   /** The role, a topic or a consumer group changed. */
   changed(): void {
     if (!this.#stopped) this.#rounds.start(CHANGE_PAUSE_MS);
-  }
-
-  /** @param work runs on the leader after each round, once this broker group has joined */
-  afterSync(work: () => Promise<void>): void {
-    this.#afterSync = work;
   }
 
   /**
@@ -206,16 +200,7 @@ export class MetadataSync {
         'Other broker groups that were unreachable in the last metadata sync.',
         () => this.probe.silent,
       ),
-      counter(
-        'raftmq_metadata_exchanges_total',
-        'Metadata syncs with another broker group.',
-        () => this.probe.exchanges,
-      ),
-      counter(
-        'raftmq_metadata_exchange_failures_total',
-        'Metadata syncs that failed.',
-        () => this.probe.failures,
-      ),
+      ...counterMetrics(COUNTERS, this.probe),
     ]);
   }
 
@@ -228,7 +213,7 @@ export class MetadataSync {
     this.probe.silent = states.filter((state) => state === null).length;
     await metadata.follow();
     if (!metadata.table.joined) await this.#join(others, states, isComplete);
-    if (metadata.table.joined) await this.#afterSync();
+    if (metadata.table.joined) await this.afterSync();
     await this.#options.sweep();
   }
 

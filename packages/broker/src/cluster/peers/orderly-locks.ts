@@ -1,3 +1,4 @@
+import { type peerProto } from '@raftmq/rpc';
 import { type Clock, type ShareUser, within } from '@raftmq/base';
 import { type MessagingService } from '../../leader/messaging-service.js';
 import { type GroupQueue } from '../../messaging.js';
@@ -5,12 +6,7 @@ import { type PeerCalls } from './peer-calls.js';
 import { REQUEST_TIMEOUT_MS, SHORT_WAIT_MS } from '../../leader/consumers/timings.js';
 
 /** Queues that a client wants to lock or unlock. */
-export interface QueueClaim {
-  readonly group: string;
-  readonly clientId: string;
-  /** Each `topic/queueId`. */
-  readonly queues: readonly string[];
-}
+export type QueueClaim = Omit<peerProto.NoteQueueOwnerRequest, 'owns'>;
 
 interface OrderlyLocksOptions {
   readonly messaging: Pick<MessagingService, 'consumerTable' | 'shares'>;

@@ -1,5 +1,5 @@
 import { SUCCESS } from '@raftmq/protocol';
-import { decodeFrame, type FrameContent } from '@raftmq/rpc';
+import { decodeFrame, type FrameContent, type peerProto } from '@raftmq/rpc';
 import { type ReplicaAddress } from '../../messaging.js';
 import { type PeerCalls } from './peer-calls.js';
 import {
@@ -14,12 +14,7 @@ export interface ReachableClient extends RemotingClientInfo {
   readonly nodeId: number;
 }
 
-/** `raftmq.peer.v1.AskRemotingClientRequest`. */
-export interface RemotingInvocation {
-  readonly connectionId: string;
-  readonly frame: Buffer;
-  readonly timeoutMs: number;
-}
+export type RemotingInvocation = peerProto.AskRemotingClientRequest;
 
 /**
  * Finds and calls remoting clients at all replicas of the broker group. The local registry is not

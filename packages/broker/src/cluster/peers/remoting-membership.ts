@@ -1,15 +1,9 @@
+import { type peerProto } from '@raftmq/rpc';
 import { Slicer, type CancelTimer, type Clock, PeriodicTask } from '@raftmq/base';
 import { type PeerCalls } from './peer-calls.js';
 import { GATHER_MS, REPORT_INTERVAL_MS } from '../../leader/consumers/timings.js';
 
-/** `raftmq.peer.v1.NoteRemotingGroupsRequest`. */
-export interface RemotingGroupsReport {
-  readonly nodeId: number;
-  /** The consumer groups that have members in CLUSTERING mode at the reporting replica. */
-  readonly groups: readonly string[];
-  /** The consumer groups whose members must rebalance. */
-  readonly changed: readonly string[];
-}
+export type RemotingGroupsReport = peerProto.NoteRemotingGroupsRequest;
 
 export interface RemotingMembershipOptions {
   readonly peers: Pick<PeerCalls, 'nodeId' | 'askOthers'>;

@@ -5,13 +5,8 @@ import { type PeerCalls } from './peer-calls.js';
 const CALL_TIMEOUT_MS = 3_000;
 
 /** What a running replica supports. */
-export interface ReplicaFormat {
+export interface ReplicaFormat extends peerProto.GetFeaturesResponse {
   readonly nodeId: number;
-  /** The version of its build. */
-  readonly version: string;
-  readonly formatVersionMax: number;
-  /** The format version that its data directory is marked with. */
-  readonly dataFormatVersion: number;
 }
 
 /** Serves {@link formatsOfOthers}. */

@@ -89,7 +89,6 @@ export function createMessagingProbe() {
     ...countersOf(COUNTERS),
     /** By original topic and consumer group. */
     deadLetters: new TopicCounts(),
-    messagesSent: 0,
     leasesReleased: 0,
     /** Deliveries whose messages were returned because the client did not get the response. */
     deliveriesAborted: 0,

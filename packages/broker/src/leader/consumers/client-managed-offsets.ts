@@ -35,6 +35,7 @@ import {
 import { type PullCursors } from './pull-cursors.js';
 import { ABSENT_MS, NOTIFY_AGAIN_MS, OWNS_MS } from './timings.js';
 import { type LeaderContext } from '../common/context.js';
+import { offsetAtPosition } from '../../state/search.js';
 
 export interface ClientManagedOffsetsOptions extends LeaderContext {
   readonly consumeQueues: ReadableQueues;
@@ -477,15 +478,7 @@ export class ClientManagedOffsets implements GrpcPulls {
     const sinceMs = Math.max(verified.get(clientId)?.get(queueId) ?? 0, clock.wallMs() - ABSENT_MS);
     const missed = tables.divergences.list.find(({ atMs }) => atMs > sinceMs);
     if (missed === undefined) return Infinity;
-    let low = consumeQueues.minOffset(topic, queueId);
-    let high = consumeQueues.maxOffset(topic, queueId);
-    while (low < high) {
-      const middle = Math.floor((low + high) / 2);
-      const position = consumeQueues.read(topic, queueId, middle, 1).positions[0]!;
-      if (position < missed.position) low = middle + 1;
-      else high = middle;
-    }
-    return low;
+    return offsetAtPosition(consumeQueues, topic, queueId, missed.position);
   }
 
   /** Whether message groups that moved into the queue must wait for their earlier messages. */

@@ -1,3 +1,4 @@
+import { type adminProto } from '@raftmq/rpc';
 import { Slicer, type Steps } from '@raftmq/base';
 import { type BrokerGroupState } from '../../messaging.js';
 import { deliveryEpoch } from '../../state/deliveries/group-deliveries.js';
@@ -9,7 +10,7 @@ import { readersOf } from '../metadata/topic-readers.js';
 import { type Placement } from '../placement/placement.js';
 import { generationOf, queueBounds, requireGeneration } from './record-reader.js';
 import { ifAvailable, type CombinedLog } from '../../state/combined-log.js';
-import { limitsOf, type TopicLimits } from '../metadata/retention-limits.js';
+import { limitsOf } from '../metadata/retention-limits.js';
 import { type LeaderContext } from '../common/context.js';
 
 export interface QueueSnapshotsOptions extends LeaderContext {
@@ -19,39 +20,6 @@ export interface QueueSnapshotsOptions extends LeaderContext {
   readonly secret: ReceiptSecret;
   readonly confirmLeading: () => Promise<unknown>;
 }
-
-interface ReaderOffsets {
-  readonly group: string;
-  readonly epoch: number;
-  readonly offsets: readonly { readonly queueId: number; readonly offset: number }[];
-  readonly unacknowledged: number;
-}
-
-/** See `TopicQueues` in admin.proto. */
-interface TopicSnapshot {
-  readonly topic: TopicRow['config'];
-  readonly generation: string;
-  readonly createdIndex: number;
-  readonly queues: readonly (ReturnType<typeof queueBounds> & { readonly queueId: number })[];
-  readonly owners: readonly string[];
-  readonly firstOwners: readonly string[];
-  readonly queueChanges: TopicRow['queueChanges']['list'];
-  readonly fences: readonly {
-    readonly move: string;
-    readonly owners: readonly string[];
-    readonly ends: readonly number[];
-  }[];
-  readonly cursors: readonly CursorSnapshot[];
-  readonly lastPositions: readonly number[];
-  readonly openTransactions: number;
-  readonly retention: TopicLimits;
-  readonly readers: readonly ReaderOffsets[];
-}
-
-type CursorSnapshot = Pick<
-  CursorRow,
-  'id' | 'name' | 'key' | 'version' | 'nextOffset' | 'count' | 'note'
->;
 
 /** Describes topics for tools that copy them. */
 export class QueueSnapshots {
@@ -65,7 +33,7 @@ export class QueueSnapshots {
    * Confirms the leadership, so that a deposed leader cannot report that nothing is left to copy.
    * @returns the topics; each is read when the iteration reaches it
    */
-  async topics(only: string, withOffsets: boolean): Promise<Iterable<TopicSnapshot>> {
+  async topics(only: string, withOffsets: boolean): Promise<Iterable<adminProto.TopicQueues>> {
     const { tables, leadership, secret, confirmLeading } = this.#options;
     leadership.requireLeader();
     if (!secret.ready) await secret.ensure();
@@ -113,7 +81,7 @@ export class QueueSnapshots {
     names: readonly string[],
     halves: ReadonlyMap<string, number>,
     readers: ReadonlyMap<string, readonly string[]> | null,
-  ): Iterable<TopicSnapshot> {
+  ): Iterable<adminProto.TopicQueues> {
     const { tables, placement, consumeQueues } = this.#options;
     for (const name of names) {
       const row = tables.topics.get(name);
@@ -150,7 +118,7 @@ export class QueueSnapshots {
     }
   }
 
-  #offsetsOf(name: string, topic: TopicRow): ReaderOffsets[] {
+  #offsetsOf(name: string, topic: TopicRow): adminProto.ReaderOffsets[] {
     const { tables } = this.#options;
     const group = tables.groups.get(name);
     if (group === undefined) return [];
@@ -169,7 +137,7 @@ export class QueueSnapshots {
 }
 
 /** A cursor as the admin API reports it. */
-export function cursorSnapshot(cursor: CursorRow): CursorSnapshot {
+export function cursorSnapshot(cursor: CursorRow): adminProto.CopyCursor {
   const { id, name, source, version, nextOffset, count, note } = cursor;
   return { id, name, key: source, version, nextOffset, count, note };
 }

@@ -9,6 +9,7 @@
  * Callers: api/admin/records.ts.
  */
 
+import { type adminProto } from '@raftmq/rpc';
 import { MqError, readInt64, Slicer, type ShareUser } from '@raftmq/base';
 import {
   checkStoredMessage,
@@ -56,28 +57,9 @@ export interface RecordAppenderOptions extends Omit<LeaderContext, 'proposer'> {
   readonly liteShares: LiteShares;
 }
 
-interface RecordCopy {
-  readonly record: Buffer;
-  readonly queueId: number;
-  readonly sourceOffset: number;
-  /** 0 = the record goes to its queue at once. */
-  readonly dueMs: number;
-}
-
-/** See `AppendRecordsRequest` in admin.proto. */
-export interface AppendRequest {
+export interface AppendRequest extends adminProto.AppendRecordsRequest {
   /** The user for whose shares delayed messages and lite topics count. */
   readonly user?: ShareUser;
-  readonly topic: string;
-  readonly generation: string;
-  readonly queues: number;
-  readonly name: string;
-  readonly key: string;
-  readonly version: number;
-  readonly nextOffset: number;
-  readonly note: string;
-  readonly copies: readonly RecordCopy[];
-  readonly messageGroups: readonly string[];
 }
 
 /** Appends copies of stored messages to a topic, whatever its type and permission. */
@@ -99,7 +81,7 @@ export class RecordAppender {
   async append(request: AppendRequest): Promise<CursorRow> {
     checkRequest(request);
     const { copies } = request;
-    const check = (copy: RecordCopy): void => checkCopy(copy, request.queues);
+    const check = (copy: adminProto.RecordCopy): void => checkCopy(copy, request.queues);
     if (copies.length <= UNSLICED_COPIES_MAX) copies.forEach(check);
     else await new Slicer(this.#options.clock).each(copies, check);
     const cursor = this.#expectedCursor(request);
@@ -142,7 +124,7 @@ export class RecordAppender {
   async #propose(request: AppendRequest, cursorId: number): Promise<CursorRow> {
     const { tables, proposer, offsets, timers, liteShares, storeHost, clock } = this.#options;
     const { topic, name, key: source, nextOffset, note, copies, queues, user = null } = request;
-    const rewrite = ({ record, sourceOffset: offset }: RecordCopy): Buffer =>
+    const rewrite = ({ record, sourceOffset: offset }: adminProto.RecordCopy): Buffer =>
       copyStoredMessage(record, { topic, storeHost, origin: { cursorId, offset } });
     const isSliced = copies.length > UNSLICED_COPIES_MAX;
     const rewritten = isSliced ? await new Slicer(clock).map(copies, rewrite) : copies.map(rewrite);
@@ -190,7 +172,7 @@ export class RecordAppender {
     if (refusal !== null) throw new MqError('PRECONDITION_FAILED', refusal.message);
   }
 
-  #recordOf({ config }: TopicRow, source: RecordCopy, copy: Buffer): ProposedRecord {
+  #recordOf({ config }: TopicRow, source: adminProto.RecordCopy, copy: Buffer): ProposedRecord {
     const { queueSelector, clock, tables } = this.#options;
     if (source.dueMs > 0) {
       const nowMs = Math.max(clock.wallMs(), tables.appliedAtMs);
@@ -242,7 +224,10 @@ function checkRequest(request: AppendRequest): void {
     );
 }
 
-function checkCopy({ record, queueId, sourceOffset, dueMs }: RecordCopy, queues: number): void {
+function checkCopy(
+  { record, queueId, sourceOffset, dueMs }: adminProto.RecordCopy,
+  queues: number,
+): void {
   if (!isCount(sourceOffset) || !isCount(dueMs))
     invalid(`a record has the source offset ${sourceOffset} and the delivery time ${dueMs}`);
   if (queueId < 0 || queueId >= queues) invalid(`the topic has no writable queue ${queueId}`);

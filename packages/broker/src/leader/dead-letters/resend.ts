@@ -1,3 +1,4 @@
+import { type adminProto } from '@raftmq/rpc';
 import { isMqError, MqError, Slicer } from '@raftmq/base';
 import { type CommitLogReader } from '@raftmq/broker-store';
 import {
@@ -65,14 +66,7 @@ export interface DeadLetterPage {
 }
 
 /** Selects dead letters. All conditions must hold; '' and 0 are no condition. */
-export interface DeadLetterSelection {
-  readonly reason: string;
-  readonly originTopic: string;
-  /** Store time, both inclusive. */
-  readonly fromMs: number;
-  readonly throughMs: number;
-  readonly waitingOnly: boolean;
-}
+export type DeadLetterSelection = adminProto.DeadLetterSelection;
 
 /** The result of resending one dead letter. */
 export interface ResendOutcome {

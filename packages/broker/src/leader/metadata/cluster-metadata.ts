@@ -37,7 +37,8 @@ const NAMES_PER_ENTRY = 200;
  */
 export class ClusterMetadata {
   readonly #options: LeaderContext;
-  #published: () => void = () => undefined;
+  /** Called when there are new records that other broker groups wait for. */
+  onPublished: () => void = () => undefined;
 
   constructor(options: LeaderContext) {
     this.#options = options;
@@ -83,16 +84,11 @@ export class ClusterMetadata {
       );
   }
 
-  /** @param published called when there are new records that other broker groups wait for */
-  watch(published: () => void): void {
-    this.#published = published;
-  }
-
   /** Commits records created by this leader, and triggers their immediate propagation. */
   async publish(records: readonly MetadataRecord[]): Promise<void> {
     if (records.length === 0) return;
     await this.merge(records, 0);
-    this.#published();
+    this.onPublished();
   }
 
   /** A write barrier: resolves when all earlier proposals are applied. */

@@ -42,7 +42,8 @@ export class TopicsAndGroups implements Metadata {
   /** null until the metadata sync is set up. */
   deletions: ClusterDeletions | null = null;
   readonly #options: TopicsAndGroupsOptions;
-  #refusal: () => MqError | null = () => null;
+  /** Returns an error while this broker group may not change its metadata. */
+  holdBack: () => MqError | null = () => null;
   /** Cache of decoded topic records, keyed by their value, because every FIFO send needs one. */
   readonly #clusterTopics = new WeakMap<Buffer, ClusterTopic>();
 
@@ -138,11 +139,6 @@ export class TopicsAndGroups implements Metadata {
         .map((key) => ({ key, version, deletion: null, value: null }));
       await this.#options.proposer.command({ kind: 'merge-metadata', records, forgotten: 0 });
     }
-  }
-
-  /** @param refusal returns an error while this broker group may not change its metadata */
-  holdBack(refusal: () => MqError | null): void {
-    this.#refusal = refusal;
   }
 
   admitAutoCreation(topic: string, user: ShareUser): () => void {
@@ -325,7 +321,7 @@ export class TopicsAndGroups implements Metadata {
 
   #requireWritable(): void {
     this.#options.leadership.requireLeader();
-    const refusal = this.#refusal();
+    const refusal = this.holdBack();
     if (refusal !== null) throw refusal;
   }
 }

@@ -1,3 +1,4 @@
+import { type adminProto } from '@raftmq/rpc';
 import { setImmediate } from 'node:timers/promises';
 import { MqError } from '@raftmq/base';
 import { decodeStoredMessage, isGroupTopic, storedTopic } from '@raftmq/protocol';
@@ -5,23 +6,9 @@ import { type TimerName } from '../../state/tables/timers-row.js';
 import { type RecordReader } from '../copies/record-reader.js';
 import { type TimerService } from '../timers/timer-service.js';
 
-/** See `ListDelayedMessagesRequest` in admin.proto. */
-interface DelayedQuery {
-  readonly topic: string;
-  readonly text: string;
+interface DelayedQuery extends adminProto.ListDelayedMessagesRequest {
   readonly from: TimerName;
-  readonly throughMs: number;
-  readonly countMax: number;
   readonly mayRead: (topic: string) => boolean;
-}
-
-interface DelayedMessage extends TimerName {
-  readonly topic: string;
-  readonly messageId: string;
-  readonly tag: string;
-  readonly keys: readonly string[];
-  readonly bornMs: number;
-  readonly bodySizeBytes: number;
 }
 
 const PAGE_MAX = 256;
@@ -46,10 +33,10 @@ export class DelayedMessages {
   /** One page, ordered by delivery time. `next` is null after the last page. */
   async list(
     query: DelayedQuery,
-  ): Promise<{ messages: readonly DelayedMessage[]; next: TimerName | null }> {
+  ): Promise<{ messages: readonly adminProto.DelayedMessage[]; next: TimerName | null }> {
     const countMax = Math.min(query.countMax || PAGE_MAX, PAGE_MAX);
     const throughMs = query.throughMs || Infinity;
-    const messages: DelayedMessage[] = [];
+    const messages: adminProto.DelayedMessage[] = [];
     let next: TimerName | null = query.from;
     for (let reads = 0; reads < READS_PER_CALL && next !== null; reads++) {
       if (reads > 0) await setImmediate();
@@ -91,7 +78,7 @@ export class DelayedMessages {
 function matching(
   { topic: wanted, text, mayRead }: DelayedQuery,
   record: Buffer,
-): Omit<DelayedMessage, keyof TimerName> | null {
+): Omit<adminProto.DelayedMessage, keyof TimerName> | null {
   const topic = storedTopic(record);
   if (wanted === '' ? isGroupTopic(topic) || !mayRead(topic) : topic !== wanted) return null;
   const { messageId, tag, keys, bornTimestampMs, body } = decodeStoredMessage(record);

@@ -8,6 +8,7 @@
  * Callers: the admin and remoting APIs.
  */
 
+import { type adminProto } from '@raftmq/rpc';
 import { Slicer, type Clock, type ShareUser } from '@raftmq/base';
 import { keyTerm, messageIdTerm, type MessageIndex, type Term } from '@raftmq/broker-store';
 import {
@@ -50,12 +51,7 @@ export interface QueryResponse {
   readonly missingBytes: number;
 }
 
-/** See `SearchMessagesRequest` in admin.proto. */
-interface TextQuery {
-  readonly text: string;
-  readonly topic: string;
-  readonly fromTopic: string;
-  readonly countMax: number;
+interface TextQuery extends Omit<adminProto.SearchMessagesRequest, 'bodySizeMax'> {
   readonly mayRead: (topic: string) => boolean;
 }
 
@@ -91,8 +87,10 @@ interface Search {
   readonly read: (position: number) => Promise<readonly FoundMessage[]>;
   readonly matches: (found: FoundMessage) => boolean;
   /** Whether the search can stop, because no further candidate can match. */
-  readonly over: (found: FoundMessage) => boolean;
+  readonly over?: (found: FoundMessage) => boolean;
 }
+
+type IdSearch = Partial<Search> & Pick<Search, 'matches'>;
 
 /** Candidates fetched from the index at a time. */
 const PAGE = 64;
@@ -127,13 +125,8 @@ export class MessageQueries {
    */
   byId(messageId: string, topic: string, user: ShareUser = null): Promise<QueryResponse> {
     return this.guarded(user, async (source) => {
-      const response = await this.#search(messageIdTerm(messageId), {
-        continueAt: null,
-        ascending: true,
-        countMax: this.#source.settings.maxQueryMessages,
-        read: (position) => readById(source, position, messageId),
+      const response = await this.#searchId(source, messageId, {
         matches: ({ message }) => topic === '' || message.topic === topic,
-        over: () => false,
       });
       if (response.messages.length > 0) return response;
       const place = decodeOffsetMessageId(messageId);
@@ -166,17 +159,10 @@ export class MessageQueries {
     user: ShareUser = null,
   ): Promise<TimerName[] | null> {
     return this.guarded(user, async (source) => {
-      const { messages, nextPosition, missingBytes } = await this.#search(
-        messageIdTerm(messageId),
-        {
-          continueAt: null,
-          ascending: false,
-          countMax: source.settings.maxQueryMessages,
-          read: (position) => readById(source, position, messageId),
-          matches: ({ message, dueMs }) => message.topic === topic && dueMs > 0,
-          over: () => false,
-        },
-      );
+      const { messages, nextPosition, missingBytes } = await this.#searchId(source, messageId, {
+        ascending: false,
+        matches: ({ message, dueMs }) => message.topic === topic && dueMs > 0,
+      });
       const timers = new Map<number, TimerName>();
       const collect = async (found: AsyncIterable<TimerName>): Promise<void> => {
         for await (const timer of found) timers.set(timer.id, timer);
@@ -283,10 +269,7 @@ export class MessageQueries {
   async at(position: number): Promise<Buffer | null> {
     const read = this.#reading.then(() => readFoundMessage(this.#source, position));
     if (!this.#source.log.isInS3(position))
-      this.#reading = read.then(
-        () => undefined,
-        () => undefined,
-      );
+      this.#reading = Promise.allSettled([read]).then(() => undefined);
     const found = await read;
     return found?.state === 'VISIBLE' ? Buffer.from(recordOf(found)) : null;
   }
@@ -382,18 +365,15 @@ export class MessageQueries {
       return { messages: [], nextPosition: null, missingBytes: 0 };
     const { messageId, topic, body, bornTimestampMs } = waiting.message;
     const properties = storedPropertiesText(recordOf(waiting));
-    return this.#search(messageIdTerm(messageId), {
+    return this.#searchId(source, messageId, {
       continueAt: waiting.position,
-      ascending: true,
       countMax: 1,
-      read: (position) => readById(source, position, messageId),
       matches: (found) =>
         found.state === 'VISIBLE' &&
         found.message.topic === topic &&
         found.message.bornTimestampMs === bornTimestampMs &&
         found.message.body.equals(body) &&
         storedPropertiesText(recordOf(found)) === properties,
-      over: () => false,
     });
   }
 
@@ -418,6 +398,16 @@ export class MessageQueries {
     const row = this.#source.tables.topics.get(topic);
     if (row !== undefined) return row.readQueues;
     throw noTopic(topic);
+  }
+
+  #searchId(source: QuerySource, messageId: string, search: IdSearch): Promise<QueryResponse> {
+    return this.#search(messageIdTerm(messageId), {
+      continueAt: null,
+      ascending: true,
+      countMax: source.settings.maxQueryMessages,
+      read: (position) => readById(source, position, messageId),
+      ...search,
+    });
   }
 
   async #search(term: Term, search: Search): Promise<QueryResponse> {
@@ -445,7 +435,7 @@ export class MessageQueries {
         const candidates = await read(position).catch(nullIfUnavailable);
         if (candidates === null) missingBytes = Math.max(missingBytes, fileBytesAt(log, position));
         for (const found of candidates ?? []) {
-          if (over(found)) return { messages, nextPosition: null, missingBytes };
+          if (over?.(found) === true) return { messages, nextPosition: null, missingBytes };
           if (!matches(found)) continue;
           const full =
             messages.length >= countMax ||

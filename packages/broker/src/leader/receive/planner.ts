@@ -37,13 +37,20 @@ export interface PlannerOptions extends LeaderContext {
   readonly shares: QueueShares;
 }
 
+/** What stays the same during a scan for one call. */
+interface ScanScope {
+  readonly call: ReceiveCall;
+  readonly topic: TopicRow;
+  readonly group: GroupRow;
+  readonly cachedRecordLookup: CachedRecordLookup;
+}
+
 /** The running totals of a multi-queue scan when it reaches the next queue. */
 interface ScanTotals {
   readonly scanBudget: ScanBudget;
   readonly messages: number;
   readonly sizeBytes: number;
   readonly behind: TakenBefore | null;
-  readonly cachedRecordLookup: CachedRecordLookup;
   /** See {@link openEnd}. */
   readonly openEnd: number;
 }
@@ -89,22 +96,10 @@ export class Planner {
    * @returns the selection for each queue that has work, or else the wall-clock time of the next
    *   scan
    */
-  plan(
-    call: ReceiveCall,
-    topic: TopicRow,
-    group: GroupRow,
-    own: GroupQueues,
-    cachedRecordLookup: CachedRecordLookup,
-  ): readonly QueuePlan[] | number {
+  plan(scope: ScanScope, own: GroupQueues): readonly QueuePlan[] | number {
+    const { call, topic, group } = scope;
     if (!readsLiteTopics(this.#options.tables, call.request))
-      return this.#scan(
-        call,
-        topic,
-        group,
-        own,
-        cachedRecordLookup,
-        this.#inOrder(call, topic, own),
-      );
+      return this.#scan(scope, own, this.#inOrder(call, topic, own));
     const { lite } = this.#options.tables;
     const wildcard =
       group.config.liteWildcard === true ? lite.wildcard(call.topic, call.group) : undefined;
@@ -129,15 +124,7 @@ export class Planner {
       const queues = this.#readyLiteTopics(call.topic, ready, group, own, budget);
       pass.left -= queues.length + sizeBefore - ready.size;
       const scanBudget = { left: SCAN_BUDGET };
-      const found = this.#scan(
-        call,
-        topic,
-        group,
-        own,
-        cachedRecordLookup,
-        { queues, first: 0 },
-        scanBudget,
-      );
+      const found = this.#scan(scope, own, { queues, first: 0 }, scanBudget);
       // Lite topics that a full batch did not reach must not move behind those that are blocked.
       const isPartial = typeof found !== 'number' && queues.length < ready.size;
       rotate(ready, queues, isPartial ? found.at(-1)!.lock : null);
@@ -150,14 +137,12 @@ export class Planner {
   }
 
   #scan(
-    call: ReceiveCall,
-    topic: TopicRow,
-    group: GroupRow,
+    scope: ScanScope,
     own: GroupQueues,
-    cachedRecordLookup: CachedRecordLookup,
     { queues, first }: ScanOrder,
     scanBudget: ScanBudget = { left: SCAN_BUDGET },
   ): readonly QueuePlan[] | number {
+    const { call, topic, group } = scope;
     const batchSize = call.batchSizeMax;
     const isLarge = queues.length > QUEUES_OF_SMALL_TOPICS;
     const heldFor = this.#options.shares.heldFor(call);
@@ -189,7 +174,7 @@ export class Planner {
         call.sawLocked = true;
         continue;
       }
-      const end = this.#openEnd(call, topic, group, own, lock);
+      const end = this.#openEnd(scope, own, lock);
       if (end !== Infinity) {
         // Acknowledgments in the older queues wake the poll, but messages skipped by a filter do not.
         const checkAtMs = this.#options.clock.wallMs() + RECHECK_MS;
@@ -197,8 +182,8 @@ export class Planner {
         // A lite topic can also stop at a redelivery, which `openEnd` does not hold back.
         if (lock.lite && (call.view?.stopOffset(lock.queueId) ?? Infinity) !== Infinity) continue;
       }
-      const totals = { scanBudget, messages, sizeBytes, behind, cachedRecordLookup, openEnd: end };
-      const plan = this.#planQueue(call, topic, group, lock, totals);
+      const totals = { scanBudget, messages, sizeBytes, behind, openEnd: end };
+      const plan = this.#planQueue(scope, lock, totals);
       if (plan === null) {
         recheckAtMs = Math.min(
           recheckAtMs,
@@ -237,15 +222,9 @@ export class Planner {
   /** Scans a locked queue again after more records were loaded for the filter. */
   planAgain(call: ReceiveCall, plan: QueuePlan, cachedRecordLookup: CachedRecordLookup): void {
     const { lock, topic, group, openEnd: end } = plan;
-    const totals = {
-      scanBudget: { left: SCAN_BUDGET },
-      messages: 0,
-      sizeBytes: 0,
-      behind: null,
-      cachedRecordLookup,
-      openEnd: end,
-    };
-    const request = this.#request(call, topic, group, lock, totals);
+    const scanBudget = { left: SCAN_BUDGET };
+    const totals = { scanBudget, messages: 0, sizeBytes: 0, behind: null, openEnd: end };
+    const request = this.#request({ call, topic, group, cachedRecordLookup }, lock, totals);
     const row = this.#options.tables.delivery(call.group, call.topic, lock.queueId);
     plan.selection = select(request, row?.state ?? null, lock.scanFrom);
     if (!plan.selection.hasWork) this.#scanned(call, lock, plan.selection.endOffset);
@@ -280,13 +259,8 @@ export class Planner {
     return dueMs > clock.wallMs() ? dueMs : null;
   }
 
-  #openEnd(
-    call: ReceiveCall,
-    topic: TopicRow,
-    group: GroupRow,
-    own: GroupQueues,
-    { lite, queueId }: QueueLock,
-  ): number {
+  #openEnd(scope: ScanScope, own: GroupQueues, { lite, queueId }: QueueLock): number {
+    const { call, topic, group } = scope;
     const stop = call.view?.stopOffset(queueId) ?? Infinity;
     const { consumeQueues, placement } = this.#options;
     if (lite) return Math.min(stop, placement.openEnd(topic, call.group, queueId));
@@ -305,13 +279,8 @@ export class Planner {
   }
 
   /** @returns null if the queue needs an unavailable archive file */
-  #planQueue(
-    call: ReceiveCall,
-    topic: TopicRow,
-    group: GroupRow,
-    lock: QueueLock,
-    totals: ScanTotals,
-  ): QueuePlan | null {
+  #planQueue(scope: ScanScope, lock: QueueLock, totals: ScanTotals): QueuePlan | null {
+    const { call, topic, group } = scope;
     const { fifo } = group.config;
     const row = group.deliveries.get(call.topic, lock.queueId, fifo);
     const epoch = deliveryEpoch(topic, group, row);
@@ -320,7 +289,7 @@ export class Planner {
     lock.epoch = epoch;
     const state = row?.state ?? null;
     const shareable = !fifo && state?.kind !== 'ordered' && !lock.lite && call.view === null;
-    const request = this.#request(call, topic, group, lock, totals);
+    const request = this.#request(scope, lock, totals);
     try {
       const selection = select(request, state, lock.scanFrom);
       return { lock, topic, group, epoch, shareable, openEnd: totals.openEnd, selection };
@@ -331,13 +300,8 @@ export class Planner {
     }
   }
 
-  #request(
-    call: ReceiveCall,
-    topic: TopicRow,
-    group: GroupRow,
-    lock: QueueLock,
-    totals: ScanTotals,
-  ): SelectRequest {
+  #request(scope: ScanScope, lock: QueueLock, totals: ScanTotals): SelectRequest {
+    const { call, topic, group } = scope;
     const { tables, consumeQueues, clock, settings, placement } = this.#options;
     const { filter } = call;
     const { attemptId } = call.request;
@@ -349,7 +313,7 @@ export class Planner {
       group: group.config,
       behind: totals.behind,
       filter: filterFor(topic.config.type, filter),
-      cachedRecordLookup: totals.cachedRecordLookup,
+      cachedRecordLookup: scope.cachedRecordLookup,
       openEnd: totals.openEnd,
       skipRecordMin:
         isBeingRemoved(topic, lock) || placement.isAwaited(topic, lock.queueId, committedOffset)

@@ -178,7 +178,10 @@ export class Receiver implements ReceiveServer {
     if (isPaused(group.config)) return Infinity;
     call.view = this.#options.overlaps.ofReceive(call.request);
     const queues = this.#locks.of(call.group, call.topic, topic.readQueues);
-    const plans = this.#planner.plan(call, topic, group, queues, this.#cached);
+    const plans = this.#planner.plan(
+      { call, topic, group, cachedRecordLookup: this.#cached },
+      queues,
+    );
     if (typeof plans === 'number') return plans;
     this.#take(call, plans);
     return null;

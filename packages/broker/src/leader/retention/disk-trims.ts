@@ -2,7 +2,7 @@
 
 import { type Steps } from '@raftmq/base';
 import { UNLIMITED_RETENTION_MS } from '@raftmq/protocol';
-import { offsetAtPosition, positionOf } from './offset-at-position.js';
+import { offsetAtPosition, positionOf } from '../../state/search.js';
 import { type Trim } from './topic-retention.js';
 import { type TopicRow } from '../../state/tables/tables.js';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';

@@ -7,7 +7,7 @@ import {
   type QueueTotal,
   type TopicTotal,
 } from './archive-totals.js';
-import { offsetAtPosition } from './offset-at-position.js';
+import { offsetAtPosition } from '../../state/search.js';
 import { TopicSizes } from './topic-sizes.js';
 import { type Tables, type TopicRow } from '../../state/tables/tables.js';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';

@@ -151,7 +151,7 @@ export class Sends implements SendMessaging {
     const records = new PlainRecords(send, name, storeHost, this.#lastSender);
     // The general path checks the format version for a large message.
     if (records.sizeBytes > protocolLimits.bodySizeBytesMax) return false;
-    const call = new PlainCall(this.#options, send.count, listener);
+    const call = new PlainCall(this.#options, listener);
     return deduplicator.sendPlain(topic, records, this.#options.queueSelector, call);
   }
 
@@ -165,7 +165,7 @@ export class Sends implements SendMessaging {
     messages: readonly SentMessage[],
     sender: number,
   ): Promise<SendResult> {
-    const { deduplicator, queueSelector, storeHost, probe } = this.#options;
+    const { deduplicator, queueSelector, storeHost } = this.#options;
     const options = { storeHost, sender };
     const prepared = new Array<PreparedMessage>(messages.length);
     for (let i = 0; i < messages.length; i++)
@@ -173,9 +173,7 @@ export class Sends implements SendMessaging {
     checkSendSize(prepared);
     const queueId = queueSelector.forCall(topic.config, messages);
     try {
-      const result = await deduplicator.send({ topic, queueId, messages, prepared });
-      probe.messagesSent += countNew(messages, result.outcomes);
-      return result;
+      return await deduplicator.send({ topic, queueId, messages, prepared });
     } catch (error) {
       return this.#failed(error);
     }
@@ -200,7 +198,7 @@ export class Sends implements SendMessaging {
     slicer: Slicer,
     user: ShareUser,
   ): Promise<SendResult> {
-    const { leadership, deduplicator, queueSelector, storeHost, probe } = this.#options;
+    const { leadership, deduplicator, queueSelector, storeHost } = this.#options;
     const { name } = topic.config;
     const { term } = leadership.role;
     const options = { storeHost, sender };
@@ -215,9 +213,7 @@ export class Sends implements SendMessaging {
       const prepared = await slicer.map(part, (message) => prepareSent(message, name, options));
       checkSendSize(prepared);
       const call = { topic, queueId, messages: part, prepared };
-      const result = await deduplicator.sendLarge(call, slicer, check).catch(this.#failed);
-      probe.messagesSent += countNew(part, result.outcomes);
-      return result;
+      return deduplicator.sendLarge(call, slicer, check).catch(this.#failed);
     };
     return path === 'parts' ? sendInParts(messages, store, slicer) : store(messages, false);
   }
@@ -237,9 +233,7 @@ export class Sends implements SendMessaging {
     const queueId = queueSelector.forCall(topic.config, messages);
     try {
       const outcomes = await timers.send(topic, messages, queueId, sender, user, slices);
-      const stored = countNew(messages, outcomes);
-      probe.messagesSent += stored;
-      probe.messagesRepeated += messages.length - stored;
+      probe.messagesRepeated += outcomes.filter(({ isNew }) => !isNew).length;
       return { queueId, firstQueueOffset: outcomes[0]!.offset, outcomes };
     } catch (error) {
       return this.#failed(error);
@@ -276,18 +270,15 @@ export class Sends implements SendMessaging {
 /** Completes a send of the fast path as {@link Sends.send} completes any other. */
 class PlainCall implements SendListener {
   readonly #options: SendsOptions;
-  readonly #count: number;
   readonly #listener: SendListener;
 
-  constructor(options: SendsOptions, count: number, listener: SendListener) {
+  constructor(options: SendsOptions, listener: SendListener) {
     this.#options = options;
-    this.#count = count;
     this.#listener = listener;
   }
 
   stored(result: SendResult): void {
     const listener = this.#listener;
-    this.#options.probe.messagesSent += this.#count;
     const waiting = afterSlave(this.#options, result);
     if (waiting === null) return listener.stored(result);
     waiting.then((final) => listener.stored(final)).catch((error: unknown) => this.failed(error));
@@ -314,11 +305,6 @@ function afterSlave({ replication }: SendsOptions, result: SendResult): Promise<
 }
 
 const STORED: SendOutcome = { offset: 0, recallHandle: '', isNew: true, error: null };
-
-/** The number of messages that this call stored for delivery, which excludes duplicates. */
-function countNew(messages: readonly unknown[], outcomes: SendResult['outcomes']): number {
-  return outcomes === null ? messages.length : outcomes.filter(({ isNew }) => isNew).length;
-}
 
 /**
  * Validates a send call and decides how its messages are stored.

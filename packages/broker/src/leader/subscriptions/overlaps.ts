@@ -79,7 +79,7 @@ export class Overlaps {
       const overlap = this.#groups.get(group);
       if (overlap !== undefined) overlap.changedBy = user;
     });
-    options.watch.onUnknownMember((group) => this.#extendAssumed(group));
+    options.watch.onUnknownMember = (group) => this.#extendAssumed(group);
     options.tables.metadata.watchKind(RECORD_KIND, (name) => {
       const group = name.split('/')[0]!;
       if (this.#groups.has(group)) this.#update(group);

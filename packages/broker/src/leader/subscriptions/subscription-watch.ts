@@ -68,7 +68,8 @@ export class SubscriptionWatch {
   /** When members left, by `group/clientId`. */
   readonly #goneAtMs = new BoundedMap<string, number>(GONE_MAX);
   #changed: (group: string, differs: boolean, user: ShareUser) => void = () => undefined;
-  #unknownSeen: (group: string) => void = () => undefined;
+  /** Called for a heartbeat of a member whose filters are unknown. */
+  onUnknownMember: (group: string) => void = () => undefined;
 
   constructor(options: SubscriptionWatchOptions) {
     this.#options = options;
@@ -101,11 +102,6 @@ export class SubscriptionWatch {
   /** Sets the listener for a member that joins, leaves or changes. It may differ from another one. */
   onChange(changed: (group: string, differs: boolean, user: ShareUser) => void): void {
     this.#changed = changed;
-  }
-
-  /** Sets the listener for a heartbeat of a member whose filters are unknown. */
-  onUnknownMember(seen: (group: string) => void): void {
-    this.#unknownSeen = seen;
   }
 
   /** A live view, which may include silent members. */
@@ -204,7 +200,7 @@ export class SubscriptionWatch {
     const member = this.#table.seen(clientId, group, user);
     if (member !== null && (member.declared || member.topics.size > 0)) return;
     if (this.hasRefused(group)) this.#table.seen(REFUSED_MEMBERS, group);
-    this.#unknownSeen(group);
+    this.onUnknownMember(group);
   }
 
   /** The client registry has expired a client, which may still poll through another replica. */

@@ -126,7 +126,7 @@ describe('a repeated message with a delivery time', () => {
     await clock.advance(6_000);
     expect(visible()).toEqual(['a']);
     expect(service.probe.messagesRepeated).toBe(1);
-    expect(service.probe.messagesSent).toBe(1);
+    expect(service.timers.probe.put.total).toBe(1);
   });
 
   test.each([false, true])(

@@ -6,15 +6,13 @@
  * tasks; `node/servers.ts` exposes readiness and findings.
  */
 
-import { type NodeId, type RecoveryKind, type RoleStatus } from '@raftmq/raft';
+import { type NodeId, type RoleStatus, type RaftStatus } from '@raftmq/raft';
 import { gauge, type ProbedMetric } from '@raftmq/base';
 
 /** The inputs of the readiness check. */
 export interface ReadinessSource {
   readonly role: () => RoleStatus;
-  readonly recovery: () => RecoveryKind;
-  /** Whether the replica takes no part in Raft until its log is repaired. Default: false. */
-  readonly waitsForRepair?: () => boolean;
+  readonly raft: () => RaftStatus;
   /** Also true for a slave, which never votes. */
   readonly isVoter: () => boolean;
   /** Whether `brokerRole` is that of a master or slave. Default: false. */
@@ -23,16 +21,8 @@ export interface ReadinessSource {
   readonly pairObstacle?: () => string | null;
   /** Replicas of the group that this one is not connected to. */
   readonly missing: () => readonly NodeId[];
-  /** Bytes received of a snapshot; null if none is being installed. */
-  readonly installedBytes: () => number | null;
-  /** Why the snapshot install is blocked; otherwise null. */
-  readonly installObstacle: () => string | null;
   /** See `Completeness.awaited`. Default: null. */
   readonly shortfall?: () => { readonly kind: string; readonly detail: string } | null;
-  readonly commitIndex: () => number;
-  /** See `RaftStatus.leaderCommitIndex`. */
-  readonly leaderCommitIndex: () => number;
-  readonly appliedIndex: () => number;
   /** Why a new broker group does not serve yet; null = it does. */
   readonly joinsAfter: () => string | null;
   /** False while access control refuses all clients. Default: true. */
@@ -76,14 +66,15 @@ export class Readiness {
 
   /** @returns nothing when ready */
   reasons(): readonly UnreadyReason[] {
-    const { role, commitIndex, appliedIndex, diskRefusing, draining, lagEntriesMax } = this.#source;
+    const { role, raft, diskRefusing, draining, lagEntriesMax } = this.#source;
+    const { commitIndex, appliedIndex, installedBytes, installObstacle } = raft();
     const reasons: UnreadyReason[] = [];
     const status = role();
-    const lag = Math.max(0, commitIndex() - appliedIndex());
+    const lag = Math.max(0, commitIndex - appliedIndex);
     // After a restart, the own commit index says nothing about what this replica has missed.
-    const leaderIndex = this.#source.leaderCommitIndex();
+    const leaderIndex = raft().leaderCommitIndex;
     this.#firstLeaderIndex = Math.min(this.#firstLeaderIndex || leaderIndex, leaderIndex);
-    const startLag = Math.max(lag, this.#firstLeaderIndex - appliedIndex());
+    const startLag = Math.max(lag, this.#firstLeaderIndex - appliedIndex);
     const led = status.role === 'leader' ? status.writable : status.leaderId !== null;
     if (!led) {
       const detail =
@@ -102,8 +93,6 @@ export class Readiness {
     }
     const recovering = this.#recovering(led);
     if (recovering !== null) reasons.push({ reason: 'recovering', detail: recovering });
-    const installedBytes = this.#source.installedBytes();
-    const installObstacle = this.#source.installObstacle();
     if (installObstacle !== null) {
       reasons.push({ reason: 'disk-full', detail: installObstacle });
       // A caller that tolerates `disk-full` must still see that this replica is incomplete.
@@ -164,9 +153,9 @@ export class Readiness {
 
   /** A rolling restart must not continue until this replica's vote counts again. */
   #recovering(led: boolean): string | null {
-    if (this.#source.waitsForRepair?.() === true)
+    const { recovery, repair } = this.#source.raft();
+    if (repair?.isBlocking === true)
       return 'the log is damaged: this replica fetches intact copies from the other replicas';
-    const recovery = this.#source.recovery();
     if (recovery === 'none') return null;
     if (recovery === 'lost-disk')
       return 'this replica is new to its group, lost its disk, or runs on a copy of it: it waits for a leader to admit it';

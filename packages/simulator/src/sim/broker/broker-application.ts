@@ -225,10 +225,10 @@ export class BrokerApplication implements Application {
     const sync = host.neighbors?.sync(this, context) ?? null;
     this.sync = sync;
     if (sync === null) return;
-    this.messaging.metadata.holdBack(() => sync.refusal());
+    this.messaging.metadata.holdBack = () => sync.refusal();
     this.messaging.metadata.deletions = sync.deletions;
-    this.messaging.watchGroups(() => sync.changed());
-    state.setRouteWatch(() => sync.changed());
+    this.messaging.onGroups = () => sync.changed();
+    state.onRoute = () => sync.changed();
   }
 
   static async open(
