@@ -336,10 +336,8 @@ export class Broker {
       scrub,
       anyMetricsPort: this.#options.anyMetricsPort ?? false,
       draining: () => this.#isStopped || this.#drain.isActive,
-      unregistered: () => this.#registration?.unregistered ?? [],
+      registration: () => this.#registration,
       balancer,
-      namesrvFindings: () => this.#registration?.shareFindings() ?? [],
-      omittedTopics: () => this.#registration?.omittedTopics ?? 0,
     });
     await this.#servers.open();
     await this.#replica.driver.start();
@@ -606,6 +604,7 @@ export class Broker {
     if ((join || isPaired) && this.#replica.driver.status().recovery === 'lost-disk') return;
     const lists = new TopicLists(this.#replica.state);
     const registration = new RegistrationClient({
+      ...this.#common,
       addresses: this.#settings.namesrvAddr,
       sign: this.#authorizer.secret?.signCall,
       tls: this.#tls.outgoing,
@@ -624,8 +623,6 @@ export class Broker {
           dataId: this.#nameGuard.dataId,
           lists,
         }),
-      logger: this.#logger,
-      clock: this.#clock,
     });
     registration.start();
     this.#registration = registration;

@@ -15,24 +15,17 @@ export interface MetadataSyncParts extends NodeContext {
  * Sets up metadata sync, and blocks creating topics and groups until this broker group has joined.
  */
 export function openMetadataSync(parts: MetadataSyncParts): MetadataSync {
-  const { settings, addresses, messaging, tables, api, clock, logger, lifecycle } = parts;
+  const { settings, addresses, messaging, tables, api, lifecycle } = parts;
   const sync = new MetadataSync({
-    cluster: settings.cluster,
-    brokerGroup: settings.brokerGroup,
+    ...settings,
+    ...api,
+    ...parts,
     role: () => messaging.role,
     metadata: messaging.cluster,
     format: messaging.format,
-    initialFormatVersion: settings.initialFormatVersion,
     sweep: () => messaging.fences.sweep(),
     isEmpty: () => tables.topics.size + tables.groups.size === 0,
-    nameservers: api.nameservers,
-    peers: api.peers,
     replicas: () => addresses.forRoutes(),
-    channel: api.channel,
-    joinAlone: settings.joinAlone,
-    isRestored: parts.isRestored,
-    clock,
-    logger,
   });
   messaging.metadata.holdBack = () => sync.refusal();
   messaging.metadata.deletions = sync.deletions;

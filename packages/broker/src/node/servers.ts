@@ -13,7 +13,7 @@ import {
   type UserShares,
 } from '@raftmq/base';
 import { GuardedServer, type Authorizer } from '@raftmq/auth';
-import { type HealthFinding, parseDelayLevels } from '@raftmq/protocol';
+import { parseDelayLevels } from '@raftmq/protocol';
 import { supersededDirectories } from '@raftmq/broker-store';
 import { isPairRole, raftMetrics } from '@raftmq/raft';
 import {
@@ -87,6 +87,7 @@ import { peerMethods } from '../cluster/peers/long-messages.js';
 import { ConnectionShares } from '../api/quota/connection-shares.js';
 import { rocketMqMetrics } from '../api/admin/rocketmq-metrics.js';
 import { type NodeContext } from './context.js';
+import { type RegistrationClient } from '../cluster/nameservers/registration-client.js';
 
 /** How long open calls may take to finish at shutdown. */
 const CLOSE_GRACE_MS = 1_000;
@@ -117,11 +118,8 @@ interface ServedParts extends NodeContext {
   readonly drain: ClientDrain;
   readonly anyMetricsPort: boolean;
   readonly draining: () => boolean;
-  /** NameServers that do not know this replica. */
-  readonly unregistered: () => readonly string[];
-  /** Topics that have no route because of a NameServer's `maxTopics`. */
-  readonly omittedTopics: () => number;
-  readonly namesrvFindings: () => readonly HealthFinding[];
+  /** null while this replica is not in the routes. */
+  readonly registration: () => RegistrationClient | null;
   readonly balancer: LeaderBalancer | null;
 }
 
@@ -424,14 +422,12 @@ export class Servers {
       audit,
       quotaChanges: new QuotaChanges(services.quotas.table, messaging.cluster),
       replicaChanges: new ReplicaChanges({
-        settings,
-        driver,
-        transport: replica.transport,
+        ...services,
+        ...replica,
         copies: parts.archive.sync.copies,
         formatVersion: () => messaging.format.version,
         removed: () => log.membership?.removed ?? [],
         addresses,
-        channel: services.channel,
         clock: groupClock,
       }),
       losses: new LossAcceptance({
@@ -454,7 +450,7 @@ export class Servers {
         ...replica.faults.findings(),
         ...replica.snapshots.findings(),
         ...parts.nameGuard.findings(),
-        ...(parts.messaging.role.writable ? parts.namesrvFindings() : []),
+        ...(messaging.role.writable ? (parts.registration()?.shareFindings() ?? []) : []),
         ...findings(await this.#vitals()),
         ...refusalFindings(audit.refusals.rows(), clock.wallMs()),
         ...(await parts.archive.findings()),
@@ -465,7 +461,7 @@ export class Servers {
       facts: () => ({
         ...nodeFacts({ ...parts, log, archive: replica.archive }, settings.groups),
         nameservers: settings.namesrvAddr,
-        unregisteredNameservers: parts.unregistered(),
+        unregisteredNameservers: parts.registration()?.unregistered ?? [],
       }),
       debugInfo: getDebugInfo,
     };
@@ -483,7 +479,7 @@ export class Servers {
 
   async #vitals(): Promise<Vitals> {
     const { groupClock, settings, clock, replica, messaging, disk, memory } = this.#parts;
-    const { tls, retention, scrub } = this.#parts;
+    const { tls, retention, scrub, registration } = this.#parts;
     return {
       unready: this.readiness.reasons(),
       pairObstacle: this.#parts.pairObstacle(),
@@ -506,8 +502,8 @@ export class Servers {
       tlsReloadFailure: tls.reloadFailure,
       clockDifferenceMs: groupClock.differenceMs,
       replacesDamagedLog: this.#parts.archive.sync.replacesDamagedLog,
-      unregistered: this.#parts.unregistered(),
-      omittedTopics: this.#parts.omittedTopics(),
+      unregistered: registration()?.unregistered ?? [],
+      omittedTopics: registration()?.omittedTopics ?? 0,
       topicLimit: messaging.metadata.topicLimit.reached,
       overdueScrubAgeMs: scrub.isOverdue ? scrub.ageMs : null,
       parkedTransactions: messaging.transactions.parkedCount,

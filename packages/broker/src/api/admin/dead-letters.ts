@@ -16,18 +16,13 @@ export const DEAD_LETTER_OPERATIONS = operations({
     handle: async ({ messaging }, { group, fromOffset, countMax, selection }) => {
       checkGroupName(group);
       const count = countMax > 0 ? countMax : deadLetterLimits.pageMax;
-      const { letters, nextOffset, endOffset } = await messaging.deadLetterResend.page(
+      const page = await messaging.deadLetterResend.page(
         group,
         fromOffset,
         count,
         selection ?? undefined,
       );
-      return {
-        letters: wireLetters(letters),
-        nextOffset,
-        endOffset,
-        selected: true,
-      };
+      return { ...page, letters: wireLetters(page.letters), selected: true };
     },
   },
   CountDeadLetters: {

@@ -16,7 +16,6 @@ import { BODY_ERROR_PROPERTY, DECOMPRESSED_BYTES_MAX } from '../../leader/common
 import { recordOf, type FoundMessage } from '../../leader/query/found-message.js';
 import { type QueryResponse } from '../../leader/query/message-queries.js';
 import { type BodyTest, type ListQuery } from '../../leader/query/message-scan.js';
-import { type TraceResponse } from '../../leader/query/message-trace.js';
 import { type TimerName } from '../../state/tables/timers-row.js';
 import { type ApiServices } from '../common/services.js';
 import { operations } from './operation.js';
@@ -140,12 +139,16 @@ export const MESSAGE_OPERATIONS = operations({
       requireOrigins({ messaging }, caller, [recordOf(trace.found)], 'Sub', 'Get');
       const isShown = ({ group }: { readonly group: string }): boolean =>
         group === '' || caller.may(onGroup(group, 'Get'));
-      return wireTrace({
-        ...trace,
-        events: trace.events.filter(isShown),
+      return {
+        message: wireMessage(trace.found, 0),
+        events: trace.events
+          .filter(isShown)
+          .map(({ timeMs, ...one }) => ({ ...one, timestamp: timeMs })),
         groups: trace.groups.filter(isShown),
         committedOffsets: trace.committedOffsets.filter((_, i) => isShown(trace.groups[i]!)),
-      });
+        nextPosition: trace.nextPosition ?? 0,
+        missingBytes: trace.missingBytes,
+      };
     },
   },
   ListDelayedMessages: {
@@ -275,24 +278,6 @@ async function wireResponse(
     missingBytes,
     nextOffsets: [],
     progress: undefined,
-  };
-}
-
-function wireTrace({
-  found,
-  events,
-  groups,
-  committedOffsets,
-  nextPosition,
-  missingBytes,
-}: TraceResponse): Reply<'TraceMessage'> {
-  return {
-    message: wireMessage(found, 0),
-    events: events.map(({ timeMs, ...event }) => ({ ...event, timestamp: timeMs })),
-    groups,
-    committedOffsets,
-    nextPosition: nextPosition ?? 0,
-    missingBytes,
   };
 }
 

@@ -81,18 +81,10 @@ export const REPLICA_OPERATIONS = operations({
 });
 
 async function raftStatus(
-  {
-    settings,
-    driver,
-    state,
-    addresses,
-    stopCheck,
-    faults,
-    archiveSync,
-    isDiskHanging,
-  }: AdminServices,
+  services: AdminServices,
   { withoutDigest, checkStop }: adminProto.RaftStatusRequest,
 ): Promise<adminProto.RaftStatusResponse> {
+  const { settings, driver, state, addresses, stopCheck, faults, archiveSync } = services;
   const stopObstacle = checkStop ? await stopCheck.obstacle() : null;
   const { appliedIndex, hex: digest } = withoutDigest
     ? { appliedIndex: state.appliedIndex, hex: '' }
@@ -121,7 +113,7 @@ async function raftStatus(
       raftAddress: addresses.raft(nodeId),
     })),
     storageCondition: faults.condition || archiveSync.condition,
-    isDiskHanging: isDiskHanging(),
+    isDiskHanging: services.isDiskHanging(),
     stopState: stopCheck.state,
     stopObstacle: stopObstacle ?? '',
     pairMode: status.slaveId === null ? '' : (status.slaveMode ?? ''),

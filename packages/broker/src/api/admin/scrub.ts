@@ -38,17 +38,9 @@ function statusOf(scrub: Scrub): Omit<adminProto.ScrubStatus, 'result'> {
 
 function passOf(pass: ScrubPass | null): adminProto.ScrubPass | null {
   if (pass === null) return null;
-  const { startedAtMs, verifiedBytes, totalBytes } = pass;
   const requested = pass.requestedBytesPerSecond > 0;
   const damage = damageOf(Object.entries(pass.damage));
-  return {
-    startedAtMs,
-    requested,
-    verifiedBytes,
-    totalBytes,
-    damage,
-    incomplete: pass.isIncomplete,
-  };
+  return { ...pass, requested, damage, incomplete: pass.isIncomplete };
 }
 
 function damageOf(counts: Iterable<readonly [string, number]>): adminProto.ScrubDamage[] {

@@ -133,18 +133,9 @@ export class RemotingApi {
   readonly handler: GuardedRemotingHandler = (request, connection, caller, signal) => {
     const deadlineMs = this.#services.clock.wallMs() + TIMEOUT_MS;
     const { peer, id: connectionId } = connection;
-    return this.#respond(
-      {
-        request,
-        fields: new Values(request.fields),
-        peer,
-        caller,
-        connectionId,
-        signal,
-        deadlineMs,
-      },
-      connection,
-    );
+    const fields = new Values(request.fields);
+    const call = { request, fields, peer, caller, connectionId, signal, deadlineMs };
+    return this.#respond(call, connection);
   };
 
   /** The methods of `raftmq.peer.v1.Peer` that concern remoting clients. */
@@ -326,19 +317,9 @@ export class RemotingApi {
     const request = wholeFrame(frame);
     if (messaging.role.writable && context.header(FORWARDED_GROUP_HEADER) === ownGroup) {
       const connectionId = request.fields[CONNECTION_FIELD] ?? peer;
+      const fields = new Values(request.fields);
       const serve = (signal: CallContext['signal']): Promise<FrameContent> =>
-        this.#respond(
-          {
-            request,
-            fields: new Values(request.fields),
-            peer,
-            caller,
-            connectionId,
-            signal,
-            deadlineMs,
-          },
-          null,
-        );
+        this.#respond({ request, fields, peer, caller, connectionId, signal, deadlineMs }, null);
       // The other replica does not cancel a request when it ends the client's poll.
       const response = await (isWatchedPoll(request, caller)
         ? serveWatchedPoll(request, caller, context.signal, serve)

@@ -1,5 +1,5 @@
-import { isMqError, MqError, type ShareUser } from '@raftmq/base';
 import { type ConsumeQueueStore } from '@raftmq/broker-store';
+import { isMqError, MqError, type ShareUser } from '@raftmq/base';
 import {
   type ClusterTopic,
   type GroupConfig,
@@ -194,11 +194,11 @@ export class TopicsAndGroups implements Metadata {
     await this.routesUpdated();
   }
 
-  async putGroup(group: GroupConfig, user: ShareUser = null): Promise<void> {
+  async putGroup(group: GroupConfig, user: ShareUser = null, ifMissing = false): Promise<void> {
     this.#requireWritable();
     const release = this.shares.reserveGroup(group.name, user);
     try {
-      await this.#options.proposer.command({ kind: 'put-group', group, ifMissing: false });
+      await this.#options.proposer.command({ kind: 'put-group', group, ifMissing });
     } finally {
       release();
     }
@@ -241,7 +241,7 @@ export class TopicsAndGroups implements Metadata {
    *   groups
    */
   async createGroup(name: string, user: ShareUser = null): Promise<void> {
-    const { settings, proposer, tables } = this.#options;
+    const { settings, tables } = this.#options;
     this.#requireWritable();
     if (!settings.autoCreateGroup) {
       throw new MqError(
@@ -255,16 +255,7 @@ export class TopicsAndGroups implements Metadata {
         `consumer group ${name} does not exist, and with ${tables.groups.size} groups no more are created on first use (setting maxAutoCreatedGroups); delete some, or create it with raftmq group create`,
       );
     }
-    const release = this.shares.reserveGroup(name, user);
-    try {
-      await proposer.command({
-        kind: 'put-group',
-        group: newGroup(name, settings),
-        ifMissing: true,
-      });
-    } finally {
-      release();
-    }
+    await this.putGroup(newGroup(name, settings), user, true);
   }
 
   /**

@@ -1,24 +1,13 @@
 import { setImmediate } from 'node:timers/promises';
-import { MqError, Slicer, type Clock } from '@raftmq/base';
+import { MqError, Slicer } from '@raftmq/base';
 import { type QueueSlice } from '@raftmq/broker-store';
 import { type MessageFilter, passesFilter } from '@raftmq/protocol';
 import { type adminProto } from '@raftmq/rpc';
 import { filterFor } from '../../state/lite/delivery-queues.js';
-import { type Tables } from '../../state/tables/tables.js';
-import { offsetByTimestamp, type OffsetByTimeSource } from '../offsets/offset-by-time.js';
+import { offsetByTimestamp } from '../offsets/offset-by-time.js';
 import { readRecords } from '../receive/selected-records.js';
-import { type FoundMessage, type MessageSource, readFoundMessage } from './found-message.js';
-
-interface ScanSource extends MessageSource {
-  readonly tables: MessageSource['tables'] & Pick<Tables, 'topics'>;
-  readonly consumeQueues: OffsetByTimeSource['consumeQueues'];
-  readonly clock: Pick<Clock, 'monotonicMs' | 'setTimer'>;
-  readonly settings: {
-    readonly maxQueryMessages: number;
-    readonly maxQueryResponseBytes: number;
-    readonly maxTraceScanBytes: number;
-  };
-}
+import { type FoundMessage, readFoundMessage } from './found-message.js';
+import { type QuerySource } from './message-queries.js';
 
 /** Whether the body of a record matches, or why it is skipped. Decompression reduces the budget. */
 export type BodyTest = (
@@ -143,7 +132,7 @@ class Merge {
   }
 
   static async of(
-    { clock }: ScanSource,
+    { clock }: QuerySource,
     walks: readonly QueueWalk[],
     newestFirst: boolean,
   ): Promise<Merge> {
@@ -184,12 +173,12 @@ class Merge {
 class BodyScan {
   readonly skipped: adminProto.SkippedBody[] = [];
   readonly #test: BodyTest;
-  readonly #clock: ScanSource['clock'];
+  readonly #clock: QuerySource['clock'];
   readonly #budget: { leftBytes: number };
   /** Set by the first test, so that every call makes progress. */
   #endsAtMs: number | null = null;
 
-  constructor({ clock, settings }: ScanSource, test: BodyTest) {
+  constructor({ clock, settings }: QuerySource, test: BodyTest) {
     this.#test = test;
     this.#clock = clock;
     this.#budget = { leftBytes: settings.maxTraceScanBytes };
@@ -218,7 +207,7 @@ class BodyScan {
  * @throws MqError BAD_REQUEST for a queue that the topic does not have
  */
 export async function scanMessages(
-  source: ScanSource,
+  source: QuerySource,
   query: ListQuery,
   queues: number,
 ): Promise<ListResponse> {
@@ -272,7 +261,7 @@ export async function scanMessages(
 
 /** The entries whose messages pass the filters. The tag hash saves most reads of a tag filter. */
 async function passing(
-  { log, clock }: ScanSource,
+  { log, clock }: QuerySource,
   entries: readonly Entry[],
   filters: readonly MessageFilter[],
   used: { scanBytes: number },
@@ -292,7 +281,7 @@ async function passing(
 }
 
 async function openWalks(
-  source: ScanSource,
+  source: QuerySource,
   query: ListQuery,
   queues: number,
   countMax: number,
@@ -313,7 +302,11 @@ async function openWalks(
   return walks;
 }
 
-async function openWalk(source: ScanSource, query: ListQuery, queueId: number): Promise<QueueWalk> {
+async function openWalk(
+  source: QuerySource,
+  query: ListQuery,
+  queueId: number,
+): Promise<QueueWalk> {
   const { consumeQueues } = source;
   const { topic, start, newestFirst = false, fromMs = 0, throughMs = 0 } = query;
   const offsetAt = (ms: number): Promise<number> => offsetByTimestamp(source, topic, queueId, ms);

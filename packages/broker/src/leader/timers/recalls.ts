@@ -1,26 +1,17 @@
 import { MqError } from '@raftmq/base';
 import { RecallHandles, storedMessageId, storedTopic, type RecallHandle } from '@raftmq/protocol';
 import { notLeading } from '../common/leadership.js';
-import {
-  OutcomeUnknown,
-  type RecordsProposer,
-  OpenProposals,
-  type LogProgress,
-} from '../common/proposals.js';
-import { type Tables } from '../../state/tables/tables.js';
+import { OutcomeUnknown, type RecordsProposer, OpenProposals } from '../common/proposals.js';
 import { timerKey, type TimerName, type StoredTimer } from '../../state/tables/timers-row.js';
 import { type TimerProbe } from './probe.js';
 import { type TimerWindow } from './timer-window.js';
+import { type LeaderContext } from '../common/context.js';
 
-export interface RecallsOptions {
-  readonly tables: Tables;
-  readonly state: LogProgress;
+export interface RecallsOptions extends Pick<LeaderContext, 'tables' | 'state' | 'brokerGroup'> {
   readonly window: TimerWindow;
   readonly records: RecordsProposer;
   readonly probe: TimerProbe;
   readonly recallEnable: boolean;
-  /** Part of every recall handle. */
-  readonly brokerGroup: string;
   /** Called when a recall is committed. */
   readonly recalled: (timer: StoredTimer) => void;
   /** Called when a claimed timer is pending again. */

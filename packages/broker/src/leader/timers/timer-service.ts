@@ -120,13 +120,10 @@ export class TimerService {
       put: (call) => this.shares.charge(call.user, call.timed, () => this.#put(call)),
     });
     this.#recalls = new Recalls({
-      tables,
-      state: options.state,
+      ...options,
       window: this.#window,
-      records: options.records,
       probe: this.probe,
       recallEnable: settings.recallEnable,
-      brokerGroup: options.brokerGroup,
       recalled: (timer) => this.#byTopic?.over(timer),
       released: () => this.#scheduleCheck(),
     });
