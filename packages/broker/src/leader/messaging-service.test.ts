@@ -399,13 +399,13 @@ describe('long polls', () => {
   test('a message wakes one poll; the others time out with an empty response', async () => {
     const polls = [receive({ pollingMs: 5_000 }), receive({ pollingMs: 5_000 })];
     await settle();
-    expect(service.waitingPolls).toBe(2);
+    expect(service.polls.size).toBe(2);
     await sendAll('a');
     expect((await polls[0]!)[0]!.body).toBe('a');
-    expect(service.waitingPolls).toBe(1);
+    expect(service.polls.size).toBe(1);
     await clock.advance(5_020);
     expect(await polls[1]!).toEqual([]);
-    expect(service.waitingPolls).toBe(0);
+    expect(service.polls.size).toBe(0);
   });
 
   test('an expiring lease wakes a poll by itself', async () => {
@@ -413,7 +413,7 @@ describe('long polls', () => {
     await receive();
     const poll = receive({ pollingMs: 20_000 });
     await clock.advance(9_900);
-    expect(service.waitingPolls).toBe(1);
+    expect(service.polls.size).toBe(1);
     await clock.advance(120);
     expect((await poll)[0]).toMatchObject({ body: 'a', attempt: 2 });
   });
@@ -443,7 +443,7 @@ describe('long polls', () => {
     await settle();
     abort.abort();
     expect(await poll).toEqual([]);
-    expect(service.waitingPolls).toBe(0);
+    expect(service.polls.size).toBe(0);
   });
 
   test('a call canceled while its lease is written releases the messages without using an attempt', async () => {
@@ -612,7 +612,7 @@ describe('ordered groups', () => {
     const [one] = await receive({ group: 'og', batchSize: 1 });
     const poll = receive({ group: 'og', batchSize: 1, pollingMs: 5_000 });
     await settle();
-    expect(service.waitingPolls).toBe(1);
+    expect(service.polls.size).toBe(1);
     await ack('og', one!.handle);
     expect((await poll)[0]!.body).toBe('2');
   });
@@ -710,7 +710,7 @@ describe('auto-renew', () => {
     service.consumers.clientGone('client', 'g');
     await settle();
     await clock.advance(900);
-    expect(service.waitingPolls).toBe(1);
+    expect(service.polls.size).toBe(1);
     await clock.advance(130);
     expect((await poll)[0]!.attempt).toBe(2);
     expect(await ack('g', received!.handle)).toEqual(['INVALID_RECEIPT_HANDLE']);

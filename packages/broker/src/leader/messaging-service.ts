@@ -128,6 +128,8 @@ export class MessagingService implements Messaging, StateListener {
   readonly outcomes: ConsumerOutcomes;
   readonly metadata: TopicsAndGroups;
   readonly sends: Sends;
+  readonly recentSends: BrokerStateMachine['recentSends'];
+  readonly polls: PollRegistry;
   readonly userShares: readonly UserShares[];
   /** The queues and the records of the log and the archive together. */
   readonly queues: TrimmedQueues;
@@ -163,11 +165,9 @@ export class MessagingService implements Messaging, StateListener {
     readonly reader: RecordReader;
     readonly appender: RecordAppender;
   };
-  readonly #state: BrokerStateMachine;
   readonly #leadership = new Leadership();
   readonly #offsets: NextOffsets;
   readonly #queueSelector: QueueSelector;
-  readonly #polls: PollRegistry;
   readonly #receiver: Receiver;
   readonly #cursors: PullCursors;
   readonly #liteShares: LiteShares;
@@ -216,7 +216,7 @@ export class MessagingService implements Messaging, StateListener {
       outcomes: this.outcomes,
     };
     const queues = new DeliveryQueues(consumeQueues, tables.lite);
-    const polls = (this.#polls = new PollRegistry(clock, settings));
+    const polls = (this.polls = new PollRegistry(clock, settings));
     const shares = (this.shares = new QueueShares({ ...shared, polls }));
     const subscriptions = new SubscriptionWatch({
       ...shared,
@@ -255,7 +255,7 @@ export class MessagingService implements Messaging, StateListener {
       endPolls: (group) => polls.timeOutGroup(group),
       rebalance: (group) => shares.notifyChange(group),
     }));
-    this.#state = state;
+    this.recentSends = state.recentSends;
     const stored = {
       ...shared,
       recent: state.recentSends,
@@ -333,8 +333,7 @@ export class MessagingService implements Messaging, StateListener {
     this.lite = new LiteService({
       ...shared,
       queues: consumeQueues,
-      offsetByTime: (topic, queueId, timestampMs) =>
-        offsetByTimestamp({ consumeQueues, log }, topic, queueId, timestampMs),
+      offsetByTime: (...query) => offsetByTimestamp({ consumeQueues, log }, ...query),
     });
     this.consumers = new ConsumerCalls({
       ...shared,
@@ -394,34 +393,18 @@ export class MessagingService implements Messaging, StateListener {
     return this.#leadership.role;
   }
 
-  /** Gauges: the number of message ids in the deduplication window, and their memory use. */
-  get rememberedSends(): { readonly count: number; readonly sizeBytes: number } {
-    const recent = this.#state.recentSends;
-    return { count: recent?.size ?? 0, sizeBytes: recent?.sizeBytes ?? 0 };
-  }
-
-  /** Gauge: the number of waiting long polls. */
-  get waitingPolls(): number {
-    return this.#polls.size;
-  }
-
   /** Fails all long polls and cancels all timers. The Raft driver settles pending proposals. */
   stop(): void {
     this.#leadership.stop();
     this.#endTerm();
     this.consumerTable.close();
-    this.#polls.failAll(
+    this.polls.failAll(
       new MqError(
         'HA_NOT_AVAILABLE',
         'this replica is stopping; send the request to another replica',
       ),
     );
-    this.#polls.stop();
-  }
-
-  /** Has the waiting polls of a consumer group look for messages again. */
-  wakePolls(group: string): void {
-    this.#polls.wakeGroup(group);
+    this.polls.stop();
   }
 
   /** Called by the state machine. */
@@ -433,7 +416,7 @@ export class MessagingService implements Messaging, StateListener {
       for (const service of this.#termServices) service.start();
     } else if (change === 'ended') {
       this.#endTerm();
-      this.#polls.failAll(notLeading());
+      this.polls.failAll(notLeading());
       this.#receiver.reset();
     }
   }
@@ -455,7 +438,7 @@ export class MessagingService implements Messaging, StateListener {
       this.#receiver.forgetTopic(topic);
       this.shares.forgetTopic(topic);
       this.consumerTable.forgetTopic(topic);
-      this.#polls.failAll(new MqError('TOPIC_NOT_FOUND', `topic ${topic} was deleted`), topic);
+      this.polls.failAll(new MqError('TOPIC_NOT_FOUND', `topic ${topic} was deleted`), topic);
     }
     const { groupsChanged } = effects;
     if (groupsChanged.length > 0) queueMicrotask(() => this.onGroups(groupsChanged));
@@ -463,7 +446,7 @@ export class MessagingService implements Messaging, StateListener {
     const { timers, halves } = effects;
     if (timers !== null) this.timers.applied(timers);
     if (halves.length > 0) this.transactions.applied(halves);
-    this.#polls.applied(effects);
+    this.polls.applied(effects);
     this.fences.applied(effects);
   }
 

@@ -19,17 +19,17 @@ export function messagingMetrics(messaging: MessagingService, brokerGroup: strin
     gauge(
       'raftmq_poll_waiting',
       'Receive calls that wait for messages.',
-      () => messaging.waitingPolls,
+      () => messaging.polls.size,
     ),
     gauge(
       'raftmq_send_remembered_ids',
       'Message ids in the deduplication window.',
-      () => messaging.rememberedSends.count,
+      () => messaging.recentSends?.size ?? 0,
     ),
     gauge(
       'raftmq_send_remembered_bytes',
       'Memory used by the deduplication window.',
-      () => messaging.rememberedSends.sizeBytes,
+      () => messaging.recentSends?.sizeBytes ?? 0,
     ),
   ]);
   return [...own, ...probeMetrics(messaging.probe, brokerGroup)];

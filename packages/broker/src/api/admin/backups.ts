@@ -4,7 +4,6 @@ import { operations } from './operation.js';
 /** A backup changes nothing, but contains everything, including the key for receipt handles. */
 export const BACKUP_OPERATIONS = operations({
   CopyState: {
-    runsOn: 'replica',
     permission: () => [SUPER_USER],
     audit: ({ throughIndex }) => ({ resource: 'Backup', details: { throughIndex } }),
     handle: ({ backups }, { throughIndex }) => backups.readState(throughIndex),

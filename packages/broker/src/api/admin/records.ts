@@ -1,4 +1,3 @@
-import { setImmediate as nextTurn } from 'node:timers/promises';
 import { onGroup, onTopic, shareUserOf } from '@raftmq/auth';
 import { MqError } from '@raftmq/base';
 import { noGroup, storedOriginField, storedTopic } from '@raftmq/protocol';
@@ -6,9 +5,9 @@ import { cursorSnapshot } from '../../leader/copies/queue-snapshots.js';
 import { checkDiskSpace } from '../common/send-admission.js';
 import { operations } from './operation.js';
 import { requireOrigins } from '../common/retry-permissions.js';
+import { collect } from '../../cluster/peers/long-messages.js';
 
 const TIMER_NAMES_MAX = 1_024;
-const TOPICS_PER_TURN = 256;
 
 /** Reads and appends messages exactly as they are stored, for mirror, migrate and restore. */
 export const RECORD_OPERATIONS = operations({
@@ -20,7 +19,7 @@ export const RECORD_OPERATIONS = operations({
       let topics = await snapshots.topics(topic, withOffsets);
       if (confirmed) {
         // Read first: the confirmation does not cover a later append.
-        topics = await readAll(topics);
+        topics = await collect(topics);
         await appender.confirm();
       }
       return {
@@ -125,12 +124,6 @@ export const RECORD_OPERATIONS = operations({
     },
   },
 });
-
-async function readAll<T>(topics: Iterable<T>): Promise<T[]> {
-  const all: T[] = [];
-  for (const topic of topics) if (all.push(topic) % TOPICS_PER_TURN === 0) await nextTurn();
-  return all;
-}
 
 function limited<T>(timers: readonly T[]): readonly T[] {
   if (timers.length <= TIMER_NAMES_MAX) return timers;

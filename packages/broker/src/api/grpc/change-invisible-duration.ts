@@ -17,7 +17,7 @@ export function changeInvisibleDuration(services: ApiServices): RawMethod {
     const request = decodeChangeInvisibleDurationRequest(bytes);
     const topic = topicOf(request.topic, call);
     const group = groupOf(request.group, call);
-    const { invisibleMs } = request;
+    const { invisibleMs, suspend } = request;
     if (!(
       invisibleMs >= consumeLimits.changeInvisibleMsMin &&
       invisibleMs <= consumeLimits.invisibleMsMax
@@ -31,12 +31,13 @@ export function changeInvisibleDuration(services: ApiServices): RawMethod {
     return services.forwarder.unary(call, bytes, brokerGroup, async () => {
       requireTopic(services, topic);
       services.quotas.writes.admit(shareUserOf(call.caller));
-      const receiptHandle = await services.messaging.receipts.changeInvisible(
+      const { receipts } = services.messaging;
+      const receiptHandle = await receipts.changeInvisible(
         group,
         topic,
-        { messageId: request.messageId, receiptHandle: request.receiptHandle },
+        request,
         invisibleMs,
-        request.suspend,
+        suspend,
       );
       return encodeChangeInvisibleDurationResponse({ status: OK_STATUS, receiptHandle });
     });

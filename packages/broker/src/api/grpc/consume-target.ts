@@ -8,6 +8,8 @@ import {
 import { groupWithTopic } from '../common/find-topic.js';
 import { type ApiServices } from '../common/services.js';
 import { groupOfBrokerName } from './route-entries.js';
+import { type ApiCall } from '../../cluster/forwarding/api-call.js';
+import { type TopicGroup } from '../../cluster/nameservers/group-directory.js';
 
 /**
  * The broker group that issued a handle. An invalid handle, or one of an unknown broker
@@ -62,4 +64,18 @@ export async function groupOfQueue(
       ? `topic ${topic} has queues on several brokers; name one of ${groups.join(', ')} in message_queue.broker.name`
       : `broker ${brokerName} has no queue of topic ${topic}; known are ${groups.join(', ')}`,
   );
+}
+
+/** The broker groups that have the topic; null for a request that is for this broker group only. */
+export async function groupsToAsk(
+  services: ApiServices,
+  call: ApiCall,
+  topic: string,
+): Promise<readonly TopicGroup[] | null> {
+  if (call.hops > 0) return null;
+  const groups = await services.directory.groupsOf(topic);
+  if (groups.length > 0) return groups;
+  // A follower may not know the topic yet, so only the leader reports it as missing.
+  if (services.messaging.role.writable) throw topicNotFound(topic);
+  return null;
 }

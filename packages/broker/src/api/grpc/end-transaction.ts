@@ -9,7 +9,6 @@ import {
   OK_STATUS,
   statusCode,
   statusOf,
-  topicNotFound,
   transactionResolution,
   transactionSource,
   type ClientLanguage,
@@ -20,6 +19,7 @@ import { type RawMethod } from '@raftmq/rpc';
 import { type ApiCall } from '../../cluster/forwarding/api-call.js';
 import { unaryMethod } from './pipeline.js';
 import { topicOf, type ApiServices } from '../common/services.js';
+import { groupsToAsk } from './consume-target.js';
 
 /**
  * EndTransaction: commits or rolls back a half message. The request does not name a broker group,
@@ -53,7 +53,8 @@ async function decide(
     if (bodySizeBytes > 0) probe.sent(topic, 1, bodySizeBytes, 'transaction');
     return encodeStatusResponse(OK_STATUS);
   };
-  const groups = await groupsToAsk(services, call, topic);
+  const found = await groupsToAsk(services, call, topic);
+  const groups = found?.map(({ group }) => group) ?? [services.ownGroup];
   const calls = groups.map((group) => forwarder.unary(call, bytes, group, atLeader));
   return calls.length === 1 ? calls[0]! : ownerResponse(calls, call.language);
 }
@@ -100,20 +101,6 @@ function checkRequest(request: EndTransactionRequest): void {
   }
 }
 
-/** The broker groups that have the topic. A forwarded request is for this broker group only. */
-async function groupsToAsk(
-  services: ApiServices,
-  call: ApiCall,
-  topic: string,
-): Promise<readonly string[]> {
-  if (call.hops > 0) return [services.ownGroup];
-  const groups = (await services.directory.groupsOf(topic)).map(({ group }) => group);
-  if (groups.length > 0) return groups;
-  // A follower may not know the topic yet, so only the leader reports it as missing.
-  if (services.messaging.role.writable) throw topicNotFound(topic);
-  return [services.ownGroup];
-}
-
 /**
  * The response of the broker group that knows the transaction. If none does, a failure takes
  * precedence over "unknown transaction": the broker group that failed may be the owner.
@@ -126,17 +113,12 @@ async function ownerResponse(
   let unknownResponse: Buffer | null = null;
   let failure: unknown = null;
   const ownerResponses = calls.map(async (pending) => {
-    let response: Buffer;
-    try {
-      response = await pending.catch((error: unknown) => {
-        if (isMqError(error) && error.code === 'INVALID_TRANSACTION_ID')
-          return encodeStatusResponse(statusOf(error, language));
-        throw error;
-      });
-    } catch (error) {
+    const response = await pending.catch((error: unknown) => {
+      if (isMqError(error) && error.code === 'INVALID_TRANSACTION_ID')
+        return encodeStatusResponse(statusOf(error, language));
       failure = error;
       throw error;
-    }
+    });
     if (!isUnknown(response)) return response;
     unknownResponse = response;
     throw new MqError('INVALID_TRANSACTION_ID', 'unknown transaction');

@@ -21,14 +21,8 @@ export function forwardMessageToDeadLetterQueue(services: ApiServices): RawMetho
     const brokerGroup = await groupOfHandle(services, request.receiptHandle, topic);
     return services.forwarder.unary(call, bytes, brokerGroup, async () => {
       requireTopic(services, topic);
-      const { messageId, receiptHandle } = request;
-      const target = { messageId, receiptHandle };
-      await services.messaging.receipts.forwardToDeadLetterQueue(
-        group,
-        topic,
-        target,
-        causeOf(call, request),
-      );
+      const cause = causeOf(call, request);
+      await services.messaging.receipts.forwardToDeadLetterQueue(group, topic, request, cause);
       return encodeStatusResponse(OK_STATUS);
     });
   });

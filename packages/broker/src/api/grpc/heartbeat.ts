@@ -28,19 +28,13 @@ export function heartbeat(
     const type = typeOf(declared, services.registry.grpc.describe(call.clientId)?.clientType ?? 0);
     const consumer = type !== clientType.PRODUCER;
     const groupName = consumer && group !== null ? groupOf(group, call) : null;
-    services.registry.grpc.seen(
-      call.clientId,
-      {
-        clientType: type,
-        ...(groupName === null ? {} : { group: groupName }),
-      },
-      shareUserOf(call.caller),
-    );
+    const user = shareUserOf(call.caller);
+    const description = { clientType: type, ...(groupName === null ? {} : { group: groupName }) };
+    services.registry.grpc.seen(call.clientId, description, user);
     if (groupName !== null && services.messaging.role.writable)
       watchRenewals(services, call, groupName, null);
     const memberOf = consumer ? services.registry.grpc.describe(call.clientId)!.group : null;
-    if (memberOf !== null)
-      services.subscriptions.seen(call.clientId, memberOf, shareUserOf(call.caller));
+    if (memberOf !== null) services.subscriptions.seen(call.clientId, memberOf, user);
     if (consumer) notifyLeader(services, call, request);
     pushSettings(call.clientId);
     return encodeStatusResponse(OK_STATUS);

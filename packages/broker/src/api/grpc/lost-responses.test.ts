@@ -178,7 +178,7 @@ describe.each(places)('a client that is connected to the %s', (place) => {
   test('and whose connection is half-open does not keep its messages', async () => {
     const relay = await Relay.open(ports[place]);
     void poll(relay.port, request(true, 'new each time'));
-    await waitFor(() => store.service.waitingPolls === 1, 'the poll', WAIT_MS);
+    await waitFor(() => store.service.polls.size === 1, 'the poll', WAIT_MS);
     relay.swallowsResponses = true;
     relay.swallowsRequests = true;
     await store.send('a');
@@ -210,7 +210,7 @@ test('the messages of a client whose machine vanished are released', async () =>
   channel.bidi(TELEMETRY, { deadlineMs: null, headers }).listen(noopListener);
   await waitFor(
     () => {
-      return store.service.waitingPolls === 1 && leader.registry.grpc.streams === 1;
+      return store.service.polls.size === 1 && leader.registry.grpc.streams === 1;
     },
     'poll and stream',
     WAIT_MS,
@@ -223,7 +223,7 @@ test('the messages of a client whose machine vanished are released', async () =>
   relay.swallowsRequests = true;
   await waitFor(
     () => {
-      return store.service.waitingPolls === 0 && leader.registry.grpc.streams === 0;
+      return store.service.polls.size === 0 && leader.registry.grpc.streams === 0;
     },
     'the end of both',
     WAIT_MS,
@@ -240,7 +240,7 @@ test('the messages of a client whose machine vanished are released', async () =>
 test('a client that leaves while the response is being forwarded releases its messages', async () => {
   const caller = new AbortController();
   const end = poll(ports.follower, request(false, null), caller.signal);
-  await waitFor(() => store.service.waitingPolls === 1, 'the poll', WAIT_MS);
+  await waitFor(() => store.service.polls.size === 1, 'the poll', WAIT_MS);
   link.swallowsResponses = true;
   await store.send('a');
   await waitFor(() => store.service.probe.messagesDelivered === 1, 'the lease', WAIT_MS);
@@ -252,7 +252,7 @@ test('a client that leaves while the response is being forwarded releases its me
 
 test('messages for a push consumer are released when the forwarding replica is killed', async () => {
   void poll(ports.follower, request(true, 'new each time'));
-  await waitFor(() => store.service.waitingPolls === 1, 'the poll', WAIT_MS);
+  await waitFor(() => store.service.polls.size === 1, 'the poll', WAIT_MS);
   link.swallowsResponses = true;
   await store.send('a');
   await waitFor(() => store.service.probe.messagesDelivered === 1, 'the lease', WAIT_MS);

@@ -34,12 +34,9 @@ export function updateOffset(services: ApiServices): RawMethod {
       const queue = { group, topic, queueId };
       if (!services.messaging.keptOffsets.admitsCommit(queue, offset, call.clientId))
         throw lostOffset(queue, offset, 'pull again, and commit the next_offset of that pull');
-      services.quotas.writes.admit(shareUserOf(call.caller));
-      const committed = await services.messaging.consumers.updateOffset(
-        queue,
-        offset,
-        shareUserOf(call.caller),
-      );
+      const user = shareUserOf(call.caller);
+      services.quotas.writes.admit(user);
+      const committed = await services.messaging.consumers.updateOffset(queue, offset, user);
       if (committed === offset) return encodeStatusResponse(OK_STATUS);
       const message = `the group is at ${committed}; an update never moves it back, see "raftmq consumer reset"`;
       return encodeStatusResponse({ code: statusCode.OK, message });

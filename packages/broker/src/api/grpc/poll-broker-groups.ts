@@ -1,6 +1,7 @@
 import { isMqError, type Clock } from '@raftmq/base';
 import { peekStatusCode, statusCode } from '@raftmq/protocol';
 import { type StreamWriter } from '@raftmq/rpc';
+import { WrappingWriter } from './write-messages.js';
 
 /** How long to poll one broker group before moving to the next. */
 const POLL_SLICE_MS = 1_000;
@@ -57,14 +58,13 @@ export async function pollBrokerGroups(
 }
 
 /** Forwards a response only if it has messages, or is a failure of the addressed broker group. */
-class NonEmptyResponseWriter implements StreamWriter<Buffer> {
-  readonly #writer: StreamWriter<Buffer>;
+class NonEmptyResponseWriter extends WrappingWriter implements StreamWriter<Buffer> {
   readonly #reportsFailure: boolean;
   #code: number | null = null;
   #isLate = false;
 
   constructor(writer: StreamWriter<Buffer>, reportsFailure: boolean) {
-    this.#writer = writer;
+    super(writer);
     this.#reportsFailure = reportsFailure;
   }
 
@@ -94,22 +94,10 @@ class NonEmptyResponseWriter implements StreamWriter<Buffer> {
 
   write(part: Buffer): boolean {
     this.#code ??= peekStatusCode(part);
-    return !this.passes || this.#writer.write(part);
-  }
-
-  drained(): Promise<void> {
-    return this.#writer.drained();
-  }
-
-  get pending(): number {
-    return this.#writer.pending;
-  }
-
-  get pendingBytes(): number {
-    return this.#writer.pendingBytes;
+    return !this.passes || this.writer.write(part);
   }
 
   get closed(): boolean {
-    return this.#isLate || this.#writer.closed;
+    return this.#isLate || this.writer.closed;
   }
 }

@@ -28,14 +28,14 @@ import { groupOf, topicOf, type ApiServices } from '../common/services.js';
 import { readablePull } from '../common/readable-bodies.js';
 import { requireOrigins } from '../common/retry-permissions.js';
 
-const NO_MESSAGE: Status = { code: statusCode.MESSAGE_NOT_FOUND, message: 'no new message' };
+export const NO_MESSAGE: Status = { code: statusCode.MESSAGE_NOT_FOUND, message: 'no new message' };
 
-interface CheckedPull {
+export interface CheckedPull {
   readonly topic: string;
   readonly group: string;
   readonly filter: MessageFilter;
   readonly batchSize: number;
-  /** The requested long polling time, capped at the limit. */
+  /** The requested long polling time, capped at the limit. The deadline is applied when polling. */
   readonly pollingMs: number;
 }
 
@@ -93,23 +93,21 @@ async function pullHere(
 ): Promise<number> {
   const { messaging, clock, probe, quotas } = services;
   requireTopic(services, checked.topic);
+  const user = shareUserOf(call.caller);
   services.subscriptions.used(
     call.clientId,
     checked.group,
     checked.topic,
     checked.filter.key,
-    shareUserOf(call.caller),
+    user,
   );
   const leftMs = call.deadlineMs - clock.wallMs() - consumeLimits.deadlineMarginMs;
   const requested = {
-    user: shareUserOf(call.caller),
-    group: checked.group,
-    topic: checked.topic,
+    ...checked,
+    user,
     queueId: request.queueId,
     offset: request.offset,
-    batchSize: checked.batchSize,
     pollingMs: Math.max(0, Math.min(checked.pollingMs, leftMs)),
-    filter: checked.filter,
     signal: call.context.signal,
   };
   const result = await messaging.keptOffsets.pullAs(

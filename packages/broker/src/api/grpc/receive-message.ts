@@ -13,7 +13,6 @@ import {
   parseMessageFilter,
   statusCode,
   storedBodySizeBytes,
-  type MessageFilter,
   type ReceiveMessageRequest,
   type Status,
 } from '@raftmq/protocol';
@@ -31,6 +30,7 @@ import { writeMessages } from './write-messages.js';
 import { groupOf, topicOf, type ApiServices } from '../common/services.js';
 import { readableDeliveries } from '../common/readable-bodies.js';
 import { permittedDeliveries, retryAccessOf } from '../common/retry-permissions.js';
+import { NO_MESSAGE, type CheckedPull } from './pull-message.js';
 
 /** The request timeout, past its polling time, at a broker group that the client did not address. */
 const OTHER_GROUP_TIMEOUT_MS = 10_000;
@@ -38,18 +38,11 @@ const OTHER_GROUP_TIMEOUT_MS = 10_000;
 const IMPLIED_MARGIN_MS = 1_500;
 /** At this many forwarded requests, receives stop polling other broker groups. */
 const FORWARDED_MAX = 1_000;
-const NO_MESSAGE: Status = { code: statusCode.MESSAGE_NOT_FOUND, message: 'no new message' };
 
 /** A request with everything checked and defaults filled in. */
-interface CheckedReceive {
-  readonly topic: string;
-  readonly group: string;
-  readonly filter: MessageFilter;
-  readonly batchSize: number;
+interface CheckedReceive extends CheckedPull {
   readonly invisibleMs: number;
   readonly autoRenew: boolean;
-  /** The requested long polling time, capped at the limit. The deadline is applied when polling. */
-  readonly pollingMs: number;
   readonly attemptId: string | null;
 }
 

@@ -7,7 +7,6 @@ import {
   fifoBrokerGroup,
   OK_STATUS,
   statusCode,
-  topicNotFound,
   peekStatusCode,
 } from '@raftmq/protocol';
 import { type RawMethod } from '@raftmq/rpc';
@@ -15,6 +14,8 @@ import { telemetryCommandCodec } from '../../cluster/clients/telemetry-command.j
 import { type LiteTable } from '../../state/lite/lite-table.js';
 import { unaryMethod } from './pipeline.js';
 import { groupOf, topicOf, type ApiServices } from '../common/services.js';
+import { groupsToAsk } from './consume-target.js';
+import { type TopicGroup } from '../../cluster/nameservers/group-directory.js';
 
 /** After this time the client may have subscribed again, so a lagging replica reports nothing. */
 const EVICTION_AGE_MS_MAX = 5_000;
@@ -53,7 +54,8 @@ export function syncLiteSubscription(services: ApiServices): RawMethod {
       });
       return encodeStatusResponse(OK_STATUS);
     };
-    const groups = await targets(services, topic, call.hops > 0);
+    const found = await groupsToAsk(services, call, topic);
+    const groups = found === null ? [services.ownGroup] : liteGroups(found, topic);
     const responses = await Promise.all(
       groups.map((target) => services.forwarder.unary(call, bytes, target, atLeader)),
     );
@@ -79,18 +81,7 @@ export function reportEvictions(services: ApiServices, lite: LiteTable): void {
     });
 }
 
-async function targets(
-  services: ApiServices,
-  topic: string,
-  forwarded: boolean,
-): Promise<readonly string[]> {
-  if (forwarded) return [services.ownGroup];
-  const groups = await services.directory.groupsOf(topic);
-  if (groups.length === 0) {
-    // A follower may not know the topic yet, so only the leader reports it as missing.
-    if (services.messaging.role.writable) throw topicNotFound(topic);
-    return [services.ownGroup];
-  }
+function liteGroups(groups: readonly TopicGroup[], topic: string): readonly string[] {
   const lite = groups.filter((group) => group.topic.type === 'LITE');
   if (lite.length > 0) return lite.map(({ group }) => group);
   throw new MqError(

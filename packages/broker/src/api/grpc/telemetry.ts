@@ -172,12 +172,9 @@ class TelemetrySession implements ClientStream {
   open(): void {
     try {
       requireClientId(this.#call);
-      this.#services.registry.owners.claim(this.#call.clientId, this.#call.caller);
-      this.#services.registry.grpc.attach(
-        this.#call.clientId,
-        this,
-        shareUserOf(this.#call.caller),
-      );
+      const { clientId, caller } = this.#call;
+      this.#services.registry.owners.claim(clientId, caller);
+      this.#services.registry.grpc.attach(clientId, this, shareUserOf(caller));
       this.#attached = true;
     } catch (error) {
       // Same as for an unauthorized client: send the status, then end the stream.
@@ -294,19 +291,14 @@ class TelemetrySession implements ClientStream {
 
   /** @returns what the response must wait for, or null */
   #register({ filters, ...description }: Described): Promise<unknown> | null {
-    this.#services.registry.grpc.seen(
-      this.#call.clientId,
-      description,
-      shareUserOf(this.#call.caller),
-    );
+    const { registry, subscriptions, filterReports } = this.#services;
+    const { clientId, caller } = this.#call;
+    const user = shareUserOf(caller);
+    registry.grpc.seen(clientId, description, user);
     const { group } = description;
-    let recorded = null;
-    if (filters !== null && group !== null && filters.size > 0) {
-      const user = shareUserOf(this.#call.caller);
-      this.#services.subscriptions.declared(this.#call.clientId, group, filters, 'settings', user);
-      recorded = this.#services.filterReports.report(this.#call.clientId, group, 'settings', user);
-    }
-    return recorded;
+    if (filters === null || group === null || filters.size === 0) return null;
+    subscriptions.declared(clientId, group, filters, 'settings', user);
+    return filterReports.report(clientId, group, 'settings', user);
   }
 
   #respond(settings: SettingsMessage): void {

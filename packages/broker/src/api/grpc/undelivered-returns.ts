@@ -12,6 +12,7 @@ import { type StreamWriter } from '@raftmq/rpc';
 import { callOnBehalf, type ApiCall } from '../../cluster/forwarding/api-call.js';
 import { methodPath } from './pipeline.js';
 import { groupOf, topicOf, type ApiServices } from '../common/services.js';
+import { WrappingWriter } from './write-messages.js';
 
 /** How undelivered messages are released. */
 interface Return {
@@ -128,38 +129,21 @@ function inDoubt(ageMs: number): Return {
 }
 
 /** Forwards another replica's response and collects the receipt handles in it. */
-export class ForwardingWriter implements StreamWriter<Buffer> {
+export class ForwardingWriter extends WrappingWriter implements StreamWriter<Buffer> {
   readonly handles: string[] = [];
   /** How many messages were written while the client was connected. */
   sent = 0;
-  readonly #writer: StreamWriter<Buffer>;
-
-  constructor(writer: StreamWriter<Buffer>) {
-    this.#writer = writer;
-  }
 
   write(part: Buffer): boolean {
     const handle = readReceiptHandle(part);
     if (handle !== null) {
       this.handles.push(handle);
-      if (!this.#writer.closed) this.sent++;
+      if (!this.writer.closed) this.sent++;
     }
-    return this.#writer.write(part);
-  }
-
-  drained(): Promise<void> {
-    return this.#writer.drained();
-  }
-
-  get pending(): number {
-    return this.#writer.pending;
-  }
-
-  get pendingBytes(): number {
-    return this.#writer.pendingBytes;
+    return this.writer.write(part);
   }
 
   get closed(): boolean {
-    return this.#writer.closed;
+    return this.writer.closed;
   }
 }

@@ -64,3 +64,24 @@ function encodePart(
     message.topic === undefined ? topic : encodeTopicResource(splitFullName(message.topic));
   return encodeReceiveMessagePart(message, own, digest);
 }
+
+/** The base of a writer that inspects the parts of a response on their way to another writer. */
+export class WrappingWriter {
+  protected readonly writer: StreamWriter<Buffer>;
+
+  constructor(writer: StreamWriter<Buffer>) {
+    this.writer = writer;
+  }
+
+  drained(): Promise<void> {
+    return this.writer.drained();
+  }
+
+  get pending(): number {
+    return this.writer.pending;
+  }
+
+  get pendingBytes(): number {
+    return this.writer.pendingBytes;
+  }
+}

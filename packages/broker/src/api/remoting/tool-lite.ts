@@ -52,7 +52,7 @@ export const liteMethods: Methods = {
   GET_LITE_GROUP_INFO: { atLeader: groupInfo },
   TRIGGER_LITE_DISPATCH: {
     atLeader(services, call) {
-      services.messaging.wakePolls(namedGroup(services, call).config.name);
+      services.messaging.polls.wakeGroup(namedGroup(services, call).config.name);
       return SUCCESS;
     },
   },

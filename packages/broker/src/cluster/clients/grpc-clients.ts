@@ -78,9 +78,9 @@ function may(streams: readonly ClientStream[], permission: Permission): boolean 
  * directly or forwarded, and their Telemetry streams. Sending and receiving do not depend on it.
  */
 export class GrpcClients {
+  streams = 0;
   readonly #options: GrpcClientsOptions;
   readonly #clients = new Map<string, Client>();
-  #streams = 0;
   readonly #scans: PeriodicTask;
 
   constructor(options: GrpcClientsOptions) {
@@ -96,10 +96,6 @@ export class GrpcClients {
 
   get size(): number {
     return this.#clients.size;
-  }
-
-  get streams(): number {
-    return this.#streams;
   }
 
   /**
@@ -144,10 +140,10 @@ export class GrpcClients {
   attach(clientId: string, stream: ClientStream, user: ShareUser = null): void {
     const client = this.#seen(clientId, user);
     client.streams.push(stream);
-    this.#streams++;
+    this.streams++;
     if (client.streams.length > this.#options.streamsMax) {
       const oldest = client.streams.shift();
-      this.#streams--;
+      this.streams--;
       oldest?.displace();
     }
   }
@@ -158,7 +154,7 @@ export class GrpcClients {
     const at = client?.streams.indexOf(stream) ?? -1;
     if (client === undefined || at < 0) return;
     client.streams.splice(at, 1);
-    this.#streams--;
+    this.streams--;
     if (client.streams.length > 0) return;
     if (client.expired) this.#remove(clientId, client);
     const { group } = client.description;
@@ -236,7 +232,7 @@ export class GrpcClients {
     const client = this.#clients.get(clientId);
     if (client === undefined) return null;
     this.#remove(clientId, client);
-    this.#streams -= client.streams.length;
+    this.streams -= client.streams.length;
     return client.description;
   }
 

@@ -61,6 +61,10 @@ const ACK_TIMEOUT_MS = 1_500;
 
 /** The Register stream to one NameServer, opened again whenever it breaks. */
 export class NameserverLink {
+  /** Whether the NameServer accepted the last registration that it responded to. */
+  isRegistered = false;
+  /** The NameServer's last known limit on topics; Infinity = unknown. */
+  maxTopics = Infinity;
   readonly #options: NameserverLinkOptions;
   readonly #channel: RpcChannel;
   readonly #method = loadService(NAMESRV_SERVICE).get('Register')!;
@@ -75,8 +79,6 @@ export class NameserverLink {
   #sentUnchanged = false;
   #isDue = false;
   #isSending = false;
-  #registered = false;
-  #maxTopics = Infinity;
   #omittedTopics = 0;
   #reachedShares: readonly ReachedShare[] = [];
   #retryMs = RETRY_MIN_MS;
@@ -100,24 +102,14 @@ export class NameserverLink {
     return this.#options.address;
   }
 
-  /** Whether the NameServer accepted the last registration that it responded to. */
-  get isRegistered(): boolean {
-    return this.#registered;
-  }
-
-  /** The NameServer's last known limit on topics; Infinity = unknown. */
-  get maxTopics(): number {
-    return this.#maxTopics;
-  }
-
   /** The number of topics that have no route at the NameServer because of its limit. */
   get omittedTopics(): number {
-    return this.#registered ? this.#omittedTopics : 0;
+    return this.isRegistered ? this.#omittedTopics : 0;
   }
 
   /** The callers that were at their share at the NameServer when it last responded. */
   get reachedShares(): readonly ReachedShare[] {
-    return this.#registered ? this.#reachedShares : [];
+    return this.isRegistered ? this.#reachedShares : [];
   }
 
   start(): void {
@@ -169,7 +161,7 @@ export class NameserverLink {
   close(): void {
     this.#release(Infinity);
     this.#closed = true;
-    this.#registered = false;
+    this.isRegistered = false;
     this.#cancelTimer();
     this.#stream?.end();
     this.#channel.close();
@@ -225,10 +217,10 @@ export class NameserverLink {
     this.#isSilent = false;
     if (refused === '') {
       this.#release(topicsVersion);
-      if (!this.#registered) logger.info({ namesrv: address }, 'registered');
-      this.#registered = true;
+      if (!this.isRegistered) logger.info({ namesrv: address }, 'registered');
+      this.isRegistered = true;
       this.#retryMs = RETRY_MIN_MS;
-      this.#maxTopics = maxTopics > 0 ? maxTopics : Infinity;
+      this.maxTopics = maxTopics > 0 ? maxTopics : Infinity;
       this.#omittedTopics = omittedTopics;
       this.#reachedShares = ack.reachedShares ?? [];
       // Changes cannot be applied to an incomplete list.
@@ -240,7 +232,7 @@ export class NameserverLink {
         );
       return;
     }
-    this.#registered = false;
+    this.isRegistered = false;
     this.#ackedVersion = null;
     this.#warn('registration refused', refused);
     // The NameServer may only lack the omitted topic list, so retry once with the full list.
@@ -252,7 +244,7 @@ export class NameserverLink {
     if (stream !== this.#stream || this.#closed) return;
     this.#stream = null;
     this.#release(Infinity);
-    this.#registered = false;
+    this.isRegistered = false;
     this.#cancelTimer();
     this.#warn(
       'not connected to a NameServer',

@@ -22,8 +22,7 @@ export class Leadership {
 
   /** @throws MqError HA_NOT_AVAILABLE unless this replica serves clients */
   requireLeader(): void {
-    const refusal = this.refusal();
-    if (refusal !== null) throw refusal;
+    if (!this.serves) throw notLeading();
   }
 
   /**

@@ -28,6 +28,7 @@ import { commandRefusal, encodeCommand, type Command } from '../../state/command
 import { topicAfter, type PutTopic } from '../../state/commands/topics.js';
 import { type BrokerStateMachine } from '../../state/state-machine.js';
 import { type Tables, type TopicRow } from '../../state/tables/tables.js';
+import { addCount } from './counts.js';
 
 /** Accepts proposals: the Raft driver, or a test double. */
 export interface Proposer {
@@ -167,14 +168,7 @@ export class RecordsProposal implements Proposal {
       if ('message' in record) writeStoredMessage(frame, at, record.message, placement);
       else {
         const { transactionFlag, preparedTransactionOffset } = record;
-        const transition = {
-          queueId,
-          queueOffset,
-          physicalOffset,
-          storeTimestampMs,
-          transactionFlag,
-          preparedTransactionOffset,
-        };
+        const transition = { ...placement, transactionFlag, preparedTransactionOffset };
         placeTransactionalMessage(record.copy, frame, at, transition);
       }
       at = this.#offsets.seal(frame, at);
@@ -249,12 +243,8 @@ export class RecordsProposer {
   }
 
   #notePut(topic: string, outcome: Promise<unknown>): void {
-    this.#puts.set(topic, (this.#puts.get(topic) ?? 0) + 1);
-    const end = (): void => {
-      const left = this.#puts.get(topic)! - 1;
-      if (left === 0) this.#puts.delete(topic);
-      else this.#puts.set(topic, left);
-    };
+    addCount(this.#puts, topic, 1);
+    const end = (): void => addCount(this.#puts, topic, -1);
     outcome.then(end, end);
   }
 

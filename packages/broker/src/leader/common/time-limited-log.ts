@@ -1,5 +1,6 @@
 import { MqError, type Clock } from '@raftmq/base';
 import { type CombinedLog } from '../../state/combined-log.js';
+import { addCount } from './counts.js';
 
 const WAIT_MS_MAX = 500;
 
@@ -33,18 +34,12 @@ export class TimeLimitedLog {
     return new Promise((resolve, reject) => {
       // While S3 is slow, a caller must not wait again for each file.
       const cancel = this.#clock.setTimer(this.#overdue.size === 0 ? WAIT_MS_MAX : 0, () => {
-        this.#count(name, 1);
-        void Promise.allSettled([read]).then(() => this.#count(name, -1));
+        addCount(this.#overdue, name, 1);
+        void Promise.allSettled([read]).then(() => addCount(this.#overdue, name, -1));
         reject(slowError(name));
       });
       read.finally(cancel).then(resolve, reject);
     });
-  }
-
-  #count(name: string, change: number): void {
-    const count = (this.#overdue.get(name) ?? 0) + change;
-    if (count === 0) this.#overdue.delete(name);
-    else this.#overdue.set(name, count);
   }
 }
 

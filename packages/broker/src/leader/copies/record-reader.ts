@@ -1,3 +1,4 @@
+import { type adminProto } from '@raftmq/rpc';
 import { createHash } from 'node:crypto';
 import { isMqError, MqError } from '@raftmq/base';
 import {
@@ -28,14 +29,8 @@ export interface RecordReaderOptions extends LeaderContext {
   readonly timers: Pick<TimerService, 'cancel'>;
 }
 
-/** See `ReadRecordsResponse` in admin.proto. */
-interface RecordPage {
-  readonly generation: string;
-  readonly minOffset: number;
-  readonly maxOffset: number;
-  readonly fromOffset: number;
+interface RecordPage extends Omit<adminProto.ReadRecordsResponse, 'result' | 'records'> {
   readonly records: readonly Buffer[];
-  readonly previousPosition: number;
 }
 
 type TimerRecord = TimerName & { readonly record: Buffer };

@@ -92,7 +92,7 @@ export class DeadLetters {
     let letters: Letter[] = [];
     let sizeBytes = 0;
     for (const offset of offsets) {
-      const record = await this.#read(from, offset);
+      const record = await readQueued(this.#options, from, offset);
       if (term !== this.#moving.term) throw notLeading();
       sizeBytes += record?.length ?? 0;
       if (letters.length > 0 && sizeBytes > MOVE_SIZE_BYTES_MAX) {
@@ -115,14 +115,9 @@ export class DeadLetters {
     const letters = read.filter(({ offset }) => this.#isUnacknowledged(from, offset));
     if (letters.length === 0) return;
     const topic = deadLetterTopic(from.group);
+    const config = { name: topic, type: 'NORMAL', queues: 1, permission: READ_WRITE } as const;
     const records: ProposedRecord[] = [
-      {
-        command: {
-          kind: 'put-topic',
-          ifMissing: true,
-          topic: { name: topic, type: 'NORMAL', queues: 1, permission: READ_WRITE },
-        },
-      },
+      { command: { kind: 'put-topic', ifMissing: true, topic: config } },
     ];
     let copies = 0;
     for (const { offset, record } of letters) {
@@ -144,15 +139,6 @@ export class DeadLetters {
     return state.check(offset, Infinity) !== 'done';
   }
 
-  async #read(from: DeliveryName, offset: number): Promise<Buffer | null> {
-    const { consumeQueues, log } = this.#options;
-    const slice = consumeQueues.read(from.topic, from.queueId, offset, 1);
-    if (slice.count === 0 || slice.fromOffset !== offset) return null;
-    const position = slice.positions[0]!;
-    const sizeBytes = slice.sizesBytes[0]!;
-    return log.cachedRecord(position, sizeBytes) ?? (await log.readRecord(position, sizeBytes));
-  }
-
   #copy(record: Buffer, from: DeliveryName, offset: number, cause: DeadLetterCause): Buffer {
     const { tables, copies } = this.#options;
     const { group } = from;
@@ -162,6 +148,18 @@ export class DeadLetters {
     const origin = copies.originOf(record, group);
     return copies.deadLetter(record, group, origin, failure, storedReconsumeTimes(record));
   }
+}
+
+/** The record at an offset of a queue; null if it is not stored. */
+export async function readQueued(
+  { consumeQueues, log }: Pick<DeadLettersOptions, 'consumeQueues' | 'log'>,
+  { topic, queueId }: Omit<DeliveryName, 'group'>,
+  offset: number,
+): Promise<Buffer | null> {
+  const slice = consumeQueues.read(topic, queueId, offset, 1);
+  if (slice.count === 0 || slice.fromOffset !== offset) return null;
+  const [position, sizeBytes] = [slice.positions[0]!, slice.sizesBytes[0]!];
+  return log.cachedRecord(position, sizeBytes) ?? (await log.readRecord(position, sizeBytes));
 }
 
 function keyOf({ group, topic, queueId }: DeliveryName, offset: number): string {

@@ -26,6 +26,7 @@ import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { notLeading } from '../common/leadership.js';
 import { type ProposedRecord, OpenProposals } from '../common/proposals.js';
 import { type LeaderContext } from '../common/context.js';
+import { readQueued } from './dead-letters.js';
 
 /** Who receives a resent dead letter: the group that failed, or every group of its topic. */
 export type ResendTarget = 'group' | 'topic';
@@ -34,28 +35,10 @@ export type ResendTarget = 'group' | 'topic';
 export type ResendCheck = (origin: Origin, target: ResendTarget) => void;
 
 /** A dead letter without its body. */
-export interface DeadLetter {
-  /** The offset in the dead-letter queue. */
-  readonly queueOffset: number;
-  readonly messageId: string;
-  readonly originTopic: string;
-  /** -1 if the dead letter does not record it. */
-  readonly originQueueId: number;
-  readonly originQueueOffset: number;
-  readonly reason: string;
-  readonly attempts: number;
-  /** Unix milliseconds; 0 = not known. */
-  readonly firstDeliveryMs: number;
-  readonly lastDeliveryMs: number;
-  readonly storedMs: number;
+export interface DeadLetter extends Omit<adminProto.DeadLetter, 'tag' | 'properties'> {
   readonly tag: string | null;
-  readonly keys: readonly string[];
   /** The user properties set by the producer. */
   readonly properties: ReadonlyMap<string, string>;
-  readonly bodySizeBytes: number;
-  /** Whether the dead letter has been resent. */
-  readonly resent: boolean;
-  readonly discarded: boolean;
 }
 
 export interface DeadLetterPage {
@@ -373,13 +356,8 @@ export class DeadLetterResend {
     return proposedCopy(copy, fifoQueueId(messageGroup, queues), messageGroup);
   }
 
-  async #read(topic: string, queueOffset: number): Promise<Buffer | null> {
-    const { consumeQueues, log } = this.#options;
-    const slice = consumeQueues.read(topic, 0, queueOffset, 1);
-    if (slice.count === 0 || slice.fromOffset !== queueOffset) return null;
-    const position = slice.positions[0]!;
-    const sizeBytes = slice.sizesBytes[0]!;
-    return log.cachedRecord(position, sizeBytes) ?? (await log.readRecord(position, sizeBytes));
+  #read(topic: string, queueOffset: number): Promise<Buffer | null> {
+    return readQueued(this.#options, { topic, queueId: 0 }, queueOffset);
   }
 
   #topicOf(group: string): TopicRow | null {

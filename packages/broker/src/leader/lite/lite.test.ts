@@ -85,7 +85,7 @@ describe('lite topics', () => {
     for (const client of clients) await leader.subscribe(client, [client, 'shared']);
     const polls = clients.map((client) => leader.receive(client, { pollingMs: 10_000 }));
     await settle();
-    expect(leader.service.waitingPolls).toBe(clients.length);
+    expect(leader.service.polls.size).toBe(clients.length);
     const { lite } = leader.state.tables;
     const lookedFor: string[] = [];
     const client = lite.client.bind(lite);
@@ -99,7 +99,7 @@ describe('lite topics', () => {
     await leader.send('shared', 'y');
     const found = await Promise.race([polls[0]!, polls[1]!, polls[2]!, polls[4]!]);
     expect(bodies(found)).toEqual(['y']);
-    expect(leader.service.waitingPolls).toBe(clients.length - 2);
+    expect(leader.service.polls.size).toBe(clients.length - 2);
   });
 
   test('an unacknowledged message is redelivered to any subscriber of the group', async () => {

@@ -1,5 +1,6 @@
 import { MqError } from '@raftmq/base';
 import { type LeaderContext } from '../common/context.js';
+import { addCount } from '../common/counts.js';
 
 /** The rest of the limit is left for operators, and for the topics that the broker itself needs. */
 const ON_DEMAND_SHARE = 0.9;
@@ -46,13 +47,11 @@ export class TopicLimit {
   async admit<T>(name: string, onDemand: boolean, propose: () => Promise<T>): Promise<T> {
     if (this.#options.tables.topics.has(name)) return propose();
     this.check(name, onDemand);
-    this.#creating.set(name, (this.#creating.get(name) ?? 0) + 1);
+    addCount(this.#creating, name, 1);
     try {
       return await propose();
     } finally {
-      const rest = this.#creating.get(name)! - 1;
-      if (rest === 0) this.#creating.delete(name);
-      else this.#creating.set(name, rest);
+      addCount(this.#creating, name, -1);
     }
   }
 

@@ -77,7 +77,7 @@ describe('pull', () => {
   test('waits until a message arrives, the poll times out, or the caller cancels', async () => {
     const waiting = pull({ pollingMs: 5_000 });
     await settle();
-    expect(fixture.service.waitingPolls).toBe(1);
+    expect(fixture.service.polls.size).toBe(1);
     await fixture.send('a');
     expect(bodies(await waiting)).toEqual(['a']);
 
@@ -90,13 +90,13 @@ describe('pull', () => {
     await settle();
     abort.abort();
     expect((await gone).records).toEqual([]);
-    expect(fixture.service.waitingPolls).toBe(0);
+    expect(fixture.service.polls.size).toBe(0);
 
     const filtered = pull({ offset: 1, pollingMs: 5_000, filter: tagFilter(['A']) });
     await settle();
     await fixture.sendTagged(['b', 'B']);
     await settle();
-    expect(fixture.service.waitingPolls).toBe(1);
+    expect(fixture.service.polls.size).toBe(1);
     await fixture.sendTagged(['c', 'A']);
     expect(await filtered).toMatchObject({ nextOffset: 3 });
   });
@@ -353,7 +353,7 @@ describe('a paused group', () => {
     await settle();
     await fixture.send('b');
     await settle();
-    expect(fixture.service.waitingPolls).toBe(2);
+    expect(fixture.service.polls.size).toBe(2);
     await fixture.service.metadata.putGroup(group);
     expect((await polling).map((m) => m.body)).toEqual(['a', 'b']);
     expect(bodies(await pulling)).toEqual(['a', 'b']);
@@ -366,7 +366,7 @@ describe('a paused group', () => {
     expect(await fixture.ack('g', a!.handle)).toEqual([null]);
     const polling = fixture.receive({ pollingMs: 30_000 });
     await fixture.clock.advance(20_000);
-    expect(fixture.service.waitingPolls).toBe(1);
+    expect(fixture.service.polls.size).toBe(1);
     await fixture.service.metadata.putGroup(group);
     expect((await polling).map(({ body, attempt }) => [body, attempt])).toEqual([['b', 2]]);
   });

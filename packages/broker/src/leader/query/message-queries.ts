@@ -9,39 +9,26 @@
  */
 
 import { type adminProto } from '@raftmq/rpc';
-import { Slicer, type Clock, type ShareUser } from '@raftmq/base';
-import { keyTerm, messageIdTerm, type MessageIndex, type Term } from '@raftmq/broker-store';
+import { Slicer, type ShareUser } from '@raftmq/base';
+import { keyTerm, messageIdTerm, type Term } from '@raftmq/broker-store';
 import {
   decodeOffsetMessageId,
   encodeOffsetMessageId,
   storedPropertiesText,
-  type StoredHost,
   noTopic,
 } from '@raftmq/protocol';
-import { timestampAt, type OffsetByTimeSource } from '../offsets/offset-by-time.js';
-import { type Tables } from '../../state/tables/tables.js';
+import { timestampAt } from '../offsets/offset-by-time.js';
 import { type TimerName } from '../../state/tables/timers-row.js';
 import { readById, readFoundMessage, type FoundMessage, recordOf } from './found-message.js';
-import { type ListQuery, type ListResponse, scanMessages } from './message-scan.js';
+import {
+  type ListQuery,
+  type ListResponse,
+  scanMessages,
+  type QuerySource,
+} from './message-scan.js';
 import { scanTimers, timersOfCommand } from './pending-timers.js';
 import { QuerySlots } from './query-slots.js';
 import { ifAvailable, nullIfUnavailable, type CombinedLog } from '../../state/combined-log.js';
-
-export interface QuerySource {
-  readonly tables: Tables;
-  readonly consumeQueues: OffsetByTimeSource['consumeQueues'];
-  readonly log: CombinedLog;
-  readonly messageIndex: Pick<MessageIndex, 'find'>;
-  readonly clock: Pick<Clock, 'monotonicMs' | 'setTimer'>;
-  /** This replica's address in offset message ids. */
-  readonly storeHost?: StoredHost;
-  readonly settings: {
-    readonly maxQueryMessages: number;
-    readonly maxQueryResponseBytes: number;
-    readonly maxTraceScanBytes: number;
-    readonly maxQueries: number;
-  };
-}
 
 export interface QueryResponse {
   readonly messages: readonly FoundMessage[];
@@ -55,12 +42,8 @@ interface TextQuery extends Omit<adminProto.SearchMessagesRequest, 'bodySizeMax'
   readonly mayRead: (topic: string) => boolean;
 }
 
-interface TextResponse {
+interface TextResponse extends Omit<adminProto.SearchMessagesResponse, 'result' | 'messages'> {
   readonly messages: readonly FoundMessage[];
-  /** Where the search continues; '' after the last topic. */
-  readonly nextTopic: string;
-  readonly more: boolean;
-  readonly missingBytes: number;
 }
 
 export interface KeyQuery {

@@ -1,13 +1,30 @@
 import { setImmediate } from 'node:timers/promises';
-import { MqError, Slicer } from '@raftmq/base';
-import { type QueueSlice } from '@raftmq/broker-store';
-import { type MessageFilter, passesFilter } from '@raftmq/protocol';
+import { MqError, Slicer, type Clock } from '@raftmq/base';
+import { type QueueSlice, type MessageIndex } from '@raftmq/broker-store';
+import { type MessageFilter, passesFilter, type StoredHost } from '@raftmq/protocol';
 import { type adminProto } from '@raftmq/rpc';
 import { filterFor } from '../../state/lite/delivery-queues.js';
-import { offsetByTimestamp } from '../offsets/offset-by-time.js';
+import { offsetByTimestamp, type OffsetByTimeSource } from '../offsets/offset-by-time.js';
 import { readRecords } from '../receive/selected-records.js';
 import { type FoundMessage, readFoundMessage } from './found-message.js';
-import { type QuerySource } from './message-queries.js';
+import { type Tables } from '../../state/tables/tables.js';
+import { type CombinedLog } from '../../state/combined-log.js';
+
+export interface QuerySource {
+  readonly tables: Tables;
+  readonly consumeQueues: OffsetByTimeSource['consumeQueues'];
+  readonly log: CombinedLog;
+  readonly messageIndex: Pick<MessageIndex, 'find'>;
+  readonly clock: Pick<Clock, 'monotonicMs' | 'setTimer'>;
+  /** This replica's address in offset message ids. */
+  readonly storeHost?: StoredHost;
+  readonly settings: {
+    readonly maxQueryMessages: number;
+    readonly maxQueryResponseBytes: number;
+    readonly maxTraceScanBytes: number;
+    readonly maxQueries: number;
+  };
+}
 
 /** Whether the body of a record matches, or why it is skipped. Decompression reduces the budget. */
 export type BodyTest = (

@@ -12,8 +12,9 @@ import {
   type TransactionEnd,
 } from './command-note.js';
 import { readFoundMessage, type FoundMessage } from './found-message.js';
-import { type MessageQueries, type QuerySource } from './message-queries.js';
+import { type MessageQueries } from './message-queries.js';
 import { nullIfUnavailable } from '../../state/combined-log.js';
+import { type QuerySource } from './message-scan.js';
 
 /** Something that happened to a message. */
 export interface TraceEvent extends CommandNote {

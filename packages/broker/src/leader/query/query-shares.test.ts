@@ -1,6 +1,7 @@
 import { expect, test } from '@jest/globals';
 import { CombinedLog, type LocalLog } from '../../state/combined-log.js';
-import { MessageQueries, type QuerySource } from './message-queries.js';
+import { MessageQueries } from './message-queries.js';
+import { type QuerySource } from './message-scan.js';
 
 test('one user leaves a query to another user and one to a Super user', async () => {
   const queries = new MessageQueries({

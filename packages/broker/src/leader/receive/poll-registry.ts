@@ -111,14 +111,15 @@ export class PollRegistry {
     unit: 'waiting polls',
     remedy: 'use fewer polling threads, or raise the setting maxPollers',
     limit: () => this.#limits.maxPollers,
-    used: () => this.#size,
+    used: () => this.size,
   });
+  /** The number of waiting polls. */
+  size = 0;
   readonly #clock: Clock;
   readonly #limits: PollLimits;
   readonly #topics = new Map<string, TopicWaiters>();
   readonly #deadlines: Alarm<PollPlace>;
   readonly #recheck: Alarm<WaitQueue>;
-  #size = 0;
   /** Changed topics and the affected consumer groups; null means all groups. */
   #changedTopics = new Map<string, Set<string> | null>();
   /** Consumer groups whose polls must be retried in all topics. */
@@ -147,11 +148,6 @@ export class PollRegistry {
     });
   }
 
-  /** The number of waiting polls. */
-  get size(): number {
-    return this.#size;
-  }
-
   /**
    * Suspends a poll until it is woken or times out.
    * @param deadlineMs the long polling timeout, on the monotonic clock
@@ -165,16 +161,16 @@ export class PollRegistry {
     const pollGroup = this.#pollGroup(poll);
     const queueKey = (poll.queueId ?? -1) + 1;
     const waiting = pollGroup.counts[queueKey] ?? 0;
-    if (this.#size >= this.#limits.maxPollers || waiting >= this.#limits.maxPollersPerQueue) {
+    if (this.size >= this.#limits.maxPollers || waiting >= this.#limits.maxPollersPerQueue) {
       this.#dropIfEmpty(pollGroup);
       throw new MqError(
         'TOO_MANY_REQUESTS',
-        `polling full: ${waiting} polls of group ${poll.group} wait on topic ${poll.topic}, ${this.#size} in all; ` +
+        `polling full: ${waiting} polls of group ${poll.group} wait on topic ${poll.topic}, ${this.size} in all; ` +
           'use fewer polling threads or a larger batch size',
       );
     }
     pollGroup.counts[queueKey] = waiting + 1;
-    this.#size++;
+    this.size++;
     this.userShares.add(user, 1);
     const waitQueue = waitQueueOf(pollGroup, poll.filterKey);
     waitQueue.polls.add(poll);
@@ -195,7 +191,7 @@ export class PollRegistry {
     const { waitQueue } = place;
     const { pollGroup } = waitQueue;
     waitQueue.polls.delete(poll);
-    this.#size--;
+    this.size--;
     this.userShares.add(place.user, -1);
     pollGroup.counts[(poll.queueId ?? -1) + 1]!--;
     if (waitQueue.polls.size > 0) return;
@@ -209,7 +205,7 @@ export class PollRegistry {
    * driver returns, so each poll is retried once for any number of entries.
    */
   applied({ arrivals, groupsChanged, touched }: ApplyEffects): void {
-    if (this.#size === 0) return;
+    if (this.size === 0) return;
     if (this.#changedTopics.size + this.#changedGroups.size + this.#changedClients.length === 0)
       queueMicrotask(() => this.#wakeAffected());
     for (const topic of arrivals) this.#changedTopics.set(topic.config.name, null);

@@ -67,8 +67,7 @@ export class ReceiptCalls implements ReceiptMessaging {
     const errors = acks.map((ack) => {
       let error: MqError | null = null;
       if (ack === null) error = forged ??= forgedReceipt();
-      else if (outcomes[ack.command]![ack.index] === 'stale')
-        error = stale ??= receiptError('stale');
+      else if (outcomes[ack.command]![ack.index] === 'stale') error = stale ??= staleReceipt();
       if (error === null) probe.messagesAcked++;
       else probe.staleReceipts++;
       return error;
@@ -84,7 +83,7 @@ export class ReceiptCalls implements ReceiptMessaging {
     invisibleMs: number,
     suspend: boolean,
   ): Promise<string> {
-    const { leadership, tables, secret, proposer, probe, outcomes } = this.#options;
+    const { leadership, tables, secret, proposer, outcomes } = this.#options;
     leadership.requireLeader();
     const { receipt, topic } = this.#parse(target, group, named);
     const { queueId, queueOffset, leaseId, attempt } = receipt;
@@ -99,11 +98,7 @@ export class ReceiptCalls implements ReceiptMessaging {
       invisibleMs,
       suspend,
     })) as ChangeInvisibleResult;
-    const error = receiptError(result.outcome);
-    if (error !== null) {
-      probe.staleReceipts++;
-      throw error;
-    }
+    this.#refuseIfStale(result.outcome);
     if (isFailure === true) outcomes.count(group, 'failed', 1);
     return secret.handles.lease(group, topic, queueId, result.leaseId).handle(queueOffset, attempt);
   }
@@ -114,7 +109,7 @@ export class ReceiptCalls implements ReceiptMessaging {
     target: AckTarget,
     cause?: DeadLetterCause,
   ): Promise<void> {
-    const { leadership, tables, deadLetters, probe } = this.#options;
+    const { leadership, tables, deadLetters } = this.#options;
     leadership.requireLeader();
     if (!tables.groups.has(group)) {
       throw new MqError('CONSUMER_GROUP_NOT_FOUND', `consumer group ${group} does not exist`);
@@ -125,12 +120,14 @@ export class ReceiptCalls implements ReceiptMessaging {
     const outcome = delivery?.state.check(queueOffset, leaseId) ?? 'stale';
     // The message was already moved or acknowledged.
     if (outcome === 'done' || outcome === 'ignored') return;
-    const error = outcome === 'open' ? null : receiptError(outcome);
-    if (error !== null) {
-      probe.staleReceipts++;
-      throw error;
-    }
+    this.#refuseIfStale(outcome);
     await deadLetters.move({ group, topic, queueId }, [queueOffset], cause);
+  }
+
+  #refuseIfStale(outcome: DeliveryOutcome | 'open'): void {
+    if (outcome !== 'stale') return;
+    this.#options.probe.staleReceipts++;
+    throw staleReceipt();
   }
 
   /**
@@ -159,9 +156,7 @@ function forgedReceipt(): MqError {
   );
 }
 
-/** The client's error for a delivery outcome; null on success. */
-function receiptError(outcome: DeliveryOutcome): MqError | null {
-  if (outcome !== 'stale') return null;
+function staleReceipt(): MqError {
   return new MqError(
     'INVALID_RECEIPT_HANDLE',
     'the receipt handle is expired: the message was acknowledged, or redelivered with a newer handle',

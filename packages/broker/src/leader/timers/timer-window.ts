@@ -48,13 +48,14 @@ export interface TimerWindowOptions {
  * loaded again later.
  */
 export class TimerWindow {
+  /** The total size of their messages. */
+  bytes = 0;
   readonly #options: TimerWindowOptions;
   #heap = new TimerHeap();
   /** Timers in memory by id, claimed ones included. */
   readonly #known = new Map<number, WaitingTimer>();
   /** The number of known timers whose message is in memory, which excludes placeholders. */
   #held = 0;
-  #bytes = 0;
   #end: TimerName = { dueMs: 0, id: 0 };
   /** Incremented by every reset, to invalidate loads in progress. */
   #epoch = 0;
@@ -71,11 +72,6 @@ export class TimerWindow {
   /** Timers in memory. */
   get size(): number {
     return this.#known.size;
-  }
-
-  /** The total size of their messages. */
-  get bytes(): number {
-    return this.#bytes;
   }
 
   /** The due time of the next unclaimed timer; Infinity if there is none in memory. */
@@ -96,7 +92,7 @@ export class TimerWindow {
     this.#known.clear();
     this.#over.clear();
     this.#held = 0;
-    this.#bytes = 0;
+    this.bytes = 0;
     this.#end = { dueMs: 0, id: 0 };
     this.#loading = false;
     this.#floor = null;
@@ -168,7 +164,7 @@ export class TimerWindow {
 
   get #hasCapacity(): boolean {
     const { countMax, bytesMax } = this.#options;
-    return this.#heap.size * 2 <= countMax && this.#bytes * 2 <= bytesMax;
+    return this.#heap.size * 2 <= countMax && this.bytes * 2 <= bytesMax;
   }
 
   async #load(beforeMs: number): Promise<void> {
@@ -178,7 +174,7 @@ export class TimerWindow {
     this.#floor = null;
     this.#over.clear();
     const countLeft = Math.min(countMax - this.#heap.size, LOAD_COUNT_MAX);
-    let bytesLeft = bytesMax - this.#bytes;
+    let bytesLeft = bytesMax - this.bytes;
     // Omit the byte limit if it cannot be reached: with a limit, the store reads only a few rows
     // per event loop turn.
     if (countLeft * timers.recordBytesMax <= bytesLeft) bytesLeft = Infinity;
@@ -223,7 +219,7 @@ export class TimerWindow {
   #hold(timer: WaitingTimer, record: Buffer): void {
     timer.record = record;
     this.#held++;
-    this.#bytes += record.length;
+    this.bytes += record.length;
   }
 
   #forget(timer: WaitingTimer): void {
@@ -231,14 +227,14 @@ export class TimerWindow {
     this.#known.delete(timer.id);
     if (timer.record === EMPTY) return;
     this.#held--;
-    this.#bytes -= timer.record.length;
+    this.bytes -= timer.record.length;
   }
 
   /** Evicts the later half of the timers if a limit is exceeded. At least one timer stays. */
   #shrink(): void {
     const { countMax, bytesMax } = this.#options;
     if (this.#heap.size < 2) return;
-    if (this.#heap.size <= countMax && this.#bytes <= bytesMax) return;
+    if (this.#heap.size <= countMax && this.bytes <= bytesMax) return;
     const inOrder = [...this.#heap.values()].sort((a, b) => (isBefore(a, b) ? -1 : 1));
     const dropped = inOrder.slice(Math.floor(inOrder.length / 2));
     for (const timer of dropped) this.#forget(timer);

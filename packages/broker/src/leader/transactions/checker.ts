@@ -80,10 +80,11 @@ interface TopicProducers {
  * parking has an unknown outcome is in none of them until the entry is applied or the term ends.
  */
 export class TransactionChecker {
+  /** Set once the client listener is open. */
+  producers: ProducerLink = noProducers;
   readonly #options: CheckerOptions;
   readonly #alarm: Alarm<HalfRow>;
   readonly #bodies: BodyConverter;
-  #producers: ProducerLink = noProducers;
   #due: HalfRow[] = [];
   #nextDue = 0;
   #active = 0;
@@ -102,11 +103,6 @@ export class TransactionChecker {
     this.#bodies = new BodyConverter(options.clock, options.logger, options.probe);
     this.#parking = new OpenProposals(options.state);
     this.#alarm = new Alarm(options.clock, (row) => this.#isDue(row));
-  }
-
-  /** Sets the link to the producers, once the client listener is open. */
-  connect(producers: ProducerLink): void {
-    this.#producers = producers;
   }
 
   /** Called when leadership begins. Schedules a check for every open transaction. */
@@ -236,7 +232,7 @@ export class TransactionChecker {
     while (topic.list.length > 0) {
       if (decisions.runningFor(row)) return this.#again(row, RETRY_MS);
       const producer = nextProducer(row, topic.list);
-      const written = await this.#producers.sendCheck(producer, command);
+      const written = await this.producers.sendCheck(producer, command);
       if (term.aborted) return;
       if (written) return this.#count(row, checksBefore);
       topic.list = topic.list.filter((other) => other !== producer);
@@ -277,7 +273,7 @@ export class TransactionChecker {
     }
     if (nowMs - topic.foundAtMs < RETRY_MS) return topic;
     const entry = topic;
-    entry.finding ??= this.#producers
+    entry.finding ??= this.producers
       .find(name)
       .then((list) => {
         entry.list = list;

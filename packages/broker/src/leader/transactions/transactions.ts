@@ -116,7 +116,7 @@ export class Transactions implements TransactionMessaging {
 
   /** Sets the link through which transaction checks reach producers. */
   connect(producers: ProducerLink): void {
-    this.#checker.connect(producers);
+    this.#checker.producers = producers;
   }
 
   /** Called when leadership begins. */

@@ -63,8 +63,8 @@ export class UserStore implements UserDirectory {
   readonly unswept = new Set<string>();
   /** null if the cluster has no secret. */
   readonly cipher: PasswordCipher | null;
+  isReady = false;
   readonly #table: MetadataTable;
-  #isReady = false;
   /** By user name: the keys of all records other than tombstones. */
   readonly #keys = new Map<string, Set<string>>();
   readonly #entryKeys = new Set<string>();
@@ -87,13 +87,9 @@ export class UserStore implements UserDirectory {
     this.#current();
   }
 
-  get isReady(): boolean {
-    return this.#isReady;
-  }
-
   /** Called once this replica has the current users. */
   setReady(): void {
-    this.#isReady = true;
+    this.isReady = true;
     this.#notify();
   }
 

@@ -85,10 +85,11 @@ export class MemoryWatermark {
       Math.floor(
         Math.min(this.shareBytes, this.#userBytesMax, this.#options.proposalBytes ?? Infinity),
       ),
-    used: () => this.#requestBytes,
+    used: () => this.requestBytes,
   });
+  /** The bytes of in-flight sends. */
+  requestBytes = 0;
   readonly #options: MemoryWatermarkOptions;
-  #requestBytes = 0;
   /** Bytes of sends completed in about the last OVERLOAD_WAIT_MS, as a decaying total. */
   #respondedBytes = 0;
   #checkedAtMs = 0;
@@ -123,11 +124,6 @@ export class MemoryWatermark {
     });
   }
 
-  /** The bytes of in-flight sends. */
-  get requestBytes(): number {
-    return this.#requestBytes;
-  }
-
   /**
    * Reserves memory for a send; call {@link leave} after the response.
    * @throws MqError TOO_MANY_REQUESTS
@@ -139,8 +135,8 @@ export class MemoryWatermark {
       this.#check();
       this.task.wake(CHECK_INTERVAL_MS);
     }
-    const requestBytes = this.#requestBytes + sizeBytes;
-    const isLate = this.#requestBytes >= this.#waitingBytesMax;
+    const requestBytes = this.requestBytes + sizeBytes;
+    const isLate = this.requestBytes >= this.#waitingBytesMax;
     if (this.#full || isLate || requestBytes > this.shareBytes) throw this.#refuse();
     const { userShares } = this;
     // The largest valid send can exceed a share.
@@ -149,7 +145,7 @@ export class MemoryWatermark {
       throw userShares.refuse(user, sizeBytes);
     }
     userShares.add(user, sizeBytes);
-    this.#requestBytes = requestBytes;
+    this.requestBytes = requestBytes;
   }
 
   /** Whether a send was refused in the last `withinMs`. */
@@ -158,7 +154,7 @@ export class MemoryWatermark {
   }
 
   leave(sizeBytes: number, user: ShareUser = null): void {
-    this.#requestBytes -= sizeBytes;
+    this.requestBytes -= sizeBytes;
     this.userShares.add(user, -sizeBytes);
     this.#respondedBytes += sizeBytes;
   }
@@ -189,7 +185,7 @@ export class MemoryWatermark {
       const fields = {
         limitMib,
         usedMib: Math.round(residentBytes() / MIB),
-        requestsMib: Math.round(this.#requestBytes / MIB),
+        requestsMib: Math.round(this.requestBytes / MIB),
       };
       logger.warn(fields, 'memory is low; rejecting sends');
     }

@@ -40,18 +40,14 @@ export interface ClientDrainOptions {
 
 /** Tracks whether remoting clients depend on this replica, and waits until they have moved. */
 export class ClientDrain {
+  /** True from the start of a drain until {@link cancel}. */
+  isActive = false;
   readonly #options: ClientDrainOptions;
   readonly #connections = new Set<CancelSignal>();
   #usedAtMs = -Infinity;
-  #isActive = false;
 
   constructor(options: ClientDrainOptions) {
     this.#options = options;
-  }
-
-  /** True from the start of a drain until {@link cancel}. */
-  get isActive(): boolean {
-    return this.#isActive;
   }
 
   /**
@@ -77,7 +73,7 @@ export class ClientDrain {
     const isInUse = isLeader() || startMs - this.#usedAtMs < IN_USE_MS;
     if (timeoutMs === 0 || !isInUse || this.#connections.size === 0 || !isInRoutes()) return;
     // Set first, so that replicas that stop together see each other.
-    this.#isActive = true;
+    this.isActive = true;
     let transfers = 0;
     let hasLeft = false;
     while (this.#connections.size > 0 && clock.monotonicMs() - startMs < timeoutMs) {
@@ -102,7 +98,7 @@ export class ClientDrain {
 
   /** Call if the replica keeps running after {@link run}. */
   cancel(): void {
-    this.#isActive = false;
+    this.isActive = false;
   }
 
   metrics(): ProbedMetric[] {
@@ -110,7 +106,7 @@ export class ClientDrain {
       gauge(
         'raftmq_drain_connections',
         'Remoting connections for which this replica delays its stop.',
-        () => (this.#isActive ? this.#connections.size : 0),
+        () => (this.isActive ? this.#connections.size : 0),
       ),
     ];
   }

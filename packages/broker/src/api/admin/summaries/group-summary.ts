@@ -55,10 +55,7 @@ export interface GroupSummarySource {
   readonly samples: FilteredBacklog;
   readonly messages: QueueMessages;
   readonly recentDeadLetters: RecentDeadLetters;
-  readonly messaging: Pick<
-    MessagingService,
-    'keptOffsets' | 'consumerTable' | 'overlaps' | 'outcomes'
-  >;
+  readonly messaging: MessagingService;
   readonly subscriptions: Pick<SubscriptionWatch, 'conflicts'>;
   readonly traffic: Traffic;
   /** The clock of `traffic`. */
