@@ -18,7 +18,6 @@ import {
   type Term,
 } from '@raftmq/broker-store';
 import { type Entry } from '@raftmq/raft';
-import { firstWhere } from './search.js';
 
 type FindRange = Parameters<MessageIndex['find']>[1];
 
@@ -50,7 +49,13 @@ export function nullIfUnavailable(error: unknown): null {
 
 /** The index of the first of these ordered ranges that ends after `position`; else their number. */
 export function firstEndingAfter(ranges: readonly PositionRange[], position: number): number {
-  return firstWhere(0, ranges.length, (at) => ranges[at]!.endPosition > position);
+  let [low, high] = [0, ranges.length];
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if (ranges[middle]!.endPosition > position) high = middle;
+    else low = middle + 1;
+  }
+  return low;
 }
 
 /** Reads records by position, from the CommitLog or else from the archive. */
