@@ -21,8 +21,9 @@ export function forwardMessageToDeadLetterQueue(services: ApiServices): RawMetho
     const brokerGroup = await groupOfHandle(services, request.receiptHandle, topic);
     return services.forwarder.unary(call, bytes, brokerGroup, async () => {
       requireTopic(services, topic);
+      const target = { messageId: request.messageId, receiptHandle: request.receiptHandle };
       const cause = causeOf(call, request);
-      await services.messaging.receipts.forwardToDeadLetterQueue(group, topic, request, cause);
+      await services.messaging.receipts.forwardToDeadLetterQueue(group, topic, target, cause);
       return encodeStatusResponse(OK_STATUS);
     });
   });
