@@ -215,7 +215,9 @@ export class ArchiveReads implements ArchiveReader {
         const next = this.coverage().spanAt(position);
         // A failed request to the bucket is not repeated because another file changed.
         const isSameObject =
-          span.listed.location !== '' && next?.source?.tables === span.source?.tables;
+          span.listed.location !== '' &&
+          next?.listed.location === span.listed.location &&
+          next.source?.tables === span.source?.tables;
         if (next === span || isSameObject || attempt === ATTEMPTS_MAX) this.#fail(error);
       }
     }

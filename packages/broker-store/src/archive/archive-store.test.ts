@@ -337,6 +337,24 @@ describe('the store', () => {
     expect(await metric('block_reads_total')).toEqual([0, 3]);
   });
 
+  test('a read does not wait for the previous object of a file that was uploaded again', async () => {
+    const records = send(40);
+    const file = await f.archive();
+    const object = readFileSync(f.path(file, 'data'));
+    f.list({ ...file, location: 's3://bucket/old' });
+    await f.store.remove(file.name, 'data');
+    const hanging: ((error: Error) => void)[] = [];
+    f.store.readRemote = async ({ location }, _part, at, sizeBytes) =>
+      location.endsWith('old')
+        ? new Promise((_, reject) => hanging.push(reject))
+        : object.subarray(at, at + sizeBytes);
+    const earlier = read(records[0]!);
+    f.list({ ...file, location: 's3://bucket/new' });
+    await expectReadable(records);
+    hanging[0]!(new Error('no response'));
+    expect(await earlier).toEqual(await read(records[0]!));
+  });
+
   test('reads ahead on the disk, and finds damage in a block that it read ahead', async () => {
     f.limits = {};
     const records = f.append(

@@ -31,8 +31,10 @@ type ReadRange = (at: number, sizeBytes: number) => Promise<Buffer>;
 /** By block number. */
 interface FileBlocks {
   readonly loaded: Cache<LoadedBlock>;
-  readonly loading: Map<number, Promise<LoadedBlock>>;
+  loading: Map<number, Promise<LoadedBlock>>;
   readonly fetched: Cache<Promise<Buffer>>;
+  /** Where the requests in `loading` and `fetched` went. */
+  location: string;
 }
 
 /** Reads blocks from the disk or the bucket. It throws MqError ARCHIVE_UNAVAILABLE. */
@@ -71,7 +73,14 @@ export class BlockReader {
 
   /** Concurrent reads of a block share one load. */
   read(source: Source, row: number): LoadedBlock | Promise<LoadedBlock> {
-    const { loaded, loading } = this.#blocksOf(source.tables);
+    const blocks = this.#blocksOf(source.tables);
+    // A file that was uploaded again must not wait for its previous object.
+    if (blocks.location !== source.info.location) {
+      blocks.location = source.info.location;
+      blocks.loading = new Map();
+      blocks.fetched.clear();
+    }
+    const { loaded, loading } = blocks;
     const blockNumber = this.#blockOf(source.tables, row);
     let block = loaded.get(blockNumber) ?? loading.get(blockNumber);
     if (block === undefined) {
@@ -98,6 +107,7 @@ export class BlockReader {
         loaded: new Cache(this.#loaded),
         loading: new Map(),
         fetched: new Cache(this.#fetched),
+        location: '',
       };
       this.#files.set(tables, blocks);
     }
