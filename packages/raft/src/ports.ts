@@ -160,6 +160,11 @@ export interface StateInbox {
    * @returns whether it has that. Default: true
    */
   prepare?(source: NodeId): boolean;
+  /**
+   * Like {@link prepare}, for a log that is discarded without a snapshot. Call it directly before that.
+   * @returns whether each entry has an intact copy outside this log, verified during the call. Default: true
+   */
+  mayDiscardLog?(source: NodeId): Promise<boolean>;
   /** Discards any staged data. */
   begin(): Promise<void>;
   /** @throws MqError BAD_REQUEST if this is not the expected block; restart the transfer */

@@ -149,6 +149,7 @@ export const PEER_ROWS: Rows = {
   ...row('HoldArchiveFiles', async () => ({ files: Buffer.of(0) })),
   ...row('ListRepairInputs'),
   ...row('ReadLogEntries'),
+  ...row('VerifyLog'),
   ...row('KeepPartialCopies'),
   ...row('ReadArchivePart', archivedPart, ({ content }) => content.length >= 512 * 1024, {
     cluster: { settings: { archiveAfterMs: '1s' } },

@@ -163,6 +163,7 @@ const PEER_ROWS: Record<string, Row> = {
   ListArchiveFiles: 'B',
   ListRepairInputs: 'B',
   ReadLogEntries: 'B',
+  VerifyLog: 'B',
   HoldArchiveFiles: 'B',
   KeepPartialCopies: 'B',
   AwaitApplied: 'B',

@@ -37,8 +37,13 @@ const KEPT_FREE_BYTES = 64 * 1024 ** 2;
 export interface InstallGuard {
   /** See `StateInbox.prepare`. */
   prepare(source: NodeId): boolean;
-  /** Verified local files have the live messages of the log before this position. */
-  readonly replacedEndPosition: number;
+  /** See `StateInbox.mayDiscardLog`. */
+  mayDiscardLog(source: NodeId): Promise<boolean>;
+  /**
+   * Verifies the files that replace the log. Never rejects.
+   * @returns the position before which intact files have the live messages of the log
+   */
+  verifyFiles(): Promise<number>;
 }
 
 /**
@@ -149,6 +154,10 @@ export class InstallInbox implements StateInbox {
     return this.guard?.prepare(source) ?? true;
   }
 
+  async mayDiscardLog(source: NodeId): Promise<boolean> {
+    return this.guard?.mayDiscardLog(source) ?? true;
+  }
+
   async begin(): Promise<void> {
     const { disk, directory } = this.#options;
     await this.#file?.close();
@@ -189,6 +198,8 @@ export class InstallInbox implements StateInbox {
     const { disk, directory } = this.#options;
     const file = this.#file;
     if (!this.#ended || file === null) throw new MqError('BAD_REQUEST', 'the snapshot ends early');
+    const replacedEndPosition = await this.guard?.verifyFiles();
+    if (this.#file !== file) throw new MqError('BAD_REQUEST', 'the snapshot was abandoned');
     await this.#unlessFull(async () => {
       await file.sync();
       this.#file = null;
@@ -199,8 +210,8 @@ export class InstallInbox implements StateInbox {
           'BAD_REQUEST',
           'the snapshot was damaged when it was written to the disk',
         );
-      if (this.guard !== null)
-        await writeText(disk, directory, REPLACED, `${this.guard.replacedEndPosition}\n`);
+      if (replacedEndPosition !== undefined)
+        await writeText(disk, directory, REPLACED, `${replacedEndPosition}\n`);
       await disk.rename(`${directory}/${INCOMING}`, `${directory}/${RECEIVED}`);
       await disk.syncDirectory(directory);
     });

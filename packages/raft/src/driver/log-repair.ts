@@ -59,8 +59,8 @@ export interface LogRepairOptions {
     'id' | 'term' | 'members' | 'voters' | 'recovery' | 'commitIndex' | 'slave'
   >;
   readonly appliedIndex: () => number;
-  /** See `StateInbox.prepare`. */
-  readonly prepareDiscard: (source: NodeId) => boolean;
+  /** See `StateInbox.mayDiscardLog`. */
+  readonly mayDiscardLog: (source: NodeId) => Promise<boolean>;
   readonly transport: Pick<Transport, 'send' | 'isConnected'>;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -341,10 +341,9 @@ export class LogRepair {
       if (count > 0) {
         repairedCount += count;
         index += count;
-      } else if (mayDiscard && index === range.fromIndex && this.#isUnneeded(index, responses)) {
-        await this.#discardFrom(index);
-        break;
       } else {
+        const isFirst = index === range.fromIndex;
+        if (mayDiscard && isFirst && (await this.#discardIfUnneeded(index, responses))) break;
         const { voters } = this.#options.core();
         const peer = voters.find((voter) => responses.get(voter)?.outcome === 'deleted');
         if (peer !== undefined) this.#deletedBy = { peer, index };
@@ -432,14 +431,15 @@ export class LogRepair {
   }
 
   /**
-   * Whether the entries from `index` on can be replaced by ordinary replication: a majority lacks
-   * them, so they are not committed, or has deleted them, so a snapshot covers them. A log that is
-   * in use keeps deleted entries that it has applied: they only wait for its own retention.
+   * The entries from `index` on can be replaced by ordinary replication if a majority lacks them, so
+   * they are not committed, or has deleted them, so a snapshot covers them. A log that is in use
+   * keeps deleted entries that it has applied: they only wait for its own retention.
+   * @returns that majority; null if there is none
    */
-  #isUnneeded(index: number, responses: Responses): boolean {
+  #lackingMajority(index: number, responses: Responses): NodeId[] | null {
     const { voters, commitIndex } = this.#options.core();
     const range = damageAt(this.#log, index);
-    if (this.#isStopped || range?.fromIndex !== index) return false;
+    if (this.#isStopped || range?.fromIndex !== index) return null;
     const firstUnapplied = Math.max(index, this.#options.appliedIndex() + 1);
     // If the header is lost, the responses are about a later entry, which may be uncommitted although
     // this one is applied. No replica can then match a copy, but a leader sends it again.
@@ -453,16 +453,21 @@ export class LogRepair {
         );
       return outcome === 'absent' && mayBeUncommitted;
     });
-    const isMajority = voters.length > 0 && lacking.length >= majority(voters.length);
-    // The intact entries after the damage are discarded too.
-    const source = lacking.find((voter) => responses.get(voter)!.outcome === 'deleted');
-    return isMajority && (source === undefined || this.#options.prepareDiscard(source));
+    return voters.length > 0 && lacking.length >= majority(voters.length) ? lacking : null;
   }
 
-  async #discardFrom(index: number): Promise<void> {
+  /** @returns whether the entries from `index` on were discarded */
+  async #discardIfUnneeded(index: number, responses: Responses): Promise<boolean> {
+    const source = this.#lackingMajority(index, responses)?.find(
+      (voter) => responses.get(voter)!.outcome === 'deleted',
+    );
+    // The intact entries after the damage are discarded too.
+    if (source !== undefined && !(await this.#options.mayDiscardLog(source))) return false;
+    if (this.#lackingMajority(index, responses) === null) return false;
     this.#mustReopen = true;
     this.#options.logger.warn({ index }, 'discarding damaged log entries that are not needed');
     await this.#options.parts.markLogUnverified();
     if (!this.#isStopped) await this.#log.discardFrom(index);
+    return true;
   }
 }

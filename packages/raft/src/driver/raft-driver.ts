@@ -528,7 +528,8 @@ export class RaftDriver {
       parts,
       core: () => this.#core!,
       appliedIndex: () => this.#applier.appliedIndex,
-      prepareDiscard: (source) => this.#options.installSnapshot?.inbox.prepare?.(source) ?? true,
+      mayDiscardLog: async (source) =>
+        this.#options.installSnapshot?.inbox.mayDiscardLog?.(source) ?? true,
       transport,
       clock,
       logger,

@@ -249,6 +249,7 @@ export declare namespace peerProto {
     /** The end of the catalog, for a replica that must fetch files before it installs a snapshot. */ ListArchiveFiles: { kind: 'unary'; request: ListArchiveFilesRequest; response: ListArchiveFilesResponse };
     /** The local archive files and the intact log in a range, for a leader that must write its file again. */ ListRepairInputs: { kind: 'unary'; request: RepairInputRequest; response: ListRepairInputsResponse };
     /** The first committed entries of such a range of the log. */ ReadLogEntries: { kind: 'unary'; request: RepairInputRequest; response: ReadLogEntriesResponse };
+    /** Verifies the first entries of a range of the log, for a replica that is about to discard its own copy. */ VerifyLog: { kind: 'unary'; request: ArchiveGap; response: VerifyLogResponse };
     /** Makes this replica fetch archive files, even if its catalog does not list them yet. */ HoldArchiveFiles: { kind: 'unary'; request: HoldArchiveFilesRequest; response: HoldArchiveFilesResponse };
     /** Keeps the local files and segments of ranges that an operator gives up, in `archive.damaged`. */ KeepPartialCopies: { kind: 'unary'; request: KeepPartialCopiesRequest; response: KeepPartialCopiesResponse };
   }
@@ -356,5 +357,9 @@ export declare namespace peerProto {
   interface TopicFilter {
     readonly topic: string;
     /** The filter as in a `subscriptions` record. */ readonly key: string;
+  }
+  interface VerifyLogResponse {
+    /** The entries before this position are intact. */ readonly endPosition: number;
+    /** Whether a damaged or deleted entry follows them. */ readonly hasGap: boolean;
   }
 }

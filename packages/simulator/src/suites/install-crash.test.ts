@@ -127,7 +127,11 @@ describe('a snapshot install', () => {
       await to.disk.drive(to.start());
       await to.disk.drive(to.log.append(entries.slice(0, 20)));
       await to.save(15, 300);
-      to.inbox.guard = { prepare: () => true, replacedEndPosition: to.log.endPosition - lacking };
+      to.inbox.guard = {
+        prepare: () => true,
+        mayDiscardLog: async () => true,
+        verifyFiles: async () => to.log.endPosition - lacking,
+      };
       await transfer(from, to);
       await to.disk.drive(to.log.close());
       await to.disk.drive(to.start());

@@ -15,7 +15,7 @@ import { ArchiveTable } from '../../state/tables/archive-table.js';
 import { ManualClock } from '../../testing/single-node.js';
 import { archiveFindings } from './archive-findings.js';
 import { ArchiveSync } from './archive-sync.js';
-import { type ArchiveSyncOptions, type PartRequest } from './options.js';
+import { type ArchiveSyncOptions, type PartRequest, type VerifiedLog } from './options.js';
 
 const CONTENT = Buffer.alloc(1_000);
 
@@ -138,7 +138,11 @@ function start() {
     verifyObject: async () => true,
   };
   /** The files of the other replicas, and those that they fetch on request. */
-  const others = { files: [] as ArchiveFileInfo[], holds: false };
+  const others = {
+    files: [] as ArchiveFileInfo[],
+    holds: false,
+    logs: new Map<number, VerifiedLog>(),
+  };
   const gaps = new Map<number, PositionRange[]>();
   const fileGaps = new Map<number, PositionRange[]>([[2, []]]);
   const peerOf = (id: number) => ({
@@ -179,7 +183,7 @@ function start() {
         const endPosition = others.files.at(-1)!.endPosition;
         return { files: others.files, endPosition, logPosition: endPosition };
       },
-      entries: async () => Buffer.alloc(0),
+      verifyLog: async (id: number) => others.logs.get(id) ?? null,
       inputs: async () => ({ files: [], logRanges: [] }),
       hold: async () => others.holds,
     },
@@ -665,23 +669,41 @@ test('an install waits for the files that replace the log, and for no others', a
   const { guard, world, sync, after } = behind();
   world.sources = [];
   expect([guard.prepare(2), await after(), guard.prepare(2)]).toEqual([false, '0', false]);
-  expect([guard.replacedEndPosition, sync.condition]).toEqual([0, 'rebuilding']);
+  expect([await guard.verifyFiles(), sync.condition]).toEqual([0, 'rebuilding']);
   expect(sync.replacesDamagedLog).toBe(true);
   world.sources = [2];
   expect([await after(6_000), guard.prepare(2)]).toEqual(['0 a b', true]);
-  expect(guard.replacedEndPosition).toBe(1_200);
+  expect(await guard.verifyFiles()).toBe(1_200);
 });
 
-test('a log that extends beyond the archive is kept while the log that replaces it is damaged', async () => {
-  const { others, gaps, guard, after } = behind();
+test.each([
+  ['another log has it all', [700, true], [1_000, false], true],
+  ['the other logs end earlier', [700, false], [800, false], true],
+  ['its only other copy is damaged', [700, false], [800, true], false],
+  ['a replica that may have it does not respond', null, [800, false], false],
+] as const)('the log after the archive may be discarded, or not: %s', async (_, one, two, may) => {
+  const { others, guard, after } = behind();
   others.files.length = 1;
-  const unwritten = fileOf('', 2_000, Number.MAX_SAFE_INTEGER);
-  gaps.set(2, [fileOf('', 700, 800), unwritten]);
-  guard.prepare(2);
-  expect([await after(), guard.prepare(2)]).toEqual(['0 a', false]);
-  gaps.set(2, [unwritten]);
-  expect([await after(6_000), guard.prepare(2)]).toEqual(['0 a', true]);
+  for (const [i, log] of [one, two].entries())
+    if (log !== null) others.logs.set(i + 1, { endPosition: log[0], hasGap: log[1] });
+  expect([await guard.mayDiscardLog(2), await after()]).toEqual([false, '0 a']);
+  expect(await guard.mayDiscardLog(2)).toBe(may);
 });
+
+test.each(['', LOCATION])(
+  'a log is kept if the file at "%s" that replaces it was damaged during the wait',
+  async (location) => {
+    const { archive, others, guard, world, after } = behind();
+    archive.readRemote = async () => CONTENT;
+    others.files[0] = fileOf('a', 0, 600, location);
+    guard.prepare(2);
+    await after(6_000);
+    expect([await guard.mayDiscardLog(2), await guard.verifyFiles()]).toEqual([true, 1_200]);
+    if (location === '') archive.content = Buffer.alloc(CONTENT.length, 1);
+    else world.verifyObject = async () => false;
+    expect([await guard.verifyFiles(), await guard.mayDiscardLog(2)]).toEqual([0, false]);
+  },
+);
 
 test('an install waits until the objects that replace the log are verified', async () => {
   const { archive, others, guard, world, after } = behind();
@@ -689,7 +711,7 @@ test('an install waits until the objects that replace the log are verified', asy
   others.files[0] = fileOf('a', 0, 600, LOCATION);
   world.verifyObject = async () => false;
   guard.prepare(2);
-  expect([await after(), guard.prepare(2), guard.replacedEndPosition]).toEqual(['0 a b', false, 0]);
+  expect([await after(), guard.prepare(2), await guard.verifyFiles()]).toEqual(['0 a b', false, 0]);
   world.verifyObject = async () => true;
   expect([await after(6_000), guard.prepare(2)]).toEqual(['0 a b', true]);
 });

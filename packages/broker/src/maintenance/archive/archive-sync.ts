@@ -42,6 +42,7 @@ import {
   type InputRequest,
   type PartRequest,
   type SyncContext,
+  type VerifiedLog,
 } from './options.js';
 import { PartServer } from './part-server.js';
 import { listInputs, readEntries } from './peer-inputs.js';
@@ -201,6 +202,17 @@ export class ArchiveSync {
   /** See {@link readEntries}. */
   readEntries(request: InputRequest): Promise<Buffer> {
     return readEntries(this.#context, request);
+  }
+
+  /** Verifies the next entries of a range, for a replica that is about to discard its own copy. */
+  async verifyLog({ fromPosition, endPosition }: PositionRange): Promise<VerifiedLog> {
+    const { log, limits } = this.#context;
+    const bytesMax = Math.min(limits.chunkBytes, endPosition - fromPosition);
+    const readEnd = await log.verify(fromPosition, bytesMax);
+    if (fromPosition < log.firstPosition) return { endPosition: fromPosition, hasGap: true };
+    const damage = log.damage.find((range) => range.endPosition > fromPosition);
+    const hasGap = damage !== undefined && damage.fromPosition <= readEnd;
+    return { endPosition: hasGap ? damage.fromPosition : readEnd, hasGap };
   }
 
   /** See `ExpectedFiles.hold`. */

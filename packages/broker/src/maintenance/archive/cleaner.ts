@@ -39,7 +39,7 @@ export class Cleaner {
   readonly #context: SyncContext;
   readonly #segments: Segments;
   readonly #quorum: FileQuorum;
-  readonly #expected: Pick<ExpectedFiles, 'freeableEndPosition'>;
+  readonly #expected: Pick<ExpectedFiles, 'mayFree'>;
   readonly #replacements: ReplacementCheck;
   readonly #logCopies: LogCopies;
   readonly #lastIndexAtStart: number;
@@ -53,7 +53,7 @@ export class Cleaner {
   constructor(
     context: SyncContext,
     segments: Segments,
-    expected: Pick<ExpectedFiles, 'freeableEndPosition'>,
+    expected: Pick<ExpectedFiles, 'mayFree'>,
     replacements: ReplacementCheck,
   ) {
     this.#expected = expected;
@@ -198,11 +198,8 @@ export class Cleaner {
     const { archive } = this.#context;
     const range = { fromPosition: segment.start, endPosition: segment.end };
     // The source of the snapshot has deleted the segment, so a majority has had its files.
-    if (segment.end <= this.#expected.freeableEndPosition)
-      return (
-        (await this.#isDurable(segment.lastIndex)) &&
-        segment.end <= this.#expected.freeableEndPosition
-      );
+    if (await this.#expected.mayFree(range))
+      return (await this.#isDurable(segment.lastIndex)) && this.#expected.mayFree(range);
     if (!isCovered(archive, catalog, range) || this.#segments.isInDedupWindow(segment))
       return false;
     // A file can be found damaged during the wait.

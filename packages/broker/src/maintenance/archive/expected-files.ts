@@ -9,8 +9,6 @@ import { type ReplacementCheck } from './replacement-check.js';
 interface Listing extends FileListing {
   /** The files that it cannot read itself. */
   readonly unreadable: ReadonlySet<ArchiveFileInfo>;
-  /** Whether it has read the entries that only its log replaces, and knows of no damage in them. */
-  readonly hasIntactLog: boolean;
   readonly atMs: number;
 }
 
@@ -26,7 +24,7 @@ interface Install {
  *
  * A snapshot install discards the log, so it waits for the files that replace the log. A slave also
  * waits for the later files, if they fit: until then it can be promoted with its old log, and
- * afterward it is complete again.
+ * afterward it is complete again. The wait can be long, so the files are verified when it ends.
  */
 export class ExpectedFiles implements InstallGuard {
   readonly #context: SyncContext;
@@ -60,7 +58,35 @@ export class ExpectedFiles implements InstallGuard {
     return this.#isPrepared();
   }
 
-  get replacedEndPosition(): number {
+  async mayDiscardLog(source: NodeId): Promise<boolean> {
+    if (!this.prepare(source)) return false;
+    const install = this.#current();
+    // The entries that arrive from now on were read intact by their sender.
+    const { endPosition } = this.#context.log;
+    const fromPosition = Math.min(install?.listing?.endPosition ?? 0, endPosition);
+    if (await this.#hasIntactCopies({ fromPosition, endPosition }))
+      return (await this.verifyFiles()) >= fromPosition;
+    // The others may have archived more since the listing.
+    if (install !== null) install.listing = null;
+    return false;
+  }
+
+  async verifyFiles(): Promise<number> {
+    const listing = this.#current()?.listing;
+    const failed = await this.#replacements.findUnverifiable(this.#replacing());
+    if (listing !== this.#current()?.listing) return 0;
+    return Math.min(failed?.fromPosition ?? Infinity, this.#replacedEndPosition());
+  }
+
+  /** Whether the install lacks disk space, and verified files replace this part of the log. */
+  async mayFree(range: PositionRange): Promise<boolean> {
+    const isFreeable = (): boolean => range.endPosition <= this.#freeableEndPosition();
+    return (
+      isFreeable() && (await this.#replacements.verify(this.#replacing(), range)) && isFreeable()
+    );
+  }
+
+  #replacedEndPosition(): number {
     const listing = this.#current()?.listing ?? null;
     if (listing === null) return 0;
     const [unverified] = this.#unverified();
@@ -70,8 +96,7 @@ export class ExpectedFiles implements InstallGuard {
     return first?.fromPosition ?? listing.endPosition;
   }
 
-  /** While the install lacks disk space: the position before which files replace the log. Else 0. */
-  get freeableEndPosition(): number {
+  #freeableEndPosition(): number {
     const { log, driver } = this.#context;
     const files = this.#current()?.listing?.files ?? [];
     const [next] = this.#unheld(files);
@@ -79,7 +104,7 @@ export class ExpectedFiles implements InstallGuard {
       driver.status().installObstacle !== null ||
       !this.#fits(next !== undefined && next.fromPosition < log.endPosition ? [next] : []);
     // A promotion deletes a file that ends after the log.
-    const endMax = Math.min(this.replacedEndPosition, log.endPosition);
+    const endMax = Math.min(this.#replacedEndPosition(), log.endPosition);
     return isShort ? (files.findLast((file) => file.endPosition <= endMax)?.endPosition ?? 0) : 0;
   }
 
@@ -151,16 +176,21 @@ export class ExpectedFiles implements InstallGuard {
     return files.filter((file) => !hasRequiredParts(this.#context.archive, file));
   }
 
-  /** The files of the listing that replace local log with objects that this replica has yet to verify. */
-  #unverified(): ArchiveFileInfo[] {
+  /** The held files of the listing that replace local log. */
+  #replacing(): ArchiveFileInfo[] {
     const { archive, log } = this.#context;
-    const remote = (this.#current()?.listing?.files ?? []).filter(
+    return (this.#current()?.listing?.files ?? []).filter(
       (file) =>
         file.fromPosition < log.endPosition &&
         file.endPosition > log.firstPosition &&
-        hasRequiredParts(archive, file) &&
-        !archive.holds(file.name, 'data'),
+        hasRequiredParts(archive, file),
     );
+  }
+
+  /** Those of them whose objects this replica has yet to verify. */
+  #unverified(): ArchiveFileInfo[] {
+    const { archive } = this.#context;
+    const remote = this.#replacing().filter(({ name }) => !archive.holds(name, 'data'));
     return this.#replacements.unverifiedObjects(remote);
   }
 
@@ -187,7 +217,7 @@ export class ExpectedFiles implements InstallGuard {
   #isPrepared(): boolean {
     const listing = this.#current()?.listing ?? null;
     if (listing === null || this.#awaited().length > 0) return false;
-    if (this.#unverified().length > 0 || !listing.hasIntactLog) return false;
+    if (this.#unverified().length > 0) return false;
     return listing.endPosition >= Math.min(this.#context.log.endPosition, listing.logPosition);
   }
 
@@ -204,41 +234,34 @@ export class ExpectedFiles implements InstallGuard {
   }
 
   /**
-   * Makes the source verify its entries of a range. It repairs those that fail from this log.
-   * @returns where its intact entries end; null if it does not respond
+   * Makes the other voters verify their entries of a range. They repair those that fail from this log.
+   * Entries that none of them has were never committed.
    */
-  async #readLog(install: Install, range: PositionRange): Promise<number | null> {
+  async #hasIntactCopies({ fromPosition, endPosition }: PositionRange): Promise<boolean> {
     const { peers, driver } = this.#context;
-    let { fromPosition } = range;
-    while (fromPosition < range.endPosition && install === this.#current()) {
-      // The entries are only counted, so it does not matter whether they are committed.
-      const request = { ...range, fromPosition, term: driver.status().term, committedTerm: 1 };
-      const frames = await peers.entries(install.source, request);
-      if (frames === null) return null;
-      if (frames.length === 0) break;
-      fromPosition += frames.length;
-    }
-    return fromPosition;
+    const { id: ownId, members } = driver.status();
+    let haveAllEnded = true;
+    for (const { id } of members.filter(({ id, voter }) => voter && id !== ownId))
+      while (fromPosition < endPosition) {
+        const result = await peers.verifyLog(id, { fromPosition, endPosition });
+        if (result === null || result.hasGap) haveAllEnded = false;
+        if (result === null || result.endPosition <= fromPosition) break;
+        fromPosition = result.endPosition;
+      }
+    return fromPosition >= endPosition || haveAllEnded;
   }
 
   async #ask(install: Install): Promise<void> {
     const { peers, log, clock } = this.#context;
     const listing = await peers.files(install.source, log.firstPosition);
     if (listing === null) return;
-    const rest = {
-      fromPosition: Math.max(listing.endPosition, listing.logPosition),
-      endPosition: log.endPosition,
-    };
-    const readEnd = await this.#readLog(install, rest);
     const gaps = await peers.gaps(install.source);
-    if (readEnd === null || gaps === null || install !== this.#current()) return;
-    // The last gap is what follows the log of the source.
-    const hasIntactLog = readEnd >= rest.endPosition || !overlaps(gaps.slice(0, -1), rest);
+    if (gaps === null || install !== this.#current()) return;
     // The fetcher remembers its failures by object.
     const known = new Map(install.listing?.files.map((file) => [JSON.stringify(file), file]));
     const files = listing.files.map((file) => known.get(JSON.stringify(file)) ?? file);
     const unreadable = new Set(files.filter((file) => overlaps(gaps, file)));
-    install.listing = { ...listing, files, unreadable, hasIntactLog, atMs: clock.monotonicMs() };
+    install.listing = { ...listing, files, unreadable, atMs: clock.monotonicMs() };
     this.#listedNames = new Set(files.map(({ name }) => name));
     this.#wake();
   }

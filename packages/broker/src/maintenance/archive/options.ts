@@ -50,6 +50,14 @@ export interface InputListing {
   readonly logRanges: readonly PositionRange[];
 }
 
+/** One step of the verification of a range of the log. */
+export interface VerifiedLog {
+  /** The entries before it are intact. */
+  readonly endPosition: number;
+  /** Whether a damaged or deleted entry follows them. */
+  readonly hasGap: boolean;
+}
+
 /** Calls to the other replicas. They resolve with null if the replica does not respond in time. */
 export interface ArchivePeers {
   /** Calls `ArchiveSync.serve`. The result is empty if the replica has no such copy, or at its end. */
@@ -62,6 +70,8 @@ export interface ArchivePeers {
   inputs(nodeId: NodeId, request: InputRequest): Promise<InputListing | null>;
   /** Calls `ArchiveSync.readEntries`. */
   entries(nodeId: NodeId, request: InputRequest): Promise<Buffer | null>;
+  /** Calls `ArchiveSync.verifyLog`. */
+  verifyLog(nodeId: NodeId, range: PositionRange): Promise<VerifiedLog | null>;
   /** Calls `ArchiveSync.holdFiles`. */
   hold(nodeId: NodeId, files: readonly ArchiveFileInfo[]): Promise<boolean | null>;
 }
@@ -92,6 +102,7 @@ export interface ArchiveSyncOptions {
     | 'termAt'
     | 'entryAt'
     | 'read'
+    | 'verify'
     | 'cutAtReopen'
     | 'damage'
     | 'segmentsIn'

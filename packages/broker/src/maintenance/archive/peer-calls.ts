@@ -41,6 +41,7 @@ export function archivePeers(peers: Pick<PeerCalls, 'ask'>): ArchivePeers {
     },
     entries: async (nodeId, request) =>
       (await peers.ask(nodeId, 'ReadLogEntries', request, READ_TIMEOUT_MS))?.frames ?? null,
+    verifyLog: (nodeId, range) => peers.ask(nodeId, 'VerifyLog', range, READ_TIMEOUT_MS),
     hold: async (nodeId, files) =>
       (await peers.ask(nodeId, 'HoldArchiveFiles', { files: encodeFiles(files) }, GAPS_TIMEOUT_MS))
         ?.isHeld ?? null,
@@ -87,6 +88,7 @@ export function archiveHandlers(loops: {
       },
     },
     ReadLogEntries: { unary: async (request) => ({ frames: await sync.readEntries(request) }) },
+    VerifyLog: { unary: (range) => sync.verifyLog(range) },
     HoldArchiveFiles: { unary: ({ files }) => ({ isHeld: sync.holdFiles(decodeFiles(files)) }) },
     ListArchiveGaps: { unary: ({ filesOnly }) => ({ gaps: sync.gaps(filesOnly) }) },
   };

@@ -46,6 +46,21 @@ export class ReplacementCheck {
     return true;
   }
 
+  /**
+   * Verifies held files without relying on earlier results, and waits for the downloads.
+   * @returns the first one whose data is damaged or cannot be read
+   */
+  async findUnverifiable(files: readonly ArchiveFileInfo[]): Promise<ArchiveFileInfo | undefined> {
+    const { archive, verifyObject } = this.#context;
+    for (const file of files) {
+      const isLocal = file.location === '' || archive.holds(file.name, 'data');
+      if (await (isLocal ? this.#hasIntactData(file) : verifyObject(file))) continue;
+      this.#usedAtMs.delete(isLocal ? file.name : file.location);
+      return file;
+    }
+    return undefined;
+  }
+
   /** The files whose data objects were not verified recently. It downloads those in the background. */
   unverifiedObjects(files: readonly ArchiveFileInfo[]): ArchiveFileInfo[] {
     const { clock, onFatal } = this.#context;

@@ -7,7 +7,6 @@ import {
   hasRecords,
   type ArchiveFileInfo,
   type ArchiveJob,
-  type PositionRange,
   type ArchivePart,
 } from '@raftmq/broker-store';
 import { decodeCommand, isCommandMagic, type Command } from '@raftmq/broker/internal';
@@ -72,11 +71,16 @@ export class ArchiveChecker {
   readonly #files = new Map<string, WrittenFile>();
   /** The last committed entry when a node last lost its disk. */
   readonly #wipedAt = new Map<BrokerNode, number>();
-  readonly #readBy = new Map<Entry, Set<BrokerNode>>();
-  readonly #listedAtPosition = new WeakMap<object, number>();
+  readonly #nodes: () => readonly BrokerNode[];
   #endPosition = 0;
 
-  constructor(world: World, oracle: LogOracle, objects: ReadonlyMap<string, SimInode>) {
+  constructor(
+    world: World,
+    oracle: LogOracle,
+    objects: ReadonlyMap<string, SimInode>,
+    nodes: () => readonly BrokerNode[],
+  ) {
+    this.#nodes = nodes;
     this.#world = world;
     this.#oracle = oracle;
     this.#objects = objects;
@@ -183,11 +187,11 @@ export class ArchiveChecker {
   jobEnded(writer: BrokerNode, job: ArchiveJob, info: ArchiveFileInfo): void {
     if (this.#files.has(info.name))
       this.#world.report('catalog-current', `the name ${info.name} is used for a second file`);
-    const damagedOn = new Set<BrokerNode>();
+    const nodes = { damagedOn: new Set<BrokerNode>(), readIntactOn: new Set<BrokerNode>() };
     const bytesOf = (part: ArchivePart): Buffer =>
       writer.disk.writtenBytes(partPath(writer, info.name, part))!;
     const bytes = { data: bytesOf('data'), index: bytesOf('index') };
-    const file = { info, writer, bytes, listedAt: Infinity, locatedAt: Infinity, damagedOn };
+    const file = { info, writer, bytes, listedAt: Infinity, locatedAt: Infinity, ...nodes };
     this.#files.set(info.name, file);
     for (const [position, block] of blocksOf(file)) this.#records.get(position)?.blocks.push(block);
     for (const { logged, files } of this.#within(job)) if (keeps(job, logged)) files.push(file);
@@ -201,16 +205,10 @@ export class ArchiveChecker {
     this.#world.report('listed-file-stored', `n${node.id} stores a wrong copy of ${name}.${part}`);
   }
 
-  /** The node asks for the files that replace its log. It receives later entries from the same leader. */
-  filesListed({ log }: BrokerNode): void {
-    if (log !== null) this.#listedAtPosition.set(log, log.endPosition);
-  }
-
-  /** Another replica has sent the node its intact entries of a range. */
-  entriesRead(node: BrokerNode, { fromPosition, endPosition }: PositionRange): void {
-    for (const entry of this.entries)
-      if (fromPosition <= entry.position && entry.position < endPosition)
-        this.#readBy.set(entry, (this.#readBy.get(entry) ?? new Set()).add(node));
+  /** The node begins to read a data part from its start, as a verification does. */
+  readBegins(node: BrokerNode, name: string): void {
+    const file = this.#files.get(name);
+    if (file !== undefined && this.hasPart(node, file.info, 'data')) file.readIntactOn.add(node);
   }
 
   /** A fault destroys all files of a node. */
@@ -251,12 +249,8 @@ export class ArchiveChecker {
   }
 
   /** Also checks that a majority has the messages in files, apart from what faults have destroyed. */
-  checkSegmentDeletion(
-    node: BrokerNode,
-    nodes: readonly BrokerNode[],
-    what: string,
-    effect: () => void,
-  ): void {
+  checkSegmentDeletion(node: BrokerNode, what: string, effect: () => void): void {
+    const nodes = this.#nodes();
     const isInLog = ({ entry }: CommittedMessage): boolean => node.durable.holds(entry, true);
     const before = this.live().filter(isInLog);
     this.checkDeletion(node, what, effect);
@@ -286,12 +280,10 @@ export class ArchiveChecker {
     return isPart(node.disk.durableBytes(path), file, part);
   }
 
-  /** Whether the node has read the entry intact from another log, and then discarded its own. */
-  #isReplicatedAgain(node: BrokerNode, { entry }: CommittedMessage): boolean {
-    const { log } = node;
-    if (log === null || entry.index <= log.lastIndex) return false;
-    const isNew = entry.position >= (this.#listedAtPosition.get(log) ?? Infinity);
-    return isNew || this.#readBy.get(entry)?.has(node) === true;
+  /** Whether the node discards the end of its log, and another log has the entry to replicate it again. */
+  #isReplicatedAgain({ log }: BrokerNode, { entry }: CommittedMessage): boolean {
+    const isDiscarded = log !== null && entry.index > log.lastIndex;
+    return isDiscarded && this.#nodes().some((other) => other.log !== log && other.holds(entry));
   }
 
   #heldBy(node: BrokerNode, index: number): (message: CommittedMessage) => boolean {

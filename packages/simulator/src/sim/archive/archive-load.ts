@@ -53,10 +53,10 @@ export class ArchiveLoad extends BrokerLoad {
       ...shared,
       isListed: (location) => [...checker.listed.values()].some((one) => one.location === location),
     });
-    const checker = new ArchiveChecker(world, this.watch.oracle, bucket.objects);
+    const nodes = (): readonly BrokerNode[] => this.#nodes;
+    const checker = new ArchiveChecker(world, this.watch.oracle, bucket.objects, nodes);
     const freeBytes = (node: BrokerNode): number =>
       world.nowMs < (this.#fullUntilMs.get(node) ?? 0) ? 0 : setup.freeBytes;
-    const nodes = (): readonly BrokerNode[] => this.#nodes;
     const copies = new Copies(checker, bucket, nodes);
     const retention = new RetentionChecker(drawRetention(scenario, parent.fork('retention')), {
       ...shared,
@@ -140,7 +140,7 @@ export class ArchiveLoad extends BrokerLoad {
       if (!this.#promotions.delete(archive)) return;
       begins();
       faults.count('promotion');
-      // The slave cannot know of damage in the bucket that no replica has reported.
+      // The slave cannot know of damage that no replica has reported.
       this.#damage.checkCopies('confirmed-survives', 'the promotion', slave, () => true);
     };
     if (this.#promotions.has(archive)) return;
@@ -152,6 +152,10 @@ export class ArchiveLoad extends BrokerLoad {
         else world.report('no-crash', String((error as Error).stack));
       })
       .finally(() => this.#promotions.delete(archive));
+  }
+
+  isPromoting(slave: BrokerNode): boolean {
+    return this.#promotions.has(archiveOf(slave));
   }
 
   override async finish(leader: () => BrokerNode | null, within: Within): Promise<string | null> {
@@ -207,10 +211,11 @@ export class ArchiveLoad extends BrokerLoad {
       return 'EIO';
     }
     if (node.isReplaced) effect();
-    else if (step === 'delete segment')
-      checker.checkSegmentDeletion(node, this.#nodes, label, effect);
+    else if (step === 'delete segment') checker.checkSegmentDeletion(node, label, effect);
     else if (step?.startsWith('delete') === true) checker.checkDeletion(node, label, effect);
     else effect();
+    if (/^truncate .*commitlog/.test(label) && !node.isReplaced)
+      this.#damage.checkCopies('keeps-live-messages', `"${label}"`, node);
     if (step?.startsWith('fetch: rename') === true) checker.checkFetched(node, label);
     if (step !== undefined) faults.after(step, node);
     return null;

@@ -65,19 +65,23 @@ export class PartDamage {
    * promoted. No replica can prevent damage that strikes between its verification of a part and the
    * deletion of what the part replaces. Such damage counts as if it came later, when it would have
    * taken the last copy, so it is taken back.
-   * @param hasVerified whether the node has verified an object before it was damaged
+   * @param hasVerified whether the node has verified a part before it was damaged
    */
   checkCopies(
     invariant: string,
     what: string,
     node: BrokerNode,
-    hasVerified = ({ path }: StoredPart): boolean => this.#site.bucket.wasReadIntact(node, path),
+    hasVerified = (place: StoredPart): boolean =>
+      place.node === null
+        ? this.#site.bucket.wasReadIntact(node, place.path)
+        : place.file.readIntactOn.has(node),
   ): void {
     const { world, copies } = this.#site;
     const isUnnoticed = (place: StoredPart): boolean =>
-      place.node === null
-        ? hasVerified(place) && archiveOf(node)?.damagedObjects().includes(place.path) !== true
-        : place.node === node && archiveOf(node)?.hasNoticed(place.file.info.name) !== true;
+      hasVerified(place) &&
+      (place.node === null
+        ? archiveOf(node)?.damagedObjects().includes(place.path) !== true
+        : place.node === node && archiveOf(node)?.hasNoticed(place.file.info.name) !== true);
     for (let lost: CommittedRecord | undefined; (lost = copies.findLost()) !== undefined;) {
       const place = lost.blocks
         .flatMap(({ file }) => copies.placesOf(file, 'data'))

@@ -96,6 +96,11 @@ export class ReplicaArchive implements OpenedArchive {
     this.#node = node;
     this.#parts = parts;
     this.store = store;
+    const readPart = store.readPart.bind(store);
+    store.readPart = (name, part, at, bytesMax) => {
+      if (part === 'data' && at === 0) site.checker.readBegins(node, name);
+      return readPart(name, part, at, bytesMax);
+    };
     if (site.retention.setup.cause === 'purge') return;
     this.retention = new ReplicaRetention({
       ...{ ...site, ...parts, node, archive: store },
@@ -341,17 +346,10 @@ export class ReplicaArchive implements OpenedArchive {
     const { faults } = this.#site;
     return {
       gaps: (id, filesOnly) => this.#call(id, async ({ sync }) => sync.gaps(filesOnly)),
-      files: (id, position) => {
-        this.#site.checker.filesListed(this.#node);
-        return this.#call(id, async ({ sync }) => sync.listFiles(position));
-      },
+      files: (id, position) => this.#call(id, async ({ sync }) => sync.listFiles(position)),
       inputs: (id, request) => this.#call(id, async ({ sync }) => sync.listInputs(request)),
-      entries: async (id, request) => {
-        const frames = await this.#call(id, ({ sync }) => sync.readEntries(request));
-        const endPosition = request.fromPosition + (frames?.length ?? 0);
-        this.#site.checker.entriesRead(this.#node, { ...request, endPosition });
-        return frames;
-      },
+      entries: (id, request) => this.#call(id, ({ sync }) => sync.readEntries(request)),
+      verifyLog: (id, range) => this.#call(id, ({ sync }) => sync.verifyLog(range)),
       hold: (id, files) => this.#call(id, async ({ sync }) => sync.holdFiles(files)),
       read: async (id, request) => {
         const chunk = await this.#call(id, async (peer) => {

@@ -38,6 +38,8 @@ export interface Load<A extends Application = Application> {
    * @param begins called if the slave agrees, right before it acts
    */
   promote?(slave: SimNode<A>, begins: () => void): void;
+  /** Whether a running slave has yet to agree to a promotion, or to refuse it. */
+  isPromoting?(slave: SimNode<A>): boolean;
   /** Entries from this index on must not be compacted on any node. */
   keepFromIndex(): number;
   /** Whether to compute a state digest after the entry with this index. */

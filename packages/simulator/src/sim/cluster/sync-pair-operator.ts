@@ -119,6 +119,7 @@ export class SyncPairOperator implements Invariant {
       if (this.#random.withProbability(0.2)) failed.replaceDisk();
       return this.#return(failed);
     }
+    if (load.isPromoting!(slave)) return;
     if (givesUp && !failed.isReplaced) return this.#return(failed);
     if (!this.#responds(slave)) return;
     // The loss of the master must not take the last copy of an entry whose damage is unnoticed.
