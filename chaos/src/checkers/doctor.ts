@@ -21,7 +21,6 @@ const UNRELATED: readonly string[] = [
   'transactions-parked',
   'subscriptions-differ',
   'dead-lettering',
-  'consumer-failing',
   // S3 outages overlap the faults.
   's3-backlog',
   's3-failing',
