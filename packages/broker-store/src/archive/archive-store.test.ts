@@ -337,6 +337,15 @@ describe('the store', () => {
     expect(await metric('block_reads_total')).toEqual([0, 3]);
   });
 
+  test('a verification notices that an open data part has disappeared', async () => {
+    const records = send(4);
+    const file = await f.archive();
+    await expectReadable(records);
+    expect(await f.store.verifyData(file)).toBe(true);
+    rmSync(f.path(file, 'data'));
+    expect([await f.store.verifyData(file), f.store.isDamaged(file.name)]).toEqual([false, true]);
+  });
+
   test('a read does not wait for the previous object of a file that was uploaded again', async () => {
     const records = send(40);
     const file = await f.archive();

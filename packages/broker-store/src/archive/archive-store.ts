@@ -25,7 +25,7 @@ import { DATA_HEADER_BYTES, fileIdOf, parseDataHeader } from './data-format.js';
 import { isHeld, LocalFiles, type LocalFile } from './local-files.js';
 import { OpenFiles } from './open-files.js';
 import { PartRepair } from './part-repair.js';
-import { PARTS } from './part.js';
+import { matchesPart, PARTS } from './part.js';
 import {
   type ArchiveFileInfo,
   type ArchiveFiles,
@@ -34,6 +34,8 @@ import {
 } from './ports.js';
 import { FilterBudget } from './queue-filter.js';
 import { verifySlice } from './verify-parts.js';
+
+const VERIFY_CHUNK_BYTES = 512 * 1024;
 
 interface ArchiveStoreLimits extends BlockLimits {
   readonly pageCacheBytes: number;
@@ -161,6 +163,22 @@ export class ArchiveStore extends ArchiveReads implements ArchiveFiles {
   ): Promise<Buffer | null> {
     const local = this.#local.files.get(name)?.[part];
     return local?.read(at, Math.max(0, Math.min(bytesMax, local.sizeBytes - at))) ?? null;
+  }
+
+  /** Whether the local data part is intact on the disk now. It records damage, and never rejects. */
+  async verifyData({ name, data }: ArchiveFileInfo): Promise<boolean> {
+    const local = this.#local.files.get(name)?.data ?? null;
+    if (local === null) return false;
+    try {
+      // An open handle would still read a file that has disappeared.
+      await local.reopen();
+      if (await matchesPart(data, (at, sizeBytes) => local.read(at, sizeBytes), VERIFY_CHUNK_BYTES))
+        return true;
+      local.damaged('it has a wrong size or checksum');
+    } catch {
+      // The part has recorded the damage that made it fail.
+    }
+    return false;
   }
 
   /**

@@ -53,6 +53,10 @@ class FakeArchive {
   markDamaged = (name: string) => this.damaged.add(name);
   readPart = async (_: string, _part: string, at: number, size: number) =>
     this.content.subarray(at, at + size);
+  verifyData = async ({ name }: ArchiveFileInfo) => {
+    if (!this.content.equals(CONTENT)) this.markDamaged(name);
+    return this.holds(name, 'data');
+  };
   dataRange = async (name: string) => this.parts.get(`${name}.data`) ?? null;
   sourcesOf = () => this.local().map(({ info }) => info);
 

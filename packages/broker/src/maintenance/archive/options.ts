@@ -91,7 +91,7 @@ export const SYNC_LIMITS = {
 };
 
 export interface ArchiveSyncOptions {
-  readonly archive: ArchiveFiles & Pick<ArchiveStore, 'repair' | 'dataRange'>;
+  readonly archive: ArchiveFiles & Pick<ArchiveStore, 'repair' | 'dataRange' | 'verifyData'>;
   readonly log: Pick<
     CommitLog,
     | 'firstIndex'

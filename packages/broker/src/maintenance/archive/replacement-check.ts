@@ -1,4 +1,4 @@
-import { matchesPart, type ArchiveFileInfo, type PositionRange } from '@raftmq/broker-store';
+import { type ArchiveFileInfo, type PositionRange } from '@raftmq/broker-store';
 import { firstEndingAfter } from '../../state/combined-log.js';
 import { type SyncContext } from './options.js';
 
@@ -40,7 +40,7 @@ export class ReplacementCheck {
     if (this.unverifiedObjects(remote).length > 0) return false;
     for (const file of local) {
       if (this.#isVerified(file.name)) continue;
-      if (!(await this.#hasIntactData(file))) return false;
+      if (!(await archive.verifyData(file))) return false;
       this.#usedAtMs.set(file.name, clock.monotonicMs());
     }
     return true;
@@ -54,7 +54,7 @@ export class ReplacementCheck {
     const { archive, verifyObject } = this.#context;
     for (const file of files) {
       const isLocal = file.location === '' || archive.holds(file.name, 'data');
-      if (await (isLocal ? this.#hasIntactData(file) : verifyObject(file))) continue;
+      if (await (isLocal ? archive.verifyData(file) : verifyObject(file))) continue;
       this.#usedAtMs.delete(isLocal ? file.name : file.location);
       return file;
     }
@@ -105,16 +105,5 @@ export class ReplacementCheck {
     if (!isCurrent(this.#usedAtMs.get(key))) return false;
     this.#usedAtMs.set(key, nowMs);
     return true;
-  }
-
-  async #hasIntactData({ name, data }: ArchiveFileInfo): Promise<boolean> {
-    const { archive, limits } = this.#context;
-    const read = (at: number, sizeBytes: number): Promise<Buffer | null> =>
-      archive.readPart(name, 'data', at, sizeBytes);
-    // The store records the damage that makes a read fail.
-    const isIntact = await matchesPart(data, read, limits.chunkBytes).catch(() => null);
-    if (isIntact === false && archive.holds(name, 'data'))
-      archive.markDamaged(name, 'data', 'it has a wrong size or checksum');
-    return isIntact === true;
   }
 }

@@ -187,7 +187,7 @@ export class ArchiveChecker {
   jobEnded(writer: BrokerNode, job: ArchiveJob, info: ArchiveFileInfo): void {
     if (this.#files.has(info.name))
       this.#world.report('catalog-current', `the name ${info.name} is used for a second file`);
-    const nodes = { damagedOn: new Set<BrokerNode>(), readIntactOn: new Set<BrokerNode>() };
+    const nodes = { damagedOn: new Set<BrokerNode>(), verifiedOn: new Set<BrokerNode>() };
     const bytesOf = (part: ArchivePart): Buffer =>
       writer.disk.writtenBytes(partPath(writer, info.name, part))!;
     const bytes = { data: bytesOf('data'), index: bytesOf('index') };
@@ -205,10 +205,10 @@ export class ArchiveChecker {
     this.#world.report('listed-file-stored', `n${node.id} stores a wrong copy of ${name}.${part}`);
   }
 
-  /** The node begins to read a data part from its start, as a verification does. */
-  readBegins(node: BrokerNode, name: string): void {
+  /** The node begins to verify its data part of a file. */
+  verificationBegins(node: BrokerNode, name: string): void {
     const file = this.#files.get(name);
-    if (file !== undefined && this.hasPart(node, file.info, 'data')) file.readIntactOn.add(node);
+    if (file !== undefined && this.hasPart(node, file.info, 'data')) file.verifiedOn.add(node);
   }
 
   /** A fault destroys all files of a node. */

@@ -74,7 +74,7 @@ export class PartDamage {
     hasVerified = (place: StoredPart): boolean =>
       place.node === null
         ? this.#site.bucket.wasReadIntact(node, place.path)
-        : place.file.readIntactOn.has(node),
+        : place.file.verifiedOn.has(node),
   ): void {
     const { world, copies } = this.#site;
     const isUnnoticed = (place: StoredPart): boolean =>

@@ -96,10 +96,10 @@ export class ReplicaArchive implements OpenedArchive {
     this.#node = node;
     this.#parts = parts;
     this.store = store;
-    const readPart = store.readPart.bind(store);
-    store.readPart = (name, part, at, bytesMax) => {
-      if (part === 'data' && at === 0) site.checker.readBegins(node, name);
-      return readPart(name, part, at, bytesMax);
+    const verifyData = store.verifyData.bind(store);
+    store.verifyData = (file) => {
+      site.checker.verificationBegins(node, file.name);
+      return verifyData(file);
     };
     if (site.retention.setup.cause === 'purge') return;
     this.retention = new ReplicaRetention({

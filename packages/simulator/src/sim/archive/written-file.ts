@@ -19,8 +19,8 @@ export interface WrittenFile {
   locatedAt: number;
   /** The nodes whose copy a fault has damaged, maybe without their knowledge. */
   readonly damagedOn: Set<BrokerNode>;
-  /** The nodes that have begun to read their data part while it was intact. */
-  readonly readIntactOn: Set<BrokerNode>;
+  /** The nodes that have begun to verify their data part while it was intact. */
+  readonly verifiedOn: Set<BrokerNode>;
 }
 
 /** A range of a data part: a block, with the headers between it and the previous block. */
