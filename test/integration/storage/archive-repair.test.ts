@@ -1,5 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { basename } from 'node:path';
 import { expect, test } from '@jest/globals';
 import { readDataPart } from '@raftmq/broker-store';
 import { archiveLog } from '../../harness/archive.js';
@@ -37,7 +38,7 @@ async function damageMessages(node: ClusterNode, offsets: readonly number[]): Pr
   const path = largestDataPart(node);
   const bytes = readFileSync(path);
   const read = async (at: number, sizeBytes: number) => bytes.subarray(at, at + sizeBytes);
-  for await (const piece of readDataPart(read, bytes.length))
+  for await (const piece of readDataPart(basename(path, '.data'), read, bytes.length))
     if (
       piece.kind === 'block' &&
       piece.topic === 'orders' &&

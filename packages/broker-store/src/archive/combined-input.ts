@@ -1,7 +1,7 @@
 import { atOnce, type Disk, type DiskFile } from '@raftmq/base';
 import { readOrZeros } from '../commitlog/media-errors.js';
 import { DataBuilder, endOffsetOf, type OpenQueue } from './data-builder.js';
-import { eachRecord, hasIntactPayload, type BlockHeader } from './data-format.js';
+import { eachRecord, fileIdOf, hasIntactPayload, type BlockHeader } from './data-format.js';
 import { readDataPart, recordsOf } from './data-reader.js';
 import { DescribedRecords } from './described-records.js';
 import { type FileIndex } from './file-index.js';
@@ -62,12 +62,13 @@ export class CombinedInput {
       path: file === replaced ? remains : partPath(directory, file.name, 'data'),
     }));
     try {
-      for (const part of [...parts, ...peerInputs.filter(({ kind }) => kind === 'data')])
+      for (const part of [...parts, ...peerInputs]) {
+        const isIntact = part.name !== null && (await this.#scan(part.name, part.path));
         // The output of an abandoned job can lack messages that the replaced file has.
-        if ((await this.#scan(part.path)) && (replaced.hasLoss || !part.hasLoss))
-          this.#whole.push(part);
+        if (isIntact && (replaced.hasLoss || !part.hasLoss)) this.#whole.push(part);
+      }
       await this.#scanLog(segments, logRanges, select);
-      for (const log of peerInputs.filter(({ kind }) => kind === 'log'))
+      for (const log of peerInputs.filter(({ name }) => name === null))
         await this.#scanLog([{ path: log.path, start: log.fromPosition }], [log], select);
       for (const [queue, blocks] of this.#blocks) await this.#copyQueue(queue, blocks);
     } finally {
@@ -94,25 +95,26 @@ export class CombinedInput {
     const { limits } = this.#output;
     const builder = new DataBuilder(
       part,
-      0,
+      fileIdOf(this.#job.name),
       new IndexBuilder(part, limits.pageRows, atOnce),
       limits,
     );
     const log = new LogInput(builder, { ...this.#job, segments }, select);
     for (const range of ranges) await log.copy(this.#disk, range);
     await builder.finish({ ...this.#job.files[0]!, hasLoss: log.hasLoss });
-    if ((await this.#scan(path + TEMPORARY_SUFFIX)) && !log.hasLoss) this.#whole.push(...ranges);
+    const isIntact = await this.#scan(this.#job.name, path + TEMPORARY_SUFFIX);
+    if (isIntact && !log.hasLoss) this.#whole.push(...ranges);
   }
 
   /** @returns whether the data part is intact */
-  async #scan(path: string): Promise<boolean> {
+  async #scan(name: string, path: string): Promise<boolean> {
     const file = await openIfReadable(this.#disk, path);
     if (file === null) return false;
     this.#opened.push(file);
     let isIntact = true;
     const read = (at: number, sizeBytes: number): Promise<Buffer> =>
       readOrZeros(file, at, sizeBytes);
-    for await (const piece of readDataPart(read, file.sizeBytes())) {
+    for await (const piece of readDataPart(name, read, file.sizeBytes())) {
       if (path === this.#combination.remains) this.#described.expect(piece);
       if (piece.kind === 'damage') isIntact = false;
       if (piece.kind !== 'block') continue;

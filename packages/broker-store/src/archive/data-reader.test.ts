@@ -24,7 +24,7 @@ afterEach(() => f.remove());
 
 async function piecesOf(part: Buffer): Promise<DataPiece[]> {
   const pieces: DataPiece[] = [];
-  for await (const piece of readDataPart(copyOf(part), part.length)) pieces.push(piece);
+  for await (const piece of readDataPart(file.name, copyOf(part), part.length)) pieces.push(piece);
   return pieces;
 }
 
@@ -71,9 +71,20 @@ test('a part that was cut off between two blocks reports the rest as damage', as
   );
 });
 
+test('the start of another file costs only the blocks that it overwrites', async () => {
+  const intact = await piecesOf(bytes);
+  f.append([{ topic: 'other', queueId: 0, body: randomBytes(100) }]);
+  const other = readFileSync(f.path(await f.archive(), 'data'));
+  const pieces = await piecesOf(Buffer.concat([other, bytes.subarray(other.length)]));
+  expect(pieces.slice(0, 2).map(({ kind }) => kind)).toEqual(['damage', 'damage']);
+  const later = intact.filter((one) => one.kind === 'block' && one.at >= other.length);
+  expect(outline(pieces).slice(2)).toEqual(outline(later));
+});
+
 test('blocks within the body of a message are not taken for blocks of the file', async () => {
   f.limits = { codec: 'none' };
   f.append([{ topic: 'outer', queueId: 0, body: bytes }]);
-  const outer = readFileSync(f.path(await f.archive(), 'data')).fill(0, 0, DATA_HEADER_BYTES + 8);
+  file = await f.archive();
+  const outer = readFileSync(f.path(file, 'data')).fill(0, 0, DATA_HEADER_BYTES + 8);
   expect((await piecesOf(outer)).map(({ kind }) => kind)).toEqual(['damage', 'damage']);
 });

@@ -44,12 +44,19 @@ const EMPTY = Buffer.alloc(0);
 /**
  * Yields the header of a data part, and then its blocks, each verified by its checksums. The blocks
  * of a queue come in offset order. Whatever is damaged or cut off is yielded as damage.
+ * @param name of the file. What a misdirected write has left of another file is damage too.
  * @param sizeBytes of the copy. The size in an intact header takes its place.
  * @throws MqError VERSION_UNSUPPORTED, and the errors of `read`
  */
-export async function* readDataPart(read: ReadCopy, sizeBytes: number): AsyncGenerator<DataPiece> {
+export async function* readDataPart(
+  name: string,
+  read: ReadCopy,
+  sizeBytes: number,
+): AsyncGenerator<DataPiece> {
   const copy = new BufferedCopy(read, sizeBytes);
-  const header = parseDataHeader(await copy.bytes(0, DATA_HEADER_BYTES));
+  const fileId = fileIdOf(name);
+  const found = parseDataHeader(await copy.bytes(0, DATA_HEADER_BYTES));
+  const header = found?.fileId === fileId ? found : null;
   if (header !== null && header.version !== FILE_VERSION)
     throw new MqError(
       'VERSION_UNSUPPORTED',
@@ -57,7 +64,7 @@ export async function* readDataPart(read: ReadCopy, sizeBytes: number): AsyncGen
     );
   if (header === null) yield { kind: 'damage', at: 0, sizeBytes: DATA_HEADER_BYTES, header };
   else yield { kind: 'header', ...header };
-  yield* blocksOf([copy], 0, header?.sizeBytes ?? sizeBytes, header?.fileId);
+  yield* blocksOf([copy], 0, header?.sizeBytes ?? sizeBytes, fileId);
 }
 
 /**
@@ -89,16 +96,14 @@ export async function recordsOf(block: DataBlock): Promise<ArchivedRecord[]> {
   return records;
 }
 
-/** @param fileId if it is unknown, that of the first block counts */
 async function* blocksOf(
   copies: readonly BufferedCopy[],
   from: number,
   end: number,
-  fileId: number | undefined,
+  fileId: number,
 ): AsyncGenerator<BlockOrDamage> {
   for (let at = Math.max(from, DATA_HEADER_BYTES); at < end;) {
     const piece = await pieceAt(copies, at, end, fileId);
-    if (piece.kind === 'block') fileId = piece.fileId;
     at += piece.sizeBytes;
     yield piece;
   }
@@ -108,7 +113,7 @@ async function pieceAt(
   copies: readonly BufferedCopy[],
   at: number,
   end: number,
-  fileId: number | undefined,
+  fileId: number,
 ): Promise<BlockOrDamage> {
   let damage: DataDamage | null = null;
   for (const copy of copies) {
@@ -161,20 +166,20 @@ class BufferedCopy {
     return this.#buffer.subarray(at - this.#at, at - this.#at + sizeBytes);
   }
 
-  async headerAt(at: number, fileId: number | undefined): Promise<BlockHeader | null> {
+  async headerAt(at: number, fileId: number): Promise<BlockHeader | null> {
     const header = parseBlockHeader(await this.bytes(at, BLOCK_HEADER_BYTES_MAX), at);
-    return fileId === undefined || header?.fileId === fileId ? header : null;
+    return header?.fileId === fileId ? header : null;
   }
 
   /** The offset of the first intact header in [from, end); `end` if there is none. */
-  async nextHeader(from: number, end: number, fileId: number | undefined): Promise<number> {
+  async nextHeader(from: number, end: number, fileId: number): Promise<number> {
     for (let at = Math.max(from, this.#searchedTo); at < end; at += CHUNK_BYTES) {
       const count = Math.min(CHUNK_BYTES, end - at);
       const bytes = await this.bytes(at, count + BLOCK_HEADER_BYTES_MAX);
       let i = bytes.indexOf(BLOCK_MARKER);
       for (; i >= 0 && i < count; i = bytes.indexOf(BLOCK_MARKER, i + 1)) {
         const header = parseBlockHeader(bytes.subarray(i), at + i);
-        if (header !== null && header.fileId === (fileId ?? header.fileId)) return at + i;
+        if (header?.fileId === fileId) return at + i;
       }
       this.#searchedTo = at + count;
       if (bytes.length < count) break;

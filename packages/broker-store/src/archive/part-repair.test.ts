@@ -12,6 +12,8 @@ let f: ArchiveFixture;
 /** Each has a block of its own. */
 let records: LoggedRecord[];
 let file: ArchiveFileInfo;
+/** The file that each test starts with, and its data part. */
+let first: ArchiveFileInfo;
 let intact: Buffer;
 
 beforeEach(async () => {
@@ -21,7 +23,7 @@ beforeEach(async () => {
   records = [0, 1, 2, 3].flatMap(() =>
     f.append([{ topic: 't', queueId: 0, body: randomBytes(5000) }]),
   );
-  file = await f.archive();
+  file = first = await f.archive();
   intact = readFileSync(f.path(file, 'data'));
 });
 afterEach(() => f.remove());
@@ -29,7 +31,8 @@ afterEach(() => f.remove());
 /** A copy with a flipped bit in the payload of each of these blocks, or `offset` bytes into it. */
 async function damaged(part: Buffer, blocks: readonly number[], offset = 1000): Promise<Buffer> {
   const copy = Buffer.from(part);
-  for await (const piece of readDataPart(copyOf(part), part.length))
+  const { name } = part === intact ? first : file;
+  for await (const piece of readDataPart(name, copyOf(part), part.length))
     if (piece.kind === 'block' && blocks.includes(piece.fromOffset)) copy[piece.at + offset]! ^= 1;
   return copy;
 }
@@ -188,7 +191,7 @@ test.each([true, false])(
     file = await f.archive({ files: [older], endPosition: f.endPosition });
     await f.store.remove(older.name);
     const bytes = readFileSync(f.path(file, 'data'));
-    for await (const piece of readDataPart(copyOf(bytes), bytes.length))
+    for await (const piece of readDataPart(file.name, copyOf(bytes), bytes.length))
       if (piece.kind === 'block' && piece.queueId === -1)
         bytes[piece.at + piece.sizeBytes - 1]! ^= 1;
     damageLocally(bytes);

@@ -149,7 +149,7 @@ export class PartRepair {
         const path = `${directory}/peer-input-${++this.#remainsCount}`;
         const writer = new PartWriter(disk, path);
         writers.push(writer);
-        const isLog = input.kind === 'log';
+        const isLog = input.name === null;
         if (isLog) writer.append(Buffer.alloc(SEGMENT_HEAD_SIZE_BYTES));
         let at = 0;
         for (let bytes; (bytes = await read(at, PEER_READ_BYTES)).length > 0; at += bytes.length) {

@@ -75,7 +75,8 @@ export interface PendingMessages {
 
 /** What another replica has within a file: the data part of an older file, or a range of its log. */
 export interface PeerInput extends PositionRange {
-  readonly kind: 'data' | 'log';
+  /** Of the file; null for a log. */
+  readonly name: string | null;
   readonly hasLoss: boolean;
 }
 

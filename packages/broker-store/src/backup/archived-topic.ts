@@ -225,7 +225,7 @@ export class ArchivedTopic implements TopicSource {
       return bytes;
     };
     try {
-      yield* readDataPart(read, file.sizeBytes());
+      yield* readDataPart(fileNameOf(path), read, file.sizeBytes());
     } finally {
       await file.close();
     }

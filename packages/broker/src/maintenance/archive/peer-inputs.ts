@@ -29,7 +29,7 @@ export async function peerInputsOf(
       if (file.name === name || archive.holds(file.name, 'data')) continue;
       const read: ReadCopy = (at, bytesMax) =>
         responseOf(id, peers.read(id, { name: file.name, part: 'data', at, bytesMax, copy: 0 }));
-      inputs.push({ ...rangeOf(file), kind: 'data', hasLoss: file.hasLoss, read });
+      inputs.push({ ...rangeOf(file), name: file.name, hasLoss: file.hasLoss, read });
     }
     for (const range of listing.logRanges) {
       const read: ReadCopy = (at) =>
@@ -37,7 +37,7 @@ export async function peerInputsOf(
           id,
           peers.entries(id, { ...range, ...terms, fromPosition: range.fromPosition + at }),
         );
-      inputs.push({ ...rangeOf(range), kind: 'log', hasLoss: false, read });
+      inputs.push({ ...rangeOf(range), name: null, hasLoss: false, read });
     }
   }
   return inputs;

@@ -193,7 +193,11 @@ export class ArchiveChecker {
     const bytes = { data: bytesOf('data'), index: bytesOf('index') };
     const file = { info, writer, bytes, listedAt: Infinity, locatedAt: Infinity, ...nodes };
     this.#files.set(info.name, file);
-    for (const [position, block] of blocksOf(file)) this.#records.get(position)?.blocks.push(block);
+    for (const [position, block] of blocksOf(file)) {
+      if (position < info.fromPosition || position >= info.endPosition)
+        this.#world.report('catalog-current', `${info.name} has the foreign position ${position}`);
+      this.#records.get(position)?.blocks.push(block);
+    }
     for (const { logged, files } of this.#within(job)) if (keeps(job, logged)) files.push(file);
   }
 
