@@ -57,6 +57,7 @@ export function openArchive(parts: ArchiveParts): ArchiveLoops {
     disk: parts.disk,
     isInUse: (name) => archiver.isInUse(name),
     verifyObject: s3.health.verifyData,
+    suspectedFiles: s3.health.suspectedFiles,
     copyLog: (range) => archiver.copyLog(range),
     repairFile: (name, copies, inputs) => archiver.repair(name, copies, false, inputs),
     onRepaired: replica.faults.archiveRepaired,

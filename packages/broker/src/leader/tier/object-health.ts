@@ -86,9 +86,12 @@ export class ObjectHealth {
     const recorded = [...this.#options.table().damaged.values()].flatMap((file) =>
       file.damagedObjects!.map((part) => objectOf(file.location, part)),
     );
-    const own = [...this.#suspects.values(), ...this.#reported.values()];
-    return recorded.concat(own.filter((object) => this.#isUnrecorded(object)).map(pathOf));
+    return recorded.concat(this.#unrecorded().map(pathOf));
   }
+
+  /** The files whose data objects are suspects of this replica, and not recorded as damaged. */
+  readonly suspectedFiles = (): ArchiveFileInfo[] =>
+    this.#unrecorded().flatMap(({ file, part }) => (part === 'data' ? [file] : []));
 
   /** Why this replica may have a wrong endpoint, or null. */
   get doubt(): string | null {
@@ -159,6 +162,11 @@ export class ObjectHealth {
       if (reason !== null)
         throw new MqError('PRECONDITION_FAILED', `no message is given up: ${reason}`);
     }
+  }
+
+  #unrecorded(): StoredObject[] {
+    const own = [...this.#suspects.values(), ...this.#reported.values()];
+    return own.filter((object) => this.#isUnrecorded(object));
   }
 
   #isKnown(path: string): boolean {

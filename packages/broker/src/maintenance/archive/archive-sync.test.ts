@@ -140,6 +140,7 @@ function start() {
     reopened: 0,
     isPromoted: false,
     verifyObject: async () => true,
+    suspects: [] as ArchiveFileInfo[],
   };
   /** The files of the other replicas, and those that they fetch on request. */
   const others = {
@@ -193,6 +194,7 @@ function start() {
     },
     isInUse: (name: string) => name === world.inUse,
     verifyObject: () => world.verifyObject(),
+    suspectedFiles: () => world.suspects,
     repairFile: async (name: string) => void (world.repaired = name),
     copyLog: async ({ fromPosition, endPosition }: PositionRange) =>
       archive.add(fileOf(`${fromPosition}-${endPosition}`, fromPosition, endPosition)),
@@ -756,6 +758,18 @@ test('a synchronous slave that waits for an install is promoted with its own log
 test.each<['sync' | 'async', string, (f: ReturnType<typeof behind>) => unknown]>([
   ['sync', 'cannot read 1 of', (f) => ((f.log.firstPosition = 100), f.list(fileOf('x', 0, 100)))],
   ['sync', 'damaged log entries', (f) => f.log.damage.push(fileOf('', 5, 6))],
+  [
+    'sync',
+    'objects in S3',
+    (f) => {
+      const file = fileOf('x', 0, 100, LOCATION);
+      f.archive.readRemote = async () => CONTENT;
+      f.archive.parts.set('x.index', file);
+      f.log.firstPosition = 100;
+      f.list(file);
+      f.world.suspects.push(file);
+    },
+  ],
   ['sync', 'end of its log', (f) => Object.assign(f.status, { recovery: 'log-unverified' })],
   ['async', 'is behind', () => null],
 ])('the promotion of a %s slave needs consent: %s', async (mode, reason, change) => {

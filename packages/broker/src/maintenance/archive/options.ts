@@ -128,6 +128,8 @@ export interface ArchiveSyncOptions {
   readonly isInUse: (name: string) => boolean;
   /** Downloads the data object of a file, and tells whether it has the right checksum. Never rejects. */
   readonly verifyObject: (file: ArchiveFileInfo) => Promise<boolean>;
+  /** The listed files whose data objects this replica has found damaged, and no leader has recorded. */
+  readonly suspectedFiles: () => readonly ArchiveFileInfo[];
   /** Calls `Archiver.copyLog`. */
   readonly copyLog: (range: PositionRange) => Promise<ArchiveFileInfo>;
   /** Calls `Archiver.repair`. */

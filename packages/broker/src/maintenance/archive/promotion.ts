@@ -1,4 +1,5 @@
 import { MqError } from '@raftmq/base';
+import { type ArchiveFileInfo } from '@raftmq/broker-store';
 import { shortfallOf } from './completeness.js';
 import { differences } from './inventory.js';
 import { type SyncContext } from './options.js';
@@ -8,9 +9,14 @@ import { type SyncContext } from './options.js';
  * known of such a loss. A synchronous master confirms nothing while its slave is behind.
  */
 function lossOfPromotion(context: SyncContext): string | null {
-  const { id, members, recovery, lastIndex, leaderCommitIndex } = context.driver.status();
+  const { archive, driver, log, suspectedFiles } = context;
+  const { id, members, recovery, lastIndex, leaderCommitIndex } = driver.status();
   const shortfall = shortfallOf(context);
   if (shortfall !== null && shortfall.kind !== 'behind') return shortfall.detail;
+  // Only a master records the damage of an object, which makes it a shortfall.
+  const isOnlyInBucket = ({ name, fromPosition }: ArchiveFileInfo): boolean =>
+    fromPosition < log.firstPosition && !archive.holds(name, 'data');
+  if (suspectedFiles().some(isOnlyInBucket)) return 'has found missing or damaged objects in S3';
   if (recovery === 'log-unverified') return 'may have lost the end of its log';
   const isSynchronous = members.some((member) => member.id === id && member.slave === 'sync');
   const isBehind = shortfall !== null || leaderCommitIndex > lastIndex;

@@ -285,6 +285,7 @@ export class ReplicaArchive implements OpenedArchive {
       disk,
       isInUse: (name) => this.archiver.isInUse(name),
       verifyObject: this.health.verifyData,
+      suspectedFiles: this.health.suspectedFiles,
       copyLog: (range) => this.archiver.copyLog(range),
       repairFile: (name, copies, inputs) => this.archiver.repair(name, copies, false, inputs),
       reopen: () => this.#parts.context.restart('stop'),
