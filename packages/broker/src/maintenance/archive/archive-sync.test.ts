@@ -755,6 +755,17 @@ test('a synchronous slave that waits for an install is promoted with its own log
   expect([world.isPromoted, await after(0), sync.condition]).toEqual([true, '0 a', '']);
 });
 
+test('a promotion that the disk fails says what to do, and can be repeated', async () => {
+  const { archive, world, promote } = behind('sync');
+  const { syncRemovals } = archive;
+  archive.syncRemovals = () => Promise.reject(new Error('EIO'));
+  await expect(promote()).rejects.toThrow(/not promoted.*EIO.*check its disk/);
+  expect(world.isPromoted).toBe(false);
+  archive.syncRemovals = syncRemovals;
+  await promote();
+  expect(world.isPromoted).toBe(true);
+});
+
 test.each<['sync' | 'async', string, (f: ReturnType<typeof behind>) => unknown]>([
   ['sync', 'cannot read 1 of', (f) => ((f.log.firstPosition = 100), f.list(fileOf('x', 0, 100)))],
   ['sync', 'damaged log entries', (f) => f.log.damage.push(fileOf('', 5, 6))],

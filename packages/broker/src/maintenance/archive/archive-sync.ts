@@ -223,7 +223,7 @@ export class ArchiveSync {
   /**
    * Makes this slave the master. The promotion is durable once the replica is writable.
    * @throws MqError PRECONDITION_FAILED if it would lose confirmed messages and that is not allowed,
-   *   or if `RaftDriver.promote` refuses
+   *   or if `RaftDriver.promote` refuses; ARCHIVE_UNAVAILABLE if the disk fails
    */
   async promote(request: { dryRun: boolean; allowsMessageLoss: boolean }): Promise<void> {
     const check = (dryRun: boolean): void => {

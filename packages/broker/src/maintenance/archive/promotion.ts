@@ -1,4 +1,4 @@
-import { MqError } from '@raftmq/base';
+import { errorText, MqError } from '@raftmq/base';
 import { type ArchiveFileInfo } from '@raftmq/broker-store';
 import { shortfallOf } from './completeness.js';
 import { differences } from './inventory.js';
@@ -23,13 +23,24 @@ function lossOfPromotion(context: SyncContext): string | null {
   return isBehind && !isSynchronous ? 'is behind its asynchronous master' : null;
 }
 
-/** Durably deletes the files that were fetched for a snapshot. After a promotion, their positions are reused. */
+/**
+ * Durably deletes the files that were fetched for a snapshot. After a promotion, their positions are reused.
+ * @throws MqError ARCHIVE_UNAVAILABLE if the disk fails
+ */
 export async function removeFilesAfterLog({ archive, state, log }: SyncContext): Promise<void> {
   const table = state.tables.archive;
   const indexed = differences(archive, table.catalog).unlisted.flatMap(({ info }) => info ?? []);
-  for (const { name, endPosition } of [...indexed, ...archive.unindexed()])
-    if (endPosition > log.endPosition && table.file(name) === undefined) await archive.remove(name);
-  await archive.syncRemovals();
+  try {
+    for (const { name, endPosition } of [...indexed, ...archive.unindexed()])
+      if (endPosition > log.endPosition && table.file(name) === undefined)
+        await archive.remove(name);
+    await archive.syncRemovals();
+  } catch (error) {
+    throw new MqError(
+      'ARCHIVE_UNAVAILABLE',
+      `the slave was not promoted, because it cannot clean up its archive directory (${errorText(error)}): check its disk, and run the command again`,
+    );
+  }
 }
 
 /** @throws MqError PRECONDITION_FAILED if {@link lossOfPromotion} finds a loss */
