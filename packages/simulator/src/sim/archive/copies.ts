@@ -34,6 +34,12 @@ interface Without {
   readonly entries?: readonly Entry[];
 }
 
+/** The logs and the files that count as copies. */
+interface Sources {
+  readonly isInLogOf: (node: BrokerNode, entry: Entry) => boolean;
+  readonly counts: (file: WrittenFile) => boolean;
+}
+
 export class Copies {
   readonly #checker: ArchiveChecker;
   readonly #bucket: SimBucket;
@@ -84,10 +90,10 @@ export class Copies {
   /** A live message or an archived command that has no intact copy. */
   findLost(): CommittedRecord | undefined {
     const live = this.#checker.needed().filter((record) => !this.#checker.isDeleted(record));
-    return this.#findLost(
-      live,
-      (node, entry) => node.holds(entry) || this.#isBeingWritten(node, entry),
-    );
+    return this.#findLost(live, {
+      isInLogOf: (node, entry) => node.holds(entry) || this.#isBeingWritten(node, entry),
+      counts: () => true,
+    });
   }
 
   /** A promoted slave keeps the entries that it has received, and syncs them before it is writable. */
@@ -98,9 +104,12 @@ export class Copies {
 
   /** Whether each record has a copy on which a fault can rely. */
   areEnough(without?: Without): boolean {
-    const isInLogOf = (node: BrokerNode, entry: Entry): boolean =>
-      node.keeps(entry) && !this.#isUnproven(node, entry);
-    return this.#findLost(this.#checker.needed(), isInLogOf, without) === undefined;
+    const reliable: Sources = {
+      isInLogOf: (node, entry) => node.keeps(entry) && !this.#isUnproven(node, entry),
+      // A replica may be about to delete a file that was never listed.
+      counts: (file) => file.listedAt < Infinity,
+    };
+    return this.#findLost(this.#checker.needed(), reliable, without) === undefined;
   }
 
   /**
@@ -116,14 +125,14 @@ export class Copies {
 
   #findLost(
     needed: readonly CommittedRecord[],
-    isInLogOf: (node: BrokerNode, entry: Entry) => boolean,
+    { isInLogOf, counts }: Sources,
     without?: Without,
   ): CommittedRecord | undefined {
     const isLeftOut = (node: BrokerNode | null, entry?: Entry): boolean =>
       node === without?.node &&
       (without.entries?.some(({ index }) => index === entry?.index) ?? true);
     const isStored = (file: WrittenFile, part: ArchivePart, at?: number, end?: number): boolean =>
-      file.listedAt < Infinity &&
+      counts(file) &&
       this.placesOf(file, part).some(
         (place) => !isLeftOut(place.node) && this.isIntact(place, at, end),
       );
