@@ -308,6 +308,8 @@ export class ArchiveLoad extends BrokerLoad {
     isReplicated: (entry: Entry) => boolean,
   ): boolean {
     const { checker, copies, faults } = this.#site;
+    // The copies of its master are about to be given up.
+    if (this.isPromoting(node)) return false;
     const savedIndex = Math.max(
       ...this.#nodes
         .filter((one) => one === node || one.role.writable)
