@@ -308,8 +308,9 @@ export class ArchiveLoad extends BrokerLoad {
     isReplicated: (entry: Entry) => boolean,
   ): boolean {
     const { checker, copies, faults } = this.#site;
-    // The copies of its master are about to be given up.
-    if (this.isPromoting(node)) return false;
+    // The other copies are about to be given up, and no replica could notice this damage in time.
+    const isDiscarding = (one: BrokerNode): boolean => archiveOf(one)?.isDiscardingLog === true;
+    if (this.isPromoting(node) || this.#nodes.some(isDiscarding)) return false;
     const savedIndex = Math.max(
       ...this.#nodes
         .filter((one) => one === node || one.role.writable)

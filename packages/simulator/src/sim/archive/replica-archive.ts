@@ -66,6 +66,8 @@ export class ReplicaArchive implements OpenedArchive {
   readonly retention: ReplicaRetention | null = null;
   /** The name of the file that a job is writing. */
   jobName: string | null = null;
+  /** Whether the replica verifies the copies of its damaged log, or has done so and discards it. */
+  isDiscardingLog = false;
   /** These exist once the driver does. */
   archiver!: Archiver;
   sync!: ArchiveSync;
@@ -100,6 +102,11 @@ export class ReplicaArchive implements OpenedArchive {
     store.verifyData = (file) => {
       site.checker.verificationBegins(node, file.name);
       return verifyData(file);
+    };
+    const mayDiscardLog = parts.context.inbox.mayDiscardLog.bind(parts.context.inbox);
+    parts.context.inbox.mayDiscardLog = async (source) => {
+      this.isDiscardingLog = true;
+      return (this.isDiscardingLog = await mayDiscardLog(source));
     };
     if (site.retention.setup.cause === 'purge') return;
     this.retention = new ReplicaRetention({
