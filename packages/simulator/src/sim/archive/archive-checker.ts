@@ -72,6 +72,8 @@ export class ArchiveChecker {
   /** The last committed entry when a node last lost its disk. */
   readonly #wipedAt = new Map<BrokerNode, number>();
   readonly #nodes: () => readonly BrokerNode[];
+  /** By log: see {@link discardBegins}. */
+  readonly #othersFirstIndex = new WeakMap<object, number>();
   #endPosition = 0;
 
   constructor(
@@ -215,6 +217,13 @@ export class ArchiveChecker {
     if (file !== undefined && this.hasPart(node, file.info, 'data')) file.verifiedOn.add(node);
   }
 
+  /** The node begins to verify the copies of a log that it wants to discard. */
+  discardBegins(node: BrokerNode): void {
+    const others = this.#nodes().filter((other) => other !== node);
+    const firstIndexes = others.map(({ log }) => log?.firstIndex ?? Infinity);
+    this.#othersFirstIndex.set(node.log!, Math.min(...firstIndexes));
+  }
+
   /** A fault destroys all files of a node. */
   wiped(node: BrokerNode): void {
     this.#wipedAt.set(node, this.#oracle.lastIndex);
@@ -284,10 +293,13 @@ export class ArchiveChecker {
     return isPart(node.disk.durableBytes(path), file, part);
   }
 
-  /** Whether the node discards the end of its log, and another log has the entry to replicate it again. */
+  /**
+   * Whether the node discards the end of its damaged log, and other logs had the entry when it began to
+   * verify them. `Copies.findLost` checks that it still has an intact copy.
+   */
   #isReplicatedAgain({ log }: BrokerNode, { entry }: CommittedMessage): boolean {
-    const isDiscarded = log !== null && entry.index > log.lastIndex;
-    return isDiscarded && this.#nodes().some((other) => other.log !== log && other.holds(entry));
+    if (log === null || entry.index <= log.lastIndex) return false;
+    return entry.index >= (this.#othersFirstIndex.get(log) ?? Infinity);
   }
 
   #heldBy(node: BrokerNode, index: number): (message: CommittedMessage) => boolean {

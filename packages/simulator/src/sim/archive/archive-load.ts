@@ -145,8 +145,12 @@ export class ArchiveLoad extends BrokerLoad {
     };
     if (this.#promotions.has(archive)) return;
     this.#promotions.set(archive, begun);
+    // A power loss has interrupted the promotion, and the slave cannot tell what its torn entry was.
+    // The invariants still allow no loss.
+    const isRepeated = this.#nodes.some(({ isReplaced }) => isReplaced);
+    const isForced = isRepeated && slave.driver!.status().recovery === 'log-unverified';
     archive
-      .promote(begun)
+      .promote(begun, isForced)
       .catch((error: unknown) => {
         if (isMqError(error)) faults.count('promotion refused');
         else world.report('no-crash', String((error as Error).stack));

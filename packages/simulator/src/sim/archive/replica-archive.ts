@@ -106,6 +106,7 @@ export class ReplicaArchive implements OpenedArchive {
     const mayDiscardLog = parts.context.inbox.mayDiscardLog.bind(parts.context.inbox);
     parts.context.inbox.mayDiscardLog = async (source) => {
       this.isDiscardingLog = true;
+      site.checker.discardBegins(node);
       return (this.isDiscardingLog = await mayDiscardLog(source));
     };
     if (site.retention.setup.cause === 'purge') return;
@@ -224,8 +225,8 @@ export class ReplicaArchive implements OpenedArchive {
     return files.findLast(({ fromPosition }) => fromPosition <= position)?.location ?? '';
   }
 
-  /** Runs `raftmq raft promote` without force, while the master does not respond. */
-  promote(begins: () => void): Promise<unknown> {
+  /** Runs `raftmq raft promote` while the master does not respond. */
+  promote(begins: () => void, allowMessageLoss: boolean): Promise<unknown> {
     const { context, state } = this.#parts;
     const driver = this.#node.driver!;
     const masterId = 1 - this.#node.id;
@@ -251,7 +252,7 @@ export class ReplicaArchive implements OpenedArchive {
       offsets: this.#node.application!.messaging.keptOffsets,
       tables: state.tables,
       archiveSync: this.sync,
-    }).promote({ brokerGroup: 'sim', dryRun: false, allowMessageLoss: false });
+    }).promote({ brokerGroup: 'sim', dryRun: false, allowMessageLoss });
   }
 
   /** Proposes a change that was planned earlier, and that the state machine must reject. */
