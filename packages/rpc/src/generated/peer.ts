@@ -46,7 +46,7 @@ export declare namespace peerProto {
     readonly name: string;
     readonly location: string;
     /** data or index. */ readonly part: string;
-    /** For the leader: it records damage before it responds. */ readonly isReport: boolean;
+    /** verify downloads the object. report is for the leader, which records damage before it responds. lookup reads only the catalog, and counts an obsolete object as missing. */ readonly purpose: string;
   }
   interface CheckArchiveObjectResponse {
     /** intact, damaged, missing or unknown. */ readonly state: string;

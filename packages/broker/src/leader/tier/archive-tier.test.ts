@@ -487,6 +487,14 @@ describe('the health of an object', () => {
     expect(f.recorded).toEqual(['a.data']);
   });
 
+  test('replaces nothing at a follower whose catalog is older than its replacement', async () => {
+    const follower = f.join();
+    const file = f.file('a');
+    expect(await follower.health.verifyData(file)).toBe(true);
+    f.tables.archive.bucket.release(file.location, f.clock.wallMs());
+    expect(await follower.health.verifyData(file)).toBe(false);
+  });
+
   test.each(['s3://one/mq', ''])(
     'is restored by an upload to a new location, with archiveBucket "%s"',
     async (archiveBucket) => {

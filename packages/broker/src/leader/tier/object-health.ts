@@ -38,8 +38,11 @@ export interface ObjectCheck {
   readonly name: string;
   readonly location: string;
   readonly part: ArchivePart;
-  /** For the leader: it responds with `damaged` or `missing` only when that is recorded. */
-  readonly isReport: boolean;
+  /**
+   * `report` is for the leader, which responds with `damaged` or `missing` only when that is recorded.
+   * `lookup` reads only the catalog, and counts an obsolete object as `missing`.
+   */
+  readonly purpose: 'verify' | 'report' | 'lookup';
 }
 
 export interface ObjectHealthOptions {
@@ -126,20 +129,26 @@ export class ObjectHealth {
     const { remote, table, status, ask } = this.#options;
     const object = { file, part: 'data' } as const;
     if (!this.isTrusted(file, 'data') || remote.hasFailed(object)) return false;
+    if (!status().writable && !(await this.#isCurrent(object))) return false;
     const state = await this.#verify(object);
     const { id, leaderId } = status();
     // Before a snapshot install, only the catalog of the leader lists the object.
     const isListed = table().file(file.name)?.location === file.location;
     if (isBad(state) && !isListed && leaderId !== null && leaderId !== id)
-      await ask(leaderId, checkOf(object, true));
+      await ask(leaderId, checkOf(object, 'report'));
     return state === 'intact';
   };
 
   /** Responds to another replica. Never rejects. */
-  async serve({ name, location, part, isReport }: ObjectCheck): Promise<ObjectState> {
-    const file = this.#options.table().file(name);
+  async serve({ name, location, part, purpose }: ObjectCheck): Promise<ObjectState> {
+    const table = this.#options.table();
+    const file = table.file(name);
+    if (purpose === 'lookup') {
+      if (table.bucket.obsolete.has(location)) return 'missing';
+      return file?.location === location && !isInBucket(file, part) ? 'damaged' : 'intact';
+    }
     if (location === '' || file?.location !== location) return 'unknown';
-    if (!isReport) return this.#verify({ file, part });
+    if (purpose === 'verify') return this.#verify({ file, part });
     return isInBucket(file, part) ? this.#decide({ file, part }) : 'damaged';
   }
 
@@ -238,7 +247,7 @@ export class ObjectHealth {
     let state: ObjectState = 'unknown';
     if (own !== 'unknown' && writable) state = await this.#decide(object, own);
     else if (own !== 'unknown' && leaderId !== null && leaderId !== id) {
-      state = await ask(leaderId, checkOf(object, true));
+      state = await ask(leaderId, checkOf(object, 'report'));
       if (state === 'intact')
         this.#doubt = { path: pathOf(object), reason: intactAt(leaderId, object) };
     }
@@ -270,7 +279,7 @@ export class ObjectHealth {
       }
     }
     if (state === 'unknown' || isBad(state) === wasRecorded) return state;
-    const { name, location, part } = checkOf(object, false);
+    const { name, location, part } = checkOf(object, 'report');
     // A verification must not clear a record that is newer than its start.
     const isStale = wasRecorded && table().file(name) !== listed;
     if (this.#isClosed || !status().writable || isStale) return 'unknown';
@@ -300,8 +309,27 @@ export class ObjectHealth {
     return `neither ${pathOf(object)} nor other objects of the archive are found. Check the endpoint; if it is right and the objects are gone, confirm that by uploading any file that is not empty as ${markerOf(object.file.location)}`;
   }
 
-  #askAll(nodeIds: readonly NodeId[], object: StoredObject): Promise<ObjectState>[] {
-    return nodeIds.map((id) => this.#options.ask(id, checkOf(object, false)));
+  /**
+   * Whether a majority knows nothing against the object. The catalog of a follower can be so old
+   * that the leader has replaced the object, and is about to delete it.
+   */
+  async #isCurrent(object: StoredObject): Promise<boolean> {
+    const { id: ownId, members, peersConnected } = this.#options.status();
+    const voters = members.filter(({ voter }) => voter).map(({ id }) => id);
+    const others = voters.filter((id) => peersConnected.includes(id));
+    const states = await Promise.all(this.#askAll(others, object, 'lookup'));
+    if (voters.includes(ownId)) states.push('intact');
+    return (
+      !states.some(isBad) && 2 * states.filter((one) => one === 'intact').length > voters.length
+    );
+  }
+
+  #askAll(
+    nodeIds: readonly NodeId[],
+    object: StoredObject,
+    purpose: ObjectCheck['purpose'] = 'verify',
+  ): Promise<ObjectState>[] {
+    return nodeIds.map((id) => this.#options.ask(id, checkOf(object, purpose)));
   }
 
   /** Compares the whole object with the checksum in the catalog. */
@@ -327,8 +355,8 @@ function isBad(state: ObjectState): boolean {
   return state === 'damaged' || state === 'missing';
 }
 
-function checkOf({ file, part }: StoredObject, isReport: boolean): ObjectCheck {
-  return { name: file.name, location: file.location, part, isReport };
+function checkOf({ file, part }: StoredObject, purpose: ObjectCheck['purpose']): ObjectCheck {
+  return { name: file.name, location: file.location, part, purpose };
 }
 
 function intactAt(nodeId: NodeId, object: StoredObject): string {

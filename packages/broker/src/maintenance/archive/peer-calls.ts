@@ -4,6 +4,7 @@ import { type ArchiveFileInfo } from '@raftmq/broker-store';
 import { type peerProto, type UnaryHandlers } from '@raftmq/rpc';
 import { type PeerCalls } from '../../cluster/peers/peer-calls.js';
 import {
+  type ObjectCheck,
   type ObjectHealth,
   type ObjectHealthOptions,
   type ObjectState,
@@ -50,7 +51,8 @@ export function archivePeers(peers: Pick<PeerCalls, 'ask'>): ArchivePeers {
 
 export function objectChecks(peers: Pick<PeerCalls, 'ask'>): ObjectHealthOptions['ask'] {
   return async (nodeId, check) => {
-    const response = await peers.ask(nodeId, 'CheckArchiveObject', check, CHECK_TIMEOUT_MS);
+    const timeoutMs = check.purpose === 'lookup' ? GAPS_TIMEOUT_MS : CHECK_TIMEOUT_MS;
+    const response = await peers.ask(nodeId, 'CheckArchiveObject', check, timeoutMs);
     return (response?.state ?? 'unknown') as ObjectState;
   };
 }
@@ -71,7 +73,8 @@ export function archiveHandlers(loops: {
     CheckArchiveObject: {
       unary: async (request) => {
         const part = request.part === 'index' ? 'index' : 'data';
-        return { state: await loops.s3.health.serve({ ...request, part }) };
+        const purpose = request.purpose as ObjectCheck['purpose'];
+        return { state: await loops.s3.health.serve({ ...request, part, purpose }) };
       },
     },
     KeepPartialCopies: { unary: ({ ranges }) => loss.keepPartialCopies(ranges).then(() => ({})) },
