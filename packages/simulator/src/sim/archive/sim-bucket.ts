@@ -114,7 +114,9 @@ export class SimBucket {
     const object = this.objects.get(path);
     if (object === undefined || object.sizeBytes < at + sizeBytes) return null;
     if (at === 0 && !this.#damaged.has(path)) this.#readers.get(path)!.add(node);
-    return object.read(at, sizeBytes);
+    const bytes = object.read(at, sizeBytes);
+    if (object.isReadable(at, sizeBytes)) return bytes;
+    return Buffer.from(bytes.map((byte, i) => (object.isReadable(at + i, 1) ? byte : 0)));
   }
 
   #write(path: string, chunks: readonly Buffer[]): void {
