@@ -3,7 +3,11 @@ import { type SyncContext } from './options.js';
 import { listInputs, peerInputsOf, readEntries } from './peer-inputs.js';
 
 /** Reads a file's range from a replica that knows of no commit. Its entries have one byte: their term. */
-async function readFrom(terms: readonly number[], name: string): Promise<number[]> {
+async function readFrom(
+  terms: readonly number[],
+  name: string,
+  slaveId: number | null = null,
+): Promise<number[]> {
   const status = { term: 9, slaveId: null, commitIndex: 0, members: [{ id: 0 }, { id: 1 }] };
   const peer = {
     archive: { local: () => [], unindexed: () => [] },
@@ -24,7 +28,7 @@ async function readFrom(terms: readonly number[], name: string): Promise<number[
     inputs: async (_, request) => listInputs(peer, request),
     entries: (_, request) => readEntries(peer, request),
   };
-  const leader = { driver: { status: () => ({ ...status, id: 0 }) }, peers };
+  const leader = { driver: { status: () => ({ ...status, id: 0, slaveId }) }, peers };
   const file = { name, fromPosition: 0, endPosition: 2 };
   const [input] = await peerInputsOf(leader as unknown as SyncContext, file);
   return [...(await input!.read(0, 100))];
@@ -32,6 +36,10 @@ async function readFrom(terms: readonly number[], name: string): Promise<number[
 
 test('a replica supplies its entries if its log reaches the term that wrote the file', async () => {
   expect(await readFrom([1, 2, 3], '0000000000000000-3-abc-1')).toEqual([1, 2]);
+});
+
+test('a slave supplies its entries, also before its log says that it is the slave', async () => {
+  expect(await readFrom([1, 2, 2], '0000000000000000-3-abc-1', 1)).toEqual([1, 2]);
 });
 
 test('a replica supplies no entries that a later leader may have replaced', async () => {

@@ -20,8 +20,9 @@ export async function peerInputsOf(
   { archive, driver, peers }: Sources,
   { name, fromPosition, endPosition }: PositionRange & { readonly name: string },
 ): Promise<(PeerInput & { readonly read: ReadCopy })[]> {
-  const { id: ownId, members, term } = driver.status();
-  const terms = { term, committedTerm: writerTermOf(name) };
+  const { id: ownId, members, term, slaveId } = driver.status();
+  // The whole log of a slave is committed (R33). During its first copy, it cannot tell that it is one.
+  const terms = { term, committedTerm: slaveId === null ? writerTermOf(name) : 1 };
   const inputs: (PeerInput & { read: ReadCopy })[] = [];
   for (const { id } of members.filter((member) => member.id !== ownId)) {
     const listing = await responseOf(id, peers.inputs(id, { ...terms, fromPosition, endPosition }));
@@ -73,12 +74,10 @@ function isCommitted(
   { committedTerm }: InputRequest,
   { index, term }: Entry,
 ): boolean {
-  const { id, slaveId, commitIndex } = driver.status();
+  const { commitIndex } = driver.status();
   if (index <= Math.max(state.appliedIndex, commitIndex)) return true;
   // The log may have been truncated during the read.
   if (index < log.firstIndex || index > log.lastIndex || log.termAt(index) !== term) return false;
-  // The whole log of a slave is committed (R33), also before its first copy is complete.
-  if (id === slaveId) return true;
   // This log is a prefix of that of the leader of its last term, which had all that was committed by then.
   return committedTerm > 0 && log.termAt(log.lastIndex) >= committedTerm;
 }
