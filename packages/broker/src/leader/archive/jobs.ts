@@ -30,6 +30,12 @@ export function writerTermOf(name: string): number {
   return Number(/^\d+-(\d+)-/.exec(name)?.[1] ?? 0);
 }
 
+/** Whether a job wrote one file after another. A file that no job wrote counts as the oldest. */
+export function isWrittenAfter(name: string, other: string): boolean {
+  const sequenceOf = (one: string): number => Number(/-(\d+)$/.exec(one)?.[1] ?? 0);
+  return (writerTermOf(name) - writerTermOf(other) || sequenceOf(name) - sequenceOf(other)) > 0;
+}
+
 /** Carries out the changes of the catalog, one at a time. Each belongs to one Raft term. */
 export class Jobs {
   readonly #options: ArchiverOptions;

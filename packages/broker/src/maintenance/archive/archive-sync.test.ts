@@ -781,6 +781,15 @@ test.each<['sync' | 'async', string, (f: ReturnType<typeof behind>) => unknown]>
       f.world.suspects.push(file);
     },
   ],
+  [
+    'sync',
+    'newer archive files',
+    (f) => {
+      f.log.firstPosition = 100;
+      f.list(fileOf('0-1-x-7', 0, 100));
+      f.archive.add(fileOf('0-2-x-1', 0, 100));
+    },
+  ],
   ['sync', 'end of its log', (f) => Object.assign(f.status, { recovery: 'log-unverified' })],
   ['async', 'is behind', () => null],
 ])('the promotion of a %s slave needs consent: %s', async (mode, reason, change) => {

@@ -1,7 +1,8 @@
 import { errorText, MqError } from '@raftmq/base';
 import { type ArchiveFileInfo } from '@raftmq/broker-store';
+import { isWrittenAfter } from '../../leader/archive/jobs.js';
 import { shortfallOf } from './completeness.js';
-import { differences } from './inventory.js';
+import { differences, lackedFiles, type LackedFile } from './inventory.js';
 import { type SyncContext } from './options.js';
 
 /**
@@ -17,6 +18,11 @@ function lossOfPromotion(context: SyncContext): string | null {
   const isOnlyInBucket = ({ name, fromPosition }: ArchiveFileInfo): boolean =>
     fromPosition < log.firstPosition && !archive.holds(name, 'data');
   if (suspectedFiles().some(isOnlyInBucket)) return 'has found missing or damaged objects in S3';
+  // A file that was fetched for a snapshot lacks the messages that the master has deleted since.
+  const isReplacedByLater = ({ file }: LackedFile): boolean =>
+    archive.sourcesOf(file).some(({ name }) => isWrittenAfter(name, file.name));
+  if (lackedFiles(context).some(isReplacedByLater))
+    return 'has replaced some of its data with newer archive files, and needs a snapshot';
   if (recovery === 'log-unverified') return 'may have lost the end of its log';
   const isSynchronous = members.some((member) => member.id === id && member.slave === 'sync');
   const isBehind = shortfall !== null || leaderCommitIndex > lastIndex;
