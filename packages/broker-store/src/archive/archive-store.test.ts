@@ -7,7 +7,7 @@ import { keyTerm } from '../messageindex/term-collector.js';
 import { PartialRunError } from './archive-reads.js';
 import { DATA_HEADER_BYTES, payloadOf } from './data-format.js';
 import { PARTS } from './part.js';
-import { ArchiveFixture, type LoggedRecord } from './testing/archive-fixture.js';
+import { ArchiveFixture, copyOf, type LoggedRecord } from './testing/archive-fixture.js';
 
 const UNAVAILABLE = { code: 'ARCHIVE_UNAVAILABLE' };
 const EVERYTHING = { fromPosition: 0, endPosition: Infinity, ascending: true, countMax: 100 };
@@ -293,6 +293,22 @@ describe('the store', () => {
     disk.syncDirectory = () => Promise.resolve();
     await scrub();
     expect(PARTS.map((part) => f.store.holds(name, part))).toEqual([true, true]);
+  });
+
+  test('keeps a received part whose directory cannot be synced, and repairs it from itself', async () => {
+    const records = send(3);
+    const file = await f.archive();
+    const bytes = readFileSync(f.path(file, 'data'));
+    const disk: typeof nodeDisk = { ...nodeDisk };
+    await f.open({ disk });
+    await f.store.remove(file.name, 'data');
+    disk.syncDirectory = () => Promise.reject(new Error('EIO'));
+    const { repair } = f.store;
+    await expect(repair.assemble(file, 'data', [copyOf(bytes)])).rejects.toThrow('EIO');
+    expect(f.store.holds(file.name, 'data')).toBe(false);
+    Object.assign(disk, nodeDisk);
+    await repair.assemble(file, 'data', await repair.localCopies(file.name, 'data'));
+    await expectReadable(records);
   });
 
   test('opens if its directory cannot be listed, and changes nothing until it can', async () => {

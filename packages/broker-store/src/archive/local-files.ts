@@ -176,15 +176,19 @@ export class LocalFiles {
       await writer.finish();
       await this.#change(async () => {
         await writer.rename();
-        await this.#unlink(path + DAMAGED_SUFFIX);
-        await disk.syncDirectory(directory);
-        await this.#adopt(file.name, part);
+        try {
+          await this.#unlink(path + DAMAGED_SUFFIX);
+          await disk.syncDirectory(directory);
+          await this.#adopt(file.name, part);
+        } catch (error) {
+          // Its bytes are verified, so it is a source for the next attempt.
+          if (!this.files.get(file.name)?.[part])
+            this.#set(file.name, part, this.#unproven(path), null);
+          throw error;
+        }
       });
     } catch (error) {
       await writer.discard();
-      // After the rename, nothing else would delete a part that is not registered.
-      if (!this.#isClosed && !this.files.get(file.name)?.[part])
-        await this.remove(file.name, [part]).catch(() => {});
       throw error;
     } finally {
       this.#receiving.delete(path);
@@ -204,9 +208,7 @@ export class LocalFiles {
         try {
           await this.#unlink(path);
         } catch (error) {
-          // Nothing shows that a part that was never added is complete and durable.
-          const left = local ?? Object.assign(new LocalPart(this, path), { isDamaged: true });
-          this.#set(name, part, left, tables);
+          this.#set(name, part, local ?? this.#unproven(path), tables);
           throw error;
         }
         if (local?.isDamaged === true) await this.#unlink(path + DAMAGED_SUFFIX);
@@ -264,6 +266,11 @@ export class LocalFiles {
 
   #requireOpen(): void {
     if (this.#isClosed) throw unavailable('the archive is closed');
+  }
+
+  /** A part that may be incomplete or not durable. It is not held until it is verified or replaced. */
+  #unproven(path: string): LocalPart {
+    return Object.assign(new LocalPart(this, path), { isDamaged: true });
   }
 
   /** Registers a part that is durable under its final name. */

@@ -218,7 +218,7 @@ export interface ArchiveFiles extends ArchiveReader, Verifiable {
   sourcesOf(file: ArchiveFileInfo): readonly ArchiveFileInfo[];
   /** Registers the output of a job. */
   add(file: ArchiveFileInfo): Promise<void>;
-  /** Verifies a copy and stores it durably, in place of a damaged part. After a failure, nothing changed. */
+  /** Verifies a copy and stores it durably, in place of a damaged part. After a failure, it is not held. */
   receive(file: ArchiveFileInfo, part: ArchivePart, chunks: AsyncIterable<Buffer>): Promise<void>;
   /** Raw bytes for a peer, a backup or an upload; null if the part is not local. */
   readPart(name: string, part: ArchivePart, at: number, bytesMax: number): Promise<Buffer | null>;
