@@ -6,7 +6,7 @@
  * group must then lose nothing, and repair every log (R39, R40).
  */
 import { crc32, readInt64, type Prng } from '@raftmq/base';
-import { canRecoverLog, entryEnd, type Entry } from '@raftmq/raft';
+import { canRecoverLog, entryEnd, type DamagedRange, type Entry } from '@raftmq/raft';
 import { type SimInode } from '../sim-inode.js';
 import { type World } from '../world.js';
 import { SCRUB_BYTES, type SimNode } from './node.js';
@@ -76,11 +76,15 @@ export class LogDamage {
     return true;
   }
 
-  /** Whether the node's disk has every entry of its log. */
-  isIntact(node: SimNode): boolean {
+  /** Whether the node's disk has every entry of its log, apart from those in these ranges. */
+  isIntact(node: SimNode, known: readonly DamagedRange[] = []): boolean {
+    const isKnown = ({ index }: Entry): boolean =>
+      known.some(({ fromIndex, throughIndex }) => fromIndex <= index && index <= throughIndex);
     return node
       .heldEntries()
-      .every((entry) => !node.mayBeDamaged(entry.index) || node.durable.holds(entry));
+      .every(
+        (entry) => !node.mayBeDamaged(entry.index) || node.durable.holds(entry) || isKnown(entry),
+      );
   }
 
   /** The scrub must find the remaining damage, and every log must get its original bytes back. */

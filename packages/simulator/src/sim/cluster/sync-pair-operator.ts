@@ -123,7 +123,7 @@ export class SyncPairOperator implements Invariant {
     if (givesUp && !failed.isReplaced) return this.#return(failed);
     if (!this.#responds(slave)) return;
     // The loss of the master must not take the last copy of an entry whose damage is unnoticed.
-    const isUnnoticed = slave.log!.damage.length === 0 && !nemesis.damage.isIntact(slave);
+    const isUnnoticed = !nemesis.damage.isIntact(slave, slave.log!.damage);
     if (failed.isReplaced || !isUnnoticed) load.promote!(slave, () => this.#replace(failed, slave));
   }
 
