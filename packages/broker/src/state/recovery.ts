@@ -38,8 +38,8 @@ const REPAIR_READ_BYTES = 4 * 1024 * 1024;
  *
  * ConsumeQueues that are shorter than their row (lost, or removed with a topic deleted after the
  * checkpoint) are refilled from the log. Without a checkpoint, everything is rebuilt from the first
- * log entry. If the refill meets a damaged entry, a {@link QueueFill} takes over, so that the replica
- * runs and can have the entry repaired.
+ * log entry. If the refill meets a damaged entry, or the log has lost its end, a {@link QueueFill}
+ * takes over, so that the replica runs and can get those entries.
  *
  * An installed snapshot covers messages that this replica's log has yet to receive; see {@link
  * QueueFill}. If the log starts after the first entry that the checkpoint lacks, the state is
@@ -119,7 +119,7 @@ async function beginFill(
   return new QueueFill({ tables, consumeQueues, recentSends, ...rows });
 }
 
-/** @returns false if the log has a damaged entry, so that the queues are still short */
+/** @returns false if the log has a damaged or missing entry, so that the queues are still short */
 async function fillShortQueues(
   tables: Tables,
   { log, logger, consumeQueues }: RecoveryOptions,
@@ -140,6 +140,7 @@ async function fillShortQueues(
     { queues: [...short] },
     'ConsumeQueues are shorter than the checkpoint; rebuilding them from the log',
   );
+  if (log.lastIndex < appliedIndex) return false;
   let hasLost: boolean;
   try {
     hasLost = await refillQueues(short, tables, log, consumeQueues, appliedIndex);
@@ -148,8 +149,7 @@ async function fillShortQueues(
     if (isOfLog && error.code === 'LOG_CORRUPTED') return false;
     throw error;
   }
-  if ((log.firstIndex > 1 || hasLost) && log.lastIndex >= appliedIndex)
-    atOnce(resumeEmptyQueues(tables, consumeQueues));
+  if (log.firstIndex > 1 || hasLost) atOnce(resumeEmptyQueues(tables, consumeQueues));
   const left = queuesWhere(tables, lacksEnd);
   if (left.size > 0)
     logger.error(
@@ -198,11 +198,11 @@ async function refillQueues(
   for (const topic of topics) await consumeQueues.deleteTopic(topic);
   const rebuild = new QueueRebuild(tables, consumeQueues, topics);
   let index = log.firstIndex;
-  while (index <= Math.min(throughIndex, log.lastIndex)) {
-    const entries = log.read(index, Math.min(throughIndex, log.lastIndex), REPAIR_READ_BYTES);
+  while (index <= throughIndex) {
+    const entries = log.read(index, throughIndex, REPAIR_READ_BYTES);
     for (const entry of entries) rebuild.take(entry);
     index += entries.length;
   }
-  if (log.lastIndex >= throughIndex) rebuild.end();
+  rebuild.end();
   return rebuild.hasTombstone;
 }

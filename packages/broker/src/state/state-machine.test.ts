@@ -314,6 +314,20 @@ describe('the state machine', () => {
     expect(contents(again.consumeQueues)).not.toBe('[]');
   });
 
+  test('missing queue files are rebuilt when a log that has lost its end gets it again', async () => {
+    const load = await Load.start(21);
+    for (let i = 0; i < 200; i++) load.step();
+    const { log } = load.node;
+    const replica = await open(log, load.clock);
+    catchUp(replica.state, log);
+    await replica.checkpoints.stop();
+    const lost = log.entries.splice(-100);
+    const again = await open(log, load.clock, new MemoryConsumeQueueStore(), replica.stateStore);
+    log.entries.push(...lost);
+    catchUp(again.state, log);
+    expect(contents(again.consumeQueues)).toBe(contents(replica.consumeQueues));
+  });
+
   test('a queue that has lost its first file is rebuilt from the log', async () => {
     const load = await Load.start(7);
     const topic = { name: 'T', type: 'NORMAL' as const, queues: 1, permission: 6 };

@@ -633,7 +633,8 @@ export class RaftDriver {
    * again; a leader must not append there.
    */
   #checkApplied(index: number, leads: boolean): void {
-    const { appliedIndex } = this.#applier;
+    const { tablesIndex = 0 } = this.#options.stateMachine;
+    const appliedIndex = Math.max(this.#applier.appliedIndex, leads ? tablesIndex : 0);
     if (index > appliedIndex || (!leads && index > this.#log.lastIndex)) return;
     throw new MqError(
       'LOG_CORRUPTED',
