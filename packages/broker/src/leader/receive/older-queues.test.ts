@@ -139,6 +139,17 @@ test('nothing waits for messages that the filter refuses, or that the log no lon
   expect(await fixture.receive({ queueId: 6 })).not.toEqual([]);
 });
 
+test('nothing waits for an expired batch that the filter now refuses', async () => {
+  await sendRound(0, 'old');
+  expect(await fixture.receive({ queueId: 0, invisibleMs: 1_000 })).not.toEqual([]);
+  await resize(8);
+  await sendRound(1, 'new');
+  await fixture.clock.advance(2_000);
+  const filter = { ...ALL_MESSAGES, tagHashes: new Set([javaStringHashCode('other')]) };
+  expect(await fixture.receive({ queueId: 0, filter })).toEqual([]);
+  expect(fixture.state.tables.delivery('g', 'T', 0)!.state.quiet).toBe(true);
+});
+
 test('a concurrent group does not wait for older queues', async () => {
   await fixture.service.metadata.putGroup({ ...group, name: 'any', fifo: false });
   await sendRound(0);

@@ -165,8 +165,9 @@ export function select(
     nothing && scan.exhausted !== null ? [...plan.exhausted, scan.exhausted] : plan.exhausted;
   const skipped = (): boolean =>
     scan.end - state.nextOffset >= request.skipRecordMin ||
-    // A FIFO queue skipped a dead letter after its last batch; other queues may wait for that.
-    (state.openCount === 0 && !state.quiet && scan.end > state.committedOffset) ||
+    // A FIFO queue skipped a dead letter, or an expired batch that is now deleted or filtered.
+    // Other queues may wait for that.
+    (ordered && !state.quiet && scan.end > state.committedOffset) ||
     // Without a record, the next scan would start at the same offset and make no progress.
     (!scan.remembers && scan.cut && scan.end > plan.newFromOffset);
   return {
