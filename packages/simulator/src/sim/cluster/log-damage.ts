@@ -117,8 +117,11 @@ export class LogDamage {
     const from = file.start + Math.max(0, fault.fromOffset - HEAD_BYTES);
     let end = file.start + fault.endOffset - HEAD_BYTES;
     // Recovery cannot tell damage in the last batch from a torn write, and truncates the log there.
-    const last = files.at(-1)!;
-    const reachesTail = file === last && end >= marksOf(last)[0]!;
+    // A power loss can take a segment that is being created.
+    const isLast = files.every(
+      ({ start, path }) => start <= file.start || node.disk.directory.durableInode(path) === null,
+    );
+    const reachesTail = isLast && end >= marksOf(file)[0]!;
     if (reachesTail) end = Infinity;
     const lost = node.heldEntries().filter((one) => entryEnd(one) > from && one.position < end);
     const hasCopy = (one: Entry): boolean =>
