@@ -310,13 +310,14 @@ export class ObjectHealth {
   }
 
   /**
-   * Whether a majority knows nothing against the object. The catalog of a follower can be so old
-   * that the leader has replaced the object, and is about to delete it.
+   * Whether the leader, or without one a majority, knows nothing against the object. The catalog of
+   * a follower can be so old that the leader has replaced the object, and is about to delete it.
    */
   async #isCurrent(object: StoredObject): Promise<boolean> {
-    const { id: ownId, members, peersConnected } = this.#options.status();
-    const voters = members.filter(({ voter }) => voter).map(({ id }) => id);
-    const others = voters.filter((id) => peersConnected.includes(id));
+    const { id: ownId, leaderId, members } = this.#options.status();
+    const voters =
+      leaderId === null ? members.filter(({ voter }) => voter).map(({ id }) => id) : [leaderId];
+    const others = voters.filter((id) => id !== ownId);
     const states = await Promise.all(this.#askAll(others, object, 'lookup'));
     if (voters.includes(ownId)) states.push('intact');
     return (
