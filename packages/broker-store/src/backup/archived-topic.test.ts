@@ -1,4 +1,4 @@
-import { mkdirSync, renameSync } from 'node:fs';
+import { mkdirSync, renameSync, rmSync } from 'node:fs';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { nodeDisk } from '@raftmq/base';
 import { type ArchiveFileInfo } from '../archive/ports.js';
@@ -39,6 +39,17 @@ test.each([0, 1])('file %d is missing if only its index is in the locations', as
   const whole = (await find(f.root, bucket))!;
   expect(whole.missingFiles).toEqual([]);
   expect(whole.queues.get(0)).toEqual({ startOffset: 0, endOffset: 2 });
+});
+
+test('a file of which no part is left is noticed between two others', async () => {
+  f.append([{ topic: 'other', queueId: 0 }]);
+  await f.archive();
+  expect((await find(`${f.root}/archive`))!.absence).toBe('');
+  for (const part of ['data', 'index'] as const) rmSync(f.path(files[1]!, part));
+  const { fromPosition, endPosition } = files[1]!;
+  const topic = (await find(`${f.root}/archive`))!;
+  expect(topic.missingRanges).toEqual([{ fromPosition, endPosition }]);
+  expect(topic.absence).toContain(`from ${fromPosition} to ${endPosition}`);
 });
 
 test('a topic is not reported as absent while files are missing', async () => {

@@ -17,6 +17,7 @@ import {
 import { ENTRY_HEADER_SIZE_BYTES, type Entry } from '@raftmq/raft';
 import { readDataPart, recordsOf, type DataPiece } from '../archive/data-reader.js';
 import { COMMANDS } from '../archive/layout.js';
+import { type PositionRange } from '../archive/ports.js';
 import { findEntryHeader, scanInSteps } from '../commitlog/scan.js';
 import { fileOffsetOf } from '../commitlog/segment-head.js';
 import { type BackupStore } from './backup-store.js';
@@ -42,7 +43,9 @@ interface StoredFile {
 }
 
 interface DataPart extends StoredFile {
+  /** Both are 0 if the header is damaged. */
   fromPosition: number;
+  endPosition: number;
   epoch: number;
   sizeBytes: number;
   readonly damage: { readonly at: number; readonly sizeBytes: number }[];
@@ -60,6 +63,8 @@ export class ArchivedTopic implements TopicSource {
   readonly damagedFiles = new Set<string>();
   /** The names of the files of which the locations have only the index part. */
   missingFiles: string[] = [];
+  /** The log positions between the oldest archive file and the newest data that no file covers. */
+  readonly missingRanges: PositionRange[] = [];
   /** The messages that no file has, although their queues have earlier and later ones. */
   missingCount = 0;
   /** The size of the files that each pass reads. */
@@ -103,18 +108,23 @@ export class ArchivedTopic implements TopicSource {
     topic.missingFiles = [...topic.#indexed].filter((one) => !found.has(one));
     for (const part of topic.#parts)
       if (!isReplaced(part, topic.#parts)) topic.damagedFiles.add(part.path);
+    topic.#findMissingRanges();
     topic.#parts = topic.#parts.filter(({ epoch }) => epoch === topic.#epoch);
     for (const { sizeBytes } of topic.#parts) topic.sizeBytes += sizeBytes;
     while (!(await topic.#findQueues(progress)));
     if (topic.queues.size > 0) return topic;
-    if (topic.missingFiles.length === 0) return null;
+    if (topic.absence === '') return null;
     throw new MqError('BAD_REQUEST', `no message of topic "${name}" was found: ${topic.absence}`);
   }
 
-  /** Describes {@link missingFiles}, and what to do. */
+  /** Describes {@link missingFiles} or else {@link missingRanges}, and what to do; '' if there are none. */
   get absence(): string {
     const { length, 0: first } = this.missingFiles;
-    return `no location has the data of ${length} archive files, such as ${first}. If they are in S3, also name the folder of the broker group in the bucket`;
+    if (length > 0)
+      return `no location has the data of ${length} archive files, such as ${first}. If they are in S3, also name the folder of the broker group in the bucket`;
+    const [range] = this.missingRanges;
+    if (range === undefined) return '';
+    return `no location has a file for the log positions from ${range.fromPosition} to ${range.endPosition}, which may have had messages of the topic. Also name the other data directories of the broker group, and its folder in the bucket`;
   }
 
   isKnownGap(queueId: number, fromOffset: number, endOffset: number): boolean {
@@ -172,13 +182,21 @@ export class ArchivedTopic implements TopicSource {
     }
     if (this.#segments.length === 0) this.#segments = segments;
     for (const file of parts) {
-      const part: DataPart = { ...file, fromPosition: 0, epoch: -1, sizeBytes: 0, damage: [] };
+      const part: DataPart = {
+        ...file,
+        fromPosition: 0,
+        endPosition: 0,
+        epoch: -1,
+        sizeBytes: 0,
+        damage: [],
+      };
       for await (const piece of this.#piecesOf(file, (bytes) => {
         part.sizeBytes += bytes;
         progress(bytes);
       }))
         if (piece.kind === 'header') {
           part.fromPosition = piece.fromPosition;
+          part.endPosition = piece.endPosition;
           this.#archiveEnd = Math.max(this.#archiveEnd, piece.endPosition);
         } else if (piece.kind === 'damage') part.damage.push(piece);
         else if (this.#isWanted(piece)) part.epoch = Math.max(part.epoch, piece.topicEpoch);
@@ -186,6 +204,23 @@ export class ArchivedTopic implements TopicSource {
       if (part.damage[0]?.at === 0) part.damage.push({ at: part.sizeBytes, sizeBytes: Infinity });
       this.#epoch = Math.max(this.#epoch, part.epoch);
       this.#parts.push(part);
+    }
+  }
+
+  #findMissingRanges(): void {
+    const known = this.#parts.filter(({ endPosition }) => endPosition > 0);
+    const logStart = this.#segments.map(segmentStart).slice(0, 1);
+    const ranges = [
+      ...known,
+      ...logStart.map((fromPosition) => ({ fromPosition, endPosition: Infinity })),
+    ];
+    // A copy that was set aside can be much older than the oldest file.
+    const current = known.filter(({ path }) => !path.includes('/archive.damaged/'));
+    let position = current.reduce((first, part) => Math.min(first, part.fromPosition), Infinity);
+    for (const range of ranges.sort((a, b) => a.fromPosition - b.fromPosition)) {
+      if (range.fromPosition > position)
+        this.missingRanges.push({ fromPosition: position, endPosition: range.fromPosition });
+      position = Math.max(position, range.endPosition);
     }
   }
 
@@ -260,7 +295,12 @@ export class ArchivedTopic implements TopicSource {
     try {
       for (let [end, searchFrom] = [start, start]; ;) {
         const header = await findEntryHeader(file, start, searchFrom);
-        if (header === null) return;
+        if (header === null) {
+          const next = this.#segments[this.#segments.indexOf(segment) + 1];
+          if (next !== undefined && segmentStart(next) > Math.max(end, this.#archiveEnd))
+            this.damagedFiles.add(segment.path);
+          return;
+        }
         if (header.position > end) this.damagedFiles.add(segment.path);
         const shiftBytes = header.position - start;
         const steps = scanInSteps(

@@ -136,11 +136,11 @@ function describeDamage(topic: ArchivedTopic | null): string[] {
   const { missingCount = 0, damagedFiles = [] } = topic ?? {};
   return [
     ...(missingCount > 0 ? [`not restored: ${missingCount} messages that no file has intact`] : []),
-    ...(topic?.missingFiles.length ? [`not restored: ${topic.absence}`] : []),
-    ...Array.from(
-      damagedFiles,
-      (path) =>
-        `${path} is damaged, and no other location has an intact copy of that part; it may have had messages of the topic`,
+    ...(topic?.absence ? [`not restored: ${topic.absence}`] : []),
+    ...Array.from(damagedFiles, (path) =>
+      path.endsWith('.data')
+        ? `${path} is damaged, and no other location has an intact copy of that part; it may have had messages of the topic`
+        : `${path} is damaged or the next segment is missing, and that log may have had messages of the topic. Only the first data directory contributes its log, so try another one first`,
     ),
   ];
 }
