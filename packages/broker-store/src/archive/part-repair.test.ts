@@ -75,6 +75,13 @@ test('reads a later copy only where the earlier ones fail', async () => {
   expect([Math.min(...offsets) > 10_000, Math.max(...offsets) < 17_000]).toEqual([true, true]);
 });
 
+test('uses a copy that was set aside under the name of its object', async () => {
+  damageLocally(await damaged(intact, [1]));
+  mkdirSync(`${f.root}/archive.damaged`);
+  writeFileSync(`${f.root}/archive.damaged/${file.name}-5f0c2e91d3b7a846.data`, intact);
+  expect(await f.store.repair.findDamage(file, await localCopies())).toEqual([]);
+});
+
 test('uses the copies that were set aside, and the readable pages of its own', async () => {
   for (const [directory, blocks] of [
     ['archive.damaged', [0, 2, 3]],

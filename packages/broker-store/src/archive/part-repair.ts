@@ -51,14 +51,16 @@ export class PartRepair {
     if (!isPartName(name, part)) return [];
     const superseded = await supersededDirectories(disk, posix.dirname(directory));
     const copies: ReadCopy[] = [];
-    for (const one of [
-      directory,
-      `${directory}.damaged`,
-      ...superseded.map((kept) => `${kept}/archive`),
-    ]) {
-      const path = partPath(one, name, part);
+    const setAside = `${directory}.damaged`;
+    // The name of an object that an operator has put there has a suffix.
+    const isCopy = new RegExp(`^${name}(-\\w{16})?\\.${part}$`);
+    const names = (await disk.exists(setAside)) ? await disk.list(setAside) : [];
+    for (const path of [
+      partPath(directory, name, part),
+      ...names.filter((one) => isCopy.test(one)).map((one) => `${setAside}/${one}`),
+      ...superseded.map((kept) => partPath(`${kept}/archive`, name, part)),
+    ])
       if (await disk.exists(path)) copies.push(copyAt(disk, path));
-    }
     return copies;
   }
 

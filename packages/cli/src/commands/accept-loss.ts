@@ -48,7 +48,10 @@ function lossLines(group: string, loss: Loss): readonly string[] {
   const { entries, queues, isApplied, isRebuildingQueues, hasLostHeaders, nodeIds } = loss;
   if (loss.archiveFiles.length > 0) return archiveLines(group, loss);
   if (entries === '')
-    return [`no replica of ${group} has found damaged log entries, and no archive file is lost`];
+    return [
+      `no replica of ${group} has found damaged log entries, and no archive file is recorded as lost`,
+      'If "raftmq doctor" reports missing objects in S3, the broker has yet to confirm that they are gone.',
+    ];
   const count = queues.reduce((sum, one) => sum + one.endOffset - one.fromOffset, 0);
   const lines = [
     `No replica of ${group} (${nodeIds.join(', ')}) has an intact copy of ${entriesText(loss)}.`,
