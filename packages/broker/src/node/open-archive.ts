@@ -55,11 +55,8 @@ export function openArchive(parts: ArchiveParts): ArchiveLoops {
     ...common,
     peers,
     disk: parts.disk,
-    isInUse: (name) => archiver.isInUse(name),
-    verifyObject: s3.health.verifyData,
-    suspectedFiles: s3.health.suspectedFiles,
-    copyLog: (range) => archiver.copyLog(range),
-    repairFile: (name, copies, inputs) => archiver.repair(name, copies, false, inputs),
+    archiver,
+    objects: s3.health,
     onRepaired: replica.faults.archiveRepaired,
     onFatal: replica.faults.failed,
   });

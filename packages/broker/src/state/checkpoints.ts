@@ -1,4 +1,4 @@
-import { runYielding, type CancelTimer, type Clock, type Logger } from '@raftmq/base';
+import { runYielding, PeriodicTask, type Clock, type Logger } from '@raftmq/base';
 import {
   type CommitLogReader,
   type MessageIndex,
@@ -45,13 +45,14 @@ export class Checkpoints {
   readonly #options: CheckpointsOptions;
   /** The index of the last checkpoint in the store, which may not be durable yet. */
   #savedIndex: number;
-  #durableIndex: number;
+  #durableIndex = 0;
   /** The first checkpoint of a process is made durable, since retention waits for it. */
   #flushedAtMs = -Infinity;
   #savedAppliedBytes = 0;
   #droppedBelow = 0;
   #running: Promise<void> | null = null;
-  #cancelTimer: CancelTimer = () => undefined;
+  readonly #checks: PeriodicTask;
+  #intervalStartedAtMs = 0;
   /** Ends the current pause at shutdown, because timers do not keep the process alive. */
   #goOn: () => void = () => undefined;
   #stopped = false;
@@ -60,7 +61,9 @@ export class Checkpoints {
   constructor(options: CheckpointsOptions) {
     this.#options = options;
     this.#savedIndex = options.state.appliedIndex;
-    this.#durableIndex = 0;
+    // Check the log's growth more often than the checkpoint interval, because it may grow fast.
+    const intervalMs = (): number => Math.min(options.settings.checkpointIntervalMs, 1_000);
+    this.#checks = new PeriodicTask({ clock: options.clock, intervalMs, run: () => this.#check() });
     options.state.setUnsavedLimit(options.settings.maxCheckpointRows, () => this.#saveEarly());
   }
 
@@ -73,7 +76,8 @@ export class Checkpoints {
   }
 
   start(): void {
-    if (!this.#stopped) this.#armTimer();
+    this.#intervalStartedAtMs = this.#options.clock.monotonicMs();
+    if (!this.#stopped) this.#checks.start();
   }
 
   /**
@@ -113,7 +117,7 @@ export class Checkpoints {
   /** Writes a final checkpoint and stops. No entry may be applied afterwards. */
   async stop(): Promise<void> {
     this.#stopped = true;
-    this.#cancelTimer();
+    this.#checks.stop();
     this.#goOn();
     await this.save();
   }
@@ -125,27 +129,14 @@ export class Checkpoints {
     this.save().catch(() => undefined);
   }
 
-  #armTimer(): void {
-    const { clock, settings } = this.#options;
-    // Check the log's growth more often than the checkpoint interval, because it may grow fast.
-    const delayMs = Math.min(settings.checkpointIntervalMs, 1_000);
-    const startedAtMs = clock.monotonicMs();
-    const check = (): void => {
-      this.#options.state.recentSends?.forgetOld(clock.wallMs());
-      const intervalOver = clock.monotonicMs() - startedAtMs >= settings.checkpointIntervalMs;
-      const newBytes = this.#options.state.appliedBytes - this.#savedAppliedBytes;
-      if (!intervalOver && newBytes < settings.checkpointLogBytes) {
-        this.#cancelTimer = clock.setTimer(delayMs, check);
-        return;
-      }
-      this.save().then(
-        () => {
-          if (!this.#stopped) this.#armTimer();
-        },
-        () => undefined,
-      );
-    };
-    this.#cancelTimer = clock.setTimer(delayMs, check);
+  async #check(): Promise<void> {
+    const { clock, settings, state } = this.#options;
+    state.recentSends?.forgetOld(clock.wallMs());
+    const isDue = clock.monotonicMs() - this.#intervalStartedAtMs >= settings.checkpointIntervalMs;
+    if (!isDue && state.appliedBytes - this.#savedAppliedBytes < settings.checkpointLogBytes)
+      return;
+    await this.save().catch(() => this.#checks.stop());
+    this.#intervalStartedAtMs = clock.monotonicMs();
   }
 
   async #saveWhatIsDue(): Promise<void> {

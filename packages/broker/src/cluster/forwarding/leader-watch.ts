@@ -1,4 +1,4 @@
-import { type CancelTimer, type Clock } from '@raftmq/base';
+import { PeriodicTask, type Clock } from '@raftmq/base';
 import { type RoleStatus } from '@raftmq/raft';
 
 interface Waiter {
@@ -16,13 +16,15 @@ export class LeaderWatch {
   readonly #clock: Clock;
   readonly #role: () => RoleStatus;
   #waiters: Waiter[] = [];
-  #cancelTimer: CancelTimer | null = null;
+  readonly #polls: PeriodicTask;
   #seen: string;
 
   constructor(options: { readonly clock: Clock; readonly role: () => RoleStatus }) {
     this.#clock = options.clock;
     this.#role = options.role;
     this.#seen = this.#print();
+    this.#polls = new PeriodicTask({ ...options, intervalMs: Infinity, run: () => this.#poll() });
+    this.#polls.start();
   }
 
   /** Requests that wait now. */
@@ -37,7 +39,7 @@ export class LeaderWatch {
   changed(untilMs: number): Promise<void> {
     if (this.#waiters.length === 0) this.#seen = this.#print();
     const promise = new Promise<void>((resolve) => this.#waiters.push({ untilMs, resolve }));
-    this.#arm();
+    this.#polls.wake(POLL_INTERVAL_MS);
     return promise;
   }
 
@@ -51,8 +53,6 @@ export class LeaderWatch {
 
   /** Wakes all waiters, which then see the shutdown themselves. */
   close(): void {
-    this.#cancelTimer?.();
-    this.#cancelTimer = null;
     this.#wake(() => true);
   }
 
@@ -61,16 +61,11 @@ export class LeaderWatch {
     return `${role.term}/${role.leaderId}/${role.role}/${role.writable}`;
   }
 
-  #arm(): void {
-    this.#cancelTimer ??= this.#clock.setTimer(POLL_INTERVAL_MS, () => this.#poll());
-  }
-
   #poll(): void {
-    this.#cancelTimer = null;
     this.check();
     const nowMs = this.#clock.monotonicMs();
     this.#wake((waiter) => nowMs >= waiter.untilMs);
-    if (this.#waiters.length > 0) this.#arm();
+    if (this.#waiters.length > 0) this.#polls.wake(POLL_INTERVAL_MS);
   }
 
   #wake(due: (waiter: Waiter) => boolean): void {

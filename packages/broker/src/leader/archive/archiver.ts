@@ -24,7 +24,7 @@ import {
   MqError,
   Slicer,
   withLabels,
-  type CancelTimer,
+  PeriodicTask,
   type ProbedMetric,
 } from '@raftmq/base';
 import {
@@ -97,7 +97,7 @@ export class Archiver {
   readonly #totals = { failures: 0, writtenBytes: 0, jobMs: 0 };
   #term: Term | null = null;
   #queue: Promise<unknown> = Promise.resolve();
-  #cancel: CancelTimer | null = null;
+  readonly #passes: PeriodicTask;
   #isBusy = false;
   #isClosed = false;
 
@@ -106,16 +106,21 @@ export class Archiver {
     this.#limits = { ...archiverLimits, ...options.limits };
     this.#jobs = new Jobs(options, (term) => this.#leads(term));
     this.#downloads = new Downloads(options.archive);
+    this.#passes = new PeriodicTask({
+      clock: options.clock,
+      intervalMs: () => (this.#isBusy ? 0 : this.#intervalMs()),
+      run: () => this.runNow(),
+    });
   }
 
   start(): void {
-    this.#schedule(this.#limits.intervalMs);
+    this.#passes.start(this.#limits.intervalMs);
   }
 
   /** Resolves when no job is running. Close the job runner meanwhile to end a job early. */
   async close(): Promise<void> {
     this.#isClosed = true;
-    this.#cancel?.();
+    this.#passes.stop();
     this.#downloads.close();
     await this.#queue;
   }
@@ -229,13 +234,6 @@ export class Archiver {
   /** Whether the last attempt to archive the log found too little free space. */
   get lacksSpace(): boolean {
     return this.#term?.lacksSpace === true;
-  }
-
-  #schedule(delayMs: number): void {
-    if (this.#isClosed) return;
-    this.#cancel = this.#options.clock.setTimer(delayMs, () => {
-      void this.runNow().then((hasChanged) => this.#schedule(hasChanged ? 0 : this.#intervalMs()));
-    });
   }
 
   #intervalMs(): number {

@@ -9,7 +9,7 @@
  * a wrong endpoint sees every object as absent.
  */
 
-import { MqError, type CancelTimer, type Clock, type Logger } from '@raftmq/base';
+import { MqError, PeriodicTask, type Clock, type Logger } from '@raftmq/base';
 import {
   isInBucket,
   matchesPart,
@@ -73,15 +73,19 @@ export class ObjectHealth {
   /** The recorded files that the leader has yet to check in this round. */
   #round: Iterator<ArchiveFileInfo, undefined> | null = null;
   #nextRoundStepMs = -Infinity;
-  /** Whether the loop waits with nothing to do. */
-  #isIdle = false;
-  #cancel: CancelTimer | null = null;
-  #isClosed = false;
+  /** The pause after the last pass; null while there is nothing to do. */
+  #nextPauseMs: number | null = 0;
+  readonly #passes: PeriodicTask;
 
   constructor(options: ObjectHealthOptions) {
     this.#options = options;
     this.#limits = { ...LIMITS, ...options.limits };
     options.remote.onMissing = this.suspect;
+    this.#passes = new PeriodicTask({
+      clock: options.clock,
+      intervalMs: () => this.#nextPauseMs ?? this.#limits.retryMs,
+      run: async () => (this.#nextPauseMs = await this.#pass()),
+    });
   }
 
   /** The paths of the objects that are recorded as damaged, and of this replica's suspects. */
@@ -107,12 +111,11 @@ export class ObjectHealth {
   }
 
   start(): void {
-    this.#schedule(0);
+    this.#passes.start(0);
   }
 
   close(): void {
-    this.#isClosed = true;
-    this.#cancel?.();
+    this.#passes.stop();
   }
 
   /** Call it when an object was absent, or had a wrong checksum. */
@@ -121,7 +124,7 @@ export class ObjectHealth {
     if (this.#isKnown(path) || !this.#isUnrecorded({ file, part })) return;
     this.#options.logger.error({ path }, 'an object of the archive is missing or damaged in S3');
     this.#suspects.set(path, { file, part });
-    if (this.#isIdle) this.#schedule(0);
+    if (this.#nextPauseMs === null) this.#passes.wake();
   };
 
   /** Downloads the data object now, and tells whether it can replace a local copy. Never rejects. */
@@ -191,16 +194,6 @@ export class ObjectHealth {
   #isOpen(path: string): boolean {
     const object = this.#suspects.get(path);
     return object !== undefined && this.#isUnrecorded(object);
-  }
-
-  #schedule(delayMs: number | null): void {
-    this.#cancel?.();
-    if (this.#isClosed) return;
-    this.#isIdle = delayMs === null;
-    this.#cancel = this.#options.clock.setTimer(delayMs ?? this.#limits.retryMs, () => {
-      this.#isIdle = false;
-      void this.#pass().then((pauseMs) => this.#schedule(pauseMs));
-    });
   }
 
   /** @returns the pause in milliseconds; null if a new suspect may end it */
@@ -282,7 +275,7 @@ export class ObjectHealth {
     const { name, location, part } = checkOf(object, 'report');
     // A verification must not clear a record that is newer than its start.
     const isStale = wasRecorded && table().file(name) !== listed;
-    if (this.#isClosed || !status().writable || isStale) return 'unknown';
+    if (!this.#passes.isStarted || !status().writable || isStale) return 'unknown';
     try {
       await propose({ kind: 'mark-object', name, location, part, isDamaged: isBad(state) });
     } catch {

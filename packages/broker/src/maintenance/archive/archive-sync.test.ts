@@ -192,12 +192,13 @@ function start() {
       inputs: async () => ({ files: [], logRanges: [] }),
       hold: async () => others.holds,
     },
-    isInUse: (name: string) => name === world.inUse,
-    verifyObject: () => world.verifyObject(),
-    suspectedFiles: () => world.suspects,
-    repairFile: async (name: string) => void (world.repaired = name),
-    copyLog: async ({ fromPosition, endPosition }: PositionRange) =>
-      archive.add(fileOf(`${fromPosition}-${endPosition}`, fromPosition, endPosition)),
+    objects: { verifyData: () => world.verifyObject(), suspectedFiles: () => world.suspects },
+    archiver: {
+      isInUse: (name: string) => name === world.inUse,
+      repair: async (name: string) => void (world.repaired = name),
+      copyLog: async ({ fromPosition, endPosition }: PositionRange) =>
+        archive.add(fileOf(`${fromPosition}-${endPosition}`, fromPosition, endPosition)),
+    },
     reopen: () => void ((log.damage = []), world.reopened++),
     onFatal: () => world.fatal++,
   };

@@ -17,14 +17,7 @@
  *   returning-files.ts the files that an old master takes back from `superseded/`
  */
 
-import {
-  MqError,
-  counter,
-  gauge,
-  withLabels,
-  type CancelTimer,
-  type ProbedMetric,
-} from '@raftmq/base';
+import { MqError, counter, gauge, withLabels, PeriodicTask, type ProbedMetric } from '@raftmq/base';
 import { type ArchiveFileInfo, type PositionRange } from '@raftmq/broker-store';
 import { type StorageCondition } from '../damage/storage-faults.js';
 import { Cleaner, type HeldData } from './cleaner.js';
@@ -90,10 +83,8 @@ export class ArchiveSync {
   /** null while no file is missing. */
   #progressLoggedAtMs: number | null = null;
   #progress: ArchiveProgress;
-  #cancel: CancelTimer | null = null;
+  readonly #passes: PeriodicTask;
   #running: Promise<void> = Promise.resolve();
-  #passes = 0;
-  #isWoken = false;
   #isClosed = false;
 
   constructor(options: ArchiveSyncOptions) {
@@ -101,7 +92,9 @@ export class ArchiveSync {
       ...options,
       limits: { ...SYNC_LIMITS, ...options.limits },
       isInUse: (name) =>
-        this.#fetcher.isFetching(name) || this.#expected.has(name) || options.isInUse(name),
+        this.#fetcher.isFetching(name) ||
+        this.#expected.has(name) ||
+        options.archiver.isInUse(name),
       isExpected: (name) => this.#expected.has(name),
       installWait: () => this.#expected.wait(),
       onRepaired: () => {
@@ -126,18 +119,22 @@ export class ArchiveSync {
     this.completeness = new Completeness(this.#context);
     this.#cleaner = new Cleaner(this.#context, this.#segments, this.#expected, this.#replacements);
     this.#progress = this.#summarize([]);
+    const { clock, limits } = this.#context;
+    this.#passes = new PeriodicTask({
+      clock,
+      intervalMs: limits.intervalMs,
+      run: () => this.runNow(),
+    });
   }
 
   start(): void {
     this.#segments.limitSize();
     this.#context.state.tables.archive.watchers.add(this.#wake);
-    this.#wake();
+    this.#passes.start(WAKE_DELAY_MS);
   }
 
   /** Runs a pass after the current one. It does not wait for fetches, and never rejects. */
   runNow(): Promise<void> {
-    this.#cancel?.();
-    this.#passes++;
     return (this.#running = this.#running.then(async () => {
       try {
         if (!this.#isClosed) await this.#pass();
@@ -145,15 +142,13 @@ export class ArchiveSync {
         this.#isClosed = true;
         this.#context.onFatal(error);
       }
-      this.#passes--;
-      this.#schedule();
     }));
   }
 
   /** Resolves when no fetch and no deletion is in progress. */
   async close(): Promise<void> {
     this.#isClosed = true;
-    this.#cancel?.();
+    this.#passes.stop();
     this.#context.state.tables.archive.watchers.delete(this.#wake);
     this.#cleaner.close();
     this.#replacements.close();
@@ -323,22 +318,9 @@ export class ArchiveSync {
     ]);
   }
 
-  readonly #wake = (): void => {
-    if (this.#isWoken) return;
-    this.#isWoken = true;
-    this.#schedule();
-  };
-
-  #schedule(): void {
-    const { clock, limits } = this.#context;
-    if (this.#isClosed || this.#passes > 0) return;
-    this.#cancel?.();
-    const delayMs = this.#isWoken ? WAKE_DELAY_MS : limits.intervalMs;
-    this.#cancel = clock.setTimer(delayMs, () => void this.runNow());
-  }
+  readonly #wake = (): void => this.#passes.wake(WAKE_DELAY_MS);
 
   async #pass(): Promise<void> {
-    this.#isWoken = false;
     const { clock, state, log } = this.#context;
     const nowMs = clock.monotonicMs();
     const restBytes = this.#unarchived.position - state.tables.archive.catalog.endPosition;

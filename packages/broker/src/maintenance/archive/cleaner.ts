@@ -19,7 +19,7 @@ import {
 import { holdPercent } from '../../leader/retention/disk-levels.js';
 import { type ExpectedFiles } from './expected-files.js';
 import { FileQuorum } from './file-quorum.js';
-import { differences, isCovered, overlaps } from './inventory.js';
+import { differences, hasData, isCovered, overlaps } from './inventory.js';
 import { LogCopies } from './log-copies.js';
 import { usedPercent, type SyncContext } from './options.js';
 import { type ReplacementCheck } from './replacement-check.js';
@@ -213,8 +213,9 @@ export class Cleaner {
   }
 
   async #deleteAllUploaded(catalog: ArchiveCatalog): Promise<void> {
-    for (const file of differences(this.#context.archive, catalog).uploaded)
-      if (!this.#isClosed && this.#hasData(file)) await this.#deleteUploaded(file);
+    const { archive } = this.#context;
+    for (const file of differences(archive, catalog).uploaded)
+      if (!this.#isClosed && hasData(archive, file)) await this.#deleteUploaded(file);
   }
 
   /**
@@ -223,20 +224,15 @@ export class Cleaner {
    * the original until the replica has caught up with a leader.
    */
   async #deleteUploaded(file: ArchiveFileInfo): Promise<void> {
-    const { state, verifyObject } = this.#context;
+    const { state, objects } = this.#context;
     const mayDelete = (): boolean =>
       isInBucket(file) &&
       state.tables.archive.bucket.owns(file.location) &&
       state.tables.archive.file(file.name) === file &&
       this.#areOldProposalsDecided() &&
       !this.#isRetained(file.name);
-    if (mayDelete() && (await verifyObject(file)) && mayDelete())
+    if (mayDelete() && (await objects.verifyData(file)) && mayDelete())
       await this.#remove(file.name, 'data');
-  }
-
-  #hasData({ name }: ArchiveFileInfo): boolean {
-    const { archive } = this.#context;
-    return archive.holds(name, 'index') && (archive.holds(name, 'data') || archive.isDamaged(name));
   }
 
   async #deleteSegments(catalog: ArchiveCatalog): Promise<void> {

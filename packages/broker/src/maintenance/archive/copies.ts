@@ -1,4 +1,4 @@
-import { errorText, MqError } from '@raftmq/base';
+import { errorText, MqError, sleep } from '@raftmq/base';
 import { isInBucket, type ArchiveFileInfo, type PositionRange } from '@raftmq/broker-store';
 import { type NodeId } from '@raftmq/raft';
 import { currentFollowers } from '../../cluster/peers/current-followers.js';
@@ -129,7 +129,7 @@ export class ArchiveCopies {
       } catch (error) {
         if (clock.monotonicMs() >= deadlineMs) throw error;
       }
-      await new Promise<void>((resolve) => clock.setTimer(FETCH_POLL_MS, resolve));
+      await sleep(clock, FETCH_POLL_MS);
     }
   }
 

@@ -1,4 +1,4 @@
-import { errorText, LogRateLimiter } from '@raftmq/base';
+import { errorText, LogRateLimiter, sleep } from '@raftmq/base';
 import {
   isInBucket,
   MissingBlock,
@@ -235,7 +235,7 @@ export class Fetcher {
     damage: DataDamage[],
     copies: PartCopies,
   ): Promise<Problem> {
-    const { archive, driver, repairFile } = this.#context;
+    const { archive, archiver, driver } = this.#context;
     const reason = `no intact copy of the block at offset ${damage[0]!.at}`;
     if (copies.silence !== '') return { reason: `${reason}; ${copies.silence}`, damage };
     if (isInBucket(file)) archive.onRemoteDamage?.(file);
@@ -252,7 +252,7 @@ export class Fetcher {
       archive.unindexed().some((one) => one.name !== file.name && overlaps([file], one));
     if (loss !== null && isCertain && !hasInputs) return { ...problem, isLost: true };
     try {
-      await this.#unlessClosed(repairFile(file.name, await copies.of('data'), inputs));
+      await this.#unlessClosed(archiver.repair(file.name, await copies.of('data'), false, inputs));
       return problem;
     } catch (error) {
       // An error of the job crosses a thread, which does not keep its class.
@@ -317,12 +317,8 @@ export class Fetcher {
   }
 
   async #pause(delayMs: number): Promise<void> {
-    if (delayMs <= 0 || this.#isClosed) return;
-    let cancel = (): void => undefined;
-    await this.#unlessClosed(
-      new Promise<void>((resolve) => (cancel = this.#context.clock.setTimer(delayMs, resolve))),
-    );
-    cancel();
+    if (delayMs > 0 && !this.#isClosed)
+      await this.#unlessClosed(sleep(this.#context.clock, delayMs));
   }
 
   #unlessClosed<T>(work: Promise<T>): Promise<T | null> {

@@ -44,6 +44,11 @@ function isHeld(archive: ArchiveFiles, file: ArchiveFileInfo): boolean {
   return !lacksPart(archive, file, 'index') && !lacksPart(archive, file, 'data');
 }
 
+/** Whether a file has an index part, and a data part that may be damaged. */
+export function hasData(archive: ArchiveFiles, { name }: ArchiveFileInfo): boolean {
+  return archive.holds(name, 'index') && (archive.holds(name, 'data') || archive.isDamaged(name));
+}
+
 /** Where the local files differ from a catalog. The lists are empty at an idle, complete replica. */
 interface Differences {
   /** The listed files that are not held, in log order. */
@@ -65,11 +70,9 @@ export function differences(archive: ArchiveFiles, catalog: ArchiveCatalog): Dif
   return lastDifferences.get(catalog)!.get([archive, archive.version, archive.readRemote], () => {
     const { files } = catalog;
     const names = new Set(files.map(({ name }) => name));
-    const hasData = ({ name }: ArchiveFileInfo): boolean =>
-      archive.holds(name, 'index') && (archive.holds(name, 'data') || archive.isDamaged(name));
     return {
       unheld: files.filter((file) => !isHeld(archive, file)),
-      uploaded: files.filter((file) => isRemote(archive, file) && hasData(file)),
+      uploaded: files.filter((file) => isRemote(archive, file) && hasData(archive, file)),
       unlisted: [...archive.local()].filter(({ name }) => !names.has(name)),
     };
   });
@@ -126,31 +129,21 @@ export function isCovered(
   return true;
 }
 
-/** The end of the last segment of a damaged range, if local files replace the whole log through it. */
-function replacedThrough(
-  { archive, state }: Pick<SyncContext, 'archive' | 'state'>,
-  log: Pick<CommitLog, 'firstPosition' | 'segmentsIn'>,
-  { fromPosition, endPosition }: PositionRange,
-): number | null {
-  const last = log.segmentsIn(fromPosition, endPosition).at(-1);
-  if (last === undefined || last.isActive) return null;
-  const range = { fromPosition: log.firstPosition, endPosition: last.end };
-  return isCovered(archive, state.tables.archive.catalog, range) ? last.end : null;
-}
-
 /** For `LogRepairParts.archivedAt`. */
 export function archivedAt(
   { archive, state }: Pick<SyncContext, 'archive' | 'state'>,
   log: Pick<CommitLog, 'isIncomplete' | 'firstPosition' | 'segmentsIn'>,
   range: PositionRange,
 ): 'here' | 'peers' | null {
-  if (state.filling)
-    return replacedThrough({ archive, state }, log, range) === null ? null : 'here';
   const { catalog } = state.tables.archive;
+  const segment = log.segmentsIn(range.fromPosition, range.endPosition).at(-1);
+  if (state.filling) {
+    // Local files must replace the whole log through the damage.
+    const prefix = { fromPosition: log.firstPosition, endPosition: segment?.end ?? 0 };
+    return segment?.isActive === false && isCovered(archive, catalog, prefix) ? 'here' : null;
+  }
   // With an incomplete log, the replica applies nothing, so its catalog cannot grow.
-  const last = log.isIncomplete
-    ? log.segmentsIn(range.fromPosition, range.endPosition).at(-1)
-    : undefined;
+  const last = log.isIncomplete ? segment : undefined;
   if ((last?.end ?? range.endPosition) > catalog.endPosition) return null;
   return isCovered(archive, catalog, range) ? 'here' : 'peers';
 }

@@ -46,13 +46,13 @@ export class LogCopies {
   }
 
   async #copy(catalog: ArchiveCatalog, range: PositionRange): Promise<boolean> {
-    const { archive, copyLog } = this.#context;
+    const { archive, archiver } = this.#context;
     const earlier = differences(archive, catalog).unlisted.find(
       ({ name, info }) =>
         info?.fromPosition === range.fromPosition &&
         info.endPosition === range.endPosition &&
         archive.holds(name, 'data'),
     );
-    return this.#replacements.verify([earlier?.info ?? (await copyLog(range))], range);
+    return this.#replacements.verify([earlier?.info ?? (await archiver.copyLog(range))], range);
   }
 }

@@ -6,26 +6,22 @@ import {
   type SupersededFiles,
   type ArchivePart,
   type ArchiveStore,
-  type ReadCopy,
   type CommitLog,
-  type PeerInput,
   type PositionRange,
 } from '@raftmq/broker-store';
 import { type NodeId, type RaftDriver } from '@raftmq/raft';
+import { type peerProto } from '@raftmq/rpc';
 import { type BrokerSettings } from '../../config/settings.js';
+import { type Archiver } from '../../leader/archive/archiver.js';
+import { type ObjectHealth } from '../../leader/tier/object-health.js';
 import { type Checkpoints } from '../../state/checkpoints.js';
 import { type BrokerStateMachine } from '../../state/state-machine.js';
 import { type SnapshotWriter } from '../damage/snapshot-writer.js';
 import { type DiskWatermark } from '../health/disk-watermark.js';
 
-export interface PartRequest {
-  readonly name: string;
-  readonly part: ArchivePart;
-  readonly at: number;
-  readonly bytesMax: number;
-  /** Selects one of `PartRepair.localCopies`. */
-  readonly copy: number;
-}
+export type PartRequest = peerProto.ReadArchivePartRequest & { readonly part: ArchivePart };
+export type InputRequest = peerProto.RepairInputRequest;
+export type VerifiedLog = peerProto.VerifyLogResponse;
 
 /** The end of a catalog. */
 export interface FileListing {
@@ -37,25 +33,10 @@ export interface FileListing {
   readonly logPosition: number;
 }
 
-export interface InputRequest extends PositionRange {
-  /** Of the leader. */
-  readonly term: number;
-  /** A term in which the whole range was committed; 0 if none is known. */
-  readonly committedTerm: number;
-}
-
 /** What a replica has within a range. */
 export interface InputListing {
   readonly files: readonly ArchiveFileInfo[];
   readonly logRanges: readonly PositionRange[];
-}
-
-/** One step of the verification of a range of the log. */
-export interface VerifiedLog {
-  /** The entries before it are intact. */
-  readonly endPosition: number;
-  /** Whether a damaged or deleted entry follows them. */
-  readonly hasGap: boolean;
 }
 
 /** Calls to the other replicas. They resolve with null if the replica does not respond in time. */
@@ -124,20 +105,8 @@ export interface ArchiveSyncOptions {
   readonly snapshots: Pick<SnapshotWriter, 'covers' | 'saveThrough'>;
   readonly peers: ArchivePeers;
   readonly disk: Pick<DiskWatermark, 'freeBytes' | 'totalBytes' | 'check'>;
-  /** Whether a job or an upload reads or writes this file, or its proposal is undecided. */
-  readonly isInUse: (name: string) => boolean;
-  /** Downloads the data object of a file, and tells whether it has the right checksum. Never rejects. */
-  readonly verifyObject: (file: ArchiveFileInfo) => Promise<boolean>;
-  /** The listed files whose data objects this replica has found damaged, and no leader has recorded. */
-  readonly suspectedFiles: () => readonly ArchiveFileInfo[];
-  /** Calls `Archiver.copyLog`. */
-  readonly copyLog: (range: PositionRange) => Promise<ArchiveFileInfo>;
-  /** Calls `Archiver.repair`. */
-  readonly repairFile: (
-    name: string,
-    copies: readonly ReadCopy[],
-    inputs: readonly (PeerInput & { readonly read: ReadCopy })[],
-  ) => Promise<void>;
+  readonly archiver: Pick<Archiver, 'isInUse' | 'copyLog' | 'repair'>;
+  readonly objects: Pick<ObjectHealth, 'verifyData' | 'suspectedFiles'>;
   /** Called when a damaged file was replaced. */
   readonly onRepaired?: () => void;
   /** Closes the data directory, and opens it again. */
@@ -168,6 +137,8 @@ export interface ArchiveSyncOptions {
 /** The options with all limits set. */
 export interface SyncContext extends ArchiveSyncOptions {
   readonly limits: typeof SYNC_LIMITS;
+  /** Whether a job, an upload or a fetch needs this file, or its proposal is undecided. */
+  readonly isInUse: (name: string) => boolean;
   /** See `ExpectedFiles.has`. */
   readonly isExpected: (name: string) => boolean;
   /** See `ExpectedFiles.wait`. */

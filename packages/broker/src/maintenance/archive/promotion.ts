@@ -10,14 +10,15 @@ import { type SyncContext } from './options.js';
  * known of such a loss. A synchronous master confirms nothing while its slave is behind.
  */
 function lossOfPromotion(context: SyncContext): string | null {
-  const { archive, driver, log, suspectedFiles } = context;
+  const { archive, driver, log, objects } = context;
   const { id, members, recovery, lastIndex, leaderCommitIndex } = driver.status();
   const shortfall = shortfallOf(context);
   if (shortfall !== null && shortfall.kind !== 'behind') return shortfall.detail;
   // Only a master records the damage of an object, which makes it a shortfall.
   const isOnlyInBucket = ({ name, fromPosition }: ArchiveFileInfo): boolean =>
     fromPosition < log.firstPosition && !archive.holds(name, 'data');
-  if (suspectedFiles().some(isOnlyInBucket)) return 'has found missing or damaged objects in S3';
+  if (objects.suspectedFiles().some(isOnlyInBucket))
+    return 'has found missing or damaged objects in S3';
   // A file that was fetched for a snapshot lacks the messages that the master has deleted since.
   const isReplacedByLater = ({ file }: LackedFile): boolean =>
     archive.sourcesOf(file).some(({ name }) => isWrittenAfter(name, file.name));

@@ -51,10 +51,10 @@ export class ReplacementCheck {
    * @returns the first one whose data is damaged or cannot be read
    */
   async findUnverifiable(files: readonly ArchiveFileInfo[]): Promise<ArchiveFileInfo | undefined> {
-    const { archive, verifyObject } = this.#context;
+    const { archive, objects } = this.#context;
     for (const file of files) {
       const isLocal = file.location === '' || archive.holds(file.name, 'data');
-      if (await (isLocal ? archive.verifyData(file) : verifyObject(file))) continue;
+      if (await (isLocal ? archive : objects).verifyData(file)) continue;
       this.#usedAtMs.delete(isLocal ? file.name : file.location);
       return file;
     }
@@ -77,10 +77,10 @@ export class ReplacementCheck {
   }
 
   async #download(): Promise<void> {
-    const { verifyObject, clock, limits } = this.#context;
+    const { objects, clock, limits } = this.#context;
     this.#isDownloading = true;
     for (const [location, file] of this.#queued) {
-      if (await verifyObject(file)) this.#usedAtMs.set(location, clock.monotonicMs());
+      if (await objects.verifyData(file)) this.#usedAtMs.set(location, clock.monotonicMs());
       else this.#pause(limits.retryMaxMs);
       this.#queued.delete(location);
     }

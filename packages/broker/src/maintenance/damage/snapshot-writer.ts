@@ -11,7 +11,8 @@ import {
   errorText,
   gauge,
   withLabels,
-  type CancelTimer,
+  PeriodicTask,
+  within,
   type Clock,
   type Logger,
   type ProbedMetric,
@@ -39,7 +40,7 @@ const SMALL_BYTES = 1024 * 1024;
 const IDLE_BYTES_PER_MS = 16;
 /** The caller of `covers` has other work, so a longer write continues in the background. */
 const WAIT_MS = 250;
-const CHECK_INTERVAL_MS = 1_000;
+const CHECK_MS = 1_000;
 /** The pause after a failure, as a multiple of the time that the attempt took. */
 const RETRY_FACTOR = 10;
 
@@ -52,26 +53,28 @@ export class SnapshotWriter {
   #failure: { readonly reason: string; readonly retryAtMs: number } | null = null;
   #isLost = false;
   #writing: Promise<void> | null = null;
-  #cancelCheck: CancelTimer | null = null;
+  readonly #checks: PeriodicTask;
   #isClosed = false;
 
   constructor(options: SnapshotWriterOptions) {
     this.#options = options;
-    this.#writtenAtMs = options.clock.monotonicMs();
+    const { clock } = options;
+    this.#writtenAtMs = clock.monotonicMs();
+    this.#checks = new PeriodicTask({ clock, intervalMs: CHECK_MS, run: () => this.#check() });
     options.snapshot.onLost = (): void => {
       this.#isLost = true;
-      this.#checkIn(0);
+      this.#checks.wake();
     };
   }
 
   start(): void {
-    this.#checkIn(0);
+    this.#checks.start(0);
   }
 
   /** Abandons a write in progress. */
   async close(): Promise<void> {
     this.#isClosed = true;
-    this.#cancelCheck?.();
+    this.#checks.stop();
     await this.#writing;
   }
 
@@ -88,10 +91,7 @@ export class SnapshotWriter {
     const freedBytes = this.#catalogEnd() - log.firstPosition;
     const idleBytes = (clock.monotonicMs() - this.#writtenAtMs) * IDLE_BYTES_PER_MS;
     if (!isUrgent && snapshot.sizeBytes > SMALL_BYTES + freedBytes + idleBytes) return false;
-    await new Promise<void>((resolve) => {
-      const cancel = clock.setTimer(WAIT_MS, resolve);
-      void this.#writeUnlessPaused().then(cancel).then(resolve);
-    });
+    await within(clock, WAIT_MS, this.#writeUnlessPaused());
     return this.#coveredEnd() >= endPosition;
   }
 
@@ -161,12 +161,6 @@ export class SnapshotWriter {
     return snapshot.index === this.#archived.index ? this.#archived.endPosition : 0;
   }
 
-  #checkIn(delayMs: number): void {
-    this.#cancelCheck?.();
-    if (this.#isClosed) return;
-    this.#cancelCheck = this.#options.clock.setTimer(delayMs, () => void this.#check());
-  }
-
   /** The scrub reports a file that cannot be read for another reason than damage. */
   #checkPresence(): Promise<void> {
     return this.#options.snapshot.checkPresence().catch(() => undefined);
@@ -175,7 +169,6 @@ export class SnapshotWriter {
   async #check(): Promise<void> {
     await this.#checkPresence();
     if (this.isOutdated || this.#failure !== null) await this.#writeUnlessPaused();
-    this.#checkIn(CHECK_INTERVAL_MS);
   }
 
   #writeUnlessPaused(): Promise<void> {
@@ -194,7 +187,7 @@ export class SnapshotWriter {
         const reason = errorText(error);
         if (this.#failure === null) logger.error({ reason }, 'local snapshot cannot be written');
         const nowMs = clock.monotonicMs();
-        const pauseMs = Math.max(CHECK_INTERVAL_MS, RETRY_FACTOR * (nowMs - startedAtMs));
+        const pauseMs = Math.max(CHECK_MS, RETRY_FACTOR * (nowMs - startedAtMs));
         this.#failure = { reason, retryAtMs: nowMs + pauseMs };
       })
       .finally(() => (this.#writing = null)));

@@ -19,7 +19,7 @@ import {
   LogRateLimiter,
   MqError,
   withLabels,
-  type CancelTimer,
+  PeriodicTask,
   type Clock,
   type Logger,
   type ProbedMetric,
@@ -82,16 +82,17 @@ export class StorageFaults {
   /** A rebuild is complete at this index: the first commit index that it has seen. */
   #rebuiltAtIndex = 0;
   #stableSinceMs = 0;
-  #isRunning = false;
-  #cancelCheck: CancelTimer | null = null;
+  /** A check never runs within the failed read, whose caller is still running. */
+  readonly #checks: PeriodicTask;
 
   /** @throws MqError DISK_FAILED if the last process gave up on this disk */
   constructor(options: StorageFaultsOptions) {
-    const { file } = options;
+    const { file, clock } = options;
     const { reopenings, lastError } = file.record;
     if (reopenings > REOPENINGS_MAX) throw keepsFailing(file.path, lastError?.reason ?? '');
     this.#options = options;
     this.#file = file;
+    this.#checks = new PeriodicTask({ clock, intervalMs: Infinity, run: () => this.#check() });
   }
 
   /** Verifies the parts of the log that were damaged before the restart, and then follows it. */
@@ -111,15 +112,13 @@ export class StorageFaults {
 
   /** Called when the broker has started, and can be stopped. */
   start(): void {
-    this.#isRunning = true;
     this.#stableSinceMs = this.#options.clock.monotonicMs();
-    this.#checkIn(0);
+    this.#checks.start(0);
   }
 
   /** Ends the reactions; failures are still remembered. Resolves when the record is durable. */
   close(): Promise<void> {
-    this.#isRunning = false;
-    this.#cancelCheck?.();
+    this.#checks.stop();
     return this.#file.flush();
   }
 
@@ -168,7 +167,7 @@ export class StorageFaults {
       logger.error({ store, error: message, isDamage, suppressed }, 'local read failed');
     if (isDamage && store === 'queues') this.#deleteQueueFile(failure.path);
     this.#reopenFor(failure);
-    this.#checkIn(0);
+    this.#checks.wake();
   };
 
   /** For every `onFatal`. Stops the process, unless reopening the data deals with the error. */
@@ -253,13 +252,6 @@ export class StorageFaults {
     this.#replica.abandonCheckpoints();
   }
 
-  /** Not within the failed read, whose caller is still running. */
-  #checkIn(delayMs: number): void {
-    if (!this.#isRunning) return;
-    this.#cancelCheck?.();
-    this.#cancelCheck = this.#options.clock.setTimer(delayMs, () => this.#check());
-  }
-
   #check(): void {
     if (this.#reopensFor !== null) return this.#reopen(this.#reopensFor);
     const nowMs = this.#options.clock.monotonicMs();
@@ -268,7 +260,7 @@ export class StorageFaults {
     if (rebuilding.length > 0) this.#stableSinceMs = nowMs;
     else if (reopenings === 0) return;
     else if (nowMs - this.#stableSinceMs >= STABLE_MS) return this.#file.update({ reopenings: 0 });
-    this.#checkIn(CHECK_INTERVAL_MS);
+    this.#checks.wake(CHECK_INTERVAL_MS);
   }
 
   #checkRebuild(stores: readonly DerivedStore[]): void {
@@ -284,7 +276,7 @@ export class StorageFaults {
     const { logger, onFatal } = this.#options;
     const { reopen } = this.#replica!;
     const reopenings = this.#file.record.reopenings + 1;
-    this.#isRunning = false;
+    this.#checks.stop();
     if (reopen !== undefined && reopenings <= REOPENINGS_MAX) {
       this.#file.update({ reopenings });
       logger.warn({ store: failure.store, reopenings }, 'reopening the data after a failed read');

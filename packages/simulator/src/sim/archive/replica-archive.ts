@@ -291,11 +291,8 @@ export class ReplicaArchive implements OpenedArchive {
       stateSource: node.stateSource!,
       peers: this.#peers(),
       disk,
-      isInUse: (name) => this.archiver.isInUse(name),
-      verifyObject: this.health.verifyData,
-      suspectedFiles: this.health.suspectedFiles,
-      copyLog: (range) => this.archiver.copyLog(range),
-      repairFile: (name, copies, inputs) => this.archiver.repair(name, copies, false, inputs),
+      archiver: this.archiver,
+      objects: this.health,
       reopen: () => this.#parts.context.restart('stop'),
       limits: setup.sync,
     } satisfies Partial<ArchiveSyncOptions>;

@@ -516,7 +516,7 @@ export const sourceMutations = {
   ]),
   'object-not-verified': inArchive('a replica deletes its copy without reading the object', [
     CLEANER,
-    'await verifyObject(file)',
+    'await objects.verifyData(file)',
     'true',
   ]),
   'location-reused': inArchive('a second upload of a file overwrites the first', [
