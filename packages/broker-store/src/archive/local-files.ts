@@ -128,13 +128,16 @@ export class LocalFiles {
       local.isDamaged = local.hasChanged = this.#isUnsynced || entries.has(entry + DAMAGED_SUFFIX);
       await this.#register(name, part as ArchivePart, local);
     }
-    for (const file of this.files.values()) {
-      if (file.tables !== null || file.data === null) continue;
-      const bytes = await file.data.read(0, DATA_HEADER_BYTES).catch(() => null);
-      const header = bytes && parseDataHeader(bytes);
-      if (header?.fileId === fileIdOf(file.name)) file.header = header;
-    }
+    for (const file of this.files.values()) await this.#readHeader(file);
     this.#isListed = true;
+  }
+
+  /** Without an index part, only the header of the data part tells the range of a file. */
+  async #readHeader(file: LocalFile): Promise<void> {
+    if (file.tables !== null || file.data === null) return;
+    const bytes = await file.data.read(0, DATA_HEADER_BYTES).catch(() => null);
+    const header = bytes && parseDataHeader(bytes);
+    if (header?.fileId === fileIdOf(file.name)) file.header = header;
   }
 
   add({ name }: ArchiveFileInfo): Promise<void> {
@@ -180,6 +183,7 @@ export class LocalFiles {
           await this.#unlink(path + DAMAGED_SUFFIX);
           await disk.syncDirectory(directory);
           await this.#adopt(file.name, part);
+          await this.#readHeader(this.files.get(file.name)!);
         } catch (error) {
           // Its bytes are verified, so it is a source for the next attempt.
           if (!this.files.get(file.name)?.[part])

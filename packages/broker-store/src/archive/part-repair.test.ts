@@ -165,6 +165,13 @@ test('combines a damaged file with a damaged older file and a part of the log', 
   expect(await readable()).toEqual([0, 1, 2, 3]);
 });
 
+test('a data part that arrives without its index part can serve as an older file', async () => {
+  await f.store.remove(file.name);
+  await f.store.repair.assemble(file, 'data', [copyOf(intact)]);
+  const { name, fromPosition, endPosition } = file;
+  expect(f.store.unindexed()).toMatchObject([{ name, fromPosition, endPosition }]);
+});
+
 test('combines a damaged file with an older file that has lost its index part', async () => {
   const older = file;
   file = await f.archive({ files: [older] });
