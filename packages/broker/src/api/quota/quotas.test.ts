@@ -5,6 +5,7 @@ import { type QuotaKind } from '@raftmq/protocol';
 import { type ClientConnection } from '@raftmq/rpc';
 import { newRecord } from '../../leader/placement/placement-records.js';
 import { ApiFixture } from '../../testing/api-fixture.js';
+import { settle } from '../../testing/single-node.js';
 import { decodeLimits, encodeLimits, quotaKey, type Limits } from './quota-records.js';
 import { type Quotas } from './quotas.js';
 
@@ -111,6 +112,7 @@ test('a poll waits for its rate, and is refused only when its polling time ends'
   quotas.consumed(app, 't', 29, 0);
   const short = quotas.admitPoll(app, { ...poll, pollingMs: 500 }, signal).catch(String);
   const long = quotas.admitPoll(app, poll, signal);
+  await settle();
   await fixture.clock.advance(2_000);
   expect(await short).toMatch('the limit for topic t is 10 messages consumed per second');
   expect(await long).toMatchObject({ batchSize: 1, pollingMs: 3_000 });
