@@ -98,7 +98,7 @@ export class PartDamage {
 
   /** @param share where the fault strikes, from 0 to 1; by default, anywhere */
   #damage(place: StoredPart, kind: (typeof KINDS)[number], share?: number): void {
-    const { world, random, copies, faults, bucket } = this.#site;
+    const { world, random, copies, faults } = this.#site;
     const { node, path, file } = place;
     const inode = copies.inodeOf(place);
     if (inode === null || inode.sizeBytes === 0) return;
@@ -126,8 +126,7 @@ export class PartDamage {
     world.note(node?.id ?? null, `damage: ${path} is ${kind} at ${at}`);
     faults.count(node === null ? 'object damaged' : 'file damaged');
     this.#hit.set(path, inode);
-    if (node === null) bucket.damaged(path);
-    else file.damagedOn.add(node);
+    if (node !== null) file.damagedOn.add(node);
   }
 
   #countSpread(file: WrittenFile): void {

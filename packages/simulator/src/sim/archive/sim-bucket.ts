@@ -27,9 +27,8 @@ export class SimBucket {
   readonly hangsUntilMs = new Map<string, number>();
   /** When a request of the node last failed or was late, other than for a hanging object. */
   readonly troubleAtMs = new Map<BrokerNode, number>();
-  /** By object: the nodes that have read its start before any damage. */
-  readonly #readers = new Map<string, Set<BrokerNode>>();
-  readonly #damaged = new Set<string>();
+  /** By object: what was written, and the nodes that have read its start while it was intact. */
+  readonly #uploads = new Map<string, { bytes: Buffer; readers: Set<BrokerNode> }>();
   readonly #options: SimBucketOptions;
   readonly #written = new Set<string>();
   readonly #removed = new Set<string>();
@@ -38,14 +37,9 @@ export class SimBucket {
     this.#options = options;
   }
 
-  /** A fault has damaged an object. */
-  damaged(path: string): void {
-    this.#damaged.add(path);
-  }
-
   /** Whether the node has begun to read the object while it was intact. */
   wasReadIntact(node: BrokerNode, path: string): boolean {
-    return this.#readers.get(path)?.has(node) === true;
+    return this.#uploads.get(path)?.readers.has(node) === true;
   }
 
   /** The bucket as the current process of a node sees it. A request outlives its process. */
@@ -113,7 +107,8 @@ export class SimBucket {
     if (this.#markers.has(path)) return Buffer.alloc(sizeBytes);
     const object = this.objects.get(path);
     if (object === undefined || object.sizeBytes < at + sizeBytes) return null;
-    if (at === 0 && !this.#damaged.has(path)) this.#readers.get(path)!.add(node);
+    const upload = this.#uploads.get(path)!;
+    if (at === 0 && object.holdsDurably(0, upload.bytes)) upload.readers.add(node);
     const bytes = object.read(at, sizeBytes);
     if (object.isReadable(at, sizeBytes)) return bytes;
     return Buffer.from(bytes.map((byte, i) => (object.isReadable(at + i, 1) ? byte : 0)));
@@ -132,7 +127,7 @@ export class SimBucket {
     const object = new SimInode();
     object.reset(bytes);
     this.objects.set(path, object);
-    this.#readers.set(path, new Set());
+    this.#uploads.set(path, { bytes, readers: new Set() });
   }
 
   #remove(path: string): void {
