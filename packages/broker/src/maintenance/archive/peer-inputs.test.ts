@@ -42,6 +42,17 @@ test('a slave supplies its entries, also before its log says that it is the slav
   expect(await readFrom([1, 2, 2], '0000000000000000-3-abc-1', 1)).toEqual([1, 2]);
 });
 
+test('a replica supplies its copy of an older file that the leader has too', async () => {
+  const older = { name: 'older', fromPosition: 0, endPosition: 2 };
+  const leader = {
+    archive: { holds: () => true },
+    driver: { status: () => ({ id: 0, slaveId: null, members: [{ id: 0 }, { id: 1 }] }) },
+    peers: { inputs: async () => ({ files: [older], logRanges: [] }) },
+  };
+  const inputs = await peerInputsOf(leader as unknown as SyncContext, { ...older, name: 'newer' });
+  expect(inputs).toMatchObject([older]);
+});
+
 test('a replica supplies no entries that a later leader may have replaced', async () => {
   expect(await readFrom([1, 2, 2], '0000000000000000-3-abc-1')).toEqual([]);
   expect(await readFrom([1, 2, 3], '0000000000000000-lost-log')).toEqual([]);

@@ -10,14 +10,12 @@ import { writerTermOf } from '../../leader/archive/jobs.js';
 import { filesWithin, intactRanges } from '../../leader/archive/repairs.js';
 import { type InputListing, type InputRequest, type SyncContext } from './options.js';
 
-type Sources = Pick<SyncContext, 'archive' | 'driver' | 'peers'>;
-
 /**
  * What the other members have within a range. The reads throw like this function.
  * @throws MqError ARCHIVE_UNAVAILABLE if a member does not respond
  */
 export async function peerInputsOf(
-  { archive, driver, peers }: Sources,
+  { driver, peers }: Pick<SyncContext, 'driver' | 'peers'>,
   { name, fromPosition, endPosition }: PositionRange & { readonly name: string },
 ): Promise<(PeerInput & { readonly read: ReadCopy })[]> {
   const { id: ownId, members, term, slaveId } = driver.status();
@@ -27,7 +25,8 @@ export async function peerInputsOf(
   for (const { id } of members.filter((member) => member.id !== ownId)) {
     const listing = await responseOf(id, peers.inputs(id, { ...terms, fromPosition, endPosition }));
     for (const file of listing.files) {
-      if (file.name === name || archive.holds(file.name, 'data')) continue;
+      // A local copy of an older file can have damage that no read has found.
+      if (file.name === name) continue;
       const read: ReadCopy = (at, bytesMax) =>
         responseOf(id, peers.read(id, { name: file.name, part: 'data', at, bytesMax, copy: 0 }));
       inputs.push({ ...rangeOf(file), name: file.name, hasLoss: file.hasLoss, read });
