@@ -125,7 +125,9 @@ export class TrimmedQueues implements ReadableQueues {
   }
 
   #archived(topic: string, queueId: number): ArchivedQueue {
-    return { topic, topicEpoch: this.#tables.topics.get(topic)!.epoch, queueId };
+    const topicEpoch = this.#tables.topics.get(topic)?.epoch;
+    if (topicEpoch !== undefined) return { topic, topicEpoch, queueId };
+    throw new MqError('TOPIC_NOT_FOUND', `topic ${topic} was deleted while this request ran`);
   }
 
   #kept(topic: string, queueId: number, offset: number): number {
