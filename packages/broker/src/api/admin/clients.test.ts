@@ -171,6 +171,7 @@ describe('PrintStack', () => {
   it('fails on a timeout, a disconnect or an oversized response, which leaves the stream open', async () => {
     const { commands, send, close } = connect('c', 'PYTHON');
     const silent = call('PrintStack');
+    await settle();
     await api.clock.advance(5_000);
     expect((await silent).result).toMatchObject({
       code: 50400,
