@@ -6,6 +6,8 @@ import { build, root, run } from './run.mjs';
 
 const target = join(root, '.build', 'packages');
 const staging = join(root, '.build', 'staging');
+/** Adapts the RocksDB binding to older Linux systems (ADR 0082). */
+const native = join(root, 'packages', 'broker-store', 'native');
 const names = readdirSync(join(root, 'packages'));
 
 /**
@@ -24,6 +26,11 @@ function stage(name) {
     cpSync(join(root, file), join(directory, file), { recursive: true });
   // The only script is the one that refuses `npm pack` in the source directory.
   const published = { ...manifest, files: [...manifest.files, 'NOTICE'], scripts: undefined };
+  if (manifest.dependencies?.['rocksdb-native'] !== undefined) {
+    cpSync(native, join(directory, 'native'), { recursive: true });
+    published.files.push('native');
+    published.scripts = { postinstall: 'node native/adapt-rocksdb.js' };
+  }
   writeFileSync(join(directory, 'package.json'), `${JSON.stringify(published, null, 2)}\n`);
   return directory;
 }

@@ -7,6 +7,8 @@ import { basename, dirname, join, relative, resolve, sep } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { createGzip } from 'node:zlib';
 import tar from 'tar-stream';
+// Also if npm has installed the dependencies without running scripts.
+import '../packages/broker-store/native/adapt-rocksdb.js';
 import { packageVersion } from './build-version.mjs';
 import { root } from './run.mjs';
 

@@ -98,6 +98,18 @@ test('the installed broker writes archive files on its worker thread', async () 
   await single.stop();
 });
 
+test('the installation adapts RocksDB to older Linux, as in the checkout', () => {
+  const binaryIn = (directory: string): Buffer =>
+    readFileSync(
+      join(
+        directory,
+        `node_modules/rocksdb-native/prebuilds/linux-${process.arch}/rocksdb-native.node`,
+      ),
+    );
+  expect(binaryIn(folder).includes('libatomic.so.1')).toBe(false);
+  expect(binaryIn(folder).equals(binaryIn(root))).toBe(true);
+});
+
 test.each(PUBLISHED)('@raftmq/%s has a README and the license files', (name) => {
   expect(readdirSync(join(folder, 'node_modules', '@raftmq', name))).toEqual(
     expect.arrayContaining(['README.md', 'LICENSE', 'NOTICE']),

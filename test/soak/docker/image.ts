@@ -22,8 +22,9 @@ const CASES: readonly (readonly [string[], string[], string])[] = [
 /** Checks the image's native binaries, and the command lines of RocketMQ's image. */
 export async function checkImage(image: string): Promise<void> {
   const run = (...args: string[]): Promise<string> => docker('run', '--rm', '--read-only', ...args);
-  const binaries = await run(image, 'sh', '-c', "find /opt/raftmq -type f -path '*/prebuilds/*'");
-  verdict(/^\S+\/rocksdb-native\.node$/.test(binaries), `prebuilt binaries: ${binaries}`);
+  const list = "find /opt/raftmq -type f -path '*/prebuilds/*' -printf '%f\\n' | sort";
+  const binaries = await run(image, 'sh', '-c', list);
+  verdict(binaries === 'old.so\nrocksdb-native.node', `prebuilt binaries: ${binaries}`);
 
   const file = join(CHECKOUT, '.build', 'mounted-broker.conf');
   writeFileSync(file, 'brokerName=mounted\n');

@@ -18,6 +18,7 @@ import { MqError, errorText, nodeDisk, readInt64, writeInt64 } from '@raftmq/bas
 import { type KvBatch, type KvEngine, type KvPair, type KvSnapshot } from '../ports.js';
 import { isProcessError, ReadFailure, type OnReadFailure } from '../read-failure.js';
 import { limitInfoLog } from './info-log.js';
+import { loadFailure } from './load-failure.js';
 
 /**
  * Delayed messages arrive in any key order, so RocksDB rewrites a whole level after every four
@@ -58,13 +59,7 @@ function loadLibrary(): typeof RocksDbNative.default {
     // eslint-disable-next-line @typescript-eslint/no-require-imports
     return require('rocksdb-native') as typeof RocksDbNative.default;
   } catch (error) {
-    const { cause = error } = error as { readonly cause?: unknown };
-    throw new MqError(
-      'DISK_FAILED',
-      `the RocksDB library cannot be loaded: ${errorText(cause)}. Slim Linux images lack ` +
-        'libatomic.so.1: install the package libatomic1',
-      { cause: error },
-    );
+    throw loadFailure(error);
   }
 }
 
