@@ -45,11 +45,17 @@ dataVersion: [ { counter: 1 } ]
     'Default Allow Sub Topic:*',
     'Custom Allow Sub Group:g',
     'Default Deny All Group:g',
+    'Custom Allow Pub Topic:RMQ_SYS_TRACE_TOPIC',
   ]);
   expect(trustedAddresses).toEqual([
     { address: '10.10.103.*', user: null },
     { address: '192.168.0.*', user: 'old-app' },
   ]);
+});
+
+test('a permission that the file gives for the trace topic is not widened', () => {
+  const { users } = read(`${ACCOUNT}    topicPerms: [ RMQ_SYS_TRACE_TOPIC=DENY ]\n`);
+  expect(users[0]!.acl.map(({ decision }) => decision)).toEqual(['Deny', 'Deny']);
 });
 
 test.each([

@@ -8,6 +8,7 @@ import { isAlias, isMap, isNode, isScalar, isSeq, LineCounter, parseDocument } f
 import { errorText, isMqError, MqError } from '@raftmq/base';
 import { checkPassword, checkUserName, parseResource } from '@raftmq/auth';
 import { type AclEntryInput, type NewUser } from '@raftmq/client';
+import { TRACE_TOPIC } from '@raftmq/protocol';
 
 /** Addresses from which RocketMQ 4.x accepts requests without credentials. */
 export interface TrustedAddress {
@@ -31,6 +32,13 @@ const RULES = new Map<string, Rule>([
   ['SUB|PUB', { actions: ['Pub', 'Sub'], decision: 'Allow' }],
   ['DENY', DENY],
 ]);
+/** In 4.x, a client sends its message traces without a permission. */
+const SEND_TRACES: AclEntryInput = {
+  resource: `Topic:${TRACE_TOPIC}`,
+  actions: ['Pub'],
+  decision: 'Allow',
+  policy: 'Custom',
+};
 /** RocketMQ adds `dataVersion` when `mqadmin` changes the file. */
 const FILE_KEYS = ['globalWhiteRemoteAddresses', 'accounts', 'dataVersion'];
 const KINDS = [
@@ -99,7 +107,10 @@ class AclFile {
       if (!['', 'true', 'false'].includes(admin))
         throw this.#invalid(account.get('admin'), 'admin must be true or false');
       const type = admin === 'true' ? 'Super' : 'Normal';
-      users.push({ name, password, type, enabled: true, acl: this.#entries(account) });
+      const acl = this.#entries(account);
+      if (type === 'Normal' && !acl.some(({ resource }) => resource === SEND_TRACES.resource))
+        acl.push(SEND_TRACES);
+      users.push({ name, password, type, enabled: true, acl });
       const address = this.#text(account.get('whiteRemoteAddress'));
       if (address !== '') trustedAddresses.push({ address, user: name });
     }

@@ -332,6 +332,9 @@ describe('raftmq user and raftmq acl', () => {
     );
     expect(await run('user whoami', credentialsOf('legacy'))).toEqual(printed(0, /^legacy/));
     expect(await run('user whoami', credentialsOf('manager'))).toEqual(printed(0, /Normal/));
+    expect(await run('acl check legacy --topic RMQ_SYS_TRACE_TOPIC --actions Pub,Sub')).toEqual(
+      printed(0, /^allowed: Pub.*allowed: Sub/s),
+    );
     expect(await run('acl check legacy --topic c,other --actions Pub,Sub')).toEqual(
       printed(
         1,

@@ -15,6 +15,7 @@ export const aclImportCommand: Command = {
   },
   notes: [
     "PATH is a plain_acl.yml, or RocketMQ's conf directory with plain_acl.yml and acl/*.yml.",
+    'As in RocketMQ 4.x, every user may send message traces, unless its topicPerms list RMQ_SYS_TRACE_TOPIC.',
     'A user that already exists is left unchanged, so you can repeat an interrupted import. Lists of addresses that need no credentials are reported and not imported.',
   ],
   run: async (context) => {
