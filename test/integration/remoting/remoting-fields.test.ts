@@ -78,7 +78,8 @@ describe('a send', () => {
     await client.send('again', 'first', Object.fromEntries(unused.map(([name]) => [name, 1])));
     const received = Object.fromEntries((await client.pull('again'))[0]!.properties);
     await client.send('again', 'second', received);
-    await client.send('again', 'half', { ...received, DELAY: 3, CONSUME_START_TIME: 1 }, { f: 4 });
+    const half = { ...received, PGROUP: 'senders', DELAY: 3, CONSUME_START_TIME: 1 };
+    await client.send('again', 'half', half, { f: 4 });
     expect(bodiesOf(await client.pull('again'))).toEqual(['first', 'second']);
   });
 });

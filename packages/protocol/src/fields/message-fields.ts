@@ -35,7 +35,11 @@ export const MESSAGE_PROPERTIES: FieldRules = {
     refused: 'RaftMQ has no light message queues (LMQ, MQTT); use a topic of type LITE',
   },
   WAIT: { noEffect: 'Every send waits for the durability mode of the broker.' },
-  'TRAN_MSG PGROUP RECONSUME_TIME MAX_RECONSUME_TIMES': {
+  PGROUP: {
+    honored:
+      'A received message is a half message again only if this is the producer group that sends it.',
+  },
+  'TRAN_MSG RECONSUME_TIME MAX_RECONSUME_TIMES': {
     noEffect: 'Clients repeat them in the request header, which decides.',
   },
   'TTL MSG_TYPE ARRIVE_TIME PUSH_REPLY_TIME': {
@@ -63,7 +67,8 @@ export const SEND_FLAGS: FieldRules = {
     honored: 'The compression of the body.',
   },
   TRANSACTION_PREPARED_TYPE: {
-    honored: 'Stores a half message, except in a retry or dead-letter topic.',
+    honored:
+      'Stores a half message, except in a retry or dead-letter topic, and except for a received message that another producer group sends on without a transaction.',
   },
   'TRANSACTION_NOT_TYPE TRANSACTION_COMMIT_TYPE': { honored: 'The message needs no decision.' },
   TRANSACTION_ROLLBACK_TYPE: {

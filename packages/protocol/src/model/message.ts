@@ -18,6 +18,7 @@ export interface PublishMessage {
   readonly messageId: string;
   readonly body: Buffer;
   readonly tag: string | null;
+  /** Only a remoting send can have empty keys. Readers of the stored message skip them. */
   readonly keys: readonly string[];
   /** Name, value, name, value … */
   readonly userProperties: readonly string[];

@@ -36,13 +36,11 @@ const NAME_END_BYTE = NAME_END.charCodeAt(0);
 const VALUE_END_BYTE = VALUE_END.charCodeAt(0);
 /** Longer properties take the general path. */
 const PROPERTIES_LENGTH_MAX = 2048;
-const SPACE_BYTE = 0x20;
 
 /** The properties whose values become pieces, in stored order, and the kinds of those pieces. */
 const OWN_NAMES = [propertyName.UNIQ_KEY, propertyName.TAGS, propertyName.KEYS];
 const OWN_KINDS = [pieceKind.ID, pieceKind.TAG, pieceKind.FIRST_KEY];
 const ID = 0;
-const KEYS = 2;
 /** Java clients set it on every message. It is not stored. */
 const WAIT = 'WAIT';
 
@@ -105,7 +103,7 @@ export function readPlainRemotingSend(
   // Only ASCII has as many bytes as characters.
   if (texts.length !== properties.length + REGION_PROPERTY.length) return null;
   const otherCount = findProperties(texts, properties);
-  if (otherCount < 0 || !hasPlainValues(texts)) return null;
+  if (otherCount < 0 || !hasPlainId()) return null;
   plans.beginRequest();
   plans.beginRecord(0, body.length, header.bornTimestampMs);
   for (let i = 0; i < OWN_KINDS.length; i++)
@@ -159,12 +157,8 @@ function isName(properties: string, start: number, end: number, name: string): b
   return end - start === name.length && properties.startsWith(name, start);
 }
 
-/** Whether there is an id within the limit, and the keys have single spaces between them. */
-function hasPlainValues(texts: Buffer): boolean {
+/** Whether there is an id within the limit. */
+function hasPlainId(): boolean {
   const idBytes = values[2 * ID + 1]! - values[2 * ID]!;
-  const keysEnd = values[2 * KEYS + 1]!;
-  for (let at = values[2 * KEYS]!; at < keysEnd; at++)
-    if (texts[at] === SPACE_BYTE && (at + 1 === keysEnd || texts[at + 1] === SPACE_BYTE))
-      return false;
   return idBytes > 0 && idBytes <= protocolLimits.messageIdSizeBytesMax;
 }

@@ -8,7 +8,7 @@ import { checkBody } from '../grpc/validate-send.js';
 import { protocolLimits, largeMessageLimits } from '../model/limits.js';
 import { type PublishMessage } from '../model/message.js';
 import { isGroupTopic } from '../model/names.js';
-import { NAME_END, propertyName, VALUE_END } from '../stored/properties.js';
+import { KEY_SEPARATOR, NAME_END, propertyName, VALUE_END } from '../stored/properties.js';
 import { sysFlag } from '../stored/stored-message.js';
 import { requestCode } from './codes.js';
 import { Values } from './values.js';
@@ -263,6 +263,15 @@ const NOT_FORWARDED: ReadonlySet<string> = new Set([
   'WAIT',
 ]);
 
+/** Keeps the empty keys between adjacent spaces, so that `KEYS` is stored as it was sent. */
+function keysOf(properties: SendPart['properties']): string[] {
+  const text = properties.get(propertyName.KEYS);
+  if (text === undefined) return [];
+  // A received gRPC message has its list of keys too, which is valid until `KEYS` is changed.
+  const exact = properties.get(propertyName.EXACT_KEYS)?.split(KEY_SEPARATOR);
+  return exact?.join(' ') === text ? exact : text.split(' ');
+}
+
 /**
  * Converts a remoting message for storing. Its `userProperties` may include reserved names.
  *
@@ -289,11 +298,7 @@ export function remotingMessage(
     messageId,
     body,
     tag: properties.get(propertyName.TAGS) ?? null,
-    keys:
-      properties
-        .get(propertyName.KEYS)
-        ?.split(' ')
-        .filter((key) => key !== '') ?? [],
+    keys: keysOf(properties),
     userProperties,
     messageGroup: null,
     traceContext: null,

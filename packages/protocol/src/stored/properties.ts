@@ -10,6 +10,8 @@ export const propertyName = {
   BORN_HOST: '__BORNHOST',
   TRANSACTION_ID: '__transactionId__',
   TRANSACTION_PREPARED: 'TRAN_MSG',
+  /** The remoting producer group that has sent the message in a transaction. */
+  PRODUCER_GROUP: 'PGROUP',
   /** In a transaction check: its number, from 1. */
   TRANSACTION_CHECK_TIMES: 'TRANSACTION_CHECK_TIMES',
   REAL_TOPIC: 'REAL_TOPIC',

@@ -287,8 +287,7 @@ export function decodeStoredMessage(record: Buffer): StoredMessage {
 
 /** The list of keys out of the properties `KEYS` and `__RAFTMQ_KEYS`. */
 function splitKeys(keys: string | undefined, exact: string | undefined): string[] {
-  if (exact !== undefined) return exact.split(KEY_SEPARATOR);
-  return keys === undefined ? [] : keys.split(' ').filter((key) => key !== '');
+  return (exact?.split(KEY_SEPARATOR) ?? keys?.split(' ') ?? []).filter((key) => key !== '');
 }
 
 function priorityOf(text: string | undefined): number | null {

@@ -5,14 +5,38 @@ import {
   CHECK_IMMUNITY_PROPERTY,
   delayOfLevel,
   deliveryDelayMs,
+  isGroupTopic,
   messageType,
   parseCheckImmunityMs,
   propertyName,
+  sysFlag,
   type SendHeader,
   type SendPart,
 } from '@raftmq/protocol';
 import { type SentMessage } from '../../messaging.js';
 import { type RemotingServices } from './call.js';
+
+/** Whether the properties show that a broker has stored the message before. */
+function wasReceived(properties: SendPart['properties']): boolean {
+  return (
+    properties.has(propertyName.REGION) ||
+    properties.has(propertyName.RETRY_TOPIC) ||
+    properties.has(propertyName.TRANSACTION_ID)
+  );
+}
+
+/**
+ * Whether the message waits for its producer's decision. Clients set the flag for any message with
+ * `TRAN_MSG`, so also for a committed one that a plain producer sends on. Nothing would decide about
+ * that copy. A transactional producer differs in that it writes its own group into `PGROUP`.
+ */
+export function isHalfMessage(header: SendHeader, properties: SendPart['properties']): boolean {
+  if ((header.sysFlag & sysFlag.TRANSACTION_MASK) !== sysFlag.TRANSACTION_PREPARED) return false;
+  if (isGroupTopic(header.topic)) return false;
+  return (
+    !wasReceived(properties) || properties.get(propertyName.PRODUCER_GROUP) === header.producerGroup
+  );
+}
 
 /** The fields of a half message. @throws MqError if the producer has also set a delay */
 export function decisionWait(
@@ -23,11 +47,9 @@ export function decisionWait(
   const { delayMs = 0, deliveryTimestampMs: atMs = null } =
     timeWait(services, header, properties) ?? {};
   // A received message still has the delay level of its own send or retry.
-  const wasReceived =
-    properties.has(propertyName.REGION) || properties.has(propertyName.RETRY_TOPIC);
   const isDelayed =
     atMs === null
-      ? delayMs > 0 && !(wasReceived && properties.has(propertyName.DELAY_LEVEL))
+      ? delayMs > 0 && !(wasReceived(properties) && properties.has(propertyName.DELAY_LEVEL))
       : deliveryDelayMs(header, atMs, services.clock.wallMs()) > 0;
   if (isDelayed)
     throw new MqError(

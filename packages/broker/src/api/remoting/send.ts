@@ -48,7 +48,7 @@ import {
 import { batchSteps, isLargeBatch } from './large-batch.js';
 import { retriedMessages } from './retries.js';
 import { placementFields, routeLiteSend } from './send-placement.js';
-import { decisionWait, timeWait } from './send-waits.js';
+import { decisionWait, isHalfMessage, timeWait } from './send-waits.js';
 
 const REPLY_TIMEOUT_MS = 10_000;
 const REPLY_TO = 'REPLY_TO_CLIENT';
@@ -240,10 +240,7 @@ function sentMessage(
   seed: string,
 ): SentMessage {
   const { properties } = part;
-  const isHalf =
-    (header.sysFlag & sysFlag.TRANSACTION_MASK) === sysFlag.TRANSACTION_PREPARED &&
-    !isGroupTopic(header.topic);
-  const wait = isHalf
+  const wait = isHalfMessage(header, properties)
     ? decisionWait(services, header, properties)
     : timeWait(services, header, properties);
   properties.set(propertyName.REGION, REGION);
