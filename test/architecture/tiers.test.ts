@@ -39,7 +39,9 @@ test.each([
   ['test/nightly/examples.test.ts', 'examples/python/order_service.py'],
   ['test/examples/nodejs.slow.test.ts', 'examples/nodejs/order-service.js'],
 ])('without %s, nothing runs %s', (testFile, program) => {
-  expect(notRunWith({ [testFile]: '' })).toContain(program);
+  // This file also runs the programs of every client.
+  const shared = 'test/nightly/secured-clients.test.ts';
+  expect(notRunWith({ [testFile]: '', [shared]: '' })).toContain(program);
 });
 
 test('a mention in a comment does not count', () => {

@@ -135,6 +135,7 @@ export class Namesrv {
       probe,
       checks,
       shares,
+      tls,
       memory,
       slicer: new Slicer(clock),
       streams: this.#streams,

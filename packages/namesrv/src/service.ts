@@ -7,6 +7,7 @@ import {
   type RawMethod,
   type RpcStream,
   type StreamListener,
+  type NodeTls,
 } from '@raftmq/rpc';
 import {
   onCluster,
@@ -29,6 +30,7 @@ import { type ShareReport } from './share-report.js';
 
 interface ServiceParts extends ReaderParts {
   readonly shares: ShareReport;
+  readonly tls: Pick<NodeTls, 'repeatedRefusals'>;
   readonly table: RouteTable;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -114,7 +116,7 @@ function registrationListener(
   parts: ServiceParts,
   stream: RpcStream<BrokerRegistration, RegistrationAck>,
 ): StreamListener<BrokerRegistration> {
-  const { table, clock, logger, probe, streams, checks, shares } = parts;
+  const { table, clock, logger, probe, streams, checks, shares, tls } = parts;
   let replica: { group: string; nodeId: number } | null = null;
   let hasOmitted = false;
   streams.add(stream);
@@ -125,7 +127,11 @@ function registrationListener(
       probe.registrations++;
       const { brokerGroup: group, nodeId, term, leaderId } = registration;
       const ack = table.register(registration, stream, clock.monotonicMs());
-      stream.write({ ...ack, reachedShares: shares.reached() });
+      stream.write({
+        ...ack,
+        reachedShares: shares.reached(),
+        tlsRefusals: tls.repeatedRefusals(),
+      });
       if (ack.refused !== '') {
         probe.refusedRegistrations++;
         logger.warn({ group, nodeId, reason: ack.refused }, 'registration refused');

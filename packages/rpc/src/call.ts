@@ -49,6 +49,8 @@ export interface CallContext {
   readonly peer: string;
   /** The server enforces mutual TLS and the caller has no node certificate, so it is not a broker. */
   readonly lacksNodeCertificate?: boolean;
+  /** The caller's connection uses TLS. */
+  readonly isSecure?: boolean;
   /** Aborted when the caller cancels, its deadline passes or its connection breaks. Made at first use. */
   readonly signal: CancelSignal;
   /**

@@ -13,10 +13,11 @@ import org.springframework.stereotype.Component;
 @Configuration
 @EnableAutoConfiguration
 public class Shop {
+  static final String TLS = "${rocketmq.consumer.tls-enable:false}";
   static final BlockingQueue<String> got = new LinkedBlockingQueue<>();
 
   @Component
-  @RocketMQMessageListener(topic = "news", consumerGroup = "news", selectorExpression = "A", delayLevelWhenNextConsume = 1)
+  @RocketMQMessageListener(topic = "news", consumerGroup = "news", selectorExpression = "A", delayLevelWhenNextConsume = 1, tlsEnable = TLS)
   public static class News implements RocketMQListener<String> {
     private volatile boolean hasFailed;
 
@@ -27,7 +28,7 @@ public class Shop {
   }
 
   @Component
-  @RocketMQMessageListener(topic = "steps", consumerGroup = "steps", consumeMode = ConsumeMode.ORDERLY)
+  @RocketMQMessageListener(topic = "steps", consumerGroup = "steps", consumeMode = ConsumeMode.ORDERLY, tlsEnable = TLS)
   public static class Steps implements RocketMQListener<String> {
     public void onMessage(String text) {
       got.add(text);
@@ -35,7 +36,7 @@ public class Shop {
   }
 
   @Component
-  @RocketMQMessageListener(topic = "questions", consumerGroup = "questions")
+  @RocketMQMessageListener(topic = "questions", consumerGroup = "questions", tlsEnable = TLS)
   public static class Replies implements RocketMQReplyListener<String, String> {
     public String onMessage(String text) {
       return "reply to " + text;

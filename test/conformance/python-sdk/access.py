@@ -6,13 +6,14 @@ from sdk import configuration, message, options
 
 
 def send():
-    producer = Producer(configuration(), (options.topic,))
+    producer = Producer(configuration(), (options.topic,), tls_enable=options.tls)
     producer.startup()
     producer.send(message(0, "sent"))
 
 
 def receive():
-    consumer = SimpleConsumer(configuration(), options.group, {options.topic: FilterExpression()}, await_duration=1)
+    consumer = SimpleConsumer(configuration(), options.group, {options.topic: FilterExpression()}, await_duration=1,
+                              tls_enable=options.tls)
     consumer.startup()
     while not consumer.receive(1, 15):
         pass

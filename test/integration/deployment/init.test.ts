@@ -61,6 +61,12 @@ test.each(['broker', 'namesrv'])('the %s accepts its configuration', async (prog
   expect(JSON.parse(stdout)).toMatchObject({ tlsMode: 'enforcing', host: '::' });
 });
 
+test('the settings for Java and Spring name every NameServer', () => {
+  const namesrv = '10.0.0.1:9876;mq-2.example.com:9876;[fd00::3]:9876';
+  expect(read('clients/java.options')).toContain(`\n-Drocketmq.namesrv.addr=${namesrv}\n`);
+  expect(read('clients/application.properties')).toContain(`\nrocketmq.name-server=${namesrv}\n`);
+});
+
 test('a refused command changes nothing', async () => {
   const before = filesOf(root);
   for (const [line, directory, error] of [

@@ -74,6 +74,7 @@ describe('a NameServer', () => {
         question: null,
         conflicts: [],
         reachedShares: [],
+        tlsRefusals: [],
       },
     ]);
     const [route] = await client.topicRoute('t');

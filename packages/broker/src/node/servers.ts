@@ -53,6 +53,7 @@ import { Summaries } from '../api/admin/summaries/summaries.js';
 import {
   refusalFindings,
   shareFindings,
+  tlsFindings,
   userFindings,
 } from '../maintenance/health/access-findings.js';
 import { HANGING_MS } from '../maintenance/health/disk-findings.js';
@@ -453,6 +454,10 @@ export class Servers {
         ...(messaging.role.writable ? (parts.registration()?.shareFindings() ?? []) : []),
         ...findings(await this.#vitals()),
         ...refusalFindings(audit.refusals.rows(), clock.wallMs()),
+        ...tlsFindings(parts.tls.repeatedRefusals(), 'broker'),
+        ...(messaging.role.writable
+          ? tlsFindings(parts.registration()?.tlsRefusals ?? [], 'NameServer')
+          : []),
         ...(await parts.archive.findings()),
         ...shareFindings(this.#userShares()),
         ...this.#parts.services.quotas.writes.findings(),

@@ -12,6 +12,7 @@ import {
 } from '../command.js';
 import { checkContextName, readContexts, writeContexts } from '../contexts.js';
 import { CA_VALID_DAYS } from '../init/certificates.js';
+import { CLIENTS_DIRECTORY } from '../init/client-files.js';
 import { ClusterDirectory } from '../init/cluster-directory.js';
 import {
   type Host,
@@ -86,6 +87,7 @@ export const initCommand: Command = {
     return report(context, layout.hosts, expiresAt, {
       facts: [
         `Saved the context ${name}. The current context is ${contexts.current}.`,
+        `The settings for Java and Spring Boot applications are in ${join(directory.path, CLIENTS_DIRECTORY)}.`,
         `Back up ${directory.path} and keep it private: it has the CA's key and the cluster secret.`,
       ],
       commands: [

@@ -2,7 +2,8 @@
  * The directory that `raftmq init` writes: the CA, the secrets, and one directory for each host.
  *
  * A host's directory never has the CA's key or another host's key. Nothing is written before all
- * contents are computed, and only `cluster.json` and the hosts' certificates are ever replaced.
+ * contents are computed, and only `cluster.json`, `clients/` and the hosts' certificates are ever
+ * replaced.
  */
 import { randomBytes } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
@@ -10,6 +11,7 @@ import { dirname, join } from 'node:path';
 import { errorText } from '@raftmq/base';
 import { UsageError } from '../command.js';
 import { createAuthority, createKey, Issuer } from './certificates.js';
+import { clientFiles } from './client-files.js';
 import { configurationOf, type Files, readTemplate } from './host-files.js';
 import { type Host, type Layout } from './layout.js';
 
@@ -126,8 +128,9 @@ function pathOf({ address }: Host, name = ''): string {
   return join('hosts', address, name);
 }
 
+/** With the settings for clients, which follow from it. */
 function layoutFile(layout: Layout): Files {
-  return { [LAYOUT_FILE]: `${JSON.stringify(layout, null, 2)}\n` };
+  return { ...clientFiles(layout), [LAYOUT_FILE]: `${JSON.stringify(layout, null, 2)}\n` };
 }
 
 async function filesOf(

@@ -51,6 +51,7 @@ export const FINDING_PARAMETERS = {
   certificate: ['daysLeft'],
   'certificate-authority': ['daysLeft'],
   'tls-files': ['reason'],
+  'tls-refused': ['host', 'server', 'reason'],
   clock: ['differenceSeconds'],
   'name-conflict': ['address'],
   nameserver: ['addresses'],

@@ -1,5 +1,7 @@
 /** The decoded messages of proto/raftmq/namesrv/v1/namesrv.proto. */
 
+import { type TlsRefusal } from '@raftmq/rpc';
+
 /** Full name of the NameServer's service. */
 export const NAMESRV_SERVICE = 'raftmq.namesrv.v1.NameServer';
 
@@ -100,6 +102,7 @@ export interface RegistrationAck {
   /** The gRPC addresses of the brokers that this registration has replaced, or was refused for. */
   readonly conflicts?: readonly string[];
   readonly reachedShares?: readonly ReachedShare[];
+  readonly tlsRefusals?: readonly TlsRefusal[];
   /** If set, the message acknowledges nothing. */
   readonly question?: AccessQuestion | null;
 }

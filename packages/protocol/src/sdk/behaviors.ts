@@ -69,6 +69,8 @@ export const grpcSdk = {
   panicsOnNewStatusCodes: only('RUST'),
   /** Joins a broker's addresses into one gRPC target, which must then start with the scheme. */
   needsSchemeInHost: only('NODE_JS'),
+  /** Joins them too, and with TLS its gRPC core expects that whole text in the certificate. */
+  verifiesJoinedAddresses: only('CPP', 'PYTHON'),
 
   /** Misses Settings that arrive before its last route, so they must be repeated. */
   missesEarlySettings: only('NODE_JS'),

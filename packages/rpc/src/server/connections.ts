@@ -71,6 +71,7 @@ export class Connections implements ServerHost {
     const nowMs = performance.now();
     const connection = new ServerConnection(socket, client, this, this.#limits, nowMs);
     connection.lacksNodeCertificate = lacksNodeCertificate;
+    connection.isSecure = 'encrypted' in socket;
     this.#open.add(connection);
     if (this.#draining) connection.drain();
     this.#clock.add(connection, nowMs);

@@ -47,6 +47,7 @@ export interface ServerHandlers {
 /** The connection, as its calls see it. */
 export interface ServerCallOwner extends StreamOwner, ClientConnection {
   readonly lacksNodeCertificate: boolean;
+  readonly isSecure: boolean;
   readonly handlers: ServerHandlers;
   /** Tracks watched responses after their calls have ended. */
   readonly unconfirmed: UnconfirmedResponses;
@@ -131,6 +132,10 @@ export class ServerCall extends GrpcStream implements CallContext {
 
   get peer(): string {
     return this.connection.peer;
+  }
+
+  get isSecure(): boolean {
+    return this.connection.isSecure;
   }
 
   get lacksNodeCertificate(): boolean {

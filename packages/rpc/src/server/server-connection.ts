@@ -69,6 +69,7 @@ export class ServerConnection extends Connection implements ServerCallOwner {
   readonly localPort: number;
   /** See `CallContext`. */
   lacksNodeCertificate = false;
+  isSecure = false;
   #unauthenticated: UnauthenticatedConnection | null;
   #prefaceBytes = 0;
   /** The last stream that the client began, served or not. */

@@ -19,6 +19,7 @@ import {
 import { type TlsSource } from '../certificate.js';
 import { dialTls, type TlsDialer, type TlsFailure, type TlsTarget } from './client-tls.js';
 import { NodeCertificates } from './node-certificates.js';
+import { type TlsRefusal } from './refused-clients.js';
 import { tlsSettings, type TlsSettings } from './settings.js';
 import { TlsPort, type PortName } from './tls-port.js';
 import { alternativeNames, hasName } from './x509.js';
@@ -102,6 +103,11 @@ export class NodeTls {
       new TlsPort({ ...this.#options, name, certificates: this.#certificates });
     this.#ports.set(name, port);
     return port;
+  }
+
+  /** The addresses that the client port keeps refusing. */
+  repeatedRefusals(): TlsRefusal[] {
+    return this.port('client').refusedClients.repeated(this.#options.clock.monotonicMs());
   }
 
   metrics(): ProbedMetric[] {

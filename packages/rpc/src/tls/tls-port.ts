@@ -2,6 +2,7 @@ import { type Socket } from 'node:net';
 import { createServer, type Server, type TLSSocket } from 'node:tls';
 import { errorText, LogRateLimiter, type Clock, type Logger, type PortTls } from '@raftmq/base';
 import { type Material, type NodeCertificates } from './node-certificates.js';
+import { RefusedClients } from './refused-clients.js';
 import { type TlsSettings } from './settings.js';
 import { hasName, issuersOf, peerChain } from './x509.js';
 
@@ -47,6 +48,7 @@ const LOG_INTERVAL_MS = 10_000;
 /** Performs the TLS handshakes of a port, and decides which connections the port serves. */
 export class TlsPort implements PortTls {
   readonly refused = new Map<Reason, number>();
+  readonly refusedClients = new RefusedClients();
   /** Plaintext connections that were admitted: all of them, and those that are open. */
   plaintextAccepted = 0;
   readonly plaintext = new Set<Socket>();
@@ -157,11 +159,13 @@ export class TlsPort implements PortTls {
     const { name: port, logger, clock } = this.#options;
     const explanation = `${REFUSALS[reason]}${problem === undefined ? '' : ` (${problem})`}`;
     this.refused.set(reason, (this.refused.get(reason) ?? 0) + 1);
+    const address = socket.remoteAddress ?? '';
+    this.refusedClients.add({ host: address, reason, explanation }, clock.monotonicMs());
     const limiter = this.#logRateLimiters.get(reason) ?? new LogRateLimiter(LOG_INTERVAL_MS);
     this.#logRateLimiters.set(reason, limiter);
     const suppressed = limiter.pass(clock.monotonicMs());
     if (suppressed !== null) {
-      const fields = { port, address: socket.remoteAddress ?? '', reason, explanation, suppressed };
+      const fields = { port, address, reason, explanation, suppressed };
       logger.warn(fields, 'connection refused by the TLS policy');
     }
     return explanation;

@@ -2,14 +2,13 @@ import { MqError } from '@raftmq/base';
 import {
   decodeQueryAssignmentRequest,
   encodeQueryAssignmentResponse,
-  grpcSdk,
   OK_STATUS,
   topicNotFound,
 } from '@raftmq/protocol';
 import { type RawMethod } from '@raftmq/rpc';
 import { type TopicGroup } from '../../cluster/nameservers/group-directory.js';
 import { unaryMethod } from './pipeline.js';
-import { assignedQueues, atRouteAddress } from './route-entries.js';
+import { addressFormOf, assignedQueues, atRouteAddress } from './route-entries.js';
 import { groupBehavior, groupOf, topicOf, type ApiServices } from '../common/services.js';
 
 /**
@@ -24,7 +23,7 @@ export function queryAssignment(services: ApiServices): RawMethod {
     const respond = (groups: readonly TopicGroup[]): Buffer => {
       const { fifo } = groupBehavior(services, groupName);
       const shown = atRouteAddress(groups, services.settings.routeAddress);
-      const queues = assignedQueues(topic, shown, fifo, grpcSdk.needsSchemeInHost(call));
+      const queues = assignedQueues(topic, shown, fifo, addressFormOf(call));
       if (queues.length === 0) throw new MqError('FORBIDDEN', 'no readable queue');
       return encodeQueryAssignmentResponse({ status: OK_STATUS, queues });
     };

@@ -2,7 +2,6 @@ import { onTopic } from '@raftmq/auth';
 import {
   decodeQueryRouteRequest,
   encodeQueryRouteResponse,
-  grpcSdk,
   OK_STATUS,
   topicNotFound,
   type Resource,
@@ -12,7 +11,7 @@ import { type TopicGroup } from '../../cluster/nameservers/group-directory.js';
 import { type ApiCall } from '../../cluster/forwarding/api-call.js';
 import { createOnDemand } from '../common/find-topic.js';
 import { unaryMethod } from './pipeline.js';
-import { atRouteAddress, routeQueues } from './route-entries.js';
+import { addressFormOf, atRouteAddress, routeQueues } from './route-entries.js';
 import { topicOf, type ApiServices } from '../common/services.js';
 
 /**
@@ -52,10 +51,6 @@ function respond(
 ): Buffer {
   return encodeQueryRouteResponse({
     status: OK_STATUS,
-    queues: routeQueues(
-      topic,
-      atRouteAddress(groups, settings.routeAddress),
-      grpcSdk.needsSchemeInHost(call),
-    ),
+    queues: routeQueues(topic, atRouteAddress(groups, settings.routeAddress), addressFormOf(call)),
   });
 }

@@ -19,8 +19,8 @@ const group = (hosts: readonly string[], overrides: Partial<TopicGroup> = {}): T
   ...overrides,
 });
 const topic = { namespace: 'ns', name: 't' };
-const shown = (of: TopicGroup, node = false) =>
-  groupBrokers(of, node).map(({ name, endpoints }) => [
+const shown = (of: TopicGroup, form: Parameters<typeof groupBrokers>[1] = 'list') =>
+  groupBrokers(of, form).map(({ name, endpoints }) => [
     name,
     endpoints.scheme,
     ...endpoints.addresses.map(({ host, port }) => `${host}:${port}`),
@@ -35,11 +35,18 @@ describe('brokers of a group', () => {
   });
 
   it('writes the scheme into the first host for the Node.js SDK', () => {
-    expect(shown(group(['10.0.0.1', '10.0.0.2']), true)).toEqual([
+    expect(shown(group(['10.0.0.1', '10.0.0.2']), 'scheme-in-host')).toEqual([
       ['broker-a', 1, 'ipv4:10.0.0.2:8082', '10.0.0.1:8081'],
     ]);
-    expect(shown(group(['::1', '::2']), true)).toEqual([
+    expect(shown(group(['::1', '::2']), 'scheme-in-host')).toEqual([
       ['broker-a', 2, 'ipv6:[::2]:8082', '[::1]:8081'],
+    ]);
+  });
+
+  it('separates IP addresses for a client that would verify the whole list as one name', () => {
+    expect(shown(group(['10.0.0.1', '10.0.0.2']), 'separate')).toEqual([
+      ['broker-a', 1, '10.0.0.2:8082'],
+      ['broker-a@0', 1, '10.0.0.1:8081'],
     ]);
   });
 
@@ -83,7 +90,7 @@ describe('brokers of a group', () => {
 
 describe('routes and assignments', () => {
   it('lists queues 0 to n-1 of brokers with id 0, with the topic as spelled', () => {
-    expect(routeQueues(topic, [group(['10.0.0.1'])], false)).toEqual(
+    expect(routeQueues(topic, [group(['10.0.0.1'])], 'list')).toEqual(
       [0, 1].map((queueId) => ({
         topic,
         queueId,
@@ -105,7 +112,7 @@ describe('routes and assignments', () => {
     const one = group(['10.0.0.1'], {
       topic: { name: 't', type: 'NORMAL', queues: 1, permission },
     });
-    expect(routeQueues(topic, [one], false)[0]?.permission).toBe(wire);
+    expect(routeQueues(topic, [one], 'list')[0]?.permission).toBe(wire);
   });
 
   it('shows draining queues to consumers only', () => {
@@ -113,13 +120,13 @@ describe('routes and assignments', () => {
     const permissions = (queues: readonly RouteQueue[]) => queues.map((one) => one.permission);
     const { READ, READ_WRITE } = queuePermission;
     const expected = [READ_WRITE, READ_WRITE, READ];
-    expect(permissions(routeQueues(topic, [shrunk], false))).toEqual(expected);
-    expect(permissions(assignedQueues(topic, [shrunk], true, false))).toEqual(expected);
+    expect(permissions(routeQueues(topic, [shrunk], 'list'))).toEqual(expected);
+    expect(permissions(assignedQueues(topic, [shrunk], true, 'list'))).toEqual(expected);
   });
 
   it('assigns one entry per broker, or with an ordered group one per queue', () => {
     const ids = (ordered: boolean) =>
-      assignedQueues(topic, [group(['10.0.0.1', '10.0.0.2'])], ordered, false).map(
+      assignedQueues(topic, [group(['10.0.0.1', '10.0.0.2'])], ordered, 'list').map(
         ({ queueId, acceptMessageTypes }) => [queueId, acceptMessageTypes],
       );
     expect(ids(false)).toEqual([[-1, []]]);
@@ -133,6 +140,6 @@ describe('routes and assignments', () => {
     const closed = group(['10.0.0.1'], {
       topic: { name: 't', type: 'NORMAL', queues: 1, permission: 2 },
     });
-    expect(assignedQueues(topic, [closed], false, false)).toEqual([]);
+    expect(assignedQueues(topic, [closed], false, 'list')).toEqual([]);
   });
 });

@@ -2,12 +2,14 @@ import { isIPv4, isIPv6 } from 'node:net';
 import {
   acceptedMessageTypes,
   addressScheme,
+  grpcSdk,
   queuePermission,
   type Endpoints,
   type Resource,
   type RouteQueue,
 } from '@raftmq/protocol';
 import { READABLE, WRITABLE, type ReplicaAddress } from '../../messaging.js';
+import { usesTls, type ApiCall } from '../../cluster/forwarding/api-call.js';
 import { type TopicGroup } from '../../cluster/nameservers/group-directory.js';
 import { routeAddressOf } from '../../config/node-settings.js';
 
@@ -22,13 +24,22 @@ export interface ShownBroker {
   readonly endpoints: Endpoints;
 }
 
+/** How a client needs several IP addresses: as a list, with the scheme before it, or one by one. */
+type AddressForm = 'list' | 'scheme-in-host' | 'separate';
+
+export function addressFormOf(call: ApiCall): AddressForm {
+  if (grpcSdk.needsSchemeInHost(call)) return 'scheme-in-host';
+  return grpcSdk.verifiesJoinedAddresses(call) && usesTls(call) ? 'separate' : 'list';
+}
+
 /**
  * The brokers that represent a broker group in a route. Any replica serves any queue, so all are
  * listed, with the leader first to save a hop:
  *
  * - IP addresses of one family: one broker with several addresses.
- * - Host names or mixed families: one broker per replica, because the scheme DOMAIN_NAME allows
- *   only one address. The leader's has the broker group's name, the others `<group>@<id>`.
+ * - Host names, mixed families or the form `separate`: one broker per replica, because the scheme
+ *   DOMAIN_NAME allows only one address. The leader's has the broker group's name, the others
+ *   `<group>@<id>`.
  *
  * Replicas that advertise the same address (a load balancer) are listed once. Every broker has id
  * 0, because clients send and receive only at id 0.
@@ -37,14 +48,15 @@ export interface ShownBroker {
  * mistakes for a host name. With the scheme before the first host, grpc-js reads a list and fails
  * over between the addresses.
  */
-export function groupBrokers(group: TopicGroup, schemeInHost: boolean): readonly ShownBroker[] {
+export function groupBrokers(group: TopicGroup, form: AddressForm): readonly ShownBroker[] {
   const replicas = leaderFirst(group);
+  const schemeInHost = form === 'scheme-in-host';
   const families = [
     { isOwn: isIPv4, scheme: addressScheme.IPV4, prefix: 'ipv4' },
     { isOwn: isIPv6, scheme: addressScheme.IPV6, prefix: 'ipv6' },
   ] as const;
   for (const { isOwn, scheme, prefix } of families) {
-    if (!replicas.every(({ host }) => isOwn(host))) continue;
+    if (form === 'separate' || !replicas.every(({ host }) => isOwn(host))) continue;
     const endpoints = { scheme, addresses: addresses(replicas, schemeInHost ? prefix : null) };
     return [{ name: group.group, endpoints }];
   }
@@ -102,12 +114,12 @@ function leaderFirst(group: TopicGroup): readonly ReplicaAddress[] {
 export function routeQueues(
   topic: Resource,
   groups: readonly TopicGroup[],
-  schemeInHost: boolean,
+  form: AddressForm,
 ): readonly RouteQueue[] {
   const queues: RouteQueue[] = [];
   for (const group of groups) {
     const acceptMessageTypes = acceptedMessageTypes(group.topic.type);
-    for (const broker of groupBrokers(group, schemeInHost)) {
+    for (const broker of groupBrokers(group, form)) {
       for (let queueId = 0; queueId < group.readQueues; queueId++) {
         queues.push(shownQueue(topic, group, broker, queueId, acceptMessageTypes));
       }
@@ -125,12 +137,12 @@ export function assignedQueues(
   topic: Resource,
   groups: readonly TopicGroup[],
   ordered: boolean,
-  schemeInHost: boolean,
+  form: AddressForm,
 ): readonly RouteQueue[] {
   const queues: RouteQueue[] = [];
   for (const group of groups) {
     if ((group.topic.permission & READABLE) === 0) continue;
-    for (const broker of groupBrokers(group, schemeInHost)) {
+    for (const broker of groupBrokers(group, form)) {
       const fromId = ordered ? 0 : ALL_QUEUES;
       const endId = ordered ? group.readQueues : ALL_QUEUES + 1;
       for (let queueId = fromId; queueId < endId; queueId++) {

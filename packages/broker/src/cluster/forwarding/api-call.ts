@@ -40,6 +40,14 @@ export interface ApiCall {
 /** Carries {@link ApiCall.clientType} in a forwarded call. */
 export const CLIENT_TYPE_HEADER = 'x-mq-forwarded-client-type';
 
+/** Set in a forwarded call if its client uses TLS. */
+const TLS_HEADER = 'x-mq-forwarded-tls';
+
+/** Whether the client's own connection uses TLS. */
+export function usesTls({ hops, context }: ApiCall): boolean {
+  return hops > 0 ? context.header(TLS_HEADER) !== null : context.isSecure === true;
+}
+
 /**
  * Reads a call's headers. The forwarding headers are trusted, because the `Authorizer` accepts them
  * only from brokers.
@@ -76,6 +84,7 @@ export function identityHeaders(call: ApiCall, group: string): Record<string, st
     [FORWARDED_HEADER]: String(call.hops + 1),
     [FORWARDED_GROUP_HEADER]: group,
     [FORWARDED_PEER_HEADER]: call.peer,
+    ...(usesTls(call) && { [TLS_HEADER]: '1' }),
     ...(userName === null ? {} : { [FORWARDED_USER_HEADER]: userName }),
   };
 }

@@ -22,6 +22,7 @@ import {
   type CallSigner,
   type TlsDialer,
   type RpcStream,
+  type TlsRefusal,
 } from '@raftmq/rpc';
 import { type Registration } from './broker-registration.js';
 
@@ -81,6 +82,7 @@ export class NameserverLink {
   #isSending = false;
   #omittedTopics = 0;
   #reachedShares: readonly ReachedShare[] = [];
+  #tlsRefusals: readonly TlsRefusal[] = [];
   #retryMs = RETRY_MIN_MS;
   #cancelTimer: CancelTimer = () => undefined;
   #closed = false;
@@ -110,6 +112,11 @@ export class NameserverLink {
   /** The callers that were at their share at the NameServer when it last responded. */
   get reachedShares(): readonly ReachedShare[] {
     return this.isRegistered ? this.#reachedShares : [];
+  }
+
+  /** The clients that the NameServer's TLS policy kept refusing when it last responded. */
+  get tlsRefusals(): readonly TlsRefusal[] {
+    return this.#registered ? this.#tlsRefusals : [];
   }
 
   start(): void {
@@ -223,6 +230,7 @@ export class NameserverLink {
       this.maxTopics = maxTopics > 0 ? maxTopics : Infinity;
       this.#omittedTopics = omittedTopics;
       this.#reachedShares = ack.reachedShares ?? [];
+      this.#tlsRefusals = ack.tlsRefusals ?? [];
       // Changes cannot be applied to an incomplete list.
       this.#ackedVersion = omittedTopics > 0 ? null : topicsVersion;
       if (omittedTopics > 0)

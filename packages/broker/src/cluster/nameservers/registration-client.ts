@@ -9,6 +9,7 @@
 
 import { type Clock, systemClock } from '@raftmq/base';
 import { finding, type HealthFinding } from '@raftmq/protocol';
+import { type TlsRefusal } from '@raftmq/rpc';
 import { NameserverLink, type NameserverLinkOptions } from './nameserver-link.js';
 
 export interface RegistrationClientOptions extends Omit<
@@ -61,6 +62,11 @@ export class RegistrationClient {
   /** The highest number of topics that have no route at a NameServer because of its limit. */
   get omittedTopics(): number {
     return Math.max(0, ...this.#links.map((link) => link.omittedTopics));
+  }
+
+  /** The clients that the TLS policy of any NameServer keeps refusing. */
+  get tlsRefusals(): readonly TlsRefusal[] {
+    return this.#links.flatMap((link) => link.tlsRefusals);
   }
 
   /** Names the callers that are at their share of a NameServer's table. */

@@ -1,6 +1,7 @@
 import { type UserShares } from '@raftmq/base';
 import { type RefusalRow } from '@raftmq/auth';
 import { finding, type HealthFinding } from '@raftmq/protocol';
+import { type TlsRefusal } from '@raftmq/rpc';
 import { type BrokerSettings } from '../../config/settings.js';
 import { isEnabledSuperUser, type UserStore } from '../../leader/users/user-store.js';
 
@@ -46,6 +47,24 @@ export function* refusalFindings(
       `${remedy} ("raftmq audit refusals" lists all clients)`,
     );
   }
+}
+
+/** Names the clients whose connections the TLS policy keeps refusing, each once. */
+export function tlsFindings(
+  refusals: readonly TlsRefusal[],
+  server: 'broker' | 'NameServer',
+): HealthFinding[] {
+  const distinct = new Map(refusals.map((one) => [`${one.host} ${one.reason}`, one]));
+  return Array.from(distinct.values(), ({ host, reason, explanation }) =>
+    finding(
+      'tls-refused',
+      { host, server, reason },
+      `the TLS policy of a ${server} keeps refusing connections from ${host} (${reason})`,
+      reason === 'plaintext'
+        ? `${explanation}. In Spring, every @RocketMQMessageListener needs tlsEnable`
+        : explanation,
+    ),
+  );
 }
 
 /** For each table, names the user that holds most among those at their share. */

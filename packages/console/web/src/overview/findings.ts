@@ -300,6 +300,10 @@ const PROBLEMS: Texts = {
     'resetAdmin 已开启，重启或 Leader 变更可能再次重置管理员密码。',
   ],
   unreachable: ['The cluster cannot be reached: {{error}}', '无法连接集群：{{error}}'],
+  'tls-refused': [
+    'The TLS policy of a {{server}} keeps refusing connections from {{host}}: {{reason}}.',
+    '{{server}} 的 TLS 策略持续拒绝来自 {{host}} 的连接：{{reason}}。',
+  ],
   'client-refused': [
     'User “{{user}}” at {{host}} keeps being refused: {{reason}}, {{action}} {{resource}}.',
     '来自 {{host}} 的用户“{{user}}”持续被拒绝：{{reason}}，{{action}} {{resource}}。',
@@ -554,6 +558,10 @@ const REMEDIES: Texts = {
   unreachable: [
     'Check the console’s endpoints, and that the brokers are running.',
     '请检查控制台的接入点配置，以及 Broker 是否在运行。',
+  ],
+  'tls-refused': [
+    'Check the TLS settings of the clients at this address. In Spring, every listener needs tlsEnable.',
+    '请检查该地址上客户端的 TLS 配置。在 Spring 中，每个监听器都需要设置 tlsEnable。',
   ],
   'client-refused': SEE_REFUSALS,
   'client-would-be-refused': SEE_REFUSALS,

@@ -11,11 +11,15 @@ import org.springframework.stereotype.Component;
 /** One listener for each consumer group. */
 class Consumers {
   // region consumer
+  /** A listener uses TLS only if its own annotation says so. */
+  static final String TLS = "${rocketmq.consumer.tls-enable:false}";
+
   @Component
   @RocketMQMessageListener(
       consumerGroup = "warehouse",
       topic = "orders",
       selectorExpression = "placed",
+      tlsEnable = TLS,
       maxReconsumeTimes = 2, // Three attempts in total.
       delayLevelWhenNextConsume = 1) // Level 1 is one second.
   static class Warehouse implements RocketMQListener<MessageExt> {
@@ -40,7 +44,10 @@ class Consumers {
   // region ordered-consumer
   @Component
   @RocketMQMessageListener(
-      consumerGroup = "tracking", topic = "order-status", consumeMode = ConsumeMode.ORDERLY)
+      consumerGroup = "tracking",
+      topic = "order-status",
+      consumeMode = ConsumeMode.ORDERLY,
+      tlsEnable = TLS)
   static class Tracking implements RocketMQListener<String> {
     @Override
     public void onMessage(String event) {
@@ -50,7 +57,7 @@ class Consumers {
   // endregion
 
   @Component
-  @RocketMQMessageListener(consumerGroup = "reminders", topic = "order-reminders")
+  @RocketMQMessageListener(consumerGroup = "reminders", topic = "order-reminders", tlsEnable = TLS)
   static class Reminders implements RocketMQListener<String> {
     @Override
     public void onMessage(String id) {
@@ -59,7 +66,7 @@ class Consumers {
   }
 
   @Component
-  @RocketMQMessageListener(consumerGroup = "accounting", topic = "payments")
+  @RocketMQMessageListener(consumerGroup = "accounting", topic = "payments", tlsEnable = TLS)
   static class Accounting implements RocketMQListener<String> {
     @Override
     public void onMessage(String id) {
@@ -69,7 +76,7 @@ class Consumers {
 
   // region dead-letters
   @Component
-  @RocketMQMessageListener(consumerGroup = "support", topic = "%DLQ%warehouse")
+  @RocketMQMessageListener(consumerGroup = "support", topic = "%DLQ%warehouse", tlsEnable = TLS)
   static class Support implements RocketMQListener<String> {
     @Override
     public void onMessage(String id) {
