@@ -1,5 +1,6 @@
 // npm run release: writes the packages, this platform's archive, the chart, the image, a software bill
 // of materials and the checksums to .build/release. It publishes nothing. `--as-built` is as for `npm run pack`.
+// It skips the chart and the image if their tools are missing; with `--complete`, that is a failure.
 import { spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { cpSync, createReadStream, openSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
@@ -9,10 +10,14 @@ import { root, run } from './run.mjs';
 
 const packages = join(root, '.build', 'packages');
 const target = join(root, '.build', 'release');
+const options = process.argv.slice(2);
 const missing = [];
 const works = (command, ...args) => spawnSync(command, args, { stdio: 'ignore' }).status === 0;
 
-run(process.execPath, [join(root, 'scripts', 'pack.mjs'), ...process.argv.slice(2)]);
+run(process.execPath, [
+  join(root, 'scripts', 'pack.mjs'),
+  ...options.filter((one) => one !== '--complete'),
+]);
 rmSync(target, { recursive: true, force: true });
 cpSync(packages, target, { recursive: true });
 run(process.execPath, [join(root, 'scripts', 'release-archive.mjs'), target]);
@@ -49,4 +54,4 @@ for (const name of readdirSync(target).sort()) {
 writeFileSync(join(target, 'SHA256SUMS'), checksums);
 console.log(`RaftMQ ${buildVersion()} is in ${target}:\n${checksums}`);
 for (const what of missing) console.error(`NOT BUILT: ${what}.`);
-if (missing.length > 0) process.exitCode = 3;
+if (missing.length > 0 && options.includes('--complete')) process.exitCode = 3;

@@ -26,7 +26,7 @@ jobs:
         with:
           node-version: 24
       - run: npm ci
-      - run: npm run release
+      - run: npm run release -- --complete
       - name: Check that every package has the version of the tag
         run: |
           for package in .build/packages/*.tgz; do
