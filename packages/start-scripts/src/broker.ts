@@ -58,6 +58,10 @@ function bootWatch(
       const names = namesrvAddr.length === 0 ? '' : ` and name server is ${namesrvAddr.join(';')}`;
       announce(`The broker[${brokerGroup}, ${address}] boot success. serializeType=JSON${names}`);
       if (hasProxy) announce(`${new Date().toString()} rocketmq-proxy startup successfully`);
+      if (namesrvAddr.length > 0 && !broker.isRegistered)
+        announce(
+          `The broker is not registered at a NameServer yet, so it serves no remoting client. Check that mqnamesrv runs at ${namesrvAddr.join(';')}`,
+        );
     }, POLL_MS);
   };
 }

@@ -143,6 +143,12 @@ test("DLedger replicas learn each other's client ports, forward sends to the lea
   expect(await Promise.all(replicas.map(({ exited }) => exited))).toEqual([0, 0, 0]);
 });
 
+test('a broker without a running NameServer says that it serves no remoting client', async () => {
+  const args = ['-n', `127.0.0.1:${await ports.any()}`, `listenPort=${await listenPort()}`];
+  const broker = await booted(start('mqbroker', args), 'serves no remoting client');
+  expect(broker.output).toContain('boot success');
+});
+
 test('mqshutdown leaves other processes alone, and a server stops only for its token', async () => {
   const namesrv = await booted(start('mqnamesrv', ['listenPort=0']));
   const directory = join(sandbox, '.raftmq', 'run');
