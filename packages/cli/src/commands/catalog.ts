@@ -420,20 +420,6 @@ const SECTIONS: Readonly<Record<string, readonly Entry[]>> = {
       load: async () => (await import('./raft.js')).raftMayStopCommand,
     },
     {
-      name: 'kubernetes prepare',
-      summary: 'Remove the replicas and broker groups that a Helm upgrade will delete',
-      example:
-        'raftmq kubernetes prepare --release raftmq --domain raftmq.svc.cluster.local --broker-group broker-a --replicas 3',
-      load: async () => (await import('./kubernetes.js')).kubernetesPrepareCommand,
-    },
-    {
-      name: 'kubernetes reconcile',
-      summary: 'Add the replicas and broker groups that a Helm upgrade has created',
-      example:
-        'raftmq kubernetes reconcile --release raftmq --domain raftmq.svc.cluster.local --broker-group broker-a --replicas 5',
-      load: async () => (await import('./kubernetes.js')).kubernetesReconcileCommand,
-    },
-    {
       name: 'raft add',
       summary: 'Add one or two replicas to a running broker group',
       example: 'raftmq raft add broker-a 3@10.0.0.4:10912@10.0.0.4:8081',
@@ -668,6 +654,22 @@ const SECTIONS: Readonly<Record<string, readonly Entry[]>> = {
       summary: 'Copy topics, groups, offsets and messages from Apache RocketMQ',
       example: 'raftmq migrate --from 10.0.0.1:9876 --to 10.1.0.1:9876',
       load: async () => (await import('./migrate.js')).migrateCommand,
+    },
+  ],
+  'Steps of the Helm chart': [
+    {
+      name: 'kubernetes prepare',
+      summary: 'Remove the replicas and broker groups that a Helm upgrade will delete',
+      example:
+        'raftmq kubernetes prepare --release raftmq --domain raftmq.svc.cluster.local --broker-group broker-a --replicas 3',
+      load: async () => (await import('./kubernetes.js')).kubernetesPrepareCommand,
+    },
+    {
+      name: 'kubernetes reconcile',
+      summary: 'Add the replicas and broker groups that a Helm upgrade has created',
+      example:
+        'raftmq kubernetes reconcile --release raftmq --domain raftmq.svc.cluster.local --broker-group broker-a --replicas 5',
+      load: async () => (await import('./kubernetes.js')).kubernetesReconcileCommand,
     },
   ],
   'Benchmarks and fault testing': [
