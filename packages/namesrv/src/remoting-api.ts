@@ -18,6 +18,7 @@ import {
   SUCCESS,
   TEMPLATE_QUEUES,
   topicNotFound,
+  TEMPLATE_TOPIC,
   TRACE_TOPIC,
   unsupportedResponse,
   Values,
@@ -44,8 +45,6 @@ interface ApiParts {
   readonly hint: () => string;
 }
 
-/** A producer uses the route of this topic when its own topic does not exist yet. */
-const TEMPLATE_TOPIC = 'TBW102';
 /**
  * The namespace of `mqadmin updateOrderConf`. It maps a topic to the queues that producers use, for
  * example `broker-a:4;broker-b:4`.

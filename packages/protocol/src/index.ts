@@ -286,6 +286,7 @@ export {
   isMirrorGroup,
   isSystemTopic,
   mirrorGroup,
+  TEMPLATE_TOPIC,
   TRACE_TOPIC,
   UNLIMITED_RETENTION_MS,
 } from './model/names.js';

@@ -23,7 +23,7 @@ export {
 export { RpcChannel, RpcService, type CallSettings, type CallSigner } from './client/channel.js';
 export { ClientDialer, type ClientTls, type TlsDialer } from './tls/client-tls.js';
 export { NodeTls } from './tls/node-tls.js';
-export { type TlsRefusal } from './tls/refused-clients.js';
+export { RefusedClients, type TlsRefusal } from './tls/refused-clients.js';
 export { checkTlsSettings, tlsSettings } from './tls/settings.js';
 export { Health, HEALTH_SERVICE } from './server/health.js';
 export {

@@ -211,6 +211,14 @@ describe('the diagnosis of a consumer group', () => {
     await diagnosed('old-typo', 'mismatched-filter');
   });
 
+  test('a remoting consumer with 1,500 tags, which are too many', async () => {
+    await fill('many-tags', 1);
+    const tags = Array.from({ length: 1_500 }, (_, i) => `tag-${10_000 + i}`).join(' || ');
+    await (await remotingMember('many-tags', tags)).pull();
+    const { diagnosis } = (await diagnosed('many-tags', 'invalid-filter')).summary;
+    expect(diagnosis.message).toMatch(/topic many-tags.*at most 16384 are allowed/);
+  });
+
   test('the Raft status omits the digest on request', async () => {
     const digests = async (digest: boolean): Promise<boolean[]> =>
       (await admin.cluster.raftStatus({ digest }))[0]!.replicas.map((one) => one.digest !== '');

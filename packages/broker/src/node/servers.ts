@@ -54,6 +54,7 @@ import {
   refusalFindings,
   shareFindings,
   tlsFindings,
+  wrongPortFindings,
   userFindings,
 } from '../maintenance/health/access-findings.js';
 import { HANGING_MS } from '../maintenance/health/disk-findings.js';
@@ -89,6 +90,7 @@ import { ConnectionShares } from '../api/quota/connection-shares.js';
 import { rocketMqMetrics } from '../api/admin/rocketmq-metrics.js';
 import { type NodeContext } from './context.js';
 import { type RegistrationClient } from '../cluster/nameservers/registration-client.js';
+import { withTopicRemedies } from '../api/common/refusal-remedies.js';
 
 /** How long open calls may take to finish at shutdown. */
 const CLOSE_GRACE_MS = 1_000;
@@ -453,11 +455,15 @@ export class Servers {
         ...parts.nameGuard.findings(),
         ...(messaging.role.writable ? (parts.registration()?.shareFindings() ?? []) : []),
         ...findings(await this.#vitals()),
-        ...refusalFindings(audit.refusals.rows(), clock.wallMs()),
+        ...refusalFindings(
+          withTopicRemedies(audit.refusals.rows(), parts.messaging.metadata),
+          clock.wallMs(),
+        ),
         ...tlsFindings(parts.tls.repeatedRefusals(), 'broker'),
         ...(messaging.role.writable
           ? tlsFindings(parts.registration()?.tlsRefusals ?? [], 'NameServer')
           : []),
+        ...wrongPortFindings(parts.services.probe.routeQueries.repeated(clock.monotonicMs())),
         ...(await parts.archive.findings()),
         ...shareFindings(this.#userShares()),
         ...this.#parts.services.quotas.writes.findings(),

@@ -22,6 +22,7 @@ const FINDINGS: Partial<Record<GroupDiagnosisCode, Describe>> = {
   'stuck-consumer': stuck,
   'idle-members': stuck,
   'unreadable-topic': stuck,
+  'invalid-filter': stuck,
   'failing-consumer': (group, { params, message, remedy }) =>
     finding(
       'consumer-failing',

@@ -25,7 +25,7 @@ function factsOf(changes: Partial<GroupFacts>, inTopic: Partial<Subscription> = 
     ...{ name: 'g', paused: false, maxAttempts: 17, members: 1, subscriptions: [subscription] },
     ...{ conflictTopic: '', sharedClientId: '', recentDeadLetters: 0, recentMessages: 0 },
     ...{ delayedRetries: 0, lastMinute: outcomes(0, 0), lastHour: outcomes(0, 0) },
-    ...{ tags: [], missing: [], stalledAfterMs: 15_000, ...changes },
+    ...{ refusedFilter: null, tags: [], missing: [], stalledAfterMs: 15_000, ...changes },
   };
 }
 

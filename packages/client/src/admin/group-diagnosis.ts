@@ -43,6 +43,8 @@ export interface OpenMessage {
  * - `paused`: delivery is paused. Parameters: `lag`.
  * - `no-members`: no consumer is connected. Parameters: `lag`.
  * - `unreadable-topic`: the permission of a topic forbids reading. Parameters: `topic`.
+ * - `invalid-filter`: the broker refuses the filter of a remoting member. Parameters: `topic`,
+ *   `reason`.
  * - `shared-client-id`: several running remoting members use one client ID, so they read the same
  *   queues. Parameters: `clientId`.
  * - `inconsistent-subscriptions`: members use different topics or filters, or messages still wait
@@ -78,6 +80,7 @@ export type GroupDiagnosisCode =
   | 'paused'
   | 'no-members'
   | 'unreadable-topic'
+  | 'invalid-filter'
   | 'shared-client-id'
   | 'inconsistent-subscriptions'
   | 'blocked-queue'
@@ -135,6 +138,7 @@ export interface GroupFacts {
   readonly conflictTopic: string;
   /** '' if every member has its own client ID. */
   readonly sharedClientId: string;
+  readonly refusedFilter: adminProto.RefusedFilter | null;
   readonly subscriptions: readonly Subscription[];
   /** See `GroupSummary.recent_dead_letters`. */
   readonly recentDeadLetters: number;
@@ -293,6 +297,16 @@ function stopped(facts: GroupFacts): Cause | undefined {
       params: { topic },
       message: `The permission of topic ${topic} does not allow reading.`,
       remedy: `Allow it with "raftmq topic create ${topic} --perm 6".`,
+    };
+  }
+  if (facts.refusedFilter !== null) {
+    const { topic, reason } = facts.refusedFilter;
+    return {
+      code: 'invalid-filter',
+      severity: 'error',
+      params: { topic, reason },
+      message: `A member receives nothing from topic ${topic}, because its filter is invalid: ${reason}.`,
+      remedy: 'Correct the filter of that consumer, and restart it.',
     };
   }
   if (sharedClientId !== '') {

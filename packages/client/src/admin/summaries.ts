@@ -221,6 +221,7 @@ export function mergeGroup(
     members,
     conflictTopic,
     sharedClientId: rows.find((row) => row.sharedClientId !== '')?.sharedClientId ?? '',
+    refusedFilter: rows.find((row) => row.refusedFilter)?.refusedFilter ?? null,
     recentDeadLetters: totalOf(rows, 'recentDeadLetters'),
     recentMessages: totalOf(rows, 'recentMessages'),
     delayedRetries: totalOf(rows, 'delayedRetries'),

@@ -52,6 +52,7 @@ export const FINDING_PARAMETERS = {
   'certificate-authority': ['daysLeft'],
   'tls-files': ['reason'],
   'tls-refused': ['host', 'server', 'reason'],
+  'wrong-port': ['host'],
   clock: ['differenceSeconds'],
   'name-conflict': ['address'],
   nameserver: ['addresses'],

@@ -11,6 +11,9 @@ export const PARKED_TRANSACTIONS_TOPIC = 'TRANS_CHECK_MAX_TIME_TOPIC';
 /** The topic to which remoting clients send message traces. */
 export const TRACE_TOPIC = 'RMQ_SYS_TRACE_TOPIC';
 
+/** A remoting producer uses the route of this name for a topic that does not exist yet. */
+export const TEMPLATE_TOPIC = 'TBW102';
+
 /** The `retentionMs` of a topic whose messages never expire. */
 export const UNLIMITED_RETENTION_MS = Number.MAX_SAFE_INTEGER;
 const MIRROR_GROUP_PREFIX = 'raftmq-mirror-';
@@ -19,7 +22,7 @@ const SYSTEM_GROUP_PREFIX = 'CID_RMQ_SYS_';
 const LIGHT_QUEUE_PREFIX = '%LMQ%';
 
 const systemTopics: ReadonlySet<string> = new Set([
-  'TBW102',
+  TEMPLATE_TOPIC,
   'SCHEDULE_TOPIC_XXXX',
   'BenchmarkTest',
   'RMQ_SYS_TRANS_HALF_TOPIC',

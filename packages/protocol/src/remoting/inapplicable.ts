@@ -5,9 +5,23 @@ const NO_CONTROLLER_SETTINGS = `${NO_CONTROLLER}. Elections follow the brokers' 
 const NO_CONTAINER = 'RaftMQ has no broker container: each broker is its own process';
 const NO_COLD_DATA =
   'RaftMQ has no flow control for cold data. Limit consumers with "raftmq quota set", or send those that are far behind to a follower with the setting slaveReadEnable';
+const NO_ACL_FILE = 'RaftMQ keeps users in its replicated log, not in plain_acl.yml';
 
 /** Why a request does not apply and what to use instead, by RocketMQ's request code. */
 const REASONS = new Map<number, string>([
+  // UPDATE_AND_CREATE_ACL_CONFIG, DELETE_ACL_CONFIG, GET_BROKER_CLUSTER_ACL_INFO,
+  // UPDATE_GLOBAL_WHITE_ADDRS_CONFIG and GET_BROKER_CLUSTER_ACL_CONFIG of release 4.9
+  [
+    50,
+    `${NO_ACL_FILE}. Use "raftmq user create" and "raftmq acl grant", or "raftmq acl import" for a file`,
+  ],
+  [51, `${NO_ACL_FILE}. Use "raftmq user delete"`],
+  [52, `${NO_ACL_FILE}, so there is no file version. Use "raftmq acl list"`],
+  [
+    53,
+    'RaftMQ admits no client by its address alone. Give it a user with "raftmq user create" and "raftmq acl grant"',
+  ],
+  [54, `${NO_ACL_FILE}. Use "raftmq user list" and "raftmq acl list"`],
   // CHECK_ROCKSDB_CQ_WRITE_PROGRESS
   [
     354,

@@ -478,6 +478,7 @@ export declare namespace adminProto {
     /** Messages that remoting consumers sent back, and whose retry is not due yet. They are not lag. */ readonly delayedRetries: number;
     /** At this leader, in the last 50 to 60 seconds and minutes. Absent if it has served no member. */ readonly lastMinute: DeliveryOutcomes | null;
     readonly lastHour: DeliveryOutcomes | null;
+    /** The invalid filter of a remoting member that is trying to consume. Absent if there is none. */ readonly refusedFilter: RefusedFilter | null;
   }
   interface HistorySample {
     /** In Unix milliseconds; a multiple of 30,000. */ readonly timeMs: number;
@@ -932,6 +933,7 @@ export declare namespace adminProto {
     readonly lastMs: number;
     readonly remedy: string;
   }
+  interface RefusedFilter { readonly topic: string; readonly reason: string; }
   interface Remainder {
     /** backlog, delayed, transactions, lite-topics, dead-letters, unread or old-routes. */ readonly kind: string;
     readonly topic: string;

@@ -18,13 +18,13 @@ const COUNTED_MS = 600_000;
 const CLIENTS_MAX = 256;
 const REPORTED_MAX = 5;
 
-/** Counts the TLS refusals of the latest client addresses. All times are monotonic. */
-export class RefusedClients {
-  readonly #rows = new BoundedMap<string, { refusal: TlsRefusal; count: number; lastMs: number }>(
+/** Counts the refusals of the latest client addresses, by reason. All times are monotonic. */
+export class RefusedClients<Refusal extends { readonly host: string; readonly reason?: string }> {
+  readonly #rows = new BoundedMap<string, { refusal: Refusal; count: number; lastMs: number }>(
     CLIENTS_MAX,
   );
 
-  add(refusal: TlsRefusal, nowMs: number): void {
+  add(refusal: Refusal, nowMs: number): void {
     const key = `${refusal.host} ${refusal.reason}`;
     const row = this.#rows.get(key);
     const earlier = row !== undefined && nowMs - row.lastMs <= COUNTED_MS ? row.count : 0;
@@ -32,7 +32,7 @@ export class RefusedClients {
   }
 
   /** The clients that keep being refused, those with most refusals first. */
-  repeated(nowMs: number): TlsRefusal[] {
+  repeated(nowMs: number): Refusal[] {
     return [...this.#rows.values()]
       .filter(({ count, lastMs }) => count >= REFUSALS_MIN && nowMs - lastMs <= RECENT_MS)
       .sort((a, b) => b.count - a.count)

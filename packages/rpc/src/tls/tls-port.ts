@@ -2,7 +2,7 @@ import { type Socket } from 'node:net';
 import { createServer, type Server, type TLSSocket } from 'node:tls';
 import { errorText, LogRateLimiter, type Clock, type Logger, type PortTls } from '@raftmq/base';
 import { type Material, type NodeCertificates } from './node-certificates.js';
-import { RefusedClients } from './refused-clients.js';
+import { RefusedClients, type TlsRefusal } from './refused-clients.js';
 import { type TlsSettings } from './settings.js';
 import { hasName, issuersOf, peerChain } from './x509.js';
 
@@ -48,7 +48,7 @@ const LOG_INTERVAL_MS = 10_000;
 /** Performs the TLS handshakes of a port, and decides which connections the port serves. */
 export class TlsPort implements PortTls {
   readonly refused = new Map<Reason, number>();
-  readonly refusedClients = new RefusedClients();
+  readonly refusedClients = new RefusedClients<TlsRefusal>();
   /** Plaintext connections that were admitted: all of them, and those that are open. */
   plaintextAccepted = 0;
   readonly plaintext = new Set<Socket>();

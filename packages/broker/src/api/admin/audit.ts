@@ -1,5 +1,6 @@
 import { type AuditEvent, onCluster } from '@raftmq/auth';
 import { type adminProto } from '@raftmq/rpc';
+import { withTopicRemedies } from '../common/refusal-remedies.js';
 import { operations } from './operation.js';
 
 const EVENTS_MAX = 2_000;
@@ -24,8 +25,8 @@ export const AUDIT_OPERATIONS = operations({
     runsOn: 'replica',
     permission: () => [onCluster('Get')],
     audit: null,
-    handle: ({ audit, registry, settings }, { sinceMs }) => ({
-      refusals: [...audit.refusals.rows()]
+    handle: ({ audit, messaging, registry, settings }, { sinceMs }) => ({
+      refusals: [...withTopicRemedies(audit.refusals.rows(), messaging.metadata)]
         .filter(({ lastMs }) => lastMs >= sinceMs)
         .map(({ connectionId, ...row }) => ({
           ...row,

@@ -1,4 +1,4 @@
-import { onGroup, type Caller, shareUserOf } from '@raftmq/auth';
+import { onGroup, onTopic, type Caller, shareUserOf } from '@raftmq/auth';
 import { MqError, type Slicer } from '@raftmq/base';
 import {
   checkGroupName,
@@ -26,7 +26,8 @@ import { type LiveSettings } from '../../config/live-settings.js';
 import { type MessagingService } from '../../leader/messaging-service.js';
 import { type MessageQueries } from '../../leader/query/message-queries.js';
 import { remotingSender } from '../../leader/transactions/producers.js';
-import { type GroupQueue } from '../../messaging.js';
+import { READ_WRITE, type GroupQueue } from '../../messaging.js';
+import { checkDiskSpace } from '../common/send-admission.js';
 import { type Tables } from '../../state/tables/tables.js';
 import { createOnDemand } from '../common/find-topic.js';
 import { type ResetNotifier } from '../common/reset-notifier.js';
@@ -194,13 +195,28 @@ export function requireOwnQueue({ ownGroup }: RemotingServices, { fields }: Call
   );
 }
 
+/** System topics are created on first use even if `autoCreateTopic` is off. */
+export function createSystemTopic(services: RemotingServices, name: string): Promise<void> {
+  checkDiskSpace(services);
+  return services.messaging.metadata.putTopic(
+    { name, type: 'NORMAL', queues: 1, permission: READ_WRITE },
+    { onDemand: true, here: name === services.ownGroup },
+  );
+}
+
 /**
- * The topic of a consumer request. A retry topic is routable before it exists and is created here;
- * only that case returns a promise.
+ * The topic of a consumer request. A retry topic and the topic that is named after the broker group
+ * are routable before they exist, and are created here; only that case returns a promise.
  */
 export function consumedTopic(services: RemotingServices, call: Call): string | Promise<string> {
   requireOwnQueue(services, call);
   const topic = call.fields.topic();
+  if (
+    topic === services.ownGroup &&
+    services.messaging.metadata.topic(topic) === null &&
+    call.caller.may(onTopic(topic, 'Sub'))
+  )
+    return createSystemTopic(services, topic).then(() => topic);
   const group = groupOfGroupTopic(topic);
   if (group === null || topic !== retryTopic(group)) return topic;
   // A user who may only look at groups creates none.

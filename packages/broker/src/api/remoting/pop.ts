@@ -28,7 +28,7 @@ import {
   identify,
 } from './call.js';
 import { memberIds } from './clients.js';
-import { remotingFilter, deliver, pollingMs } from './pull.js';
+import { consumerFilter, deliver, pollingMs } from './pull.js';
 import { RECENT_LOG_BYTES } from './start-position.js';
 import { abandonDelivery, readableDeliveries } from '../common/readable-bodies.js';
 import { permittedDeliveries, retryAccessOf } from '../common/retry-permissions.js';
@@ -153,7 +153,12 @@ async function pop(services: RemotingServices, call: Call): Promise<FrameContent
     clientId: call.connectionId,
     memberId: fields.text('clientId', '') || call.connectionId,
     pollingMs: pollingMs(services, call, fields.integer('pollTime')),
-    filter: remotingFilter(fields.text('expType', ''), fields.text('exp', '')),
+    filter: consumerFilter(
+      services,
+      { group, topic },
+      fields.text('expType', ''),
+      fields.text('exp', ''),
+    ),
     attemptId: fields.label('attemptId', '') || null,
     startsAtEnd:
       fields.integer('initMode', 0) === INIT_AT_END

@@ -1,5 +1,5 @@
 import { onGroup, onTopic, shareUserOf } from '@raftmq/auth';
-import { isMqError, MqError, sleep } from '@raftmq/base';
+import { isMqError, MqError, errorText, sleep } from '@raftmq/base';
 import {
   checkFlags,
   PULL_FLAGS,
@@ -133,6 +133,21 @@ export function remotingFilter(type: string, expression: string): MessageFilter 
     throw unsupportedValue('expressionType', type, 'use TAG or SQL92', 'ILLEGAL_FILTER_EXPRESSION');
   const wireType = type === 'SQL92' ? filterType.SQL : filterType.TAG;
   return parseMessageFilter(wireType, expression || '*', true);
+}
+
+/** Like {@link remotingFilter}, but also keeps a refusal for the diagnosis of the group. */
+export function consumerFilter(
+  { probe }: RemotingServices,
+  { group, topic }: Pick<GroupQueue, 'group' | 'topic'>,
+  type: string,
+  expression: string,
+): MessageFilter {
+  try {
+    return remotingFilter(type, expression);
+  } catch (error) {
+    probe.refusedFilters.add(group, { topic, reason: errorText(error) });
+    throw error;
+  }
 }
 
 /** The long polling time: the requested time, capped by the limit and the deadline. */
@@ -387,7 +402,12 @@ function pullRequest(services: RemotingServices, call: Call, queue: GroupQueue):
     topic: queue.topic,
     queueId: queue.queueId,
     offset: fields.integer('queueOffset'),
-    filter: remotingFilter(fields.text('expressionType', ''), fields.text('subscription', '')),
+    filter: consumerFilter(
+      services,
+      queue,
+      fields.text('expressionType', ''),
+      fields.text('subscription', ''),
+    ),
     signal,
     user: shareUserOf(call.caller),
     batchSize: Math.max(

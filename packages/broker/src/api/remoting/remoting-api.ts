@@ -7,7 +7,7 @@
  * Every failure becomes a response code. `node/servers.ts` passes the handler to the RPC server.
  */
 
-import { errorTable, isMqError, MqError, Slicer } from '@raftmq/base';
+import { errorTable, isMqError, MqError, Slicer, tryParseHostPort } from '@raftmq/base';
 import {
   FORWARDED_GROUP_HEADER,
   isWatchedPoll,
@@ -179,6 +179,10 @@ export class RemotingApi {
     const known = this.#known.get(code);
     if (known === undefined) {
       countCall(probe.method('Remoting.unknown'), errorTable.UNSUPPORTED.status, 0);
+      if (code === requestCode.GET_ROUTEINFO_BY_TOPIC) {
+        const host = tryParseHostPort(call.peer)?.host ?? call.peer;
+        probe.routeQueries.add({ host }, clock.monotonicMs());
+      }
       return unsupportedResponse(code, services.hint());
     }
     const { name, method, refusals } = known;

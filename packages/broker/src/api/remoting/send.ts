@@ -35,10 +35,17 @@ import {
 import { encodeFrame, frameFlag, type FrameContent, type RemotingConnection } from '@raftmq/rpc';
 import { requestKey } from '../../cluster/clients/remoting-clients.js';
 import { producerGroupOf } from '../../leader/transactions/producers.js';
-import { READ_WRITE, type SendResult, type SentMessage } from '../../messaging.js';
+import { type SendResult, type SentMessage } from '../../messaging.js';
 import { messageIdOf } from '../../state/tables/transaction-ids.js';
-import { admitSend, checkDiskSpace, countStored, bodyBytesMax } from '../common/send-admission.js';
-import { senderOf, type Call, type Method, type Methods, type RemotingServices } from './call.js';
+import { admitSend, countStored, bodyBytesMax } from '../common/send-admission.js';
+import {
+  createSystemTopic,
+  senderOf,
+  type Call,
+  type Method,
+  type Methods,
+  type RemotingServices,
+} from './call.js';
 import {
   cancelTimer,
   invalidCancellation,
@@ -221,15 +228,6 @@ function isLite(message: SentMessage): boolean {
 /** The trace topic, and the topics named after the cluster and the broker group. */
 function isSystemTopic({ ownGroup, settings }: RemotingServices, name: string): boolean {
   return name === TRACE_TOPIC || name === ownGroup || name === settings.cluster;
-}
-
-/** System topics are created on first use even if `autoCreateTopic` is off. */
-function createSystemTopic(services: RemotingServices, name: string): Promise<void> {
-  checkDiskSpace(services);
-  return services.messaging.metadata.putTopic(
-    { name, type: 'NORMAL', queues: 1, permission: READ_WRITE },
-    { onDemand: true, here: name === services.ownGroup },
-  );
 }
 
 function sentMessage(

@@ -67,6 +67,18 @@ export function tlsFindings(
   );
 }
 
+/** Names the remoting clients that keep asking this broker for routes. */
+export function wrongPortFindings(clients: readonly { readonly host: string }[]): HealthFinding[] {
+  return clients.map(({ host }) =>
+    finding(
+      'wrong-port',
+      { host },
+      `a remoting client at ${host} uses this broker as its NameServer, and so finds no route`,
+      'set its namesrvAddr to the NameServers, whose port is 9876 by default',
+    ),
+  );
+}
+
 /** For each table, names the user that holds most among those at their share. */
 export function* shareFindings(all: readonly UserShares[]): Iterable<HealthFinding> {
   for (const shares of all) {

@@ -20,6 +20,10 @@ export const t = defineTexts('groups', {
   deadLetters: ['Dead letters', '死信'],
   fifo: ['FIFO', '顺序消费'],
   concurrent: ['Concurrent', '并发消费'],
+  notFifo: [
+    'Concurrent, unless a remoting consumer is orderly',
+    '并发消费（Remoting 顺序消费者除外）',
+  ],
   inFlight: ['In flight', '处理中'],
   retrying: ['Retrying', '等待重试'],
   openHint: ['{{inFlight}} in flight', '处理中 {{inFlight}}'],
@@ -196,6 +200,15 @@ export const diagnosisTexts = defineTexts('diagnosis', {
     '主题 {{topic}} 的权限不允许读取。',
   ],
   'unreadable-topic-remedy': ['Edit the topic, and allow reading.', '请编辑该主题，允许读取。'],
+  'invalid-filter': ['Invalid filter', '过滤表达式无效'],
+  'invalid-filter-text': [
+    'A member receives nothing from topic {{topic}}, because its filter is invalid: {{reason}}.',
+    '某个成员的过滤表达式无效，因此收不到主题 {{topic}} 的消息：{{reason}}。',
+  ],
+  'invalid-filter-remedy': [
+    'Correct the filter of that consumer, and restart it.',
+    '请更正该消费者的过滤表达式，然后重启它。',
+  ],
   'shared-client-id': ['Shared client ID', '客户端 ID 重复'],
   'shared-client-id-text': [
     'Several running consumers use the client ID {{clientId}}, so they all consume the same messages, and not in order.',

@@ -1,7 +1,7 @@
 /* Health findings in the user's language, from their codes and parameters. */
 import type { Finding, FindingCode } from '@raftmq/client';
 import { t as access } from '../access/texts.js';
-import { defineTexts, links, type PageLink } from '../ui/index.js';
+import { defineTexts, format, links, parseDuration, type PageLink } from '../ui/index.js';
 
 type Texts = Record<FindingCode, readonly [string, string]>;
 
@@ -304,6 +304,10 @@ const PROBLEMS: Texts = {
     'The TLS policy of a {{server}} keeps refusing connections from {{host}}: {{reason}}.',
     '{{server}} 的 TLS 策略持续拒绝来自 {{host}} 的连接：{{reason}}。',
   ],
+  'wrong-port': [
+    'A remoting client at {{host}} uses a broker as its NameServer, and so finds no route.',
+    '{{host}} 上的 Remoting 客户端把 Broker 当作 NameServer 使用，因此查不到路由。',
+  ],
   'client-refused': [
     'User “{{user}}” at {{host}} keeps being refused: {{reason}}, {{action}} {{resource}}.',
     '来自 {{host}} 的用户“{{user}}”持续被拒绝：{{reason}}，{{action}} {{resource}}。',
@@ -563,6 +567,10 @@ const REMEDIES: Texts = {
     'Check the TLS settings of the clients at this address. In Spring, every listener needs tlsEnable.',
     '请检查该地址上客户端的 TLS 配置。在 Spring 中，每个监听器都需要设置 tlsEnable。',
   ],
+  'wrong-port': [
+    'Set its namesrvAddr to the NameServers, whose port is 9876 by default.',
+    '请将它的 namesrvAddr 设为 NameServer 的地址，默认端口为 9876。',
+  ],
   'client-refused': SEE_REFUSALS,
   'client-would-be-refused': SEE_REFUSALS,
   'quota-exceeded': [
@@ -599,6 +607,7 @@ export function describeFinding(finding: Finding): { problem: string; remedy: st
   const values = {
     brokerGroup: finding.brokerGroup,
     ...parameters,
+    ...spelledDurations(parameters),
     reason: access.has(reason) ? access(reason) : reason,
     ...('count' in parameters && { count: Number(parameters['count']) }),
   };
@@ -606,6 +615,16 @@ export function describeFinding(finding: Finding): { problem: string; remedy: st
   const text = problem(code, values).replace(/[,，]\s*([.。])$/, '$1');
   const heldBy = parameters['topic'] && parameters['groups'] ? detail('heldBy', parameters) : '';
   return { problem: text + heldBy, remedy: remedy(code, values) };
+}
+
+/** Replaces `1m` with the words of the user's language. `time` can also be a point in time. */
+function spelledDurations(parameters: Finding['parameters']): Record<string, string> {
+  return Object.fromEntries(
+    ['time', 'age'].flatMap((name) => {
+      const ms = parseDuration(parameters[name] ?? '');
+      return ms === null ? [] : [[name, format.duration(ms)]];
+    }),
+  );
 }
 
 /** Whether a finding names a topic or a consumer group, alone or in a list. */

@@ -31,6 +31,7 @@ import { type BlockerKind, blockerKind, classifyHeads, type QueueHead } from './
 import { type QueueMessages } from './queue-messages.js';
 import { RECENT_DEAD_LETTERS_MS, type RecentDeadLetters } from './recent-dead-letters.js';
 import { HOUR, MINUTE } from '../../../leader/common/statistics-windows.js';
+import { type RefusedFilters } from '../../common/refused-filters.js';
 
 /** A remoting consumer that works may take 10 s to commit an offset. */
 export const STALLED_AFTER_MS = 15_000;
@@ -57,6 +58,7 @@ export interface GroupSummarySource {
   readonly recentDeadLetters: RecentDeadLetters;
   readonly messaging: MessagingService;
   readonly subscriptions: Pick<SubscriptionWatch, 'conflicts'>;
+  readonly refusedFilters: Pick<RefusedFilters, 'of'>;
   readonly traffic: Traffic;
   /** The clock of `traffic`. */
   readonly clock: Pick<Clock, 'wallMs'>;
@@ -316,6 +318,7 @@ export class GroupSummaries {
       group: groupToWire(group.config),
       clientIds: [...new Set(pass.members.get(name)?.members.map(({ clientId }) => clientId))],
       sharedClientId: [...(pass.members.get(name)?.sharedIds ?? [])][0] ?? '',
+      refusedFilter: this.#source.refusedFilters.of(name),
       deadLetters: waiting,
       delayedRetries: pass.delayedRetries.countOf(retryTopic(name)),
       lastMinute: this.#outcomes(group, MINUTE),

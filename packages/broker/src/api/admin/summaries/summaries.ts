@@ -118,6 +118,7 @@ export class Summaries {
       ),
       messaging,
       subscriptions: services.subscriptions,
+      refusedFilters: services.probe.refusedFilters,
       traffic: services.probe.traffic,
       clock,
       groupClock,
