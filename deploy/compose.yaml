@@ -9,8 +9,8 @@
 #   docker compose -f deploy/compose.yaml exec broker-a-0 cat /run/raftmq/admin-password
 #
 # Clients connect to ports 8081 to 8086 of this machine, and remoting clients to the NameServers on ports 9876 to 9878. The ports are published
-# on RAFTMQ_BIND, which is loopback by default. Routes name each broker by the address of its container, which works on Linux. With Docker
-# Desktop, or for clients on other machines, set RAFTMQ_ADVERTISED_HOST: see docs/operate/compose.md.
+# on RAFTMQ_BIND, which is loopback by default. For clients on other machines, also set RAFTMQ_ADVERTISED_HOST. Containers on the network
+# raftmq_default use the names of the services, such as broker-a-0:8081 and namesrv-0:9876. See docs/operate/compose.md.
 
 name: raftmq
 
@@ -33,7 +33,8 @@ x-secret-file: &secret-file
 
 x-namesrv: &namesrv
   <<: *node
-  command: namesrv
+  # Routes from port 9876 name the containers. Those from the published port have the advertised addresses.
+  command: namesrv --port 19876 --internal-port 9876
   mem_limit: 256m
   environment: *secret-file
   volumes: [*secret]
@@ -61,6 +62,7 @@ x-broker: &broker
 x-environment: &environment # The tools in the container read these variables too.
   <<: *secret-file
   NAMESRV_ADDR: namesrv-0:9876;namesrv-1:9876;namesrv-2:9876
+  RAFTMQ_ADVERTISED_HOST: ${RAFTMQ_ADVERTISED_HOST:-127.0.0.1}
   RAFTMQ_ACCESS_CONTROL: ${RAFTMQ_ACCESS_CONTROL:-enforce}
   RAFTMQ_ALLOW_ANONYMOUS: ${RAFTMQ_ALLOW_ANONYMOUS:-false}
   RAFTMQ_ADMIN_USER: ${RAFTMQ_ADMIN_USER:-admin}
@@ -98,59 +100,41 @@ services:
     volumes: ['secret:/var/lib/raftmq']
   namesrv-0:
     <<: *namesrv
-    ports: ['${RAFTMQ_BIND:-127.0.0.1}:9876:9876']
+    ports: ['${RAFTMQ_BIND:-127.0.0.1}:9876:19876']
   namesrv-1:
     <<: *namesrv
-    ports: ['${RAFTMQ_BIND:-127.0.0.1}:9877:9876']
+    ports: ['${RAFTMQ_BIND:-127.0.0.1}:9877:19876']
   namesrv-2:
     <<: *namesrv
-    ports: ['${RAFTMQ_BIND:-127.0.0.1}:9878:9876']
+    ports: ['${RAFTMQ_BIND:-127.0.0.1}:9878:19876']
   broker-a-0:
     <<: *broker-a
-    command: >-
-      broker --broker-group broker-a --node-id 0 --grpc-port 8081 --advertised-port 8081
-      --advertised-host ${RAFTMQ_ADVERTISED_HOST:-172.31.81.11}
-    networks: { default: { ipv4_address: 172.31.81.11 } }
+    command: broker --broker-group broker-a --node-id 0 --grpc-port 8081
     ports: ['${RAFTMQ_BIND:-127.0.0.1}:8081:8081']
     volumes: ['broker-a-0:/var/lib/raftmq', *secret]
   broker-a-1:
     <<: *broker-a
-    command: >-
-      broker --broker-group broker-a --node-id 1 --grpc-port 8082 --advertised-port 8082
-      --advertised-host ${RAFTMQ_ADVERTISED_HOST:-172.31.81.12}
-    networks: { default: { ipv4_address: 172.31.81.12 } }
+    command: broker --broker-group broker-a --node-id 1 --grpc-port 8082
     ports: ['${RAFTMQ_BIND:-127.0.0.1}:8082:8082']
     volumes: ['broker-a-1:/var/lib/raftmq', *secret]
   broker-a-2:
     <<: *broker-a
-    command: >-
-      broker --broker-group broker-a --node-id 2 --grpc-port 8083 --advertised-port 8083
-      --advertised-host ${RAFTMQ_ADVERTISED_HOST:-172.31.81.13}
-    networks: { default: { ipv4_address: 172.31.81.13 } }
+    command: broker --broker-group broker-a --node-id 2 --grpc-port 8083
     ports: ['${RAFTMQ_BIND:-127.0.0.1}:8083:8083']
     volumes: ['broker-a-2:/var/lib/raftmq', *secret]
   broker-b-0:
     <<: *broker-b
-    command: >-
-      broker --broker-group broker-b --node-id 0 --grpc-port 8084 --advertised-port 8084
-      --advertised-host ${RAFTMQ_ADVERTISED_HOST:-172.31.81.14}
-    networks: { default: { ipv4_address: 172.31.81.14 } }
+    command: broker --broker-group broker-b --node-id 0 --grpc-port 8084
     ports: ['${RAFTMQ_BIND:-127.0.0.1}:8084:8084']
     volumes: ['broker-b-0:/var/lib/raftmq', *secret]
   broker-b-1:
     <<: *broker-b
-    command: >-
-      broker --broker-group broker-b --node-id 1 --grpc-port 8085 --advertised-port 8085
-      --advertised-host ${RAFTMQ_ADVERTISED_HOST:-172.31.81.15}
-    networks: { default: { ipv4_address: 172.31.81.15 } }
+    command: broker --broker-group broker-b --node-id 1 --grpc-port 8085
     ports: ['${RAFTMQ_BIND:-127.0.0.1}:8085:8085']
     volumes: ['broker-b-1:/var/lib/raftmq', *secret]
   broker-b-2:
     <<: *broker-b
-    command: >-
-      broker --broker-group broker-b --node-id 2 --grpc-port 8086 --advertised-port 8086
-      --advertised-host ${RAFTMQ_ADVERTISED_HOST:-172.31.81.16}
-    networks: { default: { ipv4_address: 172.31.81.16 } }
+    command: broker --broker-group broker-b --node-id 2 --grpc-port 8086
     ports: ['${RAFTMQ_BIND:-127.0.0.1}:8086:8086']
     volumes: ['broker-b-2:/var/lib/raftmq', *secret]
 
@@ -188,12 +172,6 @@ services:
     # The dashboard requires no password.
     ports: ['127.0.0.1:3000:8080']
     volumes: ['./dashboard:/etc/raftmq:ro']
-
-networks:
-  default:
-    # The brokers have fixed addresses below ip_range.
-    ipam:
-      config: [{ subnet: 172.31.81.0/24, gateway: 172.31.81.1, ip_range: 172.31.81.128/25 }]
 
 volumes:
   secret:

@@ -77,6 +77,11 @@ const SOAK: Readonly<Record<string, Program>> = {
     nightlyArgs: '--seconds 120',
     tools: ['docker'],
   },
+  'published-ports': {
+    source: 'soak/published-ports.ts',
+    summary: 'Java clients inside and outside the network of the Compose file, through a failover',
+    tools: ['jdk', 'maven', 'namespaces'],
+  },
   replicas: {
     source: 'soak/replicas.ts',
     summary: 'add, remove and replace replicas under load',
@@ -151,6 +156,11 @@ const BENCH: Readonly<Record<string, Program>> = {
   redelivery: {
     source: 'bench/redelivery.ts',
     summary: 'accuracy of redelivery and of long-poll timeouts',
+  },
+  'remoting-pause': {
+    source: 'bench/remoting-pause.ts',
+    summary: 'the pause of Java remoting clients when the leader or its host is lost',
+    tools: ['jdk', 'maven', 'namespaces'],
   },
   regression: {
     source: 'bench/regression.ts',

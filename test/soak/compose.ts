@@ -17,14 +17,7 @@ import { parseArgs } from 'node:util';
 import { waitFor } from '@raftmq/base/testing';
 import { AdminClient } from '@raftmq/client';
 import { CHECKOUT } from '../checkout.js';
-import {
-  buildImage,
-  composeUp,
-  containerOf,
-  docker,
-  inspect,
-  NETWORK,
-} from './docker/containers.js';
+import { buildImage, composeUp, containerOf, docker, NETWORK } from './docker/containers.js';
 import { checkDashboard } from './docker/dashboard.js';
 import { checkImage } from './docker/image.js';
 import { compareReplicas, output, secondsSince, verdict } from './programs.js';
@@ -143,13 +136,9 @@ async function main(): Promise<void> {
     group: string,
     what: string,
     away: string[],
-    back: (service: string, address: string) => string[],
+    back: (service: string) => string[],
   ): Promise<void> => {
     const leader = await leaderOf(admin, group);
-    const address = await inspect(
-      leader,
-      '{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}',
-    );
     await docker(...away, containerOf(leader));
     const faultMs = performance.now();
     const [next] = await Promise.all([
@@ -160,15 +149,14 @@ async function main(): Promise<void> {
     say(
       `${leader} was ${what} for ${secondsSince(faultMs).toFixed(0)} s: ${next} leads, both sides went on sending`,
     );
-    await docker(...back(leader, address.trim()), containerOf(leader));
+    await docker(...back(leader), containerOf(leader));
     await bothGoOn();
   };
   await bothGoOn();
   await without('broker-a', 'killed', ['kill'], () => ['start']);
-  await without('broker-b', 'cut off', ['network', 'disconnect', NETWORK], (name, address) => [
+  await without('broker-b', 'cut off', ['network', 'disconnect', NETWORK], (name) => [
     'network',
     'connect',
-    `--ip=${address}`,
     '--alias',
     name,
     NETWORK,

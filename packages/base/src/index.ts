@@ -50,7 +50,7 @@ export { nodeDisk } from './disk/node-disk.js';
 export { errorTable, errorText, isMqError, MqError, type ErrorCode } from './errors.js';
 export { Cancellation, type CancelSignal } from './cancellation.js';
 export { Heap, type HeapItem } from './heap.js';
-export { formatHostPort, parseHostPort, tryParseHostPort } from './host-port.js';
+export { formatHostPort, parseHostPort, tryParseHostPort, type HostPort } from './host-port.js';
 export { InFlightMap } from './in-flight-map.js';
 export { Lifecycle } from './lifecycle.js';
 export { debugInfo, type DebugInfo } from './observability/debug-info.js';

@@ -38,7 +38,7 @@ export interface TopicConfig {
   readonly minReadQueues?: number;
 }
 
-/** The client address of one replica. */
+/** An address of one replica: its internal or its advertised one. */
 export interface ReplicaAddress {
   readonly nodeId: number;
   readonly host: string;
@@ -48,7 +48,7 @@ export interface ReplicaAddress {
 /** Another broker group of the cluster, as it was last heard of. */
 export interface KnownBrokerGroup {
   readonly name: string;
-  /** Ascending by id. */
+  /** At their internal addresses, ascending by id. */
   readonly replicas: readonly ReplicaAddress[];
 }
 

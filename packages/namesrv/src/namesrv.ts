@@ -25,7 +25,7 @@ import { BrokerChecks } from './broker-checks.js';
 import { refusingUnsignedChanges } from './change-policy.js';
 import { KvConfig } from './kv-config.js';
 import { namesrvMetrics, NamesrvProbe } from './probe.js';
-import { RouteTable } from './route-table.js';
+import { RouteTable, type Network } from './route-table.js';
 import { namesrvApi, namesrvMethods } from './service.js';
 import { type NamesrvConfig } from './settings.js';
 import { ShareReport } from './share-report.js';
@@ -99,6 +99,8 @@ export class Namesrv {
     const fallback = { selfSignedDirectory: null };
     const tls = new NodeTls({ settings: config, fallback, logger, clock });
     this.#lifecycle.opened('TLS files', () => tls.close());
+    const networkAt = (localPort: number): Network =>
+      localPort !== 0 && localPort === config.internalPort ? 'internal' : 'advertised';
     const apis = new GuardedServer(authorizer, {
       host: config.host,
       port: config.port,
@@ -113,6 +115,7 @@ export class Namesrv {
         checks,
         authorizer,
         logger,
+        networkAt,
         hint: () => this.#hint(),
       }),
       onShareReached: shares.refused,
@@ -137,6 +140,7 @@ export class Namesrv {
       shares,
       tls,
       memory,
+      networkAt,
       slicer: new Slicer(clock),
       streams: this.#streams,
       debugInfo: () => debugInfo(this.#config, registry),
@@ -181,7 +185,7 @@ export class Namesrv {
 
   /** @throws MqError CONFIG_INVALID if a port is in use; everything is closed again in that case */
   async start(): Promise<void> {
-    const { stopTimeoutMs } = this.#config;
+    const { stopTimeoutMs, internalPort } = this.#config;
     await this.#server.start();
     this.#lifecycle.opened('rpc server', () => this.#server.close(stopTimeoutMs));
     this.#lifecycle.opened('health checks', () => this.#health.close());
@@ -189,6 +193,7 @@ export class Namesrv {
       for (const stream of this.#streams) stream.end();
     });
     try {
+      if (internalPort !== 0) await this.#server.listenAt(internalPort);
       await this.#observability.start();
     } catch (error) {
       await this.stop();

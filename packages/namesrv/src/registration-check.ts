@@ -33,7 +33,8 @@ export function validateRegistration(registration: BrokerRegistration): string |
     return `topics version ${topicsVersion} is out of range`;
   if (registration.grpcAddress === '') return 'the gRPC address is missing';
   const { grpcAddress, remotingAddress, metricsAddress, raftAddress } = registration;
-  for (const address of [grpcAddress, remotingAddress, metricsAddress, raftAddress]) {
+  const internal = [registration.internalAddress ?? '', registration.internalRemotingAddress ?? ''];
+  for (const address of [grpcAddress, remotingAddress, metricsAddress, raftAddress, ...internal]) {
     if (address !== '' && !isAddress(address)) return `address ${quote(address)} is not host:port`;
   }
   for (const name of [registration.machineName ?? '', registration.zone ?? ''])

@@ -30,7 +30,7 @@ import { type Frame, type FrameContent } from '@raftmq/rpc';
 import { type BrokerChecks } from './broker-checks.js';
 import { type KvConfig } from './kv-config.js';
 import { type NamesrvProbe } from './probe.js';
-import { type RouteTable } from './route-table.js';
+import { type Network, type RouteTable } from './route-table.js';
 import { changeSetting, type NamesrvConfig } from './settings.js';
 
 interface ApiParts {
@@ -43,6 +43,7 @@ interface ApiParts {
   readonly authorizer: Pick<Authorizer, 'applyVerdict'>;
   readonly logger: Logger;
   readonly hint: () => string;
+  readonly networkAt: (localPort: number) => Network;
 }
 
 /**
@@ -60,7 +61,7 @@ const NO_ENTRY: FrameContent = {
 /** Handles the requests that remoting clients and `mqadmin` send to a NameServer. */
 export function remotingApi(parts: ApiParts): GuardedRemotingHandler {
   const slicer = new Slicer(parts.clock);
-  return async (request, { peer }, caller, signal) => {
+  return async (request, { peer, localPort }, caller, signal) => {
     try {
       const verdict = await parts.checks.check(request, peer);
       if (verdict !== null) parts.authorizer.applyVerdict(caller, verdict);
@@ -68,6 +69,7 @@ export function remotingApi(parts: ApiParts): GuardedRemotingHandler {
         parts,
         request,
         verdict?.isNormalUser === true ? verdict.userName : null,
+        parts.networkAt(localPort),
       );
       if ('code' in response) return response;
       return await longResponse(slicer, response, () => {
@@ -80,16 +82,21 @@ export function remotingApi(parts: ApiParts): GuardedRemotingHandler {
   };
 }
 
-function respond(parts: ApiParts, request: Frame, user: ShareUser): FrameContent | TextPieces {
+function respond(
+  parts: ApiParts,
+  request: Frame,
+  user: ShareUser,
+  network: Network,
+): FrameContent | TextPieces {
   const { table, clock, probe, config, kv, logger, hint } = parts;
   const fields = new Values(request.fields);
   switch (request.code) {
     case requestCode.GET_ROUTEINFO_BY_TOPIC:
       probe.topicQueries++;
-      return routeResponse(parts, fields.text('topic'));
+      return routeResponse(parts, fields.text('topic'), network);
     case requestCode.GET_BROKER_CLUSTER_INFO:
       probe.clusterQueries++;
-      return clusterResponse(table.cluster(clock.monotonicMs()));
+      return clusterResponse(table.cluster(clock.monotonicMs(), network));
     case requestCode.GET_ALL_TOPIC_LIST_FROM_NAMESERVER:
       return topicList(table.topicNames(null));
     case requestCode.GET_TOPICS_BY_CLUSTER:
@@ -167,10 +174,10 @@ function wipe({ table, logger }: ApiParts, brokerGroup: string, isWiped: boolean
  * Tools find all broker groups of a cluster in the route of the cluster's name. That route is
  * therefore complete even if only some broker groups have such a topic.
  */
-function routeOf(table: RouteTable, name: string, nowMs: number): GroupRoute[] {
-  const routes = table.topicRoute(name, nowMs);
+function routeOf(table: RouteTable, name: string, nowMs: number, network: Network): GroupRoute[] {
+  const routes = table.topicRoute(name, nowMs, network);
   if (routes.length > 0 && !routes.some(({ cluster }) => cluster === name)) return routes;
-  const all = table.cluster(nowMs);
+  const all = table.cluster(nowMs, network);
   const isOneCluster = all.every(({ cluster }) => cluster === all[0]!.cluster);
   const isEverywhere = name === TEMPLATE_TOPIC || (isOneCluster && name.startsWith(retryTopic('')));
   const groups = all.filter(
@@ -192,8 +199,12 @@ function routeOf(table: RouteTable, name: string, nowMs: number): GroupRoute[] {
   return [...routes, ...lacking.map((route) => ({ ...route, topic }))];
 }
 
-function routeResponse({ table, clock, config, kv }: ApiParts, name: string): FrameContent {
-  const groups = routeOf(table, name, clock.monotonicMs());
+function routeResponse(
+  { table, clock, config, kv }: ApiParts,
+  name: string,
+  network: Network,
+): FrameContent {
+  const groups = routeOf(table, name, clock.monotonicMs(), network);
   return jsonResponse({
     brokerDatas: groups.map(brokerData),
     filterServerTable: {},

@@ -1,5 +1,6 @@
 import { BoundedMap } from '@raftmq/base';
 import {
+  internalAddressOf,
   isGroupTopic,
   type BrokerRegistration,
   type GroupRoute,
@@ -7,6 +8,9 @@ import {
   type RouteTopic,
 } from '@raftmq/protocol';
 import { validateRegistration, type RegistrationLimits } from './registration-check.js';
+
+/** Which addresses of the brokers a caller gets (ADR 0083). */
+export type Network = 'advertised' | 'internal';
 
 /** Stands for one open Register stream; compared by identity. */
 type StreamToken = object;
@@ -109,19 +113,19 @@ export class RouteTable {
     if (fault !== null) return refused(fault);
     const key = `${registration.cluster}\n${registration.brokerGroup}`;
     const group = this.#groups.get(key) ?? newGroup(registration);
-    const { nodeId, brokerGroup, grpcAddress, startedAtMs } = registration;
+    const { nodeId, brokerGroup, startedAtMs } = registration;
     const others = [...group.replicas.values()]
       .map((replica) => replica.registration)
-      .filter((other) => other.nodeId !== nodeId || other.grpcAddress !== grpcAddress);
+      .filter((other) => other.nodeId !== nodeId || !hasSameAddresses(other, registration));
     const foreign = others.filter((other) => hasOtherData(other, registration));
     const conflicts = others
       .filter((other) => other.nodeId === nodeId || foreign.includes(other))
-      .map((other) => other.grpcAddress);
+      .map(internalAddressOf);
     const owner = foreign.find((other) => other.startedAtMs <= startedAtMs);
     if (owner !== undefined) {
       // It may have registered before it knew its data ID.
       if (group.replicas.get(nodeId)?.stream === stream) evict(group, nodeId);
-      const reason = `the name ${brokerGroup} is already used by the broker at ${owner.grpcAddress}, which has other data: choose another brokerGroup`;
+      const reason = `the name ${brokerGroup} is already used by the broker at ${internalAddressOf(owner)}, which has other data: choose another brokerGroup`;
       return { ...refused(reason), conflicts };
     }
     for (const other of foreign) evict(group, other.nodeId);
@@ -195,18 +199,18 @@ export class RouteTable {
   }
 
   /** All groups that have the topic, in order of their names. */
-  topicRoute(topic: string, nowMs: number): GroupRoute[] {
+  topicRoute(topic: string, nowMs: number, network: Network = 'advertised'): GroupRoute[] {
     const routes: GroupRoute[] = [];
     for (const group of this.#sorted()) {
       const entry = group.topics.get(topic);
-      if (entry !== undefined) routes.push(routeOf(group, entry, nowMs));
+      if (entry !== undefined) routes.push(routeOf(group, entry, nowMs, network));
     }
     return routes;
   }
 
   /** All groups, in order of their names. */
-  cluster(nowMs: number): GroupRoute[] {
-    return this.#sorted().map((group) => routeOf(group, null, nowMs));
+  cluster(nowMs: number, network: Network = 'advertised'): GroupRoute[] {
+    return this.#sorted().map((group) => routeOf(group, null, nowMs, network));
   }
 
   /** The master-slave pairs that have no registered replica, with their last term. */
@@ -256,7 +260,7 @@ export class RouteTable {
       }
       if (group.replicas.size > 0) continue;
       this.#groups.delete(key);
-      if (group.isPair) this.#absentPairs.set(key, routeOf(group, null, 0));
+      if (group.isPair) this.#absentPairs.set(key, routeOf(group, null, 0, 'advertised'));
     }
     return removed;
   }
@@ -277,6 +281,11 @@ function newGroup({ cluster, brokerGroup, pairRole }: BrokerRegistration): Group
     replicas: new Map(),
     isWiped: false,
   };
+}
+
+/** Replicas behind a load balancer share one address, and containers on two hosts may share the other. */
+function hasSameAddresses(a: BrokerRegistration, b: BrokerRegistration): boolean {
+  return a.grpcAddress === b.grpcAddress && internalAddressOf(a) === internalAddressOf(b);
 }
 
 /** A broker that does not know its data ID conflicts only with one that has its node ID. */
@@ -376,14 +385,30 @@ function indexOf(
   return into;
 }
 
+function addressesOf(registration: BrokerRegistration, network: Network) {
+  const { grpcAddress, remotingAddress } = registration;
+  const { internalAddress = '', internalRemotingAddress = '' } = registration;
+  if (network === 'advertised')
+    return { grpcAddress, remotingAddress, ...(internalAddress === '' ? {} : { internalAddress }) };
+  return {
+    grpcAddress: internalAddressOf(registration),
+    remotingAddress: internalRemotingAddress === '' ? remotingAddress : internalRemotingAddress,
+    ...(internalAddress === '' ? {} : { advertisedAddress: grpcAddress }),
+  };
+}
+
 /** Lists the leader first, then the others by node id. An unregistered leader is reported as -1. */
-function routeOf(group: GroupRecord, topic: RouteTopic | null, nowMs: number): GroupRoute {
+function routeOf(
+  group: GroupRecord,
+  topic: RouteTopic | null,
+  nowMs: number,
+  network: Network,
+): GroupRoute {
   const leaderId = group.replicas.has(group.leaderId) ? group.leaderId : -1;
   const replicas = [...group.replicas.values()]
     .map(({ registration, seenMs }) => ({
       nodeId: registration.nodeId,
-      grpcAddress: registration.grpcAddress,
-      remotingAddress: registration.remotingAddress,
+      ...addressesOf(registration, network),
       metricsAddress: registration.metricsAddress,
       raftAddress: registration.raftAddress,
       ageMs: Math.max(0, Math.round(nowMs - seenMs)),

@@ -1,5 +1,6 @@
 import { errorText, MqError, Slicer, type Clock, type DebugInfo, type Logger } from '@raftmq/base';
 import {
+  type CallContext,
   CodecStream,
   loadService,
   type MessageCodec,
@@ -25,7 +26,7 @@ import {
 import { type BrokerChecks } from './broker-checks.js';
 import { type NamesrvProbe } from './probe.js';
 import { readRegistration, wellFormed, type ReaderParts } from './registration-reader.js';
-import { type RouteTable } from './route-table.js';
+import { type Network, type RouteTable } from './route-table.js';
 import { type ShareReport } from './share-report.js';
 
 interface ServiceParts extends ReaderParts {
@@ -36,6 +37,7 @@ interface ServiceParts extends ReaderParts {
   readonly logger: Logger;
   readonly probe: NamesrvProbe;
   readonly checks: BrokerChecks;
+  readonly networkAt: (localPort: number) => Network;
   readonly debugInfo: () => Promise<DebugInfo>;
   /** The open Register streams: the owner ends them when it closes. */
   readonly streams: Set<RpcStream<BrokerRegistration, RegistrationAck>>;
@@ -66,17 +68,16 @@ function topicIn(bytes: Buffer): string {
 /** The RPCs of a NameServer over its route table. */
 export function namesrvMethods(parts: ServiceParts): RawMethod[] {
   const { table, clock, probe } = parts;
-  const slicer = new Slicer(clock);
   return [
     registerMethod(parts),
-    routeMethod('GetTopicRoute', slicer, ({ topic }: { readonly topic: string }) => {
+    routeMethod('GetTopicRoute', parts, ({ topic }: { readonly topic: string }, network) => {
       probe.topicQueries++;
-      return table.topicRoute(topic, clock.monotonicMs());
+      return table.topicRoute(topic, clock.monotonicMs(), network);
     }),
-    routeMethod('GetCluster', slicer, (request: { readonly withAbsentPairs: boolean }) => {
+    routeMethod('GetCluster', parts, (request: { readonly withAbsentPairs: boolean }, network) => {
       probe.clusterQueries++;
       const absent = request.withAbsentPairs ? table.absentPairs() : [];
-      return [...table.cluster(clock.monotonicMs()), ...absent];
+      return [...table.cluster(clock.monotonicMs(), network), ...absent];
     }),
     ...protoMethods(NAMESRV_SERVICE, { GetDebugInfo: { unary: parts.debugInfo } }),
   ];
@@ -84,12 +85,14 @@ export function namesrvMethods(parts: ServiceParts): RawMethod[] {
 
 function routeMethod(
   name: string,
-  slicer: Slicer,
-  query: (request: never) => GroupRoute[],
+  { clock, networkAt }: ServiceParts,
+  query: (request: never, network: Network) => GroupRoute[],
 ): RawMethod {
+  const slicer = new Slicer(clock);
   const { path, request, response } = loadService(NAMESRV_SERVICE).get(name)!;
-  const handler = async (bytes: Buffer): Promise<Buffer> => {
-    const brokerGroups = query(wellFormed(() => request.decode(bytes)) as never);
+  const handler = async (bytes: Buffer, { connection }: CallContext): Promise<Buffer> => {
+    const network = networkAt(connection?.localPort ?? 0);
+    const brokerGroups = query(wellFormed(() => request.decode(bytes)) as never, network);
     if (brokerGroups.length <= FEW_GROUPS_MAX) return response.encode({ brokerGroups });
     return Buffer.concat(
       await slicer.map(brokerGroups, (one) => response.encode({ brokerGroups: [one] })),

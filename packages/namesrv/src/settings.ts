@@ -12,6 +12,12 @@ export const namesrvSettings = {
     max: 65_535,
     doc: 'Port for brokers and for route queries. 0 = any free port, which the ready line reports.',
   }),
+  internalPort: count({
+    default: 0,
+    min: 0,
+    max: 65_535,
+    doc: "A second port, for clients and tools inside the cluster's network: its routes have the internal addresses of the brokers instead of the advertised ones. 0 = none.",
+  }),
   metricsPort: count({
     default: 5557,
     min: 0,

@@ -230,13 +230,15 @@ function jsonIn(text: string): Record<string, unknown> {
  */
 function chooseHost(keys: Keys): { exposure: string; missing: Safeguard[] } {
   const { settings, given } = keys.peek();
-  const { clusterSecretFile, accessControl, allowAnonymous, advertisedHost } = settings;
+  const { clusterSecretFile, accessControl, allowAnonymous, advertisedHost, internalHost } =
+    settings;
   const missing: Safeguard[] = clusterSecretFile === '' ? ['secret'] : [];
   if (accessControl !== 'enforce' && !allowAnonymous) missing.push('access');
   if (given.has('host')) return { exposure: `bindAddress is ${settings.host}`, missing };
   const hostOf = (address = ''): string => tryParseHostPort(address)?.host ?? LOOPBACK;
   const hosts = [
     ...(advertisedHost === '' ? [] : [['brokerIP1 is', advertisedHost] as const]),
+    ...(internalHost === '' ? [] : [['brokerIP2 is', internalHost] as const]),
     ...settings.peers.map((peer) => ['a replica is at', hostOf(peer.split('@')[1])] as const),
     ...settings.namesrvAddr.map((address) => ['a NameServer is at', hostOf(address)] as const),
   ];

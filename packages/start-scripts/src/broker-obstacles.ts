@@ -15,13 +15,13 @@ export function brokerObstacles(
   settings: SettingsOf<typeof brokerSettings>,
   exposure: readonly string[],
 ): string[] {
-  const { dataDir, groups, advertisedHost } = settings;
+  const { dataDir, groups, advertisedHost, internalHost } = settings;
   // The broker's own check would repeat `exposure` with the options of `raftmq broker`.
   const secured = exposure.length === 0 ? {} : { clusterSecretFile: 'FILE', allowAnonymous: true };
   return [
-    /[\s#]/.test(advertisedHost)
-      ? `brokerIP1 is "${advertisedHost}": a comment needs a line of its own`
-      : null,
+    ...Object.entries({ brokerIP1: advertisedHost, brokerIP2: internalHost }).map(([key, host]) =>
+      /[\s#]/.test(host) ? `${key} is "${host}": a comment needs a line of its own` : null,
+    ),
     obstacleOf({ check: () => checkBrokerSettings({ ...settings, ...secured }) }),
     groups > 1 ? 'mqbroker runs one broker group; for more, use "raftmq broker"' : null,
     obstacleOf({ check: () => checkDataDirectory(dataDir) }),

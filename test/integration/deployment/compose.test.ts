@@ -3,31 +3,8 @@ import { execFileSync } from 'node:child_process';
 import { readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from '@jest/globals';
-import { parse } from 'yaml';
-import { CHECKOUT } from '../../checkout.js';
 import { RAFTMQ, temporaryDirectory } from '../../harness/index.js';
-
-interface Service {
-  readonly command: string;
-  readonly entrypoint: readonly [string, ...string[]];
-  readonly environment: Record<string, string>;
-  readonly ports?: readonly string[];
-  readonly networks: { readonly default: { readonly ipv4_address: string } };
-}
-
-/** The services, with variables replaced as Compose does it. */
-function servicesWith(variables: Record<string, string> = {}): Record<string, Service> {
-  const text = readFileSync(join(CHECKOUT, 'deploy', 'compose.yaml'), 'utf8').replace(
-    /\$\$|\$\{(\w+):-([^}]*)\}/g,
-    (_all, name?: string, fallback?: string) =>
-      name === undefined ? '$' : (variables[name] ?? fallback!),
-  );
-  return (
-    parse(text, { merge: true, schema: 'failsafe', maxAliasCount: -1 }) as {
-      services: Record<string, Service>;
-    }
-  ).services;
-}
+import { servicesWith } from '../../soak/docker/compose-file.js';
 
 test('ports are published on loopback, and RAFTMQ_BIND opens none that needs no password', () => {
   const published = (variables = {}): string[] =>
@@ -53,16 +30,15 @@ test('the console has port 8080 and no secret, and is anonymous only if the clus
   });
 });
 
-test('a broker enforces access control, and advertises an address that it listens on', () => {
-  const { command, environment: env, networks, ports } = servicesWith()['broker-b-1']!;
+test('a broker enforces access control, and advertises its published port', () => {
+  const { command, environment: env, ports } = servicesWith()['broker-b-1']!;
   const args = [RAFTMQ, ...command.split(' '), '--print-config'];
   expect(JSON.parse(execFileSync(process.execPath, args, { env, encoding: 'utf8' }))).toMatchObject(
     {
       accessControl: 'enforce',
       allowAnonymous: false,
       adminPasswordFile: '/run/raftmq/admin-password',
-      advertisedHost: networks.default.ipv4_address,
-      advertisedPort: 8085,
+      advertisedHost: '127.0.0.1',
       grpcPort: 8085,
       peers: expect.arrayContaining(['1@broker-b-1:10912@broker-b-1:8085']),
     },

@@ -70,7 +70,7 @@ export const nodeSettings = {
       scope: 'cluster',
       doc:
         'The initial replicas of the broker group, including this one: id@raftHost:raftPort@grpcHost:grpcPort. ' +
-        'With auto in place of grpcHost:grpcPort, the replicas use the port that each of them advertises. ' +
+        'With auto in place of grpcHost:grpcPort, the replicas use the port that each of them listens on. ' +
         'List 1, 3 or 5, identically on every replica. Empty = a single replica. Once `raftmq raft add`, `remove` ' +
         'or `replace` has changed the group, the membership in its log applies instead.',
     }),
@@ -156,10 +156,16 @@ export const nodeSettings = {
   }),
   ...subject('Network', {
     host: text({ default: '0.0.0.0', doc: 'Address to listen on, for all ports.' }),
+    internalHost: text({
+      default: '',
+      doc:
+        "Host that other brokers, and clients inside the cluster's network, reach this replica at, unless peers lists one. " +
+        'Empty = advertisedHost if that is a name or an address of this machine, else the listening address, else the first IPv4 address of this machine.',
+    }),
     advertisedHost: text({
       default: '',
       doc:
-        'Host that clients reach this replica at. Empty = the gRPC host of its own line in peers, ' +
+        'Host that clients reach this replica at, such as a public address. Brokers need not reach it. Empty = the gRPC host of its own line in peers, ' +
         'else the listening address, else the first IPv4 address of this machine.',
     }),
     advertisedPort: count({
@@ -172,7 +178,7 @@ export const nodeSettings = {
       default: '',
       doc:
         'host:port of the load balancer or Kubernetes Service of each broker group, with {group} for its name. Routes contain it ' +
-        'instead of the replicas; tools and other broker groups still use the advertised addresses. Must be the same on all brokers.',
+        'instead of the replicas; tools and other brokers still reach each replica directly. Must be the same on all brokers.',
     }),
     remotingRouteAddress: text({
       default: '',
@@ -669,10 +675,25 @@ export function checkNodeSettings(settings: NodeSettings): void {
  */
 export function advertisedHost(settings: NodeSettings, peers: readonly Peer[]): string {
   if (settings.advertisedHost !== '') return settings.advertisedHost;
-  const own = peers.find((peer) => peer.nodeId === settings.nodeId);
+  return peers.find(({ nodeId }) => nodeId === settings.nodeId)?.grpcHost ?? localHost(settings);
+}
+
+/**
+ * The host for other brokers: this replica's entry in `peers`, else the setting, else the advertised
+ * host unless that is an address which NAT or a port mapping leads here.
+ */
+export function internalHost(settings: NodeSettings, peers: readonly Peer[]): string {
+  const own = peers.find(({ nodeId }) => nodeId === settings.nodeId);
   if (own !== undefined) return own.grpcHost;
-  if (settings.host !== '0.0.0.0' && settings.host !== '::') return settings.host;
-  return machineAddress() ?? hostname();
+  const { internalHost: given, advertisedHost: advertised } = settings;
+  if (given !== '') return given;
+  const isName = advertised !== '' && advertised !== 'localhost' && isIP(advertised) === 0;
+  if (isName || machineAddresses().some(({ address }) => address === advertised)) return advertised;
+  return localHost(settings);
+}
+
+function localHost({ host }: NodeSettings): string {
+  return host !== '0.0.0.0' && host !== '::' ? host : (machineAddress() ?? hostname());
 }
 
 /** The store host of messages, whose format fits an IP address but no host name. */
@@ -684,10 +705,12 @@ export function storeAddress(advertised: string, port: number): string {
 }
 
 function machineAddress(): string | null {
-  for (const addresses of Object.values(networkInterfaces())) {
-    for (const address of addresses ?? []) {
-      if (!address.internal && isIP(address.address) === 4) return address.address;
-    }
-  }
-  return null;
+  return machineAddresses().find(({ address }) => isIP(address) === 4)?.address ?? null;
+}
+
+/** Without loopback addresses. */
+function machineAddresses(): { address: string }[] {
+  return Object.values(networkInterfaces()).flatMap(
+    (addresses) => addresses?.filter(({ internal }) => !internal) ?? [],
+  );
 }

@@ -20,6 +20,7 @@ export const BROKER_KEYS: KeyRules = new Map([
   ...setting('brokerClusterName', 'cluster'),
   ...setting('brokerName', 'brokerGroup'),
   ...setting('brokerIP1', 'advertisedHost'),
+  ...setting('brokerIP2', 'internalHost'),
   ...setting('namesrvAddr', 'namesrvAddr'),
   ...setting('storePathRootDir', 'dataDir'),
   ...setting('flushDiskType', 'flushDiskType'),
@@ -187,8 +188,8 @@ export const BROKER_KEYS: KeyRules = new Map([
      statefulAuthorizationCacheMaxNum statefulAuthorizationCacheExpiredSecond`,
   ),
   ...unneeded(
-    'a slave finds its master at the NameServer, and replicates from the address in brokerIP1',
-    'brokerIP2 haMasterAddress',
+    'a slave finds its master at the NameServer, and replicates from the address in brokerIP2',
+    'haMasterAddress',
   ),
   ...unneeded(
     'RaftMQ deletes consumed messages to free disk space, and unconsumed messages only with diskRetention=all',

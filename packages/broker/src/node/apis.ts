@@ -38,7 +38,7 @@ export interface ApisOptions {
   readonly tls?: TlsDialer | null;
   /** Records the refusals of quotas. Default: they are only counted. */
   readonly audit?: AuditLog;
-  readonly addresses: Pick<GroupAddresses, 'forRoutes' | 'forPeers'>;
+  readonly addresses: Pick<GroupAddresses, 'forRoutes' | 'forPeers' | 'networkOf'>;
   readonly messaging: ApiServices['messaging'] & {
     readonly overlaps: Pick<Overlaps, 'recording'>;
     readonly keptOffsets: ResetNotifierOptions['offsets'];

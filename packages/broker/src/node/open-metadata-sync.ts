@@ -25,7 +25,7 @@ export function openMetadataSync(parts: MetadataSyncParts): MetadataSync {
     format: messaging.format,
     sweep: () => messaging.fences.sweep(),
     isEmpty: () => tables.topics.size + tables.groups.size === 0,
-    replicas: () => addresses.forRoutes(),
+    replicas: () => addresses.forInternalRoutes(),
   });
   messaging.metadata.holdBack = () => sync.refusal();
   messaging.metadata.deletions = sync.deletions;

@@ -52,6 +52,7 @@ function brokerSettings(layout: Layout, host: Host): object {
     nodeId,
     ...(host.joins ? { join: true } : { peers: replicas.map(peerOf) }),
     host: listenHost(host),
+    internalHost: address,
     advertisedHost: address,
     namesrvAddr: serviceAddresses(layout, 'namesrv'),
     dataDir: DATA,

@@ -103,6 +103,9 @@ export const SUMMARY_CALL: FanOutOptions = { timeoutMs: SUMMARY_TIMEOUT_MS, isPo
 const RECENT_MS = 5_000;
 const REST_MS = 10;
 
+/** These respond with the internal addresses of brokers if they are called at an internal one. */
+const LISTS_ADDRESSES: ReadonlySet<AdminMethod> = new Set(['GetRaftStatus', 'ListBrokerGroups']);
+
 /** A broker group is down, has no leader, or runs a version that lacks the method. */
 const UNAVAILABLE_CODES: ReadonlySet<string> = new Set<MqError['code']>([
   'HA_NOT_AVAILABLE',
@@ -434,8 +437,9 @@ export class AdminCalls {
     request: AdminRequest<M>,
     timeoutMs = this.#options.requestTimeoutMs,
   ): Promise<AdminResponse<M>> {
+    const sent = LISTS_ADDRESSES.has(method) ? { ...request, calledAddress: address } : request;
     const call = (at: string): Promise<object> =>
-      this.#transport.unary(at, method, request, timeoutMs);
+      this.#transport.unary(at, method, sent, timeoutMs);
     const response = await call(this.#adminAddresses.get(address) ?? address).catch(
       (error: unknown) => call(this.#redirect(address, error)),
     );

@@ -88,6 +88,9 @@ export interface Diagnosis {
 
 type Replicas = readonly ReplicaResponse<adminProto.GetHealthResponse>[];
 
+/** A host that has disappeared stays registered until its registration expires. */
+const CHECK_ADDRESS =
+  'a replica that does not respond is registered at the NameServer: if it runs, correct its advertisedHost (brokerIP1) or the firewall';
 const UNSTABLE_CHANGES = 3;
 const UNSTABLE_WINDOW_MS = 600_000;
 
@@ -188,8 +191,9 @@ function* ofGroup(replicas: Replicas): Iterable<Finding> {
     const down = replicas.filter(({ status }) => status === null);
     const responding = replicas.length - down.length;
     const start = `start replica ${down.map(({ nodeId }) => nodeId).join(', ')} again`;
+    const isRegistered = down.some((one) => one.isRegistered);
     const forget =
-      down.length === replicas.length
+      down.length === replicas.length && !isRegistered
         ? `, or run "raftmq cluster forget ${brokerGroup}" if it is permanently lost`
         : '';
     yield {
@@ -200,14 +204,24 @@ function* ofGroup(replicas: Replicas): Iterable<Finding> {
         `the broker group has no leader and accepts no messages; ${responding} of ${replicas.length} replicas respond`,
         down.length === 0
           ? (damage?.remedy ?? 'check that the replicas can reach each other on their Raft ports')
-          : start + forget,
+          : (isRegistered ? `${CHECK_ADDRESS}; otherwise ` : '') + start + forget,
         true,
       ),
     };
   }
-  for (const { nodeId, address, status, response, failure } of replicas) {
-    if (response !== null) continue;
+  for (const { nodeId, address, status, response, failure, unreachableAddress } of replicas) {
     const one = { brokerGroup, nodeIds: [nodeId] };
+    if (unreachableAddress !== undefined)
+      yield {
+        ...one,
+        ...finding(
+          'address-unreachable',
+          { address: unreachableAddress, reachedAt: address },
+          `the replica runs at ${address}, but advertises ${unreachableAddress}, which is unreachable from here`,
+          "correct advertisedHost (brokerIP1) or advertisedPort. If the address is only for clients outside, connect to an internal address or to the NameServer's internalPort",
+        ),
+      };
+    if (response !== null) continue;
     yield status === null
       ? {
           ...one,

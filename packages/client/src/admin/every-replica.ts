@@ -7,7 +7,7 @@ import {
   type AdminRequest,
   type AdminResponse,
 } from './admin-calls.js';
-import { type BrokerGroupInfo, type MissingBrokerGroup } from './model.js';
+import { type BrokerGroupInfo, type MissingBrokerGroup, type ReplicaInfo } from './model.js';
 
 /** The response of one replica. */
 export interface ReplicaResponse<T> {
@@ -21,6 +21,10 @@ export interface ReplicaResponse<T> {
   readonly failure: string;
   /** The error of the call, if it was made and failed. */
   readonly error?: MqError;
+  /** Whether a NameServer lists the replica. */
+  readonly isRegistered?: boolean;
+  /** The address that the replica advertises, if it has responded only at another one. */
+  readonly unreachableAddress?: string;
 }
 
 const RESPONSE_TIMEOUT_MS = 10_000;
@@ -65,11 +69,22 @@ export async function callEveryReplica<M extends AdminMethod>(
       return { ...replica, status, failure: failure.message, error: failure };
     }
   };
+  const callListed = async (brokerGroup: string, one: ReplicaInfo): Promise<ReplicaResponse<T>> => {
+    const { nodeId, grpcAddress, reachedAt, internalAddress = '', ageMs } = one;
+    const first = await callReplica(brokerGroup, nodeId, grpcAddress);
+    const other = reachedAt ?? internalAddress;
+    // Outside its network, an internal address may belong to another cluster, so it gets no changes.
+    if (first.status === null && other !== '' && method === 'GetHealth') {
+      const second = await callReplica(brokerGroup, nodeId, other);
+      if (second.status !== null) return { ...second, unreachableAddress: grpcAddress };
+    }
+    return { ...first, isRegistered: ageMs !== undefined };
+  };
   const callGroup = async ({ name, replicas }: BrokerGroupInfo): Promise<ReplicaResponse<T>[]> => {
     const listed = await Promise.all(
       replicas.map(async (one, i) => {
         if (isPolled) await calls.rest(2 * i + 1);
-        return callReplica(name, one.nodeId, one.grpcAddress);
+        return callListed(name, one);
       }),
     );
     const [newest] = listed

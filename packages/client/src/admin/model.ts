@@ -13,6 +13,12 @@ export interface ReplicaInfo {
   readonly metricsAddress: string;
   /** `master` or `slave` in a master-slave pair; otherwise empty or absent. */
   readonly pairRole?: string;
+  /** The gRPC address that other brokers use; empty or absent if it is `grpcAddress`, or unknown. */
+  readonly internalAddress?: string;
+  /** Milliseconds since the replica last registered at the NameServer; absent if it is not registered, or you use `endpoints`. */
+  readonly ageMs?: number;
+  /** The address in `endpoints` at which the replica has responded, if that is not `grpcAddress`. */
+  readonly reachedAt?: string;
 }
 
 /** A broker group, as the NameServer or one of its replicas describes it. */

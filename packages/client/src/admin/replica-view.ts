@@ -17,6 +17,9 @@ export function brokerGroupOf(
     remotingAddress: '',
     metricsAddress: '',
     ...pairRoleOf(status, nodeId),
+    ...(nodeId === status.nodeId && grpcAddress !== calledAddress
+      ? { reachedAt: calledAddress }
+      : {}),
   }));
   const own = {
     nodeId: status.nodeId,

@@ -7,7 +7,7 @@ const FROM_SERVER: FieldRule = {
   noEffect: "The response replaces them with the server's values, as in RocketMQ.",
 };
 const ENDPOINTS: FieldRule = {
-  noEffect: 'Routes have the addresses of the brokers, or the setting `routeAddress`.',
+  honored: 'Select the addresses in the route: internal, advertised, or these endpoints.',
 };
 
 /** The requests of `MessagingService`, and the protobuf messages in their honored fields. */

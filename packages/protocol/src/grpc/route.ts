@@ -4,7 +4,7 @@
  * invalid UTF-8, instead of rejecting it.
  */
 
-import { errorText, MqError } from '@raftmq/base';
+import { errorText, formatHostPort, MqError, tryParseHostPort, type HostPort } from '@raftmq/base';
 import { loadMessage } from '@raftmq/rpc';
 import { type routeProto } from '../generated/route.js';
 import * as tags from '../generated/tags.js';
@@ -49,7 +49,7 @@ export interface RouteQueue {
 interface RouteRequest {
   readonly topic: Resource;
   readonly group: Resource;
-  /** The addresses that the client was configured with. Brokers ignore them. */
+  /** The addresses that the client was configured with. */
   readonly endpoints: Endpoints;
 }
 
@@ -59,6 +59,8 @@ interface RouteResponse {
   readonly queues: readonly RouteQueue[];
 }
 
+const ENDPOINTS_MAX = 32;
+const HOST_LENGTH_MAX = 255;
 const NO_ENDPOINTS: Endpoints = { scheme: addressScheme.UNSPECIFIED, addresses: [] };
 
 /** @throws MqError BAD_REQUEST on malformed bytes; ILLEGAL_TOPIC for a name that is not UTF-8 */
@@ -81,6 +83,41 @@ export function decodeQueryAssignmentRequest(frame: Buffer): Omit<RouteRequest, 
     else reader.skip(tag);
   }
   return { topic, group };
+}
+
+/**
+ * The addresses that the client of a route or assignment request was configured with. Only the first
+ * {@link ENDPOINTS_MAX} are read, and those that cannot be an address are skipped.
+ * @throws MqError BAD_REQUEST on malformed bytes
+ */
+export function decodeRouteEndpoints(
+  request: 'QueryRouteRequest' | 'QueryAssignmentRequest',
+  frame: Buffer,
+): HostPort[] {
+  const reader = new WireReader(frame);
+  const addresses: HostPort[] = [];
+  if (!reader.seek(tags[request].endpoints)) return addresses;
+  reader.enter();
+  for (let i = 0; i < ENDPOINTS_MAX && reader.seek(tags.Endpoints.addresses); i++) {
+    const address = readAddress(reader);
+    if (address !== null) addresses.push(address);
+  }
+  return addresses;
+}
+
+function readAddress(reader: WireReader): HostPort | null {
+  const outer = reader.enter();
+  let host = '';
+  let port = 0;
+  for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
+    if (tag === tags.Address.host) host = reader.text();
+    else if (tag === tags.Address.port) port = reader.int32();
+    else reader.skip(tag);
+  }
+  reader.leave(outer);
+  if (host.length > HOST_LENGTH_MAX) return null;
+  // The Node.js SDK has the scheme in the first host.
+  return tryParseHostPort(formatHostPort(host.replace(/^ipv[46]:|[[\]]/g, ''), port));
 }
 
 /** Encodes a QueryRouteRequest. */

@@ -81,6 +81,7 @@ export const FINDING_PARAMETERS = {
   'group-down': ['responding', 'replicas'],
   'master-down': ['brokerGroup'],
   'replica-down': ['address'],
+  'address-unreachable': ['address', 'reachedAt'],
   'not-examined': ['error'],
   'leader-unsteady': ['count', 'minutes'],
   'versions-differ': ['versions'],

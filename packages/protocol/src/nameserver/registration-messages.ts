@@ -34,6 +34,9 @@ export interface BrokerRegistration {
   readonly remotingAddress: string;
   readonly metricsAddress: string;
   readonly raftAddress: string;
+  /** The addresses inside the cluster's network; '' or absent = the advertised one above. */
+  readonly internalAddress?: string;
+  readonly internalRemotingAddress?: string;
   readonly term: number;
   /** -1 = none known. */
   readonly leaderId: number;
@@ -110,8 +113,12 @@ export interface RegistrationAck {
 /** One replica of a group. */
 interface RouteReplica {
   readonly nodeId: number;
+  /** The internal addresses at the NameServer's `internalPort`, otherwise the advertised ones. */
   readonly grpcAddress: string;
   readonly remotingAddress: string;
+  /** '' or absent = `grpcAddress`. */
+  readonly internalAddress?: string;
+  readonly advertisedAddress?: string;
   readonly metricsAddress: string;
   readonly raftAddress: string;
   /** Since its last registration. */
@@ -120,6 +127,14 @@ interface RouteReplica {
   readonly pairRole?: string;
   readonly machineName?: string;
   readonly zone?: string;
+}
+
+/** The gRPC address at which other brokers reach a replica. */
+export function internalAddressOf({
+  grpcAddress,
+  internalAddress = '',
+}: Pick<RouteReplica, 'grpcAddress' | 'internalAddress'>): string {
+  return internalAddress === '' ? grpcAddress : internalAddress;
 }
 
 /** A broker group, leader first among its replicas. */

@@ -544,7 +544,9 @@ export declare namespace adminProto {
   interface ListAuditEventsResponse {
     /** Newest first. */ readonly events: readonly AuditEvent[];
   }
-  interface ListBrokerGroupsRequest { }
+  interface ListBrokerGroupsRequest {
+    /** As in RaftStatusRequest. */ readonly calledAddress: string;
+  }
   interface ListBrokerGroupsResponse { readonly cluster: string; readonly brokerGroups: readonly KnownBrokerGroup[]; }
   interface ListClientsRequest {
     /** Each of these three: only those that have it; empty = all. */ readonly group: string;
@@ -849,6 +851,7 @@ export declare namespace adminProto {
   interface RaftStatusRequest {
     /** Omits the digest, which is computed over the whole state. */ readonly withoutDigest: boolean;
     /** Also checks whether the broker group keeps its quorum if this replica stops. */ readonly checkStop: boolean;
+    /** The host:port that the caller has connected to. If it is an internal address, so are those in the response. */ readonly calledAddress: string;
   }
   interface RaftStatusResponse {
     readonly cluster: string;

@@ -2,6 +2,7 @@ import { SUPER_USER, NO_PERMISSIONS, onCluster } from '@raftmq/auth';
 import { MqError, formatHostPort, checkFormatVersion, sleep } from '@raftmq/base';
 import { type RemainderKind } from '@raftmq/protocol';
 import { type adminProto } from '@raftmq/rpc';
+import { advertisedReplicas, withAddressesOf } from '../../cluster/nameservers/group-directory.js';
 import { formatsOfOthers } from '../../cluster/peers/replica-formats.js';
 import { operations, type AdminServices } from './operation.js';
 
@@ -16,17 +17,26 @@ export const BROKER_GROUP_OPERATIONS = operations({
     permission: NO_PERMISSIONS,
     isDiagnostic: true,
     audit: null,
-    handle: ({ settings, messaging }) => ({
-      cluster: settings.cluster,
-      brokerGroups: messaging.metadata.brokerGroups().map(({ name, replicas }) => ({
-        name,
-        replicas: replicas.map(({ nodeId, host, port }) => ({
-          nodeId,
-          grpcAddress: formatHostPort(host, port),
-          raftAddress: undefined,
-        })),
-      })),
-    }),
+    handle: async ({ settings, messaging, addresses, nameservers }, { calledAddress }) => {
+      // The metadata has the internal addresses, and the NameServers also the advertised ones.
+      const needsAdvertised = addresses.hasTwoAddresses && !addresses.isInternal(calledAddress);
+      const routes = needsAdvertised ? await nameservers?.cluster().catch(() => []) : [];
+      const brokerGroups = messaging.metadata.brokerGroups().map(({ name, replicas }) => {
+        const route = routes?.find(
+          ({ cluster, brokerGroup }) => cluster === settings.cluster && brokerGroup === name,
+        );
+        const shown = withAddressesOf(route && advertisedReplicas(route), replicas);
+        return {
+          name,
+          replicas: shown.map(({ nodeId, host, port }) => ({
+            nodeId,
+            grpcAddress: formatHostPort(host, port),
+            raftAddress: undefined,
+          })),
+        };
+      });
+      return { cluster: settings.cluster, brokerGroups };
+    },
   },
   PrepareMove: {
     permission: () => [onCluster('Update')],

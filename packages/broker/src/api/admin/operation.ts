@@ -1,7 +1,7 @@
 import { type Caller, type AuditLog, type Change, type RequiredPermissions } from '@raftmq/auth';
 import { type DebugInfo, type Clock } from '@raftmq/base';
 import { type DataFormat } from '@raftmq/broker-store';
-import { type HealthFinding } from '@raftmq/protocol';
+import { type NameserverClient, type HealthFinding } from '@raftmq/protocol';
 import { type RaftDriver } from '@raftmq/raft';
 import { type adminProto, type RpcChannel } from '@raftmq/rpc';
 import { type Users, type ApiServices } from '../common/services.js';
@@ -37,6 +37,8 @@ export interface AdminServices extends ApiServices {
   readonly state: BrokerStateMachine;
   readonly dataFormat: DataFormat;
   readonly addresses: GroupAddresses;
+  /** null without NameServers. */
+  readonly nameservers: NameserverClient | null;
   readonly groupClock: Clock;
   readonly peers: PeerCalls;
   readonly channel: (address: string) => RpcChannel;

@@ -82,7 +82,7 @@ export const REPLICA_OPERATIONS = operations({
 
 async function raftStatus(
   services: AdminServices,
-  { withoutDigest, checkStop }: adminProto.RaftStatusRequest,
+  { withoutDigest, checkStop, calledAddress }: adminProto.RaftStatusRequest,
 ): Promise<adminProto.RaftStatusResponse> {
   const { settings, driver, state, addresses, stopCheck, faults, archiveSync } = services;
   const stopObstacle = checkStop ? await stopCheck.obstacle() : null;
@@ -91,6 +91,9 @@ async function raftStatus(
     : await state.sharedDigest();
   const status = driver.status();
   const { installedBytes } = status;
+  const replicas = addresses.isInternal(calledAddress)
+    ? addresses.forPeers()
+    : addresses.forClients();
   return {
     cluster: settings.cluster,
     brokerGroup: settings.brokerGroup,
@@ -107,7 +110,7 @@ async function raftStatus(
     appliedIndex,
     digest,
     voters: addresses.voters,
-    replicas: addresses.forClients().map(({ nodeId, host, port }) => ({
+    replicas: replicas.map(({ nodeId, host, port }) => ({
       nodeId,
       grpcAddress: formatHostPort(host, port),
       raftAddress: addresses.raft(nodeId),

@@ -14,6 +14,7 @@ import {
   type MqError,
   type ShareUser,
 } from '@raftmq/base';
+import { type GroupAddresses } from '../../cluster/nameservers/addresses.js';
 import { resolveGroup, resolveTopic, type Resource } from '@raftmq/protocol';
 import { type BrokerSettings } from '../../config/settings.js';
 import { type Forwarder } from '../../cluster/forwarding/forwarder.js';
@@ -47,6 +48,7 @@ export interface ApiServices {
   readonly largeSends: LargeSends;
   readonly forwarder: Forwarder;
   readonly directory: GroupDirectory;
+  readonly addresses: Pick<GroupAddresses, 'networkOf'>;
   readonly topicSpread: {
     /**
      * Creates a topic at the other broker groups. Never rejects.

@@ -1,6 +1,7 @@
 import { MqError } from '@raftmq/base';
 import {
   decodeQueryAssignmentRequest,
+  decodeRouteEndpoints,
   encodeQueryAssignmentResponse,
   OK_STATUS,
   topicNotFound,
@@ -8,7 +9,7 @@ import {
 import { type RawMethod } from '@raftmq/rpc';
 import { type TopicGroup } from '../../cluster/nameservers/group-directory.js';
 import { unaryMethod } from './pipeline.js';
-import { addressFormOf, assignedQueues, atRouteAddress } from './route-entries.js';
+import { addressFormOf, assignedQueues, reachableFrom } from './route-entries.js';
 import { groupBehavior, groupOf, topicOf, type ApiServices } from '../common/services.js';
 
 /**
@@ -22,7 +23,8 @@ export function queryAssignment(services: ApiServices): RawMethod {
     const groupName = groupOf(group, call);
     const respond = (groups: readonly TopicGroup[]): Buffer => {
       const { fifo } = groupBehavior(services, groupName);
-      const shown = atRouteAddress(groups, services.settings.routeAddress);
+      const endpoints = decodeRouteEndpoints('QueryAssignmentRequest', request);
+      const shown = reachableFrom(services, endpoints, groups);
       const queues = assignedQueues(topic, shown, fifo, addressFormOf(call));
       if (queues.length === 0) throw new MqError('FORBIDDEN', 'no readable queue');
       return encodeQueryAssignmentResponse({ status: OK_STATUS, queues });

@@ -1,17 +1,16 @@
 import { onTopic } from '@raftmq/auth';
 import {
   decodeQueryRouteRequest,
+  decodeRouteEndpoints,
   encodeQueryRouteResponse,
   OK_STATUS,
   topicNotFound,
-  type Resource,
 } from '@raftmq/protocol';
 import { type RawMethod } from '@raftmq/rpc';
 import { type TopicGroup } from '../../cluster/nameservers/group-directory.js';
-import { type ApiCall } from '../../cluster/forwarding/api-call.js';
 import { createOnDemand } from '../common/find-topic.js';
 import { unaryMethod } from './pipeline.js';
-import { addressFormOf, atRouteAddress, routeQueues } from './route-entries.js';
+import { addressFormOf, reachableFrom, routeQueues } from './route-entries.js';
 import { topicOf, type ApiServices } from '../common/services.js';
 
 /**
@@ -22,6 +21,12 @@ export function queryRoute(services: ApiServices): RawMethod {
   return unaryMethod(services, 'QueryRoute', async (call, request) => {
     const { topic } = decodeQueryRouteRequest(request);
     const name = topicOf(topic, call);
+    const respond = (groups: readonly TopicGroup[]): Buffer => {
+      const endpoints = decodeRouteEndpoints('QueryRouteRequest', request);
+      const shown = reachableFrom(services, endpoints, groups);
+      const queues = routeQueues(topic, shown, addressFormOf(call));
+      return encodeQueryRouteResponse({ status: OK_STATUS, queues });
+    };
     const groups = await services.directory.groupsOf(name);
     const { role, metadata } = services.messaging;
     // A follower may learn of a new topic after the NameServers, and would omit its own broker
@@ -31,26 +36,14 @@ export function queryRoute(services: ApiServices): RawMethod {
       role.leaderId !== null &&
       metadata.topic(name) === null &&
       metadata.clusterTopic(name) === null;
-    if (groups.length > 0 && !mayLag) return respond(services, call, topic, groups);
+    if (groups.length > 0 && !mayLag) return respond(groups);
     return services.forwarder.unary(call, request, services.ownGroup, async () => {
       // A user who may only look at topics creates none.
       if (groups.length === 0 && call.caller.may(onTopic(name, 'Pub', 'Sub', 'Create')))
         await createOnDemand(services, call.caller, name, 'NORMAL');
       const created = await services.directory.groupsOf(name);
       if (created.length === 0) throw topicNotFound(name);
-      return respond(services, call, topic, created);
+      return respond(created);
     });
-  });
-}
-
-function respond(
-  { settings }: ApiServices,
-  call: ApiCall,
-  topic: Resource,
-  groups: readonly TopicGroup[],
-): Buffer {
-  return encodeQueryRouteResponse({
-    status: OK_STATUS,
-    queues: routeQueues(topic, atRouteAddress(groups, settings.routeAddress), addressFormOf(call)),
   });
 }

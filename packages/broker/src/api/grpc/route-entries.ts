@@ -1,4 +1,5 @@
 import { isIPv4, isIPv6 } from 'node:net';
+import { type HostPort } from '@raftmq/base';
 import {
   acceptedMessageTypes,
   addressScheme,
@@ -12,6 +13,7 @@ import { READABLE, WRITABLE, type ReplicaAddress } from '../../messaging.js';
 import { usesTls, type ApiCall } from '../../cluster/forwarding/api-call.js';
 import { type TopicGroup } from '../../cluster/nameservers/group-directory.js';
 import { routeAddressOf } from '../../config/node-settings.js';
+import { type ApiServices } from '../common/services.js';
 
 /** Clients send to, and receive from, brokers with this id only. */
 const MASTER_ID = 0;
@@ -68,6 +70,27 @@ export function groupBrokers(group: TopicGroup, form: AddressForm): readonly Sho
       addresses: addresses([replica], schemeInHost && isIPv6(replica.host) ? 'ipv6' : null),
     },
   }));
+}
+
+/**
+ * The broker groups at the addresses that a client can reach, judging by those that it was
+ * configured with (ADR 0083).
+ */
+export function reachableFrom(
+  { settings, addresses, directory, messaging, ownGroup }: ApiServices,
+  endpoints: readonly HostPort[],
+  groups: readonly TopicGroup[],
+): readonly TopicGroup[] {
+  if (settings.routeAddress !== '') return atRouteAddress(groups, settings.routeAddress);
+  const network = addresses.networkOf(endpoints);
+  if (network === 'internal') return groups.map((group) => directory.atInternalAddresses(group));
+  // Among several broker groups, an unknown address may lead to any of them.
+  const isAlone =
+    messaging.metadata.brokerGroups().every(({ name }) => name === ownGroup) &&
+    groups.every(({ group }) => group === ownGroup);
+  if (network === 'advertised' || !isAlone) return groups;
+  const replicas = endpoints.map((address, nodeId) => ({ nodeId, ...address }));
+  return groups.map((group) => ({ ...group, leaderId: null, replicas }));
 }
 
 /** Replaces each broker group's replicas with its `routeAddress`, if that setting is not empty. */

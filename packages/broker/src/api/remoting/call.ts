@@ -41,7 +41,7 @@ export interface RemotingServices extends ApiServices {
   readonly messaging: MessagingService;
   readonly users: Users;
   readonly progress: ConsumerProgress;
-  readonly addresses: Pick<GroupAddresses, 'raft'>;
+  readonly addresses: Pick<GroupAddresses, 'raft' | 'networkOf'>;
   readonly raftStatus: () => RaftStatus;
   readonly disk: ApiServices['disk'] &
     Readonly<Record<'usedPercent' | 'freeBytes' | 'totalBytes', number>>;

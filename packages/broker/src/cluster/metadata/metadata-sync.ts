@@ -23,7 +23,7 @@ import {
   counterMetrics,
   countersOf,
 } from '@raftmq/base';
-import { type GroupRoute, type NameserverClient } from '@raftmq/protocol';
+import { internalAddressOf, type GroupRoute, type NameserverClient } from '@raftmq/protocol';
 import { type RoleStatus } from '@raftmq/raft';
 import { type RpcChannel } from '@raftmq/rpc';
 import { newRecord, brokerGroupStateIn } from '../../leader/placement/placement-records.js';
@@ -269,7 +269,7 @@ export class MetadataSync {
     }
     for (const { cluster: of, brokerGroup: group, replicas, term } of this.#routes) {
       if (of !== cluster || group === brokerGroup) continue;
-      const addresses = replicas.map(({ grpcAddress }) => grpcAddress).filter((one) => one !== '');
+      const addresses = replicas.map(internalAddressOf).filter((one) => one !== '');
       others.set(group, { brokerGroup: group, addresses, hasLed: term > 0 });
     }
     return [...others.values()];

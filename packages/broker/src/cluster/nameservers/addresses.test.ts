@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { loadConfig } from '@raftmq/base';
+import { loadConfig, parseHostPort } from '@raftmq/base';
 import { parsePeers } from '../../config/node-settings.js';
 import { brokerSettings } from '../../config/settings.js';
 import { GroupAddresses } from './addresses.js';
@@ -62,4 +62,55 @@ test.each<[Record<string, string>, number | null]>([
   [{ vipChannel: 'false' }, null],
 ])('with %j the VIP port is %s', (flags, port) => {
   expect(addressesOf(flags).vipPort).toBe(port);
+});
+
+const internalOf = ({ internal }: GroupAddresses): string => `${internal.host}:${internal.port}`;
+
+test.each<[Record<string, string>, string]>([
+  [{ advertisedHost: '203.0.113.1', internalHost: '10.0.0.2' }, '10.0.0.2:8081'],
+  [{ advertisedHost: '203.0.113.1', advertisedPort: '443', host: '10.0.0.2' }, '10.0.0.2:8081'],
+  [{ advertisedHost: 'mq1.example.org' }, 'mq1.example.org:8081'],
+  [{ internalHost: 'a', advertisedPort: '10911', remotingPort: '10911' }, 'a:10911'],
+  [{ peers, advertisedHost: 'mq.example.org', advertisedPort: '443' }, 'a:10'],
+])('with %j the internal address is %s', (flags, address) => {
+  expect(internalOf(addressesOf(flags))).toBe(address);
+});
+
+test('a pair logs its internal addresses, and advertises the others', () => {
+  const addresses = addressesOf({ host: '10.0.0.1', internalHost: '192.168.0.1' });
+  expect(addresses.ownPeer(1)).toMatchObject({ raftHost: '192.168.0.1', grpcHost: '192.168.0.1' });
+  addresses.follow([
+    { id: 0, address: '192.168.0.1:1@192.168.0.1:8081', voter: true },
+    { id: 1, address: '192.168.0.2:1@192.168.0.2:8081', voter: false, slave: 'sync' },
+  ]);
+  expect([addresses.advertised, shown(addresses)[0]]).toEqual(['10.0.0.1:8081', '10.0.0.1:8081']);
+});
+
+test('with auto in peers, a mapped port does not reach the other replicas', () => {
+  const auto = '0@a:1@auto;1@b:1@auto;2@c:1@auto';
+  const other = addressesOf({ peers: auto, nodeId: '1' });
+  other.learn(
+    0,
+    addressesOf({ peers: auto, advertisedHost: 'nat', advertisedPort: '443' }).advertised,
+  );
+  expect([shown(other)[0], other.forPeers()[0]]).toMatchObject([
+    'nat:443',
+    { host: 'a', port: 8081 },
+  ]);
+});
+
+test.each([
+  ['', 'advertised'],
+  ['127.0.0.1:30', 'advertised'],
+  ['localhost:30', 'advertised'],
+  ['b:20', 'advertised'],
+  ['a:10', 'internal'],
+  ['a:8081', 'internal'],
+  ['alias.example.org:8081', 'advertised'],
+  ['alias.example.org:28081', 'unknown'],
+  ['127.0.0.1:28081', 'unknown'],
+  ['203.0.113.1:8081', 'unknown'],
+])('a client with the endpoint "%s" is in the %s network', (endpoint, network) => {
+  const addresses = addressesOf({ peers, advertisedHost: '127.0.0.1', advertisedPort: '30' });
+  expect(addresses.networkOf(endpoint === '' ? [] : [parseHostPort(endpoint)])).toBe(network);
 });

@@ -1,10 +1,12 @@
-import { formatHostPort, tryParseHostPort } from '@raftmq/base';
+import { isIP } from 'node:net';
+import { formatHostPort, tryParseHostPort, type HostPort } from '@raftmq/base';
 import { slaveOf, type Member } from '@raftmq/raft';
 
 import { brokerDefaults, parseStoredHost, type StoredHost } from '@raftmq/protocol';
 import { type ReplicaAddress } from '../../messaging.js';
 import {
   advertisedHost,
+  internalHost,
   listedGrpcPort,
   readPeer,
   routeAddressOf,
@@ -14,9 +16,15 @@ import {
 import { type BrokerSettings } from '../../config/settings.js';
 
 /**
- * The addresses of this broker group's replicas. Replicas reach each other at the addresses in the
- * Raft log, or in `peers` until the log has any. Clients use the address that each replica
- * advertises when it connects, or the listed one until then.
+ * How a client has reached this broker group: at an internal address, at an advertised one, or at
+ * one that the brokers do not know, such as a published port.
+ */
+export type Network = 'internal' | 'advertised' | 'unknown';
+
+/**
+ * The addresses of this broker group's replicas (ADR 0083). Each has an internal address, the only
+ * one that brokers use: that in the Raft log, or in `peers` until the log has any. Clients outside
+ * use the address that each replica advertises when it connects, or the internal one until then.
  */
 export class GroupAddresses {
   readonly #settings: BrokerSettings;
@@ -26,8 +34,11 @@ export class GroupAddresses {
   #slaveId: number | null = null;
   readonly #grpcPort: () => number;
   readonly #advertised = new Map<number, ReplicaAddress>();
-  /** Host of this replica by its own settings. */
-  readonly host: string;
+  /** The internal ports that peers have named, for entries of `peers` with `auto`. */
+  readonly #internalPorts = new Map<number, number>();
+  /** The hosts of this replica by its own settings. */
+  readonly #advertisedHost: string;
+  readonly #internalHost: string;
 
   /** @param grpcPort the port that this replica listens on, once it does */
   constructor(settings: BrokerSettings, peers: readonly Peer[], grpcPort: () => number) {
@@ -36,7 +47,8 @@ export class GroupAddresses {
     this.#peers = peers;
     this.#voters = peers.length === 0 ? [settings.nodeId] : peers.map(({ nodeId }) => nodeId);
     this.#grpcPort = grpcPort;
-    this.host = advertisedHost(settings, peers);
+    this.#advertisedHost = advertisedHost(settings, peers);
+    this.#internalHost = internalHost(settings, peers);
   }
 
   /** Applies a membership change. */
@@ -75,9 +87,9 @@ export class GroupAddresses {
    * @param raftPort the open Raft port
    */
   ownPeer(raftPort: number): Peer {
-    const { host } = this;
+    const host = this.#internalHost;
     const { nodeId } = this.#settings;
-    return { nodeId, raftHost: host, raftPort, grpcHost: host, grpcPort: this.#grpcPort() };
+    return { nodeId, raftHost: host, raftPort, grpcHost: host, grpcPort: this.#internalPort };
   }
 
   /** All replicas, learners too; none in a group of one without `peers`. */
@@ -85,29 +97,62 @@ export class GroupAddresses {
     return this.#peers;
   }
 
-  /** The advertised client address of this replica. */
+  /** The advertised address of this replica. */
   get own(): ReplicaAddress {
-    const { nodeId, advertisedHost: givenHost, advertisedPort } = this.#settings;
+    const { nodeId, advertisedPort } = this.#settings;
     // A port in `peers` may be one that a proxy or container maps to ours.
-    const peer = lineOf(this.#peers, nodeId);
+    const peer = this.#ownLine;
     const port = advertisedPort === 0 ? (listedGrpcPort(peer) ?? this.#grpcPort()) : advertisedPort;
-    return { nodeId, host: givenHost === '' ? (peer?.grpcHost ?? this.host) : givenHost, port };
+    const host = this.#hasGivenHost ? undefined : peer?.grpcHost;
+    return { nodeId, host: host ?? this.#advertisedHost, port };
+  }
+
+  /** The address at which other brokers reach this replica. */
+  get internal(): ReplicaAddress {
+    const peer = this.#ownLine;
+    return {
+      nodeId: this.#settings.nodeId,
+      host: peer?.grpcHost ?? this.#internalHost,
+      port: listedGrpcPort(peer) ?? this.#internalPort,
+    };
+  }
+
+  /** Whether the advertised address differs from the internal one. */
+  get hasTwoAddresses(): boolean {
+    return !isAmong(this.own, [this.internal], []);
+  }
+
+  /** The log of a master-slave pair follows the settings of its brokers, so it may be outdated. */
+  get #ownLine(): Peer | undefined {
+    return this.#slaveId === null ? lineOf(this.#peers, this.#settings.nodeId) : undefined;
+  }
+
+  get #hasGivenHost(): boolean {
+    return this.#settings.advertisedHost !== '' || this.#settings.internalHost !== '';
+  }
+
+  /** A port that this replica listens on: the advertised one if it can be, for firewalls. */
+  get #internalPort(): number {
+    const { advertisedPort, remotingPort } = this.#settings;
+    return advertisedPort !== 0 && advertisedPort === remotingPort
+      ? advertisedPort
+      : this.#grpcPort();
   }
 
   /**
-   * The client address sent to other replicas; '' = use the one in their log, which may be newer.
+   * The advertised address for the handshake with other replicas, followed by `@` and the internal
+   * port if they cannot know it. '' = use the address in their log, which may be newer.
    */
   get advertised(): string {
-    const { nodeId, advertisedHost: givenHost, advertisedPort } = this.#settings;
+    const { nodeId, advertisedPort } = this.#settings;
     const peer = lineOf(this.#configured, nodeId);
     const isConfigured = peer !== undefined && this.#peers.includes(peer);
     const isListed = listedGrpcPort(lineOf(this.#peers, nodeId)) !== undefined;
     const isKnown = isListed || this.#peers.length === 0;
-    if (!isConfigured && isKnown && givenHost === '' && advertisedPort === 0) return '';
-    return formatHostPort(
-      this.host,
-      advertisedPort === 0 ? (listedGrpcPort(peer) ?? this.#grpcPort()) : advertisedPort,
-    );
+    if (!isConfigured && isKnown && !this.#hasGivenHost && advertisedPort === 0) return '';
+    const port = advertisedPort === 0 ? (listedGrpcPort(peer) ?? this.#grpcPort()) : advertisedPort;
+    const address = formatHostPort(this.#advertisedHost, port);
+    return isKnown || port === this.#internalPort ? address : `${address}@${this.#internalPort}`;
   }
 
   /** The dedicated port for remoting clients; null = they share the gRPC port. */
@@ -121,14 +166,12 @@ export class GroupAddresses {
     return isUsual ? brokerDefaults.remotingPort : null;
   }
 
-  /** The `host:port` in remoting routes. */
-  get remotingAddress(): string {
+  /** The `host:port` in the remoting routes that name this address: `own` or `internal`. */
+  remotingAddress({ host, port }: HostPort): string {
     const { remotingRouteAddress: pattern, brokerGroup } = this.#settings;
-    const { host, port } =
-      pattern === ''
-        ? { host: this.own.host, port: this.remotingPort ?? this.own.port }
-        : routeAddressOf(pattern, brokerGroup, 'remotingRouteAddress');
-    return formatHostPort(host, port);
+    if (pattern === '') return formatHostPort(host, this.remotingPort ?? port);
+    const shared = routeAddressOf(pattern, brokerGroup, 'remotingRouteAddress');
+    return formatHostPort(shared.host, shared.port);
   }
 
   /** The port that remoting clients with `vipChannelEnabled` derive; null = not opened. */
@@ -140,25 +183,37 @@ export class GroupAddresses {
 
   /** The store host in messages: the remoting address, as an IP address because no name fits. */
   get storeHost(): StoredHost {
-    return parseStoredHost(storeAddress(this.host, this.remotingPort ?? this.own.port));
+    return parseStoredHost(storeAddress(this.#advertisedHost, this.remotingPort ?? this.own.port));
   }
 
-  /** Records the client address that a peer advertises. */
-  learn(nodeId: number, address: string): void {
+  /** Records what a peer has sent as its {@link advertised}. */
+  learn(nodeId: number, advertised: string): void {
+    const [address = '', internalPort] = advertised.split('@');
     const place = tryParseHostPort(address);
-    if (place === null) this.#advertised.delete(nodeId);
-    else this.#advertised.set(nodeId, { nodeId, ...place });
+    this.#advertised.delete(nodeId);
+    this.#internalPorts.delete(nodeId);
+    if (place === null) return;
+    this.#advertised.set(nodeId, { nodeId, ...place });
+    this.#internalPorts.set(nodeId, Number(internalPort ?? place.port));
   }
 
-  /** The replicas that clients are sent to: no learners. */
+  /** The replicas that clients are sent to, at their advertised addresses: no learners. */
   forRoutes(): readonly ReplicaAddress[] {
-    const all = this.forClients();
+    return this.#serving(this.forClients());
+  }
+
+  /** The same replicas at their internal addresses. */
+  forInternalRoutes(): readonly ReplicaAddress[] {
+    return this.#serving(this.forPeers());
+  }
+
+  #serving(all: readonly ReplicaAddress[]): readonly ReplicaAddress[] {
     return this.#peers.length <= this.#voters.length
       ? all
       : all.filter(({ nodeId }) => this.serves(nodeId));
   }
 
-  /** All replicas of the group as clients reach them, ascending by id. */
+  /** All replicas of the group at their advertised addresses, ascending by id. */
   forClients(): readonly ReplicaAddress[] {
     const { own } = this;
     if (this.#peers.length === 0) return [own];
@@ -167,14 +222,40 @@ export class GroupAddresses {
     );
   }
 
-  /** All replicas of the group as they reach each other, ascending by id. */
+  /** All replicas of the group at their internal addresses, ascending by id. */
   forPeers(): readonly ReplicaAddress[] {
-    if (this.#peers.length === 0) return [this.own];
+    if (this.#peers.length === 0) return [this.internal];
     return this.#peers.map((peer) => {
       const { nodeId, grpcHost: host, grpcPort } = peer;
-      const advertised = nodeId === this.#settings.nodeId ? this.own : this.#advertised.get(nodeId);
-      return { nodeId, host, port: listedGrpcPort(peer) ?? advertised?.port ?? grpcPort };
+      if (nodeId === this.#settings.nodeId) return this.internal;
+      const port = listedGrpcPort(peer) ?? this.#internalPorts.get(nodeId) ?? grpcPort;
+      return { nodeId, host, port };
     });
+  }
+
+  /** Whether a tool that has connected to this `host:port` is inside the cluster's network. */
+  isInternal(calledAddress: string): boolean {
+    const address = tryParseHostPort(calledAddress);
+    return address !== null && this.networkOf([address]) === 'internal';
+  }
+
+  /** The network of a client that was configured with these addresses. */
+  networkOf(endpoints: readonly HostPort[]): Network {
+    const networks = [
+      ['advertised', this.forClients()],
+      ['internal', this.forPeers()],
+    ] as const;
+    const ownPorts = [this.#grpcPort(), this.remotingPort, this.vipPort, this.#settings.adminPort];
+    // The second round finds a client that uses another port of a replica.
+    for (const otherPorts of [[], ownPorts])
+      for (const [network, replicas] of networks)
+        if (endpoints.some((one) => isAmong(one, replicas, otherPorts))) return network;
+    // A name may be an alias of one replica, and its client must still learn of the others.
+    const [[, advertised]] = networks;
+    const ports = [...ownPorts, ...advertised.map(({ port }) => port)];
+    const isAlias = ({ host, port }: HostPort): boolean =>
+      advertised.length > 1 && isIP(numeric(host)) === 0 && ports.includes(port);
+    return endpoints.length === 0 || endpoints.some(isAlias) ? 'advertised' : 'unknown';
   }
 
   /** `host:port` of a replica's raft port; '' in a group of one. */
@@ -191,6 +272,21 @@ export function isAddressShared(
 ): boolean {
   const all = addresses.forRoutes().map(({ host, port }) => formatHostPort(host, port));
   return settings.remotingRouteAddress !== '' || new Set(all).size < all.length;
+}
+
+function isAmong(
+  { host, port }: HostPort,
+  replicas: readonly ReplicaAddress[],
+  otherPorts: readonly (number | null)[],
+): boolean {
+  return replicas.some(
+    (one) =>
+      numeric(one.host) === numeric(host) && (one.port === port || otherPorts.includes(port)),
+  );
+}
+
+function numeric(host: string): string {
+  return host === 'localhost' ? '127.0.0.1' : host;
 }
 
 function lineOf(peers: readonly Peer[], nodeId: number): Peer | undefined {

@@ -76,7 +76,11 @@ export function brokerRegistration(source: RegistrationSource): Registration {
   const { metadata } = messaging;
   const { cluster, brokerGroup, nodeId } = settings;
   const { term, leaderId } = messaging.role;
-  const { host, port } = addresses.own;
+  const { own, internal } = addresses;
+  const grpcAddress = formatHostPort(own.host, own.port);
+  const remotingAddress = addresses.remotingAddress(own);
+  const unless = (advertised: string, address: string): string =>
+    address === advertised ? '' : address;
   const topicsVersion = lists.versionOf(metadata);
   const changed = knownVersion === null ? null : lists.changedSince(knownVersion, metadata);
   const topics = changed?.flatMap((name) => metadata.topic(name) ?? []) ?? [...metadata.topics()];
@@ -86,9 +90,11 @@ export function brokerRegistration(source: RegistrationSource): Registration {
     nodeId,
     startedAtMs: source.startedAtMs,
     dataId: source.dataId,
-    grpcAddress: formatHostPort(host, port),
-    remotingAddress: addresses.remotingAddress,
-    metricsAddress: formatHostPort(host, source.metricsPort),
+    grpcAddress,
+    remotingAddress,
+    internalAddress: unless(grpcAddress, formatHostPort(internal.host, internal.port)),
+    internalRemotingAddress: unless(remotingAddress, addresses.remotingAddress(internal)),
+    metricsAddress: formatHostPort(internal.host, source.metricsPort),
     raftAddress: addresses.raft(nodeId),
     pairRole: addresses.pairRole,
     machineName: settings.machineName,

@@ -7,7 +7,7 @@ import {
   type Clock,
   type Logger,
 } from '@raftmq/base';
-import { parseTopicType, type TopicType } from '@raftmq/protocol';
+import { internalAddressOf, parseTopicType, type TopicType } from '@raftmq/protocol';
 import { type RoleStatus } from '@raftmq/raft';
 import { READABLE, type Metadata, type ReplicaAddress, type TopicConfig } from '../../messaging.js';
 
@@ -16,18 +16,26 @@ export interface TopicGroup {
   readonly group: string;
   /** The leader, or the last one known. */
   readonly leaderId: number | null;
-  /** Ascending by id, at least one. */
+  /** At their advertised addresses; ascending by id, at least one. */
   readonly replicas: readonly ReplicaAddress[];
   readonly topic: TopicConfig;
   /** See `Metadata.readQueues`. */
   readonly readQueues: number;
 }
 
+interface RemoteReplica {
+  readonly nodeId: number;
+  readonly grpcAddress: string;
+  /** '' or absent = `grpcAddress`. */
+  readonly internalAddress?: string;
+  readonly advertisedAddress?: string;
+}
+
 /** A route as the NameServer gives it; the part that is needed here. */
 export interface RemoteGroupRoute {
   readonly brokerGroup: string;
   readonly leaderId: number;
-  readonly replicas: readonly { readonly nodeId: number; readonly grpcAddress: string }[];
+  readonly replicas: readonly RemoteReplica[];
   readonly topic: {
     readonly name: string;
     readonly type: string;
@@ -86,6 +94,8 @@ export class GroupDirectory {
    * Other broker groups as last seen, each with a topic to query when its leader must be refreshed.
    */
   readonly #others = new Map<string, TopicGroup>();
+  /** The internal addresses of those broker groups. */
+  readonly #internal = new Map<string, readonly ReplicaAddress[]>();
   readonly #refreshedAtMs = new Map<string, number>();
   /** Since when NameServers do not name a group that the cluster has. */
   readonly #missingSinceMs = new Map<string, number>();
@@ -103,7 +113,14 @@ export class GroupDirectory {
     if (group === this.#options.ownGroup)
       return addressOf(this.#options.ownPeers(), this.#ownLeaderId());
     const other = this.#others.get(group);
-    return other === undefined ? null : addressOf(other.replicas, other.leaderId);
+    return addressOf(this.#internal.get(group) ?? [], other?.leaderId ?? null);
+  }
+
+  /** A result of {@link groupsOf} for a client inside the cluster's network. */
+  atInternalAddresses(group: TopicGroup): TopicGroup {
+    const { ownGroup, ownPeers } = this.#options;
+    const internal = group.group === ownGroup ? ownPeers() : this.#internal.get(group.group);
+    return { ...group, replicas: withAddressesOf(internal, group.replicas) };
   }
 
   /**
@@ -218,6 +235,8 @@ export class GroupDirectory {
       .map((route) => toTopicGroup(route))
       .filter((group) => group !== null)
       .filter((group) => group.group !== this.#options.ownGroup);
+    for (const { brokerGroup, replicas } of routes)
+      this.#internal.set(brokerGroup, parsedReplicas(replicas, internalAddressOf));
     for (const group of named) {
       this.#missingSinceMs.delete(group.group);
       this.#checkAddresses(group);
@@ -247,21 +266,23 @@ export class GroupDirectory {
     if (known === null) return [];
     const nowMs = clock.monotonicMs();
     const isNamed = new Set(named.map(({ group }) => group)).add(ownGroup);
-    return metadata
+    const missing = metadata
       .brokerGroups()
       .filter(({ name }) => !isNamed.has(name) && (known.brokerGroups?.includes(name) ?? true))
       .filter(({ name }) => {
         const sinceMs = this.#missingSinceMs.get(name) ?? nowMs;
         this.#missingSinceMs.set(name, sinceMs);
         return nowMs - sinceMs < MISSING_KEPT_MS;
-      })
-      .map(({ name, replicas }) => ({
-        group: name,
-        leaderId: this.#others.get(name)?.leaderId ?? replicas[0]?.nodeId ?? null,
-        replicas,
-        topic: known.topic,
-        readQueues: known.topic.queues,
-      }));
+      });
+    for (const { name, replicas } of missing) this.#internal.set(name, replicas);
+    return missing.map(({ name, replicas }) => ({
+      group: name,
+      leaderId: this.#others.get(name)?.leaderId ?? replicas[0]?.nodeId ?? null,
+      // The metadata has only the internal addresses.
+      replicas: withAddressesOf(this.#others.get(name)?.replicas, replicas),
+      topic: known.topic,
+      readQueues: known.topic.queues,
+    }));
   }
 
   #refresh(topicName: string): Promise<void> {
@@ -292,20 +313,43 @@ function addressOf(replicas: readonly ReplicaAddress[], nodeId: number | null): 
   return replica === undefined ? null : formatHostPort(replica.host, replica.port);
 }
 
+/** Gives each replica the address that it has in `source`, if it has one there. */
+export function withAddressesOf(
+  source: readonly ReplicaAddress[] | undefined,
+  replicas: readonly ReplicaAddress[],
+): readonly ReplicaAddress[] {
+  return replicas.map((one) => source?.find(({ nodeId }) => nodeId === one.nodeId) ?? one);
+}
+
+/** The advertised addresses in a NameServer's route, ascending by id. */
+export function advertisedReplicas({ replicas }: RemoteGroupRoute): readonly ReplicaAddress[] {
+  return parsedReplicas(replicas, ({ grpcAddress, advertisedAddress = '' }) =>
+    advertisedAddress === '' ? grpcAddress : advertisedAddress,
+  );
+}
+
+function parsedReplicas(
+  replicas: readonly RemoteReplica[],
+  select: (replica: RemoteReplica) => string,
+): readonly ReplicaAddress[] {
+  return replicas
+    .flatMap((replica) => {
+      const address = tryParseHostPort(select(replica));
+      return address === null ? [] : { nodeId: replica.nodeId, ...address };
+    })
+    .sort((a, b) => a.nodeId - b.nodeId);
+}
+
 function toTopicGroup(route: RemoteGroupRoute): TopicGroup | null {
   const { topic } = route;
   const type: TopicType | null = topic === null ? null : parseTopicType(topic.type);
   if (topic === null || type === null) return null;
-  const replicas: ReplicaAddress[] = [];
-  for (const replica of route.replicas) {
-    const address = tryParseHostPort(replica.grpcAddress);
-    if (address !== null) replicas.push({ nodeId: replica.nodeId, ...address });
-  }
+  const replicas = advertisedReplicas(route);
   if (replicas.length === 0) return null;
   return {
     group: route.brokerGroup,
     leaderId: route.leaderId < 0 ? null : route.leaderId,
-    replicas: replicas.sort((a, b) => a.nodeId - b.nodeId),
+    replicas,
     topic: {
       name: topic.name,
       type,

@@ -1,5 +1,10 @@
 import { errorText, type Logger } from '@raftmq/base';
-import { statusCode, type GroupRoute, type NameserverClient } from '@raftmq/protocol';
+import {
+  internalAddressOf,
+  statusCode,
+  type GroupRoute,
+  type NameserverClient,
+} from '@raftmq/protocol';
 import { type RpcChannel } from '@raftmq/rpc';
 import { type TopicConfig } from '../../messaging.js';
 import { adminStub } from '../peers/peer-calls.js';
@@ -48,7 +53,7 @@ export class TopicSpread {
     const { name, type, queues, permission } = topic;
     let reason: string;
     try {
-      const address = group.replicas.find(({ grpcAddress }) => grpcAddress !== '')?.grpcAddress;
+      const address = group.replicas.map(internalAddressOf).find((one) => one !== '');
       if (address === undefined) throw new Error('it has no address');
       const admin = adminStub(this.#options.channel(address));
       const { code, message } = await admin.unary(

@@ -24,7 +24,12 @@ import {
   type MembershipReport,
 } from '@raftmq/protocol';
 import { FileHardStateStore, isDismissed } from '@raftmq/raft';
-import { advertisedHost, configuredPeers, memberAddress } from '../../config/node-settings.js';
+import {
+  advertisedHost,
+  configuredPeers,
+  internalHost,
+  memberAddress,
+} from '../../config/node-settings.js';
 import { type BrokerSettings } from '../../config/settings.js';
 
 const RESOLVED = { autoMembership: false, survivor: '' };
@@ -77,8 +82,12 @@ async function resolve(options: AutoMembershipOptions): Promise<BrokerSettings> 
 
 function as(settings: BrokerSettings, nodeId: number, joins: boolean): BrokerSettings {
   if (!joins) return settings;
-  const host = advertisedHost(settings, configuredPeers(settings));
-  return { ...settings, nodeId, join: true, advertisedHost: host };
+  const peers = configuredPeers(settings);
+  const hosts = {
+    advertisedHost: advertisedHost(settings, peers),
+    internalHost: internalHost(settings, peers),
+  };
+  return { ...settings, ...hosts, nodeId, join: true };
 }
 
 /** Returns null for an empty directory. The data of a removed replica is deleted. */

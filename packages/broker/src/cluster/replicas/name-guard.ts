@@ -16,7 +16,7 @@ import {
   markNameConflict,
   NAME_CONFLICT_FILE_NAME,
 } from '@raftmq/broker-store';
-import { finding, NameserverClient, type HealthFinding } from '@raftmq/protocol';
+import { internalAddressOf, finding, NameserverClient, type HealthFinding } from '@raftmq/protocol';
 import { type NodeTls, type peerProto, type UnaryHandlers, type UnaryStub } from '@raftmq/rpc';
 import { type BrokerSettings } from '../../config/settings.js';
 import { type GroupAddresses } from '../nameservers/addresses.js';
@@ -214,7 +214,7 @@ export class NameGuard {
   #claim(): Claim {
     const { settings, addresses } = this.#options;
     const { cluster, brokerGroup, nodeId } = settings;
-    const address = formatHostPort(addresses.own.host, addresses.own.port);
+    const address = formatHostPort(addresses.internal.host, addresses.internal.port);
     const start = { startId: this.#startId, startedAtMs: this.#startedAtMs };
     return { cluster, brokerGroup, nodeId, address, ...start, ...this.#data() };
   }
@@ -237,11 +237,11 @@ export class NameGuard {
     return groups
       .filter(({ cluster, brokerGroup }) => `${cluster}/${brokerGroup}` === this.#name)
       .flatMap(({ replicas, leaderId }) =>
-        replicas.map(({ grpcAddress: address, nodeId, ageMs }) => ({
-          address,
-          nodeId,
-          ageMs,
-          isLeader: nodeId === leaderId,
+        replicas.map((replica) => ({
+          address: internalAddressOf(replica),
+          nodeId: replica.nodeId,
+          ageMs: replica.ageMs,
+          isLeader: replica.nodeId === leaderId,
         })),
       );
   }

@@ -1,5 +1,5 @@
 import { errorText, formatHostPort, type CancelTimer, type Clock, type Logger } from '@raftmq/base';
-import { type GroupRoute, type NameserverClient } from '@raftmq/protocol';
+import { internalAddressOf, type GroupRoute, type NameserverClient } from '@raftmq/protocol';
 import {
   isPairRole,
   isPromotedSince,
@@ -103,7 +103,8 @@ export class PairSupervisor {
     if (master === undefined) return this.#report(this.#withoutMaster(status));
     // The promoted slave has the node ID that this new slave took from its brokerId.
     if (master.nodeId === id && id > 0 && lastIndex === 0) return rejoin(0);
-    const stub: UnaryStub<peerProto.Peer> = channel(master.grpcAddress).service(PEER_SERVICE);
+    const address = internalAddressOf(master);
+    const stub: UnaryStub<peerProto.Peer> = channel(address).service(PEER_SERVICE);
     const { cluster, brokerGroup } = settings;
     const request = { cluster, brokerGroup, replica: `${id}@${own}`, hasLog: lastIndex > 0 };
     await messaging.replicaReads.handOver(OFFSETS_PER_CALL, async (offsets) => {
@@ -111,7 +112,7 @@ export class PairSupervisor {
       const { refused } = await stub
         .unary('AttachSlave', { ...request, offsets }, { deadlineMs })
         .catch((error: unknown) => ({ refused: errorText(error) }));
-      this.#report(refused === '' ? null : `cannot attach to ${master.grpcAddress}: ${refused}`);
+      this.#report(refused === '' ? null : `cannot attach to ${address}: ${refused}`);
       return refused === '';
     });
   }
@@ -136,8 +137,9 @@ export class PairSupervisor {
     }
     const group = await this.#findGroup();
     const logged = addresses.forPeers().find(({ nodeId }) => nodeId === slaveId);
+    const registered = group?.replicas.find(({ nodeId }) => nodeId === slaveId);
     const slaveAddress =
-      group?.replicas.find(({ nodeId }) => nodeId === slaveId)?.grpcAddress ??
+      (registered && internalAddressOf(registered)) ??
       (logged && formatHostPort(logged.host, logged.port));
     const found = slaveAddress === undefined ? null : await raftStatusAt(channel(slaveAddress));
     const slave =

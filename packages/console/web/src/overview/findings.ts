@@ -258,6 +258,10 @@ const PROBLEMS: Texts = {
     'Broker 组没有 Leader，无法接收消息；{{replicas}} 个副本中有 {{responding}} 个响应。',
   ],
   'replica-down': ['The replica does not respond at {{address}}.', '副本在 {{address}} 没有响应。'],
+  'address-unreachable': [
+    'The replica runs at {{reachedAt}}, but advertises {{address}}, which the console cannot reach.',
+    '副本运行在 {{reachedAt}}，但它公布的地址 {{address}} 从控制台无法访问。',
+  ],
   'not-examined': [
     'The health check of the replica failed: {{error}}',
     '副本的健康检查失败：{{error}}',
@@ -526,6 +530,10 @@ const REMEDIES: Texts = {
   'replica-down': [
     'Restart the replica, and do not stop another one until then. Replace it only if no other replica has damaged log entries.',
     '请重启该副本，在此之前不要停止其他副本。仅当其他副本没有损坏的日志条目时，才可替换它。',
+  ],
+  'address-unreachable': [
+    "Correct advertisedHost (brokerIP1) or advertisedPort. If the address is only for clients outside, connect the console to the NameServer's internalPort.",
+    '请更正 advertisedHost（brokerIP1）或 advertisedPort。如果该地址仅供外部客户端使用，请让控制台连接 NameServer 的 internalPort。',
   ],
   'not-examined': ['Read its log.', '请查看其日志。'],
   'leader-unsteady': [

@@ -30,6 +30,8 @@ export const CHINESE_DESCRIPTIONS: Readonly<Record<string, string>> = {
   trustDataCopy:
     '所有副本都使用数据目录的拷贝时（如恢复备份后），用此项各启动一次。仅在每次挂载都会改变 inode 时保持开启。',
   host: '所有端口的监听地址。',
+  internalHost:
+    '其他 Broker 和集群网络内的客户端访问本副本所用的主机，peers 中已列出时以其为准。留空时，若 advertisedHost 是域名或本机地址则取它，否则依次取监听地址、本机第一个 IPv4 地址。',
   advertisedHost:
     '客户端访问本副本所用的主机。留空时依次取 peers 中的 gRPC 主机、监听地址、本机第一个 IPv4 地址。',
   advertisedPort: '客户端访问本副本所用的端口。0 表示取 peers 中的 gRPC 端口，否则取 grpcPort。',

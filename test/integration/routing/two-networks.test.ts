@@ -1,0 +1,93 @@
+/* Brokers that advertise an address which nothing can reach. `test/soak/published-ports.ts` has real networks. */
+import { once } from 'node:events';
+import { connect, createServer, type AddressInfo } from 'node:net';
+import { describe, beforeAll, expect, test } from '@jest/globals';
+import { AdminClient, Producer } from '@raftmq/client';
+import { NameserverClient } from '@raftmq/protocol';
+import {
+  autoClose,
+  createCluster,
+  onCleanup,
+  reservePorts,
+  startCluster,
+  type Cluster,
+} from '../../harness/index.js';
+
+/** Nothing listens there, so a connection fails at once. */
+const PUBLIC = '127.0.0.9';
+
+describe('two broker groups behind NAT', () => {
+  let cluster: Cluster;
+  let inside: string;
+  beforeAll(async () => {
+    const settings = { advertisedHost: PUBLIC, autoCreateTopic: true };
+    cluster = await createCluster({ groups: 2, settings });
+    const { grpc: internalPort } = autoClose(await reservePorts());
+    cluster.nameserver.settings = { ...cluster.nameserver.settings, internalPort };
+    inside = `127.0.0.1:${internalPort}`;
+    for (const node of [cluster.nameserver, ...cluster.brokers()]) await node.start();
+    const admin = autoClose(new AdminClient({ namesrv: inside }));
+    await cluster.eventually('both have joined', async () => {
+      const { brokerGroups, verdict } = await admin.cluster.diagnose();
+      return brokerGroups === 2 && verdict === 'well';
+    });
+  });
+
+  test('clients and tools inside get the internal addresses', async () => {
+    const endpoints = cluster.brokers()[0]!.grpc;
+    const producer = autoClose(new Producer({ endpoints }));
+    await producer.start();
+    const admin = autoClose(new AdminClient({ endpoints }));
+    await admin.topics.create({ name: 'orders', type: 'FIFO', queues: 1, permission: 6 });
+    for (let n = 0; n < 16; n++)
+      await producer.send({ topic: 'orders', body: 'paid', messageGroup: `order-${n}` });
+    const { queues } = await admin.topics.inspect('orders');
+    expect(queues.map(({ maxOffset }) => maxOffset > 0)).toEqual([true, true]);
+  });
+
+  test('the port of the NameServer selects the addresses', async () => {
+    const hostsAt = async (address: string): Promise<string[]> => {
+      const groups = await autoClose(new NameserverClient({ addresses: [address] })).cluster();
+      const addresses = groups.flatMap(({ replicas }) =>
+        replicas.flatMap((one) => [one.grpcAddress, one.remotingAddress]),
+      );
+      return [...new Set(addresses.map((one) => one.split(':')[0]!))];
+    };
+    expect(await hostsAt(cluster.nameserver.grpc)).toEqual([PUBLIC]);
+    expect(await hostsAt(inside)).toEqual(['127.0.0.1']);
+  });
+
+  test('doctor tells an unreachable address from a dead broker', async () => {
+    const { stdout } = await cluster.cli(`doctor --namesrv ${cluster.nameserver.grpc}`);
+    expect(stdout).toContain(`but advertises ${PUBLIC}:`);
+    expect(stdout).not.toMatch(/forget|does not respond/);
+  });
+});
+
+test('a gRPC client that came through a published port stays there, and doctor names the address', async () => {
+  const cluster = await startCluster();
+  await cluster.createTopic('orders');
+  const node = cluster.node();
+  await node.restart({ advertisedHost: PUBLIC, internalHost: PUBLIC });
+  const proxy = createServer((outer) => {
+    const inner = connect(Number(node.grpc.split(':')[1]), '127.0.0.1');
+    for (const [from, to] of [
+      [outer, inner],
+      [inner, outer],
+    ] as const)
+      from
+        .on('error', () => undefined)
+        .on('close', () => to.destroy())
+        .pipe(to);
+  });
+  onCleanup(() => void proxy.close());
+  await once(proxy.listen(0, '127.0.0.1'), 'listening');
+  const endpoints = `127.0.0.1:${(proxy.address() as AddressInfo).port}`;
+  const producer = autoClose(new Producer({ endpoints }));
+  await producer.start();
+  await cluster.eventually('a send succeeds', () =>
+    producer.send({ topic: 'orders', body: 'paid' }),
+  );
+  const { findings } = await autoClose(new AdminClient({ endpoints })).cluster.diagnose();
+  expect(findings.map(({ code }) => code)).toEqual(['address-unreachable']);
+});
