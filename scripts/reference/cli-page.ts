@@ -52,6 +52,7 @@ export async function cliPage(): Promise<string> {
     '## Conventions',
     [
       '- Data goes to standard output, and progress and errors go to standard error. Commands that print data take `--json`.',
+      '- A command that destroys data first shows what would be lost, and asks you to type `yes`. Outside a terminal, it changes nothing and exits with code 2, unless you add `--yes`.',
       '- A flag overrides its environment variable.',
       '- A duration is a number with `ms`, `s`, `m`, `h` or `d`.',
       '- A time is ISO 8601 (`2026-01-31T12:00:00Z`), `@` followed by Unix milliseconds, or a duration before now (`30m`).',

@@ -27,7 +27,7 @@ test('a paused master steps down after a promotion, and the pair grows to three'
   let output = '';
   await cluster.eventually(
     'promoted',
-    async () => (output = await run(cluster, 'raft promote broker-a'))[0] === '0',
+    async () => (output = await run(cluster, 'raft promote broker-a --yes'))[0] === '0',
   );
   expect(output).toContain('can include messages that got SEND_OK');
   expect(await send(b, 'two')).toBe(SUCCESS);
@@ -60,7 +60,7 @@ test('a master that lost its disk does not replace the data of its slave', async
   // Which configuration the new machine has does not matter.
   const empty = await (await cluster.createBroker(0)).start(ASYNC);
   await cluster.eventually('it waits', () => empty.output.includes('raftmq raft promote broker-a'));
-  expect(await run(cluster, 'raft promote broker-a')).toMatch(/^0 /);
+  expect(await run(cluster, 'raft promote broker-a --yes')).toMatch(/^0 /);
   expect(await cluster.converged([b, empty])).toBe(b);
   await empty.kill();
   const next = await (await cluster.createBroker(0)).start(SLAVE);

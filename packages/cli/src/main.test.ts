@@ -252,7 +252,7 @@ describe('failures', () => {
 
   test('a failed TLS connection does not suggest a local cluster', async () => {
     fake.failure = unreachable;
-    const { notes } = await run('topic delete t --tls');
+    const { notes } = await run('topic delete t --tls --yes');
     fake.failure = null;
     expect(notes).toContain('refused');
     expect(notes).not.toContain('raftmq dev');
@@ -268,7 +268,7 @@ describe('failures', () => {
     [new AssertionFailure('impossible'), 70, 'impossible'],
   ])('%s', async (failure, code, text) => {
     fake.failure = failure;
-    const result = await run('topic delete t');
+    const result = await run('topic delete t --yes');
     fake.failure = null;
     expect(result.code).toBe(code);
     expect(result.notes).toContain(text);
@@ -285,7 +285,7 @@ test('a change that finds no majority names the replicas that are missing', asyn
   ] as const;
   fake.raft = [{ group: 'broker-a', term: 2, leader: -1, replicas }];
   fake.failure = new MqError('HA_NOT_AVAILABLE', 'no leader responded');
-  const { code, notes } = await run('topic delete t');
+  const { code, notes } = await run('topic delete t --yes');
   [fake.failure, fake.raft] = [null, []];
   expect(code).toBe(1);
   expect(notes).toContain('no leader responded');
@@ -304,7 +304,7 @@ test('Ctrl-C ends a command that waits for a response', async () => {
   fake.silent = true;
   const controller = new AbortController();
   const output = new MemoryOutput();
-  const ended = main(['topic', 'delete', 't'], {
+  const ended = main(['topic', 'delete', 't', '--yes'], {
     variables: {},
     output,
     signal: controller.signal,
@@ -422,7 +422,7 @@ describe('administration', () => {
   });
 
   test('cluster forget', async () => {
-    expect((await run('cluster forget broker-b')).data).toContain('broker-b is forgotten');
+    expect((await run('cluster forget broker-b --yes')).data).toContain('broker-b is forgotten');
     expect(fake.calls).toContainEqual(['brokerGroups.forget', 'broker-b']);
   });
 
@@ -460,7 +460,7 @@ describe('administration', () => {
 
   test.each([
     ['topic create t --queues 3', { name: 't', type: 'NORMAL', queues: 3, permission: 6 }],
-    ['topic delete t', { name: 't' }],
+    ['topic delete t --yes', { name: 't' }],
     ['group create g --fifo', { name: 'g', fifo: true, maxAttempts: 17 }],
     ['group update g --max-attempts 3', { name: 'g', maxAttempts: 3 }],
     ['raft transfer broker-a', { group: 'broker-a' }],
@@ -472,10 +472,10 @@ describe('administration', () => {
   test('group delete says how many dead letters and retries it deleted', async () => {
     const queues = [{ ...topicStatus('a').queues[0]!, minOffset: 1, maxOffset: 4 }];
     fake.topics = [{ ...topicStatus('broker-a'), queues }];
-    expect((await run('group delete g')).data).toBe(
+    expect((await run('group delete g --yes')).data).toBe(
       'consumer group g is deleted, with 3 dead letters and 5 pending retries',
     );
-    const { data } = await run('group delete g --json');
+    const { data } = await run('group delete g --json --yes');
     expect(JSON.parse(data)).toEqual({ name: 'g', deadLetters: 3, retries: 5 });
   });
 

@@ -1,3 +1,5 @@
+import { createInterface } from 'node:readline/promises';
+import { isatty } from 'node:tty';
 import { type MissingBrokerGroup } from '@raftmq/client';
 import stringWidth from 'string-width';
 
@@ -7,6 +9,8 @@ export interface Output {
   data(line: string): void;
   /** A line of progress, a warning or an error. */
   note(line: string): void;
+  /** Reads a reply at the terminal; '' if the input ends. Absent without a terminal. */
+  readonly ask?: ((question: string) => Promise<string>) | undefined;
   /** The reader of stdout has closed it. */
   readonly isUnread?: boolean;
   /** The result is incomplete, so the command cannot exit with code 0. */
@@ -31,7 +35,18 @@ export function processOutput(): Output {
     },
     data: (line) => void process.stdout.write(line + '\n'),
     note: (line) => void process.stderr.write(line + '\n'),
+    ask: isatty(0) ? askAtTerminal : undefined,
   };
+}
+
+async function askAtTerminal(question: string): Promise<string> {
+  // `apply -f -` has read the input to its end.
+  if (process.stdin.readableEnded) return '';
+  const lines = createInterface({ input: process.stdin, output: process.stderr, terminal: false });
+  const closed = new Promise<string>((resolve) => lines.once('close', () => resolve('')));
+  const reply = await Promise.race([lines.question(question), closed]);
+  lines.close();
+  return reply;
 }
 
 /** Formats a count, with a leading `~` if it is an estimate. */

@@ -94,7 +94,7 @@ test('an operator decides transactions, and the first decision stands', async ()
   const [yes, no] = [await begin('yes'), await begin('no')];
   for (let i = 0; i < 2; i++)
     expect(await cluster.transcript(`transaction commit ${yes}`)).toMatch(/^0 .* is committed/);
-  expect(await cluster.transcript(`transaction rollback ${no}`)).toMatch(/^0 .* is rolled-back/);
+  expect(await cluster.transcript(`transaction rollback ${no} --yes`)).toMatch(/^0 .* is rolled-back/);
   expect(await cluster.transcript(`transaction commit ${no}`)).toMatch(
     /^1 .*the first decision stands/,
   );
@@ -143,11 +143,11 @@ test('settings, limits and a purge reach a replica that was down, and survive it
     'the other one first',
   );
   expect(await cluster.transcript('topic purge cut --before=')).toMatch(/^2 /);
-  expect(await cluster.transcript('topic purge cut')).toBe(
+  expect(await cluster.transcript('topic purge cut --yes')).toBe(
     '0 4 messages of topic cut are dropped\n',
   );
   expect(await cluster.transcript('topic retention cut --size 25')).toMatch(/^2 .*unit/);
-  expect(await cluster.transcript('topic retention cut --size 25KiB')).toMatch(
+  expect(await cluster.transcript('topic retention cut --size 25KiB --yes')).toMatch(
     /^0 topic cut has 0B .* 25KiB at most/,
   );
   for (let i = 0; i < 2; i++) await offline.restart();

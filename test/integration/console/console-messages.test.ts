@@ -212,11 +212,11 @@ test('the commands of the other pages run', async () => {
     [commands.trace(id), id],
     [commands.get(id, 'orders'), id],
     [commands.delayed('later', delayed, '5m'), delayed],
-    [commands.recall(delayed, 'later'), 'recalled 1'],
+    [[...commands.recall(delayed, 'later'), '--yes'], 'recalled 1'],
     [commands.transactions('paid', 'pending'), open[0]!],
     [commands.resume('', ''), 'for 0 transactions'],
     [commands.decide('commit', open[0]!, 'paid'), 'is committed'],
-    [commands.decide('rollback', open[1]!, 'paid'), 'is rolled-back'],
+    [[...commands.decide('rollback', open[1]!, 'paid'), '--yes'], 'is rolled-back'],
   ] as const)
     expect(await run(args)).toMatch(new RegExp(`^0 .*${expected}`, 's'));
   expect(await run(commands.resume(id, 'paid'))).toMatch(/^1 .*is parked/);

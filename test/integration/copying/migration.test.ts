@@ -41,7 +41,7 @@ function round(...except: string[]): ReturnType<Migration['round']> {
 
 test('messages are copied unchanged and once, and a group resumes at the same message after a purge', async () => {
   await old.send('orders', batchOf(['gone', 'gone', 'gone']), {}, { m: true });
-  await clusters[0]!.run('topic', 'purge', 'orders');
+  await clusters[0]!.run('topic', 'purge', '--yes', 'orders');
   for (const n of [1, 2, 3])
     await old.send('orders', `${n}`, { UNIQ_KEY: `id${n}`, TAGS: 'A', KEYS: 'k' }, { g: n, h: n });
   await old.ok('UPDATE_CONSUMER_OFFSET', { ...pullFields('orders'), commitOffset: 5 });
@@ -92,7 +92,7 @@ test('what is deleted in the new cluster during a migration is copied again', as
   await fresh.ok('DELETE_SUBSCRIPTIONGROUP', { groupName: 'orders', cleanOffset: true });
   expect(await migration.round()).toMatchObject({ copied: 0, offsets: 1, obstacles: new Set() });
   expect(await offset()).toBe('2');
-  await clusters[1]!.run('topic', 'purge', 'orders');
+  await clusters[1]!.run('topic', 'purge', '--yes', 'orders');
   expect(await migration.round()).toMatchObject({ copied: 5, offsets: 1, obstacles: new Set() });
   expect(await offset()).toBe('7');
   // Recreated by another client between two rounds.
@@ -294,7 +294,7 @@ test('messages that the old cluster deleted before they were copied are an obsta
   await old.send('gap', 'copied');
   await round();
   await old.send('gap', 'never copied');
-  await clusters[0]!.run('topic', 'purge', 'gap');
+  await clusters[0]!.run('topic', 'purge', '--yes', 'gap');
   await old.send('gap', 'later');
   // Also for a process that starts after the gap was first seen.
   for (let i = 0; i < 2; i++) expect([...(await round()).obstacles].join()).toMatch(/gap.* 1 mess/);
@@ -327,7 +327,7 @@ test('it is not safe while the first copy of a queue is missing', async () => {
   await old.send('trimmed', 'second');
   await round();
   const before = new Date(storeTimestampMs + 1).toISOString();
-  await clusters[1]!.run('topic', 'purge', 'trimmed', '--before', before);
+  await clusters[1]!.run('topic', 'purge', '--yes', 'trimmed', '--before', before);
   const args = ['migrate', '--from', namesrv(0), '--to', namesrv(1), '--quiet-period', '1'];
   const child = spawn(process.execPath, [RAFTMQ, ...args]);
   let output = '';

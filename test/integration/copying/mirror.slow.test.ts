@@ -230,7 +230,7 @@ test('broker groups join both clusters and one is decommissioned, without loss o
   expect(await catchUp()).toMatchObject({ code: 0 });
   // A copy at the standby is no reason to drop a message that nothing here has consumed.
   await expect(decommission('--timeout', '1')).rejects.toThrow('has no consumer group');
-  await decommission('--abandon', 'unread');
+  await decommission('--yes', '--abandon', 'unread');
   await added!.stop();
   expect(await catchUp()).toMatchObject({ code: 0 });
 
@@ -251,6 +251,7 @@ test('broker groups join both clusters and one is decommissioned, without loss o
     'broker-c',
     '--linger',
     '0',
+    '--yes',
     '--abandon',
     'backlog',
     '--abandon',

@@ -191,7 +191,7 @@ test('the lite topics of a decommissioned broker group get a new owner, in order
   await send(0);
   const held: Awaited<ReturnType<SimpleConsumer['receive']>>[number][] = [];
   await waitFor(async () => held.push(...(await consumer.receive(32, 600_000))) === NAMES.length);
-  const flags = ['--linger', '0', '--abandon', 'old-routes'];
+  const flags = ['--linger', '0', '--abandon', 'old-routes', '--yes'];
   const leaving = shrinking.run('cluster', 'decommission', 'broker-b', ...flags);
   const moved = NAMES.find((name) => fifoBrokerGroup(name, shrinking.groups) === 'broker-b')!;
   const sent: string[] = [];

@@ -85,7 +85,7 @@ const send = (topic: string, bodies: string): Promise<unknown> =>
   tool.ok('SEND_BATCH_MESSAGE', sendFields(topic), batchOf([...bodies]));
 const run = (command: string) => cluster.cli(command);
 const reset = (name: string, to: string) =>
-  run(`consumer reset --group ${name} --topic ${name} --to ${to}`);
+  run(`consumer reset --group ${name} --topic ${name} --to ${to} --yes`);
 const progress = async (consumerGroup: string): Promise<string> =>
   (await tool.ok('GET_CONSUME_STATS', { consumerGroup })).body.toString();
 const offsetTable = (topic: string, offset: number): string =>

@@ -25,7 +25,7 @@ const promote: Loss = async (cluster, work) => {
   await cluster.eventually('the slave serves', async () => (await pull(slave)).code === 0);
   expect((await pull(slave, { queueOffset: 2 })).code).toBe(responseCode.PULL_NOT_FOUND);
   await cluster.eventually('promoted', async () =>
-    (await run(cluster, 'raft promote broker-a')).startsWith('0'),
+    (await run(cluster, 'raft promote broker-a --yes')).startsWith('0'),
   );
   return slave.restart(ASYNC);
 };

@@ -60,7 +60,7 @@ test('a synchronous master confirms a send only when its slave has it', async ()
   expect(await run(cluster, 'raft status')).toMatch(/master \(sync\)[^]* slave /);
   expect(await run(cluster, 'cluster list')).toMatch(/ master [^]* slave /);
   expect(await run(cluster, 'doctor')).not.toMatch(/slave|learner|leader/);
-  expect(await run(cluster, 'raft promote broker-a')).toMatch(/^1 .*master of broker-a is alive/);
+  expect(await run(cluster, 'raft promote broker-a --yes')).toMatch(/^1 .*master of broker-a is alive/);
 
   slave.signal('SIGSTOP');
   expect(await send(master, 'paused')).toBe(FLUSH_SLAVE_TIMEOUT);
@@ -109,7 +109,7 @@ test('a slave serves consumers, is promoted, and its old master rejoins as the s
   expect(await run(cluster, 'raft status')).toContain('down (master)');
 
   expect(await run(cluster, 'raft promote broker-a --dry-run')).toMatch(/^0 [^]*can be promoted/);
-  expect(await run(cluster, 'raft promote broker-a')).toMatch(
+  expect(await run(cluster, 'raft promote broker-a --yes')).toMatch(
     /^0 [^]*no message that got SEND_OK[^]*now/,
   );
   await expectRoute(cluster, { 0: b });
@@ -141,7 +141,7 @@ test('a slave serves consumers, is promoted, and its old master rejoins as the s
   // And back, with exchanged configurations.
   await b.kill();
   await cluster.eventually('promoted', async () =>
-    (await run(cluster, 'raft promote broker-a')).startsWith('0'),
+    (await run(cluster, 'raft promote broker-a --yes')).startsWith('0'),
   );
   expect(bodiesIn(await pull(a)).slice(0, 5)).toEqual(['one', 'two', 'three', 'four', 'five']);
   await b.start(SYNC);

@@ -8,7 +8,7 @@ import { archiveLog } from '../../harness/archive-log.js';
 import { startCluster, type Cluster } from '../../harness/index.js';
 import { bodiesIn, pull, run, send, TOPIC } from './pairs.js';
 
-const PROMOTE = 'raft promote broker-a';
+const PROMOTE = 'raft promote broker-a --yes';
 const large = (): string => randomBytes(900_000).toString('base64');
 
 async function startPair(): Promise<Cluster> {

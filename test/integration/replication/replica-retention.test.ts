@@ -28,7 +28,7 @@ test('a replica keeps the unconsumed messages that another one keeps, also after
   await clean();
   await master.stop();
   await cluster.eventually('promoted', async () =>
-    (await run(cluster, 'raft promote broker-a')).startsWith('0'),
+    (await run(cluster, 'raft promote broker-a --yes')).startsWith('0'),
   );
   await clean();
   await slave.restart();

@@ -44,7 +44,7 @@ test('a broker group joins and the first one is decommissioned, under a backlog 
   expect(await sendRemoting()).toBe(responseCode.SUCCESS);
   await waitFor(
     () =>
-      decommission('--abandon', 'old-routes', '--timeout', '1').then(
+      decommission('--yes', '--abandon', 'old-routes', '--timeout', '1').then(
         () => false,
         (error: Error) => error.message.includes('messages of notes, which has no consumer group'),
       ),
@@ -69,7 +69,7 @@ test('a broker group joins and the first one is decommissioned, under a backlog 
   }, 'all is consumed');
   expect(new Set(seen.values())).toEqual(new Set(['123']));
 
-  expect(await decommission('--abandon', 'unread')).toContain('has left the cluster');
+  expect(await decommission('--yes', '--abandon', 'unread')).toContain('has left the cluster');
   await send('4');
   const admin = cluster.adminAt(second!);
   const { queues } = (await admin.topics.describe('notes')).at(-1)!;

@@ -7,7 +7,7 @@ test('without access control and with logLevel=silent, changes still reach the l
   // An event is written before the response is sent.
   await cluster.run('config', 'set', 'logLevel', 'silent');
   await cluster.run('topic', 'create', 'orders');
-  await cluster.run('topic', 'delete', 'orders');
+  await cluster.run('topic', 'delete', 'orders', '--yes');
   expect(cluster.node().output).toMatch(
     /administrative change .*127.0.0.1:\d+.*DeleteTopic.*Topic:orders.*success/,
   );

@@ -257,7 +257,7 @@ describe('raftmq user and raftmq acl', () => {
     expect(await run('user list --filter bill', billing)).toEqual(
       printed(0, /\nbilling +Normal +enabled/),
     );
-    expect(await run('user delete billing', billing)).toEqual(printed(1, /UNAUTHORIZED/));
+    expect(await run('user delete billing --yes', billing)).toEqual(printed(1, /UNAUTHORIZED/));
     expect(await run('user disable admin')).toEqual(printed(1, /--force/));
     expect(await run('user keys')).toEqual(printed(0, /No password needs a second secret/));
   });

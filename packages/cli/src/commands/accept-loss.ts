@@ -1,6 +1,6 @@
 import { type Loss } from '@raftmq/client';
-import { type Command, JSON_OPTION, printChange, printJson, UsageError } from '../command.js';
-import { isConfirmed } from '../confirm.js';
+import { type Command, JSON_OPTION, printChange, printJson } from '../command.js';
+import { confirm, YES_OPTION } from '../confirm.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
 import { timeText } from '../message-text.js';
 import { counted, table } from '../output.js';
@@ -10,7 +10,7 @@ export const raftAcceptLossCommand: Command = {
   positionals: ['BROKER_GROUP'],
   options: {
     'dry-run': { doc: 'only list what is lost' },
-    yes: { doc: 'do not ask before accepting the loss' },
+    ...YES_OPTION,
     ...ADMIN_OPTIONS,
     ...JSON_OPTION,
   },
@@ -26,8 +26,7 @@ export const raftAcceptLossCommand: Command = {
       const fileCount = loss.archiveFiles.length;
       if ((loss.entries === '' && fileCount === 0) || options.flag('dry-run'))
         return isJson ? printJson(output, { group, accepted: false, ...loss }) : 0;
-      if (!options.flag('yes') && (isJson || !(await isConfirmed('Accept this loss?'))))
-        throw new UsageError('nothing was changed: confirm the loss with --yes');
+      await confirm({ options, output }, 'accept this loss', () => (isJson ? lossLines(group, loss) : []));
       const accepted = await replicas.acceptLoss({ brokerGroup: group, loss });
       printChange(
         { options, output },

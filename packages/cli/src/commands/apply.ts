@@ -12,7 +12,7 @@ import {
   printJson,
   UsageError,
 } from '../command.js';
-import { isConfirmed } from '../confirm.js';
+import { confirm, YES_OPTION } from '../confirm.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
 import { counted } from '../output.js';
 import { warnOfPlainText } from './access-text.js';
@@ -32,7 +32,7 @@ export const applyCommand: Command = {
     },
     'dry-run': { doc: 'show the differences, and change nothing' },
     prune: { doc: 'also delete what the sections of the input do not list' },
-    yes: { doc: 'do not ask before --prune deletes' },
+    ...YES_OPTION,
     'allow-message-loss': { doc: 'permit a lower retention, and deletions that drop messages' },
     'password-dir': { value: 'DIR', doc: 'a directory with one password file per user name' },
     ...ADMIN_OPTIONS,
@@ -100,7 +100,9 @@ async function make(
   changes: readonly Change[],
 ): Promise<{ readonly applied: number; readonly error: string | null }> {
   const { output } = context;
-  await confirmDeletions(context, changes.filter(({ action }) => action === 'delete').length);
+  const deletions = changes.filter(({ action }) => action === 'delete');
+  if (deletions.length > 0)
+    await confirm(context, `delete ${counted(deletions.length, 'resource')}`, () => deletions.map(({ kind, name }) => `${kind} ${name}`));
   for (const [applied, change] of changes.entries()) {
     try {
       await change.make();
@@ -113,14 +115,6 @@ async function make(
     }
   }
   return { applied: changes.length, error: null };
-}
-
-async function confirmDeletions({ options }: CommandContext, count: number): Promise<void> {
-  if (count === 0 || options.flag('yes')) return;
-  const what = counted(count, 'resource');
-  const mayAsk = !options.list('file').includes('-') && !options.flag('json');
-  if (mayAsk && (await isConfirmed(`Delete ${what}?`))) return;
-  throw new UsageError(`nothing was changed: --prune would delete ${what}; confirm with --yes`);
 }
 
 function titleOf({ action, kind, name }: Change): string {

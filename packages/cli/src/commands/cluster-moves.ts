@@ -16,6 +16,7 @@ import {
   printChange,
   UsageError,
 } from '../command.js';
+import { confirm, YES_OPTION } from '../confirm.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
 
 /** Longer than the 30 s after which SDKs refresh their routes. */
@@ -70,6 +71,7 @@ export const clusterDecommissionCommand: Command = {
       doc: 'final wait for clients to refresh their routes, which SDKs do every 30 s',
       default: String(LINGER_SECONDS),
     },
+    ...YES_OPTION,
     ...MOVE_OPTIONS,
   },
   notes: [
@@ -79,7 +81,12 @@ export const clusterDecommissionCommand: Command = {
     const { positionals, options, output, signal } = context;
     const name = positionals[0]!;
     const lingerSeconds = options.integer('linger', 0, 3_600);
-    await follow(context, 'left', options.list('abandon').map(kindOf));
+    const abandon = options.list('abandon').map(kindOf);
+    if (abandon.length > 0)
+      await confirm(context, `decommission ${name} with --abandon`, () => [
+        `what remains on it of: ${abandon.join(', ')}. Without --abandon, the command lists that by topic and consumer group`,
+      ]);
+    await follow(context, 'left', abandon);
     if (lingerSeconds > 0)
       output.note(
         `${name}: removed from all routes; waiting ${lingerSeconds} s for clients to refresh`,

@@ -2,6 +2,7 @@ import { setTimeout } from 'node:timers/promises';
 import { errorText, formatDuration } from '@raftmq/base';
 import { type NodeFacts, type ReplicaInfo, type ReplicaVersions } from '@raftmq/client';
 import { type Command, JSON_OPTION, printChange, printJson } from '../command.js';
+import { confirm, YES_OPTION } from '../confirm.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
 import { table } from '../output.js';
 import { upgradeText } from './cluster-upgrade.js';
@@ -112,10 +113,14 @@ function factCells(facts: NodeFacts): readonly string[] {
 /** `raftmq cluster forget`. */
 export const clusterForgetCommand: Command = {
   positionals: ['BROKER_GROUP'],
-  options: { ...ADMIN_OPTIONS, ...JSON_OPTION },
+  options: { ...YES_OPTION, ...ADMIN_OPTIONS, ...JSON_OPTION },
   notes: ['A broker group that is still running registers again within seconds.'],
   run: async ({ positionals, options, output }) => {
     const name = positionals[0]!;
+    await confirm({ options, output }, `forget broker group ${name}`, () => [
+      'all messages that it stores, consumed or not, unless it returns. They cannot be counted while it is down',
+      'the protection of messages on other broker groups that only its consumer groups still need',
+    ]);
     await withAdmin(options, (admin) => admin.brokerGroups.forget(name));
     printChange({ options, output }, `broker group ${name} is forgotten`, { name });
     return 0;

@@ -108,7 +108,7 @@ beforeEach(() => {
 
 describe('consumer reset', () => {
   const reset = (...words: readonly string[]) =>
-    run('consumer', 'reset', '--group', 'g', '--topic', 't', ...words);
+    run('consumer', 'reset', '--group', 'g', '--topic', 't', '--yes', ...words);
   const base = { group: 'g', topic: 't', dryRun: false };
 
   test.each([

@@ -1,4 +1,4 @@
-import { type ResetTarget } from '@raftmq/client';
+import { type ResetQueue, type ResetTarget } from '@raftmq/client';
 import {
   type Command,
   JSON_OPTION,
@@ -6,10 +6,11 @@ import {
   UsageError,
   printJson,
 } from '../command.js';
+import { confirm, YES_OPTION } from '../confirm.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
 import { MEMBER_OPTIONS, memberOf, noteOthers } from '../member-options.js';
 import { printable } from '../message-text.js';
-import { amount, table, warnMissing } from '../output.js';
+import { counted, amount, table, warnMissing } from '../output.js';
 import { timeOf } from '../times.js';
 import { deletedText } from './summary-options.js';
 
@@ -98,7 +99,7 @@ export const consumerResetCommand: Command = {
     queue: { value: 'N', doc: 'only this queue' },
     'broker-group': { value: 'NAME', doc: 'only on this broker group' },
     'dry-run': { doc: 'show the new offsets without changing them' },
-    ...ADMIN_OPTIONS,
+    ...YES_OPTION, ...ADMIN_OPTIONS,
     ...JSON_OPTION,
   },
   notes: [
@@ -112,16 +113,20 @@ export const consumerResetCommand: Command = {
     const target = targetOf(required(options, 'to'), queueId !== null);
     const dryRun = options.flag('dry-run');
     const brokerGroup = options.text('broker-group');
-    const queues = await withAdmin(options, (admin) =>
-      admin.consumerGroups.resetOffsets({
+    const queues = await withAdmin(options, async (admin) => {
+      const request = {
         consumerGroup: group,
         topic,
         target,
-        dryRun,
         ...(queueId === null ? {} : { queueId }),
         ...(brokerGroup === '' ? {} : { brokerGroup }),
-      }),
-    );
+      };
+      if (!dryRun)
+        await confirm({ options, output }, `reset consumer group ${group} in topic ${topic}`, async () =>
+          resetLosses(await admin.consumerGroups.resetOffsets({ ...request, dryRun: true })),
+        );
+      return admin.consumerGroups.resetOffsets({ ...request, dryRun });
+    });
     const unreached = new Set(queues.flatMap(({ unreachedClients = [] }) => unreachedClients));
     const code = unreached.size === 0 ? 0 : 1;
     if (unreached.size > 0)
@@ -143,6 +148,15 @@ export const consumerResetCommand: Command = {
     return code;
   },
 };
+
+function resetLosses(queues: readonly ResetQueue[]): string[] {
+  const moved = (sign: number): number =>
+    queues.reduce((sum, { before, after }) => sum + Math.max(0, sign * (after - before)), 0);
+  return [
+    `${counted(moved(1), 'unconsumed message')}, which the group skips`,
+    `its progress over ${counted(moved(-1), 'message')}, which it gets again`,
+  ];
+}
 
 function required(options: ParsedOptions, name: string): string {
   const value = options.text(name);

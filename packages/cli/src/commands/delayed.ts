@@ -12,6 +12,7 @@ import {
   printChange,
   printJson,
 } from '../command.js';
+import { confirm, YES_OPTION } from '../confirm.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
 import { optionalTime, printable, timeText } from '../message-text.js';
 import { counted, table, warnMissing } from '../output.js';
@@ -88,7 +89,7 @@ export const delayedRecallCommand: Command = {
   options: {
     topic: { value: 'NAME', doc: 'only in this topic' },
     'dry-run': { doc: 'show the message without recalling it' },
-    ...ADMIN_OPTIONS,
+    ...YES_OPTION, ...ADMIN_OPTIONS,
     ...JSON_OPTION,
   },
   notes: [
@@ -101,7 +102,12 @@ export const delayedRecallCommand: Command = {
       const messages = await admin.delayedMessages.findById(messageId, {
         topic: options.text('topic'),
       });
-      if (!dryRun) for (const message of messages) await admin.delayedMessages.recall(message);
+      if (!dryRun) {
+        await confirm({ options, output }, `recall ${messageId}`, () =>
+          messages.map(({ topic, dueMs }) => `a message of topic ${topic}, due at ${timeText(dueMs)}`),
+        );
+        for (const message of messages) await admin.delayedMessages.recall(message);
+      }
       const { topic, dueMs } = messages[0]!;
       const sentence = `${dryRun ? 'would recall' : 'recalled'} ${counted(messages.length, 'message')} of topic ${topic}, due at ${timeText(dueMs)}`;
       printChange({ options, output }, sentence, { messages, dryRun });

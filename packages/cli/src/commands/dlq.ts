@@ -14,7 +14,7 @@ import {
   UsageError,
   type OptionTable,
 } from '../command.js';
-import { isConfirmed } from '../confirm.js';
+import { confirm, YES_OPTION } from '../confirm.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
 import { optionalTime, printable, timeText } from '../message-text.js';
 import { table, type Output, warnMissing } from '../output.js';
@@ -231,7 +231,7 @@ export const dlqDiscardCommand: Command = {
     ...FILTER_OPTION,
     all: { doc: 'discard all waiting dead letters' },
     'dry-run': { doc: 'show the dead letters without discarding them' },
-    yes: { doc: 'do not ask before discarding' },
+    ...YES_OPTION,
     ...ADMIN_OPTIONS,
     ...JSON_OPTION,
   },
@@ -255,8 +255,7 @@ export const dlqDiscardCommand: Command = {
         print({ dryRun: true }, `${what} would be discarded`);
         return 0;
       }
-      if (letters.length > 0 && !options.flag('yes') && !(await isConfirmed(`Discard ${what}?`)))
-        throw new UsageError(`nothing was changed: confirm with --yes to discard ${what}`);
+      if (letters.length > 0) await confirm({ options, output }, `discard ${what}`);
       const result = await admin.deadLetters.discard(group, letters);
       const { discarded, discardedBefore, failures } = result;
       for (const { messageId, message } of failures)

@@ -2,6 +2,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { formatDuration } from '@raftmq/base';
 import { type Promotion, type RaftReplicaStatus } from '@raftmq/client';
 import { type Command, JSON_OPTION, printChange, printJson, UsageError } from '../command.js';
+import { confirm, YES_OPTION } from '../confirm.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
 import { timeText } from '../message-text.js';
 import { counted, table, warnMissing } from '../output.js';
@@ -151,7 +152,7 @@ export const raftPromoteCommand: Command = {
   options: {
     'dry-run': { doc: 'only check the slave, and report what could be lost' },
     'allow-message-loss': { doc: 'promote a slave that lacks confirmed messages' },
-    ...ADMIN_OPTIONS,
+    ...YES_OPTION, ...ADMIN_OPTIONS,
     ...JSON_OPTION,
   },
   notes: [
@@ -163,7 +164,9 @@ export const raftPromoteCommand: Command = {
     const promotion = await withAdmin(options, async ({ replicas }) => {
       const plan = await replicas.promote({ ...request, dryRun: true });
       if (!options.flag('json')) for (const line of lossLines(plan)) output.data(line);
-      return dryRun ? plan : replicas.promote(request);
+      if (dryRun) return plan;
+      await confirm({ options, output }, `promote the slave of ${group}`, () => (options.flag('json') ? lossLines(plan) : []));
+      return replicas.promote(request);
     });
     const { nodeId, synchronous } = promotion;
     printChange(

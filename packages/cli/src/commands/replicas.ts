@@ -1,5 +1,6 @@
 import { type ReplicaProgress } from '@raftmq/client';
 import { type Command, JSON_OPTION, printChange } from '../command.js';
+import { confirm, YES_OPTION } from '../confirm.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
 import { type Output } from '../output.js';
 
@@ -52,6 +53,7 @@ function changeCommand(
         'allow-message-loss': {
           doc: 'proceed although the replica may have the only copy of some messages',
         },
+        ...YES_OPTION,
       }),
       ...ADMIN_OPTIONS,
       ...JSON_OPTION,
@@ -60,6 +62,11 @@ function changeCommand(
       const timeoutMs = options.durationMs('timeout', 100, TIMEOUT_MS_MAX);
       const onProgress = progressNotes(output);
       const allowMessageLoss = kind !== 'add' && options.flag('allow-message-loss');
+      const ids = replicas.map(idOf).join(' and ');
+      if (allowMessageLoss)
+        await confirm({ options, output }, `${kind} replica ${ids} of ${group}`, () => [
+          'the messages of which no other replica has a copy. Without --allow-message-loss, the command names their archive files',
+        ]);
       const voters = await withAdmin(options, (admin) =>
         admin.replicas[kind]({
           brokerGroup: group,
@@ -69,7 +76,6 @@ function changeCommand(
           allowMessageLoss,
         }),
       );
-      const ids = replicas.map(idOf).join(' and ');
       printChange(
         { options, output },
         `${DONE[kind]} ${ids}: the replicas of ${group} are ${voters.join(', ')}`,

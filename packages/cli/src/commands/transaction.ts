@@ -1,6 +1,7 @@
 import { MqError } from '@raftmq/base';
 import { type TransactionInfo } from '@raftmq/client';
 import { type Command, JSON_OPTION, UsageError, printJson, printChange } from '../command.js';
+import { confirm, YES_OPTION } from '../confirm.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
 import { printable } from '../message-text.js';
 import { table, warnMissing } from '../output.js';
@@ -146,6 +147,7 @@ function decision(word: 'commit' | 'rollback', effect: string): Command {
     positionals: ['ID'],
     options: {
       topic: { value: 'TOPIC', doc: 'the topic, if the ID is ambiguous' },
+      ...(word === 'rollback' && YES_OPTION),
       ...ADMIN_OPTIONS,
       ...JSON_OPTION,
     },
@@ -169,8 +171,10 @@ function decision(word: 'commit' | 'rollback', effect: string): Command {
               : `may mean ${[...names].join(', or ')}; name one`;
           throw new MqError('INVALID_TRANSACTION_ID', `transaction ${id} ${reason}`);
         }
-        for (const one of candidates) await admin.transactions[word](one);
         const { transactionId, topic } = candidates[0]!;
+        if (word === 'rollback')
+          await confirm({ options, output }, `roll back transaction ${transactionId}`, () => [`its message of topic ${topic}`]);
+        for (const one of candidates) await admin.transactions[word](one);
         const state = word === 'commit' ? 'committed' : 'rolled-back';
         printChange({ options, output }, `transaction ${transactionId} is ${state}: ${effect}`, {
           transactionId,

@@ -7,6 +7,7 @@ import {
   printJson,
   UsageError,
 } from '../command.js';
+import { confirm, YES_OPTION } from '../confirm.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
 import { counted, table } from '../output.js';
 import { readPassword, readPasswordFile } from '../password-input.js';
@@ -176,11 +177,12 @@ export const userUpdateCommand: Command = {
 /** `raftmq user delete`. */
 export const userDeleteCommand: Command = {
   positionals: ['NAME'],
-  options: { ...FORCE_OPTION, ...COMMON },
+  options: { ...FORCE_OPTION, ...YES_OPTION, ...COMMON },
   run: async (context) => {
     const { positionals, options } = context;
     const name = positionals[0]!;
     const force = options.flag('force');
+    await confirm(context, `delete user ${name}`, () => ['its password and its ACL, so that its clients are refused']);
     const change = await withAdmin(options, (admin) => admin.access.deleteUser(name, { force }));
     return printAccessChange(context, `user ${name} is deleted`, { name }, change);
   },

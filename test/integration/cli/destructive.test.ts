@@ -1,0 +1,126 @@
+/* The rule for commands that destroy data: `packages/cli/src/confirm.ts`. Every command is in one of two lists. */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { beforeAll, expect, test } from '@jest/globals';
+import { COMMANDS } from '../../../packages/cli/src/commands/catalog.js';
+import { main } from '../../../packages/cli/src/main.js';
+import { startCluster, temporaryDirectory, type Cluster } from '../../harness/index.js';
+
+const UNCONSUMED = '3 that consumer group billing has not consumed';
+
+/** The arguments that make each command destructive, and what it must show. */
+const DESTRUCTIVE: Readonly<Record<string, readonly [args: string, shown: string]>> = {
+  'topic delete': ['orders', `its 3 messages\n  - ${UNCONSUMED}`],
+  'topic purge': ['orders', `3 messages\n  - ${UNCONSUMED}`],
+  'topic retention': ['orders --age 1s', `up to ${UNCONSUMED}`],
+  'group delete': ['billing', 'unconsumed messages: 3'],
+  'consumer reset': ['--group billing --topic orders --to end', '3 unconsumed messages'],
+  'delayed recall': ['$DELAYED', 'a message of topic later'],
+  'transaction rollback': ['$OPEN', 'its message of topic payments'],
+  'dlq discard': ['mailer --all', '1 dead letter of group mailer'],
+  apply: ['-f $FILE --prune --allow-message-loss', '- topic later'],
+  'user delete': ['alice', 'its password and its ACL'],
+  'cluster forget': ['broker-b', 'all messages that it stores'],
+  'cluster decommission': ['broker-a --abandon unread', 'remains on it of: unread'],
+  'raft remove': ['broker-a 1 --allow-message-loss', 'no other replica has a copy'],
+  'raft replace': ['broker-a 1@a:1@a:2 --allow-message-loss', 'no other replica has a copy'],
+};
+/** These need a damaged cluster: see below, and the tests of disk faults. */
+const TESTED_SEPARATELY = ['raft promote', 'raft accept-loss'];
+
+/** Before you add a command here, make sure that it destroys nothing that a user has stored. */
+// prettier-ignore
+const HARMLESS = [
+  // They only read.
+  'completion', 'context list', 'topic list', 'topic describe', 'topic lite', 'message get', 'message search', 'message query',
+  'message list', 'message tail', 'message trace', 'delayed list', 'transaction get', 'transaction list', 'group list',
+  'group describe', 'consumer progress', 'consumer in-flight', 'consumer stack', 'client list', 'dlq counts', 'dlq list', 'doctor',
+  'debug bundle', 'cluster list', 'cluster nodes', 'raft status', 'raft elections', 'raft may-stop', 'config list', 'config convert',
+  'user list', 'user describe', 'user whoami', 'acl list', 'acl check', 'audit', 'audit refusals', 'quota list', 'export',
+  'backup list', 'backup verify', 'mirror verify',
+  // They add something, or change a setting.
+  'context set', 'context use', 'context delete', 'init', 'init add', 'init renew', 'topic create', 'message send', 'message verify',
+  'transaction resume', 'transaction commit', 'group create', 'group update', 'dlq resend', 'cluster upgrade', 'cluster join',
+  'raft transfer', 'raft scrub', 'raft add', 'config set', 'config unset', 'user create', 'user password', 'user update',
+  'user enable', 'user disable', 'user keys', 'acl grant', 'acl deny', 'acl revoke', 'acl import', 'quota set', 'quota delete',
+  // Servers, clients and jobs, which run unattended. The values of the Helm chart confirm its steps.
+  'dev', 'broker', 'namesrv', 'console', 'demo', 'quickstart', 'quickstart producer', 'quickstart consumer', 'backup', 'restore',
+  'restore topic', 'mirror', 'migrate', 'kubernetes prepare', 'kubernetes reconcile', 'bench produce', 'bench consume', 'bench pull',
+  'bench pipe', 'bench backlog', 'sim', 'chaos',
+];
+
+let cluster: Cluster;
+const values: Record<string, string> = {};
+
+/** @param reply what the user types; undefined = there is no terminal */
+async function run(line: string, reply?: string, at = cluster): Promise<string> {
+  const lines: string[] = [];
+  const print = (text: string): void => void lines.push(text);
+  const ask = reply === undefined ? undefined : (question: string) => (print(question), Promise.resolve(reply));
+  const code = await main(line.replace(/\$(\w+)/g, (_, name: string) => values[name]!).split(' '), {
+    variables: at.variables(),
+    output: { data: print, note: print, ask },
+    signal: new AbortController().signal,
+  });
+  return `${code} ${lines.join('\n')}`;
+}
+
+const state = async (): Promise<string> =>
+  (await cluster.admin.cluster.raftStatus())[0]!.replicas[0]!.digest;
+
+beforeAll(async () => {
+  cluster = await startCluster();
+  const send = async (flags: string): Promise<string> =>
+    (JSON.parse(await cluster.run(...`message send --body x --json ${flags}`.split(' '))) as { messageId: string }).messageId;
+  for (const flags of ['orders', 'mails', 'later --type DELAY', 'payments --type TRANSACTION'])
+    await cluster.run(...`topic create ${flags} --queues 1`.split(' '));
+  await cluster.run('group', 'create', 'billing');
+  await cluster.run('group', 'create', 'mailer', '--max-attempts', '1');
+  await cluster.run(...'consumer reset --group billing --topic orders --to beginning --yes'.split(' '));
+  for (const topic of ['orders', 'orders', 'orders', 'mails']) await send(`--topic ${topic}`);
+  values['DELAYED'] = await send('--topic later --delay 1h');
+  values['OPEN'] = await send('--topic payments --transaction open');
+  values['FILE'] = join(temporaryDirectory(), 'resources.yaml');
+  writeFileSync(values['FILE'], 'topics:\n  - name: orders\n    queues: 1\n');
+  const mailer = await cluster.pushConsumer({
+    group: 'mailer',
+    subscriptions: { mails: '*' },
+    listener: () => Promise.reject(new Error('no mail server')),
+  });
+  await cluster.eventually('there is a dead letter', async () => (await cluster.admin.consumerGroups.inspect('mailer')).summary.deadLetters === 1);
+  await mailer.close();
+});
+
+test('every command is classified, and exactly the destructive ones have --yes', async () => {
+  const destructive = [...Object.keys(DESTRUCTIVE), ...TESTED_SEPARATELY].sort();
+  expect([...destructive, ...HARMLESS].sort()).toEqual(COMMANDS.map(({ name }) => name).sort());
+  const withYes = [];
+  for (const { name, load } of COMMANDS) if ('yes' in ((await load?.())?.options ?? {})) withYes.push(name);
+  expect(withYes.sort()).toEqual(destructive);
+});
+
+test.each(Object.entries(DESTRUCTIVE))('%s shows the loss, and changes nothing without a yes', async (name, [args, shown]) => {
+  const before = await state();
+  for (const reply of [undefined, 'y']) {
+    const printed = await run(`${name} ${args}`, reply);
+    expect(printed).toContain(shown);
+    expect(printed).toMatch(/^2 .*nothing was changed: confirm with --yes/s);
+    expect(printed.includes('Type yes to')).toBe(reply !== undefined);
+  }
+  expect(await state()).toBe(before);
+});
+
+test('raft promote asks too', async () => {
+  const pair = await startCluster({ pair: 'ASYNC_MASTER' });
+  await pair.node(0).stop();
+  await pair.eventually('it can be promoted', async () => (await run('raft promote broker-a --dry-run', undefined, pair))[0] === '0');
+  expect(await run('raft promote broker-a', undefined, pair)).toMatch(/^2 .*is lost.*--yes/s);
+  expect(await run('raft promote broker-a', 'yes', pair)).toMatch(/^0 .*is now the master/s);
+});
+
+test('a longer retention needs no confirmation, and "yes" or --yes confirms a loss', async () => {
+  expect(await run('topic retention orders --age unlimited')).toMatch(/^0 /);
+  expect(await run('topic retention orders --age none')).toMatch(/^2 /);
+  expect(await run('topic purge orders', 'yes')).toMatch(/^0 .*3 messages of topic orders are dropped$/s);
+  expect(await run('topic delete orders --yes')).toBe('0 topic orders is deleted');
+});
