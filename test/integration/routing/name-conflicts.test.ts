@@ -77,11 +77,11 @@ test('a copy of a single broker takes its name only when the original has stoppe
 
 test('a new broker does not take the name of a running one that it cannot reach', async () => {
   const cluster = await startCluster({ nameserver: true });
-  await cluster.node().restart({ advertisedPort: 1 });
+  await cluster.node().restart({ internalHost: '127.0.0.9' });
   const owner = cluster.remoting(cluster.node());
   const nameserver = cluster.remoting(cluster.nameserver);
   await cluster.eventually('the owner is registered', async () =>
-    (await nameserver.ok('GET_BROKER_CLUSTER_INFO')).body.includes(':1"'),
+    (await nameserver.ok('GET_BROKER_CLUSTER_INFO')).body.includes('broker-a'),
   );
   const second = await cluster.createBroker(0);
   let outcome = '';
