@@ -99,7 +99,12 @@ class Side {
       await admin.topics.create({ name: topic, type: 'NORMAL', queues: 2, permission: 6 });
     const { command, args } = javaSdk.program('normal');
     const options = `--halt --endpoints ${this.#endpoints} --topic ${name}-grpc --group ${name}-grpc --timeout 180000`;
-    const words = [command, ...args.filter((one) => one !== '--tls'), ...options.split(' ')];
+    const words = [
+      command,
+      ...args.filter((one) => one !== '--tls'),
+      ...javaSdk.scenarioOptions!,
+      ...options.split(' '),
+    ];
     const grpc = this.#machine.start(words, this.#variables);
     this.#clients = { grpc, remoting: new Flow(this.#machine, this.#variables, [name]) };
     await until(() => grpc.lines.includes('{"mark":"middle"}'), `${name} sends over gRPC`);

@@ -13,22 +13,35 @@ import org.apache.rocketmq.common.message.MessageExt;
  * clients, and the topics. Each line is "TIME_MS EVENT TOPIC BODY BROKER_GROUP".
  */
 public class Flow {
+  private static final int STARTS_MAX = 5;
   private static final long SEND_INTERVAL_MS = 100;
 
   public static void main(String[] args) throws Exception {
     AclClientRPCHook user = new AclClientRPCHook(new SessionCredentials(System.getenv("ACCESS_KEY"), System.getenv("SECRET_KEY")));
     for (int i = 1; i < args.length; i++, Thread.sleep(Long.parseLong(args[0]))) {
       String topic = args[i];
+      consume(topic, user);
+      DefaultMQProducer producer = new DefaultMQProducer(topic, user);
+      producer.start();
+      new Thread(() -> send(producer, topic)).start();
+    }
+  }
+
+  /** A start fails if a busy JVM takes longer than the default timeout to load its classes. */
+  private static void consume(String topic, AclClientRPCHook user) throws Exception {
+    for (int attempt = 1; ; attempt++) {
       DefaultMQPushConsumer consumer = new DefaultMQPushConsumer(topic, user, new AllocateMessageQueueAveragely());
       consumer.subscribe(topic, "*");
       consumer.registerMessageListener((MessageListenerConcurrently) (messages, context) -> {
         for (MessageExt one : messages) print("received", topic, new String(one.getBody()), one.getBrokerName());
         return ConsumeConcurrentlyStatus.CONSUME_SUCCESS;
       });
-      consumer.start();
-      DefaultMQProducer producer = new DefaultMQProducer(topic, user);
-      producer.start();
-      new Thread(() -> send(producer, topic)).start();
+      try {
+        consumer.start();
+        return;
+      } catch (Exception error) {
+        if (attempt == STARTS_MAX) throw error;
+      }
     }
   }
 

@@ -56,7 +56,10 @@ const values: Record<string, string> = {};
 async function run(line: string, reply?: string, at = cluster): Promise<string> {
   const lines: string[] = [];
   const print = (text: string): void => void lines.push(text);
-  const ask = reply === undefined ? undefined : (question: string) => (print(question), Promise.resolve(reply));
+  const ask =
+    reply === undefined
+      ? undefined
+      : (question: string) => (print(question), Promise.resolve(reply));
   const code = await main(line.replace(/\$(\w+)/g, (_, name: string) => values[name]!).split(' '), {
     variables: at.variables(),
     output: { data: print, note: print, ask },
@@ -69,14 +72,21 @@ const state = async (): Promise<string> =>
   (await cluster.admin.cluster.raftStatus())[0]!.replicas[0]!.digest;
 
 beforeAll(async () => {
-  cluster = await startCluster();
+  // A transaction check would change the state by itself.
+  cluster = await startCluster({ settings: { transactionCheckFirstMs: '1h' } });
   const send = async (flags: string): Promise<string> =>
-    (JSON.parse(await cluster.run(...`message send --body x --json ${flags}`.split(' '))) as { messageId: string }).messageId;
+    (
+      JSON.parse(await cluster.run(...`message send --body x --json ${flags}`.split(' '))) as {
+        messageId: string;
+      }
+    ).messageId;
   for (const flags of ['orders', 'mails', 'later --type DELAY', 'payments --type TRANSACTION'])
     await cluster.run(...`topic create ${flags} --queues 1`.split(' '));
   await cluster.run('group', 'create', 'billing');
   await cluster.run('group', 'create', 'mailer', '--max-attempts', '1');
-  await cluster.run(...'consumer reset --group billing --topic orders --to beginning --yes'.split(' '));
+  await cluster.run(
+    ...'consumer reset --group billing --topic orders --to beginning --yes'.split(' '),
+  );
   for (const topic of ['orders', 'orders', 'orders', 'mails']) await send(`--topic ${topic}`);
   values['DELAYED'] = await send('--topic later --delay 1h');
   values['OPEN'] = await send('--topic payments --transaction open');
@@ -87,7 +97,10 @@ beforeAll(async () => {
     subscriptions: { mails: '*' },
     listener: () => Promise.reject(new Error('no mail server')),
   });
-  await cluster.eventually('there is a dead letter', async () => (await cluster.admin.consumerGroups.inspect('mailer')).summary.deadLetters === 1);
+  await cluster.eventually(
+    'there is a dead letter',
+    async () => (await cluster.admin.consumerGroups.inspect('mailer')).summary.deadLetters === 1,
+  );
   await mailer.close();
 });
 
@@ -95,25 +108,32 @@ test('every command is classified, and exactly the destructive ones have --yes',
   const destructive = [...Object.keys(DESTRUCTIVE), ...TESTED_SEPARATELY].sort();
   expect([...destructive, ...HARMLESS].sort()).toEqual(COMMANDS.map(({ name }) => name).sort());
   const withYes = [];
-  for (const { name, load } of COMMANDS) if ('yes' in ((await load?.())?.options ?? {})) withYes.push(name);
+  for (const { name, load } of COMMANDS)
+    if ('yes' in ((await load?.())?.options ?? {})) withYes.push(name);
   expect(withYes.sort()).toEqual(destructive);
 });
 
-test.each(Object.entries(DESTRUCTIVE))('%s shows the loss, and changes nothing without a yes', async (name, [args, shown]) => {
-  const before = await state();
-  for (const reply of [undefined, 'y']) {
-    const printed = await run(`${name} ${args}`, reply);
-    expect(printed).toContain(shown);
-    expect(printed).toMatch(/^2 .*nothing was changed: confirm with --yes/s);
-    expect(printed.includes('Type yes to')).toBe(reply !== undefined);
-  }
-  expect(await state()).toBe(before);
-});
+test.each(Object.entries(DESTRUCTIVE))(
+  '%s shows the loss, and changes nothing without a yes',
+  async (name, [args, shown]) => {
+    const before = await state();
+    for (const reply of [undefined, 'y']) {
+      const printed = await run(`${name} ${args}`, reply);
+      expect(printed).toContain(shown);
+      expect(printed).toMatch(/^2 .*nothing was changed: confirm with --yes/s);
+      expect(printed.includes('Type yes to')).toBe(reply !== undefined);
+    }
+    expect(await state()).toBe(before);
+  },
+);
 
 test('raft promote asks too', async () => {
   const pair = await startCluster({ pair: 'ASYNC_MASTER' });
   await pair.node(0).stop();
-  await pair.eventually('it can be promoted', async () => (await run('raft promote broker-a --dry-run', undefined, pair))[0] === '0');
+  await pair.eventually(
+    'it can be promoted',
+    async () => (await run('raft promote broker-a --dry-run', undefined, pair))[0] === '0',
+  );
   expect(await run('raft promote broker-a', undefined, pair)).toMatch(/^2 .*is lost.*--yes/s);
   expect(await run('raft promote broker-a', 'yes', pair)).toMatch(/^0 .*is now the master/s);
 });
@@ -121,6 +141,8 @@ test('raft promote asks too', async () => {
 test('a longer retention needs no confirmation, and "yes" or --yes confirms a loss', async () => {
   expect(await run('topic retention orders --age unlimited')).toMatch(/^0 /);
   expect(await run('topic retention orders --age none')).toMatch(/^2 /);
-  expect(await run('topic purge orders', 'yes')).toMatch(/^0 .*3 messages of topic orders are dropped$/s);
+  expect(await run('topic purge orders', 'yes')).toMatch(
+    /^0 .*3 messages of topic orders are dropped$/s,
+  );
   expect(await run('topic delete orders --yes')).toBe('0 topic orders is deleted');
 });

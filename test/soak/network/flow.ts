@@ -29,6 +29,10 @@ export class Flow {
     const java = ['java', '-Xmx384m', ...QUICK_JVM, `-Duser.home=${SCRATCH}/${machine.name}`];
     const program = ['-cp', flowClassPath(), 'Flow', String(staggerMs), ...topics];
     this.#process = machine.start([...java, ...program], variables);
+    this.#process.child.on('close', (code) => {
+      if (code !== null)
+        throw new Error(`Flow has exited:\n${this.#process.lines.slice(-30).join('\n')}`);
+    });
   }
 
   events(event: 'sent' | 'received', topic: string): FlowEvent[] {

@@ -33,10 +33,8 @@ export function runOnSwitch(prepare: () => void, main: () => Promise<void>): voi
   if (process.env[IS_ISOLATED] === undefined) {
     prepare();
     const env = toolEnv({ [IS_ISOLATED]: '1' });
-    const { status } = spawnSync('unshare', [...NAMESPACES, ...process.argv], {
-      env,
-      stdio: 'inherit',
-    });
+    const args = ['--pdeathsig=KILL', 'unshare', ...NAMESPACES, ...process.argv];
+    const { status } = spawnSync('setpriv', args, { env, stdio: 'inherit' });
     process.exit(status ?? 1);
   }
   shell(`mount -t tmpfs none /run; mkdir ${SCRATCH}`);
