@@ -1,23 +1,26 @@
-/* Runs the commands of docs/operate/install.md, as they are written, on empty hosts with systemd. */
+/* Runs the commands of the guides to installation, upgrade and host replacement, as they are written, on empty hosts with systemd. */
 import { execFile, spawn } from 'node:child_process';
 import { X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
 import { cpSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { createInterface } from 'node:readline';
 import { expect } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
-import { CHECKOUT } from '../checkout.js';
+import { CHECKOUT, compiled } from '../checkout.js';
 import { onCleanup, temporaryDirectory } from '../harness/index.js';
 import { runTool, toolEnv } from '../tools.js';
 import { testWith } from '../with-tools.js';
 
-const GUIDE = readFileSync(join(CHECKOUT, 'docs', 'operate', 'install.md'), 'utf8');
+const GUIDE = ['install', 'upgrade', 'disaster-recovery']
+  .map((name) => readFileSync(join(CHECKOUT, 'docs', 'operate', `${name}.md`), 'utf8'))
+  .join('\n');
 const HOSTS = ['10.0.0.1', '10.0.0.2', '10.0.0.3'];
 const CA = 'raftmq-cluster/ca.crt';
 let directory: string;
 
 function commandsOf(heading: string): string[] {
-  return /```sh\n([^]*?)\n```/.exec(GUIDE.split(`\n## ${heading}\n`)[1]!)![1]!.split('\n');
+  return /```sh\n([^]*?)\n```/.exec(GUIDE.split(`## ${heading}\n`)[1]!)![1]!.split('\n');
 }
 
 /** Runs a command on the workstation, and returns all its output. Rejects if it fails. */
@@ -151,4 +154,97 @@ testWith('systemd')(
     await addHost();
   },
   900_000,
+);
+
+const ARCHIVE = 'raftmq-0.1.0-linux-x64.tar.gz';
+const NEW_ARCHIVE = 'raftmq-0.2.0-linux-x64.tar.gz';
+const DEPLOY = 'sh raftmq-cluster/deploy.sh';
+const WELL = 'all is well: 1 broker group, 3 replicas';
+
+async function installFromArchive(): Promise<void> {
+  const built = runTool(process.execPath, ['scripts/release-archive.mjs', temporaryDirectory()]);
+  cpSync(built.trim(), join(directory, ARCHIVE));
+  await run(`mkdir new && tar -xzf ${ARCHIVE} -C new && (cd new/* && touch NEW) && tar -C new -cf - $(ls new) | gzip -1 >${NEW_ARCHIVE}`);
+  for (const command of commandsOf('Install the cluster').slice(0, 2)) await run(command);
+  // The archive needs no npm.
+  for (const host of [...HOSTS, '10.0.0.4']) await run(`ssh ${host} 'ln -sf /bin/false /usr/local/bin/npm'`);
+  expect(await run(`${DEPLOY} ${ARCHIVE}`)).toContain(WELL);
+  await run('raftmq topic create orders');
+}
+
+/** Starts a producer. The returned function stops it, and checks that every message is received. */
+async function startLoad(): Promise<() => Promise<void>> {
+  const program = [process.execPath, compiled('nightly/install/load.ts'), 'raftmq-cluster'];
+  const load = spawn(join(directory, 'enter'), program, { stdio: ['pipe', 'pipe', 'inherit'] });
+  onCleanup(() => void load.stdin.end());
+  const lines = createInterface(load.stdout)[Symbol.asyncIterator]();
+  expect((await lines.next()).value).toBe('sending');
+  return async () => {
+    load.stdin.end();
+    const { acknowledged, missing } = JSON.parse((await lines.next()).value as string) as Record<string, number>;
+    expect([acknowledged! > 100, missing]).toEqual([true, 0]);
+  };
+}
+
+const brokerPids = (hosts: readonly string[]): Promise<string[]> =>
+  Promise.all(hosts.map((host) => run(`ssh ${host} 'systemctl show -p MainPID raftmq-broker'`)));
+
+async function replaceHost(): Promise<void> {
+  const [command] = commandsOf('Replace a lost machine');
+  await expect(run(command!)).rejects.toThrow('is running; nothing was changed');
+  await run('raftmq raft transfer broker-a --to 2');
+  await run('ip link set host3 down; kill -9 $(cat 10.0.0.3.pid)');
+  // The first attempt cannot reach the new host.
+  await run('mv 10.0.0.4.pid away');
+  await waitFor(async () => (await run(command!).catch(String)).includes('stopped at 10.0.0.4'));
+  await run('mv away 10.0.0.4.pid');
+  expect(await run(command!)).toContain(WELL);
+  await run(`curl -fsS --cacert ${CA} https://10.0.0.4:8080/healthz`);
+  expect(await run('raftmq cluster list --namesrv 10.0.0.4:9876 --context raftmq-cluster')).toContain('10.0.0.4:8081');
+  await expect(run(`grep -rlF 10.0.0.3 raftmq-cluster/hosts raftmq/contexts.json`)).rejects.toThrow(/json\n$/);
+  expect(await run(command!)).not.toContain('restarting');
+}
+
+async function upgrade(hosts: readonly string[]): Promise<void> {
+  const before = await brokerPids(hosts);
+  const [command] = commandsOf('Upgrade a cluster from `raftmq init`');
+  // Interrupts the script and its remote part in the first restart of a broker.
+  await run(`setsid sh -c 'echo $$ >group; exec ${command}' >log 2>&1 &
+    until grep -q 'restarting the broker' log; do kill -0 $! && sleep 0.1 || exit; done; /bin/kill -9 -- -$(cat group)`);
+  expect(await run(command!)).toContain(WELL);
+  const after = await brokerPids(hosts);
+  expect(after.filter((pid, i) => pid === before[i])).toEqual([]);
+  for (const host of hosts) await run(`ssh ${host} 'test -e $(dirname $(realpath /usr/local/bin/raftmq))/../NEW'`);
+  expect(await run(command!)).not.toContain('restarting');
+}
+
+async function changeSettings(hosts: readonly string[]): Promise<void> {
+  const files = 'raftmq-cluster/hosts/*/broker.yaml';
+  const before = await brokerPids(hosts);
+  await run(`sed -i '$ a grpcPort: many' ${files}`);
+  await expect(run(DEPLOY)).rejects.toThrow('broker.yaml is invalid; nothing was changed');
+  expect(await brokerPids(hosts)).toEqual(before);
+  // The NameServer has this port.
+  await run(`sed -i 's/^grpcPort.*/grpcPort: 9876/' ${files}`);
+  await expect(run(DEPLOY)).rejects.toThrow('stopped at 10.0.0.1, before 10.0.0.2 10.0.0.4');
+  expect((await brokerPids(hosts)).slice(1)).toEqual(before.slice(1));
+  await run(`sed -i 's/^grpcPort.*/retentionMs: 5d/' ${files}`);
+  expect(await run(DEPLOY)).toContain(WELL);
+  expect(await run('raftmq config list')).toMatch(/retentionMs +5d/);
+}
+
+testWith('systemd')(
+  'under load, one command replaces a lost host, and one upgrades or reconfigures the cluster',
+  async () => {
+    await startHosts();
+    await installFromArchive();
+    const checkLoad = await startLoad();
+    await replaceHost();
+    const hosts = ['10.0.0.1', '10.0.0.2', '10.0.0.4'];
+    await upgrade(hosts);
+    await changeSettings(hosts);
+    await checkLoad();
+    expect(await run('raftmq doctor')).toContain(WELL);
+  },
+  1_800_000,
 );

@@ -1,11 +1,13 @@
 #!/bin/sh
-# Copies each directory in hosts/ to its host with SSH, runs install.sh there, and waits until the
-# cluster serves requests. You can run it again at any time.
+# Installs, upgrades or reconfigures the cluster: copies each directory in hosts/ to its host with
+# SSH, and runs install.sh there, on one host at a time. It stops at the first host that fails, and
+# finally waits until the cluster serves requests. You can run it again at any time.
 #
-#   sh deploy.sh [PACKAGE] [HOST...]
+#   sh deploy.sh [--no-doctor] [PACKAGE] [HOST...]
 #
-# PACKAGE is the npm package of raftmq or, for Compose, the output of `docker save`. The SSH user
-# must be root, or have sudo without a password. To choose the user, set SSH_USER.
+# PACKAGE is the release archive, the npm package of raftmq or, for Compose, the output of
+# `docker save`. The SSH user must be root, or have sudo without a password. To choose the user, set
+# SSH_USER.
 set -eu
 
 directory=$(CDPATH= cd "$(dirname "$0")" && pwd)
@@ -16,6 +18,11 @@ fail() {
 
 staging=$(mktemp -d)
 trap 'rm -r "$staging"' EXIT
+doctor=yes
+if [ "${1-}" = --no-doctor ]; then
+  doctor=
+  shift
+fi
 package=
 if [ -f "${1-}" ]; then
   package=package.tgz
@@ -30,13 +37,15 @@ done
 # The copy is in a private directory, which is deleted afterward.
 remote='set -e; copy=$(mktemp -d); trap "rm -r $copy" EXIT; mkdir $copy/files; cd $copy/files; tar -xmof -
   sudo=; [ $(id -u) = 0 ] || sudo="sudo -n"; $sudo bash install.sh'
-failed=
-for host; do
+while [ $# -gt 0 ]; do
+  host=$1
+  shift
   echo "== $host"
   tar -cf - -C "$directory/hosts/$host" . ${package:+-C "$staging" $package} |
-    ssh "${SSH_USER:+$SSH_USER@}$host" "sh -c '$remote $package'" || failed="$failed $host"
+    ssh "${SSH_USER:+$SSH_USER@}$host" "sh -c '$remote $package'" ||
+    fail "stopped at $host${1:+, before $*}. Correct the error above, and run the command again"
 done
-[ -z "$failed" ] || fail "the installation failed on$failed; correct the errors above, and run the script again"
+[ -n "$doctor" ] || exit 0
 
 echo '== waiting for the cluster'
 attempt=0

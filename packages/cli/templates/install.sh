@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
-# Installs the files of this directory on this host, and starts the services. Run it as root:
+# Brings this host to the state of this directory. Run it as root, on one host at a time:
 #
 #   bash install.sh [PACKAGE]
 #
-# PACKAGE is the npm package of raftmq or, for Compose, the output of `docker save`. On a host that
-# is already installed, the script replaces only the certificates, and starts or stops nothing.
+# PACKAGE is the release archive, the npm package of raftmq or, for Compose, the output of
+# `docker save`. On a host that is already installed, the script restarts the services whose program
+# or settings have changed. You can run it again after an interruption.
 set -euo pipefail
 shopt -s extglob nullglob
 umask 022
@@ -15,7 +16,12 @@ package=${1:+$(realpath "$1")}
 cd "$(dirname "$0")"
 etc=/etc/raftmq
 data=/var/lib/raftmq
+programs=/opt/raftmq
+# The settings as this script last installed them, and a marker for each step that is still due.
+state=$etc/.state
 start_timeout_s=120
+health_timeout_s=300
+settings=(*.yaml *.env *.service)
 
 # The port that shows that a service has started.
 declare -A ports=([broker]=5557)
@@ -28,11 +34,33 @@ fail() {
 }
 has() { command -v "$1" >/dev/null; }
 is_open() { (: <"/dev/tcp/127.0.0.1/$1") 2>/dev/null; }
+is_same() { [[ -e $1 && -e $2 && $(<"$1") == "$(<"$2")" ]]; }
 uses_compose() { [[ -e compose.yaml ]]; }
 compose() { docker compose --project-directory $etc "$@"; }
 
+# probe PATH: prints the body of the broker's response, and succeeds if its status is 200.
+probe() {
+  local response
+  response=$(
+    exec 2>/dev/null 3<>"/dev/tcp/127.0.0.1/${ports[broker]}"
+    printf 'GET %s HTTP/1.0\r\n\r\n' "$1" >&3
+    timeout 10 cat <&3
+  ) || response='no response'
+  echo "${response#*$'\r\n\r\n'}"
+  [[ $response == HTTP/1.?\ 200* ]]
+}
+
+path_of() { if [[ $1 == *.service ]]; then echo "/etc/systemd/system/$1"; else echo "$etc/$1"; fi; }
+
+# Notes that the services which read this file must restart. Without a file, all must.
+mark_restart() {
+  local service
+  for service in "${!ports[@]}"; do
+    if [[ ${1:-compose.yaml} == @(compose.yaml|?(raftmq-)$service.*) ]]; then touch "$state/restart-$service"; fi
+  done
+}
+
 check_host() {
-  [[ $EUID == 0 ]] || fail 'run this script as root'
   if [[ -e $etc/tls.key ]]; then
     [[ $(<tls.key) == "$(<$etc/tls.key)" ]] ||
       fail "$etc/tls.key belongs to another host or cluster; nothing was changed. Check the address of this host"
@@ -46,59 +74,113 @@ check_host() {
   done
 }
 
-install_program() {
+# A file that was edited on this host is kept, so it must not have changed in this directory too.
+check_edits() {
+  local file path
+  for file in "${settings[@]}"; do
+    path=$(path_of "$file")
+    [[ ! -e $path ]] || is_same "$file" "$path" || is_same "$state/$file" "$path" || is_same "$state/$file" "$file" ||
+      fail "$path was edited on this host, and your copy has changed too; nothing was changed. Merge the edits into your copy, and delete the file on the host"
+  done
+}
+
+# Puts the package beside the running version, and sets `program` to the command that is to run.
+unpack_program() {
+  program=$(command -v raftmq) || true
   if uses_compose; then
     docker compose version >/dev/null || fail 'install Docker Engine and its Compose plugin'
-    if [[ $package ]]; then docker load --quiet --input "$package"; fi
     return
   fi
   [[ -d /run/systemd/system ]] || fail 'this host does not run systemd; for containers, use "raftmq init --compose"'
-  if [[ $package ]]; then
-    has npm || fail "npm is not in $PATH; install Node.js 20.19 or newer system-wide"
-    npm install --global --no-audit --no-fund --loglevel=error "$package"
+  has node || fail "node is not in $PATH; install Node.js 20.19 or newer system-wide"
+  if [[ ! $package ]]; then
+    [[ $program ]] || fail "raftmq is not in $PATH; give the release archive or the npm package as an argument"
+    return
   fi
-  has raftmq || fail "raftmq is not in $PATH; give its package (raftmq-cli-VERSION.tgz) as an argument"
+  local directory=$programs/$checksum
+  program=$directory/bin/raftmq
+  [[ ! -d $directory ]] || return 0
+  rm -rf $programs/.partial
+  mkdir -p $programs/.partial
+  if tar -tzf "$package" package/package.json &>/dev/null; then
+    has npm || fail "npm is not in $PATH; install it, or give the release archive"
+    npm install --global --prefix $programs/.partial --no-audit --no-fund --loglevel=error "$package"
+  else
+    tar -xzof "$package" -C $programs/.partial --strip-components=1
+  fi
+  $programs/.partial/bin/raftmq --version || fail 'the package has no raftmq command that runs on this host; nothing was changed'
+  sync -f $programs
+  mv $programs/.partial "$directory"
+}
+
+check_settings() {
+  uses_compose && return
+  local service
+  for service in broker ${ports[namesrv]:+namesrv}; do
+    "$program" $service --config $service.yaml --print-config >/dev/null ||
+      fail "$service.yaml is invalid; nothing was changed. Correct your copy of it"
+  done
+}
+
+select_program() {
+  [[ $package && ! ( -e $state/package && $(<$state/package) == "$checksum" ) ]] || return 0
+  mark_restart
+  if uses_compose; then
+    docker load --quiet --input "$package"
+  else
+    touch "$programs/$checksum"
+    ln -sfn "$program" /usr/local/bin/raftmq
+  fi
+  echo "$checksum" >$state/package
+}
+
+# Keeps the current version and the one before it, from which other commands may still run.
+delete_old_programs() {
+  [[ -d $programs ]] || return 0
+  ls -t $programs | tail -n +3 | while read -r name; do rm -r "${programs:?}/$name"; done
 }
 
 add_user() {
   id "$1" &>/dev/null || useradd --system --user-group --shell /usr/sbin/nologin "$1"
 }
 
-# An operator may have installed a certificate with another key, or replaced the CA.
-is_renewal() {
+# An operator may have edited a setting here, installed a certificate with another key, or replaced
+# the CA. Keys and secrets are never replaced.
+may_replace() {
   case $1 in
     tls.crt) [[ $(<$etc/ca.crt) == *"$(<ca.crt)"* ]] ;;
-    console.crt) [[ $(<$etc/console.key) == "$(<console.key)" ]] ;;
-    *) false ;;
+    console.crt) is_same $etc/console.key console.key ;;
+    *) is_same "$state/$1" "$(path_of "$1")" ;;
   esac
 }
 
-# put MODE GROUP DIRECTORY FILE...: installs the files that this host has. Replaces only certificates.
+# put MODE GROUP FILE...: installs the files that this host has.
 put() {
-  local file
-  for file in "${@:4}"; do
-    [[ -e $file ]] || continue
-    if [[ -e $3/$file ]]; then
-      if [[ $(<"$file") == "$(<"$3/$file")" ]]; then continue; fi
-      if ! is_renewal "$file"; then
-        echo "kept $3/$file, which differs from your copy"
+  local file path
+  for file in "${@:3}"; do
+    path=$(path_of "$file")
+    if [[ ! -e $file ]] || is_same "$file" "$path"; then continue; fi
+    if [[ -e $path ]]; then
+      if ! may_replace "$file"; then
+        echo "kept $path, which differs from your copy"
         continue
       fi
-      echo "replacing $3/$file"
+      echo "replacing $path"
     fi
-    install -D -m "$1" -o root -g "$2" "$file" "$3/$file.new"
-    sync "$3/$file.new"
-    mv "$3/$file.new" "$3/$file"
+    if [[ $file == *.@(yaml|env|service) ]]; then mark_restart "$file"; fi
+    install -D -m "$1" -o root -g "$2" "$file" "$path.new"
+    sync "$path.new"
+    mv "$path.new" "$path"
   done
 }
 
 install_files() {
   add_user raftmq
   if [[ -e console.env ]]; then add_user raftmq-console; fi
-  put 640 raftmq $etc tls.key cluster-secret admin-password broker.env
-  put 640 raftmq-console $etc console.key
-  put 644 root $etc *.crt *.yaml console.env
-  put 644 root /etc/systemd/system *.service
+  put 640 raftmq tls.key cluster-secret admin-password broker.env
+  put 640 raftmq-console console.key
+  put 644 root *.crt *.yaml console.env *.service
+  cp "${settings[@]}" $state/
 }
 
 start_services() {
@@ -116,26 +198,79 @@ start_services() {
   compose up --detach
 }
 
-await_service() {
+has_exited() { ! uses_compose && systemctl is-failed --quiet "raftmq-$1"; }
+
+fail_with_log() {
+  if uses_compose; then compose logs --tail 20 "$1"; else journalctl --no-pager -n 20 -u "raftmq-$1"; fi >&2
+  fail "the $1 $2; correct the error above, and run the script again"
+}
+
+await_port() {
   SECONDS=0
   until is_open "${ports[$1]}"; do
-    if ((SECONDS > start_timeout_s)); then
-      if uses_compose; then compose logs --tail 20 "$1"; else journalctl --no-pager -n 20 -u "raftmq-$1"; fi >&2
-      fail "the $1 did not open port ${ports[$1]} within $start_timeout_s s; correct the error above on this host, whose settings are in $etc, and run the script again"
-    fi
+    if has_exited "$1"; then fail_with_log "$1" 'has exited'; fi
+    if ((SECONDS > start_timeout_s)); then fail_with_log "$1" "did not open port ${ports[$1]} within $start_timeout_s s"; fi
     sleep 0.5
   done
 }
 
+await_ready() {
+  local reason
+  SECONDS=0
+  until reason=$(probe /readyz); do
+    if has_exited broker; then fail_with_log broker 'has exited'; fi
+    if ((SECONDS > health_timeout_s)); then fail_with_log broker "is not ready after $health_timeout_s s ($reason)"; fi
+    sleep 0.5
+  done
+}
+
+await_may_stop() {
+  local reason
+  SECONDS=0
+  while is_open "${ports[broker]}" && ! reason=$(probe /stopz); do
+    ((SECONDS <= health_timeout_s)) ||
+      fail "the broker was not restarted, because its broker group needs it: $reason. Run the script again when the other replicas are healthy"
+    sleep 1
+  done
+}
+
+restart_services() {
+  local service
+  uses_compose || systemctl daemon-reload
+  for service in namesrv console broker; do
+    if [[ -e $state/restart-$service ]]; then
+      if [[ $service == broker ]]; then await_may_stop; fi
+      echo "restarting the $service"
+      if uses_compose; then compose up --detach --force-recreate $service; else systemctl restart raftmq-$service; fi
+      mv $state/{restart,await}-$service
+    fi
+    [[ -e $state/await-$service ]] || continue
+    if [[ $service == broker ]]; then await_ready; else await_port $service; fi
+    rm $state/await-$service
+  done
+}
+
+[[ $EUID == 0 ]] || fail 'run this script as root'
+# An earlier run can outlive its SSH connection.
+exec 9>/run/raftmq-install.lock
+flock 9
+checksum=${package:+$(sha256sum "$package" | cut -c 1-16)}
 check_host
+check_edits
+unpack_program
+check_settings
+mkdir -p $etc
+install -d -m 700 $state
+select_program
+install_files
 if [[ -e $etc/.installed ]]; then
-  install_files
-  echo "already installed; no service was started${package:+, and the package was not installed}"
+  restart_services
+  delete_old_programs
+  echo 'up to date'
   exit
 fi
-install_program
-install_files
 start_services
-for service in "${!ports[@]}"; do await_service "$service"; done
+for service in "${!ports[@]}"; do await_port "$service"; done
+rm -f $state/restart-*
 touch $etc/.installed
 echo "started: ${!ports[*]}"

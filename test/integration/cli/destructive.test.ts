@@ -39,7 +39,7 @@ const HARMLESS = [
   'user list', 'user describe', 'user whoami', 'acl list', 'acl check', 'audit', 'audit refusals', 'quota list', 'export',
   'backup list', 'backup verify', 'mirror verify',
   // They add something, or change a setting.
-  'context set', 'context use', 'context delete', 'init', 'init add', 'init renew', 'topic create', 'message send', 'message verify',
+  'context set', 'context use', 'context delete', 'init', 'init add', 'init replace', 'init renew', 'topic create', 'message send', 'message verify',
   'transaction resume', 'transaction commit', 'group create', 'group update', 'dlq resend', 'cluster upgrade', 'cluster join',
   'raft transfer', 'raft scrub', 'raft add', 'config set', 'config unset', 'user create', 'user password', 'user update',
   'user enable', 'user disable', 'user keys', 'acl grant', 'acl deny', 'acl revoke', 'acl import', 'quota set', 'quota delete',

@@ -93,6 +93,12 @@ const SECTIONS: Readonly<Record<string, readonly Entry[]>> = {
       load: async () => (await import('./init.js')).initAddCommand,
     },
     {
+      name: 'init replace',
+      summary: 'Replace a lost host of a cluster from "raftmq init"',
+      example: 'raftmq init replace 10.0.0.3 10.0.0.4 raftmq-0.1.0-linux-x64.tar.gz',
+      load: async () => (await import('./init-replace.js')).initReplaceCommand,
+    },
+    {
       name: 'init renew',
       summary: 'Renew the certificates of all hosts of a cluster',
       example: 'raftmq init renew --days 365',

@@ -37,11 +37,12 @@ const ALT_NAME_OPTION: OptionTable = {
     multiple: true,
   },
 };
-const COMMON_OPTIONS: OptionTable = {
+/** The flags that {@link directoryOf} reads. */
+export const DIRECTORY_OPTIONS: OptionTable = {
   dir: { value: 'DIR', doc: "the directory of the cluster's files", default: 'raftmq-cluster' },
   days: { value: 'N', doc: "days until the hosts' certificates expire", default: '730' },
-  ...JSON_OPTION,
 };
+const COMMON_OPTIONS: OptionTable = { ...DIRECTORY_OPTIONS, ...JSON_OPTION };
 
 /** `raftmq init`. */
 export const initCommand: Command = {
@@ -150,7 +151,8 @@ export const initRenewCommand: Command = {
   },
 };
 
-function directoryOf(options: ParsedOptions): ClusterDirectory {
+/** The cluster's directory that the flags name. */
+export function directoryOf(options: ParsedOptions): ClusterDirectory {
   return new ClusterDirectory(options.required('dir'), options.integer('days', 1, CA_VALID_DAYS));
 }
 

@@ -2,17 +2,16 @@
  * The directory that `raftmq init` writes: the CA, the secrets, and one directory for each host.
  *
  * A host's directory never has the CA's key or another host's key. Nothing is written before all
- * contents are computed, and only `cluster.json`, `clients/` and the hosts' certificates are ever
- * replaced.
+ * contents are computed. The keys and secrets of a host in `cluster.json` are never replaced.
  */
 import { randomBytes } from 'node:crypto';
-import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { errorText } from '@raftmq/base';
 import { UsageError } from '../command.js';
 import { createAuthority, createKey, Issuer } from './certificates.js';
 import { clientFiles } from './client-files.js';
-import { configurationOf, type Files, readTemplate } from './host-files.js';
+import { configurationOf, type Files, readTemplate, withAddresses } from './host-files.js';
 import { type Host, type Layout } from './layout.js';
 
 const LAYOUT_FILE = 'cluster.json';
@@ -75,6 +74,30 @@ export class ClusterDirectory {
     return issuer.expiresAt;
   }
 
+  /**
+   * Writes the files of a host from those of the host that it replaces. Until `cluster.json` names it,
+   * nothing of it has been deployed, so a repetition may write new keys.
+   */
+  async replace(layout: Layout, host: Host, lost: Host): Promise<void> {
+    const files = await filesOf(layout, host, this.#issuer(), (name) => this.#read(name));
+    const inherited = withAddresses(layout, host, (name) => this.#read(pathOf(lost, name)), lost.address);
+    this.#write({ ...files, ...below(host, inherited) }, 'replace');
+    this.#write(layoutFile(layout), 'replace');
+  }
+
+  /** Deletes the directory of a replaced host, so that it is no longer deployed. */
+  deleteHost(address: string): void {
+    rmSync(join(this.path, 'hosts', address), { recursive: true, force: true });
+  }
+
+  /** Updates the NameServers and the membership in the settings of all hosts. */
+  updateAddresses(layout: Layout): void {
+    for (const host of this.presentHosts(layout)) {
+      const files = withAddresses(layout, host, (name) => this.#read(pathOf(host, name)));
+      this.#write(below(host, files), 'replace');
+    }
+  }
+
   /** The hosts whose directories have not been deleted. */
   presentHosts({ hosts }: Layout): Host[] {
     return hosts.filter((host) => existsSync(join(this.path, pathOf(host))));
@@ -128,6 +151,10 @@ function pathOf({ address }: Host, name = ''): string {
   return join('hosts', address, name);
 }
 
+function below(host: Host, files: Files): Files {
+  return Object.fromEntries(Object.entries(files).map(([name, text]) => [pathOf(host, name), text]));
+}
+
 /** With the settings for clients, which follow from it. */
 function layoutFile(layout: Layout): Files {
   return { ...clientFiles(layout), [LAYOUT_FILE]: `${JSON.stringify(layout, null, 2)}\n` };
@@ -139,9 +166,7 @@ async function filesOf(
   issuer: Issuer,
   readShared: (name: string) => string,
 ): Promise<Files> {
-  const files: Files = {};
-  for (const [name, text] of Object.entries(configurationOf(layout, host)))
-    files[pathOf(host, name)] = text;
+  const files = below(host, configurationOf(layout, host));
   for (const name of SHARED_FILES) files[pathOf(host, name)] = readShared(name);
   const addKey = (path: string): string => (files[path] = createKey());
   return Object.assign(files, await certificatesOf(layout, host, issuer, addKey));

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { isIP } from 'node:net';
 import { resolve } from 'node:path';
-import { stringify } from 'yaml';
+import { parseDocument, stringify } from 'yaml';
 import { LAUNCHER } from '../launcher.js';
 import { NODE_NAME } from './certificates.js';
 import { type Host, type Layout, peerOf, PORTS, serviceAddresses } from './layout.js';
@@ -38,6 +38,31 @@ export function configurationOf(layout: Layout, host: Host): Files {
     files['console.env'] = consoleVariables(layout, host);
   }
   return files;
+}
+
+/**
+ * Writes the addresses and the membership of a layout into the settings of a host, and keeps all
+ * that the operator has edited.
+ * @param read gives a file of the host, or of the host that it replaces
+ * @param before the address of the host whose files those are
+ */
+export function withAddresses(layout: Layout, host: Host, read: (name: string) => string, before = host.address): Files {
+  const namesrv = serviceAddresses(layout, 'namesrv');
+  const broker = parseDocument(read('broker.yaml'));
+  broker.set('namesrvAddr', namesrv);
+  if (host.joins && broker.delete('peers')) broker.set('join', true);
+  for (const name of ['host', 'internalHost', 'advertisedHost'])
+    if (broker.get(name) === before) broker.set(name, host.address);
+  const files: Files = { 'broker.yaml': String(broker), 'broker.env': read('broker.env') };
+  if (!host.isInitial) return files;
+  const nameserver = parseDocument(read('namesrv.yaml'));
+  if (nameserver.get('host') === before) nameserver.set('host', host.address);
+  const variables = read('console.env')
+    .replace(/^RAFTMQ_NAMESRV=.*/m, `RAFTMQ_NAMESRV="${namesrv.join(';')}"`)
+    .replace(/(?<=^RAFTMQ_CONSOLE_\w*HOSTS?=).*/gm, (value) =>
+      value.replace(/[^";]+/g, (name) => (name === before ? host.address : name)),
+    );
+  return { ...files, ...(before !== host.address && { 'namesrv.yaml': String(nameserver) }), 'console.env': variables };
 }
 
 function listenHost({ address }: Host): string {

@@ -18,6 +18,8 @@ export interface Host {
   readonly joins: boolean;
   /** One of the cluster's first hosts, which also run a NameServer and the console. */
   readonly isInitial: boolean;
+  /** The address of the lost host that this one has replaced. */
+  readonly replaces?: string;
 }
 
 export interface Layout {
@@ -59,15 +61,7 @@ export function planHosts(
 ): Host[] {
   if (!/^\w[\w-]{0,126}$/.test(brokerGroup))
     throw new UsageError(`--broker-group is "${brokerGroup}"; use letters, digits, "_" and "-"`);
-  const all = [...existing.map(({ address }) => address), ...addresses];
-  const repeated = all.find((address, index) => all.indexOf(address) !== index);
-  if (repeated !== undefined)
-    throw new UsageError(`the cluster would have the host ${repeated} twice; use another address`);
-  const loopback = all.find((address) => LOOPBACK.test(address));
-  if (loopback !== undefined && all.length > 1)
-    throw new UsageError(
-      `other hosts cannot reach ${loopback}; for several replicas on one machine, run "raftmq dev --secure"`,
-    );
+  checkAddresses([...existing.map(({ address }) => address), ...addresses]);
   const firstId = existing.filter((host) => host.brokerGroup === brokerGroup).length;
   if (addresses.length === 0 || (firstId === 0 && ![1, 3, 5].includes(addresses.length)))
     throw new UsageError(
@@ -82,6 +76,32 @@ export function planHosts(
     joins: firstId > 0,
     isInitial: existing.length === 0,
   }));
+}
+
+function checkAddresses(all: readonly string[]): void {
+  const repeated = all.find((address, index) => all.indexOf(address) !== index);
+  if (repeated !== undefined)
+    throw new UsageError(`the cluster would have the host ${repeated} twice; use another address`);
+  const loopback = all.find((address) => LOOPBACK.test(address));
+  if (loopback !== undefined && all.length > 1)
+    throw new UsageError(
+      `other hosts cannot reach ${loopback}; for several replicas on one machine, run "raftmq dev --secure"`,
+    );
+}
+
+/**
+ * Gives the node ID and the services of a lost host to a new one. The membership of its broker group
+ * is then in the log, so all its replicas join.
+ *
+ * @throws UsageError if the result would not be a valid cluster
+ */
+export function planReplacement(layout: Layout, lost: Host, address: string): Layout {
+  checkAddresses([...layout.hosts.map((host) => host.address), address]);
+  const hosts = layout.hosts.map((host) => {
+    if (host === lost) return { ...host, address, joins: true, replaces: lost.address };
+    return host.brokerGroup === lost.brokerGroup ? { ...host, joins: true } : host;
+  });
+  return { ...layout, hosts };
 }
 
 /** The `host:port` of a service on each initial host. */

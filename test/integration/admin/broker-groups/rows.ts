@@ -34,6 +34,7 @@ export const EXEMPT_COMMANDS: Readonly<Record<string, string>> = {
   completion: 'prints a script',
   init: 'writes local files',
   'init add': 'writes local files',
+  'init replace': 'runs deploy.sh, and `raft replace`, which has its own row',
   'init renew': 'writes local files',
   'context set': 'uses a local file',
   'context use': 'uses a local file',

@@ -1,0 +1,88 @@
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { type Command, type CommandContext, ParsedOptions, UsageError } from '../command.js';
+import { withAdmin, withConnection } from '../connection.js';
+import { contextNamed, readContexts, writeContexts } from '../contexts.js';
+import { type ClusterDirectory } from '../init/cluster-directory.js';
+import { type Host, type Layout, parseNames, peerOf, planReplacement, serviceAddresses } from '../init/layout.js';
+import { DIRECTORY_OPTIONS, directoryOf } from './init.js';
+import { raftReplaceCommand } from './replicas.js';
+
+/** `raftmq init replace`. Each step can be repeated, and `cluster.json` records the first one. */
+export const initReplaceCommand: Command = {
+  positionals: ['LOST_HOST', 'NEW_HOST', '[PACKAGE]'],
+  options: DIRECTORY_OPTIONS,
+  notes: [
+    'The command installs NEW_HOST over SSH with the services and settings of LOST_HOST, and makes it a replica in its place. It then restarts the other hosts, one at a time, with the new address.',
+    'PACKAGE is as for deploy.sh, in the version that the cluster runs. If the command is interrupted, run it again.',
+  ],
+  run: async (context) => {
+    const { positionals, options, output, variables } = context;
+    const [lost = '', address = ''] = parseNames('hosts', positionals.slice(0, 2));
+    const file = positionals.slice(2);
+    if (!file.every((path) => existsSync(path))) throw new UsageError(`the package ${file[0]} does not exist`);
+    const directory = directoryOf(options);
+    const layout = await recordReplacement(context, directory, lost, address);
+    const host = layout.hosts.find((one) => one.address === address)!;
+    directory.deleteHost(lost);
+    const contexts = readContexts(variables);
+    contexts.byName.set(layout.context, {
+      ...contextNamed(contexts, layout.context),
+      namesrv: serviceAddresses(layout, 'namesrv').join(';'),
+      endpoints: serviceAddresses(layout, 'grpc').join(';'),
+    });
+    writeContexts(variables, contexts);
+
+    await deploy(context, directory, ['--no-doctor', ...file, address]);
+    await raftReplaceCommand.run({
+      ...context,
+      positionals: [host.brokerGroup, peerOf(host)],
+      options: connectionOf(context, layout),
+    });
+    // Only now does the log have the membership, which `join` needs.
+    directory.updateAddresses(layout);
+    await deploy(context, directory, []);
+    output.data(`${address} has replaced ${lost}. Update the addresses in your applications.`);
+    return 0;
+  },
+};
+
+function connectionOf({ variables }: CommandContext, { context }: Layout): ParsedOptions {
+  const values = new Map([['context', [context]]]);
+  return withConnection(new ParsedOptions(raftReplaceCommand.options, values), variables);
+}
+
+/** Writes the files of the new host, unless an earlier run has. */
+async function recordReplacement(context: CommandContext, directory: ClusterDirectory, lostAddress: string, address: string): Promise<Layout> {
+  const before = directory.readLayout();
+  const hosts = directory.presentHosts(before);
+  if (hosts.some((host) => host.address === address && host.replaces === lostAddress)) return before;
+  const lost = hosts.find((host) => host.address === lostAddress);
+  if (lost === undefined)
+    throw new UsageError(`the cluster has no host ${lostAddress}; its hosts are ${hosts.map((host) => host.address).join(', ')}`);
+  if (address === lostAddress)
+    throw new UsageError(`to install a host again at its old address, run "sh ${join(directory.path, 'deploy.sh')} PACKAGE ${address}"`);
+  const layout = planReplacement(before, lost, address);
+  await requireLost(connectionOf(context, before), lost);
+  await directory.replace(layout, layout.hosts.find((host) => host.address === address)!, lost);
+  return layout;
+}
+
+async function requireLost(options: ParsedOptions, { address, brokerGroup, nodeId }: Host): Promise<void> {
+  const groups = await withAdmin(options, (admin) => admin.cluster.raftStatus({ digest: false }));
+  const replicas = groups.find(({ group }) => group === brokerGroup)?.replicas ?? [];
+  if (replicas.some(({ id, up }) => id === nodeId && up))
+    throw new Error(`the broker on ${address} is running; nothing was changed. Stop it first`);
+  if (!replicas.some(({ role, up }) => up && role === 'leader'))
+    throw new Error(
+      `${brokerGroup} has no leader from which a new host could copy the data; nothing was changed. Run "raftmq doctor"`,
+    );
+}
+
+async function deploy({ variables, signal }: CommandContext, { path }: ClusterDirectory, args: readonly string[]): Promise<void> {
+  const child = spawn('sh', [join(path, 'deploy.sh'), ...args], { env: variables, stdio: 'inherit', signal });
+  const [code] = (await once(child, 'exit')) as [number | null];
+  if (code !== 0) throw new Error('the replacement is not complete; correct the error above, and run the command again');
+}
