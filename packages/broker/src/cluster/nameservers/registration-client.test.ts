@@ -68,6 +68,8 @@ beforeEach(async () => {
     remotingAddress: '',
     metricsAddress: '',
     raftAddress: '',
+    internalAddress: '',
+    internalRemotingAddress: '',
     term: 3,
     leaderId: -1,
     topicsVersion: 7,
