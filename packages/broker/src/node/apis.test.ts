@@ -29,6 +29,7 @@ test('a client that has moved to another replica keeps its in-flight messages', 
     clock,
     logger: silentLogger,
     lifecycle,
+    isConnected: () => true,
     draining: () => false,
   });
   registry.grpc.seen('client', { group: 'g' });

@@ -52,6 +52,7 @@ export interface ApisOptions {
   readonly logger: Logger;
   readonly lifecycle: Lifecycle;
   readonly draining: () => boolean;
+  readonly isConnected: ApiServices['isConnected'];
   /** Default: network connections. The simulator passes its own, which carry no bundles. */
   readonly channels?: Pick<PeerChannels, 'to' | 'close'>;
 }

@@ -426,6 +426,9 @@ export class Broker {
       disk,
       memory,
       draining: () => this.#isStopped,
+      isConnected: (nodeId) =>
+        nodeId === this.#settings.nodeId ||
+        this.#replica.driver.status().peersConnected.includes(nodeId),
     });
     this.#authorizer.observe(services.quotas);
     this.#messaging.overlaps.admitsRecord = (...charge) =>

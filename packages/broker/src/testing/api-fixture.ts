@@ -187,6 +187,7 @@ export class ApiFixture {
       messaging,
       forwarder: this.forwarder,
       directory: this.directory,
+      isConnected: () => true,
       addresses: { networkOf: () => 'advertised' },
       topicSpread: { create: options.spread ?? (async () => []) },
       registry: this.registry,

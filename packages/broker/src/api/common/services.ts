@@ -49,6 +49,8 @@ export interface ApiServices {
   readonly forwarder: Forwarder;
   readonly directory: GroupDirectory;
   readonly addresses: Pick<GroupAddresses, 'networkOf'>;
+  /** Whether a replica of this broker group is this one, or is connected to it. */
+  readonly isConnected: (nodeId: number) => boolean;
   readonly topicSpread: {
     /**
      * Creates a topic at the other broker groups. Never rejects.

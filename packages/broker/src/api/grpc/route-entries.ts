@@ -1,4 +1,4 @@
-import { isIPv4, isIPv6 } from 'node:net';
+import { isIP, isIPv4, isIPv6 } from 'node:net';
 import { type HostPort } from '@raftmq/base';
 import {
   acceptedMessageTypes,
@@ -77,20 +77,34 @@ export function groupBrokers(group: TopicGroup, form: AddressForm): readonly Sho
  * configured with (ADR 0083).
  */
 export function reachableFrom(
-  { settings, addresses, directory, messaging, ownGroup }: ApiServices,
+  services: ApiServices,
   endpoints: readonly HostPort[],
   groups: readonly TopicGroup[],
 ): readonly TopicGroup[] {
+  const { settings, addresses, directory, messaging, ownGroup } = services;
   if (settings.routeAddress !== '') return atRouteAddress(groups, settings.routeAddress);
   const network = addresses.networkOf(endpoints);
-  if (network === 'internal') return groups.map((group) => directory.atInternalAddresses(group));
+  if (network === 'internal')
+    return groups.map((group) => withoutLostNames(services, directory.atInternalAddresses(group)));
   // Among several broker groups, an unknown address may lead to any of them.
   const isAlone =
     messaging.metadata.brokerGroups().every(({ name }) => name === ownGroup) &&
     groups.every(({ group }) => group === ownGroup);
-  if (network === 'advertised' || !isAlone) return groups;
+  if (network === 'advertised' || !isAlone)
+    return groups.map((group) => withoutLostNames(services, group));
   const replicas = endpoints.map((address, nodeId) => ({ nodeId, ...address }));
   return groups.map((group) => ({ ...group, leaderId: null, replicas }));
+}
+
+/**
+ * Each host name is a broker of its own, and the Java SDK does not start while a broker of its route
+ * is down. The NameServers already omit the stopped replicas of the other broker groups.
+ */
+function withoutLostNames({ ownGroup, isConnected }: ApiServices, group: TopicGroup): TopicGroup {
+  if (group.group !== ownGroup || group.replicas.every(({ host }) => isIP(host) !== 0))
+    return group;
+  const replicas = group.replicas.filter(({ nodeId }) => isConnected(nodeId));
+  return replicas.length === 0 ? group : { ...group, replicas };
 }
 
 /** Replaces each broker group's replicas with its `routeAddress`, if that setting is not empty. */

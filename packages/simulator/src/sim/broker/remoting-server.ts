@@ -76,6 +76,7 @@ export function openRemotingServer(site: RemotingSite, parts: RemotingParts): Re
   const apis = openApis({
     settings,
     secret: null,
+    isConnected: () => true,
     addresses: { networkOf: () => 'advertised', forRoutes: replicas, forPeers: replicas },
     messaging,
     disk: { refusal: null, refusedTopics: new Map(), usedPercent: 0, freeBytes: 0, totalBytes: 0 },
