@@ -55,6 +55,8 @@ async function startServices(host: Machine): Promise<Map<string, Process>> {
       container.name,
       container.start([process.execPath, RAFTMQ, ...command.split(' ')], {
         ...environment,
+        // Nine servers and four JVMs share this machine.
+        RAFTMQ_ELECTION_TIMEOUT_MS: '5000',
         RAFTMQ_DATA_DIR: `${SCRATCH}/${container.name}`,
       }),
     ]),
@@ -125,7 +127,7 @@ class Side {
     const { grpc, remoting } = this.#clients!;
     grpc.child.stdin!.write('\n');
     await once(grpc.child, 'close');
-    const result = grpc.lines.at(-1)!;
+    const result = grpc.lines.slice(-30).join('\n');
     verdict(
       [`"simple":${MESSAGES}`, `"push":${MESSAGES}`, '"wrong":[]'].every((part) =>
         result.includes(part),
@@ -147,25 +149,29 @@ async function main(): Promise<void> {
   const services = await startServices(host);
   const credentials = { accessKey: 'admin', secretKey: PASSWORD };
   const admin = new AdminClient({ namesrv: 'namesrv-0:9876', credentials });
-  const leaders = await until(async () => {
-    const { replicas, verdict: state } = await admin.cluster.diagnose();
-    return replicas === 6 && state === 'well' && admin.brokerGroups.list();
-  }, 'the cluster is well');
-  // A client's only endpoint must survive.
-  const follower = (leaders[0]!.leaderId + 1) % 3;
+  await until(async () => {
+    const { replicas, findings } = await admin.cluster.diagnose();
+    return (
+      replicas === 6 && !findings.some(({ failing, code }) => failing || code === 'replica-down')
+    );
+  }, 'the cluster serves requests');
   const sides = [
-    new Side(host, `127.0.0.1:${8081 + follower}`, '127.0.0.1:9876;127.0.0.1:9877'),
-    new Side(
-      new Machine('container'),
-      `broker-a-${follower}:${8081 + follower}`,
-      'namesrv-0:9876;namesrv-1:9876',
-    ),
+    new Side(host, '127.0.0.1:8081', '127.0.0.1:9876;127.0.0.1:9877'),
+    new Side(new Machine('container'), 'broker-a-0:8081', 'namesrv-0:9876;namesrv-1:9876'),
   ];
+  // The only endpoint of the gRPC clients is replica 0, which must survive.
+  const electReplica1 = (group: string): Promise<unknown> =>
+    until(
+      () => admin.brokerGroups.transferLeadership(group, { to: 1 }).then(() => true),
+      `replica 1 leads ${group}`,
+    );
+  for (const group of GROUPS) await electReplica1(group);
   for (const side of sides) await side.checkTools();
   await Promise.all(sides.map((side) => side.start(admin)));
-  for (const { name, leaderId } of leaders) {
-    services.get(`${name}-${leaderId}`)!.child.kill('SIGKILL');
-    say(`killed ${name}-${leaderId}`);
+  for (const group of GROUPS) {
+    await electReplica1(group);
+    services.get(`${group}-1`)!.child.kill('SIGKILL');
+    say(`killed the leader of ${group}`);
   }
   const failoverMs = Date.now() + 1_000;
   await Promise.all(sides.map((side) => side.finish(failoverMs)));

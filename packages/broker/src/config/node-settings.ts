@@ -689,11 +689,13 @@ export function internalHost(settings: NodeSettings, peers: readonly Peer[]): st
   if (given !== '') return given;
   const isName = advertised !== '' && advertised !== 'localhost' && isIP(advertised) === 0;
   if (isName || machineAddresses().some(({ address }) => address === advertised)) return advertised;
-  return localHost(settings);
+  return localHost(settings, advertised);
 }
 
-function localHost({ host }: NodeSettings): string {
-  return host !== '0.0.0.0' && host !== '::' ? host : (machineAddress() ?? hostname());
+/** @param fallback for a machine without a network; '' = its name */
+function localHost({ host }: NodeSettings, fallback = ''): string {
+  if (host !== '0.0.0.0' && host !== '::') return host;
+  return machineAddress() ?? (fallback === '' ? hostname() : fallback);
 }
 
 /** The store host of messages, whose format fits an IP address but no host name. */
