@@ -677,9 +677,7 @@ spec:
         - name: NAMESRV_ADDR
           value: raftmq-namesrv-0.raftmq-namesrv-pods.raftmq.svc.cluster.local:9876;raftmq-namesrv-1.raftmq-namesrv-pods.raftmq.svc.cluster.local:9876;raftmq-namesrv-2.raftmq-namesrv-pods.raftmq.svc.cluster.local:9876
         - name: RAFTMQ_ROUTE_ADDRESS
-          value: raftmq-{group}.raftmq.svc.cluster.local:8081
-        - name: RAFTMQ_REMOTING_ROUTE_ADDRESS
-          value: raftmq-{group}.raftmq.svc.cluster.local:10911
+          value: raftmq-{group}.raftmq.svc.cluster.local:8081;remoting://raftmq-{group}.raftmq.svc.cluster.local:10911
         - name: RAFTMQ_DATA_DIR
           value: /var/lib/raftmq/data
         - name: RAFTMQ_ADMIN_USER
@@ -883,9 +881,7 @@ spec:
         - name: NAMESRV_ADDR
           value: raftmq-namesrv-0.raftmq-namesrv-pods.raftmq.svc.cluster.local:9876;raftmq-namesrv-1.raftmq-namesrv-pods.raftmq.svc.cluster.local:9876;raftmq-namesrv-2.raftmq-namesrv-pods.raftmq.svc.cluster.local:9876
         - name: RAFTMQ_ROUTE_ADDRESS
-          value: raftmq-{group}.raftmq.svc.cluster.local:8081
-        - name: RAFTMQ_REMOTING_ROUTE_ADDRESS
-          value: raftmq-{group}.raftmq.svc.cluster.local:10911
+          value: raftmq-{group}.raftmq.svc.cluster.local:8081;remoting://raftmq-{group}.raftmq.svc.cluster.local:10911
         - name: RAFTMQ_DATA_DIR
           value: /var/lib/raftmq/data
         - name: RAFTMQ_ADMIN_USER

@@ -258,8 +258,8 @@ testWith('helm')(
 testWith('helm')('remoting routes name the Service of each broker group', () => {
   const addressWith = (broker: object): unknown =>
     environmentOf(podOf(parseManifests(render({ broker })).sets[0]!, 0))[
-      'RAFTMQ_REMOTING_ROUTE_ADDRESS'
-    ];
+      'RAFTMQ_ROUTE_ADDRESS'
+    ]!.split(';remoting://')[1];
   expect(addressWith({})).toBe('raftmq-{group}.raftmq.svc.cluster.local:10911');
   expect(addressWith({ routeAddress: '{group}.example.com:443' })).toBe(
     '{group}.example.com:10911',

@@ -49,7 +49,7 @@ test('a broker group that stops as a whole does not wait', async () => {
 });
 
 test('replicas behind one address do not wait', async () => {
-  const { node } = await start({ remotingRouteAddress: '{group}.mq.example.com:10911' });
+  const { node } = await start({ routeAddress: 'remoting://{group}.mq.example.com:10911' });
   await node.broker.waitUntilMayStop();
   expect(node.broker.isRegistered).toBe(true);
 });

@@ -17,7 +17,7 @@ async function leaders(): Promise<(number | null)[]> {
 
 beforeAll(async () => {
   const settings = {
-    remotingRouteAddress: '{group}.mq.example.com:10911',
+    routeAddress: 'remoting://{group}.mq.example.com:10911',
     leaderBalanceIntervalMs: 300,
   };
   cluster = await createCluster({ groups: 2, replicas: 3, settings });

@@ -15,11 +15,10 @@
 - { name: RAFTMQ_AUTO_MEMBERSHIP, value: 'true' }
 - { name: RAFTMQ_MAX_STOP_WAIT_MS, value: '{{ int64 $broker.maxStopWaitSeconds }}s' }
 - { name: NAMESRV_ADDR, value: {{ include "raftmq.namesrvAddr" . | quote }} }
-- { name: RAFTMQ_ROUTE_ADDRESS, value: {{ quote $route }} }
 {{- if ne $broker.remotingRouteAddress "pods" }}
-- name: RAFTMQ_REMOTING_ROUTE_ADDRESS
-  value: {{ default (regexReplaceAll ":[0-9]+$" $route ":10911") $broker.remotingRouteAddress | quote }}
+{{- $route = printf "%s;remoting://%s" $route (default (regexReplaceAll ":[0-9]+$" $route ":10911") $broker.remotingRouteAddress) }}
 {{- end }}
+- { name: RAFTMQ_ROUTE_ADDRESS, value: {{ quote $route }} }
 - { name: RAFTMQ_DATA_DIR, value: /var/lib/raftmq/data }
 # The broker creates this user once. `kubectl exec POD -- raftmq ...` logs in with it.
 - { name: RAFTMQ_ADMIN_USER, value: {{ quote .Values.auth.adminUser }} }

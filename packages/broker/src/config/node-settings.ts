@@ -1,6 +1,6 @@
 import { hostname, networkInterfaces } from 'node:os';
 import { isIP } from 'node:net';
-import {
+import { type HostPort,
   choice,
   count,
   flag,
@@ -174,17 +174,12 @@ export const nodeSettings = {
       max: 65_535,
       doc: 'Port that clients reach this replica at. 0 = the gRPC port of its own line in peers, else grpcPort.',
     }),
-    routeAddress: text({
-      default: '',
+    routeAddress: list({
+      default: [],
       doc:
-        'host:port of the load balancer or Kubernetes Service of each broker group, with {group} for its name. Routes contain it ' +
-        'instead of the replicas; tools and other brokers still reach each replica directly. Must be the same on all brokers.',
-    }),
-    remotingRouteAddress: text({
-      default: '',
-      doc:
-        'Like routeAddress, for remoting clients and mqadmin: host:port of a TCP load balancer or Service, with {group} for the name of the ' +
-        'broker group. Clients then survive the loss of a replica without waiting for new routes. Empty = routes name each replica.',
+        'The load balancer or Kubernetes Service of each broker group, with {group} for its name: host:port for gRPC clients, and remoting://host:port ' +
+        'for remoting clients and mqadmin, which need one that forwards TCP connections. The routes of a listed protocol contain it instead of the replicas; ' +
+        'tools and other brokers still reach each replica directly. Must be the same on all brokers.',
     }),
     grpcPort: count({
       default: 8081,
@@ -607,20 +602,28 @@ export function readPeer(item: string): Peer | null {
   };
 }
 
+const REMOTING_PREFIX = 'remoting://';
+
 /**
- * What the setting `routeAddress` or `remotingRouteAddress` says for a broker group.
+ * What the setting `routeAddress` says for a protocol and a broker group; null = nothing.
  * @throws MqError CONFIG_INVALID
  */
 export function routeAddressOf(
-  pattern: string,
+  items: readonly string[],
+  protocol: 'gRPC' | 'remoting',
   group: string,
-  setting = 'routeAddress',
-): { host: string; port: number } {
-  const address = tryParseHostPort(pattern.replaceAll('{group}', group));
+): HostPort | null {
+  const [pattern, second] = items.filter(
+    (item) => item.startsWith(REMOTING_PREFIX) === (protocol === 'remoting'),
+  );
+  if (pattern === undefined) return null;
+  if (second !== undefined)
+    throw new MqError('CONFIG_INVALID', `setting "routeAddress" has two addresses for ${protocol} clients; keep one`);
+  const address = tryParseHostPort(pattern.replace(REMOTING_PREFIX, '').replaceAll('{group}', group));
   if (address !== null && pattern.includes('{group}')) return address;
   throw new MqError(
     'CONFIG_INVALID',
-    `setting "${setting}" is "${pattern}", which gives ${group} no address of its own; write it like {group}.mq.example.com:8081`,
+    `setting "routeAddress" has "${pattern}", which gives ${group} no address of its own; write it like {group}.mq.example.com:8081`,
   );
 }
 
@@ -653,8 +656,8 @@ export function checkNodeSettings(settings: NodeSettings): void {
       );
     }
   }
-  for (const name of ['routeAddress', 'remotingRouteAddress'] as const)
-    if (settings[name] !== '') routeAddressOf(settings[name], settings.brokerGroup, name);
+  for (const protocol of ['gRPC', 'remoting'] as const)
+    routeAddressOf(settings.routeAddress, protocol, settings.brokerGroup);
   const ports = [
     settings.grpcPort,
     settings.adminPort,

@@ -179,7 +179,7 @@ export class ApiFixture {
         maxLiteSubscriptions: 3,
         maxRequestTimeoutMs: 60_000,
         maxMessageBytes: 4 * 1024 * 1024,
-        routeAddress: '',
+        routeAddress: [],
         maxSettingsBytes: 4096,
         maxSettingsPerMinute: 5,
         maxTimerDelayMs: 40 * 86_400_000,

@@ -65,12 +65,12 @@ describe('brokers of a group', () => {
 
   it('shows each group at its routeAddress, and refuses one that all groups would share', () => {
     const groups = [group(['a.x', 'b.x']), group(['10.0.0.1'], { group: 'broker-b' })];
-    expect(atRouteAddress(groups, '{group}.mq:443').flatMap((one) => shown(one))).toEqual([
+    expect(atRouteAddress(groups, ['remoting://{group}.mq:1', '{group}.mq:443']).flatMap((one) => shown(one))).toEqual([
       ['broker-a', 3, 'broker-a.mq:443'],
       ['broker-b', 3, 'broker-b.mq:443'],
     ]);
     for (const wrong of ['mq:443', '{group}.mq'])
-      expect(() => atRouteAddress(groups, wrong)).toThrow('no address of its own');
+      expect(() => atRouteAddress(groups, [wrong])).toThrow('no address of its own');
   });
 
   it('keeps the order of ids while no leader was ever known', () => {

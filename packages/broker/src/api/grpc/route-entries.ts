@@ -82,7 +82,7 @@ export function reachableFrom(
   groups: readonly TopicGroup[],
 ): readonly TopicGroup[] {
   const { settings, addresses, directory, messaging, ownGroup } = services;
-  if (settings.routeAddress !== '') return atRouteAddress(groups, settings.routeAddress);
+  if (routeAddressOf(settings.routeAddress, 'gRPC', ownGroup) !== null) return atRouteAddress(groups, settings.routeAddress);
   const network = addresses.networkOf(endpoints);
   if (network === 'internal')
     return groups.map((group) => withoutLostNames(services, directory.atInternalAddresses(group)));
@@ -107,15 +107,14 @@ function withoutLostNames({ ownGroup, isConnected }: ApiServices, group: TopicGr
   return replicas.length === 0 ? group : { ...group, replicas };
 }
 
-/** Replaces each broker group's replicas with its `routeAddress`, if that setting is not empty. */
+/** Replaces each broker group's replicas with its `routeAddress`, which must have an item for gRPC. */
 export function atRouteAddress(
   groups: readonly TopicGroup[],
-  routeAddress: string,
+  routeAddress: readonly string[],
 ): readonly TopicGroup[] {
-  if (routeAddress === '') return groups;
   return groups.map((group) => ({
     ...group,
-    replicas: [{ nodeId: MASTER_ID, ...routeAddressOf(routeAddress, group.group) }],
+    replicas: [{ nodeId: MASTER_ID, ...routeAddressOf(routeAddress, 'gRPC', group.group)! }],
   }));
 }
 

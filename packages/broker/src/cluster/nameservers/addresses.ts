@@ -168,10 +168,9 @@ export class GroupAddresses {
 
   /** The `host:port` in the remoting routes that name this address: `own` or `internal`. */
   remotingAddress({ host, port }: HostPort): string {
-    const { remotingRouteAddress: pattern, brokerGroup } = this.#settings;
-    if (pattern === '') return formatHostPort(host, this.remotingPort ?? port);
-    const shared = routeAddressOf(pattern, brokerGroup, 'remotingRouteAddress');
-    return formatHostPort(shared.host, shared.port);
+    const { routeAddress, brokerGroup } = this.#settings;
+    const shared = routeAddressOf(routeAddress, 'remoting', brokerGroup);
+    return formatHostPort(shared?.host ?? host, shared?.port ?? this.remotingPort ?? port);
   }
 
   /** The port that remoting clients with `vipChannelEnabled` derive; null = not opened. */
@@ -267,11 +266,11 @@ export class GroupAddresses {
 
 /** Whether remoting routes name one address for several replicas, as behind a load balancer. */
 export function isAddressShared(
-  settings: Pick<BrokerSettings, 'remotingRouteAddress'>,
+  { routeAddress, brokerGroup }: Pick<BrokerSettings, 'routeAddress' | 'brokerGroup'>,
   addresses: Pick<GroupAddresses, 'forRoutes'>,
 ): boolean {
   const all = addresses.forRoutes().map(({ host, port }) => formatHostPort(host, port));
-  return settings.remotingRouteAddress !== '' || new Set(all).size < all.length;
+  return routeAddressOf(routeAddress, 'remoting', brokerGroup) !== null || new Set(all).size < all.length;
 }
 
 function isAmong(

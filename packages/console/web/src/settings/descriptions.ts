@@ -36,9 +36,7 @@ export const CHINESE_DESCRIPTIONS: Readonly<Record<string, string>> = {
     '客户端访问本副本所用的主机。留空时依次取 peers 中的 gRPC 主机、监听地址、本机第一个 IPv4 地址。',
   advertisedPort: '客户端访问本副本所用的端口。0 表示取 peers 中的 gRPC 端口，否则取 grpcPort。',
   routeAddress:
-    '各 Broker 组的负载均衡器或 Service 的 host:port，{group} 代表组名。路由以它代替副本地址。所有 Broker 须一致。',
-  remotingRouteAddress:
-    '与 routeAddress 类似，用于 Remoting 客户端和 mqadmin。留空时路由列出各个副本。',
+    '各 Broker 组的负载均衡器或 Service，{group} 代表组名：gRPC 客户端用 host:port，Remoting 客户端和 mqadmin 用 remoting://host:port。对应协议的路由以它代替副本地址。所有 Broker 须一致。',
   grpcPort: '用于 gRPC 客户端、管理和转发的端口。0 表示任意端口。',
   remotingPort:
     '向 Remoting（4.x）客户端公布的端口。为 0 时，若 gRPC 端口为 8081 且未设置 advertisedPort，则为 10911，否则为 gRPC 端口。',
