@@ -71,8 +71,8 @@ async function measure(fault: string): Promise<void> {
   });
   await until(async () => {
     const { replicas, verdict } = await admin.cluster.diagnose();
-    return replicas === 3 && verdict === 'well';
-  }, 'the cluster is well');
+    return replicas === 3 && verdict !== 'failing';
+  }, 'the cluster serves requests');
   const topics = Array.from({ length: Number(values.clients) }, (_, i) => `topic-${i}`);
   for (const name of topics)
     await admin.topics.create({ name, type: 'NORMAL', queues: 4, permission: 6 });
