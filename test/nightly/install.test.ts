@@ -230,7 +230,7 @@ async function changeSettings(hosts: readonly string[]): Promise<void> {
   expect((await brokerPids(hosts)).slice(1)).toEqual(before.slice(1));
   await run(`sed -i 's/^grpcPort.*/retentionMs: 5d/' ${files}`);
   expect(await run(DEPLOY)).toContain(WELL);
-  expect(await run('raftmq config list')).toMatch(/retentionMs +5d/);
+  expect(await run('raftmq config list')).toMatch(/retentionMs +start +all +432000000/);
 }
 
 testWith('systemd')(
