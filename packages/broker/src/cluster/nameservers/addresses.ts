@@ -19,7 +19,7 @@ import { type BrokerSettings } from '../../config/settings.js';
  * How a client has reached this broker group: at an internal address, at an advertised one, or at
  * one that the brokers do not know, such as a published port.
  */
-export type Network = 'internal' | 'advertised' | 'unknown';
+type Network = 'internal' | 'advertised' | 'unknown';
 
 /**
  * The addresses of this broker group's replicas (ADR 0083). Each has an internal address, the only
