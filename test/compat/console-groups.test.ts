@@ -85,7 +85,10 @@ describeWith('chromium')('the console: topics and consumer groups', () => {
   }
 
   const run = (command: string): Promise<string> =>
-    app.cluster.run(...command.split(' ').slice(1), ...(/ (delete|purge|reset|retention) /.test(command) ? ['--yes'] : []));
+    app.cluster.run(
+      ...command.split(' ').slice(1),
+      ...(/ (delete|purge|reset|retention) /.test(command) ? ['--yes'] : []),
+    );
 
   test('resets a group to one hour ago, after a preview of the redelivered messages', async () => {
     await fill('audit', 12);

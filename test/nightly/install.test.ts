@@ -164,10 +164,13 @@ const WELL = 'all is well: 1 broker group, 3 replicas';
 async function installFromArchive(): Promise<void> {
   const built = runTool(process.execPath, ['scripts/release-archive.mjs', temporaryDirectory()]);
   cpSync(built.trim(), join(directory, ARCHIVE));
-  await run(`mkdir new && tar -xzf ${ARCHIVE} -C new && (cd new/* && touch NEW) && tar -C new -cf - $(ls new) | gzip -1 >${NEW_ARCHIVE}`);
+  await run(
+    `mkdir new && tar -xzf ${ARCHIVE} -C new && (cd new/* && touch NEW) && tar -C new -cf - $(ls new) | gzip -1 >${NEW_ARCHIVE}`,
+  );
   for (const command of commandsOf('Install the cluster').slice(0, 2)) await run(command);
   // The archive needs no npm.
-  for (const host of [...HOSTS, '10.0.0.4']) await run(`ssh ${host} 'ln -sf /bin/false /usr/local/bin/npm'`);
+  for (const host of [...HOSTS, '10.0.0.4'])
+    await run(`ssh ${host} 'ln -sf /bin/false /usr/local/bin/npm'`);
   expect(await run(`${DEPLOY} ${ARCHIVE}`)).toContain(WELL);
   await run('raftmq topic create orders');
 }
@@ -181,7 +184,10 @@ async function startLoad(): Promise<() => Promise<void>> {
   expect((await lines.next()).value).toBe('sending');
   return async () => {
     load.stdin.end();
-    const { acknowledged, missing } = JSON.parse((await lines.next()).value as string) as Record<string, number>;
+    const { acknowledged, missing } = JSON.parse((await lines.next()).value as string) as Record<
+      string,
+      number
+    >;
     expect([acknowledged! > 100, missing]).toEqual([true, 0]);
   };
 }
@@ -200,8 +206,12 @@ async function replaceHost(): Promise<void> {
   await run('mv away 10.0.0.4.pid');
   expect(await run(command!)).toContain(WELL);
   await run(`curl -fsS --cacert ${CA} https://10.0.0.4:8080/healthz`);
-  expect(await run('raftmq cluster list --namesrv 10.0.0.4:9876 --context raftmq-cluster')).toContain('10.0.0.4:8081');
-  await expect(run(`grep -rlF 10.0.0.3 raftmq-cluster/hosts raftmq/contexts.json`)).rejects.toThrow(/json\n$/);
+  expect(
+    await run('raftmq cluster list --namesrv 10.0.0.4:9876 --context raftmq-cluster'),
+  ).toContain('10.0.0.4:8081');
+  await expect(run(`grep -rlF 10.0.0.3 raftmq-cluster/hosts raftmq/contexts.json`)).rejects.toThrow(
+    /json\n$/,
+  );
   expect(await run(command!)).not.toContain('restarting');
 }
 
@@ -214,7 +224,8 @@ async function upgrade(hosts: readonly string[]): Promise<void> {
   expect(await run(command!)).toContain(WELL);
   const after = await brokerPids(hosts);
   expect(after.filter((pid, i) => pid === before[i])).toEqual([]);
-  for (const host of hosts) await run(`ssh ${host} 'test -e $(dirname $(realpath /usr/local/bin/raftmq))/../NEW'`);
+  for (const host of hosts)
+    await run(`ssh ${host} 'test -e $(dirname $(realpath /usr/local/bin/raftmq))/../NEW'`);
   expect(await run(command!)).not.toContain('restarting');
 }
 

@@ -83,7 +83,11 @@ async function faults(cluster: Cluster, admin: AdminClient, producer: Producer):
   );
   await run('doctor', 1, /^FAILING: broker-b/);
   await run('config set logLevel debug', 0, /debug/);
-  await run('topic retention orders --age 1s --yes', 1, /[KM]iB of messages, and keeps them for 1s/);
+  await run(
+    'topic retention orders --age 1s --yes',
+    1,
+    /[KM]iB of messages, and keeps them for 1s/,
+  );
   await run('topic purge orders --dry-run', 1, /would be/);
   await cluster.start();
   await well();

@@ -47,18 +47,25 @@ export async function ifReadable(what: string, count: () => Promise<string[]>): 
  * The consumer groups that have not consumed the messages of a topic.
  * @param deletedMax the most messages that the action deletes, if it may keep some
  */
-export function unconsumedIn(admin: AdminClient, topic: string, deletedMax?: number): Promise<string[]> {
+export function unconsumedIn(
+  admin: AdminClient,
+  topic: string,
+  deletedMax?: number,
+): Promise<string[]> {
   return ifReadable('unconsumed messages', async () => {
     const { items, missing } = await admin.consumerGroups.summarize({ topic, sort: 'lag' });
     const behind = items.filter(({ lag }) => lag > 0);
     const lines = behind.slice(0, GROUPS_SHOWN).map(({ name, lag, lagEstimated }) => {
-      const count = deletedMax === undefined ? amount(lag, lagEstimated) : `up to ${Math.min(lag, deletedMax)}`;
+      const count =
+        deletedMax === undefined ? amount(lag, lagEstimated) : `up to ${Math.min(lag, deletedMax)}`;
       return `${count} that consumer group ${name} has not consumed`;
     });
     if (behind.length > GROUPS_SHOWN)
       lines.push(`the backlog of ${counted(behind.length - GROUPS_SHOWN, 'more consumer group')}`);
-    if (items.length === 0) lines.push('all of them unconsumed: no consumer group that you may list has read the topic');
-    for (const { brokerGroup } of missing) lines.push(`an unknown number on ${brokerGroup}, which did not respond`);
+    if (items.length === 0)
+      lines.push('all of them unconsumed: no consumer group that you may list has read the topic');
+    for (const { brokerGroup } of missing)
+      lines.push(`an unknown number on ${brokerGroup}, which did not respond`);
     return lines;
   });
 }

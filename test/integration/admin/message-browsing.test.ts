@@ -169,7 +169,9 @@ test('delayed messages are listed by due time, and an operator recalls one', asy
   await expect(admin.delayedMessages.recall({ ...message, topic: 'other' })).rejects.toThrow(
     'no such pending',
   );
-  expect(await run('delayed', 'recall', receipts[4]!.messageId, '--yes')).toMatch(/^0 recalled 1 message/);
+  expect(await run('delayed', 'recall', receipts[4]!.messageId, '--yes')).toMatch(
+    /^0 recalled 1 message/,
+  );
   await expect(admin.delayedMessages.recall(message)).rejects.toThrow(
     'already delivered or recalled',
   );

@@ -94,7 +94,9 @@ test('an operator decides transactions, and the first decision stands', async ()
   const [yes, no] = [await begin('yes'), await begin('no')];
   for (let i = 0; i < 2; i++)
     expect(await cluster.transcript(`transaction commit ${yes}`)).toMatch(/^0 .* is committed/);
-  expect(await cluster.transcript(`transaction rollback ${no} --yes`)).toMatch(/^0 .* is rolled-back/);
+  expect(await cluster.transcript(`transaction rollback ${no} --yes`)).toMatch(
+    /^0 .* is rolled-back/,
+  );
   expect(await cluster.transcript(`transaction commit ${no}`)).toMatch(
     /^1 .*the first decision stands/,
   );

@@ -60,7 +60,9 @@ test('a synchronous master confirms a send only when its slave has it', async ()
   expect(await run(cluster, 'raft status')).toMatch(/master \(sync\)[^]* slave /);
   expect(await run(cluster, 'cluster list')).toMatch(/ master [^]* slave /);
   expect(await run(cluster, 'doctor')).not.toMatch(/slave|learner|leader/);
-  expect(await run(cluster, 'raft promote broker-a --yes')).toMatch(/^1 .*master of broker-a is alive/);
+  expect(await run(cluster, 'raft promote broker-a --yes')).toMatch(
+    /^1 .*master of broker-a is alive/,
+  );
 
   slave.signal('SIGSTOP');
   expect(await send(master, 'paused')).toBe(FLUSH_SLAVE_TIMEOUT);

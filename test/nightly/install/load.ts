@@ -28,9 +28,14 @@ async function main(): Promise<void> {
     if (receipt !== null) missing.add(receipt.messageId);
   }
   const acknowledged = missing.size;
-  const consumer = new SimpleConsumer({ ...options, group: 'audit', subscriptions: { orders: '*' }, awaitMs: 2_000 });
+  const consumer = new SimpleConsumer({
+    ...options,
+    group: 'audit',
+    subscriptions: { orders: '*' },
+    awaitMs: 2_000,
+  });
   await consumer.start();
-  for (let empty = 0; missing.size > 0 && empty < EMPTY_POLLS_MAX; ) {
+  for (let empty = 0; missing.size > 0 && empty < EMPTY_POLLS_MAX;) {
     const messages = await consumer.receive(32, 60_000);
     empty = messages.length === 0 ? empty + 1 : 0;
     for (const { messageId } of messages) missing.delete(messageId);

@@ -1,6 +1,7 @@
 import { hostname, networkInterfaces } from 'node:os';
 import { isIP } from 'node:net';
-import { type HostPort,
+import {
+  type HostPort,
   choice,
   count,
   flag,
@@ -618,8 +619,13 @@ export function routeAddressOf(
   );
   if (pattern === undefined) return null;
   if (second !== undefined)
-    throw new MqError('CONFIG_INVALID', `setting "routeAddress" has two addresses for ${protocol} clients; keep one`);
-  const address = tryParseHostPort(pattern.replace(REMOTING_PREFIX, '').replaceAll('{group}', group));
+    throw new MqError(
+      'CONFIG_INVALID',
+      `setting "routeAddress" has two addresses for ${protocol} clients; keep one`,
+    );
+  const address = tryParseHostPort(
+    pattern.replace(REMOTING_PREFIX, '').replaceAll('{group}', group),
+  );
   if (address !== null && pattern.includes('{group}')) return address;
   throw new MqError(
     'CONFIG_INVALID',

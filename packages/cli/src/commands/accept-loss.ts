@@ -26,7 +26,9 @@ export const raftAcceptLossCommand: Command = {
       const fileCount = loss.archiveFiles.length;
       if ((loss.entries === '' && fileCount === 0) || options.flag('dry-run'))
         return isJson ? printJson(output, { group, accepted: false, ...loss }) : 0;
-      await confirm({ options, output }, 'accept this loss', () => (isJson ? lossLines(group, loss) : []));
+      await confirm({ options, output }, 'accept this loss', () =>
+        isJson ? lossLines(group, loss) : [],
+      );
       const accepted = await replicas.acceptLoss({ brokerGroup: group, loss });
       printChange(
         { options, output },

@@ -102,7 +102,9 @@ async function make(
   const { output } = context;
   const deletions = changes.filter(({ action }) => action === 'delete');
   if (deletions.length > 0)
-    await confirm(context, `delete ${counted(deletions.length, 'resource')}`, () => deletions.map(({ kind, name }) => `${kind} ${name}`));
+    await confirm(context, `delete ${counted(deletions.length, 'resource')}`, () =>
+      deletions.map(({ kind, name }) => `${kind} ${name}`),
+    );
   for (const [applied, change] of changes.entries()) {
     try {
       await change.make();

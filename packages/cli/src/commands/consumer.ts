@@ -99,7 +99,8 @@ export const consumerResetCommand: Command = {
     queue: { value: 'N', doc: 'only this queue' },
     'broker-group': { value: 'NAME', doc: 'only on this broker group' },
     'dry-run': { doc: 'show the new offsets without changing them' },
-    ...YES_OPTION, ...ADMIN_OPTIONS,
+    ...YES_OPTION,
+    ...ADMIN_OPTIONS,
     ...JSON_OPTION,
   },
   notes: [
@@ -122,8 +123,11 @@ export const consumerResetCommand: Command = {
         ...(brokerGroup === '' ? {} : { brokerGroup }),
       };
       if (!dryRun)
-        await confirm({ options, output }, `reset consumer group ${group} in topic ${topic}`, async () =>
-          resetLosses(await admin.consumerGroups.resetOffsets({ ...request, dryRun: true })),
+        await confirm(
+          { options, output },
+          `reset consumer group ${group} in topic ${topic}`,
+          async () =>
+            resetLosses(await admin.consumerGroups.resetOffsets({ ...request, dryRun: true })),
         );
       return admin.consumerGroups.resetOffsets({ ...request, dryRun });
     });

@@ -89,7 +89,8 @@ export const delayedRecallCommand: Command = {
   options: {
     topic: { value: 'NAME', doc: 'only in this topic' },
     'dry-run': { doc: 'show the message without recalling it' },
-    ...YES_OPTION, ...ADMIN_OPTIONS,
+    ...YES_OPTION,
+    ...ADMIN_OPTIONS,
     ...JSON_OPTION,
   },
   notes: [
@@ -104,7 +105,9 @@ export const delayedRecallCommand: Command = {
       });
       if (!dryRun) {
         await confirm({ options, output }, `recall ${messageId}`, () =>
-          messages.map(({ topic, dueMs }) => `a message of topic ${topic}, due at ${timeText(dueMs)}`),
+          messages.map(
+            ({ topic, dueMs }) => `a message of topic ${topic}, due at ${timeText(dueMs)}`,
+          ),
         );
         for (const message of messages) await admin.delayedMessages.recall(message);
       }

@@ -101,7 +101,9 @@ export const groupDeleteCommand: Command = {
   run: async ({ positionals, options, output }) => {
     const name = positionals[0]!;
     const { warnings, ...counts } = await withAdmin(options, async (admin) => {
-      await confirm({ options, output }, `delete consumer group ${name}`, () => contentsOf(admin, name));
+      await confirm({ options, output }, `delete consumer group ${name}`, () =>
+        contentsOf(admin, name),
+      );
       const found = await countFailed(admin, name).catch((error: unknown) => {
         // A broker group may be down, or the user may not be allowed to read the group's topics.
         if (isMqError(error)) return { deadLetters: null, retries: null };

@@ -6,7 +6,14 @@ import { type Command, type CommandContext, ParsedOptions, UsageError } from '..
 import { withAdmin, withConnection } from '../connection.js';
 import { contextNamed, readContexts, writeContexts } from '../contexts.js';
 import { type ClusterDirectory } from '../init/cluster-directory.js';
-import { type Host, type Layout, parseNames, peerOf, planReplacement, serviceAddresses } from '../init/layout.js';
+import {
+  type Host,
+  type Layout,
+  parseNames,
+  peerOf,
+  planReplacement,
+  serviceAddresses,
+} from '../init/layout.js';
 import { DIRECTORY_OPTIONS, directoryOf } from './init.js';
 import { raftReplaceCommand } from './replicas.js';
 
@@ -22,7 +29,8 @@ export const initReplaceCommand: Command = {
     const { positionals, options, output, variables } = context;
     const [lost = '', address = ''] = parseNames('hosts', positionals.slice(0, 2));
     const file = positionals.slice(2);
-    if (!file.every((path) => existsSync(path))) throw new UsageError(`the package ${file[0]} does not exist`);
+    if (!file.every((path) => existsSync(path)))
+      throw new UsageError(`the package ${file[0]} does not exist`);
     const directory = directoryOf(options);
     const layout = await recordReplacement(context, directory, lost, address);
     const host = layout.hosts.find((one) => one.address === address)!;
@@ -55,22 +63,39 @@ function connectionOf({ variables }: CommandContext, { context }: Layout): Parse
 }
 
 /** Writes the files of the new host, unless an earlier run has. */
-async function recordReplacement(context: CommandContext, directory: ClusterDirectory, lostAddress: string, address: string): Promise<Layout> {
+async function recordReplacement(
+  context: CommandContext,
+  directory: ClusterDirectory,
+  lostAddress: string,
+  address: string,
+): Promise<Layout> {
   const before = directory.readLayout();
   const hosts = directory.presentHosts(before);
-  if (hosts.some((host) => host.address === address && host.replaces === lostAddress)) return before;
+  if (hosts.some((host) => host.address === address && host.replaces === lostAddress))
+    return before;
   const lost = hosts.find((host) => host.address === lostAddress);
   if (lost === undefined)
-    throw new UsageError(`the cluster has no host ${lostAddress}; its hosts are ${hosts.map((host) => host.address).join(', ')}`);
+    throw new UsageError(
+      `the cluster has no host ${lostAddress}; its hosts are ${hosts.map((host) => host.address).join(', ')}`,
+    );
   if (address === lostAddress)
-    throw new UsageError(`to install a host again at its old address, run "sh ${join(directory.path, 'deploy.sh')} PACKAGE ${address}"`);
+    throw new UsageError(
+      `to install a host again at its old address, run "sh ${join(directory.path, 'deploy.sh')} PACKAGE ${address}"`,
+    );
   const layout = planReplacement(before, lost, address);
   await requireLost(connectionOf(context, before), lost);
-  await directory.replace(layout, layout.hosts.find((host) => host.address === address)!, lost);
+  await directory.replace(
+    layout,
+    layout.hosts.find((host) => host.address === address)!,
+    lost,
+  );
   return layout;
 }
 
-async function requireLost(options: ParsedOptions, { address, brokerGroup, nodeId }: Host): Promise<void> {
+async function requireLost(
+  options: ParsedOptions,
+  { address, brokerGroup, nodeId }: Host,
+): Promise<void> {
   const groups = await withAdmin(options, (admin) => admin.cluster.raftStatus({ digest: false }));
   const replicas = groups.find(({ group }) => group === brokerGroup)?.replicas ?? [];
   if (replicas.some(({ id, up }) => id === nodeId && up))
@@ -81,8 +106,19 @@ async function requireLost(options: ParsedOptions, { address, brokerGroup, nodeI
     );
 }
 
-async function deploy({ variables, signal }: CommandContext, { path }: ClusterDirectory, args: readonly string[]): Promise<void> {
-  const child = spawn('sh', [join(path, 'deploy.sh'), ...args], { env: variables, stdio: 'inherit', signal });
+async function deploy(
+  { variables, signal }: CommandContext,
+  { path }: ClusterDirectory,
+  args: readonly string[],
+): Promise<void> {
+  const child = spawn('sh', [join(path, 'deploy.sh'), ...args], {
+    env: variables,
+    stdio: 'inherit',
+    signal,
+  });
   const [code] = (await once(child, 'exit')) as [number | null];
-  if (code !== 0) throw new Error('the replacement is not complete; correct the error above, and run the command again');
+  if (code !== 0)
+    throw new Error(
+      'the replacement is not complete; correct the error above, and run the command again',
+    );
 }

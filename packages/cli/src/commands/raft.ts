@@ -152,7 +152,8 @@ export const raftPromoteCommand: Command = {
   options: {
     'dry-run': { doc: 'only check the slave, and report what could be lost' },
     'allow-message-loss': { doc: 'promote a slave that lacks confirmed messages' },
-    ...YES_OPTION, ...ADMIN_OPTIONS,
+    ...YES_OPTION,
+    ...ADMIN_OPTIONS,
     ...JSON_OPTION,
   },
   notes: [
@@ -165,7 +166,9 @@ export const raftPromoteCommand: Command = {
       const plan = await replicas.promote({ ...request, dryRun: true });
       if (!options.flag('json')) for (const line of lossLines(plan)) output.data(line);
       if (dryRun) return plan;
-      await confirm({ options, output }, `promote the slave of ${group}`, () => (options.flag('json') ? lossLines(plan) : []));
+      await confirm({ options, output }, `promote the slave of ${group}`, () =>
+        options.flag('json') ? lossLines(plan) : [],
+      );
       return replicas.promote(request);
     });
     const { nodeId, synchronous } = promotion;

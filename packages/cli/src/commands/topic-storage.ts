@@ -22,7 +22,8 @@ export const topicRetentionCommand: Command = {
       doc: 'maximum age, such as 30m, 12h or 90d; unlimited; or none for the default',
     },
     size: { value: 'SIZE', doc: 'maximum size per broker group, such as 500MiB or 2GiB; or none' },
-    ...YES_OPTION, ...ADMIN_OPTIONS,
+    ...YES_OPTION,
+    ...ADMIN_OPTIONS,
     ...JSON_OPTION,
   },
   notes: [
@@ -63,7 +64,8 @@ export const topicPurgeCommand: Command = {
       doc: 'only messages older than a time such as 2026-01-31T12:00:00Z, or an age such as 2h',
     },
     'dry-run': { doc: 'count the messages without deleting them' },
-    ...YES_OPTION, ...ADMIN_OPTIONS,
+    ...YES_OPTION,
+    ...ADMIN_OPTIONS,
     ...JSON_OPTION,
   },
   notes: [
@@ -80,7 +82,10 @@ export const topicPurgeCommand: Command = {
         await confirm({ options, output }, `purge topic ${name}`, async () => {
           const count = (await admin.topics.purge(name, { ...before, dryRun: true })).messages;
           const deletedMax = 'beforeMs' in before ? count : undefined;
-          return [counted(count, 'message'), ...(count > 0 ? await unconsumedIn(admin, name, deletedMax) : [])];
+          return [
+            counted(count, 'message'),
+            ...(count > 0 ? await unconsumedIn(admin, name, deletedMax) : []),
+          ];
         });
       return admin.topics.purge(name, { ...before, dryRun });
     });
@@ -94,12 +99,19 @@ export const topicPurgeCommand: Command = {
   },
 };
 
-async function keepsLess(admin: AdminClient, name: string, before: TopicStorage, after: TopicStorage): Promise<boolean> {
-  const bytes = ({ retentionBytes }: TopicStorage): number => retentionBytes === 0 ? Infinity : retentionBytes;
+async function keepsLess(
+  admin: AdminClient,
+  name: string,
+  before: TopicStorage,
+  after: TopicStorage,
+): Promise<boolean> {
+  const bytes = ({ retentionBytes }: TopicStorage): number =>
+    retentionBytes === 0 ? Infinity : retentionBytes;
   if (bytes(after) < bytes(before)) return true;
   if (after.retentionMs === before.retentionMs) return false;
   const { defaultRetentionMs } = await admin.topics.inspect(name);
-  const ageMs = ({ retentionMs }: TopicStorage): number => retentionMs === 0 ? defaultRetentionMs : retentionMs;
+  const ageMs = ({ retentionMs }: TopicStorage): number =>
+    retentionMs === 0 ? defaultRetentionMs : retentionMs;
   return ageMs(after) < ageMs(before);
 }
 

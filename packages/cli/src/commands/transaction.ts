@@ -173,7 +173,9 @@ function decision(word: 'commit' | 'rollback', effect: string): Command {
         }
         const { transactionId, topic } = candidates[0]!;
         if (word === 'rollback')
-          await confirm({ options, output }, `roll back transaction ${transactionId}`, () => [`its message of topic ${topic}`]);
+          await confirm({ options, output }, `roll back transaction ${transactionId}`, () => [
+            `its message of topic ${topic}`,
+          ]);
         for (const one of candidates) await admin.transactions[word](one);
         const state = word === 'commit' ? 'committed' : 'rolled-back';
         printChange({ options, output }, `transaction ${transactionId} is ${state}: ${effect}`, {

@@ -182,7 +182,9 @@ export const userDeleteCommand: Command = {
     const { positionals, options } = context;
     const name = positionals[0]!;
     const force = options.flag('force');
-    await confirm(context, `delete user ${name}`, () => ['its password and its ACL, so that its clients are refused']);
+    await confirm(context, `delete user ${name}`, () => [
+      'its password and its ACL, so that its clients are refused',
+    ]);
     const change = await withAdmin(options, (admin) => admin.access.deleteUser(name, { force }));
     return printAccessChange(context, `user ${name} is deleted`, { name }, change);
   },

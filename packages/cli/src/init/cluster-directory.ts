@@ -80,7 +80,12 @@ export class ClusterDirectory {
    */
   async replace(layout: Layout, host: Host, lost: Host): Promise<void> {
     const files = await filesOf(layout, host, this.#issuer(), (name) => this.#read(name));
-    const inherited = withAddresses(layout, host, (name) => this.#read(pathOf(lost, name)), lost.address);
+    const inherited = withAddresses(
+      layout,
+      host,
+      (name) => this.#read(pathOf(lost, name)),
+      lost.address,
+    );
     this.#write({ ...files, ...below(host, inherited) }, 'replace');
     this.#write(layoutFile(layout), 'replace');
   }
@@ -152,7 +157,9 @@ function pathOf({ address }: Host, name = ''): string {
 }
 
 function below(host: Host, files: Files): Files {
-  return Object.fromEntries(Object.entries(files).map(([name, text]) => [pathOf(host, name), text]));
+  return Object.fromEntries(
+    Object.entries(files).map(([name, text]) => [pathOf(host, name), text]),
+  );
 }
 
 /** With the settings for clients, which follow from it. */

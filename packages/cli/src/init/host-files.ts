@@ -46,7 +46,12 @@ export function configurationOf(layout: Layout, host: Host): Files {
  * @param read gives a file of the host, or of the host that it replaces
  * @param before the address of the host whose files those are
  */
-export function withAddresses(layout: Layout, host: Host, read: (name: string) => string, before = host.address): Files {
+export function withAddresses(
+  layout: Layout,
+  host: Host,
+  read: (name: string) => string,
+  before = host.address,
+): Files {
   const namesrv = serviceAddresses(layout, 'namesrv');
   const broker = parseDocument(read('broker.yaml'));
   broker.set('namesrvAddr', namesrv);
@@ -62,7 +67,11 @@ export function withAddresses(layout: Layout, host: Host, read: (name: string) =
     .replace(/(?<=^RAFTMQ_CONSOLE_\w*HOSTS?=).*/gm, (value) =>
       value.replace(/[^";]+/g, (name) => (name === before ? host.address : name)),
     );
-  return { ...files, ...(before !== host.address && { 'namesrv.yaml': String(nameserver) }), 'console.env': variables };
+  return {
+    ...files,
+    ...(before !== host.address && { 'namesrv.yaml': String(nameserver) }),
+    'console.env': variables,
+  };
 }
 
 function listenHost({ address }: Host): string {

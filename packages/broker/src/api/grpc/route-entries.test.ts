@@ -65,7 +65,11 @@ describe('brokers of a group', () => {
 
   it('shows each group at its routeAddress, and refuses one that all groups would share', () => {
     const groups = [group(['a.x', 'b.x']), group(['10.0.0.1'], { group: 'broker-b' })];
-    expect(atRouteAddress(groups, ['remoting://{group}.mq:1', '{group}.mq:443']).flatMap((one) => shown(one))).toEqual([
+    expect(
+      atRouteAddress(groups, ['remoting://{group}.mq:1', '{group}.mq:443']).flatMap((one) =>
+        shown(one),
+      ),
+    ).toEqual([
       ['broker-a', 3, 'broker-a.mq:443'],
       ['broker-b', 3, 'broker-b.mq:443'],
     ]);

@@ -82,7 +82,8 @@ export function reachableFrom(
   groups: readonly TopicGroup[],
 ): readonly TopicGroup[] {
   const { settings, addresses, directory, messaging, ownGroup } = services;
-  if (routeAddressOf(settings.routeAddress, 'gRPC', ownGroup) !== null) return atRouteAddress(groups, settings.routeAddress);
+  if (routeAddressOf(settings.routeAddress, 'gRPC', ownGroup) !== null)
+    return atRouteAddress(groups, settings.routeAddress);
   const network = addresses.networkOf(endpoints);
   if (network === 'internal')
     return groups.map((group) => withoutLostNames(services, directory.atInternalAddresses(group)));

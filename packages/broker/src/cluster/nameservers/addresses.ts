@@ -270,7 +270,9 @@ export function isAddressShared(
   addresses: Pick<GroupAddresses, 'forRoutes'>,
 ): boolean {
   const all = addresses.forRoutes().map(({ host, port }) => formatHostPort(host, port));
-  return routeAddressOf(routeAddress, 'remoting', brokerGroup) !== null || new Set(all).size < all.length;
+  return (
+    routeAddressOf(routeAddress, 'remoting', brokerGroup) !== null || new Set(all).size < all.length
+  );
 }
 
 function isAmong(
