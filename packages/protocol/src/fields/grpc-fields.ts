@@ -44,6 +44,11 @@ export const GRPC_MESSAGES: Readonly<Record<string, FieldRules>> = {
   RecallMessageRequest: { 'topic recall_handle': SUBJECT },
   QueryRouteRequest: { topic: SUBJECT, endpoints: ENDPOINTS },
   QueryAssignmentRequest: { 'topic group': SUBJECT, endpoints: ENDPOINTS },
+  Endpoints: {
+    addresses: { honored: 'The first 32 are read.' },
+    scheme: { noEffect: 'It follows from the hosts.' },
+  },
+  Address: { 'host port': { honored: 'Compared with the addresses of the replicas.' } },
   ReceiveMessageRequest: {
     'group message_queue filter_expression': SUBJECT,
     'batch_size long_polling_timeout': { honored: "Up to the server's limits." },
