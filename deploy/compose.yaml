@@ -109,32 +109,32 @@ services:
     ports: ['${RAFTMQ_BIND:-127.0.0.1}:9878:19876']
   broker-a-0:
     <<: *broker-a
-    command: broker --broker-group broker-a --node-id 0 --grpc-port 8081
+    command: broker --broker-group broker-a --node-id 0 --grpc-port 8081 --advertised-port 8081
     ports: ['${RAFTMQ_BIND:-127.0.0.1}:8081:8081']
     volumes: ['broker-a-0:/var/lib/raftmq', *secret]
   broker-a-1:
     <<: *broker-a
-    command: broker --broker-group broker-a --node-id 1 --grpc-port 8082
+    command: broker --broker-group broker-a --node-id 1 --grpc-port 8082 --advertised-port 8082
     ports: ['${RAFTMQ_BIND:-127.0.0.1}:8082:8082']
     volumes: ['broker-a-1:/var/lib/raftmq', *secret]
   broker-a-2:
     <<: *broker-a
-    command: broker --broker-group broker-a --node-id 2 --grpc-port 8083
+    command: broker --broker-group broker-a --node-id 2 --grpc-port 8083 --advertised-port 8083
     ports: ['${RAFTMQ_BIND:-127.0.0.1}:8083:8083']
     volumes: ['broker-a-2:/var/lib/raftmq', *secret]
   broker-b-0:
     <<: *broker-b
-    command: broker --broker-group broker-b --node-id 0 --grpc-port 8084
+    command: broker --broker-group broker-b --node-id 0 --grpc-port 8084 --advertised-port 8084
     ports: ['${RAFTMQ_BIND:-127.0.0.1}:8084:8084']
     volumes: ['broker-b-0:/var/lib/raftmq', *secret]
   broker-b-1:
     <<: *broker-b
-    command: broker --broker-group broker-b --node-id 1 --grpc-port 8085
+    command: broker --broker-group broker-b --node-id 1 --grpc-port 8085 --advertised-port 8085
     ports: ['${RAFTMQ_BIND:-127.0.0.1}:8085:8085']
     volumes: ['broker-b-1:/var/lib/raftmq', *secret]
   broker-b-2:
     <<: *broker-b
-    command: broker --broker-group broker-b --node-id 2 --grpc-port 8086
+    command: broker --broker-group broker-b --node-id 2 --grpc-port 8086 --advertised-port 8086
     ports: ['${RAFTMQ_BIND:-127.0.0.1}:8086:8086']
     volumes: ['broker-b-2:/var/lib/raftmq', *secret]
 

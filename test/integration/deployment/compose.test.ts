@@ -39,6 +39,7 @@ test('a broker enforces access control, and advertises its published port', () =
       allowAnonymous: false,
       adminPasswordFile: '/run/raftmq/admin-password',
       advertisedHost: '127.0.0.1',
+      advertisedPort: 8085,
       grpcPort: 8085,
       peers: expect.arrayContaining(['1@broker-b-1:10912@broker-b-1:8085']),
     },
