@@ -159,6 +159,8 @@ export function openApis(options: ApisOptions): Apis {
   lifecycle.opened('reset notifications', () => resets.stop());
   return {
     ...common,
+    addresses,
+    isConnected: options.isConnected,
     resets,
     membership,
     peers,

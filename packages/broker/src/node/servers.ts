@@ -401,6 +401,7 @@ export class Servers {
     return {
       ...parts,
       ...services,
+      addresses,
       settings,
       messaging,
       driver,

@@ -116,7 +116,7 @@ export class NameserverLink {
 
   /** The clients that the NameServer's TLS policy kept refusing when it last responded. */
   get tlsRefusals(): readonly TlsRefusal[] {
-    return this.#registered ? this.#tlsRefusals : [];
+    return this.isRegistered ? this.#tlsRefusals : [];
   }
 
   start(): void {
