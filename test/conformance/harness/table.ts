@@ -17,7 +17,7 @@ The official RocketMQ clients work with RaftMQ unmodified. This page covers the 
 
 Give a v5 SDK the gRPC address of the brokers, such as \`127.0.0.1:8081\`. There is no proxy.
 
-- The Java, Go and Python SDKs take a list: \`10.0.0.1:8081;10.0.0.2:8081;10.0.0.3:8081\`.
+- The Java, Go and Python SDKs take a list: \`10.0.0.1:8081;10.0.0.2:8081;10.0.0.3:8081\`. With TLS, the Python SDK [takes one address](../operate/tls.md#rocketmq-clients).
 - The Node.js and Rust SDKs take one address, not such a list. In production, give them a [load balancer](../operate/load-balancers.md) or a
   Kubernetes Service, so that they can start while a broker is down. (The Rust SDK also parses IP addresses separated by commas.)
 
@@ -27,7 +27,11 @@ Give a v5 SDK the gRPC address of the brokers, such as \`127.0.0.1:8081\`. There
 - A producer of the Node.js SDK 1.0.8 keeps the route of its first send to a topic. Restart it after you add or remove broker groups, or move replicas to other addresses.
 - After a power loss or a network partition, that producer keeps using its connection to the unreachable broker. Sends can then wait for the request timeout of 3 seconds before each retry,
   although the broker group has a new leader. Restart the producer, or use a [load balancer](../operate/load-balancers.md) that closes connections to failed brokers.
-- The C++ and C# SDKs are not in the test suite.
+- The C++ and C# SDKs are not in the test suite. The following was seen in manual runs of the C++ SDK 5.1.0:
+  - It skips the first step of a retry policy: 2, 7, 15 and 21 seconds become 7, 15 and 21.
+  - Its FIFO push consumer retries a failing message of a batch every second, ignores the limit of attempts, and so creates no dead letter. It does the same on RocketMQ 5.5.1.
+  - After \`changeInvisibleDuration\`, \`ack\` sends the old receipt handle. RaftMQ accepts it. RocketMQ 5.5.1 responds with OK, but delivers the message again.
+  - During \`PushConsumer::shutdown\`, an open poll can take one more message. Another member gets that message after about two minutes.
 
 ## Test results
 
