@@ -104,8 +104,7 @@ export class BrokerLoad implements Load<BrokerApplication> {
         const holders = this.#nodes.filter(
           (node) => (node.application?.appliedIndex ?? 0) >= index && node.log!.lastIndex >= index,
         );
-        // A node that is stopping may have closed its log.
-        const holder = holders.find(({ serving }) => serving) ?? holders[0];
+        const holder = holders.find(({ log, closedLog }) => log !== closedLog);
         if (holder !== undefined && holder.log!.firstIndex <= index) acked(holder, index);
       },
     });

@@ -105,6 +105,8 @@ export class SimNode<A extends Application = Application> implements WatchedNode
   /** As of the end of the last process. */
   #hadState = true;
   hasFollowed = false;
+  /** The last log that a clean stop has begun to close. It can no longer be read. */
+  closedLog: CommitLog | null = null;
   /** Its slave was promoted, and it still has the data of the lost history. */
   isReplaced = false;
   /** The first entry that is intact on disk, but that a restart would truncate with a damaged batch. */
@@ -375,6 +377,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
       application.stopServing();
       await driver.stop();
       await application.close();
+      this.closedLog = log;
       await log.close();
       await this.#peerRegistry?.close();
       this.#manifest?.flushed();
