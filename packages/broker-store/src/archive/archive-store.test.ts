@@ -305,6 +305,7 @@ describe('the store', () => {
     disk.syncDirectory = () => Promise.reject(new Error('EIO'));
     const { repair } = f.store;
     await expect(repair.assemble(file, 'data', [copyOf(bytes)])).rejects.toThrow('EIO');
+    await expect(scrub()).rejects.toThrow('EIO');
     expect(f.store.holds(file.name, 'data')).toBe(false);
     Object.assign(disk, nodeDisk);
     await repair.assemble(file, 'data', await repair.localCopies(file.name, 'data'));

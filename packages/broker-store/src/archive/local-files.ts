@@ -244,7 +244,8 @@ export class LocalFiles {
   clearDamage(name: string, part: ArchivePart, local: LocalPart): Promise<void> {
     return this.#change(async () => {
       if (local.isRemoved) return;
-      if (this.#isUnsynced) await this.#options.disk.syncDirectory(this.#options.directory);
+      // The failure may have been that of the sync after its rename.
+      await this.#options.disk.syncDirectory(this.#options.directory);
       await this.#unlink(local.path + DAMAGED_SUFFIX);
       await this.#adopt(name, part);
       this.#options.logger.info({ path: local.path }, 'archive file is intact again');
