@@ -26,14 +26,13 @@ const COUNTERS = {
 } as const;
 
 /** Counters of the state machine. Metrics copy these plain fields on demand. */
-export type StateProbe = ReturnType<typeof createStateProbe>;
+export interface StateProbe extends Record<keyof typeof COUNTERS, number> {
+  /** Messages dropped because their topic was deleted before they were applied. */
+  messagesDropped: number;
+}
 
-export function createStateProbe() {
-  return {
-    ...countersOf(COUNTERS),
-    /** Messages dropped because their topic was deleted before they were applied. */
-    messagesDropped: 0,
-  };
+export function createStateProbe(): StateProbe {
+  return { ...countersOf(COUNTERS), messagesDropped: 0 };
 }
 
 export function stateMetrics(

@@ -82,15 +82,19 @@ const COUNTERS = {
 } as const;
 
 /** Counters of the messaging service. Metrics copy these plain fields on demand. */
-export type MessagingProbe = ReturnType<typeof createMessagingProbe>;
+export interface MessagingProbe extends Record<keyof typeof COUNTERS, number> {
+  /** By original topic and consumer group. */
+  readonly deadLetters: TopicCounts;
+  leasesReleased: number;
+  /** Deliveries whose messages were returned because the client did not get the response. */
+  deliveriesAborted: number;
+}
 
-export function createMessagingProbe() {
+export function createMessagingProbe(): MessagingProbe {
   return {
     ...countersOf(COUNTERS),
-    /** By original topic and consumer group. */
     deadLetters: new TopicCounts(),
     leasesReleased: 0,
-    /** Deliveries whose messages were returned because the client did not get the response. */
     deliveriesAborted: 0,
   };
 }

@@ -29,18 +29,24 @@ const COUNTERS = {
 } as const;
 
 /** The leader's counters for delayed messages. Metrics copy these plain fields on demand. */
-export type TimerProbe = ReturnType<typeof createTimerProbe>;
+export interface TimerProbe extends Record<keyof typeof COUNTERS, number> {
+  /** Delayed messages accepted. */
+  readonly put: TopicCounts;
+  readonly fired: TopicCounts;
+  /** The rates of `put` and `fired`. */
+  readonly putRate: Meter;
+  readonly firedRate: Meter;
+  /** The time from a fired message's due time to its commit. */
+  readonly lateness: Histogram;
+}
 
-export function createTimerProbe() {
+export function createTimerProbe(): TimerProbe {
   return {
     ...countersOf(COUNTERS),
-    /** Delayed messages accepted. */
     put: new TopicCounts(DELAY_BOUNDS_SECONDS),
     fired: new TopicCounts(),
-    /** The rates of `put` and `fired`. */
     putRate: new Meter([TIMER_RATE_WINDOW, ...STATISTICS_WINDOWS]),
     firedRate: new Meter([TIMER_RATE_WINDOW]),
-    /** The time from a fired message's due time to its commit. */
     lateness: Histogram.ofLatency(),
   };
 }

@@ -38,16 +38,22 @@ const COUNTERS = {
 } as const;
 
 /** The leader's counters for transactional messages. */
-export type TransactionProbe = ReturnType<typeof createTransactionProbe>;
+export interface TransactionProbe extends Record<keyof typeof COUNTERS, number> {
+  /** The rate of `halvesStored`. */
+  readonly storedRate: Meter;
+  readonly committed: TopicCounts;
+  readonly rolledBack: TopicCounts;
+  /** See `BodyProbe`. */
+  bodiesConverted: number;
+  bodiesFailed: number;
+}
 
-export function createTransactionProbe() {
+export function createTransactionProbe(): TransactionProbe {
   return {
     ...countersOf(COUNTERS),
-    /** The rate of `halvesStored`. */
     storedRate: new Meter(STATISTICS_WINDOWS),
     committed: new TopicCounts(COMMIT_BOUNDS_SECONDS),
     rolledBack: new TopicCounts(),
-    /** See `BodyProbe`. */
     bodiesConverted: 0,
     bodiesFailed: 0,
   };
