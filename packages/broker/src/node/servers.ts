@@ -13,7 +13,7 @@ import {
   type UserShares,
 } from '@raftmq/base';
 import { GuardedServer, type Authorizer } from '@raftmq/auth';
-import { parseDelayLevels } from '@raftmq/protocol';
+import { parseDelayLevels, type HealthFinding } from '@raftmq/protocol';
 import { supersededDirectories } from '@raftmq/broker-store';
 import { isPairRole, raftMetrics } from '@raftmq/raft';
 import {
@@ -454,16 +454,13 @@ export class Servers {
         ...replica.faults.findings(),
         ...replica.snapshots.findings(),
         ...parts.nameGuard.findings(),
-        ...(messaging.role.writable ? (parts.registration()?.shareFindings() ?? []) : []),
+        ...(messaging.role.writable ? namesrvFindings(parts.registration()) : []),
         ...findings(await this.#vitals()),
         ...refusalFindings(
           withTopicRemedies(audit.refusals.rows(), parts.messaging.metadata),
           clock.wallMs(),
         ),
         ...tlsFindings(parts.tls.repeatedRefusals(), 'broker'),
-        ...(messaging.role.writable
-          ? tlsFindings(parts.registration()?.tlsRefusals ?? [], 'NameServer')
-          : []),
         ...wrongPortFindings(parts.services.probe.routeQueries.repeated(clock.monotonicMs())),
         ...(await parts.archive.findings()),
         ...shareFindings(this.#userShares()),
@@ -522,4 +519,10 @@ export class Servers {
       refusesTransactions: messaging.transactions.isFull,
     };
   }
+}
+
+/** What the NameServers have told this broker about their other callers. */
+function namesrvFindings(registration: RegistrationClient | null): HealthFinding[] {
+  if (registration === null) return [];
+  return [...registration.shareFindings(), ...tlsFindings(registration.tlsRefusals, 'NameServer')];
 }

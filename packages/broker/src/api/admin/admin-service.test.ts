@@ -77,6 +77,7 @@ beforeEach(() => {
     addresses: {
       voters: [0, 1, 2],
       forClients: () => [{ nodeId: 0, host: '10.0.0.1', port: 8081 }],
+      isInternal: () => false,
       raft: () => '',
     },
     stopCheck: { state: 'running' },
