@@ -320,3 +320,10 @@ test.each(['key', 'record', 'trace'] as const)(
     await query();
   },
 );
+
+test('a read of a queue whose topic was just deleted fails with a clear error', async () => {
+  await send('ab');
+  await archived.archive();
+  await f.service.metadata.deleteTopic('T');
+  expect(() => f.service.queues.read('T', 0, 0, 1)).toThrow('topic T was deleted');
+});
