@@ -30,6 +30,8 @@ export interface QueueFillOptions {
  */
 export class QueueFill {
   readonly throughIndex: number;
+  /** The term of that entry; 0 if it is unknown. */
+  readonly throughTerm: number;
   readonly #options: QueueFillOptions;
   readonly #sends: SendHistory | null;
   readonly #queues: QueueRebuild;
@@ -38,6 +40,7 @@ export class QueueFill {
   constructor(options: QueueFillOptions) {
     const { tables, recentSends, throughIndex } = options;
     this.throughIndex = throughIndex;
+    this.throughTerm = options.at.term;
     this.#options = options;
     this.#queues = new QueueRebuild(tables, options.consumeQueues);
     this.#sends = recentSends === null ? null : new SendHistory(recentSends, tables);

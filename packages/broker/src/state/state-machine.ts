@@ -158,6 +158,11 @@ export class BrokerStateMachine implements StateMachine {
     return this.#fill?.throughIndex ?? this.#appliedIndex;
   }
 
+  /** During a fill, the term of the entry at {@link tablesIndex}; 0 otherwise, or if it is unknown. */
+  get fillTerm(): number {
+    return this.#fill?.throughTerm ?? 0;
+  }
+
   /** Whether the ConsumeQueues are being rebuilt by a {@link QueueFill}. */
   get filling(): boolean {
     return this.#fill !== null;

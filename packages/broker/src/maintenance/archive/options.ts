@@ -93,7 +93,10 @@ export interface ArchiveSyncOptions {
     | 'oldestSegment'
     | 'activeSegment'
   >;
-  readonly state: Pick<BrokerStateMachine, 'tables' | 'appliedIndex' | 'tablesIndex' | 'filling'>;
+  readonly state: Pick<
+    BrokerStateMachine,
+    'tables' | 'appliedIndex' | 'tablesIndex' | 'filling' | 'fillTerm'
+  >;
   readonly checkpoints: Pick<Checkpoints, 'savedIndex' | 'saveDurably'>;
   readonly driver: Pick<RaftDriver, 'status' | 'transferLeadership' | 'promote'>;
   /** Gets a guard, so that a snapshot install waits for the files that replace the log. */

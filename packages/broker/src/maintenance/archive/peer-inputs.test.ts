@@ -7,12 +7,13 @@ async function readFrom(
   terms: readonly number[],
   name: string,
   slaveId: number | null = null,
+  snapshot = {},
 ): Promise<number[]> {
   const status = { term: 9, slaveId: null, commitIndex: 0, members: [{ id: 0 }, { id: 1 }] };
   const peer = {
     archive: { local: () => [], unindexed: () => [] },
     driver: { status: () => ({ ...status, id: 1 }) },
-    state: { appliedIndex: 0 },
+    state: { appliedIndex: 0, ...snapshot },
     limits: { chunkBytes: 100 },
     log: {
       ...{ firstIndex: 1, lastIndex: terms.length, firstPosition: 0, endPosition: terms.length },
@@ -36,6 +37,14 @@ async function readFrom(
 
 test('a replica supplies its entries if its log reaches the term that wrote the file', async () => {
   expect(await readFrom([1, 2, 3], '0000000000000000-3-abc-1')).toEqual([1, 2]);
+});
+
+test.each([
+  [2, [1, 2]],
+  [3, []],
+])('a snapshot of term %d shows which entries are committed', async (fillTerm, supplied) => {
+  const snapshot = { tablesIndex: 3, fillTerm };
+  expect(await readFrom([1, 2, 2], '0000000000000000-3-abc-1', null, snapshot)).toEqual(supplied);
 });
 
 test('a slave supplies its entries, also before its log says that it is the slave', async () => {

@@ -77,6 +77,10 @@ function isCommitted(
   if (index <= Math.max(state.appliedIndex, commitIndex)) return true;
   // The log may have been truncated during the read.
   if (index < log.firstIndex || index > log.lastIndex || log.termAt(index) !== term) return false;
+  // A snapshot shows that its last entry is committed, and so is the log before that entry.
+  const { tablesIndex, fillTerm } = state;
+  if (index <= tablesIndex && tablesIndex <= log.lastIndex && log.termAt(tablesIndex) === fillTerm)
+    return true;
   // This log is a prefix of that of the leader of its last term, which had all that was committed by then.
   return committedTerm > 0 && log.termAt(log.lastIndex) >= committedTerm;
 }
