@@ -85,7 +85,11 @@ test('the three-node cluster loses its leader and no message', async () => {
 test('the raftmq commands of the quickstart and of the guides succeed', async () => {
   expect(commandsOf('zh/start/quickstart.md')).toEqual(commandsOf('start/quickstart.md'));
   const pages = ['start/quickstart.md', ...GUIDES.map((name) => `develop/${name}.md`)];
-  const commands = pages.flatMap(commandsOf).filter((code) => code.startsWith('raftmq '));
+  const commands = pages
+    .flatMap(commandsOf)
+    .filter((code) => code.startsWith('raftmq '))
+    // A reader confirms these in a terminal.
+    .map((code) => code.replace(/^raftmq (consumer reset|dlq discard)\b/gm, '$& --yes'));
   const setup = readFileSync(join(CHECKOUT, 'examples', 'create-topics.sh'), 'utf8');
   const cluster = await startCluster({ dev: true });
   try {
