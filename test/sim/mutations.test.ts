@@ -27,7 +27,6 @@ describe('injected bugs in the broker workload', () => {
     ['renewals-ignored', 60],
     ['deleted-topics-kept', 100],
     ['subscriptions-not-saved', 20],
-    ['filling-forgotten', 60],
     ['outcomes-not-saved', 200],
   ];
   it.each(bounds)('%s is found within %i seeds', async (mutation, seedsMax) => {

@@ -18,6 +18,7 @@ test.each(['votes-twice,vote-forgotten', 'longest-log-wins,tail-not-rewritten'])
 test.each([
   ['commit-old-term', 1500],
   ['log-always-restarted', 60],
+  ['filling-forgotten', 60],
   ['learners-counted', 500],
   ['members-before-noop', 500],
   ['slave-not-awaited', 200],

@@ -62,14 +62,6 @@ export function mutateStore(mutation: Mutation | null, store: StateStore): State
       return savingStore(store, (index, rows, cold) =>
         store.save(index, rows, withoutDeletes(cold, 'timer/')),
       );
-    case 'filling-forgotten':
-      return {
-        ...savingStore(store, (index, rows, cold) => store.save(index, rows, cold)),
-        load: async () => {
-          const { appliedIndex, rows } = await store.load();
-          return { appliedIndex, rows };
-        },
-      };
     case 'deleted-topics-kept':
       return savingStore(store, (index, rows, cold) =>
         store.save(index, withoutDeletes(rows, 'delivery/'), cold),

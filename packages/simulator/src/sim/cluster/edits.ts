@@ -25,6 +25,7 @@ const inPairs = inWorkload('pairs');
 const withRemoting = (what: string, ...edits: Edit[]) =>
   ({ ...inBroker(what, ...edits), remoting: true }) as const;
 const FAULTS = 'broker/src/maintenance/damage/storage-faults.ts';
+const RECOVERY = 'broker/src/state/recovery.ts';
 const PULLS = 'broker/src/leader/consumers/client-managed-offsets.ts';
 const inArchive = inWorkload('archive');
 const archive = (name: string): string => `broker-store/src/archive/${name}.ts`;
@@ -330,6 +331,11 @@ export const sourceMutations = {
     'return this.#kv.write({ puts: [meta, ...;',
     'await this.#kv.write({ puts, deletes }); return this.#kv.write({ puts: [meta], deletes: [] });',
   ]),
+  'filling-forgotten': inBroker(
+    'after a snapshot install, a replica forgets that its ConsumeQueues are incomplete',
+    [RECOVERY, 'return filling(installed);', ';'],
+    [RECOVERY, '< appliedIndex) return false;', '< appliedIndex) return true;'],
+  ),
   'offsets-off-log': inBroker('the leader does not replicate committed consumer offsets', [
     'broker/src/leader/offsets/group-offsets.ts',
     'const result = proposer.command(',

@@ -71,10 +71,6 @@ export const mutations = {
     workload: 'broker',
     what: 'checkpoints keep the consumer progress of deleted topics',
   },
-  'filling-forgotten': {
-    workload: 'broker',
-    what: 'after a snapshot install, a replica forgets that its ConsumeQueues are incomplete',
-  },
   'subscriptions-not-saved': {
     workload: 'broker',
     what: 'checkpoints omit lite topic subscriptions',
