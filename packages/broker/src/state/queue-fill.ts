@@ -30,8 +30,6 @@ export interface QueueFillOptions {
  */
 export class QueueFill {
   readonly throughIndex: number;
-  /** The term of that entry; 0 if it is unknown. */
-  readonly throughTerm: number;
   readonly #options: QueueFillOptions;
   readonly #sends: SendHistory | null;
   readonly #queues: QueueRebuild;
@@ -40,10 +38,14 @@ export class QueueFill {
   constructor(options: QueueFillOptions) {
     const { tables, recentSends, throughIndex } = options;
     this.throughIndex = throughIndex;
-    this.throughTerm = options.at.term;
     this.#options = options;
     this.#queues = new QueueRebuild(tables, options.consumeQueues);
     this.#sends = recentSends === null ? null : new SendHistory(recentSends, tables);
+  }
+
+  /** The term of the entry at `throughIndex`; 0 if it is unknown. */
+  get throughTerm(): number {
+    return this.#options.at.term;
   }
 
   /**
