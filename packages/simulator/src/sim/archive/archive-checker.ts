@@ -237,14 +237,11 @@ export class ArchiveChecker {
    */
   checkDeletion(node: BrokerNode, what: string, effect: () => void): void {
     const { durableIndex = 0 } = node.application ?? {};
-    const lastIndex = node.log?.lastIndex ?? 0;
-    // For a replica that needs a snapshot, the catalog of the sender says which files replace its log.
-    const needsSnapshot =
-      durableIndex > lastIndex ||
-      this.#nodes().some(({ role, log }) => role.writable && log!.firstIndex > lastIndex + 1);
+    // A replica that discards its damaged log for a snapshot never serves from its checkpoint again.
+    const isDiscarding = durableIndex > (node.log?.lastIndex ?? 0);
     const views = [
       ['keeps-live-messages', this.#oracle.lastIndex],
-      ['checkpoint-comes-first', needsSnapshot ? 0 : durableIndex],
+      ['checkpoint-comes-first', isDiscarding ? 0 : durableIndex],
     ] as const;
     const held = views.map(([, index]) => this.live(index).filter(this.#heldBy(node, index)));
     effect();

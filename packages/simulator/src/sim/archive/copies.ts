@@ -113,13 +113,12 @@ export class Copies {
   }
 
   /**
-   * Whether the node has not applied this archived entry of its log, as on an old copy of its disk, and
-   * nothing shows that it was committed. A leader must not take it: a later term may have replaced it.
+   * Whether the node runs on an old copy of its disk, and nothing shows that this archived entry of its
+   * log was committed. A leader must not take it: a later term may have replaced it.
    */
-  #isUnproven(node: BrokerNode, { index, position }: Entry): boolean {
-    const { takesPart, hasState, log, application } = node;
-    const appliedIndex = application?.appliedIndex ?? (takesPart && hasState ? Infinity : 0);
-    if (this.#nodes().length < 3 || index <= appliedIndex) return false;
+  #isUnproven({ takesPart, log, application }: BrokerNode, { index, position }: Entry): boolean {
+    if (takesPart || this.#nodes().length < 3 || index <= (application?.appliedIndex ?? 0))
+      return false;
     const file = [...this.#checker.listed.values()].find((info) => covers(info, position));
     return file !== undefined && (log?.termAt(log.lastIndex) ?? 0) < writerTermOf(file.name);
   }
