@@ -21,7 +21,6 @@ export { ObjectHealth } from './leader/tier/object-health.js';
 export { RemoteArchive } from './leader/tier/remote-archive.js';
 export { NextOffsets, RecordsProposer } from './leader/common/proposals.js';
 export { Archiver } from './leader/archive/archiver.js';
-export { writerTermOf } from './leader/archive/jobs.js';
 export { selectRecords } from './leader/archive/select-records.js';
 export { MessagingService } from './leader/messaging-service.js';
 export { messagingServiceSettings, type MessagingServiceSettings } from './leader/settings.js';

@@ -43,11 +43,6 @@ export class QueueFill {
     this.#sends = recentSends === null ? null : new SendHistory(recentSends, tables);
   }
 
-  /** The term of the entry at `throughIndex`; 0 if it is unknown. */
-  get throughTerm(): number {
-    return this.#options.at.term;
-  }
-
   /**
    * Does nothing if {@link steps} have taken the entry already.
    * @throws MqError LOG_CORRUPTED if the snapshot comes from a log that the group no longer has

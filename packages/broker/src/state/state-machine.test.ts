@@ -593,16 +593,17 @@ describe('the state machine', () => {
         topic: { name, type: 'NORMAL', queues: 1, permission: 6 },
         ifMissing: false,
       });
-    for (const name of ['A', 'B', 'C']) put(name);
+    // The first entry also changes the row of the terms.
+    for (const name of ['A', 'B']) put(name);
     await settle();
     expect(stateStore.appliedIndex).toBe(0);
+    put('C');
+    await settle();
+    expect(stateStore.appliedIndex).toBe(3);
+    expect([...stateStore.rows.keys()].filter((key) => key.startsWith('topic/')).length).toBe(3);
     put('D');
     await settle();
-    expect(stateStore.appliedIndex).toBe(4);
-    expect([...stateStore.rows.keys()].filter((key) => key.startsWith('topic/')).length).toBe(4);
-    put('E');
-    await settle();
-    expect(stateStore.appliedIndex).toBe(4);
+    expect(stateStore.appliedIndex).toBe(3);
     expect(state.probe).toMatchObject({ checkpoints: 1, checkpointsEarly: 1 });
   });
 

@@ -158,11 +158,6 @@ export class BrokerStateMachine implements StateMachine {
     return this.#fill?.throughIndex ?? this.#appliedIndex;
   }
 
-  /** During a fill, the term of the entry at {@link tablesIndex}; 0 otherwise, or if it is unknown. */
-  get fillTerm(): number {
-    return this.#fill?.throughTerm ?? 0;
-  }
-
   /** Whether the ConsumeQueues are being rebuilt by a {@link QueueFill}. */
   get filling(): boolean {
     return this.#fill !== null;
@@ -218,6 +213,7 @@ export class BrokerStateMachine implements StateMachine {
     else {
       const { tables } = this;
       noteSkipped(tables, entry);
+      if (tables.terms.apply(entry)) tables.changed(tables.terms);
       if (entry.type === entryType.records) this.#applyRecords(entry, results);
       else {
         tables.archive.apply(entry);

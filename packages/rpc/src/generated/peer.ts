@@ -293,7 +293,7 @@ export declare namespace peerProto {
     /** A replica in another term returns nothing. */ readonly term: number;
     readonly fromPosition: number;
     readonly endPosition: number;
-    /** A term in which the whole range was committed; 0 if none is known. */ readonly committedTerm: number;
+    /** The term of the committed entries in the range; 0 if it is unknown. */ readonly entryTerm: number;
   }
   interface ReportDiskRequest {
     readonly nodeId: number;

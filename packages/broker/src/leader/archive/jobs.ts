@@ -26,7 +26,7 @@ const VERIFY_BYTES = 256 * 1024;
 const TABLE_BYTES_MAX = 96 * 1024 * 1024;
 
 /** The term of the leader that wrote a file; 0 for a file that no job wrote. */
-export function writerTermOf(name: string): number {
+function writerTermOf(name: string): number {
   return Number(/^\d+-(\d+)-/.exec(name)?.[1] ?? 0);
 }
 

@@ -93,10 +93,7 @@ export interface ArchiveSyncOptions {
     | 'oldestSegment'
     | 'activeSegment'
   >;
-  readonly state: Pick<
-    BrokerStateMachine,
-    'tables' | 'appliedIndex' | 'tablesIndex' | 'filling' | 'fillTerm'
-  >;
+  readonly state: Pick<BrokerStateMachine, 'tables' | 'appliedIndex' | 'tablesIndex' | 'filling'>;
   readonly checkpoints: Pick<Checkpoints, 'savedIndex' | 'saveDurably'>;
   readonly driver: Pick<RaftDriver, 'status' | 'transferLeadership' | 'promote'>;
   /** Gets a guard, so that a snapshot install waits for the files that replace the log. */

@@ -1,24 +1,28 @@
 import { expect, test } from '@jest/globals';
+import { TermsRow } from '../../state/tables/terms-row.js';
 import { type SyncContext } from './options.js';
 import { listInputs, peerInputsOf, readEntries } from './peer-inputs.js';
 
-/** Reads a file's range from a replica that knows of no commit. Its entries have one byte: their term. */
+/**
+ * Reads the committed log from a replica whose entries have one byte: their term.
+ * @param committed the terms of the entries that the leader has applied
+ */
 async function readFrom(
   terms: readonly number[],
-  name: string,
-  slaveId: number | null = null,
-  snapshot = {},
+  committed: readonly number[],
+  appliedIndex = 0,
 ): Promise<number[]> {
-  const status = { term: 9, slaveId: null, commitIndex: 0, members: [{ id: 0 }, { id: 1 }] };
+  const history = new TermsRow();
+  for (const [position, term] of committed.entries()) history.apply({ term, position });
+  const status = { term: 9, members: [{ id: 0 }, { id: 1 }] };
   const peer = {
     archive: { local: () => [], unindexed: () => [] },
     driver: { status: () => ({ ...status, id: 1 }) },
-    state: { appliedIndex: 0, ...snapshot },
+    state: { appliedIndex },
     limits: { chunkBytes: 100 },
     log: {
       ...{ firstIndex: 1, lastIndex: terms.length, firstPosition: 0, endPosition: terms.length },
       damage: [],
-      termAt: (index: number) => terms[index - 1],
       entryAt: async (position: number) => ({
         ...{ position, index: position + 1, term: terms[position] },
         frame: Buffer.of(terms[position]!),
@@ -29,40 +33,34 @@ async function readFrom(
     inputs: async (_, request) => listInputs(peer, request),
     entries: (_, request) => readEntries(peer, request),
   };
-  const leader = { driver: { status: () => ({ ...status, id: 0, slaveId }) }, peers };
-  const file = { name, fromPosition: 0, endPosition: 2 };
-  const [input] = await peerInputsOf(leader as unknown as SyncContext, file);
-  return [...(await input!.read(0, 100))];
+  const driver = { status: () => ({ ...status, id: 0 }) };
+  const leader = { driver, peers, state: { tables: { terms: history } } };
+  const file = { name: 'a', fromPosition: 0, endPosition: committed.length };
+  const inputs = await peerInputsOf(leader as unknown as SyncContext, file);
+  return [...Buffer.concat(await Promise.all(inputs.map(({ read }) => read(0, 100))))];
 }
 
-test('a replica supplies its entries if its log reaches the term that wrote the file', async () => {
-  expect(await readFrom([1, 2, 3], '0000000000000000-3-abc-1')).toEqual([1, 2]);
+test('a replica that knows of no commit supplies the committed entries of its log', async () => {
+  expect(await readFrom([1, 2, 2], [1, 2, 2, 3])).toEqual([1, 2, 2]);
 });
 
-test.each([
-  [2, [1, 2]],
-  [3, []],
-])('a snapshot of term %d shows which entries are committed', async (fillTerm, supplied) => {
-  const snapshot = { tablesIndex: 3, fillTerm };
-  expect(await readFrom([1, 2, 2], '0000000000000000-3-abc-1', null, snapshot)).toEqual(supplied);
+test('a replica supplies no entries that a later leader has replaced', async () => {
+  expect(await readFrom([1, 2, 2], [1, 2, 3, 3])).toEqual([1, 2]);
+  expect(await readFrom([1, 2, 2], [1, 1, 3, 3])).toEqual([1]);
 });
 
-test('a slave supplies its entries, also before its log says that it is the slave', async () => {
-  expect(await readFrom([1, 2, 2], '0000000000000000-3-abc-1', 1)).toEqual([1, 2]);
+test('of the terms that the leader has forgotten, a replica supplies what it has applied', async () => {
+  const committed = Array.from({ length: 259 }, (_, i) => i + 1);
+  expect(await readFrom([1, 2, 3], committed, 2)).toEqual([1, 2]);
 });
 
 test('a replica supplies its copy of an older file that the leader has too', async () => {
   const older = { name: 'older', fromPosition: 0, endPosition: 2 };
   const leader = {
     archive: { holds: () => true },
-    driver: { status: () => ({ id: 0, slaveId: null, members: [{ id: 0 }, { id: 1 }] }) },
+    driver: { status: () => ({ id: 0, members: [{ id: 0 }, { id: 1 }] }) },
     peers: { inputs: async () => ({ files: [older], logRanges: [] }) },
   };
   const inputs = await peerInputsOf(leader as unknown as SyncContext, { ...older, name: 'newer' });
   expect(inputs).toMatchObject([older]);
-});
-
-test('a replica supplies no entries that a later leader may have replaced', async () => {
-  expect(await readFrom([1, 2, 2], '0000000000000000-3-abc-1')).toEqual([]);
-  expect(await readFrom([1, 2, 3], '0000000000000000-lost-log')).toEqual([]);
 });

@@ -6,7 +6,6 @@
 import { MqError } from '@raftmq/base';
 import { type PeerInput, type PositionRange, type ReadCopy } from '@raftmq/broker-store';
 import { entryEnd, isPromotedSince, type Entry, type NodeId } from '@raftmq/raft';
-import { writerTermOf } from '../../leader/archive/jobs.js';
 import { filesWithin, intactRanges } from '../../leader/archive/repairs.js';
 import { type InputListing, type InputRequest, type SyncContext } from './options.js';
 
@@ -15,15 +14,16 @@ import { type InputListing, type InputRequest, type SyncContext } from './option
  * @throws MqError ARCHIVE_UNAVAILABLE if a member does not respond
  */
 export async function peerInputsOf(
-  { driver, peers }: Pick<SyncContext, 'driver' | 'peers'>,
+  { driver, peers, state }: Pick<SyncContext, 'driver' | 'peers' | 'state'>,
   { name, fromPosition, endPosition }: PositionRange & { readonly name: string },
 ): Promise<(PeerInput & { readonly read: ReadCopy })[]> {
-  const { id: ownId, members, term, slaveId } = driver.status();
-  // The whole log of a slave is committed (R33). During its first copy, it cannot tell that it is one.
-  const terms = { term, committedTerm: slaveId === null ? writerTermOf(name) : 1 };
+  const { id: ownId, members, term } = driver.status();
   const inputs: (PeerInput & { read: ReadCopy })[] = [];
   for (const { id } of members.filter((member) => member.id !== ownId)) {
-    const listing = await responseOf(id, peers.inputs(id, { ...terms, fromPosition, endPosition }));
+    const listing = await responseOf(
+      id,
+      peers.inputs(id, { term, entryTerm: 0, fromPosition, endPosition }),
+    );
     for (const file of listing.files) {
       // A local copy of an older file can have damage that no read has found.
       if (file.name === name) continue;
@@ -31,12 +31,10 @@ export async function peerInputsOf(
         responseOf(id, peers.read(id, { name: file.name, part: 'data', at, bytesMax, copy: 0 }));
       inputs.push({ ...rangeOf(file), name: file.name, hasLoss: file.hasLoss, read });
     }
-    for (const range of listing.logRanges) {
+    for (const range of listing.logRanges.flatMap((one) => state.tables.terms.split(one))) {
+      const request = { ...range, term, entryTerm: range.term };
       const read: ReadCopy = (at) =>
-        responseOf(
-          id,
-          peers.entries(id, { ...range, ...terms, fromPosition: range.fromPosition + at }),
-        );
+        responseOf(id, peers.entries(id, { ...request, fromPosition: range.fromPosition + at }));
       inputs.push({ ...rangeOf(range), name: null, hasLoss: false, read });
     }
   }
@@ -68,21 +66,8 @@ export async function readEntries(context: SyncContext, request: InputRequest): 
 }
 
 /** A replica that waits for a snapshot may have entries without knowing that they are committed. */
-function isCommitted(
-  { log, state, driver }: SyncContext,
-  { committedTerm }: InputRequest,
-  { index, term }: Entry,
-): boolean {
-  const { commitIndex } = driver.status();
-  if (index <= Math.max(state.appliedIndex, commitIndex)) return true;
-  // The log may have been truncated during the read.
-  if (index < log.firstIndex || index > log.lastIndex || log.termAt(index) !== term) return false;
-  // A snapshot shows that its last entry is committed, and so is the log before that entry.
-  const { tablesIndex, fillTerm } = state;
-  if (index <= tablesIndex && tablesIndex <= log.lastIndex && log.termAt(tablesIndex) === fillTerm)
-    return true;
-  // This log is a prefix of that of the leader of its last term, which had all that was committed by then.
-  return committedTerm > 0 && log.termAt(log.lastIndex) >= committedTerm;
+function isCommitted({ state }: SyncContext, { entryTerm }: InputRequest, entry: Entry): boolean {
+  return entryTerm === 0 ? entry.index <= state.appliedIndex : entry.term === entryTerm;
 }
 
 /**

@@ -26,6 +26,7 @@ import { type DeliveryRow, type SavedRow } from '../deliveries/group-deliveries.
 import { ColdRows, type ColdStore } from './cold-rows.js';
 import { cursorName, CursorRow } from './cursor-row.js';
 import { DivergencesRow } from './divergences-row.js';
+import { TermsRow } from './terms-row.js';
 import { HalfTable, type HalfRow } from './half-table.js';
 import { MetadataTable, type RowTracker } from './metadata-table.js';
 import { openRow, type DroppedRows } from '../common/row-format.js';
@@ -92,6 +93,7 @@ export class Tables {
   readonly shared = new SharedRow();
   readonly timers = new TimersRow();
   readonly divergences = new DivergencesRow();
+  readonly terms = new TermsRow();
   /** The cluster-wide metadata, including the topics of other broker groups. */
   readonly metadata: MetadataTable;
   /** Rows on disk only. */
@@ -344,6 +346,7 @@ export class Tables {
     yield this.cold;
     yield this.timers;
     if (this.divergences.exists) yield this.divergences;
+    if (this.terms.exists) yield this.terms;
     for (const topic of this.topics.values()) {
       yield topic;
       for (const queue of topic.queues) if (queue !== undefined) yield queue;
@@ -429,6 +432,7 @@ export class Tables {
     else if (key === this.cold.key) this.cold.decode(row);
     else if (key === this.timers.key) this.timers.decode(row);
     else if (key === this.divergences.key) this.divergences.decode(row);
+    else if (key === this.terms.key) this.terms.decode(row);
     else if (this.metadata.load(key, row)) return;
     else if (this.lite.load(key, row) || this.archive.load(key, row)) return;
     else if (key === this.halves.numbers.key) this.halves.numbers.decode(row);

@@ -6,7 +6,6 @@
  * files of the whole range of the file. Otherwise no replica could tell a repair from a loss.
  */
 import { type ArchivePart, type PositionRange } from '@raftmq/broker-store';
-import { writerTermOf } from '@raftmq/broker/internal';
 import { type Entry } from '@raftmq/raft';
 import { type BrokerNode } from '../broker/client-network.js';
 import { type SimInode } from '../sim-inode.js';
@@ -105,22 +104,11 @@ export class Copies {
   /** Whether each record has a copy on which a fault can rely. */
   areEnough(without?: Without): boolean {
     const reliable: Sources = {
-      isInLogOf: (node, entry) => node.keeps(entry) && !this.#isUnproven(node, entry),
+      isInLogOf: (node, entry) => node.keeps(entry),
       // A replica may be about to delete a file that was never listed.
       counts: (file) => file.listedAt < Infinity,
     };
     return this.#findLost(this.#checker.needed(), reliable, without) === undefined;
-  }
-
-  /**
-   * Whether the node runs on an old copy of its disk, and nothing shows that this archived entry of its
-   * log was committed. A leader must not take it: a later term may have replaced it.
-   */
-  #isUnproven({ takesPart, log, application }: BrokerNode, { index, position }: Entry): boolean {
-    if (takesPart || this.#nodes().length < 3 || index <= (application?.appliedIndex ?? 0))
-      return false;
-    const file = [...this.#checker.listed.values()].find((info) => covers(info, position));
-    return file !== undefined && (log?.termAt(log.lastIndex) ?? 0) < writerTermOf(file.name);
   }
 
   #findLost(
