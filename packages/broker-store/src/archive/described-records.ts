@@ -9,7 +9,7 @@ export class DescribedRecords {
   readonly #output: DataBuilder;
   /** The live offsets in damaged blocks that the output does not have yet. */
   readonly #missing = new Map<OpenQueue, Set<number>>();
-  /** The positions that the damaged blocks of commands span. */
+  /** The positions at which the damaged blocks may have live commands. */
   readonly #commandRanges = new Map<OpenQueue, PositionRange[]>();
   /** If no input has all those positions, the commands are compared by their number. */
   readonly #commandCounts = new Map<OpenQueue, number>();
@@ -34,8 +34,11 @@ export class DescribedRecords {
     if (header.queueId === COMMANDS) this.#commandCounts.set(queue, endOffset);
     if (piece.kind === 'block') return;
     if (header.queueId === COMMANDS) {
+      const liveFrom = topic.pending?.fromPosition ?? topic.commandsFromPosition;
+      if (header.lastPosition < liveFrom) return;
+      const fromPosition = Math.max(header.firstPosition, liveFrom);
       const ranges = this.#commandRanges.get(queue) ?? [];
-      ranges.push({ fromPosition: header.firstPosition, endPosition: header.lastPosition + 1 });
+      ranges.push({ fromPosition, endPosition: header.lastPosition + 1 });
       this.#commandRanges.set(queue, ranges);
       return;
     }

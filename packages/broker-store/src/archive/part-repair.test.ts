@@ -197,9 +197,15 @@ test.each([1, 3])(
   },
 );
 
-test.each([true, false])(
-  'without an index part, a block of expired commands is replaced only by a log that has them: %s',
-  async (isInLog) => {
+test.each([
+  ['live', 'in the log'],
+  ['live', 'nowhere else'],
+  ['expired', 'in the log'],
+  ['expired', 'nowhere else'],
+])(
+  'without an index part, only live commands of a block need a copy: %s, %s',
+  async (age, place) => {
+    const isInLog = place === 'in the log';
     const [command] = f.append([{ topic: 't', queueId: -1 }]);
     const older = file;
     file = await f.archive({ files: [older], endPosition: f.endPosition });
@@ -210,12 +216,12 @@ test.each([true, false])(
         bytes[piece.at + piece.sizeBytes - 1]! ^= 1;
     damageLocally(bytes);
     await f.store.remove(file.name, 'index');
-    f.setTopic('t', { commandsFromPosition: command!.position + 1 });
+    f.setTopic('t', { commandsFromPosition: command!.position + Number(age === 'expired') });
     const log = { fromPosition: older.endPosition, endPosition: file.endPosition };
     const output = f.store.repair.withRemains(file, await localCopies(), (remains) =>
       f.combine([file], { remains, logRanges: isInLog ? [log] : [] }),
     );
-    if (isInLog) expect((await output).hasLoss).toBe(false);
+    if (isInLog || age === 'expired') expect((await output).hasLoss).toBe(false);
     else await expect(output).rejects.toThrow('no intact copy');
   },
 );

@@ -447,7 +447,8 @@ export class Archiver {
     const { kind, fromPosition } = plan;
     const startMs = clock.monotonicMs();
     this.#isBusy = true;
-    const { name, endPosition, data, index } = await this.#jobs.run(number, plan, liveness.topics);
+    const topics = plan.combine === undefined ? liveness.topics : liveness.topicsForRepair;
+    const { name, endPosition, data, index } = await this.#jobs.run(number, plan, topics);
     const tookMs = Math.round(clock.monotonicMs() - startMs);
     const sizeBytes = data.sizeBytes + index.sizeBytes;
     this.#completed[kind]++;

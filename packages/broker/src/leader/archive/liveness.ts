@@ -70,6 +70,18 @@ export class Liveness {
     this.#options = options;
   }
 
+  /**
+   * {@link topics} for a repair, which may not know the due times of damaged commands. A topic has no
+   * `pending` here if it certainly has no such message.
+   */
+  get topicsForRepair(): ArchiveJob['topics'] {
+    if (this.#options.state.tables.timers.pending > 0) return this.#topics;
+    const topics = new Map(this.#topics);
+    for (const [name, topic] of topics)
+      if (topic.pending?.dueTimesMs.size === 0) topics.set(name, { ...topic, pending: undefined });
+    return topics;
+  }
+
   /** Valid for the entries that were applied before the last {@link update} began. */
   get topics(): ArchiveJob['topics'] {
     return this.#topics;
