@@ -387,7 +387,7 @@ test('the only voter cuts its log after damage whose file only a later entry lis
   status.members = [{ id: 0, voter: true }];
   expect([await after(), sync.replacesDamagedLog, cutAt]).toEqual(['0 a', true, 0]);
   snapshotFailure = null;
-  expect([await after(), cutAt, world.reopened]).toEqual(['0 a', 151, 1]);
+  expect([await after(), cutAt, world.reopened]).toEqual(['0 a 0-150', 151, 1]);
 });
 
 test('a rebuild is limited, starts with the indexes, and does not delay new files', async () => {

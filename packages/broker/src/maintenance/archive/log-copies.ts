@@ -25,11 +25,13 @@ export class LogCopies {
    * @returns whether verified files have the live records of all intact entries in the range. Never rejects.
    */
   async secure(catalog: ArchiveCatalog, range: PositionRange): Promise<boolean> {
-    const { archive, log, clock, logger } = this.#context;
+    const { archive, state, log, clock, logger } = this.#context;
     try {
       for (const file of catalog.files.filter((one) => overlaps([range], one))) {
-        if (isCovered(archive, catalog, file) && (await this.#replacements.verify([file], file)))
-          continue;
+        // After a power loss, a file that only a later entry lists would not count.
+        const isHeld =
+          state.tables.archive.file(file.name) !== undefined && isCovered(archive, catalog, file);
+        if (isHeld && (await this.#replacements.verify([file], file))) continue;
         const endPosition = Math.min(file.endPosition, range.endPosition);
         for (const intact of intactRanges(log, { fromPosition: file.fromPosition, endPosition }))
           if (!(await this.#copy(catalog, intact))) return false;
