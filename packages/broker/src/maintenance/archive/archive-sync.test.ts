@@ -192,7 +192,10 @@ function start() {
       inputs: async () => ({ files: [], logRanges: [] }),
       hold: async () => others.holds,
     },
-    objects: { verifyData: () => world.verifyObject(), suspectedFiles: () => world.suspects },
+    objects: {
+      verifyData: (_: ArchiveFileInfo) => world.verifyObject(),
+      suspectedFiles: () => world.suspects,
+    },
     archiver: {
       isInUse: (name: string) => name === world.inUse,
       repair: async (name: string) => void (world.repaired = name),
@@ -457,6 +460,21 @@ test('keeps a segment until it has verified the object that replaces it', async 
   expect(await after()).toBe('0 a');
   world.verifyObject = async () => true;
   expect(await after(6_000)).toBe('100 a');
+});
+
+test('verifies an object again after it had to wait for another one', async () => {
+  const { archive, objects, list, after } = startWithBucket();
+  const intact = new Set(['a']);
+  objects.verifyData = async (file) => intact.has(file.name);
+  for (const file of [fileOf('a', 0, 50, `${LOCATION}a`), fileOf('b', 50, 100, `${LOCATION}b`)]) {
+    archive.parts.set(`${file.name}.index`, file);
+    list(file);
+  }
+  expect(await after()).toBe('0 a b');
+  intact.add('b').delete('a');
+  expect(await after(60_000)).toBe('0 a b');
+  intact.add('a');
+  expect(await after(6_000)).toBe('100 a b');
 });
 
 test('verifies all objects that replace a segment without a pass for each', async () => {

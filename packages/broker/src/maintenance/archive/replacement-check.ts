@@ -9,10 +9,12 @@ import { type SyncContext } from './options.js';
 export class ReplacementCheck {
   readonly #context: SyncContext;
   readonly #wake: () => void;
-  /** The verified names and locations. A result lasts while deletions keep asking for it. */
+  /** The verified names and locations. A result lasts while deletions keep asking for it, and no download fails. */
   readonly #usedAtMs = new Map<string, number>();
   /** The objects to download, by location. At most one for each file that a deletion waits for. */
   readonly #queued = new Map<string, ArchiveFileInfo>();
+  /** It is tried first, so that the others are not downloaded again and again. */
+  #failedLocation = '';
   #isDownloading = false;
   #nextDownloadAtMs = -Infinity;
   #nextSweepAtMs = -Infinity;
@@ -66,7 +68,8 @@ export class ReplacementCheck {
     const { clock, onFatal } = this.#context;
     const unverified = files.filter(({ location }) => !this.#isVerified(location));
     if (clock.monotonicMs() < this.#nextDownloadAtMs) return unverified;
-    for (const file of unverified) this.#queued.set(file.location, file);
+    const failed = unverified.filter(({ location }) => location === this.#failedLocation);
+    for (const file of [...failed, ...unverified]) this.#queued.set(file.location, file);
     if (!this.#isDownloading && this.#queued.size > 0) this.#download().catch(onFatal);
     return unverified;
   }
@@ -81,7 +84,11 @@ export class ReplacementCheck {
     this.#isDownloading = true;
     for (const [location, file] of this.#queued) {
       if (await objects.verifyData(file)) this.#usedAtMs.set(location, clock.monotonicMs());
-      else this.#pause(limits.retryMaxMs);
+      else {
+        this.#failedLocation = location;
+        this.#usedAtMs.clear();
+        this.#pause(limits.retryMaxMs);
+      }
       this.#queued.delete(location);
     }
     this.#isDownloading = false;
