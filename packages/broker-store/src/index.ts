@@ -32,6 +32,7 @@ export {
   type PeerInput,
   type PositionRange,
   type RunArchiveJob,
+  type SuspectMarks,
 } from './archive/ports.js';
 export { PartialRunError } from './archive/archive-reads.js';
 export { SupersededFiles } from './archive/superseded-files.js';

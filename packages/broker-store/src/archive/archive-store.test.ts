@@ -354,6 +354,15 @@ describe('the store', () => {
     expect(await metric('block_reads_total')).toEqual([0, 3]);
   });
 
+  test('the mark of a suspect object survives a restart, and goes with the file', async () => {
+    send(1);
+    const { name } = await f.archive();
+    for (const one of [name, 'unknown']) f.store.marks.markSuspect(one, true);
+    expect([...(await f.open()).marks.suspects]).toEqual([name]);
+    await f.store.remove(name);
+    expect([...(await f.open()).marks.suspects]).toEqual([]);
+  });
+
   test('a verification notices that an open data part has disappeared', async () => {
     const records = send(4);
     const file = await f.archive();

@@ -10,6 +10,8 @@ import { type FilterBudget } from './queue-filter.js';
 
 /** An empty file with this suffix keeps a part marked as damaged across restarts. */
 const DAMAGED_SUFFIX = '.damaged';
+/** An empty file with this suffix keeps the data object of a file suspected across restarts. */
+const SUSPECT_SUFFIX = '.suspect';
 const PART_NAME = /^([A-Za-z0-9-]+)\.(data|index)$/;
 
 /** A file with at least one local part. */
@@ -40,6 +42,8 @@ interface LocalFilesOptions {
 /** The contents of the archive directory. It knows nothing of the catalog. */
 export class LocalFiles {
   readonly files = new Map<string, LocalFile>();
+  /** See `SuspectMarks`. */
+  readonly suspects = new Set<string>();
   readonly handles: OpenFiles;
   readonly filters: FilterBudget;
   /** Increases when a part is added, removed, damaged or repaired. */
@@ -119,10 +123,15 @@ export class LocalFiles {
     }
     for (const entry of entries) {
       const [, name, part] = PART_NAME.exec(entry) ?? [];
+      const suspect = entry.endsWith(SUSPECT_SUFFIX)
+        ? entry.slice(0, -SUSPECT_SUFFIX.length)
+        : undefined;
       const isLeftover =
+        (suspect !== undefined && !entries.has(`${suspect}.index`)) ||
         entry.endsWith(TEMPORARY_SUFFIX) ||
         (entry.endsWith(DAMAGED_SUFFIX) && !entries.has(entry.slice(0, -DAMAGED_SUFFIX.length)));
       if (isLeftover) await disk.unlink(`${directory}/${entry}`).catch(() => {});
+      else if (suspect !== undefined) this.suspects.add(suspect);
       if (name === undefined) continue;
       const local = new LocalPart(this, `${directory}/${entry}`);
       local.isDamaged = local.hasChanged = this.#isUnsynced || entries.has(entry + DAMAGED_SUFFIX);
@@ -217,6 +226,7 @@ export class LocalFiles {
         }
         if (local?.isDamaged === true) await this.#unlink(path + DAMAGED_SUFFIX);
       }
+      if (!this.files.has(name)) this.markSuspect(name, false);
     });
   }
 
@@ -228,16 +238,30 @@ export class LocalFiles {
   }
 
   damageFound(part: LocalPart, problem: string): void {
-    const { disk, directory, logger } = this.#options;
+    const { logger } = this.#options;
     this.version++;
     this.damagedTotal++;
     logger.error({ path: part.path, problem }, 'archive file is damaged');
     // If the mark cannot be written, a read or the scrub finds the damage again after a restart.
     this.#change(async () => {
-      if (part.isRemoved) return;
-      await (await disk.open(part.path + DAMAGED_SUFFIX, { create: true })).close();
-      await disk.syncDirectory(directory);
+      if (!part.isRemoved) await this.#createMark(part.path + DAMAGED_SUFFIX);
     }).catch(() => {});
+  }
+
+  /** See `SuspectMarks`. */
+  markSuspect(name: string, isSuspect: boolean): void {
+    if (this.suspects.has(name) === isSuspect || (isSuspect && !this.files.get(name)?.index))
+      return;
+    if (isSuspect) this.suspects.add(name);
+    else this.suspects.delete(name);
+    const path = `${this.#options.directory}/${name}${SUSPECT_SUFFIX}`;
+    this.#change(() => (isSuspect ? this.#createMark(path) : this.#unlink(path))).catch(() => {});
+  }
+
+  async #createMark(path: string): Promise<void> {
+    const { disk, directory } = this.#options;
+    await (await disk.open(path, { create: true })).close();
+    await disk.syncDirectory(directory);
   }
 
   /** Holds a damaged part again after all its bytes were verified, as after a transient I/O error. */

@@ -91,6 +91,17 @@ export interface Combination {
   readonly acceptsLoss: boolean;
 }
 
+/** The files whose data objects this replica has found damaged, until the catalog records that. */
+export interface SuspectMarks {
+  /** Their names. They survive a restart. */
+  readonly suspects: ReadonlySet<string>;
+  /**
+   * Writes or deletes the mark in the background. It goes with the file, so a file without a local index
+   * part gets none. After a disk error, the scrub finds the damage again.
+   */
+  markSuspect(name: string, isSuspect: boolean): void;
+}
+
 /** Describes a file to write. It is plain data, so that it can be sent to a worker thread. */
 export interface ArchiveJob extends PositionRange {
   readonly name: string;

@@ -48,7 +48,12 @@ export function openTier(parts: TierParts): S3Tier {
     propose: (command: Command) => proposer.command(command),
   };
   const remote = new RemoteArchive({ ...common, replicaId: identity.incarnation.split('/')[0]! });
-  const health = new ObjectHealth({ ...common, remote, ask: objectChecks(parts.peers) });
+  const health = new ObjectHealth({
+    ...common,
+    remote,
+    marks: archive.marks,
+    ask: objectChecks(parts.peers),
+  });
   archive.readRemote = remote.read;
   archive.onRemoteDamage = (file): void => health.suspect(file, 'data');
   const tier = new ArchiveTier({

@@ -76,7 +76,10 @@ class Fixture {
   }
 
   /** Starts a replica that reaches the bucket through `bucket`. */
-  join(bucket: ArchiveBucket = { ...this.bucket }): {
+  join(
+    bucket: ArchiveBucket = { ...this.bucket },
+    suspects = new Set<string>(),
+  ): {
     bucket: ArchiveBucket;
     remote: RemoteArchive;
     health: ObjectHealth;
@@ -92,6 +95,7 @@ class Fixture {
     });
     const health = new ObjectHealth({
       ...{ ...this.#common, remote, status, limits: { chunkBytes: 300 } },
+      marks: { suspects, markSuspect: (name, isSet) => suspects[isSet ? 'add' : 'delete'](name) },
       propose: (command) => this.propose(command),
       ask: (other, check) => this.replicas[other]!.health.serve(check),
     });
@@ -471,6 +475,19 @@ describe('the health of an object', () => {
       await f.clock.advance(delayMs);
       expect(health.damaged).toEqual([`${f.file('a').location}.data`]);
     }
+  });
+
+  test('stays known to a follower that restarts without a leader', async () => {
+    const marks = new Set<string>();
+    const { health } = f.join(undefined, marks);
+    f.role.writable = false;
+    f.flipBit('a');
+    health.suspect(f.file('a'), 'data');
+    health.close();
+    expect(f.join(undefined, marks).health.suspectedFiles()).toEqual([f.file('a')]);
+    f.role.writable = true;
+    await f.after();
+    expect([f.recorded, [...marks]]).toEqual([['a.data'], []]);
   });
 
   test('is not recorded after one wrong response', async () => {

@@ -15,6 +15,7 @@ import {
   matchesPart,
   type ArchiveFileInfo,
   type ArchivePart,
+  type SuspectMarks,
 } from '@raftmq/broker-store';
 import { type NodeId, type RaftStatus } from '@raftmq/raft';
 import { type Command } from '../../state/commands/index.js';
@@ -47,6 +48,7 @@ export interface ObjectCheck {
 
 export interface ObjectHealthOptions {
   readonly remote: RemoteArchive;
+  readonly marks: SuspectMarks;
   readonly table: () => ArchiveTable;
   readonly status: () => Pick<
     RaftStatus,
@@ -111,6 +113,7 @@ export class ObjectHealth {
   }
 
   start(): void {
+    this.#followMarks();
     this.#passes.start(0);
   }
 
@@ -124,6 +127,7 @@ export class ObjectHealth {
     if (this.#isKnown(path) || !this.#isUnrecorded({ file, part })) return;
     this.#options.logger.error({ path }, 'an object of the archive is missing or damaged in S3');
     this.#suspects.set(path, { file, part });
+    if (part === 'data') this.#options.marks.markSuspect(file.name, true);
     if (this.#nextPauseMs === null) this.#passes.wake();
   };
 
@@ -176,6 +180,16 @@ export class ObjectHealth {
     }
   }
 
+  /** Makes suspects of the marks from before a restart, and deletes those that the catalog records. */
+  #followMarks(): void {
+    const { marks, table } = this.#options;
+    for (const name of marks.suspects) {
+      const file = table().file(name);
+      if (file?.damagedObjects?.includes('data') === true) marks.markSuspect(name, false);
+      else if (file !== undefined) this.suspect(file, 'data');
+    }
+  }
+
   #unrecorded(): StoredObject[] {
     const own = [...this.#suspects.values(), ...this.#reported.values()];
     return own.filter((object) => this.#isUnrecorded(object));
@@ -199,6 +213,7 @@ export class ObjectHealth {
   /** @returns the pause in milliseconds; null if a new suspect may end it */
   async #pass(): Promise<number | null> {
     const { clock, status } = this.#options;
+    this.#followMarks();
     for (const [path, object] of this.#reported) {
       const isOpen = this.#isUnrecorded(object);
       if (isOpen && clock.monotonicMs() < object.untilMs) continue;
@@ -233,8 +248,9 @@ export class ObjectHealth {
 
   /** @returns the pause before the next report; 0 if the suspect is recorded, or was intact */
   async #report(object: StoredObject): Promise<number> {
-    const { status, ask, clock } = this.#options;
+    const { status, ask, clock, marks } = this.#options;
     const own = await this.#verify(object);
+    if (object.part === 'data') marks.markSuspect(object.file.name, own !== 'intact');
     if (own === 'intact') return 0;
     const { leaderId, writable, id } = status();
     let state: ObjectState = 'unknown';

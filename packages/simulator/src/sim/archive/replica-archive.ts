@@ -141,7 +141,7 @@ export class ReplicaArchive implements OpenedArchive {
     };
     this.#proposer = new RecordsProposer(proposer, new NextOffsets(tables), tables);
     this.#remote = new RemoteArchive({ ...shared, replicaId: `n${node.id}`, limits: setup.remote });
-    this.#attachHealth({ ...shared, remote: this.#remote });
+    this.#attachHealth({ ...shared, remote: this.#remote, marks: this.store.marks });
     this.#tier = new ArchiveTier({
       ...shared,
       remote: this.#remote,
