@@ -13,13 +13,13 @@ const PACKAGE_VERSION = '0.1.0';
 export const VERSION = typeof BUNDLED_VERSION === 'string' ? BUNDLED_VERSION : PACKAGE_VERSION;
 
 /** The oldest format version that this build reads and writes. A new broker group starts with it. */
-export const FORMAT_VERSION_MIN = 7;
+export const FORMAT_VERSION_MIN = 8;
 
 /**
  * The newest format version that this build reads and writes. A format version covers everything
  * that a broker group stores and replicates; `docs/internals/formats/index.md` lists the versions.
  */
-export const FORMAT_VERSION_MAX = 7;
+export const FORMAT_VERSION_MAX = 8;
 
 /**
  * @param subject what has the version, such as a path

@@ -215,7 +215,10 @@ describe.each(VERSIONS)('format version %d', (version) => {
     const replayed = copyOf(`${golden}/stopped`);
     rmSync(join(replayed, 'state'), { recursive: true });
     await (await open(replayed, createdAtMs)).stop();
-    expect(await rowsOf(replayed)).toEqual(await rowsOf(copyOf(`${golden}/stopped`)));
+    const stored = await rowsOf(copyOf(`${golden}/stopped`));
+    // The replay has added a term. The terms follow the version byte and their number.
+    const terms = expect.stringMatching(`^.{4}${stored['shared/terms']!.slice(4)}`);
+    expect(await rowsOf(replayed)).toEqual({ ...stored, 'shared/terms': terms });
     expect(identityOf(replayed).formatVersion).toBe(version);
   });
 
