@@ -173,12 +173,12 @@ describe('usage', () => {
     expect(await run('--version')).toEqual({ code: 0, data: 'raftmq 0.1.0', notes: '' });
   });
 
-  test('the overview lists all commands, and a missing command is a usage error', async () => {
+  test('the overview lists each family once, and a missing command is a usage error', async () => {
     expect((await run('')).code).toBe(2);
     const help = await run('--help');
     expect(help.code).toBe(0);
-    for (const name of ['dev', 'broker', 'raft status', 'bench pipe', 'sim', 'chaos']) {
-      expect(help.data).toMatch(new RegExp(`^  ${name}  `, 'm'));
+    for (const name of ['dev', 'broker', 'raft', 'bench', 'sim', 'chaos']) {
+      expect(help.data.match(new RegExp(`^  ${name} `, 'gm'))).toHaveLength(1);
     }
     const family = await run('topic --help');
     expect(family.data).toMatch(/^ {2}describe +Show a topic's/m);

@@ -9,7 +9,7 @@ import { errorText, isMqError, nearest, stopSignal, unknownVariables, VERSION } 
 import { type CommandSpec, COMPLETE } from '@raftmq/base/arguments';
 import { type AdminClient } from '@raftmq/client';
 import { type Command, parseCommandLine, type ParsedOptions, UsageError } from './command.js';
-import { COMMANDS, FAMILIES } from './commands/catalog.js';
+import { COMMANDS, FAMILIES, OVERVIEW } from './commands/catalog.js';
 import { type Output, processOutput } from './output.js';
 import { explainLostQuorum } from './lost-quorum.js';
 
@@ -25,9 +25,9 @@ const ROOT: CommandSpec = {
   summary: 'Run and manage RaftMQ, a RocketMQ-compatible message broker with Raft replication',
   example: 'raftmq dev --quickstart',
   options: { version: { doc: 'show the version' } },
-  subcommands: COMMANDS,
+  subcommands: OVERVIEW,
   notes: [
-    'Run "raftmq help COMMAND" for the options of a command.',
+    'Run "raftmq help COMMAND" for its subcommands and options.',
     'Exit codes: 0 success, 1 failure or incomplete result, 2 usage error, 70 internal error.',
   ],
 };

@@ -44,7 +44,10 @@ test.each(COMMANDS)('$name has help with its summary and one example', async (en
   ).toEqual([example]);
   expect(help.out).not.toContain('docs/');
   expect(await run(`help ${name}`)).toEqual(help);
-  expect((await run('-h')).out).toMatch(new RegExp(`^  ${name}  +${summary.slice(0, 20)}`, 'm'));
+  const listing = await run(name.replace(/\S+$/, '-h'));
+  const word = name.split(' ').at(-1)!;
+  expect(listing.out).toMatch(new RegExp(`^  ${word}  +${summary.slice(0, 20)}`, 'm'));
+  expect((await run('-h')).out).toContain(`\n  ${name.split(' ')[0]}  `);
 
   expect(example.startsWith(`raftmq ${name} `)).toBe(true);
   const words = example.slice(`raftmq ${name} `.length).split(' ');

@@ -231,12 +231,7 @@ function completions(spec: CommandSpec, words: readonly string[]): string {
       ['--help', 'show this help'],
     ]);
   if (words.length > 1) return '';
-  // The root lists commands of two words. Offer each first word once.
-  const names = new Map<string, string>();
-  for (const { name, summary } of spec.subcommands ?? []) {
-    const [first = '', second] = name.split(' ');
-    if (!names.has(first)) names.set(first, second === undefined ? summary : '');
-  }
+  const names = (spec.subcommands ?? []).map(({ name, summary }) => [name, summary] as const);
   return lines([...names, ...(spec.choices ?? []).map((choice) => [choice] as const)]);
 }
 

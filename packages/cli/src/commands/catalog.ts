@@ -4,7 +4,7 @@
  * The other files in this folder hold the flags and handlers. They are loaded on demand, so that
  * `raftmq --help` does not load the client. `main.ts` is the only caller.
  */
-import { PROGRAMS } from '@raftmq/base/arguments';
+import { PROGRAMS, type Subcommand } from '@raftmq/base/arguments';
 import { type Command } from '../command.js';
 
 interface Entry {
@@ -740,3 +740,11 @@ export const FAMILIES: Readonly<Record<string, string>> = {
   kubernetes: 'Steps that the Helm chart runs',
   bench: 'Run benchmarks',
 };
+
+/** What `raftmq --help` lists: the first word of each command, once. */
+export const OVERVIEW: readonly Subcommand[] = [
+  ...new Set(COMMANDS.map(({ name }) => name.split(' ')[0]!)),
+].map((name) => {
+  const { summary, heading } = COMMANDS.find((one) => `${one.name} `.startsWith(`${name} `))!;
+  return { name, summary: FAMILIES[name] ?? summary, heading };
+});
