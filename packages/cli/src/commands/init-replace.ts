@@ -34,7 +34,8 @@ export const initReplaceCommand: Command = {
     const directory = directoryOf(options);
     const layout = await recordReplacement(context, directory, lost, address);
     const host = layout.hosts.find((one) => one.address === address)!;
-    directory.deleteHost(lost);
+    // On a late repetition, the old address may belong to a new host.
+    if (!layout.hosts.some((one) => one.address === lost)) directory.deleteHost(lost);
     const contexts = readContexts(variables);
     contexts.byName.set(layout.context, {
       ...contextNamed(contexts, layout.context),
