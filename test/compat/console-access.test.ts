@@ -156,7 +156,7 @@ describeWith('chromium')('the console on a secured cluster', () => {
     await page.getByRole('row', { name: /Broker 记录警告/ }).waitFor();
   });
 
-  test('clients are found by their user, and a phone shows the lag of the groups', async () => {
+  test('clients are found by their user, and a phone shows the lag and the leader', async () => {
     const page = await logIn('admin', '/clients?q=admin');
     await page
       .getByRole('row', { name: /User admin.*gRPC/ })
@@ -166,6 +166,13 @@ describeWith('chromium')('the console on a secured cluster', () => {
     await app.tab.open('/groups');
     const lag = (await page.getByRole('columnheader', { name: 'Lag', exact: true }).boundingBox())!;
     expect(lag.x + lag.width).toBeLessThan(390);
+    await app.tab.open('/');
+    const roles = page.getByRole('table', { name: 'Broker groups' }).getByText(/^#\d/);
+    await roles.first().waitFor();
+    for (const role of await roles.all()) {
+      const { x, width } = (await role.boundingBox())!;
+      expect(x + width).toBeLessThan(390);
+    }
   });
 
   test('a wrong password and a disabled user lead to the login page', async () => {

@@ -285,7 +285,7 @@ function BrokerGroups({ nodes }: { nodes: readonly NodeInfo[] }): ReactNode {
             id: 'replicas',
             header: t('replicaColumn'),
             cell: ([, replicas]) => (
-              <div className="row">
+              <div className="row replica-roles">
                 {replicas.map((node) => (
                   <Status key={node.nodeId} tone={roleTone(node)}>
                     #{node.nodeId} {cluster(node.role)}
