@@ -17,7 +17,11 @@ import { runTool, toolEnv } from '../tools.js';
 const WORK = join(CHECKOUT, '.build', 'examples');
 /** Installed libraries, which a later run reuses. */
 const INSTALLED = ['node_modules', '.venv'];
-const JVM = { JDK_JAVA_OPTIONS: [...QUICK_JVM, `-Duser.home=${WORK}`].join(' ') };
+/** The SDKs write their logs below the user's directory. */
+const SERVICE_VARIABLES = {
+  JDK_JAVA_OPTIONS: [...QUICK_JVM, `-Duser.home=${WORK}`].join(' '),
+  HOME: WORK,
+};
 const STATUSES = ['created', 'confirmed', 'closed'];
 
 export interface Example {
@@ -34,7 +38,7 @@ export interface Example {
 }
 
 /** Builds a copy of the example, as a user would who copied it. @returns its directory */
-function build(example: Example): string {
+export function buildExample(example: Pick<Example, 'directory' | 'build'>): string {
   const cwd = join(WORK, basename(example.directory));
   mkdirSync(cwd, { recursive: true });
   for (const name of readdirSync(cwd))
@@ -83,12 +87,44 @@ async function waitForLines(lines: readonly string[], expected: readonly string[
     throw new Error(`missing:\n${missing().join('\n')}\n\noutput:\n${lines.join('\n')}`);
 }
 
+/** The first five orders cover every kind of message, a retry and a dead letter. */
+export const checkFirstOrders = (lines: readonly string[]): Promise<void> =>
+  waitForLines(lines, range(1, 5).flatMap(linesOf));
+
+/** @param variables how `raftmq` reaches the cluster */
+export function createTopics(variables: NodeJS.ProcessEnv): void {
+  const PATH = [join(CHECKOUT, 'node_modules', '.bin'), process.env['PATH']].join(delimiter);
+  runTool('sh', ['examples/create-topics.sh'], { env: { ...variables, PATH } });
+}
+
+/** Runs a service until `check` has finished with its growing output. @returns that output */
+export async function runService(
+  command: string,
+  cwd: string,
+  variables: NodeJS.ProcessEnv,
+  check: (lines: readonly string[]) => Promise<void>,
+): Promise<readonly string[]> {
+  const env = toolEnv({ ...variables, ...SERVICE_VARIABLES });
+  const service = spawn('sh', ['-c', `exec ${command}`], { cwd, env });
+  const lines: string[] = [];
+  for (const input of [service.stdout, service.stderr])
+    createInterface({ input }).on('line', (line) => lines.push(line));
+  const exited = once(service, 'close').then(() => lines.push('exited'));
+  try {
+    await check(lines);
+  } finally {
+    service.kill('SIGKILL');
+    await exited;
+  }
+  return lines;
+}
+
 async function checkFailover(
   example: Example,
   cluster: Cluster,
   lines: readonly string[],
 ): Promise<void> {
-  await waitForLines(lines, range(1, 5).flatMap(linesOf));
+  await checkFirstOrders(lines);
   await (await cluster.leader()).kill();
   // Orders 12 to 15 repeat the failures of orders 2 to 5, and at least one order is new.
   const last = Math.max(15, lines.filter((line) => line.endsWith(' placed')).length + 2);
@@ -115,7 +151,7 @@ export async function testOrderService(example: Example): Promise<void> {
   for (const page of pages)
     for (const command of [`cd ${directory}`, ...example.build, first?.command ?? run, run])
       expect(page.split('\n')).toContain(command);
-  const cwd = build(example);
+  const cwd = buildExample(example);
   // An earlier transaction check only shortens the test.
   const cluster = await startCluster({
     dev: true,
@@ -128,24 +164,14 @@ export async function testOrderService(example: Example): Promise<void> {
       NAMESRV_ADDR: cluster.nameserver.grpc,
       RAFTMQ_ENDPOINTS: cluster.endpoints,
     };
-    const PATH = [join(CHECKOUT, 'node_modules', '.bin'), process.env['PATH']].join(delimiter);
-    runTool('sh', ['examples/create-topics.sh'], { env: { ...addresses, PATH } });
-    // The SDKs write their logs below the user's directory.
-    const env = { ...addresses, ...JVM, HOME: WORK };
-    if (first !== undefined)
+    createTopics(addresses);
+    if (first !== undefined) {
+      const env = { ...addresses, ...SERVICE_VARIABLES };
       expect(runTool('sh', ['-c', first.command], { cwd, env })).toBe(first.output);
-
-    const service = spawn('sh', ['-c', `exec ${run}`], { cwd, env: toolEnv(env) });
-    const lines: string[] = [];
-    for (const input of [service.stdout, service.stderr])
-      createInterface({ input }).on('line', (line) => lines.push(line));
-    const exited = once(service, 'close').then(() => lines.push('exited'));
-    try {
-      await checkFailover(example, cluster, lines);
-    } finally {
-      service.kill('SIGKILL');
-      await exited;
     }
+    const lines = await runService(run, cwd, addresses, (printed) =>
+      checkFailover(example, cluster, printed),
+    );
     const shown = pages.flatMap((page) => page.match(/^\[\w+\] order-.*/gm) ?? []);
     expect(shown.filter((line) => !lines.includes(line))).toEqual([]);
   } finally {

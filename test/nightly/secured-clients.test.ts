@@ -2,9 +2,9 @@
  * Every client of docs/operate/install.md connects to three replicas that enforce TLS and access
  * control, with the certificates and the client settings that `raftmq init` writes.
  */
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
 import { AdminClient } from '@raftmq/client';
@@ -16,6 +16,12 @@ import { Program } from '../conformance/harness/program.js';
 import { pythonSdk } from '../conformance/harness/python.js';
 import { type Sdk } from '../conformance/harness/sdk.js';
 import { expectLine, remotingJava, springJava } from '../conformance/remoting/java.js';
+import {
+  buildExample,
+  checkFirstOrders,
+  createTopics,
+  runService,
+} from '../examples/order-service.js';
 import { createCluster, raftmqInProcess, type Cluster } from '../harness/index.js';
 import { testWith } from '../with-tools.js';
 
@@ -94,6 +100,23 @@ describe.each(['127.0.0.1', 'localhost'])('with %s in the routes', (host) => {
       const { lines, ended } = springJava('2.3.6')('', ...javaOptions(), 'Shop', ...settings);
       await ended;
       expectLine(lines, 'DONE');
+    },
+    TIMEOUT_MS,
+  );
+
+  testWith('jdk', 'maven')(
+    'the Spring Boot example runs with the copied files',
+    async () => {
+      const cwd = buildExample({ directory: 'examples/spring-boot', build: ['mvn -q package'] });
+      const namesrv = atHost(cluster.nameserver.grpc);
+      for (const name of ['ca.crt', 'clients/java.options', 'clients/application.properties']) {
+        const text = readFileSync(file(name), 'utf8').replace('a:9876;b:9876;c:9876', namesrv);
+        writeFileSync(join(cwd, basename(name)), text);
+      }
+      createTopics({ ...cluster.variables(), RAFTMQ_TLS_CA: file('ca.crt') });
+      const command = 'java @java.options -jar target/order-service.jar';
+      const variables = { RAFTMQ_USER: user, RAFTMQ_PASSWORD: password };
+      await runService(command, cwd, variables, checkFirstOrders);
     },
     TIMEOUT_MS,
   );
