@@ -74,7 +74,11 @@ const chineseSections = [
     'zh/develop',
     'normal-messages ordered-messages delayed-messages transactional-messages',
   ),
-  section('运维', 'zh/operate', 'install rocketmq-scripts console security migration'),
+  section(
+    '运维',
+    'zh/operate',
+    'install rocketmq-scripts console security upgrade migration troubleshooting',
+  ),
   section('概念', 'zh/concepts', 'guarantees'),
   section('参考', 'zh/reference', 'limitations limits glossary'),
 ];
