@@ -18,16 +18,10 @@ export function* withTopicRemedies(
       // These are created on first use.
       !(isGroupTopic(topic) || topic === TRACE_TOPIC) &&
       (metadata.topic(topic) ?? metadata.clusterTopic(topic)) === null;
-    if (!isMissing) yield row;
-    else if (topic === TEMPLATE_TOPIC)
-      yield {
-        ...row,
-        remedy: `check the topic names in the client: a producer asks for ${topic} to create a topic that has no route. To allow that, run: ${row.remedy}`,
-      };
-    else
-      yield {
-        ...row,
-        remedy: `the topic does not exist: correct its name in the client, or create it and run: ${row.remedy}`,
-      };
+    const advice =
+      topic === TEMPLATE_TOPIC
+        ? `check the topic names in the client: a producer asks for ${topic} to create a topic that has no route. To allow that, run`
+        : 'the topic does not exist: correct its name in the client, or create it and run';
+    yield isMissing ? { ...row, remedy: `${advice}: ${row.remedy}` } : row;
   }
 }
