@@ -1,9 +1,11 @@
 /* Brokers that advertise an address which nothing can reach. `test/soak/published-ports.ts` has real networks. */
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo } from 'node:net';
-import { describe, beforeAll, expect, test } from '@jest/globals';
+import { describe, beforeAll, expect, jest, test } from '@jest/globals';
 import { AdminClient, Producer } from '@raftmq/client';
 import { NameserverClient } from '@raftmq/protocol';
+import { RpcError } from '@raftmq/rpc';
+import { GrpcTransport } from '../../../packages/client/src/admin/grpc-transport.js';
 import {
   autoClose,
   createCluster,
@@ -90,4 +92,33 @@ test('a gRPC client that came through a published port stays there, and doctor n
   );
   const { findings } = await autoClose(new AdminClient({ endpoints })).cluster.diagnose();
   expect(findings.map(({ code }) => code)).toEqual(['address-unreachable']);
+});
+
+describe('a replica that is connected to its peers', () => {
+  let cluster: Cluster;
+  beforeAll(async () => {
+    cluster = await startCluster({ replicas: 3 });
+  });
+
+  /** The findings about replica 2, if this many status requests to it time out. */
+  async function findingsAfter(timeouts: number): Promise<string[]> {
+    const unary = GrpcTransport.prototype.unary;
+    const spy = jest.spyOn(GrpcTransport.prototype, 'unary');
+    spy.mockImplementation(function (this: GrpcTransport, address, ...rest) {
+      if (address !== cluster.node(2).grpc || timeouts-- <= 0)
+        return unary.call(this, address, ...rest);
+      return Promise.reject(new RpcError('DEADLINE_EXCEEDED', 'it did not respond in time'));
+    });
+    const admin = autoClose(new AdminClient({ endpoints: cluster.node(0).grpc }));
+    const { findings } = await admin.cluster.diagnose().finally(() => spy.mockRestore());
+    return findings.filter(({ nodeIds }) => nodeIds.includes(2)).map(({ code }) => code);
+  }
+
+  test('is healthy if only the first call times out, and is never called dead', async () => {
+    await cluster.eventually('it is healthy', async () => (await findingsAfter(0)).length === 0);
+    expect(await findingsAfter(1)).toEqual([]);
+    expect(await findingsAfter(Infinity)).toEqual(['address-unreachable']);
+    await cluster.node(2).stop();
+    expect(await findingsAfter(0)).toEqual(['replica-down']);
+  });
 });

@@ -91,6 +91,8 @@ type Replicas = readonly ReplicaResponse<adminProto.GetHealthResponse>[];
 /** A host that has disappeared stays registered until its registration expires. */
 const CHECK_ADDRESS =
   'a replica that does not respond is registered at the NameServer: if it runs, correct its advertisedHost (brokerIP1) or the firewall';
+const CORRECT_ADDRESS =
+  "correct advertisedHost (brokerIP1), advertisedPort or the firewall. If the address is only for clients outside, connect to an internal address or to the NameServer's internalPort";
 const UNSTABLE_CHANGES = 3;
 const UNSTABLE_WINDOW_MS = 600_000;
 
@@ -209,7 +211,8 @@ function* ofGroup(replicas: Replicas): Iterable<Finding> {
       ),
     };
   }
-  for (const { nodeId, address, status, response, failure, unreachableAddress } of replicas) {
+  for (const replica of replicas) {
+    const { nodeId, address, status, response, failure, unreachableAddress, connectedAt } = replica;
     const one = { brokerGroup, nodeIds: [nodeId] };
     if (unreachableAddress !== undefined)
       yield {
@@ -218,10 +221,20 @@ function* ofGroup(replicas: Replicas): Iterable<Finding> {
           'address-unreachable',
           { address: unreachableAddress, reachedAt: address },
           `the replica runs at ${address}, but advertises ${unreachableAddress}, which is unreachable from here`,
-          "correct advertisedHost (brokerIP1) or advertisedPort. If the address is only for clients outside, connect to an internal address or to the NameServer's internalPort",
+          CORRECT_ADDRESS,
         ),
       };
-    if (response !== null) continue;
+    if (connectedAt !== undefined)
+      yield {
+        ...one,
+        ...finding(
+          'address-unreachable',
+          { address, reachedAt: connectedAt },
+          `the replica runs, and its peers reach it at ${connectedAt}, but ${address} is unreachable from here (${failure})`,
+          CORRECT_ADDRESS,
+        ),
+      };
+    if (response !== null || connectedAt !== undefined) continue;
     yield status === null
       ? {
           ...one,

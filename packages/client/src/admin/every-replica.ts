@@ -25,6 +25,8 @@ export interface ReplicaResponse<T> {
   readonly isRegistered?: boolean;
   /** The address that the replica advertises, if it has responded only at another one. */
   readonly unreachableAddress?: string;
+  /** Its Raft address, if it does not respond although another replica is connected to it. */
+  readonly connectedAt?: string;
 }
 
 const RESPONSE_TIMEOUT_MS = 10_000;
@@ -96,7 +98,25 @@ export async function callEveryReplica<M extends AdminMethod>(
     const others = await Promise.all(
       missing.map((one) => callReplica(name, one.nodeId, one.grpcAddress)),
     );
-    return [...listed, ...others].sort((a, b) => a.nodeId - b.nodeId);
+    const all = [...listed, ...others].sort((a, b) => a.nodeId - b.nodeId);
+    return method === 'GetHealth' ? Promise.all(all.map((one) => callAgain(one, all))) : all;
+  };
+  /** On a busy machine, the first call can time out while its connection is being opened. */
+  const callAgain = async (
+    first: ReplicaResponse<T>,
+    all: readonly ReplicaResponse<T>[],
+  ): Promise<ReplicaResponse<T>> => {
+    const { brokerGroup, nodeId, address } = first;
+    const peer = all.find(({ status }) => status?.connectedIds.includes(nodeId));
+    if (first.status !== null || first.error?.retryable === false || peer === undefined)
+      return first;
+    const second = await callReplica(brokerGroup, nodeId, address);
+    if (second.status !== null) return second;
+    // By now, the peer has noticed a replica that hangs or has disappeared.
+    const { status } = await callReplica(brokerGroup, peer.nodeId, peer.address);
+    if (status?.connectedIds.includes(nodeId) !== true) return first;
+    const connectedAt = status.replicas.find((one) => one.nodeId === nodeId)?.raftAddress ?? '';
+    return { ...first, connectedAt };
   };
   const groups = await Promise.all((await calls.brokerGroups({ bestEffort: true })).map(callGroup));
   const replicas = groups.flat();

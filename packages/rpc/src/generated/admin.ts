@@ -879,6 +879,7 @@ export declare namespace adminProto {
     /** damaged (some damage is not repaired), rebuilding (a store is incomplete after damage, or archive files are missing), or empty. */ readonly storageCondition: string;
     /** A write or sync has not returned for 5 s, so the replica acknowledges no entries. */ readonly isDiskHanging: boolean;
   }
+    /** The replicas with which it has a Raft connection. A silent one is dropped within 4 s. */ readonly connectedIds: readonly number[];
   interface ReadRecordsRequest {
     readonly topic: string;
     readonly queueId: number;

@@ -90,7 +90,6 @@ async function raftStatus(
     ? { appliedIndex: state.appliedIndex, hex: '' }
     : await state.sharedDigest();
   const status = driver.status();
-  const { installedBytes } = status;
   const replicas = addresses.isInternal(calledAddress)
     ? addresses.forPeers()
     : addresses.forClients();
@@ -100,7 +99,7 @@ async function raftStatus(
     nodeId: settings.nodeId,
     role: status.role,
     recovery: status.recovery,
-    installedBytes: installedBytes === null ? 0 : Math.max(1, installedBytes),
+    installedBytes: status.installedBytes === null ? 0 : Math.max(1, status.installedBytes),
     term: status.term,
     leaderId: status.leaderId ?? -1,
     firstIndex: status.firstIndex,
@@ -110,6 +109,7 @@ async function raftStatus(
     appliedIndex,
     digest,
     voters: addresses.voters,
+    connectedIds: status.peersConnected,
     replicas: replicas.map(({ nodeId, host, port }) => ({
       nodeId,
       grpcAddress: formatHostPort(host, port),

@@ -532,8 +532,8 @@ const REMEDIES: Texts = {
     '请重启该副本，在此之前不要停止其他副本。仅当其他副本没有损坏的日志条目时，才可替换它。',
   ],
   'address-unreachable': [
-    "Correct advertisedHost (brokerIP1) or advertisedPort. If the address is only for clients outside, connect the console to the NameServer's internalPort.",
-    '请更正 advertisedHost（brokerIP1）或 advertisedPort。如果该地址仅供外部客户端使用，请让控制台连接 NameServer 的 internalPort。',
+    "Correct advertisedHost (brokerIP1), advertisedPort or the firewall. If the address is only for clients outside, connect the console to the NameServer's internalPort.",
+    '请更正 advertisedHost（brokerIP1）、advertisedPort 或防火墙规则。如果该地址仅供外部客户端使用，请让控制台连接 NameServer 的 internalPort。',
   ],
   'not-examined': ['Read its log.', '请查看其日志。'],
   'leader-unsteady': [
