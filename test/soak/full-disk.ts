@@ -90,7 +90,7 @@ async function fillAndRecover(cluster: Cluster, advice: string): Promise<void> {
     );
     verdict(isAdvised, `doctor suggests "raftmq ${advice}"`);
     const startMs = performance.now();
-    await cluster.run(...advice.split(' '), ...(advice.includes('purge') ? ['--yes'] : []));
+    await cluster.run(...advice.split(' '), '--yes');
     await waitFor(isAccepted, 'sends resume', RECOVERY_MAX_MS);
     say(`sends resume ${secondsSince(startMs).toFixed(1)} s after the start of that command`);
   } finally {

@@ -18,10 +18,15 @@ const DESTRUCTIVE: Readonly<Record<string, readonly [args: string, shown: string
   'delayed recall': ['$DELAYED', 'a message of topic later'],
   'transaction rollback': ['$OPEN', 'its message of topic payments'],
   'dlq discard': ['mailer --all', '1 dead letter of group mailer'],
-  apply: ['-f $FILE --prune --allow-message-loss', '- topic later'],
+  apply: ['-f $FILE --prune --allow-message-loss', 'topic later: 1 delayed message'],
+  'config set': ['retentionMs 1m', `up to ${UNCONSUMED}`],
+  'config unset': ['retentionMs', `up to ${UNCONSUMED}`],
   'user delete': ['alice', 'its password and its ACL'],
   'cluster forget': ['broker-b', 'all messages that it stores'],
-  'cluster decommission': ['broker-a --abandon unread', 'remains on it of: unread'],
+  'cluster decommission': [
+    'broker-a --abandon backlog',
+    '3 messages of orders that consumer group billing has not consumed',
+  ],
   'raft remove': ['broker-a 1 --allow-message-loss', 'no other replica has a copy'],
   'raft replace': ['broker-a 1@a:1@a:2 --allow-message-loss', 'no other replica has a copy'],
 };
@@ -41,7 +46,7 @@ const HARMLESS = [
   // They add something, or change a setting.
   'context set', 'context use', 'context delete', 'init', 'init add', 'init replace', 'init renew', 'topic create', 'message send', 'message verify',
   'transaction resume', 'transaction commit', 'group create', 'group update', 'dlq resend', 'cluster upgrade', 'cluster join',
-  'raft transfer', 'raft scrub', 'raft add', 'config set', 'config unset', 'user create', 'user password', 'user update',
+  'raft transfer', 'raft scrub', 'raft add', 'user create', 'user password', 'user update',
   'user enable', 'user disable', 'user keys', 'acl grant', 'acl deny', 'acl revoke', 'acl import', 'quota set', 'quota delete',
   // Servers, clients and jobs, which run unattended. The values of the Helm chart confirm its steps.
   'dev', 'broker', 'namesrv', 'console', 'demo', 'quickstart', 'quickstart producer', 'quickstart consumer', 'backup', 'restore',
@@ -82,6 +87,7 @@ beforeAll(async () => {
     ).messageId;
   for (const flags of ['orders', 'mails', 'later --type DELAY', 'payments --type TRANSACTION'])
     await cluster.run(...`topic create ${flags} --queues 1`.split(' '));
+  await cluster.run('config', 'set', 'retentionMs', '30d');
   await cluster.run('group', 'create', 'billing');
   await cluster.run('group', 'create', 'mailer', '--max-attempts', '1');
   await cluster.run(
@@ -126,6 +132,18 @@ test.each(Object.entries(DESTRUCTIVE))(
     expect(await state()).toBe(before);
   },
 );
+
+test('the other ways to lose messages ask too, and count them', async () => {
+  expect(await run('topic delete payments')).toMatch(/^2 .*- 1 open transaction\n/s);
+  expect(await run('config set retentionBytes 1GiB')).toMatch(/^2 /);
+  expect(await run('config set diskRetention all')).toMatch(/^2 /);
+  expect(await run('config set retentionBytes 0')).toMatch(/^0 /);
+  values['LOWER'] = join(temporaryDirectory(), 'resources.yaml');
+  writeFileSync(values['LOWER'], 'topics: [{ name: orders, retention: 1m }]');
+  const printed = await run('apply -f $LOWER --allow-message-loss');
+  expect(printed).toMatch(/^2 /);
+  expect(printed).toContain(`topic orders: up to ${UNCONSUMED}`);
+});
 
 test('raft promote asks too', async () => {
   const pair = await startCluster({ pair: 'ASYNC_MASTER' });

@@ -17,7 +17,7 @@ test('offline groups of both protocols keep their counts through a failover and 
   await consumer.close();
   await cluster.createTopic('filler');
   for (let n = 0; n < 5; n++) await client.send('filler', randomBytes(900_000));
-  await cluster.run('config', 'set', 'retentionBytes', '2MiB');
+  await cluster.run('config', 'set', 'retentionBytes', '2MiB', '--yes');
   const counts = (): Promise<number[]> =>
     Promise.all(
       ['orders', 'grpc'].map((group) =>

@@ -20,6 +20,7 @@ import {
   QUOTA_LIMITS,
 } from '@raftmq/protocol';
 import { countFailed } from '../failed-messages.js';
+import { groupContents, topicContents, unconsumedIn } from '../losses.js';
 import { counted } from '../output.js';
 import {
   type Fields,
@@ -72,6 +73,8 @@ export interface Kind<
     stored: Stored | null,
     given: Given<Spec> | null,
   ): Promise<string | null>;
+  /** The stored data that a change destroys. A `given` of null is a deletion. */
+  losses?(cluster: Cluster, stored: Stored, given: Given<Spec> | null): Promise<string[]>;
   /** @param changed the identifying fields, and the fields that change */
   put(cluster: Cluster, stored: Stored | null, changed: Given<Spec>): Promise<unknown>;
   remove(cluster: Cluster, stored: Stored): Promise<unknown>;
@@ -139,12 +142,17 @@ const topics: Kind<TopicSpec, StoredTopic> = {
       return `its queues cannot be removed from broker group ${left}; add that to brokerGroups`;
     if (stored.type === 'LITE' && changed.queues !== undefined)
       return 'the number of queues of a LITE topic cannot change';
-    const isLowered =
-      (changed.retentionBytes || Infinity) < (stored.retentionBytes || Infinity) ||
-      (await isAgeLowered(cluster, stored.retentionMs, changed.retentionMs));
-    return isLowered && stored.messages > 0 && !cluster.allowsLoss
+    return !cluster.allowsLoss && (await keepsLess(cluster, stored, changed))
       ? `a lower retention can delete its ${counted(stored.messages, 'message')}, consumed or not; ${LOSS_REMEDY}`
       : null;
+  },
+  losses: async (cluster, stored, changed) => {
+    if (changed === null) return topicContents(cluster.admin, stored.name);
+    if (!(await keepsLess(cluster, stored, changed))) return [];
+    return [
+      `those of its ${counted(stored.messages, 'message')} that exceed the new retention`,
+      ...(await unconsumedIn(cluster.admin, stored.name, Infinity)),
+    ];
   },
   put: async (cluster, stored, changed) => {
     const { retentionMs, retentionBytes, brokerGroups, minReadQueues, ...config } = changed;
@@ -215,6 +223,19 @@ async function hasPendingMessages(admin: AdminClient, topic: string): Promise<bo
   }
 }
 
+/** Whether the topic has messages, and the change lowers its retention. */
+async function keepsLess(
+  cluster: Cluster,
+  stored: StoredTopic,
+  changed: Given<TopicSpec>,
+): Promise<boolean> {
+  if (stored.messages === 0) return false;
+  return (
+    (changed.retentionBytes || Infinity) < (stored.retentionBytes || Infinity) ||
+    isAgeLowered(cluster, stored.retentionMs, changed.retentionMs)
+  );
+}
+
 /** 0 stands for the default of the brokers. If the caller may not read that, any change can lower it. */
 async function isAgeLowered({ admin }: Cluster, fromMs: number, toMs = fromMs): Promise<boolean> {
   if (toMs === fromMs || (fromMs > 0 && toMs > 0)) return toMs < fromMs;
@@ -259,6 +280,8 @@ const consumerGroups: Kind<ConsumerGroupInfo, ConsumerGroupInfo> = {
       ? `its ${counted(deadLetters, 'dead letter')} and ${counted(retries, 'retrying message')} would be deleted; ${LOSS_REMEDY}`
       : null;
   },
+  losses: async ({ admin }, { name }, changed) =>
+    changed === null ? groupContents(admin, name) : [],
   // A maxAttempts of 0 selects the brokers' default.
   put: ({ admin }, stored, changed) =>
     admin.consumerGroups.createOrUpdate({ fifo: false, maxAttempts: 0, ...stored, ...changed }),

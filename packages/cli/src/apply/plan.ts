@@ -27,6 +27,8 @@ export interface Change {
   readonly fields: readonly FieldChange[];
   /** Why the change must not be made. */
   readonly refusal: string | null;
+  /** Lists what the change destroys; nothing if it is harmless. */
+  readonly losses: () => Promise<string[]>;
   readonly make: () => Promise<unknown>;
 }
 
@@ -96,7 +98,9 @@ async function changeOf(
       if (late !== null) throw new MqError('PRECONDITION_FAILED', late);
       return kind.remove(cluster, stored!);
     };
-    return { action: 'delete', ...about, fields: [], refusal, make };
+    const losses = async (): Promise<string[]> =>
+      (await kind.losses?.(cluster, stored!, null)) ?? ['its definition'];
+    return { action: 'delete', ...about, fields: [], refusal, losses, make };
   }
   const given: Resource = kind.normalize?.(cluster, wanted.given) ?? wanted.given;
   const values: Record<string, unknown> = {};
@@ -132,6 +136,7 @@ async function changeOf(
     ...about,
     fields,
     refusal: (await kind.refusal?.(cluster, stored, changed)) ?? null,
+    losses: async () => (stored && (await kind.losses?.(cluster, stored, changed))) ?? [],
     make: () => kind.put(cluster, stored, changed),
   };
 }

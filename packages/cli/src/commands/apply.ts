@@ -1,9 +1,10 @@
 import { statSync } from 'node:fs';
+import pMap from 'p-map';
 import { Document, isScalar, stringify, visit } from 'yaml';
 import { errorText } from '@raftmq/base';
 import { declaredIn } from '../apply/declared.js';
 import { readDocuments } from '../apply/input.js';
-import { type Cluster, KINDS, users } from '../apply/kinds.js';
+import { type Cluster, CONCURRENT_READS, KINDS, users } from '../apply/kinds.js';
 import { type Change, exportResources, type FieldChange, planChanges } from '../apply/plan.js';
 import {
   type Command,
@@ -70,7 +71,7 @@ export const applyCommand: Command = {
         changes.filter((one) => one.action === action).length;
       const [created, updated, deleted] = [count('create'), count('update'), count('delete')];
       if (isJson) {
-        const rows = changes.map(({ make: _make, ...change }, i) => ({
+        const rows = changes.map(({ make: _make, losses: _losses, ...change }, i) => ({
           ...change,
           applied: i < applied,
         }));
@@ -99,12 +100,9 @@ async function make(
   context: CommandContext,
   changes: readonly Change[],
 ): Promise<{ readonly applied: number; readonly error: string | null }> {
-  const { output } = context;
-  const deletions = changes.filter(({ action }) => action === 'delete');
-  if (deletions.length > 0)
-    await confirm(context, `delete ${counted(deletions.length, 'resource')}`, () =>
-      deletions.map(({ kind, name }) => `${kind} ${name}`),
-    );
+  const { options, output } = context;
+  const losses = options.flag('yes') ? [] : await lossesOf(changes);
+  if (losses.length > 0) await confirm(context, 'apply these changes', () => losses);
   for (const [applied, change] of changes.entries()) {
     try {
       await change.make();
@@ -117,6 +115,15 @@ async function make(
     }
   }
   return { applied: changes.length, error: null };
+}
+
+async function lossesOf(changes: readonly Change[]): Promise<string[]> {
+  const lines = await pMap(
+    changes,
+    async ({ kind, name, losses }) => (await losses()).map((line) => `${kind} ${name}: ${line}`),
+    { concurrency: CONCURRENT_READS },
+  );
+  return lines.flat();
 }
 
 function titleOf({ action, kind, name }: Change): string {

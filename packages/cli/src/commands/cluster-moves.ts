@@ -18,6 +18,7 @@ import {
 } from '../command.js';
 import { confirm, YES_OPTION } from '../confirm.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
+import { counted } from '../output.js';
 
 /** Longer than the 30 s after which SDKs refresh their routes. */
 export const LINGER_SECONDS = 35;
@@ -83,9 +84,15 @@ export const clusterDecommissionCommand: Command = {
     const lingerSeconds = options.integer('linger', 0, 3_600);
     const abandon = options.list('abandon').map(kindOf);
     if (abandon.length > 0)
-      await confirm(context, `decommission ${name} with --abandon`, () => [
-        `what remains on it of: ${abandon.join(', ')}. Without --abandon, the command lists that by topic and consumer group`,
-      ]);
+      await confirm(context, `decommission ${name} with --abandon`, async () => {
+        const { remains } = await withAdmin(options, (admin) =>
+          admin.brokerGroups.decommission(name, { abandon, dryRun: true }),
+        );
+        return [
+          ...remains.map(lossText),
+          `whatever else is on it by then of: ${abandon.join(', ')}`,
+        ];
+      });
     await follow(context, 'left', abandon);
     if (lingerSeconds > 0)
       output.note(
@@ -183,4 +190,17 @@ function remainderText({ kind, topic, group, count }: Remainder): string {
       's for remoting producers to refresh their routes; it accepts their sends until then',
   };
   return `${count} ${texts[kind]}`;
+}
+
+function lossText({ kind, topic, group, count }: Remainder): string {
+  const texts: Record<RemainderKind, string> = {
+    backlog: `${counted(count, 'message')} of ${topic} that consumer group ${group} has not consumed`,
+    delayed: counted(count, 'delayed message'),
+    transactions: counted(count, 'open transaction'),
+    'lite-topics': `the unread messages in ${counted(count, 'lite topic')} of ${topic}`,
+    'dead-letters': `${counted(count, 'dead letter')} in ${topic}`,
+    unread: `${counted(count, 'message')} of ${topic}, which has no consumer group`,
+    'old-routes': 'the sends of remoting producers that have not refreshed their routes',
+  };
+  return texts[kind];
 }

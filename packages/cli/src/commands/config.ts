@@ -1,6 +1,10 @@
+import { parseDurationMs } from '@raftmq/base';
+import { type AdminClient } from '@raftmq/client';
 import { type Command, JSON_OPTION, printJson, printChange, UsageError } from '../command.js';
+import { confirm, YES_OPTION } from '../confirm.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
-import { table, warnIncomplete } from '../output.js';
+import { ifReadable, unconsumedIn } from '../losses.js';
+import { bytesOf, table, warnIncomplete } from '../output.js';
 
 /** `raftmq config list`. */
 export const configListCommand: Command = {
@@ -37,13 +41,59 @@ export const configListCommand: Command = {
   },
 };
 
+/** The settings that delete unconsumed messages. `kept` is smaller for a value that deletes more. */
+const RETENTION_SETTINGS = new Map<string, { lost: string; kept: (value: string) => number }>([
+  [
+    'retentionMs',
+    {
+      lost: 'the messages beyond the new age, in all topics without an age limit of their own',
+      kept: (value) => parseDurationMs(value, 'ms') ?? 0,
+    },
+  ],
+  [
+    'retentionBytes',
+    {
+      lost: 'the oldest messages of each broker group that exceeds the new size',
+      kept: (value) => (bytesOf(value) ?? Number(value)) || (value === '0' ? Infinity : 0),
+    },
+  ],
+  [
+    'diskRetention',
+    {
+      lost: 'the oldest messages of the largest backlogs, whenever a disk fills',
+      kept: (value) => Number(value !== 'all'),
+    },
+  ],
+]);
+
+/** @param value null = the startup value, which the brokers do not report, so it may be the lowest */
+async function lossesOf(admin: AdminClient, name: string, value: string | null): Promise<string[]> {
+  const setting = RETENTION_SETTINGS.get(name);
+  if (setting === undefined) return [];
+  const { lost, kept } = setting;
+  return ifReadable(lost, async () => {
+    const keepsLess = (await admin.settings.list()).settings.some(
+      (now) =>
+        now.name === name &&
+        (value === null
+          ? now.source === 'cluster' && kept(now.value) > 0
+          : kept(value) < kept(now.value)),
+    );
+    if (!keepsLess) return [];
+    const first = value === null ? `if the startup value keeps less, ${lost}` : lost;
+    return [first, ...(await unconsumedIn(admin, undefined, Infinity))];
+  });
+}
+
 const change: Command['run'] = async ({ positionals, options, output }) => {
   const [name = '', value = null] = positionals;
   if (value === '')
     throw new UsageError('the value is empty; use "raftmq config unset" to revert a setting');
-  const { warnings } = await withAdmin(options, (admin) =>
-    value === null ? admin.settings.unset(name) : admin.settings.set(name, value),
-  );
+  const { warnings } = await withAdmin(options, async (admin) => {
+    const losses = options.flag('yes') ? [] : await lossesOf(admin, name, value);
+    if (losses.length > 0) await confirm({ options, output }, `change ${name}`, () => losses);
+    return value === null ? admin.settings.unset(name) : admin.settings.set(name, value);
+  });
   printChange(
     { options, output },
     `${name} is now ${value ?? 'the startup value'} on every broker`,
@@ -56,9 +106,9 @@ const change: Command['run'] = async ({ positionals, options, output }) => {
 /** `raftmq config set`. */
 export const configSetCommand: Command = {
   positionals: ['NAME', 'VALUE'],
-  options: { ...ADMIN_OPTIONS, ...JSON_OPTION },
+  options: { ...YES_OPTION, ...ADMIN_OPTIONS, ...JSON_OPTION },
   notes: [
-    'The value persists across restarts and overrides flags, variables and files. "raftmq config list" shows the settings that can be changed.',
+    'The value persists across restarts and overrides flags, variables and files. "raftmq config list" shows the settings that can be changed. A lower retention needs your confirmation.',
   ],
   run: change,
 };
@@ -66,6 +116,6 @@ export const configSetCommand: Command = {
 /** `raftmq config unset`. */
 export const configUnsetCommand: Command = {
   positionals: ['NAME'],
-  options: { ...ADMIN_OPTIONS, ...JSON_OPTION },
+  options: { ...YES_OPTION, ...ADMIN_OPTIONS, ...JSON_OPTION },
   run: change,
 };

@@ -1,11 +1,12 @@
 import { formatDuration, isMqError } from '@raftmq/base';
-import { type AdminClient, GROUP_SORTS, type OpenMessage } from '@raftmq/client';
+import { GROUP_SORTS, type OpenMessage } from '@raftmq/client';
 import { consumeLimits } from '@raftmq/protocol';
 import { type Command, JSON_OPTION, printChange, UsageError, printJson } from '../command.js';
-import { confirm, ifReadable, YES_OPTION } from '../confirm.js';
+import { confirm, YES_OPTION } from '../confirm.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
 import { countFailed } from '../failed-messages.js';
 import { printable } from '../message-text.js';
+import { groupContents } from '../losses.js';
 import { amount, counted, table, warnMissing } from '../output.js';
 import { GROUP_OPTIONS, groupChanges, consumeFromText, retryPolicyText } from './group-flags.js';
 import {
@@ -102,7 +103,7 @@ export const groupDeleteCommand: Command = {
     const name = positionals[0]!;
     const { warnings, ...counts } = await withAdmin(options, async (admin) => {
       await confirm({ options, output }, `delete consumer group ${name}`, () =>
-        contentsOf(admin, name),
+        groupContents(admin, name),
       );
       const found = await countFailed(admin, name).catch((error: unknown) => {
         // A broker group may be down, or the user may not be allowed to read the group's topics.
@@ -121,19 +122,6 @@ export const groupDeleteCommand: Command = {
     return 0;
   },
 };
-
-function contentsOf(admin: AdminClient, name: string): Promise<string[]> {
-  return ifReadable('its backlog, retries and dead letters', async () => {
-    const { summary } = await admin.consumerGroups.inspect(name, { limit: 0 });
-    const { topics, lag, lagEstimated, retrying, deadLetters } = summary;
-    return [
-      `its settings, and its offsets in ${topics.length === 0 ? 'no topic' : topics.join(', ')}`,
-      `unconsumed messages: ${amount(lag, lagEstimated)}`,
-      `pending retries: ${retrying}`,
-      `dead letters: ${deadLetters}`,
-    ];
-  });
-}
 
 /** `raftmq group list`. */
 export const groupListCommand: Command = {

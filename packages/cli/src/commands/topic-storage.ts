@@ -7,8 +7,9 @@ import {
   printChange,
   UsageError,
 } from '../command.js';
-import { confirm, unconsumedIn, YES_OPTION } from '../confirm.js';
+import { confirm, YES_OPTION } from '../confirm.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
+import { unconsumedIn } from '../losses.js';
 import { parseTime } from '../message-text.js';
 import { bytesOf, counted, sizeText, warnMissing } from '../output.js';
 import { durationMsOf } from '../times.js';

@@ -2,8 +2,9 @@ import { isMqError } from '@raftmq/base';
 import { TOPIC_SORTS, type AdminClient, type TopicInfo } from '@raftmq/client';
 import { topicTypes } from '@raftmq/protocol';
 import { type Command, JSON_OPTION, printChange, printJson } from '../command.js';
-import { confirm, ifReadable, unconsumedIn, YES_OPTION } from '../confirm.js';
+import { confirm, YES_OPTION } from '../confirm.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
+import { topicContents } from '../losses.js';
 import { counted, sizeText, table, warnMissing, type Output } from '../output.js';
 import { notePage, rateCell, summaryFlags, summaryOptionsOf } from './summary-options.js';
 
@@ -88,26 +89,13 @@ export const topicDeleteCommand: Command = {
   run: async ({ positionals, options, output }) => {
     const name = positionals[0]!;
     const { warnings } = await withAdmin(options, async (admin) => {
-      await confirm({ options, output }, `delete topic ${name}`, () => contentsOf(admin, name));
+      await confirm({ options, output }, `delete topic ${name}`, () => topicContents(admin, name));
       return admin.topics.delete(name);
     });
     printChange({ options, output }, `topic ${name} is deleted`, { name }, warnings);
     return 0;
   },
 };
-
-function contentsOf(admin: AdminClient, name: string): Promise<string[]> {
-  return ifReadable('its messages', async () => {
-    const { messages, type } = (await admin.topics.inspect(name)).summary;
-    return [
-      `its ${counted(messages, 'message')}`,
-      ...(messages > 0 ? await unconsumedIn(admin, name) : []),
-      ...(type === 'DELAY' || type === 'MIXED' ? ['its delayed messages that are not due'] : []),
-      ...(type === 'TRANSACTION' || type === 'MIXED' ? ['its open transactions'] : []),
-      'its settings, and the offsets of its consumer groups',
-    ];
-  });
-}
 
 /** `raftmq topic list`. */
 export const topicListCommand: Command = {

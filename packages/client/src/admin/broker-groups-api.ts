@@ -13,6 +13,8 @@ export interface TransferLeadershipOptions {
 export interface DecommissionOptions {
   /** The kinds of remaining data that may be lost instead of being waited for. Default: none. */
   readonly abandon?: readonly RemainderKind[] | undefined;
+  /** Changes nothing; `remains` then has what `abandon` would lose now. Default: false. */
+  readonly dryRun?: boolean | undefined;
 }
 
 /** Manages broker groups. Available as `AdminClient.brokerGroups`. */
@@ -66,9 +68,9 @@ export class BrokerGroupsApi {
    * `left`, `topicsMoving` is 0 and `awaited` is empty.
    * @throws MqError as `join`, and `PRECONDITION_FAILED` for the last broker group
    */
-  decommission(name: string, { abandon }: DecommissionOptions = {}): Promise<MoveProgress> {
+  decommission(name: string, { abandon, dryRun }: DecommissionOptions = {}): Promise<MoveProgress> {
     return this.#step(name, (group, readers) =>
-      this.#calls.call(group, 'DecommissionBrokerGroup', { readers, abandon }),
+      this.#calls.call(group, 'DecommissionBrokerGroup', { readers, abandon, dryRun }),
     );
   }
 

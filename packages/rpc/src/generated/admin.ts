@@ -289,6 +289,7 @@ export declare namespace adminProto {
   interface DecommissionRequest {
     /** Of the other broker groups. */ readonly readers: readonly TopicReader[];
     /** Kinds of remainders that may be lost. */ readonly abandon: readonly string[];
+    /** Changes nothing, and responds with the remainders of those kinds. */ readonly dryRun: boolean;
   }
   interface DelayedMessage {
     /** The delivery time and the id name the timer. */ readonly dueMs: number;
@@ -878,8 +879,8 @@ export declare namespace adminProto {
     /** The newest format version that the build supports. */ readonly formatVersionMax: number;
     /** damaged (some damage is not repaired), rebuilding (a store is incomplete after damage, or archive files are missing), or empty. */ readonly storageCondition: string;
     /** A write or sync has not returned for 5 s, so the replica acknowledges no entries. */ readonly isDiskHanging: boolean;
-  }
     /** The replicas with which it has a Raft connection. A silent one is dropped within 4 s. */ readonly connectedIds: readonly number[];
+  }
   interface ReadRecordsRequest {
     readonly topic: string;
     readonly queueId: number;

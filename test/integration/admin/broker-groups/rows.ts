@@ -164,7 +164,7 @@ export const COMMAND_ROWS: readonly Row[] = [
   ['group update billing --max-attempts 7', /is updated/, 'deferred', EFFECTS.groupChanged],
   ['group delete old-group --yes', /is deleted/, 'fails', EFFECTS.groupDeleted],
   ['config set logLevel debug', /is now debug/, 'deferred', EFFECTS.set],
-  ['config unset retentionMs', /startup value/, 'deferred', EFFECTS.unset],
+  ['config unset retentionMs --yes', /startup value/, 'deferred', EFFECTS.unset],
   ['quota set topic new-quota --send-messages 5', /is now/, 'deferred', EFFECTS.quotaSet],
   ['quota delete topic old-quota', /is deleted/, 'deferred', EFFECTS.quotaDeleted],
   ['user create new-user --generate-password', /new-user/, 'deferred', EFFECTS.userCreated],

@@ -1,6 +1,5 @@
 import { SUPER_USER, NO_PERMISSIONS, onCluster } from '@raftmq/auth';
 import { MqError, formatHostPort, checkFormatVersion, sleep } from '@raftmq/base';
-import { type RemainderKind } from '@raftmq/protocol';
 import { type adminProto } from '@raftmq/rpc';
 import { advertisedReplicas, withAddressesOf } from '../../cluster/nameservers/group-directory.js';
 import { formatsOfOthers } from '../../cluster/peers/replica-formats.js';
@@ -70,13 +69,16 @@ export const BROKER_GROUP_OPERATIONS = operations({
       },
       repeats: 'operation',
     }),
-    handle: ({ messaging }, { readers, abandon }) => {
+    handle: async ({ messaging: { moves, metadata }, settings }, { readers, abandon, dryRun }) => {
       if (abandon.length > ABANDONED_KINDS_MAX)
         throw new MqError(
           'BAD_REQUEST',
           `the request abandons ${abandon.length} kinds of data; name each kind once`,
         );
-      return messaging.moves.decommission(readers, abandon as readonly RemainderKind[]);
+      if (!dryRun) return moves.decommission(readers, abandon);
+      const remains = await moves.remaining(readers, (kind) => abandon.includes(kind));
+      const brokerGroupState = metadata.brokerGroupState(settings.brokerGroup);
+      return { brokerGroupState, topicsMoving: 0, awaited: [], remains };
     },
   },
   ForgetBrokerGroup: {

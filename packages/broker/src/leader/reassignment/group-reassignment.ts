@@ -110,7 +110,7 @@ export class GroupReassignment {
    */
   async decommission(
     readers: readonly TopicReader[],
-    abandon: readonly RemainderKind[],
+    abandon: readonly string[],
   ): Promise<MoveProgress> {
     const { placement, tables, cluster, leadership } = this.#options;
     const { brokerGroup } = tables.metadata;
@@ -149,12 +149,8 @@ export class GroupReassignment {
         awaited: [],
         remains: [],
       };
-    const all = await this.#runYielding(countRemainingData(this.#options, readers));
-    const remains = all
-      .filter(({ kind }) => !abandon.includes(kind))
-      .sort((a, b) => b.count - a.count);
+    const remains = await this.remaining(readers, (kind) => !abandon.includes(kind));
     if (seconds > 0) remains.unshift({ kind: 'old-routes', topic: '', group: '', count: seconds });
-    remains.splice(REMAINS_MAX);
     // Do not change the state if a concurrent join has canceled the decommission, or if a new term
     // has started the grace period again.
     if (
@@ -164,6 +160,13 @@ export class GroupReassignment {
     )
       await this.#setState(remains.length === 0 ? 'left' : 'decommissioning');
     return { brokerGroupState: placement.brokerGroupState(), ...progress, remains };
+  }
+
+  /** The largest amounts of data that would be lost if this broker group were removed now. */
+  async remaining(readers: readonly TopicReader[], isListed: (kind: RemainderKind) => boolean) {
+    const all = await this.#runYielding(countRemainingData(this.#options, readers));
+    const listed = all.filter(({ kind }) => isListed(kind));
+    return listed.sort((a, b) => b.count - a.count).slice(0, REMAINS_MAX);
   }
 
   #successors(): readonly string[] {
