@@ -105,13 +105,15 @@ export function onAppendResponse(
 ): void {
   const progress = leader.progressOf(response.from);
   if (progress === undefined) return;
+  const didCount = progress.countsTowardQuorum;
   progress.updateRecovery(response.recovery, response.recovery === 0 || response.logUnverified);
   progress.responded(Math.min(response.sentAtMs, replica.nowMs), response.readRound);
   progress.link.responded(response.sentBytes, replica.nowMs);
   if (response.success) {
     assert(response.matchIndex <= replica.log.lastIndex, 'only sent entries are acknowledged');
     progress.storeLag.stored(response.matchIndex, replica.nowMs);
-    if (progress.accepted(response.matchIndex, replica.log.firstIndex))
+    const hasAdvanced = progress.accepted(response.matchIndex, replica.log.firstIndex);
+    if (hasAdvanced || progress.countsTowardQuorum !== didCount)
       advanceCommitIndex(replica, leader);
   } else if (!progress.isStaleRejection(response.matchIndex)) {
     progress.rejected(response.matchIndex, nextIndexAfterRejection(replica, response));

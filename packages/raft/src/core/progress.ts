@@ -54,6 +54,8 @@ export class Progress {
   countsTowardQuorum = true;
   /** Index of the entry that the follower must store before admission; 0 if not yet chosen. */
   admissionIndex = 0;
+  /** When that entry was appended. */
+  admissionBeganMs = 0;
   /** False for a learner, which never counts toward quorums. */
   isVoter = true;
   /**

@@ -1,6 +1,7 @@
 import { type LeaderState } from './leader-state.js';
 import { appendNoop } from './own-entries.js';
 import { type Progress } from './progress.js';
+import { majority } from './quorum.js';
 import { sendHeartbeat } from './replication.js';
 import { type Replica } from './replica.js';
 import { type Admission } from './types.js';
@@ -22,7 +23,8 @@ import { type Admission } from './types.js';
  * - Lost disk, or a restored old copy (R22): votes and entries are lost. The replica neither votes
  *   nor counts toward quorums, so X is committed without it. The current commit index would not do
  *   instead of X: a replica that stores X never votes for a log without X, so no forgotten vote can
- *   still elect a leader. See `docs/internals/adr/0006-lost-disk.md`.
+ *   still elect a leader. If X cannot be committed without it, see {@link isConfirmedByAll}, and
+ *   `docs/internals/adr/0006-lost-disk.md`.
  * - Unverified log, after a power loss before a flush (R23): the votes are intact, and new
  *   acknowledgments count. But the replica cannot compare a candidate's log with the entries it
  *   lost, so its vote counts only in a unanimous election (`voteResult`). See
@@ -34,11 +36,13 @@ export function continueAdmission(replica: Replica, leader: LeaderState, progres
     // Nothing is appended during a leadership transfer. The next heartbeat response retries.
     if (leader.transferTarget !== null) return;
     progress.admissionIndex = replica.log.lastIndex + 1;
+    progress.admissionBeganMs = replica.nowMs;
     appendNoop(replica, leader);
     return;
   }
   const index = progress.admissionIndex;
-  if (replica.commitIndex < index || progress.matchIndex < index) return;
+  if (progress.matchIndex < index) return;
+  if (replica.commitIndex < index && !isConfirmedByAll(replica, leader, progress)) return;
   replica.send({
     kind: 'admission',
     from: replica.id,
@@ -50,6 +54,21 @@ export function continueAdmission(replica: Replica, leader: LeaderState, progres
   // The response confirms promptly that the replica participates; until then it cannot be the
   // target of a leadership transfer.
   sendHeartbeat(replica, leader, progress);
+}
+
+/**
+ * Whether every other member has accepted this term since X was appended, so that none of them holds a
+ * forgotten vote, and the admission commits X. A member that waits for a snapshot thus delays nothing.
+ */
+function isConfirmedByAll(replica: Replica, leader: LeaderState, recovering: Progress): boolean {
+  const { admissionIndex, admissionBeganMs } = recovering;
+  if (replica.durableIndex < admissionIndex) return false;
+  if ((replica.membership?.index ?? 0) > replica.commitIndex) return false;
+  const haveAllResponded = leader.progress.every(
+    (one) => one === recovering || (one.countsTowardQuorum && one.contactMs > admissionBeganMs),
+  );
+  const holders = leader.progress.filter((one) => one.isVoter && one.matchIndex >= admissionIndex);
+  return haveAllResponded && holders.length + 1 >= majority(leader.scratch.length);
 }
 
 /** Handles admission by the leader of this term. Ignores admissions for an earlier recovery. */
