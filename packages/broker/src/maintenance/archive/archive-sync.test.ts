@@ -470,7 +470,7 @@ test('verifies an object again after it had to wait for another one', async () =
     archive.parts.set(`${file.name}.index`, file);
     list(file);
   }
-  expect(await after()).toBe('0 a b');
+  expect(await after(600_000)).toBe('0 a b');
   intact.add('b').delete('a');
   expect(await after(60_000)).toBe('0 a b');
   intact.add('a');
@@ -729,6 +729,19 @@ test.each(['', LOCATION])(
     expect([await guard.verifyFiles(), await guard.mayDiscardLog(2)]).toEqual([0, false]);
   },
 );
+
+test('an object that fails in the old catalog does not delay an install', async () => {
+  const { archive, objects, others, guard, list, after } = behind();
+  archive.readRemote = async () => CONTENT;
+  const old = fileOf('old', 0, 600, `${LOCATION}old`);
+  archive.parts.set('old.index', old);
+  list(old);
+  objects.verifyData = async (file) => file !== old;
+  others.files[0] = fileOf('a', 0, 600, LOCATION);
+  guard.prepare(2);
+  await after(20_000);
+  for (let i = 0; i < 20; i++) expect([await after(), guard.prepare(2)][1]).toBe(true);
+});
 
 test('an install waits until the objects that replace the log are verified', async () => {
   const { archive, others, guard, world, after } = behind();

@@ -75,7 +75,7 @@ export class ExpectedFiles implements InstallGuard {
     const listing = this.#current()?.listing;
     const failed = await this.#replacements.findUnverifiable(this.#replacing());
     if (listing !== this.#current()?.listing) return 0;
-    return Math.min(failed?.fromPosition ?? Infinity, this.#replacedEndPosition());
+    return this.#replacedEndPosition(failed);
   }
 
   /** Whether the install lacks disk space, and verified files replace this part of the log. */
@@ -86,10 +86,10 @@ export class ExpectedFiles implements InstallGuard {
     );
   }
 
-  #replacedEndPosition(): number {
+  /** @param unverified the first held file that does not count */
+  #replacedEndPosition(unverified: ArchiveFileInfo | undefined): number {
     const listing = this.#current()?.listing ?? null;
     if (listing === null) return 0;
-    const [unverified] = this.#unverified();
     const first = listing.files.find(
       (file) => file === unverified || !hasRequiredParts(this.#context.archive, file),
     );
@@ -104,7 +104,7 @@ export class ExpectedFiles implements InstallGuard {
       driver.status().installObstacle !== null ||
       !this.#fits(next !== undefined && next.fromPosition < log.endPosition ? [next] : []);
     // A promotion deletes a file that ends after the log.
-    const endMax = Math.min(this.#replacedEndPosition(), log.endPosition);
+    const endMax = Math.min(this.#replacedEndPosition(this.#unverified()[0]), log.endPosition);
     return isShort ? (files.findLast((file) => file.endPosition <= endMax)?.endPosition ?? 0) : 0;
   }
 

@@ -9,14 +9,14 @@ import { type SyncContext } from './options.js';
 export class ReplacementCheck {
   readonly #context: SyncContext;
   readonly #wake: () => void;
-  /** The verified names and locations. A result lasts while deletions keep asking for it, and no download fails. */
+  /** The verified names and locations. A result lasts while a deletion that can go on keeps asking for it. */
   readonly #usedAtMs = new Map<string, number>();
   /** The objects to download, by location. At most one for each file that a deletion waits for. */
   readonly #queued = new Map<string, ArchiveFileInfo>();
-  /** It is tried first, so that the others are not downloaded again and again. */
-  #failedLocation = '';
+  /** The objects whose last verification failed, by location. */
+  readonly #failedAtMs = new Map<string, number>();
   #isDownloading = false;
-  #nextDownloadAtMs = -Infinity;
+  #isClosed = false;
   #nextSweepAtMs = -Infinity;
 
   /** @param wake called when the downloads have verified all objects */
@@ -63,54 +63,57 @@ export class ReplacementCheck {
     return undefined;
   }
 
-  /** The files whose data objects were not verified recently. It downloads those in the background. */
+  /**
+   * The files whose data objects were not verified recently. It downloads those in the background. While
+   * one of them fails, only that one is tried again, and the results for the others expire.
+   */
   unverifiedObjects(files: readonly ArchiveFileInfo[]): ArchiveFileInfo[] {
-    const { clock, onFatal } = this.#context;
-    const unverified = files.filter(({ location }) => !this.#isVerified(location));
-    if (clock.monotonicMs() < this.#nextDownloadAtMs) return unverified;
-    const failed = unverified.filter(({ location }) => location === this.#failedLocation);
-    for (const file of [...failed, ...unverified]) this.#queued.set(file.location, file);
+    const { clock, limits, onFatal } = this.#context;
+    const failed = files.filter(({ location }) => this.#failedAtMs.has(location));
+    const unverified = files.filter(
+      ({ location }) => !this.#isVerified(location, failed.length === 0),
+    );
+    const dueSinceMs = clock.monotonicMs() - limits.retryMaxMs;
+    for (const file of failed.length > 0 ? failed : unverified)
+      if (!this.#isClosed && (this.#failedAtMs.get(file.location) ?? dueSinceMs) <= dueSinceMs)
+        this.#queued.set(file.location, file);
     if (!this.#isDownloading && this.#queued.size > 0) this.#download().catch(onFatal);
     return unverified;
   }
 
   /** Ends the downloads after the current one. */
   close(): void {
-    this.#pause(Infinity);
-  }
-
-  async #download(): Promise<void> {
-    const { objects, clock, limits } = this.#context;
-    this.#isDownloading = true;
-    for (const [location, file] of this.#queued) {
-      if (await objects.verifyData(file)) this.#usedAtMs.set(location, clock.monotonicMs());
-      else {
-        this.#failedLocation = location;
-        this.#usedAtMs.clear();
-        this.#pause(limits.retryMaxMs);
-      }
-      this.#queued.delete(location);
-    }
-    this.#isDownloading = false;
-    if (clock.monotonicMs() >= this.#nextDownloadAtMs) this.#wake();
-  }
-
-  #pause(durationMs: number): void {
-    const untilMs = this.#context.clock.monotonicMs() + durationMs;
-    this.#nextDownloadAtMs = Math.max(this.#nextDownloadAtMs, untilMs);
+    this.#isClosed = true;
     this.#queued.clear();
   }
 
-  #isVerified(key: string): boolean {
+  async #download(): Promise<void> {
+    const { objects, clock } = this.#context;
+    this.#isDownloading = true;
+    let isIntact = true;
+    for (const [location, file] of this.#queued) {
+      isIntact = await objects.verifyData(file);
+      (isIntact ? this.#usedAtMs : this.#failedAtMs).set(location, clock.monotonicMs());
+      (isIntact ? this.#failedAtMs : this.#usedAtMs).delete(location);
+      if (isIntact) this.#queued.delete(location);
+      else this.#queued.clear();
+    }
+    this.#isDownloading = false;
+    if (isIntact) this.#wake();
+  }
+
+  #isVerified(key: string, extendsResult = true): boolean {
     const { clock, limits } = this.#context;
     const nowMs = clock.monotonicMs();
     const isCurrent = (atMs = -Infinity): boolean => nowMs - atMs < limits.verifiedMs;
     if (nowMs >= this.#nextSweepAtMs) {
       this.#nextSweepAtMs = nowMs + limits.verifiedMs;
       for (const [one, atMs] of this.#usedAtMs) if (!isCurrent(atMs)) this.#usedAtMs.delete(one);
+      for (const [one, atMs] of this.#failedAtMs)
+        if (!isCurrent(atMs + limits.retryMaxMs)) this.#failedAtMs.delete(one);
     }
     if (!isCurrent(this.#usedAtMs.get(key))) return false;
-    this.#usedAtMs.set(key, nowMs);
+    if (extendsResult) this.#usedAtMs.set(key, nowMs);
     return true;
   }
 }
