@@ -9,12 +9,13 @@ const FILE = { name: 'a', location: 's3://bucket/a' } as ArchiveFileInfo;
 function copiesWith(
   readRemote: SyncContext['archive']['readRemote'],
   peersConnected: number[] = [],
+  leaderId = 0,
 ) {
   const asked: number[] = [];
   const members = [0, ...(peersConnected.length > 0 ? [1, 2] : [])].map((id) => ({ id }));
   const sources = {
     archive: { readRemote, repair: { localCopies: async () => [] } },
-    driver: { status: () => ({ id: 0, leaderId: 0, members, peersConnected }) },
+    driver: { status: () => ({ id: 0, leaderId, members, peersConnected }) },
     peers: { read: async (id: number) => (asked.push(id), null) },
   };
   return { asked, copies: new PartCopies(sources as unknown as SyncContext, FILE) };
@@ -29,6 +30,12 @@ test.each([0, 1, 777])('reads all %d bytes of an object that is too short', asyn
   let end = 0;
   for (let count = 1; count > 0; end += count) count = (await read!(end, 1_000)).length;
   expect([end, copies.silence]).toEqual([sizeBytes, '']);
+});
+
+test('asks a leader that the log of this replica does not name', async () => {
+  const { copies, asked } = copiesWith(async () => Buffer.alloc(0), [], 7);
+  for (const read of await copies.of('data')) await read(0, 10);
+  expect(asked).toEqual([7]);
 });
 
 test('tells a source that fails from one that has no copy, and asks it only once', async () => {

@@ -41,7 +41,11 @@ export class PartCopies {
     this.#supervise = supervise;
     const { id: ownId, members, peersConnected, leaderId } = sources.driver.status();
     const rank = (id: NodeId): number => Number((id === leaderId) === sparesLeader);
-    this.#peerIds = [...peersConnected].sort((a, b) => rank(a) - rank(b));
+    // A replica that is behind may not know the leader as a member.
+    const isKnown = leaderId === null || members.some(({ id }) => id === leaderId);
+    this.#peerIds = peersConnected
+      .concat(isKnown ? [] : leaderId)
+      .sort((a, b) => rank(a) - rank(b));
     for (const { id } of members)
       if (id !== ownId && !peersConnected.includes(id))
         this.#silent.set(`replica ${id}`, 'not connected');
