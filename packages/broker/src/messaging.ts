@@ -1,16 +1,13 @@
-import { MqError, type CancelSignal, type Slicer, type ShareUser } from '@raftmq/base';
+import { MqError, type CancelSignal, type ShareUser } from '@raftmq/base';
 import {
   encodeReason,
   type LiteStart,
   type MessageFilter,
   type MessageType,
-  type PlainSend,
   type PublishMessage,
   type RetryPolicy,
-  type BrokerGroupState,
   type TopicType,
 } from '@raftmq/protocol';
-import { type RoleStatus } from '@raftmq/raft';
 
 export { type PublishMessage, type BrokerGroupState, type TopicType } from '@raftmq/protocol';
 
@@ -323,105 +320,11 @@ export interface AckTarget {
   readonly receiptHandle: string;
 }
 
-/**
- * The leader's operations, as the APIs see them. A write goes through the Raft log and settles when
- * it is committed and applied. It rejects with MqError TOO_MANY_REQUESTS at a limit,
- * HA_NOT_AVAILABLE if it is known to have failed because leadership was lost, or REQUEST_TIMEOUT if
- * the outcome is unknown. On any replica but a writable leader it rejects with HA_NOT_AVAILABLE,
- * and the caller forwards the request.
- */
-export interface Messaging {
-  readonly role: RoleStatus;
-  readonly metadata: Metadata;
-  readonly sends: SendMessaging;
-  readonly timers: TimerMessaging;
-  readonly transactions: TransactionMessaging;
-  readonly consumers: ConsumerMessaging;
-  readonly receipts: ReceiptMessaging;
-  readonly keptOffsets: GrpcPulls;
-  readonly failedCopies: { originOf(record: Buffer, group: string): { readonly topic: string } };
-}
-
 /** Adapts the result of a pull to its client before the position is recorded. It may shorten it. */
 export type PreparePull = (result: PullResult) => PullResult | Promise<PullResult>;
 
-/**
- * Checks the offsets of gRPC clients, which may predate a reset, the recreation of a topic or a
- * divergence. Throws MqError TOPIC_NOT_FOUND, or FORBIDDEN for a queue that does not exist.
- */
-export interface GrpcPulls {
-  /** Like `ConsumerMessaging.pull`, but moves a client that has such an offset. */
-  pullAs(request: PullRequest, clientId: string, prepare?: PreparePull): Promise<PullResult>;
-  admitsCommit(queue: GroupQueue, offset: number, clientId: string): boolean;
-}
-
-/** Topics and consumer groups. Readable on any replica; a follower's view may be stale. */
-export interface Metadata {
-  topic(name: string): TopicConfig | null;
-  topics(): Iterable<TopicConfig>;
-  /**
-   * The number of readable queues. Those from `TopicConfig.queues` up are draining: they accept no
-   * sends, and disappear when every consumer group has finished them or retention has emptied them.
-   */
-  readQueues(name: string): number;
-  /** Topics that have, or had, draining queues. */
-  topicsWithFewerQueues(): Iterable<string>;
-  group(name: string): GroupConfig | null;
-  groups(): Iterable<GroupConfig>;
-  /** What the cluster knows of a topic, with or without queues here; null = nothing. */
-  clusterTopic(name: string): ClusterTopic | null;
-  /** The broker groups that message groups of a topic are hashed over; null = all that have it. */
-  owners(topic: string): readonly string[] | null;
-  brokerGroupState(brokerGroup: string): BrokerGroupState;
-  /** Broker groups of the cluster, also those that are down; none before this one has met any. */
-  brokerGroups(): readonly KnownBrokerGroup[];
-  /**
-   * Removes a permanently lost broker group.
-   * @throws MqError BAD_REQUEST if it is unknown
-   */
-  forgetBrokerGroup(name: string): Promise<void>;
-  /**
-   * Admits the creation of a topic on demand, and counts it for the user.
-   * @returns the function to call once, when the creation has succeeded or failed
-   * @throws MqError TOPIC_NOT_FOUND at `maxTopics`; TOO_MANY_REQUESTS at the user's share
-   */
-  admitAutoCreation(topic: string, user: ShareUser): () => void;
-  putTopic(topic: TopicConfig, scope?: TopicScope): Promise<void>;
-  deleteTopic(name: string): Promise<void>;
-  putGroup(group: GroupConfig, user?: ShareUser): Promise<void>;
-  deleteGroup(name: string): Promise<void>;
-}
-
 /** This many messages are prepared in one turn of the event loop, whatever their size. */
 export const FEW_MESSAGES_MAX = 32;
-
-/** Stores messages. */
-export interface SendMessaging {
-  /**
-   * Stores the messages of one request. Messages for the same queue (by message group, lite topic
-   * or priority) are stored in order, in one entry. Delayed messages wait for their delivery time.
-   * Half messages are stored all or none. A recent duplicate is not stored again; the result has
-   * its original offset.
-   * @param clientId the producer that gets transaction checks first
-   * @param slicer slices the work for a large send, which later calls can then overtake
-   * @param user the user for whose shares half messages, delayed messages and lite topics count
-   * @throws MqError if nothing was stored, such as TOPIC_NOT_FOUND, FORBIDDEN,
-   *   MESSAGE_PROPERTY_CONFLICT_WITH_TYPE or LITE_TOPIC_QUOTA_EXCEEDED
-   */
-  send(
-    topic: string,
-    messages: readonly SentMessage[],
-    clientId?: string,
-    slicer?: Slicer,
-    user?: ShareUser,
-  ): Promise<SendResult>;
-  /**
-   * The fast path of {@link send}. The messages go to consecutive offsets of one queue.
-   * @returns false if nothing was done, and the call must go to `send`: for every case but new
-   *   messages for a writable topic at the leader of a broker group that accepts them
-   */
-  sendPlain(topic: string, send: PlainSend, clientId: string, listener: SendListener): boolean;
-}
 
 /** Gets the outcome of a send without a promise, and never before the send has returned. */
 export interface SendListener {
@@ -429,100 +332,6 @@ export interface SendListener {
   stored(result: SendResult): void;
   /** Must not throw. */
   failed(error: unknown): void;
-}
-
-/** Delayed (timer) messages. */
-export interface TimerMessaging {
-  /**
-   * Cancels a delayed message.
-   * @returns its message id
-   * @throws MqError RECALL_FAILED if the handle is invalid or the message was already delivered
-   */
-  recall(topic: string, handle: string): Promise<string>;
-}
-
-/** Consumption and consumer offsets. */
-export interface ConsumerMessaging {
-  /** [] when nothing came in time. Creates the group with defaults on first use. */
-  receive(request: ReceiveRequest): Promise<readonly DeliveredMessage[]>;
-  /** Reads from an offset on, without a lease. Creates the group with defaults on first use. */
-  pull(request: PullRequest): Promise<PullResult>;
-  /**
-   * Sets which lite topics of a topic of type LITE a client takes from. Creates the group with
-   * defaults on first use.
-   */
-  syncLiteSubscription(change: LiteSubscriptionChange): Promise<void>;
-  /**
-   * The client has left one consumer group, or (with null) all. Every replica forgets it as a member,
-   * and the leader also does {@link releaseClient}.
-   */
-  clientGone(clientId: string, group: string | null): void;
-  /**
-   * Ends a client's lite subscriptions and its share of the queues. Its auto-renewed messages become
-   * visible after 1 s.
-   */
-  releaseClient(clientId: string, group: string | null): void;
-  /**
-   * A member's connections to a replica have closed. Unless it calls within `reconnectMs`, it leaves
-   * the group as with {@link clientGone}, and the other members rebalance.
-   */
-  clientLost(clientId: string, group: string, reconnectMs: number): void;
-  /**
-   * Acknowledges everything below `offset`, including messages leased to other clients. Never moves
-   * a group back.
-   * @returns the committed offset: `offset`, or a higher one that the group already had
-   * @throws MqError ILLEGAL_OFFSET beyond the end of the queue
-   */
-  updateOffset(queue: GroupQueue, offset: number, user?: ShareUser): Promise<number>;
-  /**
-   * The committed offset; null if the group has none in this queue. The read is linearizable: a
-   * deposed leader fails instead of returning a stale offset.
-   * @throws MqError as {@link queryOffset}
-   */
-  committedOffset(queue: GroupQueue): Promise<number | null>;
-  /**
-   * A linearizable read of a queue offset.
-   * @throws MqError TOPIC_NOT_FOUND; FORBIDDEN for a queue that does not exist
-   */
-  queryOffset(topic: string, queueId: number, query: OffsetQuery): Promise<number>;
-  /**
-   * Resets a group's offsets, forward or backward. Drops its leases and invalidates its receipt
-   * handles.
-   * @param queueId one queue, or null for all queues of the topic
-   * @param dryRun only report the effect
-   */
-  resetOffset(
-    group: string,
-    topic: string,
-    queueId: number | null,
-    target: ResetTarget,
-    dryRun: boolean,
-  ): Promise<readonly ResetQueue[]>;
-}
-
-/** Operations on delivered messages, by receipt handle. */
-export interface ReceiptMessaging {
-  /** One entry per target, in order: null = acknowledged. */
-  ack(
-    group: string,
-    topic: string,
-    targets: readonly AckTarget[],
-  ): Promise<readonly (MqError | null)[]>;
-  /** @returns the new receipt handle */
-  changeInvisible(
-    group: string,
-    topic: string,
-    target: AckTarget,
-    invisibleMs: number,
-    suspend: boolean,
-  ): Promise<string>;
-  /** @param cause left out: the attempts are used up */
-  forwardToDeadLetterQueue(
-    group: string,
-    topic: string,
-    target: AckTarget,
-    cause?: { readonly reason: string; readonly attempts: number },
-  ): Promise<void>;
 }
 
 export type TransactionState = 'pending' | 'parked' | 'committed' | 'rolled-back';
@@ -553,30 +362,6 @@ export interface TransactionFilter {
   /** null = both. */
   readonly state: 'pending' | 'parked' | null;
   readonly countMax: number;
-}
-
-/** Messages whose delivery waits for a decision of their producer. */
-export interface TransactionMessaging {
-  /**
-   * Commits or rolls back. The first decision is final; repeating it succeeds without effect.
-   * @param source a number of TransactionSource
-   * @returns the size of the body that this call made visible, or 0
-   * @throws MqError INVALID_TRANSACTION_ID for an unknown id, or after the opposite decision
-   */
-  end(topic: string, transactionId: string, commit: boolean, source: number): Promise<number>;
-  /**
-   * Everything that is known of a transaction, or of those that a message id began, in any topic.
-   */
-  find(id: string): Promise<readonly TransactionStatus[]>;
-  /** The message of an open transaction, stored layout; null when it is over. */
-  message(topic: string, transactionId: string): Promise<Buffer | null>;
-  /** Open transactions, oldest first. */
-  list(filter: TransactionFilter): readonly TransactionStatus[];
-  /**
-   * Resumes transaction checks for parked transactions: one, those of a topic, or all.
-   * @returns how many were resumed
-   */
-  resume(topic: string | null, transactionId: string | null): Promise<number>;
 }
 
 /** Which messages of its group's retry topic a caller may consume. */

@@ -34,7 +34,6 @@ import { CombinedLog, type LocalLog } from '../state/combined-log.js';
 import { DeliveryQueues } from '../state/lite/delivery-queues.js';
 import { LiteService } from './lite/lite-service.js';
 import { PollRegistry } from './receive/poll-registry.js';
-import { type Messaging } from '../messaging.js';
 import { type BrokerStateMachine, type StateListener } from '../state/state-machine.js';
 import { type ApplyEffects } from '../state/tables/tables.js';
 import { timerSettings, type TimerSettings } from './timers/settings.js';
@@ -119,11 +118,15 @@ export interface MessagingServiceOptions {
 }
 
 /**
- * Implements {@link Messaging} on top of the state machine and the Raft proposer, independently of
- * any wire protocol. It creates the individual services and notifies them of leadership changes and
- * applied entries; the services handle the calls.
+ * The leader's operations, independent of any wire protocol. It creates the individual services and
+ * notifies them of leadership changes and applied entries; the services handle the calls.
+ *
+ * A write goes through the Raft log and settles when it is committed and applied. It rejects with
+ * MqError TOO_MANY_REQUESTS at a limit, HA_NOT_AVAILABLE if it is known to have failed because
+ * leadership was lost, or REQUEST_TIMEOUT if the outcome is unknown. On any replica but a writable
+ * leader it rejects with HA_NOT_AVAILABLE, and the caller forwards the request.
  */
-export class MessagingService implements Messaging, StateListener {
+export class MessagingService implements StateListener {
   readonly probe: MessagingProbe = createMessagingProbe();
   readonly outcomes: ConsumerOutcomes;
   readonly metadata: TopicsAndGroups;

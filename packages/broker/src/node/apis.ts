@@ -1,9 +1,8 @@
 import { type Clock, type Lifecycle, type Logger } from '@raftmq/base';
-import { type TlsDialer } from '@raftmq/rpc';
+import { type RpcChannel, type TlsDialer } from '@raftmq/rpc';
 import { type AuditLog, type ClusterSecret } from '@raftmq/auth';
 import { NameserverClient } from '@raftmq/protocol';
 import { type RoleStatus } from '@raftmq/raft';
-import { type RpcChannel } from '@raftmq/rpc';
 import { isAddressShared, type GroupAddresses } from '../cluster/nameservers/addresses.js';
 import { Forwarder } from '../cluster/forwarding/forwarder.js';
 import { GroupDirectory } from '../cluster/nameservers/group-directory.js';
@@ -15,20 +14,19 @@ import { MemberList } from '../cluster/peers/member-list.js';
 import { PeerCalls, PeerChannels } from '../cluster/peers/peer-calls.js';
 import { ProducerFinder } from '../cluster/peers/producer-finder.js';
 import { TopicSpread } from '../cluster/nameservers/topic-spread.js';
-import { ResetNotifier, type ResetNotifierOptions } from '../api/common/reset-notifier.js';
+import { ResetNotifier } from '../api/common/reset-notifier.js';
 import { type ApiServices } from '../api/common/services.js';
-import { Quotas, type QuotasOptions } from '../api/quota/quotas.js';
+import { Quotas } from '../api/quota/quotas.js';
 import { ApiProbe } from '../api/common/api-probe.js';
 import { type BrokerSettings } from '../config/settings.js';
 import { ClientCommands } from '../cluster/clients/client-commands.js';
 import { ClientRegistry } from '../cluster/clients/client-registry.js';
 import { RemotingFinder } from '../cluster/peers/remoting-finder.js';
 import { RemotingMembership } from '../cluster/peers/remoting-membership.js';
-import { type QueueShares } from '../leader/receive/queue-shares.js';
 import { type RemotingServices } from '../api/remoting/call.js';
 import { RemotingApi } from '../api/remoting/remoting-api.js';
 import { LargeSends } from '../api/common/large-sends.js';
-import { type Overlaps } from '../leader/subscriptions/overlaps.js';
+import { type MessagingService } from '../leader/messaging-service.js';
 import { BodyConverter } from '../leader/common/body-converter.js';
 
 export interface ApisOptions {
@@ -39,34 +37,25 @@ export interface ApisOptions {
   /** Records the refusals of quotas. Default: they are only counted. */
   readonly audit?: AuditLog;
   readonly addresses: Pick<GroupAddresses, 'forRoutes' | 'forPeers' | 'networkOf'>;
-  readonly messaging: ApiServices['messaging'] & {
-    readonly overlaps: Pick<Overlaps, 'recording'>;
-    readonly keptOffsets: ResetNotifierOptions['offsets'];
-    readonly subscriptions: ApiServices['subscriptions'];
-    readonly shares: Pick<QueueShares, 'setRemoting'>;
-    readonly cluster: QuotasOptions['cluster'];
-  };
-  readonly disk: RemotingServices['disk'];
+  readonly messaging: MessagingService;
+  readonly disk: ApiServices['disk'];
   readonly memory: ApiServices['memory'];
   readonly clock: Clock;
   readonly logger: Logger;
   readonly lifecycle: Lifecycle;
   readonly draining: () => boolean;
   readonly isConnected: ApiServices['isConnected'];
-  /** Default: network connections. The simulator passes its own, which carry no bundles. */
-  readonly channels?: Pick<PeerChannels, 'to' | 'close'>;
+  /** Default: network connections. The simulator passes its own. */
+  readonly channels?: Pick<PeerChannels, 'to' | 'close' | 'carriesBundles'>;
 }
 
 /** The handlers' dependencies, plus the connections to other replicas and NameServers. */
 export interface Apis extends ApiServices {
   readonly peers: PeerCalls;
-  readonly lostClients: LostClients;
   readonly leaderWatch: LeaderWatch;
-  readonly disk: RemotingServices['disk'];
   readonly remoting: RemotingFinder;
   readonly membership: RemotingMembership;
   readonly memberList: MemberList;
-  readonly filterReports: FilterReports;
   readonly resets: ResetNotifier;
   readonly producers: ProducerFinder;
   readonly channel: (address: string) => RpcChannel;
@@ -114,7 +103,7 @@ export function openApis(options: ApisOptions): Apis {
     suspect: (group) => directory.suspect(group),
     holdMs: settings.forwardHoldMs,
     inFlightMax: settings.maxInflightForwards,
-    mayBundle: options.channels === undefined,
+    mayBundle: channels.carriesBundles,
   });
   lifecycle.opened('forwarding', () => {
     forwarder.close();

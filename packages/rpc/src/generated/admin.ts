@@ -480,6 +480,7 @@ export declare namespace adminProto {
     /** At this leader, in the last 50 to 60 seconds and minutes. Absent if it has served no member. */ readonly lastMinute: DeliveryOutcomes | null;
     readonly lastHour: DeliveryOutcomes | null;
     /** The invalid filter of a remoting member that is trying to consume. Absent if there is none. */ readonly refusedFilter: RefusedFilter | null;
+    /** Remoting members have locked its queues, and so consume in order whatever group.fifo is. */ readonly orderly: boolean;
   }
   interface HistorySample {
     /** In Unix milliseconds; a multiple of 30,000. */ readonly timeMs: number;

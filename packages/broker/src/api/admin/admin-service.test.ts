@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, describe, expect, it, jest } from '@jest/globals';
+import { beforeEach, describe, expect, it, jest } from '@jest/globals';
 import { INTERNAL_CALLER } from '@raftmq/auth';
 import { MqError, type ProcessUse, FORMAT_VERSION_MAX } from '@raftmq/base';
 import { encodeStoredMessage, prepareStoredMessage } from '@raftmq/protocol';
@@ -42,16 +42,10 @@ const progress = {
   lagEstimated: true,
   refused: 0,
 };
-beforeEach(() => {
-  api = new ApiFixture();
+beforeEach(async () => {
+  api = await ApiFixture.start();
   transfers = [];
   deadLetterCalls = [];
-  const resets: Pick<AdminServices['resets'], 'reset'> = {
-    reset: async (...request) => ({
-      queues: await api.messaging.consumers.resetOffset(...request),
-      unreachedClients: [],
-    }),
-  };
   const deadLetterResend: Pick<DeadLetterResend, 'page' | 'resend'> = {
     page: (group, fromOffset, countMax) => {
       deadLetterCalls.push(['page', group, fromOffset, countMax]);
@@ -73,7 +67,6 @@ beforeEach(() => {
       nodeId: 0,
     }),
     messaging: Object.assign(api.messaging, { deadLetterResend }),
-    resets,
     addresses: {
       voters: [0, 1, 2],
       forClients: () => [{ nodeId: 0, host: '10.0.0.1', port: 8081 }],
@@ -110,10 +103,6 @@ beforeEach(() => {
     traces: { trace: () => Promise.reject(new MqError('MESSAGE_NOT_FOUND', 'no message')) },
   } as unknown as AdminServices;
 });
-afterEach(() => {
-  api.registry.close();
-  api.forwarder.close();
-});
 
 async function call<Response = { code: number; message: string }>(
   name: string,
@@ -134,14 +123,14 @@ const put = (topic: object, createOnly = false) => call('PutTopic', { topic, cre
 describe('topics', () => {
   it('are created with defaults, changed, and deleted', async () => {
     expect(await put({ name: 'orders' })).toMatchObject({ code: 20000 });
-    expect(api.messaging.topic('orders')).toEqual({
+    expect(api.messaging.metadata.topic('orders')).toEqual({
       name: 'orders',
       type: 'NORMAL',
       queues: 8,
       permission: 6,
     });
     expect((await put({ name: 'orders', queues: 16, permission: 4 })).code).toBe(20000);
-    expect(api.messaging.topic('orders')).toMatchObject({ queues: 16, permission: 4 });
+    expect(api.messaging.metadata.topic('orders')).toMatchObject({ queues: 16, permission: 4 });
     expect((await call('DeleteTopic', { name: 'orders' })).code).toBe(20000);
     expect((await call('DeleteTopic', { name: 'orders' })).code).toBe(40402);
   });
@@ -154,14 +143,14 @@ describe('topics', () => {
     [{ name: 't', permission: 8 }, 40000],
   ])('are refused: %j', async (topic, code) => {
     expect((await put(topic)).code).toBe(code);
-    expect(api.messaging.topicMap.size).toBe(0);
+    expect(api.store.state.tables.topics.size).toBe(0);
   });
 
   it('get more or fewer queues, and are not created a second time with other settings', async () => {
     await put({ name: 'orders', queues: 4 });
     expect((await put({ name: 'orders', queues: 2 })).code).toBe(20000);
     expect((await put({ name: 'orders' })).code).toBe(20000);
-    expect(api.messaging.topic('orders')?.queues).toBe(2);
+    expect(api.messaging.metadata.topic('orders')?.queues).toBe(2);
     expect((await put({ name: 'orders', queues: 2 }, true)).code).toBe(20000);
     expect((await put({ name: 'orders', queues: 5 }, true)).code).toBe(42800);
     expect((await call('PutTopic', {})).code).toBe(40000);
@@ -193,14 +182,14 @@ describe('groups', () => {
     expect(await call('DeleteGroup', { name: 'workers' })).toMatchObject(refused);
     members.pop();
     expect((await call('DeleteGroup', { name: 'workers', dryRun: true })).code).toBe(20000);
-    expect(api.messaging.group('workers')).not.toBeNull();
+    expect(api.messaging.metadata.group('workers')).not.toBeNull();
     expect((await call('DeleteGroup', { name: 'workers' })).code).toBe(20000);
-    expect(api.messaging.group('workers')).toBeNull();
+    expect(api.messaging.metadata.group('workers')).toBeNull();
   });
 
   it('are created with defaults, listed with progress one by one, and deleted', async () => {
     expect((await call('PutGroup', { group: { name: 'workers', fifo: true } })).code).toBe(20000);
-    expect(api.messaging.group('workers')).toEqual({
+    expect(api.messaging.metadata.group('workers')).toEqual({
       name: 'workers',
       fifo: true,
       maxAttempts: 17,
@@ -282,7 +271,8 @@ describe('transactions', () => {
   } as const;
 
   it('are shown by id, open ones with their message', async () => {
-    api.messaging.transactions.statuses = [status];
+    const { transactions } = api.messaging;
+    jest.spyOn(transactions, 'find').mockImplementation(async (id) => (id === 't' ? [status] : []));
     const message = {
       messageId: 't',
       body: Buffer.from('body'),
@@ -295,7 +285,8 @@ describe('transactions', () => {
       bornHost: 'h',
       gzip: false,
     };
-    api.messaging.transactions.stored = encodeStoredMessage(prepareStoredMessage(message, 'T'));
+    const stored = encodeStoredMessage(prepareStoredMessage(message, 'T'));
+    jest.spyOn(transactions, 'message').mockResolvedValue(stored);
     expect(await call('GetTransaction', { transactionId: 't' })).toMatchObject({
       result: { code: 20000 },
       transactions: [
@@ -314,12 +305,13 @@ describe('transactions', () => {
   });
 
   it('are listed and resumed', async () => {
-    api.messaging.transactions.statuses = [status];
+    const list = jest.spyOn(api.messaging.transactions, 'list').mockReturnValue([status]);
+    const resume = jest.spyOn(api.messaging.transactions, 'resume').mockResolvedValue(3);
     expect(await call('ListTransactions', { state: 'parked', topic: 'orders' })).toMatchObject({
       transactions: [{ transactionId: 't', checks: 2 }],
     });
     await call('ListTransactions', { countMax: 7 });
-    expect(api.messaging.transactions.lists).toEqual([
+    expect(list.mock.calls.flat()).toEqual([
       { topic: 'orders', state: 'parked', countMax: 100 },
       { topic: null, state: null, countMax: 7 },
     ]);
@@ -327,9 +319,9 @@ describe('transactions', () => {
       expect(await call('ListTransactions', bad)).toMatchObject({ result: { code: 40000 } });
     expect(await call('ResumeTransactions', { topic: 'orders' })).toMatchObject({ count: 3 });
     await call('ResumeTransactions', { transactionId: 't' });
-    expect(api.messaging.transactions.resumed).toEqual([
-      { topic: 'orders', id: null },
-      { topic: null, id: 't' },
+    expect(resume.mock.calls).toEqual([
+      ['orders', null],
+      [null, 't'],
     ]);
   });
 });
@@ -382,13 +374,14 @@ describe('failures', () => {
   });
 
   it('that are unexpected are counted and reveal no internals', async () => {
-    api.messaging.failures = [new TypeError('inside')];
+    const putTopic = jest.spyOn(api.messaging.metadata, 'putTopic');
+    putTopic.mockRejectedValue(new TypeError('inside'));
     const response = await put({ name: 'orders' });
     expect(response.code).toBe(50001);
     expect(response.message).not.toContain('inside');
-    api.messaging.failures = [new MqError('TOO_MANY_REQUESTS', 'busy')];
+    putTopic.mockRejectedValue(new MqError('TOO_MANY_REQUESTS', 'busy'));
     expect(await put({ name: 'orders' })).toEqual({ code: 42900, message: 'busy' });
-    expect(api.probe.unexpectedErrors).toBe(1);
+    expect(api.services.probe.unexpectedErrors).toBe(1);
   });
 });
 
@@ -400,6 +393,8 @@ describe('offsets and dead letters', () => {
     [{ target: 3, value: 9, queueId: 0 }, 0, { kind: 'offset', offset: 9 }],
   ])('resets as asked: %j', async (fields, queueId, target) => {
     api.addTopic({ name: 'orders' });
+    const reset = jest.spyOn(api.messaging.consumers, 'resetOffset');
+    reset.mockResolvedValue([{ queueId: queueId ?? 0, before: 5, after: 2 }]);
     const response = await call<{ result: object; queues: object[] }>('ResetOffset', {
       group: 'g',
       topic: 'orders',
@@ -407,12 +402,11 @@ describe('offsets and dead letters', () => {
     });
     expect(response.result).toMatchObject({ code: 20000 });
     expect(response.queues).toEqual([{ queueId: queueId ?? 0, before: 5, after: 2 }]);
-    expect(api.messaging.resets).toEqual([
-      { group: 'g', topic: 'orders', queueId, target, dryRun: false },
-    ]);
+    expect(reset.mock.calls).toEqual([['g', 'orders', queueId, target, false]]);
   });
 
   it('refuses a reset without names, or with an unknown target', async () => {
+    const reset = jest.spyOn(api.messaging.consumers, 'resetOffset');
     for (const wrong of [
       { topic: 'orders' },
       { group: 'g' },
@@ -421,7 +415,7 @@ describe('offsets and dead letters', () => {
       const response = await call<{ result: { code: number } }>('ResetOffset', wrong);
       expect(response.result.code).toBeGreaterThanOrEqual(40000);
     }
-    expect(api.messaging.resets).toEqual([]);
+    expect(reset).not.toHaveBeenCalled();
   });
 
   it('lists dead letters, and resends some', async () => {
@@ -455,7 +449,7 @@ describe('offsets and dead letters', () => {
       paused: true,
     };
     expect((await call('PutGroup', { group })).code).toBe(20000);
-    expect(api.messaging.group('g')).toEqual({
+    expect(api.messaging.metadata.group('g')).toEqual({
       name: 'g',
       fifo: false,
       maxAttempts: 4,

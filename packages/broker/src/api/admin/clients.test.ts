@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, describe, expect, it } from '@jest/globals';
+import { beforeEach, describe, expect, it } from '@jest/globals';
 import { decodeVerifyMessage, encodeStoredMessage, prepareStoredMessage } from '@raftmq/protocol';
 import { loadService, type RpcStream, type StreamListener } from '@raftmq/rpc';
 import { type FoundMessage } from '../../leader/query/found-message.js';
@@ -40,13 +40,9 @@ const found = { state: 'VISIBLE', stored: { record } } as FoundMessage;
 
 let api: ApiFixture;
 let messages: FoundMessage[];
-beforeEach(() => {
-  api = new ApiFixture();
+beforeEach(async () => {
+  api = await ApiFixture.start();
   messages = [found];
-});
-afterEach(() => {
-  api.registry.close();
-  api.forwarder.close();
 });
 
 /** A client of the group `workers`, with what it was sent. */
@@ -113,7 +109,7 @@ describe('VerifyMessage', () => {
         clientIds: ['simple', 'node', 'able'],
       });
     }
-    expect(api.probe.counts.telemetryIgnored).toBe(4);
+    expect(api.services.probe.counts.telemetryIgnored).toBe(4);
   });
 
   it.each([

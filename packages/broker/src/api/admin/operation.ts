@@ -11,7 +11,6 @@ import { type PairChanges } from '../../cluster/replicas/pair-changes.js';
 import { type ReplicaChanges } from '../../cluster/replicas/replica-changes.js';
 import { type LiveSettings } from '../../config/live-settings.js';
 import { type DeadLetterCounts } from '../../leader/dead-letters/counts.js';
-import { type MessagingService } from '../../leader/messaging-service.js';
 import { type DelayedMessages } from '../../leader/query/delayed-messages.js';
 import { type MessageQueries } from '../../leader/query/message-queries.js';
 import { type MessageTraces } from '../../leader/query/message-trace.js';
@@ -32,7 +31,6 @@ import { type Reply } from './wire/response.js';
 /** The dependencies of the admin operations. */
 export interface AdminServices extends ApiServices {
   readonly live: LiveSettings;
-  readonly messaging: MessagingService;
   readonly driver: RaftDriver;
   readonly state: BrokerStateMachine;
   readonly dataFormat: DataFormat;

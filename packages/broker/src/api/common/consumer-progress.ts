@@ -19,7 +19,7 @@ export type GroupProgress = adminProto.GroupProgress;
 
 /**
  * Offsets of the queues of a topic; none for an unknown topic.
- * @param count see `Metadata.readQueues`
+ * @param count see `TopicsAndGroups.readQueues`
  */
 export function queueStats(
   tables: Tables,

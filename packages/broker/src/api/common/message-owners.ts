@@ -1,11 +1,12 @@
 import { type Slicer } from '@raftmq/base';
 import { fifoBrokerGroup, type PublishMessage } from '@raftmq/protocol';
 import { type TopicGroup } from '../../cluster/nameservers/group-directory.js';
-import { WRITABLE, type Metadata } from '../../messaging.js';
+import { WRITABLE } from '../../messaging.js';
+import { type TopicsAndGroups } from '../../leader/metadata/topics-and-groups.js';
 
 /** The sources of a topic's placement: cluster metadata and NameServer routes. */
 export interface PlacementSources {
-  readonly messaging: { readonly metadata: Pick<Metadata, 'owners'> };
+  readonly messaging: { readonly metadata: Pick<TopicsAndGroups, 'owners'> };
   readonly directory: {
     readonly groupsOf: (topic: string) => Promise<readonly Pick<TopicGroup, 'group' | 'topic'>[]>;
   };

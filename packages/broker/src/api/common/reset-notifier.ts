@@ -3,7 +3,8 @@ import { offsetTableBody, requestCode } from '@raftmq/protocol';
 import { encodeFrame, type FrameContent } from '@raftmq/rpc';
 import { type ReachableClient, type RemotingFinder } from '../../cluster/peers/remoting-finder.js';
 import { type ClientManagedOffsets } from '../../leader/consumers/client-managed-offsets.js';
-import { type ConsumerMessaging, type ResetQueue } from '../../messaging.js';
+import { type ConsumerCalls } from '../../leader/receive/consumer-calls.js';
+import { type ResetQueue } from '../../messaging.js';
 import {
   REBALANCE_AFTER_MS,
   REQUEST_TIMEOUT_MS,
@@ -13,7 +14,7 @@ import {
 
 export interface ResetNotifierOptions {
   readonly brokerGroup: string;
-  readonly consumers: Pick<ConsumerMessaging, 'resetOffset'>;
+  readonly consumers: Pick<ConsumerCalls, 'resetOffset'>;
   readonly offsets: Pick<ClientManagedOffsets, 'addBroadcasting' | 'unannounced'>;
   readonly remoting: Pick<RemotingFinder, 'members' | 'invoke'>;
   readonly clock: Clock;
@@ -40,8 +41,8 @@ export class ResetNotifier {
     this.#options = options;
   }
 
-  /** Like `ConsumerMessaging.resetOffset`, and notifies the group's remoting members. */
-  async reset(...request: Parameters<ConsumerMessaging['resetOffset']>): Promise<ResetOutcome> {
+  /** Like `ConsumerCalls.resetOffset`, and notifies the group's remoting members. */
+  async reset(...request: Parameters<ConsumerCalls['resetOffset']>): Promise<ResetOutcome> {
     const { consumers, offsets, clock } = this.#options;
     const [group, topic, , , dryRun] = request;
     const members = dryRun ? [] : await this.#members(group, topic);

@@ -18,13 +18,12 @@ import { type GroupAddresses } from '../../cluster/nameservers/addresses.js';
 import { resolveGroup, resolveTopic, type Resource } from '@raftmq/protocol';
 import { type BrokerSettings } from '../../config/settings.js';
 import { type Forwarder } from '../../cluster/forwarding/forwarder.js';
-import {
-  type GroupDirectory,
-  type RemoteGroupRoute,
-} from '../../cluster/nameservers/group-directory.js';
+import { type GroupDirectory } from '../../cluster/nameservers/group-directory.js';
+import { type TopicSpread } from '../../cluster/nameservers/topic-spread.js';
 import { type LostClients } from '../../cluster/peers/lost-clients.js';
 import { type MemberFinder } from '../../cluster/peers/member-finder.js';
-import { type GroupConfig, type Messaging, type TopicConfig } from '../../messaging.js';
+import { type GroupConfig } from '../../messaging.js';
+import { type MessagingService } from '../../leader/messaging-service.js';
 import { newGroup } from '../../leader/metadata/group-behavior.js';
 import { type ApiProbe } from './api-probe.js';
 import { type ClientCommands } from '../../cluster/clients/client-commands.js';
@@ -43,7 +42,7 @@ import { type LargeSends } from './large-sends.js';
 export interface ApiServices {
   readonly ownGroup: string;
   readonly settings: BrokerSettings;
-  readonly messaging: Messaging;
+  readonly messaging: MessagingService;
   readonly bodies: BodyConverter;
   readonly largeSends: LargeSends;
   readonly forwarder: Forwarder;
@@ -51,30 +50,23 @@ export interface ApiServices {
   readonly addresses: Pick<GroupAddresses, 'networkOf'>;
   /** Whether a replica of this broker group is this one, or is connected to it. */
   readonly isConnected: (nodeId: number) => boolean;
-  readonly topicSpread: {
-    /**
-     * Creates a topic at the other broker groups. Never rejects.
-     * @returns the broker groups that have the topic now
-     */
-    readonly create: (topic: TopicConfig) => Promise<readonly RemoteGroupRoute[]>;
-  };
+  readonly topicSpread: TopicSpread;
   readonly registry: ClientRegistry;
   readonly subscriptions: SubscriptionWatch;
-  readonly filterReports: Pick<FilterReports, 'report'>;
+  readonly filterReports: FilterReports;
   /** Finds and calls consumers that are connected to any replica of this broker group. */
   readonly members: MemberFinder;
   /** Sends Telemetry commands to this replica's gRPC clients and awaits their responses. */
   readonly clientCommands: ClientCommands;
-  /** Receives reports of clients whose connections went silent and then closed. */
-  readonly lostClients: Pick<LostClients, 'take'>;
+  readonly lostClients: LostClients;
   readonly quotas: Quotas;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly probe: ApiProbe;
   /** True during shutdown: long polls end early so that clients reconnect elsewhere. */
   readonly draining: () => boolean;
-  /** The error for sends while the disk is full; otherwise null. */
-  readonly disk: {
+  readonly disk: Readonly<Record<'usedPercent' | 'freeBytes' | 'totalBytes', number>> & {
+    /** The error for sends while the disk is full; otherwise null. */
     readonly refusal: MqError | null;
     readonly refusedTopics: ReadonlyMap<string, { readonly error: MqError }>;
   };

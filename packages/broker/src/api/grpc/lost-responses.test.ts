@@ -6,7 +6,7 @@ import { waitFor } from '@raftmq/base/testing';
 import { encodeReceiveMessageRequest } from '@raftmq/protocol';
 import { RpcChannel, RpcServer } from '@raftmq/rpc';
 import { ApiFixture } from '../../testing/api-fixture.js';
-import { ServiceFixture } from '../../testing/service-fixture.js';
+import { type ServiceFixture } from '../../testing/service-fixture.js';
 import { receiveMessage } from './receive-message.js';
 import { changeInvisibleDuration } from './change-invisible-duration.js';
 import { type ApiServices } from '../common/services.js';
@@ -104,19 +104,19 @@ function channelTo(port: number): RpcChannel {
 }
 
 beforeEach(async () => {
-  store = await ServiceFixture.start();
+  leader = await ApiFixture.start();
+  store = leader.store;
   opened.push(() => store.service.stop());
-  await store.service.metadata.putTopic({ name: 'T', type: 'NORMAL', queues: 1, permission: 6 });
-  leader = new ApiFixture({ lostFrom: store.service });
-  const services = { ...leader.services, messaging: store.service, clock: store.clock };
-  const leaderPort = await serve(services);
+  leader.addTopic({ name: 'T', queues: 1 });
+  const leaderPort = await serve(leader.services);
   link = await Relay.open(leaderPort);
   const toLeader = channelTo(link.port);
-  follower = new ApiFixture({
-    nowMs: Date.now(),
+  follower = await ApiFixture.start({
     replicas: [0, 1].map((nodeId) => ({ nodeId, host: '127.0.0.1', port: link.port })),
     channel: () => toLeader,
   });
+  // Real channels need real deadlines.
+  follower.clock.nowMs = Date.now();
   follower.addTopic({ name: 'T' });
   follower.follow(1);
   ports = { leader: leaderPort, follower: await serve(follower.services) };
@@ -124,8 +124,7 @@ beforeEach(async () => {
 
 afterEach(async () => {
   for (const api of [leader, follower]) {
-    api.forwarder.close();
-    api.registry.close();
+    api.services.forwarder.close();
   }
   for (const close of opened.splice(0).reverse()) await close();
 });
@@ -171,7 +170,7 @@ async function hiddenMs(): Promise<number> {
   return Infinity;
 }
 
-const lost = (): number => leader.probe.counts.receiveLost + follower.probe.counts.receiveLost;
+const lost = (): number => leader.services.probe.counts.receiveLost + follower.services.probe.counts.receiveLost;
 const places = ['leader', 'follower'] as const;
 
 describe.each(places)('a client that is connected to the %s', (place) => {
@@ -210,7 +209,7 @@ test('the messages of a client whose machine vanished are released', async () =>
   channel.bidi(TELEMETRY, { deadlineMs: null, headers }).listen(noopListener);
   await waitFor(
     () => {
-      return store.service.polls.size === 1 && leader.registry.grpc.streams === 1;
+      return store.service.polls.size === 1 && leader.services.registry.grpc.streams === 1;
     },
     'poll and stream',
     WAIT_MS,
@@ -218,12 +217,12 @@ test('the messages of a client whose machine vanished are released', async () =>
   // A ping ack confirms that the message arrived. Only ping acks are in flight now.
   const { heard } = relay;
   await waitFor(() => relay.heard >= heard + 2, 'two ping acks', WAIT_MS);
-  leader.registry.grpc.seen('client', { group: 'g' });
+  leader.services.registry.grpc.seen('client', { group: 'g' });
   relay.swallowsResponses = true;
   relay.swallowsRequests = true;
   await waitFor(
     () => {
-      return store.service.polls.size === 0 && leader.registry.grpc.streams === 0;
+      return store.service.polls.size === 0 && leader.services.registry.grpc.streams === 0;
     },
     'the end of both',
     WAIT_MS,

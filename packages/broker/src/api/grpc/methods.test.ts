@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, describe, expect, it } from '@jest/globals';
+import { beforeEach, describe, expect, it, jest } from '@jest/globals';
 import { MqError } from '@raftmq/base';
 import {
   ALL_MESSAGES,
@@ -26,6 +26,7 @@ import {
   ReceiptHandles,
   statusCode,
   writeStoredMessage,
+  type GroupRoute,
   type OutgoingMessage,
   type ReceiveMessageRequest,
 } from '@raftmq/protocol';
@@ -54,13 +55,9 @@ const group = { namespace: '', name: 'workers' };
 const noEndpoints = { scheme: 1, addresses: [] };
 
 let api: ApiFixture;
-beforeEach(() => {
-  api = new ApiFixture();
+beforeEach(async () => {
+  api = await ApiFixture.start({ maxLiteSubscriptions: 3 });
   api.addTopic({ name: 'orders' });
-});
-afterEach(() => {
-  api.registry.close();
-  api.forwarder.close();
 });
 
 function message(overrides: Partial<OutgoingMessage> = {}): OutgoingMessage {
@@ -84,6 +81,8 @@ function message(overrides: Partial<OutgoingMessage> = {}): OutgoingMessage {
 }
 
 describe('SendMessage', () => {
+  const storedCount = (): number =>
+    api.messaging.queues.maxOffset('orders', 0) + api.messaging.queues.maxOffset('orders', 1);
   const send = async (messages: readonly OutgoingMessage[], headers?: Record<string, string>) => {
     const method = sendMessage(api.services);
     const context = headers === undefined ? undefined : callContext(method.path, headers);
@@ -102,14 +101,15 @@ describe('SendMessage', () => {
         offset,
       ]),
     ).toEqual([
-      ['m1', 'm1', 7],
-      ['m2', 'm2', 8],
+      ['m1', 'm1', 0],
+      ['m2', 'm2', 1],
     ]);
-    expect(api.probe.stored.keep(() => true)).toMatchObject([{ topic: 'orders', messages: 2 }]);
+    expect(api.services.probe.stored.keep(() => true)).toMatchObject([{ topic: 'orders', messages: 2 }]);
   });
 
   it('responds to a duplicate with the original offset, and does not count it again', async () => {
-    api.messaging.repeats = { offsets: [3, 9], isNew: [false, true] };
+    api.addTopic({ name: 'orders', queues: 1 });
+    await send([message({ messageId: 'm0' }), message()]);
     const places = ({ entries }: Awaited<ReturnType<typeof send>>) =>
       entries.map(({ status, messageId, transactionId, offset }) => [
         status.code,
@@ -118,30 +118,29 @@ describe('SendMessage', () => {
         offset,
       ]);
     const expected = [
-      [statusCode.OK, 'm1', 'm1', 3],
-      [statusCode.OK, 'm2', 'm2', 9],
+      [statusCode.OK, 'm1', 'm1', 1],
+      [statusCode.OK, 'm2', 'm2', 2],
     ];
     const response = await send([message(), message({ messageId: 'm2' })]);
     expect(response.status.code).toBe(statusCode.OK);
     expect(places(response)).toEqual(expected);
-    expect(api.probe.stored.keep(() => true)).toMatchObject([{ topic: 'orders', messages: 1 }]);
+    expect(api.services.probe.stored.keep(() => true)).toMatchObject([{ topic: 'orders', messages: 3 }]);
 
     // In parts: each one has outcomes of its own.
-    api.addTopic({ name: 'orders', type: 'FIFO' });
-    api.messaging.repeats = { offsets: [3], isNew: [false] };
+    api.addTopic({ name: 'orders', type: 'FIFO', queues: 1 });
     const fifo = { messageType: messageType.FIFO };
     const inParts = await send([
       message({ ...fifo, messageGroup: 'a' }),
       message({ ...fifo, messageGroup: 'b', messageId: 'm2' }),
     ]);
-    expect(places(inParts).map((place) => place.at(-1))).toEqual([3, 3]);
-    expect(api.probe.stored.keep(() => true)).toMatchObject([{ topic: 'orders', messages: 1 }]);
+    expect(places(inParts).map((place) => place.at(-1))).toEqual([1, 2]);
+    expect(api.services.probe.stored.keep(() => true)).toMatchObject([{ topic: 'orders', messages: 3 }]);
   });
 
   it('requires a client id before any other check', async () => {
     const response = await send([message()], {});
     expect(response.status.code).toBe(statusCode.CLIENT_ID_REQUIRED);
-    expect(api.messaging.sent).toEqual([]);
+    expect(storedCount()).toBe(0);
   });
 
   it.each([
@@ -156,7 +155,7 @@ describe('SendMessage', () => {
     const response = await send([bad]);
     expect(response.status.code).toBe(code);
     expect(response.entries).toEqual([]);
-    expect(api.messaging.sent).toEqual([]);
+    expect(storedCount()).toBe(0);
   });
 
   it('stores nothing that was forwarded to another broker group', async () => {
@@ -164,13 +163,13 @@ describe('SendMessage', () => {
     const { status } = await send([message()], { ...forwarded, 'x-raftmq-group': 'broker-b' });
     expect(status.code).toBe(statusCode.HA_NOT_AVAILABLE);
     expect(status.message).toContain('a request for broker group broker-b came to broker-a');
-    expect(api.messaging.sent).toEqual([]);
+    expect(storedCount()).toBe(0);
     // The header is optional.
     expect((await send([message()], forwarded)).status.code).toBe(statusCode.OK);
   });
 
   it('names the topic and the remedy when it is unknown', async () => {
-    api.messaging.topicMap.clear();
+    await api.messaging.metadata.deleteTopic('orders');
     const { status } = await send([message()]);
     expect(status.code).toBe(statusCode.TOPIC_NOT_FOUND);
     expect(status.message).toMatch(
@@ -180,10 +179,10 @@ describe('SendMessage', () => {
   });
 
   it('creates an unknown topic with the type of the message, if configured to', async () => {
-    api = new ApiFixture({ autoCreateTopic: true });
+    api = await ApiFixture.start({ autoCreateTopic: true });
     const response = await send([message({ messageGroup: 'g', messageType: messageType.FIFO })]);
     expect(response.status.code).toBe(statusCode.OK);
-    expect(api.messaging.topic('orders')).toEqual({
+    expect(api.messaging.metadata.topic('orders')).toEqual({
       name: 'orders',
       type: 'FIFO',
       queues: 8,
@@ -195,20 +194,21 @@ describe('SendMessage', () => {
     api.addTopic({ name: 'orders', type: 'MIXED' });
     const half = message({ messageType: messageType.TRANSACTION, transactionRecoveryMs: 9_000 });
     const response = await send([half]);
-    expect(response.entries).toMatchObject([{ messageId: 'm1', transactionId: 'm1', offset: 1 }]);
-    expect(api.messaging.transactions.halves).toMatchObject([
-      { topic: 'orders', clientId: 'c1', message: { transactionRecoveryMs: 9_000 } },
+    const transactionId = expect.stringMatching(/^m1~/);
+    expect(response.entries).toMatchObject([{ messageId: 'm1', transactionId, offset: 1 }]);
+    expect(await api.messaging.transactions.find('m1')).toMatchObject([
+      { topic: 'orders', clientId: 'c1', nextCheckAtMs: api.clock.wallMs() + 9_000 },
     ]);
     const mixed = await send([half, message({ messageId: 'm2' })]);
     expect(mixed.status.code).toBe(statusCode.MESSAGE_PROPERTY_CONFLICT_WITH_TYPE);
-    expect(api.messaging.sent).toEqual([]);
-    expect(api.probe.traffic.sent.messages).toBe(0);
+    expect(storedCount()).toBe(0);
+    expect(api.services.probe.traffic.sent.messages).toBe(0);
   });
 
   it('refuses a topic that is closed for writing, and everything while the disk is full', async () => {
     api.addTopic({ name: 'orders', permission: 4 });
     expect((await send([message()])).status.code).toBe(statusCode.FORBIDDEN);
-    api.refusal = new MqError('DISK_FULL', 'the disk of /data is 91 % full');
+    api.disk.refusal = new MqError('DISK_FULL', 'the disk of /data is 91 % full');
     const { status } = await send([message()]);
     expect(status).toEqual({
       code: statusCode.TOO_MANY_REQUESTS,
@@ -218,10 +218,12 @@ describe('SendMessage', () => {
 
   it('reserves memory for a send until it succeeds or fails', async () => {
     api.addTopic({ name: 'orders' });
-    api.messaging.failures = [undefined, new MqError('HA_NOT_AVAILABLE', 'no leader')];
-    const both = [send([message()]), send([message({ messageId: 'm2' })])];
+    const both = [send([message()])];
+    api.store.node.refuse = 'overloaded';
+    both.push(send([message({ messageId: 'm2' })]));
     expect(api.sendBytes).toBeGreaterThan(0);
-    await Promise.all(both);
+    const codes = (await Promise.all(both)).map(({ status }) => status.code);
+    expect(codes).toEqual([statusCode.OK, statusCode.TOO_MANY_REQUESTS]);
     expect(api.sendBytes).toBe(0);
     api.sendBytesMax = 10;
     const { status } = await send([message()]);
@@ -233,26 +235,30 @@ describe('SendMessage', () => {
     api.addTopic({ name: 'orders', type: 'FIFO' });
     const fifo = (messageId: string, messageGroup: string) =>
       message({ messageId, messageGroup, messageType: messageType.FIFO });
-    api.messaging.failures = [undefined, new MqError('TOO_MANY_REQUESTS', 'busy')];
+    const { node } = api.store;
+    const propose = node.propose.bind(node);
+    jest.spyOn(node, 'propose').mockImplementationOnce((proposal) => {
+      propose(proposal);
+      node.refuse = 'overloaded';
+    });
     const response = await send([fifo('a1', 'a'), fifo('b1', 'b'), fifo('a2', 'a')]);
-    expect(
-      api.messaging.sent.map(({ messages }) => messages.map((stored) => stored.messageId)),
-    ).toEqual([['a1', 'a2']]);
+    expect(storedCount()).toBe(2);
     expect(response.status.code).toBe(statusCode.MULTIPLE_RESULTS);
     expect(response.entries.map(({ status, offset }) => [status.code, offset])).toEqual([
-      [statusCode.OK, 7],
+      [statusCode.OK, 0],
       [statusCode.TOO_MANY_REQUESTS, 0],
-      [statusCode.OK, 8],
+      [statusCode.OK, 1],
     ]);
   });
 
   it('reports an unexpected failure as an internal error without its text, and counts it', async () => {
-    api.messaging.failures = [new TypeError('secret of the inside')];
+    jest.spyOn(api.messaging.sends, 'sendPlain').mockReturnValue(false);
+    jest.spyOn(api.messaging.sends, 'send').mockRejectedValue(new TypeError('secret of the inside'));
     const { status } = await send([message()]);
     expect(status.code).toBe(statusCode.INTERNAL_SERVER_ERROR);
     expect(status.message).not.toContain('secret');
-    expect(api.probe.unexpectedErrors).toBe(1);
-    expect(api.probe.method('SendMessage').byCode.get(statusCode.INTERNAL_SERVER_ERROR)).toBe(1);
+    expect(api.services.probe.unexpectedErrors).toBe(1);
+    expect(api.services.probe.method('SendMessage').byCode.get(statusCode.INTERNAL_SERVER_ERROR)).toBe(1);
   });
 
   it('rejects a malformed request', async () => {
@@ -272,6 +278,16 @@ describe('SendMessage', () => {
 });
 
 describe('ReceiveMessage', () => {
+  let receiveHere: jest.SpiedFunction<typeof api.messaging.consumers.receive>;
+  let change: jest.SpiedFunction<typeof api.messaging.receipts.changeInvisible>;
+  const received = () => receiveHere.mock.calls.map(([request]) => request);
+  const changes = () =>
+    change.mock.calls.map(([, , target, invisibleMs, suspend]) => ({ target, invisibleMs, suspend }));
+  beforeEach(() => {
+    receiveHere = jest.spyOn(api.messaging.consumers, 'receive').mockResolvedValue([]);
+    change = jest.spyOn(api.messaging.receipts, 'changeInvisible').mockResolvedValue('');
+  });
+
   const receiveRequest: ReceiveMessageRequest = {
     group,
     topic,
@@ -336,7 +352,7 @@ describe('ReceiveMessage', () => {
   }
 
   it('writes status, messages and delivery timestamp, in this order', async () => {
-    api.messaging.nextDelivery = [delivered('m1'), delivered('m2')];
+    receiveHere.mockResolvedValue([delivered('m1'), delivered('m2')]);
     const parts = await receive();
     expect(
       parts.map((part) => [
@@ -357,18 +373,18 @@ describe('ReceiveMessage', () => {
       queueOffset: 3,
       tag: 'a',
     });
-    expect(api.probe.traffic.received.messages).toBe(2);
+    expect(api.services.probe.traffic.received.messages).toBe(2);
   });
 
   it('passes on an SQL filter', async () => {
     await receive({ filterType: 2, filterExpression: ' a > 5 ' });
-    expect(api.messaging.received[0]?.filter.sql?.expression).toBe('a > 5');
+    expect(received()[0]?.filter.sql?.expression).toBe('a > 5');
   });
 
   it('sends each client the cheapest digest that it can verify', async () => {
     const types: number[] = [];
     for (const language of ['JAVA', 'HTTP', 'RAFTMQ_NODE']) {
-      api.messaging.nextDelivery = [delivered('m1')];
+      receiveHere.mockResolvedValue([delivered('m1')]);
       const parts = await receive({}, null, new FakeWriter(), language);
       const { body, bodyDigest } = parts[1]!.message!;
       expect(bodyMatchesDigest(body, bodyDigest!)).toBe(true);
@@ -404,10 +420,11 @@ describe('ReceiveMessage', () => {
     ['an illegal topic', { topic: { namespace: '', name: '../../etc' } }, statusCode.ILLEGAL_TOPIC],
     ['an unknown topic', { topic: { namespace: '', name: 'other' } }, statusCode.TOPIC_NOT_FOUND],
   ])('refuses %s with a status and a time', async (_, overrides, code) => {
+    receiveHere.mockRestore();
     const parts = await receive(overrides);
     expect(parts.map((part) => part.status?.code)).toEqual([code, undefined]);
     expect(parts[1]?.deliveryTimestampMs).not.toBeNull();
-    expect(api.messaging.received).toEqual([]);
+    expect(api.messaging.metadata.group('workers')).toBeNull();
   });
 
   it('ignores queue ids, clamps batch and polling time, and takes 60 s with auto-renew', async () => {
@@ -420,7 +437,7 @@ describe('ReceiveMessage', () => {
       filterExpression: 'a || b',
     });
     await receive({ batchSize: 1_000, invisibleMs: 10_000, longPollingMs: null });
-    expect(api.messaging.received).toMatchObject([
+    expect(received()).toMatchObject([
       {
         queueId: null,
         batchSize: 1,
@@ -437,21 +454,21 @@ describe('ReceiveMessage', () => {
   it('ends the poll before the deadline of the call, and at once when it is short', async () => {
     await receive({ longPollingMs: 20_000 }, api.clock.wallMs() + 5_000);
     await receive({ longPollingMs: 20_000 }, api.clock.wallMs() + 100);
-    expect(api.messaging.received.map((request) => request.pollingMs)).toEqual([4_700, 0]);
+    expect(received().map((request) => request.pollingMs)).toEqual([4_700, 0]);
   });
 
   it('reserves more time for the response if the request names no polling time', async () => {
     await receive({ longPollingMs: null }, api.clock.wallMs() + 10_000);
     await receive({ longPollingMs: null }, api.clock.wallMs() + 2_000);
-    expect(api.messaging.received.map((request) => request.pollingMs)).toEqual([8_500, 1_000]);
+    expect(received().map((request) => request.pollingMs)).toEqual([8_500, 1_000]);
   });
 
   it('releases messages not written to a closed connection, without counting an attempt', async () => {
-    api.messaging.nextDelivery = [delivered('m1'), delivered('m2'), delivered('m3')];
+    receiveHere.mockResolvedValue([delivered('m1'), delivered('m2'), delivered('m3')]);
     const writer = new FakeWriter();
     writer.closeAfter = 2;
     await receive({ attemptId: 'a' }, null, writer);
-    expect(api.messaging.changes).toEqual(
+    expect(changes()).toEqual(
       ['m2', 'm3'].map((messageId) => ({
         target: { messageId: '', receiptHandle: `handle-${messageId}` },
         invisibleMs: 0,
@@ -463,14 +480,14 @@ describe('ReceiveMessage', () => {
   it('releases a buffered response when its client cancels, and counts it', async () => {
     const caller = new AbortController();
     const deliver = async (attemptId: string | null): Promise<void> => {
-      api.messaging.nextDelivery = [delivered('m1'), delivered('m2')];
+      receiveHere.mockResolvedValue([delivered('m1'), delivered('m2')]);
       await receive({ attemptId }, null, new FakeWriter(), 'JAVA', caller.signal);
     };
     await deliver(null);
     await deliver('asked for again');
-    expect(api.messaging.changes).toEqual([]);
+    expect(changes()).toEqual([]);
     caller.abort();
-    expect(api.messaging.changes).toEqual(
+    expect(changes()).toEqual(
       ['m1', 'm2'].map((messageId) => ({
         target: { messageId: '', receiptHandle: `handle-${messageId}` },
         invisibleMs: 1_000,
@@ -491,7 +508,7 @@ describe('ReceiveMessage', () => {
     'whether the messages of a push consumer are released: %s, %s, after %i ms',
     async (...row) => {
       const [loss, language, afterMs, invisibleMs] = row;
-      api.messaging.nextDelivery = [delivered('m1')];
+      receiveHere.mockResolvedValue([delivered('m1')]);
       let watch: ResponseWatch = () => undefined;
       const method = receiveMessage(api.services);
       const headers = { 'x-mq-client-id': 'c1', 'x-mq-language': language };
@@ -503,7 +520,7 @@ describe('ReceiveMessage', () => {
       );
       await api.clock.advance(afterMs);
       watch(loss);
-      expect(api.messaging.changes.map((change) => change.invisibleMs)).toEqual(
+      expect(changes().map((change) => change.invisibleMs)).toEqual(
         invisibleMs === null ? [] : [invisibleMs],
       );
     },
@@ -512,7 +529,7 @@ describe('ReceiveMessage', () => {
   it('ends polls empty while the process stops', async () => {
     api.follow(null);
     api.draining = true;
-    api.forwarder.drain();
+    api.services.forwarder.drain();
     expect((await receive()).map((part) => part.status?.code)).toEqual([
       statusCode.MESSAGE_NOT_FOUND,
       undefined,
@@ -521,7 +538,7 @@ describe('ReceiveMessage', () => {
 
   it('does not report an unknown outcome as empty during shutdown', async () => {
     api.draining = true;
-    api.messaging.failures = [new MqError('REQUEST_TIMEOUT')];
+    receiveHere.mockRejectedValue(new MqError('REQUEST_TIMEOUT'));
     expect((await receive()).map((part) => part.status?.code)).toEqual([
       statusCode.PROXY_TIMEOUT,
       undefined,
@@ -530,6 +547,10 @@ describe('ReceiveMessage', () => {
 });
 
 describe('acknowledging', () => {
+  let ackHere: jest.SpiedFunction<typeof api.messaging.receipts.ack>;
+  beforeEach(() => {
+    ackHere = jest.spyOn(api.messaging.receipts, 'ack').mockResolvedValue([null]);
+  });
   const entry = (receiptHandle: string) => ({
     messageId: `id-${receiptHandle}`,
     receiptHandle,
@@ -537,7 +558,7 @@ describe('acknowledging', () => {
   });
 
   it('returns a status per entry in order, and a common status', async () => {
-    api.messaging.ackOutcomes = [null, new MqError('INVALID_RECEIPT_HANDLE')];
+    ackHere.mockResolvedValue([null, new MqError('INVALID_RECEIPT_HANDLE')]);
     const response = decodeAckMessageResponse(
       await callUnary(
         ackMessage(api.services),
@@ -570,14 +591,14 @@ describe('acknowledging', () => {
       entries: [{ messageId: 'id', receiptHandle: handle, status: { code } }],
     });
     expect(await ack()).toMatchObject(outcome(statusCode.OK));
-    api.messaging.failures = [new MqError('HA_NOT_AVAILABLE')];
+    ackHere.mockRejectedValueOnce(new MqError('HA_NOT_AVAILABLE'));
     expect(await ack()).toMatchObject(outcome(statusCode.OK));
-    api.messaging.failures = [new MqError('REQUEST_TIMEOUT')];
+    ackHere.mockRejectedValueOnce(new MqError('REQUEST_TIMEOUT'));
     expect((await ack()).status.code).toBe(statusCode.PROXY_TIMEOUT);
     expect((await ack({ namespace: '', name: 'other' })).status.code).toBe(
       statusCode.TOPIC_NOT_FOUND,
     );
-    api.messaging.ackOutcomes = [new MqError('INVALID_RECEIPT_HANDLE')];
+    ackHere.mockResolvedValue([new MqError('INVALID_RECEIPT_HANDLE')]);
     expect(await ack()).toMatchObject(outcome(statusCode.INVALID_RECEIPT_HANDLE));
   });
 
@@ -594,6 +615,7 @@ describe('acknowledging', () => {
   });
 
   it('changes the invisible time and gives the new handle; 0 is now, beyond 12 h is refused', async () => {
+    const changeHere = jest.spyOn(api.messaging.receipts, 'changeInvisible').mockResolvedValue("h'");
     const change = async (invisibleMs: number) =>
       decodeChangeInvisibleDurationResponse(
         await callUnary(
@@ -610,12 +632,13 @@ describe('acknowledging', () => {
         ),
       );
     expect(await change(0)).toMatchObject({ status: { code: statusCode.OK }, receiptHandle: "h'" });
-    expect(api.messaging.changes[0]).toMatchObject({ invisibleMs: 0, suspend: true });
+    expect(changeHere.mock.calls[0]!.slice(3)).toEqual([0, true]);
     expect((await change(43_200_001)).status.code).toBe(statusCode.ILLEGAL_INVISIBLE_TIME);
     expect((await change(-1)).status.code).toBe(statusCode.ILLEGAL_INVISIBLE_TIME);
   });
 
   it('moves a message to the dead-letter queue', async () => {
+    const forward = jest.spyOn(api.messaging.receipts, 'forwardToDeadLetterQueue').mockResolvedValue();
     const request = encodeForwardToDeadLetterRequest({
       group,
       topic,
@@ -629,7 +652,7 @@ describe('acknowledging', () => {
       await callUnary(forwardMessageToDeadLetterQueue(api.services), request),
     );
     expect(response.code).toBe(statusCode.OK);
-    expect(api.messaging.deadLetters).toEqual([{ messageId: 'm', receiptHandle: 'h' }]);
+    expect(forward.mock.calls.map((call) => call[2])).toEqual([{ messageId: 'm', receiptHandle: 'h' }]);
   });
 });
 
@@ -647,24 +670,24 @@ describe('lite subscriptions', () => {
   };
 
   it('reach the leader after names and quota are checked', async () => {
+    const syncHere = jest.spyOn(api.messaging.consumers, 'syncLiteSubscription');
     expect(await sync(['a'])).toBe(statusCode.TOPIC_NOT_FOUND);
     api.addTopic({ name: 'sessions' });
     expect(await sync(['a'])).toBe(statusCode.BAD_REQUEST);
     api.addTopic({ name: 'sessions', type: 'LITE' });
     expect(await sync(['a', ' '])).toBe(statusCode.ILLEGAL_LITE_TOPIC);
     expect(await sync(['a', 'b', 'c', 'd'])).toBe(statusCode.LITE_SUBSCRIPTION_QUOTA_EXCEEDED);
-    expect(api.messaging.liteChanges).toEqual([]);
+    expect(syncHere.mock.calls.flat()).toEqual([]);
     expect(await sync(['a', 'b'])).toBe(statusCode.OK);
-    expect(api.messaging.liteChanges).toMatchObject([
+    expect(syncHere.mock.calls.flat()).toMatchObject([
       { topic: 'sessions', group: 'workers', names: ['a', 'b'], start: { kind: 'max' } },
     ]);
   });
 
   it('reach the leader through a follower that has not applied the topic yet', async () => {
-    const leaderRole = api.messaging.role;
-    api.messaging.role = { role: 'follower', term: 1, leaderId: 1, writable: false };
+    api.follow(1);
     api.services.forwarder.unary = (_call, _request, _group, atLeader) => {
-      api.messaging.role = leaderRole;
+      api.lead();
       api.addTopic({ name: 'sessions', type: 'LITE' });
       return atLeader();
     };
@@ -695,22 +718,22 @@ describe('routes', () => {
     expect((await route('__proto__')).status.code).toBe(statusCode.TOPIC_NOT_FOUND);
     expect((await route('a b')).status.code).toBe(statusCode.ILLEGAL_TOPIC);
     expect((await route('TBW102')).status.code).toBe(statusCode.ILLEGAL_TOPIC);
-    expect(api.messaging.topicMap.size).toBe(1);
+    expect(api.store.state.tables.topics.size).toBe(1);
   });
 
   it('creates a topic on demand at all broker groups, but never one that belongs to a group', async () => {
     const spread: string[] = [];
     const replicas = [{ nodeId: 4, grpcAddress: '10.0.1.4:8081' }];
-    api = new ApiFixture({
+    api = await ApiFixture.start({
       autoCreateTopic: true,
       lookup: async () => [],
-      spread: async ({ name, type, queues, permission }) => {
-        expect(api.messaging.topic(name)).toBeNull();
+    });
+    api.services.topicSpread.create = async ({ name, type, queues, permission }) => {
+        expect(api.messaging.metadata.topic(name)).toBeNull();
         spread.push(name);
         const topic = { name, type, readQueues: queues, writeQueues: queues, permission };
-        return [{ brokerGroup: 'broker-b', leaderId: 4, replicas, topic }];
-      },
-    });
+        return [{ brokerGroup: 'broker-b', leaderId: 4, replicas, topic } as unknown as GroupRoute];
+      };
     const { queues } = await route('fresh');
     const groups = queues.map(({ brokerName }) => brokerName);
     expect([new Set(groups), groups.length]).toEqual([new Set(['broker-a', 'broker-b']), 16]);
@@ -721,12 +744,11 @@ describe('routes', () => {
   it('asks the leader about a topic that NameServers know sooner than this follower', async () => {
     const fresh = { name: 'fresh', type: 'NORMAL', readQueues: 1, writeQueues: 1, permission: 6 };
     const replicas = [{ nodeId: 0, grpcAddress: '10.1.0.0:80' }];
-    api.registry.close();
-    api = new ApiFixture({
+    api = await ApiFixture.start({
       lookup: () =>
         Promise.resolve([{ brokerGroup: 'broker-b', leaderId: 0, replicas, topic: fresh }]),
     });
-    api.messaging.role = { role: 'follower', term: 1, leaderId: 1, writable: false };
+    api.follow(1);
     api.services.forwarder.unary = (_call, _request, _group, atLeader) => {
       api.addTopic({ name: 'fresh', queues: 1 });
       return atLeader();
@@ -755,7 +777,7 @@ describe('routes', () => {
         ),
       );
     expect((await assign()).queues.map((queue) => queue.queueId)).toEqual([-1]);
-    api.messaging.groupMap.set('workers', { name: 'workers', fifo: true, maxAttempts: 17 });
+    await api.messaging.metadata.putGroup({ name: 'workers', fifo: true, maxAttempts: 17 });
     expect((await assign()).queues.map((queue) => queue.queueId)).toEqual([0, 1]);
     api.addTopic({ name: 'orders', permission: 2 });
     expect(await assign()).toMatchObject({ status: { code: statusCode.FORBIDDEN }, queues: [] });
@@ -773,24 +795,24 @@ describe('clients', () => {
 
   it('registers a client from a heartbeat, and reports it as alive', async () => {
     expect(await sendHeartbeat(2, group)).toBe(statusCode.OK);
-    expect(api.registry.grpc.describe('c1')).toEqual({
+    expect(api.services.registry.grpc.describe('c1')).toEqual({
       clientType: 2,
       group: 'workers',
       topics: [],
     });
-    expect(api.consumerTable.groupsOf('c1')).toEqual(['workers']);
+    expect(api.messaging.consumerTable.groupsOf('c1')).toEqual(['workers']);
   });
 
   it('falls back to the known client type, and refuses if there is none', async () => {
     expect(await sendHeartbeat(0, null)).toBe(statusCode.UNRECOGNIZED_CLIENT_TYPE);
     expect(await sendHeartbeat(9, null)).toBe(statusCode.UNRECOGNIZED_CLIENT_TYPE);
-    api.registry.grpc.seen('c1', { clientType: 1 });
+    api.services.registry.grpc.seen('c1', { clientType: 1 });
     expect(await sendHeartbeat(0, null)).toBe(statusCode.OK);
-    expect(api.consumerTable.size).toBe(0);
+    expect(api.messaging.consumerTable.size).toBe(0);
   });
 
   it('unregisters a client once', async () => {
-    api.registry.grpc.seen('c1', { clientType: 2, group: 'workers' });
+    await sendHeartbeat(2, group);
     const bye = async () =>
       decodeStatusResponse(
         await callUnary(
@@ -799,7 +821,7 @@ describe('clients', () => {
         ),
       ).code;
     expect(await bye()).toBe(statusCode.OK);
-    expect(api.messaging.gone).toEqual(['c1']);
+    expect(api.messaging.consumerTable.groupsOf('c1')).toEqual([]);
     expect(await bye()).toBe(statusCode.UNRECOGNIZED_CLIENT_TYPE);
   });
 });

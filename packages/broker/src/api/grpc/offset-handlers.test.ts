@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, describe, expect, it } from '@jest/globals';
+import { beforeEach, describe, expect, it, jest } from '@jest/globals';
 import {
   decodeOffsetResponse,
   decodeQueryRouteResponse,
@@ -26,13 +26,9 @@ const queue = { topic: { namespace: '', name: 'orders' }, brokerName: 'broker-a'
 const group = { namespace: '', name: 'workers' };
 
 let api: ApiFixture;
-beforeEach(() => {
-  api = new ApiFixture();
+beforeEach(async () => {
+  api = await ApiFixture.start();
   api.addTopic({ name: 'orders' });
-});
-afterEach(() => {
-  api.registry.close();
-  api.forwarder.close();
 });
 
 function record(body: string, queueOffset: number): Buffer {
@@ -61,15 +57,22 @@ async function pull(fields: Partial<PullMessageRequest> = {}, headers?: Record<s
 }
 
 describe('PullMessage', () => {
+  let pullHere: jest.SpiedFunction<typeof api.messaging.consumers.pull>;
+  const pulled = () => pullHere.mock.calls.map(([request]) => request);
+  beforeEach(() => {
+    pullHere = jest.spyOn(api.messaging.consumers, 'pull');
+    pullHere.mockResolvedValue({ records: [], nextOffset: 0, misplaced: null });
+  });
+
   it('returns a status, the messages and the next offset', async () => {
     const records = [record('a', 4), record('b', 5)];
-    api.messaging.nextPull = { records, nextOffset: 7, misplaced: null };
+    pullHere.mockResolvedValue({ records, nextOffset: 7, misplaced: null });
     const parts = await pull({ filterExpression: 'x || y' });
     expect(
       parts.map((part) => part.status?.code ?? part.message?.queueOffset ?? part.nextOffset),
     ).toEqual([statusCode.OK, 4, 5, 7]);
     expect(parts[1]!.message).toMatchObject({ receiptHandle: '', messageId: 'id-a' });
-    expect(api.messaging.pulled).toEqual([
+    expect(pulled()).toEqual([
       expect.objectContaining({
         group: 'workers',
         topic: 'orders',
@@ -86,7 +89,7 @@ describe('PullMessage', () => {
   it('applies defaults and limits to the request', async () => {
     await pull({ batchSize: 0, longPollingMs: null });
     await pull({ batchSize: 99_999, longPollingMs: 3_600_000 });
-    expect(api.messaging.pulled.map(({ batchSize, pollingMs }) => [batchSize, pollingMs])).toEqual([
+    expect(pulled().map(({ batchSize, pollingMs }) => [batchSize, pollingMs])).toEqual([
       [32, 0],
       [1024, 20_000],
     ]);
@@ -98,7 +101,7 @@ describe('PullMessage', () => {
     ['an offset behind the end', 'behind', statusCode.ILLEGAL_OFFSET, 'JAVA'],
     ['the same to a client that does not know the code', 'behind', statusCode.BAD_REQUEST, 'RUST'],
   ] as const)('%s', async (_, misplaced, code, language) => {
-    api.messaging.nextPull = { records: [], nextOffset: 6, misplaced };
+    pullHere.mockResolvedValue({ records: [], nextOffset: 6, misplaced });
     const headers = { 'x-mq-client-id': 'c', 'x-mq-language': language };
     const parts = await pull({}, headers);
     expect(parts).toHaveLength(2);
@@ -115,14 +118,14 @@ describe('PullMessage', () => {
     // no doubt.
     await pull({ brokerName: 'broker-a@2' });
     await pull({ brokerName: '' });
-    expect(api.messaging.pulled).toHaveLength(2);
+    expect(pulled()).toHaveLength(2);
     const unknown = { topic: { namespace: '', name: 'nothing' } };
     expect((await pull(unknown))[0]!.status?.code).toBe(statusCode.TOPIC_NOT_FOUND);
   });
 
   it('returns an empty response during shutdown', async () => {
     api.draining = true;
-    api.messaging.failures = [new Error('closing')];
+    pullHere.mockRejectedValue(new Error('closing'));
     const parts = await pull({ offset: 9 });
     expect(parts[0]!.status?.code).toBe(statusCode.MESSAGE_NOT_FOUND);
     expect(parts[1]!.nextOffset).toBe(9);
@@ -130,6 +133,8 @@ describe('PullMessage', () => {
 });
 
 describe('UpdateOffset, GetOffset, QueryOffset', () => {
+  const fill = () =>
+    api.messaging.sends.send('orders', [...'0123456789'].map((body) => ({ ...testMessage(body), chosenQueueId: 1 })));
   const update = async (offset: number) =>
     decodeStatusResponse(
       await callUnary(
@@ -146,6 +151,7 @@ describe('UpdateOffset, GetOffset, QueryOffset', () => {
     );
 
   it('an offset can be set and read, and does not move back', async () => {
+    await fill();
     expect((await get()).status.code).toBe(statusCode.OFFSET_NOT_FOUND);
     expect(await update(9)).toMatchObject({ code: statusCode.OK, message: 'OK' });
     expect(await get()).toMatchObject({ status: { code: statusCode.OK }, offset: 9 });
@@ -162,14 +168,12 @@ describe('UpdateOffset, GetOffset, QueryOffset', () => {
           encodeQueryOffsetRequest({ ...queue, policy, timestampMs }),
         ),
       );
-    expect(await query(queryOffsetPolicy.BEGINNING, null)).toMatchObject({ offset: 77 });
-    await query(queryOffsetPolicy.END, 5);
-    await query(queryOffsetPolicy.TIMESTAMP, 5);
-    expect(api.messaging.offsetQueries).toEqual([
-      { topic: 'orders', queueId: 1, query: { kind: 'beginning' } },
-      { topic: 'orders', queueId: 1, query: { kind: 'end' } },
-      { topic: 'orders', queueId: 1, query: { kind: 'timestamp', timestampMs: 5 } },
-    ]);
+    await fill();
+    expect(await query(queryOffsetPolicy.BEGINNING, null)).toMatchObject({ offset: 0 });
+    expect(await query(queryOffsetPolicy.END, 5)).toMatchObject({ offset: 10 });
+    expect(await query(queryOffsetPolicy.TIMESTAMP, 5)).toMatchObject({ offset: 0 });
+    const laterMs = api.clock.wallMs() + 1_000;
+    expect(await query(queryOffsetPolicy.TIMESTAMP, laterMs)).toMatchObject({ offset: 10 });
     expect((await query(queryOffsetPolicy.TIMESTAMP, null)).status.code).toBe(
       statusCode.BAD_REQUEST,
     );
@@ -195,6 +199,7 @@ describe('the reason of a dead letter', () => {
     [{ 'x-mq-dead-letter-reason': '%E0%A4%A' }, 1, 0, 'rejected by the consumer'],
     [{ 'x-mq-dead-letter-reason': 'x'.repeat(600) }, 1, 0, 'x'.repeat(512)],
   ])('%j, attempt %d of %d', async (headers, deliveryAttempt, maxDeliveryAttempts, reason) => {
+    const forward = jest.spyOn(api.messaging.receipts, 'forwardToDeadLetterQueue').mockResolvedValue();
     const method = forwardMessageToDeadLetterQueue(api.services);
     const request = encodeForwardToDeadLetterRequest({
       group,
@@ -209,7 +214,7 @@ describe('the reason of a dead letter', () => {
     expect(decodeStatusResponse(await callUnary(method, request, context)).code).toBe(
       statusCode.OK,
     );
-    expect(api.messaging.deadLetterCauses).toEqual([{ reason, attempts: deliveryAttempt }]);
+    expect(forward.mock.calls.map((call) => call[3])).toEqual([{ reason, attempts: deliveryAttempt }]);
   });
 });
 
@@ -223,9 +228,9 @@ describe('topics of a group', () => {
     '%s exists as soon as the group does',
     async (name) => {
       expect((await route(name)).status.code).toBe(statusCode.TOPIC_NOT_FOUND);
-      api.messaging.groupMap.set('workers', { name: 'workers', fifo: false, maxAttempts: 3 });
+      await api.messaging.metadata.putGroup({ name: 'workers', fifo: false, maxAttempts: 3 });
       expect((await route(name)).queues).toHaveLength(1);
-      expect(api.messaging.topic(name)).toEqual({
+      expect(api.messaging.metadata.topic(name)).toEqual({
         name,
         type: 'NORMAL',
         queues: 1,

@@ -10,10 +10,9 @@ export function peerHandlers({
   registry,
   clientCommands,
   lostClients,
-}: Pick<
-  ApiServices,
-  'registry' | 'clientCommands' | 'lostClients'
->): UnaryHandlers<peerProto.Peer> {
+}: Pick<ApiServices, 'registry' | 'clientCommands'> & {
+  readonly lostClients: Pick<ApiServices['lostClients'], 'take'>;
+}): UnaryHandlers<peerProto.Peer> {
   return {
     FindProducers: {
       unary: ({ topic, countMax }) => ({

@@ -1,5 +1,5 @@
 import { setImmediate } from 'node:timers/promises';
-import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { beforeEach, expect, jest, test } from '@jest/globals';
 import {
   decodeChangeInvisibleDurationRequest,
   decodeReceiveMessageRequest,
@@ -26,6 +26,8 @@ import { receiveMessage } from './receive-message.js';
 const topic = { namespace: '', name: 'orders' };
 const NOTHING: Status = { code: statusCode.MESSAGE_NOT_FOUND, message: 'no new message' };
 let api: ApiFixture;
+/** The polling times of the requests to this broker group, which end at once. */
+let polledHere: number[];
 /** Requests that other broker groups got, as `group waited`. */
 let polled: string[];
 /** How long other broker groups take to respond. */
@@ -35,7 +37,7 @@ let released: unknown[];
 /** A broker group's response. */
 let responses: Record<string, () => readonly Buffer[]>;
 
-beforeEach(() => {
+beforeEach(async () => {
   polled = [];
   delayMs = 0;
   released = [];
@@ -48,7 +50,7 @@ beforeEach(() => {
     topic: { name: 'orders', type: 'NORMAL', readQueues: 4, writeQueues: 4, permission: 6 },
   });
   const names = ['broker-a', 'broker-b', 'broker-c'];
-  api = new ApiFixture({
+  api = await ApiFixture.start({
     lookup: () => Promise.resolve(names.map((name) => group(name, name))),
     channel: (address) => {
       const name = address.split(':')[0]!;
@@ -71,15 +73,18 @@ beforeEach(() => {
       }
       return { serverStream, unary } as unknown as RpcChannel;
     },
-    holdMs: 0,
+    forwardHoldMs: 0,
   });
   api.addTopic({ name: 'orders' });
+  polledHere = [];
+  const { consumers } = api.messaging;
+  const receiveHere = consumers.receive.bind(consumers);
+  jest.spyOn(consumers, 'receive').mockImplementation((request) => {
+    polledHere.push(request.pollingMs);
+    return receiveHere({ ...request, pollingMs: 0 });
+  });
 });
 
-afterEach(() => {
-  api.registry.close();
-  api.forwarder.close();
-});
 
 function message(): DeliveredMessage {
   const prepared = prepareStoredMessage(testMessage('a'), 'orders');
@@ -136,12 +141,12 @@ test('a message in another broker group is found at once', async () => {
 
 test('the polling time is split between broker groups, with one empty response', async () => {
   expect(await receive()).toEqual([statusCode.MESSAGE_NOT_FOUND]);
-  expect(api.messaging.received.map(({ pollingMs }) => pollingMs)).toEqual([0, 1_000]);
+  expect(polledHere).toEqual([0, 1_000]);
   expect(polled).toEqual(['broker-b 0', 'broker-c 0', 'broker-b 1000', 'broker-c 500']);
 });
 
 test('no other broker group is polled when a local message is available', async () => {
-  api.messaging.nextDelivery = [message()];
+  await api.store.publish(testMessage('a'), 'orders');
   expect(await receive()).toEqual([statusCode.OK, 'id-a']);
   expect(polled).toEqual([]);
 });
@@ -155,7 +160,7 @@ test('a broker group that fails is left out', async () => {
   ];
   expect(await receive()).toEqual([statusCode.MESSAGE_NOT_FOUND]);
   expect(polled).toEqual(['broker-b 0', 'broker-c 0']);
-  expect(api.messaging.received.map(({ pollingMs }) => pollingMs)).toEqual([0, 2_500]);
+  expect(polledHere).toEqual([0, 2_500]);
 });
 
 test('an unresponsive broker group leaves time to respond to the client', async () => {
@@ -177,6 +182,6 @@ test('the messages of a late broker group are released, and use up no attempt', 
 
 test('a PushConsumer polls each broker group by itself', async () => {
   expect(await receive({ autoRenew: true })).toEqual([statusCode.MESSAGE_NOT_FOUND]);
-  expect(api.messaging.received.map(({ pollingMs }) => pollingMs)).toEqual([2_500]);
+  expect(polledHere).toEqual([2_500]);
   expect(polled).toEqual([]);
 });

@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
+import { beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { FORWARDED_HEADER } from '@raftmq/auth';
 import {
   decodeSendMessageRequest,
@@ -28,7 +28,7 @@ let calledAddresses: string[];
 let isDown: boolean;
 let registered: readonly string[];
 
-beforeEach(() => {
+beforeEach(async () => {
   storedByGroup = new Map(names.map((name) => [name, []]));
   calledAddresses = [];
   isDown = false;
@@ -45,23 +45,26 @@ beforeEach(() => {
     for (const { messageGroup } of messages) storedByGroup.get('broker-b')!.push(messageGroup!);
     return Promise.resolve(encodeSendOkResponse(messages, 500));
   };
-  api = new ApiFixture({
+  api = await ApiFixture.start({
     lookup: () => Promise.resolve(registered.map((name, i) => group(name, `10.0.${i}.1`))),
     channel: (address) => {
       calledAddresses.push(address);
       return { unary } as unknown as RpcChannel;
     },
     replicas: [0, 1].map((nodeId) => ({ nodeId, host: '10.0.0.1', port: 8081 + nodeId })),
-    mayBundle: false,
-    holdMs: 0,
+    carriesBundles: false,
+    forwardHoldMs: 0,
   });
   api.addTopic({ name: 'orders', type: 'FIFO' });
+  const { sends } = api.messaging;
+  const store = sends.send.bind(sends);
+  jest.spyOn(sends, 'send').mockImplementation(async (name, messages, ...rest) => {
+    const result = await store(name, messages, ...rest);
+    for (const { messageGroup } of messages) storedByGroup.get('broker-a')!.push(messageGroup!);
+    return result;
+  });
 });
 
-afterEach(() => {
-  api.registry.close();
-  api.forwarder.close();
-});
 
 async function send(
   messageGroupsOfCall: readonly (string | null)[],
@@ -77,10 +80,7 @@ async function send(
   }));
   const request = encodeSendMessageRequest(topic, messages);
   const context = callContext(method.path, { 'x-mq-client-id': 'c1', ...headers });
-  const response = decodeSendMessageResponse(await callUnary(method, request, context));
-  for (const { messages: stored } of api.messaging.sent.splice(0))
-    for (const { messageGroup } of stored) storedByGroup.get('broker-a')!.push(messageGroup!);
-  return response;
+  return decodeSendMessageResponse(await callUnary(method, request, context));
 }
 
 const owners = (): ReadonlyMap<string, readonly string[]> =>
@@ -116,7 +116,10 @@ test('messages owned by a broker group that is down are not stored elsewhere', a
 
 test('a broker group that no NameServer names any more keeps its message groups', async () => {
   registered = ['broker-a'];
-  api.messaging.placesByTopic.set('orders', names);
+  const { metadata } = api.messaging;
+  const placed = { topic: metadata.topic('orders')!, brokerGroups: names };
+  jest.spyOn(metadata, 'clusterTopic').mockReturnValue(placed);
+  jest.spyOn(metadata, 'owners').mockReturnValue(names);
   const { entries } = await send(messageGroups);
   expect(messageGroups.filter((_, i) => entries[i]!.status.code === statusCode.OK)).toEqual(
     owners().get('broker-a'),
@@ -130,7 +133,7 @@ test('a forwarded send is stored at the broker group that receives it', async ()
 
 describe('a follower that has not applied the creation of the topic', () => {
   beforeEach(() => {
-    api.messaging.topicMap.delete('orders');
+    api.apply({ kind: 'delete-topic', name: 'orders' });
     api.follow(1);
   });
 
@@ -141,7 +144,7 @@ describe('a follower that has not applied the creation of the topic', () => {
 
   test('sends to another broker group once it knows that only that one has the topic', async () => {
     const elsewhere = { brokerGroups: ['broker-b'] } as unknown as ClusterTopic;
-    api.messaging.clusterTopic = () => (calledAddresses.length > 0 ? elsewhere : null);
+    api.messaging.metadata.clusterTopic = () => (calledAddresses.length > 0 ? elsewhere : null);
     isDown = true;
     await send([null]);
     expect(calledAddresses.slice(1)).toEqual(['10.0.1.1:8081']);

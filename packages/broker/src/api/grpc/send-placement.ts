@@ -9,7 +9,8 @@ import {
   statusOf,
 } from '@raftmq/protocol';
 import { type ApiCall } from '../../cluster/forwarding/api-call.js';
-import { WRITABLE, type Metadata } from '../../messaging.js';
+import { WRITABLE } from '../../messaging.js';
+import { type TopicsAndGroups } from '../../leader/metadata/topics-and-groups.js';
 import { groupWithTopic } from '../common/find-topic.js';
 import { placementKeyOf, type PlacedMessage } from '../common/message-owners.js';
 import { reportUnexpected, type ApiServices } from '../common/services.js';
@@ -42,7 +43,7 @@ export async function otherWritable(
 
 /** Whether, as far as this replica knows, some of the messages belong to another broker group. */
 export function isMisrouted(
-  metadata: Pick<Metadata, 'owners' | 'brokerGroupState'>,
+  metadata: Pick<TopicsAndGroups, 'owners' | 'brokerGroupState'>,
   topic: string,
   messages: readonly PlacedMessage[],
   brokerGroup: string,

@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, describe, expect, it } from '@jest/globals';
+import { beforeEach, describe, expect, it } from '@jest/globals';
 import { type RpcStream, type StreamListener } from '@raftmq/rpc';
 import { callContext, ApiFixture } from '../../testing/api-fixture.js';
 import { type GroupConfig } from '../../messaging.js';
@@ -79,11 +79,8 @@ const consumer = (expression = '*') => ({
 });
 
 let api: ApiFixture;
-beforeEach(() => {
-  api = new ApiFixture();
-});
-afterEach(() => {
-  api.registry.close();
+beforeEach(async () => {
+  api = await ApiFixture.start({ maxClients: 3, maxClientStreams: 2, maxSettingsBytes: 4_096, maxSettingsPerMinute: 5 });
 });
 
 function open(headers: Record<string, string> = { 'x-mq-client-id': 'c1' }): FakeStream {
@@ -133,15 +130,15 @@ describe('settings', () => {
     stream.receive(consumer());
     stream.receive(consumer('a || b'));
     expect(stream.sent.map((response) => response.status.code)).toEqual([20000, 20000]);
-    expect(api.registry.grpc.describe('c1')).toEqual({
+    expect(api.services.registry.grpc.describe('c1')).toEqual({
       clientType: 2,
       group: 'workers',
       topics: ['orders'],
     });
   });
 
-  it('carry the configuration of the group', () => {
-    api.messaging.groupMap.set('workers', { name: 'workers', fifo: true, maxAttempts: 3 });
+  it('carry the configuration of the group', async () => {
+    await api.messaging.metadata.putGroup({ name: 'workers', fifo: true, maxAttempts: 3 });
     const stream = open();
     stream.receive(consumer());
     expect(stream.sent[0]?.settings).toMatchObject({
@@ -184,7 +181,7 @@ describe('settings', () => {
       status: 'INVALID_ARGUMENT',
       message: expect.stringMatching(/^process client telemetryCommand failed\. /),
     });
-    expect(api.registry.grpc.streams).toBe(0);
+    expect(api.services.registry.grpc.streams).toBe(0);
   });
 
   it('with an illegal filter are refused only for Java, because other SDKs would hang at startup', () => {
@@ -208,13 +205,13 @@ describe('settings', () => {
   });
 
   it('that cause an unexpected error end the stream with an internal error', () => {
-    api.messaging.group = () => {
+    api.messaging.metadata.group = () => {
       throw new TypeError('inside');
     };
     const stream = open();
     stream.receive(consumer());
     expect(stream.failure).toMatchObject({ status: 'INTERNAL' });
-    expect(api.probe.unexpectedErrors).toBe(1);
+    expect(api.services.probe.unexpectedErrors).toBe(1);
   });
 });
 
@@ -276,7 +273,7 @@ describe('streams', () => {
     const first = open();
     open();
     open();
-    expect([first.ended, api.registry.grpc.streams]).toEqual([true, 2]);
+    expect([first.ended, api.services.registry.grpc.streams]).toEqual([true, 2]);
     for (const clientId of ['c2', 'c3']) open({ 'x-mq-client-id': clientId });
     const refused = open({ 'x-mq-client-id': 'c4' });
     expect([refused.sent[0]?.status.code, refused.ended]).toEqual([42900, true]);
@@ -287,7 +284,7 @@ describe('streams', () => {
     stream.listener!.ended!();
     expect(stream.ended).toBe(true);
     const other = open({ 'x-mq-client-id': 'c2' });
-    endTelemetry(api.registry.grpc);
+    endTelemetry(api.services.registry.grpc);
     expect(other.ended).toBe(true);
   });
 
@@ -295,7 +292,7 @@ describe('streams', () => {
     const stream = open();
     stream.receive({ verifyMessageResult: { nonce: 'x' } });
     stream.receive({});
-    expect([stream.sent, api.probe.counts.telemetryIgnored]).toEqual([[], 2]);
+    expect([stream.sent, api.services.probe.counts.telemetryIgnored]).toEqual([[], 2]);
     stream.listener!.message(Buffer.from([0xff, 0xff]));
     expect(stream.failure).toMatchObject({ status: 'INVALID_ARGUMENT' });
   });
@@ -307,8 +304,8 @@ describe('a group that changes', () => {
   const workers = { name: 'workers', fifo: false, maxAttempts: 17 };
   const list = { kind: 'list', waitsMs: [1_000, 2_000] } as const;
   const put = (config: GroupConfig): void => {
-    api.messaging.groupMap.set(config.name, config);
-    pushGroupSettings(api.registry.grpc, [config.name]);
+    api.apply({ kind: 'put-group', group: config, ifMissing: false });
+    pushGroupSettings(api.services.registry.grpc, [config.name]);
   };
 
   it('is pushed once per change, and only to its connected clients', () => {
@@ -317,7 +314,7 @@ describe('a group that changes', () => {
     const others = open({ 'x-mq-client-id': 'p1' });
     others.receive(producer);
     const silent = open({ 'x-mq-client-id': 'c2' });
-    api.registry.grpc.seen('c2', { group: 'workers' });
+    api.services.registry.grpc.seen('c2', { group: 'workers' });
     put(workers);
     expect(stream.sent).toHaveLength(1);
     put({ ...workers, retryPolicy: list });
@@ -331,7 +328,7 @@ describe('a group that changes', () => {
       subscription: { fifo: true },
     });
     expect([others.sent.length, silent.sent.length]).toEqual([1, 0]);
-    expect(api.probe.counts.settingsPushed).toBe(2);
+    expect(api.services.probe.counts.settingsPushed).toBe(2);
   });
 
   it('is pushed on the newest stream of a client, unless that is closed or stalled', () => {
@@ -371,24 +368,25 @@ describe('a group that changes', () => {
 });
 
 describe('silent clients', () => {
-  it('expire after two minutes, once', async () => {
-    api.registry.grpc.seen('c1', { clientType: 2, group: 'workers' });
+  it('expire after two minutes', async () => {
+    api.services.registry.grpc.seen('c1', { clientType: 2, group: 'workers' });
     await api.clock.advance(115_000);
-    api.registry.grpc.seen('c2');
+    api.services.registry.grpc.seen('c2');
     await api.clock.advance(20_000);
-    expect(api.expired).toEqual(['c1']);
-    expect([api.registry.grpc.describe('c1'), api.registry.size]).toEqual([null, 1]);
+    expect([api.services.registry.grpc.describe('c1'), api.services.registry.size]).toEqual([null, 1]);
   });
 
   it('keep an open stream, and are registered again by their next request', async () => {
     const stream = open();
     stream.receive(producer);
     await api.clock.advance(140_000);
-    expect([api.expired, stream.ended]).toEqual([['c1'], false]);
-    api.registry.grpc.seen('c1');
+    const producers = () => api.services.registry.grpc.producersOf('orders', 1);
+    expect([producers(), stream.ended]).toEqual([[], false]);
+    api.services.registry.grpc.seen('c1');
+    expect(producers()).toEqual(['c1']);
     await api.clock.advance(140_000);
-    expect(api.expired).toEqual(['c1', 'c1']);
+    expect(producers()).toEqual([]);
     stream.listener!.closed(null);
-    expect(api.registry.size).toBe(0);
+    expect(api.services.registry.size).toBe(0);
   });
 });

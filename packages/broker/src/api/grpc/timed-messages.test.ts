@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, describe, expect, it } from '@jest/globals';
+import { beforeEach, describe, expect, it, jest } from '@jest/globals';
 import { MqError } from '@raftmq/base';
 import {
   decodeRecallMessageResponse,
@@ -20,13 +20,9 @@ const DAY_MS = 86_400_000;
 const topic = { namespace: '', name: 'later' };
 
 let api: ApiFixture;
-beforeEach(() => {
-  api = new ApiFixture();
+beforeEach(async () => {
+  api = await ApiFixture.start({ maxTimerDelayMs: 40 * DAY_MS });
   api.addTopic({ name: 'later', type: 'DELAY' });
-});
-afterEach(() => {
-  api.registry.close();
-  api.forwarder.close();
 });
 
 function message(messageId: string, overrides: Partial<OutgoingMessage> = {}): OutgoingMessage {
@@ -59,6 +55,8 @@ async function recall(recallHandle: string, name = 'later'): Promise<RecallRespo
   return decodeRecallMessageResponse(await callUnary(recallMessage(api.services), request));
 }
 
+const pending = (): number => api.store.state.tables.timers.pending;
+
 describe('SendMessage with a delivery time', () => {
   it('gives a recall handle for each message', async () => {
     const { status, entries } = await send([message('a'), message('b')]);
@@ -69,10 +67,11 @@ describe('SendMessage with a delivery time', () => {
         messageId,
         transactionId: messageId,
         offset: 0,
-        recallHandle: `h-${messageId}`,
+        recallHandle: expect.stringMatching(/./),
       })),
     );
-    expect(api.messaging.sent).toHaveLength(1);
+    expect((await recall(entries[1]!.recallHandle)).messageId).toBe('b');
+    expect(pending()).toBe(1);
   });
 
   it('keeps the order of the entries when only some messages are delayed', async () => {
@@ -80,9 +79,9 @@ describe('SendMessage with a delivery time', () => {
     const plain = { deliveryTimestampMs: null, messageType: messageType.NORMAL };
     const { entries } = await send([message('a', plain), message('b'), message('c', plain)]);
     expect(entries.map((entry) => [entry.messageId, entry.offset, entry.recallHandle])).toEqual([
-      ['a', 7, ''],
-      ['b', 0, 'h-b'],
-      ['c', 8, ''],
+      ['a', 0, ''],
+      ['b', 0, expect.stringMatching(/./)],
+      ['c', 1, ''],
     ]);
   });
 
@@ -94,7 +93,8 @@ describe('SendMessage with a delivery time', () => {
   });
 
   it('reports that too many delayed messages are pending', async () => {
-    api.messaging.failures.push(new MqError('TOO_MANY_REQUESTS', 'too many wait'));
+    const refusal = new MqError('TOO_MANY_REQUESTS', 'too many wait');
+    jest.spyOn(api.messaging.timers, 'send').mockRejectedValue(refusal);
     expect((await send([message('a')])).status.code).toBe(statusCode.TOO_MANY_REQUESTS);
   });
 
@@ -105,26 +105,26 @@ describe('SendMessage with a delivery time', () => {
   });
 
   it('creates a topic for delayed messages, if configured to', async () => {
-    api = new ApiFixture({ autoCreateTopic: true });
+    api = await ApiFixture.start({ autoCreateTopic: true });
     await send([message('a')]);
-    expect(api.messaging.topic('later')?.type).toBe('DELAY');
+    expect(api.messaging.metadata.topic('later')?.type).toBe('DELAY');
   });
 });
 
 describe('RecallMessage', () => {
   it('responds with the message id', async () => {
-    const response = await recall('handle');
+    const { entries } = await send([message('a')]);
+    const response = await recall(entries[0]!.recallHandle);
     expect(response.status.code).toBe(statusCode.OK);
-    expect(response.messageId).toBe('recalled-id');
-    expect(api.messaging.recalled).toEqual([{ topic: 'later', handle: 'handle' }]);
+    expect(response.messageId).toBe('a');
+    expect(pending()).toBe(0);
   });
 
   it('rejects invalid handles', async () => {
-    api.messaging.failures.push(new MqError('RECALL_FAILED', 'recall handle is invalid'));
     const { status } = await recall('garbage');
     expect(status.code).toBe(statusCode.INTERNAL_SERVER_ERROR);
     expect(status.message).toContain('recall handle is invalid');
-    expect(api.probe.unexpectedErrors).toBe(0);
+    expect(api.services.probe.unexpectedErrors).toBe(0);
   });
 
   it('requires a topic that accepts delayed messages', async () => {
@@ -133,13 +133,14 @@ describe('RecallMessage', () => {
     expect((await recall('h', 'plain')).status.code).toBe(
       statusCode.MESSAGE_PROPERTY_CONFLICT_WITH_TYPE,
     );
+    jest.spyOn(api.messaging.timers, 'recall').mockResolvedValue('a');
     expect((await recall('h', 'mixed')).status.code).toBe(statusCode.OK);
     expect((await recall('h', 'nowhere')).status.code).toBe(statusCode.TOPIC_NOT_FOUND);
   });
 
   it('goes to the leader, and to the group that the handle names', async () => {
     const calls: string[] = [];
-    api = new ApiFixture({
+    api = await ApiFixture.start({
       replicas: [
         { nodeId: 0, host: '10.0.0.1', port: 8081 },
         { nodeId: 1, host: '10.0.0.2', port: 8081 },
@@ -148,13 +149,14 @@ describe('RecallMessage', () => {
         calls.push(address);
         throw new Error('no connection in this test');
       },
-      holdMs: 0,
+      forwardHoldMs: 0,
     });
     api.addTopic({ name: 'later', type: 'DELAY' });
     api.follow(1);
+    const recallHere = jest.spyOn(api.messaging.timers, 'recall');
     const handles = new RecallHandles(Buffer.alloc(32), 'broker-a');
     await recall(handles.make('later', { dueMs: 5, timerId: 1, messageId: 'm' }));
     expect(calls).toEqual(['10.0.0.2:8081']);
-    expect(api.messaging.recalled).toEqual([]);
+    expect(recallHere).not.toHaveBeenCalled();
   });
 });

@@ -1,4 +1,4 @@
-import { afterEach, describe, expect, test } from '@jest/globals';
+import { describe, expect, jest, test } from '@jest/globals';
 import { MqError } from '@raftmq/base';
 import { FORWARDED_HEADER } from '@raftmq/auth';
 import {
@@ -6,6 +6,7 @@ import {
   encodeEndTransactionRequest,
   encodeReason,
   encodeStatusResponse,
+  messageType,
   OK_STATUS,
   statusCode,
   transactionResolution,
@@ -20,6 +21,7 @@ import {
   ApiFixture,
   type ApiFixtureOptions,
 } from '../../testing/api-fixture.js';
+import { testMessage } from '../../testing/service-fixture.js';
 import { endTransaction } from './end-transaction.js';
 
 const unknown: Status = {
@@ -31,13 +33,13 @@ let api: ApiFixture;
 /** Requests that other groups' leaders got, by address. */
 let forwarded: string[];
 
-function open(options: ApiFixtureOptions = {}): void {
-  api = new ApiFixture(options);
+async function open(options: ApiFixtureOptions = {}): Promise<void> {
+  api = await ApiFixture.start(options);
   api.addTopic({ name: 'orders', type: 'TRANSACTION' });
 }
 
 /** A cluster of three groups with the topic; this one is `broker-a`. */
-function openThree(responses: Readonly<Record<string, Status | Error>>): void {
+async function openThree(responses: Readonly<Record<string, Status | Error>>): Promise<void> {
   forwarded = [];
   const group = (name: string, host: string) => ({
     brokerGroup: name,
@@ -54,17 +56,29 @@ function openThree(responses: Readonly<Record<string, Status | Error>>): void {
         return Promise.resolve(encodeStatusResponse(response));
       },
     }) as unknown as RpcChannel;
-  open({
+  await open({
     lookup: () => Promise.resolve([group('broker-b', '10.0.1.1'), group('broker-c', '10.0.2.1')]),
     channel,
-    holdMs: 0,
+    forwardHoldMs: 0,
   });
 }
 
-afterEach(() => {
-  api.registry.close();
-  api.forwarder.close();
-});
+
+function refuse(error: MqError): void {
+  jest.spyOn(api.messaging.transactions, 'end').mockRejectedValue(error);
+}
+
+/** Stores the half message `t`. */
+async function begin(topic: string): Promise<{ transactionId: string }> {
+  const half = { ...testMessage('body', { messageId: 't' }), messageType: messageType.TRANSACTION };
+  const { outcomes } = await api.messaging.sends.send(topic, [half]);
+  return { transactionId: outcomes![0]!.transactionId! };
+}
+
+async function states(): Promise<string[]> {
+  const found = await api.messaging.transactions.find('t');
+  return found.map((one) => `${one.topic} ${one.state} ${one.decidedByCheck}`).sort();
+}
 
 async function end(
   fields: Partial<EndTransactionRequest> = {},
@@ -86,37 +100,36 @@ async function end(
 
 describe('EndTransaction', () => {
   test('decides locally, and counts the committed messages', async () => {
-    open();
-    expect(await end()).toEqual(OK_STATUS);
+    await open();
+    expect(await end(await begin('orders'))).toEqual(OK_STATUS);
     const namespace = { namespace: 'ns', name: 'orders' };
     api.addTopic({ name: 'ns%orders', type: 'TRANSACTION' });
-    expect(await end({ resolution: 2, source: 2, topic: namespace })).toEqual(OK_STATUS);
-    expect(api.messaging.transactions.ended).toEqual([
-      { topic: 'orders', id: 't', commit: true, source: 1 },
-      { topic: 'ns%orders', id: 't', commit: false, source: 2 },
-    ]);
-    expect(api.probe.stored.keep(() => true)).toMatchObject([
+    const other = await begin('ns%orders');
+    expect(await end({ ...other, resolution: 2, source: 2, topic: namespace })).toEqual(OK_STATUS);
+    expect(await states()).toEqual(['ns%orders rolled-back true', 'orders committed false']);
+    expect(api.services.probe.stored.keep(() => true)).toMatchObject([
       { topic: 'orders', label: 'transaction', messages: 1 },
     ]);
   });
 
   test('a blank id and an unknown resolution are refused; an unspecified one decides nothing', async () => {
-    open();
+    await open();
+    const begun = await begin('orders');
     expect((await end({ transactionId: ' ' })).code).toBe(statusCode.INVALID_TRANSACTION_ID);
-    expect(await end({ resolution: 0 })).toEqual(OK_STATUS);
-    expect((await end({ resolution: 3 })).code).toBe(statusCode.BAD_REQUEST);
+    expect(await end({ ...begun, resolution: 0 })).toEqual(OK_STATUS);
+    expect((await end({ ...begun, resolution: 3 })).code).toBe(statusCode.BAD_REQUEST);
     expect((await end({ topic: { namespace: '', name: 'a b' } })).code).toBe(
       statusCode.ILLEGAL_TOPIC,
     );
     expect((await end({ topic: { namespace: '', name: 'nowhere' } })).code).toBe(
       statusCode.TOPIC_NOT_FOUND,
     );
-    expect(api.messaging.transactions.ended).toEqual([]);
+    expect(await states()).toEqual(['orders pending false']);
   });
 
   test('the group that knows the transaction decides, whichever it is', async () => {
-    openThree({ '10.0.1.1:8081': unknown, '10.0.2.1:8081': OK_STATUS });
-    api.messaging.transactions.refusal = new MqError('INVALID_TRANSACTION_ID', unknown.message);
+    await openThree({ '10.0.1.1:8081': unknown, '10.0.2.1:8081': OK_STATUS });
+    refuse(new MqError('INVALID_TRANSACTION_ID', unknown.message));
     expect(await end()).toEqual(OK_STATUS);
     expect(forwarded).toHaveLength(2);
   });
@@ -126,31 +139,31 @@ describe('EndTransaction', () => {
       code: statusCode.INVALID_TRANSACTION_ID,
       message: 'was rolled back',
     };
-    openThree({ '10.0.1.1:8081': new RpcError('UNAVAILABLE', 'down'), '10.0.2.1:8081': conflict });
-    api.messaging.transactions.refusal = new MqError('INVALID_TRANSACTION_ID', unknown.message);
+    await openThree({ '10.0.1.1:8081': new RpcError('UNAVAILABLE', 'down'), '10.0.2.1:8081': conflict });
+    refuse(new MqError('INVALID_TRANSACTION_ID', unknown.message));
     expect(await end()).toEqual(conflict);
   });
 
   test('no broker group knows it: a failure is reported, as that group may be the owner', async () => {
     for (const neverBegun of [true, false]) {
       const down = new RpcError('UNAVAILABLE', 'down', { neverBegun });
-      openThree({ '10.0.1.1:8081': down, '10.0.2.1:8081': unknown });
-      api.messaging.transactions.refusal = new MqError('INVALID_TRANSACTION_ID', unknown.message);
+      await openThree({ '10.0.1.1:8081': down, '10.0.2.1:8081': unknown });
+      refuse(new MqError('INVALID_TRANSACTION_ID', unknown.message));
       const { HA_NOT_AVAILABLE, PROXY_TIMEOUT } = statusCode;
       expect((await end()).code).toBe(neverBegun ? HA_NOT_AVAILABLE : PROXY_TIMEOUT);
     }
-    openThree({ '10.0.1.1:8081': unknown, '10.0.2.1:8081': unknown });
-    api.messaging.transactions.refusal = new MqError('INVALID_TRANSACTION_ID', unknown.message);
+    await openThree({ '10.0.1.1:8081': unknown, '10.0.2.1:8081': unknown });
+    refuse(new MqError('INVALID_TRANSACTION_ID', unknown.message));
     expect(await end()).toEqual(unknown);
   });
 
   test('a late decision of a C# client gets OK, because an error would end its process', async () => {
-    open();
+    await open();
     const late = new MqError(
       'INVALID_TRANSACTION_ID',
       'was rolled back; the first decision stands',
     );
-    api.messaging.transactions.refusal = late;
+    refuse(late);
     const unset = { source: transactionSource.UNSPECIFIED };
     const unknownTopic = { ...unset, topic: { namespace: '', name: 'nowhere' } };
     const csharp = { 'x-mq-language': 'DOTNET' };
@@ -164,20 +177,20 @@ describe('EndTransaction', () => {
     );
     const forwarded = { ...csharp, [FORWARDED_HEADER]: '1' };
     expect((await end(unset, forwarded)).code).toBe(statusCode.INVALID_TRANSACTION_ID);
-    openThree({
+    await openThree({
       '10.0.1.1:8081': { code: 40008, message: 'was committed' },
       '10.0.2.1:8081': unknown,
     });
-    api.messaging.transactions.refusal = new MqError('INVALID_TRANSACTION_ID', unknown.message);
+    refuse(new MqError('INVALID_TRANSACTION_ID', unknown.message));
     expect(await end(unset, csharp)).toEqual({ code: statusCode.OK, message: 'was committed' });
-    openThree({ '10.0.1.1:8081': unknown, '10.0.2.1:8081': new RpcError('UNAVAILABLE', 'down') });
-    api.messaging.transactions.refusal = new MqError('REQUEST_TIMEOUT', 'not known yet');
+    await openThree({ '10.0.1.1:8081': unknown, '10.0.2.1:8081': new RpcError('UNAVAILABLE', 'down') });
+    refuse(new MqError('REQUEST_TIMEOUT', 'not known yet'));
     expect((await end(unset, csharp)).code).not.toBe(statusCode.OK);
   });
 
   test('a forwarded request is not forwarded again', async () => {
-    openThree({ '10.0.1.1:8081': OK_STATUS, '10.0.2.1:8081': OK_STATUS });
-    api.messaging.transactions.refusal = new MqError('INVALID_TRANSACTION_ID', unknown.message);
+    await openThree({ '10.0.1.1:8081': OK_STATUS, '10.0.2.1:8081': OK_STATUS });
+    refuse(new MqError('INVALID_TRANSACTION_ID', unknown.message));
     expect(await end({}, { [FORWARDED_HEADER]: '1' })).toEqual(unknown);
     expect(forwarded).toEqual([]);
   });

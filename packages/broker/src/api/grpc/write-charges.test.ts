@@ -10,7 +10,7 @@ import { MESSAGING_SERVICE } from './pipeline.js';
 test.each(['AckMessage', 'ChangeInvisibleDuration', 'UpdateOffset'])(
   '%s is charged, and counts as in flight until its refusal',
   async (name) => {
-    const api = new ApiFixture();
+    const api = await ApiFixture.start();
     api.addTopic({ name: 't' });
     const { writes } = api.services.quotas;
     const held: number[] = [];
@@ -33,6 +33,5 @@ test.each(['AckMessage', 'ChangeInvisibleDuration', 'UpdateOffset'])(
     context.caller = { ...INTERNAL_CALLER, userName: 'a', isChecked: true };
     expect(peekStatusCode(await method.handler(bytes, context))).toBe(statusCode.TOO_MANY_REQUESTS);
     expect([...held, writes.inFlight.heldBy('a')]).toEqual([1, 0]);
-    api.registry.close();
   },
 );

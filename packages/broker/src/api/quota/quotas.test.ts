@@ -15,8 +15,8 @@ const poll = { topic: 't', group: 'TOOLS_CONSUMER', batchSize: 32, pollingMs: 5_
 let fixture: ApiFixture;
 let quotas: Quotas;
 
-beforeEach(() => {
-  fixture = new ApiFixture();
+beforeEach(async () => {
+  fixture = await ApiFixture.start();
   quotas = fixture.services.quotas;
 });
 

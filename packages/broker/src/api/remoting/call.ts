@@ -23,7 +23,6 @@ import { type RemotingFinder } from '../../cluster/peers/remoting-finder.js';
 import { type OrderlyLocks } from '../../cluster/peers/orderly-locks.js';
 import { type RemotingMembership } from '../../cluster/peers/remoting-membership.js';
 import { type LiveSettings } from '../../config/live-settings.js';
-import { type MessagingService } from '../../leader/messaging-service.js';
 import { type MessageQueries } from '../../leader/query/message-queries.js';
 import { remotingSender } from '../../leader/transactions/producers.js';
 import { READ_WRITE, type GroupQueue } from '../../messaging.js';
@@ -38,13 +37,10 @@ import { type GroupAddresses } from '../../cluster/nameservers/addresses.js';
 /** The dependencies of the remoting handlers. */
 export interface RemotingServices extends ApiServices {
   readonly live: Pick<LiveSettings, 'recordFromOneBroker'>;
-  readonly messaging: MessagingService;
   readonly users: Users;
   readonly progress: ConsumerProgress;
   readonly addresses: Pick<GroupAddresses, 'raft' | 'networkOf'>;
   readonly raftStatus: () => RaftStatus;
-  readonly disk: ApiServices['disk'] &
-    Readonly<Record<'usedPercent' | 'freeBytes' | 'totalBytes', number>>;
   readonly startedAtMs: number;
   readonly stored: MessageQueries;
   readonly tables: Pick<Tables, 'topics' | 'divergences' | 'groups' | 'lite' | 'shared'>;

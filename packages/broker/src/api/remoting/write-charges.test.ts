@@ -14,17 +14,16 @@ test.each([
   ['END_TRANSACTION', false],
   ['QUERY_CONSUMER_OFFSET', false],
 ] as const)('an exhausted write budget refuses %s: %s', async (name, isRefused) => {
-  const api = new ApiFixture();
+  const api = await ApiFixture.start();
   const { writes } = api.services.quotas;
   jest.spyOn(writes, 'admit').mockImplementation(() => {
     throw new MqError('TOO_MANY_REQUESTS');
   });
-  const { code } = await new RemotingApi(api.services as RemotingServices).handler(
+  const { code } = await new RemotingApi(api.services as unknown as RemotingServices).handler(
     decodeFrame(encodeFrame({ code: requestCode[name] }))!,
     { peer: 'host:1', id: 'host:1' } as RemotingConnection,
     { ...INTERNAL_CALLER, userName: 'a', isChecked: true },
     new AbortController().signal,
   );
   expect([code === responseCode.SYSTEM_BUSY, writes.inFlight.heldBy('a')]).toEqual([isRefused, 0]);
-  api.registry.close();
 });

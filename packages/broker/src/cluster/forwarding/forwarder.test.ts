@@ -1,4 +1,4 @@
-import { afterEach, describe, expect, it, jest } from '@jest/globals';
+import { describe, expect, it, jest } from '@jest/globals';
 import { MqError } from '@raftmq/base';
 import {
   decodeCallBundle,
@@ -9,7 +9,7 @@ import {
   statusCode,
 } from '@raftmq/protocol';
 import { RpcError, type CallSettings, type RpcChannel } from '@raftmq/rpc';
-import { callContext, ApiFixture, FakeWriter } from '../../testing/api-fixture.js';
+import { callContext, ApiFixture, FakeWriter, type ApiFixtureOptions } from '../../testing/api-fixture.js';
 import { apiCall, type ApiCall } from './api-call.js';
 import { settle } from '../../testing/single-node.js';
 
@@ -50,14 +50,10 @@ class FakePeers {
 
 let api: ApiFixture;
 let peers: FakePeers;
-function make(options: { holdMs?: number; inFlightMax?: number } = {}): void {
+async function make(options: ApiFixtureOptions = {}): Promise<void> {
   peers = new FakePeers();
-  api = new ApiFixture({ ...options, replicas, channel: (address) => peers.channel(address) });
+  api = await ApiFixture.start({ ...options, replicas, channel: (address) => peers.channel(address) });
 }
-afterEach(() => {
-  api.forwarder.close();
-  api.registry.close();
-});
 
 function call(
   headers: Record<string, string> = { 'x-mq-client-id': 'c', authorization: 'secret' },
@@ -68,12 +64,12 @@ function call(
 }
 const local = (): Promise<Buffer> => Promise.reject(new MqError('HA_NOT_AVAILABLE'));
 const unary = (of: ApiCall = call(), atLeader = local) =>
-  api.forwarder.unary(of, request, 'broker-a', atLeader);
+  api.services.forwarder.unary(of, request, 'broker-a', atLeader);
 const lost = 'no leader of group broker-a responded in time';
 
 describe('a unary call', () => {
   it("counts for its user's share until it fails", async () => {
-    make({ inFlightMax: 32, holdMs: 100 });
+    await make({ maxInflightForwards: 32, forwardHoldMs: 100 });
     api.follow(null);
     const as = (userName: string) =>
       unary({ ...call(), caller: { ...call().caller, userName, isChecked: true } }).catch(String);
@@ -84,11 +80,11 @@ describe('a unary call', () => {
     await Promise.all(held);
     expect(await more[0]).toContain('user a has 30 requests');
     expect(await more[1]).toContain(lost);
-    expect(api.forwarder.userShares.heldBy('a')).toBe(0);
+    expect(api.services.forwarder.userShares.heldBy('a')).toBe(0);
   });
 
   it('beyond the share waits for its turn if it is an offset query', async () => {
-    make({ inFlightMax: 32 });
+    await make({ maxInflightForwards: 32 });
     api.follow(1);
     const responders: ((response: Buffer) => void)[] = [];
     peers.responses.set('10.0.0.1:8081', () => new Promise((resolve) => responders.push(resolve)));
@@ -96,21 +92,21 @@ describe('a unary call', () => {
     const caller = { ...call().caller, userName: 'a', isChecked: true, method };
     const all = Array.from({ length: 40 }, () => unary({ ...call(), caller }).catch(String));
     await settle();
-    expect(api.forwarder.inFlight).toBe(31);
+    expect(api.services.forwarder.inFlight).toBe(31);
     peers.responses.set('10.0.0.1:8081', () => Promise.resolve(ok));
     for (const respond of responders) respond(ok);
     expect(new Set(await Promise.all(all))).toEqual(new Set([ok]));
-    expect(api.forwarder.userShares.heldBy('a')).toBe(0);
+    expect(api.services.forwarder.userShares.heldBy('a')).toBe(0);
   });
 
   it('is handled locally by a writable leader', async () => {
-    make();
+    await make();
     expect(await unary(call(), () => Promise.resolve(ok))).toBe(ok);
     expect(peers.calls).toEqual([]);
   });
 
   it('goes to the leader with the same bytes, the headers of the client, and a count of hops', async () => {
-    make();
+    await make();
     api.follow(1);
     peers.responses.set('10.0.0.1:8081', () => Promise.resolve(ok));
     expect(await unary()).toBe(ok);
@@ -128,7 +124,7 @@ describe('a unary call', () => {
   });
 
   it('reports how long the call was held, which the leader adds to its own time', async () => {
-    make();
+    await make();
     api.follow(null);
     const response = unary();
     await api.clock.advance(300);
@@ -143,7 +139,7 @@ describe('a unary call', () => {
   });
 
   it('makes one hop and no more', async () => {
-    make();
+    await make();
     api.follow(1);
     await expect(
       unary(call({ 'x-mq-client-id': 'c', 'x-raftmq-forwarded': '1' })),
@@ -152,23 +148,23 @@ describe('a unary call', () => {
   });
 
   it('waits for a leader that is elected, and then for it to become writable', async () => {
-    make();
+    await make();
     api.follow(null);
     const response = unary(call(), () => Promise.resolve(ok));
     await api.clock.advance(300);
-    api.messaging.role = { role: 'leader', term: 3, leaderId: 0, writable: false };
+    api.messaging.roleChanged({ role: 'leader', term: 3, leaderId: 0, writable: false });
     await api.clock.advance(300);
     api.lead();
     await api.clock.advance(60);
     expect(await response).toBe(ok);
-    expect(api.forwarder.counts.held).toBe(1);
+    expect(api.services.forwarder.counts.held).toBe(1);
   });
 
   it.each([
     ['cannot be reached', () => Promise.reject(unavailable())],
     ['does not lead any more', () => Promise.resolve(refused)],
   ])('tries again when the leader %s, and finds the next one', async (_, first) => {
-    make();
+    await make();
     api.follow(1);
     peers.responses.set('10.0.0.1:8081', first);
     peers.responses.set('10.0.0.2:8081', () => Promise.resolve(ok));
@@ -181,7 +177,7 @@ describe('a unary call', () => {
   });
 
   it('cancels a call to an unresponsive deposed leader after a grace period', async () => {
-    make();
+    await make();
     api.follow(1);
     peers.responses.set(
       '10.0.0.1:8081',
@@ -207,9 +203,9 @@ describe('a unary call', () => {
   });
 
   it('looks up the leader again when it does not respond', async () => {
-    make();
+    await make();
     api.follow(1);
-    const suspect = jest.spyOn(api.directory, 'suspect');
+    const suspect = jest.spyOn(api.services.directory, 'suspect');
     peers.responses.set('10.0.0.1:8081', () => new Promise(() => undefined));
     void unary();
     await api.clock.advance(400);
@@ -219,7 +215,7 @@ describe('a unary call', () => {
   });
 
   it('moves on when leadership is lost here, and responds locally when leadership is gained', async () => {
-    make();
+    await make();
     peers.responses.set('10.0.0.1:8081', () => Promise.reject(unavailable()));
     let attempts = 0;
     const response = unary(call(), () => {
@@ -236,7 +232,7 @@ describe('a unary call', () => {
   });
 
   it('fails after the hold time, or earlier at the deadline of the call', async () => {
-    make({ holdMs: 1_000 });
+    await make({ forwardHoldMs: 1_000 });
     api.follow(null);
     const slow = unary();
     const fast = unary(call({ 'x-mq-client-id': 'c' }, api.clock.wallMs() + 300));
@@ -251,7 +247,7 @@ describe('a unary call', () => {
   });
 
   it('reports an unknown outcome when a leader took the call and no leader responded', async () => {
-    make({ holdMs: 300 });
+    await make({ forwardHoldMs: 300 });
     api.follow(1);
     const ends: unknown[] = [];
     const end = (error: unknown): unknown => ends.push((error as MqError).code);
@@ -277,7 +273,7 @@ describe('a unary call', () => {
   });
 
   it('returns errors that are not retryable unchanged', async () => {
-    make();
+    await make();
     api.follow(1);
     peers.responses.set('10.0.0.1:8081', () =>
       Promise.reject(new RpcError('DEADLINE_EXCEEDED', 'late')),
@@ -289,20 +285,20 @@ describe('a unary call', () => {
   });
 
   it('refuses more waiting calls than the limit', async () => {
-    make({ inFlightMax: 2 });
+    await make({ maxInflightForwards: 2 });
     api.follow(null);
     const waiting = [unary(), unary()].map((held) => held.catch(() => 'gone'));
     await settle();
     await expect(unary()).rejects.toMatchObject({ code: 'TOO_MANY_REQUESTS' });
     await api.clock.advance(6_000);
     expect(await Promise.all(waiting)).toEqual(['gone', 'gone']);
-    expect(api.forwarder.inFlight).toBe(0);
+    expect(api.services.forwarder.inFlight).toBe(0);
   });
 
   it('holds nothing while the process stops', async () => {
-    make();
+    await make();
     api.follow(null);
-    api.forwarder.drain();
+    api.services.forwarder.drain();
     await expect(unary()).rejects.toThrow(lost);
   });
 });
@@ -316,10 +312,10 @@ describe('a streaming call', () => {
     }
   }
   const stream = (writer: FakeWriter, of = call()) =>
-    api.forwarder.stream(of, request, 'broker-a', writer, () => local().then(() => undefined));
+    api.services.forwarder.stream(of, request, 'broker-a', writer, () => local().then(() => undefined));
 
   it('forwards every part unchanged', async () => {
-    make();
+    await make();
     api.follow(1);
     peers.streams.set('10.0.0.1:8081', () => streamOf(...parts));
     const writer = new FakeWriter();
@@ -328,7 +324,7 @@ describe('a streaming call', () => {
   });
 
   it('is retried at another replica if no part was forwarded yet', async () => {
-    make();
+    await make();
     api.follow(1);
     let attempt = 0;
     peers.streams.set('10.0.0.1:8081', () =>
@@ -346,7 +342,7 @@ describe('a streaming call', () => {
   });
 
   it('fails when it breaks in the middle', async () => {
-    make();
+    await make();
     api.follow(1);
     peers.streams.set('10.0.0.1:8081', () => streamOf(ok, unavailable()));
     const writer = new FakeWriter();
@@ -355,7 +351,7 @@ describe('a streaming call', () => {
   });
 
   it('is canceled at the leader when the client disconnects', async () => {
-    make();
+    await make();
     api.follow(1);
     const client = new AbortController();
     let cancelled = false;
@@ -372,31 +368,31 @@ describe('a streaming call', () => {
     client.abort();
     await done;
     expect(cancelled).toBe(true);
-    expect(api.forwarder.inFlight).toBe(0);
+    expect(api.services.forwarder.inFlight).toBe(0);
   });
 });
 
 describe('bundled calls', () => {
   const leader = '10.0.0.1:8081';
   const bundled = (text: string, of: ApiCall = call()): Promise<string> =>
-    api.forwarder.bundled(of, Buffer.from(text), 'broker-a', local).then(String, String);
+    api.services.forwarder.bundled(of, Buffer.from(text), 'broker-a', local).then(String, String);
   /** Responds to each call of a bundle with its request, the last call first. */
   async function* echo({ request: bytes }: RecordedCall): AsyncIterable<Buffer> {
     for (const [index, one] of [...decodeCallBundle(bytes).calls.entries()].reverse())
       yield encodeBundledResults([{ index, status: 0, content: one.request }]);
   }
-  function follow(options: Parameters<typeof make>[0] = {}): void {
-    make(options);
+  async function follow(options: ApiFixtureOptions = {}): Promise<void> {
+    await make(options);
     api.follow(1);
     peers.responses.set(leader, (recorded) => Promise.resolve(recorded.request));
     peers.streams.set(leader, echo);
   }
 
   it('of one turn share a call, and each keeps its client and gets its own response', async () => {
-    follow();
+    await follow();
     const other = call({ 'x-mq-client-id': 'd', 'x-mq-namespace': 'n' });
     const responses = [bundled('a'), bundled('b'), bundled('c', other)];
-    expect(api.forwarder.inFlight).toBe(3);
+    expect(api.services.forwarder.inFlight).toBe(3);
     expect(await Promise.all(responses)).toEqual(['a', 'b', 'c']);
     expect(peers.calls).toHaveLength(1);
     const { path, calls } = decodeCallBundle(peers.calls[0]!.request);
@@ -412,11 +408,11 @@ describe('bundled calls', () => {
       { ...common, 'x-mq-client-id': 'd', 'x-mq-namespace': 'n' },
     ]);
     await settle();
-    expect(api.forwarder.inFlight).toBe(0);
+    expect(api.services.forwarder.inFlight).toBe(0);
   });
 
   it('are sent separately, and in order, if their deadlines or sizes are incompatible', async () => {
-    follow();
+    await follow();
     const early = call(undefined, api.clock.wallMs() + 3_000);
     await Promise.all([
       bundled('a'),
@@ -429,7 +425,7 @@ describe('bundled calls', () => {
   });
 
   it('are sent in order, about 2 MiB per turn', async () => {
-    follow();
+    await follow();
     const responses = [...'abcde'].map((letter) => bundled(letter.repeat(1024 * 1024)));
     for (const sent of ['ab', 'abcd', 'abcde']) {
       await new Promise(setImmediate);
@@ -439,7 +435,7 @@ describe('bundled calls', () => {
   });
 
   it('go to the new leader if it was elected before they were sent', async () => {
-    follow();
+    await follow();
     peers.responses.set('10.0.0.2:8081', (recorded) => Promise.resolve(recorded.request));
     const response = bundled('a');
     api.follow(2);
@@ -448,7 +444,7 @@ describe('bundled calls', () => {
   });
 
   it('lose at most a tenth of their time to the earlier deadline of another call', async () => {
-    follow();
+    await follow();
     const within = (timeMs: number): ApiCall => call(undefined, api.clock.wallMs() + timeMs);
     await Promise.all([bundled('a', within(130)), bundled('b', within(40))]);
     await Promise.all([bundled('c', within(40)), bundled('d', within(130))]);
@@ -458,7 +454,7 @@ describe('bundled calls', () => {
   });
 
   it('are no longer in flight once they have their result', async () => {
-    follow();
+    await follow();
     let release = (): void => undefined;
     peers.streams.set(leader, async function* () {
       yield encodeBundledResults([{ index: 0, status: 0, content: Buffer.from('quick') }]);
@@ -468,14 +464,14 @@ describe('bundled calls', () => {
     const [quick, slow] = [bundled('a'), bundled('b')];
     await quick;
     await settle();
-    expect(api.forwarder.inFlight).toBe(1);
+    expect(api.services.forwarder.inFlight).toBe(1);
     release();
     await slow;
-    expect(api.forwarder.inFlight).toBe(0);
+    expect(api.services.forwarder.inFlight).toBe(0);
   });
 
   it('are retried only if they have no result when the connection breaks', async () => {
-    follow();
+    await follow();
     peers.streams.set(leader, async function* () {
       yield encodeBundledResults([{ index: 0, status: 0, content: Buffer.from('first') }]);
       throw unavailable();
@@ -488,7 +484,7 @@ describe('bundled calls', () => {
   });
 
   it('fail one by one', async () => {
-    follow();
+    await follow();
     peers.streams.set(leader, async function* () {
       yield encodeBundledResults([
         { index: 0, status: 3, content: Buffer.from('malformed') },
@@ -500,14 +496,14 @@ describe('bundled calls', () => {
   });
 
   it('have an unknown outcome if the leader accepted them and never responded', async () => {
-    follow({ holdMs: 0 });
+    await follow({ forwardHoldMs: 0 });
     peers.streams.set(leader, async function* () {});
     for (const error of await Promise.all([bundled('a'), bundled('b')]))
       expect(error).toContain('may have been executed');
   });
 
   it('count one by one toward the limit', async () => {
-    follow({ inFlightMax: 2 });
+    await follow({ maxInflightForwards: 2 });
     const responses = await Promise.all([bundled('a'), bundled('b'), bundled('c')]);
     expect(responses).toEqual(['a', 'b', expect.stringContaining('2 requests are already')]);
   });

@@ -3,17 +3,17 @@ import { type BrokerRegistration, type RouteTopic } from '@raftmq/protocol';
 import { type GroupAddresses } from './addresses.js';
 import {
   READABLE,
-  type Messaging,
-  type Metadata,
   type BrokerGroupState,
   type TopicConfig,
 } from '../../messaging.js';
+import { type TopicsAndGroups } from '../../leader/metadata/topics-and-groups.js';
+import { type MessagingService } from '../../leader/messaging-service.js';
 import { type BrokerSettings } from '../../config/settings.js';
 
 export interface RegistrationSource {
   readonly settings: BrokerSettings;
   readonly addresses: GroupAddresses;
-  readonly messaging: Messaging;
+  readonly messaging: MessagingService;
   readonly startedAtMs: number;
   readonly dataId: string;
   readonly metricsPort: number;
@@ -40,7 +40,7 @@ export class TopicLists {
     this.#log = log;
   }
 
-  versionOf(metadata: Pick<Metadata, 'topicsWithFewerQueues' | 'readQueues'>): number {
+  versionOf(metadata: Pick<TopicsAndGroups, 'topicsWithFewerQueues' | 'readQueues'>): number {
     const { topicChanges, appliedIndex } = this.#log;
     this.#version = Math.max(this.#version, topicChanges.version);
     // Drained queues leave the list without a log entry that would change the version.
@@ -57,7 +57,7 @@ export class TopicLists {
   /** Topics that may differ from those in the list of that version; null = any may. */
   changedSince(
     version: number,
-    metadata: Pick<Metadata, 'topicsWithFewerQueues'>,
+    metadata: Pick<TopicsAndGroups, 'topicsWithFewerQueues'>,
   ): string[] | null {
     if (version === this.#version) return [];
     const names = this.#log.topicChanges.since(version);
@@ -111,7 +111,7 @@ export function brokerRegistration(source: RegistrationSource): Registration {
 
 function* routeTopics(
   topics: readonly TopicConfig[],
-  metadata: Metadata,
+  metadata: TopicsAndGroups,
   brokerGroupState: BrokerGroupState,
 ): Iterable<RouteTopic> {
   if (brokerGroupState === 'left') return;

@@ -1,4 +1,4 @@
-import { afterEach, describe, expect, it, jest } from '@jest/globals';
+import { describe, expect, it, jest } from '@jest/globals';
 import { silentLogger } from '@raftmq/base';
 import { ApiFixture } from '../../testing/api-fixture.js';
 import { type RemoteGroupRoute } from './group-directory.js';
@@ -17,27 +17,24 @@ const route = (group: string, leaderId: number, topic = 'orders'): RemoteGroupRo
 let api: ApiFixture;
 let queried: string[];
 let respond: () => Promise<readonly RemoteGroupRoute[]>;
-function make(): void {
+async function make(): Promise<void> {
   queried = [];
-  api = new ApiFixture({
+  api = await ApiFixture.start({
     lookup: (topic) => {
       queried.push(topic);
       return respond();
     },
   });
 }
-afterEach(() => {
-  api.registry.close();
-});
-const names = async () => (await api.directory.groupsOf('orders')).map((group) => group.group);
+const names = async () => (await api.services.directory.groupsOf('orders')).map((group) => group.group);
 
 describe('the groups of a topic', () => {
   it('are this group and those that a NameServer knows, in a stable order', async () => {
-    make();
+    await make();
     api.addTopic({ name: 'orders' });
     respond = () => Promise.resolve([route('broker-b', 1), route('broker-a', 2), route('aaa', 0)]);
     expect(await names()).toEqual(['aaa', 'broker-a', 'broker-b']);
-    const [, , other] = await api.directory.groupsOf('orders');
+    const [, , other] = await api.services.directory.groupsOf('orders');
     expect(other).toEqual({
       group: 'broker-b',
       leaderId: 1,
@@ -48,12 +45,12 @@ describe('the groups of a topic', () => {
       topic: { name: 'orders', type: 'FIFO', queues: 2, permission: 6 },
       readQueues: 4,
     });
-    expect(api.directory.leaderAddress('broker-b')).toBe('10.1.0.1:81');
+    expect(api.services.directory.leaderAddress('broker-b')).toBe('10.1.0.1:81');
     expect(queried).toEqual(['orders']);
   });
 
   it('are complete for a caller that arrives during the first lookup', async () => {
-    make();
+    await make();
     api.addTopic({ name: 'orders' });
     respond = () => Promise.resolve([route('broker-b', 1)]);
     expect(await Promise.all([names(), names()])).toEqual(Array(2).fill(['broker-a', 'broker-b']));
@@ -62,12 +59,12 @@ describe('the groups of a topic', () => {
 
   it('must not advertise one address: the log says so', async () => {
     const errorLog = jest.spyOn(silentLogger, 'error');
-    make();
+    await make();
     api.addTopic({ name: 'orders' });
     respond = () => Promise.resolve([route('broker-b', 1)]);
     await names();
     expect(errorLog).not.toHaveBeenCalled();
-    const [own] = (await api.directory.groupsOf('orders'))[0]!.replicas;
+    const [own] = (await api.services.directory.groupsOf('orders'))[0]!.replicas;
     const shared = { nodeId: 0, grpcAddress: `${own!.host}:${own!.port}` };
     respond = () => Promise.resolve([{ ...route('broker-b', 1), replicas: [shared] }]);
     await api.clock.advance(5_001);
@@ -81,7 +78,7 @@ describe('the groups of a topic', () => {
   });
 
   it('come from the cache, which is refreshed in the background when it is old', async () => {
-    make();
+    await make();
     respond = () => Promise.resolve([route('broker-b', 0)]);
     expect(await names()).toEqual(['broker-b']);
     await api.clock.advance(5_001);
@@ -93,16 +90,19 @@ describe('the groups of a topic', () => {
   });
 
   it('are kept when a restarted NameServer has no routes yet, unless they are really gone', async () => {
-    make();
+    await make();
     api.addTopic({ name: 'orders', queues: 4 });
     const replicas = [{ nodeId: 0, host: '10.1.0.0', port: 80 }];
-    api.messaging.knownBrokerGroups.push(
-      { name: 'broker-a', replicas },
-      { name: 'broker-b', replicas },
-    );
+    const { metadata } = api.messaging;
+    const everywhere = { topic: metadata.topic('orders')!, brokerGroups: null };
+    jest.spyOn(metadata, 'clusterTopic').mockReturnValue(everywhere);
+    jest.spyOn(metadata, 'brokerGroups').mockReturnValue([
+{ name: 'broker-a', replicas },
+{ name: 'broker-b', replicas },
+]);
     respond = () => Promise.resolve([]);
     expect(await names()).toEqual(['broker-a', 'broker-b']);
-    expect(api.directory.leaderAddress('broker-b')).toBe('10.1.0.0:80');
+    expect(api.services.directory.leaderAddress('broker-b')).toBe('10.1.0.0:80');
     await api.clock.advance(40_000);
     await names();
     await settle();
@@ -110,7 +110,7 @@ describe('the groups of a topic', () => {
   });
 
   it('are kept while the NameServers are down', async () => {
-    make();
+    await make();
     respond = () => Promise.resolve([route('broker-b', 0)]);
     await names();
     respond = () => Promise.reject(new Error('gone'));
@@ -121,7 +121,7 @@ describe('the groups of a topic', () => {
   });
 
   it('are queried again soon while the topic is unknown everywhere', async () => {
-    make();
+    await make();
     respond = () => Promise.resolve([]);
     expect(await names()).toEqual([]);
     expect(await names()).toEqual([]);
@@ -132,7 +132,7 @@ describe('the groups of a topic', () => {
   });
 
   it('omit unusable entries', async () => {
-    make();
+    await make();
     const broken = { ...route('broker-c', 0), replicas: [{ nodeId: 0, grpcAddress: 'nonsense' }] };
     const unknownType = {
       ...route('broker-d', 0),
@@ -145,40 +145,40 @@ describe('the groups of a topic', () => {
 });
 
 describe('leaders', () => {
-  it('of this group come from its Raft state; the last known leader stays first in routes', () => {
-    make();
+  it('of this group come from its Raft state; the last known leader stays first in routes', async () => {
+    await make();
     api.addTopic({ name: 'orders' });
-    expect(api.directory.leaderAddress('broker-a')).toBe('10.0.0.1:8081');
-    expect(api.directory.own('orders')?.leaderId).toBe(0);
+    expect(api.services.directory.leaderAddress('broker-a')).toBe('10.0.0.1:8081');
+    expect(api.services.directory.own('orders')?.leaderId).toBe(0);
     api.follow(null);
-    expect(api.directory.leaderAddress('broker-a')).toBeNull();
-    expect(api.directory.own('orders')?.leaderId).toBe(0);
+    expect(api.services.directory.leaderAddress('broker-a')).toBeNull();
+    expect(api.services.directory.own('orders')?.leaderId).toBe(0);
   });
 
   it('of other groups are queried again after a failed call, at a limited rate', async () => {
-    make();
+    await make();
     respond = () => Promise.resolve([route('broker-b', 0)]);
     await names();
     respond = () => Promise.resolve([route('broker-b', 1)]);
-    api.directory.suspect('broker-b');
-    api.directory.suspect('broker-b');
-    api.directory.suspect('unheard-of');
+    api.services.directory.suspect('broker-b');
+    api.services.directory.suspect('broker-b');
+    api.services.directory.suspect('unheard-of');
     await settle();
     expect(queried).toHaveLength(2);
-    expect(api.directory.leaderAddress('broker-b')).toBe('10.1.0.1:81');
+    expect(api.services.directory.leaderAddress('broker-b')).toBe('10.1.0.1:81');
     expect([
-      api.directory.knows('broker-b'),
-      api.directory.knows('broker-a'),
-      api.directory.knows('x'),
+      api.services.directory.knows('broker-b'),
+      api.services.directory.knows('broker-a'),
+      api.services.directory.knows('x'),
     ]).toEqual([true, true, false]);
   });
 });
 
 it('a disconnected leader is still tried briefly, but not in a later term', async () => {
-  make();
+  await make();
   const leaderIn = (term: number, leaderId: number | null): string | null => {
-    api.messaging.role = { role: 'follower', term, leaderId, writable: false };
-    return api.directory.leaderAddress('broker-a');
+    api.follow(leaderId, term);
+    return api.services.directory.leaderAddress('broker-a');
   };
   const address = leaderIn(5, 0);
   expect(address).not.toBeNull();

@@ -9,7 +9,8 @@ import {
 } from '@raftmq/base';
 import { internalAddressOf, parseTopicType, type TopicType } from '@raftmq/protocol';
 import { type RoleStatus } from '@raftmq/raft';
-import { READABLE, type Metadata, type ReplicaAddress, type TopicConfig } from '../../messaging.js';
+import { READABLE, type ReplicaAddress, type TopicConfig } from '../../messaging.js';
+import { type TopicsAndGroups } from '../../leader/metadata/topics-and-groups.js';
 
 /** A broker group's part in the route of one topic. */
 export interface TopicGroup {
@@ -19,7 +20,7 @@ export interface TopicGroup {
   /** At their advertised addresses; ascending by id, at least one. */
   readonly replicas: readonly ReplicaAddress[];
   readonly topic: TopicConfig;
-  /** See `Metadata.readQueues`. */
+  /** See `TopicsAndGroups.readQueues`. */
   readonly readQueues: number;
 }
 
@@ -55,10 +56,7 @@ export interface GroupDirectoryOptions {
   readonly ownReplicas: () => readonly ReplicaAddress[];
   /** The same replicas, at the addresses that they use between themselves. */
   readonly ownPeers: () => readonly ReplicaAddress[];
-  readonly metadata: Pick<
-    Metadata,
-    'topic' | 'readQueues' | 'clusterTopic' | 'brokerGroups' | 'owners' | 'brokerGroupState'
-  >;
+  readonly metadata: TopicsAndGroups;
   /** null without NameServers: then this group is the whole cluster. */
   readonly lookup: RouteLookup | null;
   readonly clock: Clock;

@@ -6,9 +6,7 @@ import { type PeerCalls } from './peer-calls.js';
 import { ROUND_TRIP_MS } from '../../leader/consumers/timings.js';
 
 interface FilterReportsOptions {
-  readonly messaging: Pick<MessagingService, 'role' | 'subscriptions'> & {
-    readonly overlaps: Pick<MessagingService['overlaps'], 'recording'>;
-  };
+  readonly messaging: Pick<MessagingService, 'role' | 'subscriptions' | 'overlaps'>;
   readonly peers: Pick<PeerCalls, 'ask'>;
   readonly clock: Clock;
   /** Whether routes name one address for all replicas. */

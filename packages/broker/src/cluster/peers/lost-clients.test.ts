@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { beforeEach, expect, test } from '@jest/globals';
 import { type ClientStream } from '../clients/grpc-clients.js';
 import { ApiFixture } from '../../testing/api-fixture.js';
 import { LostClients } from './lost-clients.js';
@@ -10,11 +10,13 @@ const stream = (): ClientStream => ({
   send: () => true,
 });
 let api: ApiFixture;
-beforeEach(() => {
-  api = new ApiFixture();
+beforeEach(async () => {
+  api = await ApiFixture.start();
+  for (const clientId of 'abc') api.messaging.consumerTable.seen(clientId, 'g');
 });
-afterEach(() => api.registry.close());
 
+const disconnected = (): string[] =>
+  [...'abc'].filter((clientId) => api.messaging.consumerTable.member(clientId, 'g')!.closed);
 const member = (clientId: string) => ({ clientId, group: 'g', reconnectMs: 15_000 });
 
 function lostClients(draining = false) {
@@ -23,9 +25,7 @@ function lostClients(draining = false) {
     nodeId: 0,
     ask: async (...question: unknown[]) => void calls.push(question.slice(0, 3)),
   } as unknown as PeerCalls;
-  const { registry, messaging, clock } = api;
-  const role = () => messaging.role;
-  const options = { registry, messaging, role, peers, clock, draining: () => draining };
+  const options = { ...api.services, peers, draining: () => draining };
   return { lost: new LostClients(options), calls };
 }
 
@@ -38,21 +38,21 @@ test('a follower reports a member at once, and those that follow it in one call'
     [2, 'ClientsLost', { members: [member('a')] }],
     [2, 'ClientsLost', { members: [member('b'), member('c')] }],
   ]);
-  expect(api.messaging.lost).toEqual(['a', 'b', 'c']);
+  expect(disconnected()).toEqual(['a', 'b', 'c']);
 });
 
 test('the leader ignores a report of a member that is connected to it', async () => {
   const { lost, calls } = lostClients();
   api.lead();
-  api.registry.grpc.attach('b', stream());
+  api.services.registry.grpc.attach('b', stream());
   await lost.take([member('a'), member('b')]);
   lost.add(member('c'));
-  expect([api.messaging.lost, calls]).toEqual([['a', 'c'], []]);
+  expect([disconnected(), calls]).toEqual([['a', 'c'], []]);
 });
 
 test('a replica that stops reports none of the connections that it closes', () => {
   const { lost, calls } = lostClients(true);
   api.follow(2);
   lost.add(member('a'));
-  expect([api.messaging.lost, calls]).toEqual([[], []]);
+  expect([disconnected(), calls]).toEqual([[], []]);
 });

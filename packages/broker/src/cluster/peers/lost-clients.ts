@@ -1,6 +1,5 @@
 import { Slicer, type Clock } from '@raftmq/base';
-import { type RoleStatus } from '@raftmq/raft';
-import { type Messaging } from '../../messaging.js';
+import { type MessagingService } from '../../leader/messaging-service.js';
 import { type ClientRegistry } from '../clients/client-registry.js';
 import { type LostMember } from '../clients/connected-client.js';
 import { type PeerCalls } from './peer-calls.js';
@@ -8,8 +7,7 @@ import { REQUEST_TIMEOUT_MS } from '../../leader/consumers/timings.js';
 
 export interface LostClientsOptions {
   readonly registry: Pick<ClientRegistry, 'isConnected'>;
-  readonly messaging: Messaging;
-  readonly role: () => RoleStatus;
+  readonly messaging: Pick<MessagingService, 'role' | 'consumerTable'>;
   readonly peers: PeerCalls;
   readonly clock: Clock;
   /** Whether this replica is stopping, and so closes the connections itself. */
@@ -46,17 +44,17 @@ export class LostClients {
   #note({ clientId, group, reconnectMs }: LostMember): boolean {
     const { registry, messaging } = this.#options;
     if (registry.isConnected(clientId, group)) return false;
-    messaging.consumers.clientLost(clientId, group, reconnectMs);
+    messaging.consumerTable.disconnected(clientId, group, reconnectMs);
     return true;
   }
 
   async #report(): Promise<void> {
-    const { role, peers, draining } = this.#options;
+    const { messaging, peers, draining } = this.#options;
     this.#isReporting = true;
     while (this.#unreported.length > 0) {
       const members = this.#unreported;
       this.#unreported = [];
-      const { leaderId } = role();
+      const { leaderId } = messaging.role;
       if (leaderId !== null && leaderId !== peers.nodeId && !draining())
         await peers.ask(leaderId, 'ClientsLost', { members }, REQUEST_TIMEOUT_MS);
     }

@@ -111,6 +111,7 @@ export class PeerCalls {
 
 /** Channels to other brokers by address, opened on first use. The owner must close them. */
 export class PeerChannels {
+  readonly carriesBundles: boolean = true;
   readonly #channels = new Map<string, RpcChannel>();
   readonly #secret: ClusterSecret | null;
   readonly #tls: TlsDialer | null;

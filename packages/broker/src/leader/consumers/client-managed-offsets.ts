@@ -7,9 +7,7 @@
 import { isMqError, MqError, Slicer, type ShareUser } from '@raftmq/base';
 import { retryTopic, TOOLS_GROUP } from '@raftmq/protocol';
 import {
-  type ConsumerMessaging,
   type GroupQueue,
-  type GrpcPulls,
   type PreparePull,
   type PullRequest,
   type PullResult,
@@ -19,6 +17,7 @@ import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { deletedTopicKey } from '../metadata/cluster-deletions.js';
 import { type TopicsAndGroups } from '../metadata/topics-and-groups.js';
 import { type GroupOffsets } from '../offsets/group-offsets.js';
+import { type ConsumerCalls } from '../receive/consumer-calls.js';
 import { type SlaveOffset } from '../offsets/replica-reads.js';
 import { isAnonymous, isBroadcasting, isPush, type PullClient } from './client-kind.js';
 import { type ConsumerTable } from './consumer-table.js';
@@ -42,7 +41,7 @@ export interface ClientManagedOffsetsOptions extends LeaderContext {
   readonly consumerTable: ConsumerTable;
   readonly cursors: PullCursors;
   readonly groupOffsets: GroupOffsets;
-  readonly consumers: ConsumerMessaging;
+  readonly consumers: ConsumerCalls;
   readonly names: TopicsAndGroups;
   /** See `QueueShares`. */
   readonly shares: { isShared(queue: GroupQueue): boolean };
@@ -61,7 +60,7 @@ interface Visit {
   readonly isYoung: boolean;
 }
 
-export class ClientManagedOffsets implements GrpcPulls {
+export class ClientManagedOffsets {
   readonly #options: ClientManagedOffsetsOptions;
 
   constructor(options: ClientManagedOffsetsOptions) {
@@ -72,7 +71,7 @@ export class ClientManagedOffsets implements GrpcPulls {
    * The offset at which a consumer starts to read a queue. The first call of a consumer group that
    * does not start at the first message fixes its start in all queues.
    * @returns null if the group has no offset and no start position, so the client chooses
-   * @throws MqError see `ConsumerMessaging.committedOffset`
+   * @throws MqError see `ConsumerCalls.committedOffset`
    */
   async start(queue: GroupQueue, client: PullClient): Promise<number | null> {
     const { consumers, consumeQueues, cursors, groupOffsets, names, settings, shares } =
@@ -100,7 +99,7 @@ export class ClientManagedOffsets implements GrpcPulls {
   }
 
   /**
-   * Like `ConsumerMessaging.pull`, but moves a consumer whose offset may predate a change.
+   * Like `ConsumerCalls.pull`, but moves a consumer whose offset may predate a change.
    * @param commitOffset the offset that the consumer commits with this pull, if any
    */
   async pull(
@@ -150,7 +149,7 @@ export class ClientManagedOffsets implements GrpcPulls {
    * Commits an offset, unless it is stale. Committing the current offset writes no log entry.
    * @param mayGoBack called if the committed offset is higher; true resets it to `offset`
    * @returns false if the commit is stale and was ignored
-   * @throws MqError see `ConsumerMessaging.updateOffset`
+   * @throws MqError see `ConsumerCalls.updateOffset`
    */
   async commit(
     queue: GroupQueue,
@@ -174,10 +173,12 @@ export class ClientManagedOffsets implements GrpcPulls {
     return true;
   }
 
+  /** {@link pull} for a gRPC client. */
   pullAs(request: PullRequest, clientId: string, prepare?: PreparePull): Promise<PullResult> {
     return this.pull(request, grpcClient(clientId, request.user), null, prepare);
   }
 
+  /** Whether a gRPC client may commit this offset, which may predate a change. */
   admitsCommit(queue: GroupQueue, offset: number, clientId: string): boolean {
     const hasNoEffect = offset <= (this.#options.groupOffsets.committed(queue) ?? 0);
     const visit = this.#visit(queue, grpcClient(clientId));

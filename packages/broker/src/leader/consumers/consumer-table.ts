@@ -225,7 +225,7 @@ export class ConsumerTable {
     return !isRegistered && nowMs > lastSeenMs + this.#options.expiryMs;
   }
 
-  /** Records that a member's connections to a replica have closed. */
+  /** A member's connections to a replica have closed. It leaves unless it calls within this time. */
   disconnected(clientId: string, group: string, reconnectMs: number): void {
     const member = this.member(clientId, group);
     if (member === undefined) return;

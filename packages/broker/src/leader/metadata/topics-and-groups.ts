@@ -4,7 +4,6 @@ import {
   type ClusterTopic,
   type GroupConfig,
   type KnownBrokerGroup,
-  type Metadata,
   type BrokerGroupState,
   type TopicConfig,
   type TopicScope,
@@ -33,8 +32,8 @@ export interface TopicsAndGroupsOptions extends LeaderContext {
 /** The limit on deleted consumer groups whose offsets are retained. */
 const RETAINED_GROUPS_MAX = 10_000;
 
-/** Reads, creates, updates and deletes topics and consumer groups. */
-export class TopicsAndGroups implements Metadata {
+/** Topics and consumer groups. Readable on any replica; a follower's view may be stale. */
+export class TopicsAndGroups {
   readonly topicLimit: TopicLimit;
   readonly shares: NameShares;
   /** Resolves when the NameServers' routes show the current topics. Never rejects. */
@@ -65,6 +64,10 @@ export class TopicsAndGroups implements Metadata {
     for (const topic of this.#options.tables.topics.values()) yield topic.config;
   }
 
+  /**
+   * The number of readable queues. Those from `TopicConfig.queues` up are draining: they accept no
+   * sends, and disappear when every consumer group has finished them or retention has emptied them.
+   */
   readQueues(name: string): number {
     const row = this.#options.tables.topics.get(name);
     if (row === undefined) return 0;
@@ -73,6 +76,7 @@ export class TopicsAndGroups implements Metadata {
     return count;
   }
 
+  /** Topics that have, or had, draining queues. */
   *topicsWithFewerQueues(): Iterable<string> {
     for (const { config } of this.#options.tables.shrunkTopics) yield config.name;
   }
@@ -90,6 +94,7 @@ export class TopicsAndGroups implements Metadata {
     return this.#options.tables.readersOf(topic).map(({ config }) => config.name);
   }
 
+  /** What the cluster knows of a topic, with or without queues here; null = nothing. */
   clusterTopic(name: string): ClusterTopic | null {
     const value = this.#options.tables.metadata.value(`topic/${name}`);
     if (value === null) return null;
@@ -98,6 +103,7 @@ export class TopicsAndGroups implements Metadata {
     return topic;
   }
 
+  /** The broker groups that message groups of a topic are hashed over; null = all that have it. */
   owners(topic: string): readonly string[] | null {
     return this.#options.placement.wanted(topic);
   }
@@ -106,6 +112,7 @@ export class TopicsAndGroups implements Metadata {
     return this.#options.placement.brokerGroupState(brokerGroup);
   }
 
+  /** Broker groups of the cluster, also those that are down; none before this one has met any. */
   brokerGroups(): readonly KnownBrokerGroup[] {
     const records = [...this.#options.tables.metadata.records('broker')];
     return records.flatMap(({ key, value }) =>
@@ -115,6 +122,10 @@ export class TopicsAndGroups implements Metadata {
     );
   }
 
+  /**
+   * Removes a permanently lost broker group.
+   * @throws MqError BAD_REQUEST if it is unknown
+   */
   async forgetBrokerGroup(name: string): Promise<void> {
     this.#requireWritable();
     const known = this.brokerGroups().map((group) => group.name);
@@ -141,6 +152,11 @@ export class TopicsAndGroups implements Metadata {
     }
   }
 
+  /**
+   * Admits the creation of a topic on demand, and counts it for the user.
+   * @returns the function to call once, when the creation has succeeded or failed
+   * @throws MqError TOPIC_NOT_FOUND at `maxTopics`; TOO_MANY_REQUESTS at the user's share
+   */
   admitAutoCreation(topic: string, user: ShareUser): () => void {
     this.topicLimit.check(topic, true);
     return this.shares.reserveTopic(topic, user);

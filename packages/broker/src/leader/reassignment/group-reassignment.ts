@@ -19,7 +19,7 @@ import {
   type BrokerGroupState,
   type TopicReader,
 } from '@raftmq/protocol';
-import { type Metadata } from '../../messaging.js';
+import { type TopicsAndGroups } from '../metadata/topics-and-groups.js';
 import { type MetadataRecord } from '../../state/tables/metadata-table.js';
 import { alsoAt, type ClusterMetadata } from '../metadata/cluster-metadata.js';
 import { type PullCursors } from '../consumers/pull-cursors.js';
@@ -36,7 +36,7 @@ import { type LeaderContext } from '../common/context.js';
 
 export interface GroupReassignmentOptions extends LeaderContext {
   readonly placement: Placement;
-  readonly names: Pick<Metadata, 'clusterTopic' | 'owners'>;
+  readonly names: Pick<TopicsAndGroups, 'clusterTopic' | 'owners'>;
   readonly cluster: Pick<ClusterMetadata, 'publish' | 'settle'>;
   readonly consumeQueues: Pick<ConsumeQueueStore, 'minOffset'>;
   readonly cursors: Pick<PullCursors, 'uncommitted'>;

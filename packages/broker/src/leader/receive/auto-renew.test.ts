@@ -106,12 +106,12 @@ test('a silent client keeps its leases for the configured time', async () => {
 test('a disconnected client keeps its leases only while it is active at another replica', async () => {
   await fixture.send('a');
   await poll('client', null);
-  fixture.service.consumers.clientLost('client', 'g', 15_000);
+  fixture.service.consumerTable.disconnected('client', 'g', 15_000);
   await fixture.clock.advance(14_000);
   fixture.service.subscriptions.seen('client', 'g');
   await fixture.clock.advance(30_000);
   expect(await fixture.receive({ clientId: 'other' })).toEqual([]);
-  fixture.service.consumers.clientLost('client', 'g', 15_000);
+  fixture.service.consumerTable.disconnected('client', 'g', 15_000);
   await fixture.clock.advance(14_000);
   expect(await fixture.receive({ clientId: 'other' })).toEqual([]);
   for (let i = 0; i < 3; i++) await fixture.clock.advance(3_000);

@@ -3,7 +3,6 @@ import { type LiteService } from '../lite/lite-service.js';
 import {
   notAllowed,
   READABLE,
-  type ConsumerMessaging,
   type LiteSubscriptionChange,
   type DeliveredMessage,
   type GroupQueue,
@@ -46,7 +45,7 @@ export interface ConsumerCallsOptions extends LeaderContext {
 }
 
 /** Handles receive, pull and consumer offset calls. Creates a consumer group on first use. */
-export class ConsumerCalls implements ConsumerMessaging {
+export class ConsumerCalls {
   readonly #options: ConsumerCallsOptions;
 
   constructor(options: ConsumerCallsOptions) {
@@ -57,6 +56,7 @@ export class ConsumerCalls implements ConsumerMessaging {
     };
   }
 
+  /** @returns [] if no message arrived in time */
   async receive(request: ReceiveRequest): Promise<readonly DeliveredMessage[]> {
     const { tables, leadership, secret, receiver, clock, groupOffsets } = this.#options;
     leadership.requireLeader();
@@ -116,6 +116,7 @@ export class ConsumerCalls implements ConsumerMessaging {
     return messages;
   }
 
+  /** Sets which lite topics of a topic of type LITE a client takes from. */
   async syncLiteSubscription(change: LiteSubscriptionChange): Promise<void> {
     const { names, leadership, lite, consumerTable } = this.#options;
     leadership.requireLeader();
@@ -143,6 +144,10 @@ export class ConsumerCalls implements ConsumerMessaging {
     }
   }
 
+  /**
+   * The client has left one consumer group, or (with null) all. Every replica forgets it as a member,
+   * and the leader also does {@link releaseClient}.
+   */
   clientGone(clientId: string, group: string | null): void {
     const { consumerTable, subscriptions } = this.#options;
     this.releaseClient(clientId, group);
@@ -150,6 +155,10 @@ export class ConsumerCalls implements ConsumerMessaging {
       subscriptions.gone(clientId, name);
   }
 
+  /**
+   * Ends a client's lite subscriptions and its share of the queues. Its auto-renewed messages become
+   * visible after 1 s.
+   */
   releaseClient(clientId: string, group: string | null): void {
     const { leadership, renewals, lite, shares } = this.#options;
     if (!leadership.role.writable) return;
@@ -158,10 +167,7 @@ export class ConsumerCalls implements ConsumerMessaging {
     shares.receiverGone(clientId, group);
   }
 
-  clientLost(clientId: string, group: string, reconnectMs: number): void {
-    this.#options.consumerTable.disconnected(clientId, group, reconnectMs);
-  }
-
+  /** Reads from an offset on, without a lease. */
   async pull(request: PullRequest): Promise<PullResult> {
     const { names, leadership, groupOffsets, puller } = this.#options;
     leadership.requireLeader();
@@ -175,6 +181,12 @@ export class ConsumerCalls implements ConsumerMessaging {
     return await this.#options.shares.pull(request, puller);
   }
 
+  /**
+   * Acknowledges everything below `offset`, including messages leased to other clients. Never moves
+   * a group back.
+   * @returns the committed offset: `offset`, or a higher one that the group already had
+   * @throws MqError ILLEGAL_OFFSET beyond the end of the queue
+   */
   async updateOffset(queue: GroupQueue, offset: number, user: ShareUser = null): Promise<number> {
     const { names, leadership, groupOffsets } = this.#options;
     leadership.requireLeader();
@@ -183,6 +195,11 @@ export class ConsumerCalls implements ConsumerMessaging {
     return groupOffsets.update(queue, offset, user !== null);
   }
 
+  /**
+   * The committed offset; null if the group has none in this queue. The read is linearizable: a
+   * deposed leader fails instead of returning a stale offset.
+   * @throws MqError as {@link queryOffset}
+   */
   async committedOffset(queue: GroupQueue): Promise<number | null> {
     const { leadership, groupOffsets, confirmLeading } = this.#options;
     leadership.requireLeader();
@@ -191,6 +208,10 @@ export class ConsumerCalls implements ConsumerMessaging {
     return groupOffsets.committed(queue);
   }
 
+  /**
+   * A linearizable read of a queue offset.
+   * @throws MqError TOPIC_NOT_FOUND; FORBIDDEN for a queue that does not exist
+   */
   async queryOffset(topic: string, queueId: number, query: OffsetQuery): Promise<number> {
     const { leadership, groupOffsets, confirmLeading } = this.#options;
     leadership.requireLeader();
@@ -198,6 +219,12 @@ export class ConsumerCalls implements ConsumerMessaging {
     return groupOffsets.query(topic, queueId, query);
   }
 
+  /**
+   * Resets a group's offsets, forward or backward. Drops its leases and invalidates its receipt
+   * handles.
+   * @param queueId one queue, or null for all queues of the topic
+   * @param dryRun only report the effect
+   */
   async resetOffset(
     group: string,
     topic: string,

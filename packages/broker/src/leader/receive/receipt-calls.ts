@@ -1,6 +1,6 @@
 import { MqError } from '@raftmq/base';
 import { retryTopic, type ReceiptHandle } from '@raftmq/protocol';
-import { type AckTarget, type ReceiptMessaging } from '../../messaging.js';
+import { type AckTarget } from '../../messaging.js';
 import { type DeliveryOutcome } from '../../state/deliveries/delivery.js';
 import { type ChangeInvisibleResult } from '../../state/commands/index.js';
 import { type DeadLetters } from '../dead-letters/dead-letters.js';
@@ -19,14 +19,14 @@ export interface ReceiptCallsOptions extends LeaderContext {
  * Handles the calls that take a receipt handle: acknowledge, change invisible duration, and forward
  * to the dead-letter queue.
  */
-export class ReceiptCalls implements ReceiptMessaging {
+export class ReceiptCalls {
   readonly #options: ReceiptCallsOptions;
 
   constructor(options: ReceiptCallsOptions) {
     this.#options = options;
   }
 
-  /** Not `async`: the SDKs make one call for each message. */
+  /** One entry per target, in order: null = acknowledged. Not `async`: SDKs call it per message. */
   ack(
     group: string,
     topic: string,
@@ -76,6 +76,7 @@ export class ReceiptCalls implements ReceiptMessaging {
     return errors;
   }
 
+  /** @returns the new receipt handle */
   async changeInvisible(
     group: string,
     named: string,
@@ -103,6 +104,7 @@ export class ReceiptCalls implements ReceiptMessaging {
     return secret.handles.lease(group, topic, queueId, result.leaseId).handle(queueOffset, attempt);
   }
 
+  /** @param cause left out: the attempts are used up */
   async forwardToDeadLetterQueue(
     group: string,
     named: string,

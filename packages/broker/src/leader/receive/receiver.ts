@@ -102,7 +102,7 @@ export class Receiver implements ReceiveServer {
   /**
    * Requires that this replica is the leader, and that the topic and the group exist.
    * @param sinceMs the call's arrival on the monotonic clock, which starts its long polling timeout
-   * @throws MqError see `Messaging.receive`
+   * @throws MqError see `ConsumerCalls.receive`
    */
   async receive(request: ReceiveRequest, sinceMs: number): Promise<readonly DeliveredMessage[]> {
     const { tables, polls, leadership, overlaps } = this.#options;

@@ -2,12 +2,13 @@ import { eachInSteps, runYielding, type Clock, type Steps } from '@raftmq/base';
 import { type RoleStatus } from '@raftmq/raft';
 import { type peerProto } from '@raftmq/rpc';
 import { brokerGroupStateIn } from '../placement/placement-records.js';
-import { type Metadata, type ReplicaAddress } from '../../messaging.js';
+import { type ReplicaAddress } from '../../messaging.js';
+import { type TopicsAndGroups } from '../metadata/topics-and-groups.js';
 import { type Tables } from '../../state/tables/tables.js';
 
 interface RemoteReadersOptions {
   readonly tables: Tables;
-  readonly metadata: Pick<Metadata, 'brokerGroups'>;
+  readonly metadata: Pick<TopicsAndGroups, 'brokerGroups'>;
   readonly cursors: { uncommitted(): Iterable<peerProto.PullPosition | undefined> };
   /** Calls `ListPullPositions`, at any replica that leads if the id is null. Resolves with null if that fails. */
   readonly askLeader: (

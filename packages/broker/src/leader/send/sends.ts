@@ -26,7 +26,6 @@ import {
   notAllowed,
   WRITABLE,
   type SendListener,
-  type SendMessaging,
   type SendOutcome,
   type SendResult,
   type SentMessage,
@@ -89,7 +88,7 @@ const SEND_SIZE_BYTES_MAX = protocolLimits.sendBodiesSizeBytesMax + 16 * 1024 * 
 const SMALL_PART = { bytesMax: 1024 * 1024, keysMax: 16 * 1024 };
 
 /** Handles send calls from all protocols. */
-export class Sends implements SendMessaging {
+export class Sends {
   readonly #options: SendsOptions;
   /** The sender hash of the last call, because consecutive calls usually share their client. */
   #lastClientId: string | null = null;
@@ -99,6 +98,17 @@ export class Sends implements SendMessaging {
     this.#options = options;
   }
 
+  /**
+   * Stores the messages of one request. Messages for the same queue (by message group, lite topic
+   * or priority) are stored in order, in one entry. Delayed messages wait for their delivery time.
+   * Half messages are stored all or none. A recent duplicate is not stored again; the result has
+   * its original offset.
+   * @param clientId the producer that gets transaction checks first
+   * @param slicer slices the work for a large send, which later calls can then overtake
+   * @param user the user for whose shares half messages, delayed messages and lite topics count
+   * @throws MqError if nothing was stored, such as TOPIC_NOT_FOUND, FORBIDDEN,
+   *   MESSAGE_PROPERTY_CONFLICT_WITH_TYPE or LITE_TOPIC_QUOTA_EXCEEDED
+   */
   async send(
     name: string,
     messages: readonly SentMessage[],
@@ -137,6 +147,11 @@ export class Sends implements SendMessaging {
     return afterSlave(this.#options, result) ?? result;
   }
 
+  /**
+   * The fast path of {@link send}. The messages go to consecutive offsets of one queue.
+   * @returns false if nothing was done, and the call must go to `send`: for every case but new
+   *   messages for a writable topic at the leader of a broker group that accepts them
+   */
   sendPlain(name: string, send: PlainSend, clientId: string, listener: SendListener): boolean {
     const { leadership, tables, placement, deduplicator, storeHost } = this.#options;
     const topic = tables.topics.get(name);
@@ -310,7 +325,7 @@ const STORED: SendOutcome = { offset: 0, recallHandle: '', isNew: true, error: n
  * Validates a send call and decides how its messages are stored.
  * @throws MqError if the topic does not accept the messages, or only some of them are transactional
  */
-export function sendPathOf(
+function sendPathOf(
   name: string,
   topic: TopicConfig | undefined,
   messages: readonly SentMessage[],
@@ -383,7 +398,7 @@ const TIMED = 'timed';
  * @throws MqError if all parts failed with the same code; HA_NOT_AVAILABLE then means that nothing
  *   was stored
  */
-export async function sendInParts(
+async function sendInParts(
   messages: readonly SentMessage[],
   store: (part: readonly SentMessage[], timed: boolean) => Promise<SendResult>,
   slicer?: Slicer,

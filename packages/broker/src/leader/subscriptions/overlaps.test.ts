@@ -125,7 +125,7 @@ describe.each(FILTERS)('members with %s and %s', (...filters) => {
 describe.each([true, false])('a member whose connections have closed (FIFO: %s)', (fifo) => {
   /** Only `new` selects the tag `b`. */
   async function disconnect(): Promise<void> {
-    f.service.consumers.clientLost('new', 'g', 15_000);
+    f.service.consumerTable.disconnected('new', 'g', 15_000);
     await f.clock.advance(1);
     await send('b2 a2');
     await f.clock.advance(10_000);

@@ -55,7 +55,7 @@ export class Decisions {
     return this.#running.get(row.number) !== undefined;
   }
 
-  /** @see TransactionMessaging.end */
+  /** @see Transactions.end */
   async end(topic: string, id: string, commit: boolean, source: number): Promise<number> {
     for (;;) {
       this.#options.leadership.requireLeader();

@@ -35,7 +35,6 @@ import {
   type StoredHalf,
   type TopicConfig,
   type TransactionFilter,
-  type TransactionMessaging,
   type TransactionState,
   type TransactionStatus,
 } from '../../messaging.js';
@@ -79,7 +78,7 @@ const PARKED_REMEDY =
   'commit or roll back the parked ones ("raftmq transaction list --state parked"), or raise the setting maxParkedTransactions';
 
 /** The entry point for transactional messages on the leader. */
-export class Transactions implements TransactionMessaging {
+export class Transactions {
   readonly probe: TransactionProbe = createTransactionProbe();
   readonly userShares = new UserShares({
     name: 'transactions',
@@ -207,6 +206,12 @@ export class Transactions implements TransactionMessaging {
     return halves;
   }
 
+  /**
+   * Commits or rolls back. The first decision is final; repeating it succeeds without effect.
+   * @param source a number of TransactionSource
+   * @returns the size of the body that this call made visible, or 0
+   * @throws MqError INVALID_TRANSACTION_ID for an unknown id, or after the opposite decision
+   */
   async end(
     topic: string,
     transactionId: string,
@@ -225,6 +230,7 @@ export class Transactions implements TransactionMessaging {
     return row === undefined ? null : statusOfRow(row);
   }
 
+  /** Everything that is known of a transaction, or of those that a message id began, in any topic. */
   async find(id: string): Promise<readonly TransactionStatus[]> {
     this.#options.leadership.requireLeader();
     const { cold } = this.#options.tables;
@@ -247,6 +253,7 @@ export class Transactions implements TransactionMessaging {
     return found;
   }
 
+  /** The message of an open transaction, stored layout; null when it is over. */
   message(topic: string, transactionId: string): Promise<Buffer | null> {
     this.#options.leadership.requireLeader();
     const { cold, halves } = this.#options.tables;
@@ -254,6 +261,7 @@ export class Transactions implements TransactionMessaging {
     return row === undefined ? Promise.resolve(null) : cold.get(halfKey(row.number));
   }
 
+  /** Open transactions, oldest first. */
   list(filter: TransactionFilter): readonly TransactionStatus[] {
     this.#options.leadership.requireLeader();
     const found: TransactionStatus[] = [];
@@ -266,6 +274,10 @@ export class Transactions implements TransactionMessaging {
     return found;
   }
 
+  /**
+   * Resumes transaction checks for parked transactions: one, those of a topic, or all.
+   * @returns how many were resumed
+   */
   async resume(topic: string | null, transactionId: string | null): Promise<number> {
     this.#options.leadership.requireLeader();
     const { tables, proposer, settings } = this.#options;

@@ -91,9 +91,9 @@ export class Consumer extends SimClient {
     const reconnectMs = this.tools.scenario.unitMs;
     await this.call({
       label: `goodbye ${this.name}`,
-      run: async ({ consumers }) =>
+      run: async ({ consumers, consumerTable }) =>
         isKilled
-          ? consumers.clientLost(this.name, group, reconnectMs)
+          ? consumerTable.disconnected(this.name, group, reconnectMs)
           : consumers.clientGone(this.name, group),
     });
     if (isKilled) await this.sleep(reconnectMs * this.random.pick([0.5, 3]));

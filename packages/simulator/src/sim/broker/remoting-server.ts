@@ -88,6 +88,7 @@ export function openRemotingServer(site: RemotingSite, parts: RemotingParts): Re
     channels: {
       to: (address) => channelTo(site, parts, Number(address.split(':')[1])),
       close: () => undefined,
+      carriesBundles: false,
     },
   });
   // Simulated gRPC consumers do not register. Without this, stale remoting commits would rewind them.
