@@ -20,6 +20,12 @@ test.each<[string, Step[], succeeded: number, failed: number]>([
   ],
   ['skipped messages did not succeed', [['pull', 1], ['send back'], ['commit', 50]], 0, 1],
   [
+    'commits of skipped messages that overtake the failures hide at most one of them',
+    Array<Step[]>(10).fill([['pull', 1], ['commit', 50], ['send back'], ['commit', 1]]).flat(),
+    1,
+    10,
+  ],
+  [
     'a delivery of the previous leader costs no later success',
     [['send back'], ['commit', 1], ['pull', 1], ['commit', 1]],
     1,

@@ -7,8 +7,9 @@ class GroupOutcomes {
   readonly delivered = new Meter([MINUTE, HOUR]);
   readonly succeeded = new Meter([MINUTE, HOUR]);
   readonly failed = new Meter([MINUTE, HOUR]);
-  /** Pulled messages that no commit has passed yet, and those among them that were sent back. */
+  /** Pulled messages that no commit has passed yet. */
   uncommitted = 0;
+  /** Messages that were sent back, and are yet to be deducted from a commit. */
   sentBack = 0;
 }
 
@@ -51,11 +52,15 @@ export class ConsumerOutcomes {
     this.count(group, 'delivered', messages);
   }
 
-  /** Counts a pulled message that failed. Its consumer commits past it afterward. */
+  /**
+   * Counts a pulled message that failed. A commit of skipped messages may have counted it as a
+   * success already, and a later commit then makes up for that. One that was pulled from the previous
+   * leader is not deducted.
+   */
   countSentBack(group: string): void {
     const outcomes = this.#open(group);
     if (outcomes === undefined) return;
-    outcomes.sentBack = Math.min(outcomes.sentBack + 1, outcomes.uncommitted);
+    if (outcomes.failed.messages < outcomes.delivered.messages) outcomes.sentBack++;
     this.count(group, 'failed', 1);
   }
 
