@@ -419,13 +419,6 @@ export const nodeSettings = {
       advanced: true,
       doc: 'Maximum number of Telemetry streams per client on this replica. A further stream closes the oldest.',
     }),
-    clientScanIntervalMs: ms({
-      default: 10_000,
-      min: 100,
-      max: 60_000,
-      advanced: true,
-      doc: 'Interval between scans for expired clients.',
-    }),
     maxSettingsBytes: bytes({
       default: 1024 * 1024,
       min: 1024,

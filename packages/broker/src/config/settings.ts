@@ -56,12 +56,6 @@ export type BrokerSettings = SettingsOf<typeof brokerSettings>;
 export function checkBrokerSettings(settings: BrokerSettings): void {
   checkNodeSettings(settings);
   checkPairSettings(settings);
-  if (settings.clientScanIntervalMs > settings.clientExpiryMs) {
-    throw new MqError(
-      'CONFIG_INVALID',
-      'setting "clientScanIntervalMs" must not be above "clientExpiryMs"',
-    );
-  }
   parseDelayLevels(settings.messageDelayLevel);
   checkRaftCoreConfig(raftCoreConfig(settings));
   checkBrokerAccess(settings);

@@ -104,7 +104,7 @@ test('one scan expires as many lite topics with many readers as with few', async
   const { metadata, sends, retention, lite } = a.service;
   await metadata.putTopic({ name: 'L', type: 'LITE', queues: 1, permission: 6 });
   const filters = new Map([['L', ALL_MESSAGES.key]]);
-  await inAllGroups((group) => a.service.subscriptions.declared('a', group, filters, 'heartbeat'));
+  await inAllGroups((group) => a.service.subscriptions.declared('a', group, filters));
   await sends.send(
     'L',
     GROUPS.slice(0, 100).map((liteTopic) => testMessage('m', { liteTopic })),

@@ -181,7 +181,7 @@ test.each(['poll', 'declaration'])(
     for (const clientId of numbers(30)) await f.receive({ clientId, user: 'a', filter: x });
     const late = { clientId: 'late', user: 'a', filter: y };
     if (how === 'poll') await expect(f.receive(late)).rejects.toThrow(SHARE);
-    else subscriptions.declared('late', 'g', new Map([['T', y.key]]), 'settings', 'a');
+    else subscriptions.declared('late', 'g', new Map([['T', y.key]]), 'client', 'a');
     await f.sendTagged(['kept', 'y']);
     expect(await f.receive({ clientId: '0', user: 'a', filter: x })).toEqual([]);
     expect([held(), f.service.consumerTable.size]).toEqual([30, 30]);

@@ -114,11 +114,6 @@ export function openApis(options: ApisOptions): Apis {
     maxClients: settings.maxClients,
     streamsMax: settings.maxClientStreams,
     expiryMs: settings.clientExpiryMs,
-    scanIntervalMs: settings.clientScanIntervalMs,
-    // Its leases are left to the leader: the client may only have moved to another replica.
-    expired: (clientId, group) => {
-      if (group !== null) subscriptions.unregistered(clientId, group);
-    },
     lost: (member) => lostClients.add(member),
   });
   lifecycle.opened('client registry', () => registry.close());

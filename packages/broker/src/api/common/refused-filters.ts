@@ -1,7 +1,6 @@
 import { BoundedMap, type Clock } from '@raftmq/base';
+import { SILENT_MS } from '../../leader/consumers/timings.js';
 
-/** Remoting consumers repeat a failed pull after 3 seconds. */
-const RECENT_MS = 15_000;
 const GROUPS_MAX = 1_024;
 
 export interface RefusedFilter {
@@ -26,7 +25,7 @@ export class RefusedFilters {
   /** The filter that a member of the group still uses, if any. */
   of(group: string): RefusedFilter | undefined {
     const row = this.#groups.get(group);
-    return row !== undefined && this.#clock.wallMs() - row.atMs <= RECENT_MS
+    return row !== undefined && this.#clock.wallMs() - row.atMs <= SILENT_MS
       ? row.filter
       : undefined;
   }

@@ -30,8 +30,6 @@ beforeEach(() => {
     maxClients: 100,
     streamsMax: 1,
     expiryMs: 120_000,
-    scanIntervalMs: 10_000,
-    expired: () => undefined,
     lost: () => undefined,
   });
 });

@@ -297,7 +297,7 @@ class TelemetrySession implements ClientStream {
     registry.grpc.seen(clientId, description, user);
     const { group } = description;
     if (filters === null || group === null || filters.size === 0) return null;
-    subscriptions.declared(clientId, group, filters, 'settings', user);
+    subscriptions.declared(clientId, group, filters, 'client', user);
     return filterReports.report(clientId, group, 'settings', user);
   }
 

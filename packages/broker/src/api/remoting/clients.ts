@@ -126,7 +126,7 @@ function* declare(
   services: RemotingServices,
   clientId: string,
   { group, messageModel, subscriptions }: Membership,
-  source: 'heartbeat' | 'report',
+  source: 'client' | 'report',
   user: ShareUser,
   isCurrent = (): boolean => true,
 ): Steps<void> {
@@ -154,7 +154,7 @@ async function declareRefused(
 ): Promise<void> {
   const slicer = new Slicer(services.clock);
   for (const consumer of consumers) {
-    await slicer.run(declare(services, REFUSED_MEMBERS, consumer, 'heartbeat', user));
+    await slicer.run(declare(services, REFUSED_MEMBERS, consumer, 'client', user));
     void services.filterReports.report(REFUSED_MEMBERS, consumer.group, 'heartbeat', user);
   }
 }
@@ -199,7 +199,7 @@ async function heartbeat(
     // During a pause, the client may leave the group or send another heartbeat.
     const isCurrent = (): boolean =>
       services.registry.remoting.membership(connection.id, consumer.group) === consumer;
-    const steps = declare(services, identity.clientId, consumer, 'heartbeat', user, isCurrent);
+    const steps = declare(services, identity.clientId, consumer, 'client', user, isCurrent);
     if (slicer === null) atOnce(steps);
     else await slicer.run(steps);
   }

@@ -25,8 +25,6 @@ beforeEach(() => {
     maxHeartbeatsBytes: 1_024,
     streamsMax: 1,
     expiryMs: 1_000,
-    scanIntervalMs: 1_000,
-    expired: () => undefined,
     lost: () => undefined,
   });
 });
@@ -86,6 +84,6 @@ test('expired clients no longer count for their user', async () => {
     registry.grpc.seen(`c${i}`, {}, 'a');
   }
   expect(limitedUsers()).toHaveLength(2);
-  await clock.advance(2_000);
+  await clock.advance(5_000);
   expect(limitedUsers()).toEqual([]);
 });

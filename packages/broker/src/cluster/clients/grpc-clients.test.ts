@@ -7,19 +7,17 @@ const stream: ClientStream = { language: 'JAVA', displace: () => undefined, send
 let clock: ManualClock;
 let registry: GrpcClients;
 let lost: LostMember[];
-let expired: string[];
+let expired: number;
 
 beforeEach(() => {
   clock = new ManualClock();
   lost = [];
-  expired = [];
+  expired = 0;
   registry = new GrpcClients({
     clock,
-    capacity: { take: () => undefined, release: () => undefined },
+    capacity: { take: () => undefined, release: () => void expired++ },
     streamsMax: 2,
     expiryMs: 120_000,
-    scanIntervalMs: 10_000,
-    expired: (clientId) => void expired.push(clientId),
     lost: (member) => void lost.push(member),
   });
 });
@@ -60,10 +58,10 @@ test('a scan pauses when its time is used up, and continues', async () => {
   }
   const monotonicMs = clock.monotonicMs.bind(clock);
   clock.monotonicMs = () => {
-    if (expired.length === 1) queueMicrotask(() => (hasPaused ||= expired.length === 1));
-    return monotonicMs() + 10 * expired.length;
+    if (expired === 1) queueMicrotask(() => (hasPaused ||= expired === 1));
+    return monotonicMs() + 10 * expired;
   };
   let hasPaused = false;
   await clock.advance(135_000);
-  expect([hasPaused, expired]).toEqual([true, ['a', 'b']]);
+  expect([hasPaused, expired]).toEqual([true, 2]);
 });

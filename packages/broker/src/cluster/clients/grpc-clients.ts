@@ -1,7 +1,7 @@
 import { onGroup, onTopic, type Caller, type Permission } from '@raftmq/auth';
 import { Slicer, type Clock, type ShareUser, type Steps, PeriodicTask } from '@raftmq/base';
 import { grpcSdk, type ClientLanguage } from '@raftmq/protocol';
-import { RECONNECT_MARGIN_MS } from '../../leader/consumers/timings.js';
+import { RECONNECT_MARGIN_MS, SWEEP_INTERVAL_MS } from '../../leader/consumers/timings.js';
 import {
   type ClientCapacity,
   type ConnectedClient,
@@ -47,7 +47,7 @@ interface Client {
   description: ClientDescription;
   /** Newest last. */
   streams: ClientStream[];
-  /** Already reported as expired; kept only because a stream is open. */
+  /** Silent for `expiryMs`; kept only because a stream is open. */
   expired: boolean;
 }
 
@@ -56,9 +56,6 @@ export interface GrpcClientsOptions {
   readonly capacity: ClientCapacity;
   readonly streamsMax: number;
   readonly expiryMs: number;
-  readonly scanIntervalMs: number;
-  /** Called once when a client has been silent for `expiryMs`. */
-  readonly expired: (clientId: string, group: string | null) => void;
   /** Called when a consumer's last stream has ended. */
   readonly lost: (member: LostMember) => void;
 }
@@ -75,7 +72,8 @@ function may(streams: readonly ClientStream[], permission: Permission): boolean 
 
 /**
  * The gRPC part of the `ClientRegistry`: clients whose heartbeats reached this replica recently,
- * directly or forwarded, and their Telemetry streams. Sending and receiving do not depend on it.
+ * directly or forwarded, and their Telemetry streams. Sending and receiving do not depend on it, and
+ * the `ConsumerTable` alone decides whether a member has left its group.
  */
 export class GrpcClients {
   streams = 0;
@@ -85,10 +83,10 @@ export class GrpcClients {
 
   constructor(options: GrpcClientsOptions) {
     this.#options = options;
-    const { clock, scanIntervalMs: intervalMs } = options;
+    const { clock } = options;
     this.#scans = new PeriodicTask({
       clock,
-      intervalMs,
+      intervalMs: SWEEP_INTERVAL_MS,
       run: () => new Slicer(clock).run(this.#scan()),
     });
     this.#scans.start();
@@ -272,7 +270,6 @@ export class GrpcClients {
         // Keep the stream: the client may only be suspended, and one SDK never reopens it.
         client.expired = true;
         if (client.streams.length === 0) this.#remove(clientId, client);
-        this.#options.expired(clientId, client.description.group);
       }
       yield;
     }

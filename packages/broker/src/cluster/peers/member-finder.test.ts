@@ -22,8 +22,6 @@ beforeEach(() => {
         maxClients: 10,
         streamsMax: 1,
         expiryMs: 120_000,
-        scanIntervalMs: 10_000,
-        expired: () => undefined,
         lost: () => undefined,
       }),
   );

@@ -1,7 +1,7 @@
 import { type peerProto } from '@raftmq/rpc';
 import { Slicer, type CancelTimer, type Clock, PeriodicTask } from '@raftmq/base';
 import { type PeerCalls } from './peer-calls.js';
-import { GATHER_MS, REPORT_INTERVAL_MS } from '../../leader/consumers/timings.js';
+import { GATHER_MS, REQUEST_TIMEOUT_MS, SILENT_MS, SWEEP_INTERVAL_MS } from '../../leader/consumers/timings.js';
 
 export type RemotingGroupsReport = peerProto.NoteRemotingGroupsRequest;
 
@@ -15,9 +15,6 @@ export interface RemotingMembershipOptions {
   /** Makes the group's members at this replica rebalance. */
   readonly rebalance: (group: string) => void;
 }
-
-/** The members of a replica that has missed this many reports count as gone. */
-const MISSED_REPORTS_MAX = 3;
 
 /**
  * Exchanges between replicas which consumer groups have remoting members. A consumer sends
@@ -38,7 +35,7 @@ export class RemotingMembership {
     this.#reports = new PeriodicTask({
       clock: options.clock,
       intervalMs: () =>
-        this.#local.size > 0 && options.isAddressShared() ? REPORT_INTERVAL_MS : Infinity,
+        this.#local.size > 0 && options.isAddressShared() ? SWEEP_INTERVAL_MS : Infinity,
       run: () => this.#report(),
     });
     this.#reports.start(Infinity);
@@ -63,7 +60,7 @@ export class RemotingMembership {
     this.#others.delete(nodeId);
     if (after.size > 0) {
       const expire = (): void => this.take({ nodeId, groups: [], changed: [] });
-      const cancel = this.#options.clock.setTimer(MISSED_REPORTS_MAX * REPORT_INTERVAL_MS, expire);
+      const cancel = this.#options.clock.setTimer(SILENT_MS, expire);
       this.#others.set(nodeId, { groups: after, cancel });
     }
     const joined = groups.filter((group) => before?.groups.has(group) !== true);
@@ -89,6 +86,6 @@ export class RemotingMembership {
     const { peers } = this.#options;
     const report = { nodeId: peers.nodeId, groups: [...this.#local], changed: [...this.#changed] };
     this.#changed.clear();
-    void peers.askOthers('NoteRemotingGroups', report, REPORT_INTERVAL_MS);
+    void peers.askOthers('NoteRemotingGroups', report, REQUEST_TIMEOUT_MS);
   }
 }

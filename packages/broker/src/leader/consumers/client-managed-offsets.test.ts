@@ -360,7 +360,9 @@ test('a gRPC member holds what it has not been sent for as long as it subscribes
   const request = { ...QUEUE, offset: 0, batchSize: 8, pollingMs: 0, filter: ALL_MESSAGES, signal };
   await keptOffsets.pullAs(request, 'c', (result) => ({ ...result, nextOffset: 1 }));
   subscriptions.declared('c', 'g', new Map(Object.entries({ T: '*', U: '*' })));
-  await a.clock.advance(11 * 60_000);
+  a.clock.nowMs += 11 * 60_000;
+  subscriptions.seen('c', 'g');
+  await a.clock.advance(60_000);
   expect(held()).toEqual([{ ...QUEUE, offset: 1 }]);
   subscriptions.declared('c', 'g', new Map([['U', '*']]));
   expect(held()).toEqual([]);

@@ -32,7 +32,7 @@ import {
   type QueueState,
 } from './decision.js';
 import { type PullCursors } from './pull-cursors.js';
-import { ABSENT_MS, NOTIFY_AGAIN_MS, OWNS_MS } from './timings.js';
+import { ABSENT_MS, NOTIFY_AGAIN_MS, SILENT_MS } from './timings.js';
 import { type LeaderContext } from '../common/context.js';
 import { offsetAtPosition } from '../../state/search.js';
 
@@ -245,7 +245,7 @@ export class ClientManagedOffsets {
       const queue = { group, topic, queueId };
       const visit = { entry, queue, cursor, client: TOOL, isYoung: true };
       const { offset } = moveOf(cursor, this.#stateOf(visit));
-      const hasQueue = isBroadcasting(cursor.kind) || nowMs < cursor.usedAtMs + OWNS_MS;
+      const hasQueue = isBroadcasting(cursor.kind) || nowMs < cursor.usedAtMs + SILENT_MS;
       const hasIgnored =
         !isBroadcasting(cursor.kind) &&
         cursor.commitOffset !== offset &&

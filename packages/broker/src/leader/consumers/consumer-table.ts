@@ -26,7 +26,7 @@ import {
 } from '@raftmq/base';
 import { type GroupQueue } from '../../messaging.js';
 import { type TopicCursors } from './cursor.js';
-import { LOCK_HELD_MS, LOCK_OWNED_MS, RECONNECT_MARGIN_MS, SWEEP_INTERVAL_MS } from './timings.js';
+import { LOCK_HELD_MS, LOCK_OWNED_MS, RECONNECT_MARGIN_MS, SWEEP_INTERVAL_MS, WARNING_INTERVAL_MS } from './timings.js';
 
 export interface ConsumerTableOptions {
   readonly clock: Clock;
@@ -55,8 +55,6 @@ export interface Member {
   readonly topics: Map<string, string>;
   /** `topics` is complete, because the client declared it in its Settings or a heartbeat. */
   declared: boolean;
-  /** A gRPC client of this replica, which the client registry expires. */
-  isRegistered: boolean;
   /** Its last heartbeat, poll or declaration. */
   lastSeenMs: number;
   /** Set from when its connections close until it calls again. It leaves after `reconnectMs`. */
@@ -94,8 +92,7 @@ class Group {
   readonly cursors = new Map<string, TopicCursors>();
   /** By topic. */
   readonly locks = new Map<string, TopicLocks>();
-  /** Limits the warnings about differing subscriptions to one per minute. */
-  readonly warnings = new LogRateLimiter(60_000);
+  readonly warnings = new LogRateLimiter(WARNING_INTERVAL_MS);
 }
 
 export class ConsumerTable {
@@ -214,7 +211,7 @@ export class ConsumerTable {
     return this.#options.clock.monotonicMs() - seenMs;
   }
 
-  isExpired({ isRegistered, lastSeenMs, closed }: Member): boolean {
+  isExpired({ lastSeenMs, closed }: Member): boolean {
     const nowMs = this.#options.clock.monotonicMs();
     // A member that moved to another replica has called only the previous leader so far.
     if (
@@ -222,7 +219,7 @@ export class ConsumerTable {
       nowMs >= Math.max(closed.atMs, this.#termStartedAtMs) + closed.reconnectMs
     )
       return true;
-    return !isRegistered && nowMs > lastSeenMs + this.#options.expiryMs;
+    return nowMs > lastSeenMs + this.#options.expiryMs;
   }
 
   /** A member's connections to a replica have closed. It leaves unless it calls within this time. */
@@ -405,7 +402,6 @@ export class ConsumerTable {
       user,
       topics: new Map(),
       declared: false,
-      isRegistered: false,
       lastSeenMs: 0,
       closed: null,
     };

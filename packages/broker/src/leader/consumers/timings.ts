@@ -5,12 +5,19 @@
 
 /* Members */
 
-/** The interval at which expired members, cursors, locks and subscriptions are removed. */
+/** The interval at which what has expired is removed, and what has changed is recorded or reported. */
 export const SWEEP_INTERVAL_MS = 5_000;
 /** After its connections close, a member has its heartbeat interval plus this time to reconnect. */
 export const RECONNECT_MARGIN_MS = 5_000;
-/** For this long, other replicas may still report a member that has left. */
-export const GONE_MS = 10_000;
+/**
+ * A running consumer commits or pulls again, and a replica reports it again, at least every 5 s.
+ * After this time, neither its last request nor a report of it says anything about the present.
+ */
+export const SILENT_MS = 3 * SWEEP_INTERVAL_MS;
+/** The interval at which silent subscribers and idle lite topics expire. */
+export const LITE_SWEEP_INTERVAL_MS = 30_000;
+/** The least time between two warnings that the members of a group subscribe differently. */
+export const WARNING_INTERVAL_MS = 60_000;
 /** How long a message waits for a member that selects it, before it becomes a dead letter. */
 export const WAIT_MS_MAX = 30 * 60_000;
 /** Such a message moves to the end of the retry queue at intervals that double up to this. */
@@ -24,8 +31,6 @@ export const RECHECK_MS = 500;
 export const STUCK_MS = 5_000;
 /** Clients drop a moved queue after 10 s, and take it again at their next rebalance. */
 export const REBALANCE_AFTER_MS = 11_000;
-/** A clustering consumer commits every 5 s, so after this time it no longer has the queue. */
-export const OWNS_MS = 15_000;
 /** A consumer needs up to 30 s to move. If it still commits its old offset, notify it again. */
 export const NOTIFY_AGAIN_MS = 45_000;
 /** By this time, a running remoting consumer has refreshed its route, rebalanced and committed. */
@@ -53,7 +58,5 @@ export const GATHER_MS = 200;
 export const SHORT_WAIT_MS = 300;
 /** The time allowed for a round trip to another replica while a client waits, which it does for 3 s. */
 export const ROUND_TRIP_MS = 1_000;
-/** The interval at which replicas that share an address tell each other of their members. */
-export const REPORT_INTERVAL_MS = 2_000;
 /** The timeout of other calls. `mqadmin` waits 5 s for a whole reset. */
 export const REQUEST_TIMEOUT_MS = 3_000;

@@ -29,6 +29,7 @@ import { decodeStart, encodeStart, startKey } from '../../state/tables/config-co
 import { type GroupRow } from '../../state/tables/tables.js';
 import { type LiteClientRow, type LiteTopicRow } from '../../state/lite/lite-rows.js';
 import { type ConsumerTable } from '../consumers/consumer-table.js';
+import { LITE_SWEEP_INTERVAL_MS } from '../consumers/timings.js';
 import { toolOptionsOf } from '../metadata/tool-options.js';
 import { newRecord } from '../placement/placement-records.js';
 import { recordedReaders } from '../subscriptions/overlap.js';
@@ -46,8 +47,6 @@ export interface LiteServiceOptions extends LeaderContext, LiteOffsetSource {
   readonly settings: MessagingSettings & LiteSettings;
 }
 
-const MINUTE_MS = 60_000;
-const SCAN_INTERVAL_MS = 30_000;
 const ITEMS_PER_STEP = 64;
 /** The maximum number of lite topics of one parent that a scan expires. */
 const EXPIRE_BATCH = 1_000;
@@ -81,7 +80,7 @@ export class LiteService {
   idleMs(topic: string): number {
     const { tables, settings } = this.#options;
     const minutes = toolOptionsOf(tables.metadata, 'topic', topic).liteExpirationMinutes;
-    return minutes > 0 ? minutes * MINUTE_MS : settings.liteTopicIdleMs;
+    return minutes > 0 ? minutes * 60_000 : settings.liteTopicIdleMs;
   }
 
   /** Removes a client's subscriptions in one consumer group, or (with null) in all groups. */
@@ -245,7 +244,7 @@ export class LiteService {
 
   #schedule(): void {
     this.stop();
-    this.#cancelScan = this.#options.clock.setTimer(SCAN_INTERVAL_MS, () => {
+    this.#cancelScan = this.#options.clock.setTimer(LITE_SWEEP_INTERVAL_MS, () => {
       this.#schedule();
       void runYielding(this.#scan(), pauseOn(this.#options.clock));
     });

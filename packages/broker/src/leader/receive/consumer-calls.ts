@@ -100,7 +100,7 @@ export class ConsumerCalls {
       const retries = await retryDrainer.receive(request, sinceMs);
       if (retries.length > 0) return retries;
       // A poll waits only for its own topic, so it would miss the redelivery of a retry.
-      request = { ...request, pollingMs: Math.min(request.pollingMs, 2 * RECHECK_MS) };
+      request = { ...request, pollingMs: Math.min(request.pollingMs, RECHECK_MS) };
       leadership.requireLeader();
     }
     const received =

@@ -2,8 +2,8 @@ import { type ProposedRecord } from '../common/proposals.js';
 import { type PollRegistry } from './poll-registry.js';
 import { type QueueLock } from './queue-locks.js';
 import { type LeaderContext } from '../common/context.js';
+import { SWEEP_INTERVAL_MS } from '../consumers/timings.js';
 
-const WRITE_INTERVAL_MS = 5_000;
 /** The maximum number of queues in one proposal. */
 const QUEUES_MAX = 256;
 
@@ -39,7 +39,7 @@ export class FilterSkipTracker {
     this.#places.set(lock, { group, topic });
     if (this.#isArmed) return;
     this.#isArmed = true;
-    this.#options.clock.setTimer(WRITE_INTERVAL_MS, () => {
+    this.#options.clock.setTimer(SWEEP_INTERVAL_MS, () => {
       this.#isArmed = false;
       void this.#write();
     });

@@ -38,6 +38,7 @@ async function start({
 
 const join = (id: string, filter: string, topic = 'T'): void =>
   f.service.subscriptions.declared(id, 'g', new Map([[topic, filter]]));
+const heartbeat = (id: string): void => f.service.subscriptions.seen(id, 'g');
 const leave = (id: string): void => f.service.subscriptions.gone(id, 'g');
 const filterOf = (id: string, topic = 'T') =>
   filterOfKey(f.service.subscriptions.ofMember(id, 'g').get(topic) ?? '*');
@@ -263,6 +264,7 @@ test('a retry that is older than the overlap waits for its member', async () => 
   await f.service.receipts.forwardToDeadLetterQueue('g', 'T', target);
   await f.service.deadLetterResend.resend('g', [0]);
   f.clock.nowMs += WAIT_MS_MAX;
+  heartbeat('new');
   join('old', 'TAG a');
   expect([await consume('old'), await consume('new')]).toEqual(['', 'b1']);
 });
@@ -271,7 +273,7 @@ test('a slave does not wait for a member that has expired', async () => {
   await start({ filters: ['TAG a', 'TAG a'] });
   await send('b1 a1');
   setRole('follower');
-  f.service.subscriptions.declared('killed', 'g', new Map([['T', 'TAG b']]), 'heartbeat');
+  f.service.subscriptions.declared('killed', 'g', new Map([['T', 'TAG b']]));
   const read = async () => textOf((await f.service.replicaReads.pull(pullOf('old'))).records);
   expect(await read()).toBe('');
   await f.clock.advance(121_000);
@@ -295,6 +297,7 @@ describe('a message becomes a dead letter', () => {
     await f.service.deadLetterResend.resend('g', [0]);
     expect(await consume('old')).toBe('b1');
     f.clock.nowMs += WAIT_MS_MAX;
+    heartbeat('old');
     await f.clock.advance(5_000);
     expect(f.service.overlaps.subscribedSinceMs('g', 'T')).toBeNull();
   });
@@ -474,7 +477,9 @@ describe('a group whose members agree', () => {
     expect(await pull('', 'T', { isFilterAssumed: true })).toBe('a1');
     join('third', 'TAG a');
     await consume('third');
-    await f.clock.advance(130_000);
+    await f.clock.advance(65_000);
+    heartbeat('third');
+    await f.clock.advance(65_000);
     leave('third');
     await settle();
     await consume('fourth', { filter: filterOfKey('TAG a') });

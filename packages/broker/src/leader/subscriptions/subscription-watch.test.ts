@@ -86,14 +86,14 @@ describe('members that receive', () => {
     expect(consumerTable.size).toBe(0);
   });
 
-  test('cause one warning per minute and group', async () => {
+  test('cause one warning per minute and group', () => {
     declare('a', { t: '*' });
     for (let i = 0; i < 5; i++) watch.used('b', 'g', 't', `TAG x${i}`);
     expect(warnings).toHaveLength(1);
     watch.used('c', 'h', 't', '*');
     watch.used('d', 'h', 't', 'TAG x');
     expect(warnings).toHaveLength(2);
-    await clock.advance(60_000);
+    clock.nowMs += 60_000;
     watch.used('a', 'g', 't', '*');
     watch.used('b', 'g', 't', 'TAG x');
     expect(warnings[2]).toMatchObject({ group: 'g', suppressed: 4 });
@@ -101,6 +101,16 @@ describe('members that receive', () => {
 });
 
 describe('members that sent their Settings', () => {
+  test('leave a group that their heartbeats no longer name', async () => {
+    declare('a', { t: '*' });
+    declare('a', { t: '*' }, 'h');
+    for (let passedMs = 0; passedMs < SWEEP_INTERVAL_MS; passedMs += 500) {
+      watch.seen('a', 'h');
+      await clock.advance(500);
+    }
+    expect(consumerTable.groupsOf('a')).toEqual(['h']);
+  });
+
   test('have to subscribe to the same topics', () => {
     declare('a', { t: '*', u: '*' });
     declare('b', { t: '*' });
@@ -128,9 +138,12 @@ describe('members that sent their Settings', () => {
     expect(watch.conflicts('g')).toMatchObject([{ topic: 'u' }]);
   });
 
-  test('are kept while idle, until they are reported as gone', async () => {
+  test('are kept while they send heartbeats, until they are reported as gone', async () => {
     declare('a', { t: '*' });
-    await clock.advance(10_000);
+    for (let beats = 0; beats < 20; beats++) {
+      await clock.advance(500);
+      watch.seen('a', 'g');
+    }
     declare('b', { t: 'TAG x' });
     expect(watch.conflicts('g')).toHaveLength(1);
     watch.gone('a', 'g');

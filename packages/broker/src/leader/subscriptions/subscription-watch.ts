@@ -10,7 +10,7 @@ import {
 } from '@raftmq/base';
 import { ALL_MESSAGES } from '@raftmq/protocol';
 import { REFUSED_MEMBERS, type ConsumerTable, type Member } from '../consumers/consumer-table.js';
-import { GONE_MS } from '../consumers/timings.js';
+import { SILENT_MS } from '../consumers/timings.js';
 
 /** One way in which members of a group subscribe to a topic. */
 interface SubscriptionChoice {
@@ -138,22 +138,21 @@ export class SubscriptionWatch {
 
   /**
    * Records all subscriptions of a client: the filter key by topic.
-   * @param source gRPC Settings, a remoting heartbeat, or a replica's report of such a heartbeat
+   * @param source the client's own Settings or heartbeat, or another replica's report of them
    */
   declared(
     clientId: string,
     group: string,
     topics: ReadonlyMap<string, string>,
-    source: 'settings' | 'heartbeat' | 'report' = 'settings',
+    source: 'client' | 'report' = 'client',
     user: ShareUser = null,
   ): void {
     const goneAtMs = this.#goneAtMs.get(`${group}/${clientId}`) ?? -Infinity;
-    if (source === 'report' && this.#options.clock.monotonicMs() < goneAtMs + GONE_MS) return;
+    if (source === 'report' && this.#options.clock.monotonicMs() < goneAtMs + SILENT_MS) return;
     const member = clientId === REFUSED_MEMBERS ? null : this.#table.seen(clientId, group, user);
     if (member === null) return this.#refused(group, topics, user);
     const isKnown = member.declared && sameTopics(member.topics, topics);
     member.declared = true;
-    if (source !== 'report') member.isRegistered = source === 'settings';
     if (isKnown) return;
     for (const topic of member.topics.keys()) this.#setFilter(member, topic, null);
     for (const [topic, filter] of topics) {
@@ -201,12 +200,6 @@ export class SubscriptionWatch {
     if (member !== null && (member.declared || member.topics.size > 0)) return;
     if (this.hasRefused(group)) this.#table.seen(REFUSED_MEMBERS, group);
     this.onUnknownMember(group);
-  }
-
-  /** The client registry has expired a client, which may still poll through another replica. */
-  unregistered(clientId: string, group: string): void {
-    const member = this.#table.member(clientId, group);
-    if (member !== undefined) member.isRegistered = false;
   }
 
   /** Removes a client that terminated. */

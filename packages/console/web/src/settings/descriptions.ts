@@ -99,7 +99,6 @@ export const CHINESE_DESCRIPTIONS: Readonly<Record<string, string>> = {
   maxConnections: '客户端连接数上限，单个地址最多占四分之三。超出的连接会被关闭。',
   maxClients: '已注册的 gRPC 和 Remoting 客户端数上限。超出时返回 TOO_MANY_REQUESTS。',
   maxClientStreams: '每个客户端在本副本上的 Telemetry 流数上限。超出时关闭最旧的流。',
-  clientScanIntervalMs: '扫描过期客户端的间隔。',
   maxSettingsBytes: 'Telemetry 流中单条命令的最大大小。超过时结束该流。',
   maxSettingsPerMinute: '单个 Telemetry 流每分钟的 Settings 命令数上限。超过时结束该流。',
   forwardHoldMs: '请求在自身截止时间内等待可达 Leader 的最长时间。',
