@@ -140,3 +140,12 @@ test('doctor names a client ID that two running members use, but not a reconnect
   second.socket.destroy();
   await waitFor(async () => !(await leader.get('/metrics')).body.includes(metric), 'one is left');
 });
+
+test('a group whose members lock their queues is shown as consuming in order', async () => {
+  const member = await consumer(await cluster.leader(), 'locker', 'ledger');
+  expect(await cluster.transcript('group describe ledger')).toContain('ledger: concurrent');
+  const mqSet = [{ topic: 'orders', brokerName: 'broker-a', queueId: 0 }];
+  await member.ok('LOCK_BATCH_MQ', {}, { consumerGroup: 'ledger', clientId: 'locker', mqSet });
+  expect(await cluster.transcript('group describe ledger')).toContain('ledger: in order');
+  expect(await cluster.transcript('group list')).toMatch(/ledger +in order/);
+});

@@ -18,6 +18,11 @@ import {
   summaryOptionsOf,
 } from './summary-options.js';
 
+/** An orderly remoting consumer consumes in order even if its group is not FIFO. */
+function modeText(group: { readonly fifo: boolean; readonly orderly?: boolean }): string {
+  return group.fifo || group.orderly === true ? 'in order' : 'concurrent';
+}
+
 /** `raftmq group create`. */
 export const groupCreateCommand: Command = {
   positionals: ['NAME'],
@@ -46,8 +51,7 @@ export const groupCreateCommand: Command = {
     const { warnings } = await withAdmin(options, (admin) =>
       admin.consumerGroups[options.flag('if-new') ? 'create' : 'createOrUpdate'](group),
     );
-    const order = group.fifo ? 'in order' : 'concurrent';
-    const sentence = `consumer group ${group.name} (${order}, ${counted(group.maxAttempts, 'attempt')}) is ready`;
+    const sentence = `consumer group ${group.name} (${modeText(group)}, ${counted(group.maxAttempts, 'attempt')}) is ready`;
     printChange({ options, output }, sentence, group, warnings);
     return 0;
   },
@@ -154,7 +158,7 @@ export const groupListCommand: Command = {
     }
     const rows = items.map((group) => [
       group.name,
-      group.fifo ? 'in order' : 'concurrent',
+      modeText(group),
       group.maxAttempts,
       group.diagnosis.code,
       group.members,
@@ -197,7 +201,7 @@ export const groupDescribeCommand: Command = {
     );
     const { summary, config, missing } = detail;
     warnMissing(output, missing);
-    const { fifo, maxAttempts, retryPolicy, consumeFrom, consumeEnabled = true } = config;
+    const { maxAttempts, retryPolicy, consumeFrom, consumeEnabled = true } = config;
     const progress = detail.queues.map(({ brokerGroup, ...queue }) => ({
       group: brokerGroup,
       ...queue,
@@ -216,7 +220,7 @@ export const groupDescribeCommand: Command = {
         missing,
       });
     const { lag, lagEstimated, lagMs, members, inFlight, retrying, diagnosis } = summary;
-    output.data(`${name}: ${fifo ? 'in order' : 'concurrent'}, ${maxAttempts} attempts`);
+    output.data(`${name}: ${modeText(summary)}, ${maxAttempts} attempts`);
     output.data(retryPolicyText(retryPolicy));
     output.data(`begins ${consumeFromText(consumeFrom)}${consumeEnabled ? '' : '; paused'}`);
     if (config.liteWildcard === true) output.data('receives all lite topics');

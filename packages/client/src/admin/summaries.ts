@@ -235,6 +235,7 @@ export function mergeGroup(
   return {
     name,
     fifo,
+    orderly: rows.some(({ orderly }) => orderly),
     maxAttempts,
     paused,
     brokerGroups: shares.map(({ brokerGroup }) => brokerGroup),

@@ -155,6 +155,8 @@ export interface ConsumerGroupSummary extends Pick<
   ConsumerGroupInfo,
   'name' | 'fifo' | 'maxAttempts'
 > {
+  /** Whether remoting members have locked its queues, and so consume in order even without `fifo`. */
+  readonly orderly: boolean;
   /** Whether delivery is paused. */
   readonly paused: boolean;
   /** The broker groups that have the consumer group. */

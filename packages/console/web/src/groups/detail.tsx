@@ -60,7 +60,7 @@ export function GroupPage(): ReactNode {
     <Page
       title={name}
       parent={{ label: t('title'), link: links.groups() }}
-      badges={config?.fifo && <Status tone="neutral">{t('fifo')}</Status>}
+      badges={(config?.fifo === true || summary?.orderly) && <Status tone="neutral">{t('fifo')}</Status>}
       actions={
         config &&
         summary && (
@@ -280,7 +280,7 @@ function Details(detail: GroupDetail): ReactNode {
     <Panel>
       <Facts
         items={[
-          [t('mode'), t(config.fifo ? 'fifo' : 'notFifo')],
+          [t('mode'), t(config.fifo ? 'fifo' : summary.orderly ? 'orderly' : 'concurrent')],
           [t('maxAttempts'), <Count value={config.maxAttempts} />],
           [t('retryWaits'), retryText(config)],
           [t('consumeFrom'), startText(config)],

@@ -20,10 +20,7 @@ export const t = defineTexts('groups', {
   deadLetters: ['Dead letters', '死信'],
   fifo: ['FIFO', '顺序消费'],
   concurrent: ['Concurrent', '并发消费'],
-  notFifo: [
-    'Concurrent, unless a remoting consumer is orderly',
-    '并发消费（Remoting 顺序消费者除外）',
-  ],
+  orderly: ['In order, by orderly remoting consumers', '顺序消费（Remoting 顺序消费者）'],
   inFlight: ['In flight', '处理中'],
   retrying: ['Retrying', '等待重试'],
   openHint: ['{{inFlight}} in flight', '处理中 {{inFlight}}'],

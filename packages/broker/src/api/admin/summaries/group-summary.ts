@@ -319,6 +319,7 @@ export class GroupSummaries {
       clientIds: [...new Set(pass.members.get(name)?.members.map(({ clientId }) => clientId))],
       sharedClientId: [...(pass.members.get(name)?.sharedIds ?? [])][0] ?? '',
       refusedFilter: this.#source.refusedFilters.of(name),
+      orderly: messaging.consumerTable.hasLocks(name),
       deadLetters: waiting,
       delayedRetries: pass.delayedRetries.countOf(retryTopic(name)),
       lastMinute: this.#outcomes(group, MINUTE),
