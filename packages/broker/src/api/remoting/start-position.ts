@@ -60,13 +60,21 @@ async function awaitHeartbeat(
   call: Call,
   connection: RemotingConnection,
 ): Promise<Frame['fields']> {
-  const { clock } = services;
+  const { clock, messaging, logger } = services;
+  const isFirst = !heartbeatDeadlines.has(connection);
   const endMs = heartbeatDeadlines.get(connection) ?? clock.monotonicMs() + ROUND_TRIP_MS;
   heartbeatDeadlines.set(connection, endMs);
   while (call.fields.text('consumeType', '') === '' && clock.monotonicMs() < endMs) {
     await sleep(clock, GATHER_MS);
     identify(services, call);
   }
+  const group = call.fields.group();
+  const hasStart = (messaging.metadata.group(group)?.consumeFrom?.kind ?? 'first') !== 'first';
+  if (isFirst && !hasStart && isPullConsumer(call.fields))
+    logger.warn(
+      { group, client: call.peer },
+      'a Java pull consumer cannot report its consumeFromWhere, and may start at the first message; to start at a time, create its group with --consume-from',
+    );
   return {};
 }
 
@@ -116,8 +124,11 @@ export async function recordStart(
 function choiceOf(fields: Call['fields']): 'time' | 'end' | null {
   const consumeFromWhere = fields.text('consumeFromWhere', '');
   if (consumeFromWhere === 'CONSUME_FROM_TIMESTAMP') return 'time';
-  const isPull = fields.text('consumeType', '') === 'CONSUME_ACTIVELY';
-  return consumeFromWhere === 'CONSUME_FROM_LAST_OFFSET' && !isPull ? 'end' : null;
+  return consumeFromWhere === 'CONSUME_FROM_LAST_OFFSET' && !isPullConsumer(fields) ? 'end' : null;
+}
+
+function isPullConsumer(fields: Call['fields']): boolean {
+  return fields.text('consumeType', '') === 'CONSUME_ACTIVELY';
 }
 
 function isPushConsumer(fields: Call['fields']): boolean {
