@@ -67,6 +67,7 @@ export class BrokerChecker {
   readonly #options: CheckerOptions;
   /** Groups whose offsets were reset. */
   readonly resetGroups: Set<string>;
+  resetsInFlight = 0;
   /** By group, topic and queue. */
   readonly #offsetsRead = new Map<string, OffsetKnown>();
   receivedCount = 0;

@@ -173,6 +173,7 @@ export class Administrator extends SimClient {
       { kind: 'offset', offset: this.random.integer(0, 20) },
     ]);
     watch.resetGroups.add(config.name);
+    watch.resetsInFlight++;
     await this.call({
       label: `reset ${config.name} to ${target.kind}`,
       run: (messaging, _, { remoting }): Promise<unknown> => {
@@ -180,5 +181,6 @@ export class Administrator extends SimClient {
         return remoting?.resets.reset(...request) ?? messaging.consumers.resetOffset(...request);
       },
     });
+    watch.resetsInFlight--;
   }
 }

@@ -151,6 +151,8 @@ export class BrokerLoad implements Load<BrokerApplication> {
   }
 
   keepFromIndex(): number {
+    // The broker's retention also keeps the target of a reset in flight; see `Rewinds`.
+    if (this.watch.resetsInFlight > 0) return 1;
     let index = Infinity;
     const { oracle } = this.watch;
     for (const { config, topic } of this.#subscriptions()) {

@@ -86,6 +86,9 @@ export class Cluster<A extends Application = Application> {
             onElected: () => this.nemesis.leaderElected(this.nodes[i]!),
             onDeath: () => this.load.nodeDied(this.nodes[i]!),
             mayLoseWrites: () => this.#mayLoseWrites(this.nodes[i]!),
+            onSuperseded: (node) => {
+              if (this.pairOperator instanceof PairOperator) this.pairOperator.superseded(node);
+            },
           },
           this.load.host(id),
           random.fork(`node ${id}`),

@@ -42,6 +42,22 @@ export class PairOperator {
     this.#repeat();
   }
 
+  /**
+   * As the broker does, empties a replica whose term predates a promotion. A rebuilt slave has such a
+   * term if it stopped after it stored its first entries, but before it saved its master's term.
+   */
+  superseded(node: SimNode): void {
+    this.#pair.world.schedule(0, node.simProcess, 'superseded', () => this.#rebuild(node));
+  }
+
+  #rebuild(node: SimNode): void {
+    node.nodeConfig.isEmpty = true;
+    node.restore(new Map());
+    node.nodeConfig.join = true;
+    node.nodeConfig.isEmpty = false;
+    node.boot();
+  }
+
   #planFailure(): void {
     this.#failsAtMs = this.#pair.world.nowMs + this.#unitMs * this.#random.integer(4, 12);
   }
@@ -99,9 +115,6 @@ export class PairOperator {
     this.#failed = null;
     this.#planFailure();
     this.#network.setMode(failed.id, slave.id, 'open');
-    failed.restore(new Map());
-    failed.nodeConfig.join = true;
-    failed.nodeConfig.isEmpty = false;
-    failed.boot();
+    this.#rebuild(failed);
   }
 }
