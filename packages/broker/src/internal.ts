@@ -67,7 +67,8 @@ export {
 } from './state/tables/metadata-table.js';
 export { type TimerSettings } from './leader/timers/settings.js';
 export { brokerSettings } from './config/settings.js';
-export { openApis, openRemotingApi } from './node/apis.js';
+export { openApis } from './node/apis.js';
+export { RemotingApi } from './api/remoting/remoting-api.js';
 export { peerHandlers } from './api/grpc/peer-service.js';
 export { type RemotingServices } from './api/remoting/call.js';
 export { OrderlyLocks } from './cluster/peers/orderly-locks.js';

@@ -1,5 +1,5 @@
 import { type Clock, type Lifecycle, type Logger } from '@raftmq/base';
-import { type RpcChannel, type TlsDialer } from '@raftmq/rpc';
+import { type TlsDialer } from '@raftmq/rpc';
 import { type AuditLog, type ClusterSecret } from '@raftmq/auth';
 import { NameserverClient } from '@raftmq/protocol';
 import { type RoleStatus } from '@raftmq/raft';
@@ -23,8 +23,6 @@ import { ClientCommands } from '../cluster/clients/client-commands.js';
 import { ClientRegistry } from '../cluster/clients/client-registry.js';
 import { RemotingFinder } from '../cluster/peers/remoting-finder.js';
 import { RemotingMembership } from '../cluster/peers/remoting-membership.js';
-import { type RemotingServices } from '../api/remoting/call.js';
-import { RemotingApi } from '../api/remoting/remoting-api.js';
 import { LargeSends } from '../api/common/large-sends.js';
 import { type MessagingService } from '../leader/messaging-service.js';
 import { BodyConverter } from '../leader/common/body-converter.js';
@@ -49,27 +47,12 @@ export interface ApisOptions {
   readonly channels?: Pick<PeerChannels, 'to' | 'close' | 'carriesBundles'>;
 }
 
-/** The handlers' dependencies, plus the connections to other replicas and NameServers. */
-export interface Apis extends ApiServices {
-  readonly peers: PeerCalls;
-  readonly leaderWatch: LeaderWatch;
-  readonly remoting: RemotingFinder;
-  readonly membership: RemotingMembership;
-  readonly memberList: MemberList;
-  readonly resets: ResetNotifier;
-  readonly producers: ProducerFinder;
-  readonly channel: (address: string) => RpcChannel;
-  /** null without NameServers. */
-  readonly nameservers: NameserverClient | null;
-}
-
 const ROUTE_QUERY_TIMEOUT_MS = 1_000;
 
 /** Creates the handlers' dependencies: routes, forwarding and the client registry. */
-export function openApis(options: ApisOptions): Apis {
+export function openApis(options: ApisOptions): ApiServices {
   const { settings, addresses, messaging, disk, memory, clock, logger, lifecycle, draining } =
     options;
-  const { subscriptions } = messaging;
   const channels = options.channels ?? new PeerChannels(options.secret, options.tls ?? null);
   lifecycle.opened('connections to peers', () => channels.close());
   const nameservers = openNameservers(settings.namesrvAddr, options);
@@ -131,6 +114,8 @@ export function openApis(options: ApisOptions): Apis {
     setHasMembers: (group, hasMembers) => messaging.shares.setRemoting(group, hasMembers),
     rebalance: (group) => registry.remoting.rebalance(group),
   });
+  registry.remoting.onClustering = (group, isSharing) => membership.changed(group, isSharing);
+  messaging.shares.onChange = (group) => registry.remoting.notify(group);
   lifecycle.opened('remoting membership', () => membership.close());
   const probe = new ApiProbe(clock);
   const resets = new ResetNotifier({
@@ -154,7 +139,7 @@ export function openApis(options: ApisOptions): Apis {
     clientCommands,
     lostClients,
     registry,
-    subscriptions,
+    subscriptions: messaging.subscriptions,
     probe,
     disk,
     memory,
@@ -178,14 +163,6 @@ export function openApis(options: ApisOptions): Apis {
       audit: options.audit,
     }),
   };
-}
-
-/** Creates the remoting API, and connects its clients with the leader's services. */
-export function openRemotingApi(services: RemotingServices): RemotingApi {
-  const { registry, messaging, membership } = services;
-  registry.remoting.onClustering = (group, isSharing) => membership.changed(group, isSharing);
-  messaging.shares.watch((group) => registry.remoting.notify(group));
-  return new RemotingApi(services);
 }
 
 /** null without NameServers. */

@@ -1,13 +1,13 @@
 import { MetadataSync } from '../cluster/metadata/metadata-sync.js';
 import { type MessagingService } from '../leader/messaging-service.js';
 import { type Tables } from '../state/tables/tables.js';
-import { type Apis } from './apis.js';
+import { type ApiServices } from '../api/common/services.js';
 import { type NodeContext } from './context.js';
 
 export interface MetadataSyncParts extends NodeContext {
   readonly messaging: MessagingService;
   readonly tables: Tables;
-  readonly api: Apis;
+  readonly api: ApiServices;
   readonly isRestored: boolean;
 }
 

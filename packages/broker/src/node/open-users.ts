@@ -6,9 +6,8 @@ import { AdminBootstrap, type FirstAdmin } from '../leader/users/first-admin.js'
 import { UserChanges } from '../leader/users/user-changes.js';
 import { UserStore } from '../leader/users/user-store.js';
 import { sweepUsers } from '../leader/users/user-sweep.js';
-import { type Apis } from './apis.js';
 import { type Replica } from './replica.js';
-import { type Users } from '../api/common/services.js';
+import { type ApiServices, type Users } from '../api/common/services.js';
 import { type NodeContext } from './context.js';
 
 export interface UsersParts extends NodeContext {
@@ -17,7 +16,7 @@ export interface UsersParts extends NodeContext {
   readonly authorizer: Authorizer;
   readonly replica: Replica;
   readonly messaging: MessagingService;
-  readonly api: Apis;
+  readonly api: ApiServices;
   readonly metadataSync: MetadataSync;
 }
 

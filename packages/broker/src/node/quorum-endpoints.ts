@@ -4,7 +4,7 @@ import { namedMembers } from '@raftmq/raft';
 import { type adminProto } from '@raftmq/rpc';
 import { adminStub } from '../cluster/peers/peer-calls.js';
 import { type MessagingService } from '../leader/messaging-service.js';
-import { type Apis } from './apis.js';
+import { type ApiServices } from '../api/common/services.js';
 import { StopCheck } from '../maintenance/stopping/stop-check.js';
 import { type Replica } from './replica.js';
 import { type NodeContext } from './context.js';
@@ -14,7 +14,7 @@ const STATUS_TIMEOUT_MS = 2_000;
 interface QuorumParts extends NodeContext {
   readonly replica: Replica;
   readonly messaging: MessagingService;
-  readonly services: Apis;
+  readonly services: ApiServices;
   readonly draining: () => boolean;
 }
 

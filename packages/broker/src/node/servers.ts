@@ -29,7 +29,6 @@ import {
   onlyAtAdminPort,
   syncMetadataMethod,
 } from '../api/admin/admin-service.js';
-import { openRemotingApi, type Apis } from './apis.js';
 import { type LiveSettings } from '../config/live-settings.js';
 import { BUNDLE_PATH } from '../cluster/forwarding/bundle.js';
 import { PEER_SERVICE } from '../cluster/peers/peer-calls.js';
@@ -71,7 +70,7 @@ import { type StopCheck } from '../maintenance/stopping/stop-check.js';
 import { openStopCheck, quorumEndpoints } from './quorum-endpoints.js';
 import { type Replica } from './replica.js';
 import { OrderlyLocks } from '../cluster/peers/orderly-locks.js';
-import { type RemotingApi } from '../api/remoting/remoting-api.js';
+import { RemotingApi } from '../api/remoting/remoting-api.js';
 import { apiMetrics } from '../api/common/api-metrics.js';
 import { balancerMetrics, type LeaderBalancer } from '../cluster/nameservers/leader-balancer.js';
 import { stateMetrics } from '../state/probe.js';
@@ -82,7 +81,7 @@ import { type AdminServices } from '../api/admin/operation.js';
 import { TrafficHistory } from '../api/admin/summaries/traffic-history.js';
 import { BackupReader } from '../api/admin/backup-reader.js';
 import { QuotaChanges } from '../api/quota/quota-changes.js';
-import { type Users } from '../api/common/services.js';
+import { type ApiServices, type Users } from '../api/common/services.js';
 import { DeadLetterCounts } from '../leader/dead-letters/counts.js';
 import { DelayedMessages } from '../leader/query/delayed-messages.js';
 import { peerMethods } from '../cluster/peers/long-messages.js';
@@ -106,7 +105,7 @@ interface ServedParts extends NodeContext {
   readonly startedAtMs: number;
   readonly replica: Replica;
   readonly messaging: MessagingService;
-  readonly services: Apis;
+  readonly services: ApiServices;
   readonly metadataSync: MetadataSync;
   readonly users: Users;
   readonly nameGuard: NameGuard;
@@ -261,7 +260,7 @@ export class Servers {
   #remotingApi(admin: AdminServices): RemotingApi {
     const { services, settings, addresses, replica, archive } = this.#parts;
     const { state, checkpoints, consumeQueues } = replica;
-    return openRemotingApi({
+    return new RemotingApi({
       ...services,
       ...admin,
       disk: services.disk,
@@ -397,7 +396,7 @@ export class Servers {
     const { storeHost } = addresses;
     const queries = { ...queues, log: messaging.log, messageIndex, settings, clock, storeHost };
     const stored = (this.#stored = new MessageQueries(queries));
-    const progress = new ConsumerProgress(replica, messaging, services.subscriptions);
+    const progress = new ConsumerProgress(replica, messaging);
     return {
       ...parts,
       ...services,

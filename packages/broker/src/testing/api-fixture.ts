@@ -5,7 +5,8 @@ import { brokerSettings, type BrokerSettings } from '../config/settings.js';
 import { NextOffsets, RecordsProposer } from '../leader/common/proposals.js';
 import { type MessagingService } from '../leader/messaging-service.js';
 import { type ReplicaAddress, type TopicConfig } from '../messaging.js';
-import { openApis, type Apis } from '../node/apis.js';
+import { type ApiServices } from '../api/common/services.js';
+import { openApis } from '../node/apis.js';
 import { type Command } from '../state/commands/index.js';
 import { ServiceFixture } from './service-fixture.js';
 import { type ManualClock } from './single-node.js';
@@ -67,7 +68,7 @@ export class ApiFixture {
   readonly store: ServiceFixture;
   readonly clock: ManualClock;
   readonly messaging: MessagingService;
-  readonly services: Apis;
+  readonly services: ApiServices;
   readonly disk = {
     refusal: null as MqError | null,
     refusedTopics: new Map<string, { error: MqError }>(),

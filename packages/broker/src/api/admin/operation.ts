@@ -1,12 +1,11 @@
 import { type Caller, type AuditLog, type Change, type RequiredPermissions } from '@raftmq/auth';
 import { type DebugInfo, type Clock } from '@raftmq/base';
 import { type DataFormat } from '@raftmq/broker-store';
-import { type NameserverClient, type HealthFinding } from '@raftmq/protocol';
+import { type HealthFinding } from '@raftmq/protocol';
 import { type RaftDriver } from '@raftmq/raft';
-import { type adminProto, type RpcChannel } from '@raftmq/rpc';
+import { type adminProto } from '@raftmq/rpc';
 import { type Users, type ApiServices } from '../common/services.js';
 import { type GroupAddresses } from '../../cluster/nameservers/addresses.js';
-import { type PeerCalls } from '../../cluster/peers/peer-calls.js';
 import { type PairChanges } from '../../cluster/replicas/pair-changes.js';
 import { type ReplicaChanges } from '../../cluster/replicas/replica-changes.js';
 import { type LiveSettings } from '../../config/live-settings.js';
@@ -21,7 +20,6 @@ import { type StopCheck } from '../../maintenance/stopping/stop-check.js';
 import { type StorageFaults } from '../../maintenance/damage/storage-faults.js';
 import { type BrokerStateMachine } from '../../state/state-machine.js';
 import { type ConsumerProgress } from '../common/consumer-progress.js';
-import { type ResetNotifier } from '../common/reset-notifier.js';
 import { type QuotaChanges } from '../quota/quota-changes.js';
 import { type BackupReader } from './backup-reader.js';
 import { type Summaries } from './summaries/summaries.js';
@@ -35,12 +33,7 @@ export interface AdminServices extends ApiServices {
   readonly state: BrokerStateMachine;
   readonly dataFormat: DataFormat;
   readonly addresses: GroupAddresses;
-  /** null without NameServers. */
-  readonly nameservers: NameserverClient | null;
   readonly groupClock: Clock;
-  readonly peers: PeerCalls;
-  readonly channel: (address: string) => RpcChannel;
-  readonly resets: ResetNotifier;
   readonly progress: ConsumerProgress;
   readonly summaries: Summaries;
   readonly history: TrafficHistory;

@@ -159,9 +159,8 @@ export class ConsumerProgress {
       readonly log: Pick<CommitLogReader, 'cachedRecord'>;
     },
     messaging: MessagingService,
-    subscriptions: SubscriptionWatch,
   ) {
-    const consumeQueues = messaging.queues;
+    const { queues: consumeQueues, subscriptions } = messaging;
     this.#messaging = messaging;
     const backlog = new FilteredBacklog({ consumeQueues, log: replica.log });
     this.source = { tables: replica.state.tables, consumeQueues, subscriptions, backlog };

@@ -15,7 +15,15 @@ import {
   type ShareUser,
 } from '@raftmq/base';
 import { type GroupAddresses } from '../../cluster/nameservers/addresses.js';
-import { resolveGroup, resolveTopic, type Resource } from '@raftmq/protocol';
+import { resolveGroup, resolveTopic, type NameserverClient, type Resource } from '@raftmq/protocol';
+import { type RpcChannel } from '@raftmq/rpc';
+import { type LeaderWatch } from '../../cluster/forwarding/leader-watch.js';
+import { type MemberList } from '../../cluster/peers/member-list.js';
+import { type PeerCalls } from '../../cluster/peers/peer-calls.js';
+import { type ProducerFinder } from '../../cluster/peers/producer-finder.js';
+import { type RemotingFinder } from '../../cluster/peers/remoting-finder.js';
+import { type RemotingMembership } from '../../cluster/peers/remoting-membership.js';
+import { type ResetNotifier } from './reset-notifier.js';
 import { type BrokerSettings } from '../../config/settings.js';
 import { type Forwarder } from '../../cluster/forwarding/forwarder.js';
 import { type GroupDirectory } from '../../cluster/nameservers/group-directory.js';
@@ -59,6 +67,16 @@ export interface ApiServices {
   /** Sends Telemetry commands to this replica's gRPC clients and awaits their responses. */
   readonly clientCommands: ClientCommands;
   readonly lostClients: LostClients;
+  readonly remoting: RemotingFinder;
+  readonly producers: ProducerFinder;
+  readonly membership: RemotingMembership;
+  readonly memberList: MemberList;
+  readonly resets: ResetNotifier;
+  readonly peers: PeerCalls;
+  readonly leaderWatch: LeaderWatch;
+  readonly channel: (address: string) => RpcChannel;
+  /** null without NameServers. */
+  readonly nameservers: NameserverClient | null;
   readonly quotas: Quotas;
   readonly clock: Clock;
   readonly logger: Logger;

@@ -19,9 +19,7 @@ import {
   type FrameContent,
   type RemotingConnection,
 } from '@raftmq/rpc';
-import { type RemotingFinder } from '../../cluster/peers/remoting-finder.js';
 import { type OrderlyLocks } from '../../cluster/peers/orderly-locks.js';
-import { type RemotingMembership } from '../../cluster/peers/remoting-membership.js';
 import { type LiveSettings } from '../../config/live-settings.js';
 import { type MessageQueries } from '../../leader/query/message-queries.js';
 import { remotingSender } from '../../leader/transactions/producers.js';
@@ -29,7 +27,6 @@ import { READ_WRITE, type GroupQueue } from '../../messaging.js';
 import { checkDiskSpace } from '../common/send-admission.js';
 import { type Tables } from '../../state/tables/tables.js';
 import { createOnDemand } from '../common/find-topic.js';
-import { type ResetNotifier } from '../common/reset-notifier.js';
 import { type ApiServices, type Users } from '../common/services.js';
 import { type ConsumerProgress } from '../common/consumer-progress.js';
 import { type GroupAddresses } from '../../cluster/nameservers/addresses.js';
@@ -51,10 +48,7 @@ export interface RemotingServices extends ApiServices {
     /** Deletes the ConsumeQueue files of deleted segments and of deleted topics. */
     readonly queues: () => Promise<void>;
   };
-  readonly remoting: RemotingFinder;
-  readonly membership: RemotingMembership;
   readonly orderlyLocks: OrderlyLocks;
-  readonly resets: ResetNotifier;
   /** The store host that this replica writes into messages. */
   readonly storeHost: StoredHost;
   /** The delay of level n is at index n - 1. */

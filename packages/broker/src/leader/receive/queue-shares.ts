@@ -47,15 +47,11 @@ export class QueueShares {
   readonly #options: QueueSharesOptions;
   /** Contains only consumer groups with remoting consumers that divide queues among themselves. */
   readonly #groups = new Map<string, Map<string, TopicShares>>();
-  #changed: (group: string) => void = () => undefined;
+  /** Called when the result of {@link receivers} may have changed. */
+  onChange: (group: string) => void = () => undefined;
 
   constructor(options: QueueSharesOptions) {
     this.#options = options;
-  }
-
-  /** Sets the listener that is called when the result of {@link receivers} may have changed. */
-  watch(changed: (group: string) => void): void {
-    this.#changed = changed;
   }
 
   /** Records whether the group has remoting consumers that divide queues among themselves. */
@@ -196,7 +192,7 @@ export class QueueShares {
   /** Makes the group's remoting members divide the queues again. */
   notifyChange(group: string): void {
     this.#options.probe.sharesChanged++;
-    this.#changed(group);
+    this.onChange(group);
   }
 
   /** Returns undefined if the group has no remoting consumers or the topic does not exist. */

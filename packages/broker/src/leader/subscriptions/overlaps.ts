@@ -74,11 +74,11 @@ export class Overlaps {
       run: () => this.#sweep(),
     });
     this.#unreadRetries = new UnreadRetries(options);
-    options.watch.onChange((group, differs, user) => {
+    options.watch.onChange = (group, differs, user) => {
       if (options.leadership.serves) this.#update(group, differs);
       const overlap = this.#groups.get(group);
       if (overlap !== undefined) overlap.changedBy = user;
-    });
+    };
     options.watch.onUnknownMember = (group) => this.#extendAssumed(group);
     options.tables.metadata.watchKind(RECORD_KIND, (name) => {
       const group = name.split('/')[0]!;

@@ -67,7 +67,8 @@ export class SubscriptionWatch {
   readonly #left = new BoundedMap<string, Map<string, string>>(GROUPS_LEFT_MAX);
   /** When members left, by `group/clientId`. */
   readonly #goneAtMs = new BoundedMap<string, number>(GONE_MAX);
-  #changed: (group: string, differs: boolean, user: ShareUser) => void = () => undefined;
+  /** Called for a member that joins, leaves or changes. It may differ from another one. */
+  onChange: (group: string, differs: boolean, user: ShareUser) => void = () => undefined;
   /** Called for a heartbeat of a member whose filters are unknown. */
   onUnknownMember: (group: string) => void = () => undefined;
 
@@ -76,7 +77,7 @@ export class SubscriptionWatch {
     this.#table = options.consumerTable;
     this.#table.onRemoved = (member) => this.#removed(member);
     this.#table.onConnectionChanged = ({ group, topics, user }) => {
-      if (topics.size > 0) this.#changed(group, false, user);
+      if (topics.size > 0) this.onChange(group, false, user);
     };
   }
 
@@ -97,11 +98,6 @@ export class SubscriptionWatch {
   /** Whether {@link ofMember} has all of a member's topics. */
   isDeclared(clientId: string, group: string): boolean {
     return this.#table.member(clientId, group)?.declared === true;
-  }
-
-  /** Sets the listener for a member that joins, leaves or changes. It may differ from another one. */
-  onChange(changed: (group: string, differs: boolean, user: ShareUser) => void): void {
-    this.#changed = changed;
   }
 
   /** A live view, which may include silent members. */
@@ -158,7 +154,7 @@ export class SubscriptionWatch {
     for (const [topic, filter] of topics) {
       if (member.topics.size < TOPICS_MAX) this.#setFilter(member, topic, filter);
     }
-    this.#changed(group, this.#compare(member, [...topics.keys()]), user);
+    this.onChange(group, this.#compare(member, [...topics.keys()]), user);
   }
 
   /** Whether a member of the group was refused within the expiry time. */
@@ -191,7 +187,7 @@ export class SubscriptionWatch {
         `this member of group ${group} reads ${TOPICS_MAX} topics, which is the limit; read topic ${topic} with another group`,
       );
     this.#setFilter(member, topic, filter);
-    this.#changed(group, this.#compare(member, [topic]), user);
+    this.onChange(group, this.#compare(member, [topic]), user);
   }
 
   /** Records the heartbeat of a member, which may be too busy to poll. */
@@ -270,7 +266,7 @@ export class SubscriptionWatch {
       this.#setFilter(member, topic, before === undefined ? filter : ALL_MESSAGES.key);
       changed.push(topic);
     }
-    if (changed.length > 0) this.#changed(group, this.#compare(member, changed), user);
+    if (changed.length > 0) this.onChange(group, this.#compare(member, changed), user);
   }
 
   /** @param filter null removes the topic */
@@ -341,7 +337,7 @@ export class SubscriptionWatch {
     if (topics.size === 0) return;
     this.#keepFilters(member);
     for (const topic of topics.keys()) this.#setFilter(member, topic, null);
-    this.#changed(group, false, user);
+    this.onChange(group, false, user);
   }
 
   #keepFilters({ group, topics }: Member): void {

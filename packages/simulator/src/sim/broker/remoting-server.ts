@@ -5,7 +5,7 @@ import {
   INTERNAL_CALLER,
   MessageQueries,
   openApis,
-  openRemotingApi,
+  RemotingApi,
   OrderlyLocks,
   PEER_SERVICE,
   peerHandlers,
@@ -107,7 +107,7 @@ export function openRemotingServer(site: RemotingSite, parts: RemotingParts): Re
     const reconnectMs = Math.ceil((member.reconnectMs * secondMs) / 1_000);
     addLost(isSteady ? member : { ...member, reconnectMs });
   };
-  const api = openRemotingApi({
+  const api = new RemotingApi({
     ...apis,
     settings,
     messaging,

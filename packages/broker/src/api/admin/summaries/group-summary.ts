@@ -20,7 +20,6 @@ import {
 import { groupToWire, wireConflicts } from '../wire/group.js';
 import { rateOf, RECENT, type Traffic } from '../../common/traffic.js';
 import { type GroupMembers } from '../../../cluster/peers/member-list.js';
-import { type SubscriptionWatch } from '../../../leader/subscriptions/subscription-watch.js';
 import { type PendingTimers } from '../../../leader/timers/pending-timers.js';
 import { type MessagingService } from '../../../leader/messaging-service.js';
 import { READABLE } from '../../../messaging.js';
@@ -57,7 +56,6 @@ export interface GroupSummarySource {
   readonly messages: QueueMessages;
   readonly recentDeadLetters: RecentDeadLetters;
   readonly messaging: MessagingService;
-  readonly subscriptions: Pick<SubscriptionWatch, 'conflicts'>;
   readonly refusedFilters: Pick<RefusedFilters, 'of'>;
   readonly traffic: Traffic;
   /** The clock of `traffic`. */
@@ -163,7 +161,7 @@ export class GroupSummaries {
     pass: Pass,
     mayRead: (topic: string) => boolean,
   ): Promise<Reply<'InspectGroup'>> {
-    const { messages, subscriptions } = this.#source;
+    const { messages, messaging } = this.#source;
     const { name } = group.config;
     const queues = await this.#queues(group, pass);
     const summary = await this.#summarize(group, queues, pass);
@@ -192,7 +190,7 @@ export class GroupSummaries {
       topics.push({ ...one, blocker: blocker && (await this.#identify(blocker)) });
       if (unmatched > 0) unmatchedTags.push({ topic, tags: await this.#newestTags(topic, queues) });
     }
-    const conflicts = wireConflicts(subscriptions.conflicts(name));
+    const conflicts = wireConflicts(messaging.subscriptions.conflicts(name));
     return {
       summary: { ...summary, topics },
       queues: details,
@@ -304,7 +302,7 @@ export class GroupSummaries {
   }
 
   async #summarize(group: GroupRow, queues: readonly Queue[], pass: Pass): Promise<GroupSummary> {
-    const { subscriptions, progress, messaging } = this.#source;
+    const { progress, messaging } = this.#source;
     const { name } = group.config;
     const blockers = blockersOf(queues, pass);
     const topics: adminProto.SubscriptionSummary[] = [];
@@ -329,7 +327,7 @@ export class GroupSummaries {
         recent === 0 ? 0 : total(topics, ({ topic }) => this.#recentMessages(group, topic)),
       deletedUnread: progress.tables.deletedUnread.of(name),
       conflictTopic:
-        subscriptions.conflicts(name)[0]?.topic ?? messaging.overlaps.waitingTopic(name) ?? '',
+        messaging.subscriptions.conflicts(name)[0]?.topic ?? messaging.overlaps.waitingTopic(name) ?? '',
       topics,
     };
   }

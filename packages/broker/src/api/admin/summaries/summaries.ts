@@ -17,7 +17,6 @@ import { onGroup, onTopic, type Caller } from '@raftmq/auth';
 import { type Reply } from '../wire/response.js';
 import { type ApiServices } from '../../common/services.js';
 import { BROKER_RECENT, rateOf, RECENT } from '../../common/traffic.js';
-import { type MemberList } from '../../../cluster/peers/member-list.js';
 import { type TierBytes } from '../../../leader/retention/tier-bytes.js';
 import { type MessagingService } from '../../../leader/messaging-service.js';
 import { limitsOf } from '../../../leader/metadata/retention-limits.js';
@@ -81,9 +80,7 @@ interface SummariesOptions {
     readonly driver: { readonly leaderChanges: readonly { readonly electedAtMs: number }[] };
   };
   readonly messaging: MessagingService;
-  readonly services: Pick<ApiServices, 'subscriptions' | 'probe'> & {
-    readonly memberList: MemberList;
-  };
+  readonly services: Pick<ApiServices, 'probe' | 'memberList'>;
   readonly progress: ConsumerProgress;
   readonly tierBytes: TierBytes;
   readonly defaultRetentionMs: () => number;
@@ -117,7 +114,6 @@ export class Summaries {
         timestampAt({ consumeQueues: messaging.queues, log: messaging.log }, topic, 0, offset),
       ),
       messaging,
-      subscriptions: services.subscriptions,
       refusedFilters: services.probe.refusedFilters,
       traffic: services.probe.traffic,
       clock,
