@@ -4,11 +4,9 @@
  */
 import {
   counter,
-  eachInSteps,
   gauge,
   Histogram,
   histogram,
-  runYielding,
   samplesBy,
   withLabels,
   type ProbedMetric,
@@ -29,7 +27,6 @@ const CONSUMER_LABELS = ['consumer_group', 'topic', 'is_system', 'is_retry'];
 const SENT_LABELS = ['topic', 'message_type', 'is_system'];
 const CLIENT_LABELS = ['language', 'version', 'protocol_type'];
 const SYSTEM_GROUP_PREFIX = 'CID_RMQ_SYS_';
-const CLIENTS_PER_STEP = 64;
 /** A scrape waits no longer for reads, because it must also report a disk that hangs. */
 const READ_WAIT_MS = 2_000;
 
@@ -77,18 +74,11 @@ export function rocketMqMetrics(
           value: valueOf(backlog),
         })),
     );
-  const connections = async (ofProducers: boolean): Promise<Sample[]> => {
-    const series = new Map<string, { labels: Labels; value: number }>();
-    const count = (client: ConnectedClient): void => {
-      if (client.clientType === clientType.UNSPECIFIED) return;
-      if ((client.clientType === clientType.PRODUCER) !== ofProducers) return;
-      const labels = clientLabels(client);
-      const key = Object.values(labels).join('\n');
-      series.set(key, { labels, value: (series.get(key)?.value ?? 0) + 1 });
-    };
-    await runYielding(eachInSteps(registry.clients(), CLIENTS_PER_STEP, count));
-    return [...series.values()];
-  };
+  const connections = (ofProducers: boolean): Promise<Sample[]> =>
+    registry.count((client) => {
+      if (client.clientType === clientType.UNSPECIFIED) return null;
+      return (client.clientType === clientType.PRODUCER) === ofProducers ? clientLabels(client) : null;
+    });
 
   return withLabels(
     { cluster: settings.cluster, node_type: 'broker', node_id: settings.brokerGroup },

@@ -8,7 +8,7 @@
  * The registry is in memory and local to the replica; heartbeats rebuild it after a restart.
  */
 
-import { MqError, gauge, type ProbedMetric, UserShares } from '@raftmq/base';
+import { eachInSteps, gauge, MqError, runYielding, type ProbedMetric, type Sample, UserShares } from '@raftmq/base';
 import { type ClientCapacity, type ConnectedClient, type GroupMember } from './connected-client.js';
 import { GrpcClients, type GrpcClientsOptions } from './grpc-clients.js';
 import { RemotingClients } from './remoting-clients.js';
@@ -20,6 +20,8 @@ export interface ClientRegistryOptions extends Omit<GrpcClientsOptions, 'capacit
   /** The limit on the total size of the remoting clients' last heartbeats. Default: 64 MiB. */
   readonly maxHeartbeatsBytes?: number;
 }
+
+const CLIENTS_PER_STEP = 64;
 
 /** The clients of both protocols at one replica. */
 export class ClientRegistry {
@@ -80,14 +82,17 @@ export class ClientRegistry {
     return this.grpc.client(holder) ?? this.remoting.consumerAt(holder, group);
   }
 
-  /** The number of client roles by protocol and client type. Cheaper than {@link clients}. */
-  counts(): readonly (Pick<ConnectedClient, 'protocol' | 'clientType'> & { count: number })[] {
-    return (['grpc', 'remoting'] as const).flatMap((protocol) => {
-      const counts = new Map<number, number>();
-      for (const type of this[protocol].clientTypes())
-        counts.set(type, (counts.get(type) ?? 0) + 1);
-      return [...counts].map(([clientType, count]) => ({ protocol, clientType, count }));
-    });
+  /** The number of {@link clients} for each set of labels; null leaves a client out. */
+  async count(labelsOf: (client: ConnectedClient) => Sample['labels'] | null): Promise<Sample[]> {
+    const series = new Map<string, Sample>();
+    const add = (client: ConnectedClient): void => {
+      const labels = labelsOf(client);
+      if (labels === null) return;
+      const key = Object.values(labels).join('\n');
+      series.set(key, { labels, value: (series.get(key)?.value ?? 0) + 1 });
+    };
+    await runYielding(eachInSteps(this.clients(), CLIENTS_PER_STEP, add));
+    return [...series.values()];
   }
 
   close(): void {
@@ -99,11 +104,7 @@ export class ClientRegistry {
       gauge(
         'raftmq_api_clients',
         'Registered clients by protocol and ClientType number; a remoting client counts once per group.',
-        () =>
-          this.counts().map(({ protocol, clientType, count }) => ({
-            labels: { protocol, type: String(clientType) },
-            value: count,
-          })),
+        () => this.count(({ protocol, clientType }) => ({ protocol, type: String(clientType) })),
         ['protocol', 'type'],
       ),
       gauge('raftmq_api_telemetry_streams', 'Open Telemetry streams.', () => this.grpc.streams),

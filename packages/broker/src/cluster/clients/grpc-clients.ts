@@ -234,11 +234,6 @@ export class GrpcClients {
     return client.description;
   }
 
-  /** The type of each client. */
-  *clientTypes(): Iterable<number> {
-    for (const { description } of this.#clients.values()) yield description.clientType;
-  }
-
   close(): void {
     this.#scans.stop();
   }

@@ -152,14 +152,6 @@ export class RemotingClients {
     }
   }
 
-  /** The type of each entry of {@link clients}. */
-  *clientTypes(): Iterable<number> {
-    for (const { consumers, producers } of this.#byConnection.values()) {
-      for (const membership of consumers.values()) yield consumerTypeOf(membership);
-      for (const group of producers) if (group !== INNER_PRODUCER_GROUP) yield clientType.PRODUCER;
-    }
-  }
-
   /** The members of all consumer groups. */
   *members(): Iterable<GroupMember> {
     for (const [group, clients] of this.#members)
