@@ -46,7 +46,7 @@ test('stale cursors count before the new leader has loaded them', async () => {
   await a.service.metadata.deleteGroup('g-598');
   await settle();
   expect(a.state.tables.metadata.value('cursors/T/g-598/broker-a')).toBeNull();
-  expect([...a.service.keptOffsets.uncommitted()].filter(Boolean)).toHaveLength(599);
+  expect([...a.service.cursors.uncommitted()].filter(Boolean)).toHaveLength(599);
   await a.clock.advance(1);
   expect(kept).toHaveBeenCalledTimes(1);
   expect(await pull('g-597', 1)).toMatchObject({ isMoved: true, nextOffset: 0 });

@@ -150,6 +150,7 @@ export class MessagingService implements StateListener {
   readonly consumers: ConsumerCalls;
   readonly receipts: ReceiptCalls;
   readonly keptOffsets: ClientManagedOffsets;
+  readonly cursors: PullCursors;
   /** The only service that also runs on followers. */
   readonly groupOffsets: GroupOffsets;
   readonly replicaReads: ReplicaReads;
@@ -172,7 +173,6 @@ export class MessagingService implements StateListener {
   readonly #offsets: NextOffsets;
   readonly #queueSelector: QueueSelector;
   readonly #receiver: Receiver;
-  readonly #cursors: PullCursors;
   readonly #liteShares: LiteShares;
   /** What runs during a term as the leader, in the order of its start. */
   readonly #termServices: readonly { start(): void; stop?(): void }[];
@@ -226,7 +226,7 @@ export class MessagingService implements StateListener {
       groupExists: (group) => tables.groups.has(group),
     });
     this.subscriptions = subscriptions;
-    const cursors = (this.#cursors = new PullCursors({ ...shared, polls }));
+    const cursors = (this.cursors = new PullCursors({ ...shared, polls }));
     this.format = new GroupFormat(shared);
     this.cluster = new ClusterMetadata(shared);
     const names = (this.metadata = new TopicsAndGroups(shared));
@@ -238,7 +238,11 @@ export class MessagingService implements StateListener {
       isOrderly: (group, topic) => this.consumerTable.isOrderly(group, topic),
     });
     for (const kind of PLACEMENT_RECORD_KINDS)
-      tables.metadata.watchKind(kind, (name) => this.#recordChanged(kind, name.split('/')[0]!));
+      tables.metadata.watchKind(kind, (key) => {
+const name = key.split('/')[0]!;
+this.placement.changed(kind, name);
+this.fences.changed(kind, name);
+});
     const secret = new ReceiptSecret({
       ...shared,
       randomBytes: options.randomBytes ?? randomBytes,
@@ -428,17 +432,17 @@ export class MessagingService implements StateListener {
   applied(effects: ApplyEffects): void {
     for (const group of effects.groupsDeleted) {
       this.metadata.shares.groupChanged(group);
-      this.#receiver.forgetGroup(group);
+      this.#receiver.locks.forgetGroup(group);
       this.consumerTable.forgetGroup(group);
       this.overlaps.groupDeleted(group);
-      this.#cursors.groupDeleted(group);
+      this.cursors.groupDeleted(group);
     }
     for (const topic of effects.topicsDeleted) {
       this.metadata.shares.topicChanged(topic);
-      this.#cursors.topicDeleted(topic);
+      this.cursors.topicDeleted(topic);
       this.#offsets.forgetTopic(topic);
       this.#queueSelector.forgetTopic(topic);
-      this.#receiver.forgetTopic(topic);
+      this.#receiver.locks.forgetTopic(topic);
       this.shares.forgetTopic(topic);
       this.consumerTable.forgetTopic(topic);
       this.polls.failAll(new MqError('TOPIC_NOT_FOUND', `topic ${topic} was deleted`), topic);
@@ -451,11 +455,6 @@ export class MessagingService implements StateListener {
     if (halves.length > 0) this.transactions.applied(halves);
     this.polls.applied(effects);
     this.fences.applied(effects);
-  }
-
-  #recordChanged(kind: string, name: string): void {
-    this.placement.changed(kind, name);
-    this.fences.changed(kind, name);
   }
 
   #endTerm(): void {

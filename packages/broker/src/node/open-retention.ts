@@ -94,7 +94,7 @@ export function openRetention(
   const remoteReaders = new RemoteReaders({
     ...common,
     metadata: messaging.metadata,
-    cursors: messaging.keptOffsets,
+    cursors: messaging.cursors,
     role: () => messaging.role,
     askLeader: async (leaderId) => {
       if (leaderId !== null) return peers().ask(leaderId, 'ListPullPositions', {}, LIST_TIMEOUT_MS);

@@ -77,7 +77,9 @@ export function rocketMqMetrics(
   const connections = (ofProducers: boolean): Promise<Sample[]> =>
     registry.count((client) => {
       if (client.clientType === clientType.UNSPECIFIED) return null;
-      return (client.clientType === clientType.PRODUCER) === ofProducers ? clientLabels(client) : null;
+      return (client.clientType === clientType.PRODUCER) === ofProducers
+        ? clientLabels(client)
+        : null;
     });
 
   return withLabels(

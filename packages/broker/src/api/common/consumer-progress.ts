@@ -17,25 +17,6 @@ export type QueueStats = adminProto.QueueStats;
 
 export type GroupProgress = adminProto.GroupProgress;
 
-/**
- * Offsets of the queues of a topic; none for an unknown topic.
- * @param count see `TopicsAndGroups.readQueues`
- */
-export function queueStats(
-  tables: Tables,
-  consumeQueues: ReadableQueues,
-  topic: string,
-  count: number,
-): QueueStats[] {
-  const row = tables.topics.get(topic);
-  if (row === undefined) return [];
-  return Array.from({ length: count }, (_, queueId) => ({
-    queueId,
-    minOffset: consumeQueues.minOffset(topic, queueId),
-    maxOffset: row.queues[queueId]?.endOffset ?? 0,
-  }));
-}
-
 /** The inputs for computing consumer progress. */
 export interface ProgressSource {
   readonly tables: Tables;
@@ -166,10 +147,17 @@ export class ConsumerProgress {
     this.source = { tables: replica.state.tables, consumeQueues, subscriptions, backlog };
   }
 
-  /** See {@link queueStats}. */
-  queueStats(topic: string): readonly QueueStats[] {
-    const { queues, metadata } = this.#messaging;
-    return queueStats(this.source.tables, queues, topic, metadata.readQueues(topic));
+  /**
+   * Offsets of the queues of a topic; none for an unknown topic.
+   * @param count the default omits the draining queues that are finished
+   */
+  queueStats(topic: string, count = this.#messaging.metadata.readQueues(topic)): QueueStats[] {
+    const { tables, consumeQueues } = this.source;
+    return Array.from({ length: count }, (_, queueId) => ({
+      queueId,
+      minOffset: consumeQueues.minOffset(topic, queueId),
+      maxOffset: tables.topics.get(topic)?.queues[queueId]?.endOffset ?? 0,
+    }));
   }
 
   /** See {@link groupProgress}. */

@@ -170,7 +170,8 @@ async function hiddenMs(): Promise<number> {
   return Infinity;
 }
 
-const lost = (): number => leader.services.probe.counts.receiveLost + follower.services.probe.counts.receiveLost;
+const lost = (): number =>
+  leader.services.probe.counts.receiveLost + follower.services.probe.counts.receiveLost;
 const places = ['leader', 'follower'] as const;
 
 describe.each(places)('a client that is connected to the %s', (place) => {

@@ -104,7 +104,9 @@ describe('SendMessage', () => {
       ['m1', 'm1', 0],
       ['m2', 'm2', 1],
     ]);
-    expect(api.services.probe.stored.keep(() => true)).toMatchObject([{ topic: 'orders', messages: 2 }]);
+    expect(api.services.probe.stored.keep(() => true)).toMatchObject([
+      { topic: 'orders', messages: 2 },
+    ]);
   });
 
   it('responds to a duplicate with the original offset, and does not count it again', async () => {
@@ -124,7 +126,9 @@ describe('SendMessage', () => {
     const response = await send([message(), message({ messageId: 'm2' })]);
     expect(response.status.code).toBe(statusCode.OK);
     expect(places(response)).toEqual(expected);
-    expect(api.services.probe.stored.keep(() => true)).toMatchObject([{ topic: 'orders', messages: 3 }]);
+    expect(api.services.probe.stored.keep(() => true)).toMatchObject([
+      { topic: 'orders', messages: 3 },
+    ]);
 
     // In parts: each one has outcomes of its own.
     api.addTopic({ name: 'orders', type: 'FIFO', queues: 1 });
@@ -134,7 +138,9 @@ describe('SendMessage', () => {
       message({ ...fifo, messageGroup: 'b', messageId: 'm2' }),
     ]);
     expect(places(inParts).map((place) => place.at(-1))).toEqual([1, 2]);
-    expect(api.services.probe.stored.keep(() => true)).toMatchObject([{ topic: 'orders', messages: 3 }]);
+    expect(api.services.probe.stored.keep(() => true)).toMatchObject([
+      { topic: 'orders', messages: 3 },
+    ]);
   });
 
   it('requires a client id before any other check', async () => {
@@ -253,12 +259,16 @@ describe('SendMessage', () => {
 
   it('reports an unexpected failure as an internal error without its text, and counts it', async () => {
     jest.spyOn(api.messaging.sends, 'sendPlain').mockReturnValue(false);
-    jest.spyOn(api.messaging.sends, 'send').mockRejectedValue(new TypeError('secret of the inside'));
+    jest
+      .spyOn(api.messaging.sends, 'send')
+      .mockRejectedValue(new TypeError('secret of the inside'));
     const { status } = await send([message()]);
     expect(status.code).toBe(statusCode.INTERNAL_SERVER_ERROR);
     expect(status.message).not.toContain('secret');
     expect(api.services.probe.unexpectedErrors).toBe(1);
-    expect(api.services.probe.method('SendMessage').byCode.get(statusCode.INTERNAL_SERVER_ERROR)).toBe(1);
+    expect(
+      api.services.probe.method('SendMessage').byCode.get(statusCode.INTERNAL_SERVER_ERROR),
+    ).toBe(1);
   });
 
   it('rejects a malformed request', async () => {
@@ -282,7 +292,11 @@ describe('ReceiveMessage', () => {
   let change: jest.SpiedFunction<typeof api.messaging.receipts.changeInvisible>;
   const received = () => receiveHere.mock.calls.map(([request]) => request);
   const changes = () =>
-    change.mock.calls.map(([, , target, invisibleMs, suspend]) => ({ target, invisibleMs, suspend }));
+    change.mock.calls.map(([, , target, invisibleMs, suspend]) => ({
+      target,
+      invisibleMs,
+      suspend,
+    }));
   beforeEach(() => {
     receiveHere = jest.spyOn(api.messaging.consumers, 'receive').mockResolvedValue([]);
     change = jest.spyOn(api.messaging.receipts, 'changeInvisible').mockResolvedValue('');
@@ -615,7 +629,9 @@ describe('acknowledging', () => {
   });
 
   it('changes the invisible time and gives the new handle; 0 is now, beyond 12 h is refused', async () => {
-    const changeHere = jest.spyOn(api.messaging.receipts, 'changeInvisible').mockResolvedValue("h'");
+    const changeHere = jest
+      .spyOn(api.messaging.receipts, 'changeInvisible')
+      .mockResolvedValue("h'");
     const change = async (invisibleMs: number) =>
       decodeChangeInvisibleDurationResponse(
         await callUnary(
@@ -638,7 +654,9 @@ describe('acknowledging', () => {
   });
 
   it('moves a message to the dead-letter queue', async () => {
-    const forward = jest.spyOn(api.messaging.receipts, 'forwardToDeadLetterQueue').mockResolvedValue();
+    const forward = jest
+      .spyOn(api.messaging.receipts, 'forwardToDeadLetterQueue')
+      .mockResolvedValue();
     const request = encodeForwardToDeadLetterRequest({
       group,
       topic,
@@ -652,7 +670,9 @@ describe('acknowledging', () => {
       await callUnary(forwardMessageToDeadLetterQueue(api.services), request),
     );
     expect(response.code).toBe(statusCode.OK);
-    expect(forward.mock.calls.map((call) => call[2])).toEqual([{ messageId: 'm', receiptHandle: 'h' }]);
+    expect(forward.mock.calls.map((call) => call[2])).toEqual([
+      { messageId: 'm', receiptHandle: 'h' },
+    ]);
   });
 });
 
@@ -729,11 +749,11 @@ describe('routes', () => {
       lookup: async () => [],
     });
     api.services.topicSpread.create = async ({ name, type, queues, permission }) => {
-        expect(api.messaging.metadata.topic(name)).toBeNull();
-        spread.push(name);
-        const topic = { name, type, readQueues: queues, writeQueues: queues, permission };
-        return [{ brokerGroup: 'broker-b', leaderId: 4, replicas, topic } as unknown as GroupRoute];
-      };
+      expect(api.messaging.metadata.topic(name)).toBeNull();
+      spread.push(name);
+      const topic = { name, type, readQueues: queues, writeQueues: queues, permission };
+      return [{ brokerGroup: 'broker-b', leaderId: 4, replicas, topic } as unknown as GroupRoute];
+    };
     const { queues } = await route('fresh');
     const groups = queues.map(({ brokerName }) => brokerName);
     expect([new Set(groups), groups.length]).toEqual([new Set(['broker-a', 'broker-b']), 16]);

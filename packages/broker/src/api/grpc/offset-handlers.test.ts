@@ -134,7 +134,10 @@ describe('PullMessage', () => {
 
 describe('UpdateOffset, GetOffset, QueryOffset', () => {
   const fill = () =>
-    api.messaging.sends.send('orders', [...'0123456789'].map((body) => ({ ...testMessage(body), chosenQueueId: 1 })));
+    api.messaging.sends.send(
+      'orders',
+      [...'0123456789'].map((body) => ({ ...testMessage(body), chosenQueueId: 1 })),
+    );
   const update = async (offset: number) =>
     decodeStatusResponse(
       await callUnary(
@@ -199,7 +202,9 @@ describe('the reason of a dead letter', () => {
     [{ 'x-mq-dead-letter-reason': '%E0%A4%A' }, 1, 0, 'rejected by the consumer'],
     [{ 'x-mq-dead-letter-reason': 'x'.repeat(600) }, 1, 0, 'x'.repeat(512)],
   ])('%j, attempt %d of %d', async (headers, deliveryAttempt, maxDeliveryAttempts, reason) => {
-    const forward = jest.spyOn(api.messaging.receipts, 'forwardToDeadLetterQueue').mockResolvedValue();
+    const forward = jest
+      .spyOn(api.messaging.receipts, 'forwardToDeadLetterQueue')
+      .mockResolvedValue();
     const method = forwardMessageToDeadLetterQueue(api.services);
     const request = encodeForwardToDeadLetterRequest({
       group,
@@ -214,7 +219,9 @@ describe('the reason of a dead letter', () => {
     expect(decodeStatusResponse(await callUnary(method, request, context)).code).toBe(
       statusCode.OK,
     );
-    expect(forward.mock.calls.map((call) => call[3])).toEqual([{ reason, attempts: deliveryAttempt }]);
+    expect(forward.mock.calls.map((call) => call[3])).toEqual([
+      { reason, attempts: deliveryAttempt },
+    ]);
   });
 });
 

@@ -85,7 +85,6 @@ beforeEach(async () => {
   });
 });
 
-
 function message(): DeliveredMessage {
   const prepared = prepareStoredMessage(testMessage('a'), 'orders');
   const record = Buffer.alloc(prepared.sizeBytes);

@@ -65,7 +65,6 @@ beforeEach(async () => {
   });
 });
 
-
 async function send(
   messageGroupsOfCall: readonly (string | null)[],
   headers: Readonly<Record<string, string>> = {},

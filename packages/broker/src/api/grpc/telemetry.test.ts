@@ -80,7 +80,12 @@ const consumer = (expression = '*') => ({
 
 let api: ApiFixture;
 beforeEach(async () => {
-  api = await ApiFixture.start({ maxClients: 3, maxClientStreams: 2, maxSettingsBytes: 4_096, maxSettingsPerMinute: 5 });
+  api = await ApiFixture.start({
+    maxClients: 3,
+    maxClientStreams: 2,
+    maxSettingsBytes: 4_096,
+    maxSettingsPerMinute: 5,
+  });
 });
 
 function open(headers: Record<string, string> = { 'x-mq-client-id': 'c1' }): FakeStream {
@@ -373,7 +378,10 @@ describe('silent clients', () => {
     await api.clock.advance(115_000);
     api.services.registry.grpc.seen('c2');
     await api.clock.advance(20_000);
-    expect([api.services.registry.grpc.describe('c1'), api.services.registry.size]).toEqual([null, 1]);
+    expect([api.services.registry.grpc.describe('c1'), api.services.registry.size]).toEqual([
+      null,
+      1,
+    ]);
   });
 
   it('keep an open stream, and are registered again by their next request', async () => {

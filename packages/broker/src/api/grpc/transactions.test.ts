@@ -63,7 +63,6 @@ async function openThree(responses: Readonly<Record<string, Status | Error>>): P
   });
 }
 
-
 function refuse(error: MqError): void {
   jest.spyOn(api.messaging.transactions, 'end').mockRejectedValue(error);
 }
@@ -139,7 +138,10 @@ describe('EndTransaction', () => {
       code: statusCode.INVALID_TRANSACTION_ID,
       message: 'was rolled back',
     };
-    await openThree({ '10.0.1.1:8081': new RpcError('UNAVAILABLE', 'down'), '10.0.2.1:8081': conflict });
+    await openThree({
+      '10.0.1.1:8081': new RpcError('UNAVAILABLE', 'down'),
+      '10.0.2.1:8081': conflict,
+    });
     refuse(new MqError('INVALID_TRANSACTION_ID', unknown.message));
     expect(await end()).toEqual(conflict);
   });
@@ -183,7 +185,10 @@ describe('EndTransaction', () => {
     });
     refuse(new MqError('INVALID_TRANSACTION_ID', unknown.message));
     expect(await end(unset, csharp)).toEqual({ code: statusCode.OK, message: 'was committed' });
-    await openThree({ '10.0.1.1:8081': unknown, '10.0.2.1:8081': new RpcError('UNAVAILABLE', 'down') });
+    await openThree({
+      '10.0.1.1:8081': unknown,
+      '10.0.2.1:8081': new RpcError('UNAVAILABLE', 'down'),
+    });
     refuse(new MqError('REQUEST_TIMEOUT', 'not known yet'));
     expect((await end(unset, csharp)).code).not.toBe(statusCode.OK);
   });

@@ -8,7 +8,15 @@
  * The registry is in memory and local to the replica; heartbeats rebuild it after a restart.
  */
 
-import { eachInSteps, gauge, MqError, runYielding, type ProbedMetric, type Sample, UserShares } from '@raftmq/base';
+import {
+  eachInSteps,
+  gauge,
+  MqError,
+  runYielding,
+  type ProbedMetric,
+  type Sample,
+  UserShares,
+} from '@raftmq/base';
 import { type ClientCapacity, type ConnectedClient, type GroupMember } from './connected-client.js';
 import { GrpcClients, type GrpcClientsOptions } from './grpc-clients.js';
 import { RemotingClients } from './remoting-clients.js';

@@ -9,7 +9,12 @@ import {
   statusCode,
 } from '@raftmq/protocol';
 import { RpcError, type CallSettings, type RpcChannel } from '@raftmq/rpc';
-import { callContext, ApiFixture, FakeWriter, type ApiFixtureOptions } from '../../testing/api-fixture.js';
+import {
+  callContext,
+  ApiFixture,
+  FakeWriter,
+  type ApiFixtureOptions,
+} from '../../testing/api-fixture.js';
 import { apiCall, type ApiCall } from './api-call.js';
 import { settle } from '../../testing/single-node.js';
 
@@ -52,7 +57,11 @@ let api: ApiFixture;
 let peers: FakePeers;
 async function make(options: ApiFixtureOptions = {}): Promise<void> {
   peers = new FakePeers();
-  api = await ApiFixture.start({ ...options, replicas, channel: (address) => peers.channel(address) });
+  api = await ApiFixture.start({
+    ...options,
+    replicas,
+    channel: (address) => peers.channel(address),
+  });
 }
 
 function call(
@@ -312,7 +321,9 @@ describe('a streaming call', () => {
     }
   }
   const stream = (writer: FakeWriter, of = call()) =>
-    api.services.forwarder.stream(of, request, 'broker-a', writer, () => local().then(() => undefined));
+    api.services.forwarder.stream(of, request, 'broker-a', writer, () =>
+      local().then(() => undefined),
+    );
 
   it('forwards every part unchanged', async () => {
     await make();

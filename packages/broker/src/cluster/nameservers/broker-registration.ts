@@ -1,11 +1,7 @@
 import { formatHostPort } from '@raftmq/base';
 import { type BrokerRegistration, type RouteTopic } from '@raftmq/protocol';
 import { type GroupAddresses } from './addresses.js';
-import {
-  READABLE,
-  type BrokerGroupState,
-  type TopicConfig,
-} from '../../messaging.js';
+import { READABLE, type BrokerGroupState, type TopicConfig } from '../../messaging.js';
 import { type TopicsAndGroups } from '../../leader/metadata/topics-and-groups.js';
 import { type MessagingService } from '../../leader/messaging-service.js';
 import { type BrokerSettings } from '../../config/settings.js';

@@ -26,7 +26,8 @@ async function make(): Promise<void> {
     },
   });
 }
-const names = async () => (await api.services.directory.groupsOf('orders')).map((group) => group.group);
+const names = async () =>
+  (await api.services.directory.groupsOf('orders')).map((group) => group.group);
 
 describe('the groups of a topic', () => {
   it('are this group and those that a NameServer knows, in a stable order', async () => {
@@ -97,9 +98,9 @@ describe('the groups of a topic', () => {
     const everywhere = { topic: metadata.topic('orders')!, brokerGroups: null };
     jest.spyOn(metadata, 'clusterTopic').mockReturnValue(everywhere);
     jest.spyOn(metadata, 'brokerGroups').mockReturnValue([
-{ name: 'broker-a', replicas },
-{ name: 'broker-b', replicas },
-]);
+      { name: 'broker-a', replicas },
+      { name: 'broker-b', replicas },
+    ]);
     respond = () => Promise.resolve([]);
     expect(await names()).toEqual(['broker-a', 'broker-b']);
     expect(api.services.directory.leaderAddress('broker-b')).toBe('10.1.0.0:80');

@@ -1,7 +1,12 @@
 import { type peerProto } from '@raftmq/rpc';
 import { Slicer, type CancelTimer, type Clock, PeriodicTask } from '@raftmq/base';
 import { type PeerCalls } from './peer-calls.js';
-import { GATHER_MS, REQUEST_TIMEOUT_MS, SILENT_MS, SWEEP_INTERVAL_MS } from '../../leader/consumers/timings.js';
+import {
+  GATHER_MS,
+  REQUEST_TIMEOUT_MS,
+  SILENT_MS,
+  SWEEP_INTERVAL_MS,
+} from '../../leader/consumers/timings.js';
 
 export type RemotingGroupsReport = peerProto.NoteRemotingGroupsRequest;
 

@@ -21,7 +21,9 @@ test.each<[string, Step[], succeeded: number, failed: number]>([
   ['skipped messages did not succeed', [['pull', 1], ['send back'], ['commit', 50]], 0, 1],
   [
     'commits of skipped messages that overtake the failures hide at most one of them',
-    Array<Step[]>(10).fill([['pull', 1], ['commit', 50], ['send back'], ['commit', 1]]).flat(),
+    Array<Step[]>(10)
+      .fill([['pull', 1], ['commit', 50], ['send back'], ['commit', 1]])
+      .flat(),
     1,
     10,
   ],

@@ -1,8 +1,8 @@
-import { counter, counterMetrics, countersOf, withLabels, type ProbedMetric } from '@raftmq/base';
+import { countersOf } from '@raftmq/base';
 import { TopicCounts } from './topic-counts.js';
 
 /** The counters of sending and delivery, and their metrics. */
-const COUNTERS = {
+export const MESSAGING_COUNTERS = {
   sendsFailed: [
     'raftmq_send_failed_total',
     'Send calls that were not committed, or with an unknown outcome.',
@@ -82,7 +82,7 @@ const COUNTERS = {
 } as const;
 
 /** Counters of the messaging service. Metrics copy these plain fields on demand. */
-export interface MessagingProbe extends Record<keyof typeof COUNTERS, number> {
+export interface MessagingProbe extends Record<keyof typeof MESSAGING_COUNTERS, number> {
   /** By original topic and consumer group. */
   readonly deadLetters: TopicCounts;
   leasesReleased: number;
@@ -92,20 +92,9 @@ export interface MessagingProbe extends Record<keyof typeof COUNTERS, number> {
 
 export function createMessagingProbe(): MessagingProbe {
   return {
-    ...countersOf(COUNTERS),
+    ...countersOf(MESSAGING_COUNTERS),
     deadLetters: new TopicCounts(),
     leasesReleased: 0,
     deliveriesAborted: 0,
   };
-}
-
-export function probeMetrics(probe: MessagingProbe, brokerGroup: string): ProbedMetric[] {
-  return withLabels({ broker_group: brokerGroup }, [
-    ...counterMetrics(COUNTERS, probe),
-    counter(
-      'raftmq_delivery_dead_letters_total',
-      'Messages moved to dead-letter queues.',
-      () => probe.deadLetters.total,
-    ),
-  ]);
 }

@@ -301,7 +301,7 @@ test('a broadcasting consumer holds the messages of a reset that it has not foll
   await a.send('a', 'b');
   await pull(BROADCASTING, 2);
   await reset('beginning');
-  expect([...a.service.keptOffsets.uncommitted()]).toContainEqual({ ...QUEUE, offset: 0 });
+  expect([...a.service.cursors.uncommitted()]).toContainEqual({ ...QUEUE, offset: 0 });
 });
 
 test.each([
@@ -352,8 +352,8 @@ test('consumers stop waiting for a reset when the leader steps down, and stay if
 });
 
 test('a gRPC member holds what it has not been sent for as long as it subscribes to the topic', async () => {
-  const { keptOffsets, subscriptions } = a.service;
-  const held = () => [...keptOffsets.uncommitted()].filter(Boolean);
+  const { cursors, keptOffsets, subscriptions } = a.service;
+  const held = () => [...cursors.uncommitted()].filter(Boolean);
   await a.send('a', 'b');
   subscriptions.declared('c', 'g', new Map([['T', '*']]));
   const { signal } = new AbortController();

@@ -277,11 +277,6 @@ export class ClientManagedOffsets {
     return this.#lastUsed(queue, ({ nextOffset }) => nextOffset >= 0)?.[1].nextOffset ?? 0;
   }
 
-  /** See `PullCursors.uncommitted`. */
-  uncommitted(): ReturnType<PullCursors['uncommitted']> {
-    return this.#options.cursors.uncommitted();
-  }
-
   #lastUsed(
     { group, topic, queueId }: GroupQueue,
     isWanted: (cursor: Cursor) => boolean,

@@ -26,7 +26,13 @@ import {
 } from '@raftmq/base';
 import { type GroupQueue } from '../../messaging.js';
 import { type TopicCursors } from './cursor.js';
-import { LOCK_HELD_MS, LOCK_OWNED_MS, RECONNECT_MARGIN_MS, SWEEP_INTERVAL_MS, WARNING_INTERVAL_MS } from './timings.js';
+import {
+  LOCK_HELD_MS,
+  LOCK_OWNED_MS,
+  RECONNECT_MARGIN_MS,
+  SWEEP_INTERVAL_MS,
+  WARNING_INTERVAL_MS,
+} from './timings.js';
 
 export interface ConsumerTableOptions {
   readonly clock: Clock;

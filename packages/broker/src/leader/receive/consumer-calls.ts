@@ -11,7 +11,6 @@ import {
   type PullResult,
   type ReceiveRequest,
   type ResetQueue,
-  type ResetTarget,
 } from '../../messaging.js';
 import { type ConsumerTable } from '../consumers/consumer-table.js';
 import { toolOptionsOf } from '../metadata/tool-options.js';
@@ -225,16 +224,9 @@ export class ConsumerCalls {
    * @param queueId one queue, or null for all queues of the topic
    * @param dryRun only report the effect
    */
-  async resetOffset(
-    group: string,
-    topic: string,
-    queueId: number | null,
-    target: ResetTarget,
-    dryRun: boolean,
-  ): Promise<readonly ResetQueue[]> {
-    const { leadership, groupOffsets } = this.#options;
-    leadership.requireLeader();
-    return groupOffsets.reset(group, topic, queueId, target, dryRun);
+  async resetOffset(...request: Parameters<GroupOffsets['reset']>): Promise<readonly ResetQueue[]> {
+    this.#options.leadership.requireLeader();
+    return this.#options.groupOffsets.reset(...request);
   }
 
   /** Creates the consumer group if necessary, and fixes its start offsets in the topic. */

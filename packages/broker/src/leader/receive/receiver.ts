@@ -70,7 +70,7 @@ const READ_ROUNDS_MAX = 16;
 export class Receiver implements ReceiveServer {
   readonly attempts: ReceiveDeduplicator;
   readonly #options: ReceiverOptions;
-  readonly #locks = new QueueLocks();
+  readonly locks = new QueueLocks();
   readonly #skipped: FilterSkipTracker;
   readonly #planner: Planner;
   readonly #leases: Leases;
@@ -87,16 +87,8 @@ export class Receiver implements ReceiveServer {
 
   /** Discards all per-queue state when leadership begins or ends. */
   reset(): void {
-    this.#locks.clear();
+    this.locks.clear();
     this.#skipped.clear();
-  }
-
-  forgetTopic(topic: string): void {
-    this.#locks.forgetTopic(topic);
-  }
-
-  forgetGroup(group: string): void {
-    this.#locks.forgetGroup(group);
   }
 
   /**
@@ -177,7 +169,7 @@ export class Receiver implements ReceiveServer {
     // An update of the consumer group, such as resuming it, wakes its polls.
     if (isPaused(group.config)) return Infinity;
     call.view = this.#options.overlaps.ofReceive(call.request);
-    const queues = this.#locks.of(call.group, call.topic, topic.readQueues);
+    const queues = this.locks.of(call.group, call.topic, topic.readQueues);
     const plans = this.#planner.plan(
       { call, topic, group, cachedRecordLookup: this.#cached },
       queues,

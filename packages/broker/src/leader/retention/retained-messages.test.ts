@@ -15,7 +15,7 @@ afterEach(() => fixture.service.stop());
 /** For each topic with a backlog: the offset of its oldest unconsumed message, and the groups. */
 function holders(): string[] {
   const { state, consumeQueues, service } = fixture;
-  const pulling = service.keptOffsets.uncommitted();
+  const pulling = service.cursors.uncommitted();
   return atOnce(findRetained(state.tables, consumeQueues, pulling))
     .filter(({ hasBacklog }) => hasBacklog)
     .map(({ topic, consumedEnds, lags }) =>

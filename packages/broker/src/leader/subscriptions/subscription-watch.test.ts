@@ -32,7 +32,7 @@ describe('members that receive', () => {
     watch.used('b', 'g', 'u', '*');
     watch.used('c', 'h', 't', '*');
     expect(watch.conflicts('g')).toEqual([]);
-    expect([watch.mismatches, watch.inconsistentGroups, warnings.length]).toEqual([0, 0, 0]);
+    expect([watch.mismatches, watch.inconsistentGroupNames().length, warnings.length]).toEqual([0, 0, 0]);
   });
 
   test('with different filters are reported with both names and both filters', () => {
@@ -59,15 +59,15 @@ describe('members that receive', () => {
         ],
       },
     ]);
-    expect([watch.mismatches, watch.inconsistentGroups]).toEqual([1, 1]);
+    expect([watch.mismatches, watch.inconsistentGroupNames().length]).toEqual([1, 1]);
   });
 
   test('stop conflicting once their filters match again', () => {
     watch.used('a', 'g', 't', 'TAG x');
     watch.used('b', 'g', 't', '*');
-    expect(watch.inconsistentGroups).toBe(1);
+    expect(watch.inconsistentGroupNames().length).toBe(1);
     watch.used('a', 'g', 't', '*');
-    expect(watch.inconsistentGroups).toBe(0);
+    expect(watch.inconsistentGroupNames().length).toBe(0);
   });
 
   test('are forgotten when they time out or unregister', async () => {
@@ -80,7 +80,7 @@ describe('members that receive', () => {
     expect(watch.conflicts('g')).toEqual([]);
     watch.used('c', 'g', 't', 'TAG x');
     watch.gone('c', 'g');
-    expect(watch.inconsistentGroups).toBe(0);
+    expect(watch.inconsistentGroupNames().length).toBe(0);
     watch.gone('b', 'g');
     watch.gone('b', 'g');
     expect(consumerTable.size).toBe(0);

@@ -82,10 +82,6 @@ export class SubscriptionWatch {
   }
 
   /** Groups whose members disagree now. */
-  get inconsistentGroups(): number {
-    return this.inconsistentGroupNames().length;
-  }
-
   inconsistentGroupNames(): string[] {
     return [...this.#inconsistent].filter((group) => this.conflicts(group).length > 0);
   }
@@ -236,7 +232,7 @@ export class SubscriptionWatch {
       gauge(
         'raftmq_api_inconsistent_subscription_groups',
         'Consumer groups whose members subscribe differently, as far as this replica knows; "raftmq group describe" names them.',
-        () => this.inconsistentGroups,
+        () => this.inconsistentGroupNames().length,
       ),
       counter(
         'raftmq_api_subscription_mismatches_total',

@@ -60,7 +60,9 @@ export function GroupPage(): ReactNode {
     <Page
       title={name}
       parent={{ label: t('title'), link: links.groups() }}
-      badges={(config?.fifo === true || summary?.orderly) && <Status tone="neutral">{t('fifo')}</Status>}
+      badges={
+        (config?.fifo === true || summary?.orderly) && <Status tone="neutral">{t('fifo')}</Status>
+      }
       actions={
         config &&
         summary && (

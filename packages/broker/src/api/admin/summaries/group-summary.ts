@@ -327,7 +327,9 @@ export class GroupSummaries {
         recent === 0 ? 0 : total(topics, ({ topic }) => this.#recentMessages(group, topic)),
       deletedUnread: progress.tables.deletedUnread.of(name),
       conflictTopic:
-        messaging.subscriptions.conflicts(name)[0]?.topic ?? messaging.overlaps.waitingTopic(name) ?? '',
+        messaging.subscriptions.conflicts(name)[0]?.topic ??
+        messaging.overlaps.waitingTopic(name) ??
+        '',
       topics,
     };
   }

@@ -23,7 +23,7 @@ import { limitsOf } from '../../../leader/metadata/retention-limits.js';
 import { timestampAt } from '../../../leader/offsets/offset-by-time.js';
 import { type GroupRow, type Tables, type TopicRow } from '../../../state/tables/tables.js';
 import { FilteredBacklog, ReadBudget } from '../../common/filtered-backlog.js';
-import { queueStats, type ConsumerProgress } from '../../common/consumer-progress.js';
+import { type ConsumerProgress } from '../../common/consumer-progress.js';
 import {
   GroupSummaries,
   STALLED_AFTER_MS,
@@ -158,7 +158,7 @@ export class Summaries {
       }
     }
     const details = one && {
-      queues: queueStats(this.#tables, this.#options.messaging.queues, name, one.readQueues),
+      queues: this.#options.progress.queueStats(name, one.readQueues),
       ...limitsOf(this.#tables.metadata, name),
       defaultRetentionMs: this.#options.defaultRetentionMs(),
       tiers: await this.#options.tierBytes.of(one),
