@@ -78,16 +78,8 @@ export function openApis(options: ApisOptions): ApiServices {
     cacheMs: settings.routeCacheMs,
   });
   const watch = new LeaderWatch(common);
-  const forwarder = new Forwarder({
-    ...common,
-    self: messaging,
-    watch,
-    leaderAddress: (group) => directory.leaderAddress(group),
-    suspect: (group) => directory.suspect(group),
-    holdMs: settings.forwardHoldMs,
-    inFlightMax: settings.maxInflightForwards,
-    mayBundle: channels.carriesBundles,
-  });
+  const mayBundle = channels.carriesBundles;
+  const forwarder = new Forwarder({ ...common, watch, directory, mayBundle });
   lifecycle.opened('forwarding', () => {
     forwarder.close();
     watch.close();
@@ -108,23 +100,12 @@ export function openApis(options: ApisOptions): ApiServices {
   });
   const lostClients: LostClients = new LostClients({ ...common, registry, peers });
   const remoting = new RemotingFinder(registry.remoting, peers);
-  const membership = new RemotingMembership({
-    ...common,
-    peers,
-    setHasMembers: (group, hasMembers) => messaging.shares.setRemoting(group, hasMembers),
-    rebalance: (group) => registry.remoting.rebalance(group),
-  });
+  const membership = new RemotingMembership({ ...common, registry, peers });
   registry.remoting.onClustering = (group, isSharing) => membership.changed(group, isSharing);
   messaging.shares.onChange = (group) => registry.remoting.notify(group);
   lifecycle.opened('remoting membership', () => membership.close());
   const probe = new ApiProbe(clock);
-  const resets = new ResetNotifier({
-    brokerGroup: settings.brokerGroup,
-    consumers: messaging.consumers,
-    offsets: messaging.keptOffsets,
-    remoting,
-    clock,
-  });
+  const resets = new ResetNotifier({ ...common, remoting });
   lifecycle.opened('reset notifications', () => resets.stop());
   return {
     ...common,

@@ -2,7 +2,7 @@ import { sleep, type CancelTimer, type Clock } from '@raftmq/base';
 import { offsetTableBody, requestCode } from '@raftmq/protocol';
 import { encodeFrame, type FrameContent } from '@raftmq/rpc';
 import { type ReachableClient, type RemotingFinder } from '../../cluster/peers/remoting-finder.js';
-import { type ClientManagedOffsets } from '../../leader/consumers/client-managed-offsets.js';
+import { type MessagingService } from '../../leader/messaging-service.js';
 import { type ConsumerCalls } from '../../leader/receive/consumer-calls.js';
 import { type ResetQueue } from '../../messaging.js';
 import {
@@ -13,9 +13,8 @@ import {
 } from '../../leader/consumers/timings.js';
 
 export interface ResetNotifierOptions {
-  readonly brokerGroup: string;
-  readonly consumers: Pick<ConsumerCalls, 'resetOffset'>;
-  readonly offsets: Pick<ClientManagedOffsets, 'addBroadcasting' | 'unannounced'>;
+  readonly ownGroup: string;
+  readonly messaging: Pick<MessagingService, 'consumers' | 'keptOffsets'>;
   readonly remoting: Pick<RemotingFinder, 'members' | 'invoke'>;
   readonly clock: Clock;
 }
@@ -43,7 +42,8 @@ export class ResetNotifier {
 
   /** Like `ConsumerCalls.resetOffset`, and notifies the group's remoting members. */
   async reset(...request: Parameters<ConsumerCalls['resetOffset']>): Promise<ResetOutcome> {
-    const { consumers, offsets, clock } = this.#options;
+    const { messaging, clock } = this.#options;
+    const { consumers, keptOffsets: offsets } = messaging;
     const [group, topic, , , dryRun] = request;
     const members = dryRun ? [] : await this.#members(group, topic);
     for (const { messageModel, clientId, connectionId } of members)
@@ -75,7 +75,7 @@ export class ResetNotifier {
     client: Pick<ReachableClient, 'clientId' | 'connectionId'>,
   ): Promise<void> {
     const stuck = { idleMs: STUCK_MS, isSent: false };
-    if (this.#options.offsets.unannounced({ group, topic }, client, stuck).length === 0) return;
+    if (this.#options.messaging.keptOffsets.unannounced({ group, topic }, client, stuck).length === 0) return;
     for (const member of await this.#members(group, topic))
       if (member.clientId === client.clientId) await this.#send(member, topic, STUCK_MS);
   }
@@ -110,18 +110,18 @@ export class ResetNotifier {
 
   /** @returns false if the request could not be written */
   async #send(member: ReachableClient, topic: string, idleMs: number): Promise<boolean> {
-    const { offsets, brokerGroup } = this.#options;
+    const { messaging, ownGroup } = this.#options;
     const { group } = member;
     // Pull consumers ignore the request.
     if (member.consumeType === 'CONSUME_ACTIVELY') return true;
-    const places = offsets.unannounced({ group, topic }, member, { idleMs, isSent: true });
+    const places = messaging.keptOffsets.unannounced({ group, topic }, member, { idleMs, isSent: true });
     if (places.length === 0) return true;
     this.rebalanceLater(group);
     const rows = places.map(({ queueId, offset }) => [topic, queueId, offset] as const);
     return this.#invoke(member, 0, {
       code: requestCode.RESET_CONSUMER_CLIENT_OFFSET,
       fields: { topic, group, timestamp: '-1', isForce: 'true' },
-      body: offsetTableBody(brokerGroup, rows),
+      body: offsetTableBody(ownGroup, rows),
     });
   }
 

@@ -26,25 +26,21 @@ import { FORWARDED_AGE_HEADER, isOffsetQuery, shareUserOf } from '@raftmq/auth';
 import { peekStatusCode } from '@raftmq/protocol';
 import { type RoleStatus } from '@raftmq/raft';
 import { isRpcError, rpcErrorToMqError, type RpcChannel, type StreamWriter } from '@raftmq/rpc';
+import { type BrokerSettings } from '../../config/settings.js';
 import { SLAVE_FAILURE_TEXTS } from '../../messaging.js';
+import { type GroupDirectory } from '../nameservers/group-directory.js';
 import { CLIENT_TYPE_HEADER, FORWARD_HOPS_MAX, identityHeaders, type ApiCall } from './api-call.js';
 import { Bundle, type CallListener } from './bundle.js';
 import { type LeaderWatch } from './leader-watch.js';
 
 export interface ForwarderOptions {
   readonly ownGroup: string;
-  /** This replica. */
-  readonly self: { readonly role: RoleStatus };
+  readonly messaging: { readonly role: RoleStatus };
   readonly watch: LeaderWatch;
-  /** gRPC address of the leader of a group, null while none is known. May be this replica's own. */
-  readonly leaderAddress: (group: string) => string | null;
-  /** Called when a call to a group's leader failed, so that its route is refreshed. */
-  readonly suspect: (group: string) => void;
+  readonly directory: GroupDirectory;
   readonly channel: (address: string) => RpcChannel;
   readonly clock: Clock;
-  /** The longest time that a request waits for a reachable leader. */
-  readonly holdMs: number;
-  readonly inFlightMax: number;
+  readonly settings: Pick<BrokerSettings, 'forwardHoldMs' | 'maxInflightForwards'>;
   /** Whether the channels can carry bundles, which need streams. */
   readonly mayBundle: boolean;
 }
@@ -112,7 +108,7 @@ export class Forwarder {
     name: 'forwarded_requests',
     unit: 'requests that wait for a leader',
     remedy: 'send fewer requests at once, or use fewer polling threads',
-    limit: () => this.#options.inFlightMax,
+    limit: () => this.#options.settings.maxInflightForwards,
     used: () => this.inFlight,
   });
   readonly #options: ForwarderOptions;
@@ -192,8 +188,8 @@ export class Forwarder {
     hasMoved: (() => boolean) | undefined,
     listener: CallListener,
   ): void {
-    const { ownGroup, self, mayBundle, leaderAddress, clock } = this.#options;
-    const { role } = self;
+    const { ownGroup, messaging, mayBundle, directory, clock } = this.#options;
+    const { role } = messaging;
     if (role.writable || !mayBundle)
       return notify(listener, this.unary(call, request, ownGroup, local, hasMoved));
     const hold = (failed?: FailedAttempt): void => {
@@ -206,7 +202,7 @@ export class Forwarder {
     };
     const user = shareUserOf(call.caller);
     const mayForward = role.role !== 'leader' && call.hops < FORWARD_HOPS_MAX && !this.#isFull;
-    const address = mayForward && this.userShares.allows(user) ? leaderAddress(ownGroup) : null;
+    const address = mayForward && this.userShares.allows(user) ? directory.leaderAddress(ownGroup) : null;
     if (address === null) return hold();
     // The first attempt usually succeeds, so it does not pay for the retry loop.
     const nowMs = clock.monotonicMs();
@@ -258,11 +254,11 @@ export class Forwarder {
   }
 
   #leads(group: string): boolean {
-    return group === this.#options.ownGroup && this.#options.self.role.writable;
+    return group === this.#options.ownGroup && this.#options.messaging.role.writable;
   }
 
   get #isFull(): boolean {
-    return this.inFlight >= this.#options.inFlightMax;
+    return this.inFlight >= this.#options.settings.maxInflightForwards;
   }
 
   /** @param failed the first attempt, if the caller has already made it */
@@ -295,21 +291,21 @@ export class Forwarder {
 
   async #retry<T>(held: HeldCall<T>, failed?: FailedAttempt): Promise<T> {
     const { call, group, hasMoved } = held;
-    const { clock, self, watch, holdMs, inFlightMax } = this.#options;
+    const { clock, messaging, watch, settings } = this.#options;
     if (failed === undefined && this.#isFull) {
       this.counts.refused++;
       throw new MqError(
         'TOO_MANY_REQUESTS',
-        `${inFlightMax} requests are already waiting for a leader or for another replica; try again later`,
+        `${settings.maxInflightForwards} requests are already waiting for a leader or for another replica; try again later`,
       );
     }
     const leftMs = Math.max(0, call.deadlineMs - clock.wallMs() - DEADLINE_MARGIN_MS);
     const startMs = clock.monotonicMs();
-    const untilMs = Math.min((failed?.atMs ?? startMs) + holdMs, startMs + leftMs);
+    const untilMs = Math.min((failed?.atMs ?? startMs) + settings.forwardHoldMs, startMs + leftMs);
     for (let attempt = 0; ; attempt++) {
       if (attempt > 0) this.counts.retries++;
       const failedAttempt = attempt === 0 ? failed : undefined;
-      const { term, leaderId } = failedAttempt?.role ?? self.role;
+      const { term, leaderId } = failedAttempt?.role ?? messaging.role;
       const result = failedAttempt === undefined ? await this.#try(held) : null;
       if (result !== null) return result;
       const nowMs = clock.monotonicMs();
@@ -317,7 +313,7 @@ export class Forwarder {
         throw this.#lost.has(call) ? outcomeUnknown(group) : this.#noLeader(group);
       if (attempt === 0) this.counts.held++;
       // The leader already changed during the attempt: retry without waiting.
-      if (self.role.term !== term || self.role.leaderId !== leaderId) continue;
+      if (messaging.role.term !== term || messaging.role.leaderId !== leaderId) continue;
       // A reassignment takes only a few round trips.
       const pauseMs =
         hasMoved !== undefined && attempt < QUICK_RETRIES ? QUICK_PAUSE_MS : RETRY_PAUSE_MS;
@@ -328,15 +324,15 @@ export class Forwarder {
   /** @returns null if the call should be retried */
   async #try<T>({ call, group, local, remote }: HeldCall<T>): Promise<T | null> {
     if (group === this.#options.ownGroup) {
-      const role = this.#options.self.role;
+      const role = this.#options.messaging.role;
       if (role.writable) return await orNull(local());
       // Elected but not yet writable: its first entry commits within one round trip, so wait.
       if (role.role === 'leader') return null;
     }
     if (call.hops >= FORWARD_HOPS_MAX) throw notLeader(group);
-    const address = this.#options.leaderAddress(group);
+    const address = this.#options.directory.leaderAddress(group);
     if (address === null) {
-      this.#options.suspect(group);
+      this.#options.directory.suspect(group);
       return null;
     }
     this.counts.forwarded++;
@@ -416,7 +412,7 @@ export class Forwarder {
     for (let sizeBytes = 0; count < this.#unsent.length && sizeBytes < SENT_PER_TURN_BYTES; count++)
       sizeBytes += this.#unsent[count]!.bundle.sizeBytes;
     if (count < this.#unsent.length) setImmediate(this.#sendBundles);
-    const leader = this.#options.leaderAddress(this.#options.ownGroup);
+    const leader = this.#options.directory.leaderAddress(this.#options.ownGroup);
     for (const { bundle, entry } of this.#unsent.splice(0, count)) {
       // The calls of a cancelled bundle are retried at the new leader.
       if (leader !== null && leader !== entry.address) entry.cancellation.abort();
@@ -466,7 +462,7 @@ export class Forwarder {
         if (!writer.write(part)) await writer.drained();
       }
       if (wrote) return true;
-      this.#options.suspect(group);
+      this.#options.directory.suspect(group);
       return false;
     } catch (error) {
       if (signal.aborted) return true;
@@ -482,7 +478,7 @@ export class Forwarder {
     if (peekStatusCode(response) !== errorTable.HA_NOT_AVAILABLE.status) return false;
     // The protocol has the same status for a send that a master has stored without its slave.
     if (response.includes(SLAVE_FAILURE_TEXTS.SLAVE_NOT_AVAILABLE)) return false;
-    this.#options.suspect(group);
+    this.#options.directory.suspect(group);
     return true;
   }
 
@@ -499,7 +495,7 @@ export class Forwarder {
       error.status === 'CANCELLED' ||
       (error.status === 'INTERNAL' && entry.cancellation.aborted);
     if (!gone) throw rpcErrorToMqError(error);
-    this.#options.suspect(group);
+    this.#options.directory.suspect(group);
     return null;
   }
 
@@ -525,10 +521,10 @@ export class Forwarder {
     for (const entry of this.#inFlight) {
       let leader = leaders.get(entry.group);
       if (leader === undefined)
-        leaders.set(entry.group, (leader = this.#options.leaderAddress(entry.group)));
+        leaders.set(entry.group, (leader = this.#options.directory.leaderAddress(entry.group)));
       if (leader === null || leader === entry.address) {
         entry.abortAtMs = null;
-        if (nowMs >= entry.suspectAtMs) this.#options.suspect(entry.group);
+        if (nowMs >= entry.suspectAtMs) this.#options.directory.suspect(entry.group);
       } else if (entry.abortAtMs === null) {
         entry.abortAtMs = nowMs + OLD_LEADER_GRACE_MS;
       } else if (nowMs >= entry.abortAtMs) {

@@ -1,5 +1,7 @@
 import { type peerProto } from '@raftmq/rpc';
 import { Slicer, type CancelTimer, type Clock, PeriodicTask } from '@raftmq/base';
+import { type MessagingService } from '../../leader/messaging-service.js';
+import { type ClientRegistry } from '../clients/client-registry.js';
 import { type PeerCalls } from './peer-calls.js';
 import {
   GATHER_MS,
@@ -15,10 +17,8 @@ export interface RemotingMembershipOptions {
   readonly clock: Clock;
   /** Whether routes name one address for all replicas. Nothing is reported otherwise. */
   readonly isAddressShared: () => boolean;
-  /** Receives whether a group has members at any replica. May repeat the same value. */
-  readonly setHasMembers: (group: string, hasMembers: boolean) => void;
-  /** Makes the group's members at this replica rebalance. */
-  readonly rebalance: (group: string) => void;
+  readonly messaging: Pick<MessagingService, 'shares'>;
+  readonly registry: Pick<ClientRegistry, 'remoting'>;
 }
 
 /**
@@ -73,7 +73,7 @@ export class RemotingMembership {
     const affected = [...new Set([...changed, ...joined, ...left])];
     void new Slicer(this.#options.clock).each(affected, (group) => {
       this.#update(group);
-      this.#options.rebalance(group);
+      this.#options.registry.remoting.rebalance(group);
     });
   }
 
@@ -84,7 +84,7 @@ export class RemotingMembership {
 
   #update(group: string): void {
     const hasRemoteMembers = [...this.#others.values()].some(({ groups }) => groups.has(group));
-    this.#options.setHasMembers(group, this.#local.has(group) || hasRemoteMembers);
+    this.#options.messaging.shares.setRemoting(group, this.#local.has(group) || hasRemoteMembers);
   }
 
   #report(): void {
