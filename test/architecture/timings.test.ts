@@ -11,7 +11,7 @@ const TRACKING_FILES = [
   'cluster/clients/(client-owners|client-registry|grpc-clients|remoting-clients)',
   'cluster/peers/(filter-reports|lost-clients|member-\\w+|orderly-locks|producer-finder|remoting-\\w+)',
   'api/remoting/(clients|pull|running-info|start-position)',
-  'api/common/(refused-filters|reset-notifier)',
+  'api/common/reset-notifier',
 ];
 const TRACKING = new RegExp(`^${BROKER}/(${TRACKING_FILES.join('|')})\\.ts$`);
 /** A constant, or a number that is used as a time without a name. */

@@ -3,7 +3,6 @@ import { type messageType } from '@raftmq/protocol';
 import { Traffic } from './traffic.js';
 import { TopicCounts } from '../../leader/common/topic-counts.js';
 import { RefusedClients } from '@raftmq/rpc';
-import { RefusedFilters } from './refused-filters.js';
 
 /** A value of the label `message_type`. */
 export type TypeLabel = Lowercase<keyof typeof messageType>;
@@ -62,13 +61,11 @@ export class ApiProbe {
   unexpectedErrors = 0;
   bodiesConverted = 0;
   bodiesFailed = 0;
-  readonly refusedFilters: RefusedFilters;
   /** The remoting clients that take this broker for a NameServer. */
   readonly routeQueries = new RefusedClients<{ readonly host: string }>();
 
   constructor(clock: Pick<Clock, 'wallMs'>) {
     this.traffic = new Traffic(clock);
-    this.refusedFilters = new RefusedFilters(clock);
   }
 
   method(name: string): MethodProbe {

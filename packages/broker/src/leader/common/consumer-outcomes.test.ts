@@ -46,3 +46,15 @@ test.each<[string, Step[], succeeded: number, failed: number]>([
     failed: { messages: failed },
   });
 });
+
+test('a refused filter is reported until its member has stopped trying', () => {
+  let nowMs = 0;
+  const group = {} as GroupRow;
+  const outcomes = new ConsumerOutcomes({ groups: new Map([['g', group]]) }, { wallMs: () => nowMs });
+  const filter = { topic: 't', reason: 'invalid' };
+  outcomes.refuseFilter('g', filter);
+  nowMs = 15_000;
+  expect(outcomes.refusedFilterOf(group, 15_000)).toBe(filter);
+  nowMs++;
+  expect(outcomes.refusedFilterOf(group, 15_000)).toBeUndefined();
+});

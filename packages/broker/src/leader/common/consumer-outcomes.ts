@@ -1,4 +1,5 @@
 import { Meter, type Clock } from '@raftmq/base';
+import { type adminProto } from '@raftmq/rpc';
 import { type GroupRow, type Tables } from '../../state/tables/tables.js';
 import { HOUR, MINUTE } from './statistics-windows.js';
 
@@ -11,6 +12,7 @@ class GroupOutcomes {
   uncommitted = 0;
   /** Messages that were sent back, and are yet to be deducted from a commit. */
   sentBack = 0;
+  refused: { readonly filter: adminProto.RefusedFilter; readonly atMs: number } | null = null;
 }
 
 /**
@@ -73,6 +75,18 @@ export class ConsumerOutcomes {
     outcomes.uncommitted -= passed;
     outcomes.sentBack -= failed;
     this.count(group, 'succeeded', passed - failed);
+  }
+
+  /** Records an invalid filter. Remoting consumers only log such a refusal, and try again. */
+  refuseFilter(group: string, filter: adminProto.RefusedFilter): void {
+    const outcomes = this.#open(group);
+    if (outcomes !== undefined) outcomes.refused = { filter, atMs: this.#clock.wallMs() };
+  }
+
+  /** The invalid filter that was refused within this time, if any. */
+  refusedFilterOf(group: GroupRow, withinMs: number): adminProto.RefusedFilter | undefined {
+    const refused = this.of(group)?.refused;
+    return refused && this.#clock.wallMs() - refused.atMs <= withinMs ? refused.filter : undefined;
   }
 
   #open(name: string): GroupOutcomes | undefined {

@@ -1,6 +1,7 @@
 import { eachInSteps, runYielding, type Clock, type Steps } from '@raftmq/base';
 import { type RoleStatus } from '@raftmq/raft';
 import { type peerProto } from '@raftmq/rpc';
+import { RETURN_MS } from '../consumers/timings.js';
 import { brokerGroupStateIn } from '../placement/placement-records.js';
 import { type ReplicaAddress } from '../../messaging.js';
 import { type TopicsAndGroups } from '../metadata/topics-and-groups.js';
@@ -22,8 +23,6 @@ interface RemoteReadersOptions {
 
 const GROUP_CALL_INTERVAL_MS = 5_000;
 const POSITIONS_PER_STEP = 512;
-/** After a failover, remoting consumers find the new leader within 30 s by default. */
-const POSITIONS_KEPT_MS = 120_000;
 
 /**
  * The consumers that disk retention waits for although the replicated state does not show them:
@@ -106,7 +105,7 @@ export class RemoteReaders {
     // Without a leader, the consumers cannot report again, so their positions do not expire.
     else for (const known of this.#pulling.values()) known.atMs = atMs;
     for (const [term, known] of this.#pulling)
-      if (atMs - known.atMs > POSITIONS_KEPT_MS) this.#pulling.delete(term);
+      if (atMs - known.atMs > RETURN_MS) this.#pulling.delete(term);
   }
 
   async #askBrokerGroups(): Promise<void> {

@@ -29,8 +29,8 @@ import { type FilteredBacklog, ReadBudget, tagHashesOf } from '../../common/filt
 import { type BlockerKind, blockerKind, classifyHeads, type QueueHead } from './blockers.js';
 import { type QueueMessages } from './queue-messages.js';
 import { RECENT_DEAD_LETTERS_MS, type RecentDeadLetters } from './recent-dead-letters.js';
+import { SILENT_MS } from '../../../leader/consumers/timings.js';
 import { HOUR, MINUTE } from '../../../leader/common/statistics-windows.js';
-import { type RefusedFilters } from '../../common/refused-filters.js';
 
 /** A remoting consumer that works may take 10 s to commit an offset. */
 export const STALLED_AFTER_MS = 15_000;
@@ -56,7 +56,6 @@ export interface GroupSummarySource {
   readonly messages: QueueMessages;
   readonly recentDeadLetters: RecentDeadLetters;
   readonly messaging: MessagingService;
-  readonly refusedFilters: Pick<RefusedFilters, 'of'>;
   readonly traffic: Traffic;
   /** The clock of `traffic`. */
   readonly clock: Pick<Clock, 'wallMs'>;
@@ -316,7 +315,7 @@ export class GroupSummaries {
       group: groupToWire(group.config),
       clientIds: [...new Set(pass.members.get(name)?.members.map(({ clientId }) => clientId))],
       sharedClientId: [...(pass.members.get(name)?.sharedIds ?? [])][0] ?? '',
-      refusedFilter: this.#source.refusedFilters.of(name),
+      refusedFilter: messaging.outcomes.refusedFilterOf(group, SILENT_MS),
       orderly: messaging.consumerTable.hasLocks(name),
       deadLetters: waiting,
       delayedRetries: pass.delayedRetries.countOf(retryTopic(name)),

@@ -114,7 +114,6 @@ export class Summaries {
         timestampAt({ consumeQueues: messaging.queues, log: messaging.log }, topic, 0, offset),
       ),
       messaging,
-      refusedFilters: services.probe.refusedFilters,
       traffic: services.probe.traffic,
       clock,
       groupClock,
