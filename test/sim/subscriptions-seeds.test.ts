@@ -21,3 +21,10 @@ it('a deployment has overlaps, deferrals and a promotion that loses entries', as
 it('seed 28: a heartbeat that a pause has delayed does not register a closed connection', async () => {
   await expectClean('subscriptions', 28);
 });
+
+it.each([
+  ['subscriptions', 950_095],
+  ['deployments', 1_090_000],
+] as const)('%s seed %i, which failed once, is clean', async (workload, seed) => {
+  await expectClean(workload, seed);
+});

@@ -164,15 +164,12 @@ export const PEER_ROWS: Rows = {
     (context) => connect(context, clientType.PRODUCER),
     ({ clientIds }) => clientIds.length > 0,
   ),
-  ...row(
-    'FindMembers',
-    (context) => connect(context, clientType.PUSH_CONSUMER),
-    ({ members }) => members.length > 0,
-  ),
   ...row('SendClientCommand', largeCommand, ({ written }) => written),
   ...row('AskClient', largeCommand, ({ error }) => error === ''),
   ...row('AskRemotingClient', largeFrame, ({ frame }) => frame.length > 0),
-  ...row('ClientsLost', ({ name }) => ({ clientIds: listOf(100_000, (i) => `${name}-${i}`) })),
+  ...row('ClientsLost', ({ name }) => ({
+    members: listOf(100_000, (i) => ({ clientId: `${name}-${i}`, group: name })),
+  })),
   ...row('NoteRemotingGroups', ({ name }) => {
     const groups = listOf(20_000, (i) => `${name}-${i}`);
     return { nodeId: 99, groups, changed: groups };

@@ -149,7 +149,6 @@ const ADMIN_ROWS: Record<string, Row> = {
 const PEER_ROWS: Record<string, Row> = {
   FindProducers: 'B',
   SendClientCommand: 'B',
-  FindMembers: 'B',
   ListMembers: 'B',
   NoteSample: 'B',
   AskClient: 'B',

@@ -239,10 +239,10 @@ export class MessagingService implements StateListener {
     });
     for (const kind of PLACEMENT_RECORD_KINDS)
       tables.metadata.watchKind(kind, (key) => {
-const name = key.split('/')[0]!;
-this.placement.changed(kind, name);
-this.fences.changed(kind, name);
-});
+        const name = key.split('/')[0]!;
+        this.placement.changed(kind, name);
+        this.fences.changed(kind, name);
+      });
     const secret = new ReceiptSecret({
       ...shared,
       randomBytes: options.randomBytes ?? randomBytes,

@@ -33,7 +33,11 @@ export function messagingMetrics(messaging: MessagingService, brokerGroup: strin
       () => messaging.recentSends?.sizeBytes ?? 0,
     ),
     ...counterMetrics(MESSAGING_COUNTERS, messaging.probe),
-    counter('raftmq_delivery_dead_letters_total', 'Messages moved to dead-letter queues.', () => messaging.probe.deadLetters.total),
+    counter(
+      'raftmq_delivery_dead_letters_total',
+      'Messages moved to dead-letter queues.',
+      () => messaging.probe.deadLetters.total,
+    ),
   ]);
 }
 

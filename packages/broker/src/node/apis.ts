@@ -126,7 +126,7 @@ export function openApis(options: ApisOptions): ApiServices {
     memory,
     leaderWatch: watch,
     producers: new ProducerFinder(registry.grpc, remoting, peers),
-    members: new MemberFinder(registry.grpc, clientCommands, remoting, peers),
+    members: new MemberFinder(registry, clientCommands, remoting, peers),
     memberList: new MemberList({
       ...common,
       registry,

@@ -71,11 +71,6 @@ export declare namespace peerProto {
     /** The replica's effective retentionDiskPercent, and its diskRefusePercent. */ readonly cleanupPercent: number;
     readonly refusePercent: number;
   }
-  interface FindMembersRequest {
-    /** Full name. */ readonly group: string;
-    readonly countMax: number;
-  }
-  interface FindMembersResponse { readonly members: readonly Member[]; }
   interface FindProducersRequest {
     /** Full name. */ readonly topic: string;
     readonly countMax: number;
@@ -114,10 +109,12 @@ export declare namespace peerProto {
   interface GroupMember {
     readonly group: string;
     readonly clientId: string;
-    /** Of a remoting member, which holds leases under this name. */ readonly connectionId: string;
+    /** Of a remoting member, which holds leases under this name; empty for a gRPC member. */ readonly connectionId: string;
     /** It is a remoting member in CLUSTERING mode. */ readonly dividesQueues: boolean;
     /** Of a remoting member: the time since its first request, and since its last one. */ readonly connectedMs: number;
     readonly silentMs: number;
+    /** A number of apache.rocketmq.v2.ClientType. */ readonly clientType: number;
+    /** JAVA, NODE_JS, RAFTMQ and so on. */ readonly language: string;
   }
   interface GroupTopics { readonly group: string; readonly topics: readonly string[]; }
   interface HoldArchiveFilesRequest {
@@ -144,7 +141,9 @@ export declare namespace peerProto {
   interface ListArchiveGapsResponse {
     /** Ascending. The last one follows the log. */ readonly gaps: readonly ArchiveGap[];
   }
-  interface ListMembersRequest { }
+  interface ListMembersRequest {
+    /** Full name; empty = all consumer groups. */ readonly group: string;
+  }
   interface ListMembersResponse { readonly members: readonly GroupMember[]; }
   interface ListPullPositionsRequest { }
   interface ListPullPositionsResponse {
@@ -164,11 +163,6 @@ export declare namespace peerProto {
     readonly clientId: string;
     readonly group: string;
     /** The member has left unless the leader hears from it within this time. */ readonly reconnectMs: number;
-  }
-  interface Member {
-    readonly clientId: string;
-    /** A number of apache.rocketmq.v2.ClientType. */ readonly clientType: number;
-    /** JAVA, NODE_JS, RAFTMQ and so on. */ readonly language: string;
   }
   interface MetadataRecord {
     /** Kind and name: topic/orders. */ readonly key: string;
@@ -221,8 +215,7 @@ export declare namespace peerProto {
   interface Peer {
     /** Producers with an open Telemetry stream at this replica that declared a topic. */ FindProducers: { kind: 'unary'; request: FindProducersRequest; response: FindProducersResponse };
     /** Writes a command to the Telemetry stream of a client of this replica. */ SendClientCommand: { kind: 'unary'; request: SendClientCommandRequest; response: SendClientCommandResponse };
-    /** Members of a consumer group with an open Telemetry stream at this replica. */ FindMembers: { kind: 'unary'; request: FindMembersRequest; response: FindMembersResponse };
-    /** The members of all consumer groups, of both protocols, that are connected to this replica. */ ListMembers: { kind: 'unary'; request: ListMembersRequest; response: ListMembersResponse };
+    /** The members of consumer groups, of both protocols, that are connected to this replica. */ ListMembers: { kind: 'unary'; request: ListMembersRequest; response: ListMembersResponse };
     /** From the leader: one sample of rates and lag, which every replica keeps in memory for an hour. */ NoteSample: { kind: 'unary'; request: NoteSampleRequest; response: NoteSampleResponse };
     /** Writes a command to the Telemetry stream of a local client, and waits for the response. */ AskClient: { kind: 'unary'; request: AskClientRequest; response: AskClientResponse };
     /** To the leader: these members have no connection to the calling replica anymore. */ ClientsLost: { kind: 'unary'; request: ClientsLostRequest; response: ClientsLostResponse };

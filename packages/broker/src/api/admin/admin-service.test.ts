@@ -4,6 +4,7 @@ import { MqError, type ProcessUse, FORMAT_VERSION_MAX } from '@raftmq/base';
 import { encodeStoredMessage, prepareStoredMessage } from '@raftmq/protocol';
 import { loadService, type RpcError } from '@raftmq/rpc';
 import { callContext, callUnary, ApiFixture } from '../../testing/api-fixture.js';
+import { type ReachableMember } from '../../cluster/peers/member-finder.js';
 import { type DeadLetter, type DeadLetterResend } from '../../leader/dead-letters/resend.js';
 import { adminMethods } from './admin-service.js';
 import { type AdminServices } from './operation.js';
@@ -173,9 +174,7 @@ describe('topics', () => {
 describe('groups', () => {
   it('are not deleted while members are connected, which would recreate them', async () => {
     await call('PutGroup', { group: { name: 'workers' } });
-    const members = [
-      { protocol: 'grpc' as const, clientId: 'c1', clientType: 2, language: 'JAVA', nodeId: 1 },
-    ];
+    const members = [{ protocol: 'grpc', clientId: 'c1' } as ReachableMember];
     api.services.members.find = () => Promise.resolve(members);
     const refused = { code: 42800, message: expect.stringContaining('such as c1') };
     expect(await call('DeleteGroup', { name: 'workers', dryRun: true })).toMatchObject(refused);

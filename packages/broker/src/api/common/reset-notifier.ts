@@ -75,7 +75,10 @@ export class ResetNotifier {
     client: Pick<ReachableClient, 'clientId' | 'connectionId'>,
   ): Promise<void> {
     const stuck = { idleMs: STUCK_MS, isSent: false };
-    if (this.#options.messaging.keptOffsets.unannounced({ group, topic }, client, stuck).length === 0) return;
+    if (
+      this.#options.messaging.keptOffsets.unannounced({ group, topic }, client, stuck).length === 0
+    )
+      return;
     for (const member of await this.#members(group, topic))
       if (member.clientId === client.clientId) await this.#send(member, topic, STUCK_MS);
   }
@@ -114,7 +117,10 @@ export class ResetNotifier {
     const { group } = member;
     // Pull consumers ignore the request.
     if (member.consumeType === 'CONSUME_ACTIVELY') return true;
-    const places = messaging.keptOffsets.unannounced({ group, topic }, member, { idleMs, isSent: true });
+    const places = messaging.keptOffsets.unannounced({ group, topic }, member, {
+      idleMs,
+      isSent: true,
+    });
     if (places.length === 0) return true;
     this.rebalanceLater(group);
     const rows = places.map(({ queueId, offset }) => [topic, queueId, offset] as const);

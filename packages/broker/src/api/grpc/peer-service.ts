@@ -1,6 +1,5 @@
 import { isMqError } from '@raftmq/base';
 import { type peerProto, type UnaryHandlers } from '@raftmq/rpc';
-import { MEMBERS_MAX } from '../../cluster/peers/member-finder.js';
 import { PRODUCERS_MAX } from '../../cluster/peers/producer-finder.js';
 import { type ApiServices } from '../common/services.js';
 import { collect } from '../../cluster/peers/long-messages.js';
@@ -24,12 +23,9 @@ export function peerHandlers({
         written: registry.grpc.streamOf(clientId)?.send(command) ?? false,
       }),
     },
-    FindMembers: {
-      unary: ({ group, countMax }) => ({
-        members: registry.grpc.membersOf(group, Math.min(countMax, MEMBERS_MAX)),
-      }),
+    ListMembers: {
+      unary: async ({ group }) => ({ members: await collect(registry.members(group)) }),
     },
-    ListMembers: { unary: async () => ({ members: await collect(registry.members()) }) },
     AskClient: {
       unary: async (question) => {
         try {

@@ -74,10 +74,10 @@ export class ClientRegistry {
     yield* this.remoting.clients();
   }
 
-  /** The connected members of all consumer groups. */
-  *members(): Iterable<GroupMember> {
-    yield* this.grpc.members();
-    yield* this.remoting.members();
+  /** The connected members of one consumer group, or (with '') of all. */
+  *members(group = ''): Iterable<GroupMember> {
+    yield* this.grpc.members(group);
+    yield* this.remoting.members(group);
   }
 
   /** Whether a member has a Telemetry stream or a registered remoting connection here. */

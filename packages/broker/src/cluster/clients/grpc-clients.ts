@@ -38,9 +38,6 @@ export interface ClientStream {
   send(command: Buffer): boolean;
 }
 
-/** A consumer with an open Telemetry stream; `raftmq.peer.v1.Member`. */
-export type GrpcMember = Pick<ConnectedClient, 'clientId' | 'clientType' | 'language'>;
-
 interface Client {
   readonly user: ShareUser;
   lastSeenMs: number;
@@ -60,6 +57,7 @@ export interface GrpcClientsOptions {
   readonly lost: (member: LostMember) => void;
 }
 
+const NOT_REMOTING = { connectionId: '', dividesQueues: false, connectedMs: 0, silentMs: 0 };
 const unknown: ClientDescription = { clientType: 0, group: null, topics: [] };
 
 /**
@@ -177,33 +175,15 @@ export class GrpcClients {
     return found;
   }
 
-  /** Up to `countMax` live members of a consumer group (full name) with an open stream. */
-  membersOf(group: string, countMax: number): readonly GrpcMember[] {
-    const found: GrpcMember[] = [];
+  /** The live consumers with an open stream, of one consumer group or (with '') of all. */
+  *members(wanted: string): Iterable<GroupMember> {
     for (const [clientId, { description, streams, expired }] of this.#clients) {
+      const { group, clientType } = description;
       const stream = streams.at(-1);
-      if (stream === undefined || expired || description.group !== group) continue;
-      if (!may(streams, onGroup(group, 'Sub'))) continue;
-      if (found.length >= countMax) break;
-      const { clientType } = description;
-      found.push({ clientId, clientType, language: stream.language });
-    }
-    return found;
-  }
-
-  /** Like {@link membersOf}, for all consumer groups. */
-  *members(): Iterable<GroupMember> {
-    for (const [clientId, { description, streams, expired }] of this.#clients) {
-      const { group } = description;
-      if (group !== null && streams.length > 0 && !expired && may(streams, onGroup(group, 'Sub')))
-        yield {
-          group,
-          clientId,
-          connectionId: '',
-          dividesQueues: false,
-          connectedMs: 0,
-          silentMs: 0,
-        };
+      if (group === null || (wanted || group) !== group || stream === undefined || expired)
+        continue;
+      if (may(streams, onGroup(group, 'Sub')))
+        yield { group, clientId, clientType, language: stream.language, ...NOT_REMOTING };
     }
   }
 

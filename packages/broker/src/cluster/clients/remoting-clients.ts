@@ -152,14 +152,16 @@ export class RemotingClients {
     }
   }
 
-  /** The members of all consumer groups. */
-  *members(): Iterable<GroupMember> {
-    for (const [group, clients] of this.#members)
-      for (const client of clients) {
+  /** The members of one consumer group, or (with '') of all. */
+  *members(wanted: string): Iterable<GroupMember> {
+    for (const group of wanted === '' ? this.#members.keys() : [wanted])
+      for (const client of this.#members.get(group) ?? []) {
         const nowMs = this.#clock.monotonicMs();
         yield {
           group,
           clientId: client.identity.clientId,
+          clientType: consumerTypeOf(client.consumers.get(group)!),
+          language: client.identity.language,
           connectionId: client.connection.id,
           dividesQueues: isClustering(client, group),
           connectedMs: nowMs - client.registeredAtMs,
@@ -431,7 +433,7 @@ function isClustering({ consumers }: Client, group: string): boolean {
 }
 
 /** The gRPC client type that corresponds to a remoting consumer. */
-export function consumerTypeOf({ consumeType }: Membership): number {
+function consumerTypeOf({ consumeType }: Membership): number {
   return consumeType === 'CONSUME_ACTIVELY' ? clientType.PULL_CONSUMER : clientType.PUSH_CONSUMER;
 }
 

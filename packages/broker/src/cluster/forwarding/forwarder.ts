@@ -202,7 +202,8 @@ export class Forwarder {
     };
     const user = shareUserOf(call.caller);
     const mayForward = role.role !== 'leader' && call.hops < FORWARD_HOPS_MAX && !this.#isFull;
-    const address = mayForward && this.userShares.allows(user) ? directory.leaderAddress(ownGroup) : null;
+    const address =
+      mayForward && this.userShares.allows(user) ? directory.leaderAddress(ownGroup) : null;
     if (address === null) return hold();
     // The first attempt usually succeeds, so it does not pay for the retry loop.
     const nowMs = clock.monotonicMs();

@@ -41,8 +41,8 @@ beforeEach(() => {
       { nodeId: 1, response: await ask(1, method, request) },
     ],
   } as unknown as PeerCalls;
-  const remoting = { members: async () => [], invoke: async () => null };
-  finder = new MemberFinder(own.grpc, new ClientCommands(own.grpc, clock), remoting, peers);
+  const remoting = { invoke: async () => null };
+  finder = new MemberFinder(own, new ClientCommands(own.grpc, clock), remoting, peers);
 });
 afterEach(() => {
   for (const registry of registries) registry.close();
@@ -78,7 +78,7 @@ test('members are found at all replicas, each once', async () => {
     ['a', 0],
     ['d', 1],
   ]);
-  expect(found[1]).toEqual({
+  expect(found[1]).toMatchObject({
     protocol: 'grpc',
     clientId: 'd',
     nodeId: 1,

@@ -7,24 +7,17 @@ import {
   type ClientCommand,
   type ClientCommands,
 } from '../clients/client-commands.js';
-import { type GrpcClients } from '../clients/grpc-clients.js';
-import { type ConnectedClient } from '../clients/connected-client.js';
-import { consumerTypeOf } from '../clients/remoting-clients.js';
+import { type ClientRegistry } from '../clients/client-registry.js';
+import { type ClientProtocol, type GroupMember } from '../clients/connected-client.js';
+import { collect } from './long-messages.js';
 import { type RemotingFinder } from './remoting-finder.js';
 import { type PeerCalls } from './peer-calls.js';
 import { ROUND_TRIP_MS } from '../../leader/consumers/timings.js';
 
-/** The limit on gRPC members of one group that a replica reports. */
-export const MEMBERS_MAX = 64;
-
 /** A member of a consumer group, and the replica that it is connected to. */
-export interface ReachableMember extends Pick<
-  ConnectedClient,
-  'protocol' | 'clientId' | 'clientType' | 'language'
-> {
+export interface ReachableMember extends GroupMember {
+  readonly protocol: ClientProtocol;
   readonly nodeId: number;
-  /** Identifies the connection of a remoting member. */
-  readonly connectionId?: string;
 }
 
 /** The response to AskClient. `error` is an error code, or '' if the client responded. */
@@ -34,15 +27,15 @@ export interface AskClientResponse extends ClientResponse {
 
 /** Finds the consumers of both protocols at all replicas of the broker group, and calls them. */
 export class MemberFinder {
-  readonly #registry: GrpcClients;
+  readonly #registry: ClientRegistry;
   readonly #clientCommands: ClientCommands;
-  readonly #remoting: Pick<RemotingFinder, 'members' | 'invoke'>;
+  readonly #remoting: Pick<RemotingFinder, 'invoke'>;
   readonly #peers: PeerCalls;
 
   constructor(
-    registry: GrpcClients,
+    registry: ClientRegistry,
     clientCommands: ClientCommands,
-    remoting: Pick<RemotingFinder, 'members' | 'invoke'>,
+    remoting: Pick<RemotingFinder, 'invoke'>,
     peers: PeerCalls,
   ) {
     this.#registry = registry;
@@ -53,35 +46,15 @@ export class MemberFinder {
 
   /** The connected members of a group, each once. Replicas that do not respond are skipped. */
   async find(group: string): Promise<readonly ReachableMember[]> {
-    const [grpc, remoting] = await Promise.all([
-      this.findGrpc(group),
-      this.#remoting.members(group),
-    ]);
-    return [
-      ...grpc,
-      ...remoting.map((member): ReachableMember => {
-        const { clientId, language, nodeId, connectionId } = member;
-        const clientType = consumerTypeOf(member);
-        return { protocol: 'remoting', clientId, clientType, language, nodeId, connectionId };
-      }),
-    ];
-  }
-
-  /** Like {@link find}, but only the members with an open Telemetry stream. */
-  async findGrpc(group: string): Promise<readonly ReachableMember[]> {
-    const own = this.#registry.membersOf(group, MEMBERS_MAX);
-    const others = await this.#peers.askOthers(
-      'FindMembers',
-      { group, countMax: MEMBERS_MAX },
-      ROUND_TRIP_MS,
-    );
+    const others = await this.#peers.askOthers('ListMembers', { group }, ROUND_TRIP_MS);
+    const own = { members: await collect(this.#registry.members(group)) };
     const found = new Map<string, ReachableMember>();
-    // A client that moved to another replica may briefly be registered at both.
-    for (const { nodeId, response } of others)
-      for (const member of response.members)
-        found.set(member.clientId, { ...member, protocol: 'grpc', nodeId });
-    for (const member of own)
-      found.set(member.clientId, { ...member, protocol: 'grpc', nodeId: this.#peers.nodeId });
+    // A client may be registered at several replicas; this one is preferred.
+    for (const { nodeId, response } of [...others, { nodeId: this.#peers.nodeId, response: own }])
+      for (const member of response.members) {
+        const protocol = member.connectionId === '' ? 'grpc' : 'remoting';
+        found.set(`${protocol} ${member.clientId}`, { protocol, nodeId, ...member });
+      }
     return [...found.values()];
   }
 
@@ -90,7 +63,7 @@ export class MemberFinder {
    * @throws MqError BAD_REQUEST for an invalid timeout; REQUEST_TIMEOUT
    */
   async invokeRemoting(
-    { clientId, nodeId, connectionId = '' }: ReachableMember,
+    { clientId, nodeId, connectionId }: ReachableMember,
     request: FrameContent,
     timeoutMs: number,
   ): Promise<FrameContent> {

@@ -6,7 +6,7 @@ const member = (connectedMs: number, silentMs: number, more = {}): GroupMember =
   group: 'g',
   clientId: 'id',
   connectionId: `${connectedMs}`,
-  dividesQueues: true,
+  dividesQueues: true, clientType: 2, language: 'JAVA',
   connectedMs,
   silentMs,
   ...more,

@@ -38,7 +38,9 @@ export class MemberList {
    */
   async list(asksOthers = true): Promise<ReadonlyMap<string, GroupMembers>> {
     const { registry, peers, isAddressShared } = this.#options;
-    const others = asksOthers ? await peers.askOthers('ListMembers', {}, ROUND_TRIP_MS) : [];
+    const others = asksOthers
+      ? await peers.askOthers('ListMembers', { group: '' }, ROUND_TRIP_MS)
+      : [];
     const own = await collect(registry.members());
     const groups = new Map<string, GroupMembers>();
     // A client has one connection per address, and so only one if the replicas share theirs.

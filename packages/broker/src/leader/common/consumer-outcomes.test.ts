@@ -50,7 +50,10 @@ test.each<[string, Step[], succeeded: number, failed: number]>([
 test('a refused filter is reported until its member has stopped trying', () => {
   let nowMs = 0;
   const group = {} as GroupRow;
-  const outcomes = new ConsumerOutcomes({ groups: new Map([['g', group]]) }, { wallMs: () => nowMs });
+  const outcomes = new ConsumerOutcomes(
+    { groups: new Map([['g', group]]) },
+    { wallMs: () => nowMs },
+  );
   const filter = { topic: 't', reason: 'invalid' };
   outcomes.refuseFilter('g', filter);
   nowMs = 15_000;

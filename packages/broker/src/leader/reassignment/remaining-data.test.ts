@@ -13,7 +13,7 @@ afterEach(() => fixture.service.stop());
 
 function remains(readers: TopicReader[] = []): string[] {
   const { state, consumeQueues, service } = fixture;
-  const store = { tables: state.tables, consumeQueues, cursors: service.keptOffsets };
+  const store = { tables: state.tables, consumeQueues, cursors: service.cursors };
   return atOnce(countRemainingData(store, readers)).map(
     (one) => `${one.kind}/${one.group}/${one.count}`,
   );

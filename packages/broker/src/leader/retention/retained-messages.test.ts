@@ -32,7 +32,7 @@ async function consume(group: string, topic: string, batchSize: number): Promise
 }
 
 test('retention and decommissioning wait for a subscriber that has no offset yet', async () => {
-  const { cluster, metadata, subscriptions, keptOffsets: cursors } = fixture.service;
+  const { cluster, metadata, subscriptions, cursors } = fixture.service;
   await cluster.open('broker-a', true);
   await cluster.put('broker/broker-a', encodeBrokerGroup([]));
   await metadata.putTopic({ name: 'T', type: 'NORMAL', queues: 1, permission: 6 });

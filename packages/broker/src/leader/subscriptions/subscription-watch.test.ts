@@ -32,7 +32,9 @@ describe('members that receive', () => {
     watch.used('b', 'g', 'u', '*');
     watch.used('c', 'h', 't', '*');
     expect(watch.conflicts('g')).toEqual([]);
-    expect([watch.mismatches, watch.inconsistentGroupNames().length, warnings.length]).toEqual([0, 0, 0]);
+    expect([watch.mismatches, watch.inconsistentGroupNames().length, warnings.length]).toEqual([
+      0, 0, 0,
+    ]);
   });
 
   test('with different filters are reported with both names and both filters', () => {

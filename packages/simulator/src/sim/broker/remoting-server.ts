@@ -40,7 +40,7 @@ export interface RemotingSite {
   readonly nodes: () => readonly BrokerNode[];
 }
 
-type GrpcMember = Awaited<ReturnType<RemotingServices['members']['findGrpc']>>[number];
+type GrpcMember = Awaited<ReturnType<RemotingServices['members']['find']>>[number];
 
 interface PeerCallOptions {
   readonly deadlineMs: number;
@@ -92,13 +92,13 @@ export function openRemotingServer(site: RemotingSite, parts: RemotingParts): Re
     },
   });
   // Simulated gRPC consumers do not register. Without this, stale remoting commits would rewind them.
-  const findGrpc = apis.members.findGrpc.bind(apis.members);
-  apis.members.findGrpc = async (name) => {
+  const find = apis.members.find.bind(apis.members);
+  apis.members.find = async (name) => {
     const group = scenario.groups.find(({ config }) => config.name === name);
     const isMixed = group?.steadyMember !== undefined && group.consumers > 0;
     return isMixed
       ? [{ clientId: `${name}-0`, protocol: 'grpc', nodeId } as GrpcMember]
-      : findGrpc(name);
+      : find(name);
   };
   // Members leave within a short run, except the one on whose filter the checks rely.
   const addLost = apis.lostClients.add.bind(apis.lostClients);
