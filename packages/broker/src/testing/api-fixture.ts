@@ -8,6 +8,7 @@ import { type ReplicaAddress, type TopicConfig } from '../messaging.js';
 import { type ApiServices } from '../api/common/services.js';
 import { openApis } from '../node/apis.js';
 import { type Command } from '../state/commands/index.js';
+import { RecentSends } from '../state/recent-sends.js';
 import { ServiceFixture } from './service-fixture.js';
 import { type ManualClock } from './single-node.js';
 
@@ -115,7 +116,8 @@ export class ApiFixture {
   }
 
   static async start(options: ApiFixtureOptions = {}): Promise<ApiFixture> {
-    return new ApiFixture(await ServiceFixture.start(), options);
+    const recentSends = new RecentSends(SETTINGS, Buffer.alloc(8));
+    return new ApiFixture(await ServiceFixture.start({ recentSends }), options);
   }
 
   /** Commits a command at once, in any role. */

@@ -2,6 +2,7 @@ import { defaultsOf, FORMAT_VERSION_MAX, isMqError, silentLogger } from '@raftmq
 import { type ArchiveReader } from '@raftmq/broker-store';
 import { ALL_MESSAGES, storedBody } from '@raftmq/protocol';
 import { type PublishMessage, type ReceiveRequest } from '../messaging.js';
+import { type RecentSends } from '../state/recent-sends.js';
 import { openBrokerState } from '../state/recovery.js';
 import {
   ManualClock,
@@ -84,12 +85,13 @@ export class ServiceFixture {
   /** A service that leads. */
   static async start({
     initialFormatVersion = FORMAT_VERSION_MAX,
+    recentSends,
     ...overrides
-  }: Partial<Overrides & { initialFormatVersion: number }> = {}): Promise<ServiceFixture> {
+  }: Partial<Overrides & { initialFormatVersion: number; recentSends: RecentSends }> = {}): Promise<ServiceFixture> {
     const clock = new ManualClock();
     const node = new SingleNode(clock);
     const consumeQueues = new MemoryConsumeQueueStore();
-    const state = await openState(node, consumeQueues);
+    const state = await openState(node, consumeQueues, undefined, recentSends);
     node.machines.push(state);
     const fixture = await new ServiceFixture(clock, node, consumeQueues, state, overrides).#lead();
     await fixture.service.format.raise(initialFormatVersion);
@@ -151,9 +153,10 @@ export function openState(
   { log }: SingleNode,
   consumeQueues: MemoryConsumeQueueStore,
   stateStore = new MemoryStateStore(),
+  recentSends: RecentSends | null = null,
 ): Promise<BrokerStateMachine> {
   const common = { logger: silentLogger, onFatal: unexpectedFatal };
-  return openBrokerState({ ...common, stateStore, consumeQueues, log });
+  return openBrokerState({ ...common, stateStore, consumeQueues, log, recentSends });
 }
 
 export function testReceive(fields: Partial<ReceiveRequest>): ReceiveRequest {

@@ -133,14 +133,13 @@ describe('SendMessage', () => {
     // In parts: each one has outcomes of its own.
     api.addTopic({ name: 'orders', type: 'FIFO', queues: 1 });
     const fifo = { messageType: messageType.FIFO };
-    const inParts = await send([
-      message({ ...fifo, messageGroup: 'a' }),
-      message({ ...fifo, messageGroup: 'b', messageId: 'm2' }),
-    ]);
-    expect(places(inParts).map((place) => place.at(-1))).toEqual([1, 2]);
-    expect(api.services.probe.stored.keep(() => true)).toMatchObject([
-      { topic: 'orders', messages: 3 },
-    ]);
+    const parts = [
+      message({ ...fifo, messageGroup: 'a', messageId: 'm3' }),
+      message({ ...fifo, messageGroup: 'b', messageId: 'm4' }),
+    ];
+    await send(parts);
+    expect(places(await send(parts)).map((place) => place.at(-1))).toEqual([3, 4]);
+    expect(api.services.probe.stored.total).toBe(5);
   });
 
   it('requires a client id before any other check', async () => {
