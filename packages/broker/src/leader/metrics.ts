@@ -1,6 +1,5 @@
 import {
   counter,
-  counterMetrics,
   gauge,
   runYielding,
   withLabels,
@@ -12,11 +11,11 @@ import {
 import { retryTopic } from '@raftmq/protocol';
 import { type GroupRow, type Tables } from '../state/tables/tables.js';
 import { type MessagingService } from './messaging-service.js';
-import { MESSAGING_COUNTERS } from './common/probe.js';
+import { probeMetrics } from './common/probe.js';
 
 /** The metrics of sending and delivery. They count on the leader. */
 export function messagingMetrics(messaging: MessagingService, brokerGroup: string): ProbedMetric[] {
-  return withLabels({ broker_group: brokerGroup }, [
+  const own = withLabels({ broker_group: brokerGroup }, [
     gauge(
       'raftmq_poll_waiting',
       'Receive calls that wait for messages.',
@@ -32,13 +31,8 @@ export function messagingMetrics(messaging: MessagingService, brokerGroup: strin
       'Memory used by the deduplication window.',
       () => messaging.recentSends?.sizeBytes ?? 0,
     ),
-    ...counterMetrics(MESSAGING_COUNTERS, messaging.probe),
-    counter(
-      'raftmq_delivery_dead_letters_total',
-      'Messages moved to dead-letter queues.',
-      () => messaging.probe.deadLetters.total,
-    ),
   ]);
+  return [...own, ...probeMetrics(messaging.probe, brokerGroup)];
 }
 
 /** The limit on consumer groups in one metric; each is one time series. */

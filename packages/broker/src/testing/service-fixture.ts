@@ -87,7 +87,9 @@ export class ServiceFixture {
     initialFormatVersion = FORMAT_VERSION_MAX,
     recentSends,
     ...overrides
-  }: Partial<Overrides & { initialFormatVersion: number; recentSends: RecentSends }> = {}): Promise<ServiceFixture> {
+  }: Partial<
+    Overrides & { initialFormatVersion: number; recentSends: RecentSends }
+  > = {}): Promise<ServiceFixture> {
     const clock = new ManualClock();
     const node = new SingleNode(clock);
     const consumeQueues = new MemoryConsumeQueueStore();

@@ -1,8 +1,8 @@
-import { counter, counterMetrics, histogram, type ProbedMetric, type Sample } from '@raftmq/base';
+import { counter, histogram, type ProbedMetric, type Sample } from '@raftmq/base';
 import { statusCodeName } from '@raftmq/protocol';
 import { type RpcServerProbe } from '@raftmq/rpc';
 import { type MessagingService } from '../../leader/messaging-service.js';
-import { API_COUNTERS, type ApiProbe } from './api-probe.js';
+import { apiCounterMetrics, type ApiProbe } from './api-probe.js';
 
 /** The metrics of the requests of all APIs. */
 export function apiMetrics(
@@ -37,7 +37,7 @@ export function apiMetrics(
       'Requests missing from the per-topic statistics for RocketMQ tools because of the row limit.',
       () => api.traffic.unlisted,
     ),
-    ...counterMetrics(API_COUNTERS, api.counts),
+    ...apiCounterMetrics(api),
     counter(
       'raftmq_body_conversions_total',
       'Compressed bodies that were converted for a client that does not read the stored format.',

@@ -1,4 +1,4 @@
-import { type Clock, Histogram, countersOf } from '@raftmq/base';
+import { type Clock, Histogram, counterMetrics, countersOf, type ProbedMetric } from '@raftmq/base';
 import { type messageType } from '@raftmq/protocol';
 import { Traffic } from './traffic.js';
 import { TopicCounts } from '../../leader/common/topic-counts.js';
@@ -14,7 +14,7 @@ export const RESPONSE_BOUNDS_MS = [1, 3, 5, 7, 10, 100, 1_000, 2_000, 3_000];
 export const CREATION_BOUNDS_MS = [10, 100, 1_000, 3_000, 5_000];
 const RECORDED_BOUNDS_MS = [...RESPONSE_BOUNDS_MS, 5_000];
 
-export const API_COUNTERS = {
+const COUNTERS = {
   settingsPushed: [
     'raftmq_api_settings_pushed_total',
     'Settings sent to consumers whose group had changed.',
@@ -48,10 +48,14 @@ export interface MethodProbe {
   readonly byResponse: Map<number, Histogram>;
 }
 
+export function apiCounterMetrics({ counts }: ApiProbe): ProbedMetric[] {
+  return counterMetrics(COUNTERS, counts);
+}
+
 /** Request counters of all APIs: plain fields that are read when metrics are scraped. */
 export class ApiProbe {
   readonly methods = new Map<string, MethodProbe>();
-  readonly counts = countersOf(API_COUNTERS);
+  readonly counts = countersOf(COUNTERS);
   readonly traffic: Traffic;
   /** Messages stored, by topic and message type. */
   readonly stored = new TopicCounts(SIZE_BOUNDS_BYTES);

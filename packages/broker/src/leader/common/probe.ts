@@ -1,8 +1,8 @@
-import { countersOf } from '@raftmq/base';
+import { counter, counterMetrics, countersOf, withLabels, type ProbedMetric } from '@raftmq/base';
 import { TopicCounts } from './topic-counts.js';
 
 /** The counters of sending and delivery, and their metrics. */
-export const MESSAGING_COUNTERS = {
+const COUNTERS = {
   sendsFailed: [
     'raftmq_send_failed_total',
     'Send calls that were not committed, or with an unknown outcome.',
@@ -82,7 +82,7 @@ export const MESSAGING_COUNTERS = {
 } as const;
 
 /** Counters of the messaging service. Metrics copy these plain fields on demand. */
-export interface MessagingProbe extends Record<keyof typeof MESSAGING_COUNTERS, number> {
+export interface MessagingProbe extends Record<keyof typeof COUNTERS, number> {
   /** By original topic and consumer group. */
   readonly deadLetters: TopicCounts;
   leasesReleased: number;
@@ -92,9 +92,20 @@ export interface MessagingProbe extends Record<keyof typeof MESSAGING_COUNTERS, 
 
 export function createMessagingProbe(): MessagingProbe {
   return {
-    ...countersOf(MESSAGING_COUNTERS),
+    ...countersOf(COUNTERS),
     deadLetters: new TopicCounts(),
     leasesReleased: 0,
     deliveriesAborted: 0,
   };
+}
+
+export function probeMetrics(probe: MessagingProbe, brokerGroup: string): ProbedMetric[] {
+  return withLabels({ broker_group: brokerGroup }, [
+    ...counterMetrics(COUNTERS, probe),
+    counter(
+      'raftmq_delivery_dead_letters_total',
+      'Messages moved to dead-letter queues.',
+      () => probe.deadLetters.total,
+    ),
+  ]);
 }
