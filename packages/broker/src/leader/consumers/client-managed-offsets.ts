@@ -17,7 +17,6 @@ import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { deletedTopicKey } from '../metadata/cluster-deletions.js';
 import { type TopicsAndGroups } from '../metadata/topics-and-groups.js';
 import { type GroupOffsets } from '../offsets/group-offsets.js';
-import { type ConsumerCalls } from '../receive/consumer-calls.js';
 import { type SlaveOffset } from '../offsets/replica-reads.js';
 import { isAnonymous, isBroadcasting, isPush, type PullClient } from './client-kind.js';
 import { type ConsumerTable } from './consumer-table.js';
@@ -41,7 +40,12 @@ export interface ClientManagedOffsetsOptions extends LeaderContext {
   readonly consumerTable: ConsumerTable;
   readonly cursors: PullCursors;
   readonly groupOffsets: GroupOffsets;
-  readonly consumers: ConsumerCalls;
+  /** See `ConsumerCalls`. */
+  readonly consumers: {
+    pull(request: PullRequest): Promise<PullResult>;
+    committedOffset(queue: GroupQueue): Promise<number | null>;
+    updateOffset(queue: GroupQueue, offset: number, user?: ShareUser): Promise<number>;
+  };
   readonly names: TopicsAndGroups;
   /** See `QueueShares`. */
   readonly shares: { isShared(queue: GroupQueue): boolean };

@@ -373,7 +373,7 @@ export const sourceMutations = {
   ]),
   'stale-offsets-trusted': withRemoting(
     'a remoting consumer keeps its offsets when its topic is recreated',
-    ['broker/src/leader/messaging-service.ts', 'this.#cursors.topicDeleted(topic);', ''],
+    ['broker/src/leader/messaging-service.ts', 'this.cursors.topicDeleted(topic);', ''],
     [PULLS, '#isRecreated(topic) {', '#isRecreated() { return false;'],
   ),
   'pulls-unordered': withRemoting(
