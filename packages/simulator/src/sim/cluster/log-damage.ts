@@ -169,8 +169,9 @@ export class LogDamage {
       case 'cut':
         return rest(`truncated to ${at} bytes`, at, () => inode.cutOff(at));
       case 'remove':
-        // Nothing but the first segment says where the log begins.
-        if (file === files[0]) return this.#flip(file, entry);
+        // Nothing but the first segment says where the log begins. Earlier ones are being deleted.
+        if (file === files[0] || file.start <= (node.log?.firstPosition ?? 0))
+          return this.#flip(file, entry);
         return rest('removed', 0, () => {
           node.disk.directory.unlink(path);
           node.disk.directory.syncAll();
