@@ -1,5 +1,7 @@
 import { describe, expect, it } from '@jest/globals';
+import { silentLogger } from '@raftmq/base';
 import { entriesOfTerms } from '../core/testing/cluster.js';
+import { LogRepair, type LogRepairOptions } from './log-repair.js';
 import { Group, TestProposal, type Member } from './testing/group.js';
 
 const idOf = ({ driver }: Member): number => driver.status().id;
@@ -129,6 +131,36 @@ describe('a replica with an incomplete log', () => {
     await group.until(() => member.requests.includes('reopen'));
     expect([member.requests, member.log.discardedFrom]).toEqual([['unverified', 'reopen'], 2]);
   });
+
+  it.each([
+    ['lost-disk', 2],
+    ['none', 0],
+  ])(
+    'as an old master with recovery %s, discards what its slave has deleted (from: %i)',
+    async (recovery, index) => {
+      const group = new Group(1);
+      const { clock, members } = group;
+      const [{ log }] = members as [Member];
+      log.memory.append(entriesOfTerms([1, 1]));
+      damage(members[0]!, 2);
+      log.isIncomplete = true;
+      const core = { id: 0, voters: [0], members: [{ id: 0 }, { id: 1 }], slave: null, recovery };
+      const deleted = { kind: 'repair-response', outcome: 'deleted', nextIndex: 9 };
+      const repair: LogRepair = new LogRepair({
+        ...{ clock, logger: silentLogger, timeoutMs: 100, core: () => core, appliedIndex: () => 0 },
+        parts: { log, markLogUnverified: async () => undefined, reopen: () => undefined },
+        transport: {
+          isConnected: () => true,
+          send: ({ id }: { id: number }) => repair.received({ ...deleted, id } as never),
+        },
+        mayDiscardLog: async () => true,
+        repaired: () => undefined,
+      } as unknown as LogRepairOptions);
+      repair.start();
+      await group.pass(1_000);
+      expect(log.discardedFrom).toBe(index);
+    },
+  );
 
   it('does not count a replica that may have lost the entry', async () => {
     const [group, member] = await start([[1, 1], [1], [1]], 2);

@@ -434,10 +434,11 @@ export class LogRepair {
    * The entries from `index` on can be replaced by ordinary replication if a majority lacks them, so
    * they are not committed, or has deleted them, so a snapshot covers them. A log that is in use
    * keeps deleted entries that it has applied: they only wait for its own retention.
-   * @returns that majority; null if there is none
+   * For a replica that has lost its disk, one replica that has deleted them is enough.
+   * @returns those replicas; null if there are too few
    */
   #lackingMajority(index: number, responses: Responses): NodeId[] | null {
-    const { voters, commitIndex } = this.#options.core();
+    const { voters, commitIndex, recovery } = this.#options.core();
     const range = damageAt(this.#log, index);
     if (this.#isStopped || range?.fromIndex !== index) return null;
     const firstUnapplied = Math.max(index, this.#options.appliedIndex() + 1);
@@ -445,14 +446,18 @@ export class LogRepair {
     // this one is applied. No replica can then match a copy, but a leader sends it again.
     const mayBeUncommitted =
       this.#log.nextKnownIndex(index) > Math.max(firstUnapplied - 1, commitIndex);
-    const lacking = voters.filter((voter) => {
-      const { outcome, nextIndex = 0 } = responses.get(voter) ?? {};
+    const lacks = (peer: NodeId): boolean => {
+      const { outcome, nextIndex = 0 } = responses.get(peer) ?? {};
       if (outcome === 'deleted')
         return (
           this.#log.isIncomplete || firstUnapplied < Math.min(range.throughIndex + 1, nextIndex)
         );
       return outcome === 'absent' && mayBeUncommitted;
-    });
+    };
+    // No election waits for such a replica, and its log may not name the current voters yet.
+    const source = [...responses.keys()].find((peer) => responses.get(peer)!.outcome === 'deleted');
+    if (recovery === 'lost-disk' && source !== undefined && lacks(source)) return [source];
+    const lacking = voters.filter(lacks);
     return voters.length > 0 && lacking.length >= majority(voters.length) ? lacking : null;
   }
 

@@ -64,7 +64,7 @@ export class ExpectedFiles implements InstallGuard {
     // The entries that arrive from now on were read intact by their sender.
     const { endPosition } = this.#context.log;
     const fromPosition = Math.min(install?.listing?.endPosition ?? 0, endPosition);
-    if (await this.#hasIntactCopies({ fromPosition, endPosition }))
+    if (await this.#hasIntactCopies(source, { fromPosition, endPosition }))
       return (await this.verifyFiles()) >= fromPosition;
     // The others may have archived more since the listing.
     if (install !== null) install.listing = null;
@@ -237,11 +237,15 @@ export class ExpectedFiles implements InstallGuard {
    * Makes the other voters verify their entries of a range. They repair those that fail from this log.
    * Entries that none of them has were never committed.
    */
-  async #hasIntactCopies({ fromPosition, endPosition }: PositionRange): Promise<boolean> {
+  async #hasIntactCopies(
+    source: NodeId,
+    { fromPosition, endPosition }: PositionRange,
+  ): Promise<boolean> {
     const { peers, driver } = this.#context;
     const { id: ownId, members } = driver.status();
     let haveAllEnded = true;
-    for (const { id } of members.filter(({ id, voter }) => voter && id !== ownId))
+    const voters = members.filter(({ id, voter }) => voter && id !== ownId).map(({ id }) => id);
+    for (const id of new Set([...voters, source]))
       while (fromPosition < endPosition) {
         const result = await peers.verifyLog(id, { fromPosition, endPosition });
         if (result === null || result.hasGap) haveAllEnded = false;
