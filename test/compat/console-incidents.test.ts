@@ -35,6 +35,7 @@ describeWith('chromium')('the console during an incident', () => {
       '/groups/billing',
       /^8 of 8 deliveries failed .* 8 messages are waiting for a retry/,
     );
+    await shows('/groups/billing?tab=open', 'The failed messages wait for their retry');
     await shows('/', 'The cluster works, but needs attention', 'Messages fail');
   });
 

@@ -392,7 +392,15 @@ function OpenMessages({ openMessages, summary }: GroupDetail): ReactNode {
         rows={openMessages}
         state={useTableState()}
         rowId={(row) => `${row.brokerGroup}/${row.topic}/${row.queueId}/${row.queueOffset}`}
-        empty={<Empty icon="good" tone="good" title={t('noOpenMessages')} />}
+        empty={
+          summary.retrying === 0 ? (
+            <Empty icon="good" tone="good" title={t('noOpenMessages')} />
+          ) : (
+            <Empty icon="clock" title={t('onlyRemotingRetries')}>
+              <AppLink link={retries}>{t('remotingRetries')}</AppLink>
+            </Empty>
+          )
+        }
         columns={[
           {
             id: 'message',

@@ -50,6 +50,10 @@ export const t = defineTexts('groups', {
   ],
   remotingRetries: ['Retries of remoting consumers', 'Remoting 消费者的重试消息'],
   noOpenMessages: ['Every delivered message is acknowledged', '所有已投递的消息均已确认'],
+  onlyRemotingRetries: [
+    'The failed messages wait for their retry as delayed messages',
+    '消费失败的消息正作为定时消息等待重试',
+  ],
   message: ['Message', '消息'],
   keys: ['Keys', 'Key'],
   position: ['Position', '位置'],
