@@ -45,6 +45,7 @@ interface CheckerOptions {
 /** What is known when a call for a group's offset begins. */
 interface OffsetQuery {
   readonly topicEpoch: number;
+  readonly epoch: number;
   /** The last offset returned. This call must not return less. */
   readonly before: OffsetKnown | null;
 }
@@ -246,6 +247,8 @@ export class BrokerChecker {
       );
     if (offset !== null && offset > end)
       this.#violate('offset-no-regress', `${where} is at ${offset}, and the queue ends at ${end}`);
+    // After a reset during the call, the response may be from before it.
+    if (epoch !== asked.epoch) return;
     const known = this.#offsetsRead.get(where);
     const still = known?.topicEpoch === topicEpoch && known.epoch === epoch;
     const highest = Math.max(still ? known.offset : 0, offset ?? 0);
@@ -254,9 +257,11 @@ export class BrokerChecker {
   }
 
   /** A call for the group's offset begins. */
-  offsetQueried({ group, topic, queueId }: DeliveryName): OffsetQuery {
+  offsetQueried(name: DeliveryName): OffsetQuery {
+    const { group, topic, queueId } = name;
     const topicEpoch = this.oracle.topics.get(topic)?.epoch ?? 0;
-    return { topicEpoch, before: this.#offsetsRead.get(`${group}/${topic}/${queueId}`) ?? null };
+    const before = this.#offsetsRead.get(`${group}/${topic}/${queueId}`) ?? null;
+    return { topicEpoch, epoch: this.oracle.placedAt(name), before };
   }
 
   /** Checks a pull: it returns exactly the logged messages that match the filter, in order. */

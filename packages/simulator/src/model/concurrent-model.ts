@@ -61,6 +61,8 @@ export class ConcurrentModel implements DeliveryModel {
     const expected: number[] = [];
     const attempts: number[] = [];
     for (const offset of facts.dropped) {
+      // It was acknowledged while the command was in flight.
+      if (this.isConsumed(offset)) continue;
       if (this.#subject.wants(offset)) return `message ${offset} was skipped`;
       const held = this.#held.get(offset);
       if (held !== undefined && held.visibleAtMs <= nowMs) this.#held.delete(offset);
