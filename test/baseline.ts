@@ -5,7 +5,7 @@ import { CHECKOUT } from './checkout.js';
 import { runTool } from './tools.js';
 
 /** The build that upgrade tests start from, and that the regression benchmark compares with. */
-export const BASELINE_COMMIT = '33c76c23';
+export const BASELINE_COMMIT = 'e5c99fe3';
 
 /** A built checkout of the baseline: `RAFTMQ_TEST_OLD_BUILD`, or one built from the Git history. */
 export function baselineCheckout(): string {
