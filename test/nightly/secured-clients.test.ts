@@ -142,7 +142,6 @@ describe.each(['127.0.0.1', 'localhost'])('with %s in the routes', (host) => {
     testWith(...sdk.tools)(
       `${sdk.column} sends and receives`,
       async () => {
-        sdk.prepare();
         await createTopic(sdk.id);
         const group = { name: sdk.id, fifo: false, maxAttempts: 17 };
         await admin.consumerGroups.createOrUpdate({ ...group, consumeFrom: { kind: 'first' } });
@@ -150,6 +149,8 @@ describe.each(['127.0.0.1', 'localhost'])('with %s in the routes', (host) => {
         const { leaderId } = (await admin.brokerGroups.list())[0]!;
         const follower = cluster.brokers().find(({ id }) => id !== leaderId)!;
         const endpoints = takesList && host !== 'localhost' ? cluster.endpoints : follower.grpc;
+        // After the admin calls: a build blocks this process, so the brokers drop its connections.
+        sdk.prepare();
         const { command, args, env } = sdk.program('access');
         const { ended } = new Program({
           command,
