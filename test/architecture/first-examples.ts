@@ -54,6 +54,12 @@ export function firstExamples(): readonly Example[] {
   return pages.flatMap((page) => examplesOf(page).slice(0, 1));
 }
 
+/** Adds `--yes` to the destructive commands of the guides, which a reader confirms in a terminal. */
+export function confirmed(code: string): string {
+  const commands = /^raftmq (topic (delete|purge|retention)|consumer reset|dlq discard)\b/gm;
+  return code.replace(commands, '$& --yes');
+}
+
 /** Why it cannot be run in an empty folder, as far as reading tells; null when it can. */
 export function obstacleOf({ language, code, file }: Example): string | null {
   if (!['sh', 'js', 'sql'].includes(language)) return `its language is "${language}"`;

@@ -6,7 +6,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
-import { examplesOf } from '../architecture/first-examples.js';
+import { confirmed, examplesOf } from '../architecture/first-examples.js';
 import { CHECKOUT } from '../checkout.js';
 import { startCluster } from '../harness/index.js';
 
@@ -88,8 +88,7 @@ test('the raftmq commands of the quickstart and of the guides succeed', async ()
   const commands = pages
     .flatMap(commandsOf)
     .filter((code) => code.startsWith('raftmq '))
-    // A reader confirms these in a terminal.
-    .map((code) => code.replace(/^raftmq (consumer reset|dlq discard)\b/gm, '$& --yes'));
+    .map(confirmed);
   const setup = readFileSync(join(CHECKOUT, 'examples', 'create-topics.sh'), 'utf8');
   const cluster = await startCluster({ dev: true });
   try {

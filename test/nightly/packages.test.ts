@@ -13,6 +13,7 @@ import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { promisify } from 'node:util';
 import {
+  confirmed,
   examplesOf,
   firstExamples,
   obstacleOf,
@@ -202,7 +203,7 @@ async function runExample(example: Example): Promise<string> {
     npm_config_prefix: prefix,
     npm_config_prefer_offline: 'true',
   };
-  const script = language === 'sh' ? code : `exec node ${file}`;
+  const script = language === 'sh' ? confirmed(code) : `exec node ${file}`;
   return (await run('sh', ['-ec', script], { cwd, env, timeout: EXAMPLE_MS_MAX })).stdout;
 }
 
