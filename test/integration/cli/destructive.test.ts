@@ -107,7 +107,10 @@ beforeAll(async () => {
     'there is a dead letter',
     async () => (await cluster.admin.consumerGroups.inspect('mailer')).summary.deadLetters === 1,
   );
+  // The leader records the consumer's departure seconds later, and that changes the state too.
+  const withMailer = await state();
   await mailer.close();
+  await cluster.eventually('it is recorded', async () => (await state()) !== withMailer);
 });
 
 test('every command is classified, and exactly the destructive ones have --yes', async () => {
