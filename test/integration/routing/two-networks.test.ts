@@ -97,28 +97,37 @@ test('a gRPC client that came through a published port stays there, and doctor n
 describe('a replica that is connected to its peers', () => {
   let cluster: Cluster;
   beforeAll(async () => {
-    cluster = await startCluster({ replicas: 3 });
+    cluster = await startCluster({ replicas: 3, nameserver: true });
   });
 
-  /** The findings about replica 2, if this many status requests to it time out. */
-  async function findingsAfter(timeouts: number): Promise<string[]> {
+  /** The findings about replica 2, if `isLate` selects the calls that time out. */
+  async function findingsIf(isLate: (address: string, number: number) => boolean) {
+    const admin = autoClose(new AdminClient({ namesrv: cluster.nameserver.grpc }));
     const unary = GrpcTransport.prototype.unary;
+    const counts = new Map<string, number>();
     const spy = jest.spyOn(GrpcTransport.prototype, 'unary');
-    spy.mockImplementation(function (this: GrpcTransport, address, ...rest) {
-      if (address !== cluster.node(2).grpc || timeouts-- <= 0)
-        return unary.call(this, address, ...rest);
-      return Promise.reject(new RpcError('DEADLINE_EXCEEDED', 'it did not respond in time'));
+    spy.mockImplementation(function (this: GrpcTransport, address, method, ...rest) {
+      if (method === 'GetRaftStatus') {
+        counts.set(address, (counts.get(address) ?? 0) + 1);
+        if (isLate(address, counts.get(address)!))
+          return Promise.reject(new RpcError('DEADLINE_EXCEEDED', 'it did not respond in time'));
+      }
+      return unary.call(this, address, method, ...rest);
     });
-    const admin = autoClose(new AdminClient({ endpoints: cluster.node(0).grpc }));
     const { findings } = await admin.cluster.diagnose().finally(() => spy.mockRestore());
     return findings.filter(({ nodeIds }) => nodeIds.includes(2)).map(({ code }) => code);
   }
 
   test('is healthy if only the first call times out, and is never called dead', async () => {
-    await cluster.eventually('it is healthy', async () => (await findingsAfter(0)).length === 0);
-    expect(await findingsAfter(1)).toEqual([]);
-    expect(await findingsAfter(Infinity)).toEqual(['address-unreachable']);
+    const { grpc } = cluster.node(2);
+    await cluster.eventually(
+      'it is healthy',
+      async () => (await findingsIf(() => false)).length === 0,
+    );
+    expect(await findingsIf((address, number) => address === grpc && number === 1)).toEqual([]);
+    expect(await findingsIf((_, number) => number === 1)).toEqual([]);
+    expect(await findingsIf((address) => address === grpc)).toEqual(['address-unreachable']);
     await cluster.node(2).stop();
-    expect(await findingsAfter(0)).toEqual(['replica-down']);
+    expect(await findingsIf(() => false)).toEqual(['replica-down']);
   });
 });

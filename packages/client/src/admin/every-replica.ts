@@ -108,10 +108,14 @@ export async function callEveryReplica<M extends AdminMethod>(
   ): Promise<ReplicaResponse<T>> => {
     const { brokerGroup, nodeId, address } = first;
     const peer = all.find(({ status }) => status?.connectedIds.includes(nodeId));
-    if (first.status !== null || first.error?.retryable === false || peer === undefined)
-      return first;
+    // If no replica has responded, this process may have been the one that stalled.
+    const mayRun = all.some(({ status }) => status !== null)
+      ? peer !== undefined
+      : first.error?.code === 'REQUEST_TIMEOUT';
+    if (first.status !== null || first.error?.retryable === false || !mayRun) return first;
     const second = await callReplica(brokerGroup, nodeId, address);
     if (second.status !== null) return second;
+    if (peer === undefined) return first;
     // By now, the peer has noticed a replica that hangs or has disappeared.
     const { status } = await callReplica(brokerGroup, peer.nodeId, peer.address);
     if (status?.connectedIds.includes(nodeId) !== true) return first;
