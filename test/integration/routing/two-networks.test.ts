@@ -103,6 +103,7 @@ describe('a replica that is connected to its peers', () => {
   /** The findings about replica 2, if `isLate` selects the calls that time out. */
   async function findingsIf(isLate: (address: string, number: number) => boolean) {
     const admin = autoClose(new AdminClient({ namesrv: cluster.nameserver.grpc }));
+    // eslint-disable-next-line @typescript-eslint/unbound-method -- called with its `this` below
     const unary = GrpcTransport.prototype.unary;
     const counts = new Map<string, number>();
     const spy = jest.spyOn(GrpcTransport.prototype, 'unary');

@@ -15,7 +15,7 @@ import {
   fifoBrokerGroup,
   groupOfGroupTopic,
   type MoveProgress,
-  type RemainderKind,
+  type Remainder,
   type BrokerGroupState,
   type TopicReader,
 } from '@raftmq/protocol';
@@ -42,6 +42,7 @@ export interface GroupReassignmentOptions extends LeaderContext {
   readonly cursors: Pick<PullCursors, 'uncommitted'>;
 }
 
+type KindFilter = (kind: Remainder['kind']) => boolean;
 type TopicsProgress = Pick<MoveProgress, 'topicsMoving' | 'awaited'>;
 /** Returns the records that update a topic; empty if the topic needs no change. */
 type Change = (topic: string) => readonly MetadataRecord[];
@@ -163,7 +164,7 @@ export class GroupReassignment {
   }
 
   /** The largest amounts of data that would be lost if this broker group were removed now. */
-  async remaining(readers: readonly TopicReader[], isListed: (kind: RemainderKind) => boolean) {
+  async remaining(readers: readonly TopicReader[], isListed: KindFilter): Promise<Remainder[]> {
     const all = await this.#runYielding(countRemainingData(this.#options, readers));
     const listed = all.filter(({ kind }) => isListed(kind));
     return listed.sort((a, b) => b.count - a.count).slice(0, REMAINS_MAX);
