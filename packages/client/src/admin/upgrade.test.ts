@@ -1,8 +1,12 @@
 import { expect, test } from '@jest/globals';
+import { FORMAT_VERSION_MAX } from '@raftmq/base';
 import { type adminProto } from '@raftmq/rpc';
 import { diagnose } from './diagnosis.js';
 import { type ReplicaResponse } from './every-replica.js';
 import { upgradeStatusOf } from './upgrade.js';
+
+/** In these tests, 7 stands for the format version of this build. */
+const versionOf = (number: string | number): number => Number(number) - 7 + FORMAT_VERSION_MAX;
 
 /** @param text for each replica: `down`, or its format version and the newest that it reads */
 function groupsOf(
@@ -11,7 +15,7 @@ function groupsOf(
 ): ReplicaResponse<adminProto.GetHealthResponse>[][] {
   return text.split(' | ').map((group, at) =>
     group.split(' ').map((replica, nodeId) => {
-      const [formatVersion = 0, formatVersionMax = 0] = replica.split('/').map(Number);
+      const [formatVersion = 0, formatVersionMax = 0] = replica.split('/').map(versionOf);
       const version = `v${formatVersionMax}`;
       const status = { leaderId: 0, version, formatVersion, formatVersionMax };
       const response = { findings: findings.map((code) => ({ code })), leaderChanges: [] };
@@ -36,7 +40,7 @@ test.each([
   ['8/8 | down', 'unknown', 8, ['group-down', 'replica-down']],
 ])('%s is %s at format version %d', (text, state, formatVersion, codes) => {
   const status = upgradeStatusOf(groupsOf(text));
-  expect(status).toMatchObject({ state, formatVersion });
+  expect(status).toMatchObject({ state, formatVersion: versionOf(formatVersion) });
   expect(status.obstacles).toHaveLength(state === 'incomplete' || state === 'unknown' ? 1 : 0);
   expect(diagnose(groupsOf(text)).findings.map(({ code }) => code)).toEqual(codes);
 });
