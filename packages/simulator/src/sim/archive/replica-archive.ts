@@ -29,6 +29,7 @@ import {
   type OpenedArchive,
 } from '../broker/broker-application.js';
 import { type BrokerNode } from '../broker/client-network.js';
+import { type DiskError } from '../disk.js';
 import { type World } from '../world.js';
 import { type ArchiveChecker } from './archive-checker.js';
 import { DISK_BYTES, type ArchiveSetup } from './archive-scenario.js';
@@ -397,7 +398,11 @@ export class ReplicaArchive implements OpenedArchive {
     const { clock, onFatal } = this.#parts.context;
     clock.setTimer(this.#site.unitMs * (cursor === '' ? 4 : 0.1), () => {
       if (this.#stopped !== null) return;
-      target.verify(cursor, 65_536).then(({ next }) => this.#scrub(target, next ?? ''), onFatal);
+      target.verify(cursor, 65_536).then(
+        ({ next }) => this.#scrub(target, next ?? ''),
+        // The broker's scrub also continues after a disk error.
+        (error: DiskError) => (error.code === 'EIO' ? this.#scrub(target) : onFatal(error)),
+      );
     });
   }
 }
