@@ -95,16 +95,6 @@ export class Copies {
     });
   }
 
-  /** Whether a log or a file has the record intact. */
-  hasCopy({ blocks, entry }: CommittedRecord): boolean {
-    return (
-      this.#nodes().some((node) => node.holds(entry)) ||
-      blocks.some(({ file, at, end }) =>
-        this.placesOf(file, 'data').some((place) => this.isIntact(place, at, end)),
-      )
-    );
-  }
-
   /** A promoted slave keeps the entries that it has received, and syncs them before it is writable. */
   #isBeingWritten({ log, isReplaced }: BrokerNode, { index, term, position }: Entry): boolean {
     if (log === null || isReplaced || !this.#nodes().some((node) => node.isReplaced)) return false;
@@ -165,7 +155,7 @@ export class Copies {
   }
 }
 
-export function covers({ fromPosition, endPosition }: PositionRange, position: number): boolean {
+function covers({ fromPosition, endPosition }: PositionRange, position: number): boolean {
   return fromPosition <= position && position < endPosition;
 }
 

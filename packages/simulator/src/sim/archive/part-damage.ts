@@ -7,7 +7,7 @@
 import { type BrokerNode } from '../broker/client-network.js';
 import { type SimInode } from '../sim-inode.js';
 import { PARTS, type CommittedRecord } from './archive-checker.js';
-import { covers, describeRecord, type StoredPart } from './copies.js';
+import { describeRecord, type StoredPart } from './copies.js';
 import { archiveOf, type ArchiveSite } from './replica-archive.js';
 import { type WrittenFile } from './written-file.js';
 
@@ -76,20 +76,15 @@ export class PartDamage {
         ? this.#site.bucket.wasReadIntact(node, place.path)
         : place.file.verifiedOn.has(node),
   ): void {
-    const { world, checker, copies } = this.#site;
+    const { world, copies } = this.#site;
     const isUnnoticed = (place: StoredPart): boolean =>
       hasVerified(place) &&
       (place.node === null
         ? archiveOf(node)?.damagedObjects().includes(place.path) !== true
         : place.node === node && archiveOf(node)?.hasNoticed(place.file.info.name) !== true);
     for (let lost: CommittedRecord | undefined; (lost = copies.findLost()) !== undefined;) {
-      const own = lost.blocks.map(({ file }) => file);
-      // The older files of its range show which records a destroyed file had.
-      const older = checker
-        .files()
-        .filter((one) => own.some(({ info }) => covers(info, one.info.fromPosition)));
-      const place = [...(copies.hasCopy(lost) ? older : []), ...own]
-        .flatMap((file) => copies.placesOf(file, 'data'))
+      const place = lost.blocks
+        .flatMap(({ file }) => copies.placesOf(file, 'data'))
         .findLast((one) => this.#hit.has(one.path) && isUnnoticed(one));
       if (place === undefined)
         return world.report(invariant, `${what} takes the last copy of ${describeRecord(lost)}`);
