@@ -111,7 +111,7 @@ export function summarize(
     leader: leaderId,
     ...(best?.pairMode ? { pairMode: best.pairMode as 'sync' | 'async' } : {}),
     replicas: ids.map((id) => ({
-      ...replicaStatus(id, responses.get(id)),
+      ...replicaStatus(id, responses.get(id), responses.get(leaderId)),
       ...pairRoleOf(best, id),
       ...(isSuperseded(id) ? { superseded: true as const } : {}),
       ...(isLearner(id) ? { learner: true as const } : {}),
@@ -119,9 +119,11 @@ export function summarize(
   };
 }
 
+/** A recovery ends when the leader knows that it has: only then does the replica count again. */
 function replicaStatus(
   id: number,
   response: adminProto.RaftStatusResponse | undefined,
+  leader: adminProto.RaftStatusResponse | undefined,
 ): RaftReplicaStatus {
   if (response === undefined) {
     return {
@@ -134,7 +136,10 @@ function replicaStatus(
       digest: '',
     };
   }
-  const { role, lastIndex, commitIndex, appliedIndex, digest, recovery, installedBytes } = response;
+  const { role, lastIndex, commitIndex, appliedIndex, digest, installedBytes } = response;
+  const recovery = ['', 'none'].includes(response.recovery)
+    ? leader?.recovering.find(({ nodeId }) => nodeId === id)?.recovery
+    : response.recovery;
   return {
     id,
     role: role as ReplicaRole,
@@ -143,7 +148,7 @@ function replicaStatus(
     commitIndex,
     appliedIndex,
     digest,
-    ...(recovery === '' || recovery === 'none' ? {} : { recovery }),
+    ...(recovery === undefined ? {} : { recovery }),
     ...(installedBytes === 0 ? {} : { installedBytes }),
   };
 }

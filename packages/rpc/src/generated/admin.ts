@@ -881,6 +881,7 @@ export declare namespace adminProto {
     /** damaged (some damage is not repaired), rebuilding (a store is incomplete after damage, or archive files are missing), or empty. */ readonly storageCondition: string;
     /** A write or sync has not returned for 5 s, so the replica acknowledges no entries. */ readonly isDiskHanging: boolean;
     /** The replicas with which it has a Raft connection. A silent one is dropped within 4 s. */ readonly connectedIds: readonly number[];
+    /** From the leader: the replicas whose recovery has not ended as far as it knows. */ readonly recovering: readonly ReplicaRecovery[];
   }
   interface ReadRecordsRequest {
     readonly topic: string;
@@ -947,6 +948,7 @@ export declare namespace adminProto {
     readonly count: number;
   }
   interface ReplicaAddress { readonly nodeId: number; readonly grpcAddress: string; readonly raftAddress: string; }
+  interface ReplicaRecovery { readonly nodeId: number; readonly recovery: string; }
   interface ResendDeadLettersRequest {
     readonly group: string;
     /** In the dead-letter queue; at most 64. */ readonly offsets: readonly number[];

@@ -110,6 +110,9 @@ async function raftStatus(
     digest,
     voters: addresses.voters,
     connectedIds: status.peersConnected,
+    recovering: status.peers.flatMap(({ id: nodeId, recovery }) =>
+      recovery === 'none' ? [] : { nodeId, recovery },
+    ),
     replicas: replicas.map(({ nodeId, host, port }) => ({
       nodeId,
       grpcAddress: formatHostPort(host, port),
