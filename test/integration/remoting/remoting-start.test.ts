@@ -56,6 +56,13 @@ test.each([
   expect([await start(), await start()]).toEqual([expected, expected]);
 });
 
+test('a consumer that starts at a time reads its retry topic from the first message', async () => {
+  const client = cluster.remoting();
+  await consumer('late', FROM_TIMESTAMP, {}, client);
+  const queue = { ...pullFields('late'), topic: '%RETRY%late' };
+  expect((await client.ok('QUERY_CONSUMER_OFFSET', queue)).fields['offset']).toBe('0');
+});
+
 test('a query that overtakes the first heartbeat waits for it', async () => {
   await createWithMessage('unannounced');
   const client = cluster.remoting();

@@ -7,8 +7,8 @@
  */
 
 import { shareUserOf } from '@raftmq/auth';
-import { isMqError, sleep } from '@raftmq/base';
-import { isGroupTopic, remotingSdk } from '@raftmq/protocol';
+import { isMqError, sleep, within } from '@raftmq/base';
+import { isGroupTopic, remotingSdk, retryTopic } from '@raftmq/protocol';
 import { type Frame, type RemotingConnection } from '@raftmq/rpc';
 import { type GroupQueue } from '../../messaging.js';
 import { type Call, identify, type RemotingServices } from './call.js';
@@ -86,6 +86,8 @@ export async function startOffset(
 ): Promise<number | null> {
   const { group, topic, queueId } = queue;
   if (!fields.flag('setZeroIfNotFound', true)) return null;
+  // A retry can be due before its consumer has the route of this queue.
+  if (topic === retryTopic(group)) return stored.rangeOf(topic, queueId).minOffset;
   const choice = choiceOf(fields);
   if (choice === 'time') {
     const offset = await groupOffsets.offsetSinceStart(queue);
@@ -101,20 +103,28 @@ export async function startOffset(
   return Math.min(subscribed, sinceStart ?? subscribed);
 }
 
-/** On the leader: records when the group started, if its client may skip messages. */
+/**
+ * On the leader: records when the group started, if its client may skip messages, and tells the other
+ * broker groups. The client waits only briefly for that; if it fails, the next query repeats it.
+ */
 export async function recordStart(
-  { messaging: { groupOffsets, metadata } }: RemotingServices,
+  { messaging: { groupOffsets, metadata }, users, clock }: RemotingServices,
   { fields, caller }: Call,
   { group, topic }: GroupQueue,
 ): Promise<void> {
   if (choiceOf(fields) === null || isGroupTopic(topic)) return;
-  try {
-    if (metadata.group(group) === null) await metadata.createGroup(group, shareUserOf(caller));
-    groupOffsets.recordStart(group, topic);
-  } catch (error) {
+  const ignore = (error: unknown): void => {
     // The group's pulls report the error.
     if (!isMqError(error)) throw error;
-  }
+  };
+  if (metadata.group(group) === null)
+    await metadata.createGroup(group, shareUserOf(caller)).catch(ignore);
+  const record = async (): Promise<void> => {
+    const records = await groupOffsets.recordStart(group, topic);
+    if (records.length > 0 && metadata.brokerGroups().length > 1)
+      await users.sync.propagate(records);
+  };
+  await within(clock, ROUND_TRIP_MS, record().catch(ignore));
 }
 
 /**

@@ -8,7 +8,7 @@
  * Callers: receive/consumer-calls.ts and, for remoting consumers, client-managed-offsets.ts.
  */
 
-import { isMqError, MqError } from '@raftmq/base';
+import { MqError } from '@raftmq/base';
 import { type CommitLogReader } from '@raftmq/broker-store';
 import { retryTopic, topicNotFound } from '@raftmq/protocol';
 import {
@@ -24,6 +24,7 @@ import {
 } from '../../state/commands/offsets.js';
 import { decodeStart, encodeStart, startKey } from '../../state/tables/config-codec.js';
 import { namesEpoch } from '../../state/deliveries/group-deliveries.js';
+import { type MetadataRecord } from '../../state/tables/metadata-table.js';
 import { type TopicRow } from '../../state/tables/tables.js';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { groupGone } from '../metadata/group-behavior.js';
@@ -210,20 +211,19 @@ export class GroupOffsets {
   }
 
   /**
-   * Records when a group started in a topic, if its clients choose their own start. Nothing waits
-   * for the record: if it is lost, the next call writes it.
+   * Records when a group started in a topic, if its clients choose their own start.
+   * @returns the new record, or none if the start is known or cannot be recorded yet
    */
-  recordStart(group: string, topic: string): void {
+  async recordStart(group: string, topic: string): Promise<MetadataRecord[]> {
     const { tables, proposer, clock } = this.#options;
     const key = startKey(group, topic);
     const deliveries = tables.groups.get(group)?.deliveries;
-    if (deliveries === undefined || !tables.metadata.joined) return;
-    if (tables.metadata.value(key) !== null) return;
+    if (deliveries === undefined || !tables.metadata.joined) return [];
+    if (tables.metadata.value(key) !== null) return [];
     const value = encodeStart(deliveries.has(topic) ? 0 : clock.wallMs());
     const records = [newRecord(tables.metadata, key, value)];
-    proposer.command({ kind: 'merge-metadata', records, forgotten: 0 }).catch((error: unknown) => {
-      if (!isMqError(error)) throw error;
-    });
+    await proposer.command({ kind: 'merge-metadata', records, forgotten: 0 });
+    return records;
   }
 
   /**
