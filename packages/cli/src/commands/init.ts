@@ -15,6 +15,7 @@ import { CA_VALID_DAYS } from '../init/certificates.js';
 import { CLIENTS_DIRECTORY } from '../init/client-files.js';
 import { ClusterDirectory } from '../init/cluster-directory.js';
 import {
+  checkName,
   type Host,
   type Layout,
   parseNames,
@@ -50,6 +51,11 @@ export const initCommand: Command = {
   options: {
     ...HOSTS_OPTION,
     'broker-group': { value: 'NAME', doc: 'the name of the broker group', default: 'broker-a' },
+    cluster: {
+      value: 'NAME',
+      doc: 'the name of the cluster; for a migration, that of the old cluster',
+      default: 'DefaultCluster',
+    },
     compose: { doc: 'write a Compose file for each host instead of systemd units' },
     image: { value: 'IMAGE', doc: 'the container image for --compose', default: 'raftmq' },
     ...ALT_NAME_OPTION,
@@ -169,6 +175,7 @@ function newLayout(options: ParsedOptions): Layout {
   checkContextName(context);
   return {
     context,
+    ...(options.isGiven('cluster') && { cluster: checkName('cluster', options.text('cluster')) }),
     image: options.flag('compose') ? options.required('image') : null,
     altNames: parseNames('alt-name', options.list('alt-name')),
     hosts: hostsOf(options, []),

@@ -82,6 +82,7 @@ function brokerSettings(layout: Layout, host: Host): object {
   const { brokerGroup, nodeId, address } = host;
   const replicas = layout.hosts.filter((other) => other.brokerGroup === brokerGroup);
   return {
+    cluster: layout.cluster,
     brokerGroup,
     nodeId,
     ...(host.joins ? { join: true } : { peers: replicas.map(peerOf) }),

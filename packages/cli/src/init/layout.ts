@@ -24,6 +24,8 @@ export interface Host {
 
 export interface Layout {
   readonly context: string;
+  /** The name of the cluster, if it is not the default. */
+  readonly cluster?: string;
   /** The container image for Compose; null for systemd. */
   readonly image: string | null;
   /** Further names and addresses in every certificate. */
@@ -59,8 +61,7 @@ export function planHosts(
   addresses: readonly string[],
   brokerGroup: string,
 ): Host[] {
-  if (!/^\w[\w-]{0,126}$/.test(brokerGroup))
-    throw new UsageError(`--broker-group is "${brokerGroup}"; use letters, digits, "_" and "-"`);
+  checkName('broker-group', brokerGroup);
   checkAddresses([...existing.map(({ address }) => address), ...addresses]);
   const firstId = existing.filter((host) => host.brokerGroup === brokerGroup).length;
   if (addresses.length === 0 || (firstId === 0 && ![1, 3, 5].includes(addresses.length)))
@@ -76,6 +77,12 @@ export function planHosts(
     joins: firstId > 0,
     isInitial: existing.length === 0,
   }));
+}
+
+/** @throws UsageError unless it is a valid name for a cluster or a broker group */
+export function checkName(flag: string, name: string): string {
+  if (/^\w[\w-]{0,126}$/.test(name)) return name;
+  throw new UsageError(`--${flag} is "${name}"; use letters, digits, "_" and "-"`);
 }
 
 function checkAddresses(all: readonly string[]): void {
