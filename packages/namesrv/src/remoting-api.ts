@@ -53,6 +53,8 @@ interface ApiParts {
 const ORDER_NAMESPACE = 'ORDER_TOPIC_CONFIG';
 /** RocketMQ's name of `scanIntervalMs`. */
 const SCAN_INTERVAL = 'scanNotActiveBrokerInterval';
+/** Running brokers find a new NameServer within this time. */
+const REGISTRATION_WAIT_MS = 10_000;
 const NO_ENTRY: FrameContent = {
   code: responseCode.QUERY_NOT_FOUND,
   remark: 'no such entry on this NameServer; entries are lost when it restarts',
@@ -61,8 +63,10 @@ const NO_ENTRY: FrameContent = {
 /** Handles the requests that remoting clients and `mqadmin` send to a NameServer. */
 export function remotingApi(parts: ApiParts): GuardedRemotingHandler {
   const slicer = new Slicer(parts.clock);
+  const startedAtMs = parts.clock.monotonicMs();
   return async (request, { peer, localPort }, caller, signal) => {
     try {
+      if (request.code === requestCode.GET_ROUTEINFO_BY_TOPIC) requireBrokers(parts, startedAtMs);
       const verdict = await parts.checks.check(request, peer);
       if (verdict !== null) parts.authorizer.applyVerdict(caller, verdict);
       const response = respond(
@@ -80,6 +84,16 @@ export function remotingApi(parts: ApiParts): GuardedRemotingHandler {
       throw error;
     }
   };
+}
+
+/** Apache's proxy drops its route when a topic is reported as missing, and keeps it after an error. */
+function requireBrokers({ table, clock }: ApiParts, startedAtMs: number): void {
+  const nowMs = clock.monotonicMs();
+  if (nowMs - startedAtMs < REGISTRATION_WAIT_MS && table.cluster(nowMs).length === 0)
+    throw new MqError(
+      'HA_NOT_AVAILABLE',
+      'this NameServer has just started, and no broker has registered yet; try again',
+    );
 }
 
 function respond(
