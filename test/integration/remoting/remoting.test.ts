@@ -7,6 +7,7 @@ import {
   decodeOffsetMessageId,
   messagesIn,
   remotingRequest,
+  responseCode,
   type StoredMessage,
 } from '@raftmq/protocol';
 import { encodeFrame, type Frame } from '@raftmq/rpc';
@@ -238,6 +239,53 @@ describe('consumers', () => {
     expect(again.reconsumeTimes).toBe(1);
     await client.ok('ACK_MESSAGE', { ...fields, extraInfo: again.properties.get('POP_CK')! });
     expect(await committed('pop')).toBe('1');
+  });
+
+  describe("the POP_CK that Java clients and Apache's proxy build", () => {
+    async function popped(topic: string) {
+      await client.send(topic, 'a');
+      const fields = { ...pullFields(topic), queueId: -1, invisibleTime: 60_000, pollTime: 20_000 };
+      const pop = async (): Promise<string> =>
+        messagesIn(await client.ok('POP_MESSAGE', fields))[0]!.properties.get('POP_CK')!;
+      /** @returns eight fields, and the CommitLog position that the proxy appends */
+      const change = async (extraInfo: string, invisibleTime: number): Promise<string> => {
+        const request = { ...fields, extraInfo, invisibleTime };
+        const { popTime, reviveQid } = (await client.ok('CHANGE_MESSAGE_INVISIBLETIME', request))
+          .fields;
+        const queueId = extraInfo.split(' ')[6];
+        return `0 ${popTime} ${invisibleTime} ${reviveQid} 0 broker-a ${queueId} 0 4711`;
+      };
+      const ack = async (extraInfo: string): Promise<number> =>
+        (await client.call('ACK_MESSAGE', { ...fields, extraInfo })).code;
+      return { pop, change, ack };
+    }
+
+    test('has numbers in its first nine fields, and may be extended', async () => {
+      const { pop, ack } = await popped('pop-proxy');
+      const extraInfo = await pop();
+      expect(extraInfo).toMatch(/^(\d+ ){5}broker-a( \d+){3} /);
+      expect(await ack(`${extraInfo} 4711`)).toBe(responseCode.SUCCESS);
+      expect(await committed('pop-proxy')).toBe('1');
+    });
+
+    test('acknowledges after changes of the invisible duration', async () => {
+      const { pop, change, ack } = await popped('pop-renewed');
+      const renewed = await change(await change(await pop(), 60_000), 60_000);
+      expect(await ack(renewed)).toBe(responseCode.SUCCESS);
+      expect(await committed('pop-renewed')).toBe('1');
+      expect(await ack(renewed)).toBe(responseCode.SUCCESS);
+    });
+
+    test('does not acknowledge a later delivery', async () => {
+      const { pop, change, ack } = await popped('pop-expired');
+      const expired = await change(await pop(), 1);
+      await pop();
+      expect(await ack(expired)).toBe(responseCode.NO_MESSAGE);
+      expect(await ack(expired.replace(/^(\S+ \S+ \S+) \S+/, '$1 0'))).toBe(
+        responseCode.NO_MESSAGE,
+      );
+      expect(await committed('pop-expired')).toBe('0');
+    });
   });
 });
 

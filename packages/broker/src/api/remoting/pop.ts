@@ -7,6 +7,7 @@ import {
   isGroupTopic,
   jsonResponse,
   recordOfDelivery,
+  storedPhysicalOffset,
   storedQueueId,
   storedQueueOffset,
   SUCCESS,
@@ -33,8 +34,12 @@ import { RECENT_LOG_BYTES } from './start-position.js';
 import { abandonDelivery, readableDeliveries } from '../common/readable-bodies.js';
 import { permittedDeliveries, retryAccessOf } from '../common/retry-permissions.js';
 
-/** Clients parse the first 8 fields of POP_CK. The receipt handle is appended after them. */
-const HANDLE_AT = 8;
+/**
+ * Positions in POP_CK. Clients parse 8 fields, and Apache's proxy reads a ninth as the CommitLog
+ * position. The receipt handle follows them. After a change of the invisible duration, Java clients
+ * build a new POP_CK without it, from the response's `reviveQid`.
+ */
+const checkpointField = { REVIVE_QID: 3, QUEUE_ID: 6, OFFSET: 7, HANDLE: 9 } as const;
 /** The `initMode` of a consumer that does not start at the first offset. */
 const INIT_AT_END = 1;
 
@@ -50,25 +55,24 @@ export const popMethods: Methods = {
     atLeader: pop,
   },
   ACK_MESSAGE: {
-    async atLeader({ messaging }, { fields }) {
-      const [error] = await messaging.receipts.ack(fields.group(), fields.topic(), [
-        targetOf(fields),
-      ]);
+    async atLeader(services, { fields }) {
+      const { receipts } = services.messaging;
+      const targets = [targetOf(services, fields)];
+      const [error] = await receipts.ack(fields.group(), fields.topic(), targets);
       if (error) throw error;
       return SUCCESS;
     },
   },
   CHANGE_MESSAGE_INVISIBLETIME: {
-    async atLeader({ messaging, clock }, { fields }) {
+    async atLeader(services, { fields }) {
+      const { receipts } = services.messaging;
+      const [group, topic] = [fields.group(), fields.topic()];
       const invisibleTime = fields.between('invisibleTime', 0, consumeLimits.invisibleMsMax);
-      await messaging.receipts.changeInvisible(
-        fields.group(),
-        fields.topic(),
-        targetOf(fields),
-        invisibleTime,
-        fields.flag('suspend'),
-      );
-      return fieldsResponse({ popTime: clock.wallMs(), invisibleTime, reviveQid: 0 });
+      const target = targetOf(services, fields);
+      // Afterward, the message may already belong to another consumer.
+      const reviveQid = receipts.shortHandle(group, topic, target);
+      await receipts.changeInvisible(group, topic, target, invisibleTime, fields.flag('suspend'));
+      return fieldsResponse({ popTime: services.clock.wallMs(), invisibleTime, reviveQid });
     },
   },
 };
@@ -189,6 +193,7 @@ async function pop(services: RemotingServices, call: Call): Promise<FrameContent
       services.ownGroup,
       storedQueueId(record),
       offset,
+      storedPhysicalOffset(record),
       receiptHandle,
     ];
     const checkpoint = `POP_CK\x01${words.join(' ')}\x02`;
@@ -212,6 +217,12 @@ async function pop(services: RemotingServices, call: Call): Promise<FrameContent
     : { body, ...response };
 }
 
-function targetOf(fields: Values): AckTarget {
-  return { messageId: '', receiptHandle: fields.text('extraInfo').split(' ')[HANDLE_AT] ?? '' };
+function targetOf({ messaging }: RemotingServices, fields: Values): AckTarget {
+  const words = fields.text('extraInfo').split(' ');
+  const { REVIVE_QID, QUEUE_ID, OFFSET, HANDLE } = checkpointField;
+  const queue = { group: fields.group(), topic: fields.topic(), queueId: Number(words[QUEUE_ID]) };
+  const receiptHandle =
+    words[HANDLE] ??
+    messaging.receipts.fullHandle(queue, Number(words[OFFSET]), Number(words[REVIVE_QID]));
+  return { messageId: '', receiptHandle };
 }

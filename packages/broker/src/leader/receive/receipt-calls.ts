@@ -1,6 +1,6 @@
 import { MqError } from '@raftmq/base';
 import { retryTopic, type ReceiptHandle } from '@raftmq/protocol';
-import { type AckTarget } from '../../messaging.js';
+import { type AckTarget, type GroupQueue } from '../../messaging.js';
 import { type DeliveryOutcome } from '../../state/deliveries/delivery.js';
 import { type ChangeInvisibleResult } from '../../state/commands/index.js';
 import { type DeadLetters } from '../dead-letters/dead-letters.js';
@@ -102,6 +102,44 @@ export class ReceiptCalls {
     this.#refuseIfStale(result.outcome);
     if (isFailure === true) outcomes.count(group, 'failed', 1);
     return secret.handles.lease(group, topic, queueId, result.leaseId).handle(queueOffset, attempt);
+  }
+
+  /**
+   * A short receipt handle: 31 bits that stand for the handle until its message is redelivered.
+   * @returns 0 unless the message is in flight
+   * @throws MqError INVALID_RECEIPT_HANDLE
+   */
+  shortHandle(group: string, named: string, target: AckTarget): number {
+    this.#options.leadership.requireLeader();
+    const { receipt, topic } = this.#parse(target, group, named);
+    return this.#shortHandleOf({ group, topic, queueId: receipt.queueId }, receipt.queueOffset);
+  }
+
+  /**
+   * The receipt handle that a {@link shortHandle} stands for. It is an expired one if the message
+   * has been redelivered since, and '' if the numbers name no delivered message.
+   */
+  fullHandle(queue: GroupQueue, offset: number, shortHandle: number): string {
+    const { tables, secret } = this.#options;
+    const { group, topic, queueId } = queue;
+    const state = tables.delivery(group, topic, queueId)?.state;
+    if (state === undefined || !secret.ready || !Number.isSafeInteger(offset) || offset < 0)
+      return '';
+    // Any lease id from the start of a delivery on is valid for it, and for no later delivery.
+    const isCurrent = shortHandle !== 0 && shortHandle === this.#shortHandleOf(queue, offset);
+    const leaseId = isCurrent ? tables.shared.lastLeaseId : 0;
+    const attempt = Math.max(1, state.history(offset)?.attempts ?? 1);
+    return secret.handles.lease(group, topic, queueId, leaseId).handle(offset, attempt);
+  }
+
+  /** The signature of the time and number of a delivery, which a change of its lease keeps. */
+  #shortHandleOf({ group, topic, queueId }: GroupQueue, offset: number): number {
+    const { tables, secret } = this.#options;
+    const history = tables.delivery(group, topic, queueId)?.state.history(offset);
+    if (!history) return 0;
+    const lease = secret.handles.lease(group, topic, queueId, Math.floor(history.lastAtMs));
+    const signed = Buffer.from(lease.handle(offset, Math.max(1, history.attempts)), 'base64url');
+    return signed.readUInt32BE(signed.length - 4) >>> 1 || 1;
   }
 
   /** @param cause left out: the attempts are used up */
