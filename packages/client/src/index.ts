@@ -198,6 +198,13 @@ export {
   type Refusal,
   type RefusalReport,
 } from './admin/audit-api.js';
+export { type MigrationApi, type MigrationState } from './admin/migration-api.js';
+export {
+  type ClusterMigration,
+  type MigrationOrder,
+  type MigrationPhase,
+  type TopicMigration,
+} from '@raftmq/protocol';
 export { type Quota, type QuotaList, type QuotasApi, type QuotaUsage } from './admin/quotas-api.js';
 export { UNLIMITED_RETENTION_MS } from '@raftmq/protocol';
 export { QUOTA_KINDS, QUOTA_LIMITS, type QuotaKind, type QuotaLimit } from '@raftmq/protocol';

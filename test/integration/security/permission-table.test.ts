@@ -130,6 +130,8 @@ const ADMIN_ROWS: Record<string, Row> = {
   PutQuota: '',
   DeleteQuota: '',
   PutSetting: '',
+  GetMigration: 'R+',
+  PutMigration: '',
   TransferLeadership: '',
   ChangeReplicas: '',
   PromoteSlave: '',

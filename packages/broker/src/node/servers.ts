@@ -59,6 +59,7 @@ import {
 import { HANGING_MS } from '../maintenance/health/disk-findings.js';
 import { findings, type Vitals } from '../maintenance/health/findings.js';
 import { LossAcceptance } from '../maintenance/damage/loss-acceptance.js';
+import { migrationFindings, migrationMetrics } from '../maintenance/health/migration-findings.js';
 import { nodeFacts } from '../maintenance/health/node-facts.js';
 import { Readiness } from '../maintenance/health/readiness.js';
 import { type Retention } from './open-retention.js';
@@ -378,6 +379,7 @@ export class Servers {
       ...raftMetrics(driver, brokerGroup),
       ...balancerMetrics(parts.balancer, brokerGroup),
       ...stateMetrics(state, parts.clock, brokerGroup),
+      ...migrationMetrics(state.tables.metadata),
       ...messagingMetrics(messaging, brokerGroup),
       ...timerMetrics(messaging.timers, brokerGroup),
       ...transactionMetrics(messaging.transactions, isLeader, brokerGroup),
@@ -454,6 +456,9 @@ export class Servers {
         ...replica.snapshots.findings(),
         ...parts.nameGuard.findings(),
         ...(messaging.role.writable ? namesrvFindings(parts.registration()) : []),
+        ...(messaging.role.writable
+          ? migrationFindings(state.tables.metadata, clock.wallMs())
+          : []),
         ...findings(await this.#vitals()),
         ...refusalFindings(
           withTopicRemedies(audit.refusals.rows(), parts.messaging.metadata),

@@ -16,6 +16,7 @@ import { DeadLettersApi } from './dead-letters-api.js';
 import { DelayedMessagesApi } from './delayed-messages-api.js';
 import { LiteTopicsApi } from './lite-topics-api.js';
 import { MessagesApi } from './messages-api.js';
+import { MigrationApi } from './migration-api.js';
 import { QuotasApi } from './quotas-api.js';
 import { ReplicasApi } from './replicas-api.js';
 import { SettingsApi } from './settings-api.js';
@@ -73,6 +74,8 @@ export class AdminClient {
   readonly audit: AuditApi;
   /** Quotas of users, namespaces and topics. */
   readonly quotas: QuotasApi;
+  /** The progress of a migration from a running Apache RocketMQ cluster. */
+  readonly migration: MigrationApi;
   /** Broker settings. */
   readonly settings: SettingsApi;
   /** Health and Raft status of the whole cluster. */
@@ -100,6 +103,7 @@ export class AdminClient {
     this.access = new AccessApi(calls);
     this.audit = new AuditApi(calls);
     this.quotas = new QuotasApi(calls);
+    this.migration = new MigrationApi(calls);
     this.settings = new SettingsApi(calls);
     this.cluster = new ClusterApi(calls);
   }

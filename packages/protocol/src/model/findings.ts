@@ -60,6 +60,7 @@ export const FINDING_PARAMETERS = {
   'no-super-user': [],
   'short-password': ['count', 'length'],
   'admin-reset': [],
+  'migration-unfinished': ['topics', 'count'],
   'routes-omitted': ['topics'],
   'topic-limit': [],
   'follower-silent': ['nodeId'],

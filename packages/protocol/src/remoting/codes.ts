@@ -111,6 +111,12 @@ export const requestCode = {
   TRIGGER_LITE_DISPATCH: 200_079,
 } as const;
 
+/** The requests that RaftMQ sends to Apache RocketMQ during a migration, and does not handle itself. */
+export const migrationRequestCode = {
+  REGISTER_BROKER: 103,
+  REGISTER_TOPIC_IN_NAMESRV: 217,
+} as const;
+
 /** The response codes of the remoting protocol. */
 export const responseCode = {
   SUCCESS: 0,

@@ -11,10 +11,12 @@ import {
   storedSizeBytes,
   type StoredMessage,
 } from '../stored/stored-fields.js';
-import { requestCode, responseCode } from './codes.js';
+import { migrationRequestCode, requestCode, responseCode } from './codes.js';
 import { fieldsResponse } from './values.js';
 
 export type RequestName = keyof typeof requestCode;
+const SENT_CODES = { ...requestCode, ...migrationRequestCode };
+type SentName = keyof typeof SENT_CODES;
 /** The custom header fields of a request. All values are sent as strings. */
 export type RequestFields = Readonly<Record<string, string | number | boolean>>;
 
@@ -47,7 +49,7 @@ export class TypedRemotingClient {
   }
 
   /** Sends a request and returns the response, whatever its code. */
-  invoke(name: RequestName, fields?: RequestFields, body?: object): Promise<Frame> {
+  invoke(name: SentName, fields?: RequestFields, body?: object): Promise<Frame> {
     const { transport, address, timeoutMs } = this.#options;
     return transport.invoke(address, remotingRequest(name, fields, body), timeoutMs);
   }
@@ -58,7 +60,7 @@ export class TypedRemotingClient {
    * @throws MqError PRECONDITION_FAILED with the server's remark and response code
    */
   async call(
-    name: RequestName,
+    name: SentName,
     fields?: RequestFields,
     { body, accepted = [] }: CallOptions = {},
   ): Promise<Frame> {
@@ -80,13 +82,13 @@ export class TypedRemotingClient {
 
 /** Builds a request. A `body` that is not a Buffer is sent as JSON. */
 export function remotingRequest(
-  name: RequestName,
+  name: SentName,
   fields: RequestFields = {},
   body: object = NO_BODY,
 ): FrameContent {
   return {
     ...fieldsResponse(fields),
-    code: requestCode[name],
+    code: SENT_CODES[name],
     body: Buffer.isBuffer(body) ? body : Buffer.from(JSON.stringify(body)),
   };
 }

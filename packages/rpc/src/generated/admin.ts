@@ -115,6 +115,8 @@ export declare namespace adminProto {
     /** Creates a quota for the whole cluster, or changes some of its limits. */ PutQuota: { kind: 'unary'; request: PutQuotaRequest; response: AdminResult };
     /** Deletes a quota in the whole cluster. */ DeleteQuota: { kind: 'unary'; request: DeleteQuotaRequest; response: AdminResult };
     /** The quotas, and their use at this replica. */ ListQuotas: { kind: 'unary'; request: ListQuotasRequest; response: ListQuotasResponse };
+    /** The progress of a migration from a running Apache RocketMQ cluster. */ GetMigration: { kind: 'unary'; request: GetMigrationRequest; response: GetMigrationResponse };
+    /** Stores progress of that migration for the whole cluster. Always call the same broker group. */ PutMigration: { kind: 'unary'; request: PutMigrationRequest; response: AdminResult };
   }
   interface AdminResult {
     /** A code of apache.rocketmq.v2.Code; 20000 = done. */ readonly code: number;
@@ -155,6 +157,7 @@ export declare namespace adminProto {
     /** The number of requests that the event stands for. */ readonly count: number;
   }
   type BlockerKind = 0 | 1 | 2 | 3;
+  interface BrokerGroupPermission { readonly brokerGroup: string; readonly permission: number; }
   /** The state is spelled as in MoveProgress. */
   interface BrokerGroupStateEntry { readonly name: string; readonly state: string; }
   interface ChangeAclRequest {
@@ -186,6 +189,14 @@ export declare namespace adminProto {
     /** The filter: `*`, `TAG a || b` or `SQL a > 5`. Empty for producers. */ readonly filter: string;
     /** The number of in-flight messages: received, unacknowledged and still invisible. */ readonly held: number;
     /** Milliseconds since the oldest in-flight message was delivered. */ readonly heldMs: number;
+  }
+  interface ClusterMigration {
+    /** Counts the changes, from 1. A change must have the next number. */ readonly revision: number;
+    /** The NameServers of the old cluster as host:port, at most 16. Every replica registers there. */ readonly nameservers: readonly string[];
+    /** Every broker group that the old cluster has had since the join. */ readonly oldBrokers: readonly string[];
+    /** The old broker groups that may stop. */ readonly drainedBrokers: readonly string[];
+    /** The topics, consumer groups and old broker groups that are not waited for. */ readonly except: readonly string[];
+    /** RaftMQ also serves the topics that are created from now on. */ readonly isFinishing: boolean;
   }
   interface CopyArchiveRequest {
     /** A file that the state of CopyState lists. */ readonly name: string;
@@ -402,6 +413,12 @@ export declare namespace adminProto {
     /** The client's message id, or RocketMQ's offset message id. */ readonly messageId: string;
     /** Only there; empty = anywhere. */ readonly topic: string;
     /** Truncates each body to this many bytes. */ readonly bodySizeMax: number;
+  }
+  interface GetMigrationRequest { }
+  interface GetMigrationResponse {
+    readonly result: AdminResult | null;
+    /** Absent unless the cluster has joined an Apache RocketMQ cluster. */ readonly cluster: ClusterMigration | null;
+    readonly topics: readonly TopicMigration[];
   }
   interface GetPasswordKeysRequest { }
   interface GetPasswordKeysResponse {
@@ -774,6 +791,11 @@ export declare namespace adminProto {
   }
   interface PurgeTopicResponse { readonly result: AdminResult | null; readonly messages: number; }
   interface PutGroupRequest { readonly group: Group | null; readonly createOnly: boolean; }
+  interface PutMigrationRequest {
+    readonly cluster: ClusterMigration | null;
+    /** At most 64. */ readonly topics: readonly TopicMigration[];
+    /** Deletes all progress instead. */ readonly end: boolean;
+  }
   interface PutQuotaRequest {
     readonly kind: string;
     readonly name: string;
@@ -1091,6 +1113,15 @@ export declare namespace adminProto {
   }
   /** See PutTopicRetentionRequest. */
   interface TopicLimits { readonly retentionMs: number; readonly retentionBytes: number; }
+  interface TopicMigration {
+    readonly name: string;
+    /** Counts the changes, from 1. A change must have the next number. */ readonly revision: number;
+    /** preparing, switch-paused, switching, switched, rollback-paused, rolling-back or rolled-back. */ readonly phase: string;
+    /** none, keep or strict. */ readonly order: string;
+    /** The consumer groups that get no messages of the topic from RaftMQ yet. */ readonly heldGroups: readonly string[];
+    /** The permissions at the old broker groups before the switch. */ readonly oldPermissions: readonly BrokerGroupPermission[];
+    /** Set by the broker, in Unix milliseconds. */ readonly changedAtMs: number;
+  }
   interface TopicName { readonly topic: string; }
   interface TopicQueues {
     readonly topic: Topic | null;

@@ -35,6 +35,7 @@ import { CLIENT_OPERATIONS } from './clients.js';
 import { CONSUMER_GROUP_OPERATIONS } from './consumer-groups.js';
 import { DEAD_LETTER_OPERATIONS } from './dead-letters.js';
 import { MESSAGE_OPERATIONS } from './messages.js';
+import { MIGRATION_OPERATIONS } from './migration.js';
 import { QUOTA_OPERATIONS } from './quotas.js';
 import { RECORD_OPERATIONS } from './records.js';
 import { REPLICA_OPERATIONS } from './replicas.js';
@@ -61,6 +62,7 @@ const OPERATIONS: AdminOperations = {
   ...SCRUB_OPERATIONS,
   ...BROKER_GROUP_OPERATIONS,
   ...BACKUP_OPERATIONS,
+  ...MIGRATION_OPERATIONS,
 };
 
 type AnyOperation = Operation<object, object, unknown>;

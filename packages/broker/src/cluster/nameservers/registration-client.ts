@@ -11,6 +11,7 @@ import { type Clock, systemClock } from '@raftmq/base';
 import { finding, type HealthFinding } from '@raftmq/protocol';
 import { type TlsRefusal } from '@raftmq/rpc';
 import { NameserverLink, type NameserverLinkOptions } from './nameserver-link.js';
+import { RocketMqLink, type RocketMqLinkOptions } from './rocketmq-link.js';
 
 export interface RegistrationClientOptions extends Omit<
   NameserverLinkOptions,
@@ -21,6 +22,10 @@ export interface RegistrationClientOptions extends Omit<
   readonly clock?: Clock;
   /** Pause between two registrations without a change. Default 30 s. */
   readonly intervalMs?: number;
+  /** The NameServers of the cluster that is being migrated, and what to register there. */
+  readonly migration?: Pick<RocketMqLinkOptions, 'registration' | 'confirmLeading'> & {
+    readonly addresses: () => readonly string[];
+  };
 }
 
 const INTERVAL_MS = 30_000;
@@ -28,20 +33,22 @@ const INTERVAL_MS = 30_000;
 /**
  * Keeps this replica registered at all NameServers over one stream each, every 30 s and immediately
  * after a change. An unreachable NameServer is retried without delaying the others.
+ *
+ * During a migration, it also registers at the addresses of the old cluster's NameServers, in the
+ * protocol of whichever kind of NameServer runs there.
  */
 export class RegistrationClient {
   readonly #clock: Clock;
-  readonly #links: readonly NameserverLink[];
+  readonly #options: RegistrationClientOptions;
+  #links: readonly NameserverLink[];
+  readonly #rocketMqLinks = new Map<string, RocketMqLink>();
+  #isClosed = false;
   #changePending = false;
 
   constructor(options: RegistrationClientOptions) {
     this.#clock = options.clock ?? systemClock;
-    const common = {
-      ...options,
-      clock: this.#clock,
-      intervalMs: options.intervalMs ?? INTERVAL_MS,
-    };
-    this.#links = options.addresses.map((address) => new NameserverLink({ ...common, address }));
+    this.#options = options;
+    this.#links = options.addresses.map((address) => this.#newLink(address));
   }
 
   /** The number of NameServers that accepted the latest registration. */
@@ -51,7 +58,13 @@ export class RegistrationClient {
 
   /** The addresses of the NameServers that did not. */
   get unregistered(): readonly string[] {
-    return this.#links.filter((link) => !link.isRegistered).map((link) => link.address);
+    const joined =
+      this.#options.migration?.registration() === null ? [] : this.#rocketMqLinks.keys();
+    return [...new Set([...this.#options.addresses, ...joined])].filter(
+      (address) =>
+        this.#linkTo(address)?.isRegistered !== true &&
+        this.#rocketMqLinks.get(address)?.isRegistered !== true,
+    );
   }
 
   /** The lowest `maxTopics` of the NameServers; Infinity if none has reported it. */
@@ -86,6 +99,7 @@ export class RegistrationClient {
   /** Opens the streams. */
   start(): void {
     for (const link of this.#links) link.start();
+    this.#followMigration();
   }
 
   /**
@@ -98,6 +112,7 @@ export class RegistrationClient {
     this.#clock.setTimer(0, () => {
       this.#changePending = false;
       for (const link of this.#links) link.send();
+      this.#followMigration();
     });
   }
 
@@ -112,6 +127,50 @@ export class RegistrationClient {
 
   /** Closes the streams: NameServers take this replica out of the routes at once. */
   close(): void {
-    for (const link of this.#links) link.close();
+    this.#isClosed = true;
+    for (const link of [...this.#links, ...this.#rocketMqLinks.values()]) link.close();
+  }
+
+  #newLink(address: string): NameserverLink {
+    const { intervalMs = INTERVAL_MS } = this.#options;
+    return new NameserverLink({ ...this.#options, clock: this.#clock, intervalMs, address });
+  }
+
+  #linkTo(address: string): NameserverLink | undefined {
+    return this.#links.find((link) => link.address === address);
+  }
+
+  #followMigration(): void {
+    const { migration, logger } = this.#options;
+    if (migration === undefined || this.#isClosed) return;
+    const addresses = migration.addresses();
+    for (const [address, link] of this.#rocketMqLinks) {
+      link.changed();
+      if (addresses.includes(address)) continue;
+      link.close();
+      this.#rocketMqLinks.delete(address);
+      this.#useStream(address, false);
+    }
+    for (const address of addresses.filter((one) => !this.#rocketMqLinks.has(one))) {
+      const link = new RocketMqLink({
+        ...migration,
+        address,
+        logger,
+        clock: this.#clock,
+        onKind: (kind) => this.#useStream(address, kind === 'raftmq'),
+        isReplaced: () => this.#linkTo(address)?.isRegistered === true,
+      });
+      this.#rocketMqLinks.set(address, link);
+    }
+  }
+
+  /** Opens or closes the stream to a NameServer that is not among the configured ones. */
+  #useStream(address: string, isUsed: boolean): void {
+    const link = this.#linkTo(address);
+    if (this.#options.addresses.includes(address) || isUsed === (link !== undefined)) return;
+    link?.close();
+    const added = isUsed ? [this.#newLink(address)] : [];
+    this.#links = [...this.#links.filter((one) => one !== link), ...added];
+    added[0]?.start();
   }
 }

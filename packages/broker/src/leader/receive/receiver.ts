@@ -24,6 +24,8 @@ import { type Placement } from '../placement/placement.js';
 import { type MemberView } from '../subscriptions/member-view.js';
 import { type Overlaps } from '../subscriptions/overlaps.js';
 import { groupGone, isPaused } from '../metadata/group-behavior.js';
+import { isHeld } from '../metadata/migration-records.js';
+import { RECHECK_MS } from '../consumers/timings.js';
 import { type ReceiveDeduplicator } from './receive-deduplicator.js';
 import { Leases, type LoadedCall, type LoadedPlan } from './leases.js';
 import { FilterSkipTracker } from './filter-skip-tracker.js';
@@ -168,6 +170,8 @@ export class Receiver implements ReceiveServer {
     call.isUnfinished = false;
     // An update of the consumer group, such as resuming it, wakes its polls.
     if (isPaused(group.config)) return Infinity;
+    if (isHeld(tables.metadata, call.group, call.topic))
+      return this.#options.clock.wallMs() + RECHECK_MS;
     call.view = this.#options.overlaps.ofReceive(call.request);
     const queues = this.locks.of(call.group, call.topic, topic.readQueues);
     const plans = this.#planner.plan(

@@ -1,0 +1,215 @@
+/*
+ * The registration of one replica at one NameServer of Apache RocketMQ, over the remoting protocol.
+ *
+ * That NameServer gives broker ID 0 to whoever asks last (4.9), reports success for a registration
+ * that it ignores (5.x), and reads topics only when `dataVersion` changes. So the link does not
+ * trust a response: it reads the list of brokers, and registers with a new version when that is wrong.
+ */
+import {
+  type Clock,
+  errorText,
+  isMqError,
+  type Logger,
+  LogRateLimiter,
+  pauseOn,
+  PeriodicTask,
+  runYielding,
+  type Steps,
+} from '@raftmq/base';
+import {
+  parseJsonBody,
+  responseCode,
+  type RouteTopic,
+  TypedRemotingClient,
+} from '@raftmq/protocol';
+import { type Frame, RemotingClient } from '@raftmq/rpc';
+
+/** What a replica tells the NameServers of Apache RocketMQ. */
+export interface RocketMqRegistration {
+  readonly cluster: string;
+  readonly brokerName: string;
+  readonly brokerAddr: string;
+  /** 0 for the leader. */
+  readonly brokerId: number;
+  readonly term: number;
+  /** Changes whenever `topics` may have changed. */
+  readonly topicsVersion: string;
+  readonly topics: Iterable<Omit<RouteTopic, 'type'>>;
+}
+
+export interface RocketMqLinkOptions {
+  readonly address: string;
+  /** @returns null while this replica must not be in the routes */
+  readonly registration: () => RocketMqRegistration | null;
+  /** Rejects unless a majority still accepts this replica as its leader. */
+  readonly confirmLeading: () => Promise<unknown>;
+  /** Called when the server at the address turns out to be of RaftMQ, or of Apache RocketMQ. */
+  readonly onKind: (kind: 'raftmq' | 'rocketmq') => void;
+  /** Whether this replica is registered at a RaftMQ NameServer at the address. */
+  readonly isReplaced: () => boolean;
+  readonly logger: Logger;
+  readonly clock: Clock;
+}
+
+const CHECK_INTERVAL_MS = 3_000;
+/** The NameServer removes a broker that has been silent for 120 s. */
+const REGISTER_INTERVAL_MS = 30_000;
+/** A timeout closes the connection, and the NameServer then removes the replica. */
+const TIMEOUT_MS = 15_000;
+const TOPICS_PER_STEP = 256;
+const LOG_INTERVAL_MS = 30_000;
+/** A RaftMQ NameServer does not have the request, and may first ask for credentials. */
+const RAFTMQ_CODES: readonly number[] = [
+  responseCode.REQUEST_CODE_NOT_SUPPORTED,
+  responseCode.NO_PERMISSION,
+];
+
+export class RocketMqLink {
+  /** Whether the NameServer lists this replica under its current broker ID, as of the last check. */
+  isRegistered = false;
+  readonly #options: RocketMqLinkOptions;
+  readonly #task: PeriodicTask;
+  readonly #logLimiter = new LogRateLimiter(LOG_INTERVAL_MS);
+  #transport = new RemotingClient();
+  #sent = { content: '', atMs: -Infinity };
+  #dataVersion = { timestamp: 0, counter: 0, stateVersion: 0 };
+  /** The topics of the last registration. One that is merely left out stays in the route. */
+  #shownTopics: ReadonlySet<string> = new Set();
+
+  constructor(options: RocketMqLinkOptions) {
+    this.#options = options;
+    this.#task = new PeriodicTask({
+      clock: options.clock,
+      intervalMs: CHECK_INTERVAL_MS,
+      run: () => this.#update(),
+      onError: (error) => {
+        if (!isMqError(error)) throw error;
+        this.#failed(errorText(error));
+      },
+    });
+    this.#task.start(0);
+  }
+
+  /** The registration may have changed. */
+  changed(): void {
+    this.#task.wake();
+  }
+
+  /** Closes the connection, so that the NameServer removes this replica. */
+  close(): void {
+    this.#task.stop();
+    this.#transport.close();
+    this.isRegistered = false;
+  }
+
+  get #nameserver(): TypedRemotingClient {
+    const { address } = this.#options;
+    return new TypedRemotingClient({ transport: this.#transport, address, timeoutMs: TIMEOUT_MS });
+  }
+
+  async #update(): Promise<void> {
+    const { registration, isReplaced, clock } = this.#options;
+    const own = registration();
+    if (own === null || isReplaced()) {
+      this.#transport.close();
+      this.#transport = new RemotingClient();
+      this.isRegistered = false;
+      return;
+    }
+    const content = `${own.brokerAddr} ${own.brokerId} ${own.term} ${own.topicsVersion}`;
+    const isCurrent = content === this.#sent.content && (await this.#check(own));
+    if (isCurrent && clock.monotonicMs() - this.#sent.atMs < REGISTER_INTERVAL_MS) return;
+    if (!isCurrent) {
+      const counter = this.#dataVersion.counter + 1;
+      this.#dataVersion = {
+        timestamp: Math.round(clock.wallMs()),
+        counter,
+        stateVersion: own.term,
+      };
+    }
+    const atMs = clock.monotonicMs();
+    if (!(await this.#register(own))) return;
+    this.#sent = { content, atMs };
+    if (!(await this.#check(own)))
+      this.#failed(`it does not list this replica with broker ID ${own.brokerId}`);
+  }
+
+  async #check({ brokerName, brokerAddr, brokerId }: RocketMqRegistration): Promise<boolean> {
+    const response = await this.#nameserver.call('GET_BROKER_CLUSTER_INFO');
+    const isListed = addressIn(response, brokerName, brokerId) === brokerAddr;
+    const { address, logger } = this.#options;
+    if (isListed && !this.isRegistered)
+      logger.info({ namesrv: address, brokerId }, 'registered at Apache RocketMQ');
+    return (this.isRegistered = isListed);
+  }
+
+  /** @returns false if the server is a RaftMQ NameServer */
+  async #register(own: RocketMqRegistration): Promise<boolean> {
+    const { confirmLeading, onKind, clock } = this.#options;
+    const shown = new Set<string>();
+    // Only the topics of broker ID 0 are read.
+    const topics =
+      own.brokerId === 0 ? await runYielding(this.#encode(own.topics, shown), pauseOn(clock)) : [];
+    if (own.brokerId === 0) await confirmLeading();
+    const fields = {
+      clusterName: own.cluster,
+      brokerName: own.brokerName,
+      brokerAddr: own.brokerAddr,
+      brokerId: own.brokerId,
+      haServerAddr: '',
+      compressed: false,
+      bodyCrc32: 0,
+    };
+    // Release 5 refuses a first registration that has exactly one topic.
+    for (const members of topics.length === 1 ? [[], topics] : [topics]) {
+      const version = JSON.stringify({
+        ...this.#dataVersion,
+        ...(members !== topics && { counter: 0 }),
+      });
+      const table = `{"dataVersion":${version},"topicConfigTable":{${members.join()}}}`;
+      const body = Buffer.from(`{"filterServerList":[],"topicConfigSerializeWrapper":${table}}`);
+      const options = { body, accepted: RAFTMQ_CODES };
+      const { code } = await this.#nameserver.call('REGISTER_BROKER', fields, options);
+      if (!this.#task.isStarted) return false;
+      onKind(code === responseCode.SUCCESS ? 'rocketmq' : 'raftmq');
+      if (code !== responseCode.SUCCESS) return (this.isRegistered = false);
+    }
+    this.#shownTopics = shown;
+    return true;
+  }
+
+  /** The members of the topic table. A topic that has left it is sent once more, without permissions. */
+  *#encode(topics: RocketMqRegistration['topics'], shown: Set<string>): Steps<string[]> {
+    const members: string[] = [];
+    const add = (topicName: string, readQueueNums = 0, writeQueueNums = 0, perm = 0): number => {
+      const config = { topicName, readQueueNums, writeQueueNums, perm };
+      return members.push(`${JSON.stringify(topicName)}:${JSON.stringify(config)}`);
+    };
+    for (const { name, readQueues, writeQueues, permission } of topics) {
+      if (shown.has(name)) continue;
+      shown.add(name);
+      if (add(name, readQueues, writeQueues, permission) % TOPICS_PER_STEP === 0) yield;
+    }
+    for (const name of this.#shownTopics) if (!shown.has(name)) add(name);
+    return members;
+  }
+
+  #failed(reason: string): void {
+    const { address, clock, logger } = this.#options;
+    this.isRegistered = false;
+    const suppressed = this.#logLimiter.pass(clock.monotonicMs());
+    if (suppressed === null || !this.#task.isStarted) return;
+    logger.warn({ namesrv: address, reason, suppressed }, 'not registered at Apache RocketMQ');
+  }
+}
+
+/** @returns undefined if the list of brokers lacks that ID, or is malformed */
+function addressIn(response: Frame, brokerName: string, brokerId: number): unknown {
+  type Brokers = Record<string, { brokerAddrs: Record<number, unknown> }>;
+  try {
+    const { brokerAddrTable } = parseJsonBody<{ brokerAddrTable: Brokers }>(response);
+    return brokerAddrTable[brokerName]?.brokerAddrs[brokerId];
+  } catch {
+    return undefined;
+  }
+}

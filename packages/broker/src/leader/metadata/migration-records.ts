@@ -1,0 +1,75 @@
+/*
+ * The metadata records of a migration from a running Apache RocketMQ cluster (ADR 0084).
+ *
+ * Invariant: a migration never changes the permission that a broker enforces. It only decides what
+ * the old cluster's routes show, so a send with a stale route is accepted.
+ */
+import {
+  type ClusterMigration,
+  isGroupTopic,
+  READ_WRITE,
+  shownPermission,
+  type TopicMigration,
+} from '@raftmq/protocol';
+import { isNewer, type MetadataTable } from '../../state/tables/metadata-table.js';
+
+export const MIGRATION_KIND = 'migration';
+export const CLUSTER_MIGRATION_KEY = `${MIGRATION_KIND}/cluster`;
+const TOPIC_PREFIX = `${MIGRATION_KIND}/topic/`;
+
+export function topicMigrationKey(topic: string): string {
+  return TOPIC_PREFIX + topic;
+}
+
+/** Decoded records by their value, because pulls read them. */
+const decoded = new WeakMap<Buffer, unknown>();
+
+function decode<T>(value: Buffer): T {
+  if (!decoded.has(value)) decoded.set(value, JSON.parse(value.toString()));
+  return decoded.get(value) as T;
+}
+
+/** @returns null unless the cluster has joined an Apache RocketMQ cluster */
+export function clusterMigration(table: MetadataTable): ClusterMigration | null {
+  const value = table.value(CLUSTER_MIGRATION_KEY);
+  return value === null ? null : decode(value);
+}
+
+/** @returns null before the first switch. Ignores the record of a deleted topic with the same name. */
+export function topicMigration(table: MetadataTable, topic: string): TopicMigration | null {
+  const record = table.row(topicMigrationKey(topic))?.record;
+  if (!record?.value || !isNewer(record.version, table.lastDeletion(`topic/${topic}`))) return null;
+  return decode(record.value);
+}
+
+export function* topicMigrations(table: MetadataTable): Iterable<TopicMigration> {
+  for (const { key } of table.records(MIGRATION_KIND)) {
+    const one =
+      key.startsWith(TOPIC_PREFIX) && topicMigration(table, key.slice(TOPIC_PREFIX.length));
+    if (one) yield one;
+  }
+}
+
+/** Whether a consumer group must first drain the topic's queues at the old brokers. */
+export function isHeld(table: MetadataTable, group: string, topic: string): boolean {
+  return (
+    table.value(CLUSTER_MIGRATION_KEY) !== null &&
+    topicMigration(table, topic)?.heldGroups.includes(group) === true
+  );
+}
+
+/**
+ * @returns a function from a topic to the permission bits that the old cluster's routes may show
+ *   for it, or to null if they must not have it
+ */
+export function shownPermissions(table: MetadataTable): (topic: string) => number | null {
+  const { isFinishing = false, except = [] } = clusterMigration(table) ?? {};
+  const [firstSwitched] = topicMigrations(table);
+  return (topic) => {
+    // A consumer that fails a message here must find its retry.
+    if (isGroupTopic(topic)) return isFinishing || firstSwitched !== undefined ? READ_WRITE : null;
+    const migration = topicMigration(table, topic);
+    if (migration !== null) return shownPermission(migration.phase);
+    return isFinishing && !except.includes(topic) ? READ_WRITE : null;
+  };
+}
