@@ -102,6 +102,29 @@ export const TWO_CLUSTER_OPTIONS: OptionTable = {
   ...SECURITY_OPTIONS,
 };
 
+/** Flags for the Apache RocketMQ cluster that RaftMQ joins; see {@link oldSecurityOf}. */
+export const OLD_CLUSTER_OPTIONS: OptionTable = Object.fromEntries(
+  Object.entries(sideOptions('from'))
+    .filter(([name]) => name !== 'from-context')
+    .map(([name, spec]) => [
+      name,
+      {
+        ...spec,
+        doc: spec.doc.replace(/for --from(, instead of --user| only)/, 'for the old cluster'),
+      },
+    ]),
+);
+
+/** Returns the security options for the old cluster. Those for RaftMQ never apply to it. */
+export function oldSecurityOf(options: ParsedOptions, variables: Variables): Security {
+  const unset = [...Object.keys(CONTEXT_OPTIONS), 'password'].map(
+    (flag) => [flag, undefined] as const,
+  );
+  const { password } = SIDE_VARIABLES.from;
+  const own = options.with(Object.fromEntries(unset));
+  return securityOf(withSide(own, options, { [password]: variables[password] }, 'from'));
+}
+
 function sideOptions(side: Side): OptionTable {
   const { user, password, file } = SIDE_VARIABLES[side];
   return {
@@ -252,6 +275,18 @@ export function sideOf<Kind extends 'endpoints' | 'namesrv'>(
     if (!options.has(side) && !own.isGiven(kind))
       throw new UsageError(`the context ${name} has no --${kind}: add --${side} ADDRESSES`);
   }
+  own = withSide(own, options, variables, side);
+  const addresses = name === '' || options.has(side) ? options.required(side) : own.text(kind);
+  return { ...({ [kind]: addresses } as Record<Kind, string>), ...securityOf(own) };
+}
+
+/** Overrides the flags in `own` with those that `options` has for one side. */
+function withSide(
+  own: ParsedOptions,
+  options: ParsedOptions,
+  variables: Variables,
+  side: Side,
+): ParsedOptions {
   const variable = SIDE_VARIABLES[side].password;
   const [password, file] = [variables[variable], options.text(`${side}-password-file`)];
   if (password || file !== '') own = own.with({ password, 'password-file': file });
@@ -261,11 +296,9 @@ export function sideOf<Kind extends 'endpoints' | 'namesrv'>(
     );
   if (options.has(`${side}-user`)) own = own.with({ user: options.text(`${side}-user`) });
   const tlsFlags = Object.keys(TLS_OPTIONS).filter((flag) => options.isFlag(`${side}-${flag}`));
-  own = own.with(
+  return own.with(
     Object.fromEntries(tlsFlags.map((flag) => [flag, options.text(`${side}-${flag}`)])),
   );
-  const addresses = name === '' || options.has(side) ? options.required(side) : own.text(kind);
-  return { ...({ [kind]: addresses } as Record<Kind, string>), ...securityOf(own) };
 }
 
 /**

@@ -1,5 +1,5 @@
 /*
- * Follows docs/operate/migration.md from two brokers of Apache RocketMQ that serve `Moving.java`. Halfway,
+ * Follows the copying migration of docs/operate/migration.md from two brokers of Apache RocketMQ that serve `Moving.java`. Halfway,
  * `raftmq migrate` and a RaftMQ leader are killed. Prints `OK <step>` after each step.
  * test/nightly/migration.test.ts starts it in Linux namespaces.
  */
@@ -36,7 +36,7 @@ async function move(): Promise<boolean> {
   const migrate = (): Running =>
     launch(
       process.execPath,
-      [RAFTMQ, 'migrate', '--from', OLD, '--to', fresh, '--until-safe'],
+      [RAFTMQ, 'migrate', 'copy', '--from', OLD, '--to', fresh, '--until-safe'],
       OLD,
     );
   const applications = remotingJava(JARS.Reference)(OLD, 'Moving', fresh);

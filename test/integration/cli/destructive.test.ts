@@ -42,15 +42,16 @@ const HARMLESS = [
   'group describe', 'consumer progress', 'consumer in-flight', 'consumer stack', 'client list', 'dlq counts', 'dlq list', 'doctor',
   'debug bundle', 'cluster list', 'cluster nodes', 'raft status', 'raft elections', 'raft may-stop', 'config list', 'config convert',
   'user list', 'user describe', 'user whoami', 'acl list', 'acl check', 'audit', 'audit refusals', 'quota list', 'export',
-  'backup list', 'backup verify', 'mirror verify',
+  'backup list', 'backup verify', 'mirror verify', 'migrate plan', 'migrate status',
   // They add something, or change a setting.
   'context set', 'context use', 'context delete', 'init', 'init add', 'init replace', 'init renew', 'topic create', 'message send', 'message verify',
   'transaction resume', 'transaction commit', 'group create', 'group update', 'dlq resend', 'cluster upgrade', 'cluster join',
   'raft transfer', 'raft scrub', 'raft add', 'user create', 'user password', 'user update',
   'user enable', 'user disable', 'user keys', 'acl grant', 'acl deny', 'acl revoke', 'acl import', 'quota set', 'quota delete',
+  'migrate join', 'migrate switch', 'migrate rollback', 'migrate finish',
   // Servers, clients and jobs, which run unattended. The values of the Helm chart confirm its steps.
   'dev', 'broker', 'namesrv', 'console', 'demo', 'quickstart', 'quickstart producer', 'quickstart consumer', 'backup', 'restore',
-  'restore topic', 'mirror', 'migrate', 'kubernetes prepare', 'kubernetes reconcile', 'bench produce', 'bench consume', 'bench pull',
+  'restore topic', 'mirror', 'migrate copy', 'kubernetes prepare', 'kubernetes reconcile', 'bench produce', 'bench consume', 'bench pull',
   'bench pipe', 'bench backlog', 'sim', 'chaos',
 ];
 

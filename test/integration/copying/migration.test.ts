@@ -72,6 +72,7 @@ test('messages are copied unchanged and once, and a group resumes at the same me
 test('the command says when it is safe', async () => {
   const { stdout } = await raftmqInProcess([
     'migrate',
+    'copy',
     '--from',
     namesrv(0),
     '--to',
@@ -328,7 +329,7 @@ test('it is not safe while the first copy of a queue is missing', async () => {
   await round();
   const before = new Date(storeTimestampMs + 1).toISOString();
   await clusters[1]!.run('topic', 'purge', '--yes', 'trimmed', '--before', before);
-  const args = ['migrate', '--from', namesrv(0), '--to', namesrv(1), '--quiet-period', '1'];
+  const args = ['migrate', 'copy', '--from', namesrv(0), '--to', namesrv(1), '--quiet-period', '1'];
   const child = spawn(process.execPath, [RAFTMQ, ...args]);
   let output = '';
   child.stdout.on('data', (text: Buffer) => (output += text.toString()));
@@ -342,7 +343,7 @@ test('Ctrl-C does not wait for the round', async () => {
   await withFakeSource(
     () => new Promise(() => requests++),
     async (from) => {
-      const args = ['migrate', '--from', from, '--to', namesrv(1), '--until-safe'];
+      const args = ['migrate', 'copy', '--from', from, '--to', namesrv(1), '--until-safe'];
       const child = spawn(process.execPath, [RAFTMQ, ...args]);
       let output = '';
       child.stdout.on('data', (text: Buffer) => (output += text.toString()));

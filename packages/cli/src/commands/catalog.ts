@@ -656,10 +656,46 @@ const SECTIONS: Readonly<Record<string, readonly Entry[]>> = {
       load: async () => (await import('./mirror-verify.js')).mirrorVerifyCommand,
     },
     {
-      name: 'migrate',
-      summary: 'Copy topics, groups, offsets and messages from Apache RocketMQ',
-      example: 'raftmq migrate --from 10.0.0.1:9876 --to 10.1.0.1:9876',
-      load: async () => (await import('./migrate.js')).migrateCommand,
+      name: 'migrate plan',
+      summary: 'List the topics, groups and obstacles of a running RocketMQ cluster',
+      example: 'raftmq migrate plan --from 10.0.1.1:9876',
+      load: async () => (await import('./migrate.js')).migratePlanCommand,
+    },
+    {
+      name: 'migrate join',
+      summary: 'Copy the topics and groups, and register at the NameServers of RocketMQ',
+      example: 'raftmq migrate join --from 10.0.1.1:9876',
+      load: async () => (await import('./migrate.js')).migrateJoinCommand,
+    },
+    {
+      name: 'migrate switch',
+      summary: 'Move the sends of topics to RaftMQ',
+      example: 'raftmq migrate switch --topic orders',
+      load: async () => (await import('./migrate.js')).migrateSwitchCommand,
+    },
+    {
+      name: 'migrate status',
+      summary: 'Show where the sends of each topic go, and what the old brokers hold',
+      example: 'raftmq migrate status --json',
+      load: async () => (await import('./migrate.js')).migrateStatusCommand,
+    },
+    {
+      name: 'migrate rollback',
+      summary: 'Move the sends of topics back to the old brokers',
+      example: 'raftmq migrate rollback --topic orders',
+      load: async () => (await import('./migrate.js')).migrateRollbackCommand,
+    },
+    {
+      name: 'migrate finish',
+      summary: 'Say which old brokers can stop, and how to replace the NameServers',
+      example: 'raftmq migrate finish --yes',
+      load: async () => (await import('./migrate.js')).migrateFinishCommand,
+    },
+    {
+      name: 'migrate copy',
+      summary: 'Copy topics, groups, offsets and messages, for applications that can stop',
+      example: 'raftmq migrate copy --from 10.0.1.1:9876 --to 10.0.0.1:9876',
+      load: async () => (await import('./migrate-copy.js')).migrateCopyCommand,
     },
   ],
   'Steps of the Helm chart': [
@@ -737,6 +773,7 @@ export const FAMILIES: Readonly<Record<string, string>> = {
   user: 'Manage users',
   acl: 'Manage the permissions of users',
   quota: 'Limit users, namespaces and topics',
+  migrate: 'Migrate from Apache RocketMQ, with or without downtime',
   kubernetes: 'Steps that the Helm chart runs',
   bench: 'Run benchmarks',
 };

@@ -6,6 +6,10 @@ export interface TopicEntry {
   readonly topicName: string;
   readonly readQueueNums: number;
   readonly writeQueueNums: number;
+  readonly perm: number;
+  readonly order?: boolean;
+  readonly topicFilterType?: string;
+  readonly topicSysFlag?: number;
   readonly attributes?: Readonly<Record<string, string>>;
 }
 
@@ -13,6 +17,7 @@ export interface GroupEntry {
   readonly groupName: string;
   readonly retryMaxTimes: number;
   readonly retryQueueNums?: number;
+  readonly consumeMessageOrderly?: boolean;
   readonly attributes?: Readonly<Record<string, string>>;
 }
 

@@ -1,6 +1,6 @@
 /*
  * Migration from Apache RocketMQ: reads topics, consumer groups, offsets and messages over the
- * remoting protocol, and stores exact copies. The old cluster is only read. `commands/migrate.ts` is
+ * remoting protocol, and stores exact copies. The old cluster is only read. `commands/migrate-copy.ts` is
  * the caller; see docs/operate/migration.md.
  *
  * Invariants: a round reads everything again from both clusters, so it resumes after any failure and
@@ -9,25 +9,15 @@
 import pMap from 'p-map';
 import { isMqError, MqError } from '@raftmq/base';
 import { AdminClient } from '@raftmq/client';
-import { groupOfGroupTopic, READ_WRITE } from '@raftmq/protocol';
+import { groupOfGroupTopic } from '@raftmq/protocol';
 import { RemotingClient } from '@raftmq/rpc';
 import { type Security } from '../connection.js';
 import { TopicCopy } from '../copy/topic-copy.js';
 import { describeExample, describeFinding } from '../verify/report.js';
 import { Verifier } from '../verify/verifier.js';
-import {
-  groupRefusal,
-  isToolGroup,
-  leftBehind,
-  queuesOf,
-  readCatalog,
-  topicRefusal,
-  typeOf,
-  type Catalog,
-  type GroupEntry,
-  type TopicEntry,
-} from './catalog.js';
-import { copiedGroup, uncopiedOfGroup, uncopiedOfTopic } from './copied-fields.js';
+import { isToolGroup, leftBehind, queuesOf, readCatalog, typeOf, type Catalog } from './catalog.js';
+import { uncopiedOfGroup, uncopiedOfTopic } from './copied-fields.js';
+import { makeGroup, makeTopic } from './definitions.js';
 import { QueueCopy, type Pair } from './queue-copy.js';
 import { RemotingBroker } from './remoting-broker.js';
 import { rocketMqSource, type TopicPart } from './rocketmq-source.js';
@@ -42,7 +32,7 @@ export interface MigrationOptions {
   readonly to: readonly string[];
   /** Default: no credentials and no TLS. */
   readonly security?: { readonly from: Security; readonly to: Security };
-  /** Topics and consumer groups to skip. */
+  /** Topics, consumer groups and old broker groups to skip. */
   readonly except: readonly string[];
   /** Topics in which messages may be missing because the old cluster deleted them too early. */
   readonly acceptGaps?: readonly string[];
@@ -156,8 +146,8 @@ export class Migration {
       for (const sentence of await unreadableAt(from, this.#options.drained ?? []))
         round.obstacles.add(sentence);
       // Check before copying: a message that becomes due meanwhile is then in a copied queue.
-      for (const sentence of await unfinishedAt(from, old, this.#isWanted, this.#oldAdmin))
-        round.obstacles.add(sentence);
+      const { pending, uncopied } = await unfinishedAt(from, old, this.#isWanted, this.#oldAdmin);
+      for (const sentence of [...pending, ...uncopied]) round.obstacles.add(sentence);
       const existing = await readCatalog(to);
       const groups = new Set<string>();
       for (const [name, group] of old.groups) {
@@ -202,7 +192,8 @@ export class Migration {
    * Pairs brokers by name. This also detects an old broker that is down and no longer registered.
    */
   async #pairs(): Promise<Pair[]> {
-    const from = await RemotingBroker.find(this.#oldClient, this.#options.from);
+    const { except } = this.#options;
+    const from = await RemotingBroker.find(this.#oldClient, this.#options.from, except);
     const to = await RemotingBroker.find(this.#client, this.#options.to);
     const [old, fresh] = [from, to].map((all) => all.map(({ name }) => name).join(', ') || 'none');
     for (const { name } of from) this.#oldBrokers.add(name);
@@ -275,42 +266,6 @@ function foreignMessages(topic: string): MqError {
     'PRECONDITION_FAILED',
     `${topic} has messages in the new cluster that are not copies: delete the topic there if they are not needed, or add --except ${topic}`,
   );
-}
-
-/** @throws MqError UNSUPPORTED */
-async function makeGroup(to: RemotingBroker, group: GroupEntry, existing: Catalog): Promise<void> {
-  const { groupName: name } = group;
-  const refusal = groupRefusal(name);
-  if (refusal !== null)
-    throw new MqError('UNSUPPORTED', leftBehind(`consumer group ${name}`, name, refusal));
-  if (existing.groups.has(name)) return;
-  await to.call('UPDATE_AND_CREATE_SUBSCRIPTIONGROUP', {}, { body: copiedGroup(group) });
-}
-
-/** @throws MqError UNSUPPORTED */
-async function makeTopic(
-  to: RemotingBroker,
-  entry: TopicEntry,
-  queues: number,
-  existing: TopicEntry | undefined,
-): Promise<void> {
-  const { topicName: topic } = entry;
-  const type = typeOf(existing ?? entry);
-  const isOtherType =
-    groupOfGroupTopic(topic) === null && ![type, 'UNSPECIFIED'].includes(typeOf(entry));
-  const refusal =
-    topicRefusal(entry) ??
-    topicRefusal({ ...entry, ...existing }) ??
-    (isOtherType ? `it has type ${type} in the new cluster, not ${typeOf(entry)}` : null);
-  if (refusal !== null)
-    throw new MqError('UNSUPPORTED', leftBehind(`topic ${topic}`, topic, refusal));
-  if ((existing?.writeQueueNums ?? 0) >= queues) return;
-  await to.call('UPDATE_AND_CREATE_TOPIC', {
-    topic,
-    writeQueueNums: queues,
-    perm: READ_WRITE,
-    attributes: groupOfGroupTopic(topic) === null ? `+message.type=${type}` : '',
-  });
 }
 
 /** Records a failure as an obstacle, so that other work continues and the next round retries. */

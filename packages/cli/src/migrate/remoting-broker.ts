@@ -15,6 +15,11 @@ const NAMESERVER_TIMEOUT_MS = 5_000;
 /** The `sysFlag` of a pull that brings its own filter, commits nothing and does not wait. */
 const PULL_ONLY = 4;
 
+const TRANSIENT_CODES: readonly number[] = [
+  responseCode.SYSTEM_BUSY,
+  responseCode.SERVICE_NOT_AVAILABLE,
+];
+
 export interface Queue {
   readonly topic: string;
   readonly queueId: number;
@@ -28,7 +33,8 @@ export class RemotingBroker extends TypedRemotingClient {
   readonly name: string;
   readonly cluster: string;
 
-  private constructor(client: RemotingClient, { brokerName, cluster, brokerAddrs }: BrokerData) {
+  /** @throws MqError HA_NOT_AVAILABLE if the broker group has no master */
+  constructor(client: RemotingClient, { brokerName, cluster, brokerAddrs }: BrokerData) {
     if (brokerAddrs[0] === undefined)
       throw new MqError('HA_NOT_AVAILABLE', `${brokerName} has no master`);
     super({ transport: client, address: brokerAddrs[0], timeoutMs: TIMEOUT_MS, name: brokerName });
@@ -43,15 +49,29 @@ export class RemotingBroker extends TypedRemotingClient {
   static async find(
     client: RemotingClient,
     addresses: readonly string[],
+    except: readonly string[] = [],
   ): Promise<RemotingBroker[]> {
     const outcomes = await Promise.allSettled(addresses.map((one) => brokersAt(client, one)));
     const lists = outcomes.flatMap((one) => (one.status === 'fulfilled' ? [one.value] : []));
     if (lists.length === 0) throw (outcomes.at(-1) as PromiseRejectedResult).reason;
-    const byName = new Map<string, BrokerData>();
-    for (const data of lists.flat())
-      if (byName.get(data.brokerName)?.brokerAddrs[0] === undefined)
-        byName.set(data.brokerName, data);
-    return [...byName.keys()].sort().map((name) => new RemotingBroker(client, byName.get(name)!));
+    return mergeBrokers(lists)
+      .filter(({ brokerName }) => !except.includes(brokerName))
+      .map((data) => new RemotingBroker(client, data));
+  }
+
+  /** A broker that is busy or has no leader counts as one that does not respond. */
+  override async invoke(...request: Parameters<TypedRemotingClient['invoke']>): Promise<Frame> {
+    const response = await super.invoke(...request);
+    if (!TRANSIENT_CODES.includes(response.code)) return response;
+    throw new MqError(
+      'HA_NOT_AVAILABLE',
+      `${this.name} rejected ${request[0]}: ${response.remark}`,
+    );
+  }
+
+  /** The broker's settings, by RocketMQ's names. */
+  async config(): Promise<ReadonlyMap<string, string>> {
+    return propertiesIn(await this.call('GET_BROKER_CONFIG'));
   }
 
   /** The offsets of the first message of a queue, and behind its last message. */
@@ -112,16 +132,37 @@ export class RemotingBroker extends TypedRemotingClient {
   }
 }
 
-interface BrokerData {
+/** A broker group as a NameServer lists it. */
+export interface BrokerData {
   readonly brokerName: string;
   readonly cluster: string;
   /** By id; 0 is the master. */
   readonly brokerAddrs: Readonly<Record<number, string>>;
 }
 
-async function brokersAt(client: RemotingClient, address: string): Promise<BrokerData[]> {
-  const options = { transport: client, address, timeoutMs: NAMESERVER_TIMEOUT_MS };
-  const response = await new TypedRemotingClient(options).invoke('GET_BROKER_CLUSTER_INFO');
+/** Joins the lists of several NameServers, sorted by name. An entry with a master is preferred. */
+export function mergeBrokers(lists: readonly (readonly BrokerData[])[]): BrokerData[] {
+  const byName = new Map<string, BrokerData>();
+  for (const data of lists.flat())
+    if (byName.get(data.brokerName)?.brokerAddrs[0] === undefined)
+      byName.set(data.brokerName, data);
+  return [...byName.keys()].sort().map((name) => byName.get(name)!);
+}
+
+/** Parses a body of `name=value` lines. */
+export function propertiesIn({ body }: Frame): Map<string, string> {
+  const lines = String(body).matchAll(/^([^=\r\n]+)=(.*)$/gm);
+  return new Map(Array.from(lines, ([, name, value]) => [name!, value!]));
+}
+
+export function nameserverAt(transport: RemotingClient, address: string): TypedRemotingClient {
+  const name = 'the NameServer';
+  return new TypedRemotingClient({ transport, address, name, timeoutMs: NAMESERVER_TIMEOUT_MS });
+}
+
+/** @throws MqError CONFIG_INVALID if the server is not a NameServer */
+export async function brokersAt(client: RemotingClient, address: string): Promise<BrokerData[]> {
+  const response = await nameserverAt(client, address).invoke('GET_BROKER_CLUSTER_INFO');
   if (response.code !== responseCode.SUCCESS)
     throw new MqError('CONFIG_INVALID', `${address} is not a NameServer: ${response.remark}`);
   return Object.values(

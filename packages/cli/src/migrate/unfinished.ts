@@ -5,7 +5,7 @@ import { requireAll } from '../verify/verifier.js';
 import { leftBehind, queuesOf, type Catalog } from './catalog.js';
 import { type RemotingBroker, type Queue } from './remoting-broker.js';
 
-const LEVELS_TOPIC = 'SCHEDULE_TOPIC_XXXX';
+export const LEVELS_TOPIC = 'SCHEDULE_TOPIC_XXXX';
 const HALVES = { topic: 'RMQ_SYS_TRANS_HALF_TOPIC', queueId: 0 };
 const HALVES_GROUP = 'CID_RMQ_SYS_TRANS';
 const REVIVE_TOPIC_PREFIX = 'rmq_sys_REVIVE_LOG_';
@@ -42,9 +42,9 @@ export async function unreadableAt(
   broker: RemotingBroker,
   drained: readonly string[],
 ): Promise<string[]> {
-  const lines = String((await broker.call('GET_BROKER_CONFIG')).body).split(/\r?\n/);
+  const config = await broker.config();
   return Object.entries(UNREADABLE_STORES)
-    .filter(([store, { key }]) => lines.includes(`${key}=true`) && !drained.includes(store))
+    .filter(([store, { key }]) => config.get(key) === 'true' && !drained.includes(store))
     .map(
       ([store, { key, what, remedy }]) =>
         `${broker.name} keeps ${what} in RocksDB (${key}), where they cannot be counted: ${remedy}, then add --drained ${store}`,
@@ -52,7 +52,8 @@ export async function unreadableAt(
 }
 
 /**
- * Describes the acknowledged messages that are not yet in any copied queue, one sentence per kind.
+ * Describes the acknowledged messages that are in no queue of an application, one sentence per kind:
+ * those that will still be delivered, and those in topics that are never copied.
  *
  * @param isWanted returns false for a topic or group that is skipped
  * @param admin is used only if the old cluster is RaftMQ, which has no topic of half messages
@@ -62,7 +63,7 @@ export async function unfinishedAt(
   catalog: Catalog,
   isWanted: (name: string) => boolean,
   admin: AdminClient,
-): Promise<string[]> {
+): Promise<{ pending: string[]; uncopied: string[] }> {
   const { table } = await broker.json<{ table: Record<string, string> }>('GET_BROKER_RUNTIME_INFO');
   const figure = (name: string): number => {
     // A broker omits the figures of the features that it lacks or has not used.
@@ -93,9 +94,10 @@ export async function unfinishedAt(
     'retries of POP or version 5 consumers, which have to be consumed there': popRetries,
     'bytes of messages that are in no queue yet': figure('dispatchBehindBytes'),
   };
-  return Object.entries(counts)
-    .flatMap(([what, count]) => (count > 0 ? `${broker.name} has ${count} ${what}` : []))
-    .concat(sentences);
+  const pending = Object.entries(counts).flatMap(([what, count]) =>
+    count > 0 ? `${broker.name} has ${count} ${what}` : [],
+  );
+  return { pending, uncopied: sentences };
 }
 
 /** Whether a consumer of the group is connected directly. Consumers behind a proxy are not seen. */

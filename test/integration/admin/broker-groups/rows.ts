@@ -140,7 +140,11 @@ export const COMMAND_ROWS: readonly Row[] = [
   ['quota list topic limited --json', /"refused":2/, 'partial'],
   ['export', /only-on-b/, 'fails'],
 
-  ['migrate --from $NAMESRV --to $STANDBY_NAMESRV $ONLY_JOBS --except TRANS_CHECK_MAX_TIME_TOPIC --until-safe', /copied 2, lag 0/, 'waits', { stopAt: /lag 0/, status: 1 }],
+  // With Apache RocketMQ, these steps run in test/conformance/live-migration.
+  ['migrate plan --from $STANDBY_NAMESRV', /is a NameServer of RaftMQ/, 'fails', { status: 1 }],
+  ['migrate join --from $STANDBY_NAMESRV --yes', /is a NameServer of RaftMQ/, 'fails', { status: 1 }],
+  ...['switch --all', 'status', 'rollback --all', 'finish'].map((step): Row => [`migrate ${step}`, /not part of a migration/, 'fails', { status: 1 }]),
+  ['migrate copy --from $NAMESRV --to $STANDBY_NAMESRV $ONLY_JOBS --except TRANS_CHECK_MAX_TIME_TOPIC --until-safe', /copied 2, lag 0/, 'waits', { stopAt: /lag 0/, status: 1 }],
   [`mirror ${MIRROR} --until-caught-up --interval 1s`, /copied 2, lag 0/, 'waits'],
   [`mirror verify ${MIRROR}`, /2 messages/, 'fails'],
   ['backup --to $DIR/backup', both('broker-#: complete'), 'partial'],
@@ -240,6 +244,7 @@ export const ROUTE_ROWS: readonly Row[] = [
   ['GET /cluster', both('"broker-#"[^}]*"role":"leader"'), 'partial'],
   ['GET /cluster/stats', /"deadLetters":2/, 'partial'],
   ['GET /cluster/elections', both('"broker-#"[^}]*"start"'), 'partial'],
+  ['GET /cluster/migration', /"cluster":null/, 'partial'],
   ['GET /cluster/digests', both('"broker-#"[^}]*"up":true'), /"broker-b"[^}]*"up":false/],
   ['GET /settings', both('"value":"broker-#"'), 'partial'],
   ['GET /access/users', /alice/, 'same'],

@@ -1,0 +1,72 @@
+/* Creates the topics and consumer groups of Apache RocketMQ in RaftMQ. */
+import { MqError } from '@raftmq/base';
+import { groupOfGroupTopic, READ_WRITE } from '@raftmq/protocol';
+import {
+  type Catalog,
+  type GroupEntry,
+  groupRefusal,
+  leftBehind,
+  type TopicEntry,
+  topicRefusal,
+  typeOf,
+} from './catalog.js';
+import { copiedGroup } from './copied-fields.js';
+import { type RemotingBroker } from './remoting-broker.js';
+
+/** Why a consumer group cannot be created in RaftMQ, with the remedy; null if it can. */
+export function groupObstacle(name: string): string | null {
+  const refusal = groupRefusal(name);
+  return refusal === null ? null : leftBehind(`consumer group ${name}`, name, refusal);
+}
+
+/** Like {@link groupObstacle}, for a topic that RaftMQ may already have. */
+export function topicObstacle(entry: TopicEntry, existing: TopicEntry | undefined): string | null {
+  const { topicName: topic } = entry;
+  const type = typeOf(existing ?? entry);
+  const isOtherType =
+    groupOfGroupTopic(topic) === null && ![type, 'UNSPECIFIED'].includes(typeOf(entry));
+  const refusal =
+    topicRefusal(entry) ??
+    topicRefusal({ ...entry, ...existing }) ??
+    (isOtherType ? `it has type ${type} in the new cluster, not ${typeOf(entry)}` : null);
+  return refusal === null ? null : leftBehind(`topic ${topic}`, topic, refusal);
+}
+
+/**
+ * Leaves an existing consumer group unchanged.
+ * @throws MqError UNSUPPORTED
+ */
+export async function makeGroup(
+  to: RemotingBroker,
+  group: GroupEntry,
+  existing: Catalog,
+): Promise<void> {
+  const obstacle = groupObstacle(group.groupName);
+  if (obstacle !== null) throw new MqError('UNSUPPORTED', obstacle);
+  if (existing.groups.has(group.groupName)) return;
+  await to.call('UPDATE_AND_CREATE_SUBSCRIPTIONGROUP', {}, { body: copiedGroup(group) });
+}
+
+/**
+ * Changes an existing topic only if it has fewer queues.
+ * @throws MqError UNSUPPORTED
+ */
+export async function makeTopic(
+  to: RemotingBroker,
+  entry: TopicEntry,
+  queues: number,
+  existing: TopicEntry | undefined,
+  permission = READ_WRITE,
+): Promise<void> {
+  const { topicName: topic } = entry;
+  const obstacle = topicObstacle(entry, existing);
+  if (obstacle !== null) throw new MqError('UNSUPPORTED', obstacle);
+  if ((existing?.writeQueueNums ?? 0) >= queues) return;
+  await to.call('UPDATE_AND_CREATE_TOPIC', {
+    topic,
+    writeQueueNums: queues,
+    perm: permission,
+    attributes:
+      groupOfGroupTopic(topic) === null ? `+message.type=${typeOf(existing ?? entry)}` : '',
+  });
+}

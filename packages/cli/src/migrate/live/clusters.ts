@@ -1,0 +1,225 @@
+/*
+ * Migration without downtime (ADR 0084): RaftMQ registers at the NameServers of a running Apache
+ * RocketMQ cluster, and the sends of each topic move by a change of its route. `commands/migrate.ts`
+ * is the caller of this folder; see docs/operate/migration.md.
+ *
+ * Invariant: a step keeps no progress of its own. It reads both clusters again before each decision,
+ * and repeats a wait that it has not seen complete, so any machine can continue it.
+ */
+import { errorText, isMqError, MqError } from '@raftmq/base';
+import {
+  AdminClient,
+  type AdminClientOptions,
+  type BrokerGroupInfo,
+  type TopicQueues,
+} from '@raftmq/client';
+import {
+  type ClusterMigration,
+  groupOfGroupTopic,
+  isGroupTopic,
+  type TopicMigration,
+} from '@raftmq/protocol';
+import { RemotingClient } from '@raftmq/rpc';
+import { type Security } from '../../connection.js';
+import { type Catalog, readCatalog } from '../catalog.js';
+import { type BrokerData, mergeBrokers, RemotingBroker } from '../remoting-broker.js';
+import { Nameserver } from './nameserver.js';
+
+export interface ClustersOptions {
+  readonly raftMq: AdminClientOptions;
+  /** The credentials and TLS options for the old cluster. */
+  readonly old: Security;
+  /** The NameServers of the old cluster; empty = those of the join. */
+  readonly nameservers: readonly string[];
+  /** Names to add to `ClusterMigration.except`, or with `nameservers`, to replace it. */
+  readonly except: readonly string[];
+}
+
+/** The master of a running broker group of the old cluster. */
+export interface OldBroker {
+  readonly broker: RemotingBroker;
+  readonly catalog: Catalog;
+}
+
+/** The leader of a broker group of RaftMQ. */
+export interface NewBroker {
+  readonly broker: RemotingBroker;
+  readonly info: BrokerGroupInfo;
+  readonly topics: ReadonlyMap<string, TopicQueues>;
+}
+
+/** Both clusters, as they were read at one time. */
+export interface Survey {
+  /** The stored record with the names that this command adds. The revision is 0 before the join. */
+  readonly migration: ClusterMigration;
+  readonly stored: ClusterMigration | null;
+  readonly topics: ReadonlyMap<string, TopicMigration>;
+  readonly clusterName: string;
+  /** Those that respond. */
+  readonly nameservers: readonly Nameserver[];
+  /** The broker groups of other clusters at these NameServers. */
+  readonly foreign: readonly BrokerData[];
+  readonly old: readonly OldBroker[];
+  readonly fresh: readonly NewBroker[];
+  /** One sentence for each server that is needed and is unavailable. */
+  readonly unavailable: readonly string[];
+  /** Whether a topic, consumer group or broker group is not among the excepted ones. */
+  readonly isWanted: (name: string) => boolean;
+}
+
+/** The connections of one command to both clusters. */
+export class Clusters {
+  readonly admin: AdminClient;
+  /** Connects as the applications of the old cluster do. */
+  readonly oldClient: RemotingClient;
+  readonly #client: RemotingClient;
+  readonly #options: ClustersOptions;
+
+  constructor(options: ClustersOptions) {
+    this.#options = options;
+    this.admin = new AdminClient(options.raftMq);
+    this.oldClient = new RemotingClient(options.old);
+    this.#client = new RemotingClient(options.raftMq);
+  }
+
+  close(): void {
+    this.admin.close();
+    this.oldClient.close();
+    this.#client.close();
+  }
+
+  /**
+   * @throws MqError HA_NOT_AVAILABLE if RaftMQ or every NameServer is unavailable;
+   *   PRECONDITION_FAILED before the join, unless NameServers were given
+   */
+  async survey(): Promise<Survey> {
+    const fresh = await this.#newBrokers();
+    const { cluster: stored, topics, behind } = await this.admin.migration.get();
+    const given = this.#options.nameservers;
+    if (stored === null && given.length === 0)
+      throw new MqError(
+        'PRECONDITION_FAILED',
+        'this cluster is not part of a migration; begin with "raftmq migrate plan --from ADDRESSES"',
+      );
+    const addresses = given.length > 0 ? given : stored!.nameservers;
+    const except = union(given.length > 0 ? [] : stored!.except, this.#options.except);
+    const isWanted = (name: string): boolean =>
+      !except.includes(name) && !except.includes(groupOfGroupTopic(name) ?? '');
+    const unavailable = behind.map((name) => `${name} lacks the latest step`);
+    const clusterName = fresh[0]!.info.cluster;
+    const nameservers = await available(
+      unavailable,
+      addresses.map((address) => Nameserver.open(this.oldClient, address)),
+    );
+    if (nameservers.length === 0) throw new MqError('HA_NOT_AVAILABLE', unavailable.join('; '));
+
+    const known = stored?.oldBrokers ?? [];
+    const isOwn = (name: string): boolean =>
+      stored !== null && !known.includes(name) && fresh.some(({ info }) => info.name === name);
+    const listed = mergeBrokers(nameservers.map(({ brokers }) => brokers)).filter(
+      ({ brokerName }) => !isOwn(brokerName),
+    );
+    const own = listed.filter(({ cluster }) => cluster === clusterName);
+    const oldBrokers = union(known, own.map(({ brokerName }) => brokerName)); // prettier-ignore
+    const { revision = 0, drainedBrokers = [], isFinishing = false } = stored ?? {};
+    const open = async (name: string): Promise<OldBroker> => {
+      const data = own.find(({ brokerName }) => brokerName === name);
+      if (data === undefined)
+        throw new MqError(
+          'HA_NOT_AVAILABLE',
+          `${name} is not running, and may hold messages; start it, or give it up with --except ${name}`,
+        );
+      const broker = new RemotingBroker(this.oldClient, data);
+      return { broker, catalog: await readCatalog(broker) };
+    };
+    const [needed, drained] = [false, true].map((isDrained) =>
+      oldBrokers.filter((name) => isWanted(name) && drainedBrokers.includes(name) === isDrained),
+    );
+    const old = [
+      ...(await available(unavailable, needed!.map(open))),
+      ...(await available([], drained!.map(open))),
+    ];
+    return {
+      migration: {
+        revision,
+        nameservers: addresses,
+        oldBrokers,
+        drainedBrokers,
+        except,
+        isFinishing,
+      },
+      stored,
+      topics: new Map(topics.map((topic) => [topic.name, topic])),
+      clusterName,
+      nameservers,
+      foreign: listed.filter((data) => !own.includes(data)),
+      old: old.sort((a, b) => (a.broker.name < b.broker.name ? -1 : 1)),
+      fresh,
+      unavailable,
+      isWanted,
+    };
+  }
+
+  /**
+   * Stores the record of a survey with some changes, unless it is stored already.
+   * @returns the survey with that record
+   */
+  async store(survey: Survey, changes: Partial<ClusterMigration> = {}): Promise<Survey> {
+    const changed = { ...survey.migration, ...changes };
+    const names = Object.keys(changed) as (keyof ClusterMigration)[];
+    if (names.every((name) => String(changed[name]) === String(survey.stored?.[name])))
+      return survey;
+    const cluster = { ...changed, revision: changed.revision + 1 };
+    await this.admin.migration.put({ cluster });
+    return { ...survey, migration: cluster, stored: cluster };
+  }
+
+  async #newBrokers(): Promise<NewBroker[]> {
+    const infos = await this.admin.brokerGroups.list();
+    const groups = await this.admin.copies.describe({ withOffsets: true });
+    return groups
+      .filter(({ state }) => state !== 'left')
+      .map(({ brokerGroup: brokerName, isDown, topics }) => {
+        const info = infos.find(({ name }) => name === brokerName);
+        const leader = info?.replicas.find(({ nodeId }) => nodeId === info.leaderId);
+        if (isDown || info === undefined || leader === undefined)
+          throw new MqError('HA_NOT_AVAILABLE', `${brokerName} has no leader`);
+        // The gRPC port also serves the remoting protocol.
+        const brokerAddrs = [leader.reachedAt ?? leader.grpcAddress];
+        const data = { brokerName, cluster: info.cluster, brokerAddrs };
+        const byName = new Map(topics.map((one) => [one.topic.name, one]));
+        return { broker: new RemotingBroker(this.#client, data), info, topics: byName };
+      });
+  }
+}
+
+/** The topics of applications at the old brokers that are not excepted, sorted. */
+export function oldTopics({ old, isWanted }: Survey): string[] {
+  const names = union(...old.map(({ catalog }) => [...catalog.topics.keys()]));
+  return names.filter((name) => !isGroupTopic(name) && isWanted(name));
+}
+
+/** @throws MqError HA_NOT_AVAILABLE unless every server responded */
+export function requireAvailable({ unavailable }: Survey): void {
+  if (unavailable.length > 0) throw new MqError('HA_NOT_AVAILABLE', unavailable.join('; '));
+}
+
+/** Whether the same request may succeed later. */
+export function isTransient(error: unknown): boolean {
+  return isMqError(error) && ['HA_NOT_AVAILABLE', 'REQUEST_TIMEOUT'].includes(error.code);
+}
+
+/** The distinct names of some lists, sorted. */
+export function union(...lists: readonly (readonly string[])[]): string[] {
+  return [...new Set(lists.flat())].sort();
+}
+
+/** Returns the results of the calls that succeed, and adds the transient errors to `failures`. */
+async function available<T>(failures: string[], calls: readonly Promise<T>[]): Promise<T[]> {
+  return (await Promise.allSettled(calls)).flatMap((outcome) => {
+    if (outcome.status === 'fulfilled') return [outcome.value];
+    if (!isTransient(outcome.reason)) throw outcome.reason;
+    failures.push(errorText(outcome.reason));
+    return [];
+  });
+}

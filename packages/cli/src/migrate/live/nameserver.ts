@@ -1,0 +1,69 @@
+import { parseJsonBody, responseCode, type TypedRemotingClient } from '@raftmq/protocol';
+import { type RemotingClient } from '@raftmq/rpc';
+import { type BrokerData, brokersAt, nameserverAt, propertiesIn } from '../remoting-broker.js';
+
+/** The queues of a topic at one broker group, as a route shows them. */
+export interface QueueData {
+  readonly brokerName: string;
+  readonly perm: number;
+  readonly readQueueNums: number;
+  readonly writeQueueNums: number;
+}
+
+export interface Route {
+  readonly queueDatas: readonly QueueData[];
+  readonly brokerDatas: readonly BrokerData[];
+  /** If set, producers use these queues, whatever the permissions are. */
+  readonly orderTopicConf?: string;
+}
+
+type Kind = 'RocketMQ 4' | 'RocketMQ 5' | 'RaftMQ';
+
+/** The server at the address of one of the old cluster's NameServers. */
+export class Nameserver {
+  readonly address: string;
+  readonly kind: Kind;
+  readonly brokers: readonly BrokerData[];
+  readonly #client: TypedRemotingClient;
+
+  private constructor(client: RemotingClient, address: string, kind: Kind, brokers: BrokerData[]) {
+    this.#client = nameserverAt(client, address);
+    this.address = address;
+    this.kind = kind;
+    this.brokers = brokers;
+  }
+
+  /** @throws MqError HA_NOT_AVAILABLE; CONFIG_INVALID if the server is not a NameServer */
+  static async open(client: RemotingClient, address: string): Promise<Nameserver> {
+    const brokers = await brokersAt(client, address);
+    const config = propertiesIn(await nameserverAt(client, address).invoke('GET_NAMESRV_CONFIG'));
+    const release = config.has('supportActingMaster') ? 'RocketMQ 5' : 'RocketMQ 4';
+    return new Nameserver(
+      client,
+      address,
+      config.has('kvConfigPath') ? release : 'RaftMQ',
+      brokers,
+    );
+  }
+
+  /** The route has no queues if the topic is unknown. */
+  async route(topic: string): Promise<Route> {
+    const options = { accepted: [responseCode.TOPIC_NOT_EXIST] };
+    const response = await this.#client.call('GET_ROUTEINFO_BY_TOPIC', { topic }, options);
+    if (response.code !== responseCode.SUCCESS) return { queueDatas: [], brokerDatas: [] };
+    return parseJsonBody(response);
+  }
+
+  /**
+   * Changes the permissions of several broker groups in a route at once, until those register a
+   * change. Does nothing at a release that cannot.
+   */
+  async setPermissions(topic: string, permissions: ReadonlyMap<string, number>): Promise<void> {
+    if (this.kind !== 'RocketMQ 5') return;
+    const queueDatas = (await this.route(topic)).queueDatas.map((data) => ({
+      ...data,
+      perm: permissions.get(data.brokerName) ?? data.perm,
+    }));
+    await this.#client.call('REGISTER_TOPIC_IN_NAMESRV', { topic }, { body: { queueDatas } });
+  }
+}
