@@ -40,6 +40,11 @@ export const clusterRoutes = area('Cluster', {
       };
     },
   }),
+  'GET /cluster/migration': route({
+    summary: 'Show the progress of a migration from a running Apache RocketMQ cluster.',
+    cacheMs: 1_000,
+    handle: ({ admin }) => admin.migration.get(),
+  }),
   'GET /cluster/digests': route({
     summary: 'Show the Raft indexes and the state digest of every replica.',
     description:

@@ -15,6 +15,7 @@ import {
 import { BrokerGroup, byBrokerGroup } from './broker-group.js';
 import { CompareReplicas } from './digests.js';
 import { Elections } from './elections.js';
+import { Migration } from './migration.js';
 import { NameServers } from './nameservers.js';
 import { t } from './texts.js';
 
@@ -37,6 +38,7 @@ function ClusterPage(): ReactNode {
             {byBrokerGroup(nodes).map(([name, replicas]) => (
               <BrokerGroup key={name} name={name} nodes={replicas} />
             ))}
+            <Migration nodes={nodes} />
             <NameServers nodes={nodes} />
             <Panel
               title={t('elections')}

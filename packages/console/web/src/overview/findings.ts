@@ -204,6 +204,10 @@ const PROBLEMS: Texts = {
     '{{topics}} topics have no route because of a NameServer’s limit.',
     '受 NameServer 上限限制，{{topics}} 个主题没有路由。',
   ],
+  'migration-unfinished': [
+    'A migration step is unfinished for {{count}} of the topics, so their consumers or producers may be paused: {{topics}}',
+    '{{count}} 个主题的迁移步骤尚未完成，其消费者或生产者可能处于暂停状态：{{topics}}',
+  ],
   'topic-limit': [
     'The limit on topics has stopped automatic creation.',
     '主题数量已达上限，自动创建已停止。',
@@ -478,6 +482,10 @@ const REMEDIES: Texts = {
   ],
   'routes-omitted': FEWER_TOPICS,
   'topic-limit': FEWER_TOPICS,
+  'migration-unfinished': [
+    'See "raftmq migrate status", and run the step again if it has stopped.',
+    '请查看“raftmq migrate status”；如果该步骤已中断，请重新执行。',
+  ],
   'master-alone': [
     'Add a slave, or restart the master with brokerRole ASYNC_MASTER.',
     '请添加 Slave，或以 brokerRole ASYNC_MASTER 重启 Master。',
