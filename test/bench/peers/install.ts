@@ -24,6 +24,8 @@ export const JARS = {
   Rabbit: '5.38.0',
   /** The `Remoting` profile in the version that the conformance tests compare with. */
   Reference: '5.5.0',
+  /** The same profile in the last release 4 whose servers are on Maven Central. */
+  Release4: '4.9.7',
 } as const;
 
 export type JavaClient = keyof typeof JARS;
@@ -32,6 +34,7 @@ const CLASSES: Readonly<Record<JavaClient, readonly string[]>> = {
   Kafka: ['Load', 'Kafka'],
   Remoting: ['Load', 'Remoting'],
   Reference: [],
+  Release4: [],
   Proxy: [],
   Grpc: ['Load', 'Grpc'],
   Rabbit: ['Load', 'Rabbit'],
@@ -42,7 +45,7 @@ export const classPath = (client: JavaClient): string =>
   buildJava({
     directory: join(SOURCES, 'java'),
     mavenArgs: [
-      `-P${client === 'Reference' ? 'Remoting' : client}`,
+      `-P${client === 'Reference' || client === 'Release4' ? 'Remoting' : client}`,
       `-Dpeer.version=${JARS[client]}`,
     ],
     classes: CLASSES[client],

@@ -1,5 +1,5 @@
 /* Starts the brokers that are compared. Each runs in its own namespaces and working directory. */
-import { spawn } from 'node:child_process';
+import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { openSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
@@ -48,26 +48,26 @@ const IDLE_LOG_BYTES = 2 ** 20;
 /**
  * Starts a program that logs to `NAME.log`. Waits for `ready`, or for exit code 0 if it is null.
  */
-async function launch(
+export async function launch(
   name: string,
   words: readonly string[],
   ready: RegExp | null,
   variables = {},
-): Promise<void> {
+): Promise<ChildProcess> {
   const log = openSync(`${name}.log`, 'a');
   const env = { ...process.env, HOME: process.cwd(), ...variables };
   const child = spawn(words[0]!, words.slice(1), { env, stdio: ['ignore', log, log] });
   await once(child, 'spawn');
   for (const endMs = performance.now() + START_MS_MAX; ; await pause(200)) {
     const said = readFileSync(`${name}.log`, 'utf8');
-    if (ready?.test(said) ?? child.exitCode === 0) return;
+    if (ready?.test(said) ?? child.exitCode === 0) return child;
     if (child.exitCode !== null || performance.now() > endMs)
       throw new Error(`${name} did not start:\n${said.slice(-2_000)}`);
   }
 }
 
 /** @returns the path of a file of `name = value` lines */
-function settingsFile(name: string, settings: object): string {
+export function settingsFile(name: string, settings: object): string {
   const lines = Object.entries(settings).map((pair) => `${pair.join(' = ')}\n`);
   writeFileSync(`${name}.conf`, lines.join(''));
   return resolve(`${name}.conf`);
@@ -116,7 +116,11 @@ async function nats(id: number): Promise<void> {
   await pause(3_000);
 }
 
-function launchRabbit(id: number, words: readonly string[], ready: RegExp | null): Promise<void> {
+function launchRabbit(
+  id: number,
+  words: readonly string[],
+  ready: RegExp | null,
+): Promise<unknown> {
   const name = `rabbit-${id}`;
   return launch(name, words, ready, {
     PATH: `${RABBIT_DIR}/bin:${RABBIT_DIR}/lib/rabbitmq/sbin:${process.env['PATH']}`,
@@ -186,7 +190,7 @@ export async function rocketMq(
   }
 }
 
-function proxy(name: string, brokerFile: string): Promise<void> {
+function proxy(name: string, brokerFile: string): Promise<unknown> {
   writeFileSync('proxy.json', JSON.stringify({ rocketMQClusterName: 'DefaultCluster' }));
   const words = [
     ...['org.apache.rocketmq.proxy.ProxyStartup', '-pm', 'local', '-n', `${HOST}:9876`],
@@ -196,7 +200,7 @@ function proxy(name: string, brokerFile: string): Promise<void> {
 }
 
 /** Three replicas, with the same limit on a pull as in {@link SYNC_GROUP}, and these settings. */
-export function raftMq(...settings: string[]): Promise<void> {
+export function raftMq(...settings: string[]): Promise<unknown> {
   const flags = ['maxRemotingPullMessages=512', ...settings].flatMap((one) => ['--set', one]);
   const words = [
     process.execPath,

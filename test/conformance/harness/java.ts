@@ -9,7 +9,7 @@ const SOURCE = join(CHECKOUT, 'test', 'conformance', 'java-sdk');
 const WORK = join(CHECKOUT, '.build', 'java-sdk');
 
 /** Compiles the programs if they have changed, and returns their class path. */
-const classPath = (): string => buildJava({ directory: SOURCE });
+export const classPath = (): string => buildJava({ directory: SOURCE });
 
 /** Scenarios whose clients use TLS. The others use plain text on the same port. */
 const WITH_TLS = ['normal', 'fifo', 'push'];

@@ -22,10 +22,10 @@ export function runWithRocketMq<T>(source: string): Promise<Outcome<T>> {
 }
 
 /** @param source a program below `test/` that calls `workIsolated` */
-export async function runInNamespaces<T>(source: string): Promise<Outcome<T>> {
+export async function runInNamespaces<T>(source: string, ...words: string[]): Promise<Outcome<T>> {
   const cwd = mkdtempSync(join(tmpdir(), 'raftmq-rocketmq-'));
   try {
-    const args = [...NAMESPACES, process.execPath, compiled(source)];
+    const args = [...NAMESPACES, process.execPath, compiled(source), ...words];
     const { lines, ended } = launch('unshare', args, '', cwd);
     await ended;
     const file = join(cwd, RESULT_FILE);

@@ -1,0 +1,160 @@
+/*
+ * Follows docs/operate/migration.md while applications run: joins, switches, rolls back, switches
+ * again, removes the old brokers and replaces the NameServers. The argument names a scenario, and the
+ * result is the `Outcome` of the applications. Tests start it in Linux namespaces.
+ */
+import assert from 'node:assert/strict';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { setTimeout as pause } from 'node:timers/promises';
+import { waitFor } from '@raftmq/base/testing';
+import { say } from '../../say.js';
+import { Applications, type Outcome } from './applications.js';
+import { workWithHosts } from './namespace.js';
+import { cli, NewCluster, ok, spawnCli } from './new-cluster.js';
+import { ACL_FILE, APP_USER, OLD_ADMIN, OldCluster } from './old-cluster.js';
+import { type Scenario, SCENARIOS } from './scenarios.js';
+
+const scenario: Scenario = SCENARIOS[process.argv[2] as keyof typeof SCENARIOS];
+const old = new OldCluster(scenario);
+const fresh = new NewCluster(scenario.replicas);
+const applications = new Applications();
+/** Clients with a short interval get a margin, because the machine may be busy. */
+const intervalMs = scenario.routeIntervalMs === undefined ? 30_000 : 3 * scenario.routeIntervalMs;
+const INTERVAL =
+  scenario.routeIntervalMs === undefined ? [] : ['--route-interval', `${intervalMs}ms`];
+const TIMEOUT_MS = 300_000;
+
+/** Runs a step that must succeed, and prints its output. */
+async function migrate(...words: string[]): Promise<string> {
+  say(`> raftmq migrate ${words.join(' ')}`);
+  const { code, stdout, stderr } = await cli('migrate', ...words);
+  say(stderr + stdout);
+  assert.equal(code, 0);
+  return stdout;
+}
+
+/** In the scenario with faults, starts a step and kills it when it has printed such a line. */
+async function interrupt(line: RegExp, words: readonly string[]): Promise<void> {
+  if (scenario.hasFaults !== true) return;
+  const step = spawnCli('migrate', ...words);
+  await waitFor(() => step.lines.some((one) => line.test(one)), String(line), TIMEOUT_MS);
+  step.kill();
+  assert.equal(await step.ended, null, `the step had already ended:\n${step.lines.join('\n')}`);
+  say(`killed raftmq migrate ${words.join(' ')} at ${String(line)}`);
+}
+
+/** Moves all topics. Later steps keep the order that the first switch of a topic has used. */
+async function move(step: 'switch' | 'rollback', killAt: readonly RegExp[]): Promise<void> {
+  const words = [step, '--all', ...INTERVAL, '--yes'];
+  for (const line of killAt) await interrupt(line, words);
+  await migrate(...words);
+}
+
+/** Kills the leader while a switch waits for the producers, and starts it again later. */
+async function killLeaderDuringSwitch(): Promise<void> {
+  const leader = await fresh.ready();
+  const step = spawnCli(
+    'migrate',
+    'switch',
+    '--topic',
+    'plain',
+    '--topic',
+    'ordered',
+    ...INTERVAL,
+    '--yes',
+  );
+  const isSwitching = (): boolean =>
+    step.lines.some((line) => /ordered.*previous route/.test(line));
+  await waitFor(isSwitching, 'the sends have moved', TIMEOUT_MS);
+  await pause(scenario.routeIntervalMs! * 1.5);
+  await fresh.signal(leader, 'SIGKILL');
+  const code = await step.ended;
+  say(`killed the leader during:\n${step.lines.join('\n')}`);
+  assert.equal(code, 0);
+  await fresh.startBroker(leader);
+  await fresh.ready();
+}
+
+/** Repeats `finish` until it names the next action, as an operator would. */
+async function finishUntil(expected: RegExp): Promise<void> {
+  let shown = '';
+  const hasReached = async (): Promise<boolean> => {
+    const { code, stdout, stderr } = await cli('migrate', 'finish', ...INTERVAL, '--yes');
+    if (stdout !== shown) say(`> raftmq migrate finish\n${stderr}${(shown = stdout)}`);
+    if (code === 0 && expected.test(stdout)) return true;
+    return pause(intervalMs / 6, false);
+  };
+  await waitFor(hasReached, String(expected), TIMEOUT_MS);
+}
+
+async function replaceOldServers(): Promise<void> {
+  const names = [...old.masters.keys()];
+  if (scenario.hasFaults === true) {
+    const isEmpty = async (): Promise<boolean> =>
+      /This changes/.test((await cli('migrate', 'finish')).stderr);
+    await waitFor(isEmpty, 'a broker is drained', TIMEOUT_MS);
+  }
+  await interrupt(/for producers with an earlier route/, ['finish', ...INTERVAL, '--yes']);
+  await finishUntil(new RegExp(`You can stop ${names.join(', ')}:`));
+  for (const name of names) await old.stop(name);
+  for (const address of old.nameservers) {
+    await pause(intervalMs);
+    await finishUntil(new RegExp(`Stop the one at ${address},`));
+    await old.stop(address);
+    await fresh.startNameserver(address);
+  }
+  await pause(2 * intervalMs);
+  await finishUntil(/Add .* to namesrvAddr/);
+}
+
+/** A single replica cannot restart without a pause, so its applications stop first. */
+async function restartWithAddresses(): Promise<void> {
+  const added = old.nameservers.map((address) => `  - ${address}\n`).join('');
+  for (const host of fresh.hosts) {
+    const file = fresh.settingsFile(host, 'broker');
+    writeFileSync(file, readFileSync(file, 'utf8').replace('namesrvAddr:\n', `$&${added}`));
+    await fresh.signal(host, 'SIGTERM');
+    await fresh.startBroker(host);
+    await fresh.ready();
+  }
+  await finishUntil(/The migration is complete/);
+}
+
+async function run(): Promise<Outcome> {
+  await old.start();
+  await fresh.init();
+  fresh.admitOldClients(scenario.hasAcl === true);
+  await fresh.start();
+  if (scenario.hasAcl === true) {
+    await ok('acl', 'import', ACL_FILE);
+    Object.assign(process.env, {
+      RAFTMQ_FROM_USER: OLD_ADMIN.accessKey,
+      RAFTMQ_FROM_PASSWORD: OLD_ADMIN.secretKey,
+      APP_USER: APP_USER.accessKey,
+      APP_PASSWORD: APP_USER.secretKey,
+    });
+  }
+  await applications.start(old, scenario);
+
+  const from = ['--from', old.namesrvAddr];
+  assert.match(await migrate('plan', ...from), /^ordered +UNSPECIFIED +\d+ +keep +ledger$/m);
+  await interrupt(/copying the topics/, ['join', ...from, '--yes']);
+  await migrate('join', ...from, '--yes');
+  if (scenario.hasFaults === true) await killLeaderDuringSwitch();
+  // Each key of this topic has two producers.
+  await migrate('switch', '--topic', 'shared', '--order', 'strict', ...INTERVAL, '--yes');
+  await move('switch', [/finding the new queues/]);
+  await move('rollback', [/has a backlog/, /sends are paused/, /shared: producers may/]);
+  await move('switch', [/finding the new queues/, /sends are paused/, /shared: producers may/]);
+  assert.match(await migrate('status'), /^plain +switched +raftmq-a +[1-9]/m);
+  assert.match((await cli('migrate', 'finish')).stdout, /monthly has a backlog/);
+  await applications.toggleMonthly();
+  await replaceOldServers();
+  if (scenario.replicas > 1) await restartWithAddresses();
+  // Nobody acknowledges a one-way send, so it may be lost with the leader.
+  const outcome = await applications.stop((stream) => !scenario.hasFaults || stream !== 'oneway');
+  say(JSON.stringify({ ...outcome, lost: outcome.lost.slice(0, 50) }, null, 1));
+  return outcome;
+}
+
+workWithHosts(() => run().finally(() => say(applications.complaints.slice(-40).join('\n'))));

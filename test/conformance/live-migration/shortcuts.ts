@@ -1,0 +1,347 @@
+/*
+ * The ways in which a migration by hand loses or reorders messages, and why `raftmq migrate` does
+ * not. This program plays the clients itself, so that it decides when each one acts. The argument is
+ * the release of Apache RocketMQ. It prints `OK NAME` after each check. Tests start it in namespaces.
+ */
+import assert from 'node:assert/strict';
+import { setTimeout as pause } from 'node:timers/promises';
+import { waitFor } from '@raftmq/base/testing';
+import { messagesIn, READ_WRITE, READABLE, responseCode, WRITABLE } from '@raftmq/protocol';
+import { createCluster, startCluster } from '../../harness/index.js';
+import { heartbeatOf, pullFields, sendFields } from '../../harness/remoting-client.js';
+import { say } from '../../say.js';
+import { workWithHosts } from './namespace.js';
+import { cli, NEW_GROUP, NewCluster, ok, spawnCli } from './new-cluster.js';
+import { CLUSTER, OldCluster, type OldOptions } from './old-cluster.js';
+
+const release = process.argv[2] as OldOptions['release'];
+const old = new OldCluster({ release, isFull: false });
+const fresh = new NewCluster(3);
+const INTERVAL_MS = 1_200;
+const FLAGS = ['--route-interval', `${INTERVAL_MS}ms`, '--yes'];
+const OLD = 'broker-a';
+const { SUCCESS, NO_PERMISSION, QUERY_NOT_FOUND } = responseCode;
+
+type Client = ReturnType<OldCluster['at']>;
+
+const masterOf = async (name: string): Promise<string | undefined> =>
+  (await old.brokers()).find(({ brokerName }) => brokerName === name)?.brokerAddrs[0];
+const at = async (name: string): Promise<Client> => old.at(await waitFor(() => masterOf(name)));
+const step = (name: string, topic: string, ...more: string[]): Promise<string> =>
+  ok('migrate', name, '--topic', topic, ...FLAGS, ...more);
+
+async function send(
+  name: string,
+  topic: string,
+  body: string | Buffer,
+  properties = {},
+): Promise<void> {
+  await (
+    await at(name)
+  ).call(
+    'SEND_MESSAGE_V2',
+    { ...sendFields(topic, properties), c: 'TBW102' },
+    { body: Buffer.from(body) },
+  );
+}
+
+/** Pulls queue 0 from its start, as the group with the topic's name. */
+async function pull(name: string, topic: string): Promise<string[] | 'refused'> {
+  const response = await (await at(name)).invoke('PULL_MESSAGE', pullFields(topic));
+  if (response.code === NO_PERMISSION) return 'refused';
+  return response.code === SUCCESS ? messagesIn(response).map(({ body }) => String(body)) : [];
+}
+
+async function commit(name: string, topic: string, commitOffset: number): Promise<void> {
+  await (await at(name)).call('UPDATE_CONSUMER_OFFSET', { ...pullFields(topic), commitOffset });
+}
+
+/** Creates a topic with a stopped consumer group of the same name. */
+async function create(topic: string, fields: object = {}): Promise<void> {
+  await old.updateTopic(topic, fields);
+  await old.createGroup(topic);
+  await commit(OLD, topic, 0);
+}
+
+function waitForRoute(topic: string, wanted: Record<string, number>): Promise<unknown> {
+  const matches = async (): Promise<boolean> => {
+    const permissions = await old.permissions(topic);
+    return Object.entries(wanted).every(([name, permission]) => permissions[name] === permission);
+  };
+  return waitFor(matches, `${topic} has the route ${JSON.stringify(wanted)}`);
+}
+
+/** The routes that a topic has during some work, as `OLD/NEW` permissions, and when each was first seen. */
+async function routesDuring(topic: string, work: Promise<unknown>): Promise<Map<string, number>> {
+  const seen = new Map<string, number>();
+  let isDone = false;
+  const done = work.finally(() => (isDone = true));
+  for (; !isDone; await pause(10)) {
+    const permissions = await old.permissions(topic);
+    const route = `${permissions[OLD]}/${permissions[NEW_GROUP] ?? '-'}`;
+    if (!seen.has(route)) seen.set(route, performance.now());
+  }
+  await done;
+  return seen;
+}
+
+/** Starts a step, and waits until it has printed such a line. */
+async function stepUntil(line: RegExp, ...words: string[]): Promise<ReturnType<typeof spawnCli>> {
+  const running = spawnCli('migrate', ...words, ...FLAGS);
+  await waitFor(() => running.lines.some((one) => line.test(one)), String(line)).catch(() =>
+    assert.fail(running.lines.join('\n')),
+  );
+  return running;
+}
+
+const CHECKS: Record<string, () => Promise<void>> = {
+  async 'a cluster that would replace a broker or refuse the clients cannot join'() {
+    const other = await startCluster({ secure: true, settings: { cluster: CLUSTER } });
+    const join = async (): Promise<string> =>
+      (await other.cli(['migrate', 'join', '--from', old.namesrvAddr, '--yes'])).stderr;
+    assert.match(await join(), /both clusters have a broker group named broker-a/);
+    await other.stop();
+    const secured = await createCluster({
+      groups: 0,
+      secure: true,
+      settings: { cluster: CLUSTER },
+    });
+    await secured.createGroup('raftmq-b', { settings: { messageDelayLevel: '1s 2s' } });
+    await secured.start();
+    const { code, stdout } = await secured.cli(['migrate', 'plan', '--from', old.namesrvAddr]);
+    assert.equal(code, 1);
+    assert.match(stdout, /RaftMQ would refuse the applications of the old cluster/);
+    assert.match(stdout, /other delay levels: set "messageDelayLevel: 1s 5s/);
+    await secured.stop();
+    assert.equal((await old.brokers()).length, 1);
+  },
+
+  async 'the join asks first, and changes no route'() {
+    await create('first');
+    assert.equal((await cli('migrate', 'join', '--from', old.namesrvAddr)).code, 2);
+    assert.equal((await old.brokers()).length, 1);
+    await ok('migrate', 'join', '--from', old.namesrvAddr, '--yes');
+    assert.equal(await masterOf(NEW_GROUP), `${await fresh.ready()}:10911`);
+    for (const topic of ['first', 'TBW102', CLUSTER, `${CLUSTER}_REPLY_TOPIC`])
+      assert.deepEqual(Object.keys(await old.permissions(topic)), [OLD]);
+  },
+
+  async 'new queues are readable before they are writable'() {
+    const routes = await routesDuring('first', step('switch', 'first'));
+    assert.deepEqual(
+      [...routes.keys()].filter((one) => one !== '6/6'),
+      ['6/-', '6/4', '4/6'],
+    );
+    const writableAtMs = routes.get('6/6') ?? routes.get('4/6')!;
+    assert(writableAtMs - routes.get('6/4')! > INTERVAL_MS, 'consumers have time to find them');
+  },
+
+  async 'a retry topic gets a route'() {
+    await (await at(NEW_GROUP)).call('HEART_BEAT', {}, { body: heartbeatOf('client', 'retrying') });
+    await waitForRoute('%RETRY%retrying', { [NEW_GROUP]: READ_WRITE });
+  },
+
+  async 'a send with a stale route is accepted in both directions'() {
+    await send(OLD, 'first', 'after the switch');
+    await step('rollback', 'first');
+    await waitForRoute('first', { [OLD]: READ_WRITE, [NEW_GROUP]: READABLE });
+    await send(NEW_GROUP, 'first', 'after the rollback');
+    assert.deepEqual(await pull(OLD, 'first'), ['after the switch']);
+    assert.deepEqual(await pull(NEW_GROUP, 'first'), ['after the rollback']);
+  },
+
+  async 'a stopped group starts at the first message of a large log'() {
+    await create('large');
+    await step('switch', 'large');
+    await send(NEW_GROUP, 'large', 'first');
+    await ok('topic', 'create', 'filler');
+    const body = Buffer.alloc(4_000_000, 'x');
+    for (let sizeBytes = 0; sizeBytes <= 2 ** 30; sizeBytes += body.length)
+      await send(NEW_GROUP, 'filler', body);
+    const start = async (consumerGroup: string): Promise<unknown> => {
+      const fields = { ...pullFields('large'), consumerGroup };
+      const response = await (await at(NEW_GROUP)).invoke('QUERY_CONSUMER_OFFSET', fields);
+      return response.fields['offset'] ?? response.code;
+    };
+    assert.deepEqual([await start('large'), await start('unknown')], ['0', QUERY_NOT_FOUND]);
+    await ok('topic', 'delete', 'filler', '--yes');
+  },
+
+  async 'an ordered topic is not delivered before the previous queues are drained'() {
+    await create('ordered', { order: true });
+    await send(OLD, 'ordered', '1');
+    const switching = await stepUntil(
+      /ordered has a backlog of 1 at broker-a/,
+      'switch',
+      '--topic',
+      'ordered',
+    );
+    await send(NEW_GROUP, 'ordered', '2');
+    assert.deepEqual(await pull(NEW_GROUP, 'ordered'), []);
+    await commit(OLD, 'ordered', 1);
+    assert.equal(await switching.ended, 0);
+    assert.deepEqual(await pull(NEW_GROUP, 'ordered'), ['2']);
+
+    const back = await stepUntil(
+      /ordered has a backlog of 1 at raftmq-a/,
+      'rollback',
+      '--topic',
+      'ordered',
+    );
+    await waitForRoute('ordered', { [OLD]: READABLE, [NEW_GROUP]: READ_WRITE });
+    await send(NEW_GROUP, 'ordered', '3');
+    await commit(NEW_GROUP, 'ordered', 1);
+    await waitForRoute('ordered', { [OLD]: WRITABLE, [NEW_GROUP]: READABLE });
+    await send(OLD, 'ordered', '4');
+    await pause(3 * INTERVAL_MS);
+    assert.equal(await pull(OLD, 'ordered'), 'refused');
+    await commit(NEW_GROUP, 'ordered', 2);
+    assert.equal(await back.ended, 0);
+    assert.deepEqual(await pull(OLD, 'ordered'), ['1', '4']);
+  },
+
+  async 'with the strict order, no queue is writable while producers may have the previous route'() {
+    await create('strict');
+    const forth = await routesDuring('strict', step('switch', 'strict', '--order', 'strict'));
+    assert.deepEqual([...forth.keys()], ['6/-', '6/4', '4/4', '4/6']);
+    assert(forth.get('4/6')! - forth.get('4/4')! > INTERVAL_MS);
+    const back = await routesDuring('strict', step('rollback', 'strict'));
+    assert.deepEqual(
+      [...back.keys()].filter((one) => one !== '0/4'),
+      ['4/6', '4/4', '2/4', '6/4'],
+    );
+    assert(back.get('2/4')! - back.get('4/4')! > INTERVAL_MS);
+  },
+
+  async 'a change of an ordered topic that was interrupted is completed, not undone'() {
+    await create('torn', { order: true });
+    await step('switch', 'torn');
+    await send(NEW_GROUP, 'torn', 'waits');
+    // A rollback has opened the old broker, and was killed before it stored that.
+    const fields = {
+      topic: 'torn',
+      defaultTopic: 'TBW102',
+      topicFilterType: 'SINGLE_TAG',
+      order: true,
+    };
+    const queues = { readQueueNums: 4, writeQueueNums: 4, perm: WRITABLE };
+    await (await at(OLD)).call('UPDATE_AND_CREATE_TOPIC', { ...fields, ...queues });
+    const back = await stepUntil(/torn has a backlog/, 'rollback', '--topic', 'torn');
+    assert.equal(await pull(OLD, 'torn'), 'refused');
+    await commit(NEW_GROUP, 'torn', 1);
+    assert.equal(await back.ended, 0);
+  },
+
+  async 'updateTopic for the whole cluster is handled or reported'() {
+    await old.updateTopic('later');
+    assert.deepEqual(await old.permissions('later'), { [OLD]: READ_WRITE });
+    assert.match(await ok('migrate', 'status'), /^later +- +broker-a /m);
+    await step('switch', 'later');
+    await old.updateTopic('later', { readQueueNums: 6, writeQueueNums: 6 });
+    await waitForRoute('later', { [OLD]: READ_WRITE });
+    const { code, stdout } = await cli('migrate', 'status');
+    assert.equal(code, 1);
+    assert.match(stdout, /topic later: .* has broker-a as readable and writable, not as read-only/);
+    await step('switch', 'later');
+    await waitForRoute('later', { [OLD]: READABLE, [NEW_GROUP]: READ_WRITE });
+    await ok('migrate', 'status');
+  },
+
+  async 'status says when the last delayed message is due'() {
+    const delays = [[{ DELAY: 18 }, 2 * 3_600_000] as const];
+    const timer = [{ TIMER_DELAY_SEC: 36_000 }, 10 * 3_600_000] as const;
+    for (const [properties, delayMs] of release === '4.9' ? delays : [...delays, timer]) {
+      const dueAtMs = Date.now() + delayMs;
+      await send(OLD, 'later', 'x', properties);
+      await waitFor(async () => {
+        const { topics } = JSON.parse(await ok('migrate', 'status', '--json')) as {
+          topics: { name: string; lastDueAtMs: number }[];
+        };
+        return (
+          Math.abs(topics.find(({ name }) => name === 'later')!.lastDueAtMs - dueAtMs) < 60_000
+        );
+      }, 'the due time');
+    }
+  },
+
+  async 'a deposed leader does not keep broker ID 0 or its permissions'() {
+    const deposed = await fresh.ready();
+    await fresh.signal(deposed, 'SIGSTOP');
+    const isReplaced = async (): Promise<boolean> =>
+      !((await masterOf(NEW_GROUP)) ?? deposed).startsWith(deposed);
+    await waitFor(isReplaced, 'another replica has broker ID 0');
+    await fresh.signal(deposed, 'SIGCONT');
+    const leader = await fresh.ready();
+    await step('rollback', 'later');
+    // A registration that the deposed leader sent before its pause arrives only now.
+    const topicConfigTable = Object.fromEntries(
+      ['later', NEW_GROUP].map((topicName) => [topicName, { topicName, perm: READ_WRITE }]),
+    );
+    const dataVersion = { timestamp: 1, counter: 1, stateVersion: 1 };
+    const names = { clusterName: CLUSTER, brokerName: NEW_GROUP, brokerAddr: `${deposed}:10911` };
+    await old.at(old.namesrvAddr).call(
+      'REGISTER_BROKER',
+      { ...names, brokerId: 0, haServerAddr: '', compressed: false, bodyCrc32: 0 },
+      {
+        body: {
+          filterServerList: [],
+          topicConfigSerializeWrapper: { dataVersion, topicConfigTable },
+        },
+      },
+    );
+    await waitFor(
+      async () => (await masterOf(NEW_GROUP)) === `${leader}:10911`,
+      'the leader is back',
+    );
+    await waitForRoute('later', { [NEW_GROUP]: READABLE });
+  },
+
+  async 'a deleted topic leaves no usable route'() {
+    await ok('topic', 'delete', 'strict', '--yes');
+    await waitForRoute('strict', { [OLD]: READ_WRITE, [NEW_GROUP]: 0 });
+  },
+
+  async 'finish refuses while a topic is not switched'() {
+    const { code, stdout } = await cli('migrate', 'finish', ...FLAGS);
+    assert.equal(code, 1);
+    assert.match(stdout, /not switched: first, later/);
+  },
+
+  async 'the history can be copied into another cluster'() {
+    const archive = await startCluster({ nameserver: true });
+    const sides = ['--from', old.namesrvAddr, '--to', archive.nameserver.grpc];
+    const copy = spawnCli('migrate', 'copy', ...sides, '--except', NEW_GROUP);
+    await waitFor(
+      () => copy.lines.some((line) => line.startsWith('copied 3, lag 0')),
+      'the copy',
+    ).catch(() => assert.fail(copy.lines.join('\n')));
+    copy.kill();
+    await archive.stop();
+  },
+
+  async 'RaftMQ leaves only when it has delivered everything'() {
+    const leaving = await stepUntil(
+      /first has a backlog of 1 at raftmq-a/,
+      'rollback',
+      '--all',
+      '--leave',
+    );
+    assert.equal((await old.brokers()).length, 2);
+    for (const topic of ['first', 'large']) await commit(NEW_GROUP, topic, 1);
+    assert.equal(await leaving.ended, 0);
+    await waitFor(async () => (await old.brokers()).length === 1, 'RaftMQ has left');
+    assert.deepEqual(await old.permissions('large'), { [OLD]: READ_WRITE });
+  },
+};
+
+workWithHosts(async () => {
+  await old.start();
+  await fresh.init();
+  fresh.admitOldClients(false);
+  await fresh.start();
+  for (const [name, check] of Object.entries(CHECKS)) {
+    await check();
+    say(`OK ${name}`);
+  }
+  return Object.keys(CHECKS);
+});
