@@ -50,7 +50,7 @@ export interface Outcome {
   readonly refused: Readonly<Record<string, number>>;
   readonly lost: readonly string[];
   readonly outOfOrder: readonly string[];
-  /** By consumer group. */
+  /** By stream and consumer group. */
   readonly duplicates: Readonly<Record<string, number>>;
   /** The longest time between two successful sends of a stream, and two deliveries to a group. */
   readonly longestPauseMs: Readonly<Record<string, number>>;
@@ -207,8 +207,10 @@ function outcomeOf(events: readonly Event[], isAcknowledged: (stream: string) =>
       outcome.sent++;
       for (const reader of isAcknowledged(stream) ? READERS[stream]! : [])
         missing.add(name + reader);
-    } else if (received.has(name)) outcome.duplicates[group] = (outcome.duplicates[group] ?? 0) + 1;
-    else {
+    } else if (received.has(name)) {
+      const pair = `${stream} to ${group}`;
+      outcome.duplicates[pair] = (outcome.duplicates[pair] ?? 0) + 1;
+    } else {
       received.add(name);
       const key = `${stream} ${n % KEYS}`;
       if (ORDERED_STREAMS.includes(stream) && n < (lastOfKey.get(key) ?? 0))

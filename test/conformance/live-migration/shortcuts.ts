@@ -141,6 +141,25 @@ const CHECKS: Record<string, () => Promise<void>> = {
     await waitForRoute('%RETRY%retrying', { [NEW_GROUP]: READ_WRITE });
   },
 
+  async 'a change of one topic does not register the others again'() {
+    if (release === '4.9') return;
+    // This is how the command changes the route of an ordered topic, before it tells the brokers.
+    const setRoute = (perm: number): Promise<unknown> => {
+      const queueDatas = [{ brokerName: NEW_GROUP, readQueueNums: 4, writeQueueNums: 4, perm }];
+      const nameserver = old.at(old.namesrvAddr);
+      return nameserver.call(
+        'REGISTER_TOPIC_IN_NAMESRV',
+        { topic: 'first' },
+        { body: { queueDatas } },
+      );
+    };
+    await setRoute(READABLE);
+    await (await at(NEW_GROUP)).call('HEART_BEAT', {}, { body: heartbeatOf('client', 'second') });
+    await waitForRoute('%RETRY%second', { [NEW_GROUP]: READ_WRITE });
+    assert.equal((await old.permissions('first'))[NEW_GROUP], READABLE);
+    await setRoute(READ_WRITE);
+  },
+
   async 'a send with a stale route is accepted in both directions'() {
     await send(OLD, 'first', 'after the switch');
     await step('rollback', 'first');

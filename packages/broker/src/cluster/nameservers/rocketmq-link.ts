@@ -51,6 +51,15 @@ export interface RocketMqLinkOptions {
   readonly clock: Clock;
 }
 
+/** The last registration that the NameServer has accepted. */
+interface Sent {
+  readonly identity: string;
+  readonly topicsVersion: string;
+  /** See {@link encode}. */
+  readonly topics: ReadonlyMap<string, string>;
+  readonly atMs: number;
+}
+
 const CHECK_INTERVAL_MS = 3_000;
 /** The NameServer removes a broker that has been silent for 120 s. */
 const REGISTER_INTERVAL_MS = 30_000;
@@ -71,10 +80,8 @@ export class RocketMqLink {
   readonly #task: PeriodicTask;
   readonly #logLimiter = new LogRateLimiter(LOG_INTERVAL_MS);
   #transport = new RemotingClient();
-  #sent = { content: '', atMs: -Infinity };
+  #sent: Sent | null = null;
   #dataVersion = { timestamp: 0, counter: 0, stateVersion: 0 };
-  /** The topics of the last registration. One that is merely left out stays in the route. */
-  #shownTopics: ReadonlySet<string> = new Set();
 
   constructor(options: RocketMqLinkOptions) {
     this.#options = options;
@@ -116,10 +123,16 @@ export class RocketMqLink {
       this.isRegistered = false;
       return;
     }
-    const content = `${own.brokerAddr} ${own.brokerId} ${own.term} ${own.topicsVersion}`;
-    const isCurrent = content === this.#sent.content && (await this.#check(own));
-    if (isCurrent && clock.monotonicMs() - this.#sent.atMs < REGISTER_INTERVAL_MS) return;
-    if (!isCurrent) {
+    const sent = this.#sent;
+    const identity = `${own.brokerAddr} ${own.brokerId} ${own.term}`;
+    if (identity !== sent?.identity) this.isRegistered = false;
+    const isListed = identity === sent?.identity && (await this.#check(own));
+    const hasChanged = !isListed || own.topicsVersion !== sent.topicsVersion;
+    const atMs = clock.monotonicMs();
+    if (!hasChanged && atMs - sent.atMs < REGISTER_INTERVAL_MS) return;
+    // Only the topics of broker ID 0 are read.
+    const topics = await runYielding(encode(own.brokerId === 0 ? own.topics : []), pauseOn(clock));
+    if (hasChanged) {
       const counter = this.#dataVersion.counter + 1;
       this.#dataVersion = {
         timestamp: Math.round(clock.wallMs()),
@@ -127,9 +140,17 @@ export class RocketMqLink {
         stateVersion: own.term,
       };
     }
-    const atMs = clock.monotonicMs();
-    if (!(await this.#register(own))) return;
-    this.#sent = { content, atMs };
+    // A change of one topic must not undo what `raftmq migrate` has just set in the route of another.
+    const members = [...topics].flatMap(([name, member]) =>
+      hasChanged && isListed && sent.topics.get(name) === member ? [] : member,
+    );
+    // A topic that is merely left out stays in the route.
+    for (const name of sent?.topics.keys() ?? [])
+      if (!topics.has(name)) members.push(memberOf({ name }));
+    // After a failure, it is unknown what the NameServer has.
+    if (sent !== null) this.#sent = { ...sent, identity: '' };
+    if (!(await this.#register(own, members))) return;
+    this.#sent = { identity, topicsVersion: own.topicsVersion, topics, atMs };
     if (!(await this.#check(own)))
       this.#failed(`it does not list this replica with broker ID ${own.brokerId}`);
   }
@@ -144,12 +165,8 @@ export class RocketMqLink {
   }
 
   /** @returns false if the server is a RaftMQ NameServer */
-  async #register(own: RocketMqRegistration): Promise<boolean> {
-    const { confirmLeading, onKind, clock } = this.#options;
-    const shown = new Set<string>();
-    // Only the topics of broker ID 0 are read.
-    const topics =
-      own.brokerId === 0 ? await runYielding(this.#encode(own.topics, shown), pauseOn(clock)) : [];
+  async #register(own: RocketMqRegistration, topics: readonly string[]): Promise<boolean> {
+    const { confirmLeading, onKind } = this.#options;
     if (own.brokerId === 0) await confirmLeading();
     const fields = {
       clusterName: own.cluster,
@@ -161,7 +178,7 @@ export class RocketMqLink {
       bodyCrc32: 0,
     };
     // Release 5 refuses a first registration that has exactly one topic.
-    for (const members of topics.length === 1 ? [[], topics] : [topics]) {
+    for (const members of topics.length === 1 && !this.isRegistered ? [[], topics] : [topics]) {
       const version = JSON.stringify({
         ...this.#dataVersion,
         ...(members !== topics && { counter: 0 }),
@@ -174,24 +191,7 @@ export class RocketMqLink {
       onKind(code === responseCode.SUCCESS ? 'rocketmq' : 'raftmq');
       if (code !== responseCode.SUCCESS) return (this.isRegistered = false);
     }
-    this.#shownTopics = shown;
     return true;
-  }
-
-  /** The members of the topic table. A topic that has left it is sent once more, without permissions. */
-  *#encode(topics: RocketMqRegistration['topics'], shown: Set<string>): Steps<string[]> {
-    const members: string[] = [];
-    const add = (topicName: string, readQueueNums = 0, writeQueueNums = 0, perm = 0): number => {
-      const config = { topicName, readQueueNums, writeQueueNums, perm };
-      return members.push(`${JSON.stringify(topicName)}:${JSON.stringify(config)}`);
-    };
-    for (const { name, readQueues, writeQueues, permission } of topics) {
-      if (shown.has(name)) continue;
-      shown.add(name);
-      if (add(name, readQueues, writeQueues, permission) % TOPICS_PER_STEP === 0) yield;
-    }
-    for (const name of this.#shownTopics) if (!shown.has(name)) add(name);
-    return members;
   }
 
   #failed(reason: string): void {
@@ -201,6 +201,23 @@ export class RocketMqLink {
     if (suppressed === null || !this.#task.isStarted) return;
     logger.warn({ namesrv: address, reason, suppressed }, 'not registered at Apache RocketMQ');
   }
+}
+
+/** The members of the topic table as JSON, by name. The first entry for a name counts. */
+function* encode(topics: RocketMqRegistration['topics']): Steps<Map<string, string>> {
+  const members = new Map<string, string>();
+  for (const topic of topics) {
+    if (!members.has(topic.name)) members.set(topic.name, memberOf(topic));
+    if (members.size % TOPICS_PER_STEP === 0) yield;
+  }
+  return members;
+}
+
+/** By default, the topic has no queues and no permissions. */
+function memberOf(topic: Pick<RouteTopic, 'name'> & Partial<RouteTopic>): string {
+  const { name: topicName, readQueues = 0, writeQueues = 0, permission: perm = 0 } = topic;
+  const config = { topicName, readQueueNums: readQueues, writeQueueNums: writeQueues, perm };
+  return `${JSON.stringify(topicName)}:${JSON.stringify(config)}`;
 }
 
 /** @returns undefined if the list of brokers lacks that ID, or is malformed */

@@ -23,13 +23,22 @@ type Kind = 'RocketMQ 4' | 'RocketMQ 5' | 'RaftMQ';
 export class Nameserver {
   readonly address: string;
   readonly kind: Kind;
+  /** Its settings, by RocketMQ's names. */
+  readonly config: ReadonlyMap<string, string>;
   readonly brokers: readonly BrokerData[];
   readonly #client: TypedRemotingClient;
 
-  private constructor(client: RemotingClient, address: string, kind: Kind, brokers: BrokerData[]) {
+  private constructor(
+    client: RemotingClient,
+    address: string,
+    config: Map<string, string>,
+    brokers: BrokerData[],
+  ) {
+    const release = config.has('supportActingMaster') ? 'RocketMQ 5' : 'RocketMQ 4';
     this.#client = nameserverAt(client, address);
     this.address = address;
-    this.kind = kind;
+    this.kind = config.has('kvConfigPath') ? release : 'RaftMQ';
+    this.config = config;
     this.brokers = brokers;
   }
 
@@ -37,13 +46,7 @@ export class Nameserver {
   static async open(client: RemotingClient, address: string): Promise<Nameserver> {
     const brokers = await brokersAt(client, address);
     const config = propertiesIn(await nameserverAt(client, address).invoke('GET_NAMESRV_CONFIG'));
-    const release = config.has('supportActingMaster') ? 'RocketMQ 5' : 'RocketMQ 4';
-    return new Nameserver(
-      client,
-      address,
-      config.has('kvConfigPath') ? release : 'RaftMQ',
-      brokers,
-    );
+    return new Nameserver(client, address, config, brokers);
   }
 
   /** The route has no queues if the topic is unknown. */

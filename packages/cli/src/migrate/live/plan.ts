@@ -185,6 +185,11 @@ async function accessObstacles({ oldClient, admin }: Clusters, survey: Survey): 
         `brokers register without TLS (${reason}): start that NameServer with tls.server.mode=permissive`,
     );
   plain.close();
+  for (const { address, config } of survey.nameservers)
+    if (config.get('deleteTopicWithBrokerRegistration') === 'true')
+      found.push(
+        `${address} would delete the routes that a registration does not repeat: run "mqadmin updateNamesrvConfig -n ${address} -k deleteTopicWithBrokerRegistration -v false"`,
+      );
   const users = await oldUsers(survey.old[0]!.broker);
   const known = users.length === 0 ? [] : (await admin.access.listUsers()).map(({ name }) => name);
   const missing = users.filter((name) => !known.includes(name));
