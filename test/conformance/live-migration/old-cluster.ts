@@ -1,7 +1,7 @@
 /* A real Apache RocketMQ cluster, in the namespaces and the working directory of this process. */
 import { type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { waitFor } from '@raftmq/base/testing';
 import { parseJsonBody, READ_WRITE, responseCode, TypedRemotingClient } from '@raftmq/protocol';
@@ -52,12 +52,17 @@ export class OldCluster {
   }
 
   async start(): Promise<void> {
-    const { isFull, hasAcl = false, settings } = this.#options;
     writeConfiguration();
     for (const [i, address] of this.nameservers.entries()) {
       const file = settingsFile(`namesrv-${i}`, { listenPort: address.split(':')[1] });
       await this.#launch(address, 'namesrv.NamesrvStartup', '-c', file);
     }
+    await this.startEmpty();
+  }
+
+  /** Starts the brokers without any data. */
+  async startEmpty(): Promise<void> {
+    const { isFull, hasAcl = false, settings } = this.#options;
     const brokers = [
       { brokerName: 'broker-a', brokerId: 0 },
       { brokerName: 'broker-b', brokerId: 0 },
@@ -65,6 +70,7 @@ export class OldCluster {
     ];
     for (const [i, own] of brokers.slice(0, isFull ? 3 : 1).entries()) {
       const [name, listenPort] = [`${own.brokerName}-${own.brokerId}`, 20_911 + 10 * i];
+      for (const path of [name, `${name}.log`]) rmSync(path, { recursive: true, force: true });
       const file = settingsFile(name, {
         brokerClusterName: CLUSTER,
         namesrvAddr: this.namesrvAddr,
@@ -107,11 +113,13 @@ export class OldCluster {
     return new TypedRemotingClient({ transport: this.#transport, address, timeoutMs: TIMEOUT_MS });
   }
 
-  /** Does what `mqadmin updateTopic -c` does: changes every master that the NameServer lists. */
-  async updateTopic(topic: string, fields: object = {}): Promise<void> {
+  /** Does what `mqadmin updateTopic -c` does: changes every master that the NameServer lists, or one. */
+  async updateTopic(topic: string, fields: object = {}, only?: string): Promise<void> {
     const defaults = { readQueueNums: 4, writeQueueNums: 4, perm: READ_WRITE, order: false };
     const request = { topic, defaultTopic: 'TBW102', topicFilterType: 'SINGLE_TAG', ...defaults };
-    const masters = (await this.brokers()).flatMap(({ brokerAddrs }) => brokerAddrs[0] ?? []);
+    const masters = (await this.brokers())
+      .filter(({ brokerName }) => brokerName === (only ?? brokerName))
+      .flatMap(({ brokerAddrs }) => brokerAddrs[0] ?? []);
     for (const address of masters)
       await this.at(address).call('UPDATE_AND_CREATE_TOPIC', { ...request, ...fields });
     const isRouted = async (nameserver: string): Promise<boolean> => {

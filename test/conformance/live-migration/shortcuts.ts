@@ -57,8 +57,8 @@ async function commit(name: string, topic: string, commitOffset: number): Promis
 }
 
 /** Creates a topic with a stopped consumer group of the same name. */
-async function create(topic: string, fields: object = {}): Promise<void> {
-  await old.updateTopic(topic, fields);
+async function create(topic: string): Promise<void> {
+  await old.updateTopic(topic);
   await old.createGroup(topic);
   await commit(OLD, topic, 0);
 }
@@ -187,13 +187,15 @@ const CHECKS: Record<string, () => Promise<void>> = {
   },
 
   async 'an ordered topic is not delivered before the previous queues are drained'() {
-    await create('ordered', { order: true });
+    await create('ordered');
     await send(OLD, 'ordered', '1');
     const switching = await stepUntil(
       /ordered has a backlog of 1 at broker-a/,
       'switch',
       '--topic',
       'ordered',
+      '--order',
+      'keep',
     );
     await send(NEW_GROUP, 'ordered', '2');
     assert.deepEqual(await pull(NEW_GROUP, 'ordered'), []);
@@ -233,15 +235,14 @@ const CHECKS: Record<string, () => Promise<void>> = {
   },
 
   async 'a change of an ordered topic that was interrupted is completed, not undone'() {
-    await create('torn', { order: true });
-    await step('switch', 'torn');
+    await create('torn');
+    await step('switch', 'torn', '--order', 'keep');
     await send(NEW_GROUP, 'torn', 'waits');
     // A rollback has opened the old broker, and was killed before it stored that.
     const fields = {
       topic: 'torn',
       defaultTopic: 'TBW102',
       topicFilterType: 'SINGLE_TAG',
-      order: true,
     };
     const queues = { readQueueNums: 4, writeQueueNums: 4, perm: WRITABLE };
     await (await at(OLD)).call('UPDATE_AND_CREATE_TOPIC', { ...fields, ...queues });
@@ -281,6 +282,23 @@ const CHECKS: Record<string, () => Promise<void>> = {
         );
       }, 'the due time');
     }
+  },
+
+  async 'a switch takes the permission that the topic has now'() {
+    await old.updateTopic('reopened', { perm: READABLE });
+    await ok('migrate', 'join', '--yes');
+    await old.updateTopic('reopened');
+    await step('switch', 'reopened');
+    await waitForRoute('reopened', { [OLD]: READABLE, [NEW_GROUP]: READ_WRITE });
+  },
+
+  async 'an exception must name one thing, and hides no running broker'() {
+    const status = (name: string): ReturnType<typeof cli> =>
+      cli('migrate', 'status', '--except', name);
+    assert.match((await status('first')).stderr, /ambiguous; give topic:first or group:first/);
+    assert.match((await status('misspelled')).stderr, /names no topic/);
+    assert.match((await status('group:first')).stdout, /^first +rolled-back +broker-a +0 /m);
+    assert.match((await status(OLD)).stdout, /^first +rolled-back +broker-a +1 /m);
   },
 
   async 'a deposed leader does not keep broker ID 0 or its permissions'() {
@@ -345,11 +363,44 @@ const CHECKS: Record<string, () => Promise<void>> = {
       '--all',
       '--leave',
     );
-    assert.equal((await old.brokers()).length, 2);
+    await send(NEW_GROUP, 'large', 'delayed', { DELAY: 2 });
     for (const topic of ['first', 'large']) await commit(NEW_GROUP, topic, 1);
+    const from = leaving.lines.length;
+    const isDue = (): boolean =>
+      leaving.lines.some((line, i) => i >= from && /large has a backlog/.test(line));
+    await waitFor(
+      async () => isDue() && (await pull(NEW_GROUP, 'large')).length === 2,
+      'it is due',
+    );
+    await pause(3 * INTERVAL_MS);
+    assert.equal((await old.brokers()).length, 2);
+    await commit(NEW_GROUP, 'large', 2);
     assert.equal(await leaving.ended, 0);
     await waitFor(async () => (await old.brokers()).length === 1, 'RaftMQ has left');
     assert.deepEqual(await old.permissions('large'), { [OLD]: READ_WRITE });
+  },
+
+  async 'a topic that only an old broker has needs a switch also after finish, which a rollback undoes'() {
+    await old.stop(OLD);
+    await old.startEmpty();
+    await ok('config', 'set', 'autoCreateTopic', 'true');
+    await create('kept');
+    await ok('migrate', 'join', '--from', old.namesrvAddr, '--yes');
+    await step('switch', 'kept');
+    assert.match(await ok('migrate', 'finish', ...FLAGS), /You can stop broker-a/);
+    await waitForRoute('TBW102', { [OLD]: READABLE, [NEW_GROUP]: READ_WRITE });
+    await old.updateTopic('late', {}, OLD);
+    assert.match((await cli('migrate', 'finish', ...FLAGS)).stdout, /not switched: late/);
+    const routes = await routesDuring('late', step('switch', 'late'));
+    assert.deepEqual(
+      [...routes.keys()]
+        .map((one) => one.split('/')[1])
+        .filter((one, i, all) => all.indexOf(one) === i),
+      ['-', '4', '6'],
+    );
+    await step('rollback', 'kept');
+    await waitForRoute('kept', { [OLD]: READ_WRITE, [NEW_GROUP]: READABLE });
+    await waitForRoute('TBW102', { [NEW_GROUP]: 0 });
   },
 };
 

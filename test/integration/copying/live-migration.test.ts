@@ -48,7 +48,7 @@ test('a change reaches every broker group, and must follow the stored revision',
 });
 
 test.each([
-  [{ topics: [stateOf('absent')] }, 'absent'],
+  [{ topics: [stateOf('a/b')] }, 'a/b'],
   [{ topics: [stateOf('revised', { phase: 'other' as never })] }, 'the phase must be'],
   [{ cluster: { revision: 2, nameservers: ['no port'] } as never }, 'host:port'],
 ])('an invalid change is refused: %j', async (change, error) => {

@@ -143,7 +143,8 @@ export function moveNotice(
   const pauseMs = staleMs + (isSwitch ? 0 : rebalancedMs(routeIntervalMs));
   const change = isSwitch ? 'read-only' : 'writable again';
   return [
-    `This changes the old cluster: ${someOf(topics) || 'no topic'} will be ${change} at the old brokers.`,
+    topics.length > 0 &&
+      `This changes the old cluster: ${someOf(topics)} will be ${change} at the old brokers.`,
     ordered.length > 0 &&
       `Order is kept for ${someOf(ordered)}. Consumers pause for up to ${formatDuration(pauseMs)}, and longer if ${isSwitch ? 'they have' : 'any of them has'} a backlog.`,
     keep.length > 0 &&

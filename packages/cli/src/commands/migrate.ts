@@ -30,7 +30,7 @@ import {
 } from '../migrate/live/clusters.js';
 import { Consumers } from '../migrate/live/consumers.js';
 import { copyDefinitions, entriesOf } from '../migrate/live/definitions.js';
-import { closedBrokers, finish, reopenBrokers } from '../migrate/live/finish.js';
+import { closedBrokers, finish, lateTopics, undoFinish } from '../migrate/live/finish.js';
 import { Move, type MoveOptions, staleRouteMs } from '../migrate/live/move.js';
 import { AT_ONCE, defaultOrder, obstacles, plan } from '../migrate/live/plan.js';
 import { status, undelivered } from '../migrate/live/status.js';
@@ -45,7 +45,7 @@ const PROGRESS_INTERVAL_MS = 10_000;
 const COMMON_OPTIONS: OptionTable = {
   except: {
     value: 'NAME',
-    doc: 'a topic, consumer group or old broker group to leave behind, and not to wait for',
+    doc: 'a topic, consumer group or lost broker group to leave behind; if the name is ambiguous, topic:NAME or group:NAME',
     multiple: true,
   },
   ...ADMIN_OPTIONS,
@@ -168,15 +168,16 @@ export const migrateRollbackCommand: Command = {
     if (leaves && !context.options.flag('all')) throw new UsageError('--leave needs --all');
     const survey = await clusters.survey();
     requireAvailable(survey);
-    const topics = chosenTopics(context.options, survey, [...survey.topics.keys()]);
+    const switched = [...survey.topics.keys(), ...(await lateTopics(survey))];
+    const wanted = switched.filter((topic) => survey.isWanted(topic, 'topic'));
+    const topics = chosenTopics(context.options, survey, wanted);
+    if (survey.old.length === 0) throw refusal('no old broker is running');
     for (const topic of topics)
-      if (!survey.topics.has(topic)) throw refusal(`topic ${topic} has not been switched`);
+      if (!switched.includes(topic)) throw refusal(`topic ${topic} has not been switched`);
       else if (entriesOf(survey, topic).length === 0)
-        throw refusal(`no running old broker has the topic ${topic}`);
-    if (leaves && survey.migration.isFinishing)
-      throw refusal(
-        'since "raftmq migrate finish", new topics may exist only in RaftMQ, so it cannot leave',
-      );
+        throw refusal(
+          `no running old broker has the topic ${topic}; create it there, or add --except topic:${topic}`,
+        );
     await move(context, clusters, survey, 'rollback', topics);
     if (leaves) {
       await new Progress(context).until(async () => {
@@ -224,10 +225,11 @@ export const migrateFinishCommand: Command = {
     const result = await finish(clusters, {
       drainedStores: drainedStores(options),
       confirm: (names) => {
+        const closes = `${names.join(', ')} will be read-only (brokerPermission=4), and `;
         output.note(
-          `This changes the old cluster: ${names.join(', ')} will be read-only (brokerPermission=4), and RaftMQ will get the topics that are created from now on. Sends to an excepted topic that is not switched will fail.`,
+          `This changes the old cluster: ${names.length > 0 ? closes : ''}RaftMQ will get the topics that are created from now on. Sends to an excepted topic that is not switched will fail.`,
         );
-        return confirm(context, 'make the drained brokers read-only');
+        return confirm(context, 'begin to finish the migration');
       },
       awaitRoutes: () => {
         output.note(`waiting ${formatDuration(waitMs)} for producers with an earlier route`);
@@ -276,7 +278,7 @@ function chosenTopics(
   if (options.flag('all') === named.length > 0) throw new UsageError('give --topic NAME, or --all');
   requireAvailable(survey);
   for (const topic of named)
-    if (!survey.isWanted(topic))
+    if (!survey.isWanted(topic, 'topic'))
       throw refusal(
         `topic ${topic} is excepted; run "raftmq migrate join --from ADDRESSES" without it`,
       );
@@ -346,10 +348,10 @@ async function move(
     context,
     direction === 'switch' ? 'move the sends to RaftMQ' : 'move the sends back',
   );
-  if (direction === 'rollback') await reopenBrokers(clusters, survey);
+  if (direction === 'rollback') await undoFinish(clusters, survey);
   const progress = new Progress(context);
   const onProgress = (text: string): void => progress.show([text]);
-  const moving = new Move(clusters, survey, {
+  const moving = new Move(clusters, await clusters.survey(), {
     direction,
     orders,
     routeIntervalMs: intervalMs,

@@ -32,6 +32,9 @@ export interface Catalog {
   readonly groups: ReadonlyMap<string, GroupEntry>;
 }
 
+/** Returns false for a topic or a consumer group that stays behind. */
+export type IsWanted = (name: string, kind: 'topic' | 'group') => boolean;
+
 /** Topics in which RocketMQ keeps its own state. `unfinished.ts` checks the state that matters. */
 const STATE_TOPIC = new RegExp(
   `^(${[

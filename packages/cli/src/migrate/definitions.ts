@@ -41,8 +41,7 @@ export async function makeGroup(
   group: GroupEntry,
   existing: Catalog,
 ): Promise<void> {
-  const obstacle = groupObstacle(group.groupName);
-  if (obstacle !== null) throw new MqError('UNSUPPORTED', obstacle);
+  refuse(groupObstacle(group.groupName));
   if (existing.groups.has(group.groupName)) return;
   await to.call('UPDATE_AND_CREATE_SUBSCRIPTIONGROUP', {}, { body: copiedGroup(group) });
 }
@@ -56,12 +55,21 @@ export async function makeTopic(
   entry: TopicEntry,
   queues: number,
   existing: TopicEntry | undefined,
-  permission = READ_WRITE,
+): Promise<void> {
+  if ((existing?.writeQueueNums ?? 0) < queues)
+    await putTopic(to, entry, existing, { queues, permission: READ_WRITE });
+  else refuse(topicObstacle(entry, existing));
+}
+
+/** @throws MqError UNSUPPORTED */
+export async function putTopic(
+  to: RemotingBroker,
+  entry: TopicEntry,
+  existing: TopicEntry | undefined,
+  { queues, permission }: { readonly queues: number; readonly permission: number },
 ): Promise<void> {
   const { topicName: topic } = entry;
-  const obstacle = topicObstacle(entry, existing);
-  if (obstacle !== null) throw new MqError('UNSUPPORTED', obstacle);
-  if ((existing?.writeQueueNums ?? 0) >= queues) return;
+  refuse(topicObstacle(entry, existing));
   await to.call('UPDATE_AND_CREATE_TOPIC', {
     topic,
     writeQueueNums: queues,
@@ -69,4 +77,8 @@ export async function makeTopic(
     attributes:
       groupOfGroupTopic(topic) === null ? `+message.type=${typeOf(existing ?? entry)}` : '',
   });
+}
+
+function refuse(obstacle: string | null): void {
+  if (obstacle !== null) throw new MqError('UNSUPPORTED', obstacle);
 }

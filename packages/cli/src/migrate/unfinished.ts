@@ -2,7 +2,7 @@ import { MqError } from '@raftmq/base';
 import { type AdminClient } from '@raftmq/client';
 import { responseCode, retryTopic, storedTag } from '@raftmq/protocol';
 import { requireAll } from '../verify/verifier.js';
-import { leftBehind, queuesOf, type Catalog } from './catalog.js';
+import { leftBehind, queuesOf, type Catalog, type IsWanted } from './catalog.js';
 import { type RemotingBroker, type Queue } from './remoting-broker.js';
 
 export const LEVELS_TOPIC = 'SCHEDULE_TOPIC_XXXX';
@@ -55,13 +55,12 @@ export async function unreadableAt(
  * Describes the acknowledged messages that are in no queue of an application, one sentence per kind:
  * those that will still be delivered, and those in topics that are never copied.
  *
- * @param isWanted returns false for a topic or group that is skipped
  * @param admin is used only if the old cluster is RaftMQ, which has no topic of half messages
  */
 export async function unfinishedAt(
   broker: RemotingBroker,
   catalog: Catalog,
-  isWanted: (name: string) => boolean,
+  isWanted: IsWanted,
   admin: AdminClient,
 ): Promise<{ pending: string[]; uncopied: string[] }> {
   const { table } = await broker.json<{ table: Record<string, string> }>('GET_BROKER_RUNTIME_INFO');
@@ -117,19 +116,21 @@ export async function hasMembers(broker: RemotingBroker, consumerGroup: string):
 async function otherTopics(
   broker: RemotingBroker,
   { allTopics, otherTopics, topics, groups }: Catalog,
-  isWanted: (name: string) => boolean,
+  isWanted: IsWanted,
 ): Promise<{ popRetries: number; sentences: string[] }> {
   let popRetries = 0;
   const sentences: string[] = [];
   for (const [topic, reason] of otherTopics) {
-    if (!isWanted(topic)) continue;
+    if (!isWanted(topic, 'topic')) continue;
     const popped = (group: string): string => topic.slice(retryTopic(group).length + 1);
     const poppers = [...groups.keys()].filter(
       (group) =>
         ['_', '+'].some((separator) => topic.startsWith(retryTopic(group) + separator)) &&
         topics.has(popped(group)),
     );
-    const popper = poppers.find((group) => isWanted(group) && isWanted(popped(group)));
+    const popper = poppers.find(
+      (group) => isWanted(group, 'group') && isWanted(popped(group), 'topic'),
+    );
     if (popper === undefined && poppers.length > 0) continue;
     let count = 0;
     for (let queueId = 0; queueId < queuesOf(allTopics.get(topic)); queueId++) {
@@ -166,13 +167,16 @@ async function expiredLeases(broker: RemotingBroker, { allTopics }: Catalog): Pr
 async function openTransactions(
   admin: AdminClient,
   name: string,
-  isWanted: (name: string) => boolean,
+  isWanted: IsWanted,
 ): Promise<number> {
   const groups = await admin.copies.describe();
   requireAll(groups, 'the old cluster');
   return groups
     .flatMap(({ brokerGroup, topics }) => (brokerGroup === name ? topics : []))
-    .reduce((total, one) => total + (isWanted(one.topic.name) ? one.openTransactions : 0), 0);
+    .reduce(
+      (total, one) => total + (isWanted(one.topic.name, 'topic') ? one.openTransactions : 0),
+      0,
+    );
 }
 
 async function backlogOf(broker: RemotingBroker, group: string, queue: Queue): Promise<number> {

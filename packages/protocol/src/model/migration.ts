@@ -43,7 +43,7 @@ export interface ClusterMigration {
   readonly oldBrokers: readonly string[];
   /** The old broker groups that may stop. */
   readonly drainedBrokers: readonly string[];
-  /** The topics, consumer groups and old broker groups that stay behind, and are not waited for. */
+  /** What stays behind and is not waited for, each as `topic:NAME`, `group:NAME` or `broker:NAME`. */
   readonly except: readonly string[];
   /** Whether RaftMQ also serves the topics that are created from now on. */
   readonly isFinishing: boolean;

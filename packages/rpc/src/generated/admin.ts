@@ -195,7 +195,7 @@ export declare namespace adminProto {
     /** The NameServers of the old cluster as host:port, at most 16. Every replica registers there. */ readonly nameservers: readonly string[];
     /** Every broker group that the old cluster has had since the join. */ readonly oldBrokers: readonly string[];
     /** The old broker groups that may stop. */ readonly drainedBrokers: readonly string[];
-    /** The topics, consumer groups and old broker groups that are not waited for. */ readonly except: readonly string[];
+    /** What is not waited for, each as topic:NAME, group:NAME or broker:NAME. */ readonly except: readonly string[];
     /** RaftMQ also serves the topics that are created from now on. */ readonly isFinishing: boolean;
   }
   interface CopyArchiveRequest {

@@ -1,7 +1,12 @@
 import { isDeepStrictEqual } from 'node:util';
 import { onCluster, SUPER_USER } from '@raftmq/auth';
 import { MqError, tryParseHostPort } from '@raftmq/base';
-import { checkGroupName, MIGRATION_ORDERS, MIGRATION_PHASES, noTopic } from '@raftmq/protocol';
+import {
+  checkGroupName,
+  checkTopicName,
+  MIGRATION_ORDERS,
+  MIGRATION_PHASES,
+} from '@raftmq/protocol';
 import { type adminProto } from '@raftmq/rpc';
 import {
   CLUSTER_MIGRATION_KEY,
@@ -57,9 +62,9 @@ export const MIGRATION_OPERATIONS = operations({
   },
 });
 
-/** @throws MqError BAD_REQUEST, TOPIC_NOT_FOUND; PRECONDITION_FAILED for an outdated revision */
+/** @throws MqError BAD_REQUEST, ILLEGAL_TOPIC; PRECONDITION_FAILED for an outdated revision */
 function changesOf(
-  { messaging: { cluster: metadata, metadata: names }, clock }: AdminServices,
+  { messaging: { cluster: metadata }, clock }: AdminServices,
   { cluster, topics }: adminProto.PutMigrationRequest,
 ): Change[] {
   const { table } = metadata;
@@ -79,7 +84,8 @@ function changesOf(
   }
   for (const topic of topics) {
     const { name, phase, order, heldGroups } = topic;
-    if ((names.topic(name) ?? names.clusterTopic(name)) === null) throw noTopic(name);
+    // The record may precede its topic, which then never is in a route without it.
+    checkTopicName(name);
     if (!MIGRATION_PHASES.some((one) => one === phase))
       throw invalid(`the phase must be one of ${MIGRATION_PHASES.join(', ')}`);
     if (!MIGRATION_ORDERS.some((one) => one === order))

@@ -14,7 +14,7 @@ import {
   Values,
 } from '@raftmq/protocol';
 import { type FrameContent } from '@raftmq/rpc';
-import { clusterMigration } from '../../leader/metadata/migration-records.js';
+import { needsOldBrokers } from '../../leader/metadata/migration-records.js';
 import { chosenMode } from '../../leader/metadata/request-modes.js';
 import { toolOptionsOf } from '../../leader/metadata/tool-options.js';
 import { READABLE, type AckTarget } from '../../messaging.js';
@@ -85,9 +85,8 @@ async function assignment(
   const { directory, settings, messaging } = services;
   const body = Values.ofJson(request.body);
   const topic = body.topic();
-  const { oldBrokers = [], drainedBrokers = [] } = clusterMigration(messaging.cluster.table) ?? {};
   // Only the old brokers know the queues of both sides. The client asks a random broker each time.
-  if (oldBrokers.length > drainedBrokers.length) return jsonResponse({});
+  if (needsOldBrokers(messaging.cluster.table)) return jsonResponse({});
   const isShared = body.text('messageModel', '') !== 'BROADCASTING';
   const chosen = chosenMode(messaging.cluster.table, body.group(), topic);
   const mode =

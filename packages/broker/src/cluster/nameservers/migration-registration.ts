@@ -29,19 +29,23 @@ export function migrationRegistration(
     brokerAddr: addresses.remotingAddress(addresses.own),
     brokerId: isLeader ? 0 : followerBrokerId(nodeId, addresses.pairRole === 'slave'),
     term,
-    topicsVersion: isLeader ? `${lists.versionOf(messaging.metadata)}/${changes}` : '',
+    topicsVersion: isLeader
+      ? `${lists.versionOf(messaging.metadata)}/${changes}/${settings.autoCreateTopic}`
+      : '',
     topics: shownTopics(source),
   };
 }
 
 function* shownTopics(source: Source): RocketMqRegistration['topics'] {
-  const { cluster, brokerGroup } = source.settings;
+  const { cluster, brokerGroup, autoCreateTopic } = source.settings;
   const { table } = source.messaging.cluster;
   // Apache's proxy finds a broker group through the topic of that name.
   const builtIn = new Map([[brokerGroup, 1]]);
-  // These attract new topics, replies and requests for the whole cluster.
-  if (clusterMigration(table)?.isFinishing === true)
-    builtIn.set(TEMPLATE_TOPIC, TEMPLATE_QUEUES).set(cluster, 1).set(`${cluster}_REPLY_TOPIC`, 1);
+  // These attract replies, requests for the whole cluster, and new topics.
+  if (clusterMigration(table)?.isFinishing === true) {
+    builtIn.set(cluster, 1).set(`${cluster}_REPLY_TOPIC`, 1);
+    if (autoCreateTopic) builtIn.set(TEMPLATE_TOPIC, TEMPLATE_QUEUES);
+  }
   for (const [name, queues] of builtIn)
     yield { name, readQueues: queues, writeQueues: queues, permission: READ_WRITE };
   const shownOf = shownPermissions(table);

@@ -50,6 +50,14 @@ export function* topicMigrations(table: MetadataTable): Iterable<TopicMigration>
   }
 }
 
+/** Whether an old broker is neither drained nor given up. */
+export function needsOldBrokers(table: MetadataTable): boolean {
+  const { oldBrokers = [], drainedBrokers = [], except = [] } = clusterMigration(table) ?? {};
+  return oldBrokers.some(
+    (name) => !drainedBrokers.includes(name) && !except.includes(`broker:${name}`),
+  );
+}
+
 /** Whether a consumer group must first drain the topic's queues at the old brokers. */
 export function isHeld(table: MetadataTable, group: string, topic: string): boolean {
   return (
@@ -70,6 +78,6 @@ export function shownPermissions(table: MetadataTable): (topic: string) => numbe
     if (isGroupTopic(topic)) return isFinishing || firstSwitched !== undefined ? READ_WRITE : null;
     const migration = topicMigration(table, topic);
     if (migration !== null) return shownPermission(migration.phase);
-    return isFinishing && !except.includes(topic) ? READ_WRITE : null;
+    return isFinishing && !except.includes(`topic:${topic}`) ? READ_WRITE : null;
   };
 }

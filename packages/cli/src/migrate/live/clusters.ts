@@ -21,7 +21,7 @@ import {
 } from '@raftmq/protocol';
 import { RemotingClient } from '@raftmq/rpc';
 import { type Security } from '../../connection.js';
-import { type Catalog, readCatalog } from '../catalog.js';
+import { type Catalog, type IsWanted, readCatalog } from '../catalog.js';
 import { type BrokerData, mergeBrokers, RemotingBroker } from '../remoting-broker.js';
 import { Nameserver } from './nameserver.js';
 
@@ -63,8 +63,7 @@ export interface Survey {
   readonly fresh: readonly NewBroker[];
   /** One sentence for each server that is needed and is unavailable. */
   readonly unavailable: readonly string[];
-  /** Whether a topic, consumer group or broker group is not among the excepted ones. */
-  readonly isWanted: (name: string) => boolean;
+  readonly isWanted: IsWanted;
 }
 
 /** The connections of one command to both clusters. */
@@ -99,12 +98,9 @@ export class Clusters {
     if (stored === null && given.length === 0)
       throw new MqError(
         'PRECONDITION_FAILED',
-        'this cluster is not part of a migration; begin with "raftmq migrate plan --from ADDRESSES"',
+        'this cluster is not part of a migration yet; give "raftmq migrate plan" or "join" the NameServers of the old cluster with --from',
       );
     const addresses = given.length > 0 ? given : stored!.nameservers;
-    const except = union(given.length > 0 ? [] : stored!.except, this.#options.except);
-    const isWanted = (name: string): boolean =>
-      !except.includes(name) && !except.includes(groupOfGroupTopic(name) ?? '');
     const unavailable = behind.map((name) => `${name} lacks the latest step`);
     const clusterName = fresh[0]!.info.cluster;
     const nameservers = await available(
@@ -127,18 +123,26 @@ export class Clusters {
       if (data === undefined)
         throw new MqError(
           'HA_NOT_AVAILABLE',
-          `${name} is not running, and may hold messages; start it, or give it up with --except ${name}`,
+          `${name} is not running, and may hold messages; start it, or give it up with --except broker:${name}`,
         );
       const broker = new RemotingBroker(this.oldClient, data);
       return { broker, catalog: await readCatalog(broker) };
     };
-    const [needed, drained] = [false, true].map((isDrained) =>
-      oldBrokers.filter((name) => isWanted(name) && drainedBrokers.includes(name) === isDrained),
-    );
-    const old = [
-      ...(await available(unavailable, needed!.map(open))),
-      ...(await available([], drained!.map(open))),
-    ];
+    const kept = given.length > 0 ? [] : stored!.except;
+    const added = this.#options.except;
+    const isGivenUp = (name: string): boolean =>
+      [...kept, ...added].some((one) => one === name || one === `broker:${name}`);
+    const old: OldBroker[] = [];
+    // A broker that runs takes sends, so it counts even if it is drained or given up.
+    const opening = oldBrokers.map(async (name) => {
+      const mayBeDown = drainedBrokers.includes(name) || isGivenUp(name);
+      old.push(...(await available(mayBeDown ? [] : unavailable, [open(name)])));
+    });
+    await Promise.all(opening);
+    const qualified = added.map((name) => qualify(name, kept, oldBrokers, old, fresh));
+    const except = union(kept, qualified);
+    const isWanted: IsWanted = (name, kind) =>
+      !except.includes(`${kind}:${name}`) && !except.includes(`group:${groupOfGroupTopic(name)}`);
     return {
       migration: {
         revision,
@@ -193,10 +197,43 @@ export class Clusters {
   }
 }
 
+/**
+ * Turns a value of `--except` into `KIND:NAME`.
+ * @throws MqError CONFIG_INVALID if it names nothing, or several things
+ */
+function qualify(
+  given: string,
+  stored: readonly string[],
+  oldBrokers: readonly string[],
+  old: readonly OldBroker[],
+  fresh: readonly NewBroker[],
+): string {
+  const name = given.replace(/^(topic|group|broker):/, '');
+  const exists = {
+    topic:
+      old.some(({ catalog }) => catalog.topics.has(name)) ||
+      (!oldBrokers.includes(name) && fresh.some(({ topics }) => topics.has(name))),
+    group: old.some(({ catalog }) => catalog.groups.has(name)),
+    broker: oldBrokers.includes(name),
+  };
+  const matches = Object.entries(exists)
+    .flatMap(([kind, isKnown]) =>
+      isKnown || stored.includes(`${kind}:${name}`) ? `${kind}:${name}` : [],
+    )
+    .filter((one) => name === given || one === given);
+  if (matches.length === 1) return matches[0]!;
+  throw new MqError(
+    'CONFIG_INVALID',
+    matches.length === 0
+      ? `--except ${given} names no topic, consumer group or broker group of the running old brokers`
+      : `--except ${given} is ambiguous; give ${matches.join(' or ')}`,
+  );
+}
+
 /** The topics of applications at the old brokers that are not excepted, sorted. */
 export function oldTopics({ old, isWanted }: Survey): string[] {
   const names = union(...old.map(({ catalog }) => [...catalog.topics.keys()]));
-  return names.filter((name) => !isGroupTopic(name) && isWanted(name));
+  return names.filter((name) => !isGroupTopic(name) && isWanted(name, 'topic'));
 }
 
 /** @throws MqError HA_NOT_AVAILABLE unless every server responded */

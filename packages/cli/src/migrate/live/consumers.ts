@@ -75,7 +75,7 @@ export class Consumers {
     const owner = groupOfGroupTopic(topic) ?? '';
     const own = topic === retryTopic(owner) ? [owner] : [];
     const groups = [...own, ...others.map(({ group }) => group)].filter(known);
-    return union(await this.readers(topic), groups).filter(isWanted);
+    return union(await this.readers(topic), groups).filter((name) => isWanted(name, 'group'));
   }
 
   members(broker: RemotingBroker, consumerGroup: string): Promise<Members> {
@@ -165,9 +165,9 @@ export class Consumers {
   /** Says what a backlog is, and what to do if it cannot shrink by itself. */
   async describe({ group, brokerGroup, count }: Backlog): Promise<string> {
     if (count === null)
-      return `a member of the broadcasting group ${group} does not report its offsets at ${brokerGroup}; when it has caught up, add --except ${group}`;
+      return `a member of the broadcasting group ${group} does not report its offsets at ${brokerGroup}; when it has caught up, add --except group:${group}`;
     const { members } = await this.oldMembers(group);
-    const remedy = ` (it is stopped or behind a proxy; if it is abandoned, add --except ${group})`;
+    const remedy = ` (it is stopped or behind a proxy; if it is abandoned, add --except group:${group})`;
     return `${group} has a backlog of ${count} at ${brokerGroup}${members.length > 0 ? '' : remedy}`;
   }
 

@@ -1,6 +1,6 @@
-import { READ_WRITE } from '@raftmq/protocol';
+import { READ_WRITE, READABLE } from '@raftmq/protocol';
 import { queuesOf, readCatalog, type TopicEntry } from '../catalog.js';
-import { groupObstacle, makeGroup, makeTopic } from '../definitions.js';
+import { groupObstacle, makeGroup, putTopic } from '../definitions.js';
 import { type Survey } from './clusters.js';
 
 const QUEUES_MAX = 1_024;
@@ -20,8 +20,9 @@ export function newQueueCount(survey: Survey, topic: string): number {
 }
 
 /**
- * Creates the consumer groups that RaftMQ lacks, and those of the topics that were never switched.
- * An excepted consumer group is created too if possible: it is only not waited for.
+ * Creates the consumer groups and the topics that RaftMQ lacks. An excepted consumer group is created
+ * too if possible: it is only not waited for. A topic whose sends go to the old brokers also gets
+ * their current permission.
  * @throws MqError UNSUPPORTED
  */
 export async function copyDefinitions(
@@ -33,19 +34,25 @@ export async function copyDefinitions(
   for (const { broker } of survey.fresh) {
     const existing = await readCatalog(broker);
     for (const [name, group] of groups)
-      if (survey.isWanted(name) || groupObstacle(name) === null)
+      if (survey.isWanted(name, 'group') || groupObstacle(name) === null)
         await makeGroup(broker, group, existing);
     for (const [done, topic] of topics.entries()) {
       const entries = entriesOf(survey, topic);
       const own = existing.topics.get(topic);
-      // More queues would change the order of a topic that already gets sends.
-      const isInUse = survey.topics.has(topic) || survey.migration.isFinishing;
-      const queues = newQueueCount(survey, topic);
-      if (entries.length === 0 || (own !== undefined && (isInUse || own.writeQueueNums >= queues)))
-        continue;
+      const { phase } = survey.topics.get(topic) ?? {};
+      // Routes would at once show such a topic as writable.
+      if (entries.length === 0 || (phase === undefined && survey.migration.isFinishing)) continue;
+      if (own !== undefined && phase !== undefined && phase !== 'rolled-back') continue;
+      // More queues would change the order of a topic that has messages.
+      const least = own === undefined || phase === undefined ? newQueueCount(survey, topic) : 0;
+      const queues = Math.max(least, own?.writeQueueNums ?? 0);
+      const bits = entries.reduce(
+        (all, { perm }) => all | perm,
+        phase === 'rolled-back' ? READABLE : 0,
+      );
+      if (own?.writeQueueNums === queues && own.perm === (bits & READ_WRITE)) continue;
       onProgress(`copying the topics to ${broker.name}: ${done} of ${topics.length}`);
-      const permission = entries.reduce((bits, { perm }) => bits | perm, 0) & READ_WRITE;
-      await makeTopic(broker, entries[0]!, queues, own, permission);
+      await putTopic(broker, entries[0]!, own, { queues, permission: bits & READ_WRITE });
     }
   }
 }

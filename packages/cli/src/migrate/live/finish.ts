@@ -7,16 +7,18 @@
  * the Go client drops a message whose retry is refused.
  */
 import { MqError } from '@raftmq/base';
-import { READ_WRITE, READABLE, WRITABLE } from '@raftmq/protocol';
+import { isGroupTopic, READ_WRITE, READABLE, WRITABLE } from '@raftmq/protocol';
+import { readCatalog } from '../catalog.js';
 import { type Clusters, type OldBroker, oldTopics, type Survey, union } from './clusters.js';
 import { copyDefinitions } from './definitions.js';
+import { firstState, permissionsOf } from './move.js';
 import { checkRoute } from './routes.js';
 import { undelivered } from './status.js';
 
 export interface FinishOptions {
   /** The `UNREADABLE_STORES` that the operator has declared empty. */
   readonly drainedStores: readonly string[];
-  /** Asks the operator before these broker groups are made read-only. */
+  /** Asks the operator before RaftMQ takes new topics, and these broker groups are made read-only. */
   readonly confirm: (names: readonly string[]) => Promise<void>;
   /** Resolves when every client has queried its routes once more. */
   readonly awaitRoutes: () => Promise<void>;
@@ -48,17 +50,20 @@ export async function finish(clusters: Clusters, options: FinishOptions): Promis
   const survey = await clusters.store(await clusters.survey());
   const obstacles = [...survey.unavailable, ...(await unswitched(survey))];
   if (obstacles.length > 0) return { ...NOTHING, obstacles };
-  return survey.old.length > 0
-    ? drainBrokers(clusters, survey, options)
-    : replaceNameservers(clusters, await clusters.store(survey, { isFinishing: true }));
+  if (survey.old.length > 0) return drainBrokers(clusters, survey, options);
+  if (!survey.migration.isFinishing) await options.confirm([]);
+  return replaceNameservers(clusters, await clusters.store(survey, { isFinishing: true }));
 }
 
 async function unswitched(survey: Survey): Promise<string[]> {
   const found: string[] = [];
-  for (const topic of union(oldTopics(survey), [...survey.topics.keys()]).filter(survey.isWanted)) {
+  for (const topic of union(oldTopics(survey), [...survey.topics.keys()]).filter((name) =>
+    survey.isWanted(name, 'topic'),
+  )) {
     const state = survey.topics.get(topic);
     // A topic that is created from then on gets its queues at RaftMQ without a switch.
-    if (state === undefined && survey.migration.isFinishing) continue;
+    const isHere = survey.fresh.some(({ topics }) => topics.has(topic));
+    if (state === undefined && survey.migration.isFinishing && isHere) continue;
     const { difference } = await checkRoute(survey, topic, state);
     if (state?.phase !== 'switched' || difference !== null) found.push(topic);
   }
@@ -76,7 +81,8 @@ async function drainBrokers(
   const isEmpty = (name: string): boolean => holdings.get(name)?.length === 0;
   const empty = survey.old.filter(({ broker }) => isEmpty(broker.name));
   const open = await withPermission(empty, (permission) => (permission & WRITABLE) !== 0);
-  if (open.length > 0) await options.confirm(open.map(({ broker }) => broker.name));
+  if (open.length > 0 || (empty.length > 0 && !survey.migration.isFinishing))
+    await options.confirm(open.map(({ broker }) => broker.name));
   const names = empty.map(({ broker }) => broker.name);
   const known = survey.migration.drainedBrokers;
   if (open.length > 0 || names.some((name) => !known.includes(name))) {
@@ -87,15 +93,15 @@ async function drainBrokers(
     holdings = await undelivered(clusters, survey, 'old', options.drainedStores);
   }
   // The old brokers may have created a topic or a consumer group on its first use.
-  if (survey.migration.isFinishing)
-    await copyDefinitions(survey, oldTopics(survey), () => undefined);
-  const canStop = names.filter(isEmpty);
+  await copyDefinitions(survey, [], () => undefined);
+  const late = await unswitched(survey);
+  const canStop = late.length > 0 ? [] : names.filter(isEmpty);
   const stopped = known.filter((name) => !holdings.has(name));
   await clusters.store(survey, { drainedBrokers: union(stopped, canStop) });
   return {
     ...NOTHING,
     canStop,
-    obstacles: [...survey.unavailable, ...[...holdings.values()].flat()],
+    obstacles: [...survey.unavailable, ...late, ...[...holdings.values()].flat()],
   };
 }
 
@@ -134,14 +140,32 @@ export function closedBrokers({ old, migration }: Survey): Promise<OldBroker[]> 
   return withPermission(migration.isFinishing ? old : [], (permission) => permission === READABLE);
 }
 
-/** Undoes what `finish` has done to the running old brokers, for a rollback. */
-export async function reopenBrokers(clusters: Clusters, survey: Survey): Promise<void> {
+/** The topics that RaftMQ has served from their creation on, since `finish`. */
+export async function lateTopics(survey: Survey): Promise<string[]> {
+  if (!survey.migration.isFinishing) return [];
+  const catalogs = await Promise.all(survey.fresh.map(({ broker }) => readCatalog(broker)));
+  return union(...catalogs.map(({ topics }) => [...topics.keys()])).filter(
+    (name) => !isGroupTopic(name) && !survey.topics.has(name) && survey.isWanted(name, 'topic'),
+  );
+}
+
+/** Undoes `finish` as far as the old brokers still run, for a rollback. */
+export async function undoFinish(clusters: Clusters, survey: Survey): Promise<void> {
+  if (!survey.migration.isFinishing) return;
   const isStopped = (name: string): boolean =>
     survey.old.every(({ broker }) => broker.name !== name);
-  await clusters.store(survey, {
-    drainedBrokers: survey.migration.drainedBrokers.filter(isStopped),
-  });
+  const drainedBrokers = survey.migration.drainedBrokers.filter(isStopped);
+  const reopened = await clusters.store(survey, { drainedBrokers });
   await setBrokerPermission(await closedBrokers(survey), READ_WRITE);
+  // Without a record, these would leave the routes.
+  const topics = (await lateTopics(survey)).map((name) => ({
+    ...firstState(name),
+    revision: 1,
+    phase: 'switched' as const,
+    oldPermissions: permissionsOf(survey, name),
+  }));
+  await clusters.admin.migration.put({ topics });
+  await clusters.store(reopened, { isFinishing: false });
 }
 
 async function withPermission(

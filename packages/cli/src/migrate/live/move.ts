@@ -18,9 +18,16 @@ import {
   READABLE,
   shownPermission,
 } from '@raftmq/protocol';
-import { type Clusters, type OldBroker, requireAvailable, type Survey, union } from './clusters.js';
+import {
+  type Clusters,
+  type NewBroker,
+  type OldBroker,
+  requireAvailable,
+  type Survey,
+  union,
+} from './clusters.js';
 import { Consumers, type QueueRange, type Side } from './consumers.js';
-import { copyDefinitions } from './definitions.js';
+import { copyDefinitions, entriesOf } from './definitions.js';
 import { AT_ONCE } from './plan.js';
 import {
   checkRoute,
@@ -131,13 +138,20 @@ export class Move {
     const isSwitch = this.#options.direction === 'switch';
     const isOrdered = order !== 'none';
 
-    if (!survey.fresh.some(({ topics }) => topics.has(topic))) {
-      if (survey.old.some(({ catalog }) => catalog.topics.has(topic)) && isSwitch) return [];
+    const hasTopic = ({ topics }: NewBroker): boolean => topics.has(topic);
+    if (!isSwitch && stored === undefined) return null;
+    if (isSwitch && state.phase === 'rolled-back') {
+      // Since `finish`, a new topic gets its sends at RaftMQ from its creation on.
+      const isServed =
+        stored === undefined && survey.migration.isFinishing && survey.fresh.some(hasTopic);
+      return enter(isServed ? 'switched' : 'preparing', {
+        oldPermissions: permissionsOf(survey, topic),
+      });
+    }
+    if (!survey.fresh.some(hasTopic)) {
+      if (isSwitch && entriesOf(survey, topic).length > 0) return [];
       throw new MqError('TOPIC_NOT_FOUND', `topic ${topic} was deleted during the migration`);
     }
-    if (!isSwitch && stored === undefined) return null;
-    if (isSwitch && state.phase === 'rolled-back')
-      return enter('preparing', { oldPermissions: permissionsOf(survey, topic) });
     const next = phaseAfter(state);
     if (isOrdered && stored?.order === order && (await hasBegun(survey, state, next)))
       return enter(next);
@@ -181,7 +195,7 @@ export class Move {
         return stale.length > 0 ? paused(stale) : enter(next);
       case 'switching': {
         if (stale.length > 0) return stale;
-        const held = state.heldGroups.filter(survey.isWanted);
+        const held = state.heldGroups.filter((name) => survey.isWanted(name, 'group'));
         const { behind, reasons } = await backlogs(consumers, 'old', topic, held);
         if (behind.length === 0) return enter(next, { heldGroups: [] });
         if (behind.length < state.heldGroups.length)
@@ -264,7 +278,7 @@ export class Move {
 }
 
 /** A topic that was never switched is like one whose rollback is complete. */
-function firstState(name: string): TopicState {
+export function firstState(name: string): TopicState {
   return {
     name,
     revision: 0,
@@ -275,7 +289,7 @@ function firstState(name: string): TopicState {
   };
 }
 
-function permissionsOf({ old }: Survey, topic: string): TopicState['oldPermissions'] {
+export function permissionsOf({ old }: Survey, topic: string): TopicState['oldPermissions'] {
   return old.flatMap(({ broker, catalog }) => {
     const entry = catalog.topics.get(topic);
     return entry === undefined ? [] : { brokerGroup: broker.name, permission: entry.perm };

@@ -64,8 +64,8 @@ export async function plan(clusters: Clusters, survey: Survey): Promise<Plan> {
     const [isOrderly, clients] = [await consumers.isOrderly(name), union(members.map(releaseOf))];
     return { name, members: members.length, isBroadcasting, isOrderly, clients };
   };
-  const groupNames = union(...old.map(({ catalog }) => [...catalog.groups.keys()])).filter(
-    isWanted,
+  const groupNames = union(...old.map(({ catalog }) => [...catalog.groups.keys()])).filter((name) =>
+    isWanted(name, 'group'),
   );
   return {
     nameservers: survey.nameservers.map(({ address, kind }) => ({ address, kind })),
@@ -104,7 +104,7 @@ export async function obstacles(
   if (old.length === 0 || found.length > 0) return found;
   found.push(...(await accessObstacles(clusters, survey)), ...(await settingObstacles(survey)));
   for (const name of union(...old.map(({ catalog }) => [...catalog.groups.keys()])))
-    if (isWanted(name)) found.push(groupObstacle(name) ?? '');
+    if (isWanted(name, 'group')) found.push(groupObstacle(name) ?? '');
   const existing = await readCatalog(fresh[0]!.broker);
   const ofTopic = async (topic: string): Promise<string | null> => {
     const { orderTopicConf, queueDatas } = await survey.nameservers[0]!.route(topic);
@@ -114,11 +114,11 @@ export async function obstacles(
       queueDatas.some((at) => at.brokerName === one.brokerName),
     );
     if (other !== undefined)
-      return `topic ${topic} also has queues in the cluster ${other.cluster}: add --except ${topic}`;
+      return `topic ${topic} also has queues in the cluster ${other.cluster}: add --except topic:${topic}`;
     const isUnused = !survey.topics.has(topic) && !survey.migration.isFinishing;
     const queues = fresh.flatMap(({ topics: own }) => own.get(topic)?.queues ?? []);
     if (isUnused && queues.some(({ minOffset, maxOffset }) => minOffset < maxOffset))
-      return `topic ${topic} already has messages in RaftMQ, which its consumer groups would receive: run "raftmq topic delete ${topic}", or add --except ${topic}`;
+      return `topic ${topic} already has messages in RaftMQ, which its consumer groups would receive: run "raftmq topic delete ${topic}", or add --except topic:${topic}`;
     return topicObstacle(entriesOf(survey, topic)[0]!, existing.topics.get(topic));
   };
   const present = topics.filter((topic) => entriesOf(survey, topic).length > 0);
@@ -247,7 +247,7 @@ async function notes(survey: Survey, topics: readonly string[]): Promise<string[
         'the old brokers do not list their users: make sure that "raftmq acl import" has read all their files, and give credentials to the clients that are admitted by address',
       );
     for (const [name, group] of catalog.groups)
-      if (isWanted(name))
+      if (isWanted(name, 'group'))
         found.push(...notCopied(`consumer group ${name}`, uncopiedOfGroup(group)));
   }
   for (const topic of topics)

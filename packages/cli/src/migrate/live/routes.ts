@@ -103,10 +103,14 @@ export async function checkRoute(
     writable.push(...own);
     for (const [name, bits] of wanted) {
       const permission = bits & READ_WRITE;
-      // An operator may have made some old brokers read-only as a whole (`brokerPermission`).
-      const mayBeReadOnly = isOld(name) && own.some(isOld);
       const actual = shown.get(name);
-      if (actual === permission || (mayBeReadOnly && actual === (permission & READABLE))) continue;
+      // `finish` or an operator may have made an old broker read-only as a whole (`brokerPermission`).
+      const mayBeReadOnly = isOld(name) && (survey.migration.isFinishing || own.some(isOld));
+      if (
+        actual === permission ||
+        (mayBeReadOnly && actual !== undefined && (actual & WRITABLE) === 0)
+      )
+        continue;
       difference ??= `the route at ${nameserver.address} has ${name} as ${PERMISSION_TEXTS[actual ?? -1] ?? 'absent'}, not as ${PERMISSION_TEXTS[permission]}`;
     }
   }

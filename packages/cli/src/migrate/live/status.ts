@@ -10,7 +10,7 @@ import {
 } from '@raftmq/protocol';
 import { readCatalog } from '../catalog.js';
 import { unfinishedAt, unreadableAt } from '../unfinished.js';
-import { type Clusters, oldTopics, type Survey, union } from './clusters.js';
+import { type Clusters, oldTopics, requireAvailable, type Survey, union } from './clusters.js';
 import { type Backlog, Consumers, type Side } from './consumers.js';
 import { delayedAt } from './delayed.js';
 import { AT_ONCE } from './plan.js';
@@ -103,7 +103,7 @@ export async function status({ admin }: Clusters, survey: Survey): Promise<Statu
  * @returns sentences by broker group; none for a drained one
  */
 export async function undelivered(
-  { admin }: Clusters,
+  clusters: Clusters,
   survey: Survey,
   side: Side,
   drainedStores: readonly string[] = [],
@@ -119,27 +119,29 @@ export async function undelivered(
   const found = new Map(brokers.map(({ broker }) => [broker.name, new Set<string>()]));
   const addPending = async (): Promise<void> => {
     for (const { broker, catalog } of brokers) {
-      const { pending } = await unfinishedAt(broker, catalog, isWanted, admin);
+      const { pending } = await unfinishedAt(broker, catalog, isWanted, clusters.admin);
       const unreadable = await unreadableAt(broker, drainedStores);
       for (const sentence of [...pending, ...unreadable]) found.get(broker.name)!.add(sentence);
     }
   };
-  const consumers = new Consumers(survey);
+  // A message moves from a timer to a queue when it is due, and back when a consumer fails it.
+  await addPending();
+  const later = await clusters.survey();
+  requireAvailable(later);
+  const consumers = new Consumers(later);
   const addBacklogs = async (topic: string): Promise<void> => {
     for (const backlog of await backlogsOf(consumers, side, topic))
-      found.get(backlog.brokerGroup)!.add(`topic ${topic}: ${await consumers.describe(backlog)}`);
+      found.get(backlog.brokerGroup)?.add(`topic ${topic}: ${await consumers.describe(backlog)}`);
     if (isGroupTopic(topic) || (await consumers.readers(topic)).length > 0) return;
     for (const { broker, minOffset, maxOffset } of await consumers.queues(side, topic))
       if (minOffset < maxOffset)
         found
-          .get(broker.name)!
-          .add(
-            `topic ${topic}: no known consumer group has read its messages at ${broker.name}; consume them, or add --except ${topic}`,
+          .get(broker.name)
+          ?.add(
+            `topic ${topic}: no known consumer group has read its messages at ${broker.name}; consume them, or add --except topic:${topic}`,
           );
   };
-  // A message moves from a timer to a queue when it is due, and back when a consumer fails it.
-  await addPending();
-  await pMap(topicsAt(survey, side), addBacklogs, AT_ONCE);
+  await pMap(topicsAt(later, side), addBacklogs, AT_ONCE);
   if ([...found.values()].some(({ size }) => size === 0)) await addPending();
   return new Map(Array.from(found, ([name, sentences]) => [name, [...sentences].sort()]));
 }
@@ -152,7 +154,7 @@ function topicsAt({ old, fresh, topics, isWanted }: Survey, side: Side): string[
     side === 'old'
       ? old.flatMap(({ catalog }) => [...catalog.topics.keys()])
       : [...topics.keys(), ...fresh.flatMap((one) => [...one.topics.keys()].filter(isOldGroup))];
-  return union(names).filter(isWanted);
+  return union(names).filter((name) => isWanted(name, 'topic'));
 }
 
 function isRetryTopic(topic: string): boolean {

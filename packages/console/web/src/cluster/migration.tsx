@@ -44,7 +44,9 @@ export function Migration({ nodes }: { nodes: readonly NodeInfo[] }): ReactNode 
     drainedBrokers.includes(name) ? (
       <Status tone="good">{t('drained')}</Status>
     ) : (
-      <Status tone="neutral">{t(except.includes(name) ? 'leftBehind' : 'notDrained')}</Status>
+      <Status tone="neutral">
+        {t(except.includes(`broker:${name}`) ? 'leftBehind' : 'notDrained')}
+      </Status>
     );
   const sends = { old: t('oldBrokers'), new: 'RaftMQ', paused: t('sendsPaused') };
   return (
