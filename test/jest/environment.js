@@ -2,13 +2,16 @@ const { constants, createContext } = require('node:vm');
 const { LegacyFakeTimers, ModernFakeTimers } = require('@jest/fake-timers');
 const { ModuleMocker } = require('jest-mock');
 const { installCommonGlobals } = require('jest-util');
+const { disableAsyncStorages, reuseCompiledModules } = require('./reuse.js');
 
 /**
  * Gives each test file its own context, like Jest's `node` environment, but with an ordinary global
  * object. Jest's is a proxy, which makes each use of `Math` or `Buffer` a call into the runtime.
  */
 module.exports = class Environment {
-  constructor({ projectConfig: config }) {
+  constructor({ globalConfig, projectConfig: config }) {
+    // Coverage needs the offsets and the counters of a module that is compiled on its own.
+    if (!globalConfig.collectCoverage) reuseCompiledModules();
     const global = createContext(constants.DONT_CONTEXTIFY);
     for (const name of Object.getOwnPropertyNames(globalThis))
       if (!Object.hasOwn(global, name)) inherit(global, name);
@@ -25,6 +28,7 @@ module.exports = class Environment {
 
   async teardown() {
     this.fakeTimersModern.dispose();
+    disableAsyncStorages();
   }
 
   getVmContext() {
