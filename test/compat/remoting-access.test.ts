@@ -19,7 +19,7 @@ import {
   SUITE_TIMEOUT_MS,
 } from '../conformance/remoting/java.js';
 import { startCluster, type Cluster } from '../harness/index.js';
-import { runTool, type Tool } from '../tools.js';
+import { buildGo, type Tool } from '../tools.js';
 import { describeWith } from '../with-tools.js';
 
 const CASES = ACCESS_CASES.map(({ name, user, password }) => `${name}:${user}:${password}`);
@@ -32,8 +32,7 @@ const DELIVERIES = BODIES.flatMap((body) => [
 
 function goProgram(): Java {
   const program = join(CHECKOUT, '.build', 'go-remoting-access');
-  const cwd = join(CHECKOUT, 'test', 'conformance', 'go-remoting');
-  runTool('go', ['build', '-mod=readonly', '-o', program, './access'], { cwd });
+  buildGo(join(CHECKOUT, 'test', 'conformance', 'go-remoting', 'access'), program);
   return (namesrv, _class, ...args) => launch(program, args, namesrv);
 }
 

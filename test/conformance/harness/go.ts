@@ -1,7 +1,7 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { CHECKOUT } from '../../checkout.js';
-import { runTool } from '../../tools.js';
+import { buildGo } from '../../tools.js';
 import { type Sdk } from './sdk.js';
 
 const SOURCE = join(CHECKOUT, 'test', 'conformance', 'go-sdk');
@@ -12,7 +12,7 @@ const PROGRAM = join(WORK, 'conform');
 /** Compiles the program with the official module. */
 function prepare(): void {
   mkdirSync(WORK, { recursive: true });
-  runTool('go', ['build', '-mod=readonly', '-o', PROGRAM, '.'], { cwd: SOURCE });
+  buildGo(SOURCE, PROGRAM);
 }
 
 /** The official Go module. */
