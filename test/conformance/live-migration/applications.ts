@@ -9,7 +9,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { waitFor } from '@raftmq/base/testing';
 import { install } from '../../bench/peers/install.js';
 import { CHECKOUT } from '../../checkout.js';
-import { runTool } from '../../tools.js';
+import { buildGo } from '../../tools.js';
 import { classPath as sdkClassPath } from '../harness/java.js';
 import { QUICK_JVM } from '../harness/maven.js';
 import { launch, remotingClassPath, type Running } from '../remoting/java.js';
@@ -61,8 +61,7 @@ export function prepare({ release, routeIntervalMs }: ApplicationOptions): void 
   install(release === '4.9' ? 'Release4' : 'Remoting');
   remotingClassPath(CLIENT_VERSIONS[release]);
   if (routeIntervalMs !== undefined) return;
-  const cwd = join(CHECKOUT, 'test', 'conformance', 'go-remoting');
-  runTool('go', ['build', '-mod=readonly', '-o', GO_PROGRAM, './live'], { cwd });
+  buildGo(join(CHECKOUT, 'test', 'conformance', 'go-remoting', 'live'), GO_PROGRAM);
   if (release === '4.9') return;
   install('Proxy');
   sdkClassPath();
