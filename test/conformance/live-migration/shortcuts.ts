@@ -141,8 +141,7 @@ const CHECKS: Record<string, () => Promise<void>> = {
     await waitForRoute('%RETRY%retrying', { [NEW_GROUP]: READ_WRITE });
   },
 
-  async 'a change of one topic does not register the others again'() {
-    if (release === '4.9') return;
+  async 'release 5: a change of one topic does not register the others again'() {
     // This is how the command changes the route of an ordered topic, before it tells the brokers.
     const setRoute = (perm: number): Promise<unknown> => {
       const queueDatas = [{ brokerName: NEW_GROUP, readQueueNums: 4, writeQueueNums: 4, perm }];
@@ -250,6 +249,26 @@ const CHECKS: Record<string, () => Promise<void>> = {
     assert.equal(await pull(OLD, 'torn'), 'refused');
     await commit(NEW_GROUP, 'torn', 1);
     assert.equal(await back.ended, 0);
+  },
+
+  async 'release 5: a switch continues when a new leader has undone half of its change of the route'() {
+    await create('halved');
+    const killed = await stepUntil(
+      /finding the new queues/,
+      'switch',
+      '--topic',
+      'halved',
+      '--order',
+      'keep',
+    );
+    killed.kill();
+    await killed.ended;
+    const queueDatas = [{ brokerName: OLD, readQueueNums: 4, writeQueueNums: 4, perm: READABLE }];
+    await old
+      .at(old.namesrvAddr)
+      .call('REGISTER_TOPIC_IN_NAMESRV', { topic: 'halved' }, { body: { queueDatas } });
+    await step('switch', 'halved');
+    await waitForRoute('halved', { [OLD]: READABLE, [NEW_GROUP]: READ_WRITE });
   },
 
   async 'updateTopic for the whole cluster is handled or reported'() {
@@ -409,9 +428,12 @@ workWithHosts(async () => {
   await fresh.init();
   fresh.admitOldClients(false);
   await fresh.start();
-  for (const [name, check] of Object.entries(CHECKS)) {
-    await check();
+  const names = Object.keys(CHECKS).filter(
+    (name) => release === '5.5' || !name.startsWith('release 5'),
+  );
+  for (const name of names) {
+    await CHECKS[name]!();
     say(`OK ${name}`);
   }
-  return Object.keys(CHECKS);
+  return names;
 });

@@ -153,6 +153,13 @@ export class Move {
       throw new MqError('TOPIC_NOT_FOUND', `topic ${topic} was deleted during the migration`);
     }
     const next = phaseAfter(state);
+    const groups = await consumers.awaited(topic);
+    if (state.phase === 'preparing') {
+      await this.#openOffsets(survey, consumers, topic);
+      const heldGroups = isOrdered ? groups : [];
+      if (String(heldGroups) !== String(state.heldGroups))
+        return this.#put({ ...state, heldGroups }).then(() => []);
+    }
     if (isOrdered && stored?.order === order && (await hasBegun(survey, state, next)))
       return enter(next);
     if (!isSwitch && state.phase === 'preparing') return enter('rolled-back', { heldGroups: [] });
@@ -177,14 +184,9 @@ export class Move {
         : [`${what} (${formatDuration(Math.ceil((ms - routedMs) / 1_000) * 1_000)} left)`];
     const { routeIntervalMs } = this.#options;
     const stale = wait(staleRouteMs(routeIntervalMs), 'producers may still use the previous route');
-    const groups = await consumers.awaited(topic);
 
     switch (state.phase) {
       case 'preparing': {
-        await this.#openOffsets(survey, consumers, topic);
-        const heldGroups = isOrdered ? groups : [];
-        if (String(heldGroups) !== String(state.heldGroups))
-          return this.#put({ ...state, heldGroups }).then(() => []);
         const reasons = wait(rebalancedMs(routeIntervalMs), 'consumers are finding the new queues');
         if (reasons.length === 0) reasons.push(...(await consumers.unprepared(topic)));
         if (reasons.length > 0) return reasons;
@@ -308,24 +310,19 @@ async function hasBegun(
   phase: MigrationPhase,
 ): Promise<boolean> {
   if (!movesSends(state.phase, phase)) return false;
-  const isHidden = ({ broker, catalog }: OldBroker): boolean =>
-    (~(catalog.topics.get(state.name)?.perm ?? READABLE) &
-      oldPermission(state, broker.name) &
-      READABLE) !==
-    0;
+  const isHidden = ({ broker, catalog }: OldBroker): boolean => {
+    const { perm = READABLE } = catalog.topics.get(state.name) ?? {};
+    return (perm & READABLE) < (oldPermission(state, broker.name) & READABLE);
+  };
   if (phase === 'rolling-back' && survey.old.some(isHidden)) return true;
-  const next = { ...state, phase };
-  // The phases of a topic that has no writable queue anyway look alike.
-  if (String([...routePermissions(survey, state)]) === String([...routePermissions(survey, next)]))
-    return false;
-  for (const nameserver of survey.nameservers) {
-    const { difference } = await checkRoute(
-      { ...survey, nameservers: [nameserver] },
-      state.name,
-      next,
-    );
-    if (difference === null) return true;
-  }
+  // Each side counts alone, because a new leader registers the stored phase again.
+  for (const nameserver of survey.nameservers)
+    for (const otherSide of [{ old: [] }, { fresh: [] }]) {
+      const part = { ...survey, ...otherSide, nameservers: [nameserver] };
+      const shows = async (one: TopicState): Promise<boolean> =>
+        (await checkRoute(part, state.name, one)).difference === null;
+      if (!(await shows(state)) && (await shows({ ...state, phase }))) return true;
+    }
   return false;
 }
 
