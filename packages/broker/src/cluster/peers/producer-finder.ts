@@ -32,7 +32,10 @@ export class ProducerFinder implements ProducerLink {
       name,
       publishesTo: topicOfAudience(audience),
     });
-    return found.filter(({ group }) => group === name);
+    const members = found.filter(({ group }) => group === name);
+    // Apache's proxy ignores a check on the connections that send, which have no heartbeats.
+    const identified = members.filter(({ clientId }) => clientId !== '');
+    return identified.length > 0 ? identified : members;
   }
 
   async #findGrpc(topic: string): Promise<readonly ReachableProducer[]> {
