@@ -53,7 +53,7 @@ export const migrateCopyCommand: Command = {
     },
     except: {
       value: 'NAME',
-      doc: 'a topic, consumer group or broker group of the old cluster to skip',
+      doc: 'a topic or consumer group to skip, or broker:NAME for a broker group',
       multiple: true,
     },
     'accept-gap': {

@@ -192,8 +192,10 @@ export class Migration {
    * Pairs brokers by name. This also detects an old broker that is down and no longer registered.
    */
   async #pairs(): Promise<Pair[]> {
-    const { except } = this.#options;
-    const from = await RemotingBroker.find(this.#oldClient, this.#options.from, except);
+    // Each broker has a topic with its own name, so a bare name never means the broker.
+    const from = (await RemotingBroker.find(this.#oldClient, this.#options.from)).filter(
+      ({ name }) => !this.#options.except.includes(`broker:${name}`),
+    );
     const to = await RemotingBroker.find(this.#client, this.#options.to);
     const [old, fresh] = [from, to].map((all) => all.map(({ name }) => name).join(', ') || 'none');
     for (const { name } of from) this.#oldBrokers.add(name);

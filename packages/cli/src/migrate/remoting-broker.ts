@@ -49,14 +49,11 @@ export class RemotingBroker extends TypedRemotingClient {
   static async find(
     client: RemotingClient,
     addresses: readonly string[],
-    except: readonly string[] = [],
   ): Promise<RemotingBroker[]> {
     const outcomes = await Promise.allSettled(addresses.map((one) => brokersAt(client, one)));
     const lists = outcomes.flatMap((one) => (one.status === 'fulfilled' ? [one.value] : []));
     if (lists.length === 0) throw (outcomes.at(-1) as PromiseRejectedResult).reason;
-    return mergeBrokers(lists)
-      .filter(({ brokerName }) => !except.includes(brokerName))
-      .map((data) => new RemotingBroker(client, data));
+    return mergeBrokers(lists).map((data) => new RemotingBroker(client, data));
   }
 
   /** A broker that is busy or has no leader counts as one that does not respond. */
