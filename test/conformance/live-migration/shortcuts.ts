@@ -30,6 +30,14 @@ const at = async (name: string): Promise<Client> => old.at(await waitFor(() => m
 const step = (name: string, topic: string, ...more: string[]): Promise<string> =>
   ok('migrate', name, '--topic', topic, ...FLAGS, ...more);
 
+/** Without `--yes`, a step is a usage error and leaves the route of the topic as it is. */
+async function assertAsks(topic: string, ...args: string[]): Promise<void> {
+  const before = await old.permissions(topic);
+  const { code, stderr } = await cli('migrate', ...args);
+  assert.deepEqual([code, await old.permissions(topic)], [2, before]);
+  assert.match(stderr, /confirm with --yes/);
+}
+
 async function send(
   name: string,
   topic: string,
@@ -366,7 +374,7 @@ const CHECKS: Record<string, () => Promise<void>> = {
   async 'the history can be copied into another cluster'() {
     const archive = await startCluster({ nameserver: true });
     const sides = ['--from', old.namesrvAddr, '--to', archive.nameserver.grpc];
-    const copy = spawnCli('migrate', 'copy', ...sides, '--except', NEW_GROUP);
+    const copy = spawnCli('migrate', 'copy', ...sides, '--except', `broker:${NEW_GROUP}`);
     await waitFor(
       () => copy.lines.some((line) => line.startsWith('copied 3, lag 0')),
       'the copy',
@@ -405,7 +413,10 @@ const CHECKS: Record<string, () => Promise<void>> = {
     await ok('config', 'set', 'autoCreateTopic', 'true');
     await create('kept');
     await ok('migrate', 'join', '--from', old.namesrvAddr, '--yes');
+    await assertAsks('kept', 'switch', '--topic', 'kept');
     await step('switch', 'kept');
+    await assertAsks('kept', 'rollback', '--topic', 'kept');
+    await assertAsks('TBW102', 'finish');
     assert.match(await ok('migrate', 'finish', ...FLAGS), /You can stop broker-a/);
     await waitForRoute('TBW102', { [OLD]: READABLE, [NEW_GROUP]: READ_WRITE });
     await old.updateTopic('late', {}, OLD);

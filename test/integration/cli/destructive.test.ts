@@ -30,8 +30,13 @@ const DESTRUCTIVE: Readonly<Record<string, readonly [args: string, shown: string
   'raft remove': ['broker-a 1 --allow-message-loss', 'no other replica has a copy'],
   'raft replace': ['broker-a 1@a:1@a:2 --allow-message-loss', 'no other replica has a copy'],
 };
-/** These need a damaged cluster: see below, and the tests of disk faults. */
-const TESTED_SEPARATELY = ['raft promote', 'raft accept-loss'];
+// prettier-ignore
+const TESTED_SEPARATELY = [
+  // These need a damaged cluster: see below, and the tests of disk faults.
+  'raft promote', 'raft accept-loss',
+  // These change an Apache RocketMQ cluster: see `test/conformance/live-migration/shortcuts.ts`.
+  'migrate join', 'migrate switch', 'migrate rollback', 'migrate finish',
+];
 
 /** Before you add a command here, make sure that it destroys nothing that a user has stored. */
 // prettier-ignore
@@ -48,7 +53,6 @@ const HARMLESS = [
   'transaction resume', 'transaction commit', 'group create', 'group update', 'dlq resend', 'cluster upgrade', 'cluster join',
   'raft transfer', 'raft scrub', 'raft add', 'user create', 'user password', 'user update',
   'user enable', 'user disable', 'user keys', 'acl grant', 'acl deny', 'acl revoke', 'acl import', 'quota set', 'quota delete',
-  'migrate join', 'migrate switch', 'migrate rollback', 'migrate finish',
   // Servers, clients and jobs, which run unattended. The values of the Helm chart confirm its steps.
   'dev', 'broker', 'namesrv', 'console', 'demo', 'quickstart', 'quickstart producer', 'quickstart consumer', 'backup', 'restore',
   'restore topic', 'mirror', 'migrate copy', 'kubernetes prepare', 'kubernetes reconcile', 'bench produce', 'bench consume', 'bench pull',
