@@ -144,6 +144,10 @@ const CHECKS: Record<string, () => Promise<void>> = {
     assert(writableAtMs - routes.get('6/4')! > INTERVAL_MS, 'consumers have time to find them');
   },
 
+  async 'the proxy finds the group for transaction checks, in a route that attracts no sends'() {
+    await waitForRoute(CLUSTER, { [NEW_GROUP]: 0 });
+  },
+
   async 'a retry topic gets a route'() {
     await (await at(NEW_GROUP)).call('HEART_BEAT', {}, { body: heartbeatOf('client', 'retrying') });
     await waitForRoute('%RETRY%retrying', { [NEW_GROUP]: READ_WRITE });

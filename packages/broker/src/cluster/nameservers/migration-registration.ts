@@ -1,5 +1,9 @@
 import { followerBrokerId, READ_WRITE, TEMPLATE_QUEUES, TEMPLATE_TOPIC } from '@raftmq/protocol';
-import { clusterMigration, shownPermissions } from '../../leader/metadata/migration-records.js';
+import {
+  clusterMigration,
+  shownPermissions,
+  topicMigrations,
+} from '../../leader/metadata/migration-records.js';
 import { isAddressShared } from './addresses.js';
 import { brokerRegistration, type RegistrationSource } from './broker-registration.js';
 import { type RocketMqRegistration } from './rocketmq-link.js';
@@ -48,6 +52,10 @@ function* shownTopics(source: Source): RocketMqRegistration['topics'] {
   }
   for (const [name, queues] of builtIn)
     yield { name, readQueues: queues, writeQueues: queues, permission: READ_WRITE };
+  // The proxy accepts transaction checks only from the broker groups in this topic's route.
+  const [firstSwitched] = topicMigrations(table);
+  if (firstSwitched !== undefined && !builtIn.has(cluster))
+    yield { name: cluster, readQueues: 1, writeQueues: 1, permission: 0 };
   const shownOf = shownPermissions(table);
   for (const topic of brokerRegistration({ ...source, knownVersion: null }).topics) {
     const shown = shownOf(topic.name);
