@@ -94,3 +94,11 @@ test('a decision uses the current rows, even during a checkpoint', async () => {
   await deciding;
   expect(decided).toEqual([['one', 'two']]);
 });
+
+test('a deletion during a read does not make a page look like the last one', async () => {
+  const cold = new ColdRows(new MemoryStateStore(), () => undefined);
+  for (const key of ['a/1', 'a/2', 'a/3']) cold.put(key, Buffer.from(key));
+  const reading = cold.range('a/', 'a/~', 2);
+  cold.delete('a/1');
+  expect(await reading).toHaveLength(2);
+});

@@ -87,7 +87,8 @@ export class ColdRows {
   }
 
   /**
-   * Reads the rows with from <= key < before in ascending order, as of some moment during the call.
+   * Reads the rows with from <= key < before in ascending order. A row that is put or deleted
+   * during the call may be included or not, but a page with room left is always the last.
    * Returns at most `countMax` rows and, except for the first row, at most `bytesMax`. Scans all
    * unsaved keys once, but sorts only about as many as it returns.
    */
@@ -107,21 +108,19 @@ export class ColdRows {
     for (const [key, value] of saving) {
       if (value !== null && key >= from && key < before && !unsaved.has(key)) recent.add(key);
     }
-    const merged = recent.sorted();
+    // Take the values now: a row that is deleted during an await would leave the page short.
+    const merged = recent.sorted().map((key) => ({ key, value: this.#recent(key)! }));
     const page = new Page(countMax, bytesMax);
     let at = 0;
     const addBefore = (end: string | null): void => {
-      for (; at < merged.length && (end === null || merged[at]! < end); at++) {
-        const key = merged[at]!;
-        const value = unsaved.get(key);
-        page.add(key, value === undefined ? saving.get(key)! : value);
-      }
+      for (; at < merged.length && (end === null || merged[at]!.key < end); at++)
+        page.add(merged[at]!);
     };
     for (let next = from; ;) {
       const stored = await this.#store.coldRange(next, before, countMax, bytesMax);
       for (const row of stored) {
         addBefore(row.key);
-        if (!unsaved.has(row.key) && !saving.has(row.key)) page.add(row.key, row.value);
+        if (!unsaved.has(row.key) && !saving.has(row.key)) page.add(row);
         if (page.full) return page.rows;
       }
       const last = bytesMax === Infinity && stored.length < countMax;
@@ -209,11 +208,10 @@ class Page {
     return this.rows.length >= this.#countMax || this.#bytesLeft <= 0;
   }
 
-  /** null = deleted since. */
-  add(key: string, value: Buffer | null): void {
-    if (value === null || this.full) return;
-    this.#bytesLeft -= value.length;
-    if (this.#bytesLeft >= 0 || this.rows.length === 0) this.rows.push({ key, value });
+  add(row: ColdRow): void {
+    if (this.full) return;
+    this.#bytesLeft -= row.value.length;
+    if (this.#bytesLeft >= 0 || this.rows.length === 0) this.rows.push(row);
   }
 }
 
