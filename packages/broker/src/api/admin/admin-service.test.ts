@@ -87,6 +87,7 @@ beforeEach(async () => {
         lastIndex: 9,
         commitIndex: 8,
         installedBytes: 0,
+        peers: [{ id: 2, recovery: 'none' }],
         slaveId: null,
       }),
       transferLeadership: (target: number | null) => transfers.push(target),
