@@ -693,7 +693,7 @@ const SECTIONS: Readonly<Record<string, readonly Entry[]>> = {
     },
     {
       name: 'migrate copy',
-      summary: 'Copy topics, groups, offsets and messages, for applications that can stop',
+      summary: 'Copy topics, groups, offsets and messages, if applications can stop',
       example: 'raftmq migrate copy --from 10.0.1.1:9876 --to 10.0.0.1:9876',
       load: async () => (await import('./migrate-copy.js')).migrateCopyCommand,
     },
