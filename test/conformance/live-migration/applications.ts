@@ -100,8 +100,9 @@ export class Applications {
       await java(sdkClassPath(), 'BehindProxy', PROXY);
     }
     await this.toggleMonthly();
-    // A default broadcasting consumer would skip what is sent before it has its queues.
-    await until('the broadcasting consumer reads', () => hasQueues(old, 'cache'));
+    // On RocketMQ, a new group may skip what is sent before it has its queues.
+    for (const group of ['cache', 'monthly'])
+      await until(`${group} has its queues`, () => hasQueues(old, group));
     await this.#tell('send');
     const hasReceived = (group: string): boolean =>
       this.#events().some((one) => one.group === group);
