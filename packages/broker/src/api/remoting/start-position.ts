@@ -105,7 +105,8 @@ export async function startOffset(
 
 /**
  * On the leader: records when the group started, if its client may skip messages, and tells the other
- * broker groups. The client waits only briefly for that; if it fails, the next query repeats it.
+ * broker groups. The client waits only briefly for that; if it fails, the periodic metadata sync
+ * delivers the record.
  */
 export async function recordStart(
   { messaging: { groupOffsets, metadata }, users, clock }: RemotingServices,

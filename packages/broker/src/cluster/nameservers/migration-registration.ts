@@ -1,8 +1,8 @@
 import { followerBrokerId, READ_WRITE, TEMPLATE_QUEUES, TEMPLATE_TOPIC } from '@raftmq/protocol';
 import {
   clusterMigration,
+  hasSwitchedTopic,
   shownPermissions,
-  topicMigrations,
 } from '../../leader/metadata/migration-records.js';
 import { isAddressShared } from './addresses.js';
 import { brokerRegistration, type RegistrationSource } from './broker-registration.js';
@@ -53,8 +53,7 @@ function* shownTopics(source: Source): RocketMqRegistration['topics'] {
   for (const [name, queues] of builtIn)
     yield { name, readQueues: queues, writeQueues: queues, permission: READ_WRITE };
   // The proxy accepts transaction checks only from the broker groups in this topic's route.
-  const [firstSwitched] = topicMigrations(table);
-  if (firstSwitched !== undefined && !builtIn.has(cluster))
+  if (hasSwitchedTopic(table) && !builtIn.has(cluster))
     yield { name: cluster, readQueues: 1, writeQueues: 1, permission: 0 };
   const shownOf = shownPermissions(table);
   for (const topic of brokerRegistration({ ...source, knownVersion: null }).topics) {

@@ -1,7 +1,7 @@
 /*
  * The registration of one replica at one NameServer of Apache RocketMQ, over the remoting protocol.
  *
- * That NameServer gives broker ID 0 to whoever asks last (4.9), reports success for a registration
+ * That NameServer gives broker ID 0 to the last claimant (4.9), reports success for a registration
  * that it ignores (5.x), and reads topics only when `dataVersion` changes. So the link does not
  * trust a response: it reads the list of brokers, and registers with a new version when that is wrong.
  */

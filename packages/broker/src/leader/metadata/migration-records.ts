@@ -66,16 +66,22 @@ export function isHeld(table: MetadataTable, group: string, topic: string): bool
   );
 }
 
+/** Whether the switch of any topic has begun. */
+export function hasSwitchedTopic(table: MetadataTable): boolean {
+  const [first] = topicMigrations(table);
+  return first !== undefined;
+}
+
 /**
  * @returns a function from a topic to the permission bits that the old cluster's routes may show
  *   for it, or to null if they must not have it
  */
 export function shownPermissions(table: MetadataTable): (topic: string) => number | null {
   const { isFinishing = false, except = [] } = clusterMigration(table) ?? {};
-  const [firstSwitched] = topicMigrations(table);
+  const showsGroupTopics = isFinishing || hasSwitchedTopic(table);
   return (topic) => {
     // A consumer that fails a message here must find its retry.
-    if (isGroupTopic(topic)) return isFinishing || firstSwitched !== undefined ? READ_WRITE : null;
+    if (isGroupTopic(topic)) return showsGroupTopics ? READ_WRITE : null;
     const migration = topicMigration(table, topic);
     if (migration !== null) return shownPermission(migration.phase);
     return isFinishing && !except.includes(`topic:${topic}`) ? READ_WRITE : null;
