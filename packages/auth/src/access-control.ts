@@ -93,9 +93,14 @@ export class AccessControl {
    * @returns null if the caller is an enabled user
    */
   authenticate(request: CheckedRequest): AuthenticationFailure | null {
-    if (!this.canDecide(request))
-      return request.claimedUser === '' ? 'no_credentials' : 'not_ready';
-    return this.#authenticateKnown(request);
+    if (this.canDecide(request)) return this.#authenticateKnown(request);
+    if (request.claimedUser === '') return 'no_credentials';
+    // Audit mode serves the request anyway, so users that may be outdated can still name it.
+    if (!this.isEnforced && request.user === null) {
+      const found = this.#identify(request);
+      if (typeof found !== 'string') request.user = found;
+    }
+    return 'not_ready';
   }
 
   /** Uses the directory as it is, so that a list is not cut short if the replica falls behind. */

@@ -17,6 +17,7 @@ import {
 } from './cluster-secret.js';
 import { type RequiredPermissions, type Permission } from './permission.js';
 import { type AuthenticationFailure } from './refusal.js';
+import { REMOTING_AUDIT } from './remoting-audit.js';
 import { REMOTING_PERMISSIONS, UNKNOWN_REQUEST_PERMISSIONS } from './remoting-permissions.js';
 import { isGrpcSignature, isRemotingSignature, parseAuthorization } from './signatures.js';
 import { type User } from './user.js';
@@ -95,6 +96,11 @@ export abstract class CheckedRequest implements AuthRequest {
     return false;
   }
 
+  /** The audit log records the request as a change. */
+  get isAudited(): boolean {
+    return false;
+  }
+
   /** Everything that the signature depends on, if equal values recur; otherwise null. */
   get signatureKey(): readonly [header: string, date: string] | null {
     return null;
@@ -149,6 +155,8 @@ export interface GrpcApiMethod {
   readonly need: RequiredPermissions<GrpcRequest>;
   /** See `GrpcApi.diagnostics`. */
   readonly isDiagnostic: boolean;
+  /** See `GrpcApi.auditOf`. */
+  readonly isAudited: boolean;
 }
 
 const NO_PERMISSIONS: readonly Permission[] = [];
@@ -161,7 +169,7 @@ export class GrpcAuthRequest extends CheckedRequest implements GrpcRequest {
   readonly needsBroker: boolean;
   readonly isBroker: boolean;
   readonly context: CallContext;
-  readonly #need: RequiredPermissions<GrpcRequest>;
+  readonly #apiMethod: GrpcApiMethod;
   #bytes: Buffer | null;
   #permissions: readonly Permission[] | null = null;
 
@@ -182,7 +190,7 @@ export class GrpcAuthRequest extends CheckedRequest implements GrpcRequest {
       (context.lacksNodeCertificate !== true &&
         (this.needsBroker || signature !== null) &&
         checker.verifySignature(signature ?? '', signedTextOfCall(context), request));
-    this.#need = apiMethod.need;
+    this.#apiMethod = apiMethod;
     this.isDiagnostic = apiMethod.isDiagnostic;
     this.context = context;
     this.#bytes = request;
@@ -211,7 +219,11 @@ export class GrpcAuthRequest extends CheckedRequest implements GrpcRequest {
   }
 
   override get isPublic(): boolean {
-    return this.#need === 'anyone';
+    return this.#apiMethod.need === 'anyone';
+  }
+
+  override get isAudited(): boolean {
+    return this.#apiMethod.isAudited;
   }
 
   override get signatureKey(): readonly [string, string] | null {
@@ -236,8 +248,9 @@ export class GrpcAuthRequest extends CheckedRequest implements GrpcRequest {
   }
 
   permissions(): readonly Permission[] {
-    if (typeof this.#need === 'string' || this.#bytes === null) return NO_PERMISSIONS;
-    return (this.#permissions ??= this.#need(this));
+    const { need } = this.#apiMethod;
+    if (typeof need === 'string' || this.#bytes === null) return NO_PERMISSIONS;
+    return (this.#permissions ??= need(this));
   }
 }
 
@@ -280,6 +293,11 @@ export class RemotingAuthRequest extends CheckedRequest {
 
   get claimedUser(): string {
     return this.#request.fields['AccessKey'] ?? '';
+  }
+
+  override get isAudited(): boolean {
+    const name = remotingNames.get(this.#request.code);
+    return name !== undefined && REMOTING_AUDIT[name] !== null;
   }
 
   isSignedWith(password: string): boolean {

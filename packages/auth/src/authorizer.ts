@@ -129,7 +129,6 @@ export class Authorizer implements RequestChecker {
   readonly #throttle: PasswordThrottle;
   /** null if access control is off. */
   #control: AccessControl | null = null;
-  /** null unless access control is enforced. */
   #revocations: Revocations | null = null;
   #revoked = 0;
   #unsigned = 0;
@@ -175,7 +174,7 @@ export class Authorizer implements RequestChecker {
     const { mode, cluster = '', isFresh = () => true, clock } = this.#options;
     if (mode === undefined || mode === 'off') return;
     this.#control = new AccessControl(directory, cluster, this.isEnforced, isFresh, this.#throttle);
-    if (this.isEnforced) this.#revocations = new Revocations(this.#control, clock);
+    this.#revocations = new Revocations(this.#control, clock);
   }
 
   /** Stops holding requests and watching for revocations. */
@@ -185,13 +184,19 @@ export class Authorizer implements RequestChecker {
 
   /**
    * Lets a client's request wait while the users are unknown, so that restarts fail no requests.
+   * In audit mode, only a change waits, so that its event names the user.
    *
    * @param timeLeftMs how long the client can wait; called only if the request is held
    * @returns null if the request can be decided now
    */
   hold(request: CheckedRequest, sizeBytes: number, timeLeftMs: () => number): Promise<void> | null {
-    if (!this.isEnforced || this.#control!.canDecide(request)) return null;
+    const control = this.#control;
+    if (control === null || control.canDecide(request)) return null;
     if (request.api === 'health' || request.claimedUser === '') return null;
+    if (!this.isEnforced) {
+      control.authenticate(request);
+      if (!request.isAudited || request.userName !== null) return null;
+    }
     return this.#revocations!.hold(sizeBytes, Math.min(timeLeftMs(), this.#options.holdMs ?? 0));
   }
 
@@ -277,8 +282,8 @@ export class Authorizer implements RequestChecker {
     revoked: (error: MqError) => void,
     needsCurrentUsers = false,
   ): () => void {
-    if (this.#revocations === null || request.userName === null) return () => undefined;
-    return this.#revocations.watch({
+    if (!this.isEnforced || request.userName === null) return () => undefined;
+    return this.#revocations!.watch({
       request,
       permissions,
       needsCurrentUsers,

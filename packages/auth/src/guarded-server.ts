@@ -130,7 +130,8 @@ export class GuardedServer {
       const audit = api.auditOf?.(method) ?? null;
       const served = audit === null ? raw : auditedMethod(this.#authorizer.audit, raw, audit);
       const isDiagnostic = api.diagnostics?.includes(method) ?? false;
-      const guarded = this.#guarded(served, api, { api: api.name, method, need, isDiagnostic });
+      const apiMethod = { api: api.name, method, need, isDiagnostic, isAudited: audit !== null };
+      const guarded = this.#guarded(served, api, apiMethod);
       if (guarded.kind === 'unary') this.#unaryHandlers.set(guarded.path, guarded.handler);
       this.#server.register(guarded);
     }
