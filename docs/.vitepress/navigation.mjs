@@ -28,14 +28,15 @@ const sections = [
     `install rocketmq-scripts compose kubernetes console addresses load-balancers
      production security users tls audit quotas apply
      monitoring scaling tiered-storage master-slave upgrade
-     backup disk-faults disaster-recovery mirror migration troubleshooting debug-bundle`,
+     backup disk-faults disaster-recovery mirror migration on-call troubleshooting debug-bundle`,
     true,
   ),
   section(
     'Reference',
     'reference',
     `cli settings rocketmq-keys metrics errors permissions client-api/index admin-api http-api compatibility remoting
-    mqadmin admin-fields fields limitations limits glossary`,
+    mqadmin admin-fields fields guarantee-conditions retention repair quota-rules diagnosis helm-chart migrate-copy
+    limitations limits glossary`,
     true,
   ),
   section(
@@ -77,10 +78,10 @@ const chineseSections = [
   section(
     '运维',
     'zh/operate',
-    'install rocketmq-scripts console security upgrade migration troubleshooting',
+    'install rocketmq-scripts console production security upgrade migration on-call troubleshooting',
   ),
   section('概念', 'zh/concepts', 'guarantees'),
-  section('参考', 'zh/reference', 'limitations limits glossary'),
+  section('参考', 'zh/reference', 'guarantee-conditions diagnosis migrate-copy limitations limits glossary'),
 ];
 
 export const chinese = {

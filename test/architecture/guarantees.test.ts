@@ -1,4 +1,4 @@
-/* The guarantees page agrees with the definition of the guarantee matrix. */
+/* The pages on guarantees agree with the definition of the guarantee matrix. */
 import { expect, test } from '@jest/globals';
 import {
   ALL_CELLS,
@@ -18,17 +18,17 @@ const IN_CI = pairwiseCells();
 
 const idsIn = (text: string): string[] => text.match(/\bG\d+\b/g) ?? [];
 
-/** The numbers of cells that pass and that are refused. */
+/** The numbers of cells that are checked and that are refused. */
 function resultOf(id: string): number[] {
   const cells = ALL_CELLS.filter((cell) =>
     checksOf(cell).some(({ guarantee }) => guarantee === id),
   );
-  const passed = cells.filter((cell) => refusalOf(cell, id) === undefined).length;
-  return [passed, cells.length - passed];
+  const checked = cells.filter((cell) => refusalOf(cell, id) === undefined).length;
+  return [checked, cells.length - checked];
 }
 
-test.each(PAGES)('%s has the result of the matrix, or a test file, for each guarantee', (page) => {
-  const text = readPage(page);
+test.each(PAGES)('each guarantee of %s has its cells of the matrix, or a test file', (page) => {
+  const text = readPage('docs/internals/verification.md');
   const rows = [...text.matchAll(/^\| (G\d.*?) \| .* \| (\d+) \| (\d+) \|$/gm)];
   const shown = rows.flatMap(([, ids, ...counts]) =>
     idsIn(ids!).map((id) => [id, counts.map(Number)] as const),
@@ -40,7 +40,7 @@ test.each(PAGES)('%s has the result of the matrix, or a test file, for each guar
     ...shown.map(([id]) => id),
     ...idsIn(`${text.match(/\[G\d.*?\]\(\S+\.test\.ts\)/g)?.join()}`),
   ];
-  expect(new Set(tested)).toEqual(new Set(text.match(/(?<=\*\*)G\d+/g)));
+  expect(new Set(tested)).toEqual(new Set(readPage(page).match(/(?<=\*\*)G\d+/g)));
 });
 
 test('CI runs every possible pair of values in a cell whose sends are accepted', () => {

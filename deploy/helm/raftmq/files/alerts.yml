@@ -1,4 +1,4 @@
-# Conditions that need an operator. docs/operate/monitoring.md explains each; alerts.test.yml tests them.
+# Conditions that need an operator. docs/operate/on-call.md has the remedy of each; alerts.test.yml tests them.
 groups:
   - name: raftmq
     rules:

@@ -100,7 +100,7 @@ type FindingParameters<Code extends FindingCode> = Readonly<
 
 /** A problem that a health check found. */
 export interface HealthFinding {
-  /** A stable identifier, such as `replica-down`. The troubleshooting guide lists all codes. */
+  /** A stable identifier, such as `replica-down`. The guide to alerts lists all codes. */
   readonly code: FindingCode;
   /** The values that `what` and `remedy` mention, by name. */
   readonly parameters: Readonly<Record<string, string>>;

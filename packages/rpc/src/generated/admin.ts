@@ -362,7 +362,7 @@ export declare namespace adminProto {
     /** Only checks the replicas. */ readonly dryRun: boolean;
   }
   interface Finding {
-    /** A stable identifier; docs/operate/troubleshooting.md lists them. */ readonly code: string;
+    /** A stable identifier; docs/operate/on-call.md lists them. */ readonly code: string;
     /** Whether client requests fail because of the problem. */ readonly failing: boolean;
     readonly what: string;
     readonly remedy: string;
