@@ -81,7 +81,11 @@ const chineseSections = [
     'install rocketmq-scripts console production security upgrade migration on-call troubleshooting',
   ),
   section('概念', 'zh/concepts', 'guarantees'),
-  section('参考', 'zh/reference', 'guarantee-conditions diagnosis migrate-copy limitations limits glossary'),
+  section(
+    '参考',
+    'zh/reference',
+    'guarantee-conditions diagnosis migrate-copy limitations limits glossary',
+  ),
 ];
 
 export const chinese = {
