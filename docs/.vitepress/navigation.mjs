@@ -42,7 +42,7 @@ const sections = [
   section(
     'Concepts',
     'concepts',
-    'architecture guarantees replication storage threat-model benchmarks',
+    'comparison architecture guarantees replication storage threat-model benchmarks',
     true,
   ),
   section(
@@ -80,7 +80,7 @@ const chineseSections = [
     'zh/operate',
     'install rocketmq-scripts console production security upgrade migration on-call troubleshooting',
   ),
-  section('概念', 'zh/concepts', 'guarantees'),
+  section('概念', 'zh/concepts', 'comparison guarantees'),
   section(
     '参考',
     'zh/reference',
