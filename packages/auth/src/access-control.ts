@@ -1,15 +1,25 @@
 /*
  * Checks the requests of clients against the users and their ACLs: first who the caller is, then
  * each permission. The first failure decides. Only the `Authorizer` calls this class.
+ *
+ * Invariant: the broker that executes a request decides with its own users, whichever broker has
+ * forwarded the request.
  */
 
 import { isMqError, MqError } from '@raftmq/base';
-import { type CheckedRequest } from './auth-requests.js';
+import { type Frame } from '@raftmq/rpc';
+import { permissionsOfFrame, type CheckedRequest } from './auth-requests.js';
 import { evaluate, isAllowed, sourceIpOf, type RequestOrigin } from './evaluate.js';
+import { BROKER_IDENTITY, hasPasswordOf, identityOf, isCopyOf, NO_IDENTITY } from './identity.js';
 import { type PasswordThrottle } from './password-throttle.js';
 import { type Permission } from './permission.js';
-import { authenticationError, type AuthenticationFailure, type Refusal } from './refusal.js';
-import { type User, type UserDirectory } from './user.js';
+import {
+  authenticationError,
+  USERS_DIFFER,
+  type AuthenticationFailure,
+  type Refusal,
+} from './refusal.js';
+import { type User, type UserDirectory, type UserFreshness } from './user.js';
 
 /** A client sends the same gRPC header for a second, so this covers as many active users. */
 const VERIFIED_HEADERS_MAX = 4_096;
@@ -20,55 +30,56 @@ export class AccessControl {
   readonly directory: UserDirectory;
   readonly isEnforced: boolean;
   readonly #cluster: string;
-  readonly #isFresh: () => boolean;
+  readonly #freshness: () => UserFreshness;
   readonly #throttle: PasswordThrottle;
   readonly #verified = new Map<string, { readonly date: string; readonly user: User }>();
   /** Consecutive requests mostly come from one connection. */
   #last: { readonly address: string; readonly origin: RequestOrigin } | null = null;
 
-  /** @param isFresh whether this replica would have heard of recent changes to the directory */
   constructor(
     directory: UserDirectory,
     cluster: string,
     isEnforced: boolean,
-    isFresh: () => boolean,
+    freshness: () => UserFreshness,
     throttle: PasswordThrottle,
   ) {
     this.#throttle = throttle;
-    this.#isFresh = isFresh;
+    this.#freshness = freshness;
     this.directory = directory;
     this.#cluster = cluster;
     this.isEnforced = isEnforced;
   }
 
-  /** Whether the users are known and current. */
+  /** Whether the users are known well enough for producers and consumers. */
   get isReady(): boolean {
-    return this.directory.isReady && this.#isFresh();
+    return this.directory.isReady && this.#freshness() !== 'outdated';
   }
 
   /** Whether the users are known well enough for this request. */
   canDecide(request: CheckedRequest): boolean {
-    return this.directory.isReady && (request.isDiagnostic || this.#isFresh());
+    if (!this.directory.isReady) return false;
+    const freshness = this.#freshness();
+    if (freshness === 'current' || request.acceptsOutdatedUsers) return true;
+    return freshness === 'trusted' && !request.isAudited;
   }
 
-  /** Checks a request, or the latest message of its stream. */
-  check(request: CheckedRequest): Refusal | null {
-    const failure = this.authenticate(request);
-    // The broker that forwarded the call has checked it.
-    if (request.isBroker) return null;
-    if (failure !== null) {
-      if (request.isPublic && failure === 'no_credentials') return null;
-      // Finding the permission parses the body. Audit mode serves the request, so it parses anyway.
-      const needed = this.isEnforced ? null : (request.neededPermissions()[0] ?? null);
-      return this.#unauthenticated(request, failure, needed);
-    }
-    if (request.isSuper) return null;
-    try {
-      return this.#missing(request, request.permissions());
-    } catch (error) {
-      if (!isMqError(error)) throw error;
-      return { reason: 'malformed', error, permission: null, isEnforced: this.isEnforced };
-    }
+  /**
+   * Checks a request, or the latest message of its stream.
+   *
+   * @param frame see `Caller.reauthorize`
+   */
+  check(request: CheckedRequest, frame: Frame | null = null): Refusal | null {
+    if (request.identity === BROKER_IDENTITY) return null;
+    if (request.isBroker) return this.#checkForwarded(request, frame);
+    const refusal = this.#checkClient(request, frame);
+    if (request.user !== null && refusal?.isEnforced !== true)
+      request.identity = identityOf(request.user, this.isEnforced);
+    return refusal;
+  }
+
+  /** Checks a permission on an object that a handler has found. */
+  require(request: CheckedRequest, permission: Permission): Refusal | null {
+    return this.#unlessUsersDiffer(request, this.checkPermissions(request, [permission]));
   }
 
   /** Checks permissions against the current state of the caller's user. */
@@ -130,7 +141,10 @@ export class AccessControl {
     const name = isVerified ? known.user.name : request.claimedUser;
     if (name === '') return 'no_credentials';
     const user = isVerified ? known.user : this.directory.find(name);
-    if (request.isBroker) return user ?? 'unknown_user';
+    if (request.isBroker) {
+      if (user === null) return 'unknown_user';
+      return hasPasswordOf(request.identity, user) ? user : 'wrong_signature';
+    }
     // This also applies to a verified header, which a guesser could have computed.
     if (this.isEnforced && !this.#throttle.admits(request, name, user)) return 'throttled';
     // An unknown name takes as long as a wrong password.
@@ -145,6 +159,45 @@ export class AccessControl {
       this.#verified.set(key[0], { date: key[1], user });
     }
     return user;
+  }
+
+  #checkClient(request: CheckedRequest, frame: Frame | null): Refusal | null {
+    const failure = this.authenticate(request);
+    if (failure !== null) {
+      if (request.isPublic && failure === 'no_credentials') return null;
+      // Finding the permission parses the body. Audit mode serves the request, so it parses anyway.
+      const needed = this.isEnforced ? null : (request.neededPermissions()[0] ?? null);
+      return this.#unauthenticated(request, failure, needed);
+    }
+    if (request.isSuper) return null;
+    try {
+      const permissions = frame === null ? request.permissions() : permissionsOfFrame(frame);
+      return this.#missing(request, permissions);
+    } catch (error) {
+      if (!isMqError(error)) throw error;
+      return { reason: 'malformed', error, permission: null, isEnforced: this.isEnforced };
+    }
+  }
+
+  #checkForwarded(request: CheckedRequest, frame: Frame | null): Refusal | null {
+    const failure = this.authenticate(request);
+    // In audit mode, the forwarding broker has recorded what would be refused.
+    if (!this.isEnforced) return null;
+    // The request has passed an identical ACL, so the usual case needs no second evaluation.
+    if (failure === null && request.identity === identityOf(request.user!)) return null;
+    return this.#unlessUsersDiffer(request, this.#checkClient(request, frame));
+  }
+
+  /**
+   * If the forwarding broker has another copy of the user, either broker may be the one that is
+   * behind. The refusal is then retryable, and becomes final when both have the same copy.
+   */
+  #unlessUsersDiffer(request: CheckedRequest, refusal: Refusal | null): Refusal | null {
+    const { isBroker, identity } = request;
+    if (refusal === null || refusal.reason === 'not_ready') return refusal;
+    if (!isBroker || identity === NO_IDENTITY) return refusal;
+    if (isCopyOf(identity, this.directory.find(request.claimedUser))) return refusal;
+    return this.isEnforced ? { ...refusal, reason: 'not_ready', error: USERS_DIFFER } : null;
   }
 
   #originOf({ address }: CheckedRequest): RequestOrigin {

@@ -15,6 +15,7 @@ import {
   FORWARDED_USER_HEADER,
   SIGNATURE_HEADER,
 } from './cluster-secret.js';
+import { BROKER_IDENTITY, nameIn, NO_IDENTITY } from './identity.js';
 import { type RequiredPermissions, type Permission } from './permission.js';
 import { type AuthenticationFailure } from './refusal.js';
 import { REMOTING_AUDIT } from './remoting-audit.js';
@@ -46,6 +47,7 @@ export interface RequestChecker {
   verifySignature(signature: string, signedText: string, body: Buffer | null): boolean;
   may(request: CheckedRequest, permission: Permission): boolean;
   require(request: CheckedRequest, permission: Permission): MqError | null;
+  reauthorize(request: CheckedRequest, frame: Frame | null): MqError | null;
   refuse(request: CheckedRequest, error: MqError): MqError | null;
   watch(
     request: CheckedRequest,
@@ -68,8 +70,10 @@ export abstract class CheckedRequest implements AuthRequest {
   user: User | null = null;
   /** At a NameServer: the user that a broker has authenticated. */
   confirmedName: string | null = null;
-  /** See `GrpcApi.diagnostics`. */
-  isDiagnostic = false;
+  /** From a broker: as that broker sent it. From a client: of the user that it was authorized as. */
+  identity = NO_IDENTITY;
+  /** See `GrpcApi.acceptOutdatedUsers`. */
+  acceptsOutdatedUsers = false;
   /** Why `user` is null; null before authentication. */
   failure: AuthenticationFailure | null = null;
   readonly #checker: RequestChecker;
@@ -88,7 +92,7 @@ export abstract class CheckedRequest implements AuthRequest {
   }
 
   get isChecked(): boolean {
-    return this.#checker.isEnforced && !(this.isBroker && this.claimedUser === '');
+    return this.#checker.isEnforced && this.identity !== BROKER_IDENTITY;
   }
 
   /** The method may be called without credentials. */
@@ -112,6 +116,11 @@ export abstract class CheckedRequest implements AuthRequest {
 
   require(permission: Permission): void {
     const error = this.#checker.require(this, permission);
+    if (error !== null) throw error;
+  }
+
+  reauthorize(frame?: Frame): void {
+    const error = this.#checker.reauthorize(this, frame ?? null);
     if (error !== null) throw error;
   }
 
@@ -153,8 +162,8 @@ export interface GrpcApiMethod {
   readonly api: ApiName;
   readonly method: string;
   readonly need: RequiredPermissions<GrpcRequest>;
-  /** See `GrpcApi.diagnostics`. */
-  readonly isDiagnostic: boolean;
+  /** See `GrpcApi.acceptOutdatedUsers`. */
+  readonly acceptsOutdatedUsers: boolean;
   /** See `GrpcApi.auditOf`. */
   readonly isAudited: boolean;
 }
@@ -171,6 +180,7 @@ export class GrpcAuthRequest extends CheckedRequest implements GrpcRequest {
   readonly context: CallContext;
   readonly #apiMethod: GrpcApiMethod;
   #bytes: Buffer | null;
+  #forwardedName: string | null = null;
   #permissions: readonly Permission[] | null = null;
 
   /** @param request null when a request stream opens, before its first message */
@@ -184,14 +194,18 @@ export class GrpcAuthRequest extends CheckedRequest implements GrpcRequest {
     const signature = context.header(SIGNATURE_HEADER);
     this.api = apiMethod.api;
     this.method = apiMethod.method;
-    this.needsBroker = apiMethod.need === 'broker' || context.header(FORWARDED_HEADER) !== null;
+    const isForwarded = context.header(FORWARDED_HEADER) !== null;
+    this.needsBroker = apiMethod.need === 'broker' || isForwarded;
     this.isBroker =
       context instanceof BundledContext ||
       (context.lacksNodeCertificate !== true &&
         (this.needsBroker || signature !== null) &&
         checker.verifySignature(signature ?? '', signedTextOfCall(context), request));
     this.#apiMethod = apiMethod;
-    this.isDiagnostic = apiMethod.isDiagnostic;
+    if (this.isBroker)
+      this.identity =
+        context.header(FORWARDED_USER_HEADER) ?? (isForwarded ? NO_IDENTITY : BROKER_IDENTITY);
+    this.acceptsOutdatedUsers = apiMethod.acceptsOutdatedUsers;
     this.context = context;
     this.#bytes = request;
   }
@@ -206,7 +220,7 @@ export class GrpcAuthRequest extends CheckedRequest implements GrpcRequest {
   }
 
   get claimedUser(): string {
-    if (this.isBroker) return this.context.header(FORWARDED_USER_HEADER)?.trim() ?? '';
+    if (this.isBroker) return (this.#forwardedName ??= nameIn(this.identity));
     return parseAuthorization(this.context.header('authorization') ?? '').userName;
   }
 
@@ -264,6 +278,12 @@ for (const [name, code] of Object.entries(requestCode) as [keyof typeof requestC
   remotingNames.set(code, name).set(code & 0xffff, name);
 }
 
+/** @throws MqError for a malformed request */
+export function permissionsOfFrame(request: Frame): readonly Permission[] {
+  const name = remotingNames.get(request.code);
+  return (name === undefined ? UNKNOWN_REQUEST_PERMISSIONS : REMOTING_PERMISSIONS[name])(request);
+}
+
 /** A remoting request. It never comes from a broker: brokers forward requests over gRPC. */
 export class RemotingAuthRequest extends CheckedRequest {
   readonly api = 'remoting';
@@ -309,14 +329,19 @@ export class RemotingAuthRequest extends CheckedRequest {
   }
 
   permissions(): readonly Permission[] {
-    const name = remotingNames.get(this.#request.code);
-    const need = name === undefined ? UNKNOWN_REQUEST_PERMISSIONS : REMOTING_PERMISSIONS[name];
-    return (this.#permissions ??= need(this.#request));
+    return (this.#permissions ??= permissionsOfFrame(this.#request));
   }
 }
 
 type Described =
-  'api' | 'method' | 'address' | 'isBroker' | 'needsBroker' | 'claimedUser' | 'clientId';
+  | 'api'
+  | 'method'
+  | 'address'
+  | 'isBroker'
+  | 'needsBroker'
+  | 'claimedUser'
+  | 'clientId'
+  | 'identity';
 
 /** A caller without a request: a detached caller, or the handshake at the Raft port. */
 export class BareAuthRequest extends CheckedRequest {
@@ -333,6 +358,7 @@ export class BareAuthRequest extends CheckedRequest {
     super(checker);
     const { api, method, address, isBroker, needsBroker, claimedUser, clientId } = described;
     Object.assign(this, { api, method, address, isBroker, needsBroker, claimedUser, clientId });
+    this.identity = described.identity;
   }
 
   isSignedWith(): boolean {

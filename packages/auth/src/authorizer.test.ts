@@ -10,6 +10,7 @@ import { type User } from './user.js';
 const ADMIN: User = {
   name: 'admin',
   password: 'dummy-password',
+  passwordId: '1',
   type: 'Super',
   status: 'enable',
   acl: { Custom: [], Default: [] },

@@ -24,12 +24,13 @@ import {
 } from './auth-requests.js';
 import { AuditLog, type AuditLogOptions } from './audit-log.js';
 import { type ApiName, type Caller } from './caller.js';
+import { BROKER_IDENTITY, NO_IDENTITY } from './identity.js';
 import { refusedRequest } from './refusal-record.js';
 import { PasswordThrottle } from './password-throttle.js';
 import { type Permission } from './permission.js';
 import { type AuthenticationFailure, type Refusal } from './refusal.js';
 import { Revocations } from './revocation.js';
-import { type UserDirectory } from './user.js';
+import { type UserDirectory, type UserFreshness } from './user.js';
 
 /** The access control settings that brokers and NameServers share. */
 export const accessSettings = subject('Security', {
@@ -96,8 +97,8 @@ export interface AuthorizerOptions {
   readonly mode?: AccessMode;
   /** The cluster name, for `Cluster:` entries. */
   readonly cluster?: string;
-  /** Whether this replica would have heard of recent changes to the users. Default: always. */
-  readonly isFresh?: () => boolean;
+  /** Default: always `current`. */
+  readonly freshness?: () => UserFreshness;
   /** How long a request may wait until the users are known. Default: not at all. */
   readonly holdMs?: number;
   /** A further check, after users and ACLs. */
@@ -171,9 +172,15 @@ export class Authorizer implements RequestChecker {
    * Gives access to the users. Until then, `enforce` refuses all clients with a retryable status.
    */
   useDirectory(directory: UserDirectory): void {
-    const { mode, cluster = '', isFresh = () => true, clock } = this.#options;
+    const { mode, cluster = '', freshness = () => 'current', clock } = this.#options;
     if (mode === undefined || mode === 'off') return;
-    this.#control = new AccessControl(directory, cluster, this.isEnforced, isFresh, this.#throttle);
+    this.#control = new AccessControl(
+      directory,
+      cluster,
+      this.isEnforced,
+      freshness,
+      this.#throttle,
+    );
     this.#revocations = new Revocations(this.#control, clock);
   }
 
@@ -197,7 +204,11 @@ export class Authorizer implements RequestChecker {
       control.authenticate(request);
       if (!request.isAudited || request.userName !== null) return null;
     }
-    return this.#revocations!.hold(sizeBytes, Math.min(timeLeftMs(), this.#options.holdMs ?? 0));
+    return this.#revocations!.hold(
+      request,
+      sizeBytes,
+      Math.min(timeLeftMs(), this.#options.holdMs ?? 0),
+    );
   }
 
   /** Checks only who the caller is. Needs enforcement. */
@@ -233,7 +244,10 @@ export class Authorizer implements RequestChecker {
   authorizeHello(address: string, signature: string, signedText: string): MqError | null {
     const isBroker = this.verifySignature(signature, signedText, null);
     const hello = { api: 'raft', method: 'Hello', needsBroker: true, address, isBroker } as const;
-    return this.#decide(new BareAuthRequest(this, { ...hello, claimedUser: '', clientId: '' }));
+    const identity = isBroker ? BROKER_IDENTITY : NO_IDENTITY;
+    return this.#decide(
+      new BareAuthRequest(this, { ...hello, identity, claimedUser: '', clientId: '' }),
+    );
   }
 
   /** Authorizes a remoting request that a NameServer received from `address`. */
@@ -265,7 +279,14 @@ export class Authorizer implements RequestChecker {
 
   /** See `Caller.require`. */
   require(request: CheckedRequest, permission: Permission): MqError | null {
-    return this.#report(request, this.#control?.checkPermissions(request, [permission]) ?? null);
+    return this.#report(request, this.#control?.require(request, permission) ?? null);
+  }
+
+  /** See `Caller.reauthorize`. */
+  reauthorize(request: CheckedRequest, frame: Frame | null): MqError | null {
+    const refusal = this.isEnforced ? this.#control!.check(request, frame) : null;
+    // A waiting request asks many times.
+    return refusal?.reason === 'not_ready' ? refusal.error : this.#report(request, refusal);
   }
 
   /** See `Caller.refuse`. */

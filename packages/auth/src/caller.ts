@@ -1,5 +1,6 @@
 import { type MqError, type ShareUser } from '@raftmq/base';
-import { type CallContext, type ClientConnection } from '@raftmq/rpc';
+import { type CallContext, type ClientConnection, type Frame } from '@raftmq/rpc';
+import { BROKER_IDENTITY } from './identity.js';
 import { type Permission } from './permission.js';
 
 /** The APIs that a broker or a NameServer serves. */
@@ -24,8 +25,10 @@ export interface Caller {
    * For example `SendMessage` or `PULL_MESSAGE`; the request code for an unknown remoting request.
    */
   readonly method: string;
-  /** The caller is a broker of this cluster, which has already authorized what it forwards. */
+  /** The call comes from a broker of this cluster, which may have forwarded it for a client. */
   readonly isBroker: boolean;
+  /** Names the caller to the broker that a request is forwarded to; '' for an anonymous client. */
+  readonly identity: string;
   /** The client id of a gRPC call, unverified; '' if there is none. */
   readonly clientId: string;
   /** The connection on which the request arrived; null for the Raft port. */
@@ -41,6 +44,13 @@ export interface Caller {
    * @throws MqError UNAUTHORIZED
    */
   require(permission: Permission): void;
+  /**
+   * Authorizes the request again, after a wait in which the users may have changed.
+   *
+   * @param frame authorize this instead: the remoting request inside a forwarded call
+   * @throws MqError UNAUTHORIZED; HA_NOT_AVAILABLE if this broker cannot decide now
+   */
+  reauthorize(frame?: Frame): void;
   /**
    * Records that the caller used something that belongs to another user.
    *
@@ -67,10 +77,12 @@ export const INTERNAL_CALLER: Caller = {
   api: 'peer',
   method: '',
   isBroker: true,
+  identity: BROKER_IDENTITY,
   clientId: '',
   connection: null,
   may: () => true,
   require: () => undefined,
+  reauthorize: () => undefined,
   refuse: () => undefined,
   watch: () => () => undefined,
   detached: () => INTERNAL_CALLER,

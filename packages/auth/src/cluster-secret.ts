@@ -19,7 +19,7 @@ export const FORWARDED_PEER_HEADER = 'x-raftmq-peer';
 export const FORWARDED_AGE_HEADER = 'x-raftmq-age-ms';
 /** Header with the broker group to which a request was forwarded. */
 export const FORWARDED_GROUP_HEADER = 'x-raftmq-group';
-/** Header with the authenticated user of a forwarded request. */
+/** Header with the identity of a forwarded request's caller; see identity.ts. */
 export const FORWARDED_USER_HEADER = 'x-raftmq-user';
 /** Header with the signature that authenticates a broker. */
 export const SIGNATURE_HEADER = 'x-raftmq-signature';

@@ -47,8 +47,8 @@ export interface GrpcApi {
   readonly needOf: (method: string) => RequiredPermissions<GrpcRequest> | undefined;
   /** How the audit log records a method that changes something; null for other methods. */
   readonly auditOf?: (method: string) => GrpcAudit | null;
-  /** Methods that explain why there is no leader. They accept users that may be outdated. */
-  readonly diagnostics?: readonly string[];
+  /** The methods that explain or end the lack of a leader, and so cannot need current users. */
+  readonly acceptOutdatedUsers?: readonly string[];
   /** Encodes the response to a rejected call. By default the call fails with a gRPC status. */
   readonly refusal?: (error: MqError, context: CallContext) => Buffer;
   /**
@@ -129,8 +129,14 @@ export class GuardedServer {
       assert(need !== undefined, `the ${api.name} API declares the permissions of ${method}`);
       const audit = api.auditOf?.(method) ?? null;
       const served = audit === null ? raw : auditedMethod(this.#authorizer.audit, raw, audit);
-      const isDiagnostic = api.diagnostics?.includes(method) ?? false;
-      const apiMethod = { api: api.name, method, need, isDiagnostic, isAudited: audit !== null };
+      const acceptsOutdatedUsers = api.acceptOutdatedUsers?.includes(method) ?? false;
+      const apiMethod = {
+        api: api.name,
+        method,
+        need,
+        acceptsOutdatedUsers,
+        isAudited: audit !== null,
+      };
       const guarded = this.#guarded(served, api, apiMethod);
       if (guarded.kind === 'unary') this.#unaryHandlers.set(guarded.path, guarded.handler);
       this.#server.register(guarded);

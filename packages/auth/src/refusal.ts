@@ -39,6 +39,12 @@ const NO_CREDENTIALS = new MqError(
   ),
 );
 
+/** For a forwarded request. The forwarding broker retries it until both agree. */
+export const USERS_DIFFER = new MqError(
+  'HA_NOT_AVAILABLE',
+  encodeReason('users-differ', 'retry, and if this persists run "raftmq doctor"'),
+);
+
 /** @param hasToken the remoting request has a security token */
 export function authenticationError(
   failure: AuthenticationFailure,

@@ -20,6 +20,7 @@ export interface Watch {
 }
 
 interface Held {
+  readonly request: CheckedRequest;
   readonly untilMs: number;
   readonly sizeBytes: number;
   readonly resume: () => void;
@@ -66,20 +67,20 @@ export class Revocations {
    *
    * @returns null if too many requests wait
    */
-  hold(sizeBytes: number, holdMs: number): Promise<void> | null {
+  hold(request: CheckedRequest, sizeBytes: number, holdMs: number): Promise<void> | null {
     const isFull = this.#held.length >= HELD_MAX || this.#heldBytes + sizeBytes > HELD_BYTES_MAX;
     if (isFull || this.#isClosed) return null;
     this.#heldBytes += sizeBytes;
     this.#arm();
     const untilMs = this.#clock.monotonicMs() + holdMs;
-    return new Promise((resume) => this.#held.push({ untilMs, sizeBytes, resume }));
+    return new Promise((resume) => this.#held.push({ request, untilMs, sizeBytes, resume }));
   }
 
   /** Stops holding requests, at shutdown. */
   close(): void {
     this.#isClosed = true;
     this.#cancelTick?.();
-    this.#resume(Infinity);
+    this.#resume(() => true);
   }
 
   #arm(): void {
@@ -89,7 +90,8 @@ export class Revocations {
   #tick(): void {
     this.#cancelTick = null;
     const { isReady } = this.#control;
-    this.#resume(isReady ? Infinity : this.#clock.monotonicMs());
+    const nowMs = this.#clock.monotonicMs();
+    this.#resume(({ request, untilMs }) => untilMs <= nowMs || this.#control.canDecide(request));
     const needsCheck = this.#hasChanged || isReady !== this.#wasReady;
     [this.#hasChanged, this.#wasReady] = [false, isReady];
     if (needsCheck) for (const watch of this.#watches.values()) this.#check(watch, isReady);
@@ -104,12 +106,12 @@ export class Revocations {
     watch.revoked(refusal);
   }
 
-  #resume(throughMs: number): void {
-    const due = this.#held.filter(({ untilMs }) => untilMs <= throughMs);
-    this.#held = this.#held.filter(({ untilMs }) => untilMs > throughMs);
-    for (const { sizeBytes, resume } of due) {
-      this.#heldBytes -= sizeBytes;
-      resume();
-    }
+  #resume(isDue: (held: Held) => boolean): void {
+    this.#held = this.#held.filter((held) => {
+      if (!isDue(held)) return true;
+      this.#heldBytes -= held.sizeBytes;
+      held.resume();
+      return false;
+    });
   }
 }

@@ -39,10 +39,18 @@ export interface User {
   readonly name: string;
   /** The secret key of clients, in plain text, because signatures are HMACs. Never log it. */
   readonly password: string;
+  /** Changes whenever the password is set, and is the same on all brokers. It is no secret. */
+  readonly passwordId: string;
   readonly type: UserType;
   readonly status: UserStatus;
   readonly acl: Acl;
 }
+
+/**
+ * Whether a replica would have heard of recent changes to the users. `trusted`: perhaps not, but it
+ * is a slave without its master, which serves everything except administrative changes.
+ */
+export type UserFreshness = 'current' | 'trusted' | 'outdated';
 
 /** The users that this replica knows. */
 export interface UserDirectory {

@@ -157,6 +157,12 @@ export const PEER_ROWS: Rows = {
   ...row('GetLogDamage', undefined, undefined, { tables: ['wide'] }),
   ...row('ListReaders', undefined, ({ readers }) => readers.length >= 2_000, { tables: ['wide'] }),
   ...row('AwaitApplied', () => ({ index: 1 })),
+  ...row(
+    'ReadUserRecords',
+    async (context) => ({ ...(await ownNames(context)), checksums: Buffer.alloc(256 * 8) }),
+    ({ buckets }) => buckets.length > 0,
+    { tables: ['wide'] },
+  ),
   ...row('CompareClaims', ({ name }) => ({ cluster: name, brokerGroup: name })),
   ...row('ReportDisk', async ({ cluster }) => ({ nodeId: (await cluster.follower()).id })),
   ...row(

@@ -104,7 +104,8 @@ test('a send cannot add a foreign topic to its own', async () => {
 
 test('the user of a forwarded call is signed', async () => {
   const { signCall } = new ClusterSecret(cluster.secretFile);
-  const headers = { 'x-raftmq-forwarded': '1', 'x-raftmq-user': 'admin' };
+  // The identity of a broker's own call.
+  const headers = { 'x-raftmq-forwarded': '1', 'x-raftmq-user': '/' };
   const call = (change: (signed: Record<string, string>) => unknown): Promise<unknown> => {
     const sign: CallSigner = (...parts) => {
       const signed = { ...signCall(...parts) };

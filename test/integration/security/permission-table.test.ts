@@ -168,6 +168,7 @@ const PEER_ROWS: Record<string, Row> = {
   HoldArchiveFiles: 'B',
   KeepPartialCopies: 'B',
   AwaitApplied: 'B',
+  ReadUserRecords: 'B',
   ForwardFrame: 'B',
   ForwardCalls: 'B',
   FindRemotingClients: 'B',

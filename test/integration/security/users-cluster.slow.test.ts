@@ -4,6 +4,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { waitFor } from '@raftmq/base/testing';
 import { AdminClient } from '@raftmq/client';
+import { ADMIN } from '../../harness/grpc-caller.js';
 import {
   autoClose,
   CLUSTER_SECRET,
@@ -130,4 +131,65 @@ test('a generated admin password is printed once, and is in no log event', async
   let secretKey: string | undefined;
   expect(await run()).toEqual([expect.stringMatching(/^Generated the password/)]);
   expect(await run()).toEqual([]);
+});
+
+test('a slave without its master learns revocations from another broker group', async () => {
+  const names = ['early', 'late', 'changed', 'kept'];
+  const cluster = await startCluster({
+    secure: true,
+    groups: 2,
+    pair: 'ASYNC_MASTER',
+    users: names.map((name) => ({ name, type: 'Super' })),
+    settings: { electionTimeoutMs: '1s', forwardHoldMs: 200 },
+  });
+  const [master, slave] = [cluster.node(0), cluster.node(1)];
+  const others = cluster.brokers('broker-b');
+  const { access } = clientOf(others[0]!.grpc);
+  const logins = (): Promise<string[]> =>
+    Promise.all(names.map((name) => canLogIn(slave, credentialsOf(name))));
+  await cluster.converged([master, slave]);
+  await slave.stop();
+  for (const { warnings } of [
+    await clientOf(master.grpc).access.deleteUser('early'),
+    await access.createUser({ ...app, type: 'Super' }),
+  ])
+    expect(warnings.join()).toMatch(/(replica 1 of|broker group) broker-a did not/);
+  await cluster.waitForLogin('app', [master]);
+  await waitFor(async () => (await canLogIn(others[0]!, credentialsOf('early'))) === 'no');
+
+  await master.stop();
+  await slave.start();
+  expect(await logins()).toEqual(['no', 'yes', 'yes', 'yes']);
+  expect(await canLogIn(slave)).toBe('yes');
+  await access.deleteUser('late');
+  await access.updateUser('changed', { password: 'dummy-other' });
+  await waitFor(async () => (await logins()).join() === 'no,no,no,yes');
+
+  // It decides about reads, but about no change, neither its own nor that of a NameServer.
+  await Promise.all(others.map((node) => node.stop()));
+  const [own, relayed] = [cluster.remoting(slave), cluster.remoting(cluster.nameserver)];
+  await own.ok('GET_BROKER_CONFIG');
+  expect((await own.call('DELETE_EXPIRED_COMMITLOG')).remark).toContain('cannot check credentials');
+  await cluster.eventually('a read at the NameServer', () => relayed.ok('GET_NAMESRV_CONFIG'));
+  const wiped = await relayed.call('WIPE_WRITE_PERM_OF_BROKER', { brokerName: 'broker-a' });
+  expect(wiped.remark).toContain('needs a broker to check');
+
+  // A promotion first reads the users of the brokers that have become reachable.
+  const promotion = { brokerGroup: 'broker-a' };
+  await Promise.all(others.map((node) => node.start()));
+  await cluster.eventually('the deletion', () => access.deleteUser('app'));
+  expect(
+    await cluster.grpc(slave, credentialsOf('app')).outcome('PromoteSlave', promotion, ADMIN),
+  ).toMatch(/^UNAUTHENTICATED: check signature/);
+  await Promise.all(others.map((node) => node.stop()));
+
+  // The new master writes what it has learned to its log.
+  const admin = clientOf(slave.grpc);
+  await admin.replicas.promote(promotion);
+  await cluster.eventually('the deletions are in the log', async () => {
+    const users = await admin.access.listUsers();
+    return users.map(({ name }) => name).join() === 'admin,changed,kept';
+  });
+  await slave.restart();
+  expect(await logins()).toEqual(['no', 'no', 'no', 'yes']);
 });

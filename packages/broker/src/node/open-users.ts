@@ -1,11 +1,14 @@
+import { formatHostPort } from '@raftmq/base';
 import { PasswordCipher, type Authorizer } from '@raftmq/auth';
 import { type MetadataSync } from '../cluster/metadata/metadata-sync.js';
+import { UserCatchUp } from '../cluster/metadata/user-catch-up.js';
 import { UserSync } from '../cluster/metadata/user-sync.js';
 import { type MessagingService } from '../leader/messaging-service.js';
 import { AdminBootstrap, type FirstAdmin } from '../leader/users/first-admin.js';
 import { UserChanges } from '../leader/users/user-changes.js';
 import { UserStore } from '../leader/users/user-store.js';
-import { sweepUsers } from '../leader/users/user-sweep.js';
+import { publishLearned, sweepUsers } from '../leader/users/user-sweep.js';
+import { type LogFreshness } from '../maintenance/health/log-freshness.js';
 import { type Replica } from './replica.js';
 import { type ApiServices, type Users } from '../api/common/services.js';
 import { type NodeContext } from './context.js';
@@ -14,6 +17,7 @@ export interface UsersParts extends NodeContext {
   readonly admin: FirstAdmin | null;
   readonly showPassword: (name: string, password: string) => void;
   readonly authorizer: Authorizer;
+  readonly freshness: LogFreshness;
   readonly replica: Replica;
   readonly messaging: MessagingService;
   readonly api: ApiServices;
@@ -27,8 +31,26 @@ export function openUsers(parts: UsersParts): Users {
   const { secret } = authorizer;
   const store = new UserStore(metadata.table, secret === null ? null : new PasswordCipher(secret));
   authorizer.useDirectory(store);
-  const sync = new UserSync({
+  const otherReplicas = () =>
+    parts.addresses.forPeers().filter(({ nodeId }) => nodeId !== settings.nodeId);
+  const catchUp = new UserCatchUp({
+    cluster: settings.cluster,
     store,
+    exchange: metadataSync.exchange,
+    freshness: parts.freshness,
+    brokers: async () => [
+      ...otherReplicas().map(({ host, port }) => formatHostPort(host, port)),
+      ...(await metadataSync.otherAddresses()),
+    ],
+    channel: parts.api.channel,
+    clock: parts.clock,
+    logger,
+  });
+  const sync = new UserSync({
+    brokerGroup: settings.brokerGroup,
+    store,
+    catchUp,
+    otherIds: () => otherReplicas().map(({ nodeId }) => nodeId),
     metadata,
     sync: metadataSync,
     peers: parts.api.peers,
@@ -38,16 +60,26 @@ export function openUsers(parts: UsersParts): Users {
     isUnrepaired: () => (replica.driver.status().repair?.silentPeers ?? null) !== null,
     clock: parts.clock,
   });
-  parts.lifecycle.opened('users', () => sync.stop());
+  parts.lifecycle.opened('users', () => {
+    sync.stop();
+    catchUp.task.stop();
+  });
   const common = { store, metadata, clock: parts.groupClock };
-  const changes = new UserChanges({ ...common, propagate: (records) => sync.propagate(records) });
+  const changes = new UserChanges({
+    ...common,
+    propagate: (records) => sync.propagateToAll(records),
+  });
   const bootstrap =
     admin && new AdminBootstrap({ ...common, admin, changes, logger, show: parts.showPassword });
   metadataSync.afterSync = async () => {
+    await publishLearned(store, metadata);
     await bootstrap?.run();
     if (!store.isReady) store.setReady();
     await sweepUsers(store, metadata);
   };
-  if (settings.accessControl !== 'off') void sync.start();
-  return { store, changes, sync };
+  if (settings.accessControl !== 'off') {
+    void sync.start();
+    catchUp.task.start();
+  }
+  return { store, changes, sync, catchUp };
 }

@@ -235,6 +235,7 @@ export class Servers {
         ...formatHandlers(() => replica.dataFormat.version),
         ...remoting.peerHandlers(),
         ...users.sync.peerHandlers(),
+        ...users.catchUp.peerHandlers(),
         ...archiveHandlers(this.#parts.archive),
         ...admin.losses.peerHandlers(),
         ...this.#parts.nameGuard.peerHandlers(),

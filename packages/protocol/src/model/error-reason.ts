@@ -13,6 +13,8 @@ const PREFIXES = {
   'unknown-transaction': 'no transaction',
   /** The master has stored the message, unlike with every other HA_NOT_AVAILABLE. */
   'slave-not-available': 'SLAVE_NOT_AVAILABLE:',
+  /** A forwarded request was not executed, because two brokers disagree about its user. */
+  'users-differ': 'a change of this user has not reached all brokers yet;',
   /** The offset is in a part of the queue that was lost and written again. */
   'lost-offset': 'lost history:',
 } as const;

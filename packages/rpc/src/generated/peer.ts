@@ -220,7 +220,8 @@ export declare namespace peerProto {
     /** Writes a command to the Telemetry stream of a local client, and waits for the response. */ AskClient: { kind: 'unary'; request: AskClientRequest; response: AskClientResponse };
     /** To the leader: these members have no connection to the calling replica anymore. */ ClientsLost: { kind: 'unary'; request: ClientsLostRequest; response: ClientsLostResponse };
     /** The build and the format versions of this replica. */ GetFeatures: { kind: 'unary'; request: GetFeaturesRequest; response: GetFeaturesResponse };
-    /** Waits up to 500 ms until this replica has applied an entry, and returns its position. */ AwaitApplied: { kind: 'unary'; request: AwaitAppliedRequest; response: AwaitAppliedResponse };
+    /** Waits up to 1 s until this replica has applied an entry, and returns its position. */ AwaitApplied: { kind: 'unary'; request: AwaitAppliedRequest; response: AwaitAppliedResponse };
+    /** From a replica of any broker group that has no leader: the records of users that it may lack. */ ReadUserRecords: { kind: 'unary'; request: ReadUserRecordsRequest; response: ReadUserRecordsResponse };
     /** To the leader: executes a forwarded remoting request. Fails with UNAVAILABLE on a follower. */ ForwardFrame: { kind: 'unary'; request: RemotingFrame; response: RemotingFrame };
     /** To the leader: executes forwarded unary calls, and streams their results as they finish. */ ForwardCalls: { kind: 'serverStream'; request: ForwardCallsRequest; response: ForwardCallsResponse };
     /** The remoting clients that are connected to this replica. */ FindRemotingClients: { kind: 'unary'; request: FindRemotingClientsRequest; response: FindRemotingClientsResponse };
@@ -259,6 +260,13 @@ export declare namespace peerProto {
   }
   interface ReadLogEntriesResponse {
     /** Whole entries in their stored format; empty if this replica cannot read the first. */ readonly frames: Buffer;
+  }
+  /** The fields are those of SyncMetadataRequest. */
+  interface ReadUserRecordsRequest { readonly cluster: string; readonly checksums: Buffer; readonly fromBucket: number; }
+  interface ReadUserRecordsResponse {
+    /** The buckets that differ, in ascending order. Later buckets may differ too. */ readonly buckets: readonly number[];
+    /** The records of users in them. */ readonly records: readonly MetadataRecord[];
+    /** Whether the callee has a leader, and has its users. */ readonly isCurrent: boolean;
   }
   /** A client as the member of one group. */
   interface RemotingClientInfo {
@@ -342,6 +350,7 @@ export declare namespace peerProto {
     /** All records in them. */ readonly records: readonly MetadataRecord[];
     readonly forgotten: number;
     /** The callee's format version, or its initial one if it has not joined. */ readonly formatVersion: number;
+    /** With await_followers: the callee's replicas that did not confirm the records in time. */ readonly unconfirmedIds: readonly number[];
   }
   interface SyncResult {
     /** A code of apache.rocketmq.v2.Code; 20000 = done. */ readonly code: number;

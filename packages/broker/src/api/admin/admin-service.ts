@@ -74,7 +74,10 @@ const OK: Result = { code: statusCode.OK, message: 'OK' };
 /** Authorization of the admin API. A denial is a gRPC status: not every response has a result. */
 export const adminApi: GrpcApi = {
   name: 'admin',
-  diagnostics: [...BY_NAME].flatMap(([name, { isDiagnostic }]) => (isDiagnostic ? name : [])),
+  acceptOutdatedUsers: [...BY_NAME].flatMap(
+    ([name, { audit, isDiagnostic, outdatedUsersReason }]) =>
+      (audit === null ? isDiagnostic : outdatedUsersReason) ? name : [],
+  ),
   needOf(name) {
     const permission = BY_NAME.get(name)?.permission;
     if (typeof permission !== 'function') return permission;
@@ -152,8 +155,8 @@ export function syncMetadataMethod(services: AdminServices, exchange: MetadataEx
     valuesMax: Infinity,
     handle: async ({ users }, request: SyncMetadataRequest) => {
       const response = await exchange.respond(request);
-      if (request.awaitFollowers) await users.sync.awaitFollowers();
-      return response;
+      if (!request.awaitFollowers) return response;
+      return { ...response, unconfirmedIds: await users.sync.awaitFollowers() };
     },
   });
 }
@@ -209,7 +212,7 @@ function leaderMethod<Request extends object>(
 function replicaMethod(
   services: AdminServices,
   method: ProtoMethod,
-  { handle }: AnyOperation,
+  { handle, outdatedUsersReason }: AnyOperation,
 ): RawMethod {
   const probe = services.probe.method(`Admin.${method.name}`);
   return {
@@ -217,10 +220,15 @@ function replicaMethod(
     path: method.path,
     handler: async (bytes, context) => {
       const request = decodeCounted(services, method, bytes);
+      const caller = callerOf(context);
+      if (outdatedUsersReason !== undefined && caller.isChecked) {
+        await services.users.catchUp.run();
+        caller.reauthorize();
+      }
       let code = OK.code;
       let fields: object;
       try {
-        fields = responseOf(method, OK, await handle(services, request, callerOf(context)));
+        fields = responseOf(method, OK, await handle(services, request, caller));
       } catch (error) {
         code = statusOf(error, 'RAFTMQ').code;
         if (!hasField(method, 'result') && !hasField(method, 'code')) throw error;

@@ -67,8 +67,13 @@ export interface Operation<Request, Response, Output> {
    */
   readonly runsOn?: Output extends AsyncIterable<unknown> ? 'replica' : 'leader' | 'replica';
   readonly permission: RequiredPermissions<Request>;
-  /** Helps to explain why there is no leader, so it accepts users that may be outdated. */
+  /** Only reads, and helps to explain why there is no leader. It accepts outdated users. */
   readonly isDiagnostic?: true;
+  /**
+   * Why this change cannot wait for current users, as all others do. It must run on the `replica`,
+   * which first reads the users of every broker that it reaches. The threat model lists these.
+   */
+  readonly outdatedUsersReason?: string;
   /**
    * What the audit log records; null for an operation that only reads. `response` is null unless
    * the request succeeded. A dry run is never recorded.

@@ -55,6 +55,7 @@ export const REPLICA_OPERATIONS = operations({
   PromoteSlave: {
     runsOn: 'replica',
     permission: () => [SUPER_USER],
+    outdatedUsersReason: 'the users of a slave are current only while it has a master',
     audit: ({ brokerGroup, allowMessageLoss }, response) => ({
       resource: `BrokerGroup:${brokerGroup}`,
       details: { lastIndex: response?.lastIndex, allowMessageLoss: allowMessageLoss || undefined },
@@ -64,8 +65,7 @@ export const REPLICA_OPERATIONS = operations({
   AcceptLoss: {
     runsOn: 'replica',
     permission: () => [SUPER_USER],
-    // A broker group with a lost entry may be unable to elect a leader.
-    isDiagnostic: true,
+    outdatedUsersReason: 'a broker group with a lost entry may be unable to elect a leader',
     audit: ({ brokerGroup, entries, archiveFiles }, response) => ({
       resource: `BrokerGroup:${brokerGroup}`,
       details: {

@@ -41,6 +41,7 @@ import { type ApiCall } from '../../cluster/forwarding/api-call.js';
 import { type FilterReports } from '../../cluster/peers/filter-reports.js';
 import { type BodyConverter } from '../../leader/common/body-converter.js';
 import { type Quotas } from '../quota/quotas.js';
+import { type UserCatchUp } from '../../cluster/metadata/user-catch-up.js';
 import { type UserSync } from '../../cluster/metadata/user-sync.js';
 import { type UserChanges } from '../../leader/users/user-changes.js';
 import { type UserStore } from '../../leader/users/user-store.js';
@@ -101,6 +102,7 @@ export interface Users {
   readonly store: UserStore;
   readonly changes: UserChanges;
   readonly sync: UserSync;
+  readonly catchUp: UserCatchUp;
 }
 
 /** A consumer group's configuration, or the defaults if the group does not exist yet. */

@@ -320,6 +320,7 @@ export class RemotingApi {
     const { peer, caller, deadlineMs } = apiCall(context, clock, TIMEOUT_MS);
     const request = wholeFrame(frame);
     if (messaging.role.writable && context.header(FORWARDED_GROUP_HEADER) === ownGroup) {
+      caller.reauthorize(request);
       const connectionId = request.fields[CONNECTION_FIELD] ?? peer;
       const fields = new Values(request.fields);
       const serve = (signal: CallContext['signal']): Promise<FrameContent> =>

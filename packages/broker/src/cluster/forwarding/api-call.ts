@@ -7,6 +7,7 @@ import {
   FORWARDED_HEADER,
   FORWARDED_PEER_HEADER,
   FORWARDED_USER_HEADER,
+  INTERNAL_CALLER,
 } from '@raftmq/auth';
 import { parseClientLanguage, type ClientLanguage } from '@raftmq/protocol';
 import { type CallContext } from '@raftmq/rpc';
@@ -79,28 +80,28 @@ export function apiCall(
 
 /** The headers that tell the leader of `group` who made a call that is forwarded to it. */
 export function identityHeaders(call: ApiCall, group: string): Record<string, string> {
-  const { userName } = call.caller;
+  const { identity } = call.caller;
   return {
     [FORWARDED_HEADER]: String(call.hops + 1),
     [FORWARDED_GROUP_HEADER]: group,
     [FORWARDED_PEER_HEADER]: call.peer,
     ...(usesTls(call) && { [TLS_HEADER]: '1' }),
-    ...(userName === null ? {} : { [FORWARDED_USER_HEADER]: userName }),
+    ...(identity !== '' && { [FORWARDED_USER_HEADER]: identity }),
   };
 }
 
 const NEVER = new AbortController().signal;
 
-/** A call on behalf of a client, after the client's own call has ended. */
+/** The broker's own call about a client whose call has ended, perhaps by a revocation. */
 export function callOnBehalf(call: ApiCall, path: string, deadlineMs: number): ApiCall {
   const { context } = call;
   return {
     ...call,
+    caller: INTERNAL_CALLER,
     deadlineMs,
     context: {
       path,
       peer: context.peer,
-      caller: context.caller,
       deadlineMs,
       signal: NEVER,
       header: (name) => context.header(name),

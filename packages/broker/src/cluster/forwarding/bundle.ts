@@ -144,7 +144,7 @@ export class Bundle {
 function isSameClient(a: ApiCall, b: ApiCall): boolean {
   return (
     a.peer === b.peer &&
-    a.caller.userName === b.caller.userName &&
+    a.caller.identity === b.caller.identity &&
     a.clientId === b.clientId &&
     a.namespace === b.namespace &&
     a.language === b.language &&

@@ -1,4 +1,5 @@
 import { describe, expect, it, jest } from '@jest/globals';
+import { INTERNAL_CALLER } from '@raftmq/auth';
 import { MqError } from '@raftmq/base';
 import {
   decodeCallBundle,
@@ -92,6 +93,24 @@ describe('a unary call', () => {
     expect(api.services.forwarder.userShares.heldBy('a')).toBe(0);
   });
 
+  it('is authorized again when it has waited, also by a replica that now leads', async () => {
+    await make();
+    api.follow(null);
+    let refusal = new MqError('HA_NOT_AVAILABLE', 'outdated users');
+    const reauthorize = (): void => {
+      throw refusal;
+    };
+    const atLeader = jest.fn(() => Promise.resolve(ok));
+    const held = { ...call(), caller: { ...call().caller, reauthorize } };
+    const outcome = unary(held, atLeader).catch(String);
+    api.lead();
+    await api.clock.advance(100);
+    refusal = new MqError('UNAUTHORIZED', 'deleted user');
+    await api.clock.advance(100);
+    expect(await outcome).toContain('deleted user');
+    expect(atLeader).not.toHaveBeenCalled();
+  });
+
   it('beyond the share waits for its turn if it is an offset query', async () => {
     await make({ maxInflightForwards: 32 });
     api.follow(1);
@@ -124,6 +143,7 @@ describe('a unary call', () => {
     expect([path, sent]).toEqual(['/p/M', request]);
     expect(settings.headers).toEqual({
       'x-mq-client-id': 'c',
+      'x-raftmq-user': INTERNAL_CALLER.identity,
       'x-raftmq-forwarded': '1',
       'x-raftmq-group': 'broker-a',
       'x-raftmq-peer': '10.0.0.9:5',
@@ -408,6 +428,7 @@ describe('bundled calls', () => {
     expect(peers.calls).toHaveLength(1);
     const { path, calls } = decodeCallBundle(peers.calls[0]!.request);
     const common = {
+      'x-raftmq-user': INTERNAL_CALLER.identity,
       'x-raftmq-forwarded': '1',
       'x-raftmq-group': 'broker-a',
       'x-raftmq-peer': '10.0.0.9:5',

@@ -22,8 +22,8 @@ import {
   counterMetrics,
   countersOf,
 } from '@raftmq/base';
-import { FORWARDED_AGE_HEADER, isOffsetQuery, shareUserOf } from '@raftmq/auth';
-import { peekStatusCode } from '@raftmq/protocol';
+import { FORWARDED_AGE_HEADER, isOffsetQuery, shareUserOf, USERS_DIFFER } from '@raftmq/auth';
+import { decodeReason, peekStatusCode } from '@raftmq/protocol';
 import { type RoleStatus } from '@raftmq/raft';
 import { isRpcError, rpcErrorToMqError, type RpcChannel, type StreamWriter } from '@raftmq/rpc';
 import { type BrokerSettings } from '../../config/settings.js';
@@ -115,6 +115,8 @@ export class Forwarder {
   readonly #inFlight = new Set<InFlight>();
   /** Unary calls that reached a leader without a response: they may have been executed. */
   readonly #lost = new WeakSet<ApiCall>();
+  /** Calls that a leader has refused, because it has another copy of their user. */
+  readonly #disputed = new WeakSet<ApiCall>();
   /** The end of each user's last offset query beyond its share. */
   readonly #queuedQueries = new Map<ShareUser, Promise<void>>();
   /** The bundles that wait to be sent, in the order of their calls. */
@@ -291,7 +293,7 @@ export class Forwarder {
   }
 
   async #retry<T>(held: HeldCall<T>, failed?: FailedAttempt): Promise<T> {
-    const { call, group, hasMoved } = held;
+    const { call, hasMoved } = held;
     const { clock, messaging, watch, settings } = this.#options;
     if (failed === undefined && this.#isFull) {
       this.counts.refused++;
@@ -307,11 +309,11 @@ export class Forwarder {
       if (attempt > 0) this.counts.retries++;
       const failedAttempt = attempt === 0 ? failed : undefined;
       const { term, leaderId } = failedAttempt?.role ?? messaging.role;
-      const result = failedAttempt === undefined ? await this.#try(held) : null;
+      const mayTry = attempt === 0 ? failed === undefined : this.#isStillAuthorized(held);
+      const result = mayTry ? await this.#try(held) : null;
       if (result !== null) return result;
       const nowMs = clock.monotonicMs();
-      if (nowMs >= untilMs || this.#draining || hasMoved?.() === true)
-        throw this.#lost.has(call) ? outcomeUnknown(group) : this.#noLeader(group);
+      if (nowMs >= untilMs || this.#draining || hasMoved?.() === true) throw this.#giveUp(held);
       if (attempt === 0) this.counts.held++;
       // The leader already changed during the attempt: retry without waiting.
       if (messaging.role.term !== term || messaging.role.leaderId !== leaderId) continue;
@@ -320,6 +322,26 @@ export class Forwarder {
         hasMoved !== undefined && attempt < QUICK_RETRIES ? QUICK_PAUSE_MS : RETRY_PAUSE_MS;
       await watch.changed(Math.min(untilMs, nowMs + pauseMs));
     }
+  }
+
+  /**
+   * While a call waits, this replica may learn of a revocation, and may become the leader.
+   * @returns false if this replica cannot tell now
+   */
+  #isStillAuthorized({ call, group }: HeldCall<unknown>): boolean {
+    try {
+      call.caller.reauthorize();
+      return true;
+    } catch (error) {
+      if (isNotAvailable(error)) return false;
+      throw this.#lost.has(call) ? outcomeUnknown(group) : error;
+    }
+  }
+
+  /** The error of a call that may wait no longer. */
+  #giveUp({ call, group }: HeldCall<unknown>): MqError {
+    if (this.#lost.has(call)) return outcomeUnknown(group);
+    return this.#disputed.has(call) ? USERS_DIFFER : this.#noLeader(group);
   }
 
   /** @returns null if the call should be retried */
@@ -428,11 +450,15 @@ export class Forwarder {
 
   /** @returns null if the call should be retried */
   #responded(call: ApiCall, response: Buffer, group: string): Buffer | null {
-    return this.#isRefusal(response, group) || this.#isTooLate(call, response) ? null : response;
+    return this.#isRefusal(call, response, group) || this.#isTooLate(call, response)
+      ? null
+      : response;
   }
 
   #unaryFailed(call: ApiCall, error: unknown, entry: InFlight): null {
-    if (!isRpcError(error) || !error.neverBegun) this.#lost.add(call);
+    if (isRpcError(error) && decodeReason(error).reason === 'users-differ')
+      this.#disputed.add(call);
+    else if (!isRpcError(error) || !error.neverBegun) this.#lost.add(call);
     return this.#failed(error, entry.group, entry);
   }
 
@@ -457,7 +483,7 @@ export class Forwarder {
         signal: entry.cancellation,
       });
       for await (const part of parts) {
-        if (!wrote && this.#isRefusal(part, group)) return false;
+        if (!wrote && this.#isRefusal(call, part, group)) return false;
         wrote = true;
         // Write even if the client disconnected: the writer then releases the messages.
         if (!writer.write(part)) await writer.drained();
@@ -475,10 +501,11 @@ export class Forwarder {
     }
   }
 
-  #isRefusal(response: Buffer, group: string): boolean {
+  #isRefusal(call: ApiCall, response: Buffer, group: string): boolean {
     if (peekStatusCode(response) !== errorTable.HA_NOT_AVAILABLE.status) return false;
     // The protocol has the same status for a send that a master has stored without its slave.
     if (response.includes(SLAVE_FAILURE_TEXTS.SLAVE_NOT_AVAILABLE)) return false;
+    if (response.includes(USERS_DIFFER.message)) this.#disputed.add(call);
     this.#options.directory.suspect(group);
     return true;
   }

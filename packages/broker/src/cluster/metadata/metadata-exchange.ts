@@ -14,6 +14,10 @@ import {
 export type SyncMetadataRequest = peerProto.SyncMetadataRequest;
 export type SyncMetadataResponse = Omit<peerProto.SyncMetadataResponse, 'result'>;
 
+/** Where a comparison of buckets continues. */
+type Comparison = Pick<SyncMetadataRequest, 'checksums' | 'fromBucket'>;
+type Differences = Pick<SyncMetadataResponse, 'buckets' | 'records'>;
+
 /** What another broker group reports about itself. */
 export interface OtherState {
   /** `new` has no metadata yet; `closed` cannot share it yet. */
@@ -116,9 +120,31 @@ export class MetadataExchange {
     }
     const { table } = metadata;
     const { isOpen: open, joined } = table;
-    const own = { open, joined, formatVersion: joined ? format.version : initialFormatVersion };
+    const formatVersion = joined ? format.version : initialFormatVersion;
+    const own = { open, joined, formatVersion, unconfirmedIds: [] };
     if (!open) return { ...own, buckets: [], records: [], forgotten: 0 };
     await this.#take(request.records, request.forgotten);
+    return { ...own, ...this.differences(request), forgotten: table.forgotten };
+  }
+
+  /** Reads the records of the buckets in which another broker differs, and merges nothing. */
+  async *readDifferences(
+    ask: (comparison: Comparison) => Promise<Differences>,
+  ): AsyncIterable<readonly MetadataRecord[]> {
+    const { table } = this.#options.metadata;
+    for (let fromBucket = 0; fromBucket < METADATA_BUCKETS;) {
+      const { buckets, records } = await ask({
+        checksums: encodeChecksums(table.checksums),
+        fromBucket,
+      });
+      yield records.map(fromWire).filter(isReadable);
+      fromBucket = Math.max(buckets.at(-1) ?? METADATA_BUCKETS, fromBucket) + 1;
+    }
+  }
+
+  /** The next batch of the buckets that differ from another broker's. */
+  differences(request: Comparison): Differences {
+    const { table } = this.#options.metadata;
     const checksums = encodeChecksums(table.checksums);
     const buckets: number[] = [];
     const records: peerProto.MetadataRecord[] = [];
@@ -129,7 +155,7 @@ export class MetadataExchange {
       for (const record of table.inBucket(at)) records.push(...withPlacement(table, record));
       if (batchEnd(records, 0) < records.length) break;
     }
-    return { ...own, buckets, records, forgotten: table.forgotten };
+    return { buckets, records };
   }
 
   /** Merges each batch in its own entry. */

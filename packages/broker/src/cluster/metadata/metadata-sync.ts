@@ -73,6 +73,12 @@ export interface MetadataSyncOptions {
   readonly logger: Logger;
 }
 
+/** The broker groups that did not respond, and the replicas that lag in those that did. */
+export interface Unconfirmed {
+  readonly brokerGroups: readonly string[];
+  readonly replicas: readonly { readonly brokerGroup: string; readonly nodeId: number }[];
+}
+
 interface Other {
   readonly brokerGroup: string;
   readonly addresses: readonly string[];
@@ -118,10 +124,10 @@ export class MetadataSync {
     this.deletions = new ClusterDeletions(options.metadata, {
       exist: () => this.#knownOthers().length > 0,
       send: async (records) => {
-        if ((await this.spread(records)).length === 0) return [];
+        if ((await this.spread(records)).brokerGroups.length === 0) return [];
         // The routes of the last round may be outdated.
         await this.#others();
-        return this.spread(records);
+        return (await this.spread(records)).brokerGroups;
       },
     });
     const { clock, role, metadata, logger } = options;
@@ -152,20 +158,28 @@ export class MetadataSync {
   /**
    * Sends committed records to all other broker groups now. A round is too slow for this, because
    * it waits for every unreachable replica in turn.
-   * @returns the broker groups that did not confirm them; later rounds deliver the records there
+   * @returns who did not confirm them; later rounds deliver the records there
    */
-  async spread(records: readonly MetadataRecord[]): Promise<readonly string[]> {
+  async spread(records: readonly MetadataRecord[]): Promise<Unconfirmed> {
     const request = this.exchange.pushOf(records);
-    const missing = await Promise.all(
+    const brokerGroups: string[] = [];
+    const replicas: Unconfirmed['replicas'][number][] = [];
+    await Promise.all(
       this.#knownOthers().map(({ brokerGroup, addresses }) =>
         // Followers forward the call, so the first response is enough.
         Promise.any(addresses.map((one) => this.#ask(one, request, SPREAD_TIMEOUT_MS))).then(
-          () => [],
-          () => [brokerGroup],
+          ({ unconfirmedIds }) =>
+            replicas.push(...unconfirmedIds.map((nodeId) => ({ brokerGroup, nodeId }))),
+          () => brokerGroups.push(brokerGroup),
         ),
       ),
     );
-    return missing.flat();
+    return { brokerGroups: brokerGroups.sort(), replicas };
+  }
+
+  /** The addresses of all replicas of the other broker groups. Never rejects. */
+  async otherAddresses(): Promise<readonly string[]> {
+    return (await this.#others()).others.flatMap(({ addresses }) => addresses);
   }
 
   /** Why this broker group does not serve yet, on any replica; null = it does. */

@@ -5,9 +5,14 @@ import { type ClusterMetadata } from '../../leader/metadata/cluster-metadata.js'
 import { type UserStore } from '../../leader/users/user-store.js';
 import { type MetadataRecord } from '../../state/tables/metadata-table.js';
 import { type PeerCalls } from '../peers/peer-calls.js';
-import { type MetadataSync } from './metadata-sync.js';
+import { type MetadataSync, type Unconfirmed } from './metadata-sync.js';
+import { type UserCatchUp } from './user-catch-up.js';
 
 export interface UserSyncOptions {
+  readonly brokerGroup: string;
+  /** The other replicas of this broker group. */
+  readonly otherIds: () => readonly number[];
+  readonly catchUp: Pick<UserCatchUp, 'run'>;
   readonly store: Pick<UserStore, 'isReady' | 'setReady'>;
   readonly metadata: Pick<ClusterMetadata, 'settle'>;
   readonly sync: Pick<MetadataSync, 'spread' | 'changed'>;
@@ -22,7 +27,7 @@ export interface UserSyncOptions {
 }
 
 /** The longest that a change waits for a slow or unreachable follower. */
-const FOLLOWER_TIMEOUT_MS = 500;
+const FOLLOWER_TIMEOUT_MS = 1_000;
 const APPLIED_POLL_MS = 2;
 const READY_POLL_MS = 100;
 
@@ -52,6 +57,7 @@ export class UserSync {
         if (leader?.hasUsers === true) readyAt = leader.appliedIndex;
       }
       const usesOwnUsers = isWithoutMaster?.() === true || isUnrepaired?.() === true;
+      if (usesOwnUsers) await this.#options.catchUp.run();
       if (appliedIndex() >= readyAt || usesOwnUsers) store.setReady();
       else await sleep(this.#options.clock, READY_POLL_MS);
     }
@@ -63,22 +69,40 @@ export class UserSync {
 
   /** @returns one warning for each broker group that did not confirm the records */
   async propagate(records: readonly MetadataRecord[]): Promise<readonly string[]> {
-    const [missing] = await Promise.all([
-      this.#options.sync.spread(records),
-      this.awaitFollowers(),
-    ]);
-    return missing.map(
-      (name) => `broker group ${name} did not respond; it applies the change when it is reachable`,
-    );
+    return (await this.#spread(records)).brokerGroups.map(brokerGroupWarning);
   }
 
-  /** On the leader: waits briefly until the followers have applied what the leader has. */
-  async awaitFollowers(): Promise<void> {
-    const { peers, metadata, appliedIndex } = this.#options;
-    const request = { index: appliedIndex() };
+  /** Like {@link propagate}, and also warns about each replica, because any of them admits users. */
+  async propagateToAll(records: readonly MetadataRecord[]): Promise<readonly string[]> {
+    const { brokerGroups, replicas } = await this.#spread(records);
+    return [
+      ...brokerGroups.map(brokerGroupWarning),
+      ...replicas.map(
+        ({ brokerGroup, nodeId }) =>
+          `replica ${nodeId} of ${brokerGroup} did not confirm the change; until it catches up, it may serve reads with the old users`,
+      ),
+    ];
+  }
+
+  /**
+   * On the leader: waits briefly until the followers have applied what the leader has.
+   * @returns the IDs of those that have not
+   */
+  async awaitFollowers(): Promise<readonly number[]> {
+    const { peers, metadata, appliedIndex, otherIds } = this.#options;
+    const index = appliedIndex();
     // The next entry carries the commit index to the followers sooner than a heartbeat.
     metadata.settle().catch(() => undefined);
-    await peers.askOthers('AwaitApplied', request, FOLLOWER_TIMEOUT_MS);
+    const responses = await peers.askOthers('AwaitApplied', { index }, FOLLOWER_TIMEOUT_MS);
+    const confirmed = responses.filter(({ response }) => response.appliedIndex >= index);
+    return otherIds().filter((id) => !confirmed.some(({ nodeId }) => nodeId === id));
+  }
+
+  async #spread(records: readonly MetadataRecord[]): Promise<Unconfirmed> {
+    const { sync, brokerGroup } = this.#options;
+    const [others, ids] = await Promise.all([sync.spread(records), this.awaitFollowers()]);
+    const own = ids.map((nodeId) => ({ brokerGroup, nodeId }));
+    return { ...others, replicas: [...own, ...others.replicas] };
   }
 
   peerHandlers(): UnaryHandlers<peerProto.Peer> {
@@ -96,4 +120,8 @@ export class UserSync {
       },
     };
   }
+}
+
+function brokerGroupWarning(name: string): string {
+  return `broker group ${name} did not respond; it applies the change when it is reachable`;
 }

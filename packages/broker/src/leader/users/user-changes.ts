@@ -40,7 +40,7 @@ export interface UserChangesOptions {
   readonly clock: Pick<Clock, 'wallMs'>;
   /**
    * Makes committed records take effect on the other replicas and broker groups.
-   * @returns one warning for each broker group that does not have them yet
+   * @returns one warning for each broker group or replica that has not confirmed them
    */
   readonly propagate: (records: readonly MetadataRecord[]) => Promise<readonly string[]>;
 }

@@ -22,6 +22,10 @@ const ENTRY_HASH_LENGTH = 22;
 /** The kinds of the records that belong to a user. The second part of each key is the name. */
 export const USER_KINDS = ['user', 'password', 'acl', 'deleted-user'] as const;
 
+export function isUserRecord({ key }: { readonly key: string }): boolean {
+  return USER_KINDS.some((kind) => key.startsWith(`${kind}/`));
+}
+
 /** One creation of a user name. */
 export interface UserId {
   readonly name: string;

@@ -5,14 +5,18 @@
  *
  * Invariants: a password enters the log only encrypted. Of the generations of a name, only the
  * newest one after the last deletion exists, in whatever order records are merged. A user with an
- * unreadable record cannot log in.
+ * unreadable record cannot log in. Records that were learned outside the log affect only `find`.
  *
  * Callers: the authorizer, the admin and remoting APIs, and cluster/metadata/user-sync.ts.
  */
 
 import { keyIdOf, type PasswordCipher, type User, type UserDirectory } from '@raftmq/auth';
 import { gauge, type ProbedMetric, runYielding, type Steps } from '@raftmq/base';
-import { type MetadataRecord, type MetadataTable } from '../../state/tables/metadata-table.js';
+import {
+  isNewer,
+  type MetadataRecord,
+  type MetadataTable,
+} from '../../state/tables/metadata-table.js';
 import {
   accountKey,
   decodeAccount,
@@ -48,6 +52,13 @@ export interface UserTotals {
   readonly needSecondSecret: number;
 }
 
+/** The records of one name that are newer than those in the table. */
+interface Learned {
+  readonly records: Map<string, MetadataRecord>;
+  /** The user with these records; undefined until it is needed. */
+  login?: User | null | undefined;
+}
+
 const UNREADABLE_ACCOUNT: Account = { type: 'Super', status: 'disable', createdAtMs: 0 };
 const NO_PASSWORD: StoredPassword = { changedAtMs: 0, ciphertexts: [] };
 const ENTRIES_PER_STEP = 4;
@@ -72,6 +83,8 @@ export class UserStore implements UserDirectory {
   /** The names whose records changed since they were decoded. */
   readonly #stale = new Set<string>();
   readonly #entries = new WeakMap<MetadataRecord, PolicyEntry | null>();
+  /** By user name; see {@link learn}. */
+  readonly #learned = new Map<string, Learned>();
   readonly #listeners = new Set<() => void>();
   #isNotifying = false;
   #isDecoding = false;
@@ -94,7 +107,32 @@ export class UserStore implements UserDirectory {
   }
 
   find(name: string): User | null {
-    return this.get(name)?.login ?? null;
+    const learned = this.#learned.size === 0 ? undefined : this.#learned.get(name);
+    if (learned === undefined) return this.get(name)?.login ?? null;
+    if (learned.login === undefined)
+      learned.login = this.#decode(name, learned.records)?.login ?? null;
+    return learned.login;
+  }
+
+  /** Takes another broker's records of users, and keeps the newer ones until the table has them. */
+  learn(records: readonly MetadataRecord[]): void {
+    for (const record of records) {
+      const { key, version, value } = record;
+      const { name } = parseKey(key);
+      const learned = this.#learned.get(name)?.records ?? new Map<string, MetadataRecord>();
+      const known = learned.get(key) ?? this.#table.row(key)?.record;
+      // The table may never take a tombstone that replaces nothing.
+      if (known === undefined ? value === null : !isNewer(version, known.version)) continue;
+      if (value === null && this.#table.row(key) === undefined) learned.delete(key);
+      else learned.set(key, record);
+      this.#setLearned(name, learned);
+      this.#notify();
+    }
+  }
+
+  /** The records from {@link learn} that the table still lacks. */
+  learned(): MetadataRecord[] {
+    return [...this.#learned.values()].flatMap(({ records }) => [...records.values()]);
   }
 
   watch(listener: () => void): () => void {
@@ -149,8 +187,7 @@ export class UserStore implements UserDirectory {
 
   /** The generations of a name up to this one are deleted; -1 if none is. */
   deletedThrough(name: string): number {
-    const record = this.#table.row(deletionKey(name))?.record;
-    return record === undefined || record.value === null ? -1 : record.version.counter;
+    return generationsEndedBy(this.#table.row(deletionKey(name))?.record);
   }
 
   totals(): UserTotals {
@@ -195,16 +232,26 @@ export class UserStore implements UserDirectory {
   #changed(key: string): void {
     const { kind, name } = parseKey(key);
     const value = this.#table.value(key);
-    const isMarker = value?.length === 1 && value[0] === DELETION_MARKER[0];
     const keys = this.#keys.get(name) ?? new Set();
     include(keys, key, value !== null);
-    include(this.markers, key, isMarker);
-    include(this.#entryKeys, key, kind === 'acl' && value !== null && !isMarker);
+    include(this.markers, key, isMarker(value));
+    include(this.#entryKeys, key, kind === 'acl' && isEntry(value));
     if (keys.size > 0) this.#keys.set(name, keys);
     else this.#keys.delete(name);
     include(this.unswept, name, keys.size > 0);
     this.#stale.add(name);
+    const learned = this.#learned.get(name)?.records;
+    if (learned !== undefined) {
+      const version = this.#table.row(key)?.record.version ?? null;
+      if (!isNewer(learned.get(key)?.version ?? null, version)) learned.delete(key);
+      this.#setLearned(name, learned);
+    }
     this.#notify();
+  }
+
+  #setLearned(name: string, records: Learned['records']): void {
+    if (records.size === 0) this.#learned.delete(name);
+    else this.#learned.set(name, { records });
   }
 
   /** Listeners run after the entry is applied, so they never see half of a change. */
@@ -244,21 +291,28 @@ export class UserStore implements UserDirectory {
     this.#stale.delete(name);
   }
 
-  #decode(name: string): StoredUser | null {
-    const table = this.#table;
-    const keys = this.keysOf(name);
+  /** @param learned replace the records of the table */
+  #decode(name: string, learned?: Learned['records']): StoredUser | null {
+    const recordOf = (key: string): MetadataRecord | undefined =>
+      learned?.get(key) ?? this.#table.row(key)?.record;
+    const valueOf = (key: string): Buffer | null => recordOf(key)?.value ?? null;
+    const keys =
+      learned === undefined
+        ? this.keysOf(name)
+        : [...new Set([...this.keysOf(name), ...learned.keys()])].filter(valueOf);
     const generations = keys
       .filter((key) => key.startsWith('user/'))
       .map((key) => parseKey(key).generation);
     const generation = Math.max(-1, ...generations);
-    if (!(generation > this.deletedThrough(name))) return null;
+    if (!(generation > generationsEndedBy(recordOf(deletionKey(name))))) return null;
     const id = { name, generation };
-    const account = tryDecode(decodeAccount, table.value(accountKey(id)));
-    const password = tryDecode(decodePassword, table.value(passwordKey(id))) ?? NO_PASSWORD;
+    const account = tryDecode(decodeAccount, valueOf(accountKey(id)));
+    const password = tryDecode(decodePassword, valueOf(passwordKey(id))) ?? NO_PASSWORD;
     const prefix = `acl/${name}/${generation}/`;
     const decoded = keys
-      .filter((key) => key.startsWith(prefix) && this.#entryKeys.has(key))
-      .map((key) => this.#entryOf(table.row(key)!.record));
+      .flatMap((key) => (key.startsWith(prefix) ? recordOf(key)! : []))
+      .filter(({ value }) => isEntry(value))
+      .map((record) => this.#entryOf(record));
     const entries = decoded.filter((entry) => entry !== null).sort(byPolicyAndResource);
     const acl = {
       Custom: entries.filter(({ policy }) => policy === 'Custom'),
@@ -268,11 +322,13 @@ export class UserStore implements UserDirectory {
       (found, ciphertext) => found ?? this.cipher?.decrypt(name, ciphertext) ?? null,
       null,
     );
+    // Re-encryption changes neither part. The counter is 0 for every first admin.
+    const passwordId = `${recordOf(passwordKey(id))?.version.counter}.${password.changedAtMs}`;
     // An unreadable entry could be a Deny.
     const login =
       account === null || text === null || entries.length < decoded.length
         ? null
-        : { name, password: text, type: account.type, status: account.status, acl };
+        : { name, password: text, passwordId, type: account.type, status: account.status, acl };
     return { ...id, ...(account ?? UNREADABLE_ACCOUNT), password, entries, acl, login };
   }
 
@@ -284,6 +340,19 @@ export class UserStore implements UserDirectory {
 
 export function isEnabledSuperUser({ type, status }: Pick<Account, 'type' | 'status'>): boolean {
   return type === 'Super' && status === 'enable';
+}
+
+function isMarker(value: Buffer | null): boolean {
+  return value?.length === 1 && value[0] === DELETION_MARKER[0];
+}
+
+/** Whether the value of an `acl` record is an entry that has not been revoked. */
+function isEntry(value: Buffer | null): boolean {
+  return value !== null && !isMarker(value);
+}
+
+function generationsEndedBy(deletion: MetadataRecord | undefined): number {
+  return deletion === undefined || deletion.value === null ? -1 : deletion.version.counter;
 }
 
 function include(set: Set<string>, key: string, isMember: boolean): void {

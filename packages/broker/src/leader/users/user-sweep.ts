@@ -55,6 +55,15 @@ export async function sweepUsers(
   await metadata.publish(oldest.map((record) => revised(record, null)));
 }
 
+/** On the leader: writes to the log what this replica learned while it had no leader. */
+export async function publishLearned(
+  store: UserStore,
+  metadata: Pick<ClusterMetadata, 'publish'>,
+): Promise<void> {
+  const records = store.learned();
+  while (records.length > 0) await metadata.publish(records.splice(0, RECORDS_PER_ENTRY));
+}
+
 /** Records of a newer generation stay: its `user` record may still be on its way. */
 function obsolete(store: UserStore, table: MetadataTable, name: string): MetadataRecord[] {
   const through = Math.max(store.deletedThrough(name), (store.get(name)?.generation ?? 0) - 1);

@@ -13,7 +13,7 @@ import { AdminBootstrap, type FirstAdmin } from './first-admin.js';
 import { UserChanges, type UserUpdate } from './user-changes.js';
 import { entryKey, passwordKey, type PolicyEntry } from './user-records.js';
 import { UserStore } from './user-store.js';
-import { sweepUsers } from './user-sweep.js';
+import { publishLearned, sweepUsers } from './user-sweep.js';
 
 const SUPER = { caller: { require: (): void => undefined } };
 const KEEP: UserUpdate = { type: null, status: null, ciphertext: null };
@@ -367,4 +367,25 @@ describe('a large ACL', () => {
       new Leader('a').create('app', 'first', entries(251, { sourceIps })),
     ).rejects.toThrow('16064 source addresses; the limit is 16000');
   });
+});
+
+test('learned records decide about logins until the table has them or newer ones', async () => {
+  for (const name of ['deleted', 'changed', 'revoked']) await a.create(name, 'first', [entry('*')]);
+  await sync(a, b);
+  const old = a.records();
+  await a.changes.delete('deleted', SUPER);
+  await a.setPassword('changed', 'second');
+  await a.revoke('revoked', '*');
+  await a.create('added');
+  const logins = ({ store }: Leader): unknown[] =>
+    ['deleted', 'changed', 'revoked', 'added'].map((name) => store.find(name));
+  for (const records of [a.records(), old]) b.store.learn(records);
+  expect(logins(b)).toEqual(logins(a));
+  expect(b.store.get('deleted')).not.toBeNull();
+
+  await b.setPassword('changed', 'third');
+  expect(b.store.find('changed')?.password).toBe('third');
+  await publishLearned(b.store, b);
+  expect(b.store.learned()).toEqual([]);
+  expect(b.store.get('deleted')).toBeNull();
 });

@@ -10,12 +10,13 @@ function follower(electionTimeoutMs = 1_000) {
     leaderId: 1 as number | null,
     leaderCommitIndex: 0,
     appliedIndex: 5,
+    isWithoutMaster: false,
   };
   const freshness = new LogFreshness(() => status, clock, electionTimeoutMs);
   freshness.task.start(0);
   const isFreshAfter = (ms: number): Promise<boolean> =>
-    clock.advance(ms).then(() => freshness.isFresh);
-  return { status, isFreshAfter };
+    clock.advance(ms).then(() => freshness.isCurrent);
+  return { status, isFreshAfter, freshness, clock };
 }
 
 test('a restarted replica is fresh only when it has applied what the leader has committed', async () => {
@@ -46,3 +47,24 @@ test.each([
     expect(await isFreshAfter(100)).toBe(true);
   },
 );
+
+test('a slave without its master trusts its users for an hour after it last compared them', async () => {
+  const { status, freshness, clock } = follower();
+  const after = async (ms: number): Promise<string> => {
+    // The samples of a whole hour would only repeat the last one.
+    freshness.task.stop();
+    await clock.advance(ms - 100);
+    freshness.task.start(0);
+    await clock.advance(100);
+    return freshness.ofUsers;
+  };
+  Object.assign(status, { leaderId: null, isWithoutMaster: true });
+  expect(await after(100)).toBe('trusted');
+  expect(await after(3_599_000)).toBe('trusted');
+  expect(await after(1_000)).toBe('outdated');
+  freshness.confirm();
+  expect(await after(3_599_000)).toBe('trusted');
+  status.isWithoutMaster = false;
+  freshness.confirm();
+  expect(await after(5_000)).toBe('outdated');
+});

@@ -1,0 +1,91 @@
+/*
+ * A replica without a leader, such as a slave whose master is down, gets no changes of users from
+ * its log. It reads them from every broker that it reaches, and keeps them in memory (ADR 0037).
+ *
+ * Invariant: neither side writes to its log, so neither needs a leader.
+ */
+
+import { errorText, MqError, PeriodicTask, type Clock, type Logger } from '@raftmq/base';
+import { type peerProto, type RpcChannel, type UnaryHandlers, type UnaryStub } from '@raftmq/rpc';
+import { isUserRecord } from '../../leader/users/user-records.js';
+import { type UserStore } from '../../leader/users/user-store.js';
+import { PEER_SERVICE } from '../peers/peer-calls.js';
+import { type MetadataExchange } from './metadata-exchange.js';
+
+export interface UserCatchUpOptions {
+  readonly cluster: string;
+  readonly store: Pick<UserStore, 'isReady' | 'learn'>;
+  readonly exchange: Pick<MetadataExchange, 'differences' | 'readDifferences'>;
+  readonly freshness: { readonly isCurrent: boolean; confirm(): void };
+  /** The addresses of all other brokers of the cluster. */
+  readonly brokers: () => Promise<readonly string[]>;
+  readonly channel: (address: string) => RpcChannel;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+const INTERVAL_MS = 1_000;
+const CALL_TIMEOUT_MS = 1_000;
+
+export class UserCatchUp {
+  readonly task: PeriodicTask;
+  readonly #options: UserCatchUpOptions;
+  /** Ends after all rounds that have been requested. */
+  #rounds = Promise.resolve();
+  #isRoundWaiting = false;
+
+  constructor(options: UserCatchUpOptions) {
+    const { clock, store } = options;
+    this.#options = options;
+    const run = (): Promise<void> | undefined => (store.isReady ? this.run() : undefined);
+    this.task = new PeriodicTask({ clock, intervalMs: INTERVAL_MS, run });
+  }
+
+  /**
+   * Resolves when this replica has every change that a reachable broker had at the time of the
+   * call. Does nothing while the log is current, and never rejects.
+   */
+  run(): Promise<void> {
+    if (this.#isRoundWaiting) return this.#rounds;
+    this.#isRoundWaiting = true;
+    return (this.#rounds = this.#rounds.then(async () => {
+      const { freshness, brokers } = this.#options;
+      this.#isRoundWaiting = false;
+      if (freshness.isCurrent) return;
+      await Promise.all((await brokers()).map((address) => this.#readFrom(address)));
+    }));
+  }
+
+  peerHandlers(): UnaryHandlers<peerProto.Peer> {
+    const { cluster, store, exchange, freshness } = this.#options;
+    return {
+      ReadUserRecords: {
+        unary: (request) => {
+          if (request.cluster !== cluster)
+            throw new MqError('BAD_REQUEST', `this broker is not in cluster ${request.cluster}`);
+          const { buckets, records } = exchange.differences(request);
+          const isCurrent = store.isReady && freshness.isCurrent;
+          return { buckets, records: records.filter(isUserRecord), isCurrent };
+        },
+      },
+    };
+  }
+
+  async #readFrom(address: string): Promise<void> {
+    const { cluster, store, exchange, freshness, channel, logger } = this.#options;
+    let isCurrent = true;
+    try {
+      const stub: UnaryStub<peerProto.Peer> = channel(address).service(PEER_SERVICE);
+      const batches = exchange.readDifferences(async (position) => {
+        const settings = { deadlineMs: Date.now() + CALL_TIMEOUT_MS };
+        const response = await stub.unary('ReadUserRecords', { cluster, ...position }, settings);
+        isCurrent &&= response.isCurrent;
+        return response;
+      });
+      for await (const records of batches) store.learn(records.filter(isUserRecord));
+      if (isCurrent) freshness.confirm();
+    } catch (error) {
+      logger.debug({ address, error: errorText(error) }, 'failed to read users from a broker');
+    }
+  }
+}
