@@ -1,5 +1,5 @@
 import { type Results } from './results.js';
-import { ROW_NAMES, ROWS } from './rows.js';
+import { ROW_NAMES, ROWS, type Row } from './rows.js';
 
 const LONGEST_BAR_PX = 410;
 const ROW_HEIGHT_PX = 48;
@@ -23,12 +23,14 @@ function rangeOf(values: readonly string[]): string {
   return [...new Set([sorted[0], sorted.at(-1)])].join(' – ');
 }
 
-/** Draws every row that compares a rate with that of RocketMQ, as an SVG bar chart. */
+/** Draws the rows that compare a rate with that of RocketMQ, as an SVG bar chart. */
 export function chart(results: Results, language: keyof typeof TEXTS): string {
   const rows = ROW_NAMES.flatMap((name) => {
     const { ratio, version = '' } = results[name]?.cells.rocketmq ?? {};
-    const label = ROWS[name][language === 'zh' ? 'titleZh' : 'title'];
-    return ratio === undefined ? [] : { label, ratio, version, date: results[name]!.date };
+    const row: Row = ROWS[name];
+    const label = row[language === 'zh' ? 'titleZh' : 'title'];
+    if (ratio === undefined || row.isUnexplained === true) return [];
+    return { label, ratio, version, date: results[name]!.date };
   });
   const pxPerRatio = LONGEST_BAR_PX / Math.max(1, ...rows.map(({ ratio }) => ratio));
   const bars = rows.flatMap(({ label, ratio }, index) => {

@@ -23,8 +23,10 @@ const GRPC = '127.0.0.1:8081';
 const COMMANDS = {
   bench: () => [process.execPath, compiled('bench/peers/raftmq-client.ts'), GRPC],
   Grpc: () => java('Grpc', 'Grpc', GRPC),
-  Remoting: () => java('Remoting', 'Remoting', NAMESRV, 'callbacks'),
-  RemotingThreads: () => java('Remoting', 'Remoting', NAMESRV, 'threads'),
+  Remoting: () => java('Remoting', 'Remoting', NAMESRV, 'callbacks', '512'),
+  // 32 messages are the default of RocketMQ's consumers.
+  RemotingSmallPulls: () => java('Remoting', 'Remoting', NAMESRV, 'callbacks', '32'),
+  RemotingThreads: () => java('Remoting', 'Remoting', NAMESRV, 'threads', '512'),
   Kafka: () => java('Kafka', 'Kafka', '127.0.0.1:9090'),
   Nats: () => [NATS_CLIENT, '127.0.0.1:4222'],
   Rabbit: () => java('Rabbit', 'Rabbit', '127.0.0.1:5672'),

@@ -48,10 +48,11 @@ async function open(
 async function readFor(
   reader: LoadClient,
   { mode, backlog }: NonNullable<Row['reads']>,
+  topics: number,
   durationMs: number,
 ): Promise<BenchResult> {
   const endMs = performance.now() + durationMs;
-  const count = Math.floor(READ_SHARE * backlog);
+  const count = Math.floor((READ_SHARE * backlog) / topics);
   let [ok, failed, seconds] = [0, 0, 0];
   for (let leftMs = durationMs; leftMs > MIN_READ_SHARE * durationMs;) {
     const pass = await reader.read({ mode, count, durationMs: Math.ceil(leftMs) });
@@ -88,7 +89,7 @@ export async function prepareTurns(
   const load = async (durationMs: number): Promise<BenchResult> => {
     const [sent, read] = await Promise.all([
       sender?.send({ ...sends!, count: 0, durationMs }),
-      reader && readFor(reader, reads, durationMs),
+      reader && readFor(reader, reads, topics, durationMs),
     ]);
     if (sent === undefined || read === undefined) return (sent ?? read)!;
     return { ...read, failed: read.failed + sent.failed, latencyMs: sent.latencyMs };

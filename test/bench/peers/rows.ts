@@ -13,8 +13,10 @@ export interface Row {
   readonly reads?: { readonly mode: ReadMode; readonly backlog: number; readonly writtenBy: Sends };
   /** The row measures disk use instead of speed. */
   readonly disk?: 'plain' | 'compressed';
-  /** Default: 1. */
+  /** The sends go round them. A reader takes one at a time. Default: 1. */
   readonly topics?: number;
+  /** The ratio to RocketMQ has no known cause, so the chart leaves the row out. */
+  readonly isUnexplained?: true;
   /** The length of a turn as a multiple of the usual length. Default: 1. */
   readonly turnScale?: number;
 }
@@ -111,6 +113,7 @@ export const ROWS = {
     titleZh: '5.x Java SDK：接收并逐条确认',
     clients: sameClient('Grpc'),
     reads: { mode: 'confirm', backlog: 50_000, writtenBy: SINGLES },
+    isUnexplained: true,
     // Up to 512 messages in flight at the end of a turn are not counted, which penalizes a slow system.
     turnScale: 5,
   },
@@ -119,6 +122,27 @@ export const ROWS = {
     titleZh: 'Java Remoting 客户端：128 个线程单条发送',
     clients: sameClient('RemotingThreads'),
     sends: sendsOf(1024, 1, 128),
+  },
+  'remoting-pull': {
+    title: 'Java remoting client: read without acknowledgments',
+    titleZh: 'Java Remoting 客户端：拉取消息，不确认',
+    clients: sameClient('Remoting'),
+    reads: backlog('pull'),
+  },
+  'remoting-backlog': {
+    title: 'Java remoting client: read a backlog beside 1,000 sends per second',
+    titleZh: 'Java Remoting 客户端：读取堆积消息，同时每秒发送 1,000 条',
+    clients: sameClient('Remoting'),
+    reads: backlog('pull'),
+    sends: sendsOf(1024, 1, 256, 1_000),
+    turnScale: 2,
+  },
+  'remoting-scattered': {
+    title: 'Java remoting client: read a backlog of single sends to 64 queues',
+    titleZh: 'Java Remoting 客户端：读取单条发送到 64 个队列的堆积消息',
+    clients: sameClient('RemotingSmallPulls'),
+    reads: { mode: 'pull', backlog: 200_000, writtenBy: SINGLES },
+    topics: 8,
   },
   disk: {
     title: 'disk bytes per JSON message, uncompressed',

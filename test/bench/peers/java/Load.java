@@ -116,7 +116,8 @@ abstract class Load {
   private void timeReads(int durationMs, int count) throws Exception {
     AtomicLong got = new AtomicLong();
     String result;
-    try (AutoCloseable reader = read(topics.get(0), "readers-" + groups++, got::addAndGet)) {
+    String topic = topics.get(groups % topics.size());
+    try (AutoCloseable reader = read(topic, "readers-" + groups++, got::addAndGet)) {
       for (int waitedMs = 0; got.get() == 0 && waitedMs < TIMEOUT_SECONDS * 1_000; waitedMs++) Thread.sleep(1);
       long startNs = System.nanoTime();
       while (got.get() < count && System.nanoTime() - startNs < durationMs * 1e6) Thread.sleep(2);

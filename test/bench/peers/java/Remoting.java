@@ -11,14 +11,17 @@ import org.apache.rocketmq.client.producer.SendStatus;
 import org.apache.rocketmq.common.message.Message;
 
 /**
- * RocketMQ's remoting client, for Apache RocketMQ and for RaftMQ. Arguments: the NameServer, and
- * `callbacks` for asynchronous sends or `threads` for synchronous sends.
+ * RocketMQ's remoting client, for Apache RocketMQ and for RaftMQ. Arguments: the NameServer;
+ * `callbacks` for asynchronous sends or `threads` for synchronous sends; the messages per pull.
  */
 @SuppressWarnings("deprecation")
 public class Remoting extends Load {
+  /** With more topics, each has one queue. */
+  private static final int MULTI_QUEUE_TOPICS_MAX = 8;
   private final DefaultMQProducer producer = new DefaultMQProducer("load");
   private final DefaultMQPullConsumer consumer = new DefaultMQPullConsumer("readers");
   private boolean usesThreads;
+  private int pullBatch;
 
   public static void main(String[] args) throws Exception {
     System.setProperty("rocketmq.namesrv.addr", args[0]);
@@ -26,6 +29,7 @@ public class Remoting extends Load {
     System.setProperty("rocketmq.serialize.type", "ROCKETMQ");
     Remoting load = new Remoting();
     load.usesThreads = args[1].equals("threads");
+    load.pullBatch = Integer.parseInt(args[2]);
     load.producer.setSendMsgTimeout(10_000);
     load.producer.start();
     load.consumer.start();
@@ -34,7 +38,7 @@ public class Remoting extends Load {
 
   /** Creates each topic with a first send, which is rejected until the replicas are connected. */
   void createTopics() throws Exception {
-    producer.setDefaultTopicQueueNums(topics.size() == 1 ? QUEUES : 1);
+    producer.setDefaultTopicQueueNums(topics.size() <= MULTI_QUEUE_TOPICS_MAX ? QUEUES : 1);
     for (String topic : topics) {
       for (int second = 0; send(topic, List.of(new byte[1])).handle((ok, error) -> error != null).get(); second++) {
         if (second == 90) throw new IllegalStateException("the broker takes no message");
@@ -94,7 +98,7 @@ public class Remoting extends Load {
     for (var queue : consumer.fetchSubscribeMessageQueues(topic)) {
       long[] offset = {0};
       pulls.add(() -> {
-        long next = consumer.pull(queue, "*", offset[0], 512).getNextBeginOffset();
+        long next = consumer.pull(queue, "*", offset[0], pullBatch).getNextBeginOffset();
         // Apache RocketMQ builds its ConsumeQueues asynchronously, after it has responded to the sends.
         if (next == offset[0]) Thread.sleep(20);
         got.accept((int) (next - offset[0]));
