@@ -18,6 +18,8 @@ export interface Clock {
    * Undefined on platforms where `monotonicMs` keeps advancing or the time is unknown.
    */
   sleptMs?(): number;
+  /** Counters of the process, which show whether it has waited for a disk or for a CPU. */
+  resourceUsage?(): Pick<NodeJS.ResourceUsage, 'fsRead' | 'involuntaryContextSwitches'> | undefined;
   /** Calls `fire` once after at least `delayMs`. Does not keep a process alive by itself. */
   setTimer(delayMs: number, fire: () => void): CancelTimer;
   /** Yields between slices of long work. Default: a timer of 0 ms. See `pauseOn`. */
@@ -29,6 +31,7 @@ export const systemClock: Clock = {
   monotonicMs: () => performance.now(),
   wallMs: () => Date.now(),
   ...(process.platform === 'linux' ? { sleptMs: () => uptime() * 1_000 - performance.now() } : {}),
+  resourceUsage: () => process.resourceUsage(),
   pause: () => new Promise((resolve) => setTimeout(resolve, 0).unref()).then(nextSlice),
   setTimer(delayMs, fire) {
     // Node.js polls no sockets while a timer is due, so work that yields through very short timers

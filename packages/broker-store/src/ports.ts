@@ -1,4 +1,4 @@
-import { type Steps } from '@raftmq/base';
+import { type Allocator, type Steps } from '@raftmq/base';
 import { type StoredView } from '@raftmq/protocol';
 import { type Entry, type LogStorage, type Membership } from '@raftmq/raft';
 
@@ -56,10 +56,17 @@ export interface CommitLogReader extends LogStorage {
   readonly firstPosition: number;
   /** Describes the entry before the first retained entry. */
   readonly base: LogBase;
-  /** Returns the record at `position` if it is cached, otherwise null. Do not modify the view. */
-  cachedRecord(position: number, sizeBytes: number): Buffer | null;
-  /** Reads one record, or several contiguous records, from cache or disk; null if deleted or lost. */
-  readRecord(position: number, sizeBytes: number): Promise<Buffer | null>;
+  /**
+   * Returns the record at `position` if it is cached, otherwise null. Do not modify the view.
+   * @param memory may hold the result. With it, the page cache counts too: the segment file is read
+   *   synchronously for as long as such reads are fast.
+   */
+  cachedRecord(position: number, sizeBytes: number, memory?: Allocator): Buffer | null;
+  /**
+   * Reads one record, or several contiguous records, from cache or disk; null if deleted or lost.
+   * @param memory may hold the result, and is written to until the promise settles
+   */
+  readRecord(position: number, sizeBytes: number, memory?: Allocator): Promise<Buffer | null>;
   /**
    * Resolves when all earlier appends are fsynced, even with ASYNC_FLUSH.
    * @throws MqError DISK_FAILED, like `append`

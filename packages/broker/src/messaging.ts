@@ -1,4 +1,4 @@
-import { MqError, type CancelSignal, type ShareUser } from '@raftmq/base';
+import { MqError, type CancelSignal, type Page, type ShareUser } from '@raftmq/base';
 import {
   encodeReason,
   type LiteStart,
@@ -144,11 +144,10 @@ export interface FollowerRead {
 export interface PullResult {
   /** The consumer's offset is no longer valid, and it must continue at `nextOffset`. */
   readonly isMoved?: boolean;
-  /**
-   * Stored records by ascending offset; empty on timeout. Views, valid until the response is
-   * encoded.
-   */
+  /** Stored records by ascending offset; empty on timeout. Valid until `page` is released. */
   readonly records: readonly Buffer[];
+  /** The memory of the records. Their last user releases it. */
+  readonly page?: Page | undefined;
   /** The offset for the next pull: after the last message examined. */
   readonly nextOffset: number;
   /** The offset asked for is not in the queue; `nextOffset` is the nearest one that is. */

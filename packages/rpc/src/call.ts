@@ -1,4 +1,4 @@
-import { type CancelSignal } from '@raftmq/base';
+import { type CancelSignal, type Page } from '@raftmq/base';
 
 /**
  * Why a caller may have missed a response. `cut off`: the call ended before the response, or the
@@ -73,8 +73,10 @@ export interface StreamWriter<Out> {
   /**
    * Like {@link write}, for one or more whole messages that each have their five-byte gRPC prefix.
    * They count as one queued message. Absent if the writer needs to see each message.
+   *
+   * @param page the memory of `messages`, which the writer releases after the socket has written them
    */
-  writeFramed?(messages: Buffer): boolean;
+  writeFramed?(messages: Buffer, page?: Page): boolean;
   /** Resolves when the queue is below the high-water mark again, or the stream is closed. */
   drained(): Promise<void>;
   /** The number of queued messages that the connection has not sent yet. */

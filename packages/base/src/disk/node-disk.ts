@@ -129,7 +129,7 @@ class NodeDiskFile implements DiskFile {
       if (bytesRead === 0) break;
       filled += bytesRead;
     }
-    return buffer.subarray(0, filled);
+    return startOf(buffer, filled);
   }
 
   #readInto(buffer: Buffer, at: number, position: number): Promise<number> {
@@ -163,7 +163,12 @@ class NodeDiskFile implements DiskFile {
 
 function readBuffer(lengthBytes: number, scratch: Buffer | undefined): Buffer {
   const fits = scratch !== undefined && scratch.length >= lengthBytes;
-  return fits ? scratch.subarray(0, lengthBytes) : Buffer.allocUnsafe(lengthBytes);
+  return fits ? startOf(scratch, lengthBytes) : Buffer.allocUnsafe(lengthBytes);
+}
+
+/** Creates a view only if it is needed, because a backlog may take one read per message. */
+function startOf(buffer: Buffer, lengthBytes: number): Buffer {
+  return buffer.length === lengthBytes ? buffer : buffer.subarray(0, lengthBytes);
 }
 
 function settled(call: (done: (error?: Error | null) => void) => void): Promise<void> {

@@ -2,3 +2,4 @@
 
 export { waitFor } from './wait-for.js';
 export { TestCa } from './test-ca.js';
+export { OverwrittenPages } from './overwritten-pages.js';

@@ -1,7 +1,9 @@
 import { crc32 } from '@raftmq/base';
 
 /** Smaller blocks make an entry's first read more expensive; larger blocks, each partial read. */
-export const BLOCK_SIZE_BYTES = 4 * 1024;
+export const BLOCK_BYTES_MIN = 4 * 1024;
+/** A very large entry has larger blocks, so that its checksums take at most 2 KiB. */
+const BLOCKS_MAX = 512;
 
 /**
  * Running CRC-32 checksums of an entry's payload, one at the end of each block, which allow
@@ -13,11 +15,13 @@ export class BlockChecksums {
   /** Element i is the CRC-32 of the first i blocks. */
   readonly #checksums: Uint32Array;
   readonly #sizeBytes: number;
+  readonly #blockBytes: number;
 
   /** @param sizeBytes the size of the payload */
   constructor(sizeBytes: number) {
     this.#sizeBytes = sizeBytes;
-    this.#checksums = new Uint32Array(Math.ceil(sizeBytes / BLOCK_SIZE_BYTES) + 1);
+    this.#blockBytes = Math.max(BLOCK_BYTES_MIN, Math.ceil(sizeBytes / BLOCKS_MAX));
+    this.#checksums = new Uint32Array(Math.ceil(sizeBytes / this.#blockBytes) + 1);
   }
 
   /**
@@ -28,31 +32,27 @@ export class BlockChecksums {
     const checksums = this.#checksums;
     for (let block = 1, at = 0; block < checksums.length; block++)
       checksums[block] = crc32(
-        payload.subarray(at, (at += BLOCK_SIZE_BYTES)),
+        payload.subarray(at, (at += this.#blockBytes)),
         checksums[block - 1],
       );
     return checksums.at(-1)!;
   }
 
-  /**
-   * Expands a range of the payload to block boundaries. Returns null if it is out of bounds.
-   * @param aheadBytes read-ahead to include, up to the end of the payload
-   */
+  /** Expands a range of the payload to block boundaries. Returns null if it is out of bounds. */
   alignRange(
     at: number,
     sizeBytes: number,
-    aheadBytes = 0,
   ): { readonly from: number; readonly end: number } | null {
     if (at < 0 || at + sizeBytes > this.#sizeBytes) return null;
-    const end = Math.ceil((at + sizeBytes + aheadBytes) / BLOCK_SIZE_BYTES) * BLOCK_SIZE_BYTES;
-    return { from: at - (at % BLOCK_SIZE_BYTES), end: Math.min(end, this.#sizeBytes) };
+    const end = Math.ceil((at + sizeBytes) / this.#blockBytes) * this.#blockBytes;
+    return { from: at - (at % this.#blockBytes), end: Math.min(end, this.#sizeBytes) };
   }
 
   /** Verifies `bytes` against a range returned by {@link alignRange}. */
   verify(bytes: Buffer, from: number, end: number): boolean {
-    const checksum = crc32(bytes, this.#checksums[from / BLOCK_SIZE_BYTES]);
+    const checksum = crc32(bytes, this.#checksums[from / this.#blockBytes]);
     return (
-      bytes.length === end - from && checksum === this.#checksums[Math.ceil(end / BLOCK_SIZE_BYTES)]
+      bytes.length === end - from && checksum === this.#checksums[Math.ceil(end / this.#blockBytes)]
     );
   }
 }

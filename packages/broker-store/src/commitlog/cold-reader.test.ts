@@ -1,7 +1,8 @@
 import { afterEach, expect, test } from '@jest/globals';
-import { type Clock, type DiskFile } from '@raftmq/base';
+import { heapAllocator, type Clock, type DiskFile } from '@raftmq/base';
 import { prepareStoredMessage, sealStoredMessage, writeStoredMessage } from '@raftmq/protocol';
 import { ENTRY_HEADER_SIZE_BYTES, entryType, sealEntry } from '@raftmq/raft';
+import { BLOCK_BYTES_MIN } from './block-checksums.js';
 import { ColdReader } from './cold-reader.js';
 import { type Segment } from './segment.js';
 import { SegmentList } from './segment-list.js';
@@ -54,38 +55,41 @@ function logOf({ isSealed = true, isOpen = true } = {}) {
     offsetOf: (position) => position,
     readHeld: (at, size) => Promise.resolve(readSync(at, size)),
   };
-  const reader = new ColdReader(
-    new SegmentList([segment as Segment]),
-    2 ** 20,
-    stoppedClock,
-    () => {},
-  );
+  const reader = new ColdReader(new SegmentList([segment as Segment]), stoppedClock, () => {});
   const read = async (i: number, count = 1): Promise<void> => {
-    const [at, size] = [positionOf(i), count * sizeBytes];
-    const bytes = reader.cached(at, size) ?? (await reader.records(at, size));
+    const run = [positionOf(i), count * sizeBytes, heapAllocator] as const;
+    const [at, size] = run;
+    const bytes = reader.recordsNow(...run) ?? (await reader.records(...run));
     expect(bytes?.equals(frame.subarray(at, at + size))).toBe(true);
   };
   return { frame, read };
 }
 
-test.each([true, false])('a rare message is read alone (synchronously: %s)', async (isOpen) => {
+test.each([true, false])('a message is read alone (synchronously: %s)', async (isOpen) => {
   const { read } = logOf({ isOpen });
-  for (let group = 0; group < 30; group++) await read(40);
-  expect(reads).toEqual(new Array(30).fill(sizeBytes));
+  for (let i = 0; i < 3 * RECORDS; i++) await read((i * 7) % RECORDS);
+  expect(reads).toEqual(new Array(3 * RECORDS).fill(sizeBytes));
 });
 
-test('the readers of a dense entry share one read of it', async () => {
+test('long runs are read alone, and in verified blocks once they are read again', async () => {
   const { frame, read } = logOf();
-  for (let i = 0; i < RECORDS; i++) await read((i * 7) % RECORDS);
-  expect(reads.length).toBeLessThan(RECORDS / 6);
-  expect(reads.at(-1)).toBe(frame.length);
+  const readAll = async (): Promise<number[]> => {
+    for (let i = 0; i < RECORDS; i += 25) await read(i, 25);
+    return reads.splice(0);
+  };
+  expect(await readAll()).toEqual(new Array(4).fill(25 * sizeBytes));
+  expect((await readAll())[0]).toBe(frame.length);
+  expect(Math.max(...(await readAll()))).toBeLessThan(25 * sizeBytes + 2 * BLOCK_BYTES_MIN);
+  frame[positionOf(60) + 500]! ^= 1;
+  await read(0, 25);
+  await expect(read(50, 25)).rejects.toMatchObject({ code: 'LOG_CORRUPTED' });
 });
 
-test('messages without a record checksum are verified by their entry', async () => {
+test('messages without a record checksum are verified by their entry, then by its blocks', async () => {
   const { frame, read } = logOf({ isSealed: false });
   await read(40, 2);
-  await read(3);
-  expect(reads).toEqual([2 * sizeBytes, frame.length]);
+  await read(1);
+  expect(reads).toEqual([2 * sizeBytes, frame.length, BLOCK_BYTES_MIN]);
 });
 
 test.each([

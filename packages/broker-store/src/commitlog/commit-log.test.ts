@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from '@jest/globals';
-import { createPrng, nodeDisk } from '@raftmq/base';
+import { createPrng, nodeDisk, heapAllocator } from '@raftmq/base';
 import { waitFor } from '@raftmq/base/testing';
 import { ENTRY_HEADER_SIZE_BYTES, entryEnd } from '@raftmq/raft';
 import { makeEntries, makeEntriesBehind } from '../testing/entries.js';
@@ -161,8 +161,9 @@ describe('CommitLog', () => {
     const expected = (i: number, at: number) => entries[i]!.frame.subarray(56 + at, 156 + at);
     for (const i of [999, 0, 500, 1])
       expect((await record(i, 200))!.equals(expected(i, 200))).toBe(true);
-    // A second record of the same entry is in memory now.
-    expect(log.cachedRecord(entries[0]!.position + 56, 100)!.equals(expected(0, 0))).toBe(true);
+    // A second record of the same entry can be read synchronously now.
+    const second = log.cachedRecord(entries[0]!.position + 56, 100, heapAllocator);
+    expect(second!.equals(expected(0, 0))).toBe(true);
     const many = await Promise.all(Array.from({ length: 50 }, (_, at) => record(300, at)));
     expect(many.every((bytes, at) => bytes!.equals(expected(300, at)))).toBe(true);
     expect(await log.readRecord(log.endPosition, 100)).toBeNull();
@@ -212,7 +213,7 @@ describe('CommitLog', () => {
     };
     const counts: number[] = [];
     for (const pauseMs of [0, 0, 0, 100, 100]) {
-      fixture.clock.nowMs += pauseMs;
+      fixture.clock.advance(pauseMs);
       const bytes = await log.readRecord(position + 9_000, 9_000);
       expect(bytes!.equals(frame.subarray(9_000, 18_000))).toBe(true);
       counts.push(inPlace);

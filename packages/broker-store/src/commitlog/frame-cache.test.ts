@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { createPrng } from '@raftmq/base';
+import { createPrng, heapAllocator } from '@raftmq/base';
 import { ENTRY_HEADER_SIZE_BYTES, entryEnd, entryType, sealEntry, type Entry } from '@raftmq/raft';
 import { FrameCache } from './frame-cache.js';
 
@@ -37,9 +37,10 @@ test.each([1, 2, 3])('seed %i: matches a list, and returned buffers stay unchang
     const payload = frame.subarray(ENTRY_HEADER_SIZE_BYTES);
     const at = position + ENTRY_HEADER_SIZE_BYTES;
     const found = cache.get(index)!.frame;
-    given.push([found, frame], [cache.record(at, payload.length)!, payload]);
+    given.push([found, frame], [cache.record(at, payload.length, heapAllocator)!, payload]);
     if (found !== frame) copies++;
-    if (term % 100 === 0) expect(() => cache.record(at, payload.length + 1)).toThrow('no record');
+    if (term % 100 === 0)
+      expect(() => cache.record(at, payload.length + 1, heapAllocator)).toThrow('no record');
   }
   expect(given.findIndex(([got, wanted]) => !got.equals(wanted))).toBe(-1);
   expect(copies).toBeGreaterThan(500);

@@ -20,10 +20,9 @@ export class LogPages {
     }
   }
 
-  /** The bytes must have been written, and not dropped. */
-  read(position: number, sizeBytes: number): Buffer {
-    const bytes = Buffer.allocUnsafe(sizeBytes);
-    for (let done = 0; done < sizeBytes;) {
+  /** Fills `bytes` from `position` on. That range must have been written, and not dropped. */
+  read(position: number, bytes: Buffer): Buffer {
+    for (let done = 0; done < bytes.length;) {
       const page = this.#pages.get(pageNumber(position + done))!;
       done += page.copy(bytes, done, (position + done) % PAGE_SIZE_BYTES);
     }

@@ -107,8 +107,10 @@ export class Segment implements SegmentOrigin {
   }
 
   /** Reads from the file, with zeros for unreadable pages; otherwise like {@link withFile}. */
-  readHeld(position: number, lengthBytes: number): Promise<Buffer | null> {
-    return this.withFile((file) => readOrZeros(file, this.offsetOf(position), lengthBytes));
+  readHeld(position: number, lengthBytes: number, scratch?: Buffer): Promise<Buffer | null> {
+    return this.withFile((file) =>
+      readOrZeros(file, this.offsetOf(position), lengthBytes, scratch),
+    );
   }
 
   /**

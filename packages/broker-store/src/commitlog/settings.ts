@@ -46,8 +46,7 @@ export const commitLogSettings = subject('CommitLog', {
     max: 16 * GIB,
     advanced: true,
     doc:
-      'Size of the cache for recent entries. While consumers catch up, a second cache of ' +
-      'twice this size holds entries read from disk. Unwritten entries may exceed the ' +
+      'Size of the cache for recent entries. Unwritten entries may exceed the ' +
       'limit. A follower evicts large entries sooner.',
   }),
   retentionMs: ms({

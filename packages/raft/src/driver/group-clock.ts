@@ -76,6 +76,10 @@ export class GroupClock implements Clock {
     return this.#machine.setTimer(delayMs, fire);
   }
 
+  resourceUsage(): ReturnType<Required<Clock>['resourceUsage']> {
+    return this.#machine.resourceUsage?.();
+  }
+
   /** Group time: milliseconds since 1970-01-01T00:00:00Z as the group counts them. */
   wallMs(): number {
     const nowMs = this.#machine.monotonicMs();

@@ -10,7 +10,6 @@ import { dialerOf, type ClientTls, type TlsDialer } from '../tls/client-tls.js';
 import { RemotingConnection, type RemotingHandler } from './connection.js';
 import { FRAME_BYTES_MAX, type Frame, type FrameContent } from './frame.js';
 import { type Credentials, signedRequest } from './signature.js';
-import { WritePages } from './write-pages.js';
 
 const NOT_SUPPORTED: FrameContent = { code: 3 };
 const LIMITS = {
@@ -45,7 +44,6 @@ export class RemotingLink {
       handler: options.handler ?? (() => Promise.resolve(NOT_SUPPORTED)),
       limits: { ...LIMITS, idleMs: options.idleMs ?? DEFAULT_IDLE_MS },
       partialMemory: new ByteBudget(FRAME_BYTES_MAX),
-      pages: new WritePages(),
       pendingBytes: 0,
       refused: 0,
       left: () => options.onClose?.(),

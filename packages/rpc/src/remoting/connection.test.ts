@@ -10,7 +10,6 @@ import {
   type RemotingHost,
 } from './connection.js';
 import { decodeFrame, encodeFrame, frameFlag, type Frame } from './frame.js';
-import { WritePages } from './write-pages.js';
 
 const content = { code: 34, fields: { topic: 'T' }, body: Buffer.from('hi') };
 const request = (opaque: number, flag = 0): Buffer =>
@@ -36,7 +35,6 @@ function open(handler: RemotingHandler, reads = true, pendingBytesMax = 1_000) {
     handler,
     limits,
     partialMemory: new ByteBudget(10_000),
-    pages: new WritePages(),
     pendingBytes: 0,
     refused: 0,
     left: (_, reason) => ends.push(reason),

@@ -9,7 +9,6 @@ import {
   type RemotingLimits,
 } from './connection.js';
 import { type UnauthenticatedConnections } from './unauthenticated.js';
-import { WritePages } from './write-pages.js';
 
 const LOG_INTERVAL_MS = 10_000;
 const ORDINARY_ENDS: readonly CloseReason[] = ['hung_up', 'idle', 'stopping'];
@@ -19,7 +18,6 @@ export class RemotingConnections implements RemotingHost {
   readonly handler: RemotingHandler;
   readonly limits: RemotingLimits;
   readonly partialMemory: ByteBudget;
-  readonly pages = new WritePages();
   pendingBytes = 0;
   refused = 0;
   unauthenticated: UnauthenticatedConnections | null = null;

@@ -8,7 +8,7 @@
  *      n header, then the body
  */
 
-import { MqError, readInt32, readUInt32, writeInt16, writeInt32 } from '@raftmq/base';
+import { MqError, readInt32, readUInt32, writeInt16, writeInt32, type Page } from '@raftmq/base';
 import { CompactFields } from './compact-fields.js';
 
 /** Bytes in front of the header. */
@@ -49,6 +49,8 @@ export interface FrameContent {
   readonly fields?: Readonly<Record<string, string>>;
   /** Parts follow each other without a gap. */
   readonly body?: Buffer | readonly Buffer[];
+  /** The pooled memory of the body. A connection releases it once the socket has the body's bytes. */
+  readonly page?: Page | undefined;
 }
 
 /** The header fields that the transport sets. */
@@ -61,7 +63,7 @@ interface Envelope {
 }
 
 /** A received frame. */
-export interface Frame extends Required<FrameContent>, Envelope {
+export interface Frame extends Required<Omit<FrameContent, 'page'>>, Envelope {
   readonly language: string;
   readonly version: number;
   readonly body: Buffer;

@@ -1,4 +1,4 @@
-import { Cancellation, LayoutKeeper, type CancelSignal } from '@raftmq/base';
+import { Cancellation, LayoutKeeper, type CancelSignal, type Page } from '@raftmq/base';
 import {
   type MessageMemory,
   type ResponseWatch,
@@ -294,9 +294,9 @@ export class ServerCall extends GrpcStream implements CallContext {
     return super.write(message);
   }
 
-  override writeFramed(messages: Buffer): boolean {
+  override writeFramed(messages: Buffer, page?: Page): boolean {
     this.#refuseSlowReader();
-    return super.writeFramed(messages);
+    return super.writeFramed(messages, page);
   }
 
   #refuseSlowReader(): void {

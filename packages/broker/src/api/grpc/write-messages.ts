@@ -1,3 +1,4 @@
+import { Page } from '@raftmq/base';
 import {
   encodeFramedMessages,
   encodePullMessagePart,
@@ -11,12 +12,16 @@ import {
 import { type StreamWriter } from '@raftmq/rpc';
 import { type DeliveredMessage } from '../../messaging.js';
 
-/** The records of one write. Far below a stream's high-water mark, which thus still applies. */
-const WRITE_BYTES_MAX = 64 * 1024;
+/**
+ * The records of one write, whose parts then usually fit a page of 64 KiB. Far below a stream's
+ * high-water mark, which thus still applies.
+ */
+const WRITE_BYTES_MAX = 56 * 1024;
 
 /**
  * Writes the messages of a ReceiveMessage or PullMessage response. Each is a response part of its
  * own: clients of several languages refuse parts above 4 MiB, which a body alone may reach.
+ * The parts are copies, so the records are no longer needed once this function has finished.
  *
  * @param messages deliveries, or the records of a pull
  * @param topic from `encodeTopicResource`
@@ -33,12 +38,22 @@ export async function writeMessages(
     const end = writer.writeFramed === undefined ? from : endOfWrite(messages, from);
     const hasCapacity =
       end > from
-        ? writer.writeFramed!(encodeFramedMessages(messages.slice(from, end), topic, digest))
+        ? writeFramed(messages.slice(from, end), topic, digest, writer)
         : writer.write(encodePart(messages[from]!, topic, digest));
     from = Math.max(end, from + 1);
     if (!hasCapacity) await writer.drained();
   }
   return messages.length;
+}
+
+function writeFramed(
+  messages: readonly (DeliveredMessage | Buffer)[],
+  topic: Buffer,
+  digest: BodyDigestName,
+  writer: StreamWriter<Buffer>,
+): boolean {
+  const page = new Page();
+  return writer.writeFramed!(encodeFramedMessages(messages, topic, digest, page), page);
 }
 
 /** The end of the messages that can share a Buffer; `from` if the first one needs its own. */

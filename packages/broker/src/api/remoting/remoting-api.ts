@@ -333,8 +333,11 @@ export class RemotingApi {
         response.code !== responseCode.SERVICE_NOT_AVAILABLE ||
         this.#services.disk.refusal !== null ||
         this.#services.disk.refusedTopics.size > 0
-      )
-        return { frame: encodeFrame(response) };
+      ) {
+        const frame = encodeFrame(response);
+        response.page?.release();
+        return { frame };
+      }
     }
     throw new RpcError('UNAVAILABLE', 'this replica is not the leader of that broker group');
   }

@@ -139,7 +139,7 @@ export const CHINESE_DESCRIPTIONS: Readonly<Record<string, string>> = {
   flushIntervalMs:
     '使用 ASYNC_FLUSH 时，数据写入后到刷盘的最长时间。两种模式下，也是空闲多久后更新持久化标记。',
   flushBytes: '使用 ASYNC_FLUSH 时，未刷盘的数据达到此字节数即提前刷盘。',
-  cacheBytes: '最近日志条目的缓存大小。消费者追赶时，另有两倍大小的缓存保存从磁盘读取的条目。',
+  cacheBytes: '最近日志条目的缓存大小。',
   retentionMs: '消息的保留时长，到期后无论是否已消费都会删除。主题自己的保留时长优先。',
   retentionBytes:
     'Broker 组的消息总大小（压缩前）超过此值时，删除最旧的消息。保留时长大于 retentionMs 的主题除外。0 表示不限。',
