@@ -11,6 +11,26 @@ export type ResponseLoss = 'cut off' | 'broken' | 'hung up';
 /** Called at most once when a response may have been lost. Must not throw. */
 export type ResponseWatch = (loss: ResponseLoss) => void;
 
+/**
+ * Refuses further requests of a connection as soon as their headers are read, and discards their
+ * bodies. That happens before their authorization, so create one only for an authorized request.
+ */
+export interface EarlyRefusal<Request, Response> extends EarlyDecision {
+  /** It concerns the calls of this gRPC path, or the remoting requests with the code of this one. */
+  readonly like: Request;
+  /** They must also have these values in their headers. */
+  readonly credentials: Readonly<Record<string, string>>;
+  readonly response: Response;
+}
+
+/** Decides when an {@link EarlyRefusal} applies. */
+export interface EarlyDecision {
+  /** Decides about the requests in the bytes of one read. `end` serves them, and all later ones. */
+  readonly decide: () => 'refuse' | 'serve' | 'end';
+  /** Called after a read in which requests were refused. */
+  readonly refused: (count: number) => void;
+}
+
 /** The connection of a client, in either protocol. One object for as long as it is open. */
 export interface ClientConnection {
   /** `host:port` of the client. */
@@ -25,6 +45,14 @@ export interface ClientConnection {
   readonly id?: string;
   /** Stops reading from the socket, or continues. TCP flow control soon stops the client too. */
   pauseReads(isPaused: boolean): void;
+  /**
+   * How long the request that is being handled has waited to be read; 0 unless the server has a
+   * backlog. In a long backlog, it is at least the expected wait of the connection's newest request.
+   * Call it before the handler's first `await`. The first call starts the measurement.
+   */
+  waitedMs?(): number;
+  /** gRPC only. It replaces an earlier refusal; the response must fit into one frame of 16 KiB. */
+  refuseCallsEarly?(refusal: EarlyRefusal<string, Buffer>): void;
   /** Closes the connection once the requests in flight have their responses. */
   drain(): void;
 }
@@ -45,6 +73,8 @@ export interface CallContext {
   headers(): Readonly<Record<string, string>>;
   /** When the caller gives up, in wall-clock milliseconds; null = it set no deadline. */
   readonly deadlineMs: number | null;
+  /** When the server read the call's headers, on the clock of `performance.now`. */
+  readonly startedAtMs?: number;
   /** `host:port` of the caller. */
   readonly peer: string;
   /** The server enforces mutual TLS and the caller has no node certificate, so it is not a broker. */

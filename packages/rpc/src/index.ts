@@ -13,6 +13,7 @@ export {
   type PendingResponse,
   type CallScreen,
   type ClientConnection,
+  type EarlyDecision,
   type ProtoHandlers,
   type RawMethod,
   type RawMethodOf,

@@ -10,6 +10,7 @@
 import { type Socket } from 'node:net';
 import { errorText } from '@raftmq/base';
 import { pauseReads } from '../paused-reads.js';
+import { waitedMs } from '../read-ahead.js';
 import { type Ticking } from './connection-clock.js';
 import { FlowControl } from './flow-control.js';
 import { FrameDecoder } from './frames/frame-decoder.js';
@@ -177,6 +178,11 @@ export abstract class Connection
   /** See `ClientConnection.pauseReads`. */
   pauseReads(isPaused: boolean): void {
     pauseReads(this.#socket, isPaused);
+  }
+
+  /** See `ClientConnection.waitedMs`. */
+  waitedMs(): number {
+    return waitedMs(this.#socket);
   }
 
   /** Bytes came; they are valid during this call only. */

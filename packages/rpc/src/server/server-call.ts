@@ -79,6 +79,7 @@ const layout = new LayoutKeeper();
 export class ServerCall extends GrpcStream implements CallContext {
   declare readonly connection: ServerCallOwner;
   caller: unknown = undefined;
+  readonly startedAtMs: number;
   readonly #method: RawMethod;
   readonly #fields: readonly HeaderField[];
   readonly #deadlineMs: number | null;
@@ -107,8 +108,10 @@ export class ServerCall extends GrpcStream implements CallContext {
     timeoutMs: number,
     encoding: MessageEncoding | null,
   ) {
-    super(connection, id, performance.now() + Math.min(timeoutMs, connection.callMsMax(method)));
+    const nowMs = performance.now();
+    super(connection, id, nowMs + Math.min(timeoutMs, connection.callMsMax(method)));
     layout.created(this);
+    this.startedAtMs = nowMs;
     this.#method = method;
     this.#fields = fields;
     this.encoding = encoding;

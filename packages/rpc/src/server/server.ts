@@ -28,6 +28,7 @@ import { Listener, type ListenerProbe } from './listener.js';
 import { connectionsWithinFileLimit } from './open-files.js';
 import { type ConnectionProbe, LIGHT_FRAMES_MAX } from '../http2/frames/limits.js';
 import { protoMethods } from '../proto-method.js';
+import { ReadAhead } from '../read-ahead.js';
 import { type RpcStatus } from '../status.js';
 import { NodeTls } from '../tls/node-tls.js';
 import { readSecured, type ByteReceiver } from './protocol-sniffer.js';
@@ -95,6 +96,8 @@ export interface RpcServerLimits {
   readonly partialBytesPerAddressMax?: number;
   /** A larger gRPC request counts as partially received until its stream ends. */
   readonly uncountedBytesMax: number;
+  /** Memory for requests that wait to be handled; see `ClientConnection.waitedMs`. */
+  readonly readAheadBytesMax: number;
   /** A larger remoting frame closes its connection. Default: the protocol's limit of 16 MiB. */
   readonly frameBytesMax?: number;
   /**
@@ -120,6 +123,7 @@ export const rpcServerLimits: RpcServerLimits = {
   partialBytesMax: 1024 * 1024 * 1024,
   partialBytesPerConnectionMax: 256 * 1024 * 1024,
   uncountedBytesMax: 64 * 1024,
+  readAheadBytesMax: 64 * 1024 * 1024,
   pendingBytesMax: 512 * 1024 * 1024,
   pendingBytesPerConnectionMax: 64 * 1024 * 1024,
 };
@@ -138,6 +142,7 @@ export class RpcServer {
   readonly #remoting: RemotingConnections | null;
   readonly #tls: NodeTls | null;
   readonly #refused: RefusedConnections;
+  readonly #readAhead: ReadAhead;
   readonly #listener: Listener;
   readonly #unauthenticated: UnauthenticatedConnections | null;
   #closing: Promise<void> | null = null;
@@ -164,6 +169,7 @@ export class RpcServer {
           options.onShareReached?.('request_bytes', address, held, limits.partialBytesMax),
       );
     this.#refused = new RefusedConnections(connectionLimits, logger);
+    this.#readAhead = new ReadAhead(limits.readAheadBytesMax);
     this.connectionProbe = this.#connections.probe;
     const remoting =
       options.remoting === undefined
@@ -209,9 +215,10 @@ export class RpcServer {
     const policy = this.#tls?.port('client');
     const refusal = policy?.refusalOf(socket) ?? null;
     if (refusal !== null) return this.#refused.add(socket, isHttp2, refusal);
-    return isHttp2
+    const receive = isHttp2
       ? this.#connections.add(socket, client, policy?.lacksNodeCertificate(socket))
       : this.#remoting!.add(socket, client);
+    return this.#readAhead.open(socket, receive);
   }
 
   /** Performs the handshake. A client that does not negotiate HTTP/2 is a remoting client. */
@@ -314,6 +321,11 @@ export class RpcServer {
         'raftmq_rpc_failed_calls_total',
         'Calls that ended with a gRPC status other than OK.',
         () => this.probe.callsFailed,
+      ),
+      gauge(
+        'raftmq_rpc_read_ahead_bytes',
+        'Bytes of requests of any protocol that wait in memory because the broker is behind.',
+        () => this.#readAhead.usedBytes,
       ),
       gauge('raftmq_rpc_connections', 'Open client connections.', () => this.connections),
       counter(

@@ -15,6 +15,13 @@ function frame(type: number, flags: number, streamId: number, sizeBytes: number)
   return bytes;
 }
 
+/** The caller takes its size from the flow-control windows. */
+export function dataFrame(streamId: number, data: Buffer): Buffer {
+  const bytes = frame(frameType.DATA, 0, streamId, data.length);
+  data.copy(bytes, FRAME_HEADER_BYTES);
+  return bytes;
+}
+
 export function windowUpdateFrame(streamId: number, incrementBytes: number): Buffer {
   const bytes = frame(frameType.WINDOW_UPDATE, 0, streamId, 4);
   bytes.writeUInt32BE(incrementBytes, FRAME_HEADER_BYTES);

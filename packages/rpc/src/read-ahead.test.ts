@@ -1,0 +1,119 @@
+import { type Socket } from 'node:net';
+import { Duplex } from 'node:stream';
+import { setImmediate } from 'node:timers/promises';
+import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
+import { pauseReads } from './paused-reads.js';
+import { decideEarly, ReadAhead, readQueueOf, waitedMs } from './read-ahead.js';
+import { readingTurn } from './reading-turn.js';
+
+const KIB = 1024;
+let nowMs = 0;
+
+beforeEach(() => void jest.spyOn(performance, 'now').mockImplementation(() => nowMs));
+afterEach(async () => {
+  for (let i = 0; i < 3; i++) await setImmediate();
+  jest.restoreAllMocks();
+});
+
+/** A connection whose handler asks for the wait, and takes `costMs` for each piece. */
+function connect(all: ReadAhead, costMs = 0, isMeasured = true) {
+  const socket = new Duplex({
+    allowHalfOpen: false,
+    read() {},
+    write: (_, __, done) => done(),
+  }) as Socket;
+  const [pieces, waitsMs]: [Buffer[], number[]] = [[], []];
+  const receive = all.open(socket, (bytes) => {
+    pieces.push(Buffer.from(bytes));
+    if (isMeasured) waitsMs.push(waitedMs(socket));
+    nowMs += costMs;
+  });
+  if (isMeasured) waitedMs(socket);
+  socket.resume();
+  return { socket, pieces, waitsMs, receive };
+}
+
+function fallBehind(): void {
+  readingTurn.isLong();
+  nowMs += 300;
+}
+
+async function drained(all: ReadAhead): Promise<void> {
+  while (all.usedBytes > 0) await setImmediate();
+}
+
+test('bytes are queued only for a measured connection of a server that is behind', async () => {
+  const all = new ReadAhead(1024 * KIB);
+  const [producer, other] = [connect(all), connect(all, 0, false)];
+  producer.receive(Buffer.from('a'));
+  fallBehind();
+  for (const { receive } of [producer, other]) receive(Buffer.from('b'));
+  expect([producer.pieces.join(), other.pieces.join()]).toEqual(['a', 'b']);
+  // A stall with so little waiting is no backlog.
+  nowMs += 60_000;
+  await drained(all);
+  expect([producer.pieces.join(), producer.waitsMs]).toEqual(['a,b', [0, 0]]);
+});
+
+test('a backlog keeps its order and its age, lets others go first, and outlasts the FIN', async () => {
+  const all = new ReadAhead(4096 * KIB);
+  const [heavy, light] = [connect(all, 10), connect(all)];
+  const sent = Buffer.from(Array.from({ length: 1000 * KIB }, (_, i) => i % 251));
+  const reused = Buffer.alloc(50 * KIB);
+  fallBehind();
+  for (let at = 0; at < sent.length; at += reused.length) {
+    sent.copy(reused, 0, at);
+    heavy.receive(reused);
+  }
+  heavy.socket.push(null);
+  light.receive(Buffer.from('x'));
+  while (heavy.pieces.length < 40) await setImmediate();
+  expect([heavy.waitsMs[39], light.waitsMs, heavy.socket.writableEnded]).toEqual([
+    390,
+    [10],
+    false,
+  ]);
+  await drained(all);
+  expect(Buffer.concat(heavy.pieces).equals(sent)).toBe(true);
+  expect(heavy.socket.writableEnded).toBe(true);
+});
+
+test('a long backlog reports how long its end will wait, but one stall does not inflate that', async () => {
+  const all = new ReadAhead(8192 * KIB);
+  const { receive, waitsMs } = connect(all, 10);
+  fallBehind();
+  receive(Buffer.alloc(400 * 16 * KIB));
+  nowMs += 1_000;
+  await drained(all);
+  expect(waitsMs[10]).toBe(1_100);
+  expect(waitsMs[100]).toBeGreaterThan(3_000);
+});
+
+test('at the memory limit, the socket is paused, and its later bytes count as that old', async () => {
+  const all = new ReadAhead(1024 * KIB);
+  const { socket, receive, waitsMs } = connect(all, 5);
+  fallBehind();
+  receive(Buffer.alloc(1024 * KIB));
+  expect(socket.isPaused()).toBe(true);
+  while (waitsMs.length < 20) await setImmediate();
+  expect(socket.isPaused()).toBe(false);
+  receive(Buffer.alloc(300 * KIB));
+  await drained(all);
+  expect(waitsMs[64]).toBe(64 * 5);
+});
+
+test('while requests may be refused, nothing is queued, and the wait is since the socket was empty', () => {
+  const all = new ReadAhead(1024 * KIB);
+  const { socket, receive, waitsMs } = connect(all, 400);
+  const queue = readQueueOf(socket)!;
+  queue.socketEmptied();
+  decideEarly(socket, { decide: () => 'serve', refused: () => undefined });
+  fallBehind();
+  for (let i = 0; i < 3; i++) receive(Buffer.alloc(KIB));
+  queue.socketEmptied();
+  receive(Buffer.alloc(KIB));
+  // The wait of a client at its quota says nothing about the server.
+  pauseReads(socket, true);
+  receive(Buffer.alloc(KIB));
+  expect([all.usedBytes, waitsMs]).toEqual([0, [0, 400, 800, 0, 0]]);
+});

@@ -1,0 +1,267 @@
+/*
+ * Measures how long requests wait before the server handles them (ADR 0085).
+ *
+ * The kernel does not tell how long bytes have been in a socket's buffer. So when the server cannot
+ * keep up, it moves the bytes into a queue for each connection, and notes when they came. The queues
+ * take turns. Only connections whose wait a handler has asked for are read ahead.
+ *
+ * That tells a backlog from a client that merely keeps its socket busy. Once the server refuses a
+ * connection's requests, a cheaper upper bound is enough: the time since its socket was last empty.
+ *
+ * Invariant: a connection gets all of its bytes in order, also those before the peer's FIN.
+ */
+
+import { type Socket } from 'node:net';
+import { RingQueue } from '@raftmq/base';
+import { type EarlyDecision } from './call.js';
+import { isThrottled, resumeUnlessPaused } from './paused-reads.js';
+import { READING_MS_MAX, readingTurn } from './reading-turn.js';
+
+/** Reading ahead costs a copy, so it begins only when the server has been behind for this long. */
+const BEHIND_MS = 200;
+/** The unit of memory, and of the work between two looks at the clock. */
+const PAGE_BYTES = 16 * 1024;
+/** What a connection may handle before the next one gets its turn. Its responses share a write. */
+const PAGES_PER_TURN = 4;
+/** Less than this waits because the process was stalled, and not because there is too much. */
+const BACKLOG_BYTES_MIN = 256 * 1024;
+/** Free pages are released at this interval, unless a queue has bytes. */
+const FREE_PAGES_MS = 10_000;
+/** After this wait, the rate of a queue is known well enough to tell how long all of it takes. */
+const FORECAST_FROM_MS = 750;
+/** Of a longer event loop iteration, only this much counts for that rate. */
+const STALL_MS = 250;
+
+type Decision = ReturnType<EarlyDecision['decide']>;
+
+interface Page {
+  readonly memory: Buffer;
+  sizeBytes: number;
+  /** When its first byte was read, on the clock of `performance.now`. */
+  readonly arrivedAtMs: number;
+}
+
+const queues = new WeakMap<Socket, ReadQueue>();
+
+/** Implements `ClientConnection.waitedMs`. */
+export function waitedMs(socket: Socket): number {
+  return queues.get(socket)?.measure() ?? 0;
+}
+
+/** Asks an early refusal about the bytes that a socket has just delivered. */
+export function decideEarly(socket: Socket, { decide }: EarlyDecision): Decision {
+  const decision = decide();
+  const queue = queues.get(socket);
+  if (queue !== undefined) queue.decision = decision;
+  return decision;
+}
+
+/** The queue of a socket that a server has taken. */
+export function readQueueOf(socket: Socket): ReadQueue | null {
+  return queues.get(socket) ?? null;
+}
+
+/** The read queues of one server. */
+export class ReadAhead {
+  /** The memory of all queues. Each can exceed the limit by one read. */
+  usedBytes = 0;
+  readonly bytesMax: number;
+  /** For how long queues have had bytes, without the stalls of the process. */
+  busyMs = 0;
+  #ranAtMs = 0;
+  /** The queues that have bytes, in the order of their next turn. */
+  readonly #waiting = new Set<ReadQueue>();
+  /** Pages are reused, because new Buffers at this rate would cause many major collections. */
+  #freePages: Buffer[] = [];
+  #freeTimer: NodeJS.Timeout | null = null;
+  #isScheduled = false;
+
+  constructor(bytesMax: number) {
+    this.bytesMax = bytesMax;
+  }
+
+  /** @returns the function to pass the socket's bytes to, which are valid during the call only */
+  open(socket: Socket, receive: (bytes: Buffer) => void): (bytes: Buffer) => void {
+    const queue = new ReadQueue(this, socket, receive);
+    queues.set(socket, queue);
+    return (bytes) => queue.received(bytes);
+  }
+
+  /** Whether a connection whose queue is empty should begin to use it. */
+  get isBehind(): boolean {
+    const longForMs = readingTurn.longForMs(performance.now());
+    return longForMs > (this.#waiting.size > 0 ? 0 : BEHIND_MS) && this.usedBytes < this.bytesMax;
+  }
+
+  takePage(arrivedAtMs: number): Page {
+    this.usedBytes += PAGE_BYTES;
+    const memory = this.#freePages.pop() ?? Buffer.allocUnsafeSlow(PAGE_BYTES);
+    return { memory, sizeBytes: 0, arrivedAtMs };
+  }
+
+  freePage({ memory }: Page): void {
+    this.usedBytes -= PAGE_BYTES;
+    this.#freePages.push(memory);
+    this.#freeTimer ??= setTimeout(() => this.#releasePages(), FREE_PAGES_MS).unref();
+  }
+
+  #releasePages(): void {
+    this.#freeTimer = null;
+    if (this.usedBytes === 0) this.#freePages = [];
+  }
+
+  schedule(queue: ReadQueue): void {
+    this.#waiting.add(queue);
+    if (!this.#isScheduled) setImmediate(this.#run);
+    this.#isScheduled = true;
+  }
+
+  readonly #run = (): void => {
+    this.#isScheduled = false;
+    const startMs = performance.now();
+    this.busyMs += Math.min(startMs - this.#ranAtMs, STALL_MS);
+    this.#ranAtMs = startMs;
+    let nowMs = startMs;
+    for (const queue of this.#waiting) {
+      if (nowMs - startMs > READING_MS_MAX) return this.schedule(queue);
+      this.#waiting.delete(queue);
+      for (
+        let i = 0;
+        i < PAGES_PER_TURN && !queue.isEmpty && nowMs - startMs <= READING_MS_MAX;
+        i++
+      ) {
+        queue.deliverPage(nowMs);
+        nowMs = performance.now();
+      }
+      if (!queue.isEmpty) this.#waiting.add(queue);
+    }
+  };
+}
+
+/** The bytes of one connection that were read and not yet handled. */
+export class ReadQueue {
+  /** The last one of the connection's `EarlyRefusal`. */
+  decision: Decision = 'end';
+  readonly #all: ReadAhead;
+  readonly #socket: Socket;
+  readonly #receive: (bytes: Buffer) => void;
+  #pages: RingQueue<Page> | null = null;
+  #isMeasured = false;
+  /** Of the bytes that are being handled. */
+  #waitedMs = 0;
+  /** When the queue last began to fill, and how many pages it has delivered since. */
+  #startedAtBusyMs = 0;
+  #deliveredPages = 0;
+  /** Since when bytes may have been in the socket without being read ahead; -1 if there are none. */
+  #unreadSinceMs = -1;
+  #knowsWhenEmpty = false;
+  #allowedHalfOpen = false;
+
+  constructor(all: ReadAhead, socket: Socket, receive: (bytes: Buffer) => void) {
+    this.#all = all;
+    this.#socket = socket;
+    this.#receive = receive;
+  }
+
+  get isEmpty(): boolean {
+    return this.#pages === null;
+  }
+
+  measure(): number {
+    this.#isMeasured = true;
+    return this.#waitedMs;
+  }
+
+  /** Call it after a read that has emptied the socket. That is not known with TLS. */
+  socketEmptied(): void {
+    this.#knowsWhenEmpty = true;
+    this.#unreadSinceMs = -1;
+  }
+
+  received(bytes: Buffer): void {
+    if (!this.#isMeasured) return this.#receive(bytes);
+    const all = this.#all;
+    if (!this.#isShedding && all.usedBytes < all.bytesMax / 2) this.#unreadSinceMs = -1;
+    if (this.#pages !== null) this.#append(bytes);
+    else if (this.#isShedding) this.#deliverUnqueued(bytes);
+    else if ((this.#unreadSinceMs >= 0 || all.isBehind) && !isThrottled(this.#socket))
+      this.#append(bytes);
+    else this.#receive(bytes);
+  }
+
+  deliverPage(nowMs: number): void {
+    const all = this.#all;
+    const socket = this.#socket;
+    const pages = this.#pages!;
+    const page = pages.shift()!;
+    let waitedMs = nowMs - page.arrivedAtMs;
+    // While the queue grows, its last page will wait far longer than its first.
+    const busyMs = all.busyMs - this.#startedAtBusyMs;
+    this.#deliveredPages++;
+    if (Math.min(waitedMs, busyMs) > FORECAST_FROM_MS && this.decision === 'end')
+      waitedMs = Math.max(waitedMs, (pages.size * busyMs) / this.#deliveredPages);
+    const isBacklog = this.#isShedding || all.usedBytes >= BACKLOG_BYTES_MIN;
+    if (!socket.destroyed)
+      this.#deliver(page.memory.subarray(0, page.sizeBytes), isBacklog ? waitedMs : 0);
+    all.freePage(page);
+    if (pages.size === 0) this.#emptied();
+    if (socket.isPaused() && (this.isEmpty || !this.#mustPause)) resumeUnlessPaused(socket);
+  }
+
+  /** The connection's requests may be refused unread. Copying them would cost more than that. */
+  get #isShedding(): boolean {
+    return this.decision !== 'end' && this.#knowsWhenEmpty;
+  }
+
+  get #mustPause(): boolean {
+    const { usedBytes, bytesMax } = this.#all;
+    return usedBytes >= bytesMax || this.#isShedding || isThrottled(this.#socket);
+  }
+
+  #deliverUnqueued(bytes: Buffer): void {
+    const nowMs = performance.now();
+    if (this.#unreadSinceMs < 0) this.#unreadSinceMs = nowMs;
+    this.#deliver(bytes, nowMs - this.#unreadSinceMs);
+  }
+
+  /** A throttled client waits for its own limit, and not for the server. */
+  #deliver(bytes: Buffer, waitedMs: number): void {
+    this.#waitedMs = isThrottled(this.#socket) ? 0 : waitedMs;
+    this.#receive(bytes);
+    this.#waitedMs = 0;
+  }
+
+  #append(bytes: Buffer): void {
+    const all = this.#all;
+    const pages = this.#pages ?? this.#start();
+    const arrivedAtMs = this.#unreadSinceMs < 0 ? performance.now() : this.#unreadSinceMs;
+    for (let at = 0; at < bytes.length;) {
+      if (pages.size === 0 || pages.at(pages.size - 1)!.sizeBytes === PAGE_BYTES)
+        pages.push(all.takePage(arrivedAtMs));
+      const page = pages.at(pages.size - 1)!;
+      const copiedBytes = bytes.copy(page.memory, page.sizeBytes, at);
+      page.sizeBytes += copiedBytes;
+      at += copiedBytes;
+    }
+    if (!this.#mustPause) return;
+    this.#unreadSinceMs = arrivedAtMs;
+    this.#socket.pause();
+  }
+
+  #start(): RingQueue<Page> {
+    // Otherwise the peer's FIN would close the connection before its last requests are handled.
+    this.#allowedHalfOpen = this.#socket.allowHalfOpen;
+    this.#socket.allowHalfOpen = true;
+    this.#startedAtBusyMs = this.#all.busyMs;
+    this.#deliveredPages = 0;
+    this.#all.schedule(this);
+    return (this.#pages = new RingQueue());
+  }
+
+  #emptied(): void {
+    const socket = this.#socket;
+    this.#pages = null;
+    socket.allowHalfOpen = this.#allowedHalfOpen;
+    if (socket.readableEnded && !socket.allowHalfOpen) socket.end();
+  }
+}
