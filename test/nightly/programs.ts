@@ -73,9 +73,29 @@ const SOAK: Readonly<Record<string, Program>> = {
   },
   overload: {
     source: 'soak/overload.ts',
-    summary: 'backpressure in containers with little memory',
+    summary: 'backpressure on brokers with little memory and CPU',
     nightlyArgs: '--seconds 120',
-    tools: ['docker'],
+    needsRoot: true,
+  },
+  'overload-follower': {
+    source: 'soak/overload.ts',
+    summary: 'the same, in the nightly tier through a follower',
+    nightlyArgs: '--seconds 120 --client follower',
+    needsRoot: true,
+  },
+  'overload-java-grpc': {
+    source: 'soak/overload.ts',
+    summary: 'the same, in the nightly tier from the Java SDK',
+    nightlyArgs: '--seconds 120 --client java-grpc',
+    tools: ['jdk', 'maven'],
+    needsRoot: true,
+  },
+  'overload-java-remoting': {
+    source: 'soak/overload.ts',
+    summary: 'the same, in the nightly tier from the Java remoting client',
+    nightlyArgs: '--seconds 120 --client java-remoting',
+    tools: ['jdk', 'maven'],
+    needsRoot: true,
   },
   'published-ports': {
     source: 'soak/published-ports.ts',
@@ -98,6 +118,11 @@ const SOAK: Readonly<Record<string, Program>> = {
     summary: 'thousands of idle Telemetry streams stay open',
     nightlyArgs: '--clients 2000',
     needsEndpoint: true,
+  },
+  'small-memory': {
+    source: 'soak/small-memory.ts',
+    summary: 'sends, backlog reads and archiving at the smallest memory limit',
+    needsRoot: true,
   },
 };
 
