@@ -22,6 +22,7 @@ tests:
       - { series: 'raftmq_store_last_repair_timestamp_seconds{instance="a-0"}', values: 41000x800 }
       - { series: 'raftmq_store_last_error_timestamp_seconds{instance="a-0"}', values: 41000x800 }
       - { series: 'raftmq_memory_refused_total{instance="a-0"}', values: 0+1x800 }
+      - { series: 'raftmq_overload_refused_total{instance="a-0"}', values: 0+1x800 }
       - { series: 'raftmq_archive_missing_files{instance="a-0"}', values: 1x800 }
       - { series: 'raftmq_archive_missing_bytes{instance="a-0"}', values: 900x800 }
       - { series: 'raftmq_archive_damaged_files{instance="a-0"}', values: 1x800 }
@@ -62,7 +63,7 @@ tests:
     promql_expr_test:
       - expr: count(count by (alertname) (ALERTS{alertstate="firing"}))
         eval_time: 700m
-        exp_samples: [{ value: 40 }]
+        exp_samples: [{ value: 41 }]
   - name: a group that begins to fail most messages is reported within two minutes
     interval: 30s
     input_series:
@@ -127,6 +128,7 @@ tests:
       - { series: 'raftmq_store_last_repair_timestamp_seconds{instance="a-0"}', values: 600x800 }
       - { series: 'raftmq_store_last_error_timestamp_seconds{instance="a-0"}', values: 0x800 }
       - { series: 'raftmq_memory_refused_total{instance="a-0"}', values: 9x800 }
+      - { series: 'raftmq_overload_refused_total{instance="a-0"}', values: 9x800 }
       - { series: 'raftmq_archive_missing_files{instance="a-0"}', values: 1x800 }
       - { series: 'raftmq_archive_missing_bytes{instance="a-0"}', values: 900-1x800 }
       - { series: 'raftmq_archive_damaged_files{instance="a-0"}', values: 0x800 }

@@ -109,6 +109,12 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} refuses sends for lack of memory'
           description: Producers have more data in flight than the broker can hold. Reduce the send rate, or give the broker more memory.
+      - alert: RaftmqOverloaded
+        expr: increase(raftmq_overload_refused_total[10m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} is overloaded, and refuses sends'
+          description: More sends arrive than the broker can store in time. Reduce the send rate, give the leader more CPU or a faster disk, or add a broker group.
       - alert: RaftmqArchiveIncomplete
         expr: raftmq_archive_missing_files > 0 and delta(raftmq_archive_missing_bytes[10m]) >= 0
         for: 15m

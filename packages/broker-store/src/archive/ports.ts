@@ -119,6 +119,8 @@ export interface ArchiveJob extends PositionRange {
   readonly combine?: Combination | undefined;
   /** When its tables need this much memory, the file ends early, within the next 4 MiB of the log. */
   readonly maxTableBytes?: number | undefined;
+  /** Replaces the default of `ArchiveWriteLimits.bufferBytes`. */
+  readonly bufferBytes?: number;
 }
 
 /** Receives the records of a log entry that belong in the archive. A command is followed by its terms. */

@@ -64,6 +64,8 @@ function loadLibrary(): typeof RocksDbNative.default {
 }
 
 export interface RocksDbOptions {
+  /** The most memory for each of the two write buffers. Default: 32 MiB. */
+  readonly writeBufferBytes?: number;
   readonly onReadFailure?: OnReadFailure;
 }
 
@@ -86,7 +88,7 @@ export async function openRocksDb(path: string, options: RocksDbOptions = {}): P
   const diskBytes = usage?.totalBytes || Infinity;
   const db = new RocksDB(path, {
     writeBufferSize: Math.min(
-      WRITE_BUFFER_MAX_BYTES,
+      options.writeBufferBytes ?? WRITE_BUFFER_MAX_BYTES,
       Math.ceil(diskBytes * WRITE_BUFFER_DISK_SHARE),
     ),
     maxWriteBufferNumber: 2,

@@ -22,6 +22,7 @@ import {
   checkBrokerAccess,
 } from '@raftmq/auth';
 import { parseDelayLevels } from '@raftmq/protocol';
+import { checkMemoryLimit } from './memory-budget.js';
 import { checkNodeSettings, nodeSettings } from './node-settings.js';
 import { messagingServiceSettings } from '../leader/settings.js';
 import { timerSettings } from '../leader/timers/settings.js';
@@ -55,6 +56,7 @@ export type BrokerSettings = SettingsOf<typeof brokerSettings>;
  */
 export function checkBrokerSettings(settings: BrokerSettings): void {
   checkNodeSettings(settings);
+  checkMemoryLimit(settings);
   checkPairSettings(settings);
   parseDelayLevels(settings.messageDelayLevel);
   checkRaftCoreConfig(raftCoreConfig(settings));

@@ -24,6 +24,7 @@ import { ClientRegistry } from '../cluster/clients/client-registry.js';
 import { RemotingFinder } from '../cluster/peers/remoting-finder.js';
 import { RemotingMembership } from '../cluster/peers/remoting-membership.js';
 import { LargeSends } from '../api/common/large-sends.js';
+import { Overload } from '../api/common/overload.js';
 import { type MessagingService } from '../leader/messaging-service.js';
 import { BodyConverter } from '../leader/common/body-converter.js';
 
@@ -124,6 +125,7 @@ export function openApis(options: ApisOptions): ApiServices {
     probe,
     disk,
     memory,
+    overload: new Overload({ memory, clock, logger }),
     leaderWatch: watch,
     producers: new ProducerFinder(registry.grpc, remoting, peers),
     members: new MemberFinder(registry, clientCommands, remoting, peers),

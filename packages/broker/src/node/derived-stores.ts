@@ -24,6 +24,8 @@ interface Stores {
 
 interface DerivedStoresOptions {
   readonly dataDir: string;
+  /** See `RocksDbOptions`. */
+  readonly writeBufferBytes: number;
   /** Other replicas exist and can send a snapshot. */
   readonly hasPeers: boolean;
   readonly snapshot: LocalSnapshot;
@@ -43,7 +45,7 @@ interface DerivedStoresOptions {
 export async function openDerivedStores(
   options: DerivedStoresOptions,
 ): Promise<Stores & { readonly state: BrokerStateMachine }> {
-  const { dataDir, faults, lifecycle, recover } = options;
+  const { dataDir, writeBufferBytes, faults, lifecycle, recover } = options;
   const onReadFailure = faults.readFailed;
   const directory = `${dataDir}/queues`;
   const { rebuilding, reopenings } = faults.record;
@@ -58,7 +60,7 @@ export async function openDerivedStores(
         directory,
         onReadFailure,
       });
-      const engine = await openRocksDb(`${dataDir}/state`, { onReadFailure });
+      const engine = await openRocksDb(`${dataDir}/state`, { onReadFailure, writeBufferBytes });
       stateStore = new KvStateStore(engine);
       const stores = { consumeQueues, stateStore };
       const state = await recover(stores);

@@ -1,6 +1,7 @@
 import { type Disk, type ProbedMetric } from '@raftmq/base';
 import { type HealthFinding } from '@raftmq/protocol';
 import { type PeerCalls } from '../cluster/peers/peer-calls.js';
+import { memoryBudget } from '../config/memory-budget.js';
 import { Archiver } from '../leader/archive/archiver.js';
 import { JobThread } from '../leader/archive/job-thread.js';
 import { type MessagingService } from '../leader/messaging-service.js';
@@ -41,8 +42,10 @@ export function openArchive(parts: ArchiveParts): ArchiveLoops {
   const thread = new JobThread(common);
   const isDiskShort = (): boolean => groupDisks.isShort;
   const s3 = openTier({ ...parts, isDiskShort });
+  const budget = memoryBudget(settings);
   const archiver = new Archiver({
     ...common,
+    limits: { maxTableBytes: budget.archiveTableBytes, bufferBytes: budget.archiveBufferBytes },
     proposer: replica.driver,
     disk: { usage: parts.diskUsage },
     runJob: thread.run,

@@ -52,6 +52,8 @@ import {
 import { type Peer } from '../config/node-settings.js';
 import { acceptsLoss } from '../config/settings.js';
 import { archivedAt } from '../maintenance/archive/inventory.js';
+import { memoryBudget } from '../config/memory-budget.js';
+import { HANGING_MS } from '../maintenance/health/disk-findings.js';
 import { DiskLatency } from '../maintenance/health/disk-latency.js';
 import { type SmallFile } from '../maintenance/damage/scrub-targets.js';
 import { SnapshotWriter } from '../maintenance/damage/snapshot-writer.js';
@@ -218,7 +220,9 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
   const hasPeers = !peerRegistry.isAlone;
   const { sendDedupWindowMs, maxSendDedupEntries, sendDedupRebuildBytes } = settings;
   const isOff = sendDedupWindowMs === 0 || maxSendDedupEntries === 0;
+  const budget = memoryBudget(settings);
   const { consumeQueues, stateStore, state } = await openDerivedStores({
+    writeBufferBytes: budget.stateBufferBytes,
     dataDir,
     hasPeers,
     snapshot,
@@ -262,6 +266,7 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
     disk: nodeDisk,
     directory: `${dataDir}/archive`,
     catalog: () => state.tables.archive.catalog,
+    limits: budget.archiveReads,
     clock,
     logger,
   });
@@ -312,6 +317,7 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
     acceptsLoss: acceptsLoss(settings),
     onSuperseded: options.superseded,
     onPossibleLoss: faults.lossPossible,
+    lacksCpu: () => diskLatency.isLoopSaturated && diskLatency.waitMs < HANGING_MS,
     leaderChangeStore: elections,
     id: nodeId,
     voters: peerRegistry.founders === null ? [] : [nodeId, ...peerRegistry.founders],

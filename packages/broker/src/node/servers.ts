@@ -177,6 +177,7 @@ export class Servers {
         connectionsPerAddressMax: Math.ceil(settings.maxConnections * ONE_ADDRESS_SHARE),
         partialBytesMax: memory.shareBytes,
         pendingBytesMax: memory.shareBytes,
+        readAheadBytesMax: memory.shareBytes / 2,
       },
     });
     this.#server = apis.rpc;
@@ -347,6 +348,7 @@ export class Servers {
       services.memberList,
       services.subscriptions,
       services.forwarder,
+      services.overload,
       services.quotas,
       { metrics: () => shareMetrics(this.#userShares()) },
       pagePool,
@@ -513,6 +515,8 @@ export class Servers {
         fullReplicas: messaging.role.writable ? retention.disks.fullReplicas : [],
       },
       refusedForMemory: memory.hasRefused(MINUTE_MS),
+      lacksCpu: replica.diskLatency.isLoopSaturated,
+      isOverloaded: this.#parts.services.overload.hasRefused(MINUTE_MS),
       certificateLeftMs: tls.expiresAtMs - clock.wallMs(),
       caLeftMs: tls.caExpiresAtMs - clock.wallMs(),
       tlsReloadFailure: tls.reloadFailure,

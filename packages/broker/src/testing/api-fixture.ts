@@ -105,6 +105,8 @@ export class ApiFixture {
           this.sendBytes += sizeBytes;
         },
         leave: (sizeBytes) => void (this.sendBytes -= sizeBytes),
+        lacks: (sizeBytes) => sizeBytes > this.sendBytesMax,
+        countRefusals: () => undefined,
       },
       clock: this.clock,
       logger: silentLogger,

@@ -48,6 +48,7 @@ export const FINDING_PARAMETERS = {
   's3-foreign-objects': ['count', 'path'],
   's3-backlog': ['count', 'age'],
   memory: [],
+  overload: [],
   certificate: ['daysLeft'],
   'certificate-authority': ['daysLeft'],
   'tls-files': ['reason'],

@@ -39,6 +39,8 @@ export interface RaftDriverOptions {
   readonly onSuperseded?: () => void;
   /** Called when this replica is elected although its log may lack acknowledged entries (R23). */
   readonly onPossibleLoss?: () => void;
+  /** Whether a lack of CPU time explains why the leader's writes end late (R28). Default: never. */
+  readonly lacksCpu?: () => boolean;
   /** Without it, the history of leader changes begins at startup. */
   readonly leaderChangeStore?: LeaderChangeStore;
   /** Overrides for the driver's settings and, under `core`, for the algorithm's settings. */

@@ -172,7 +172,7 @@ export class RaftDriver {
     this.#resignation = new Resignation(minElectionTimeoutMs, options.logger);
     if (this.#installSnapshot !== null && this.#applier.stateMissing)
       this.#resignation.reason = 'no usable state';
-    this.#slowDisk = new SlowDiskResignation(minElectionTimeoutMs, options.logger);
+    this.#slowDisk = new SlowDiskResignation(minElectionTimeoutMs, options);
     this.#disk = new DiskWork({
       log,
       hardState,

@@ -46,11 +46,16 @@ const ATTEMPT_MEMORY = 600;
 export class SlowDiskResignation {
   readonly #timeoutMs: number;
   readonly #logger: Logger;
+  readonly #lacksCpu: (() => boolean) | undefined;
   #limit = LAG_LIMIT;
   #lastAtMs = -Infinity;
 
-  constructor(electionTimeoutMs: number, logger: Logger) {
+  constructor(
+    electionTimeoutMs: number,
+    { logger, lacksCpu }: { logger: Logger; lacksCpu?: () => boolean },
+  ) {
     this.#timeoutMs = electionTimeoutMs;
+    this.#lacksCpu = lacksCpu;
     this.#logger = logger;
   }
 
@@ -62,6 +67,7 @@ export class SlowDiskResignation {
     const sinceLastMs = nowMs - this.#lastAtMs;
     if (sinceLastMs >= ATTEMPT_MEMORY * this.#timeoutMs) this.#limit = LAG_LIMIT;
     if (Math.min(lagMs, sinceLastMs) < this.#limit * this.#timeoutMs) return false;
+    if (this.#lacksCpu?.() === true) return false;
     this.#limit = Math.min(2 * this.#limit, LAG_LIMIT_MAX);
     this.#lastAtMs = nowMs;
     this.#logger.warn(

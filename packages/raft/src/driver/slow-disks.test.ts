@@ -97,8 +97,19 @@ describe('a slow leader (R28)', () => {
     expect([leader.driver.role.writable, leader.driver.probe.slowDiskTransfers]).toEqual([true, 0]);
   });
 
+  test('does not blame its disk while it lacks CPU time', () => {
+    let lacksCpu = true;
+    const resignation = new SlowDiskResignation(1_000, {
+      logger: silentLogger,
+      lacksCpu: () => lacksCpu,
+    });
+    expect(resignation.isDue(60_000, 60_000)).toBe(false);
+    lacksCpu = false;
+    expect(resignation.isDue(2_000, 61_000)).toBe(true);
+  });
+
   test('needs twice the lag for each further attempt, until ten minutes pass without one', () => {
-    const resignation = new SlowDiskResignation(1_000, silentLogger);
+    const resignation = new SlowDiskResignation(1_000, { logger: silentLogger });
     const attemptsMs: number[] = [];
     for (let nowMs = 0; nowMs <= 50_000; nowMs += 500)
       if (resignation.isDue(nowMs, nowMs)) attemptsMs.push(nowMs);

@@ -1,5 +1,5 @@
 import { type Clock, Histogram, counterMetrics, countersOf, type ProbedMetric } from '@raftmq/base';
-import { type messageType } from '@raftmq/protocol';
+import { statusCode, type messageType } from '@raftmq/protocol';
 import { Traffic } from './traffic.js';
 import { TopicCounts } from '../../leader/common/topic-counts.js';
 import { RefusedClients } from '@raftmq/rpc';
@@ -102,6 +102,12 @@ export class ApiProbe {
 export function countCall(probe: MethodProbe, code: number, tookMs: number): void {
   probe.byCode.set(code, (probe.byCode.get(code) ?? 0) + 1);
   probe.durations.add(tookMs);
+}
+
+/** Counts sends that were refused by their headers. They have no duration. */
+export function countRefusedEarly({ byCode }: MethodProbe, count: number): void {
+  const code = statusCode.TOO_MANY_REQUESTS;
+  byCode.set(code, (byCode.get(code) ?? 0) + count);
 }
 
 /** Adds the response code of a remoting request to {@link countCall}. */

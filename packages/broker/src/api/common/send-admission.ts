@@ -1,7 +1,8 @@
 /*
  * Send admission: what the gRPC and remoting APIs do around storing messages.
  *
- * 1. The replica that receives a request reserves memory for it until it responds (backpressure).
+ * 1. The replica that receives a request refuses it if it would wait too long (`overload.ts`), and
+ *    otherwise reserves memory for it until it responds.
  * 2. The leader checks disk space and auto-creates the topic.
  * 3. After the commit, the leader counts the new messages.
  *

@@ -6,14 +6,7 @@
  * the `ApiServices` once per replica.
  */
 
-import {
-  errorText,
-  LogRateLimiter,
-  type Clock,
-  type Logger,
-  type MqError,
-  type ShareUser,
-} from '@raftmq/base';
+import { errorText, LogRateLimiter, type Clock, type Logger, type MqError } from '@raftmq/base';
 import { type GroupAddresses } from '../../cluster/nameservers/addresses.js';
 import { resolveGroup, resolveTopic, type NameserverClient, type Resource } from '@raftmq/protocol';
 import { type RpcChannel } from '@raftmq/rpc';
@@ -46,6 +39,7 @@ import { type UserSync } from '../../cluster/metadata/user-sync.js';
 import { type UserChanges } from '../../leader/users/user-changes.js';
 import { type UserStore } from '../../leader/users/user-store.js';
 import { type LargeSends } from './large-sends.js';
+import { type Overload, type RequestMemory } from './overload.js';
 
 /** The dependencies of the request handlers. */
 export interface ApiServices {
@@ -89,12 +83,8 @@ export interface ApiServices {
     readonly refusal: MqError | null;
     readonly refusedTopics: ReadonlyMap<string, { readonly error: MqError }>;
   };
-  /** The memory budget of in-flight requests. */
-  readonly memory: {
-    /** Pair every successful call with `leave`. @throws MqError TOO_MANY_REQUESTS */
-    readonly enter: (sizeBytes: number, user: ShareUser) => void;
-    readonly leave: (sizeBytes: number, user: ShareUser) => void;
-  };
+  readonly memory: RequestMemory;
+  readonly overload: Overload;
 }
 
 /** The users of a running replica. */

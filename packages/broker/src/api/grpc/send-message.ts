@@ -157,7 +157,7 @@ export function sendMessage(services: ApiServices): RawMethod {
     );
   };
   return replyingMethod(services, 'SendMessage', (reply) => {
-    reply.reserveMemory();
+    reply.admitSend();
     limits.bodySizeBytesMax = bodyBytesMax(services);
     const { call, request } = reply;
     const { largeSends } = services;

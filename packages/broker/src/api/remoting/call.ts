@@ -123,6 +123,8 @@ export type Method = {
       ) => Response;
       /** The request stores messages, so it always reserves memory. */
       readonly stores?: true;
+      /** A producer's request, which an overloaded broker refuses. */
+      readonly isSend?: true;
       /** Whether a request that stores messages needs a {@link Call.slicer}. */
       readonly isLarge?: (request: Frame) => boolean;
     }

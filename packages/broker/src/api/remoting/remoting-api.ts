@@ -46,8 +46,9 @@ import { type ClientSearch } from '../../cluster/clients/remoting-clients.js';
 import { apiCall } from '../../cluster/forwarding/api-call.js';
 import { isNotAvailable } from '../../cluster/forwarding/forwarder.js';
 import { PEER_SERVICE } from '../../cluster/peers/peer-calls.js';
-import { countCall, countResponse } from '../common/api-probe.js';
+import { countCall, countRefusedEarly, countResponse } from '../common/api-probe.js';
 import { reportUnexpected } from '../common/services.js';
+import { OVERLOAD_TEXT, SEND_TIMEOUT_MS } from '../common/overload.js';
 import { QuotaExceeded } from '../quota/tenants.js';
 import { type Call, type Method, type Methods, type RemotingServices, type RunAt } from './call.js';
 import { clientMethods } from './clients.js';
@@ -189,6 +190,7 @@ export class RemotingApi {
     const startedMs = clock.monotonicMs();
     let status: number = statusCode.OK;
     const user = shareUserOf(call.caller);
+    let isAdmitted = false;
     let hasCapacity = false;
     let isCounted = false;
     let response: FrameContent;
@@ -200,7 +202,10 @@ export class RemotingApi {
         if (known.isCharged && services.messaging.role.writable) services.quotas.writes.admit(user);
       }
       if (services.quotas.isActive) method.admit?.(services, call);
-      if ('stores' in method || sizeBytes > SMALL_BYTES_MAX) {
+      if ('isSend' in method) {
+        this.#admitSend(call, name, connection);
+        isAdmitted = true;
+      } else if ('stores' in method || sizeBytes > SMALL_BYTES_MAX) {
         services.memory.enter(sizeBytes, user);
         hasCapacity = true;
       }
@@ -223,12 +228,42 @@ export class RemotingApi {
       if (isCounted) services.quotas.writes.inFlight.add(user, -1);
       if (hasCapacity) services.memory.leave(sizeBytes, user);
     }
+    if (isAdmitted) services.overload.leave(sizeBytes, user, response.remark === OVERLOAD_TEXT);
     const tookMs = clock.monotonicMs() - startedMs;
     const counts = probe.method(name);
     countCall(counts, status, tookMs);
     countResponse(counts, response.code, tookMs);
     if (response.code !== responseCode.SYSTEM_BUSY) return response;
     return services.quotas.slowDown(call.caller, sizeBytes, response);
+  }
+
+  /**
+   * After a refusal, the connection's next sends of the same user are decided from their headers.
+   * @throws MqError TOO_MANY_REQUESTS
+   */
+  #admitSend({ request, caller }: Call, name: string, connection: RemotingConnection | null): void {
+    const { overload, probe } = this.#services;
+    const { code, language, version, compact } = request;
+    const send = {
+      sizeBytes: request.sizeBytes,
+      user: shareUserOf(caller),
+      waitedMs: caller.connection?.waitedMs?.() ?? 0,
+      timeoutMs: SEND_TIMEOUT_MS,
+    };
+    try {
+      overload.enter(send);
+    } catch (error) {
+      if (connection?.refusesFramesLike(request) === false) {
+        const counts = probe.method(name);
+        connection.refuseFramesEarly({
+          like: { code, language, version, compact },
+          credentials: caller.isChecked ? { AccessKey: caller.userName ?? '' } : {},
+          response: failureResponse(error as MqError),
+          ...overload.earlyDecision(send, connection, (count) => countRefusedEarly(counts, count)),
+        });
+      }
+      throw error;
+    }
   }
 
   #runInOrder(method: Method, call: Call, connection: RemotingConnection): Promise<FrameContent> {

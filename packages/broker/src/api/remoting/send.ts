@@ -70,6 +70,7 @@ const send: Method = {
     routeCancellation(services, call, runAt) ?? routeLiteSend(services, call, runAt),
   atLeader: store,
   stores: true,
+  isSend: true,
   isLarge: isLargeBatch,
 };
 

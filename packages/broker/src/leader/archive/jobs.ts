@@ -9,7 +9,7 @@ import {
 import { type Command } from '../../state/commands/index.js';
 import { notLeading } from '../common/leadership.js';
 import { NextOffsets, RecordsProposer } from '../common/proposals.js';
-import { type ArchiverOptions } from './options.js';
+import { archiverLimits, type ArchiverOptions } from './options.js';
 import { checkOutput, logRangeOf, withDroppedMessages } from './output-check.js';
 
 /** A file to write, and the listed files that it replaces. */
@@ -22,8 +22,6 @@ export interface JobPlan extends Pick<
 }
 
 const VERIFY_BYTES = 256 * 1024;
-/** Many small messages or keys end a new file early. The next job continues there. */
-const TABLE_BYTES_MAX = 96 * 1024 * 1024;
 
 /** The term of the leader that wrote a file; 0 for a file that no job wrote. */
 function writerTermOf(name: string): number {
@@ -155,6 +153,7 @@ export class Jobs {
   #describe(term: number, plan: JobPlan, topics: ArchiveJob['topics']): ArchiveJob {
     const { log, archive, clock } = this.#options;
     const { fromPosition, endPosition, files } = plan;
+    const { maxTableBytes, bufferBytes } = { ...archiverLimits, ...this.#options.limits };
     // The time separates the files of a restored cluster, which repeats terms.
     const unique = [term, Math.floor(clock.wallMs()).toString(36), ++this.#sequence].join('-');
     const name = `${String(fromPosition).padStart(16, '0')}-${unique}`;
@@ -168,7 +167,8 @@ export class Jobs {
       segments,
       topics,
       combine: plan.combine,
-      maxTableBytes: plan.kind === 'archive' ? TABLE_BYTES_MAX : undefined,
+      maxTableBytes: plan.kind === 'archive' ? maxTableBytes : undefined,
+      bufferBytes,
     };
   }
 

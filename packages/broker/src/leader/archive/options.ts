@@ -19,6 +19,10 @@ export const archiverLimits = {
   maxBackoffMs: 60_000,
   /** The most log that one job reads, and the largest merged file. Small disks get less. */
   maxJobBytes: 128 * MIB,
+  /** Many small messages or keys end a new file early. The next job continues there. */
+  maxTableBytes: 96 * MIB,
+  /** See `ArchiveJob.bufferBytes`. */
+  bufferBytes: 32 * MIB,
   /** Less log than this is archived only for the age of its messages. */
   minJobBytes: MIB,
   /** More log than this is archived at any age. */

@@ -44,8 +44,8 @@ export interface FilePlan {
 const FILES_PER_STEP = 128;
 const DROPPED_FILES_MAX = 256;
 const INPUT_FILES_MAX = 32;
-/** A job keeps its tables in memory, where they are about five times as large. */
-const MERGED_INDEX_BYTES_MAX = 16 * 1024 * 1024;
+/** A job keeps its tables in memory, where they are five to six times as large as in the index part. */
+const TABLE_BYTES_PER_INDEX_BYTE = 6;
 /** The dead share from which a file is rewritten. */
 const DEAD_SHARE = { local: 1 / 4, diskShort: 1 / 16, remote: 3 / 4 };
 /** Disk pressure causes rewrites only if together they free this share of the disk. */
@@ -136,7 +136,7 @@ function* planRewrite(files: readonly FileFacts[], conditions: Conditions): Step
  * byte is copied a logarithmic number of times.
  */
 function* planMerge(files: readonly FileFacts[], conditions: Conditions): Steps<FilePlan | null> {
-  const { minMergeFiles } = conditions.limits;
+  const { minMergeFiles, maxTableBytes } = conditions.limits;
   const bytesMax = jobBytesMax(conditions);
   const sizes: number[] = [];
   yield* eachInSteps(files, FILES_PER_STEP, (one) => {
@@ -145,7 +145,7 @@ function* planMerge(files: readonly FileFacts[], conditions: Conditions): Steps<
         ? Math.max(
             spaceFor(one),
             bytesMax * TINY_SHARE,
-            bytesMax * (one.file.index.sizeBytes / MERGED_INDEX_BYTES_MAX),
+            bytesMax * ((one.file.index.sizeBytes * TABLE_BYTES_PER_INDEX_BYTE) / maxTableBytes),
           )
         : Infinity,
     );

@@ -4,19 +4,20 @@ import { DiskLatency } from './disk-latency.js';
 
 /** A file whose writes and syncs end when the test says so. */
 async function heldFile() {
-  const time = { nowMs: 0 };
+  const time = { nowMs: 0, idleMs: 0, idleShare: 1 };
   const held: ((error?: Error) => void)[] = [];
   const hold = () =>
     new Promise<void>((resolve, reject) =>
       held.push((error) => (error === undefined ? resolve() : reject(error))),
     );
   const disk = { open: async () => ({ write: hold, sync: hold }) } as unknown as Disk;
-  const latency = new DiskLatency(disk, { monotonicMs: () => time.nowMs });
+  const latency = new DiskLatency(disk, { monotonicMs: () => time.nowMs }, () => time.idleMs);
   const file: DiskFile = await latency.disk.open('log', { create: true });
   const sync = async (...durationsMs: number[]): Promise<void> => {
     for (const durationMs of durationsMs) {
       const done = file.sync();
       time.nowMs += durationMs;
+      time.idleMs += time.idleShare * durationMs;
       held.shift()!();
       await done;
     }
@@ -51,4 +52,15 @@ test('the sync time ignores outliers, and falls after fast syncs or an idle minu
   expect(latency.syncMs).toBe(2);
   time.nowMs += 60_001;
   expect(latency.syncMs).toBe(0);
+});
+
+test('slow syncs are put down to the event loop only if it was hardly idle during them', async () => {
+  const { time, latency, file, sync } = await heldFile();
+  time.idleShare = 0.05;
+  await sync(300, 300, 300, 300, 300);
+  expect(latency.isLoopSaturated).toBe(true);
+  void file.sync();
+  time.nowMs += 1_000;
+  time.idleMs += 500;
+  expect(latency.isLoopSaturated).toBe(false);
 });

@@ -1,3 +1,4 @@
+import { performance } from 'node:perf_hooks';
 import {
   gauge,
   withLabels,
@@ -11,6 +12,8 @@ import {
 const SYNCS_MIN = 5;
 const SYNCS_MAX = 9;
 const WINDOW_MS = 60_000;
+/** A replica that waits for its disk leaves the event loop idle for more than this share of a sync. */
+const IDLE_SHARE_MIN = 0.15;
 
 /**
  * Times the writes and syncs of a disk. The values are computed when they are read, so they also
@@ -21,11 +24,22 @@ export class DiskLatency {
   readonly disk: Disk;
   readonly #clock: Pick<Clock, 'monotonicMs'>;
   /** Oldest first. */
-  readonly #pending = new Set<{ readonly startedMs: number }>();
+  readonly #pending = new Set<{ readonly startedMs: number; readonly idleBeforeMs: number }>();
   /** The last syncs, oldest first. */
-  readonly #syncs: { readonly endedMs: number; readonly tookMs: number }[] = [];
+  readonly #syncs: {
+    readonly endedMs: number;
+    readonly tookMs: number;
+    readonly idleMs: number;
+  }[] = [];
+  readonly #idleMs: () => number;
 
-  constructor(disk: Disk, clock: Pick<Clock, 'monotonicMs'>) {
+  /** @param idleMs how long the event loop has been idle so far */
+  constructor(
+    disk: Disk,
+    clock: Pick<Clock, 'monotonicMs'>,
+    idleMs = (): number => performance.nodeTiming.idleTime,
+  ) {
+    this.#idleMs = idleMs;
     this.#clock = clock;
     this.disk = {
       ...disk,
@@ -46,6 +60,21 @@ export class DiskLatency {
     const recent = this.#syncs.filter(({ endedMs }) => endedMs >= sinceMs);
     if (recent.length < SYNCS_MIN) return 0;
     return recent.map(({ tookMs }) => tookMs).sort((a, b) => a - b)[recent.length >> 1]!;
+  }
+
+  /**
+   * Whether the event loop was busy for nearly all of the last syncs, and of the operation in flight. They then seem slow because
+   * their completions wait for the loop, and say nothing about the disk.
+   */
+  get isLoopSaturated(): boolean {
+    const [oldest] = this.#pending;
+    let tookMs = this.waitMs;
+    let idleMs = oldest === undefined ? 0 : this.#idleMs() - oldest.idleBeforeMs;
+    for (const sync of this.#syncs) {
+      tookMs += sync.tookMs;
+      idleMs += sync.idleMs;
+    }
+    return idleMs < IDLE_SHARE_MIN * tookMs;
   }
 
   metrics(brokerGroup: string): ProbedMetric[] {
@@ -82,13 +111,14 @@ export class DiskLatency {
 
   /** Returns `operation` itself, so that the caller continues as early as without timing. */
   #timed(operation: Promise<void>, isSync: boolean): Promise<void> {
-    const pending = { startedMs: this.#clock.monotonicMs() };
+    const pending = { startedMs: this.#clock.monotonicMs(), idleBeforeMs: this.#idleMs() };
     this.#pending.add(pending);
     const ended = (): void => {
       this.#pending.delete(pending);
       if (!isSync) return;
       const endedMs = this.#clock.monotonicMs();
-      if (this.#syncs.push({ endedMs, tookMs: endedMs - pending.startedMs }) > SYNCS_MAX)
+      const idleMs = this.#idleMs() - pending.idleBeforeMs;
+      if (this.#syncs.push({ endedMs, tookMs: endedMs - pending.startedMs, idleMs }) > SYNCS_MAX)
         this.#syncs.shift();
     };
     operation.then(ended, ended);

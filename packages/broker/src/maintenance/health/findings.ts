@@ -31,6 +31,10 @@ export interface Vitals {
   readonly disk?: DiskVitals;
   readonly diskLatency: Pick<DiskLatency, 'syncMs' | 'waitMs'>;
   readonly refusedForMemory: boolean;
+  /** Sends were refused in the last minute because they would have waited too long. */
+  readonly isOverloaded: boolean;
+  /** See `EventLoopLoad`. */
+  readonly lacksCpu: boolean;
   /** The time until the node's certificate expires, and until one of its CAs does. */
   readonly certificateLeftMs: number;
   readonly caLeftMs: number;
@@ -217,7 +221,17 @@ function* ofMachine(vitals: Vitals): Iterable<HealthFinding> {
       `the disk is ${usedPercent} % full`,
       diskRemedy(vitals.disk),
     );
-  yield* latencyFindings(vitals.diskLatency, vitals.raft.writable);
+  const { syncMs, waitMs } = vitals.diskLatency;
+  // The completion of a sync waits for the event loop.
+  yield* latencyFindings({ syncMs: vitals.lacksCpu ? 0 : syncMs, waitMs }, vitals.raft.writable);
+  if (vitals.isOverloaded)
+    yield finding(
+      'overload',
+      {},
+      'sends were refused in the last minute, because more arrive than it can store in time',
+      'reduce the send rate, give the leader more CPU or a faster disk, or add a broker group',
+      true,
+    );
   if (vitals.refusedForMemory)
     yield finding(
       'memory',

@@ -1,6 +1,6 @@
 import { beforeEach, expect, jest, test } from '@jest/globals';
 import { silentLogger } from '@raftmq/base';
-import { memoryLimit, MemoryWatermark } from './memory-watermark.js';
+import { MemoryWatermark, unreclaimableBytes } from './memory-watermark.js';
 import { ManualClock } from '../../testing/single-node.js';
 
 const MIB = 1024 * 1024;
@@ -48,24 +48,6 @@ test('in-flight sends may use an eighth of the memory', () => {
   expect([memory.refused, memory.requestBytes]).toEqual([1, 9 * MIB]);
 });
 
-test('under twice the load that it can carry, accepted sends complete soon; later a burst fits again', async () => {
-  // 20 MiB/s complete: a full share would wait for 3.2 s.
-  for (let step = 0; step < 200; step++) {
-    try {
-      memory.enter(MIB);
-      memory.enter(MIB);
-    } catch (error) {
-      expect(error).toMatchObject({ code: 'TOO_MANY_REQUESTS' });
-    }
-    await clock.advance(50);
-    memory.leave(MIB);
-  }
-  expect(memory.requestBytes / MIB).toBeGreaterThan(5);
-  expect(memory.requestBytes / MIB).toBeLessThanOrEqual(10);
-  await clock.advance(1_200);
-  for (let i = 0; i < 50; i++) memory.enter(MIB);
-});
-
 test('a process over its memory limit refuses sends until memory is free, and logs that once', async () => {
   [residentMib, buffersMib] = [420, 300];
   await clock.advance(200);
@@ -103,19 +85,10 @@ test('memory cached by the allocator causes no refusal, but a nearly full heap d
   expect(() => memory.enter(1)).toThrow();
 });
 
-test('the limit is that of the container, where there is one', () => {
-  const constrained = jest.spyOn(process, 'constrainedMemory');
-  try {
-    constrained.mockReturnValue(512 * MIB);
-    expect([memoryLimit(0), memoryLimit(7)]).toEqual([512 * MIB, 7]);
-    for (const none of [0, 2 ** 64]) {
-      constrained.mockReturnValue(none);
-      expect(memoryLimit(0)).toBeGreaterThan(512 * MIB);
-      expect(memoryLimit(0)).toBeLessThan(2 ** 50);
-    }
-  } finally {
-    constrained.mockRestore();
-  }
+test('mapped program files do not count as used memory', () => {
+  const usedBytes = unreclaimableBytes();
+  expect(usedBytes).toBeGreaterThan(10 * MIB);
+  if (process.platform === 'linux') expect(usedBytes).toBeLessThan(process.memoryUsage.rss());
 });
 
 test('checks rarely when idle, and checks again before the first send', async () => {

@@ -1,6 +1,7 @@
-import { totalmem } from 'node:os';
+import { readFileSync } from 'node:fs';
 import {
   type Clock,
+  DeadBuffers,
   type Logger,
   MqError,
   type V8Heap,
@@ -25,21 +26,16 @@ const REFUSE_SHARE = 0.8;
 const HYSTERESIS_SHARE = 0.05;
 /**
  * While heap and buffers are below this share, a high RSS is free memory that the allocator has not
- * returned to the system, and can be reused.
+ * returned to the system, or belongs to an archive job. Rejecting sends would free none of it.
  */
 const HELD_SHARE = 0.25;
+/** The heap and buffers of a broker without load, which come on top of that share. */
+const HELD_BYTES_MIN = 48 * 1024 * 1024;
 /** The share of the limit for each kind of buffer that clients can fill. */
 const CLIENTS_SHARE = 1 / 8;
 const CLIENTS_BYTES_MAX = 512 * 1024 * 1024;
-/** The broker counts as overloaded for this long after a rejection. */
-const OVERLOAD_MS = 1_000;
-/**
- * During overload, queue only as many sends as complete in this time. A permanently full queue adds
- * no throughput, and wastes work on callers that gave up (Maurer, "Fail at Scale", ACM Queue 13(8),
- * 2015).
- */
-const OVERLOAD_WAIT_MS = 500;
-const OVERLOAD_BYTES_MIN = 4 * 1024 * 1024;
+/** The share of the limit that dead buffers may take. */
+const DEAD_BUFFERS_SHARE = 1 / 8;
 /** Garbage is collected at most for this share of the time. */
 const COLLECT_SHARE = 0.05;
 const COLLECT_INTERVAL_MS = 1_000;
@@ -47,12 +43,19 @@ const COLLECT_INTERVAL_MS = 1_000;
 const QUIET_MS = 10_000;
 const MIB = 1024 * 1024;
 
-/** The memory limit: `given`, or else that of the container or machine. */
-export function memoryLimit(given: number): number {
-  if (given > 0) return given;
-  // 0, or a number beyond all memory, where nothing is limited.
-  const container = process.constrainedMemory();
-  return container > 0 ? Math.min(container, totalmem()) : totalmem();
+/**
+ * The memory of this process that a container's limit counts and the kernel cannot reclaim. The
+ * resident size also has some 50 MiB of mapped program files, which are page cache.
+ */
+export function unreclaimableBytes(): number {
+  try {
+    const status = readFileSync('/proc/self/status', 'latin1');
+    const sizesKib = [...status.matchAll(/^Rss(?:Anon|Shmem):\s*(\d+)/gm)].map(([, kib]) => +kib!);
+    if (sizesKib.length > 0) return 1024 * sizesKib.reduce((total, kib) => total + kib);
+  } catch {
+    // Not Linux, or no file descriptor is free.
+  }
+  return process.memoryUsage.rss();
 }
 
 export interface MemoryWatermarkOptions {
@@ -81,25 +84,15 @@ export class MemoryWatermark {
     name: 'send_bytes',
     unit: 'bytes of sends in flight',
     remedy: 'send slower, or give the broker more memory and CPU',
-    limit: () =>
-      Math.floor(
-        Math.min(this.shareBytes, this.#userBytesMax, this.#options.proposalBytes ?? Infinity),
-      ),
+    limit: () => Math.floor(Math.min(this.shareBytes, this.#options.proposalBytes ?? Infinity)),
     used: () => this.requestBytes,
   });
   /** The bytes of in-flight sends. */
   requestBytes = 0;
   readonly #options: MemoryWatermarkOptions;
-  /** Bytes of sends completed in about the last OVERLOAD_WAIT_MS, as a decaying total. */
-  #respondedBytes = 0;
-  #checkedAtMs = 0;
-  #waitingBytesMax = Infinity;
-  /** Like `#waitingBytesMax`, for the shares. A user at its share does not lower the other limit. */
-  #userBytesMax = Infinity;
-  #userRefusedAtMs = -Infinity;
   #full = false;
   /** One shared error: creating it costs more than the rest of a rejection. */
-  #refusal: MqError | null = null;
+  readonly #refusal: MqError;
   /** The value of `refused` before the current episode; null outside an episode. */
   #refusedBefore: number | null = null;
   #refusedAtMs = 0;
@@ -113,10 +106,16 @@ export class MemoryWatermark {
     this.#options = options;
     this.limitBytes = options.limitBytes;
     this.shareBytes = Math.min(options.limitBytes * CLIENTS_SHARE, CLIENTS_BYTES_MAX);
+    this.#refusal = new MqError(
+      'TOO_MANY_REQUESTS',
+      `this broker has ${Math.round(this.limitBytes / MIB)} MiB of memory, and cannot accept more sends now: send slower, or give it more memory and CPU; sends resume automatically`,
+    );
+    const deadBuffers = new DeadBuffers(options.heap, options.limitBytes * DEAD_BUFFERS_SHARE);
     this.task = new PeriodicTask({
       clock: options.clock,
       intervalMs: () => (this.#isIdle ? IDLE_INTERVAL_MS : CHECK_INTERVAL_MS),
       run: () => {
+        deadBuffers.check();
         this.#check();
         this.#isIdle = this.#quiet && !this.#full && this.#isHeapSmall();
         this.#quiet = true;
@@ -129,23 +128,26 @@ export class MemoryWatermark {
    * @throws MqError TOO_MANY_REQUESTS
    */
   enter(sizeBytes: number, user: ShareUser = null): void {
+    if (this.lacks(sizeBytes)) {
+      this.countRefusals(1);
+      throw this.#refusal;
+    }
+    const { userShares } = this;
+    // The largest valid send can exceed a share.
+    if (userShares.heldBy(user) > NEGLIGIBLE_BYTES) userShares.check(user, sizeBytes);
+    userShares.add(user, sizeBytes);
+    this.requestBytes += sizeBytes;
+  }
+
+  /** Whether there is no memory for a send, whoever its user is. */
+  lacks(sizeBytes: number): boolean {
     this.#quiet = false;
     if (this.#isIdle) {
       this.#isIdle = false;
       this.#check();
       this.task.wake(CHECK_INTERVAL_MS);
     }
-    const requestBytes = this.requestBytes + sizeBytes;
-    const isLate = this.requestBytes >= this.#waitingBytesMax;
-    if (this.#full || isLate || requestBytes > this.shareBytes) throw this.#refuse();
-    const { userShares } = this;
-    // The largest valid send can exceed a share.
-    if (userShares.heldBy(user) > NEGLIGIBLE_BYTES && !userShares.allows(user, sizeBytes)) {
-      this.#userRefusedAtMs = this.#options.clock.monotonicMs();
-      throw userShares.refuse(user, sizeBytes);
-    }
-    userShares.add(user, sizeBytes);
-    this.requestBytes = requestBytes;
+    return this.#full || this.requestBytes + sizeBytes > this.shareBytes;
   }
 
   /** Whether a send was refused in the last `withinMs`. */
@@ -156,15 +158,19 @@ export class MemoryWatermark {
   leave(sizeBytes: number, user: ShareUser = null): void {
     this.requestBytes -= sizeBytes;
     this.userShares.add(user, -sizeBytes);
-    this.#respondedBytes += sizeBytes;
   }
 
   metrics(): ProbedMetric[] {
     return [
       gauge(
         'raftmq_memory_limit_bytes',
-        'Memory limit of the process; compare with process_resident_memory_bytes.',
+        'Memory limit of the process; compare with raftmq_memory_used_bytes.',
         () => this.limitBytes,
+      ),
+      gauge(
+        'raftmq_memory_used_bytes',
+        'Memory of the process that counts toward its limit: the resident size without mapped files.',
+        this.#options.residentBytes,
       ),
       gauge('raftmq_memory_request_bytes', 'Bytes of in-flight sends.', () => this.requestBytes),
       counter(
@@ -175,13 +181,14 @@ export class MemoryWatermark {
     ];
   }
 
-  #refuse(): MqError {
+  /** Counts sends that were refused for lack of memory. */
+  countRefusals(count: number): void {
     const { clock, logger, residentBytes } = this.#options;
     const limitMib = Math.round(this.limitBytes / MIB);
-    this.refused++;
+    this.refused += count;
     this.#refusedAtMs = clock.monotonicMs();
     if (this.#refusedBefore === null) {
-      this.#refusedBefore = this.refused - 1;
+      this.#refusedBefore = this.refused - count;
       const fields = {
         limitMib,
         usedMib: Math.round(residentBytes() / MIB),
@@ -189,23 +196,10 @@ export class MemoryWatermark {
       };
       logger.warn(fields, 'memory is low; rejecting sends');
     }
-    return (this.#refusal ??= new MqError(
-      'TOO_MANY_REQUESTS',
-      `this broker has ${limitMib} MiB of memory, and cannot accept more sends now: send slower, or give it more memory and CPU; sends resume automatically`,
-    ));
   }
 
   #check(): void {
     const nowMs = this.#options.clock.monotonicMs();
-    this.#respondedBytes *= Math.exp((this.#checkedAtMs - nowMs) / OVERLOAD_WAIT_MS);
-    this.#checkedAtMs = nowMs;
-    this.#waitingBytesMax = this.hasRefused(OVERLOAD_MS)
-      ? Math.max(OVERLOAD_BYTES_MIN, this.#respondedBytes)
-      : Infinity;
-    this.#userBytesMax =
-      nowMs - this.#userRefusedAtMs < OVERLOAD_MS
-        ? Math.max(OVERLOAD_BYTES_MIN, this.#respondedBytes)
-        : this.#waitingBytesMax;
     this.#full = this.#isFull() && !this.#hasCapacityAfterCollecting(nowMs);
     if (this.#refusedBefore === null || nowMs - this.#refusedAtMs < QUIET_MS) return;
     const refused = this.refused - this.#refusedBefore;
@@ -224,7 +218,7 @@ export class MemoryWatermark {
   }
 
   #isHeapSmall({ usedBytes, buffersBytes } = this.#options.heap.statistics()): boolean {
-    return usedBytes + buffersBytes <= HELD_SHARE * this.limitBytes;
+    return usedBytes + buffersBytes <= HELD_BYTES_MIN + HELD_SHARE * this.limitBytes;
   }
 
   /** Garbage counts as usage, and V8 has little reason to collect while sends are rejected. */

@@ -1,6 +1,7 @@
 import { VERSION } from '@raftmq/base';
 import { type adminProto } from '@raftmq/rpc';
 import { type DiskWatermark } from './disk-watermark.js';
+import { unreclaimableBytes } from './memory-watermark.js';
 
 interface NodeFactsSource {
   readonly disk: Pick<DiskWatermark, 'freeBytes' | 'totalBytes'>;
@@ -25,7 +26,7 @@ export function nodeFacts(
     diskTotalBytes: disk.totalBytes,
     logBytes: log.endPosition - log.firstPosition,
     archiveBytes: archive.sizeBytes,
-    memoryUsedBytes: Math.round(process.memoryUsage.rss() / replicasInProcess),
+    memoryUsedBytes: Math.round(unreclaimableBytes() / replicasInProcess),
     memoryLimitBytes: Math.round(memory.limitBytes),
   };
 }

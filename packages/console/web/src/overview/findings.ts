@@ -180,6 +180,10 @@ const PROBLEMS: Texts = {
     'In consumer group {{group}}, {{count}} messages became dead letters in the last {{minutes}} minutes.',
     '消费者分组 {{group}} 最近 {{minutes}} 分钟内有 {{count}} 条消息进入死信队列。',
   ],
+  overload: [
+    'Sends were refused in the last minute, because more arrive than the broker can store in time.',
+    '最近一分钟内有发送请求被拒绝，因为到达的请求超过了 Broker 能及时存储的数量。',
+  ],
   memory: [
     'Sends were refused for lack of memory in the last minute.',
     '最近一分钟内有发送请求因内存不足被拒绝。',
@@ -459,6 +463,10 @@ const REMEDIES: Texts = {
   'dead-lettering': [
     'Fix the cause, then resend the messages.',
     '请排除故障，然后重新发送这些消息。',
+  ],
+  overload: [
+    'Reduce the send rate, give the leader more CPU or a faster disk, or add a broker group.',
+    '请降低发送速率，为 Leader 增加 CPU 或换用更快的磁盘，或增加 Broker 组。',
   ],
   memory: [
     'Give the broker more memory, or reduce the send rate.',

@@ -80,7 +80,12 @@ export function openRemotingServer(site: RemotingSite, parts: RemotingParts): Re
     addresses: { networkOf: () => 'advertised', forRoutes: replicas, forPeers: replicas },
     messaging,
     disk: { refusal: null, refusedTopics: new Map(), usedPercent: 0, freeBytes: 0, totalBytes: 0 },
-    memory: { enter: () => undefined, leave: () => undefined },
+    memory: {
+      enter: () => undefined,
+      leave: () => undefined,
+      lacks: () => false,
+      countRefusals: () => undefined,
+    },
     clock,
     logger,
     lifecycle: new Lifecycle(logger),
