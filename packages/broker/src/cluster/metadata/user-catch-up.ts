@@ -52,7 +52,9 @@ export class UserCatchUp {
       const { freshness, brokers } = this.#options;
       this.#isRoundWaiting = false;
       if (freshness.isCurrent) return;
-      await Promise.all((await brokers()).map((address) => this.#readFrom(address)));
+      const addresses = await brokers();
+      // After a shutdown, a call would open a channel that nothing closes.
+      if (this.task.isStarted) await Promise.all(addresses.map((one) => this.#readFrom(one)));
     }));
   }
 
