@@ -20,6 +20,7 @@ export const MESSAGES_MAX = 1_000_000;
 const MODES = Object.keys(DURABILITIES) as Durability[];
 
 const MIX = [...FAULTS.keys(), ...Object.keys(FAMILIES)];
+const SWITCHES = ['switchover', 'secure', 'two-groups', 'pair', 'remoting-defaults'] as const;
 const heading = 'To test another cluster:';
 
 const COMMAND = {
@@ -64,7 +65,10 @@ const COMMAND = {
         'pair survives; implies --durability SYNC_FLUSH',
     },
     secure: {
-      doc: 'enforce authentication and mutual TLS, and check that no broker serves a client without credentials',
+      doc: 'enforce authentication and mutual TLS, revoke users, and check that no broker serves them or a client without credentials',
+    },
+    'two-groups': {
+      doc: 'add a second broker group of the same layout, which shares the users but has no load; requires --secure',
     },
     'small-disks': {
       value: 'SIZE',
@@ -215,18 +219,15 @@ export function readOptions(argv: readonly string[]): Options | string {
     hasMinio ? 'clock' : 'minio',
     ...(hasStandby ? [] : (['mirror'] as const)),
     ...(isPair ? [] : (['pair'] as const)),
+    ...(['secure', 'two-groups'] as const).filter((flag) => values[flag] !== 'true'),
   ];
   const mix = listOf('fault', valueOf('mix'), MIX);
   const seed =
     values.seed === undefined ? randomInt(1e6) : number('seed', values.seed, count, 0, 2 ** 32);
   const words = given
-    .filter(
-      ([name]) =>
-        !['out', 'seed', 'switchover', 'secure', 'pair', 'remoting-defaults'].includes(name),
-    )
+    .filter(([name]) => !['out', 'seed', ...SWITCHES].includes(name))
     .map(([name, value]) => `--${name} ${quoted(value)}`)
-    .concat(hasStandby ? '--switchover' : [], values.secure === 'true' ? '--secure' : [])
-    .concat(isPair ? '--pair' : [], hasRemotingDefaults ? '--remoting-defaults' : []);
+    .concat(SWITCHES.filter((name) => values[name] === 'true').map((name) => `--${name}`));
   return {
     targets: targetsOf(values, parsed.values.get('set') ?? [], hasStandby),
     faults: [...FAULTS]
@@ -295,6 +296,9 @@ function targetsOf(values: Values, assignments: readonly string[], hasStandby: b
       'endpoints',
       'rocketmq',
     );
+  const hasNeighbor = values['two-groups'] === 'true';
+  if (values.secure !== 'true') refuse('needs --secure', 'two-groups');
+  if (hasNeighbor) refuse('cannot be used with --two-groups', 'switchover', 'minio');
   const diskSize = values['small-disks'];
   if (diskSize !== undefined)
     refuse(
@@ -338,6 +342,7 @@ function targetsOf(values: Values, assignments: readonly string[], hasStandby: b
   return listOf('durability', modes, MODES).map((durability) =>
     localTarget(durability, replicas, Object.fromEntries(settings), {
       hasStandby,
+      hasNeighbor,
       isSecure: values.secure === 'true',
       hasRemotingDefaults: values['remoting-defaults'] === 'true',
       // A name without a slash is looked up in PATH.

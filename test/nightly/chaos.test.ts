@@ -84,6 +84,8 @@ describeWith('jdk', 'maven')('a remoting client with default settings', () => {
 describeWith('jdk', 'maven')('three minutes of faults', () => {
   test.each([
     ['pair', '--pair'],
+    ['revocations', '--secure --two-groups --durability SYNC_FLUSH --mix access'],
+    ['pair-revocations', '--secure --pair --mix access,pair'],
     [
       'follower-reads',
       '--durability SYNC_FLUSH --set slaveReadEnable=true --set slaveReadLagBytes=1024',

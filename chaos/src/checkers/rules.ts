@@ -15,7 +15,7 @@ export const RULES = {
   rewound: 'a consumer offset went back, or has a value that was never committed',
   undone: 'a promotion reopened a transaction whose decision was confirmed',
   diverged: 'the replicas have different states at the end, or a check of the standby failed',
-  admitted: 'a broker served a client without credentials, or a deleted user',
+  admitted: 'a broker served a client without credentials, or a user whose access was revoked',
   misreported: 'raftmq doctor missed a lasting fault, or kept a finding after the recovery',
   refused: 'a send was refused for lack of space, although no backlog filled the small disks',
   grown: 'the memory or the open files of the brokers grew during a run on small disks',

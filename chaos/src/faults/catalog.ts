@@ -5,6 +5,7 @@
  * Each fault starts on a healthy cluster and declares the capabilities that it needs from the
  * target. The test runner injects one fault at a time.
  */
+import { accessFaults } from './access.js';
 import { archiveFaults } from './archive.js';
 import { damageFaults } from './damage.js';
 import { type FaultKind, type FaultKinds } from './fault.js';
@@ -26,6 +27,7 @@ export const FAMILIES: Readonly<Record<string, FaultKinds>> = {
   clock: clockFaults,
   operator: operatorFaults,
   pair: pairFaults,
+  access: accessFaults,
 };
 
 export const FAULTS: ReadonlyMap<string, FaultKind & { readonly family: string }> = new Map(

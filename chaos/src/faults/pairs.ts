@@ -1,5 +1,6 @@
 import { type Machine } from '../machines/machine.js';
 import { until } from '../util/time.js';
+import { accessFaults } from './access.js';
 import { archiveFaults } from './archive.js';
 import { damageFaults } from './damage.js';
 import { type FaultContext, type FaultKinds } from './fault.js';
@@ -79,6 +80,7 @@ export const FAULTS_OF_A_PAIR: readonly string[] = [
   'pause-follower',
   'kill-nameservers',
   'rolling-restart',
+  ...Object.keys(accessFaults),
   ...Object.keys(damageFaults),
   ...Object.keys(archiveFaults).filter((name) => name !== 'lead-installed'),
 ];

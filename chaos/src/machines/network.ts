@@ -25,6 +25,8 @@ export interface LinkFault {
   readonly resets?: number;
   /** The probability that a replication packet has a flipped bit. */
   readonly flips?: number;
+  /** The fault spares all connections other than those of Raft. */
+  readonly onlyReplication?: true;
 }
 
 /** The part of a machine that the network uses. */
@@ -94,14 +96,16 @@ export class Network {
         for (let at = 0; at < chunk.length && !sink.destroyed;) {
           const packet = chunk.subarray(at, this.#faults.has(link) ? at + PACKET_BYTES : undefined);
           at += packet.length;
-          await this.#travel(link, sentMs, packet.length);
+          await this.#travel(link, sentMs, packet.length, isReplication);
           await this.#arrive(link, packet, sink, isReplication);
         }
         if ((queuedBytes -= chunk.length) <= QUEUED_BYTES_MAX) source.resume();
       });
     });
     const end = (): void => {
-      last = last.then(() => this.#travel(link, nowMs(), 0)).then(() => void sink.destroy());
+      last = last
+        .then(() => this.#travel(link, nowMs(), 0, isReplication))
+        .then(() => void sink.destroy());
     };
     source
       .on('error', () => undefined)
@@ -109,9 +113,14 @@ export class Network {
       .once('close', end);
   }
 
-  async #travel(link: string, sentMs: number, sizeBytes: number): Promise<void> {
+  async #travel(
+    link: string,
+    sentMs: number,
+    sizeBytes: number,
+    isReplication: boolean,
+  ): Promise<void> {
     const fault = this.#faults.get(link);
-    if (fault === undefined) return;
+    if (fault === undefined || (fault.onlyReplication === true && !isReplication)) return;
     const { cut = false, delayMs = 0, loss = 0, bytesPerSecond = Infinity } = fault;
     let dueMs = cut ? Infinity : sentMs + delayMs;
     for (let waitMs = RETRANSMIT_MS; this.#random.withProbability(loss); waitMs *= 2)

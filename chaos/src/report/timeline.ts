@@ -74,7 +74,8 @@ class Chart {
     this.#text(LEFT - 8, this.#y + 11, 'faults', 'text-anchor="end"');
     let labelX = -Infinity;
     for (const fault of only(events, 'fault').filter((one) => one.struck && this.#shows(one))) {
-      const color = FAMILY_COLORS[Object.keys(FAMILIES).indexOf(FAULTS.get(fault.kind)!.family)]!;
+      const family = Object.keys(FAMILIES).indexOf(FAULTS.get(fault.kind)!.family);
+      const color = FAMILY_COLORS[family % FAMILY_COLORS.length]!;
       this.#parts.push(this.#bar(fault, this.#y, 14, color, `${fault.kind}: ${fault.detail}`));
       this.#bands.push([{ fromMs: fault.fromMs, toMs: fault.wholeMs }, `${color}14`]);
       if (this.#x(fault.fromMs) + 5 < labelX + 12) continue;

@@ -145,6 +145,7 @@ export class TestRun {
     if (problem !== undefined) throw new Error(problem.text);
     for (const one of [cluster, cluster.standby?.cluster])
       await until('the users', this.#env.timeoutMs, () => one?.createUsers?.());
+    await this.#deleteFirstUser();
     for (const workload of this.#plan.workloads) {
       const name = nameOf(this.#prefix, workload);
       await until(`topic ${name}`, this.#env.timeoutMs, async () => {
@@ -160,6 +161,16 @@ export class TestRun {
     }
     for (const client of this.#plan.clients) this.#startClient(client);
     await this.#waitForSends();
+  }
+
+  /** Gives a secured run a deleted user, whichever faults it has. */
+  async #deleteFirstUser(): Promise<void> {
+    const users = this.#cluster.revokedUsers;
+    if (users === undefined) return;
+    const { timeoutMs } = this.#env;
+    const victim = await until('a new user', timeoutMs, () => users.create('deletion'));
+    await until('the deletion', timeoutMs, () => users.revoke(victim));
+    await until('all brokers to refuse the user', timeoutMs, () => users.checkRefused(victim));
   }
 
   #startClient(client: Job['client'], site?: Job['site']): void {
@@ -345,7 +356,7 @@ export class TestRun {
   async #startAndCheck(): Promise<undefined> {
     const cluster = this.#cluster;
     const { standby } = cluster;
-    const clusters = standby === undefined ? [cluster] : [cluster, standby.cluster];
+    const clusters = [cluster, cluster.neighbor ?? [], standby?.cluster ?? []].flat();
     for (const { nameServers, brokers } of clusters)
       for (const server of [...nameServers, ...brokers]) await server.start();
     await standby?.mirror.start();
@@ -401,7 +412,7 @@ export class TestRun {
 
   async #checkUnauthorizedAccess(): Promise<void> {
     while (!this.#isOver) {
-      for (const text of (await this.#cluster.tryUnauthorizedAccess?.()) ?? [])
+      for (const text of (await this.#cluster.revokedUsers?.tryAgain()) ?? [])
         this.#recordProblem('admitted', text);
       await sleep(WATCH_EVERY_MS);
     }

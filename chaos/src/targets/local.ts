@@ -20,7 +20,6 @@ import { SmallDisks } from './small-disks.js';
 import { type Standby, type Target } from './target.js';
 
 const HOST = '127.0.0.1';
-const GROUP = 'broker-a';
 const LAUNCHER = join(__dirname, '../bin/raftmq.js');
 
 /** Overrides that make slow processes happen within minutes, and tolerate a nearly full disk. */
@@ -58,7 +57,8 @@ interface Setup {
 }
 
 /**
- * Two NameServers and one RaftMQ broker group, as local processes; optionally with a standby.
+ * Two NameServers and one RaftMQ broker group, as local processes; optionally with a standby, or
+ * with a second broker group of the same layout.
  * @param replicas 2 is a synchronous master and its slave
  */
 export function localTarget(
@@ -67,6 +67,7 @@ export function localTarget(
   settings: Settings,
   {
     hasStandby,
+    hasNeighbor,
     isSecure,
     hasRemotingDefaults,
     oldBuild,
@@ -78,6 +79,7 @@ export function localTarget(
     /** Set for a run on small disks. */
     readonly diskBytes?: number | undefined;
     readonly hasStandby: boolean;
+    readonly hasNeighbor: boolean;
     readonly isSecure: boolean;
     readonly hasRemotingDefaults?: boolean;
     readonly oldBuild?: string | undefined;
@@ -89,7 +91,7 @@ export function localTarget(
     : `${replicas} replicas, ${Object.values(DURABILITIES[durability]).join(' and ')}`;
   return {
     name: durability,
-    title: `RaftMQ, ${layout}${isSecure ? ', authentication and mutual TLS' : ''}${minioProgram === undefined ? '' : ', MinIO'}`,
+    title: `RaftMQ, ${hasNeighbor ? 'two broker groups of ' : ''}${layout}${isSecure ? ', authentication and mutual TLS' : ''}${minioProgram === undefined ? '' : ', MinIO'}`,
     guarantees: { ...guaranteesOf(durability), promotionLossMs: isPair ? UNCONFIRMED_MS : 0 },
     // gRPC has one status for a refusal and for a send that only the master has stored.
     hasDefiniteErrors: !isPair,
@@ -110,6 +112,8 @@ export function localTarget(
       ...(minioProgram === undefined ? [] : (['minio'] as const)),
       ...(hasStandby ? (['mirror'] as const) : []),
       ...(isPair ? (['pair'] as const) : []),
+      ...(isSecure ? (['secure'] as const) : []),
+      ...(hasNeighbor ? (['two-groups'] as const) : []),
     ],
     workloads: [...WORKLOADS, ...STORAGE_WORKLOADS],
     clients: CLIENTS,
@@ -133,6 +137,15 @@ export function localTarget(
       const security = isSecure ? createSecurity(join(env.machinesDirectory, 'secrets')) : null;
       const setup = { ports, settings: all, security, isPair, oldBuild };
       const cluster = await open(env, setup, '', replicas);
+      if (hasNeighbor)
+        cluster.neighbor = await openGroup(
+          env,
+          setup,
+          'broker-b',
+          'second-',
+          replicas,
+          cluster.nameServers as Machine[],
+        );
       cluster.smallDisks = smallDisks;
       for (const broker of cluster.brokers) smallDisks?.mount(broker as Machine);
       cluster.minio = minio;
@@ -189,10 +202,11 @@ async function openStandby(faulty: Environment, setup: Setup, from: string): Pro
 /** @param prefix starts the names of the machines */
 async function open(
   env: Environment,
-  { ports, settings, security, isPair, oldBuild }: Setup,
+  setup: Setup,
   prefix: string,
   count: number,
 ): Promise<RaftMqCluster> {
+  const { ports, security } = setup;
   const nameServers: Machine[] = [];
   for (const name of ['namesrv-0', 'namesrv-1'].slice(0, count)) {
     const port = await ports.any();
@@ -202,6 +216,20 @@ async function open(
       ),
     );
   }
+  for (const machine of nameServers) await env.network.attach(machine);
+  const cluster = await openGroup(env, setup, 'broker-a', prefix, count, nameServers);
+  if (security !== null) cluster.manageUsers();
+  return cluster;
+}
+
+async function openGroup(
+  env: Environment,
+  { ports, settings, security, isPair, oldBuild }: Setup,
+  brokerGroup: string,
+  prefix: string,
+  count: number,
+  nameServers: readonly Machine[],
+): Promise<RaftMqCluster> {
   const namesrvAddr = nameServers.map((one) => `${HOST}:${one.ports[0]}`);
   const blocks = [];
   for (let id = 0; id < count; id++) blocks.push(await ports.brokerPorts(0));
@@ -215,7 +243,7 @@ async function open(
         machine,
         'broker',
         {
-          brokerGroup: GROUP,
+          brokerGroup,
           ...(oldBuild !== undefined && { initialFormatVersion: FORMAT_VERSION_MIN }),
           nodeId: replicas[id]!.id,
           ...(replicas.some((one) => one.id >= count) ? { join: true } : { peers }),
@@ -239,9 +267,8 @@ async function open(
     });
     return { id, server, address: `${HOST}:${grpc}`, raftAddress: `${HOST}:${raft}` };
   });
-  for (const machine of [...nameServers, ...replicas.map(({ server }) => server as Machine)])
-    await env.network.attach(machine);
-  const cluster = new RaftMqCluster(GROUP, replicas, nameServers, security ?? undefined);
+  for (const { server } of replicas) await env.network.attach(server as Machine);
+  const cluster = new RaftMqCluster(brokerGroup, replicas, nameServers, security ?? undefined);
   cluster.nameServerEndpoints = namesrvAddr.join(';');
   return cluster;
 }

@@ -1,11 +1,10 @@
 import { AdminClient, type RaftGroupStatus } from '@raftmq/client';
-import { remotingRequest, responseCode } from '@raftmq/protocol';
-import { RemotingClient } from '@raftmq/rpc';
 import { REMOTING_DUPLICATES, type Guarantees } from '../checkers/rules.js';
 import { checkListens } from './listens.js';
 import { type Minio } from '../machines/minio.js';
 import { type Server } from '../machines/server.js';
 import { type Login } from '../clients/sdk.js';
+import { RevokedUsers, type Entry } from './revoked-users.js';
 import { type SmallDisks } from './small-disks.js';
 import { ATTEMPTS_MAX, QUEUES, type Cluster, type Standby, type TopicType } from './target.js';
 
@@ -24,7 +23,6 @@ const UNFLUSHED_MS = 200 + 800;
 const UNREPLICATED_MS = 1_000;
 const NODE_ID_MAX = 31;
 const READ_AND_WRITE = 6;
-const INTRUSION_TIMEOUT_MS = 3_000;
 /** Short, because the caller repeats the scrub, and restarts the brokers that have exited. */
 const SCRUB_WAIT_MS = 5_000;
 
@@ -48,11 +46,9 @@ export interface Replica {
   readonly raftAddress?: string;
 }
 
-/** An external cluster has no `deleted` user, and the test runner creates no users there. */
 interface Logins {
   readonly admin: Login;
   readonly application: Login;
-  readonly deleted?: Login;
 }
 
 /** A local or external RaftMQ broker group, controlled through the admin API. */
@@ -61,6 +57,8 @@ export class RaftMqCluster implements Cluster {
   readonly logins: Logins;
   nameServerEndpoints: string | undefined;
   standby: Standby | undefined;
+  neighbor: RaftMqCluster | undefined;
+  revokedUsers: RevokedUsers | undefined;
   smallDisks: SmallDisks | undefined;
   minio: Minio | undefined;
   term = 0;
@@ -91,42 +89,31 @@ export class RaftMqCluster implements Cluster {
     return this.#replicas.map(({ server }) => server);
   }
 
+  /** Makes this a secured cluster whose users the test runner creates and revokes. */
+  manageUsers(): void {
+    const entries = (): Entry[] =>
+      [this, this.neighbor ?? []].flat().flatMap((one) =>
+        one.#replicas.map(({ id, server, address }) => ({
+          name: server.name,
+          address,
+          brokerGroup: one.#group,
+          nodeId: id,
+        })),
+      );
+    this.revokedUsers = new RevokedUsers(this.#admin, this.logins.admin.tls, this.#group, entries);
+  }
+
   async createUsers(): Promise<void> {
-    const { application, deleted } = this.logins;
-    if (deleted === undefined) return;
-    const { access } = this.#admin;
-    const userOf = ({ credentials }: Login) => ({
-      name: credentials!.accessKey,
-      password: credentials!.secretKey,
-    });
-    await access.createUser({
-      ...userOf(application),
+    if (this.revokedUsers === undefined) return;
+    const { accessKey, secretKey } = this.logins.application.credentials!;
+    await this.#admin.access.createUser({
+      name: accessKey,
+      password: secretKey,
       acl: [
         { resource: 'Topic:chaos-*', actions: ['Pub', 'Sub'] },
         { resource: 'Group:chaos-*', actions: ['Sub'] },
       ],
     });
-    await access.createUser({ ...userOf(deleted), type: 'Super' });
-    await access.deleteUser(userOf(deleted).name);
-  }
-
-  async tryUnauthorizedAccess(): Promise<readonly string[]> {
-    const { deleted } = this.logins;
-    if (deleted === undefined) return [];
-    const request = remotingRequest('GET_ALL_TOPIC_CONFIG');
-    const attempts = [deleted, { ...deleted, credentials: null }].flatMap((login) =>
-      this.#replicas.map(async ({ address, server }) => {
-        const client = new RemotingClient(login);
-        const response = await client
-          .invoke(address, request, INTRUSION_TIMEOUT_MS)
-          .catch(() => null)
-          .finally(() => client.close());
-        const caller = login.credentials ? 'a deleted user' : 'a client without credentials';
-        const isServed = response?.code === responseCode.SUCCESS;
-        return isServed ? [`${server.name} listed its topics for ${caller}`] : [];
-      }),
-    );
-    return (await Promise.all(attempts)).flat();
   }
 
   async createTopic(name: string, type: TopicType): Promise<void> {
@@ -182,6 +169,7 @@ export class RaftMqCluster implements Cluster {
       ({ digest, appliedIndex }) => `${digest} at entry ${appliedIndex}`,
     );
     if (new Set(states).size > 1) throw new Error(states.join(', '));
+    await this.neighbor?.checkEqual();
   }
 
   diagnose(): Promise<readonly string[]> {
@@ -231,6 +219,7 @@ export class RaftMqCluster implements Cluster {
     this.#admin.close();
     this.smallDisks?.close();
     this.minio?.close();
+    this.neighbor?.close();
     this.standby?.cluster.close();
   }
 

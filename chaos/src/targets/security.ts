@@ -13,8 +13,6 @@ export interface Security {
   readonly admin: Login;
   /** A user who may only produce and consume. */
   readonly application: Login;
-  /** A Super user who is created and deleted before the first fault. */
-  readonly deleted: Login;
   readonly nameServerSettings: Readonly<Record<string, unknown>>;
   readonly brokerSettings: Readonly<Record<string, unknown>>;
   /** The same login as `admin`, for `raftmq` commands. */
@@ -43,7 +41,6 @@ export function createSecurity(directory: string): Security {
   return {
     admin: { credentials: admin, tls },
     application: { credentials: user('application'), tls },
-    deleted: { credentials: user('deleted'), tls },
     nameServerSettings,
     brokerSettings: { ...nameServerSettings, accessControl: 'enforce', adminPasswordFile },
     adminFlags: ['--user', 'admin', '--password-file', adminPasswordFile, '--tls-ca', ca.file],

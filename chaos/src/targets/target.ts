@@ -10,6 +10,7 @@ import { type Workload } from '../history/events.js';
 import { type Guarantees } from '../checkers/rules.js';
 import { type Minio } from '../machines/minio.js';
 import { type Server, type Environment } from '../machines/server.js';
+import { type RevokedUsers } from './revoked-users.js';
 import { type SmallDisks } from './small-disks.js';
 
 /** What a target supports. `disk`, `files` and `clock` require brokers of class `Machine`. */
@@ -30,7 +31,9 @@ export type Capability =
   | 'whole-log'
   | 'clock'
   | 'mirror'
-  | 'pair';
+  | 'pair'
+  | 'secure'
+  | 'two-groups';
 
 export type TopicType = 'NORMAL' | 'FIFO' | 'TRANSACTION' | 'DELAY' | 'MIXED';
 export const QUEUES = 4;
@@ -61,6 +64,10 @@ export interface Cluster {
   /** `host:port;host:port`, for the remoting client. */
   readonly nameServerEndpoints?: string | undefined;
   readonly standby?: Standby | undefined;
+  /** A second broker group of the same cluster. It has none of the workloads' topics. */
+  readonly neighbor?: Cluster | undefined;
+  /** Set for a local secured cluster. */
+  readonly revokedUsers?: RevokedUsers | undefined;
   readonly smallDisks?: SmallDisks | undefined;
   readonly minio?: Minio | undefined;
   /** The highest Raft term seen. */
@@ -69,8 +76,6 @@ export interface Cluster {
   readonly logins?: { readonly admin: Login; readonly application: Login };
   /** Creates the users of a secured cluster. Idempotent. */
   createUsers?(): Promise<void>;
-  /** Sends requests that every broker must refuse, and describes those that were served. */
-  tryUnauthorizedAccess?(): Promise<readonly string[]>;
   createTopic(name: string, type: TopicType): Promise<void>;
   createGroup(name: string, fifo: boolean, maxAttempts?: number): Promise<void>;
   /** Gives a group offsets at the start of a topic, so that retention waits for the group. */
