@@ -29,8 +29,8 @@ type ChangeMethod = 'CreateUser' | 'UpdateUser' | 'DeleteUser' | 'ChangeAcl';
 /**
  * Manages users and their ACLs. Available as `AdminClient.access`.
  *
- * Users belong to the whole cluster. When a change resolves without warnings, every broker group
- * has it. Reading needs Get on the cluster, and changing needs Update. Only a Super user can
+ * Users belong to the whole cluster. When a change resolves without warnings, every replica of
+ * every broker group has it. Reading needs Get on the cluster, and changing needs Update. Only a Super user can
  * create, change or delete a Super user. Methods reject with `NOT_FOUND` for an unknown user.
  */
 export class AccessApi {

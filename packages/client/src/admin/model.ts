@@ -339,6 +339,9 @@ export interface MissingBrokerGroup {
 
 /** The result of a change to a topic, a consumer group, a setting, a quota, a user or an ACL. */
 export interface MetadataChange {
-  /** One for each broker group that does not have the change yet, and for each part without effect. */
+  /**
+   * One for each broker group that does not have the change yet, and for each part without effect.
+   * For a user or an ACL, also one for each replica that has not confirmed the change.
+   */
   readonly warnings: readonly string[];
 }

@@ -19,7 +19,7 @@ export declare namespace adminProto {
   }
   interface AccessChange {
     readonly result: AdminResult | null;
-    /** One for each broker group that does not have the change yet, and for each part without effect. */ readonly warnings: readonly string[];
+    /** One for each broker group or replica that has not confirmed the change, and for each part without effect. */ readonly warnings: readonly string[];
   }
   interface AccessCheck {
     readonly resource: string;
