@@ -290,7 +290,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The mirror at {{ $labels.instance }} cannot keep the standby up to date
-          description: Its output and its /readyz endpoint list the problems.
+          description: Its output lists the problems.
       - alert: RaftmqMirrorLagging
         expr: raftmq_mirror_lag_messages > 10000
         for: 10m

@@ -370,7 +370,8 @@ export class Authorizer implements RequestChecker {
     } catch (cause) {
       if (isMqError(cause)) return this.#refuse(request, 'malformed', cause);
       const text = 'authorization failed; see the server log';
-      return this.#refuse(request, 'policy', new MqError('INTERNAL_ERROR', text, { cause }));
+      const error = new MqError('INTERNAL_ERROR', text, { cause, clientMessage: text });
+      return this.#refuse(request, 'policy', error);
     }
   }
 

@@ -47,6 +47,11 @@ export function readInt64(buffer: Buffer, at: number): number {
   return value;
 }
 
+/** Whether {@link readInt64} accepts these bytes. Call it first for bytes that others have written. */
+export function isSafeInt64(buffer: Buffer, at: number): boolean {
+  return Number.isSafeInteger(readInt32(buffer, at) * TWO_32 + readUInt32(buffer, at + 4));
+}
+
 /** Writes a safe integer as a signed big-endian 64-bit value; returns the next offset. */
 export function writeInt64(buffer: Buffer, value: number, at: number): number {
   const high = Math.floor(value / TWO_32);

@@ -1,7 +1,12 @@
+const STORAGE_MESSAGE = 'the broker could not access its storage; try again';
+const SETUP_MESSAGE =
+  'the server is not set up correctly; tell its operator, and retry after the fix';
+
 /**
  * Every expected failure of RaftMQ. `status` is the RocketMQ v5 code that a client sees,
  * `retryable` says whether the same request may succeed later, and `summary` is the default
- * message.
+ * message. A code with a `clientMessage` is a failure of the server itself: its messages may have
+ * paths, buckets and the text of other servers. See {@link clientMessageOf}.
  */
 export const errorTable = {
   BAD_REQUEST: { status: 40000, retryable: false, summary: 'the request is malformed' },
@@ -147,11 +152,14 @@ export const errorTable = {
     status: 50001,
     retryable: true,
     summary: 'the broker failed unexpectedly',
+    clientMessage: 'the server failed unexpectedly; try again, and see the server log',
   },
   ARCHIVE_UNAVAILABLE: {
     status: 50001,
     retryable: true,
     summary: 'an archive file cannot be read now; its messages are not deleted',
+    clientMessage:
+      'ARCHIVE_UNAVAILABLE: archived messages cannot be read now; they are not deleted, so try again',
   },
   RECALL_FAILED: {
     status: 50001,
@@ -182,43 +190,58 @@ export const errorTable = {
     status: 50501,
     retryable: false,
     summary: 'the protocol or format version is not supported',
+    clientMessage:
+      'the broker cannot read data of another version; retry after it has been upgraded',
   },
   // Errors of startup, configuration and tools. Messaging clients do not see them.
-  CONFIG_INVALID: { status: 50001, retryable: false, summary: 'a setting is invalid' },
+  CONFIG_INVALID: {
+    status: 50001,
+    retryable: false,
+    summary: 'a setting is invalid',
+    clientMessage: SETUP_MESSAGE,
+  },
   DATA_DIRECTORY_MISMATCH: {
     status: 50001,
     retryable: false,
     summary: 'the data directory belongs to another node or cluster',
+    clientMessage: SETUP_MESSAGE,
   },
   DATA_DIRECTORY_LOCKED: {
     status: 50001,
     retryable: false,
     summary: 'another process uses the data directory',
+    clientMessage: SETUP_MESSAGE,
   },
   LOG_CORRUPTED: {
     status: 50001,
     retryable: false,
     summary: 'the commit log is corrupted',
+    clientMessage: STORAGE_MESSAGE,
   },
   BACKUP_STORAGE_FAILED: {
     status: 50001,
     retryable: false,
     summary: 'a request to the S3 storage of backups failed',
+    clientMessage: STORAGE_MESSAGE,
   },
   BACKUP_DAMAGED: {
     status: 50001,
     retryable: false,
     summary: 'the backup is damaged or incomplete',
+    clientMessage: STORAGE_MESSAGE,
   },
   DISK_FULL: {
     status: 42900,
     retryable: true,
     summary: 'disk usage is above the watermark; writes are rejected',
+    clientMessage:
+      'a disk of the broker group is full, and sends are refused until it has space again; try again later',
   },
   DISK_FAILED: {
     status: 50001,
     retryable: false,
     summary: 'a write or sync failed; the process must stop',
+    clientMessage: STORAGE_MESSAGE,
   },
 } as const satisfies Record<string, ErrorEntry>;
 
@@ -226,6 +249,7 @@ export interface ErrorEntry {
   readonly status: number;
   readonly retryable: boolean;
   readonly summary: string;
+  readonly clientMessage?: string;
 }
 
 export type ErrorCode = keyof typeof errorTable;
@@ -237,10 +261,17 @@ export type ErrorCode = keyof typeof errorTable;
 export class MqError extends Error {
   override readonly name = 'MqError';
   readonly code: ErrorCode;
+  /** What a server tells its clients, if `message` is only for its operator. */
+  declare readonly clientMessage?: string;
 
-  constructor(code: ErrorCode, message?: string, options?: ErrorOptions) {
+  constructor(
+    code: ErrorCode,
+    message?: string,
+    options?: ErrorOptions & { clientMessage?: string },
+  ) {
     super(message ?? errorTable[code].summary, options);
     this.code = code;
+    if (options?.clientMessage !== undefined) this.clientMessage = options.clientMessage;
   }
 
   get status(): number {
@@ -257,6 +288,15 @@ export function isMqError(error: unknown): error is MqError {
   return (
     typeof error === 'object' && error !== null && (error as { name?: unknown }).name === 'MqError'
   );
+}
+
+/**
+ * The only text of an error that a server may send to a client: what is unavailable, and whether to
+ * retry. It differs from `message` if that is about the server rather than about the request.
+ */
+export function clientMessageOf({ code, message, clientMessage }: MqError): string {
+  const entry: ErrorEntry = errorTable[code];
+  return clientMessage ?? entry.clientMessage ?? message;
 }
 
 /** The text of anything that was thrown. */

@@ -1,4 +1,4 @@
-import { MqError, type ErrorCode } from '@raftmq/base';
+import { errorTable, MqError, type ErrorCode } from '@raftmq/base';
 
 /** The gRPC status codes. */
 export const rpcStatus = {
@@ -85,9 +85,18 @@ const mqErrorCodes: Readonly<Record<RpcStatus, ErrorCode>> = {
   UNAUTHENTICATED: 'UNAUTHORIZED',
 };
 
-/** Converts an RpcError to an MqError, for example UNAVAILABLE to HA_NOT_AVAILABLE. */
+/**
+ * Converts an RpcError to an MqError, for example UNAVAILABLE to HA_NOT_AVAILABLE. The text of a failed
+ * connection has its address, so a broker does not forward it to its own clients.
+ */
 export function rpcErrorToMqError(error: RpcError): MqError {
-  return new MqError(mqErrorCodes[error.status], error.message, { cause: error });
+  const code = mqErrorCodes[error.status];
+  const isOfConnection = code === 'HA_NOT_AVAILABLE' || code === 'REQUEST_TIMEOUT';
+  const clientMessage = `${errorTable[code].summary}; try again`;
+  return new MqError(code, error.message, {
+    cause: error,
+    ...(isOfConnection && { clientMessage }),
+  });
 }
 
 const mqErrorStatuses: Partial<Record<ErrorCode, RpcStatus>> = {

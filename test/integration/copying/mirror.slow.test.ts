@@ -178,7 +178,7 @@ test('a gap is an exit code and a metric, and never lag 0', async () => {
     fetch(`http://127.0.0.1:${port}${path}`).then((response) => response.text(), String);
   const line = 'raftmq_mirror_lost_messages{topic="gappy"} 1\n';
   await waitFor(async () => (await get('/metrics')).includes(line), 'the metric shows the gap');
-  expect(await get('/readyz')).toContain('gap in topic gappy');
+  expect(await get('/readyz')).toMatch(/"ready":false.*see the output of the mirror/);
   const metrics = await get('/metrics');
   const watched = readFileSync(ALERTS, 'utf8').match(/raftmq_mirror_\w+/g)!;
   expect(watched.filter((name) => !metrics.includes(`# TYPE ${name} `))).toEqual([]);

@@ -10,7 +10,8 @@ test('a backlog that fills the disk stops only its topic, in both protocols, unt
   broker.disk = { totalBytes: 64 * MIB, otherBytes: 51 * MIB };
   const refused = await filler.finding('topic-refused');
   expect(refused).toMatchObject({ failing: true, parameters: { topic: 'orders', groups: '' } });
-  const text = /sends to topic orders are refused.*"raftmq topic purge orders"/;
+  expect(refused.remedy).toContain('"raftmq topic purge orders"');
+  const text = /sends to topic orders are refused, because it fills the disk; try again later/;
   expect(await filler.send()).toMatch(text);
   const client = cluster.remoting(broker);
   const { remark } = await client.call('SEND_MESSAGE_V2', sendFields('orders'), Buffer.alloc(1));

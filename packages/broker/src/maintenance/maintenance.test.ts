@@ -3,7 +3,7 @@ import { silentLogger, type DiskUsage } from '@raftmq/base';
 import { type RecoveryKind, type RoleStatus, type RaftStatus } from '@raftmq/raft';
 import { DiskWatermark } from './health/disk-watermark.js';
 import { ApiProbe } from '../api/common/api-probe.js';
-import { Readiness } from './health/readiness.js';
+import { publicText, Readiness } from './health/readiness.js';
 import { ManualClock } from '../testing/single-node.js';
 
 const leader: RoleStatus = { role: 'leader', term: 1, leaderId: 0, writable: true };
@@ -118,6 +118,7 @@ describe('readiness', () => {
     [full, draining] = [false, false];
     joinsAfter = 'no response from broker-a';
     expect(reasons()).toEqual(['joining']);
+    expect(readiness.reasons().map(publicText).join()).not.toContain(joinsAfter);
     joinsAfter = null;
     role = { ...leader, writable: false };
     expect(reasons()).toEqual(['no-leader']);
@@ -147,9 +148,10 @@ describe('readiness', () => {
     ]);
     [installedBytes, installObstacle] = [0, 'no room for the state'];
     expect(readiness.reasons()).toEqual([
-      { reason: 'disk-full', detail: 'no room for the state' },
+      { reason: 'disk-full', detail: 'no room for the state', publicDetail: expect.any(String) },
       { reason: 'installing', detail: expect.stringContaining('waiting for disk space') },
     ]);
+    expect(readiness.reasons().map(publicText).join()).not.toContain(installObstacle);
     [installedBytes, installObstacle] = [null, null];
   });
 

@@ -62,7 +62,7 @@ import { findings, type Vitals } from '../maintenance/health/findings.js';
 import { LossAcceptance } from '../maintenance/damage/loss-acceptance.js';
 import { migrationFindings, migrationMetrics } from '../maintenance/health/migration-findings.js';
 import { nodeFacts } from '../maintenance/health/node-facts.js';
-import { Readiness } from '../maintenance/health/readiness.js';
+import { publicText, Readiness } from '../maintenance/health/readiness.js';
 import { type Retention } from './open-retention.js';
 import { ConsumerProgress } from '../api/common/consumer-progress.js';
 import { MessageQueries } from '../leader/query/message-queries.js';
@@ -198,7 +198,7 @@ export class Servers {
       port: settings.metricsPort,
       orNext: this.#parts.anyMetricsPort,
       registry,
-      notReady: () => readiness.reasons().map(({ reason, detail }) => `${reason}: ${detail}`),
+      notReady: () => readiness.reasons().map(publicText),
       endpoints: quorumEndpoints(this.#parts, this.stopCheck),
       tls: tls.port('metrics'),
       unknownPeer: newWrongPortResponder(() => this.#hint(), logger),

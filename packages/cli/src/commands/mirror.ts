@@ -9,6 +9,7 @@ import { Mirror } from '../mirror/mirror.js';
 import { isCaughtUp, type MirrorStatus } from '../mirror/status.js';
 import { type Command, JSON_OPTION, type ParsedOptions } from '../command.js';
 import { sideOf, TWO_CLUSTER_OPTIONS } from '../connection.js';
+import { counted } from '../output.js';
 
 const TOPICS_SHOWN = 3;
 /** One quiet round could be a pause of a producer that still runs. */
@@ -160,7 +161,7 @@ async function serve(
     {
       kind: 'gauge',
       name: 'raftmq_mirror_problems',
-      help: 'Number of current problems; /readyz lists them.',
+      help: 'Number of current problems; the output of the mirror lists them.',
       read: () => status().problems.length,
     },
   ]);
@@ -168,7 +169,11 @@ async function serve(
     host: options.text('host'),
     port: options.integer('metrics-port', 1, 65_535),
     registry,
-    notReady: () => status().problems,
+    // A problem may quote an error of either cluster, and this port needs no credentials.
+    notReady: () => {
+      const { length } = status().problems;
+      return length === 0 ? [] : [`${counted(length, 'problem')}; see the output of the mirror`];
+    },
     logger: silentLogger,
   });
   await server.start();

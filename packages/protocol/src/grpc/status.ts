@@ -1,8 +1,7 @@
-import { isMqError } from '@raftmq/base';
+import { clientMessageOf, isMqError } from '@raftmq/base';
 import * as tags from '../generated/tags.js';
 import { type ClientLanguage } from '../model/language.js';
 import { statusCode, statusCodeName } from '../model/codes.js';
-import { isStorageError, STORAGE_ERROR_MESSAGE } from '../model/storage-error.js';
 import { grpcSdk } from '../sdk/behaviors.js';
 import { type WireReader, WireWriter } from './wire.js';
 
@@ -19,17 +18,18 @@ export const NO_STATUS: Status = { code: 0, message: '' };
 export const OK_STATUS: Status = { code: statusCode.OK, message: 'OK' };
 
 /**
- * The Status that a client sees for a thrown value. An MqError keeps its code and text, unless it is
- * a storage error. Anything else becomes INTERNAL_SERVER_ERROR without internal details; the caller logs and counts it.
+ * The Status that a client sees for a thrown value. An MqError has the text of `clientMessageOf`.
+ * Anything else becomes INTERNAL_SERVER_ERROR without internal details; the caller logs and counts it.
  *
  * @param language from {@link parseClientLanguage}; selects a code that this SDK understands
  */
 export function statusOf(error: unknown, language: ClientLanguage): Status {
   if (isMqError(error)) {
-    // Not INTERNAL_SERVER_ERROR, which is also the final response to a recall that came too late.
-    if (isStorageError(error))
-      return { code: statusCode.INTERNAL_ERROR, message: STORAGE_ERROR_MESSAGE };
-    const { status: code, message } = error;
+    const [code, message] = [error.status, clientMessageOf(error)];
+    // A retry succeeds after a repair or at the next leader. INTERNAL_SERVER_ERROR would not say so: it
+    // is also the final response to a recall that came too late.
+    if (error.code === 'LOG_CORRUPTED' || error.code === 'DISK_FAILED')
+      return { code: statusCode.INTERNAL_ERROR, message };
     const substitute = grpcSdk.panicsOnNewStatusCodes({ language }) ? olderCodes.get(code) : null;
     return { code: substitute ?? code, message };
   }

@@ -7,9 +7,8 @@
  * handlers are in the broker and the NameServer.
  */
 
-import { type ErrorCode, type MqError } from '@raftmq/base';
+import { clientMessageOf, type ErrorCode, type MqError } from '@raftmq/base';
 import { type FrameContent } from '@raftmq/rpc';
-import { isStorageError, STORAGE_ERROR_MESSAGE } from '../model/storage-error.js';
 import { inapplicableReason } from './inapplicable.js';
 
 /** The remoting requests that RaftMQ handles or sends, by RocketMQ's names. */
@@ -181,7 +180,7 @@ const UNKNOWN_OUTCOME_FIELD = 'raftmqUnknownOutcome';
 /** Converts an error to a response. Never uses the codes 10 to 12, which mean "message stored". */
 export function failureResponse(error: MqError): FrameContent {
   const { code } = error;
-  const message = isStorageError(error) ? STORAGE_ERROR_MESSAGE : error.message;
+  const message = clientMessageOf(error);
   // Clients add the code and "DESC" themselves.
   const remark = message.slice(0, REMARK_LENGTH_MAX).replace(/^CODE: \d+ +DESC: /, '');
   const response = { code: codeOfError[code] ?? responseCode.SYSTEM_ERROR, remark };

@@ -1,5 +1,6 @@
 import {
   assert,
+  clientMessageOf,
   errorText,
   isMqError,
   LogRateLimiter,
@@ -41,6 +42,7 @@ export class CallRunner implements ServerHandlers {
   readonly probe: RpcServerProbe = { calls: 0, callsFailed: 0, foreignErrors: 0 };
   readonly methods = new Map<string, RawMethod>();
   readonly #logger: Logger;
+  readonly #withheldLimiter = new LogRateLimiter(10_000);
   readonly #errorStatus: (error: MqError) => RpcStatus;
   readonly #hint: (() => string) | undefined;
   readonly #logRateLimiter = new LogRateLimiter(LOG_INTERVAL_MS);
@@ -112,8 +114,12 @@ export class CallRunner implements ServerHandlers {
     if (isRpcError(error))
       return { code: rpcStatus[error.status], details: statusDetails(error.message) };
     if (isMqError(error)) {
-      const status = this.#errorStatus(error);
-      return { code: rpcStatus[status], details: statusDetails(error.message) };
+      const message = clientMessageOf(error);
+      const suppressed =
+        message === error.message ? null : this.#withheldLimiter.pass(performance.now());
+      if (suppressed !== null)
+        this.#logger.warn({ path, error: error.message, suppressed }, 'request failed');
+      return { code: rpcStatus[this.#errorStatus(error)], details: statusDetails(message) };
     }
     this.probe.foreignErrors++;
     if (isAssertionFailure(error)) {

@@ -6,8 +6,15 @@
  * operation does not compile, nor does an operation without a permission or an audit entry.
  */
 
-import { callerOf, type GrpcApi, type AccessObserver, shareUserOf } from '@raftmq/auth';
-import { isMqError, MqError } from '@raftmq/base';
+import {
+  callerOf,
+  onCluster,
+  shareUserOf,
+  type AccessObserver,
+  type Caller,
+  type GrpcApi,
+} from '@raftmq/auth';
+import { clientMessageOf, isMqError, MqError } from '@raftmq/base';
 import { statusCode, statusOf, encodeReason } from '@raftmq/protocol';
 import {
   type adminProto,
@@ -23,7 +30,7 @@ import {
 } from '../../cluster/metadata/metadata-exchange.js';
 import { CLUSTER_SERVICE } from '../../cluster/metadata/sync-call.js';
 import { countCall } from '../common/api-probe.js';
-import { reportUnexpected, type ApiServices } from '../common/services.js';
+import { reportFailure, type ApiServices } from '../common/services.js';
 import { type AdminServices, type AdminOperations, type Operation } from './operation.js';
 import { decodeLargeRequest, decodeRequest, isLargeRequest } from './wire/request.js';
 import { writeLongResponse } from './wire/response.js';
@@ -199,8 +206,8 @@ function leaderMethod<Request extends object>(
       } catch (error) {
         // The forwarding replica reads the gRPC status; UNAVAILABLE makes it find another leader.
         if (isMqError(error) && error.code === 'HA_NOT_AVAILABLE' && call.hops > 0)
-          throw new RpcError('UNAVAILABLE', error.message, { cause: error });
-        result = failureOf(services, method, error);
+          throw new RpcError('UNAVAILABLE', clientMessageOf(error), { cause: error });
+        result = failureOf(services, method, call.caller, error);
         response = method.response.encode(responseOf(method, result));
       }
       countCall(probe, result.code, clock.monotonicMs() - startedMs);
@@ -232,7 +239,7 @@ function replicaMethod(
       } catch (error) {
         code = statusOf(error, 'RAFTMQ').code;
         if (!hasField(method, 'result') && !hasField(method, 'code')) throw error;
-        fields = responseOf(method, failureOf(services, method, error));
+        fields = responseOf(method, failureOf(services, method, callerOf(context), error));
       } finally {
         countCall(probe, code, 0);
       }
@@ -259,7 +266,8 @@ function streamMethod(
             await writer.drained();
         }
       } catch (error) {
-        writer.write(method.response.encode({ result: failureOf(services, method, error) }));
+        const result = failureOf(services, method, callerOf(context), error);
+        writer.write(method.response.encode({ result }));
       }
     },
   };
@@ -286,9 +294,16 @@ function hasField({ response }: ProtoMethod, field: string): boolean {
   return field in response.decode(Buffer.alloc(0));
 }
 
-/** Converts an error into a result, and logs it if it is unexpected. */
-function failureOf(services: ApiServices, { name }: ProtoMethod, error: unknown): Result {
-  if (!isMqError(error)) reportUnexpected(services, `Admin.${name}`, error);
+/** Converts an error into a result. A caller who may run `raftmq doctor` gets its whole message. */
+function failureOf(
+  services: ApiServices,
+  { name }: ProtoMethod,
+  caller: Caller,
+  error: unknown,
+): Result {
+  reportFailure(services, `Admin.${name}`, error);
   const { code, message } = statusOf(error, 'RAFTMQ');
-  return { code, message };
+  const isForOperator =
+    isMqError(error) && error.message !== message && caller.may(onCluster('Get'));
+  return { code, message: isForOperator ? error.message : message };
 }

@@ -140,7 +140,9 @@ export class BackupReader {
       if (file.location === '' || archive.readRemote === null) return null;
       return await archive.readRemote(file, part, at, sizeBytes);
     } catch (error) {
-      throw new MqError('HA_NOT_AVAILABLE', errorText(error));
+      throw new MqError('HA_NOT_AVAILABLE', errorText(error), {
+        clientMessage: `the archive file ${file.name} cannot be read now; try again`,
+      });
     }
   }
 

@@ -100,7 +100,10 @@ export const BROKER_OPERATIONS = operations({
         .service(NAMESRV_SERVICE)
         .unary<DebugInfo>('GetDebugInfo', {}, { deadlineMs })
         .catch((error: unknown) => {
-          throw new MqError('PRECONDITION_FAILED', errorText(error), { cause: error });
+          throw new MqError('PRECONDITION_FAILED', errorText(error), {
+            cause: error,
+            clientMessage: 'the NameServer did not provide its data; try again',
+          });
         });
       return { ...info, nameservers };
     },

@@ -61,7 +61,7 @@ export class ApiProbe {
   readonly stored = new TopicCounts(SIZE_BOUNDS_BYTES);
   /** Messages delivered, by topic and consumer group. */
   readonly delivered = new TopicCounts();
-  /** Unexpected errors; see `reportUnexpected`. */
+  /** Unexpected errors; see `reportFailure`. */
   unexpectedErrors = 0;
   bodiesConverted = 0;
   bodiesFailed = 0;

@@ -6,7 +6,15 @@
  * the `ApiServices` once per replica.
  */
 
-import { errorText, LogRateLimiter, type Clock, type Logger, type MqError } from '@raftmq/base';
+import {
+  clientMessageOf,
+  errorText,
+  isMqError,
+  LogRateLimiter,
+  type Clock,
+  type Logger,
+  type MqError,
+} from '@raftmq/base';
 import { type GroupAddresses } from '../../cluster/nameservers/addresses.js';
 import { resolveGroup, resolveTopic, type NameserverClient, type Resource } from '@raftmq/protocol';
 import { type RpcChannel } from '@raftmq/rpc';
@@ -117,9 +125,21 @@ export function groupOf(resource: Resource, call: ApiCall): string {
 }
 
 const logLimiter = new LogRateLimiter(1_000);
+const withheldLogLimiter = new LogRateLimiter(10_000);
 
-/** Counts an unexpected error and logs it, at most once per second. */
-export function reportUnexpected(services: ApiServices, method: string, error: unknown): void {
+/**
+ * Logs, at a limited rate, what the response to a failed request leaves out: an unexpected error, which
+ * is also counted, or a message that is only for the operator.
+ */
+export function reportFailure(services: ApiServices, method: string, error: unknown): void {
+  if (!isMqError(error)) return reportUnexpected(services, method, error);
+  if (clientMessageOf(error) === error.message) return;
+  const suppressed = withheldLogLimiter.pass(services.clock.monotonicMs());
+  if (suppressed !== null)
+    services.logger.warn({ method, error: error.message, suppressed }, 'request failed');
+}
+
+function reportUnexpected(services: ApiServices, method: string, error: unknown): void {
   services.probe.unexpectedErrors++;
   const suppressed = logLimiter.pass(services.clock.monotonicMs());
   if (suppressed === null) return;

@@ -217,7 +217,7 @@ describe('SendMessage', () => {
     const { status } = await send([message()]);
     expect(status).toEqual({
       code: statusCode.TOO_MANY_REQUESTS,
-      message: 'the disk of /data is 91 % full',
+      message: expect.stringMatching(/^a disk of the broker group is full/),
     });
   });
 

@@ -1,5 +1,5 @@
 import { shareUserOf } from '@raftmq/auth';
-import { isMqError, Slicer, MqError } from '@raftmq/base';
+import { MqError, Slicer } from '@raftmq/base';
 import {
   commonStatus,
   countSentMessages,
@@ -31,7 +31,7 @@ import { ownersOf, placementKeyOf } from '../common/message-owners.js';
 import { admitSend, checkDiskSpace, countStored, bodyBytesMax } from '../common/send-admission.js';
 import { replyingMethod, type Reply } from './pipeline.js';
 import { isMisrouted, leaderMayHave, otherWritable, splitSend } from './send-placement.js';
-import { reportUnexpected, type ApiServices } from '../common/services.js';
+import { reportFailure, type ApiServices } from '../common/services.js';
 
 /** How often one request is redirected to another broker group during a reassignment. */
 const MOVES_MAX = 3;
@@ -213,7 +213,7 @@ function encodeOutcomes(
     });
   const stored = result.slaveFailure === undefined ? OK_STATUS : slaveStatus(result.slaveFailure);
   for (const error of new Set(outcomes.map((outcome) => outcome.error)))
-    if (error !== null && !isMqError(error)) reportUnexpected(services, 'SendMessage', error);
+    if (error !== null) reportFailure(services, 'SendMessage', error);
   const entries = messages.map(({ messageId }, i) => {
     const { offset, recallHandle, error, transactionId = messageId } = outcomes[i]!;
     const status = error === null ? stored : statusOf(error, language);

@@ -1,4 +1,4 @@
-import { isMqError, type Slicer } from '@raftmq/base';
+import { type Slicer } from '@raftmq/base';
 import {
   commonStatus,
   decodeSendMessageResponse,
@@ -13,7 +13,7 @@ import { WRITABLE } from '../../messaging.js';
 import { type TopicsAndGroups } from '../../leader/metadata/topics-and-groups.js';
 import { groupWithTopic } from '../common/find-topic.js';
 import { placementKeyOf, type PlacedMessage } from '../common/message-owners.js';
-import { reportUnexpected, type ApiServices } from '../common/services.js';
+import { reportFailure, type ApiServices } from '../common/services.js';
 
 /**
  * Whether this follower may lack a topic only because it lags. Its leader must then get the send:
@@ -69,7 +69,7 @@ export async function splitSend(
 ): Promise<Buffer> {
   const entries = new Array<SendResultEntry>(owners.length);
   const fail = (error: unknown): Pick<SendResultEntry, 'status'> => {
-    if (!isMqError(error)) reportUnexpected(services, 'SendMessage', error);
+    reportFailure(services, 'SendMessage', error);
     return { status: statusOf(error, language) };
   };
   const sendPart = async (group: string): Promise<void> => {

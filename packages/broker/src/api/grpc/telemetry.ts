@@ -19,7 +19,7 @@ import { methodPath } from './pipeline.js';
 import {
   groupBehavior,
   groupOf,
-  reportUnexpected,
+  reportFailure,
   topicOf,
   type ApiServices,
 } from '../common/services.js';
@@ -340,7 +340,7 @@ class TelemetrySession implements ClientStream {
     const status: Status = statusOf(error, this.#call.language);
     this.code = status.code;
     this.#services.probe.counts.telemetryRefused++;
-    if (!isMqError(error)) reportUnexpected(this.#services, 'Telemetry', error);
+    reportFailure(this.#services, 'Telemetry', error);
     this.#attached = false;
     this.#services.registry.grpc.detach(this.#call.clientId, this);
     const client = status.code >= 40000 && status.code < 50000;

@@ -47,7 +47,7 @@ import { apiCall } from '../../cluster/forwarding/api-call.js';
 import { isNotAvailable } from '../../cluster/forwarding/forwarder.js';
 import { PEER_SERVICE } from '../../cluster/peers/peer-calls.js';
 import { countCall, countRefusedEarly, countResponse } from '../common/api-probe.js';
-import { reportUnexpected } from '../common/services.js';
+import { reportFailure } from '../common/services.js';
 import { OVERLOAD_TEXT, SEND_TIMEOUT_MS } from '../common/overload.js';
 import { QuotaExceeded } from '../quota/tenants.js';
 import { type Call, type Method, type Methods, type RemotingServices, type RunAt } from './call.js';
@@ -216,10 +216,8 @@ export class RemotingApi {
         ? this.#runInOrder(method, call, connection)
         : this.#run(method, call, connection));
     } catch (error) {
-      if (!isMqError(error)) reportUnexpected(services, name, error);
-      const failure = isMqError(error)
-        ? error
-        : new MqError('INTERNAL_ERROR', 'internal error; see the broker log');
+      reportFailure(services, name, error);
+      const failure = isMqError(error) ? error : new MqError('INTERNAL_ERROR');
       status = statusOf(failure, 'OTHER').code;
       response = failureResponse(failure);
       if (failure instanceof QuotaExceeded && failure.limit.startsWith('consume'))

@@ -1,4 +1,4 @@
-import { errorText, isMqError, MqError, Slicer } from '@raftmq/base';
+import { clientMessageOf, isMqError, MqError, Slicer } from '@raftmq/base';
 import {
   jsonResponse,
   PARKED_TRANSACTIONS_TOPIC,
@@ -73,5 +73,7 @@ async function putAll<Change extends { readonly config: { readonly name: string 
 }
 
 function withContext(error: unknown, context: string): unknown {
-  return isMqError(error) ? new MqError(error.code, `${context}: ${errorText(error)}`) : error;
+  if (!isMqError(error)) return error;
+  const clientMessage = `${context}: ${clientMessageOf(error)}`;
+  return new MqError(error.code, `${context}: ${error.message}`, { clientMessage });
 }

@@ -204,6 +204,9 @@ export class MetadataSync {
     return new MqError(
       'HA_NOT_AVAILABLE',
       `broker group ${brokerGroup} is new and has not yet synced topics and consumer groups: ${this.#waitsFor}`,
+      {
+        clientMessage: `broker group ${brokerGroup} is new and has not yet synced topics and consumer groups; try again`,
+      },
     );
   }
 

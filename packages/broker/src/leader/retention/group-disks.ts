@@ -169,7 +169,10 @@ export class GroupDisks {
     this.refusedTopics = new Map(
       holders.map((holder) => {
         const text = `${refusedText(holder)}; enlarge the disk, or ${refusalRemedy(holder)}. Sends resume automatically`;
-        return [holder.topic, { ...holder, error: new MqError('DISK_FULL', text) }];
+        // A producer need not be allowed to know the consumer groups.
+        const clientMessage = `sends to topic ${holder.topic} are refused, because it fills the disk; try again later, and see "raftmq doctor"`;
+        const error = new MqError('DISK_FULL', text, { clientMessage });
+        return [holder.topic, { ...holder, error }];
       }),
     );
     const { logger } = this.#options;

@@ -47,6 +47,13 @@ export interface UnreadyReason {
     | 'disk-full'
     | 'draining';
   readonly detail: string;
+  /** Replaces `detail` at `/readyz`, if that may have a path or the text of another server. */
+  readonly publicDetail?: string;
+}
+
+/** The text of a reason for `/readyz`, which needs no credentials. */
+export function publicText({ reason, detail, publicDetail = detail }: UnreadyReason): string {
+  return `${reason}: ${publicDetail}`;
 }
 
 /**
@@ -77,11 +84,7 @@ export class Readiness {
     const startLag = Math.max(lag, this.#firstLeaderIndex - appliedIndex);
     const led = status.role === 'leader' ? status.writable : status.leaderId !== null;
     if (!led) {
-      const detail =
-        status.role === 'leader'
-          ? 'this replica is elected, and serves when it has applied its log'
-          : (this.#source.pairObstacle?.() ?? `no leader is known in term ${status.term}`);
-      reasons.push({ reason: 'no-leader', detail });
+      reasons.push({ reason: 'no-leader', ...this.#withoutLeader(status) });
     } else if (startLag === 0 && leaderIndex > 0) {
       this.#caughtUp = true;
     }
@@ -94,7 +97,11 @@ export class Readiness {
     const recovering = this.#recovering(led);
     if (recovering !== null) reasons.push({ reason: 'recovering', detail: recovering });
     if (installObstacle !== null) {
-      reasons.push({ reason: 'disk-full', detail: installObstacle });
+      reasons.push({
+        reason: 'disk-full',
+        detail: installObstacle,
+        publicDetail: 'the disk has no space for a snapshot; see "raftmq doctor"',
+      });
       // A caller that tolerates `disk-full` must still see that this replica is incomplete.
       reasons.push({
         reason: 'installing',
@@ -127,8 +134,9 @@ export class Readiness {
     }
     const joinsAfter = this.#source.joinsAfter();
     if (joinsAfter !== null) {
-      const detail = `this broker group is new, and has not yet synced topics and consumer groups: ${joinsAfter}`;
-      reasons.push({ reason: 'joining', detail });
+      const publicDetail =
+        'this broker group is new, and has not yet synced topics and consumer groups';
+      reasons.push({ reason: 'joining', detail: `${publicDetail}: ${joinsAfter}`, publicDetail });
     }
     if (this.#source.knowsUsers?.() === false) {
       const detail = 'this replica does not know the current users, so it cannot check credentials';
@@ -149,6 +157,14 @@ export class Readiness {
         this.reasons().length === 0 ? 1 : 0,
       ),
     ];
+  }
+
+  #withoutLeader({ role, term }: RoleStatus): Omit<UnreadyReason, 'reason'> {
+    if (role === 'leader')
+      return { detail: 'this replica is elected, and serves when it has applied its log' };
+    const detail = this.#source.pairObstacle?.() ?? null;
+    if (detail === null) return { detail: `no leader is known in term ${term}` };
+    return { detail, publicDetail: 'the pair has no active master; see the log of this broker' };
   }
 
   /** A rolling restart must not continue until this replica's vote counts again. */
