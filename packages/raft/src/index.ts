@@ -20,6 +20,7 @@ export {
 } from './core/config.js';
 export {
   ENTRY_HEADER_SIZE_BYTES,
+  ENTRY_SIZE_BYTES_MAX,
   entryEnd,
   entryType,
   isAfterLoss,

@@ -40,6 +40,7 @@ export async function decodeBlock(stored: Buffer, sizeBytes: number): Promise<Bu
   const payload = stored.subarray(1);
   // With a spare byte, zlib allocates no second chunk.
   const options = { chunkSize: sizeBytes + 1, maxOutputLength: sizeBytes };
+  if (codec === undefined) throw new Error(`a block has the unknown codec ${stored[0]}`);
   if (codec === 'none') return payload;
   if (codec === 'deflate') return zlib.inflateRawSync(payload, options);
   if (native.zstdDecompressSync !== undefined) return native.zstdDecompressSync(payload, options);

@@ -1,8 +1,16 @@
 /* The headers and the blocks of a data part (`docs/internals/formats/archive.md`). */
 
-import { assert, crc32, readInt64, readUInt32, writeInt64, writeVarint } from '@raftmq/base';
+import {
+  assert,
+  crc32,
+  isSafeInt64,
+  readInt64,
+  readUInt32,
+  writeInt64,
+  writeVarint,
+} from '@raftmq/base';
 import { decodeBlock } from './block-codec.js';
-import { COMMANDS, FILE_VERSION } from './layout.js';
+import { COMMANDS, FILE_VERSION, hasValidSizes, RECORD_BYTES_MIN } from './layout.js';
 import { type ArchivedQueue, type ArchiveFileInfo, type PositionRange } from './ports.js';
 
 export const DATA_HEADER_BYTES = 57;
@@ -86,6 +94,7 @@ export function parseDataHeader(bytes: Buffer): (DataHeader & { version: number 
   const checksumAt = DATA_HEADER_BYTES - 4;
   if (bytes.length < DATA_HEADER_BYTES || readUInt32(bytes, 0) !== DATA_MAGIC) return null;
   if (crc32(bytes.subarray(0, checksumAt)) !== readUInt32(bytes, checksumAt)) return null;
+  if (![12, 20, 28, 36, 44].every((at) => isSafeInt64(bytes, at))) return null;
   return {
     version: readUInt32(bytes, 4),
     fileId: readUInt32(bytes, 8),
@@ -125,7 +134,7 @@ export function frameBlock(
 
 /**
  * @param bytes the data part from offset `at` on
- * @returns null unless they start with an intact header
+ * @returns null unless they start with an intact header whose numbers are possible
  */
 export function parseBlockHeader(bytes: Buffer, at: number): BlockHeader | null {
   const end = bytes[blockField.SIZE] ?? 0;
@@ -138,6 +147,12 @@ export function parseBlockHeader(bytes: Buffer, at: number): BlockHeader | null 
   const [queue, fromOffset] = [varints.next(), varints.next()];
   const firstPosition = varints.next();
   const lastPosition = firstPosition + varints.next();
+  const isValid =
+    varints.at <= end &&
+    hasValidSizes({ sizeBytes, recordBytes, count }) &&
+    queue < 2 ** 31 &&
+    Number.isSafeInteger(topicEpoch + fromOffset + count + lastPosition);
+  if (!isValid) return null;
   return {
     fileId: readUInt32(bytes, blockField.FILE_ID),
     at,
@@ -189,23 +204,34 @@ export function encodeCommandFacts(commands: readonly CommandFacts[]): Buffer {
 /** Receives the record at `bytes[at]`. `command` is null for a message. */
 export type VisitRecord = (bytes: Buffer, at: number, command: CommandFacts | null) => void;
 
-/** Decompresses a block, and visits its records in order. */
+/**
+ * Decompresses a block, and visits its records in order.
+ * @throws Error, before the first visit, if the payload does not have the records of the header
+ */
 export async function eachRecord(block: DataBlock, visit: VisitRecord): Promise<void> {
   const { count } = block;
   const bytes = await decodeBlock(payloadOf(block.stored), block.recordBytes);
-  const commands = block.queueId === COMMANDS ? parseCommandFacts(bytes, count) : [];
+  let end = 0;
+  for (let i = 0; i < count; i++) {
+    const sizeBytes = end + RECORD_BYTES_MIN > bytes.length ? 0 : readUInt32(bytes, end);
+    end += sizeBytes;
+    if (sizeBytes < RECORD_BYTES_MIN || end > bytes.length)
+      throw new Error(`record ${i} of the block at offset ${block.at} has an invalid size`);
+  }
+  const commands = block.queueId === COMMANDS ? parseCommandFacts(bytes, end, count) : [];
   for (let i = 0, at = 0; i < count; i++, at += readUInt32(bytes, at))
     visit(bytes, at, commands[i] ?? null);
 }
 
-function parseCommandFacts(bytes: Buffer, count: number): CommandFacts[] {
-  const varints = new Varints(bytes, 0);
-  for (let i = 0; i < count; i++) varints.at += readUInt32(bytes, varints.at);
+function parseCommandFacts(bytes: Buffer, from: number, count: number): CommandFacts[] {
+  const varints = new Varints(bytes, from);
   const column = (): number[] => Array.from({ length: count }, () => varints.next());
   const sums = (value = 0): number[] =>
     column().map((cell) => (value += cell % 2 === 0 ? cell / 2 : -(cell + 1) / 2));
   const [entryPositions, timesMs, dueTimesMs] = [sums(), sums(), sums()];
   const [distances, termCounts] = [column(), column()];
+  if (!(varints.at + 4 * termCounts.reduce((total, one) => total + one, 0) <= bytes.length))
+    throw new Error('the index terms of a block of commands end after the block');
   let at = varints.at - 4;
   return entryPositions.map((entryPosition, i) => ({
     position: entryPosition + distances[i]!,

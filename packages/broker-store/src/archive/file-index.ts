@@ -5,6 +5,7 @@ import {
   BLOCK_COLUMNS,
   COMMANDS,
   EXTENT_COLUMNS,
+  hasValidSizes,
   readFooter,
   recordColumn,
   type Block,
@@ -91,7 +92,9 @@ export class FileIndex {
   }
 
   block(blockNumber: number): Block {
-    return readRow(this.#blocks, blockNumber, BLOCK_COLUMNS);
+    const block = readRow(this.#blocks, blockNumber, BLOCK_COLUMNS);
+    if (hasValidSizes(block) && block.firstRow + block.count <= this.records.rows) return block;
+    throw this.#part.damaged(`block ${blockNumber} has an invalid size`);
   }
 
   /** The row of a record that starts in the range, or -1. */

@@ -1,16 +1,24 @@
 /* The constants, the footer and the queue filter of `docs/internals/formats/archive.md`. */
 
-import { crc32, MqError } from '@raftmq/base';
+import { ENTRY_SIZE_BYTES_MAX } from '@raftmq/raft';
+import { checked, crc32, MqError, shape } from '@raftmq/base';
 import { type Term } from '../messageindex/term-collector.js';
 import { TermHash, termKind } from '../messageindex/term-hash.js';
 import { type TableInfo } from './paged-table.js';
 import { type PartReader, type Section } from './part.js';
 import { type ArchivedQueue, type ArchiveFileInfo } from './ports.js';
+import { DATA_FIELDS, PART_FIELDS } from './file-info.js';
 
 export const FILE_VERSION = 1;
 const INDEX_MAGIC = 0x524d5142;
 const TRAILER_BYTES = 16;
 const FOOTER_BYTES_MAX = 64 * 1024;
+const PAGE_ROWS_MAX = 64 * 1024;
+/** Before and after compression. The largest block has one command of an entry, and its index terms. */
+const BLOCK_BYTES_MAX = 2 * ENTRY_SIZE_BYTES_MAX;
+
+/** A record starts with its size and its magic number. */
+export const RECORD_BYTES_MIN = 8;
 
 /** The queue id of the commands about a topic. */
 export const COMMANDS = -1;
@@ -41,8 +49,19 @@ export const EXTENT_COLUMNS = [
 export type Block = Record<(typeof BLOCK_COLUMNS)[number], number>;
 export type Extent = Record<(typeof EXTENT_COLUMNS)[number], number> & { readonly topic: string };
 
+/** Whether a block can have these sizes. They decide how much memory a read takes. */
+export function hasValidSizes(block: Pick<Block, 'sizeBytes' | 'recordBytes' | 'count'>): boolean {
+  const { sizeBytes, recordBytes, count } = block;
+  return (
+    sizeBytes > 0 &&
+    Math.max(sizeBytes, recordBytes) <= BLOCK_BYTES_MAX &&
+    count > 0 &&
+    count * RECORD_BYTES_MIN <= recordBytes
+  );
+}
+
 export interface Footer {
-  readonly file: Omit<ArchiveFileInfo, 'index' | 'location'>;
+  readonly file: Omit<ArchiveFileInfo, 'index' | 'location' | 'damagedObjects'>;
   readonly names: Section;
   readonly filter: Section;
   readonly extents: TableInfo;
@@ -82,10 +101,42 @@ export function readFooter(part: PartReader, name: string): [Footer, ArchiveFile
       `archive file ${name} has format ${trailer.readUInt32BE(8)}: written by a newer version of RaftMQ`,
     );
   }
-  const footer = JSON.parse(tail.toString('utf8', 0, tailBytes - TRAILER_BYTES)) as Footer;
+  const footer = parseFooter(tail.toString('utf8', 0, tailBytes - TRAILER_BYTES), part);
   if (footer.file.name !== name) throw part.damaged(`it belongs to the file ${footer.file.name}`);
   const index = { sizeBytes, checksum: crc32(tail, footer.checksum) };
   return [footer, { ...footer.file, index, location: '' }];
+}
+
+function parseFooter(text: string, part: PartReader): Footer {
+  let json: unknown;
+  try {
+    json = JSON.parse(text);
+  } catch {
+    throw part.damaged('the footer is not JSON');
+  }
+  // Every row takes at least a byte of the part.
+  const withinPart = shape.integer(0, part.sizeBytes);
+  const section = { ...PART_FIELDS, at: withinPart, sizeBytes: withinPart };
+  const table = shape.object<TableInfo>({
+    ...section,
+    rows: withinPart,
+    columns: shape.integer(1, EXTENT_COLUMNS.length),
+    pageRows: shape.integer(1, PAGE_ROWS_MAX),
+  });
+  const footer = shape.object<Footer>({
+    file: shape.object(DATA_FIELDS),
+    names: shape.object(section),
+    filter: shape.object(section),
+    extents: table,
+    blocks: table,
+    records: table,
+    messages: table,
+    commands: table,
+    bodies: table,
+    terms: table,
+    checksum: PART_FIELDS.checksum,
+  });
+  return checked(json, footer, (problem) => part.damaged(`in the footer, ${problem}`));
 }
 
 /** A queue and its hash. The epoch does not count for commands. */

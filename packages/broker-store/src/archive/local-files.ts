@@ -7,6 +7,7 @@ import { type OpenFiles } from './open-files.js';
 import { isMissing, isSamePart, partPath, PartWriter, TEMPORARY_SUFFIX } from './part.js';
 import { type ArchiveFileInfo, type ArchivePart } from './ports.js';
 import { type FilterBudget } from './queue-filter.js';
+import { FILE_NAME } from './file-info.js';
 
 /** An empty file with this suffix keeps a part marked as damaged across restarts. */
 const DAMAGED_SUFFIX = '.damaged';
@@ -175,7 +176,7 @@ export class LocalFiles {
   ): Promise<void> {
     const { disk, directory } = this.#options;
     const path = partPath(directory, file.name, part);
-    if (!isPartName(file.name, part)) throw unavailable(`${path} has an invalid name`);
+    if (!FILE_NAME.test(file.name)) throw unavailable(`${path} has an invalid name`);
     if (!this.#isListed) await this.#change(() => Promise.resolve());
     if (this.#receiving.has(path)) throw unavailable(`${path} is already being received`);
     this.#receiving.add(path);

@@ -1,6 +1,13 @@
 /* A table of integers in delta-coded pages. Its fence has the first cell and the section of each page. */
 
-import { readInt64, readUInt32, writeInt32, writeInt64, writeVarint } from '@raftmq/base';
+import {
+  isSafeInt64,
+  readInt64,
+  readUInt32,
+  writeInt32,
+  writeInt64,
+  writeVarint,
+} from '@raftmq/base';
 import { type Cache } from './cache.js';
 import { readSection, type PartReader, type PartWriter, type Section } from './part.js';
 
@@ -107,7 +114,19 @@ export class PagedTable {
   #fence(): Buffer {
     const info = this.#info;
     return (this.#cache.get(info.at) ??
-      this.#cache.set(info.at, readSection(this.#part, info), info.sizeBytes)) as Buffer;
+      this.#cache.set(info.at, this.#readFence(), info.sizeBytes)) as Buffer;
+  }
+
+  #readFence(): Buffer {
+    const part = this.#part;
+    const fence = readSection(part, this.#info);
+    let isValid = fence.length === Math.ceil(this.rows / this.pageRows) * FENCE_ROW_BYTES;
+    for (let at = 0; isValid && at < fence.length; at += FENCE_ROW_BYTES)
+      isValid =
+        isSafeInt64(fence, at) &&
+        fence.readBigUInt64BE(at + 8) <= this.#info.at - readUInt32(fence, at + 16);
+    if (isValid) return fence;
+    throw part.damaged(`the fence at offset ${this.#info.at} does not match its table`);
   }
 
   #page(page: number): Float64Array {

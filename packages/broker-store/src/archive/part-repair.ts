@@ -5,11 +5,18 @@ import { SEGMENT_HEAD_SIZE_BYTES } from '../commitlog/segment-head.js';
 import { supersededDirectories } from '../superseded.js';
 import { encodeDataHeader, fileIdOf, type DataBlock } from './data-format.js';
 import { combineCopies, type DataDamage, type ReadCopy } from './data-reader.js';
-import { isPartName, type LocalFiles } from './local-files.js';
+import { type LocalFiles } from './local-files.js';
 import { lostRecords, type LostRecords } from './lost-records.js';
 import { openIfReadable, partPath, PartWriter, TEMPORARY_SUFFIX } from './part.js';
 import { type ArchiveFileInfo, type ArchivePart, type PeerInput } from './ports.js';
 import { writeIndexOf } from './rebuild-index.js';
+import { FILE_NAME } from './file-info.js';
+
+/** An input at another replica, with the size that the replica has listed for it. */
+export interface PeerSource extends PeerInput {
+  readonly sizeBytes: number;
+  readonly read: ReadCopy;
+}
 
 const PEER_READ_BYTES = 512 * 1024;
 
@@ -48,7 +55,7 @@ export class PartRepair {
    */
   async localCopies(name: string, part: ArchivePart): Promise<ReadCopy[]> {
     const { disk, directory } = this.#options;
-    if (!isPartName(name, part)) return [];
+    if (!FILE_NAME.test(name)) return [];
     const superseded = await supersededDirectories(disk, posix.dirname(directory));
     const copies: ReadCopy[] = [];
     const setAside = `${directory}.damaged`;
@@ -138,23 +145,29 @@ export class PartRepair {
     }
   }
 
-  /** Calls `use` with temporary copies of the inputs. Each is read until it returns no more bytes. */
+  /**
+   * Calls `use` with temporary copies of the inputs. Each is read until it returns no more bytes, or
+   * has reached its size.
+   */
   async withPeerInputs<T>(
-    inputs: readonly (PeerInput & { readonly read: ReadCopy })[],
+    inputs: readonly PeerSource[],
     use: (copies: (PeerInput & { readonly path: string })[]) => Promise<T>,
   ): Promise<T> {
     const { disk, directory } = this.#options;
     const writers: PartWriter[] = [];
     const copies: (PeerInput & { path: string })[] = [];
     try {
-      for (const { read, ...input } of inputs) {
+      for (const { read, sizeBytes, ...input } of inputs) {
         const path = `${directory}/peer-input-${++this.#remainsCount}`;
         const writer = new PartWriter(disk, path);
         writers.push(writer);
         const isLog = input.name === null;
         if (isLog) writer.append(Buffer.alloc(SEGMENT_HEAD_SIZE_BYTES));
         let at = 0;
-        for (let bytes; (bytes = await read(at, PEER_READ_BYTES)).length > 0; at += bytes.length) {
+        while (at < sizeBytes) {
+          const bytes = await read(at, PEER_READ_BYTES);
+          if (bytes.length === 0) break;
+          at += bytes.length;
           writer.append(bytes);
           await writer.flush();
         }

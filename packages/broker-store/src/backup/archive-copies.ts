@@ -1,4 +1,4 @@
-import { crc32, MqError } from '@raftmq/base';
+import { checked, crc32, MqError } from '@raftmq/base';
 import { type ArchiveFileInfo, type ArchivePart } from '../archive/ports.js';
 import { readBlocks } from '../install/snapshot-file.js';
 import { encodeEnd, encodeHead, encodeRows } from '../install/state-blocks.js';
@@ -7,10 +7,12 @@ import { type BackupFile, type BackupStore } from './backup-store.js';
 import {
   archiveBytesOf,
   archiveDirectoryOf,
+  damaged,
   type ArchiveCopy,
   type BackupManifest,
 } from './manifest.js';
 import { RowReader } from './row-reader.js';
+import { FILE_INFO } from '../archive/file-info.js';
 
 const FILE_ROW = 'r/archive-file/';
 
@@ -18,7 +20,8 @@ const FILE_ROW = 'r/archive-file/';
 export function listedFiles(rows: readonly KvPair[], path: string): ArchiveFileInfo[] {
   return rows.filter(isFileRow).map(({ value }) => {
     const row = new RowReader(value, path);
-    return { ...readUpToLocation(row), location: row.text() };
+    const file = { ...readUpToLocation(row), location: row.text() };
+    return checked(file, FILE_INFO, (problem) => damaged(path, `in the catalog, ${problem}`));
   });
 }
 
@@ -51,11 +54,8 @@ function isFileRow({ key }: KvPair): boolean {
 }
 
 function readUpToLocation(row: RowReader): Omit<ArchiveFileInfo, 'location'> {
-  const name = row.text();
-  // The name comes from the server, and becomes part of a path.
-  if (!/^[\w-]+$/.test(name)) row.unsupported();
   return {
-    name,
+    name: row.text(),
     fromPosition: row.next(),
     endPosition: row.next(),
     fromMs: row.next(),

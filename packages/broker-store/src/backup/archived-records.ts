@@ -1,20 +1,16 @@
-import { decodeBlock } from '../archive/block-codec.js';
+import { storedPhysicalOffset } from '@raftmq/protocol';
 import { CacheBudget } from '../archive/cache.js';
-import { payloadOf } from '../archive/data-format.js';
+import { parseBlockHeader } from '../archive/data-format.js';
 import { FileIndex } from '../archive/file-index.js';
 import { COMMANDS, recordColumn, type Block } from '../archive/layout.js';
 import { verified } from '../archive/part.js';
 import { type ArchivedQueue } from '../archive/ports.js';
 import { type BackupFile, type BackupStore } from './backup-store.js';
 import { copyPathOf, damaged, openPart, withPart, type ArchiveCopy } from './manifest.js';
+import { messagesIn } from './topic-source.js';
 
 const PAGE_CACHE_BYTES = 32 * 1024 ** 2;
 const CONCURRENT_BLOCKS = 16;
-
-interface Placed {
-  readonly position: number;
-  readonly record: Buffer;
-}
 
 /**
  * Yields the messages of some queues from an archive file in a backup, in log order. It keeps the
@@ -43,15 +39,15 @@ export async function* archivedRecords(
   blocks.sort((a, b) => a.position - b.position);
   const data = await openPart(store, copyPathOf(directory, file, 'data'));
   try {
-    let pending: Placed[] = [];
+    let pending: Buffer[] = [];
     while (blocks.length > 0) {
-      const reads = blocks.splice(0, CONCURRENT_BLOCKS).map((one) => readBlock(index, data, one));
+      const reads = blocks.splice(0, CONCURRENT_BLOCKS).map((one) => readBlock(data, one));
       pending = pending.concat(...(await Promise.all(reads)));
-      pending.sort((a, b) => a.position - b.position);
+      pending.sort((a, b) => storedPhysicalOffset(a) - storedPhysicalOffset(b));
       // No unread block has a record before this position.
       const endPosition = blocks[0]?.position ?? Infinity;
-      const count = pending.findLastIndex(({ position }) => position < endPosition) + 1;
-      yield pending.splice(0, count).map(({ record }) => record);
+      const count = pending.findLastIndex((one) => storedPhysicalOffset(one) < endPosition) + 1;
+      yield pending.splice(0, count);
     }
   } finally {
     await data.close();
@@ -68,18 +64,12 @@ async function loadIndex(store: BackupStore, path: string, name: string): Promis
   return new FileIndex(part, name, new CacheBudget(PAGE_CACHE_BYTES));
 }
 
-async function readBlock(
-  { records }: FileIndex,
-  data: BackupFile,
-  block: Block,
-): Promise<Placed[]> {
+async function readBlock(data: BackupFile, block: Block): Promise<Buffer[]> {
   const stored = verified(await data.read(block.at, block.sizeBytes), block, {
     damaged: (problem) => damaged(data.path, problem),
   });
-  const bytes = await decodeBlock(payloadOf(stored), block.recordBytes);
-  let at = 0;
-  return Array.from({ length: block.count }, (_, i) => ({
-    position: records.cell(block.firstRow + i, recordColumn.POSITION),
-    record: bytes.subarray(at, (at += records.cell(block.firstRow + i, recordColumn.SIZE))),
-  }));
+  const header = parseBlockHeader(stored, block.at);
+  if (header === null)
+    throw damaged(data.path, `the block at offset ${block.at} has an invalid header`);
+  return messagesIn({ ...header, stored }, data.path);
 }

@@ -10,12 +10,11 @@ import {
   storedPhysicalOffset,
   storedQueueId,
   storedQueueOffset,
-  storedTopic,
   WRITABLE,
   type TopicType,
 } from '@raftmq/protocol';
 import { ENTRY_HEADER_SIZE_BYTES, type Entry } from '@raftmq/raft';
-import { readDataPart, recordsOf, type DataPiece } from '../archive/data-reader.js';
+import { readDataPart, type DataPiece } from '../archive/data-reader.js';
 import { COMMANDS } from '../archive/layout.js';
 import { type PositionRange } from '../archive/ports.js';
 import { findEntryHeader, scanInSteps } from '../commitlog/scan.js';
@@ -24,6 +23,7 @@ import { type BackupStore } from './backup-store.js';
 import { openPart, startOf } from './manifest.js';
 import { inLogOrder, mixedLogs, type Records } from './position-merge.js';
 import {
+  messagesIn,
   messagesOf,
   type QueueRow,
   type TopicRow,
@@ -132,7 +132,7 @@ export class ArchivedTopic implements TopicSource {
   }
 
   get row(): TopicRow {
-    const queues = Math.max(...this.queues.keys()) + 1;
+    const queues = [...this.queues.keys()].reduce((a, b) => Math.max(a, b)) + 1;
     const permission = READABLE | WRITABLE;
     return { epoch: this.#epoch, type: this.#type, queues, permission, queueCounts: [] };
   }
@@ -274,7 +274,7 @@ export class ArchivedTopic implements TopicSource {
         if (queues.get(piece.queueId)?.push(piece) === undefined)
           queues.set(piece.queueId, [piece]);
     async function* decoded(blocks: readonly Block[]): Records {
-      for (const block of blocks) yield (await recordsOf(block)).map(({ record }) => record);
+      for (const block of blocks) yield await messagesIn(block, part.path);
     }
     yield* inLogOrder(
       Array.from(queues.values(), (blocks) => ({ fromPosition: 0, open: () => decoded(blocks) })),
@@ -288,8 +288,8 @@ export class ArchivedTopic implements TopicSource {
     const take = (entry: Entry): void => {
       progress(entry.frame.length);
       if (entry.index >= this.#epoch)
-        for (const record of messagesOf(entry))
-          if (storedTopic(record) === this.#name) records.push(record);
+        for (const record of messagesOf(entry, segment.path, (topic) => topic === this.#name))
+          records.push(record);
     };
     const file = await openPart(segment.store, segment.path);
     try {

@@ -27,6 +27,7 @@ import {
 import { type Records } from './position-merge.js';
 import { RowReader } from './row-reader.js';
 import {
+  isMessageOf,
   messagesOf,
   type QueueRow,
   type TopicRow,
@@ -82,6 +83,7 @@ export class BackupTopic implements TopicSource {
   }
 
   /**
+   * Reads and validates all messages of the topic.
    * @param segments as verified by `checkBackup`
    * @returns null if the broker group had no such topic at the time of the backup
    */
@@ -91,11 +93,16 @@ export class BackupTopic implements TopicSource {
     manifest: BackupManifest,
     segments: readonly BackupSegment[],
     name: string,
+    progress: (readBytes: number) => void,
   ): Promise<BackupTopic | null> {
     const topic = new BackupTopic(store, directory, manifest, segments, name);
     for await (const block of topic.#rows('r/'))
       for (const { key, value } of block) topic.#load(key.split('/').slice(1), value);
-    return topic.#topics.has(name) ? topic : null;
+    if (!topic.#topics.has(name)) return null;
+    // An invalid message must not leave a topic that is half restored.
+    for await (const _ of topic.stored(progress));
+    for await (const _ of topic.delayed());
+    return topic;
   }
 
   get row(): TopicRow {
@@ -136,13 +143,19 @@ export class BackupTopic implements TopicSource {
   }
 
   async *delayed(): AsyncGenerator<readonly { dueMs: number; record: Buffer }[], void> {
+    const isOwn = (topic: string): boolean => topic === this.#name;
     for await (const block of this.#rows(TIMER_PREFIX))
       yield block
-        .filter(({ value }) => storedTopic(value) === this.#name && this.#isLiveTimer(value))
-        .map(({ key, value }) => ({
-          dueMs: parseInt(key.slice(TIMER_PREFIX.length), 16),
-          record: value,
-        }));
+        .filter(
+          ({ value }) => isMessageOf(value, this.#stateFile, isOwn) && this.#isLiveTimer(value),
+        )
+        .map(({ key, value }) => ({ dueMs: this.#dueMsOf(key), record: value }));
+  }
+
+  #dueMsOf(key: string): number {
+    const dueMs = parseInt(key.slice(TIMER_PREFIX.length), 16);
+    if (Number.isSafeInteger(dueMs) && dueMs >= 0) return dueMs;
+    throw damaged(this.#stateFile, 'a delayed message has an invalid delivery time');
   }
 
   async unfinished(progress: (readBytes: number) => void): Promise<Unfinished> {
@@ -162,7 +175,7 @@ export class BackupTopic implements TopicSource {
       openTransactions += block.filter(({ value }) => storedTopic(value) === this.#name).length;
     for await (const block of this.#rows(TIMER_PREFIX))
       for (const { value } of block)
-        if (isOther(storedTopic(value)) && this.#isLiveTimer(value)) count(value);
+        if (isMessageOf(value, this.#stateFile, isOther) && this.#isLiveTimer(value)) count(value);
     if ([...this.#queues.keys()].some(isOther))
       for await (const records of this.#scan(progress, isOther))
         for (const record of records) {
@@ -180,6 +193,8 @@ export class BackupTopic implements TopicSource {
     else if (table === 'delivery' && topic === retryTopic(names[0]!))
       this.#consumed.set(`${topic}/${queueId}`, decodeConsumedOffset(this.#open(row)));
     else if (table === 'queue') {
+      if (!/^\d{1,9}$/.test(queueId ?? ''))
+        this.#open(row).invalid(`topic ${topic} has a queue without an ID`);
       const queues = this.#queues.get(topic) ?? new Map<number, QueueRow>();
       this.#queues.set(topic, queues.set(Number(queueId), decodeQueueRow(this.#open(row))));
     }
@@ -240,8 +255,8 @@ export class BackupTopic implements TopicSource {
         progress(entry.frame.length);
         if (entry.position < archiveEnd) return;
         if (isTombstone(entry)) losses?.noteLoss(entry.position + entry.frame.length);
-        for (const record of messagesOf(entry)) {
-          if (!isWanted(storedTopic(record)) || !this.#isLive(record, entry.index)) continue;
+        for (const record of messagesOf(entry, path, isWanted)) {
+          if (!this.#isLive(record, entry.index)) continue;
           losses?.noteMessage(record);
           records.push(record);
         }
@@ -286,8 +301,8 @@ function decodeTopicRow(row: RowReader): TopicRow {
   const type = topicTypes[bits & ~HAS_READ_QUEUES] ?? row.unsupported();
   const [queues, permission] = [row.next(), row.next()];
   if ((bits & HAS_READ_QUEUES) !== 0) row.next();
-  row.list(2 * row.next());
-  const before = Array.from({ length: row.next() }, () => row.list(row.next()).length);
+  row.list(2 * row.count());
+  const before = Array.from({ length: row.count() }, () => row.list(row.count()).length);
   const kept = row.list(before.length).filter((count) => count > 0);
   return {
     epoch,
@@ -329,7 +344,7 @@ function isNewer(a: Version, b: Version | null): boolean {
 function decodeTopicGroups(value: RowReader): string[] {
   value.text();
   value.list(3);
-  return Array.from({ length: value.next() }, () => value.text());
+  return Array.from({ length: value.count() }, () => value.text());
 }
 
 function decodeQueueRow(row: RowReader): QueueRow {

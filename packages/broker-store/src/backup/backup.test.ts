@@ -1,3 +1,4 @@
+import { createHash } from 'node:crypto';
 import {
   existsSync,
   mkdirSync,
@@ -372,7 +373,7 @@ describe('archive files', () => {
   });
 
   test.each([
-    ['', 'old', ['a.index', 'b.data', 'b.index']],
+    ['s3://bucket/old', 'old', ['a.index', 'b.data', 'b.index']],
     ['s3://bucket/new', 'new', ['a.data', 'a.index', 'b.data', 'b.index']],
   ])('a restore to "%s" needs no disk for data in S3', async (archiveBucket, prefix, uploads) => {
     const pathOf = (object: string): string => join(root, object.slice('s3://'.length));
@@ -387,7 +388,14 @@ describe('archive files', () => {
     await expect(restoreFrom(manifest, ['a'], { archiveBucket })).rejects.toThrow(
       /does not respond.*--archive-bucket none/,
     );
-    await restoreFrom(manifest, ['a'], { archiveBucket, openBucket: async () => bucket });
+    const openBucket = async () => bucket;
+    await expect(restoreFrom(manifest, ['a'], { archiveBucket: '', openBucket })).rejects.toThrow(
+      'only --archive-bucket allows an upload',
+    );
+    expect(written).toEqual([]);
+    await restoreFrom(manifest, ['a'], { archiveBucket, openBucket });
+    if (prefix === 'old')
+      await restoreFrom(manifest, ['intact'], { archiveBucket: '', openBucket });
 
     const folder = `s3://bucket/${prefix}/folder`;
     expect(written).toEqual(uploads.map((name) => `${folder}/${name}`));
@@ -406,7 +414,7 @@ describe('archive files', () => {
       write: (_, chunks) => store.write(join(root, 'object'), chunks),
     });
     const manifest = await backup(replica);
-    const more = { archiveBucket: '', openBucket, store: { ...store } };
+    const more = { archiveBucket: 's3://bucket/old', openBucket, store: { ...store } };
     more.store.open = async (path) => (path.includes('.data') ? null : store.open(path));
     await expect(restoreFrom(manifest, ['a'], more)).rejects.toMatchObject({
       code: 'BACKUP_DAMAGED',
@@ -449,6 +457,112 @@ describe('archive files', () => {
     await expect(restore('a')).rejects.toThrow(path);
     await backup(replica, { isFull: why === 'damaged' });
     await expectRestored(await backup(replica), 'ab');
+  });
+});
+
+describe('a backup that was changed together with its checksums', () => {
+  let manifest: BackupManifest;
+  beforeEach(async () => {
+    const replica = new FakeReplica(makeEntries({ count: 1_000 }));
+    replica.archive = ['a', 'b'];
+    manifest = await backup(replica);
+  });
+
+  function forge(contents: object): void {
+    const checksum = crc32(Buffer.from(JSON.stringify(contents)))
+      .toString(16)
+      .padStart(8, '0');
+    writeFileSync(
+      `${directory}/manifest-${manifest.generation}.json`,
+      JSON.stringify({ ...contents, checksum }),
+    );
+  }
+
+  async function expectRefused(what: string): Promise<void> {
+    const error = await restore('a').catch((error: unknown) => error);
+    expect([what, error]).toMatchObject([what, { code: 'BACKUP_DAMAGED' }]);
+    expect(readdirSync(root)).toEqual(['backup']);
+  }
+
+  /** Yields copies of a JSON value in which one part is replaced, each with the path to that part. */
+  function* variants(json: unknown, replacement: unknown): Iterable<[string, unknown]> {
+    yield ['', replacement];
+    if (typeof json !== 'object' || json === null) return;
+    for (const [key, member] of Object.entries(json))
+      for (const [path, changed] of variants(member, replacement))
+        yield [
+          `/${key}${path}`,
+          Object.assign(Array.isArray(json) ? [] : {}, json, { [key]: changed }),
+        ];
+  }
+
+  test.each(['../a', '/a', 'a/../../b', 'a\n', -1, 0.5, 2 ** 53, null, {}])(
+    'is refused with %j in any field of the manifest, and nothing is written',
+    async (value) => {
+      for (const [path, changed] of variants(manifest, value)) {
+        // Another version is refused as unsupported.
+        if (path === '' || path === '/formatVersion') continue;
+        forge(changed as object);
+        await expectRefused(path);
+      }
+      forge(manifest);
+      await restore('a');
+    },
+  );
+
+  test('is refused if valid fields contradict each other or the state', async () => {
+    const { archive, segments } = manifest;
+    const moved = archive.map((file) => ({ ...file, location: `s3://other/folder/${file.name}` }));
+    for (const [what, change] of Object.entries<Partial<BackupManifest>>({
+      'another location': { archive: moved },
+      'a repeated file': { archive: [archive[0]!, ...archive] },
+      'a missing file': { archive: archive.slice(1) },
+      'a gap in the log': { segments: segments.toSpliced(1, 1) },
+      'a repeated segment': { segments: [segments[0]!, ...segments] },
+      'another generation': { generation: generationAt(0) },
+    })) {
+      forge({ ...manifest, ...change });
+      await expectRefused(what);
+    }
+  });
+
+  test('is refused if its state is invalid', async () => {
+    const path = `${directory}/state-${manifest.generation}`;
+    const original = readFileSync(path);
+    const head = original.subarray(0, original.readUInt32BE(0));
+    const withRow = (row: { key: Buffer; value: Buffer }) => [
+      head,
+      encodeRows([row]),
+      encodeEnd(1),
+    ];
+    const { key } = fileRow('a', 0, '');
+    for (const [what, blocks] of Object.entries({
+      'a path as a name': withRow(fileRow('../a', 0, '')),
+      'a path as a location': withRow(fileRow('a', 0, 's3://bucket/../other/a')),
+      'a text after the end': withRow({ key, value: Buffer.from([1, ...varint(2 ** 40)]) }),
+      'an endless number': withRow({ key, value: Buffer.alloc(100_000, 0xff) }),
+      'no end': [original.subarray(0, -encodeEnd(0).length)],
+      'two heads': [head, original],
+    })) {
+      const state = Buffer.concat(blocks);
+      writeFileSync(path, state);
+      const archive = what.startsWith('a') ? [] : manifest.archive;
+      forge({
+        ...manifest,
+        archive,
+        stateSha256: createHash('sha256').update(state).digest('hex'),
+      });
+      await expectRefused(what);
+    }
+  });
+
+  test('is not taken from a server that lists a path as an archive file', async () => {
+    const before = files();
+    const replica = Object.assign(new FakeReplica(makeEntries({ count: 1_000 })), {
+      archive: ['../a'],
+    });
+    await expect(backup(replica)).rejects.toThrow('not the name of an archive file');
+    expect(files()).toEqual(before);
   });
 });
 

@@ -1,5 +1,7 @@
 import { createHash } from 'node:crypto';
+import { isMqError } from '@raftmq/base';
 import { matchesPart, PARTS } from '../archive/part.js';
+import { type ArchiveFileInfo } from '../archive/ports.js';
 import { scanEntries } from '../commitlog/scan.js';
 import {
   decodeSegmentHeader,
@@ -8,7 +10,9 @@ import {
   type SegmentOrigin,
 } from '../commitlog/segment-head.js';
 import { checkSnapshotFormat } from '../install/stored-format.js';
-import { type BackupStore } from './backup-store.js';
+import { readBlocks } from '../install/snapshot-file.js';
+import { listedFiles } from './archive-copies.js';
+import { type BackupFile, type BackupStore } from './backup-store.js';
 import {
   copyPathOf,
   damaged,
@@ -68,7 +72,7 @@ async function segmentsOf(
 }
 
 /**
- * Reads the whole backup and verifies all checksums.
+ * Reads the whole backup and verifies all checksums, and that the files agree with the manifest.
  * @throws MqError BACKUP_DAMAGED naming the file and the position in it; VERSION_UNSUPPORTED
  */
 export async function checkBackup(
@@ -78,9 +82,15 @@ export async function checkBackup(
   progress: (readBytes: number) => void = () => undefined,
 ): Promise<readonly BackupSegment[]> {
   await checkState(store, directory, manifest);
-  await withPart(store, stateFileOf(directory, manifest), (file) =>
-    checkSnapshotFormat(`the backup ${directory}`, file),
-  );
+  await withPart(store, stateFileOf(directory, manifest), async (file) => {
+    try {
+      await checkSnapshotFormat(`the backup ${directory}`, file);
+      await checkContents(file, manifest);
+    } catch (error) {
+      const isInvalid = isMqError(error) && error.code === 'BAD_REQUEST';
+      throw isInvalid ? damaged(file.path, error.message) : error;
+    }
+  });
   const segments = await segmentsOf(store, directory, manifest);
   let { index: lastIndex, term: lastTerm } = manifest;
   let end = manifest.endPosition;
@@ -125,6 +135,34 @@ async function checkArchive(
         if (!hasSize || !(await matchesPart(copy[part], read, CHUNK_SIZE_BYTES)))
           throw damaged(file.path, 'the file does not match the checksum in the manifest');
       });
+}
+
+/**
+ * Decodes all blocks of the state. The manifest decides which files a restore writes, and the state
+ * which files the broker reads, so both must list the same.
+ * @throws MqError BACKUP_DAMAGED, BAD_REQUEST
+ */
+async function checkContents(state: BackupFile, manifest: BackupManifest): Promise<void> {
+  const { path } = state;
+  const files: ArchiveFileInfo[] = [];
+  let [isFirst, rowCount] = [true, 0];
+  for await (const block of readBlocks(state)) {
+    if ((block.kind === 'head') !== isFirst) throw damaged(path, 'its blocks are out of order');
+    isFirst = false;
+    if (block.kind === 'rows') {
+      rowCount += block.rows.length;
+      files.push(...listedFiles(block.rows, path));
+    } else if (block.kind === 'end') {
+      if (block.rowCount !== rowCount)
+        throw damaged(path, `it has ${rowCount} rows instead of ${block.rowCount}`);
+    } else if (block.head.appliedIndex !== manifest.index || block.head.at.term !== manifest.term)
+      throw damaged(path, 'it ends with another entry than the manifest');
+  }
+  files.sort((a, b) => a.fromPosition - b.fromPosition);
+  const listed = manifest.archive.map(({ copies: _copies, ...file }) => file);
+  const isUnique = new Set(files.map(({ name }) => name)).size === files.length;
+  if (!isUnique || JSON.stringify(files) !== JSON.stringify(listed))
+    throw damaged(path, 'it lists other archive files than the manifest');
 }
 
 /** @throws MqError BACKUP_DAMAGED */

@@ -20,7 +20,8 @@ export class History {
       }
       if (!key.equals(DIVERGENCES_ROW)) continue;
       const row = new RowReader(value, path);
-      for (let left = row.list(2)[1]!; left > 0; left--) {
+      row.next();
+      for (let left = row.count(); left > 0; left--) {
         const [atMs = 0, position = 0] = row.list(3);
         this.#divergences.push({ atMs, position });
       }

@@ -1,12 +1,18 @@
-import { crc32, isMqError, MqError } from '@raftmq/base';
+import { BROKER_NAME_PATTERN } from '@raftmq/protocol';
+import { checked, crc32, errorText, isMqError, MqError, shape } from '@raftmq/base';
 import { PARTS } from '../archive/part.js';
 import { type ArchiveFileInfo, type ArchivePart } from '../archive/ports.js';
 import { type BackupFile, type BackupStore } from './backup-store.js';
+import { FILE_FIELDS } from '../archive/file-info.js';
 
 const FORMAT_VERSION = 4;
 /** Also matches the names of unsupported formats, so that they are reported. */
 const MANIFEST_NAME = /^manifest(-\d{8}T\d{6}\.\d{3}Z)?\.json$/;
 const GENERATION = /(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d\.\d{3})Z/;
+/** Enough for several hundred thousand archive files. */
+const MANIFEST_BYTES_MAX = 256 * 1024 ** 2;
+/** The last time that a `Date` can have. */
+const DATE_MS_MAX = 8.64e15;
 
 /** A file in `commitlog/`. Its name starts with the position of its first entry, in 20 digits. */
 export interface SegmentFile {
@@ -16,7 +22,7 @@ export interface SegmentFile {
 }
 
 /** An archive file of the state's catalog. */
-export interface ArchiveCopy extends ArchiveFileInfo {
+export interface ArchiveCopy extends Omit<ArchiveFileInfo, 'damagedObjects'> {
   /** The names of its parts in `archive/`. */
   readonly copies: Readonly<Record<ArchivePart, string>>;
 }
@@ -52,6 +58,39 @@ export interface BackupManifest {
   readonly archive: readonly ArchiveCopy[];
 }
 
+/** It is appended to the path of a directory of the backup. */
+const FILE_IN_BACKUP = shape.matching('the name of a file', /^\w[\w.-]{0,254}$/);
+const BROKER_NAME = shape.matching('a valid name', BROKER_NAME_PATTERN);
+
+const MANIFEST = shape.object<BackupManifest>({
+  formatVersion: shape.count,
+  generation: shape.matching('a generation', new RegExp(`^${GENERATION.source}$`)),
+  cluster: BROKER_NAME,
+  group: BROKER_NAME,
+  nodeId: shape.count,
+  raftmqVersion: shape.matching('a version', /^[\w.+-]{1,64}$/),
+  takenAtMs: shape.integer(0, DATE_MS_MAX),
+  index: shape.count,
+  term: shape.count,
+  storeTimestampMs: shape.count,
+  endPosition: shape.count,
+  fromPosition: shape.count,
+  stateSha256: shape.matching('a SHA-256 digest', /^[0-9a-f]{64}$/),
+  historyId: shape.matching('a SHA-256 digest', /^([0-9a-f]{64})?$/),
+  segments: shape.list(
+    shape.object<SegmentFile>({
+      name: shape.matching('the name of a segment', /^\d{20}-[\w.]{1,64}$/),
+      end: shape.count,
+    }),
+  ),
+  archive: shape.list(
+    shape.object<ArchiveCopy>({
+      ...FILE_FIELDS,
+      copies: shape.object({ data: FILE_IN_BACKUP, index: FILE_IN_BACKUP }),
+    }),
+  ),
+});
+
 /** The size of the archive files of a generation. */
 export function archiveBytesOf({
   archive,
@@ -80,7 +119,7 @@ export function generationAt(timeMs: number): string {
 /** The start time of the run that wrote a file, in Unix milliseconds; 0 if its name has none. */
 export function writtenAtMs(path: string): number {
   const [id] = GENERATION.exec(path.slice(path.lastIndexOf('/') + 1)) ?? [];
-  return id === undefined ? 0 : Date.parse(id.replace(GENERATION, '$1-$2-$3T$4:$5:$6Z'));
+  return Date.parse(id?.replace(GENERATION, '$1-$2-$3T$4:$5:$6Z') ?? '') || 0;
 }
 
 /** The paths within a broker group's backup. */
@@ -140,7 +179,10 @@ export async function listGenerations(
   for (const name of names) {
     const path = `${directory}/${name}`;
     try {
-      const bytes = await withPart(store, path, (file) => file.read(0, file.sizeBytes()));
+      const bytes = await withPart(store, path, (file) => {
+        if (file.sizeBytes() <= MANIFEST_BYTES_MAX) return file.read(0, file.sizeBytes());
+        throw damaged(path, `a manifest has at most ${MANIFEST_BYTES_MAX} bytes`);
+      });
       const manifest = decodeManifest(path, bytes.toString('utf8'));
       generations.push({ id: manifest.generation, path, manifest, error: null });
     } catch (error) {
@@ -159,7 +201,7 @@ function decodeManifest(path: string, text: string): BackupManifest {
   try {
     const { checksum, ...manifest } = JSON.parse(text) as BackupManifest & { checksum: string };
     const isIntact = checksum === checksumOf(manifest);
-    if (isIntact && manifest.formatVersion === FORMAT_VERSION) return manifest;
+    if (isIntact && manifest.formatVersion === FORMAT_VERSION) return validated(path, manifest);
     if (isIntact || manifest.formatVersion > FORMAT_VERSION)
       throw new MqError(
         'VERSION_UNSUPPORTED',
@@ -170,6 +212,21 @@ function decodeManifest(path: string, text: string): BackupManifest {
     // Invalid JSON is reported like a checksum mismatch.
   }
   throw damaged(path, 'the file does not match its checksum');
+}
+
+/** A checksum detects only damage. Anyone who can write to the backup can also compute a new one. */
+function validated(path: string, json: unknown): BackupManifest {
+  const manifest = checked(json, MANIFEST, (problem) => damaged(path, problem));
+  const { generation, segments, endPosition } = manifest;
+  if (!path.endsWith(`/manifest-${generation}.json`))
+    throw damaged(path, `the file describes the generation ${generation}`);
+  for (const [i, { name, end }] of segments.entries()) {
+    const next = segments[i + 1];
+    const nextPosition = next === undefined ? endPosition : startOf(next.name);
+    if (end !== nextPosition || end <= startOf(name))
+      throw damaged(path, `the segment ${name} ends at position ${end}, not at ${nextPosition}`);
+  }
+  return manifest;
 }
 
 /** Completes a generation; durable when it resolves. */
@@ -191,6 +248,15 @@ function checksumOf(manifest: object): string {
   return crc32(Buffer.from(JSON.stringify(manifest), 'utf8'))
     .toString(16)
     .padStart(8, '0');
+}
+
+/** Runs a decoder that does no I/O, and reports its failure as damage of the file at `path`. */
+export function decoded<T>(path: string, decode: () => T): T {
+  try {
+    return decode();
+  } catch (error) {
+    throw damaged(path, errorText(error));
+  }
 }
 
 /** Creates the error for a corrupted backup, with the fix. */

@@ -28,6 +28,7 @@ import {
 } from './manifest.js';
 import { markRestored, RESTORING } from './restored.js';
 import { advance } from './take-backup.js';
+import { isLocation } from '../archive/file-info.js';
 
 const COPY_SIZE_BYTES = 8 * 1024 ** 2;
 /** A broker keeps each segment open, so the small segments of frequent backups are joined. */
@@ -53,8 +54,8 @@ export interface RestoreOptions {
   /** The target data directories. Each must be empty, or left by an interrupted restore. */
   readonly dataDirectories: readonly string[];
   /**
-   * Where the files that were in S3 go: `s3://BUCKET/PREFIX`, '' for their original location, or null
-   * for the data directories.
+   * Where the files that were in S3 go: `s3://BUCKET/PREFIX`, or null for the data directories. With '',
+   * they must be intact at their original location: a backup must not decide where the restore writes.
    */
   readonly archiveBucket: string | null;
   /** Has the objects of the archive. Called only if a file goes to S3. */
@@ -149,13 +150,17 @@ async function restoreObjects(
     const bucket = await options.openBucket();
     for (const file of files) {
       const location = newLocation(options, file.location);
-      if (!location.split('/').at(-1)!.startsWith(file.name))
+      if (!isLocation(location) || !location.split('/').at(-1)!.startsWith(file.name))
         throw new Error(`${location} is not a location of the archive file ${file.name}`);
       for (const part of PARTS) {
         const path = `${location}.${part}`;
         const isStored = (): Promise<boolean> =>
           matchesPart(file[part], (at, size) => bucket.read(path, at, size), COPY_SIZE_BYTES);
         if (await isStored()) continue;
+        if (options.archiveBucket === '')
+          throw new Error(
+            `${path} is missing or damaged, and only --archive-bucket allows an upload`,
+          );
         await bucket.write(path, fromBackup(copyPathOf(directory, file, part)));
         if (!(await isStored())) throw new Error(`${path} has a wrong checksum after its upload`);
       }
@@ -166,8 +171,8 @@ async function restoreObjects(
     throw new MqError(
       'BACKUP_STORAGE_FAILED',
       `the ${files.length} archive files that were in S3 cannot be restored there (${errorText(error)}). ` +
-        'Set the RAFTMQ_S3_* and AWS_* variables of the brokers, choose another bucket with ' +
-        '--archive-bucket, or restore them to the data directory with --archive-bucket none.',
+        'Set the RAFTMQ_S3_* and AWS_* variables of the brokers, name their archiveBucket or another ' +
+        'bucket with --archive-bucket, or restore them to the data directory with --archive-bucket none.',
     );
   }
 }

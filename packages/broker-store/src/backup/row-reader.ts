@@ -1,6 +1,6 @@
 import { damaged } from './manifest.js';
 
-/** Reads the varints of a row. */
+/** Reads the varints of a row. The methods throw MqError BACKUP_DAMAGED. */
 export class RowReader {
   readonly #row: Buffer;
   readonly #path: string;
@@ -19,8 +19,20 @@ export class RowReader {
 
   /** @returns 0 after the end, because optional fields are at the end of a row */
   next(): number {
-    const byte = this.#row[this.#at++] ?? 0;
-    return byte < 0x80 ? byte : byte - 0x80 + 0x80 * this.next();
+    for (let value = 0, scale = 1; ; scale *= 0x80) {
+      const byte = this.#row[this.#at++] ?? 0;
+      value += (byte & 0x7f) * scale;
+      if (!Number.isSafeInteger(value)) this.invalid('a number is beyond 2^53');
+      if (byte < 0x80) return value;
+    }
+  }
+
+  /** Reads a number of bytes, or of items that take at least a byte each. */
+  count(): number {
+    const count = this.next();
+    if (count > 0 && this.#at + count > this.#row.length)
+      this.invalid(`it counts ${count} items beyond its end`);
+    return count;
   }
 
   list(count: number): number[] {
@@ -32,8 +44,12 @@ export class RowReader {
   }
 
   bytes(): Buffer {
-    const sizeBytes = this.next();
+    const sizeBytes = this.count();
     return this.#row.subarray(this.#at, (this.#at += sizeBytes));
+  }
+
+  invalid(problem: string): never {
+    throw damaged(this.#path, `a row of the state is invalid: ${problem}`);
   }
 
   unsupported(): never {

@@ -304,6 +304,7 @@ async function takeLog(
       // After a failed read, the segment is completed so that the next run can resume from it.
       const bytes = await fetched.catch(() => null);
       if (bytes === null) return;
+      if (bytes.length === 0) throw damagedEntry();
       log.next = entriesOf(bytes).reduce(advance, log.next);
       // Fetch the next entries while these are written.
       fetched = fetch();

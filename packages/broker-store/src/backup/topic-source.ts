@@ -1,6 +1,16 @@
 /* What `raftmq restore topic` reads: backup-topic.ts from a backup, archived-topic.ts from bare files. */
-import { isStoredMessage, storedSizeBytes, type TopicType } from '@raftmq/protocol';
+import { errorText } from '@raftmq/base';
+import {
+  checkStoredMessage,
+  isStoredMessage,
+  storedSizeBytes,
+  storedTopic,
+  type TopicType,
+} from '@raftmq/protocol';
 import { ENTRY_HEADER_SIZE_BYTES, entryType, type Entry } from '@raftmq/raft';
+import { eachRecord, type DataBlock } from '../archive/data-format.js';
+import { RECORD_BYTES_MIN } from '../archive/layout.js';
+import { damaged, decoded } from './manifest.js';
 import { type Records } from './position-merge.js';
 
 /** The fields of a `topic/<name>` row (`docs/internals/formats/commands.md`) that a restore needs. */
@@ -55,12 +65,59 @@ export interface TopicSource {
   unfinished(progress: (readBytes: number) => void): Promise<Unfinished>;
 }
 
-/** The stored messages of a log entry, as views of its frame. */
-export function* messagesOf({ type, frame, recordCount }: Entry): Iterable<Buffer> {
-  if (type !== entryType.records) return;
-  for (let at = ENTRY_HEADER_SIZE_BYTES, left = recordCount; left > 0; left--) {
-    const record = frame.subarray(at, at + storedSizeBytes(frame, at));
-    at += record.length;
-    if (isStoredMessage(record)) yield record;
-  }
+/**
+ * The stored messages of some topics in a log entry, as views of its frame.
+ * @throws MqError BACKUP_DAMAGED
+ */
+export function messagesOf(
+  { type, frame, recordCount, index }: Entry,
+  path: string,
+  isWanted: (topic: string) => boolean,
+): Buffer[] {
+  if (type !== entryType.records) return [];
+  const messages = decoded(path, () => {
+    const records: Buffer[] = [];
+    for (let at = ENTRY_HEADER_SIZE_BYTES; records.length < recordCount;) {
+      const sizeBytes = storedSizeBytes(frame, at);
+      if (sizeBytes < RECORD_BYTES_MIN || at + sizeBytes > frame.length)
+        throw new Error(`a record of entry ${index} has an invalid size`);
+      records.push(frame.subarray(at, (at += sizeBytes)));
+    }
+    return records.filter((record) => isStoredMessage(record));
+  });
+  return messages.filter((record) => isMessageOf(record, path, isWanted));
+}
+
+/**
+ * The stored messages in a block of an archive file.
+ * @throws MqError BACKUP_DAMAGED
+ */
+export async function messagesIn(block: DataBlock, path: string): Promise<Buffer[]> {
+  const records: Buffer[] = [];
+  await eachRecord(block, (bytes, at) => {
+    const record = bytes.subarray(at, at + storedSizeBytes(bytes, at));
+    checkStoredMessage(record);
+    if (storedTopic(record) !== block.topic)
+      throw new Error(`the block at offset ${block.at} has a message of another topic`);
+    records.push(record);
+  }).catch((error: unknown) => {
+    throw damaged(path, errorText(error));
+  });
+  return records;
+}
+
+/**
+ * Whether a message belongs to a wanted topic. Only then is all of it validated.
+ * @throws MqError BACKUP_DAMAGED
+ */
+export function isMessageOf(
+  record: Buffer,
+  path: string,
+  isWanted: (topic: string) => boolean,
+): boolean {
+  return decoded(path, () => {
+    if (!isWanted(storedTopic(record))) return false;
+    checkStoredMessage(record);
+    return true;
+  });
 }

@@ -1,5 +1,10 @@
-import { crc32, MqError, readInt64, writeInt64 } from '@raftmq/base';
-import { decodeMembership, encodeMembership } from '@raftmq/raft';
+import { crc32, errorText, isSafeInt64, MqError, readInt64, writeInt64 } from '@raftmq/base';
+import {
+  decodeMembership,
+  encodeMembership,
+  MEMBERSHIP_SIZE_BYTES_MAX,
+  type Membership,
+} from '@raftmq/raft';
 import { type InstalledAt, type KvPair, type LogBase } from '../ports.js';
 
 /**
@@ -78,7 +83,7 @@ export function encodeEnd(rowCount: number): Buffer {
 
 /**
  * Reads one whole block. Rows are views of it.
- * @throws MqError BAD_REQUEST when it is damaged, VERSION_UNSUPPORTED for a newer format
+ * @throws MqError BAD_REQUEST when it is damaged or invalid, VERSION_UNSUPPORTED for a newer format
  */
 export function decodeBlock(block: Buffer): StateBlock {
   const isValid =
@@ -92,18 +97,18 @@ export function decodeBlock(block: Buffer): StateBlock {
     case blockKind.rows:
       return { kind: 'rows', rows: readRows(block) };
     case blockKind.end:
-      return { kind: 'end', rowCount: readInt64(block, BLOCK_HEADER_SIZE_BYTES) };
+      return { kind: 'end', rowCount: readCount(block, BLOCK_HEADER_SIZE_BYTES) };
     default:
       throw newer(`block kind ${block[8]}`);
   }
 }
 
 function readHead(block: Buffer): StateHead {
-  const version = block[BLOCK_HEADER_SIZE_BYTES];
+  const version = block[BLOCK_HEADER_SIZE_BYTES] ?? FORMAT_VERSION;
   if (version !== FORMAT_VERSION) throw newer(`state format ${version}`);
   const numbers: number[] = [];
   for (let at = BLOCK_HEADER_SIZE_BYTES + 1; at < HEAD_SIZE_BYTES; at += 8)
-    numbers.push(readInt64(block, at));
+    numbers.push(readCount(block, at));
   const [appliedIndex, term, atMs, index, baseTerm, endPosition, baseMs] = numbers as [
     number,
     number,
@@ -113,10 +118,9 @@ function readHead(block: Buffer): StateHead {
     number,
     number,
   ];
-  const membership =
-    block.length === HEAD_SIZE_BYTES
-      ? null
-      : decodeMembership(block.subarray(HEAD_SIZE_BYTES + 8), readInt64(block, HEAD_SIZE_BYTES));
+  if (index > appliedIndex)
+    throw invalid(`its log starts after entry ${index}, and its state ends at ${appliedIndex}`);
+  const membership = block.length === HEAD_SIZE_BYTES ? null : readMembership(block);
   return {
     appliedIndex,
     at: { term, storeTimestampMs: atMs },
@@ -124,12 +128,32 @@ function readHead(block: Buffer): StateHead {
   };
 }
 
+function readMembership(head: Buffer): Membership {
+  const index = readCount(head, HEAD_SIZE_BYTES);
+  const payload = head.subarray(HEAD_SIZE_BYTES + 8);
+  if (payload.length > MEMBERSHIP_SIZE_BYTES_MAX)
+    throw invalid(`its membership has ${payload.length} bytes`);
+  try {
+    return decodeMembership(payload, index);
+  } catch (error) {
+    throw invalid(errorText(error));
+  }
+}
+
+function readCount(block: Buffer, at: number): number {
+  const value = at + 8 <= block.length && isSafeInt64(block, at) ? readInt64(block, at) : -1;
+  if (value < 0) throw invalid(`the number at byte ${at} is missing or out of range`);
+  return value;
+}
+
 function readRows(block: Buffer): KvPair[] {
   const rows: KvPair[] = [];
   for (let at = BLOCK_HEADER_SIZE_BYTES; at < block.length;) {
     const keyAt = at + ROW_HEADER_SIZE_BYTES;
+    if (keyAt > block.length) throw invalid(`row ${rows.length} ends after the block`);
     const valueAt = keyAt + block.readUInt32BE(at);
     at = valueAt + block.readUInt32BE(at + 4);
+    if (at > block.length) throw invalid(`row ${rows.length} ends after the block`);
     rows.push({ key: block.subarray(keyAt, valueAt), value: block.subarray(valueAt, at) });
   }
   return rows;
@@ -145,6 +169,10 @@ function newBlock(kind: number, sizeBytes: number): Buffer {
 function seal(block: Buffer): Buffer {
   block.writeUInt32BE(crc32(block.subarray(8)), 4);
   return block;
+}
+
+function invalid(problem: string): MqError {
+  return new MqError('BAD_REQUEST', `a snapshot block is invalid: ${problem}`);
 }
 
 function newer(what: string): MqError {

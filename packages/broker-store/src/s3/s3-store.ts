@@ -102,7 +102,7 @@ export class S3Store implements BackupStore {
       ))
         keys.push(...Contents.map(({ Key }) => Key!), ...CommonPrefixes.map((one) => one.Prefix!));
       const names = keys.map((key) => key.slice(Prefix.length).replace(/\/$/, ''));
-      return [...new Set(names)].filter((name) => name !== '').sort();
+      return [...new Set(names)].filter(isFileName).sort();
     });
   }
 
@@ -114,7 +114,12 @@ export class S3Store implements BackupStore {
       }),
     );
     if (head === null) return null;
-    const sizeBytes = head.ContentLength!;
+    const sizeBytes = head.ContentLength ?? NaN;
+    if (!Number.isSafeInteger(sizeBytes) || sizeBytes < 0)
+      throw new MqError(
+        'BACKUP_STORAGE_FAILED',
+        `cannot read ${path}: the server did not report its size. ${this.#profile.addressRemedy}`,
+      );
     return {
       path,
       sizeBytes: () => sizeBytes,
@@ -250,8 +255,9 @@ export class S3Store implements BackupStore {
       const get = new this.#aws.GetObjectCommand({ ...name, Range: `bytes=${from}-${to - 1}` });
       const { Body, ContentRange } = await this.#client.send(get, abortedBy(signal));
       try {
-        const { buffer, byteOffset, length } = await Body!.transformToByteArray();
-        if (length === to - from) return Buffer.from(buffer, byteOffset, length);
+        const bytes = await readUpTo(Body as AsyncIterable<Buffer>, to - from);
+        const { length } = bytes;
+        if (length === to - from) return bytes;
         const error = new Error(`the server sent ${length} bytes instead of ${to - from}`);
         if (ContentRange?.endsWith(`/${from + length}`) && from + length < to)
           error.name = TOO_SHORT;
@@ -261,6 +267,24 @@ export class S3Store implements BackupStore {
       }
     }
   }
+}
+
+/** A key can be any text, and callers append the name to a path. */
+function isFileName(name: string): boolean {
+  return /^(?!\.\.?$)[^/]+$/.test(name);
+}
+
+/** Ends the download if the server sends more than was asked for. */
+async function readUpTo(body: AsyncIterable<Buffer>, sizeBytesMax: number): Promise<Buffer> {
+  const chunks: Buffer[] = [];
+  let sizeBytes = 0;
+  for await (const chunk of body) {
+    sizeBytes += chunk.length;
+    if (sizeBytes > sizeBytesMax)
+      throw new Error(`the server sent more than the ${sizeBytesMax} bytes of the range`);
+    chunks.push(chunk);
+  }
+  return Buffer.concat(chunks, sizeBytes);
 }
 
 function loadAwsClient(): typeof Aws {

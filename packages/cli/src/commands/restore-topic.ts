@@ -188,7 +188,9 @@ async function checkedParts(
       endIfInterrupted(signal);
       progress.add(bytes, Math.min(1, progress.bytes / allBytes));
     });
-    const topic = await BackupTopic.find(store, directory, manifest, segments, name);
+    const topic = await BackupTopic.find(store, directory, manifest, segments, name, () =>
+      endIfInterrupted(signal),
+    );
     if (topic !== null) parts.push({ brokerGroup, topic });
   }
   if (parts.length > 0) return parts;

@@ -28,15 +28,15 @@ export const restoreCommand: Command = {
     },
     'archive-bucket': {
       value: 'LOCATION',
-      doc: 'where the archive files that were in S3 go: s3://BUCKET/PREFIX, or "none" for the data directory; default: their original location',
+      doc: 'where the archive files that were in S3 go: s3://BUCKET/PREFIX, or "none" for the data directory; default: they must be intact at their original location',
     },
     'if-empty': { doc: 'do nothing, and exit with code 0, if the data directories have data' },
     ...JSON_OPTION,
   },
   notes: [
     'Restore the same generation for every replica of the broker group, then start them all.',
-    'All checksums are verified before anything is written.',
-    'The archive bucket is reached with the RAFTMQ_S3_* and AWS_* variables, as by a broker. Only missing and damaged objects are uploaded.',
+    'All names, sizes and checksums are verified before anything is written.',
+    'The archive bucket is reached with the RAFTMQ_S3_* and AWS_* variables, as by a broker. Only missing and damaged objects are uploaded, and only with --archive-bucket.',
   ],
   run: async ({ options, output }) => {
     options.required('from');

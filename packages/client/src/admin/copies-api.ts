@@ -1,9 +1,9 @@
 import {
-  type CopyOrigin,
-  type BrokerGroupState,
+  checkedRecords,
   decodeOrigin,
   parseTopicType,
-  storedSizeBytes,
+  type BrokerGroupState,
+  type CopyOrigin,
 } from '@raftmq/protocol';
 import {
   type AdminCalls,
@@ -89,13 +89,11 @@ export class CopiesApi {
 
   /**
    * Reads a queue of any topic, whatever its permission. Expired messages are included.
-   * @throws MqError `TOPIC_NOT_FOUND`, or `BAD_REQUEST` if the queue does not exist
+   * @throws MqError `TOPIC_NOT_FOUND`, or `BAD_REQUEST` if the queue does not exist or a record is invalid
    */
   async read({ brokerGroup, maxCount, ...queue }: ReadRecordsOptions): Promise<RecordPage> {
     const page = await this.#call(brokerGroup, 'ReadRecords', { ...queue, countMax: maxCount });
-    const records: Buffer[] = [];
-    for (let at = 0; at < page.records.length;)
-      records.push(page.records.subarray(at, (at += storedSizeBytes(page.records, at))));
+    const records = checkedRecords(page.records);
     const { generation, minOffset, maxOffset, fromOffset, previousPosition } = page;
     return { generation, minOffset, maxOffset, fromOffset, previousPosition, records };
   }

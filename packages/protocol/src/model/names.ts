@@ -110,6 +110,11 @@ function checkName(name: string, what: string, lengthMax: number, code: ErrorCod
   }
 }
 
+/** Whether the name has only the characters of a topic name. It may be a reserved one. */
+export function isWellFormedName(name: string): boolean {
+  return NAME.test(name);
+}
+
 /** Whether the broker keeps this topic for itself. */
 export function isSystemTopic(name: string): boolean {
   return systemTopics.has(name) || name.startsWith(SYSTEM_TOPIC_PREFIX);

@@ -6,7 +6,7 @@
  * decompressed, and properties keep their bytes and their order.
  */
 
-import { MqError } from '@raftmq/base';
+import { isSafeInt64, MqError, readUInt32 } from '@raftmq/base';
 import { bodyCrc } from '../model/body-digest.js';
 import { nameLimits } from '../model/limits.js';
 import { type CopyOrigin, storedOriginField, writeOrigin } from './origin.js';
@@ -97,6 +97,21 @@ export function checkStoredMessage(record: Buffer): void {
     );
 }
 
+/**
+ * Splits the records that another server has sent into views of `bytes`.
+ *
+ * @throws like {@link checkStoredMessage}
+ */
+export function checkedRecords(bytes: Buffer): Buffer[] {
+  const records: Buffer[] = [];
+  for (let at = 0; at < bytes.length; at += records.at(-1)!.length) {
+    const record = bytes.subarray(at, at + (at + 4 > bytes.length ? 4 : readUInt32(bytes, at)));
+    checkStoredMessage(record);
+    records.push(record);
+  }
+  return records;
+}
+
 function faultOf(record: Buffer): string | null {
   if (record.length < 40 || !isStoredMessage(record)) return 'its magic number is wrong';
   if (record.readUInt32BE(0) !== record.length) return 'its size field is wrong';
@@ -110,6 +125,9 @@ function faultOf(record: Buffer): string | null {
     return 'the size of its properties is wrong';
   const bornMs = record.readBigInt64BE(40);
   if (!Number.isSafeInteger(Number(bornMs))) return `its born time ${bornMs} is out of range`;
+  const storeTimeAt = 48 + hostSizeBytes(storedSysFlag(record), sysFlag.BORN_HOST_IPV6);
+  if (![20, 28, storeTimeAt].every((at) => isSafeInt64(record, at)))
+    return 'its offset, position or store time is out of range';
   return bodyCrc(storedBody(record)) === storedBodyCrc(record)
     ? null
     : 'its body does not match its checksum';

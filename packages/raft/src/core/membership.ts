@@ -1,4 +1,4 @@
-import { assert, MqError } from '@raftmq/base';
+import { checked, MqError, shape, type Shape } from '@raftmq/base';
 import { ENTRY_HEADER_SIZE_BYTES, entryType, type Entry } from './entry.js';
 import { type NodeId, type SlaveMode } from './types.js';
 
@@ -59,6 +59,24 @@ export const MEMBERSHIP_SIZE_BYTES_MAX = 3 * 1024;
 /** Keeps the current and the previous membership within MEMBERSHIP_SIZE_BYTES_MAX. */
 export const ADDRESS_LENGTH_MAX = 200;
 
+const MEMBERS = {
+  members: shape.list(
+    shape.object<Member>({
+      id: shape.count,
+      voter: shape.flag,
+      address: shape.text,
+      slave: shape.optional(shape.text as Shape<SlaveMode>),
+    }),
+  ),
+  removed: shape.list(shape.count),
+};
+const MEMBERSHIP = shape.object<Omit<Membership, 'index'>>({
+  ...MEMBERS,
+  before: shape.optional(shape.object({ ...MEMBERS, index: shape.count })) as Shape<
+    Membership['before']
+  >,
+});
+
 /** Encodes the payload of a membership entry. The index comes from the entry header. */
 export function encodeMembership({ members, removed, before }: Omit<Membership, 'index'>): Buffer {
   return Buffer.from(JSON.stringify({ members, removed, before }));
@@ -67,8 +85,8 @@ export function encodeMembership({ members, removed, before }: Omit<Membership, 
 /** @throws MqError LOG_CORRUPTED if the payload is not a valid membership */
 export function decodeMembership(payload: Buffer, index: number): Membership {
   try {
-    const { members, removed, before } = JSON.parse(payload.toString('utf8')) as Membership;
-    assert(Array.isArray(members) && Array.isArray(removed), 'a membership has members');
+    const json: unknown = JSON.parse(payload.toString('utf8'));
+    const { members, removed, before } = checked(json, MEMBERSHIP, (problem) => new Error(problem));
     return { index, members, removed, before };
   } catch (error) {
     const message = `membership entry ${index} cannot be decoded`;

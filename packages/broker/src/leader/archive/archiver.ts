@@ -29,7 +29,7 @@ import {
 } from '@raftmq/base';
 import {
   type ArchiveFileInfo,
-  type PeerInput,
+  type PeerSource,
   type PositionRange,
   type ReadCopy,
 } from '@raftmq/broker-store';
@@ -164,7 +164,7 @@ export class Archiver {
     name: string,
     copies: readonly ReadCopy[],
     acceptsLoss = false,
-    inputs: readonly (PeerInput & { readonly read: ReadCopy })[] = [],
+    inputs: readonly PeerSource[] = [],
   ): Promise<void> {
     const { archive, state } = this.#options;
     const listed = (): ArchiveFileInfo => {

@@ -4,7 +4,7 @@
  */
 
 import { MqError } from '@raftmq/base';
-import { type PeerInput, type PositionRange, type ReadCopy } from '@raftmq/broker-store';
+import { type PeerSource, type PositionRange, type ReadCopy } from '@raftmq/broker-store';
 import { entryEnd, isPromotedSince, type Entry, type NodeId } from '@raftmq/raft';
 import { filesWithin, intactRanges } from '../../leader/archive/repairs.js';
 import { type InputListing, type InputRequest, type SyncContext } from './options.js';
@@ -16,9 +16,9 @@ import { type InputListing, type InputRequest, type SyncContext } from './option
 export async function peerInputsOf(
   { driver, peers, state }: Pick<SyncContext, 'driver' | 'peers' | 'state'>,
   { name, fromPosition, endPosition }: PositionRange & { readonly name: string },
-): Promise<(PeerInput & { readonly read: ReadCopy })[]> {
+): Promise<PeerSource[]> {
   const { id: ownId, members, term } = driver.status();
-  const inputs: (PeerInput & { read: ReadCopy })[] = [];
+  const inputs: PeerSource[] = [];
   for (const { id } of members.filter((member) => member.id !== ownId)) {
     const listing = await responseOf(
       id,
@@ -29,13 +29,20 @@ export async function peerInputsOf(
       if (file.name === name) continue;
       const read: ReadCopy = (at, bytesMax) =>
         responseOf(id, peers.read(id, { name: file.name, part: 'data', at, bytesMax, copy: 0 }));
-      inputs.push({ ...rangeOf(file), name: file.name, hasLoss: file.hasLoss, read });
+      inputs.push({
+        ...rangeOf(file),
+        name: file.name,
+        hasLoss: file.hasLoss,
+        sizeBytes: file.data.sizeBytes,
+        read,
+      });
     }
     for (const range of listing.logRanges.flatMap((one) => state.tables.terms.split(one))) {
       const request = { ...range, term, entryTerm: range.term };
       const read: ReadCopy = (at) =>
         responseOf(id, peers.entries(id, { ...request, fromPosition: range.fromPosition + at }));
-      inputs.push({ ...rangeOf(range), name: null, hasLoss: false, read });
+      const sizeBytes = range.endPosition - range.fromPosition;
+      inputs.push({ ...rangeOf(range), name: null, hasLoss: false, sizeBytes, read });
     }
   }
   return inputs;

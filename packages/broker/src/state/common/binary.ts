@@ -168,7 +168,7 @@ export class BinaryReader {
   fail(problem: string): never {
     throw new MqError(
       'LOG_CORRUPTED',
-      `${this.#what} ${problem}; the bytes passed their checksum, so this is a defect: report it`,
+      `${this.#what} ${problem}; the bytes passed their checksum, so this is a defect or a forged backup: report it`,
     );
   }
 }

@@ -1,4 +1,10 @@
-import { type ArchiveCatalog, type ArchiveFileInfo, type ArchivePart } from '@raftmq/broker-store';
+import { checked } from '@raftmq/base';
+import {
+  FILE_INFO,
+  type ArchiveCatalog,
+  type ArchiveFileInfo,
+  type ArchivePart,
+} from '@raftmq/broker-store';
 import { isAfterLoss, membershipAfter, type Entry } from '@raftmq/raft';
 import { BinaryWriter, type BinaryReader } from '../common/binary.js';
 import { openRow, rowVersion } from '../common/row-format.js';
@@ -22,7 +28,7 @@ export function writeFileInfo(writer: BinaryWriter, file: ArchiveFileInfo): void
 }
 
 export function readFileInfo(reader: BinaryReader): ArchiveFileInfo {
-  return {
+  const file = {
     name: reader.text(),
     fromPosition: reader.varint(),
     endPosition: reader.varint(),
@@ -33,6 +39,7 @@ export function readFileInfo(reader: BinaryReader): ArchiveFileInfo {
     hasLoss: reader.flag(),
     location: reader.text(),
   };
+  return checked(file, FILE_INFO, (problem) => reader.fail(`has an archive file whose ${problem}`));
 }
 
 function withDamage(file: ArchiveFileInfo, parts: readonly ArchivePart[]): ArchiveFileInfo {
@@ -151,7 +158,7 @@ export class ArchiveTable {
    */
   apply(entry: Entry): void {
     const isRestore = isAfterLoss(entry) && membershipAfter(null, entry)?.members.length === 0;
-    if (!isRestore || this.bucket.owner === '') return;
+    if (!isRestore || (this.bucket.owner === '' && this.bucket.obsolete.size === 0)) return;
     this.bucket.clear();
     this.#catalog = null;
   }

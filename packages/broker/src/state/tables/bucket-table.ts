@@ -1,3 +1,4 @@
+import { isLocation } from '@raftmq/broker-store';
 import { BinaryWriter } from '../common/binary.js';
 import { openRow, rowVersion } from '../common/row-format.js';
 import { type RowTracker } from './metadata-table.js';
@@ -134,6 +135,7 @@ export class BucketTable {
     if (key === this.#row.key) [this.#row.owner, this.#row.upload] = [reader.text(), reader.text()];
     else {
       const location = key.slice(OBSOLETE_PREFIX.length);
+      if (!isLocation(location)) reader.fail('names no location in S3');
       this.#obsolete.set(location, new ObsoleteRow(location, reader.varint()));
       this.#isSorted = false;
     }

@@ -1,4 +1,4 @@
-import { type RetryPolicy } from '@raftmq/protocol';
+import { isWellFormedName, type RetryPolicy } from '@raftmq/protocol';
 import { BinaryReader, BinaryWriter } from '../common/binary.js';
 import {
   type ClusterTopic,
@@ -21,6 +21,8 @@ const topicTypes: readonly TopicType[] = [
 
 /** A bit of the type's byte: `minReadQueues` follows the permission. */
 const HAS_READ_QUEUES = 0x40;
+/** Bounds the memory of a decoded topic. Requests have a much lower limit. */
+const STORED_QUEUES_MAX = 65_536;
 
 /** Name, type, queues, permission: shared by the command and the row. */
 export function writeTopic(writer: BinaryWriter, topic: TopicConfig): void {
@@ -33,12 +35,26 @@ export function writeTopic(writer: BinaryWriter, topic: TopicConfig): void {
 }
 
 export function readTopic(reader: BinaryReader): TopicConfig {
-  const name = reader.text();
+  const name = readTopicName(reader);
   const bits = reader.byte();
   const type = topicTypes[bits & ~HAS_READ_QUEUES];
   if (type === undefined) reader.fail('has an unknown topic type');
-  const topic = { name, type, queues: reader.varint(), permission: reader.varint() };
-  return (bits & HAS_READ_QUEUES) === 0 ? topic : { ...topic, minReadQueues: reader.varint() };
+  const topic = { name, type, queues: readQueues(reader), permission: reader.varint() };
+  return (bits & HAS_READ_QUEUES) === 0 ? topic : { ...topic, minReadQueues: readQueues(reader) };
+}
+
+/** The name becomes a directory of the ConsumeQueues. */
+function readTopicName(reader: BinaryReader): string {
+  const name = reader.text();
+  if (!isWellFormedName(name))
+    reader.fail(`has the invalid name ${JSON.stringify(name.slice(0, 200))}`);
+  return name;
+}
+
+function readQueues(reader: BinaryReader): number {
+  const queues = reader.varint();
+  if (queues > STORED_QUEUES_MAX) reader.fail(`has ${queues} queues`);
+  return queues;
 }
 
 /** The value of a metadata record `topic/<name>`. */

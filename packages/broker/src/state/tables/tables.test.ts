@@ -1,6 +1,8 @@
 import { expect, test } from '@jest/globals';
 import { MemoryStateStore } from '../../testing/single-node.js';
 import { GroupRow, Tables, TopicRow } from './tables.js';
+import { BinaryWriter } from '../common/binary.js';
+import { writeFileInfo } from './archive-table.js';
 
 test('the row of a group has its epoch', () => {
   const config = { name: 'g', fifo: true, maxAttempts: 3 };
@@ -27,4 +29,35 @@ test('a topic remembers what it held when it got more or fewer queues', () => {
   tables.load(new Map([['topic/T', topic.encode()]]));
   const shrunk = { kept: 2, ends: [5, 6, 7, 8] };
   expect(tables.topics.get('T')!.queueChanges.list).toEqual([grown, shrunk]);
+});
+
+test('a row from a snapshot is refused if it names a path, or too many queues', () => {
+  const config = { name: 'T', type: 'NORMAL', queues: 2, permission: 6 } as const;
+  const topic = (changes: object): Buffer => new TopicRow({ ...config, ...changes }, 7).encode();
+  const file = (changes: object): Buffer => {
+    const part = { sizeBytes: 1, checksum: 1 };
+    const range = { fromPosition: 0, endPosition: 1, fromMs: 0, throughMs: 0 };
+    const info = { name: 'a', ...range, data: part, index: part, hasLoss: false, location: '' };
+    const writer = new BinaryWriter();
+    writer.byte(1);
+    writeFileInfo(writer, { ...info, ...changes });
+    return Buffer.concat([writer.finish(), Buffer.of(0, 0)]);
+  };
+  const load = (key: string, row: Buffer) => () =>
+    new Tables(new MemoryStateStore()).load(
+      new Map([
+        ['topic/T', topic({})],
+        [key, row],
+      ]),
+    );
+  load('archive-file/a', file({ location: 's3://bucket/folder/a-1' }))();
+  expect(load('topic/..', topic({ name: '..' }))).toThrow('has the invalid name ".."');
+  expect(load('topic/U', topic({}))).toThrow('belongs to another topic');
+  expect(load('topic/T', topic({ queues: 2 ** 40 }))).toThrow(`has ${2 ** 40} queues`);
+  expect(load('queue/T/..', Buffer.of(1))).toThrow('invalid queue ID');
+  expect(load('archive-file/a', file({ name: '../a' }))).toThrow('not the name of an archive file');
+  for (const location of ['/etc/a', 's3://bucket/../other/a', 's3://bucket//a', 's3://b/a\n']) {
+    expect(load('archive-file/a', file({ location }))).toThrow('not a location in S3');
+    expect(load(`archive-obsolete/${location}`, Buffer.of(1, 0))).toThrow('no location in S3');
+  }
 });

@@ -447,6 +447,7 @@ export class Tables {
       topic.resolved.read(reader);
       topic.queueChanges.read(reader);
       if (reader.remainingBytes > 0) topic.discarded.read(reader);
+      if (topic.config.name !== name) reader.fail('belongs to another topic');
       reader.finish();
       this.topics.set(name, topic);
     } else if (table === 'group') {
@@ -457,6 +458,7 @@ export class Tables {
       reader.finish();
     } else if (table === 'queue') {
       const topic = this.topics.get(name) ?? openRow(row, key).fail('belongs to no topic');
+      if (!/^\d{1,9}$/.test(topicOrQueue)) openRow(row, key).fail('has an invalid queue ID');
       const queueRow = new QueueRow(topic.config.name, Number(topicOrQueue));
       queueRow.decode(row);
       topic.queues[queueRow.queueId] = queueRow;
