@@ -1,25 +1,7 @@
 import { errorText } from '@raftmq/base';
 import { checkGroupName, checkTopicName, groupOfGroupTopic, TOOLS_GROUP } from '@raftmq/protocol';
 import { type RemotingBroker } from './remoting-broker.js';
-
-export interface TopicEntry {
-  readonly topicName: string;
-  readonly readQueueNums: number;
-  readonly writeQueueNums: number;
-  readonly perm: number;
-  readonly order?: boolean;
-  readonly topicFilterType?: string;
-  readonly topicSysFlag?: number;
-  readonly attributes?: Readonly<Record<string, string>>;
-}
-
-export interface GroupEntry {
-  readonly groupName: string;
-  readonly retryMaxTimes: number;
-  readonly retryQueueNums?: number;
-  readonly consumeMessageOrderly?: boolean;
-  readonly attributes?: Readonly<Record<string, string>>;
-}
+import { type GroupEntry, type TopicEntry } from './responses.js';
 
 /** The topics and consumer groups of a broker, by name. */
 export interface Catalog {
@@ -66,12 +48,8 @@ const BUILT_IN_GROUP = new RegExp(
 
 export async function readCatalog(broker: RemotingBroker): Promise<Catalog> {
   // Topics first: the group of a retry topic is known then.
-  const { topicConfigTable } = await broker.json<{ topicConfigTable: Record<string, TopicEntry> }>(
-    'GET_ALL_TOPIC_CONFIG',
-  );
-  const { subscriptionGroupTable } = await broker.json<{
-    subscriptionGroupTable: Record<string, GroupEntry>;
-  }>('GET_ALL_SUBSCRIPTIONGROUP_CONFIG');
+  const { topicConfigTable } = await broker.query('GET_ALL_TOPIC_CONFIG');
+  const { subscriptionGroupTable } = await broker.query('GET_ALL_SUBSCRIPTIONGROUP_CONFIG');
   const groups = new Map(
     Object.entries(subscriptionGroupTable).filter(([name]) => !BUILT_IN_GROUP.test(name)),
   );

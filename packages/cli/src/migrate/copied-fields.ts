@@ -4,7 +4,7 @@
  * Invariant: a setting that differs from RocketMQ's default is copied, or is reported.
  */
 import { consumeLimits, READ_WRITE } from '@raftmq/protocol';
-import { type GroupEntry, type TopicEntry } from './catalog.js';
+import { type GroupEntry, type TopicEntry } from './responses.js';
 
 const RETRIES_MAX = consumeLimits.groupAttemptsMax - 1;
 const COPIED_GROUP_FIELDS = [

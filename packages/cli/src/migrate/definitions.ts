@@ -1,17 +1,10 @@
 /* Creates the topics and consumer groups of Apache RocketMQ in RaftMQ. */
 import { MqError } from '@raftmq/base';
 import { groupOfGroupTopic, READ_WRITE } from '@raftmq/protocol';
-import {
-  type Catalog,
-  type GroupEntry,
-  groupRefusal,
-  leftBehind,
-  type TopicEntry,
-  topicRefusal,
-  typeOf,
-} from './catalog.js';
+import { groupRefusal, leftBehind, topicRefusal, typeOf, type Catalog } from './catalog.js';
 import { copiedGroup } from './copied-fields.js';
 import { type RemotingBroker } from './remoting-broker.js';
+import { type GroupEntry, type TopicEntry } from './responses.js';
 
 /** Why a consumer group cannot be created in RaftMQ, with the remedy; null if it can. */
 export function groupObstacle(name: string): string | null {

@@ -210,9 +210,7 @@ export class Migration {
         'PRECONDITION_FAILED',
         `${gone.join(', ')} has left the old cluster: start it, or restart this command if it was removed on purpose`,
       );
-    const { table } = await to[0]!.json<{ table: Record<string, string> }>(
-      'GET_BROKER_RUNTIME_INFO',
-    );
+    const { table } = await to[0]!.query('GET_BROKER_RUNTIME_INFO');
     if (table['brokerVersionDesc'] !== 'RaftMQ')
       throw new MqError(
         'CONFIG_INVALID',

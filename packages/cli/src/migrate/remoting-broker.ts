@@ -1,13 +1,20 @@
-import { MqError } from '@raftmq/base';
+import { errorText, MqError } from '@raftmq/base';
 import {
-  recordsIn,
-  parseJsonBody,
+  checkedRecords,
   responseCode,
   TOOLS_GROUP,
   TypedRemotingClient,
   Values,
+  type RequestFields,
 } from '@raftmq/protocol';
 import { type Frame, type RemotingClient } from '@raftmq/rpc';
+import {
+  decodeResponse,
+  invalidResponse,
+  type BrokerData,
+  type JsonRequest,
+  type JsonResponse,
+} from './responses.js';
 
 /** Longer than a broker works on a request: one that was given up is not carried out later. */
 const TIMEOUT_MS = 35_000;
@@ -66,6 +73,14 @@ export class RemotingBroker extends TypedRemotingClient {
     );
   }
 
+  /** Sends a request that must succeed, and validates its response. */
+  async query<Name extends JsonRequest>(
+    name: Name,
+    fields?: RequestFields,
+  ): Promise<JsonResponse<Name>> {
+    return decodeResponse(this.name, name, await this.call(name, fields));
+  }
+
   /** The broker's settings, by RocketMQ's names. */
   async config(): Promise<ReadonlyMap<string, string>> {
     return propertiesIn(await this.call('GET_BROKER_CONFIG'));
@@ -79,7 +94,7 @@ export class RemotingBroker extends TypedRemotingClient {
 
   /** The first offset of a queue, or the one behind its last message. */
   async offset(name: 'GET_MIN_OFFSET' | 'GET_MAX_OFFSET', queue: Queue): Promise<number> {
-    return Math.max(0, offsetIn(await this.call(name, { ...queue })));
+    return Math.max(0, this.#offsetIn(name, await this.call(name, { ...queue })));
   }
 
   /** null = the group has none there. */
@@ -89,13 +104,14 @@ export class RemotingBroker extends TypedRemotingClient {
       { consumerGroup, ...queue, setZeroIfNotFound: false },
       { accepted: [responseCode.QUERY_NOT_FOUND] },
     );
-    return response.code === responseCode.SUCCESS ? offsetIn(response) : null;
+    return response.code === responseCode.SUCCESS
+      ? this.#offsetIn('QUERY_CONSUMER_OFFSET', response)
+      : null;
   }
 
   /** Groups that have offsets in a topic, or members that read it. */
   async readersOf(topic: string): Promise<string[]> {
-    return (await this.json<{ groupList: string[] }>('QUERY_TOPIC_CONSUME_BY_WHO', { topic }))
-      .groupList;
+    return [...(await this.query('QUERY_TOPIC_CONSUME_BY_WHO', { topic })).groupList];
   }
 
   /** Reads without changing any consumer offset. Skips messages that retention has deleted. */
@@ -122,19 +138,23 @@ export class RemotingBroker extends TypedRemotingClient {
         ],
       },
     );
-    return {
-      records: recordsIn(response),
+    return this.#decoded('PULL_MESSAGE', () => ({
+      records: checkedRecords(response.body),
       nextOffset: new Values(response.fields).integer('nextBeginOffset'),
-    };
+    }));
   }
-}
 
-/** A broker group as a NameServer lists it. */
-export interface BrokerData {
-  readonly brokerName: string;
-  readonly cluster: string;
-  /** By id; 0 is the master. */
-  readonly brokerAddrs: Readonly<Record<number, string>>;
+  #offsetIn(request: string, { fields }: Frame): number {
+    return this.#decoded(request, () => new Values(fields).integer('offset'));
+  }
+
+  #decoded<T>(request: string, decode: () => T): T {
+    try {
+      return decode();
+    } catch (error) {
+      throw invalidResponse(this.name, request, errorText(error));
+    }
+  }
 }
 
 /** Joins the lists of several NameServers, sorted by name. An entry with a master is preferred. */
@@ -163,10 +183,6 @@ export async function brokersAt(client: RemotingClient, address: string): Promis
   if (response.code !== responseCode.SUCCESS)
     throw new MqError('CONFIG_INVALID', `${address} is not a NameServer: ${response.remark}`);
   return Object.values(
-    parseJsonBody<{ brokerAddrTable: Record<string, BrokerData> }>(response).brokerAddrTable,
+    decodeResponse(address, 'GET_BROKER_CLUSTER_INFO', response).brokerAddrTable,
   );
-}
-
-function offsetIn({ fields }: Frame): number {
-  return new Values(fields).integer('offset');
 }

@@ -63,7 +63,7 @@ export async function unfinishedAt(
   isWanted: IsWanted,
   admin: AdminClient,
 ): Promise<{ pending: string[]; uncopied: string[] }> {
-  const { table } = await broker.json<{ table: Record<string, string> }>('GET_BROKER_RUNTIME_INFO');
+  const { table } = await broker.query('GET_BROKER_RUNTIME_INFO');
   const figure = (name: string): number => {
     // A broker omits the figures of the features that it lacks or has not used.
     const value = parseInt(table[name] ?? '0');

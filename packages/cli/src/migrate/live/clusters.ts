@@ -22,8 +22,9 @@ import {
 import { RemotingClient } from '@raftmq/rpc';
 import { type Security } from '../../connection.js';
 import { type Catalog, type IsWanted, readCatalog } from '../catalog.js';
-import { type BrokerData, mergeBrokers, RemotingBroker } from '../remoting-broker.js';
+import { mergeBrokers, RemotingBroker } from '../remoting-broker.js';
 import { Nameserver } from './nameserver.js';
+import { type BrokerData } from '../responses.js';
 
 export interface ClustersOptions {
   readonly raftMq: AdminClientOptions;

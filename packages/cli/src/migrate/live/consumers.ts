@@ -1,23 +1,10 @@
 /* What the consumer groups of a topic have left to consume, at the brokers of either cluster. */
 import { isMqError } from '@raftmq/base';
-import {
-  groupOfGroupTopic,
-  parseJsonBody,
-  READABLE,
-  responseCode,
-  retryTopic,
-} from '@raftmq/protocol';
+import { groupOfGroupTopic, READABLE, responseCode, retryTopic } from '@raftmq/protocol';
 import { queuesOf } from '../catalog.js';
 import { type RemotingBroker } from '../remoting-broker.js';
 import { type Survey, union } from './clusters.js';
-
-/** A connected client. */
-export interface Member {
-  readonly clientId: string;
-  readonly language: string;
-  /** RocketMQ's number of the release. */
-  readonly version: number;
-}
+import { decodeResponse, type Member } from '../responses.js';
 
 /** The members of a consumer group at one broker. Those behind a proxy are not among them. */
 export interface Members {
@@ -90,7 +77,9 @@ export class Consumers {
         connectionSet = [],
         messageModel = '',
         subscriptionTable = {},
-      } = response.code === responseCode.SUCCESS ? parseJsonBody<Connections>(response) : {};
+      } = response.code === responseCode.SUCCESS
+        ? decodeResponse(broker.name, 'GET_CONSUMER_CONNECTION_LIST', response)
+        : {};
       const isBroadcasting = messageModel === 'BROADCASTING';
       return { members: connectionSet, isBroadcasting, topics: Object.keys(subscriptionTable) };
     });
@@ -252,12 +241,6 @@ export class Consumers {
 
 function offsetKey(topic: string, { broker, queueId }: QueueRange): string {
   return `${broker.name}/${topic}/${queueId}`;
-}
-
-interface Connections {
-  readonly connectionSet?: readonly Member[];
-  readonly messageModel?: string;
-  readonly subscriptionTable?: Readonly<Record<string, unknown>>;
 }
 
 /**

@@ -1,7 +1,8 @@
 import { READ_WRITE, READABLE } from '@raftmq/protocol';
-import { queuesOf, readCatalog, type TopicEntry } from '../catalog.js';
+import { queuesOf, readCatalog } from '../catalog.js';
 import { groupObstacle, makeGroup, putTopic } from '../definitions.js';
 import { type Survey } from './clusters.js';
+import { type TopicEntry } from '../responses.js';
 
 const QUEUES_MAX = 1_024;
 

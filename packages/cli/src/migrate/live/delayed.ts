@@ -22,7 +22,7 @@ export async function delayedAt({
   broker,
   catalog,
 }: OldBroker): Promise<{ byTopic: Map<string, Delayed>; isIncomplete: boolean }> {
-  const { table } = await broker.json<{ table: Record<string, string> }>('GET_BROKER_RUNTIME_INFO');
+  const { table } = await broker.query('GET_BROKER_RUNTIME_INFO');
   const levelsMs = parseDelayLevels((await broker.config()).get('messageDelayLevel') ?? '');
   const byTopic = new Map<string, Delayed>();
   let isIncomplete = false;

@@ -1,21 +1,7 @@
-import { parseJsonBody, responseCode, type TypedRemotingClient } from '@raftmq/protocol';
+import { responseCode, type TypedRemotingClient } from '@raftmq/protocol';
 import { type RemotingClient } from '@raftmq/rpc';
-import { type BrokerData, brokersAt, nameserverAt, propertiesIn } from '../remoting-broker.js';
-
-/** The queues of a topic at one broker group, as a route shows them. */
-export interface QueueData {
-  readonly brokerName: string;
-  readonly perm: number;
-  readonly readQueueNums: number;
-  readonly writeQueueNums: number;
-}
-
-export interface Route {
-  readonly queueDatas: readonly QueueData[];
-  readonly brokerDatas: readonly BrokerData[];
-  /** If set, producers use these queues, whatever the permissions are. */
-  readonly orderTopicConf?: string;
-}
+import { brokersAt, nameserverAt, propertiesIn } from '../remoting-broker.js';
+import { decodeResponse, type BrokerData, type Route } from '../responses.js';
 
 type Kind = 'RocketMQ 4' | 'RocketMQ 5' | 'RaftMQ';
 
@@ -54,7 +40,7 @@ export class Nameserver {
     const options = { accepted: [responseCode.TOPIC_NOT_EXIST] };
     const response = await this.#client.call('GET_ROUTEINFO_BY_TOPIC', { topic }, options);
     if (response.code !== responseCode.SUCCESS) return { queueDatas: [], brokerDatas: [] };
-    return parseJsonBody(response);
+    return decodeResponse(this.address, 'GET_ROUTEINFO_BY_TOPIC', response);
   }
 
   /**

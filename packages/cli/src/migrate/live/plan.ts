@@ -14,8 +14,9 @@ import { uncopiedOfGroup, uncopiedOfTopic } from '../copied-fields.js';
 import { groupObstacle, topicObstacle } from '../definitions.js';
 import { brokersAt, type RemotingBroker } from '../remoting-broker.js';
 import { type Clusters, oldTopics, type Survey, union } from './clusters.js';
-import { Consumers, type Member } from './consumers.js';
+import { Consumers } from './consumers.js';
 import { entriesOf, newQueueCount } from './definitions.js';
+import { type Member } from '../responses.js';
 
 /** The topics or consumer groups that are read at the same time. */
 export const AT_ONCE = { concurrency: 16 };

@@ -7,8 +7,8 @@ import {
   type TopicMigration,
   WRITABLE,
 } from '@raftmq/protocol';
-import { type TopicEntry } from '../catalog.js';
 import { type OldBroker, type Survey, union } from './clusters.js';
+import { type TopicEntry } from '../responses.js';
 
 /** A leader registers a change within milliseconds. */
 const REGISTRATION_TIMEOUT_MS = 3_000;
