@@ -13,11 +13,13 @@ type Source = Omit<RegistrationSource, 'knownVersion'>;
 /**
  * What this replica tells the NameServers of the cluster that it has joined for a migration.
  * @param changes counts the changes of the migration's records
+ * @param isRestored whether the data comes from a backup
  * @returns null if the replica must not be in their routes now
  */
 export function migrationRegistration(
   source: Source,
   changes: number,
+  isRestored: boolean,
 ): RocketMqRegistration | null {
   const { settings, addresses, messaging, lists } = source;
   const { cluster, brokerGroup, nodeId } = settings;
@@ -37,6 +39,9 @@ export function migrationRegistration(
       ? `${lists.versionOf(messaging.metadata)}/${changes}/${settings.autoCreateTopic}`
       : '',
     topics: shownTopics(source),
+    restoredAddrs: isRestored
+      ? addresses.forClients().map((one) => addresses.remotingAddress(one))
+      : null,
   };
 }
 

@@ -6,14 +6,17 @@
  * trust a response: it reads the list of brokers, and registers with a new version when that is wrong.
  */
 import {
-  type Clock,
+  checked,
   errorText,
   isMqError,
-  type Logger,
   LogRateLimiter,
+  MqError,
   pauseOn,
   PeriodicTask,
   runYielding,
+  shape,
+  type Clock,
+  type Logger,
   type Steps,
 } from '@raftmq/base';
 import {
@@ -35,6 +38,11 @@ export interface RocketMqRegistration {
   /** Changes whenever `topics` may have changed. */
   readonly topicsVersion: string;
   readonly topics: Iterable<Omit<RouteTopic, 'type'>>;
+  /**
+   * The addresses of all replicas, if their data comes from a backup; otherwise null. The backup names
+   * the NameServers of the original, which may still run.
+   */
+  readonly restoredAddrs: readonly string[] | null;
 }
 
 export interface RocketMqLinkOptions {
@@ -60,6 +68,12 @@ interface Sent {
   readonly atMs: number;
 }
 
+interface BrokerList {
+  readonly brokerAddrTable: Readonly<
+    Record<string, { readonly brokerAddrs: Readonly<Record<string, string>> }>
+  >;
+}
+
 const CHECK_INTERVAL_MS = 3_000;
 /** The NameServer removes a broker that has been silent for 120 s. */
 const REGISTER_INTERVAL_MS = 30_000;
@@ -67,6 +81,13 @@ const REGISTER_INTERVAL_MS = 30_000;
 const TIMEOUT_MS = 15_000;
 const TOPICS_PER_STEP = 256;
 const LOG_INTERVAL_MS = 30_000;
+/** A reason may quote the NameServer. */
+const REASON_LENGTH_MAX = 1_024;
+/** Parsing blocks the event loop. Several thousand brokers fit. */
+const BROKER_LIST_BYTES_MAX = 1024 * 1024;
+const BROKER_LIST = shape.object<BrokerList>({
+  brokerAddrTable: shape.table(shape.object({ brokerAddrs: shape.table(shape.text) })),
+});
 /** A RaftMQ NameServer does not have the request, and may first ask for credentials. */
 const RAFTMQ_CODES: readonly number[] = [
   responseCode.REQUEST_CODE_NOT_SUPPORTED,
@@ -130,6 +151,10 @@ export class RocketMqLink {
     const hasChanged = !isListed || own.topicsVersion !== sent.topicsVersion;
     const atMs = clock.monotonicMs();
     if (!hasChanged && atMs - sent.atMs < REGISTER_INTERVAL_MS) return;
+    if (!isListed && (await this.#isOriginalListed(own)))
+      return this.#failed(
+        'this broker group was restored from a backup, and the original is still registered; stop one of them',
+      );
     // Only the topics of broker ID 0 are read.
     const topics = await runYielding(encode(own.brokerId === 0 ? own.topics : []), pauseOn(clock));
     if (hasChanged) {
@@ -156,12 +181,26 @@ export class RocketMqLink {
   }
 
   async #check({ brokerName, brokerAddr, brokerId }: RocketMqRegistration): Promise<boolean> {
-    const response = await this.#nameserver.call('GET_BROKER_CLUSTER_INFO');
-    const isListed = addressIn(response, brokerName, brokerId) === brokerAddr;
+    const isListed = (await this.#listed(brokerName))[brokerId] === brokerAddr;
     const { address, logger } = this.#options;
     if (isListed && !this.isRegistered)
       logger.info({ namesrv: address, brokerId }, 'registered at Apache RocketMQ');
     return (this.isRegistered = isListed);
+  }
+
+  async #isOriginalListed({ brokerName, restoredAddrs }: RocketMqRegistration): Promise<boolean> {
+    if (restoredAddrs === null) return false;
+    const listed = Object.values(await this.#listed(brokerName));
+    return listed.length > 0 && !listed.some((address) => restoredAddrs.includes(address));
+  }
+
+  /** The addresses of a broker group, by broker ID. */
+  async #listed(brokerName: string): Promise<Readonly<Record<string, string>>> {
+    const response = await this.#nameserver.call('GET_BROKER_CLUSTER_INFO');
+    const { brokerAddrTable } = decodeBrokerList(response);
+    return Object.hasOwn(brokerAddrTable, brokerName)
+      ? brokerAddrTable[brokerName]!.brokerAddrs
+      : {};
   }
 
   /** @returns false if the server is a RaftMQ NameServer */
@@ -199,7 +238,10 @@ export class RocketMqLink {
     this.isRegistered = false;
     const suppressed = this.#logLimiter.pass(clock.monotonicMs());
     if (suppressed === null || !this.#task.isStarted) return;
-    logger.warn({ namesrv: address, reason, suppressed }, 'not registered at Apache RocketMQ');
+    logger.warn(
+      { namesrv: address, reason: reason.slice(0, REASON_LENGTH_MAX), suppressed },
+      'not registered at Apache RocketMQ',
+    );
   }
 }
 
@@ -220,13 +262,17 @@ function memberOf(topic: Pick<RouteTopic, 'name'> & Partial<RouteTopic>): string
   return `${JSON.stringify(topicName)}:${JSON.stringify(config)}`;
 }
 
-/** @returns undefined if the list of brokers lacks that ID, or is malformed */
-function addressIn(response: Frame, brokerName: string, brokerId: number): unknown {
-  type Brokers = Record<string, { brokerAddrs: Record<number, unknown> }>;
+/** @throws MqError BAD_REQUEST */
+function decodeBrokerList(response: Frame): BrokerList {
+  const invalid = (problem: string): MqError =>
+    new MqError('BAD_REQUEST', `its list of brokers is invalid: ${problem}`);
+  if (response.body.length > BROKER_LIST_BYTES_MAX)
+    throw invalid(`it has ${response.body.length} bytes; the limit is ${BROKER_LIST_BYTES_MAX}`);
+  let json: unknown;
   try {
-    const { brokerAddrTable } = parseJsonBody<{ brokerAddrTable: Brokers }>(response);
-    return brokerAddrTable[brokerName]?.brokerAddrs[brokerId];
+    json = parseJsonBody(response);
   } catch {
-    return undefined;
+    throw invalid('it is not JSON');
   }
+  return checked(json, BROKER_LIST, invalid);
 }
