@@ -1,8 +1,9 @@
 import { describe, expect, jest, test } from '@jest/globals';
 import { type FoundMessage, type FoundMessages, type MessageTrace } from '@raftmq/client';
 import { main } from './main.js';
-import { parseTime, printable } from './message-text.js';
+import { parseTime } from './message-text.js';
 import { MemoryOutput } from './testing.js';
+import { printable } from './output.js';
 
 const message: FoundMessage = {
   brokerGroup: 'broker-a',

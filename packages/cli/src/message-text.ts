@@ -1,16 +1,7 @@
 import { type FoundMessage, type SkippedBodies } from '@raftmq/client';
 import { type OptionTable, type ParsedOptions, UsageError } from './command.js';
-import { type Output, warnIncomplete } from './output.js';
+import { printable, warnIncomplete, type Output } from './output.js';
 import { timeOf } from './times.js';
-
-/** Escapes control characters, so that untrusted text is safe to print on a terminal. */
-export function printable(text: string): string {
-  return text.replace(/[\u0000-\u001f\u007f-\u009f]/g, (character) => {
-    if (character === '\n') return '\\n';
-    if (character === '\t') return '\\t';
-    return `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`;
-  });
-}
 
 /** `2026-01-31T12:00:00.123Z`; `-` for 0. */
 export function timeText(timestampMs: number): string {

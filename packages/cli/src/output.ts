@@ -33,10 +33,24 @@ export function processOutput(): Output {
     get isUnread() {
       return isUnread;
     },
-    data: (line) => void process.stdout.write(line + '\n'),
-    note: (line) => void process.stderr.write(line + '\n'),
+    data: (line) => void process.stdout.write(harmless(line) + '\n'),
+    note: (line) => void process.stderr.write(harmless(line) + '\n'),
     ask: isatty(0) ? askAtTerminal : undefined,
   };
+}
+
+/** Names and errors come from backups and other servers, and must not control the terminal. */
+function harmless(text: string): string {
+  return text.replace(/[^\P{Cc}\n\t]/gu, printable);
+}
+
+/** Escapes control characters, so that untrusted text is safe to print on a terminal. */
+export function printable(text: string): string {
+  return text.replace(/[\u0000-\u001f\u007f-\u009f]/g, (character) => {
+    if (character === '\n') return '\\n';
+    if (character === '\t') return '\\t';
+    return `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`;
+  });
 }
 
 async function askAtTerminal(question: string): Promise<string> {

@@ -1,8 +1,8 @@
 import { type AuditEvent, type Refusal, type RefusalReport } from '@raftmq/client';
 import { type Command, JSON_OPTION, type ParsedOptions, printJson } from '../command.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
-import { parseTime, printable, timeText } from '../message-text.js';
-import { counted, table, warnIncomplete } from '../output.js';
+import { parseTime, timeText } from '../message-text.js';
+import { counted, printable, table, warnIncomplete } from '../output.js';
 
 const KINDS = ['change', 'refusal'] as const;
 const RESULTS = ['success', 'failure', 'unknown', 'refused', 'would-refuse'] as const;

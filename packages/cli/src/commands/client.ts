@@ -2,8 +2,7 @@ import { formatDuration } from '@raftmq/base';
 import { type ConnectedClient } from '@raftmq/client';
 import { type Command, JSON_OPTION, printJson } from '../command.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
-import { printable } from '../message-text.js';
-import { table, warnIncomplete } from '../output.js';
+import { printable, table, warnIncomplete } from '../output.js';
 
 /** `raftmq client list`. */
 export const clientListCommand: Command = {

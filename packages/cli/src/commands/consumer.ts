@@ -9,8 +9,7 @@ import {
 import { confirm, YES_OPTION } from '../confirm.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
 import { MEMBER_OPTIONS, memberOf, noteOthers } from '../member-options.js';
-import { printable } from '../message-text.js';
-import { counted, amount, table, warnMissing } from '../output.js';
+import { amount, counted, printable, table, warnMissing } from '../output.js';
 import { timeOf } from '../times.js';
 import { deletedText } from './summary-options.js';
 

@@ -6,8 +6,7 @@ import { errorText, MqError, VERSION } from '@raftmq/base';
 import { type AdminClient } from '@raftmq/client';
 import { type Command, JSON_OPTION, printChange } from '../command.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
-import { printable } from '../message-text.js';
-import { counted } from '../output.js';
+import { counted, printable } from '../output.js';
 
 const ROWS_MAX = 1_000;
 const DIRECTORY = 'raftmq-debug';

@@ -14,8 +14,8 @@ import {
 } from '../command.js';
 import { confirm, YES_OPTION } from '../confirm.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
-import { optionalTime, printable, timeText } from '../message-text.js';
-import { counted, table, warnMissing } from '../output.js';
+import { optionalTime, timeText } from '../message-text.js';
+import { counted, printable, table, warnMissing } from '../output.js';
 
 /** `raftmq delayed list`. */
 export const delayedListCommand: Command = {

@@ -16,8 +16,8 @@ import {
 } from '../command.js';
 import { confirm, YES_OPTION } from '../confirm.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
-import { optionalTime, printable, timeText } from '../message-text.js';
-import { table, type Output, warnMissing } from '../output.js';
+import { optionalTime, timeText } from '../message-text.js';
+import { printable, table, warnMissing, type Output } from '../output.js';
 
 /** Selects dead letters. */
 const FILTER_OPTION: OptionTable = {

@@ -8,8 +8,8 @@ import {
 import { type Command, JSON_OPTION, type ParsedOptions, printJson } from '../command.js';
 import { checkConnection, START_REMEDY } from '../connection-check.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
-import { printable, timeText } from '../message-text.js';
-import { counted } from '../output.js';
+import { timeText } from '../message-text.js';
+import { counted, printable } from '../output.js';
 
 const EXIT_CODES = { well: 0, failing: 1, attention: 3 } as const;
 const RECENT_MS = 3_600_000;

@@ -5,9 +5,8 @@ import { type Command, JSON_OPTION, printChange, UsageError, printJson } from '.
 import { confirm, YES_OPTION } from '../confirm.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
 import { countFailed } from '../failed-messages.js';
-import { printable } from '../message-text.js';
 import { groupContents } from '../losses.js';
-import { amount, counted, table, warnMissing } from '../output.js';
+import { amount, counted, printable, table, warnMissing } from '../output.js';
 import { GROUP_OPTIONS, groupChanges, consumeFromText, retryPolicyText } from './group-flags.js';
 import {
   delayCell,

@@ -5,12 +5,11 @@ import {
   bodyPreview,
   FILTER_OPTIONS,
   messageJson,
-  printable,
   reportSkipped,
   timeText,
   totalSkipped,
 } from '../message-text.js';
-import { warnMissing } from '../output.js';
+import { printable, warnMissing } from '../output.js';
 
 const BODY_SIZE_MAX = 64 * 1024;
 const PREVIEW_LENGTH = 200;

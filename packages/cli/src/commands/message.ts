@@ -22,19 +22,18 @@ import {
 import { ADMIN_OPTIONS, endpointsOf, securityOf, withAdmin } from '../connection.js';
 import { MEMBER_OPTIONS, memberOf, noteOthers } from '../member-options.js';
 import {
+  bodyPreview,
   FILTER_OPTIONS,
   messageJson,
   messageLines,
-  bodyPreview,
   optionalTime,
   parseTime,
-  printable,
   reportSkipped,
   timeText,
   totalSkipped,
   warnUnsearched,
 } from '../message-text.js';
-import { type Output, table, warnMissing } from '../output.js';
+import { printable, table, warnMissing, type Output } from '../output.js';
 
 const DELAY_MS_MAX = 3_660 * 24 * 3_600_000;
 

@@ -18,8 +18,7 @@ import {
   UsageError,
 } from '../command.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
-import { printable } from '../message-text.js';
-import { bytesOf, sizeText, table } from '../output.js';
+import { bytesOf, printable, sizeText, table } from '../output.js';
 
 const DOCS: Readonly<Record<QuotaLimit, string>> = {
   sendMessagesPerSecond: 'messages sent per second and broker group',

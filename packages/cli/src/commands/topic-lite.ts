@@ -1,7 +1,7 @@
 import { type Command, JSON_OPTION, printJson } from '../command.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
-import { printable, timeText } from '../message-text.js';
-import { table, warnMissing } from '../output.js';
+import { timeText } from '../message-text.js';
+import { printable, table, warnMissing } from '../output.js';
 
 /** `raftmq topic lite`. */
 export const topicLiteCommand: Command = {

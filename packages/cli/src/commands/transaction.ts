@@ -3,8 +3,7 @@ import { type TransactionInfo } from '@raftmq/client';
 import { type Command, JSON_OPTION, UsageError, printJson, printChange } from '../command.js';
 import { confirm, YES_OPTION } from '../confirm.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
-import { printable } from '../message-text.js';
-import { table, warnMissing } from '../output.js';
+import { printable, table, warnMissing } from '../output.js';
 
 /** `raftmq transaction get`. */
 export const transactionGetCommand: Command = {
