@@ -182,6 +182,8 @@ test('without credentials, only what the guide lists is served, and nothing chan
     ],
     raft: [],
   };
+  const guide = readFileSync(join(CHECKOUT, 'docs/operate/security.md'), 'utf8');
+  for (const name of Object.values(expected).flat()) expect(guide).toContain(`\`${name}\``);
   for (const [role, port] of cluster.nodes.flatMap(portsOf)) {
     const address = `127.0.0.1:${port}`;
     const { served, refusals } = await scan(address, tls, TOPIC);
