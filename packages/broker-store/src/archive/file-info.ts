@@ -7,12 +7,10 @@ import { type ArchiveFileInfo, type PartInfo } from './ports.js';
 export const FILE_NAME = /^[A-Za-z0-9-]{1,100}$/;
 /** No segment is `.` or `..`, which a proxy or a server with a file system would resolve. */
 const LOCATION = /^s3:\/\/[\w.-]+(\/(?!\.\.?(\/|$))[^/\p{Cc}]+)+$/u;
-/** The limits of S3 for a bucket name and a key, together. */
-const LOCATION_LENGTH_MAX = 1_100;
 
 /** Whether a text can be the place of an archive file in a bucket. */
 export function isLocation(text: string): boolean {
-  return text.length <= LOCATION_LENGTH_MAX && LOCATION.test(text);
+  return LOCATION.test(text);
 }
 
 export const PART_FIELDS = { sizeBytes: shape.count, checksum: shape.integer(0, 2 ** 32 - 1) };

@@ -190,7 +190,7 @@ const commands: readonly Command[] = [
       data: { sizeBytes: 500, checksum: 0xffff_ffff },
       index: { sizeBytes: 60, checksum: 7 },
       hasLoss: true,
-      location: 'p/c',
+      location: 's3://b/c',
     },
     dropBefore: 0,
   },
