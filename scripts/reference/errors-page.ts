@@ -99,7 +99,7 @@ export function errorsPage(): string {
     Object.entries(remedies) as [ErrorCode, string][];
   return page(
     pageHead('Error codes', 'the error table'),
-    'Every error has a code and a message. The message names the value that failed, so read it first. The same error has a status code for gRPC clients, a response code for remoting clients, and a name in `MqError.code` of `@raftmq/client`.',
+    'Every error has a code and a message. The message names the value that failed, so read it first. If the broker itself has failed, the details are only [in its log](../operate/security.md#find-the-cause-of-a-clients-error). The same error has a status code for gRPC clients, a response code for remoting clients, and a name in `MqError.code` of `@raftmq/client`.',
     '## Client errors',
     'A retryable request can succeed later without any change.',
     table(
