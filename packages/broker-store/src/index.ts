@@ -29,7 +29,6 @@ export {
   type ArchiveReader,
   type ArchiveSink,
   type LiveTopic,
-  type PeerInput,
   type PositionRange,
   type RunArchiveJob,
   type SuspectMarks,

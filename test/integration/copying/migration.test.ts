@@ -141,8 +141,8 @@ function withNames(response: Frame, names: readonly string[]): FrameContent {
   const body = JSON.parse(response.body.toString()) as Record<string, object>;
   const table = body['topicConfigTable'] ?? body['subscriptionGroupTable']!;
   for (const name of names) {
-    const entry = { topicName: name, readQueueNums: 1, groupName: name, retryMaxTimes: 1 };
-    Object.assign(table, { [name]: entry });
+    const topic = { topicName: name, readQueueNums: 1, writeQueueNums: 1, perm: 6 };
+    Object.assign(table, { [name]: { ...topic, groupName: name, retryMaxTimes: 1 } });
   }
   return jsonResponse(body);
 }

@@ -30,10 +30,6 @@ export function isHeld(part: LocalPart | null | undefined): boolean {
   return part?.isDamaged === false;
 }
 
-export function isPartName(name: string, part: ArchivePart): boolean {
-  return PART_NAME.test(`${name}.${part}`);
-}
-
 interface LocalFilesOptions {
   readonly disk: Disk;
   readonly directory: string;

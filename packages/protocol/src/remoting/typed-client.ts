@@ -110,7 +110,7 @@ export function messagesIn(response: Frame): StoredMessage[] {
 }
 
 /** Splits the body of a pull, pop or query response into views of its stored records. */
-export function recordsIn({ body }: Frame): Buffer[] {
+function recordsIn({ body }: Frame): Buffer[] {
   const records: Buffer[] = [];
   for (let at = 0; at < body.length;)
     records.push(body.subarray(at, (at += Math.max(1, storedSizeBytes(body, at)))));

@@ -59,7 +59,9 @@ test('a replica supplies its copy of an older file that the leader has too', asy
   const leader = {
     archive: { holds: () => true },
     driver: { status: () => ({ id: 0, members: [{ id: 0 }, { id: 1 }] }) },
-    peers: { inputs: async () => ({ files: [{ ...older, data: { sizeBytes: 70 } }], logRanges: [] }) },
+    peers: {
+      inputs: async () => ({ files: [{ ...older, data: { sizeBytes: 70 } }], logRanges: [] }),
+    },
   };
   const inputs = await peerInputsOf(leader as unknown as SyncContext, { ...older, name: 'newer' });
   expect(inputs).toMatchObject([{ ...older, sizeBytes: 70 }]);
