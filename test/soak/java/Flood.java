@@ -32,10 +32,10 @@ abstract class Flood {
         });
     }
     open.await();
+    outcomes.forEach((text, count) -> System.out.println("outcome " + count + " " + text));
     // A client that fell behind has had more time for its sends than the others.
     double lateSeconds = (System.nanoTime() - startNs) / 1e9 - Long.parseLong(args[4]);
     if (lateSeconds > 10) throw new IllegalStateException("the client ended " + lateSeconds + " s late");
-    outcomes.forEach((text, count) -> System.out.println("outcome " + count + " " + text));
     System.out.flush();
     Runtime.getRuntime().halt(0);
   }

@@ -41,7 +41,7 @@ function offer(count: number, more: Partial<Send> = {}): number {
       overload.enter(send);
       queue.push({ user: send.user, sentAtMs: nowMs });
     } catch (error) {
-      expect((error as MqError).code).toBe('TOO_MANY_REQUESTS');
+      if ((error as MqError).code !== 'TOO_MANY_REQUESTS') throw error;
       refused++;
     }
   }
