@@ -27,9 +27,13 @@ export { callerOf, INTERNAL_CALLER, shareUserOf, type Caller } from './caller.js
 export { evaluate, sourceIpOf } from './evaluate.js';
 export { GuardedServer, type GrpcApi, type GuardedRemotingHandler } from './guarded-server.js';
 export {
+  ANY_ORIGIN,
+  CLIENT_PERMISSION,
   NO_PERMISSIONS,
   onCluster,
   onGroup,
+  onOffsets,
+  onOrigin,
   onSome,
   onTopic,
   SUPER_USER,

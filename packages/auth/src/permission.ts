@@ -1,4 +1,4 @@
-import { groupOfGroupTopic, retryTopic } from '@raftmq/protocol';
+import { groupOfRetryTopic, isGroupTopic } from '@raftmq/protocol';
 import { type Action, type ResourceKind } from './user.js';
 
 /** One permission that a caller must have. */
@@ -23,6 +23,9 @@ export type RequiredPermissions<Request> =
 /** For methods that any enabled user may call. */
 export const NO_PERMISSIONS = (): readonly Permission[] => [];
 
+/** Only a user who may send or consume has clients, which take ids and appear in lists. */
+export const CLIENT_PERMISSION = onSome('Topic', 'Pub', 'Sub');
+
 /** The permission that no ACL can grant. */
 export const SUPER_USER: Permission = { kind: 'Cluster', name: '*', actions: [] };
 
@@ -32,15 +35,41 @@ export const SUPER_USER: Permission = { kind: 'Cluster', name: '*', actions: [] 
  * @param name '' means all topics, which a Deny on any one of them refuses
  */
 export function onTopic(name: string, ...actions: Action[]): Permission {
-  const group = groupOfGroupTopic(name);
-  if (group === null || name !== retryTopic(group))
-    return { kind: 'Topic', name: name || '*', actions };
+  const group = groupOfRetryTopic(name);
+  if (group === null) return { kind: 'Topic', name: name || '*', actions };
   return onGroup(group, ...new Set(actions.map((action) => (action === 'Pub' ? 'Sub' : action))));
+}
+
+/** The origin of records that are stored unchanged, and can therefore name any topic. */
+export const ANY_ORIGIN = '*';
+
+/**
+ * What a write to a retry or dead-letter topic needs for an origin that the broker did not read from
+ * a stored message. Consumers take the origin for the topic of the message (ADR 0089).
+ *
+ * @param origin the topic that the writer names, '' if it names none, or {@link ANY_ORIGIN}
+ * @returns nothing for a write to any other topic
+ */
+export function onOrigin(topic: string, origin: string): Permission[] {
+  if (!isGroupTopic(topic)) return [];
+  if (origin === ANY_ORIGIN) return [onTopic('', 'Pub')];
+  const named = origin === '' ? [] : [onTopic(origin, 'Sub')];
+  const isUnknown = origin === '' || groupOfRetryTopic(origin) !== null;
+  // A retry of no ordinary topic reaches the group's consumers, whatever they subscribe to.
+  return isUnknown && groupOfRetryTopic(topic) !== null ? [...named, onTopic('', 'Pub')] : named;
 }
 
 /** @param name a consumer group; '' means all groups */
 export function onGroup(name: string, ...actions: Action[]): Permission {
   return { kind: 'Group', name: name || '*', actions };
+}
+
+/**
+ * The permissions to move the offsets of a consumer group as an operator. Get on the topic is not
+ * enough: an offset makes the group a reader, and retention deletes what all readers have passed.
+ */
+export function onOffsets(group: string, topic: string): Permission[] {
+  return [onGroup(group, 'Update'), onTopic(topic, 'Sub', 'Update')];
 }
 
 /** A permission for operations that concern no topic and no consumer group. */

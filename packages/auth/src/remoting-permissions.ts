@@ -4,6 +4,7 @@ import {
   NO_PERMISSIONS,
   onCluster,
   onGroup,
+  onOffsets,
   onSome,
   onTopic,
   type Permission,
@@ -154,10 +155,8 @@ export const REMOTING_PERMISSIONS: Readonly<Record<keyof typeof requestCode, Rem
     QUERY_TOPICS_BY_CONSUMER: group('group', 'Get'),
     GET_CONSUMER_CONNECTION_LIST: group('consumerGroup', 'Get'),
     GET_CONSUMER_RUNNING_INFO: group('consumerGroup', 'Get'),
-    INVOKE_BROKER_TO_RESET_OFFSET: (request) => [
-      ...group('group', 'Update')(request),
-      ...topic('Sub', 'Get', 'Update')(request),
-    ],
+    INVOKE_BROKER_TO_RESET_OFFSET: (request) =>
+      onOffsets(field(request, 'group'), field(request, 'topic')),
     SET_MESSAGE_REQUEST_MODE: ({ body }) => [
       onGroup(Values.ofJson(body).text('consumerGroup'), 'Update'),
     ],

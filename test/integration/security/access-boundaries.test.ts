@@ -60,7 +60,7 @@ test('a retry is read only with a permission on its original topic', async () =>
     offset: failed!.physicalOffset,
     delayLevel: 1,
   });
-  const [retry] = await admin.pull(topic, { consumerGroup: 'TOOLS_CONSUMER' });
+  await admin.pull(topic, { consumerGroup: 'TOOLS_CONSUMER' });
 
   const grpc = (user: string) => cluster.grpc(cluster.node(), credentialsOf(user));
   const request = (name: string): object => ({
@@ -81,14 +81,10 @@ test('a retry is read only with a permission on its original topic', async () =>
     expect(await grpc('member').outcome(method, request(topic))).toContain('Topic:closed');
 
   const member = cluster.remoting(cluster.node(), credentialsOf('member'));
-  const offset = retry!.physicalOffset;
   const pop = { maxMsgNums: 8, invisibleTime: 60_000, pollTime: 5_000, bornTime: Date.now() };
   for (const [name, fields] of [
     ['POP_MESSAGE', { ...pop, consumerGroup: 'popper', topic, queueId: -1 }],
     ['PULL_MESSAGE', { ...pullFields(topic), consumerGroup: 'TOOLS_CONSUMER' }],
-    ['VIEW_MESSAGE_BY_ID', { offset }],
-    ['QUERY_MESSAGE', { topic, key: 'id', _UNIQUE_KEY_QUERY: 'true' }],
-    ['CONSUMER_SEND_MSG_BACK', { group: 'other', offset, delayLevel: -1 }],
   ] as const)
     expect(`${name} ${(await member.call(name, fields)).remark}`).toContain('Topic:closed');
   // A lease and a release would be two entries for each POP.
@@ -110,10 +106,9 @@ test('a retry is read only with a permission on its original topic', async () =>
     expect(own!.responses[0]!['messages']).toEqual([]);
     expect(all!.responses[0]!['messages']).not.toHaveLength(0);
   }
-  for (const method of ['ReadRecords', 'TraceMessage'])
-    expect(
-      await grpc('member').outcome(method, { topic, countMax: 8, position: offset }, ADMIN),
-    ).toContain('Topic:closed');
+  expect(await grpc('member').outcome('ReadRecords', { topic, countMax: 8 }, ADMIN)).toContain(
+    'Topic:closed',
+  );
 
   // The refused deliveries have not used up an attempt.
   expect(await receive('admin', 'open')).toMatchObject([

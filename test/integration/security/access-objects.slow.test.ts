@@ -39,6 +39,7 @@ const denied = (resource: string): object => ({
   code: 16,
   remark: expect.stringContaining(`has no permission to access ${resource} from 127.0.0.1`),
 });
+const NOT_FOUND = { remark: expect.stringContaining('stored at commit log position') };
 
 const remoting = (user: string, node = follower) => cluster.remoting(node, credentialsOf(user));
 
@@ -139,7 +140,7 @@ describe('a stored message', () => {
     for (const name of ['CONSUMER_SEND_MSG_BACK', 'VIEW_MESSAGE_BY_ID'] as const) {
       const fields = { group: 'own', topic: 'own', originTopic: 'own' };
       expect(await client.call(name, { ...fields, offset: secret.physicalOffset })).toMatchObject(
-        denied('Topic:secret'),
+        NOT_FOUND,
       );
       await client.ok(name, { ...fields, offset: own.physicalOffset });
     }
@@ -147,7 +148,7 @@ describe('a stored message', () => {
     const msgId = found!.offsetMessageId;
     expect(
       await client.call('CONSUME_MESSAGE_DIRECTLY', { consumerGroup: 'own', clientId: 'c', msgId }),
-    ).toMatchObject(denied('Topic:secret'));
+    ).toMatchObject(NOT_FOUND);
     const byId = await client.call('QUERY_MESSAGE', {
       topic: 'own',
       key: msgId,
@@ -159,7 +160,7 @@ describe('a stored message', () => {
     expect(lookup.responses).toMatchObject([{ result: { code: 20000 }, messages: [] }]);
     expect(
       await grpc(user).outcome('TraceMessage', { position: secret.physicalOffset }, ADMIN),
-    ).toMatch(/^40100: .*Topic:secret/);
+    ).toContain('no message is stored');
   });
 
   test('is not sent to a consumer with the signature of the operator', async () => {

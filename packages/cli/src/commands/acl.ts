@@ -66,7 +66,8 @@ const ROLES_NOTE =
   'Roles:\n' +
   '  producer   Pub on the topics\n' +
   '  consumer   Sub on the topics and consumer groups\n' +
-  '  owner      Get and List on the topics, groups and dead letters; Sub and Update on the groups\n' +
+  '  owner      Get and List on the topics, groups and dead letters; Sub and Update on the groups;\n' +
+  '             with a group, also Sub on the topics\n' +
   '  read-only  Get and List on the named topics and groups, or on everything';
 
 /** The values of a flag that can be repeated, and whose values can be separated by commas. */

@@ -153,7 +153,8 @@ export interface RoleScope {
  * - `consumer`: Sub on the topics and the consumer groups.
  * - `owner`: for the person who runs an application. Get and List on the topics, the consumer groups
  *   and their dead-letter topics, and Sub and Update on the consumer groups, to change them, reset
- *   their offsets and resend or discard their dead letters.
+ *   their offsets and resend or discard their dead letters. With a consumer group, also Sub on the
+ *   topics, which a reset needs.
  * - `read-only`: Get and List on the topics and consumer groups. If the scope omits both lists,
  *   on all of them and on the cluster, which includes users, ACLs and the audit log. Get on a topic
  *   includes querying its messages.
@@ -178,9 +179,13 @@ export function roleEntries(role: Role, scope: RoleScope = {}): AclEntryInput[] 
       throw invalid('needs a topic and a consumer group');
     case 'owner':
       if (named.length === 0) throw invalid('needs a topic or a consumer group');
+      if (groups.length === 0) return entries(named, 'Get', 'List');
       return [
+        ...entries([...new Set(named.slice(0, topics.length))], 'Sub', 'Get', 'List'),
         ...entries(
-          [...new Set([...topics, ...groups.map(deadLetterTopic)])].map((name) => `Topic:${name}`),
+          [...new Set(groups.map(deadLetterTopic))]
+            .filter((name) => !topics.includes(name))
+            .map((name) => `Topic:${name}`),
           'Get',
           'List',
         ),

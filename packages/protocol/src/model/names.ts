@@ -131,6 +131,11 @@ export function groupOfGroupTopic(name: string): string | null {
   return prefix === '' || name.length === prefix.length ? null : name.slice(prefix.length);
 }
 
+/** The full name of the group that owns a retry topic; null for other topics. */
+export function groupOfRetryTopic(name: string): string | null {
+  return name.startsWith(RETRY_TOPIC_PREFIX) ? groupOfGroupTopic(name) : null;
+}
+
 /** The consumer group whose offsets show how far a mirror has copied. */
 export function mirrorGroup(mirror: string): string {
   return MIRROR_GROUP_PREFIX + mirror;

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { onGroup, onTopic, onCluster } from '@raftmq/auth';
-import { MqError, runYielding, Slicer } from '@raftmq/base';
+import { MqError, runYielding } from '@raftmq/base';
 import {
   statusCode,
   checkGroupName,
@@ -50,22 +50,14 @@ export const CLIENT_OPERATIONS = operations({
     runsOn: 'replica',
     permission: () => [onCluster('Get')],
     audit: null,
-    handle: async (
-      { messaging, state, registry, subscriptions, groupClock, clock },
-      query,
-      caller,
-    ) => {
+    handle: ({ messaging, state, registry, subscriptions, groupClock }, query, caller) => {
       const deliveries = messaging.role.writable ? state.tables.deliveries() : [];
-      const clients = { registry, subscriptions, deliveries, nowMs: groupClock.wallMs() };
-      const list = await runYielding(listClients(clients, query));
-      const isShown = ({ group, clientType: type }: (typeof list.clients)[number]): boolean =>
-        group === '' || type === clientType.PRODUCER || caller.may(onGroup(group, 'Get', 'List'));
-      const isTopicShown = ({ topic }: { readonly topic: string }): boolean =>
-        caller.may(onTopic(topic, 'Get', 'List'));
-      const shown = await new Slicer(clock).map(list.clients, (client) =>
-        isShown(client) ? { ...client, topics: client.topics.filter(isTopicShown) } : [],
-      );
-      return { ...list, clients: shown.flat() };
+      const shows = {
+        group: (name: string) => caller.may(onGroup(name, 'Get', 'List')),
+        topic: (name: string) => caller.may(onTopic(name, 'Get', 'List')),
+      };
+      const clients = { registry, subscriptions, deliveries, nowMs: groupClock.wallMs(), shows };
+      return runYielding(listClients(clients, query));
     },
   },
   VerifyMessage: {

@@ -1,9 +1,10 @@
-import { onGroup, onTopic, onSome, shareUserOf } from '@raftmq/auth';
+import { onGroup, onOffsets, onSome, shareUserOf } from '@raftmq/auth';
 import { MqError } from '@raftmq/base';
 import { checkGroupName, checkTopicName, consumeLimits, noGroup, noTopic } from '@raftmq/protocol';
 import { type adminProto } from '@raftmq/rpc';
 import { type GroupConfig, type ResetTarget } from '../../messaging.js';
 import { requireNoMembers } from '../common/resource-checks.js';
+import { readTestOf } from '../common/retry-permissions.js';
 import { operations } from './operation.js';
 import { visibleTo } from './summaries/summaries.js';
 import { groupFromWire, groupToWire, sameGroup, wireConflicts } from './wire/group.js';
@@ -71,17 +72,13 @@ export const CONSUMER_GROUP_OPERATIONS = operations({
   InspectGroup: {
     permission: ({ group }) => [onGroup(group, 'Get')],
     audit: null,
-    handle: ({ summaries }, request, caller) => {
+    handle: (services, request, caller) => {
       checkGroupName(request.group);
-      return summaries.inspect(request, (topic) => caller.may(onTopic(topic, 'Sub', 'Get')));
+      return services.summaries.inspect(request, readTestOf(services, caller, 'Sub', 'Get'));
     },
   },
   ResetOffset: {
-    // This shows the offsets of the topic, and can subscribe the group to it.
-    permission: ({ group, topic }) => [
-      onGroup(group, 'Update'),
-      onTopic(topic, 'Sub', 'Get', 'Update'),
-    ],
+    permission: ({ group, topic }) => onOffsets(group, topic),
     audit: ({ group, topic, queueId, target, value }) => ({
       resource: `Group:${group}`,
       details: { topic, queueId: queueId < 0 ? undefined : queueId, target, value },

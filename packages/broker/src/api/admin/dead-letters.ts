@@ -1,6 +1,6 @@
 import { type MqError } from '@raftmq/base';
 import { type adminProto } from '@raftmq/rpc';
-import { onGroup, onTopic, onSome, shareUserOf } from '@raftmq/auth';
+import { onGroup, onTopic, onSome, shareUserOf, type Permission } from '@raftmq/auth';
 import { statusCode, statusOf, checkGroupName, OK_STATUS, deadLetterTopic } from '@raftmq/protocol';
 import { deadLetterLimits, type DeadLetter } from '../../leader/dead-letters/resend.js';
 import { resendCheck } from '../common/object-permissions.js';
@@ -8,10 +8,7 @@ import { operations } from './operation.js';
 
 export const DEAD_LETTER_OPERATIONS = operations({
   ListDeadLetters: {
-    permission: ({ group }) => [
-      onGroup(group, 'Get'),
-      onTopic(deadLetterTopic(group), 'Sub', 'Get'),
-    ],
+    permission: onDeadLetters,
     audit: null,
     handle: async ({ messaging }, { group, fromOffset, countMax, selection }) => {
       checkGroupName(group);
@@ -33,7 +30,7 @@ export const DEAD_LETTER_OPERATIONS = operations({
     }),
   },
   CountDeadLetterReasons: {
-    permission: ({ group }) => [onGroup(group, 'Get')],
+    permission: onDeadLetters,
     audit: null,
     handle: ({ stored, deadLetterCounts }, { group }, caller) => {
       checkGroupName(group);
@@ -82,6 +79,11 @@ export const DEAD_LETTER_OPERATIONS = operations({
     },
   },
 });
+
+/** The permissions for whatever shows the content of a group's dead letters. */
+function onDeadLetters({ group }: { readonly group: string }): Permission[] {
+  return [onGroup(group, 'Get'), onTopic(deadLetterTopic(group), 'Sub', 'Get')];
+}
 
 function wireStatus(error: MqError | null): { code: number; message: string } {
   const { code, message } = error === null ? OK_STATUS : statusOf(error, 'RAFTMQ');

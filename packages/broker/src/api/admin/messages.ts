@@ -1,10 +1,11 @@
-import { onGroup, onTopic, onSome, type Caller, shareUserOf } from '@raftmq/auth';
+import { onGroup, onTopic, onSome, shareUserOf } from '@raftmq/auth';
 import { MqError, Slicer } from '@raftmq/base';
 import {
   checkTopicName,
   compileBodyFilter,
   compressionOf,
   filterType,
+  groupOfRetryTopic,
   PLAIN_READER,
   type MessageFilter,
   parseMessageFilter,
@@ -13,14 +14,14 @@ import {
 } from '@raftmq/protocol';
 import { type adminProto } from '@raftmq/rpc';
 import { BODY_ERROR_PROPERTY, DECOMPRESSED_BYTES_MAX } from '../../leader/common/body-converter.js';
-import { recordOf, type FoundMessage } from '../../leader/query/found-message.js';
+import { type FoundMessage } from '../../leader/query/found-message.js';
 import { type QueryResponse } from '../../leader/query/message-queries.js';
 import { type BodyTest, type ListQuery } from '../../leader/query/message-scan.js';
 import { type TimerName } from '../../state/tables/timers-row.js';
 import { type ApiServices } from '../common/services.js';
 import { operations } from './operation.js';
 import { type Reply } from './wire/response.js';
-import { mayQuery, permittedResults, requireOrigins } from '../common/retry-permissions.js';
+import { admitsRead, readTestOf } from '../common/retry-permissions.js';
 
 const MESSAGE_ID_LENGTH_MAX = 256;
 const SEARCH_TEXT_LENGTH_MAX = 32_768;
@@ -37,11 +38,9 @@ export const MESSAGE_OPERATIONS = operations({
     handle: async (services, { messageId, topic, bodySizeMax }, caller) => {
       checkMessageId(messageId);
       if (topic !== '') checkTopicName(topic);
-      const found = await services.stored.byId(messageId, topic, shareUserOf(caller));
-      const readable = found.messages.filter(({ message }) =>
-        caller.may(onTopic(message.topic, 'Sub', 'Get')),
-      );
-      return wireResponse(services, caller, { ...found, messages: readable }, bodySizeMax);
+      const mayRead = readTestOf(services, caller, 'Sub', 'Get');
+      const found = await services.stored.byId(messageId, topic, shareUserOf(caller), mayRead);
+      return wireResponse(services, found, bodySizeMax);
     },
   },
   QueryMessages: {
@@ -59,10 +58,11 @@ export const MESSAGE_OPERATIONS = operations({
           throughMs: throughTimestamp === 0 ? Infinity : throughTimestamp,
           beforePosition: beforePosition === 0 ? null : beforePosition,
           countMax: countOf(request.countMax),
+          mayRead: readTestOf(services, caller, 'Get'),
         },
         shareUserOf(caller),
       );
-      return wireResponse(services, caller, response, bodySizeMax);
+      return wireResponse(services, response, bodySizeMax);
     },
   },
   ListMessages: {
@@ -78,8 +78,11 @@ export const MESSAGE_OPERATIONS = operations({
           start: startOf(request),
           countMax: countOf(countMax),
           newestFirst: request.newestFirst,
+          ...(groupOfRetryTopic(topic) !== null && {
+            mayRead: readTestOf(services, caller, 'Get'),
+          }),
           filters: filtersOf(request),
-          bodyTest: request.body === '' ? undefined : bodyTestOf(services, caller, request.body),
+          bodyTest: request.body === '' ? undefined : bodyTestOf(services, request.body),
           fromMs: request.fromTimestamp,
           throughMs: request.throughTimestamp,
           scanMax: Math.max(0, request.scanMax),
@@ -88,7 +91,7 @@ export const MESSAGE_OPERATIONS = operations({
       );
       services.messaging.probe.bodiesSkipped += skipped.length;
       return {
-        ...(await wireResponse(services, caller, { ...response, missingBytes: 0 }, bodySizeMax)),
+        ...(await wireResponse(services, { ...response, missingBytes: 0 }, bodySizeMax)),
         nextOffsets,
         progress: { scanned, remaining, skipped },
       };
@@ -112,16 +115,12 @@ export const MESSAGE_OPERATIONS = operations({
           topic,
           fromTopic,
           countMax: countOf(request.countMax),
-          mayRead: (name) => caller.may(onTopic(name, 'Get')),
+          mayRead: readTestOf(services, caller, 'Get'),
+          maySearch: (name) => caller.may(onTopic(name, 'Get')),
         },
         shareUserOf(caller),
       );
-      const converted = await wireResponse(
-        services,
-        caller,
-        { ...found, nextPosition: null },
-        bodySizeMax,
-      );
+      const converted = await wireResponse(services, { ...found, nextPosition: null }, bodySizeMax);
       return { ...found, messages: converted.messages };
     },
   },
@@ -134,9 +133,8 @@ export const MESSAGE_OPERATIONS = operations({
         position,
         fromPosition === 0 ? null : fromPosition,
         shareUserOf(caller),
+        (record) => admitsRead({ messaging }, caller, record, 'Get'),
       );
-      caller.require(onTopic(trace.found.message.topic, 'Get'));
-      requireOrigins({ messaging }, caller, [recordOf(trace.found)], 'Sub', 'Get');
       const isShown = ({ group }: { readonly group: string }): boolean =>
         group === '' || caller.may(onGroup(group, 'Get'));
       return {
@@ -155,13 +153,13 @@ export const MESSAGE_OPERATIONS = operations({
     // The handler checks the topics of what it finds.
     permission: ({ topic }) => [topic === '' ? onSome('Topic', 'Get') : onTopic(topic, 'Get')],
     audit: null,
-    handle: async ({ stored, delayed }, request, caller) => {
+    handle: async ({ stored, delayed, messaging }, request, caller) => {
       if (request.topic !== '') checkTopicName(request.topic);
       const query = {
         ...request,
         from: timerName(request.from ?? { dueMs: 0, id: 0 }),
         countMax: Math.max(0, request.countMax),
-        mayRead: (topic: string) => caller.may(onTopic(topic, 'Get')),
+        mayRead: readTestOf({ messaging }, caller, 'Get'),
       };
       const { messages, next } = await stored.guarded(shareUserOf(caller), () =>
         delayed.list(query),
@@ -202,12 +200,10 @@ function filtersOf({ tag, sql }: adminProto.ListMessagesRequest): readonly Messa
   ];
 }
 
-function bodyTestOf(services: ApiServices, caller: Caller, expression: string): BodyTest {
+function bodyTestOf(services: ApiServices, expression: string): BodyTest {
   const filter = compileBodyFilter(expression);
   const slicer = new Slicer(services.clock);
   return async (record, budget) => {
-    // The point at which a scan stops would reveal that a hidden body matches.
-    if (!mayQuery(services, caller, record)) return false;
     const compression = compressionOf(storedSysFlag(record));
     if (compression === null) return slicer.run(filter(storedBody(record)));
     return services.bodies
@@ -246,15 +242,14 @@ function startOf({
 }
 
 async function wireResponse(
-  services: Pick<ApiServices, 'messaging' | 'bodies' | 'clock'>,
-  caller: Caller,
+  services: Pick<ApiServices, 'bodies' | 'clock'>,
   { messages, nextPosition, missingBytes }: QueryResponse,
   bodySizeMax: number,
 ): Promise<Reply<'GetMessage'>> {
   const budget = { leftBytes: DECOMPRESSION_BUDGET_BYTES };
   const converted: adminProto.FoundMessage[] = [];
   const slicer = new Slicer(services.clock);
-  for (const found of permittedResults(services, caller, messages)) {
+  for (const found of messages) {
     if (slicer.isDue) await slicer.pause();
     const wire = wireMessage(found, bodySizeMax);
     const compression = compressionOf(found.message.sysFlag);

@@ -1,10 +1,10 @@
-import { onGroup, onTopic, shareUserOf } from '@raftmq/auth';
+import { ANY_ORIGIN, onGroup, onOffsets, onOrigin, onTopic, shareUserOf } from '@raftmq/auth';
 import { MqError } from '@raftmq/base';
 import { noGroup, storedOriginField, storedTopic } from '@raftmq/protocol';
 import { cursorSnapshot } from '../../leader/copies/queue-snapshots.js';
 import { checkDiskSpace } from '../common/send-admission.js';
 import { operations } from './operation.js';
-import { requireOrigins } from '../common/retry-permissions.js';
+import { readTestOf, requireOrigins } from '../common/retry-permissions.js';
 import { collect } from '../../cluster/peers/long-messages.js';
 
 const TIMER_NAMES_MAX = 1_024;
@@ -48,7 +48,11 @@ export const RECORD_OPERATIONS = operations({
     },
   },
   AppendRecords: {
-    permission: ({ topic }) => [onTopic(topic, 'Update'), onTopic(topic, 'Pub')],
+    permission: ({ topic }) => [
+      onTopic(topic, 'Update'),
+      onTopic(topic, 'Pub'),
+      ...onOrigin(topic, ANY_ORIGIN),
+    ],
     audit: ({ topic }) => ({ resource: `Topic:${topic}`, repeats: 'stream' }),
     handle: async (services, request, caller) => {
       checkDiskSpace(services, request.topic);
@@ -68,21 +72,20 @@ export const RECORD_OPERATIONS = operations({
   ListTimers: {
     permission: ({ topic }) => [onTopic(topic, 'Get')],
     audit: null,
-    handle: async ({ messaging }, { topic, from }) => {
+    handle: async ({ messaging }, { topic, from }, caller) => {
       const { timers, next, lastId } = await messaging.records.reader.timers(
         from ?? { dueMs: 0, id: 0 },
       );
-      const listed = timers.map(({ dueMs, id, record }) => ({
-        dueMs,
-        id,
-        topic: storedTopic(record),
-        origin: storedOriginField(record),
-      }));
-      return {
-        timers: listed.filter((timer) => topic === '' || timer.topic === topic),
-        next: next ?? undefined,
-        lastId,
-      };
+      const mayRead = readTestOf({ messaging }, caller, 'Get');
+      const listed = timers
+        .filter(({ record }) => (topic === '' || storedTopic(record) === topic) && mayRead(record))
+        .map(({ dueMs, id, record }) => ({
+          dueMs,
+          id,
+          topic: storedTopic(record),
+          origin: storedOriginField(record),
+        }));
+      return { timers: listed, next: next ?? undefined, lastId };
     },
   },
   ReadTimers: {
@@ -98,11 +101,7 @@ export const RECORD_OPERATIONS = operations({
     handle: ({ messaging }, { timers }) => messaging.records.reader.recallCopies(limited(timers)),
   },
   AdvanceOffsets: {
-    // This shows the offsets of the topic, and can subscribe the group to it.
-    permission: ({ group, topic }) => [
-      onGroup(group, 'Update'),
-      onTopic(topic, 'Sub', 'Get', 'Update'),
-    ],
+    permission: ({ group, topic }) => onOffsets(group, topic),
     audit: ({ group, topic }) => ({
       resource: `Group:${group}`,
       details: { topic },

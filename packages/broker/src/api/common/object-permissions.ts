@@ -5,21 +5,9 @@
 
 import { onGroup, onTopic, type Caller } from '@raftmq/auth';
 import { MqError } from '@raftmq/base';
-import { storedTopic } from '@raftmq/protocol';
 import { type ResendCheck } from '../../leader/dead-letters/resend.js';
 import { type ApiCall } from '../../cluster/forwarding/api-call.js';
-import { requireOrigins } from './retry-permissions.js';
 import { type ApiServices } from './services.js';
-
-/**
- * Requires the permission to read a message that was found by its position.
- * @throws MqError UNAUTHORIZED
- */
-export function readableRecord(services: ApiServices, caller: Caller, record: Buffer): Buffer {
-  caller.require(onTopic(storedTopic(record), 'Sub', 'Get'));
-  requireOrigins(services, caller, [record], 'Sub', 'Get');
-  return record;
-}
 
 /** Checks each dead letter of a resend against the place where its copy goes. */
 export function resendCheck(caller: Caller, group: string): ResendCheck {
@@ -31,11 +19,11 @@ export function resendCheck(caller: Caller, group: string): ResendCheck {
     }
     if (topic === '') return;
     caller.require(onTopic(topic, 'Pub'));
-    // Only the broker records a queue. A consumer may have made this message up.
+    // Only the broker records a queue. A consumer may have made this message up, or changed it.
     if (queueId === null && caller.isChecked)
       throw new MqError(
         'PRECONDITION_FAILED',
-        `a client or another system, not this broker, recorded that the dead letter came from topic ${topic}, so it is not published there; resend it without --to-topic`,
+        `a client or another system, not this broker, recorded that the dead letter came from topic ${topic}, or its consumer changed it, so it is not published there; resend it without --to-topic`,
       );
   };
 }

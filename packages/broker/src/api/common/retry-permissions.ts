@@ -4,8 +4,15 @@
  */
 
 import { onTopic, type Action, type Caller, type Permission } from '@raftmq/auth';
-import { groupOfGroupTopic, retryTopic, storedTopic } from '@raftmq/protocol';
-import { recordOf, type FoundMessage } from '../../leader/query/found-message.js';
+import { isMqError } from '@raftmq/base';
+import {
+  ALL_MESSAGES,
+  groupOfRetryTopic,
+  retryTopic,
+  storedTopic,
+  type MessageFilter,
+} from '@raftmq/protocol';
+import { READS_ALL, type ReadTest } from '../../leader/query/found-message.js';
 import { type DeliveredMessage, type RetryAccess } from '../../messaging.js';
 import { abandonDelivery } from './readable-bodies.js';
 import { type ApiServices } from './services.js';
@@ -17,15 +24,13 @@ interface Source {
   readonly topic: string;
 }
 
-/** null unless the topic is a retry topic. */
-function retryingGroup(topic: string): string | null {
-  const group = groupOfGroupTopic(topic);
-  return group !== null && topic === retryTopic(group) ? group : null;
-}
-
 /** null unless the record is a retry that names its original topic. */
-function onOrigin(services: Services, record: Buffer, ...actions: Action[]): Permission | null {
-  const group = retryingGroup(storedTopic(record));
+function onRecordedOrigin(
+  services: Services,
+  record: Buffer,
+  ...actions: Action[]
+): Permission | null {
+  const group = groupOfRetryTopic(storedTopic(record));
   if (group === null) return null;
   const { topic } = services.messaging.failedCopies.originOf(record, group);
   return topic === '' ? null : onTopic(topic, ...actions);
@@ -44,30 +49,60 @@ export function requireOrigins(
   ...actions: Action[]
 ): void {
   if (caller.userName === null || records.length === 0) return;
-  if (retryingGroup(storedTopic(records[0]!)) === null) return;
+  if (groupOfRetryTopic(storedTopic(records[0]!)) === null) return;
   for (const record of records) {
-    const permission = onOrigin(services, record, ...actions);
+    const permission = onRecordedOrigin(services, record, ...actions);
     if (permission !== null) caller.require(permission);
   }
 }
 
-/** The results of a query, without the retries of topics that the caller may not read. */
-export function permittedResults(
-  services: Services,
-  caller: Caller,
-  messages: readonly FoundMessage[],
-): readonly FoundMessage[] {
-  if (!caller.isChecked) return messages;
-  return messages.filter(
-    (found) =>
-      retryingGroup(found.message.topic) === null || mayQuery(services, caller, recordOf(found)),
-  );
+/** The permissions on a record's topic and origin. Sub on the origin is always enough. */
+function onRecord(services: Services, record: Buffer, actions: readonly Action[]): Permission[] {
+  const origin = onRecordedOrigin(services, record, ...new Set<Action>(['Sub', ...actions]));
+  return [onTopic(storedTopic(record), ...actions), ...(origin === null ? [] : [origin])];
 }
 
-/** False for a retry of a topic that the caller may not read. */
-export function mayQuery(services: Services, caller: Caller, record: Buffer): boolean {
-  const permission = caller.isChecked ? onOrigin(services, record, 'Sub', 'Get') : null;
-  return permission === null || caller.may(permission);
+/**
+ * Tells a query which records the caller may read. The query drops the others before it filters,
+ * counts or pages, so that its response does not depend on their content.
+ */
+export function readTestOf(services: Services, caller: Caller, ...actions: Action[]): ReadTest {
+  if (!caller.isChecked || caller.isSuper) return READS_ALL;
+  return (record) => onRecord(services, record, actions).every((one) => caller.may(one));
+}
+
+/**
+ * Whether the caller may read a record that it named by its position. A refusal is recorded. Respond
+ * as if the position were empty, because the text of the refusal names the record's topic.
+ */
+export function admitsRead(
+  services: Services,
+  caller: Caller,
+  record: Buffer,
+  ...actions: Action[]
+): boolean {
+  try {
+    for (const permission of onRecord(services, record, actions)) caller.require(permission);
+    return true;
+  } catch (error) {
+    if (isMqError(error) && error.code === 'UNAUTHORIZED') return false;
+    throw error;
+  }
+}
+
+/**
+ * A consumer's filter runs before the origin of a retry is checked, so a refusal would reveal that a
+ * hidden retry matches. Clients read their retry topic without a filter.
+ * @throws MqError UNAUTHORIZED for a filter on a retry topic, unless the caller may consume all topics
+ */
+export function checkRetryFilter(
+  caller: Caller,
+  topic: string,
+  filter: MessageFilter,
+): MessageFilter {
+  if (filter !== ALL_MESSAGES && groupOfRetryTopic(topic) !== null)
+    caller.require(onTopic('', 'Sub'));
+  return filter;
 }
 
 /**
@@ -81,9 +116,9 @@ export function permittedDeliveries(
   source: Source,
   leased: readonly DeliveredMessage[],
 ): readonly DeliveredMessage[] {
-  if (!caller.isChecked || retryingGroup(source.topic) === null) return leased;
+  if (!caller.isChecked || groupOfRetryTopic(source.topic) === null) return leased;
   const permitted = leased.filter(({ record, receiptHandle }) => {
-    const permission = onOrigin(services, record, 'Sub');
+    const permission = onRecordedOrigin(services, record, 'Sub');
     if (permission === null || caller.may(permission)) return true;
     abandonDelivery(services, source, receiptHandle, undefined);
     return false;

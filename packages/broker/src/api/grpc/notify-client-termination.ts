@@ -1,3 +1,4 @@
+import { onGroup } from '@raftmq/auth';
 import { errorText, MqError } from '@raftmq/base';
 import {
   decodeNotifyClientTerminationRequest,
@@ -7,6 +8,7 @@ import {
   statusCode,
 } from '@raftmq/protocol';
 import { type RawMethod } from '@raftmq/rpc';
+import { foreignClientId } from '../../cluster/clients/client-owners.js';
 import { FORWARD_HOPS_MAX } from '../../cluster/forwarding/api-call.js';
 import { unaryMethod } from './pipeline.js';
 import { groupOf, type ApiServices } from '../common/services.js';
@@ -21,7 +23,13 @@ export function notifyClientTermination(services: ApiServices): RawMethod {
     const known = services.registry.grpc.terminate(call.clientId);
     const groupName = declaredGroup ?? known?.group ?? null;
     const leave = async (): Promise<Buffer> => {
-      services.messaging.consumers.clientGone(call.clientId, groupName);
+      const { clientId, caller } = call;
+      const { consumerTable, consumers } = services.messaging;
+      // The id may be that of a remoting client, or of one whose user this leader does not know yet.
+      const groups = groupName === null ? [...consumerTable.groupsOf(clientId)] : [];
+      if (groups.some((name) => !caller.may(onGroup(name, 'Sub'))))
+        caller.refuse(foreignClientId(caller, clientId));
+      consumers.clientGone(clientId, groupName);
       return encodeStatusResponse(OK_STATUS);
     };
     await leave();

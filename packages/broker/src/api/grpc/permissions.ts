@@ -1,5 +1,6 @@
 import {
   onGroup,
+  onOrigin,
   onTopic,
   type Action,
   type GrpcApi,
@@ -86,9 +87,11 @@ const PERMISSIONS = {
     'Sub',
   ),
   // The handler rejects a request whose messages have different topics.
-  SendMessage: ({ bytes, context }: GrpcRequest) => [
-    onTopic(resolveTopic(peekSendTopic(bytes), context.header('x-mq-namespace') ?? ''), 'Pub'),
-  ],
+  SendMessage: ({ bytes, context }: GrpcRequest) => {
+    const topic = resolveTopic(peekSendTopic(bytes), context.header('x-mq-namespace') ?? '');
+    // The properties that name an origin are reserved in this protocol.
+    return [onTopic(topic, 'Pub'), ...onOrigin(topic, '')];
+  },
   RecallMessage: on(decodeRecallMessageRequest, 'Pub'),
   EndTransaction: on(decodeEndTransactionRequest, 'Pub'),
   ReceiveMessage: on(decodeReceiveMessageRequest, 'Sub'),

@@ -29,7 +29,11 @@ import { groupOfBrokerName } from './route-entries.js';
 import { writeMessages } from './write-messages.js';
 import { groupOf, topicOf, type ApiServices } from '../common/services.js';
 import { readableDeliveries } from '../common/readable-bodies.js';
-import { permittedDeliveries, retryAccessOf } from '../common/retry-permissions.js';
+import {
+  checkRetryFilter,
+  permittedDeliveries,
+  retryAccessOf,
+} from '../common/retry-permissions.js';
 import { NO_MESSAGE, type CheckedPull } from './pull-message.js';
 
 /** The request timeout, past its polling time, at a broker group that the client did not address. */
@@ -213,11 +217,12 @@ function checkReceive(
       `the invisibleTime is too ${fault}: it is ${invisibleMs === null ? 'missing' : `${invisibleMs} ms`}, and must be from ${consumeLimits.receiveInvisibleMsMin} to ${consumeLimits.invisibleMsMax} ms`,
     );
   }
+  const filter = parseMessageFilter(request.filterType, request.filterExpression);
   const polling = request.longPollingMs ?? Math.floor(impliedPollingMs(services, call));
   return {
     topic,
     group,
-    filter: parseMessageFilter(request.filterType, request.filterExpression),
+    filter: checkRetryFilter(call.caller, topic, filter),
     batchSize: Math.min(Math.max(1, request.batchSize), consumeLimits.batchSizeMax),
     invisibleMs,
     autoRenew: request.autoRenew,

@@ -1,4 +1,4 @@
-import { type GrpcApi, shareUserOf } from '@raftmq/auth';
+import { CLIENT_PERMISSION, type GrpcApi, shareUserOf } from '@raftmq/auth';
 import { isMqError, MqError, type CancelTimer, atOnce, Slicer, type Steps } from '@raftmq/base';
 import {
   ALL_MESSAGES,
@@ -143,6 +143,7 @@ class TelemetrySession implements ClientStream {
   readonly #call: ApiCall;
   readonly #stream: RpcStream<Buffer, Buffer>;
   #attached = false;
+  #attachesLater = false;
   #reply: Buffer | null = null;
   /** The last Settings from the client, and the response to them; null before the first. */
   #settings: SettingsMessage | null = null;
@@ -170,6 +171,13 @@ class TelemetrySession implements ClientStream {
   }
 
   open(): void {
+    // A user who may have no client first gets the refusal of its Settings, which names a resource.
+    this.#attachesLater = !this.#call.caller.may(CLIENT_PERMISSION);
+    if (!this.#attachesLater) this.#attach();
+  }
+
+  #attach(): void {
+    this.#attachesLater = false;
     try {
       requireClientId(this.#call);
       const { clientId, caller } = this.#call;
@@ -187,6 +195,7 @@ class TelemetrySession implements ClientStream {
   }
 
   received(bytes: Buffer): void {
+    if (this.#attachesLater) this.#attach();
     if (!this.#attached) return;
     try {
       this.#handle(bytes);

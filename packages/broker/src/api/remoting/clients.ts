@@ -1,4 +1,4 @@
-import { shareUserOf } from '@raftmq/auth';
+import { CLIENT_PERMISSION, onGroup, shareUserOf, type Caller } from '@raftmq/auth';
 import {
   atOnce,
   isMqError,
@@ -45,7 +45,7 @@ export const clientMethods: Methods = {
   },
   GET_CONSUMER_LIST_BY_GROUP: {
     atLeader: async (services, { fields, caller }) =>
-      memberList(fields.group(), await memberIds(services, fields.group(), shareUserOf(caller))),
+      memberList(fields.group(), await memberIds(services, fields.group(), caller)),
     // Consumers send heartbeats to the slave too, so it needs no other replica.
     withoutMaster({ registry }, { fields }) {
       const members = registry.remoting.find({ kind: 'consumer', name: fields.group() });
@@ -96,20 +96,20 @@ function inOrder<Rest extends unknown[]>(
  * member that reads all their topics. Placeholders sort after real ids, so the retry topic's only
  * queue is always assigned to a remoting member. Members that would stop an ordered queue are left
  * out, and so get no queues; see `Overlaps.yielding`.
- * @param user counts the members that only other replicas know
+ * @param caller a member of the group records the members that only other replicas know
  */
 export async function memberIds(
   services: RemotingServices,
   group: string,
-  user: ShareUser,
+  caller: Caller,
 ): Promise<string[]> {
   const { remoting, messaging } = services;
   const members = await remoting.members(group);
   // If the replicas share an address, the leader does not get the heartbeats of all members.
   const reported = members.filter(({ nodeId }) => nodeId !== services.settings.nodeId);
   const slicer = new Slicer(services.clock);
-  for (const member of reported) {
-    const steps = declare(services, member.clientId, member, 'report', user);
+  for (const member of caller.may(onGroup(group, 'Sub')) ? reported : []) {
+    const steps = declare(services, member.clientId, member, 'report', shareUserOf(caller));
     while (steps.next().done !== true) if (slicer.isDue) await slicer.pause();
   }
   const topics = new Set(members.flatMap((one) => one.subscriptions.map(({ topic }) => topic)));
@@ -182,6 +182,8 @@ async function heartbeat(
   };
   const consumers = body.objects('consumerDataSet').map(membershipOf);
   const producers = body.objects('producerDataSet').map((one) => one.label('groupName'));
+  // Admin tools send heartbeats too, so a refusal would fill the audit log.
+  if (consumers.length === 0 && !caller.may(CLIENT_PERMISSION)) return SUCCESS;
   const user = shareUserOf(caller);
   try {
     services.registry.remoting.heartbeat(

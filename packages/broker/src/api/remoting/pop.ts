@@ -98,9 +98,7 @@ async function assignment(
   const { popShareQueueNum } = toolOptionsOf(table, 'mode', `${body.group()}/${topic}`);
   const neighbors = mode === 'POP' && chosen === 'POP' ? popShareQueueNum : 0;
   const needsMembers = isShared && (mode === 'PULL' || neighbors > 0);
-  const members = needsMembers
-    ? (await memberIds(services, body.group(), shareUserOf(caller))).sort()
-    : [];
+  const members = needsMembers ? (await memberIds(services, body.group(), caller)).sort() : [];
   const popsAll = mode === 'POP' && (neighbors === 0 || neighbors >= members.length - 1);
   let queues = groups.flatMap(({ group: brokerName, readQueues }) => {
     const ids = popsAll ? [-1] : Array.from({ length: readQueues }, (_, id) => id);
@@ -162,6 +160,7 @@ async function pop(services: RemotingServices, call: Call): Promise<FrameContent
     pollingMs: pollingMs(services, call, fields.integer('pollTime')),
     filter: consumerFilter(
       services,
+      call,
       { group, topic },
       fields.text('expType', ''),
       fields.text('exp', ''),

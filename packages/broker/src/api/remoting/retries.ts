@@ -1,4 +1,4 @@
-import { onTopic, type Caller, shareUserOf } from '@raftmq/auth';
+import { onOrigin, onTopic, type Caller, shareUserOf } from '@raftmq/auth';
 import { MqError } from '@raftmq/base';
 import {
   compressionOf,
@@ -18,7 +18,6 @@ import {
   storedBodySizeBytes,
   storedMessageId,
   storedReconsumeTimes,
-  storedTopic,
   SUCCESS,
   type SendHeader,
   type StoredMessage,
@@ -45,7 +44,7 @@ import {
   type Methods,
   type RemotingServices,
 } from './call.js';
-import { requireOrigins } from '../common/retry-permissions.js';
+import { admitsRead, readTestOf } from '../common/retry-permissions.js';
 
 /** The delay level of the first retry. Each further retry uses the next level. */
 const FIRST_LEVEL = 3;
@@ -68,6 +67,8 @@ const ADDED_NAMES: ReadonlySet<string> = new Set([
   '1ST_POP_TIME',
 ]);
 
+const REMOVED_BY_RESEND: ReadonlySet<string> = new Set(Object.values(deadLetterProperty));
+
 /**
  * Consumer retries. A remoting consumer sends a failed message back and continues. The broker
  * stores a delayed copy in `%RETRY%group`, or a dead letter in `%DLQ%group`.
@@ -84,12 +85,8 @@ async function sendBack(services: RemotingServices, call: Call): Promise<FrameCo
   const group = fields.group('group');
   const level = fields.integer('delayLevel', 0);
   const position = fields.between('offset', 0, Number.MAX_SAFE_INTEGER);
-  const read = async (): Promise<Buffer> => {
-    const record = await recordAt(services, position, fields.text('originMsgId', ''));
-    call.caller.require(onTopic(storedTopic(record), 'Sub'));
-    requireOrigins(services, call.caller, [record], 'Sub');
-    return record;
-  };
+  const read = (): Promise<Buffer> =>
+    recordAt(services, call.caller, position, fields.text('originMsgId', ''));
   if (services.quotas.isActive) {
     // The message is read twice, so that a waiting request does not keep it in memory.
     const sizeBytes = await read().then((record) => storedBodySizeBytes(record));
@@ -129,17 +126,20 @@ async function sendBack(services: RemotingServices, call: Call): Promise<FrameCo
 /**
  * The message at a commit log position, as it is stored.
  * @param id the message id that the consumer expects there, or ''
- * @throws MqError MESSAGE_NOT_FOUND
+ * @throws MqError MESSAGE_NOT_FOUND, also if the caller may not consume the message
  */
 async function recordAt(
-  { stored, tables }: RemotingServices,
+  services: RemotingServices,
+  caller: Caller,
   position: number,
   id: string,
 ): Promise<Buffer> {
+  const { stored, tables } = services;
   const record = await stored.at(position);
   // After a divergence, a lost message may have had this position too.
   const needsId = id !== '' && position >= (tables.divergences.list[0]?.position ?? Infinity);
-  if (record !== null && (!needsId || (storedMessageId(record) ?? id) === id)) return record;
+  const isReadable = record !== null && admitsRead(services, caller, record, 'Sub');
+  if (isReadable && (!needsId || (storedMessageId(record) ?? id) === id)) return record;
   throw new MqError(
     'MESSAGE_NOT_FOUND',
     `the message is not stored at commit log position ${position}; retention may have deleted it, or a promotion or a restore has lost it`,
@@ -179,13 +179,15 @@ export async function retriedMessages(
       encodeStoredMessage(prepareStoredMessage({ ...message, ...changes }, header.topic));
     const claim = recordWith({ tag: null, keys: [], userProperties: added.flat() });
     const claimed = copies.claimedOrigin(claim, group);
-    if (claimed.topic !== '') call.caller.require(onTopic(claimed.topic, 'Sub'));
     // Consumers never send a batch, and the lookup costs disk reads.
     const found = header.isBatch
       ? null
       : await failedOriginal(services, call.caller, message, claim, group);
-    if (found === null)
+    if (found === null) {
+      for (const permission of onOrigin(header.topic, claimed.topic))
+        call.caller.require(permission);
       checkBody(message.body, clientBodyBytesMax(services) + largeMessageLimits.retryGrowthBytes);
+    }
     const { record, origin } = found ?? {
       record: copyAsFits(recordWith({ userProperties: own.flat() }), {
         properties: Object.fromEntries(added),
@@ -233,24 +235,34 @@ async function failedOriginal(
   if (named === '') return null;
   const sent = decodeStoredMessage(claim);
   const body = await plainBody(services, sent);
+  const mayRead = readTestOf(services, caller, 'Sub');
   for (const topic of new Set([
     copies.claimedOrigin(claim, group).topic,
     named,
     retryTopic(group),
   ])) {
-    const { messages } = await services.stored.byId(sent.messageId, topic, shareUserOf(caller));
+    const { messages } = await services.stored.byId(
+      sent.messageId,
+      topic,
+      shareUserOf(caller),
+      mayRead,
+    );
     for (const found of messages.toReversed()) {
       const { state, message } = found;
       if (state !== 'VISIBLE' || message.flag !== sent.flag) continue;
-      if (!caller.may(onTopic(message.topic, 'Sub'))) continue;
       // A producer may send different bodies under one id.
       if (!body.equals(await plainBody(services, message))) continue;
       const record = recordOf(found);
       const properties = changedProperties(message, failed);
+      const origin = copies.originOf(record, group);
+      // Without a queue, a resend does not publish the consumer's changes in the topic.
+      const isPublishable =
+        Object.keys(properties).every((name) => REMOVED_BY_RESEND.has(name)) ||
+        caller.may(onTopic(origin.topic, 'Pub'));
       return {
         // Refusing changes that do not fit would make the consumer retry forever.
         record: copyIfFits(record, { properties }) ?? record,
-        origin: copies.originOf(record, group),
+        origin: isPublishable ? origin : { ...origin, queueId: null, queueOffset: null },
       };
     }
   }

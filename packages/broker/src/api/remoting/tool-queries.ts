@@ -4,6 +4,7 @@ import {
   responseCode,
   decodeOffsetMessageId,
   fieldsResponse,
+  groupOfRetryTopic,
   joinedText,
   jsonMember,
   jsonResponse,
@@ -32,7 +33,6 @@ import { remotingFilter } from './pull.js';
 import { namedTopic } from './tool-config.js';
 import { namedRecord, recordsById, recordsByKey, RESPONSE_BYTES_MAX } from './tool-records.js';
 import { toolResponse } from './tool-response.js';
-import { readableRecord } from '../common/object-permissions.js';
 
 const RELAY_TIMEOUT_MS = 10_000;
 /** The most ConsumeQueue entries in a response. */
@@ -64,10 +64,7 @@ export const toolQueryMethods: Methods = {
       );
       return {
         ...SUCCESS,
-        body: await services.bodies.convertOne(
-          readableRecord(services, caller, record),
-          remotingReader(request),
-        ),
+        body: await services.bodies.convertOne(record, remotingReader(request)),
       };
     },
   },
@@ -228,6 +225,8 @@ async function queryConsumeQueue(services: RemotingServices, call: Call): Promis
   const { fields, caller } = call;
   const { metadata, queues } = services.messaging;
   const { name } = namedTopic(services, call);
+  // The entries have the tag hashes of retries from any topic.
+  if (groupOfRetryTopic(name) !== null) caller.require(onTopic('', 'Sub', 'Get'));
   const queueId = fields.between('queueId', 0, metadata.readQueues(name) - 1);
   const { minOffset, maxOffset } = services.stored.rangeOf(name, queueId);
   // The tool numbers the entries from `index`, so they must start exactly there.
@@ -294,7 +293,6 @@ async function queryMessages(services: RemotingServices, call: Call): Promise<Fr
   const isById = call.fields.flag('_UNIQUE_KEY_QUERY') || call.fields.text('indexType', '') === 'U';
   const search = isById ? recordsById : recordsByKey;
   const { records, missingBytes } = await search(services, call);
-  await new Slicer(clock).each(records, (record) => readableRecord(services, call.caller, record));
   const converted = await bodies.convert(records, remotingReader(call.request));
   if (converted.length < records.length)
     throw new MqError(
@@ -413,11 +411,7 @@ async function consumeDirectly(services: RemotingServices, call: Call): Promise<
     code,
     fields: { ...fields, brokerName: services.ownGroup },
     body: await services.bodies.convertOne(
-      readableRecord(
-        services,
-        call.caller,
-        await namedRecord(services, call.caller, place.position),
-      ),
+      await namedRecord(services, call.caller, place.position),
       ZLIB_READER,
     ),
   });

@@ -6,7 +6,7 @@
  * equal on all replicas.
  */
 
-import { onTopic, shareUserOf, type Caller } from '@raftmq/auth';
+import { shareUserOf, type Caller } from '@raftmq/auth';
 import { MqError, Slicer } from '@raftmq/base';
 import {
   copyStoredMessage,
@@ -18,6 +18,7 @@ import {
   Values,
 } from '@raftmq/protocol';
 import { recordOf, type FoundMessage } from '../../leader/query/found-message.js';
+import { admitsRead, readTestOf } from '../common/retry-permissions.js';
 import { type Call, type RemotingServices } from './call.js';
 
 /** Holds the message id while `UNIQ_KEY` holds the offset message id that a tool searched for. */
@@ -32,7 +33,7 @@ export function recordForTool({ storeHost }: RemotingServices, record: Buffer): 
 
 /**
  * The message that the position of an offset message id names.
- * @throws MqError MESSAGE_NOT_FOUND
+ * @throws MqError MESSAGE_NOT_FOUND, also if the caller may not read the message
  */
 export async function namedRecord(
   services: RemotingServices,
@@ -40,7 +41,8 @@ export async function namedRecord(
   position: number,
 ): Promise<Buffer> {
   const found = await services.stored.named(position, shareUserOf(caller));
-  if (found !== null) return placedRecord(services, found);
+  if (found !== null && admitsRead(services, caller, recordOf(found), 'Sub', 'Get'))
+    return placedRecord(services, found);
   throw new MqError(
     'MESSAGE_NOT_FOUND',
     `no message is stored at commit log position ${position}; retention may have deleted it`,
@@ -78,8 +80,8 @@ export async function recordsById(
     key,
     fields.topic(),
     shareUserOf(caller),
+    readTestOf(services, caller, 'Sub', 'Get'),
   );
-  for (const { message } of messages) caller.require(onTopic(message.topic, 'Sub', 'Get'));
   const found = messages.at(-1);
   if (found === undefined || found.message.messageId === key) {
     const visible = messages.filter(({ state }) => state === 'VISIBLE');
@@ -118,6 +120,7 @@ export async function recordsByKey(
     key: fields.text('key'),
     fromMs: fields.integer('beginTimestamp'),
     throughMs: fields.integer('endTimestamp'),
+    mayRead: readTestOf(services, call.caller, 'Sub', 'Get'),
   };
   const records: Buffer[] = [];
   let [sizeBytes, missingBytes] = [0, 0];

@@ -15,6 +15,8 @@ interface ClientSource {
   readonly deliveries: Iterable<DeliveryRow>;
   /** The broker group's time. */
   readonly nowMs: number;
+  /** Whether the caller may see a consumer group or a topic. */
+  readonly shows: Readonly<Record<'group' | 'topic', (name: string) => boolean>>;
 }
 
 interface ClientTopic {
@@ -46,6 +48,7 @@ export function* listClients(
   for (const { group, topic, state } of source.deliveries) {
     if (++scanned % ITEMS_PER_STEP === 0) yield;
     if (!fits(query.group, group) || !fits(query.topic, topic)) continue;
+    if (!source.shows.group(group) || !source.shows.topic(topic)) continue;
     for (const { clientId: holder, count, grantedAtMs } of state.holdings(source.nowMs)) {
       if (++scanned % ITEMS_PER_STEP === 0) yield;
       if (count === 0) continue;
@@ -67,6 +70,8 @@ export function* listClients(
     if (++scanned % ITEMS_PER_STEP === 0) yield;
     if (more) break;
     if (!fits(query.clientId, client.clientId) || !fits(query.group, client.group)) continue;
+    const isMember = client.group !== '' && client.clientType !== clientType.PRODUCER;
+    if (isMember && !source.shows.group(client.group)) continue;
     const key = keyOf(client);
     if (clients.has(key)) continue;
     const described = describe(source, query, client);
@@ -106,7 +111,7 @@ function describe(
     user: user ?? '',
     sdk: `${language} ${version}`.trim(),
     topics: [...new Map([...subscriptions, ...used])]
-      .filter(([topic]) => fits(query.topic, topic))
+      .filter(([topic]) => fits(query.topic, topic) && source.shows.topic(topic))
       .map(([topic, filter]) => ({ topic, filter, held: 0, heldMs: 0 })),
   };
 }

@@ -1,4 +1,4 @@
-import { type Caller, type Permission, shareUserOf } from '@raftmq/auth';
+import { CLIENT_PERMISSION, type Caller, type Permission, shareUserOf } from '@raftmq/auth';
 import { MqError, type Clock, UserShares, type ShareUser } from '@raftmq/base';
 import { GATHER_MS } from '../../leader/consumers/timings.js';
 
@@ -45,8 +45,8 @@ export class ClientOwners {
   }
 
   /**
-   * @throws MqError UNAUTHORIZED if the id belongs to another user; TOO_MANY_REQUESTS for a new id
-   *   beyond the limit, because evicting an id would let another user take it
+   * @throws MqError UNAUTHORIZED if the id belongs to another user, or the caller may have no client;
+   *   TOO_MANY_REQUESTS for a new id beyond the limit, because evicting an id would let another user take it
    */
   claim(clientId: string, caller: Caller): void {
     const { userName } = caller;
@@ -58,6 +58,7 @@ export class ClientOwners {
     this.#expire();
     owner = this.#owners.get(clientId);
     if (owner === undefined) {
+      caller.require(CLIENT_PERMISSION);
       if (this.#owners.size >= this.#countMax) {
         // Audit mode serves the request.
         if (!caller.isChecked) return;

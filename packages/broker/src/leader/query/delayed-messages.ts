@@ -5,10 +5,11 @@ import { decodeStoredMessage, isGroupTopic, storedTopic } from '@raftmq/protocol
 import { type TimerName } from '../../state/tables/timers-row.js';
 import { type RecordReader } from '../copies/record-reader.js';
 import { type TimerService } from '../timers/timer-service.js';
+import { type ReadTest } from './found-message.js';
 
 interface DelayedQuery extends adminProto.ListDelayedMessagesRequest {
   readonly from: TimerName;
-  readonly mayRead: (topic: string) => boolean;
+  readonly mayRead: ReadTest;
 }
 
 const PAGE_MAX = 256;
@@ -80,7 +81,7 @@ function matching(
   record: Buffer,
 ): Omit<adminProto.DelayedMessage, keyof TimerName> | null {
   const topic = storedTopic(record);
-  if (wanted === '' ? isGroupTopic(topic) || !mayRead(topic) : topic !== wanted) return null;
+  if ((wanted === '' ? isGroupTopic(topic) : topic !== wanted) || !mayRead(record)) return null;
   const { messageId, tag, keys, bornTimestampMs, body } = decodeStoredMessage(record);
   if (text !== '' && messageId !== text && !keys.includes(text)) return null;
   const bodySizeBytes = body.length;

@@ -55,6 +55,11 @@ export interface FoundMessage {
   readonly stored: StoredRecord;
 }
 
+/** Whether the user of a query may read a record. */
+export type ReadTest = (record: Buffer) => boolean;
+
+export const READS_ALL: ReadTest = () => true;
+
 export interface MessageSource {
   readonly tables: Pick<Tables, 'cold' | 'halves' | 'timers'>;
   readonly consumeQueues: Pick<ConsumeQueueStore, 'read'>;

@@ -3,7 +3,8 @@
  * builds the message trace on top of them.
  *
  * Invariants: queries write nothing and move no consumer offset. Their number, scan length and
- * response size are limited. Every hit of the message index is verified against the log.
+ * response size are limited. Every hit of the message index is verified against the log. A record
+ * that fails the query's `ReadTest` is dropped first, and counts toward no limit of the response.
  *
  * Callers: the admin and remoting APIs.
  */
@@ -19,7 +20,14 @@ import {
 } from '@raftmq/protocol';
 import { timestampAt } from '../offsets/offset-by-time.js';
 import { type TimerName } from '../../state/tables/timers-row.js';
-import { readById, readFoundMessage, type FoundMessage, recordOf } from './found-message.js';
+import {
+  readById,
+  readFoundMessage,
+  READS_ALL,
+  type FoundMessage,
+  type ReadTest,
+  recordOf,
+} from './found-message.js';
 import {
   type ListQuery,
   type ListResponse,
@@ -39,7 +47,8 @@ export interface QueryResponse {
 }
 
 interface TextQuery extends Omit<adminProto.SearchMessagesRequest, 'bodySizeMax'> {
-  readonly mayRead: (topic: string) => boolean;
+  readonly mayRead: ReadTest;
+  readonly maySearch: (topic: string) => boolean;
 }
 
 interface TextResponse extends Omit<adminProto.SearchMessagesResponse, 'result' | 'messages'> {
@@ -55,6 +64,7 @@ export interface KeyQuery {
   /** Only messages below this position, which is the previous `nextPosition`; null at first. */
   readonly beforePosition: number | null;
   readonly countMax: number;
+  readonly mayRead?: ReadTest;
 }
 
 /** The parameters of one index search. */
@@ -68,6 +78,7 @@ interface Search {
   readonly countMax: number;
   /** Reads the messages at a candidate's position. */
   readonly read: (position: number) => Promise<readonly FoundMessage[]>;
+  readonly mayRead?: ReadTest;
   readonly matches: (found: FoundMessage) => boolean;
   /** Whether the search can stop, because no further candidate can match. */
   readonly over?: (found: FoundMessage) => boolean;
@@ -77,7 +88,10 @@ type IdSearch = Partial<Search> & Pick<Search, 'matches'>;
 
 /** Candidates fetched from the index at a time. */
 const PAGE = 64;
-/** The maximum number of candidates that one query reads, including those that do not match. */
+/**
+ * The maximum number of candidates that one query reads, including those that do not match. It
+ * applies separately to those that the user may not read.
+ */
 const CANDIDATES_MAX = 4_096;
 /** A search by key looks up this many topics per call. */
 const TOPICS_PER_CALL = 2_048;
@@ -106,16 +120,23 @@ export class MessageQueries {
    * first. There are several if a message was stored twice or copied to a dead-letter queue.
    * @param topic restricts the search; '' searches all topics
    */
-  byId(messageId: string, topic: string, user: ShareUser = null): Promise<QueryResponse> {
+  byId(
+    messageId: string,
+    topic: string,
+    user: ShareUser = null,
+    mayRead = READS_ALL,
+  ): Promise<QueryResponse> {
     return this.guarded(user, async (source) => {
       const response = await this.#searchId(source, messageId, {
+        mayRead,
         matches: ({ message }) => topic === '' || message.topic === topic,
       });
       if (response.messages.length > 0) return response;
       const place = decodeOffsetMessageId(messageId);
       if (place === null) return response;
       const found = await readFoundMessage(source, place.position);
-      if (found === null || !(topic === '' || found.message.topic === topic)) return response;
+      if (found === null || !mayRead(recordOf(found))) return response;
+      if (topic !== '' && found.message.topic !== topic) return response;
       // Other broker groups have other messages at this position. Tools get ids with the address of
       // the current leader.
       const { storeHost } = this.#source;
@@ -171,7 +192,7 @@ export class MessageQueries {
 
   /** Messages of a topic with a key, newest first. @throws MqError TOPIC_NOT_FOUND */
   byKey(query: KeyQuery, user: ShareUser = null): Promise<QueryResponse> {
-    const { topic, key, fromMs, throughMs, beforePosition } = query;
+    const { topic, key, fromMs, throughMs, beforePosition, mayRead = READS_ALL } = query;
     return this.guarded(user, async (source) => {
       this.#needTopic(topic);
       const matches = ({ message }: FoundMessage): boolean =>
@@ -188,6 +209,7 @@ export class MessageQueries {
           const found = await readFoundMessage(source, position);
           return found === null ? [] : [found];
         },
+        mayRead,
         matches,
         over: ({ message }) => message.storeTimestampMs < fromMs,
       });
@@ -209,7 +231,7 @@ export class MessageQueries {
    * the topics are looked up in the order of their names, a limited number per call.
    */
   async byText(query: TextQuery, user: ShareUser = null): Promise<TextResponse> {
-    const { text, topic, fromTopic, mayRead } = query;
+    const { text, topic, fromTopic, mayRead, maySearch } = query;
     const { tables, settings } = this.#source;
     const countMax = Math.min(query.countMax, settings.maxQueryMessages);
     const found = new Map<number, FoundMessage>();
@@ -218,28 +240,27 @@ export class MessageQueries {
     let sizeBytes = 0;
     const take = (response: QueryResponse): void => {
       for (const one of response.messages) {
-        if (!mayRead(one.message.topic)) continue;
         found.set(one.position, one);
         sizeBytes += one.sizeBytes;
       }
       more ||= response.nextPosition !== null;
       missingBytes = Math.max(missingBytes, response.missingBytes);
     };
-    if (fromTopic === '') take(await this.byId(text, topic, user));
+    if (fromTopic === '') take(await this.byId(text, topic, user, mayRead));
     const names = topic === '' ? [...tables.topics.keys()].sort() : [topic];
     let scanned = 0;
     let nextTopic = '';
     const slicer = new Slicer(this.#source.clock);
     for (const name of names) {
       if (slicer.isDue) await slicer.pause();
-      if (name < fromTopic || !this.#hasMessages(name) || !mayRead(name)) continue;
+      if (name < fromTopic || !this.#hasMessages(name) || !maySearch(name)) continue;
       const isFull = found.size >= countMax || sizeBytes >= settings.maxQueryResponseBytes;
       if (isFull || scanned === TOPICS_PER_CALL) {
         nextTopic = name;
         break;
       }
       const anyTime = { fromMs: 0, throughMs: Infinity, beforePosition: null };
-      take(await this.byKey({ topic: name, key: text, countMax, ...anyTime }, user));
+      take(await this.byKey({ topic: name, key: text, countMax, mayRead, ...anyTime }, user));
       scanned++;
     }
     return { messages: [...found.values()], nextTopic, more, missingBytes };
@@ -395,7 +416,8 @@ export class MessageQueries {
 
   async #search(term: Term, search: Search): Promise<QueryResponse> {
     const { log, messageIndex, settings } = this.#source;
-    const { continueAt, ascending, countMax, read, matches, over, fromMs = 0 } = search;
+    const { continueAt, ascending, countMax, read, matches, over } = search;
+    const { fromMs = 0, mayRead = READS_ALL } = search;
     const older = log.archive?.catalog.files.findLast(({ throughMs }) => throughMs < fromMs);
     const first = older?.endPosition ?? log.firstPosition;
     const messages: FoundMessage[] = [];
@@ -405,19 +427,23 @@ export class MessageQueries {
     let end = ascending ? log.endPosition : (continueAt ?? log.endPosition);
     let last = -1;
     const slicer = new Slicer(this.#source.clock);
-    for (let scanned = 0; scanned < CANDIDATES_MAX;) {
+    let [scanned, hidden] = [0, 0];
+    const isAtLimit = (): boolean => Math.max(scanned, hidden) >= CANDIDATES_MAX;
+    while (!isAtLimit()) {
       const range = { fromPosition: from, endPosition: end, ascending, countMax: PAGE };
       const page = await log.find(messageIndex, term, range);
       missingBytes = Math.max(missingBytes, page.missingBytes);
       for (const position of page.positions) {
-        scanned++;
         // A message that repeats a key appears in the index twice.
         if (position === last) continue;
         last = position;
         if (slicer.isDue) await slicer.pause();
         const candidates = await read(position).catch(nullIfUnavailable);
         if (candidates === null) missingBytes = Math.max(missingBytes, fileBytesAt(log, position));
-        for (const found of candidates ?? []) {
+        const readable = candidates?.filter((found) => mayRead(recordOf(found))) ?? [];
+        if (readable.length === 0 && (candidates?.length ?? 0) > 0) hidden++;
+        else scanned++;
+        for (const found of readable) {
           if (over?.(found) === true) return { messages, nextPosition: null, missingBytes };
           if (!matches(found)) continue;
           const full =
@@ -430,8 +456,10 @@ export class MessageQueries {
           sizeBytes += found.sizeBytes;
           messages.push(found);
         }
+        if (isAtLimit()) break;
       }
-      if (page.positions.length < PAGE) return { messages, nextPosition: null, missingBytes };
+      if (page.positions.length < PAGE && !isAtLimit())
+        return { messages, nextPosition: null, missingBytes };
       if (ascending) from = last + 1;
       else end = last;
     }

@@ -6,7 +6,7 @@ import { type adminProto } from '@raftmq/rpc';
 import { filterFor } from '../../state/lite/delivery-queues.js';
 import { offsetByTimestamp, type OffsetByTimeSource } from '../offsets/offset-by-time.js';
 import { readRecords } from '../receive/selected-records.js';
-import { type FoundMessage, readFoundMessage } from './found-message.js';
+import { type FoundMessage, readFoundMessage, READS_ALL, type ReadTest } from './found-message.js';
 import { type Tables } from '../../state/tables/tables.js';
 import { type CombinedLog } from '../../state/combined-log.js';
 
@@ -45,6 +45,8 @@ export interface ListQuery {
   readonly countMax: number;
   /** Reads the messages before the start, newest first. */
   readonly newestFirst?: boolean;
+  /** Applied before `filters`. Leave it out if the user may read the whole topic. */
+  readonly mayRead?: ReadTest;
   /** A message must pass all of them. */
   readonly filters?: readonly MessageFilter[];
   /** Applied to the messages that pass `filters`. */
@@ -229,7 +231,7 @@ export async function scanMessages(
   queues: number,
 ): Promise<ListResponse> {
   const { settings } = source;
-  const { newestFirst = false } = query;
+  const { newestFirst = false, mayRead = READS_ALL } = query;
   const type = source.tables.topics.get(query.topic)?.config.type;
   const filters = query.filters?.map((filter) => filterFor(type, filter)) ?? [];
   const countMax = Math.min(query.countMax, settings.maxQueryMessages);
@@ -247,8 +249,8 @@ export async function scanMessages(
     const entries = merge.take(Math.min(TURN.messages, scanMax - used.scanned), TURN.sizeBytes);
     if (entries.length === 0) break;
     const passed =
-      filters.length > 0 || bodies
-        ? await passing(source, entries, filters, used)
+      filters.length > 0 || bodies || mayRead !== READS_ALL
+        ? await passing(source, entries, mayRead, filters, used)
         : entries.map((entry): Passed => [entry, null]);
     for (const [entry, record] of passed) {
       const responseBytes = used.responseBytes + entry.sizeBytes;
@@ -280,17 +282,22 @@ export async function scanMessages(
 async function passing(
   { log, clock }: QuerySource,
   entries: readonly Entry[],
+  mayRead: ReadTest,
   filters: readonly MessageFilter[],
   used: { scanBytes: number },
 ): Promise<readonly Passed[]> {
-  const possible = entries.filter(({ tagHash }) =>
-    filters.every(({ tagHashes }) => tagHashes?.has(tagHash) ?? true),
+  // The bytes that are read decide where the scan stops, so they must not depend on a hidden tag.
+  const possible = entries.filter(
+    ({ tagHash }) =>
+      mayRead !== READS_ALL || filters.every(({ tagHashes }) => tagHashes?.has(tagHash) ?? true),
   );
   const records = await readRecords(log, possible);
   const passes = await new Slicer(clock).map(possible, ({ sizeBytes }, i) => {
     used.scanBytes += sizeBytes;
     const record = records[i] ?? null;
-    return record !== null && filters.every((filter) => passesFilter(filter, record));
+    return (
+      record !== null && mayRead(record) && filters.every((filter) => passesFilter(filter, record))
+    );
   });
   return possible
     .map((entry, i): Passed => [entry, records[i] ?? null])

@@ -11,7 +11,7 @@ import {
   type TraceTarget,
   type TransactionEnd,
 } from './command-note.js';
-import { readFoundMessage, type FoundMessage } from './found-message.js';
+import { readFoundMessage, READS_ALL, recordOf, type FoundMessage } from './found-message.js';
 import { type MessageQueries } from './message-queries.js';
 import { nullIfUnavailable } from '../../state/combined-log.js';
 import { type QuerySource } from './message-scan.js';
@@ -72,10 +72,11 @@ export class MessageTraces {
     position: number,
     continueAt: number | null,
     user: ShareUser = null,
+    mayRead = READS_ALL,
   ): Promise<TraceResponse> {
     return this.#queries.guarded(user, async (source) => {
       const found = await readFoundMessage(source, position);
-      if (found === null) {
+      if (found === null || !mayRead(recordOf(found))) {
         throw new MqError('MESSAGE_NOT_FOUND', `no message is stored at position ${position}`);
       }
       const { messageId, topic, queueOffset } = found.message;

@@ -80,10 +80,13 @@ export class RetryTopicDrainer {
     probe.remotingRetriesReceived += messages.length;
     return messages.map((message) => {
       const failedIn = namedTopic(message.record, tables);
+      // A retry without an origin must not pass for a message of the polled topic. Clients name
+      // the topic when they acknowledge, so it has to exist here.
+      const shown = tables.topics.has(failedIn) ? failedIn : topic;
       return {
         ...message,
         deliveryAttempt: message.deliveryAttempt + storedReconsumeTimes(message.record),
-        ...(failedIn !== request.topic && tables.topics.has(failedIn) ? { topic: failedIn } : {}),
+        ...(shown === request.topic ? {} : { topic: shown }),
       };
     });
   }

@@ -22,6 +22,7 @@ import { rateOf, RECENT, type Traffic } from '../../common/traffic.js';
 import { type GroupMembers } from '../../../cluster/peers/member-list.js';
 import { type PendingTimers } from '../../../leader/timers/pending-timers.js';
 import { type MessagingService } from '../../../leader/messaging-service.js';
+import { type ReadTest } from '../../../leader/query/found-message.js';
 import { READABLE } from '../../../messaging.js';
 import { type OpenDelivery } from '../../../state/deliveries/delivery.js';
 import { type DeliveryRow, type GroupRow, type TopicRow } from '../../../state/tables/tables.js';
@@ -158,7 +159,7 @@ export class GroupSummaries {
     group: GroupRow,
     countMax: number,
     pass: Pass,
-    mayRead: (topic: string) => boolean,
+    mayRead: ReadTest,
   ): Promise<Reply<'InspectGroup'>> {
     const { messages, messaging } = this.#source;
     const { name } = group.config;
@@ -175,19 +176,16 @@ export class GroupSummaries {
     }
     const openMessages: adminProto.OpenMessage[] = [];
     for (const message of this.#openMessages(queues, countMax, pass)) {
-      openMessages.push(mayRead(message.topic) ? await this.#identify(message) : message);
+      openMessages.push(await this.#identify(message, mayRead));
       await pass.pacer.pause();
     }
     const topics: adminProto.SubscriptionSummary[] = [];
     const unmatchedTags: adminProto.TopicTags[] = [];
     for (const one of summary.topics as readonly adminProto.SubscriptionSummary[]) {
       const { topic, blocker, unmatched } = one;
-      if (!mayRead(topic)) {
-        topics.push(one);
-        continue;
-      }
-      topics.push({ ...one, blocker: blocker && (await this.#identify(blocker)) });
-      if (unmatched > 0) unmatchedTags.push({ topic, tags: await this.#newestTags(topic, queues) });
+      topics.push({ ...one, blocker: blocker && (await this.#identify(blocker, mayRead)) });
+      const tags = unmatched > 0 ? await this.#newestTags(topic, queues, mayRead) : [];
+      if (tags.length > 0) unmatchedTags.push({ topic, tags });
     }
     const conflicts = wireConflicts(messaging.subscriptions.conflicts(name));
     return {
@@ -465,24 +463,27 @@ export class GroupSummaries {
     return unmatched === 0 ? -1 : unmatched;
   }
 
-  async #newestTags(topic: string, queues: readonly Queue[]): Promise<string[]> {
+  async #newestTags(topic: string, queues: readonly Queue[], mayRead: ReadTest): Promise<string[]> {
     const own = queues.filter(({ progress }) => progress.topic === topic && progress.maxOffset > 0);
     const tags = new Set<string>();
     for (let i = 0; i < TAG_SAMPLE && own.length > 0; i++) {
       const { queueId, maxOffset } = own[i % own.length]!.progress;
       const offset = maxOffset - 1 - Math.floor(i / own.length);
       const record = offset < 0 ? null : await this.#source.messages.record(topic, queueId, offset);
-      const tag = record && storedTag(record);
+      const tag = record !== null && mayRead(record) ? storedTag(record) : null;
       if (tag !== null) tags.add(tag);
     }
     return [...tags].sort();
   }
 
   /** Adds the ID and the keys, which takes a read of the message. */
-  async #identify(message: adminProto.OpenMessage): Promise<adminProto.OpenMessage> {
+  async #identify(
+    message: adminProto.OpenMessage,
+    mayRead: ReadTest,
+  ): Promise<adminProto.OpenMessage> {
     const { topic, queueId, queueOffset } = message;
     const record = await this.#source.messages.record(topic, queueId, queueOffset);
-    if (record === null) return message;
+    if (record === null || !mayRead(record)) return message;
     const keys = storedProperty(record, propertyName.KEYS)?.split(' ').filter(Boolean) ?? [];
     return { ...message, messageId: storedMessageId(record) ?? '', keys };
   }

@@ -21,6 +21,7 @@ import { type TierBytes } from '../../../leader/retention/tier-bytes.js';
 import { type MessagingService } from '../../../leader/messaging-service.js';
 import { limitsOf } from '../../../leader/metadata/retention-limits.js';
 import { timestampAt } from '../../../leader/offsets/offset-by-time.js';
+import { type ReadTest } from '../../../leader/query/found-message.js';
 import { type GroupRow, type Tables, type TopicRow } from '../../../state/tables/tables.js';
 import { FilteredBacklog, ReadBudget } from '../../common/filtered-backlog.js';
 import { type ConsumerProgress } from '../../common/consumer-progress.js';
@@ -192,10 +193,10 @@ export class Summaries {
     return { groups: rows() };
   }
 
-  /** @param mayRead whether the caller may see the ids, keys and tags of a topic's messages */
+  /** @param mayRead whether the caller may see the id, keys and tag of a message */
   async inspect(
     request: adminProto.InspectGroupRequest,
-    mayRead: (topic: string) => boolean,
+    mayRead: ReadTest,
   ): Promise<Reply<'InspectGroup'>> {
     const { group: name, countMax, stalledAfterMs } = request;
     const pass = await this.#pass(stalledAfterMs > 0 ? stalledAfterMs : STALLED_AFTER_MS);
