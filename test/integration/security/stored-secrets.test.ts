@@ -78,7 +78,7 @@ beforeAll(async () => {
     const local = readdirSync(join(cluster.node().dataDir, 'archive'));
     const isUploaded = (name: string): boolean =>
       name.endsWith('.data') && [...objects.keys()].some((key) => key.includes(name.slice(0, -5)));
-    return tiers!.s3Bytes > 0 && !local.some(isUploaded);
+    return tiers.s3Bytes > 0 && !local.some(isUploaded);
   }, 'only the bucket has the message');
 });
 
