@@ -7,8 +7,6 @@
  */
 
 import { assert } from './assert.js';
-import { counter, gauge } from './observability/metric-kinds.js';
-import { type ProbedMetric } from './observability/metrics.js';
 
 /** Node's own Buffer pool serves smaller sizes. */
 const POOLED_BYTES_MIN = 4 * 1024;
@@ -21,8 +19,9 @@ class PagePool {
   idleBytesMax = 12 * 1024 * 1024;
   /** In the order of release. */
   readonly #idle: Buffer[] = [];
-  #idleBytes = 0;
-  #allocatedBytes = 0;
+  /** Plain counters for metrics. */
+  idleBytes = 0;
+  allocatedBytes = 0;
 
   /** Returns at least `sizeBytes`, and less than twice as much. */
   take(sizeBytes: number): Buffer {
@@ -30,33 +29,18 @@ class PagePool {
     const pageBytes = 1 << (32 - Math.clz32(sizeBytes - 1));
     const i = this.#idle.findLastIndex(({ length }) => length === pageBytes);
     if (i >= 0) {
-      this.#idleBytes -= pageBytes;
+      this.idleBytes -= pageBytes;
       return this.#idle.splice(i, 1)[0]!;
     }
-    this.#allocatedBytes += pageBytes;
+    this.allocatedBytes += pageBytes;
     return Buffer.allocUnsafeSlow(pageBytes);
   }
 
   give(memory: Buffer): void {
     if (!isPooled(memory.length)) return;
     this.#idle.push(memory);
-    this.#idleBytes += memory.length;
-    while (this.#idleBytes > this.idleBytesMax) this.#idleBytes -= this.#idle.shift()!.length;
-  }
-
-  metrics(): ProbedMetric[] {
-    return [
-      gauge(
-        'raftmq_page_pool_idle_bytes',
-        'Memory that is kept for the responses to consumers, and is not in use.',
-        () => this.#idleBytes,
-      ),
-      counter(
-        'raftmq_page_pool_allocated_bytes_total',
-        'Memory that was allocated for responses because the pool had no idle page of that size.',
-        () => this.#allocatedBytes,
-      ),
-    ];
+    this.idleBytes += memory.length;
+    while (this.idleBytes > this.idleBytesMax) this.idleBytes -= this.#idle.shift()!.length;
   }
 }
 
