@@ -54,7 +54,7 @@ function run(durationMs: number, capacity: number, step: () => number) {
   for (const endMs = nowMs + durationMs; nowMs < endMs; nowMs += STEP_MS) {
     result.refused += step();
     for (const { user, sentAtMs } of queue.splice(0, capacity)) {
-      overload.leave(SIZE_BYTES, user, false);
+      overload.leave(SIZE_BYTES, user, 'served');
       result.stored++;
       result.longestMs = Math.max(result.longestMs, nowMs - sentAtMs);
     }
@@ -123,8 +123,19 @@ test('the refusals go to the users that cause the overload', () => {
 test('a follower refuses sends itself once its leader does', () => {
   run(1_000, 5, () => offer(5));
   expect(offer(600)).toBe(0);
-  overload.leave(SIZE_BYTES, null, true);
+  overload.leave(SIZE_BYTES, null, 'overloaded');
   expect(offer(1)).toBe(1);
+});
+
+test('sends that time out or are refused elsewhere do not raise the expected rate', () => {
+  run(5_000, 5, () => offer(15));
+  const withUnserved = (): number => {
+    for (let i = 0; i < 20; i++)
+      if (offer(1) === 0) overload.leave(SIZE_BYTES, queue.pop()!.user, 'unserved');
+    return offer(15);
+  };
+  run(10_000, 5, withUnserved);
+  expect(run(10_000, 5, withUnserved).longestMs).toBeLessThan(1_000);
 });
 
 test('an early refusal follows the wait and the memory, and ends with the overload', () => {

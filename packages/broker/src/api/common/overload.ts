@@ -73,6 +73,12 @@ export interface Send {
   readonly timeoutMs: number;
 }
 
+/**
+ * How an admitted send ended. `overloaded`: it was forwarded, and the leader is overloaded.
+ * `unserved`: it timed out or was refused at another limit, which says nothing about the capacity.
+ */
+export type SendOutcome = 'served' | 'unserved' | 'overloaded';
+
 /** A client with a timeout below the default must not start an overload for all others. */
 function isLate(waitMs: number, timeoutMs: number): boolean {
   return waitMs > LATE_SHARE * Math.max(timeoutMs, SEND_TIMEOUT_MS);
@@ -167,16 +173,15 @@ export class Overload {
     };
   }
 
-  /** @param isRefused the send was forwarded, and the leader is overloaded */
-  leave(sizeBytes: number, user: ShareUser, isRefused: boolean): void {
+  leave(sizeBytes: number, user: ShareUser, outcome: SendOutcome): void {
     this.#memory.leave(sizeBytes, user);
     this.#add(-1, -sizeBytes, user);
     const nowMs = this.#clock.monotonicMs();
     if (this.#isFew) this.#queuedSinceMs = Infinity;
     else if (nowMs - this.#endedAtMs > STALL_MS) this.#queuedSinceMs = nowMs;
     this.#endedAtMs = nowMs;
-    if (isRefused) this.#limitedAtMs = nowMs;
-    else this.#windowBytes += sizeBytes;
+    if (outcome === 'overloaded') this.#limitedAtMs = nowMs;
+    if (outcome === 'served') this.#windowBytes += sizeBytes;
     const elapsedMs = nowMs - this.#windowSinceMs;
     if (elapsedMs < RATE_WINDOW_MS) return;
     const decayMs = RATE_DECAY_MS[this.#hasLimited(nowMs) ? 'limited' : 'normal'];

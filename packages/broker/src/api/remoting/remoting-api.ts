@@ -23,6 +23,7 @@ import {
   REQUEST_HEADERS,
   responseCode,
   failureResponse,
+  hasUnknownOutcome,
   requestCode,
   statusCode,
   statusOf,
@@ -48,7 +49,7 @@ import { isNotAvailable } from '../../cluster/forwarding/forwarder.js';
 import { PEER_SERVICE } from '../../cluster/peers/peer-calls.js';
 import { countCall, countRefusedEarly, countResponse } from '../common/api-probe.js';
 import { reportFailure } from '../common/services.js';
-import { OVERLOAD_TEXT, SEND_TIMEOUT_MS } from '../common/overload.js';
+import { OVERLOAD_TEXT, SEND_TIMEOUT_MS, type SendOutcome } from '../common/overload.js';
 import { QuotaExceeded } from '../quota/tenants.js';
 import { type Call, type Method, type Methods, type RemotingServices, type RunAt } from './call.js';
 import { clientMethods } from './clients.js';
@@ -226,7 +227,7 @@ export class RemotingApi {
       if (isCounted) services.quotas.writes.inFlight.add(user, -1);
       if (hasCapacity) services.memory.leave(sizeBytes, user);
     }
-    if (isAdmitted) services.overload.leave(sizeBytes, user, response.remark === OVERLOAD_TEXT);
+    if (isAdmitted) services.overload.leave(sizeBytes, user, outcomeOf(response));
     const tookMs = clock.monotonicMs() - startedMs;
     const counts = probe.method(name);
     countCall(counts, status, tookMs);
@@ -374,6 +375,12 @@ export class RemotingApi {
     }
     throw new RpcError('UNAVAILABLE', 'this replica is not the leader of that broker group');
   }
+}
+
+function outcomeOf(response: FrameContent): SendOutcome {
+  if (response.code === responseCode.SYSTEM_BUSY)
+    return response.remark === OVERLOAD_TEXT ? 'overloaded' : 'unserved';
+  return hasUnknownOutcome(response) ? 'unserved' : 'served';
 }
 
 function wholeFrame(bytes: Buffer, headerBytesMax?: number): Frame {
