@@ -337,17 +337,25 @@ export class RemotingApi {
     const mayWait =
       request.code === requestCode.CONSUMER_SEND_MSG_BACK && this.#services.quotas.isActive;
     const bytes = await forwarder[isSend && !mayWait ? 'bundled' : 'unary'](
-      apiCall(context, clock, TIMEOUT_MS),
+      { ...apiCall(context, clock, TIMEOUT_MS), isBusy: isSend ? this.#isBusy : undefined },
       wrap(request),
       brokerGroup,
       async () => wrap(await local()),
     );
     // The response to a batch names each of its messages in the header.
     if (slicer?.isDue === true) await slicer.pause();
-    const response = wholeFrame((this.#frames.decode(bytes) as { frame: Buffer }).frame, Infinity);
+    const response = this.#unwrap(bytes);
     if (slicer?.isDue === true) await slicer.pause();
     return response;
   }
+
+  /** Decodes the response to a forwarded frame. */
+  #unwrap(bytes: Buffer): Frame {
+    return wholeFrame((this.#frames.decode(bytes) as { frame: Buffer }).frame, Infinity);
+  }
+
+  readonly #isBusy = (bytes: Buffer): boolean =>
+    this.#unwrap(bytes).code === responseCode.SYSTEM_BUSY;
 
   async #forwarded(frame: Buffer, context: CallContext): Promise<{ frame: Buffer }> {
     const { clock, messaging, ownGroup } = this.#services;

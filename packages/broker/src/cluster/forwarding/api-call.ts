@@ -36,6 +36,8 @@ export interface ApiCall {
   readonly context: CallContext;
   /** The wire number of the client's type, if the leader needs it and this replica knows it. */
   readonly clientType?: number;
+  /** Recognizes a refusal at a limit, in a response that has no gRPC status. */
+  readonly isBusy?: ((response: Buffer) => boolean) | undefined;
 }
 
 /** Carries {@link ApiCall.clientType} in a forwarded call. */

@@ -301,6 +301,20 @@ describe('a unary call', () => {
     expect(ends).toEqual(['HA_NOT_AVAILABLE', 'REQUEST_TIMEOUT', 'REQUEST_TIMEOUT']);
   });
 
+  it('passes on no refusal of another protocol after an attempt was lost', async () => {
+    await make({ forwardHoldMs: 200 });
+    api.follow(1);
+    const busy = Buffer.from('busy');
+    const send = () => unary({ ...call(), isBusy: (response) => response === busy });
+    let calls = 0;
+    peers.responses.set('10.0.0.1:8081', () =>
+      calls++ === 0 ? Promise.reject(unavailable()) : Promise.resolve(busy),
+    );
+    const afterLoss = send().catch((error: MqError) => error.code);
+    await api.clock.advance(500);
+    expect([await afterLoss, await send()]).toEqual(['REQUEST_TIMEOUT', busy]);
+  });
+
   it('returns errors that are not retryable unchanged', async () => {
     await make();
     api.follow(1);

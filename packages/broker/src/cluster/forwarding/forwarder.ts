@@ -512,7 +512,10 @@ export class Forwarder {
 
   /** TOO_MANY_REQUESTS implies "not executed", which is wrong if an earlier attempt was lost. */
   #isTooLate(call: ApiCall, response: Buffer): boolean {
-    return this.#lost.has(call) && peekStatusCode(response) === errorTable.TOO_MANY_REQUESTS.status;
+    if (!this.#lost.has(call)) return false;
+    return (
+      call.isBusy?.(response) ?? peekStatusCode(response) === errorTable.TOO_MANY_REQUESTS.status
+    );
   }
 
   /** Returns null if a failed call should be retried, and throws otherwise. */
