@@ -377,3 +377,16 @@ test('many records reach an empty broker group in several calls and entries', as
   for (const kind of ['compared', 'pushed'])
     expect([...service.cluster.table.records(kind)]).toHaveLength(2_500);
 });
+
+test('the addresses of the other broker groups do not wait for NameServers that hang', async () => {
+  let hangs = false;
+  const cluster = (): Promise<GroupRoute[]> =>
+    hangs ? new Promise(() => undefined) : nameservers.cluster();
+  const [a, b] = [await start('a', { nameservers: { cluster } }), await start('b')];
+  await until(() => joined(a) && joined(b));
+  hangs = true;
+  let addresses: readonly string[] | null = null;
+  void a.sync.otherAddresses().then((found) => (addresses = found));
+  await until(() => addresses !== null);
+  expect(addresses).toEqual(['b:1']);
+});

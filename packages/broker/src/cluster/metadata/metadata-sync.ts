@@ -16,6 +16,7 @@ import {
   MqError,
   gauge,
   withLabels,
+  within,
   PeriodicTask,
   type Clock,
   type Logger,
@@ -93,6 +94,8 @@ const JOIN_INTERVAL_MS = 200;
 const CHANGE_PAUSE_MS = 10;
 const CALL_TIMEOUT_MS = 3_000;
 const SPREAD_TIMEOUT_MS = 2_000;
+/** A promotion waits for the addresses, and a NameServer may have failed together with the master. */
+const ADDRESSES_TIMEOUT_MS = 1_000;
 const LOG_INTERVAL_MS = 30_000;
 
 const COUNTERS = {
@@ -179,7 +182,8 @@ export class MetadataSync {
 
   /** The addresses of all replicas of the other broker groups. Never rejects. */
   async otherAddresses(): Promise<readonly string[]> {
-    return (await this.#others()).others.flatMap(({ addresses }) => addresses);
+    await within(this.#options.clock, ADDRESSES_TIMEOUT_MS, this.#others());
+    return this.#knownOthers().flatMap(({ addresses }) => addresses);
   }
 
   /** Why this broker group does not serve yet, on any replica; null = it does. */

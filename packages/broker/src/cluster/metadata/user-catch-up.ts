@@ -35,24 +35,24 @@ export class UserCatchUp {
   #isRoundWaiting = false;
 
   constructor(options: UserCatchUpOptions) {
-    const { clock, store } = options;
+    const { clock, store, freshness } = options;
     this.#options = options;
-    const run = (): Promise<void> | undefined => (store.isReady ? this.run() : undefined);
+    const run = (): Promise<void> | undefined =>
+      store.isReady && !freshness.isCurrent ? this.run() : undefined;
     this.task = new PeriodicTask({ clock, intervalMs: INTERVAL_MS, run });
   }
 
   /**
    * Resolves when this replica has every change that a reachable broker had at the time of the
-   * call. Does nothing while the log is current, and never rejects.
+   * call, even if its log still counts as current: it may have lost its leader seconds ago.
+   * Never rejects.
    */
   run(): Promise<void> {
     if (this.#isRoundWaiting) return this.#rounds;
     this.#isRoundWaiting = true;
     return (this.#rounds = this.#rounds.then(async () => {
-      const { freshness, brokers } = this.#options;
       this.#isRoundWaiting = false;
-      if (freshness.isCurrent) return;
-      const addresses = await brokers();
+      const addresses = await this.#options.brokers();
       // After a shutdown, a call would open a channel that nothing closes.
       if (this.task.isStarted) await Promise.all(addresses.map((one) => this.#readFrom(one)));
     }));
