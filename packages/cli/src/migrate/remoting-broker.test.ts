@@ -45,6 +45,10 @@ test.each<[string, () => Promise<unknown>]>([
     'a record of 0 bytes',
     () => brokerOf(Buffer.alloc(99), { nextBeginOffset: '1' }).read(QUEUE, 0, 1),
   ],
+  [
+    'queue 0 of topic orders from offset 7',
+    () => brokerOf('ab', { nextBeginOffset: '8' }).read(QUEUE, 7, 1),
+  ],
   ['a record of 2 bytes', () => brokerOf('ab', { nextBeginOffset: '1' }).read(QUEUE, 0, 1)],
 ])('a response is refused with its server and the reason: %s', async (reason, request) => {
   const error = await request().catch((error: unknown) => error);

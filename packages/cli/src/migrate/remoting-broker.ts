@@ -138,7 +138,8 @@ export class RemotingBroker extends TypedRemotingClient {
         ],
       },
     );
-    return this.#decoded('PULL_MESSAGE', () => ({
+    const request = `PULL_MESSAGE for queue ${queue.queueId} of topic ${queue.topic} from offset ${queueOffset}`;
+    return this.#decoded(request, () => ({
       records: checkedRecords(response.body),
       nextOffset: new Values(response.fields).integer('nextBeginOffset'),
     }));
