@@ -60,7 +60,7 @@ export class AccessControl {
     if (!this.directory.isReady) return false;
     const freshness = this.#freshness();
     if (freshness === 'current' || request.acceptsOutdatedUsers) return true;
-    return freshness === 'trusted' && !request.isAudited;
+    return freshness === 'trusted' && !request.isChange;
   }
 
   /**

@@ -105,6 +105,11 @@ export abstract class CheckedRequest implements AuthRequest {
     return false;
   }
 
+  /** The request is an administrative change. */
+  get isChange(): boolean {
+    return this.isAudited;
+  }
+
   /** Everything that the signature depends on, if equal values recur; otherwise null. */
   get signatureKey(): readonly [header: string, date: string] | null {
     return null;
@@ -166,6 +171,8 @@ export interface GrpcApiMethod {
   readonly acceptsOutdatedUsers: boolean;
   /** See `GrpcApi.auditOf`. */
   readonly isAudited: boolean;
+  /** See `GrpcApi.auditedReads`. */
+  readonly isChange: boolean;
 }
 
 const NO_PERMISSIONS: readonly Permission[] = [];
@@ -238,6 +245,10 @@ export class GrpcAuthRequest extends CheckedRequest implements GrpcRequest {
 
   override get isAudited(): boolean {
     return this.#apiMethod.isAudited;
+  }
+
+  override get isChange(): boolean {
+    return this.#apiMethod.isChange;
   }
 
   override get signatureKey(): readonly [string, string] | null {

@@ -47,6 +47,8 @@ export interface GrpcApi {
   readonly needOf: (method: string) => RequiredPermissions<GrpcRequest> | undefined;
   /** How the audit log records a method that changes something; null for other methods. */
   readonly auditOf?: (method: string) => GrpcAudit | null;
+  /** The methods that the audit log records although they change nothing. */
+  readonly auditedReads?: readonly string[];
   /** The methods that explain or end the lack of a leader, and so cannot need current users. */
   readonly acceptOutdatedUsers?: readonly string[];
   /** Encodes the response to a rejected call. By default the call fails with a gRPC status. */
@@ -136,6 +138,7 @@ export class GuardedServer {
         need,
         acceptsOutdatedUsers,
         isAudited: audit !== null,
+        isChange: audit !== null && api.auditedReads?.includes(method) !== true,
       };
       const guarded = this.#guarded(served, api, apiMethod);
       if (guarded.kind === 'unary') this.#unaryHandlers.set(guarded.path, guarded.handler);

@@ -5,6 +5,7 @@ import { beforeAll, expect, jest, test } from '@jest/globals';
 import { Authorizer } from '@raftmq/auth';
 import { silentLogger, systemClock } from '@raftmq/base';
 import { roleEntries } from '@raftmq/client';
+import { LogFreshness } from '../../../packages/broker/src/maintenance/health/log-freshness.js';
 import { ADMIN, sendRequest } from '../../harness/grpc-caller.js';
 import { credentialsOf, startCluster, type Cluster } from '../../harness/index.js';
 import { heartbeatOf, pullFields } from '../../harness/remoting-client.js';
@@ -127,6 +128,46 @@ test('a scoped read-only role reads only what it names', async () => {
   await expect(
     cluster.run('acl', 'grant', 'viewer', '--role=read-only', '--topic='),
   ).rejects.toThrow(/resource/i);
+});
+
+test('binding a group to a topic makes it a reader, and so needs what a reset needs', async () => {
+  await cluster.createTopic('sessions', 'LITE');
+  const acl = [
+    { resource: 'Group:binder', actions: ['All'] },
+    { resource: 'Topic:sessions', actions: ['Get', 'List'] },
+  ] as const;
+  await cluster.addUser({ name: 'binder', acl });
+  const binder = cluster.remoting(cluster.node(), credentialsOf('binder'));
+  const group = { groupName: 'binder', attributes: { '+lite.bind.topic': 'sessions' } };
+  const codes = async (): Promise<number[]> => [
+    (await binder.call('UPDATE_AND_CREATE_SUBSCRIPTIONGROUP', {}, group)).code,
+    (
+      await binder.call(
+        'UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST',
+        {},
+        { groupConfigList: [group] },
+      )
+    ).code,
+  ];
+  expect(await codes()).toEqual([16, 16]);
+  expect(await cluster.admin.consumerGroups.describe('binder').catch(() => [])).toEqual([]);
+
+  const grant = [{ resource: 'Topic:sessions', actions: ['Sub'] }] as const;
+  await cluster.admin.access.grant('binder', grant);
+  expect(await codes()).toEqual([0, 0]);
+  // Tools send the existing binding back with every change.
+  await cluster.admin.access.revoke('binder', grant);
+  expect(await codes()).toEqual([0, 0]);
+});
+
+test('a slave without its master serves a backup, which is audited but changes nothing', async () => {
+  const outcome = (method: string): Promise<string> => cluster.grpc().outcome(method, {}, ADMIN);
+  const freshness = jest.spyOn(LogFreshness.prototype, 'ofUsers', 'get').mockReturnValue('trusted');
+  const outcomes = await Promise.all(['CopyState', 'CopyLog', 'CopyArchive'].map(outcome)).finally(
+    () => freshness.mockRestore(),
+  );
+  // These empty requests reach their handlers, which may find them invalid.
+  for (const one of outcomes) expect(one).toMatch(/^(responded|\d{5}:)/);
 });
 
 test('anonymous requests do not use up the credential checks of a NameServer', async () => {

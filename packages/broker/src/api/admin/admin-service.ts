@@ -81,6 +81,7 @@ const OK: Result = { code: statusCode.OK, message: 'OK' };
 /** Authorization of the admin API. A denial is a gRPC status: not every response has a result. */
 export const adminApi: GrpcApi = {
   name: 'admin',
+  auditedReads: Object.keys(BACKUP_OPERATIONS),
   acceptOutdatedUsers: [...BY_NAME].flatMap(
     ([name, { audit, isDiagnostic, outdatedUsersReason }]) =>
       (audit === null ? isDiagnostic : outdatedUsersReason) ? name : [],

@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
-import { type Caller, shareUserOf } from '@raftmq/auth';
+import { type Caller, onOffsets, shareUserOf } from '@raftmq/auth';
 import { errorText } from '@raftmq/base';
 import {
   checkRetryPolicy,
@@ -50,9 +50,13 @@ export interface GroupChange {
 /**
  * Validates RocketMQ's `SubscriptionGroupConfig`, and changes nothing. Fields that older tools do
  * not send keep their values.
- * @throws MqError BAD_REQUEST, ILLEGAL_CONSUMER_GROUP, ILLEGAL_TOPIC
+ * @throws MqError BAD_REQUEST, ILLEGAL_CONSUMER_GROUP, ILLEGAL_TOPIC, UNAUTHORIZED
  */
-export function groupChange(services: RemotingServices, values: Values): GroupChange {
+export function groupChange(
+  services: RemotingServices,
+  values: Values,
+  caller: Caller,
+): GroupChange {
   const old = groupBehavior(services, values.group('groupName'));
   requireKnownFields(values, fieldNames(GROUP_FIELDS));
   requireAcceptedValues(values, GROUP_FIELDS);
@@ -66,6 +70,9 @@ export function groupChange(services: RemotingServices, values: Values): GroupCh
     ? (attributes.get(BIND_TOPIC) ?? '')
     : before.liteBindTopic;
   if (liteBindTopic !== '') checkTopicName(liteBindTopic);
+  // A bound group is a reader, for which the expiry of lite topics and a reassignment wait.
+  if (liteBindTopic !== '' && liteBindTopic !== before.liteBindTopic)
+    for (const permission of onOffsets(old.name, liteBindTopic)) caller.require(permission);
   const { retryPolicy: _, ...rest } = old;
   const retryPolicy = retryPolicyOf(values, old);
   const retriesMax = consumeLimits.groupAttemptsMax - 1;

@@ -51,7 +51,8 @@ export const configMethods: Methods = {
   },
   UPDATE_AND_CREATE_SUBSCRIPTIONGROUP: {
     async atLeader(services, { request, caller }) {
-      await applyGroupChange(services, caller, groupChange(services, Values.ofJson(request.body)));
+      const change = groupChange(services, Values.ofJson(request.body), caller);
+      await applyGroupChange(services, caller, change);
       return SUCCESS;
     },
   },

@@ -18,7 +18,13 @@ const CHANGES_AT_ONCE = 64;
 export const metadataMethods: Methods = {
   UPDATE_AND_CREATE_TOPIC_LIST: {
     atLeader: (services, call) =>
-      putAll(services, call, 'topicConfigList', topicChange, applyTopicChange),
+      putAll(
+        services,
+        call,
+        'topicConfigList',
+        (_, one) => topicChange(services, one),
+        applyTopicChange,
+      ),
   },
   UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST: {
     atLeader: (services, call) =>
@@ -36,7 +42,7 @@ async function putAll<Change extends { readonly config: { readonly name: string 
   services: RemotingServices,
   { request, caller }: Call,
   listName: string,
-  validate: (services: RemotingServices, values: Values) => Change,
+  validate: (services: RemotingServices, values: Values, caller: Call['caller']) => Change,
   apply: (services: RemotingServices, caller: Call['caller'], change: Change) => Promise<void>,
 ): Promise<FrameContent> {
   const slicer = new Slicer(services.clock);
@@ -46,7 +52,7 @@ async function putAll<Change extends { readonly config: { readonly name: string 
   const names = new Set<string>();
   const changes = await slicer.map(entries, (entry, i) => {
     try {
-      const change = validate(services, entry);
+      const change = validate(services, entry, caller);
       const { name } = change.config;
       if (names.has(name)) throw new MqError('BAD_REQUEST', `${name} is in the list twice`);
       names.add(name);
