@@ -1,7 +1,6 @@
 import { readFileSync } from 'node:fs';
 import {
   type Clock,
-  DeadBuffers,
   type Logger,
   MqError,
   type V8Heap,
@@ -34,8 +33,6 @@ const HELD_BYTES_MIN = 48 * 1024 * 1024;
 /** The share of the limit for each kind of buffer that clients can fill. */
 const CLIENTS_SHARE = 1 / 8;
 const CLIENTS_BYTES_MAX = 512 * 1024 * 1024;
-/** What dead buffers may take: 16 MiB of 256 MiB, and from 512 MiB on whatever V8 allows. */
-const deadBytesMax = (limitBytes: number): number => limitBytes ** 2 / 2 ** 32;
 /** Garbage is collected at most for this share of the time. */
 const COLLECT_SHARE = 0.05;
 const COLLECT_INTERVAL_MS = 1_000;
@@ -110,12 +107,10 @@ export class MemoryWatermark {
       'TOO_MANY_REQUESTS',
       `this broker has ${Math.round(this.limitBytes / MIB)} MiB of memory, and cannot accept more sends now: send slower, or give it more memory and CPU; sends resume automatically`,
     );
-    const deadBuffers = new DeadBuffers(options.heap, deadBytesMax(options.limitBytes));
     this.task = new PeriodicTask({
       clock: options.clock,
       intervalMs: () => (this.#isIdle ? IDLE_INTERVAL_MS : CHECK_INTERVAL_MS),
       run: () => {
-        deadBuffers.check();
         this.#check();
         this.#isIdle = this.#quiet && !this.#full && this.#isHeapSmall();
         this.#quiet = true;
