@@ -1,4 +1,4 @@
-import { assert, type Clock, type Prng } from '@raftmq/base';
+import { assert, atOnce, type Clock, type Prng } from '@raftmq/base';
 import {
   FileConsumeQueueStore,
   KvStateStore,
@@ -179,6 +179,7 @@ export class BrokerApplication implements Application {
   readonly clock: Clock;
   readonly #parts: Parts;
   readonly #snapshot: LocalSnapshot;
+  readonly #log: CommitLog;
   #proposer: Proposer | null = null;
 
   private constructor(
@@ -190,6 +191,7 @@ export class BrokerApplication implements Application {
     const { state, consumeQueues } = parts;
     this.#parts = parts;
     this.#snapshot = context.inbox.local;
+    this.#log = context.log;
     parts.faults?.watchReplica({
       status: () => this.#proposer!.status(),
       completeIndex: () => (state.filling ? 0 : state.appliedIndex),
@@ -319,6 +321,15 @@ export class BrokerApplication implements Application {
   compactableThrough(index: number): number {
     void this.#parts.snapshots.saveThrough(index);
     return Math.min(index, this.#snapshot.index);
+  }
+
+  /**
+   * Moves the start of each queue behind the compacted log. A broker trims a queue before it deletes
+   * messages; the simulated compaction does not, so a queue lists them until the next checkpoint.
+   */
+  followCompaction(): void {
+    const { firstPosition } = this.#log;
+    if (firstPosition > 0) atOnce(this.consumeQueues.dropBelow(firstPosition));
   }
 
   digest(): string {
