@@ -63,10 +63,12 @@ test('a broker group that is down holds the messages until it is forgotten, and 
   await client.ok('DELETE_EXPIRED_COMMITLOG', {});
   const minOffset = async () => Number((await client.ok('GET_MIN_OFFSET', QUEUE)).fields['offset']);
   expect(await minOffset()).toBe(0);
-  expect((await filler.finding('readers-unknown')).remedy).toContain('cluster forget');
-  await cluster.eventually('the refusal names the broker group', async () => {
+  const { what, remedy } = await filler.finding('readers-unknown');
+  expect(what).toContain('leader of broker-b');
+  expect(remedy).toContain('cluster forget');
+  await cluster.eventually('sends are refused', async () => {
     const { remark } = await client.call('SEND_MESSAGE_V2', sendFields('orders'), Buffer.alloc(1));
-    return remark.includes('leader of broker-b');
+    return remark.includes('a disk of the broker group is full');
   });
   await cluster.admin.brokerGroups.forget('broker-b');
   clock.aheadMs += 5_000;
