@@ -2,7 +2,7 @@
  * Checks the smallest supported memory limit. Three replicas, each in a control group with that
  * limit, store sends as fast as they can, archive them, and serve consumers that are far behind.
  *
- *   npm run soak -- small-memory [--minutes 20] [--memory-mib 256]
+ *   npm run soak -- small-memory [--minutes 20] [--memory-mib 512]
  *
  * Needs Linux, root, and 15 GB of disk. Exits with code 0 only if no broker was killed, and sends
  * were never refused for more than 5 s.
@@ -87,7 +87,7 @@ async function run(cluster: Cluster, minutes: number): Promise<void> {
 const { values } = parseArgs({
   options: {
     minutes: { type: 'string', default: '20' },
-    'memory-mib': { type: 'string', default: '256' },
+    'memory-mib': { type: 'string', default: '512' },
   },
 });
 void withLimitedCluster(

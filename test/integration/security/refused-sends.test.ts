@@ -12,11 +12,11 @@ test('a broker that refuses sends tells only authorized producers, and serves ot
   const cluster = await startCluster({
     secure: true,
     users,
-    settings: { memoryLimitBytes: '256MiB' },
+    settings: { memoryLimitBytes: '512MiB' },
   });
   await cluster.createTopic('orders');
   // The broker runs in this process.
-  const ballast = Buffer.alloc(256 * MIB, 1);
+  const ballast = Buffer.alloc(512 * MIB, 1);
   const app = credentialsOf('app');
   const forged = { ...app, secretKey: 'dummy-wrong-password' };
   const topic = { name: 'orders' };

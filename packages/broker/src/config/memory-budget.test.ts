@@ -19,24 +19,24 @@ test('from 1 GiB on, every setting keeps its default', () => {
 });
 
 test('with less, the defaults and buffers shrink, and a value of the operator does not', () => {
-  expect(withinMemoryBudget(limited(256))).toMatchObject({
-    cacheBytes: 2 * MIB,
-    maxSendDedupEntries: 256 * 1024,
+  expect(withinMemoryBudget(limited(512))).toMatchObject({
+    cacheBytes: 4 * MIB,
+    maxSendDedupEntries: 512 * 1024,
     maxLoadedTimerBytes: 16 * MIB,
   });
-  expect(withinMemoryBudget(limited(256, { cacheBytes: 9 * MIB })).cacheBytes).toBe(9 * MIB);
-  expect(memoryBudget(limited(1024, { groups: 4 }))).toMatchObject({
-    limitBytes: 256 * MIB,
-    archiveBufferBytes: 2 * MIB,
+  expect(withinMemoryBudget(limited(512, { cacheBytes: 9 * MIB })).cacheBytes).toBe(9 * MIB);
+  expect(memoryBudget(limited(1024, { groups: 2 }))).toMatchObject({
+    limitBytes: 512 * MIB,
+    archiveBufferBytes: 8 * MIB,
   });
 });
 
-test('each broker group needs 256 MiB', () => {
-  checkMemoryLimit(limited(256));
-  expect(() => checkMemoryLimit(limited(255))).toThrow(
-    'is 255 MiB, and a broker needs at least 256 MiB',
+test('each broker group needs 512 MiB', () => {
+  checkMemoryLimit(limited(512));
+  expect(() => checkMemoryLimit(limited(511))).toThrow(
+    'is 511 MiB, and a broker needs at least 512 MiB',
   );
-  expect(() => checkMemoryLimit(limited(511, { groups: 2 }))).toThrow('need at least 512 MiB');
+  expect(() => checkMemoryLimit(limited(1023, { groups: 2 }))).toThrow('need at least 1024 MiB');
 });
 
 test('the limit is that of the container, where there is one', () => {

@@ -12,7 +12,7 @@ import { timerSettings } from '../leader/timers/settings.js';
 import { stateSettings } from '../state/settings.js';
 
 const MIB = 1024 * 1024;
-const LIMIT_BYTES_MIN = 256 * MIB;
+const LIMIT_BYTES_MIN = 512 * MIB;
 const FULL_SIZE_LIMIT_BYTES = 1024 * MIB;
 
 interface LimitSettings {
@@ -79,16 +79,15 @@ export function memoryBudget(settings: LimitSettings): MemoryBudget {
 /** Lowers the sizes that are at their defaults to fit the limit. Any other value is kept. */
 export function withinMemoryBudget<T extends LimitSettings & SizeSettings>(settings: T): T {
   const table = { ...commitLogSettings, ...stateSettings, ...timerSettings };
-  const scaled = (name: keyof SizeSettings, scale: number): number =>
-    settings[name] === table[name].default ? Math.ceil(scale * settings[name]) : settings[name];
   const scale = scaleOf(settings);
+  const scaled = (name: keyof SizeSettings): number =>
+    settings[name] === table[name].default ? Math.ceil(scale * settings[name]) : settings[name];
   return {
     ...settings,
-    cacheBytes: scaled('cacheBytes', scale),
+    cacheBytes: scaled('cacheBytes'),
     // Rounded up to a power of two, so a limit just below 1 GiB keeps the whole window.
-    maxSendDedupEntries: scaled('maxSendDedupEntries', scale),
-    // Half of the default is the least that the setting allows.
-    maxLoadedTimerBytes: scaled('maxLoadedTimerBytes', Math.max(0.5, scale)),
+    maxSendDedupEntries: scaled('maxSendDedupEntries'),
+    maxLoadedTimerBytes: scaled('maxLoadedTimerBytes'),
   };
 }
 

@@ -278,7 +278,7 @@ export const nodeSettings = {
       default: 0,
       min: 0,
       max: Number.MAX_SAFE_INTEGER,
-      doc: 'Memory limit of the process; 0 = the limit of the container or machine. At least 256MiB for each broker group. Below 1GiB, caches and the default of maxSendDedupEntries shrink in proportion. Near the limit, sends are rejected with TOO_MANY_REQUESTS.',
+      doc: 'Memory limit of the process; 0 = the limit of the container or machine. At least 512MiB for each broker group. Below 1GiB, caches and the default of maxSendDedupEntries shrink in proportion. Near the limit, sends are rejected with TOO_MANY_REQUESTS.',
     }),
     diskWarnPercent: count({
       default: 75,
