@@ -333,7 +333,7 @@ describe('index files of finished segments', () => {
       flipped[at]! ^= 0x20;
       fs.writeFileSync(path, flipped);
       expect((await openedEntries())[0]!.frame.equals(entries[0]!.frame)).toBe(true);
-      if (at < 56) expect(fs.readFileSync(path).equals(good)).toBe(true);
+      expect(fs.readFileSync(path).equals(good)).toBe(true);
     }
     fs.writeFileSync(path, good.subarray(0, good.length - 4));
     expect(frames(await openedEntries())).toEqual(frames(entries));
@@ -345,9 +345,11 @@ describe('index files of finished segments', () => {
     await written(entries);
     const path = `${fixture.segment(0)}.idx`;
     const bytes = fs.readFileSync(path);
+    const running = await fixture.open();
     bytes[bytes.length - 10]! ^= 1;
     fs.writeFileSync(path, bytes);
-    expect(frames(await openedEntries())).toEqual(frames(entries));
+    expect(frames(readAll(running))).toEqual(frames(entries));
+    await running.close();
     const log = await fixture.open();
     fs.rmSync(path);
     expect(frames(log.read(700, 800, Infinity))).toEqual(frames(entries.slice(699, 800)));

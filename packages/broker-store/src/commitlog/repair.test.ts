@@ -462,3 +462,15 @@ describe('a segment file that is removed while the log is open', () => {
     await expectRepair(log);
   });
 });
+
+it('repairs a lost entry header whose position in the index file is damaged too', async () => {
+  await writeAll();
+  const indexPath = `${pathOf(3)}.idx`;
+  const { size } = fs.statSync(indexPath);
+  zero(indexPath, size - 8, size);
+  zero(pathOf(3), offsetOf(3), offsetOf(3) + 8);
+  const log = await fixture.open();
+  await scrub(log);
+  expect(indexes(log)).toBe('3-3');
+  await expectRepair(log);
+});

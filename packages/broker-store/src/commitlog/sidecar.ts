@@ -104,7 +104,10 @@ export async function writeSidecarFile(
   await disk.syncDirectory(directory);
 }
 
-/** Reads the tables of a sidecar; null when the file is missing, damaged or of another version. */
+/**
+ * Reads the tables of a sidecar; null when the file is missing, damaged or of another version. It
+ * verifies the blocks too: without its block, a damaged entry could not be located for its repair.
+ */
 export async function readSidecarFile(disk: Disk, path: string): Promise<Sidecar | null> {
   if (!(await disk.exists(path))) return null;
   const file = await disk.open(path, { create: false });
@@ -118,9 +121,15 @@ export async function readSidecarFile(disk: Disk, path: string): Promise<Sidecar
     const blockCount = Math.ceil(entryCount / BLOCK_ENTRIES);
     const tablesSize = termCount * TERM_SIZE_BYTES + blockCount * BLOCK_ROW_SIZE_BYTES;
     if (file.sizeBytes() !== HEADER_SIZE_BYTES + tablesSize + entryCount * 4) return null;
-    const tables = await readOrZeros(file, HEADER_SIZE_BYTES, tablesSize);
+    const rest = await readOrZeros(file, HEADER_SIZE_BYTES, tablesSize + entryCount * 4);
+    const tables = rest.subarray(0, tablesSize);
     if (tables.length !== tablesSize || crc32(tables) !== header.readUInt32BE(48)) return null;
-    return decodeTables(header, tables, entryCount, termCount, blockCount);
+    const sidecar = decodeTables(header, tables, entryCount, termCount, blockCount);
+    const isIntact = sidecar.blockChecksums.every((checksum, block) => {
+      const at = tablesSize + block * BLOCK_ENTRIES * 4;
+      return crc32(rest.subarray(at, at + BLOCK_ENTRIES * 4)) === checksum;
+    });
+    return isIntact ? sidecar : null;
   } finally {
     await file.close();
   }
