@@ -176,7 +176,7 @@ export class Administrator extends SimClient {
     watch.resetsInFlight++;
     await this.call({
       label: `reset ${config.name} to ${target.kind}`,
-      run: (messaging, _, application): Promise<unknown> => {
+      run: async (messaging, _, application): Promise<unknown> => {
         const { remoting } = application;
         application.followCompaction();
         const request = [config.name, topic, null, target, false] as const;

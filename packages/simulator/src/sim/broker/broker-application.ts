@@ -325,11 +325,14 @@ export class BrokerApplication implements Application {
 
   /**
    * Moves the start of each queue behind the compacted log. A broker trims a queue before it deletes
-   * messages; the simulated compaction does not, so a queue lists them until the next checkpoint.
+   * messages; the compaction of a run without an archive does not, so a queue lists them until the
+   * next checkpoint.
+   * @throws ReadFailure
    */
   followCompaction(): void {
     const { firstPosition } = this.#log;
-    if (firstPosition > 0) atOnce(this.consumeQueues.dropBelow(firstPosition));
+    if (this.archive === null && firstPosition > 0)
+      atOnce(this.consumeQueues.dropBelow(firstPosition));
   }
 
   digest(): string {
