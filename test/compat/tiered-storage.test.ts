@@ -92,7 +92,9 @@ for (const kind of ['minio', 'garage'] as const)
 
     test('an outage delays only old messages, and skips none', async () => {
       server.setOutage('reset');
-      await expect(expectAllMessages('delayed')).rejects.toThrow('cannot be read now');
+      await expect(expectAllMessages('delayed')).rejects.toThrow(
+        'archived messages cannot be read now',
+      );
       await untilFinding('s3-failing');
       const client = messagingClient(cluster, 'gRPC');
       await client.send('new', { body: 'recent' });
