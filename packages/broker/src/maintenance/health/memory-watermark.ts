@@ -134,7 +134,7 @@ export class MemoryWatermark {
     this.requestBytes += sizeBytes;
   }
 
-  /** Whether there is no memory for a send, whoever its user is. */
+  /** Whether there is no memory for a send of any user. */
   lacks(sizeBytes: number): boolean {
     this.#quiet = false;
     if (this.#isIdle) {
