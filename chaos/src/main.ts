@@ -63,8 +63,8 @@ async function run(options: Options): Promise<boolean> {
   const sections: ReportSection[] = [];
   for (const [i, target] of targets.entries()) {
     if (interrupt.signal.aborted) break;
-    const share = targets.length === 1 ? 1 : i === 0 ? 0.75 : 0.25 / (targets.length - 1);
-    const timeMs = Math.min(options.timeMs * share, (MESSAGES_MAX / options.rate) * 1000);
+    const fraction = targets.length === 1 ? 1 : i === 0 ? 0.75 : 0.25 / (targets.length - 1);
+    const timeMs = Math.min(options.timeMs * fraction, (MESSAGES_MAX / options.rate) * 1000);
     const section = await testTarget(
       target,
       { ...options, timeMs },

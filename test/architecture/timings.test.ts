@@ -7,7 +7,7 @@ const TRACKING_FILES = [
   'leader/(consumers|subscriptions|offsets)/[\\w-]+',
   'leader/common/consumer-outcomes',
   'leader/lite/lite-service',
-  'leader/receive/(consumer-calls|filter-skip-tracker|lease-renewer|older-queues|puller|queue-shares)',
+  'leader/receive/(consumer-calls|filter-skip-tracker|lease-renewer|older-queues|puller|queue-division)',
   'cluster/clients/(client-owners|client-registry|grpc-clients|remoting-clients)',
   'cluster/peers/(filter-reports|lost-clients|member-\\w+|orderly-locks|producer-finder|remoting-\\w+)',
   'api/remoting/(clients|pull|running-info|start-position)',

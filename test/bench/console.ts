@@ -34,7 +34,7 @@ const { values } = parseArgs({
 const groups = Number(values.groups);
 const rounds = Number(values.rounds);
 
-const LIST_SHARE_MAX = 0.1;
+const LIST_FRACTION_MAX = 0.1;
 const P99_RISE_MAX = 0.2;
 const MEMORY_MB_MAX = 200;
 const REFRESH_MS = 2_000;
@@ -163,7 +163,7 @@ async function main(): Promise<void> {
     say(`noise: without consoles, the p99 of a round is ${least} to ${most} ms`);
     say(`the list takes ${((100 * listMs) / singlyMs).toFixed(1)} % of the time of single calls`);
     say(`five consoles change the median p99 of sends by ${(100 * rise).toFixed(1)} %`);
-    process.exitCode = listMs <= LIST_SHARE_MAX * singlyMs && rise <= P99_RISE_MAX ? 0 : 1;
+    process.exitCode = listMs <= LIST_FRACTION_MAX * singlyMs && rise <= P99_RISE_MAX ? 0 : 1;
   } finally {
     admin.close();
     await cluster.stop();

@@ -59,7 +59,7 @@ test('--topics spreads the load, and --queues rejects a topic with other queues'
 });
 
 test('bench backlog reads its whole backlog, and reports the senders beside it', async () => {
-  const result = await bench('backlog --count=1000 --share=50');
+  const result = await bench('backlog --count=1000 --percent=50');
   expect(result).toMatchObject({ ok: 1_000, failed: 0, sends: { failed: 0 } });
   expect(result.sends!.ok).toBeGreaterThan(0);
   expect(await bench('backlog --count=10 --alone')).not.toHaveProperty('sends');

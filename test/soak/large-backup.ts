@@ -21,7 +21,7 @@ import { compareReplicas, output, RAFTMQ, secondsSince, verdict } from './progra
 import { say } from '../say.js';
 
 const TOPIC = 'large';
-const SPEED_SHARE_MIN = 0.6;
+const SPEED_FRACTION_MIN = 0.6;
 /** Consumer groups, and the share of the messages that each has consumed at the time of the backup. */
 const GROUPS = { behind: 0.1, ahead: 0.9 };
 const SETTINGS = { diskWarnPercent: '97', diskRefusePercent: '98' };
@@ -101,7 +101,7 @@ async function restore(directory: string): Promise<void> {
   );
   const share = (readSeconds + writeSeconds) / seconds;
   verdict(
-    share >= SPEED_SHARE_MIN,
+    share >= SPEED_FRACTION_MIN,
     `restored at ${(100 * share).toFixed(0)} % of the disk's speed`,
   );
 }

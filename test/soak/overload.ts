@@ -22,11 +22,11 @@ const SETTINGS = { retentionBytes: '1GiB', segmentSizeBytes: '128MiB', accessCon
 const TOPIC = 'bench';
 const CALM = '20s';
 /** The variation between two runs on one machine. */
-const AFTERWARDS_SHARE_MIN = 0.8;
+const AFTERWARDS_FRACTION_MIN = 0.8;
 /** A higher ratio means that the baseline was slowed down, so the overload was too small. */
-const AFTERWARDS_SHARE_MAX = 1.5;
+const AFTERWARDS_FRACTION_MAX = 1.5;
 /** A broker also has to read the requests that it rejects. */
-const MEANWHILE_SHARE_MIN = 0.4;
+const MEANWHILE_FRACTION_MIN = 0.4;
 const REPORT_INTERVAL_MS = 30_000;
 
 const { values } = parseArgs({
@@ -71,7 +71,7 @@ async function run(cluster: Cluster): Promise<void> {
   for (const [outcome, count] of outcomes) say(`${String(count).padStart(9)} ${outcome}`);
   const taken = (outcomes.get('taken') ?? 0) / seconds;
   verdict(
-    taken >= MEANWHILE_SHARE_MIN * before,
+    taken >= MEANWHILE_FRACTION_MIN * before,
     `meanwhile ${taken.toFixed(0)} messages/s, ${Math.round((100 * taken) / before)} % of before`,
   );
   const refused = await refusals(cluster);
@@ -81,8 +81,8 @@ async function run(cluster: Cluster): Promise<void> {
   const { failed, messagesPerSecond } = await bench('produce', { ...load, duration: CALM });
   verdict(
     failed === 0 &&
-      messagesPerSecond >= AFTERWARDS_SHARE_MIN * before &&
-      messagesPerSecond <= AFTERWARDS_SHARE_MAX * before,
+      messagesPerSecond >= AFTERWARDS_FRACTION_MIN * before &&
+      messagesPerSecond <= AFTERWARDS_FRACTION_MAX * before,
     `afterwards ${messagesPerSecond} messages/s, ${Math.round((100 * messagesPerSecond) / before)} % of before; ${failed} failed`,
   );
 }

@@ -38,7 +38,7 @@ const SHARES = new Map([
 /** The senders have no credentials. In audit mode, the brokers still check each request. */
 const ANONYMOUS = ['--access-control=audit', '--allow-anonymous=true'];
 const WARM_UP_MS = 10_000;
-const RATE_SHARE_MIN = 0.97;
+const RATE_FRACTION_MIN = 0.97;
 
 const { values } = parseArgs({
   options: {
@@ -123,7 +123,7 @@ async function update(folder: string): Promise<void> {
   const seconds = secondsSince(startMs);
   const reached = Math.round((sent() - sentBefore) / seconds);
   verdict(
-    reached >= RATE_SHARE_MIN * rate,
+    reached >= RATE_FRACTION_MIN * rate,
     `all pods replaced in ${seconds.toFixed(0)} s, at ${reached} messages/s of ${rate}`,
   );
   await Promise.all(senders.map((sender) => sender.finish()));

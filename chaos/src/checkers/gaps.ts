@@ -35,7 +35,7 @@ export interface Percentiles {
 /** Nearest-rank percentiles; zeros when there are no values. */
 export function percentilesOf(values: readonly number[]): Percentiles {
   const sorted = values.toSorted((a, b) => a - b);
-  const at = (share: number): number =>
-    Math.round(sorted[Math.ceil(share * sorted.length) - 1] ?? 0);
+  const at = (fraction: number): number =>
+    Math.round(sorted[Math.ceil(fraction * sorted.length) - 1] ?? 0);
   return { p50: at(0.5), p99: at(0.99), max: at(1) };
 }

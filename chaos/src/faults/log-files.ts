@@ -75,15 +75,15 @@ function entriesOf({ path, from }: SegmentFile): Range[] {
 
 /** Chooses ranges of consecutive entries, of which no two share an entry. Fewer if entries lack. */
 export function separateRanges(entries: readonly Range[], count: number, random: Prng): Range[] {
-  const shareOf = (i: number): number => Math.floor((i * entries.length) / count);
-  return Array.from({ length: count }, (_, i) => entries.slice(shareOf(i), shareOf(i + 1)))
-    .filter((share) => share.length > 0)
-    .map((share) => {
-      const first = random.integer(0, share.length - 1);
-      let { end } = share[first]!;
-      for (const next of share.slice(first + 1, first + RANGE_ENTRIES_MAX))
+  const startOf = (i: number): number => Math.floor((i * entries.length) / count);
+  return Array.from({ length: count }, (_, i) => entries.slice(startOf(i), startOf(i + 1)))
+    .filter((part) => part.length > 0)
+    .map((part) => {
+      const first = random.integer(0, part.length - 1);
+      let { end } = part[first]!;
+      for (const next of part.slice(first + 1, first + RANGE_ENTRIES_MAX))
         if (next.from === end) end = next.end;
-      return { from: share[first]!.from, end };
+      return { from: part[first]!.from, end };
     });
 }
 

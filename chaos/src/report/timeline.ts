@@ -177,13 +177,13 @@ class Chart {
   }
 
   #x(atMs: number): number {
-    const share = Math.min(1, Math.max(0, (atMs - this.#fromMs) / 1000 / this.#seconds));
-    return Math.round(LEFT + share * (RIGHT - LEFT));
+    const fraction = Math.min(1, Math.max(0, (atMs - this.#fromMs) / 1000 / this.#seconds));
+    return Math.round(LEFT + fraction * (RIGHT - LEFT));
   }
 
   /** The y coordinate of a value in the graph whose baseline is the current position. */
-  #level(share: number): number {
-    return Math.round(this.#y - share * CHART_HEIGHT);
+  #level(fraction: number): number {
+    return Math.round(this.#y - fraction * CHART_HEIGHT);
   }
 
   #bySecond<T extends Span>(calls: readonly T[]): T[][] {
@@ -212,21 +212,21 @@ class Chart {
     }
   }
 
-  #area(shares: readonly number[], color: string): void {
-    const steps = shares.map(
-      (share, i) => `V${this.#level(share)}H${this.#x(this.#fromMs + (i + 1) * 1000)}`,
+  #area(fractions: readonly number[], color: string): void {
+    const steps = fractions.map(
+      (fraction, i) => `V${this.#level(fraction)}H${this.#x(this.#fromMs + (i + 1) * 1000)}`,
     );
     this.#parts.push(
       `<path d="M${LEFT} ${this.#y}${steps.join('')}V${this.#y}" fill="${color}" shape-rendering="crispEdges"/>`,
     );
   }
 
-  /** @param shares null leaves a gap */
-  #line(shares: readonly (number | null)[], color: string): void {
-    const steps = shares.map((share, i) =>
-      share === null
+  /** @param fractions null leaves a gap */
+  #line(fractions: readonly (number | null)[], color: string): void {
+    const steps = fractions.map((fraction, i) =>
+      fraction === null
         ? ''
-        : `${typeof shares[i - 1] === 'number' ? 'L' : 'M'}${this.#x(this.#fromMs + (i + 0.5) * 1000)} ${this.#level(share)}`,
+        : `${typeof fractions[i - 1] === 'number' ? 'L' : 'M'}${this.#x(this.#fromMs + (i + 0.5) * 1000)} ${this.#level(fraction)}`,
     );
     this.#parts.push(
       `<path d="${steps.join('')}" fill="none" stroke="${color}" stroke-linejoin="round"/>`,

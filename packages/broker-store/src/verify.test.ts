@@ -122,7 +122,7 @@ describe('the message index', () => {
 
   test.each([
     ['a damaged header', () => flipBit(lastFile(), 9)],
-    ['a damaged fence', () => flipBit(lastFile(), 65)],
+    ['a damaged sparse index', () => flipBit(lastFile(), 65)],
     ['a damaged last block', () => flipBit(lastFile(), -1)],
     ['a missing file', () => rmSync(lastFile())],
   ])('finds and rebuilds %s', async (_, damage) => {

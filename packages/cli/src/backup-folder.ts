@@ -213,12 +213,12 @@ export class ByteProgress {
     return `${megabytes(this.#bytes)}, ${megabytes(this.#bytes / seconds)}/s`;
   }
 
-  /** @param share the completed fraction, from 0 to 1; null if it is unknown */
-  add(sizeBytes: number, share: number | null): void {
+  /** @param fraction how much is complete, from 0 to 1; null if it is unknown */
+  add(sizeBytes: number, fraction: number | null): void {
     this.#bytes += sizeBytes;
     const nowMs = performance.now();
     if (nowMs - this.#reportedAtMs < REPORT_INTERVAL_MS) return;
     this.#reportedAtMs = nowMs;
-    this.#report(share === null ? this.text : `${Math.floor(share * 100)} %, ${this.text}`);
+    this.#report(fraction === null ? this.text : `${Math.floor(fraction * 100)} %, ${this.text}`);
   }
 }

@@ -83,7 +83,7 @@ export function warnIncomplete(output: Output, reasons: readonly string[]): void
   output.isIncomplete ||= reasons.length > 0;
 }
 
-/** {@link warnIncomplete} for a result that lacks the share of some broker groups. */
+/** {@link warnIncomplete} for a result that lacks the part of some broker groups. */
 export function warnMissing(output: Output, missing: readonly MissingBrokerGroup[]): void {
   warnIncomplete(
     output,

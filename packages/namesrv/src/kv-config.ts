@@ -24,7 +24,7 @@ export class KvConfig {
   #length = 0;
 
   /** The fraction of the capacity in use, from 0 to 1. */
-  get usedShare(): number {
+  get usedFraction(): number {
     return this.#length / LENGTH_MAX;
   }
 

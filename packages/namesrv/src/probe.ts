@@ -57,7 +57,7 @@ export function namesrvMetrics(
     gauge(
       'raftmq_namesrv_kv_used_ratio',
       'Fraction of the key-value configuration capacity in use.',
-      () => kv.usedShare,
+      () => kv.usedFraction,
     ),
     gauge('raftmq_namesrv_connections', 'Open connections.', () => server.connections),
     gauge(

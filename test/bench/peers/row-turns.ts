@@ -10,9 +10,9 @@ import { SYSTEMS, type System, type SystemName } from './systems.js';
 /** Servers get this much time after a turn, so that no work spills into the next system's turn. */
 const SETTLING_MS = 100;
 /** A reader stops at this share of the backlog, because some queues are empty near its end. */
-const READ_SHARE = 0.9;
+const READ_FRACTION = 0.9;
 /** The backlog is not read again in this last share of a turn. */
-const MIN_READ_SHARE = 0.2;
+const MIN_READ_FRACTION = 0.2;
 const MAX_BACKLOG_WRITE_MS = 600_000;
 
 /** The result of one turn. In a row with reads and sends, only the latency is that of the sends. */
@@ -52,9 +52,9 @@ async function readFor(
   durationMs: number,
 ): Promise<BenchResult> {
   const endMs = performance.now() + durationMs;
-  const count = Math.floor((READ_SHARE * backlog) / topics);
+  const count = Math.floor((READ_FRACTION * backlog) / topics);
   let [ok, failed, seconds] = [0, 0, 0];
-  for (let leftMs = durationMs; leftMs > MIN_READ_SHARE * durationMs;) {
+  for (let leftMs = durationMs; leftMs > MIN_READ_FRACTION * durationMs;) {
     const pass = await reader.read({ mode, count, durationMs: Math.ceil(leftMs) });
     ok += pass.ok;
     failed += pass.failed;

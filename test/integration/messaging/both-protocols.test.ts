@@ -5,7 +5,7 @@ import { messagesIn, requestCode } from '@raftmq/protocol';
 import { startCluster, type Cluster } from '../../harness/index.js';
 import { type TestRemotingClient, pullFields, type Fields } from '../../harness/remoting-client.js';
 
-/* A group with members of both protocols. No hold ends by time here: that is in queue-shares.test.ts. */
+/* A group with members of both protocols. No hold ends by time here: that is in queue-division.test.ts. */
 
 let cluster: Cluster;
 let admin: AdminClient;

@@ -1,4 +1,4 @@
-/* A table of integers in delta-coded pages. Its fence has the first cell and the section of each page. */
+/* A table of integers in delta-coded pages. Its sparse index has the first cell and the section of each page. */
 
 import {
   isSafeInt64,
@@ -11,10 +11,10 @@ import {
 import { type Cache } from './cache.js';
 import { readSection, type PartReader, type PartWriter, type Section } from './part.js';
 
-const FENCE_ROW_BYTES = 24;
+const SPARSE_INDEX_ROW_BYTES = 24;
 const VARINT_BYTES_MAX = 8;
 
-/** The shape of a table, and the section of its fence. */
+/** The shape of a table, and the section of its sparse index. */
 export interface TableInfo extends Section {
   readonly rows: number;
   readonly columns: number;
@@ -37,7 +37,7 @@ export async function writeTable(
   { rows, columns, pageRows }: Omit<TableInfo, keyof Section>,
   cell: (row: number, column: number) => number,
 ): Promise<TableInfo> {
-  const fence = Buffer.alloc(Math.ceil(rows / pageRows) * FENCE_ROW_BYTES);
+  const sparseIndex = Buffer.alloc(Math.ceil(rows / pageRows) * SPARSE_INDEX_ROW_BYTES);
   const scratch = Buffer.allocUnsafe(Math.min(rows, pageRows) * columns * VARINT_BYTES_MAX);
   for (let from = 0, at = 0; from < rows; from += pageRows) {
     const end = Math.min(rows, from + pageRows);
@@ -50,13 +50,13 @@ export async function writeTable(
       }
     }
     const page = part.append(Buffer.from(scratch.subarray(0, sizeBytes)));
-    at = writeInt64(fence, cell(from, 0), at);
-    at = writeInt64(fence, page.at, at);
-    at = writeInt32(fence, page.sizeBytes, at);
-    at = writeInt32(fence, page.checksum, at);
+    at = writeInt64(sparseIndex, cell(from, 0), at);
+    at = writeInt64(sparseIndex, page.at, at);
+    at = writeInt32(sparseIndex, page.sizeBytes, at);
+    at = writeInt32(sparseIndex, page.checksum, at);
     if (part.isFull) await part.flush();
   }
-  return { rows, columns, pageRows, ...part.append(fence) };
+  return { rows, columns, pageRows, ...part.append(sparseIndex) };
 }
 
 /** Returns the cells row by row. */
@@ -82,7 +82,7 @@ export class PagedTable {
   readonly pageRows: number;
   readonly #info: TableInfo;
   readonly #part: PartReader;
-  /** Shared by the tables of a part. The keys of a table are offsets within its fence. */
+  /** Shared by the tables of a part. The keys of a table are offsets within its sparse index. */
   readonly #cache: Cache<Buffer | Float64Array>;
 
   constructor(info: TableInfo, part: PartReader, cache: Cache<Buffer | Float64Array>) {
@@ -101,9 +101,9 @@ export class PagedTable {
   /** In a table that is sorted by its first column, the number of rows below `key`. */
   rowsBelow(key: number): number {
     if (this.rows === 0) return 0;
-    const fence = this.#fence();
-    const pages = fence.length / FENCE_ROW_BYTES;
-    const page = firstWhere(0, pages, (i) => readInt64(fence, i * FENCE_ROW_BYTES) >= key) - 1;
+    const sparseIndex = this.#sparseIndex();
+    const pages = sparseIndex.length / SPARSE_INDEX_ROW_BYTES;
+    const page = firstWhere(0, pages, (i) => readInt64(sparseIndex, i * SPARSE_INDEX_ROW_BYTES) >= key) - 1;
     if (page < 0) return 0;
     const cells = this.#page(page);
     const { columns } = this.#info;
@@ -111,34 +111,34 @@ export class PagedTable {
     return page * this.pageRows + row;
   }
 
-  #fence(): Buffer {
+  #sparseIndex(): Buffer {
     const info = this.#info;
     return (this.#cache.get(info.at) ??
-      this.#cache.set(info.at, this.#readFence(), info.sizeBytes)) as Buffer;
+      this.#cache.set(info.at, this.#readSparseIndex(), info.sizeBytes)) as Buffer;
   }
 
-  #readFence(): Buffer {
+  #readSparseIndex(): Buffer {
     const part = this.#part;
-    const fence = readSection(part, this.#info);
-    let isValid = fence.length === Math.ceil(this.rows / this.pageRows) * FENCE_ROW_BYTES;
-    for (let at = 0; isValid && at < fence.length; at += FENCE_ROW_BYTES)
+    const sparseIndex = readSection(part, this.#info);
+    let isValid = sparseIndex.length === Math.ceil(this.rows / this.pageRows) * SPARSE_INDEX_ROW_BYTES;
+    for (let at = 0; isValid && at < sparseIndex.length; at += SPARSE_INDEX_ROW_BYTES)
       isValid =
-        isSafeInt64(fence, at) &&
-        fence.readBigUInt64BE(at + 8) <= this.#info.at - readUInt32(fence, at + 16);
-    if (isValid) return fence;
-    throw part.damaged(`the fence at offset ${this.#info.at} does not match its table`);
+        isSafeInt64(sparseIndex, at) &&
+        sparseIndex.readBigUInt64BE(at + 8) <= this.#info.at - readUInt32(sparseIndex, at + 16);
+    if (isValid) return sparseIndex;
+    throw part.damaged(`the sparse index at offset ${this.#info.at} does not match its table`);
   }
 
   #page(page: number): Float64Array {
     const key = this.#info.at + 1 + page;
     const cached = this.#cache.get(key);
     if (cached !== undefined) return cached as Float64Array;
-    const fence = this.#fence();
-    const at = page * FENCE_ROW_BYTES;
+    const sparseIndex = this.#sparseIndex();
+    const at = page * SPARSE_INDEX_ROW_BYTES;
     const bytes = readSection(this.#part, {
-      at: readInt64(fence, at + 8),
-      sizeBytes: readUInt32(fence, at + 16),
-      checksum: readUInt32(fence, at + 20),
+      at: readInt64(sparseIndex, at + 8),
+      sizeBytes: readUInt32(sparseIndex, at + 16),
+      checksum: readUInt32(sparseIndex, at + 20),
     });
     const rows = Math.min(this.pageRows, this.rows - page * this.pageRows);
     const cells = decodePage(bytes, rows, this.#info.columns);

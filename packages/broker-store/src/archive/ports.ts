@@ -212,7 +212,7 @@ export interface ArchiveFiles extends ArchiveReader, Verifiable {
   readonly directory: string;
   /** The size of all local parts. */
   readonly sizeBytes: number;
-  /** The share of the index parts in `sizeBytes`. */
+  /** How much of `sizeBytes` the index parts take. */
   readonly indexBytes: number;
   /** Increases when a local part is added, removed, damaged or repaired. */
   readonly version: number;

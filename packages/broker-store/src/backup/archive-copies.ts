@@ -80,7 +80,7 @@ interface CopyOptions {
   readonly from: ArchiveSource;
   readonly about: Pick<BackupManifest, 'generation'>;
   readonly isFull?: boolean;
-  readonly progress: (newBytes: number, share: number) => void;
+  readonly progress: (newBytes: number, fraction: number) => void;
 }
 
 class FileGone extends Error {}

@@ -70,9 +70,9 @@ export interface TakeBackupOptions {
   readonly segmentSizeBytes?: number;
   /**
    * Called as data arrives.
-   * @param share the fetched fraction of the missing log, and then of the archive, up to 1
+   * @param fraction how much has been fetched of the missing log, and then of the archive, up to 1
    */
-  readonly progress: (newBytes: number, share: number) => void;
+  readonly progress: (newBytes: number, fraction: number) => void;
 }
 
 /** Stored segments, and the origin of the segment that continues them. */
@@ -309,8 +309,8 @@ async function takeLog(
       // Fetch the next entries while these are written.
       fetched = fetch();
       fetched.catch(() => undefined);
-      const share = (log.next.firstIndex - firstIndex) / (appliedIndex + 1 - firstIndex);
-      options.progress(bytes.length, share);
+      const fraction = (log.next.firstIndex - firstIndex) / (appliedIndex + 1 - firstIndex);
+      options.progress(bytes.length, fraction);
       yield bytes;
     }
   }

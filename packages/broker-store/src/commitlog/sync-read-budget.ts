@@ -4,8 +4,8 @@ import { type Clock } from '@raftmq/base';
 const READ_BYTES_MAX = 256 * 1024;
 /** The time for all reads in one turn of the event loop, and the largest burst of slow reads. */
 const BURST_MS = 10;
-/** The share of the event loop's time that slow reads may take. */
-const SLOW_SHARE = 1 / 3;
+/** The fraction of the event loop's time that slow reads may take. */
+const SLOW_FRACTION = 1 / 3;
 /** A read from the page cache takes less than this time, plus its size at this rate. */
 const FAST_READ_MS = 0.05;
 const FAST_BYTES_PER_MS = 1_000_000;
@@ -19,7 +19,7 @@ type BudgetClock = Pick<Clock, 'monotonicMs' | 'setTimer' | 'resourceUsage'>;
 export class SyncReadBudget {
   readonly #clock: BudgetClock;
   #turnMs = 0;
-  /** The monotonic time until which the share of slow reads is used up. */
+  /** The monotonic time until which the fraction of slow reads is used up. */
   #usedUntilMs = -Infinity;
   /** As of the last slow read. */
   #usage = { fsRead: -1, involuntaryContextSwitches: -1 };
@@ -42,8 +42,8 @@ export class SyncReadBudget {
     if (this.#turnMs === 0 && tookMs > 0) this.#clock.setTimer(0, this.#nextTurn);
     this.#turnMs += tookMs;
     if (!isSlow) return;
-    const fromMs = Math.max(this.#usedUntilMs, startedMs - BURST_MS / SLOW_SHARE);
-    this.#usedUntilMs = fromMs + tookMs / SLOW_SHARE;
+    const fromMs = Math.max(this.#usedUntilMs, startedMs - BURST_MS / SLOW_FRACTION);
+    this.#usedUntilMs = fromMs + tookMs / SLOW_FRACTION;
   }
 
   /**

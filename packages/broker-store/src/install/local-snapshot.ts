@@ -17,8 +17,8 @@ const CURRENT = 'snapshot';
 /** The next snapshot, while it is written. Discarded at startup. */
 const NEXT = 'snapshot.next';
 
-/** A write leaves this share of its own size free for the log, up to the maximum. */
-const KEPT_FREE_SHARE = 1 / 4;
+/** A write leaves this fraction of its own size free for the log, up to the maximum. */
+const KEPT_FREE_FRACTION = 1 / 4;
 const KEPT_FREE_MAX_BYTES = 64 * 1024 ** 2;
 /** One large sync at the end would delay the syncs of the log. */
 const SYNC_EVERY_BYTES = 8 * 1024 ** 2;
@@ -226,5 +226,5 @@ export class LocalSnapshot implements Verifiable {
 }
 
 function keptFreeBytes(sizeBytes: number): number {
-  return Math.min(KEPT_FREE_MAX_BYTES, Math.ceil(sizeBytes * KEPT_FREE_SHARE));
+  return Math.min(KEPT_FREE_MAX_BYTES, Math.ceil(sizeBytes * KEPT_FREE_FRACTION));
 }

@@ -27,9 +27,9 @@ import { loadFailure } from './load-failure.js';
 const WRITE_BUFFER_MAX_BYTES = 32 * 1024 * 1024;
 /**
  * RocksDB preallocates the size of a buffer for its write-ahead log, and frees it at each flush. A
- * larger share would move a small disk back and forth across its watermarks.
+ * larger fraction would move a small disk back and forth across its watermarks.
  */
-const WRITE_BUFFER_DISK_SHARE = 1 / 128;
+const WRITE_BUFFER_DISK_FRACTION = 1 / 128;
 const BACKGROUND_JOBS = 1;
 const OPEN_FILES_MAX = 64;
 /**
@@ -89,7 +89,7 @@ export async function openRocksDb(path: string, options: RocksDbOptions = {}): P
   const db = new RocksDB(path, {
     writeBufferSize: Math.min(
       options.writeBufferBytes ?? WRITE_BUFFER_MAX_BYTES,
-      Math.ceil(diskBytes * WRITE_BUFFER_DISK_SHARE),
+      Math.ceil(diskBytes * WRITE_BUFFER_DISK_FRACTION),
     ),
     maxWriteBufferNumber: 2,
     maxBackgroundJobs: BACKGROUND_JOBS,

@@ -188,7 +188,7 @@ describe('MessageIndex', () => {
 
   test.each([
     ['a header', 3],
-    ['a fence', 70],
+    ['a sparse index', 70],
     ['a block', -5],
   ])('notices damage in %s', async (_what, at) => {
     const index = await log.open(directory, 0, small);

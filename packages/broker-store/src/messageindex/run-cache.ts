@@ -1,14 +1,14 @@
 import { type RunFile } from './run-file.js';
 
-/** Limits on open files and on the memory of their fences. */
+/** Limits on open files and on the memory of their sparse indexes. */
 const OPEN_RUNS_MAX = 64;
-const FENCES_SIZE_BYTES_MAX = 8 * 1024 * 1024;
+const SPARSE_INDEXES_SIZE_BYTES_MAX = 8 * 1024 * 1024;
 
 /** An LRU cache of open run files. An evicted run is closed once it has no readers. */
 export class RunCache {
   /** Least recently used first. */
   readonly #loaded = new Set<RunFile>();
-  #fencesSizeBytes = 0;
+  #sparseIndexesSizeBytes = 0;
 
   /**
    * Calls `work` while the run is loaded.
@@ -28,7 +28,7 @@ export class RunCache {
 
   /** Closes a run that has no readers. */
   async drop(run: RunFile): Promise<void> {
-    if (this.#loaded.delete(run)) this.#fencesSizeBytes -= run.fenceSizeBytes;
+    if (this.#loaded.delete(run)) this.#sparseIndexesSizeBytes -= run.sparseIndexSizeBytes;
     await run.unload();
   }
 
@@ -37,14 +37,14 @@ export class RunCache {
   }
 
   #touch(run: RunFile): void {
-    if (!this.#loaded.delete(run)) this.#fencesSizeBytes += run.fenceSizeBytes;
+    if (!this.#loaded.delete(run)) this.#sparseIndexesSizeBytes += run.sparseIndexSizeBytes;
     this.#loaded.add(run);
   }
 
   async #evict(): Promise<void> {
     for (const run of this.#loaded) {
       const full =
-        this.#loaded.size > OPEN_RUNS_MAX || this.#fencesSizeBytes > FENCES_SIZE_BYTES_MAX;
+        this.#loaded.size > OPEN_RUNS_MAX || this.#sparseIndexesSizeBytes > SPARSE_INDEXES_SIZE_BYTES_MAX;
       if (!full) return;
       if (run.readers === 0) await this.drop(run);
     }

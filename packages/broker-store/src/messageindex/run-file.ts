@@ -5,7 +5,7 @@ import {
   blocksStart,
   BLOCK_SIZE_BYTES,
   decodeRunHeader,
-  FENCE_SIZE_BYTES,
+  SPARSE_INDEX_ROW_BYTES,
   PAIR_SIZE_BYTES,
   PAIRS_PER_BLOCK,
   parseRunFileName,
@@ -38,16 +38,16 @@ export class RunDamaged extends Error {
   }
 }
 
-/** A run on disk. {@link RunCache} opens the file and loads the fence (sparse index) on demand. */
+/** A run on disk. {@link RunCache} opens the file and loads the sparse index on demand. */
 export class RunFile {
   readonly path: string;
   readonly from: number;
   readonly end: number;
   readonly pairCount: number;
-  readonly #fenceCrc: number;
+  readonly #sparseIndexCrc: number;
   readonly #disk: Disk;
   #file: DiskFile | null = null;
-  #fence: Buffer | null = null;
+  #sparseIndex: Buffer | null = null;
   #loading: Promise<void> | null = null;
   /** Number of lookups and merges in progress on this run. */
   readers = 0;
@@ -58,7 +58,7 @@ export class RunFile {
     this.from = header.from;
     this.end = header.end;
     this.pairCount = header.pairCount;
-    this.#fenceCrc = header.fenceCrc;
+    this.#sparseIndexCrc = header.sparseIndexCrc;
   }
 
   /** Reads the header. Returns null if the header or the size does not match the file name. */
@@ -77,13 +77,13 @@ export class RunFile {
     }
   }
 
-  /** Memory that the fence takes when it is loaded. */
-  get fenceSizeBytes(): number {
-    return blockCountOf(this.pairCount) * FENCE_SIZE_BYTES;
+  /** Memory that the sparse index takes when it is loaded. */
+  get sparseIndexSizeBytes(): number {
+    return blockCountOf(this.pairCount) * SPARSE_INDEX_ROW_BYTES;
   }
 
   /**
-   * Opens the file and reads the fence. Concurrent callers share one load.
+   * Opens the file and reads the sparse index. Concurrent callers share one load.
    * @throws RunDamaged
    */
   load(): Promise<void> {
@@ -91,12 +91,12 @@ export class RunFile {
     return this.#loading;
   }
 
-  /** Closes the file and releases the fence. There must be no readers. */
+  /** Closes the file and releases the sparse index. There must be no readers. */
   async unload(): Promise<void> {
     await this.#loading?.catch(() => undefined); // Already reported to the caller of load.
     const file = this.#file;
     this.#file = null;
-    this.#fence = null;
+    this.#sparseIndex = null;
     this.#loading = null;
     await file?.close();
   }
@@ -108,12 +108,12 @@ export class RunFile {
 
   async #load(): Promise<void> {
     this.#file = await this.#disk.open(this.path, { create: false }).catch(this.#unreadable);
-    const fence = await this.#file
-      .read(RUN_HEADER_SIZE_BYTES, this.fenceSizeBytes)
+    const sparseIndex = await this.#file
+      .read(RUN_HEADER_SIZE_BYTES, this.sparseIndexSizeBytes)
       .catch(this.#unreadable);
-    if (fence.length !== this.fenceSizeBytes || crc32(fence) !== this.#fenceCrc)
-      throw new RunDamaged(this, 'the fence does not match its checksum');
-    this.#fence = fence;
+    if (sparseIndex.length !== this.sparseIndexSizeBytes || crc32(sparseIndex) !== this.#sparseIndexCrc)
+      throw new RunDamaged(this, 'the sparse index does not match its checksum');
+    this.#sparseIndex = sparseIndex;
   }
 
   /**
@@ -157,7 +157,7 @@ export class RunFile {
       sizeBytes,
     ).catch(this.#unreadable);
     for (let at = 0, number = block; at < sizeBytes; at += BLOCK_SIZE_BYTES, number++) {
-      const crc = this.#fence!.readUInt32BE(number * FENCE_SIZE_BYTES + 4);
+      const crc = this.#sparseIndex!.readUInt32BE(number * SPARSE_INDEX_ROW_BYTES + 4);
       if (crc32(bytes.subarray(at, at + BLOCK_SIZE_BYTES)) !== crc)
         throw new RunDamaged(this, `block ${number} does not match its checksum`);
     }
@@ -165,7 +165,7 @@ export class RunFile {
   }
 
   /**
-   * Reads the header, the fence and up to `count` blocks from the disk, and verifies them. The run
+   * Reads the header, the sparse index and up to `count` blocks from the disk, and verifies them. The run
    * need not be loaded.
    * @returns the size of the blocks in bytes
    * @throws RunDamaged
@@ -190,13 +190,13 @@ export class RunFile {
    * Returns the last block whose first pair is below (hash, `relative`), or else the first block.
    */
   async #lastBlockBelow(query: PairQuery, relative: number): Promise<number> {
-    const fence = this.#fence!;
+    const sparseIndex = this.#sparseIndex!;
     let low = 0;
     let high = blockCountOf(this.pairCount);
     // Blocks below `low` begin with a smaller pair, those from `high` on do not.
     while (low < high) {
       const middle = (low + high) >>> 1;
-      const first = fence.readUInt32BE(middle * FENCE_SIZE_BYTES);
+      const first = sparseIndex.readUInt32BE(middle * SPARSE_INDEX_ROW_BYTES);
       let below = first < query.high;
       if (first === query.high) {
         const bytes = await this.readBlocks(middle);

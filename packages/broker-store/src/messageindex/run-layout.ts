@@ -10,16 +10,16 @@ import { crc32, readInt64, writeInt64 } from '@raftmq/base';
  *        8    8 from: first position of the range
  *       16    8 end: position after the range
  *       24    4 pairCount
- *       28    4 CRC-32 of the fence
+ *       28    4 CRC-32 of the sparse index
  *       32    4 CRC-32 of the 32 bytes above
  *       36   28 reserved, 0
- *       64      fence: blockCount x (4 upper lane of the block's first hash, 4 CRC-32 of the block)
+ *       64      sparse index: blockCount x (4 upper lane of the block's first hash, 4 CRC-32 of the block)
  *               blocks of 512 pairs, the last one shorter
  *
  *   pair: 4 upper lane of the hash, 4 lower lane, 4 position relative to from
  */
 export const RUN_HEADER_SIZE_BYTES = 64;
-export const FENCE_SIZE_BYTES = 8;
+export const SPARSE_INDEX_ROW_BYTES = 8;
 export const PAIR_SIZE_BYTES = 12;
 export const PAIRS_PER_BLOCK = 512;
 export const BLOCK_SIZE_BYTES = PAIRS_PER_BLOCK * PAIR_SIZE_BYTES;
@@ -31,7 +31,7 @@ export interface RunHeader {
   readonly from: number;
   readonly end: number;
   readonly pairCount: number;
-  readonly fenceCrc: number;
+  readonly sparseIndexCrc: number;
 }
 
 export function blockCountOf(pairCount: number): number {
@@ -40,7 +40,7 @@ export function blockCountOf(pairCount: number): number {
 
 /** Where the blocks begin. */
 export function blocksStart(pairCount: number): number {
-  return RUN_HEADER_SIZE_BYTES + blockCountOf(pairCount) * FENCE_SIZE_BYTES;
+  return RUN_HEADER_SIZE_BYTES + blockCountOf(pairCount) * SPARSE_INDEX_ROW_BYTES;
 }
 
 export function runSizeBytes(pairCount: number): number {
@@ -54,7 +54,7 @@ export function encodeRunHeader(header: RunHeader): Buffer {
   writeInt64(bytes, header.from, 8);
   writeInt64(bytes, header.end, 16);
   bytes.writeUInt32BE(header.pairCount, 24);
-  bytes.writeUInt32BE(header.fenceCrc, 28);
+  bytes.writeUInt32BE(header.sparseIndexCrc, 28);
   bytes.writeUInt32BE(crc32(bytes.subarray(0, 32)), 32);
   return bytes;
 }
@@ -68,7 +68,7 @@ export function decodeRunHeader(bytes: Buffer): RunHeader | null {
     from: readInt64(bytes, 8),
     end: readInt64(bytes, 16),
     pairCount: bytes.readUInt32BE(24),
-    fenceCrc: bytes.readUInt32BE(28),
+    sparseIndexCrc: bytes.readUInt32BE(28),
   };
 }
 

@@ -5,7 +5,7 @@ import {
   blocksStart,
   BLOCK_SIZE_BYTES,
   encodeRunHeader,
-  FENCE_SIZE_BYTES,
+  SPARSE_INDEX_ROW_BYTES,
   PAIR_SIZE_BYTES,
   runFileName,
 } from './run-layout.js';
@@ -21,7 +21,7 @@ export class RunWriter {
   readonly #end: number;
   readonly #pairCount: number;
   readonly #file: DiskFile;
-  readonly #fence: Buffer;
+  readonly #sparseIndex: Buffer;
   readonly #chunk: Buffer;
   readonly #chunkView: DataView;
   /** Bytes of the chunk that are filled. */
@@ -54,7 +54,7 @@ export class RunWriter {
     this.#end = end;
     this.#pairCount = pairCount;
     this.#file = file;
-    this.#fence = Buffer.alloc(blockCountOf(pairCount) * FENCE_SIZE_BYTES);
+    this.#sparseIndex = Buffer.alloc(blockCountOf(pairCount) * SPARSE_INDEX_ROW_BYTES);
     const blocks = Math.min(CHUNK_BLOCKS, blockCountOf(pairCount));
     this.#chunk = Buffer.allocUnsafe(blocks * BLOCK_SIZE_BYTES);
     this.#chunkView = new DataView(this.#chunk.buffer, this.#chunk.byteOffset, this.#chunk.length);
@@ -93,9 +93,9 @@ export class RunWriter {
     const filled = this.#chunk.subarray(0, this.#filled);
     if (filled.length === 0) return;
     for (let at = 0; at < filled.length; at += BLOCK_SIZE_BYTES) {
-      const fenceAt = this.#blocks++ * FENCE_SIZE_BYTES;
-      this.#fence.writeUInt32BE(filled.readUInt32BE(at), fenceAt);
-      this.#fence.writeUInt32BE(crc32(filled.subarray(at, at + BLOCK_SIZE_BYTES)), fenceAt + 4);
+      const sparseIndexAt = this.#blocks++ * SPARSE_INDEX_ROW_BYTES;
+      this.#sparseIndex.writeUInt32BE(filled.readUInt32BE(at), sparseIndexAt);
+      this.#sparseIndex.writeUInt32BE(crc32(filled.subarray(at, at + BLOCK_SIZE_BYTES)), sparseIndexAt + 4);
     }
     await this.#file.write([filled], this.#chunkAt);
     this.#chunkAt += filled.length;
@@ -109,14 +109,14 @@ export class RunWriter {
    */
   async finish(durable: boolean): Promise<string> {
     await this.flush();
-    assert(this.#fence.length === this.#blocks * FENCE_SIZE_BYTES, 'every pair was added');
+    assert(this.#sparseIndex.length === this.#blocks * SPARSE_INDEX_ROW_BYTES, 'every pair was added');
     const header = encodeRunHeader({
       from: this.#from,
       end: this.#end,
       pairCount: this.#pairCount,
-      fenceCrc: crc32(this.#fence),
+      sparseIndexCrc: crc32(this.#sparseIndex),
     });
-    await this.#file.write([header, this.#fence], 0);
+    await this.#file.write([header, this.#sparseIndex], 0);
     await this.#file.truncate(this.#chunkAt);
     if (durable) await this.#file.sync();
     await this.#file.close();

@@ -17,7 +17,7 @@ import { settle } from '../testing/single-node.js';
 import { MessageQueries } from './query/message-queries.js';
 import { MessageTraces } from './query/message-trace.js';
 import { querySettings } from './query/settings.js';
-import { QueueShares } from './receive/queue-shares.js';
+import { QueueDivision } from './receive/queue-division.js';
 
 const UNAVAILABLE = 'ARCHIVE_UNAVAILABLE';
 const SQL = parseMessageFilter(filterType.SQL, "TAGS <> 'b'", true);
@@ -228,7 +228,7 @@ describe.each(['outage', 'hang', 'missing index'] as const)('during a fault: %s'
     const reads = jest.spyOn(archived.store, 'readQueue');
     // Holding the queue after 50 reads ends a busy loop.
     const heldFor = jest
-      .spyOn(QueueShares.prototype, 'heldFor')
+      .spyOn(QueueDivision.prototype, 'heldFor')
       .mockReturnValue(() => (reads.mock.calls.length < 50 ? -1 : 1_000));
     await codeOf(during(receive({ pollingMs: 900 }), 2_000)).finally(() => heldFor.mockRestore());
     expect(reads.mock.calls.length).toBeLessThan(20);

@@ -17,7 +17,7 @@ const inAllGroups = (work: (group: string) => unknown) => Promise.all(GROUPS.map
 function pull(group: string, offset: number) {
   const { signal } = new AbortController();
   const request = { group, topic: 'T', queueId: 0, offset, batchSize: 1, pollingMs: 0, signal };
-  return a.service.keptOffsets.pull({ ...request, filter: ALL_MESSAGES }, CLIENT, null);
+  return a.service.clientManagedOffsets.pull({ ...request, filter: ALL_MESSAGES }, CLIENT, null);
 }
 
 beforeEach(async () => {
@@ -92,8 +92,8 @@ test('a repeated receive gets its lost retry while the new leader loads the leas
 test('the offsets of a slave are committed in several entries', async () => {
   const topicEpoch = a.state.tables.topics.get('T')!.epoch;
   const queue = { topic: 'T', queueId: 0, offset: 1, baseOffset: -1, topicEpoch };
-  const commit = jest.spyOn(a.service.keptOffsets, 'commit');
-  const done = a.service.keptOffsets.commitFromSlave(GROUPS.map((group) => ({ ...queue, group })));
+  const commit = jest.spyOn(a.service.clientManagedOffsets, 'commit');
+  const done = a.service.clientManagedOffsets.commitFromSlave(GROUPS.map((group) => ({ ...queue, group })));
   const atFirst = commit.mock.calls.length;
   await done;
   expect(atFirst).toBeLessThan(500);

@@ -57,7 +57,7 @@ import { SendDeduplicator } from './send/send-deduplicator.js';
 import { createMessagingProbe, type MessagingProbe } from './common/probe.js';
 import { Puller } from './receive/puller.js';
 import { QueueSelector } from './send/queue-selector.js';
-import { QueueShares } from './receive/queue-shares.js';
+import { QueueDivision } from './receive/queue-division.js';
 import { RetryTopicDrainer } from './receive/retry-topic-drainer.js';
 import { AckBatcher } from './receive/ack-batch.js';
 import { ReceiptCalls } from './receive/receipt-calls.js';
@@ -149,12 +149,12 @@ export class MessagingService implements StateListener {
   readonly transactions: Transactions;
   readonly consumers: ConsumerCalls;
   readonly receipts: ReceiptCalls;
-  readonly keptOffsets: ClientManagedOffsets;
+  readonly clientManagedOffsets: ClientManagedOffsets;
   readonly cursors: PullCursors;
   /** The only service that also runs on followers. */
   readonly groupOffsets: GroupOffsets;
   readonly replicaReads: ReplicaReads;
-  readonly shares: QueueShares;
+  readonly division: QueueDivision;
   /** Followers also track the members that are connected to them. */
   readonly consumerTable: ConsumerTable;
   readonly subscriptions: SubscriptionWatch;
@@ -220,7 +220,7 @@ export class MessagingService implements StateListener {
     };
     const queues = new DeliveryQueues(consumeQueues, tables.lite);
     const polls = (this.polls = new PollRegistry(clock, settings));
-    const shares = (this.shares = new QueueShares({ ...shared, polls }));
+    const division = (this.division = new QueueDivision({ ...shared, polls }));
     const subscriptions = new SubscriptionWatch({
       ...shared,
       groupExists: (group) => tables.groups.has(group),
@@ -260,7 +260,7 @@ export class MessagingService implements StateListener {
       watch: subscriptions,
       isDiskFull: options.isDiskFull ?? (() => false),
       endPolls: (group) => polls.timeOutGroup(group),
-      rebalance: (group) => shares.notifyChange(group),
+      rebalance: (group) => division.notifyChange(group),
     }));
     this.recentSends = state.recentSends;
     const stored = {
@@ -328,7 +328,7 @@ export class MessagingService implements StateListener {
     this.#receiver = new Receiver({
       ...shared,
       ...limited,
-      shares,
+      division,
       overlaps,
       consumeQueues: queues,
       deadLetters,
@@ -349,18 +349,18 @@ export class MessagingService implements StateListener {
       receiver: this.#receiver,
       puller: new Puller({ ...shared, polls, overlaps }),
       subscriptions,
-      shares,
+      division,
       retryDrainer: new RetryTopicDrainer({ ...shared, receiver: this.#receiver }),
       groupOffsets,
       lite: this.lite,
       renewals,
       confirmLeading,
     });
-    this.keptOffsets = new ClientManagedOffsets({
+    this.clientManagedOffsets = new ClientManagedOffsets({
       ...shared,
       cursors,
       names,
-      shares,
+      division,
       groupOffsets,
       consumers: this.consumers,
     });
@@ -443,7 +443,7 @@ export class MessagingService implements StateListener {
       this.#offsets.forgetTopic(topic);
       this.#queueSelector.forgetTopic(topic);
       this.#receiver.locks.forgetTopic(topic);
-      this.shares.forgetTopic(topic);
+      this.division.forgetTopic(topic);
       this.consumerTable.forgetTopic(topic);
       this.polls.failAll(new MqError('TOPIC_NOT_FOUND', `topic ${topic} was deleted`), topic);
     }

@@ -42,7 +42,7 @@ function changeTerm(): void {
 }
 
 const pull = (clientId: string, user: string, offset = 0) =>
-  f.service.keptOffsets.pullAs(
+  f.service.clientManagedOffsets.pullAs(
     {
       user,
       group: 'g',
@@ -192,11 +192,11 @@ test.each(['poll', 'declaration'])(
 
 test('a consumer beyond the share gets its offset, and follows a later reset', async () => {
   lowered('pull_cursors');
-  const { keptOffsets, consumers, userShares } = f.service;
+  const { clientManagedOffsets, consumers, userShares } = f.service;
   await f.send('x', 'y');
   for (const clientId of numbers(30)) await pull(clientId, 'a');
-  await keptOffsets.commit(QUEUE, 1);
-  expect(await keptOffsets.start(QUEUE, CLIENT)).toBe(1);
+  await clientManagedOffsets.commit(QUEUE, 1);
+  expect(await clientManagedOffsets.start(QUEUE, CLIENT)).toBe(1);
   await consumers.resetOffset('g', 'T', null, { kind: 'beginning' }, false);
   for (const { table } of userShares) Object.assign(table, { limit: () => Infinity });
   expect(await pull('late', 'a', 1)).toMatchObject({ records: [], nextOffset: 0 });
@@ -205,7 +205,7 @@ test('a consumer beyond the share gets its offset, and follows a later reset', a
 test('a commit that a commit in flight covers writes nothing', async () => {
   await f.send('x', 'y', 'z');
   await pull('c', 'a');
-  await Promise.all([2, 2, 1, 3, 3].map((at) => f.service.keptOffsets.commit(QUEUE, at, CLIENT)));
+  await Promise.all([2, 2, 1, 3, 3].map((at) => f.service.clientManagedOffsets.commit(QUEUE, at, CLIENT)));
   expect(f.service.probe.offsetUpdates).toBe(2);
   expect(await f.service.consumers.committedOffset(QUEUE)).toBe(3);
 });

@@ -103,7 +103,7 @@ export function openApis(options: ApisOptions): ApiServices {
   const remoting = new RemotingFinder(registry.remoting, peers);
   const membership = new RemotingMembership({ ...common, registry, peers });
   registry.remoting.onClustering = (group, isSharing) => membership.changed(group, isSharing);
-  messaging.shares.onChange = (group) => registry.remoting.notify(group);
+  messaging.division.onChange = (group) => registry.remoting.notify(group);
   lifecycle.opened('remoting membership', () => membership.close());
   const probe = new ApiProbe(clock);
   const resets = new ResetNotifier({ ...common, remoting });

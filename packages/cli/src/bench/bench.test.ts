@@ -228,10 +228,10 @@ describe('loads', () => {
   test.each([
     [100, 'aaa'],
     [25, 'abbbabbba'],
-  ])('a backlog with a share of %i percent is mixed evenly', async (sharePercent, order) => {
+  ])('a backlog of %i percent is mixed evenly', async (backlogPercent, order) => {
     const requests: Buffer[] = [];
     const senderOf = (topic: string) => new BenchSender(targetOf([topic], requests), single);
-    const options = { ...end, count: 3, sharePercent, concurrency: 2 };
+    const options = { ...end, count: 3, backlogPercent, concurrency: 2 };
     await writeBacklog(senderOf('a'), senderOf('b'), options);
     const topics = requests.map((one) => decodeSendMessageRequest(one, context).topicName);
     expect(topics.join('')).toBe(order);

@@ -53,8 +53,8 @@ export function runSends(
 }
 
 interface BacklogOptions extends Omit<LoadEnd, 'durationMs'> {
-  /** The backlog's share of all messages, 1 to 100. */
-  readonly sharePercent: number;
+  /** The backlog's percentage of all messages, 1 to 100. */
+  readonly backlogPercent: number;
   /** Requests in flight. */
   readonly concurrency: number;
 }
@@ -68,7 +68,7 @@ interface BacklogOptions extends Omit<LoadEnd, 'durationMs'> {
 export async function writeBacklog(
   backlog: BenchSender,
   other: BenchSender,
-  { count, sharePercent, concurrency, signal }: BacklogOptions,
+  { count, backlogPercent, concurrency, signal }: BacklogOptions,
   onSent: (messages: number) => void = () => undefined,
 ): Promise<void> {
   let ownMessages = 0;
@@ -76,7 +76,7 @@ export async function writeBacklog(
   const failures: unknown[] = [];
   const work = async (): Promise<void> => {
     while (ownMessages < count && failures.length === 0 && !signal.aborted) {
-      const isOwn = ownMessages * (100 - sharePercent) <= otherMessages * sharePercent;
+      const isOwn = ownMessages * (100 - backlogPercent) <= otherMessages * backlogPercent;
       if (isOwn) ownMessages += backlog.batch;
       else otherMessages += other.batch;
       await (isOwn ? backlog : other).send(performance.now()).catch((error: unknown) => {

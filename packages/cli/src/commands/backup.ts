@@ -165,7 +165,7 @@ async function backUp(
         from: throttledSource(admin, address, bytesPerSecond),
         about: { generation, cluster, group, nodeId: id, raftmqVersion: VERSION },
         committedIndex,
-        progress: (bytes, share) => progress.add(bytes, share),
+        progress: (bytes, fraction) => progress.add(bytes, fraction),
       });
       output.note(`${group}: complete through entry ${manifest.index}; copied ${progress.text}`);
       return manifest;

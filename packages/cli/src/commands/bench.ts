@@ -144,7 +144,7 @@ export const benchPullCommand = benchCommand(
 );
 
 /** A reader that waits for messages during a larger part of its run gets a warning. */
-const IDLE_SHARE_MAX = 0.05;
+const IDLE_FRACTION_MAX = 0.05;
 
 async function measureReads(
   context: CommandContext,
@@ -163,7 +163,7 @@ async function measureReads(
     output.note(
       'no messages arrived: check --topic and --group, or run raftmq bench produce first',
     );
-  } else if (recorder.ok > 0 && idleMs > IDLE_SHARE_MAX * elapsedMs) {
+  } else if (recorder.ok > 0 && idleMs > IDLE_FRACTION_MAX * elapsedMs) {
     output.note(
       `no messages arrived in the last ${(idleMs / 1000).toFixed(1)} s, which lowers the rate; ` +
         `to stop at the last message, use --count ${recorder.ok}`,
@@ -260,9 +260,9 @@ export const benchBacklogCommand = benchCommand(
     options: {
       ...twoWayOptions('bench-backlog'),
       count: { value: 'N', doc: 'messages in the backlog', default: '100000' },
-      share: {
+      percent: {
         value: 'PERCENT',
-        doc: "the backlog's share of the messages that are written with it, 1 .. 100",
+        doc: "the backlog's percentage of the messages that are written with it, 1 .. 100",
         default: '100',
       },
       rate: {
@@ -275,7 +275,7 @@ export const benchBacklogCommand = benchCommand(
     },
     notes: [
       'It writes the backlog first, which is not measured. Then it consumes the backlog while it sends to the topic NAME-other.',
-      'With --share 1, it writes 99 messages to NAME-other for each message of the backlog, so it needs 100 times the disk space.',
+      'With --percent 1, it writes 99 messages to NAME-other for each message of the backlog, so it needs 100 times the disk space.',
       'The result describes the consumer. The lines that start with "sends:", or the JSON field "sends", describe the senders.',
     ],
   },
@@ -286,16 +286,16 @@ async function runBacklog(context: CommandContext, open: Open): Promise<number> 
   const { options, output } = context;
   const count = options.integer('count', 1, 1e12);
   const load = { ...readSendOptions(options, 1), ...readLoadEnd(context) };
-  const sharePercent = options.integer('share', 1, 100);
+  const backlogPercent = options.integer('percent', 1, 100);
   const { shape, polls } = readConsumers(context);
   const backlog = new BenchSender(await open(''), load);
   const topics = [`${options.text('topic')}-other`];
   const other = new BenchSender(await open('', { topics }), load);
-  const totalMb = Math.ceil((count * load.sizeBytes * 100) / sharePercent / 1e6);
+  const totalMb = Math.ceil((count * load.sizeBytes * 100) / backlogPercent / 1e6);
   output.note(`writing a backlog of ${count} messages; all bodies together have ${totalMb} MB`);
   let written = 0;
   const timer = setInterval(() => output.note(`${written} of ${count} written`), BACKLOG_NOTE_MS);
-  await writeBacklog(backlog, other, { ...load, sharePercent }, (n) => (written = n)).finally(() =>
+  await writeBacklog(backlog, other, { ...load, backlogPercent }, (n) => (written = n)).finally(() =>
     clearInterval(timer),
   );
 

@@ -742,7 +742,7 @@ const SECTIONS: Readonly<Record<string, readonly Entry[]>> = {
     {
       name: 'bench backlog',
       summary: 'Measure a consumer that catches up beside senders',
-      example: 'raftmq bench backlog --count 20000 --share 10',
+      example: 'raftmq bench backlog --count 20000 --percent 10',
       load: async () => (await import('./bench.js')).benchBacklogCommand,
     },
     PROGRAMS.sim,

@@ -50,7 +50,7 @@ export const clusterJoinCommand: Command = {
   run: async (context) => {
     const name = context.positionals[0]!;
     await follow(context, 'active', []);
-    printChange(context, `broker group ${name} has joined and receives its share of the messages`, {
+    printChange(context, `broker group ${name} has joined and receives its part of the messages`, {
       name,
     });
     return 0;

@@ -135,7 +135,7 @@ export const initAddCommand: Command = {
       ],
       afterward: joins
         ? `Then set "join: true" in broker.yaml of the other replicas of ${brokerGroup}, on the hosts and in ${directory.path}.`
-        : 'The last command gives the new broker group a share of the ordered topics.',
+        : 'The last command gives the new broker group a part of the ordered topics.',
     });
   },
 };

@@ -489,7 +489,7 @@ function notFoundOr(notFound: MqError, missing: readonly MissingBrokerGroup[]): 
 }
 
 /**
- * Returns a result if it has the share of every broker group.
+ * Returns a result if it has the part of every broker group.
  * @throws MqError `HA_NOT_AVAILABLE` that names the broker groups in `missing`, if there are any
  */
 export function requireComplete<T extends Record<'missing', readonly MissingBrokerGroup[]>>(

@@ -131,13 +131,13 @@ export class ClusterApi {
       { isPolled: true },
     );
     const rows = responses.map(({ response }) => response);
-    const add = (shares: readonly TrafficStats[]): TrafficStats => ({
-      inRate: totalOf(shares, 'inRate'),
-      inBytesRate: totalOf(shares, 'inBytesRate'),
-      outRate: totalOf(shares, 'outRate'),
-      outBytesRate: totalOf(shares, 'outBytesRate'),
-      lag: totalOf(shares, 'lag'),
-      deadLetters: totalOf(shares, 'deadLetters'),
+    const add = (parts: readonly TrafficStats[]): TrafficStats => ({
+      inRate: totalOf(parts, 'inRate'),
+      inBytesRate: totalOf(parts, 'inBytesRate'),
+      outRate: totalOf(parts, 'outRate'),
+      outBytesRate: totalOf(parts, 'outBytesRate'),
+      lag: totalOf(parts, 'lag'),
+      deadLetters: totalOf(parts, 'deadLetters'),
     });
     return {
       ...add(rows),

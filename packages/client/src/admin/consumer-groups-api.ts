@@ -83,7 +83,7 @@ export class ConsumerGroupsApi {
       mergeByName(
         lists,
         ({ group }) => group!.name,
-        (shares) => mergeGroup(shares, context),
+        (parts) => mergeGroup(parts, context),
       ),
     );
     return { ...(await pacer.run(pageOfGroups(rows, options))), missing };
@@ -101,17 +101,17 @@ export class ConsumerGroupsApi {
       { group: name, countMax: limit, stalledAfterMs },
       { ...NOT_FOUND, ...SUMMARY_CALL },
     );
-    const shares = responses.map(({ brokerGroup, response }) => ({
+    const parts = responses.map(({ brokerGroup, response }) => ({
       brokerGroup,
       row: response.summary!,
     }));
     return {
-      summary: mergeGroup(shares, {
+      summary: mergeGroup(parts, {
         missing: missing.map(({ brokerGroup }) => brokerGroup),
         stalledAfterMs,
         tags: responses.flatMap(({ response }) => response.unmatchedTags),
       }),
-      config: fromProto(shares[0]!.row.group!),
+      config: fromProto(parts[0]!.row.group!),
       queues: responses.flatMap(({ brokerGroup, response }) =>
         response.queues
           .map(({ progress, lagMs, clientId }) => ({

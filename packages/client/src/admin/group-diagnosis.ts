@@ -160,8 +160,8 @@ export const STALLED_AFTER_MS = 15_000;
 const [FAILING, HELD, ORDERED] = [1, 2, 3];
 /** The window of `GroupSummary.recent_dead_letters`. */
 const DEAD_LETTER_MINUTES = 10;
-/** A group is reported from this many recent dead letters, plus this share of its messages. */
-const DEAD_LETTERS_MIN = { count: 3, share: 0.05 };
+/** A group is reported from this many recent dead letters, plus this fraction of its messages. */
+const DEAD_LETTERS_MIN = { count: 3, fraction: 0.05 };
 /** Fewer failed deliveries say nothing about a group. `RaftmqConsumerFailing` has the same limit. */
 const FAILURES_MIN = 5;
 /** A remoting client may need several route refreshes of 30 s each if its NameServer is lost too. */
@@ -249,7 +249,7 @@ function blockerOf({ subscriptions }: GroupFacts, kind: number): OpenMessage | n
 
 function deadLettering(facts: GroupFacts): Cause | undefined {
   const { name, recentDeadLetters: count, recentMessages } = facts;
-  if (count < DEAD_LETTERS_MIN.count + Math.floor(recentMessages * DEAD_LETTERS_MIN.share))
+  if (count < DEAD_LETTERS_MIN.count + Math.floor(recentMessages * DEAD_LETTERS_MIN.fraction))
     return undefined;
   return {
     code: 'dead-lettering',

@@ -329,7 +329,7 @@ export interface ResendOutcome {
   readonly sent: boolean;
 }
 
-/** A broker group whose share is missing from a result. */
+/** A broker group whose part is missing from a result. */
 export interface MissingBrokerGroup {
   /** The name of the broker group. */
   readonly brokerGroup: string;

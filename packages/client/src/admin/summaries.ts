@@ -22,8 +22,8 @@ import {
   type TopicSummary,
 } from './summary-model.js';
 
-/** The share of one broker group in a row. */
-export interface Share<Row> {
+/** The part of one broker group in a row. */
+export interface Part<Row> {
   readonly brokerGroup: string;
   readonly row: Row;
 }
@@ -151,34 +151,34 @@ function* pageOf<Sort extends string, Row extends { readonly name: string }>(
  * @param lists the rows of each broker group, with distinct names
  */
 export function* mergeByName<Row, Merged>(
-  lists: readonly Share<Iterable<Row>>[],
+  lists: readonly Part<Iterable<Row>>[],
   nameOf: (row: Row) => string,
-  merge: (shares: readonly Share<Row>[]) => Merged,
+  merge: (parts: readonly Part<Row>[]) => Merged,
 ): Steps<Merged[]> {
-  const waiting = new Map<string, Share<Row>[]>();
+  const waiting = new Map<string, Part<Row>[]>();
   const merged: Merged[] = [];
   let count = 0;
   for (const list of lists) {
     for (const row of list.row) {
-      const share = { brokerGroup: list.brokerGroup, row };
-      const shares = waiting.get(nameOf(row))?.concat(share) ?? [share];
-      if (list !== lists.at(-1)) waiting.set(nameOf(row), shares);
+      const part = { brokerGroup: list.brokerGroup, row };
+      const parts = waiting.get(nameOf(row))?.concat(part) ?? [part];
+      if (list !== lists.at(-1)) waiting.set(nameOf(row), parts);
       else {
         waiting.delete(nameOf(row));
-        merged.push(merge(shares));
+        merged.push(merge(parts));
       }
       if (++count % ROWS_PER_STEP === 0) yield;
     }
   }
-  for (const shares of waiting.values()) {
-    if (merged.push(merge(shares)) % ROWS_PER_STEP === 0) yield;
+  for (const parts of waiting.values()) {
+    if (merged.push(merge(parts)) % ROWS_PER_STEP === 0) yield;
   }
   return merged;
 }
 
-/** Adds up the shares of one topic. */
-export function mergeTopic(shares: readonly Share<adminProto.TopicSummary>[]): TopicSummary {
-  const rows = shares.map(({ row }) => row);
+/** Adds up the parts of one topic. */
+export function mergeTopic(parts: readonly Part<adminProto.TopicSummary>[]): TopicSummary {
+  const rows = parts.map(({ row }) => row);
   const { name, type, permission } = rows[0]!.topic!;
   const lags = new Map<string, number>();
   for (const { readers } of rows)
@@ -188,7 +188,7 @@ export function mergeTopic(shares: readonly Share<adminProto.TopicSummary>[]): T
     type: parseTopicType(type) ?? 'NORMAL',
     permission,
     queues: rows.reduce((total, { topic }) => total + topic!.queues, 0),
-    brokerGroups: shares.map(({ brokerGroup }) => brokerGroup),
+    brokerGroups: parts.map(({ brokerGroup }) => brokerGroup),
     messages: totalOf(rows, 'messages'),
     sizeBytes: rows.some(({ sizeBytes }) => sizeBytes < 0) ? null : totalOf(rows, 'sizeBytes'),
     sizeEstimated: rows.some(({ sizeEstimated }) => sizeEstimated),
@@ -200,17 +200,17 @@ export function mergeTopic(shares: readonly Share<adminProto.TopicSummary>[]): T
   };
 }
 
-/** Adds up the shares of one consumer group, and diagnoses it. */
+/** Adds up the parts of one consumer group, and diagnoses it. */
 export function mergeGroup(
-  shares: readonly Share<adminProto.GroupSummary>[],
+  parts: readonly Part<adminProto.GroupSummary>[],
   context: Pick<GroupFacts, 'missing' | 'stalledAfterMs' | 'tags'>,
 ): ConsumerGroupSummary {
-  const rows = shares.map(({ row }) => row);
+  const rows = parts.map(({ row }) => row);
   const { name, fifo, maxAttempts } = rows[0]!.group!;
   const paused = rows.some(({ group }) => group!.paused);
   const members = new Set(rows.flatMap(({ clientIds }) => clientIds)).size;
   const conflictTopic = rows.find((row) => row.conflictTopic !== '')?.conflictTopic ?? '';
-  const lists = shares.map(({ brokerGroup, row }) => ({ brokerGroup, row: row.topics }));
+  const lists = parts.map(({ brokerGroup, row }) => ({ brokerGroup, row: row.topics }));
   const subscriptions = atOnce(mergeByName(lists, ({ topic }) => topic, mergeSubscription));
   // In Node.js 20, a spread followed by more properties takes several microseconds.
   const { missing, stalledAfterMs, tags } = context;
@@ -238,7 +238,7 @@ export function mergeGroup(
     orderly: rows.some(({ orderly }) => orderly),
     maxAttempts,
     paused,
-    brokerGroups: shares.map(({ brokerGroup }) => brokerGroup),
+    brokerGroups: parts.map(({ brokerGroup }) => brokerGroup),
     topics: subscriptions
       .map(({ topic }) => topic)
       .filter((topic) => topic !== retryTopic(name))
@@ -274,9 +274,9 @@ function mergeDeleted(rows: readonly adminProto.DeletedUnread[]): adminProto.Del
   });
 }
 
-function mergeSubscription(shares: readonly Share<adminProto.SubscriptionSummary>[]): Subscription {
-  const rows = shares.map(({ row }) => row);
-  const { brokerGroup, row: worst } = [...shares].sort(
+function mergeSubscription(parts: readonly Part<adminProto.SubscriptionSummary>[]): Subscription {
+  const rows = parts.map(({ row }) => row);
+  const { brokerGroup, row: worst } = [...parts].sort(
     ({ row: a }, { row: b }) =>
       b.blockerKind - a.blockerKind || (b.blocker?.openMs ?? 0) - (a.blocker?.openMs ?? 0),
   )[0]!;

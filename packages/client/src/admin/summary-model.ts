@@ -248,7 +248,7 @@ export interface ClusterStats extends TrafficStats, PartialResult {
   readonly topics: number;
   /** The number of consumer groups. */
   readonly consumerGroups: number;
-  /** The share of each broker group that responded. */
+  /** The part of each broker group that responded. */
   readonly brokerGroups: readonly (TrafficStats & { readonly brokerGroup: string })[];
 }
 

@@ -113,16 +113,16 @@ export class TopicsApi {
   async inspect(name: string): Promise<TopicDetail> {
     const options = { ...NOT_FOUND, ...SUMMARY_CALL };
     const { responses, missing } = await this.#calls.gather('SummarizeTopics', { name }, options);
-    const shares = responses.flatMap(({ brokerGroup, response }) =>
+    const parts = responses.flatMap(({ brokerGroup, response }) =>
       [...response.topics]
         .filter(({ topic }) => topic!.name === name)
         .map((row) => ({ brokerGroup, row })),
     );
-    if (shares.length === 0) throw noTopic(name);
-    const summary = mergeTopic(shares);
-    const { topic, retentionMs, retentionBytes } = shares[0]!.row;
+    if (parts.length === 0) throw noTopic(name);
+    const summary = mergeTopic(parts);
+    const { topic, retentionMs, retentionBytes } = parts[0]!.row;
     const tiers = { logBytes: 0, archiveBytes: 0, s3Bytes: 0 };
-    for (const { row } of shares) {
+    for (const { row } of parts) {
       tiers.logBytes += row.tiers!.logBytes;
       tiers.archiveBytes += row.tiers!.archiveBytes;
       tiers.s3Bytes += row.tiers!.s3Bytes;
@@ -131,9 +131,9 @@ export class TopicsApi {
       summary,
       config: { ...topic!, type: summary.type },
       retention: { retentionMs, retentionBytes },
-      defaultRetentionMs: Math.min(...shares.map(({ row }) => row.defaultRetentionMs)),
+      defaultRetentionMs: Math.min(...parts.map(({ row }) => row.defaultRetentionMs)),
       tiers,
-      queues: shares.flatMap(({ brokerGroup, row }) =>
+      queues: parts.flatMap(({ brokerGroup, row }) =>
         row.queues.map((queue) => ({
           brokerGroup,
           ...queue,

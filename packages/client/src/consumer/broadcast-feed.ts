@@ -139,7 +139,7 @@ class QueueFeed {
   readonly #options: BroadcastOptions;
   readonly #calls: OffsetCalls;
   readonly #signal: AbortSignal;
-  readonly #share: () => number;
+  readonly #batchMax: () => number;
   /** The offsets that are delivered but not yet processed, in ascending order. */
   #open = new Set<number>();
   #place: ReadPlace;
@@ -151,7 +151,7 @@ class QueueFeed {
     options: BroadcastOptions,
     calls: OffsetCalls,
     signal: AbortSignal,
-    share: () => number,
+    batchMax: () => number,
   ) {
     this.#key = queueKey(queue);
     this.#queue = queue;
@@ -160,7 +160,7 @@ class QueueFeed {
     this.#options = options;
     this.#calls = calls;
     this.#signal = signal;
-    this.#share = share;
+    this.#batchMax = batchMax;
   }
 
   /** All messages below this offset are consumed. */
@@ -172,7 +172,7 @@ class QueueFeed {
   async run(): Promise<void> {
     const { core, cache, logger } = this.#options;
     while (!this.#signal.aborted) {
-      const batch = Math.min(cache.capacity, core.settings.receiveBatchSize, this.#share());
+      const batch = Math.min(cache.capacity, core.settings.receiveBatchSize, this.#batchMax());
       if (batch === 0) {
         await cache.changed();
         continue;

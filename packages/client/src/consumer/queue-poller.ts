@@ -23,18 +23,18 @@ const ERROR_PAUSE_MS = 1_000;
 export class QueuePoller {
   #queue: AssignedQueue;
   readonly #options: FeedOptions;
-  readonly #share: () => number;
+  readonly #batchMax: () => number;
   /** Aborts the current poll or backoff. */
   #interrupt = new AbortController();
   #isAssigned = true;
   /** Reused until a poll returns messages, so that the server can resend a lost response. */
   #attemptId: string = randomUUID();
 
-  /** @param share the maximum per poll, so that waiting polls leave capacity for the others */
-  constructor(queue: AssignedQueue, options: FeedOptions, share: () => number) {
+  /** @param batchMax the maximum per poll, so that waiting polls leave capacity for the others */
+  constructor(queue: AssignedQueue, options: FeedOptions, batchMax: () => number) {
     this.#queue = queue;
     this.#options = options;
-    this.#share = share;
+    this.#batchMax = batchMax;
   }
 
   get queue(): AssignedQueue {
@@ -47,7 +47,7 @@ export class QueuePoller {
     while (this.#isAssigned) {
       const { signal } = this.#interrupt;
       const { receiveBatchSize } = core.settings;
-      const batch = Math.min(cache.capacity, receiveBatchSize, this.#share());
+      const batch = Math.min(cache.capacity, receiveBatchSize, this.#batchMax());
       if (batch === 0) {
         await cache.changed();
         continue;

@@ -32,7 +32,7 @@ interface RetentionPreview {
   readonly topic: TopicSummary;
   /** The number of messages that are older than the age limit. */
   readonly tooOld: number;
-  /** The bytes beyond the size limit, if the broker groups hold equal shares; null if unknown. */
+  /** The bytes beyond the size limit, if the broker groups hold equal parts; null if unknown. */
   readonly excessBytes: number | null;
   /** The broker groups that did not respond, whose messages are not counted. */
   readonly missing: readonly MissingBrokerGroup[];

@@ -53,7 +53,7 @@ function mix(value: number): number {
 
 /**
  * The broker group that owns a message group. The order of `brokerGroups` does not matter. An added
- * broker group takes over its share, and nothing moves between the others.
+ * broker group takes over its part, and nothing moves between the others.
  * Source: rendezvous hashing (Thaler and Ravishankar, "A Name-Based Mapping Scheme for
  * Rendezvous").
  *

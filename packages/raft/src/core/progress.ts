@@ -31,7 +31,7 @@ export interface SplitEntry {
  * The fraction of the lease that a heartbeat may queue behind entries. With the default heartbeat
  * interval added, the total stays below half of the lease.
  */
-const LINK_SHARE = 1 / 4;
+const LINK_FRACTION = 1 / 4;
 
 /**
  * The leader's view of one follower's replication progress. Performs no I/O.
@@ -103,7 +103,7 @@ export class Progress {
     this.#limits = limits;
     const { minInflightBytes: minBytes, maxInflightBytes, leaseMs } = limits;
     const maxBytes = Math.max(minBytes, maxInflightBytes);
-    this.link = new LinkWindow({ minBytes, maxBytes, targetMs: leaseMs * LINK_SHARE });
+    this.link = new LinkWindow({ minBytes, maxBytes, targetMs: leaseMs * LINK_FRACTION });
     this.storeLag = new StoreLag(limits);
     this.#throughIndexes = new Float64Array(limits.maxInflightAppends);
     this.#sizes = new Float64Array(limits.maxInflightAppends);

@@ -113,8 +113,8 @@ export class RaftDriver {
   #state: State = 'new';
   #core: RaftCore | null = null;
   #role: RoleStatus = { role: 'follower', term: 0, leaderId: null, writable: false };
-  /** A replica in a term after a promotion has been heard; see {@link #fence}. */
-  #isFenced = false;
+  /** A replica in a term after a promotion has been heard; see {@link #supersede}. */
+  #isSuperseded = false;
   #stepping = false;
   #committedThrough = 0;
   #turnEndScheduled = false;
@@ -361,7 +361,7 @@ export class RaftDriver {
 
   /** Keeps this replica from leading, while its slave may have been promoted; false ends that. */
   hold(isHeld: boolean): void {
-    this.#input({ kind: 'hold', isHeld: isHeld || this.#isFenced });
+    this.#input({ kind: 'hold', isHeld: isHeld || this.#isSuperseded });
   }
 
   /** Asks the other replicas for copies of damaged entries now, instead of after a pause. */
@@ -459,7 +459,7 @@ export class RaftDriver {
 
   #received(message: PeerMessage): void {
     this.probe.messagesReceived++;
-    if (this.#isFenced || this.#isFromPromoted(message)) return this.#fence(message);
+    if (this.#isSuperseded || this.#isFromPromoted(message)) return this.#supersede(message);
     const isAppend = message.kind === 'append-request' || message.kind === 'append-part';
     if (isAppend && this.ignoresAppends) return;
     if (message.kind === 'state-request' || message.kind === 'state-block') {
@@ -479,9 +479,9 @@ export class RaftDriver {
    * Stops taking part, without adopting the term (R35). Only a request of the new master proves
    * that the promotion is complete, so only that request may cost this replica its data.
    */
-  #fence(message: PeerMessage): void {
+  #supersede(message: PeerMessage): void {
     if (!this.#running()) return;
-    this.#isFenced = true;
+    this.#isSuperseded = true;
     this.hold(true);
     if (message.kind === 'append-request' && this.#isFromPromoted(message))
       this.#options.onSuperseded?.();

@@ -10,7 +10,7 @@ const NO_SPACE_RETRY_MIN_MS = 5_000;
 const NO_SPACE_RETRY_MAX_MS = 5 * 60_000;
 
 /** A piece may take this fraction of `retryMs`, because heartbeats queue behind it (R17). */
-const PIECE_TIME_SHARE = 0.25;
+const PIECE_TIME_FRACTION = 0.25;
 const PIECE_BYTES_MAX = 1024 * 1024;
 
 interface Transfer {
@@ -137,7 +137,7 @@ export class SnapshotReceiver {
   #adjustPieceSize(sizeBytes: number, { requestedAtMs }: Transfer): void {
     const { clock, retryMs, pieceBytesMin } = this.#options;
     const tookMs = Math.max(1, clock.monotonicMs() - requestedAtMs);
-    const inTimeBytes = Math.floor((sizeBytes * retryMs * PIECE_TIME_SHARE) / tookMs);
+    const inTimeBytes = Math.floor((sizeBytes * retryMs * PIECE_TIME_FRACTION) / tookMs);
     if (inTimeBytes >= sizeBytes && sizeBytes < this.#pieceBytesMax) return;
     const mostBytes = Math.min(inTimeBytes, 2 * sizeBytes, PIECE_BYTES_MAX);
     this.#pieceBytesMax = Math.max(mostBytes, pieceBytesMin);

@@ -97,7 +97,7 @@ export declare namespace adminProto {
     /** Deletes the messages of a topic, and keeps the topic. */ PurgeTopic: { kind: 'unary'; request: PurgeTopicRequest; response: PurgeTopicResponse };
     /** Broker groups that the cluster has, also those that are down. */ ListBrokerGroups: { kind: 'unary'; request: ListBrokerGroupsRequest; response: ListBrokerGroupsResponse };
     /** Checks that this broker group can take part in a join or decommission. Changes nothing. */ PrepareMove: { kind: 'unary'; request: PrepareMoveRequest; response: PrepareMoveResponse };
-    /** Moves a share of the message groups to this broker group. Repeat it until no topic is moving. */ JoinCluster: { kind: 'unary'; request: JoinClusterRequest; response: MoveProgress };
+    /** Moves a part of the message groups to this broker group. Repeat it until no topic is moving. */ JoinCluster: { kind: 'unary'; request: JoinClusterRequest; response: MoveProgress };
     /** Decommissions this broker group: it gives up its message groups and stops accepting sends. Repeat it until the group has left. */ DecommissionBrokerGroup: { kind: 'unary'; request: DecommissionRequest; response: MoveProgress };
     /** Removes a permanently lost broker group from the metadata. It is added again if it returns. */ ForgetBrokerGroup: { kind: 'unary'; request: ForgetBrokerGroupRequest; response: AdminResult };
     /** A snapshot of this replica's state for a backup, with the range of log entries that it needs. */ CopyState: { kind: 'serverStream'; request: CopyStateRequest; response: CopyStateResponse };

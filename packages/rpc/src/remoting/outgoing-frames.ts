@@ -7,7 +7,7 @@ const UNCOPIED_BYTES_MIN = 16 * 1024;
  * A body that fills less of its page is copied, so that an unread response, such as one that a filter
  * has thinned out, holds little more memory than the limits count.
  */
-const UNCOPIED_SHARE_MIN = 1 / 3;
+const UNCOPIED_FRACTION_MIN = 1 / 3;
 
 /**
  * Collects the frames of one socket write. A large body in a pooled page is written from that page.
@@ -55,5 +55,5 @@ export class OutgoingFrames {
 }
 
 function isWorthItsPage(bodyBytes: number, page: Page): boolean {
-  return bodyBytes >= Math.max(UNCOPIED_BYTES_MIN, page.sizeBytes * UNCOPIED_SHARE_MIN);
+  return bodyBytes >= Math.max(UNCOPIED_BYTES_MIN, page.sizeBytes * UNCOPIED_FRACTION_MIN);
 }

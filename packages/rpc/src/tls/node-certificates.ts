@@ -53,7 +53,7 @@ const POLLS_PER_HOUR = 360;
 const DAY_MS = 86_400_000;
 /** Warn when a certificate expires within a week and within a fifth of its validity period. */
 const RENEWED_BEFORE_MS = 7 * DAY_MS;
-const RENEWED_BEFORE_SHARE = 0.2;
+const RENEWED_BEFORE_FRACTION = 0.2;
 /** The extended key usages serverAuth and clientAuth (RFC 5280, 4.2.1.12). */
 const NODE_USAGES = ['1.3.6.1.5.5.7.3.1', '1.3.6.1.5.5.7.3.2'];
 
@@ -157,7 +157,7 @@ export class NodeCertificates {
     const { clock, logger } = this.#options;
     const { fromMs, throughMs } = this.current!;
     const leftMs = throughMs - clock.wallMs();
-    if (leftMs > Math.min(RENEWED_BEFORE_MS, (throughMs - fromMs) * RENEWED_BEFORE_SHARE)) return;
+    if (leftMs > Math.min(RENEWED_BEFORE_MS, (throughMs - fromMs) * RENEWED_BEFORE_FRACTION)) return;
     if (this.#reminders.pass(clock.monotonicMs()) === null) return;
     const what =
       leftMs > 0 ? 'expires soon' : 'has expired, so clients that verify it cannot connect';

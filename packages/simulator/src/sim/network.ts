@@ -14,7 +14,7 @@ export interface NetworkTimes {
   readonly latencyMinMs: number;
   /** The mean additional latency, exponentially distributed. */
   readonly latencyMeanMs: number;
-  /** Share of messages that vanish on an open link. */
+  /** Fraction of messages that vanish on an open link. */
   readonly loss: number;
   /** The probability that a message arrives twice. With duplicates, links act like datagrams. */
   readonly duplicates: number;

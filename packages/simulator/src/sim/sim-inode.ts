@@ -213,7 +213,7 @@ export class SimInode {
       )
         return;
     }
-    const keep = random.pick(KEEP_SHARES);
+    const keep = random.pick(KEEP_FRACTIONS);
     const sizesThrough = random.integer(0, this.#changes.length);
     this.#changes.forEach((change, i) => {
       if (change.kind !== 'write') {
@@ -246,7 +246,7 @@ export class SimInode {
 }
 
 /** The fractions of unsynced pages that survive; one is drawn per file and power loss. */
-const KEEP_SHARES: readonly number[] = [0, 0, 0.3, 0.7, 1];
+const KEEP_FRACTIONS: readonly number[] = [0, 0, 0.3, 0.7, 1];
 
 function pageEnd(at: number): number {
   return at - (at % PAGE_BYTES) + PAGE_BYTES;

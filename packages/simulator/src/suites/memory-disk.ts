@@ -127,9 +127,9 @@ export class MemoryDisk implements Disk {
       truncate: (sizeBytes) => this.#wait(`truncate ${path}`, () => inode.truncate(sizeBytes)),
       sync: () => {
         const mark = inode.mark();
-        const share = this.failedSyncs * (inode.isDurable ? 1 : 10);
+        const fraction = this.failedSyncs * (inode.isDurable ? 1 : 10);
         const label = `sync ${path}`;
-        return share > 0 && this.#random.withProbability(share)
+        return fraction > 0 && this.#random.withProbability(fraction)
           ? this.#wait(label, () => inode.failSync(mark), refusal('EIO', label))
           : this.#wait(label, () => inode.sync(mark));
       },

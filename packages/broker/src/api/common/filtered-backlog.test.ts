@@ -75,7 +75,7 @@ test('an expensive count is estimated, and becomes exact after a few queries', (
   const blocks = 400;
   fill(blocks * 1_024);
   const spent = new ReadBudget();
-  while (spent.share(Infinity) > 16);
+  while (spent.grant(Infinity) > 16);
   const responses = [count(0, blocks * 1_024, spent)];
   expect(read).toBe(16 * 1_024);
   while (responses.at(-1)!.isEstimate) responses.push(count(0, blocks * 1_024, spent));

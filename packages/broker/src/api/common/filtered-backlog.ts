@@ -43,7 +43,7 @@ export class ReadBudget {
   #left = 4_096;
 
   /** Grants a queue part of the budget, leaving some for the following queues. */
-  share(wanted: number): number {
+  grant(wanted: number): number {
     const given = Math.min(wanted, Math.max(SAMPLES_MIN, Math.ceil(this.#left / 4)));
     this.#left = Math.max(0, this.#left - given);
     return given;
@@ -122,7 +122,7 @@ export class FilteredBacklog {
       if (known === undefined) missing.push(block);
       else messages += known;
     }
-    const sampled = budget.share(missing.length);
+    const sampled = budget.grant(missing.length);
     let found = 0;
     for (let i = 0; i < sampled; i++) {
       const block = missing[sampleIndex(i, sampled, missing.length)]!;
@@ -143,7 +143,7 @@ export class FilteredBacklog {
     const all = endOffset - fromOffset;
     const first = firstWhere(fromOffset, endOffset, (at) => this.#recordAt(run, at) !== null);
     const available = endOffset - first;
-    const sampled = budget.share(Math.min(available, RECORDS_MAX));
+    const sampled = budget.grant(Math.min(available, RECORDS_MAX));
     let seen = 0;
     let found = 0;
     for (let i = 0; i < sampled; i++) {

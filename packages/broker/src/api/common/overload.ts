@@ -25,8 +25,8 @@ import { type ClientConnection, type EarlyDecision } from '@raftmq/rpc';
 
 /** The default of all official clients. A remoting request does not tell its timeout. */
 export const SEND_TIMEOUT_MS = 3_000;
-/** A send is late if it waits for this share of its timeout. */
-const LATE_SHARE = 2 / 3;
+/** A send is late if it waits for this fraction of its timeout. */
+const LATE_FRACTION = 2 / 3;
 /** The limit on the wait during an overload. */
 const OVERLOAD_WAIT_MS = 750;
 /** The same for a send that is not yet read. It is lower, because reading the send takes time. */
@@ -81,7 +81,7 @@ export type SendOutcome = 'served' | 'unserved' | 'overloaded';
 
 /** A client with a timeout below the default must not start an overload for all others. */
 function isLate(waitMs: number, timeoutMs: number): boolean {
-  return waitMs > LATE_SHARE * Math.max(timeoutMs, SEND_TIMEOUT_MS);
+  return waitMs > LATE_FRACTION * Math.max(timeoutMs, SEND_TIMEOUT_MS);
 }
 
 /** The sends in flight at one replica, and the decision whether to accept another. */

@@ -14,7 +14,7 @@ import {
 
 export interface ResetNotifierOptions {
   readonly ownGroup: string;
-  readonly messaging: Pick<MessagingService, 'consumers' | 'keptOffsets'>;
+  readonly messaging: Pick<MessagingService, 'consumers' | 'clientManagedOffsets'>;
   readonly remoting: Pick<RemotingFinder, 'members' | 'invoke'>;
   readonly clock: Clock;
 }
@@ -43,7 +43,7 @@ export class ResetNotifier {
   /** Like `ConsumerCalls.resetOffset`, and notifies the group's remoting members. */
   async reset(...request: Parameters<ConsumerCalls['resetOffset']>): Promise<ResetOutcome> {
     const { messaging, clock } = this.#options;
-    const { consumers, keptOffsets: offsets } = messaging;
+    const { consumers, clientManagedOffsets: offsets } = messaging;
     const [group, topic, , , dryRun] = request;
     const members = dryRun ? [] : await this.#members(group, topic);
     for (const { messageModel, clientId, connectionId } of members)
@@ -76,7 +76,7 @@ export class ResetNotifier {
   ): Promise<void> {
     const stuck = { idleMs: STUCK_MS, isSent: false };
     if (
-      this.#options.messaging.keptOffsets.unannounced({ group, topic }, client, stuck).length === 0
+      this.#options.messaging.clientManagedOffsets.unannounced({ group, topic }, client, stuck).length === 0
     )
       return;
     for (const member of await this.#members(group, topic))
@@ -117,7 +117,7 @@ export class ResetNotifier {
     const { group } = member;
     // Pull consumers ignore the request.
     if (member.consumeType === 'CONSUME_ACTIVELY') return true;
-    const places = messaging.keptOffsets.unannounced({ group, topic }, member, {
+    const places = messaging.clientManagedOffsets.unannounced({ group, topic }, member, {
       idleMs,
       isSent: true,
     });

@@ -32,7 +32,7 @@ export function updateOffset(services: ApiServices): RawMethod {
       requireTopic(services, topic);
       if (services.quotas.isActive) await services.quotas.admitGroupOnDemand(call.caller, group);
       const queue = { group, topic, queueId };
-      if (!services.messaging.keptOffsets.admitsCommit(queue, offset, call.clientId))
+      if (!services.messaging.clientManagedOffsets.admitsCommit(queue, offset, call.clientId))
         throw lostOffset(queue, offset, 'pull again, and commit the next_offset of that pull');
       const user = shareUserOf(call.caller);
       services.quotas.writes.admit(user);

@@ -115,7 +115,7 @@ export async function memberIds(
   const topics = new Set(members.flatMap((one) => one.subscriptions.map(({ topic }) => topic)));
   topics.delete(retryTopic(group));
   const yields = messaging.overlaps.yielding(group);
-  const length = messaging.shares.receivers(group, [...topics], yields);
+  const length = messaging.division.receivers(group, [...topics], yields);
   const all = members.map(({ clientId }) => clientId);
   const ids = [...all.filter((id) => !yields(id)), ...Array.from({ length }, (_, i) => `~v5-${i}`)];
   return ids.length > 0 ? ids : all;

@@ -116,7 +116,7 @@ async function assignment(
       queues = all.filter((_, i) => i === place % all.length);
     else
       queues = Array.from({ length: neighbors + 1 }, (_, i) =>
-        shareOf(all, (place + i) % members.length, members.length, strategy),
+        allocationOf(all, (place + i) % members.length, members.length, strategy),
       ).flat();
   }
   return jsonResponse({
@@ -125,7 +125,7 @@ async function assignment(
 }
 
 /** Mirrors the client's allocation strategies, because a group may mix both rebalancing modes. */
-function shareOf<T>(queues: readonly T[], place: number, members: number, strategy: string): T[] {
+function allocationOf<T>(queues: readonly T[], place: number, members: number, strategy: string): T[] {
   if (strategy === 'AVG_BY_CIRCLE') return queues.filter((_, i) => i % members === place);
   if (strategy !== 'AVG')
     throw new MqError(

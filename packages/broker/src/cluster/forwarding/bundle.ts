@@ -29,7 +29,7 @@ const BUNDLE_BYTES_MAX = 256 * 1024;
 /** A bundle has the earliest deadline of its calls, so their deadlines must be this close. */
 const DEADLINE_SPREAD_MS_MAX = 100;
 /** The spread is also limited to this part of the time that the first call has left. */
-const DEADLINE_SPREAD_SHARE_MAX = 0.1;
+const DEADLINE_SPREAD_FRACTION_MAX = 0.1;
 /** The client's headers that sends and acknowledgments depend on. */
 const CLIENT_HEADERS = ['x-mq-client-id', 'x-mq-namespace', 'x-mq-language', 'x-mq-client-version'];
 
@@ -63,7 +63,7 @@ export class Bundle {
     this.address = address;
     this.path = path;
     this.#group = group;
-    this.#spreadMs = Math.min(DEADLINE_SPREAD_MS_MAX, DEADLINE_SPREAD_SHARE_MAX * timeLeftMs);
+    this.#spreadMs = Math.min(DEADLINE_SPREAD_MS_MAX, DEADLINE_SPREAD_FRACTION_MAX * timeLeftMs);
   }
 
   hasSpaceFor({ deadlineMs }: ApiCall, request: Buffer): boolean {

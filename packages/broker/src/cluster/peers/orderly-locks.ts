@@ -9,7 +9,7 @@ import { REQUEST_TIMEOUT_MS, SHORT_WAIT_MS } from '../../leader/consumers/timing
 export type QueueClaim = Omit<peerProto.NoteQueueOwnerRequest, 'owns'>;
 
 interface OrderlyLocksOptions {
-  readonly messaging: Pick<MessagingService, 'consumerTable' | 'shares'>;
+  readonly messaging: Pick<MessagingService, 'consumerTable' | 'division'>;
   readonly peers: Pick<PeerCalls, 'askOthers'>;
   readonly clock: Clock;
   /** See `ConsumerTable.lock`. */
@@ -52,15 +52,15 @@ export class OrderlyLocks {
     user: ShareUser = null,
   ): void {
     const { messaging, speed } = this.#options;
-    const { consumerTable, shares } = messaging;
+    const { consumerTable, division } = messaging;
     for (const name of queues) {
       const queue = queueOf(group, name);
       if (!owns && consumerTable.lockOf(queue)?.clientId !== clientId) continue;
-      shares.used(queue);
+      division.used(queue);
       if (owns) consumerTable.lock(queue, clientId, user, speed);
       else {
         consumerTable.unlock(queue);
-        shares.unlocked(queue);
+        division.unlocked(queue);
       }
     }
   }

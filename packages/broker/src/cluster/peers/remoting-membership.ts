@@ -17,7 +17,7 @@ export interface RemotingMembershipOptions {
   readonly clock: Clock;
   /** Whether routes name one address for all replicas. Nothing is reported otherwise. */
   readonly isAddressShared: () => boolean;
-  readonly messaging: Pick<MessagingService, 'shares'>;
+  readonly messaging: Pick<MessagingService, 'division'>;
   readonly registry: Pick<ClientRegistry, 'remoting'>;
 }
 
@@ -84,7 +84,7 @@ export class RemotingMembership {
 
   #update(group: string): void {
     const hasRemoteMembers = [...this.#others.values()].some(({ groups }) => groups.has(group));
-    this.#options.messaging.shares.setRemoting(group, this.#local.has(group) || hasRemoteMembers);
+    this.#options.messaging.division.setRemoting(group, this.#local.has(group) || hasRemoteMembers);
   }
 
   #report(): void {

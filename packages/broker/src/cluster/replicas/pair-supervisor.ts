@@ -25,7 +25,7 @@ export interface PairSupervisorOptions {
   };
   readonly changes: Pick<PairChanges, 'record'>;
   readonly addresses: GroupAddresses;
-  readonly messaging: Pick<MessagingService, 'replicaReads' | 'keptOffsets'>;
+  readonly messaging: Pick<MessagingService, 'replicaReads' | 'clientManagedOffsets'>;
   readonly nameservers: Pick<NameserverClient, 'cluster'> | null;
   readonly channel: (address: string) => RpcChannel;
   readonly clock: Clock;
@@ -193,7 +193,7 @@ export class PairSupervisor {
     if (slave !== null) await changes.record(slave.id, slave.address);
     if (messaging.replicaReads.pendingCount === 0) return;
     await messaging.replicaReads.handOver(OFFSETS_PER_CALL, (offsets) =>
-      messaging.keptOffsets
+      messaging.clientManagedOffsets
         .commitFromSlave(offsets.filter((one) => messaging.replicaReads.survivesPromotion(one)))
         .then(() => true),
     );

@@ -77,14 +77,14 @@ const IDLE_INTERVALS = 10;
 /** A pass reads every topic, so the pause after one that found no work grows with their number. */
 const TOPICS_PER_INTERVAL = 2_000;
 /**
- * The share of `regenerateAfterMs` for a file whose range is in the log. While it is missing, no
+ * The fraction of `regenerateAfterMs` for a file whose range is in the log. While it is missing, no
  * later segment can be deleted, so every new file doubles the space of its messages.
  */
-const IN_LOG_WAIT_SHARE = 0.1;
-/** Files are planned again when the free space has changed by about this share. */
+const IN_LOG_WAIT_FRACTION = 0.1;
+/** Files are planned again when the free space has changed by about this fraction. */
 const FREE_SPACE_STEP = 1 / 32;
-/** The files of a segment that does not fit may take this share of the free space. */
-const PARTIAL_SEGMENT_SHARE = 7 / 8;
+/** The files of a segment that does not fit may take this fraction of the free space. */
+const PARTIAL_SEGMENT_FRACTION = 7 / 8;
 
 /** Plans, runs, checks and proposes archive jobs while this replica leads. */
 export class Archiver {
@@ -429,8 +429,8 @@ export class Archiver {
       return new Map(missing.map((file) => [file, term.missingSinceMs.get(file) ?? nowMs]));
     });
     const plans = await new Slicer(clock).map([...term.missingSinceMs], ([file, sinceMs]) => {
-      const share = file.endPosition > log.firstPosition ? IN_LOG_WAIT_SHARE : 1;
-      const isDue = nowMs - sinceMs >= share * this.#limits.regenerateAfterMs;
+      const fraction = file.endPosition > log.firstPosition ? IN_LOG_WAIT_FRACTION : 1;
+      const isDue = nowMs - sinceMs >= fraction * this.#limits.regenerateAfterMs;
       return isDue && failures.mayTry(file.name) ? planRegeneration(this.#options, file) : null;
     });
     const plan = plans.find((one) => one !== null);
@@ -494,7 +494,7 @@ function requireSpaceForSegment({ state, log }: ArchiverOptions, { freeBytes }: 
   const writtenBytes = files
     .filter(({ fromPosition, location }) => fromPosition >= start && location === '')
     .reduce((total, { data, index }) => total + data.sizeBytes + index.sizeBytes, 0);
-  if (writtenBytes <= (writtenBytes + freeBytes) * PARTIAL_SEGMENT_SHARE) return;
+  if (writtenBytes <= (writtenBytes + freeBytes) * PARTIAL_SEGMENT_FRACTION) return;
   const restBytes = Math.ceil((writtenBytes * (end - endPosition)) / (endPosition - start));
   // The estimate is unreliable for tiny files.
   if (restBytes <= Math.max(freeBytes, archiverLimits.minJobBytes)) return;

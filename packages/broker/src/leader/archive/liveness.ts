@@ -26,8 +26,8 @@ interface TopicView extends LiveTopic {
 const EXTENTS_PER_CALL = 50_000;
 /** Opening the index part costs as much as this many extents. */
 const FILE_COST = 100;
-/** While the disk is short, the oldest commands beyond this share of it are dropped. */
-const COMMANDS_DISK_SHARE = 1 / 20;
+/** While the disk is short, the oldest commands beyond this fraction of it are dropped. */
+const COMMANDS_DISK_FRACTION = 1 / 20;
 /** The pending messages of a topic in one file whose end causes a new measurement. */
 const WATCHED_MAX = 8;
 
@@ -265,7 +265,7 @@ export class Liveness {
 
   #limitCommands(catalog: ArchiveCatalog, diskBytes: number): void {
     const position = this.#commandsLimit.get([catalog, this.filesVersion, diskBytes], () => {
-      let leftBytes = diskBytes * COMMANDS_DISK_SHARE;
+      let leftBytes = diskBytes * COMMANDS_DISK_FRACTION;
       const over = catalog.files.findLast(
         (file) =>
           file.location === '' && (leftBytes -= this.#usage.get(file)?.commandBytes ?? 0) < 0,

@@ -7,12 +7,12 @@ import { jobBytesMax, type Conditions } from './planner.js';
 import { isArchivable, recordStarts, selectRecord } from './select-records.js';
 
 const SAMPLES = 16;
-/** The log is archived early as far as this share of it is dead. */
-const DEAD_SHARE = 1 / 4;
-/** A message that is due waits for others for this share of `archiveAfterMs`. */
-const BATCH_WAIT_SHARE = 3 / 4;
-/** The rest of a closed segment is archived early if it is at most this share of the segment. */
-const SEGMENT_REST_SHARE = 1 / 4;
+/** The log is archived early as far as this fraction of it is dead. */
+const DEAD_FRACTION = 1 / 4;
+/** A message that is due waits for others for this fraction of `archiveAfterMs`. */
+const BATCH_WAIT_FRACTION = 3 / 4;
+/** The rest of a closed segment is archived early if it is at most this fraction of the segment. */
+const SEGMENT_REST_FRACTION = 1 / 4;
 /** An idle replica may keep this much log that is archived. */
 const IDLE_MIN_BYTES = 1024 * 1024;
 
@@ -74,7 +74,7 @@ export class LogPlanner {
         this.#full = { position, atMs: (await this.#entryAt(position)).storeTimestampMs };
       if (this.#full.atMs <= dueMs) return position;
     }
-    const waitMs = Math.min(settings.archiveAfterMs * BATCH_WAIT_SHARE, limits.maxBatchWaitMs);
+    const waitMs = Math.min(settings.archiveAfterMs * BATCH_WAIT_FRACTION, limits.maxBatchWaitMs);
     if (oldestMs > dueMs - waitMs) return null;
     let [low, high] = [
       log.indexAt(range.fromPosition),
@@ -124,7 +124,7 @@ export class LogPlanner {
       const entry = await this.#entryAt(position);
       const at = recordStarts(entry).findLast((start) => entry.position + start <= position);
       if (at === undefined || !isArchivable(entry, at) || selectRecord(entry, at, topics)) continue;
-      if (++dead >= taken * DEAD_SHARE && dead * strideBytes >= limits.minJobBytes)
+      if (++dead >= taken * DEAD_FRACTION && dead * strideBytes >= limits.minJobBytes)
         deadEnd = fromPosition + Math.floor(taken * strideBytes);
     }
     // What follows a dead part is sampled again, more densely.
@@ -132,7 +132,7 @@ export class LogPlanner {
     if (deadEnd === 0) return null;
     // Only the deletion of a whole segment frees space.
     const end = Math.min(endPosition, log.segmentsIn(deadEnd - 1, deadEnd)[0]!.end);
-    return dead * strideBytes >= (end - fromPosition) * DEAD_SHARE ? end : deadEnd;
+    return dead * strideBytes >= (end - fromPosition) * DEAD_FRACTION ? end : deadEnd;
   }
 
   /** A few entries must not keep a large or damaged segment whose other entries are archived. */
@@ -144,7 +144,7 @@ export class LogPlanner {
       return end;
     if (fromPosition - start < limits.minJobBytes) return null;
     // The segments of followers can end a little later.
-    const limit = fromPosition + (end - start) * SEGMENT_REST_SHARE;
+    const limit = fromPosition + (end - start) * SEGMENT_REST_FRACTION;
     return [endPosition, end].find((position) => position <= limit) ?? null;
   }
 

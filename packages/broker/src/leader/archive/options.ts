@@ -31,7 +31,7 @@ export const archiverLimits = {
   maxBatchWaitMs: 15 * 60_000,
   /** The shortest interval between two estimates of the dead part of the log. */
   sampleIntervalMs: 3_000,
-  /** A merge takes at least this many files, none of which is more than twice its share. */
+  /** A merge takes at least this many files, none of which is more than twice the average size. */
   minMergeFiles: 8,
   /** Files with younger messages are not merged. */
   mergeAfterMs: 10 * 60_000,

@@ -46,14 +46,14 @@ const DROPPED_FILES_MAX = 256;
 const INPUT_FILES_MAX = 32;
 /** A job keeps its tables in memory, where they are five to six times as large as in the index part. */
 const TABLE_BYTES_PER_INDEX_BYTE = 6;
-/** The dead share from which a file is rewritten. */
-const DEAD_SHARE = { local: 1 / 4, diskShort: 1 / 16, remote: 3 / 4 };
-/** Disk pressure causes rewrites only if together they free this share of the disk. */
-const WORTHWHILE_DISK_SHARE = 1 / 200;
+/** The dead fraction from which a file is rewritten. */
+const DEAD_FRACTION = { local: 1 / 4, diskShort: 1 / 16, remote: 3 / 4 };
+/** Disk pressure causes rewrites only if together they free this fraction of the disk. */
+const WORTHWHILE_DISK_FRACTION = 1 / 200;
 /** A file is about to expire in the last eighth of its retention, and until trims have caught up. */
-const [EXPIRY_SHARE, TRIM_DELAY_MS] = [1 / 8, 60_000];
-/** As shares of a full job: below the first, sizes count as equal; above the second, S3 files stay. */
-const [TINY_SHARE, REMOTE_MERGE_SHARE] = [1 / 2048, 1 / 64];
+const [EXPIRY_FRACTION, TRIM_DELAY_MS] = [1 / 8, 60_000];
+/** As fractions of a full job: below the first, sizes count as equal; above the second, S3 files stay. */
+const [TINY_FRACTION, REMOTE_MERGE_FRACTION] = [1 / 2048, 1 / 64];
 
 /** The most bytes that a job of freely chosen size writes. It shrinks with the free space. */
 export function jobBytesMax({ freeBytes, totalBytes, limits }: Conditions): number {
@@ -113,16 +113,16 @@ function* planRewrite(files: readonly FileFacts[], conditions: Conditions): Step
       candidates.push(one);
   });
   const local = candidates.filter(
-    (one) => !isRemote(one) && deadShare(one) >= DEAD_SHARE.diskShort,
+    (one) => !isRemote(one) && deadFraction(one) >= DEAD_FRACTION.diskShort,
   );
   const deadBytes = local.reduce((total, { usage }) => total + usage!.deadBytes, 0);
   const isUrgent =
-    conditions.isDiskShort && deadBytes >= conditions.totalBytes * WORTHWHILE_DISK_SHARE;
+    conditions.isDiskShort && deadBytes >= conditions.totalBytes * WORTHWHILE_DISK_FRACTION;
   const due = isUrgent
     ? local
     : candidates.filter(
         (one) =>
-          deadShare(one) >= DEAD_SHARE[isRemote(one) ? 'remote' : 'local'] &&
+          deadFraction(one) >= DEAD_FRACTION[isRemote(one) ? 'remote' : 'local'] &&
           !isAboutToExpire(one, conditions),
       );
   if (due.length === 0) return null;
@@ -144,7 +144,7 @@ function* planMerge(files: readonly FileFacts[], conditions: Conditions): Steps<
       isMergeable(one, conditions)
         ? Math.max(
             spaceFor(one),
-            bytesMax * TINY_SHARE,
+            bytesMax * TINY_FRACTION,
             bytesMax * ((one.file.index.sizeBytes * TABLE_BYTES_PER_INDEX_BYTE) / maxTableBytes),
           )
         : Infinity,
@@ -171,23 +171,23 @@ function isMergeable(one: FileFacts, conditions: Conditions): boolean {
 }
 
 function hasMergeableSize(one: FileFacts, conditions: Conditions): boolean {
-  return !isRemote(one) || one.file.data.sizeBytes <= jobBytesMax(conditions) * REMOTE_MERGE_SHARE;
+  return !isRemote(one) || one.file.data.sizeBytes <= jobBytesMax(conditions) * REMOTE_MERGE_FRACTION;
 }
 
 function isAboutToExpire({ file, usage }: FileFacts, { nowMs }: Conditions): boolean {
   const leftMs = file.throughMs + usage!.retentionMs - nowMs;
-  return leftMs > -TRIM_DELAY_MS && leftMs < usage!.retentionMs * EXPIRY_SHARE;
+  return leftMs > -TRIM_DELAY_MS && leftMs < usage!.retentionMs * EXPIRY_FRACTION;
 }
 
 /** The local space that a job needs for one input: its live part, and its download. */
 function spaceFor(one: FileFacts): number {
   const { data, index } = one.file;
   return (
-    (data.sizeBytes + index.sizeBytes) * (1 - deadShare(one)) + (isRemote(one) ? data.sizeBytes : 0)
+    (data.sizeBytes + index.sizeBytes) * (1 - deadFraction(one)) + (isRemote(one) ? data.sizeBytes : 0)
   );
 }
 
-function deadShare({ usage }: FileFacts): number {
+function deadFraction({ usage }: FileFacts): number {
   return usage!.deadBytes / (usage!.deadBytes + usage!.liveBytes || 1);
 }
 

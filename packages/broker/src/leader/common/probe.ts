@@ -68,8 +68,8 @@ const COUNTERS = {
     'raftmq_pull_cursors_refused_total',
     'Requests refused because the leader tracks 200,000 positions of pulling consumers.',
   ],
-  sharesChanged: [
-    'raftmq_shared_group_changes_total',
+  divisionsChanged: [
+    'raftmq_mixed_group_changes_total',
     'Times that a gRPC consumer joined or left a group with remoting consumers.',
   ],
   remotingRetriesReceived: [

@@ -36,7 +36,7 @@ beforeEach(async () => {
 async function pull(client: PullClient, offset: number, { at = a, queueId = 0 } = {}) {
   const { signal } = new AbortController();
   const request = { ...QUEUE, queueId, offset, batchSize: 8, pollingMs: 0, filter: ALL_MESSAGES };
-  const result = await at.service.keptOffsets.pull({ ...request, signal }, client, null);
+  const result = await at.service.clientManagedOffsets.pull({ ...request, signal }, client, null);
   if (result.records.length > 0) return result.records.map((one) => storedBody(one)).join('');
   return `${result.misplaced === null ? 'continue at' : 'moved to'} ${result.nextOffset}`;
 }
@@ -71,7 +71,7 @@ async function exchange(...all: readonly ServiceFixture[]): Promise<void> {
 
 test('a leader that never saw a consumer still corrects it in a recreated topic', async () => {
   await recreate('x', 'y', 'z');
-  await a.service.keptOffsets.commit(QUEUE, 2, PUSH);
+  await a.service.clientManagedOffsets.commit(QUEUE, 2, PUSH);
   expect(await a.service.consumers.committedOffset(QUEUE)).toBeNull();
   expect(await pull(PUSH, 2)).toBe('moved to 0');
   expect(await pull({ ...BROADCASTING, clientId: 'b', connectionId: 'b:1' }, 9)).toBe('moved to 0');
@@ -117,16 +117,16 @@ test('a broadcasting consumer that loses the moved offset is led there, and only
 });
 
 test('a stuck consumer is notified by the next leader, and again if it ignores that', async () => {
-  const { keptOffsets } = a.service;
+  const { clientManagedOffsets } = a.service;
   await a.send('a', 'b', 'c');
-  await keptOffsets.commit(QUEUE, 1, PUSH);
+  await clientManagedOffsets.commit(QUEUE, 1, PUSH);
   await reset('end');
   await failOver();
   const notifications = [];
   for (const waitMs of [0, 5_000, 45_000]) {
     await a.clock.advance(waitMs);
-    await keptOffsets.commit(QUEUE, 1, PUSH, () => Promise.resolve(true));
-    notifications.push(keptOffsets.unannounced(QUEUE, PUSH, SEND).map(({ offset }) => offset));
+    await clientManagedOffsets.commit(QUEUE, 1, PUSH, () => Promise.resolve(true));
+    notifications.push(clientManagedOffsets.unannounced(QUEUE, PUSH, SEND).map(({ offset }) => offset));
   }
   expect(notifications).toEqual([[3], [], [3]]);
 });
@@ -140,7 +140,7 @@ test('the record of stale consumers expires after a day', async () => {
   await failOver();
   // A new leader first waits for broadcasting consumers.
   await a.clock.advance(120_000);
-  await a.service.keptOffsets.commit(QUEUE, 0);
+  await a.service.clientManagedOffsets.commit(QUEUE, 0);
   await a.send('next');
   expect(record()).toBeNull();
 });
@@ -162,7 +162,7 @@ test('only a group that locks its queues waits in a new queue', async () => {
   expect(await pull(PUSH, 0, { queueId: 1 })).toBe('b');
   a.service.consumerTable.lock(QUEUE, 'a');
   expect(await pull(PUSH, 0, { queueId: 1 })).toBe('continue at 0');
-  await a.service.keptOffsets.commit(QUEUE, 1, PUSH);
+  await a.service.clientManagedOffsets.commit(QUEUE, 1, PUSH);
   expect(await pull(PUSH, 0, { queueId: 1 })).toBe('b');
 });
 
@@ -181,7 +181,7 @@ test('an orderly consumer waits for the messages that a message group left at an
     service.consumerTable.lock(QUEUE, 'a');
   }
   expect(await pull(PUSH, 0, { at: b })).toBe('continue at 0');
-  await a.service.keptOffsets.commit(QUEUE, 1, PUSH);
+  await a.service.clientManagedOffsets.commit(QUEUE, 1, PUSH);
   await exchange(a, b);
   expect(await pull(PUSH, 0, { at: b })).toBe('2');
 });
@@ -203,17 +203,17 @@ test.each([
 ])(
   'an unknown consumer skips nothing after %s, even if another member made progress',
   async (_, change) => {
-    const { consumers, keptOffsets } = a.service;
+    const { consumers, clientManagedOffsets } = a.service;
     await a.send('x', 'y', 'z');
     await change();
     await consumers.updateOffset(QUEUE, 1);
     await failOver();
 
-    await keptOffsets.commit(QUEUE, 3, PUSH);
+    await clientManagedOffsets.commit(QUEUE, 3, PUSH);
     expect(await consumers.committedOffset(QUEUE)).toBe(1);
     // A harmless commit does not show where the consumer pulls.
     const other = { ...PUSH, clientId: 'b', connectionId: 'host:2' };
-    await keptOffsets.commit(QUEUE, 1, other);
+    await clientManagedOffsets.commit(QUEUE, 1, other);
     expect(await pull(other, 2)).toBe('moved to 1');
     expect(await pull({ ...PUSH, clientId: 'c', connectionId: 'host:3' }, 1)).toBe('yz');
   },
@@ -232,8 +232,8 @@ test.each([-5, Number.MAX_SAFE_INTEGER])('a reset follows a pull at offset %d', 
 test('a tool sets offsets over one connection before and after each kind of change', async () => {
   const tool: PullClient = { ...PUSH, clientId: '', kind: 'tool' };
   const set = async (offset: number): Promise<number | null> => {
-    await a.service.keptOffsets.commit(QUEUE, offset, tool, () => Promise.resolve(true));
-    return a.service.keptOffsets.start(QUEUE, tool);
+    await a.service.clientManagedOffsets.commit(QUEUE, offset, tool, () => Promise.resolve(true));
+    return a.service.clientManagedOffsets.start(QUEUE, tool);
   };
   await a.send('a', 'b', 'c');
   expect(await set(1)).toBe(1);
@@ -245,14 +245,14 @@ test('a tool sets offsets over one connection before and after each kind of chan
 
 test('a connector that never pulls commits again once it has read the offset', async () => {
   const connector = LITE_PULL;
-  const { keptOffsets } = a.service;
+  const { clientManagedOffsets } = a.service;
   await a.send('a', 'b', 'c');
-  expect(await keptOffsets.commit(QUEUE, 1, connector)).toBe(true);
+  expect(await clientManagedOffsets.commit(QUEUE, 1, connector)).toBe(true);
   await reset('beginning');
-  expect(await keptOffsets.commit(QUEUE, 2, connector)).toBe(false);
-  expect(await keptOffsets.start(QUEUE, connector)).toBe(0);
-  expect(await keptOffsets.commit(QUEUE, 2, connector)).toBe(false);
-  expect(await keptOffsets.commit(QUEUE, 3, connector)).toBe(true);
+  expect(await clientManagedOffsets.commit(QUEUE, 2, connector)).toBe(false);
+  expect(await clientManagedOffsets.start(QUEUE, connector)).toBe(0);
+  expect(await clientManagedOffsets.commit(QUEUE, 2, connector)).toBe(false);
+  expect(await clientManagedOffsets.commit(QUEUE, 3, connector)).toBe(true);
   expect(await a.service.consumers.committedOffset(QUEUE)).toBe(3);
 });
 
@@ -260,15 +260,15 @@ test('a commit that goes back stops at the first retained message', async () => 
   await a.send('a', 'b');
   await a.service.retention.purge('T', Infinity, false);
   await a.send('c');
-  await a.service.keptOffsets.commit(QUEUE, 3);
-  await a.service.keptOffsets.commit(QUEUE, 0, undefined, async () => true);
+  await a.service.clientManagedOffsets.commit(QUEUE, 3);
+  await a.service.clientManagedOffsets.commit(QUEUE, 0, undefined, async () => true);
   expect(await a.service.consumers.committedOffset(QUEUE)).toBe(2);
 });
 
 test('at the limit on cursors, a new consumer is refused and known consumers continue', async () => {
   await a.send('a');
   expect(await pull(PUSH, 0)).toBe('a');
-  for (let i = 1; i < 200_000; i++) a.service.keptOffsets.addBroadcasting('g', 'T', `c${i}`, '');
+  for (let i = 1; i < 200_000; i++) a.service.clientManagedOffsets.addBroadcasting('g', 'T', `c${i}`, '');
   const late = { ...BROADCASTING, clientId: 'late', connectionId: 'late:1' };
   expect(await codeOf(pull(late, 0))).toBe('TOO_MANY_REQUESTS');
   expect(await pull(PUSH, 0)).toBe('a');
@@ -326,7 +326,7 @@ test('consumers wait for a reset whose outcome is unknown, and follow it once it
   await settle();
   a.node.expire();
   expect(await code).toBe('REQUEST_TIMEOUT');
-  const requests = Promise.all([pull(PUSH, 3), a.service.keptOffsets.commit(QUEUE, 3, PUSH)]);
+  const requests = Promise.all([pull(PUSH, 3), a.service.clientManagedOffsets.commit(QUEUE, 3, PUSH)]);
   await settle();
   a.node.hold = false;
   a.node.commit();
@@ -352,13 +352,13 @@ test('consumers stop waiting for a reset when the leader steps down, and stay if
 });
 
 test('a gRPC member holds what it has not been sent for as long as it subscribes to the topic', async () => {
-  const { cursors, keptOffsets, subscriptions } = a.service;
+  const { cursors, clientManagedOffsets, subscriptions } = a.service;
   const held = () => [...cursors.uncommitted()].filter(Boolean);
   await a.send('a', 'b');
   subscriptions.declared('c', 'g', new Map([['T', '*']]));
   const { signal } = new AbortController();
   const request = { ...QUEUE, offset: 0, batchSize: 8, pollingMs: 0, filter: ALL_MESSAGES, signal };
-  await keptOffsets.pullAs(request, 'c', (result) => ({ ...result, nextOffset: 1 }));
+  await clientManagedOffsets.pullAs(request, 'c', (result) => ({ ...result, nextOffset: 1 }));
   subscriptions.declared('c', 'g', new Map(Object.entries({ T: '*', U: '*' })));
   a.clock.nowMs += 11 * 60_000;
   subscriptions.seen('c', 'g');

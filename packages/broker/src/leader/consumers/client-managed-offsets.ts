@@ -47,8 +47,8 @@ export interface ClientManagedOffsetsOptions extends LeaderContext {
     updateOffset(queue: GroupQueue, offset: number, user?: ShareUser): Promise<number>;
   };
   readonly names: TopicsAndGroups;
-  /** See `QueueShares`. */
-  readonly shares: { isShared(queue: GroupQueue): boolean };
+  /** See `QueueDivision`. */
+  readonly division: { isMixed(queue: GroupQueue): boolean };
 }
 
 const SLAVE_OFFSETS_PER_ENTRY = 250;
@@ -78,7 +78,7 @@ export class ClientManagedOffsets {
    * @throws MqError see `ConsumerCalls.committedOffset`
    */
   async start(queue: GroupQueue, client: PullClient): Promise<number | null> {
-    const { consumers, consumeQueues, cursors, groupOffsets, names, settings, shares } =
+    const { consumers, consumeQueues, cursors, groupOffsets, names, settings, division } =
       this.#options;
     const { group, topic, queueId } = queue;
     let offset = await consumers.committedOffset(queue);
@@ -96,7 +96,7 @@ export class ClientManagedOffsets {
     if (cursor.phase === 'new' && cursors.admits(entry, client.user)) this.#add(visit);
     cursor.hasStartedHere = true;
     // gRPC members read a shared queue from its start, so the client must not skip to its end.
-    const readsAll = entry.startsAtFirst || topic === retryTopic(group) || shares.isShared(queue);
+    const readsAll = entry.startsAtFirst || topic === retryTopic(group) || division.isMixed(queue);
     if (hasStart || readsAll) offset ??= consumeQueues.minOffset(topic, queueId);
     if (cursor.isStale) offset = cursor.queriedOffset = moveOf(cursor, this.#stateOf(visit)).offset;
     return offset;

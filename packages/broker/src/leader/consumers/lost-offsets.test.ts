@@ -27,7 +27,7 @@ function requestAt(offset: number, group = 'g') {
 }
 
 async function pull(client: PullClient, offset: number): Promise<string> {
-  const result = await a.service.keptOffsets.pull(requestAt(offset), client, null);
+  const result = await a.service.clientManagedOffsets.pull(requestAt(offset), client, null);
   if (result.records.length > 0) return result.records.map((one) => storedBody(one)).join('');
   return `${result.misplaced === null ? 'continue at' : 'moved to'} ${result.nextOffset}`;
 }
@@ -54,7 +54,7 @@ test.each([
   ['pull', 'moved to 2', PULL],
 ])('a %s consumer with a lost offset gets "%s", also after a restart', async (_, to, client) => {
   await diverge();
-  await a.service.keptOffsets.commit(QUEUE, 1);
+  await a.service.clientManagedOffsets.commit(QUEUE, 1);
   a = await a.successor();
   expect([await pull(client, 3), await pull(client, 9)]).toEqual([to, to]);
   expect(await pull(client, Number(to.at(-1)))).toContain('xyz');
@@ -77,7 +77,7 @@ test('a broadcasting consumer returns once, to the first divergence that it has 
 
 test('after a restart, the backlog of a broadcasting group is needed for two minutes', async () => {
   await a.send('a', 'b');
-  await a.service.keptOffsets.pull(requestAt(0, 'new'), BROADCASTING, null);
+  await a.service.clientManagedOffsets.pull(requestAt(0, 'new'), BROADCASTING, null);
   await a.send('c');
   a = await a.successor();
   expect([...a.service.cursors.uncommitted()]).toEqual([{ ...QUEUE, group: 'new', offset: 0 }]);
@@ -89,7 +89,7 @@ test('a refused write of the cursors is repeated', async () => {
   await a.send('a', 'b');
   await a.service.metadata.putGroup({ name: 'new', fifo: false, maxAttempts: 3 });
   a.node.refuse = 'overloaded';
-  await a.service.keptOffsets.pull(requestAt(0, 'new'), BROADCASTING, null);
+  await a.service.clientManagedOffsets.pull(requestAt(0, 'new'), BROADCASTING, null);
   await a.clock.advance(1_500);
   a.node.refuse = null;
   await a.clock.advance(1_500);
@@ -99,19 +99,19 @@ test('a refused write of the cursors is repeated', async () => {
 
 test('a group without an offset that starts at the end returns only to the divergence', async () => {
   await diverge();
-  expect(await a.service.keptOffsets.start(QUEUE, PUSH)).toBeNull();
+  expect(await a.service.clientManagedOffsets.start(QUEUE, PUSH)).toBeNull();
   expect(await pull(PUSH, 5)).toBe('continue at 2');
   expect(await pull(PUSH, 2)).toBe('xyz');
-  expect(await a.service.keptOffsets.commit(QUEUE, 5, PUSH)).toBe(true);
+  expect(await a.service.clientManagedOffsets.commit(QUEUE, 5, PUSH)).toBe(true);
 });
 
 test('a connector commits again once it has read the offset, and a tool at any time', async () => {
   await diverge();
-  const { keptOffsets } = a.service;
-  expect(await keptOffsets.commit(QUEUE, 3, PUSH)).toBe(false);
-  expect(await keptOffsets.start(QUEUE, PUSH)).toBe(0);
-  expect(await keptOffsets.commit(QUEUE, 4, PUSH)).toBe(true);
-  expect(await keptOffsets.commit(QUEUE, 5, { ...UNKNOWN, kind: 'tool' })).toBe(true);
+  const { clientManagedOffsets } = a.service;
+  expect(await clientManagedOffsets.commit(QUEUE, 3, PUSH)).toBe(false);
+  expect(await clientManagedOffsets.start(QUEUE, PUSH)).toBe(0);
+  expect(await clientManagedOffsets.commit(QUEUE, 4, PUSH)).toBe(true);
+  expect(await clientManagedOffsets.commit(QUEUE, 5, { ...UNKNOWN, kind: 'tool' })).toBe(true);
 });
 
 test('a promoted slave keeps only commits of messages that it has served itself', async () => {
@@ -174,16 +174,16 @@ function modelConsumer(client: PullClient, i: number) {
   const seen = new Set<string>();
   let offset = 0;
   const read = async (): Promise<void> => {
-    const result = await a.service.keptOffsets.pull(requestAt(offset, queue.group), client, null);
+    const result = await a.service.clientManagedOffsets.pull(requestAt(offset, queue.group), client, null);
     for (const record of result.records) seen.add(storedBody(record).toString());
     offset = result.nextOffset;
   };
   const commit = async (): Promise<void> => {
     if (client === BROADCASTING) return;
-    await codeOf(a.service.keptOffsets.commit(queue, offset, client));
+    await codeOf(a.service.clientManagedOffsets.commit(queue, offset, client));
   };
   const restart = async (): Promise<void> => {
-    if (client !== BROADCASTING) offset = (await a.service.keptOffsets.start(queue, client)) ?? 0;
+    if (client !== BROADCASTING) offset = (await a.service.clientManagedOffsets.start(queue, client)) ?? 0;
   };
   return { seen, read, steps: [read, read, read, commit, restart] };
 }

@@ -3,7 +3,7 @@ import { type LeaderContext } from '../common/context.js';
 import { addCount } from '../common/counts.js';
 
 /** The rest of the limit is left for operators, and for the topics that the broker itself needs. */
-const ON_DEMAND_SHARE = 0.9;
+const ON_DEMAND_FRACTION = 0.9;
 
 /**
  * Keeps requests from creating more topics than the NameServers would route. It does not apply to
@@ -23,7 +23,7 @@ export class TopicLimit {
   /** The number of topics at which automatic creation stops. */
   get onDemandMax(): number {
     const max = Math.min(this.#options.settings.maxTopics, this.nameserverMax());
-    return Math.ceil(max * ON_DEMAND_SHARE);
+    return Math.ceil(max * ON_DEMAND_FRACTION);
   }
 
   /** Describes the limit if it has stopped automatic creation; otherwise null. */

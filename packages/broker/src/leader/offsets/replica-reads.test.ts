@@ -15,11 +15,11 @@ beforeEach(async () => {
 });
 
 test('an offset that was committed at a slave does not apply to a recreated topic', async () => {
-  const { replicaReads, keptOffsets, metadata } = f.service;
+  const { replicaReads, clientManagedOffsets, metadata } = f.service;
   replicaReads.commit(QUEUE, 2);
   await metadata.deleteTopic('T');
   await createTopic();
   expect(replicaReads.committed(QUEUE)).toBeNull();
-  await replicaReads.handOver(8, (all) => keptOffsets.commitFromSlave(all).then(() => true));
+  await replicaReads.handOver(8, (all) => clientManagedOffsets.commitFromSlave(all).then(() => true));
   expect(replicaReads.committed(QUEUE)).toBeNull();
 });

@@ -78,7 +78,7 @@ export class GroupReassignment {
   }
 
   /**
-   * Takes over this broker group's share of the message groups, including those of removed broker
+   * Takes over this broker group's part of the message groups, including those of removed broker
    * groups. The join is complete when `topicsMoving` is 0.
    */
   async join(): Promise<MoveProgress> {

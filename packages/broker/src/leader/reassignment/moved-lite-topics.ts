@@ -21,7 +21,7 @@ export interface MovedLiteTopicsOptions extends LeaderContext {
   readonly consumeQueues: Pick<ConsumeQueueStore, 'minOffset' | 'maxOffset' | 'read'>;
 }
 
-/** The delay before a scan grows with the number of lite topics, which bounds its share of CPU. */
+/** The delay before a scan grows with the number of lite topics, which bounds its fraction of CPU. */
 const PAUSE_MS = 200;
 const LITE_TOPICS_PER_PAUSE_MS = 10;
 const MARKS_PER_PART = 1_024;

@@ -18,7 +18,7 @@ import { type GroupOffsets } from '../offsets/group-offsets.js';
 import { type RetryTopicDrainer } from './retry-topic-drainer.js';
 import { readsLiteTopics, requireLiteStart } from './lite-readers.js';
 import { type Puller } from './puller.js';
-import { type QueueShares } from './queue-shares.js';
+import { type QueueDivision } from './queue-division.js';
 import { type ReceiptSecret } from '../common/receipt-secret.js';
 import { type Receiver } from './receiver.js';
 import { type LeaseRenewer } from './lease-renewer.js';
@@ -32,7 +32,7 @@ export interface ConsumerCallsOptions extends LeaderContext {
   readonly secret: ReceiptSecret;
   readonly receiver: Receiver;
   readonly puller: Puller;
-  readonly shares: QueueShares;
+  readonly division: QueueDivision;
   readonly consumerTable: ConsumerTable;
   readonly subscriptions: SubscriptionWatch;
   readonly retryDrainer: RetryTopicDrainer;
@@ -51,7 +51,7 @@ export class ConsumerCalls {
     this.#options = options;
     options.consumerTable.onLost = ({ clientId, group }) => {
       this.releaseClient(clientId, group);
-      if (options.leadership.serves) options.shares.notifyChange(group);
+      if (options.leadership.serves) options.division.notifyChange(group);
     };
   }
 
@@ -155,15 +155,15 @@ export class ConsumerCalls {
   }
 
   /**
-   * Ends a client's lite subscriptions and its share of the queues. Its auto-renewed messages become
+   * Ends a client's lite subscriptions and its part of the queues. Its auto-renewed messages become
    * visible after 1 s.
    */
   releaseClient(clientId: string, group: string | null): void {
-    const { leadership, renewals, lite, shares } = this.#options;
+    const { leadership, renewals, lite, division } = this.#options;
     if (!leadership.role.writable) return;
     renewals.gone(clientId, group);
     lite.clientGone(clientId, group);
-    shares.receiverGone(clientId, group);
+    division.receiverGone(clientId, group);
   }
 
   /** Reads from an offset on, without a lease. */
@@ -177,7 +177,7 @@ export class ConsumerCalls {
       await names.createGroup(request.group, request.user);
       leadership.requireLeader();
     }
-    return await this.#options.shares.pull(request, puller);
+    return await this.#options.division.pull(request, puller);
   }
 
   /**

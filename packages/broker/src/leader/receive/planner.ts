@@ -16,7 +16,7 @@ import {
   type QueueLock,
   type QueuePlan,
 } from './queue-locks.js';
-import { type QueueShares } from './queue-shares.js';
+import { type QueueDivision } from './queue-division.js';
 import {
   SCAN_BUDGET,
   SKIP_RECORD_MIN,
@@ -34,7 +34,7 @@ export interface PlannerOptions extends LeaderContext {
   readonly consumeQueues: QueueReader;
   readonly placement: Placement;
   readonly skipped: FilterSkipTracker;
-  readonly shares: QueueShares;
+  readonly division: QueueDivision;
 }
 
 /** What stays the same during a scan for one call. */
@@ -145,7 +145,7 @@ export class Planner {
     const { call, topic, group } = scope;
     const batchSize = call.batchSizeMax;
     const isLarge = queues.length > QUEUES_OF_SMALL_TOPICS;
-    const heldFor = this.#options.shares.heldFor(call);
+    const heldFor = this.#options.division.heldFor(call);
     // A FIFO push consumer processes a batch sequentially, so a hung listener would block every
     // queue in the batch.
     const { autoRenew, isSequential = false } = call.request;

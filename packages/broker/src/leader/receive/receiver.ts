@@ -39,7 +39,7 @@ import {
   type QueueLock,
   type QueuePlan,
 } from './queue-locks.js';
-import { type QueueShares } from './queue-shares.js';
+import { type QueueDivision } from './queue-division.js';
 import { type LeaseRenewer } from './lease-renewer.js';
 import { SelectedRecords, type RecordLog } from './selected-records.js';
 import { type CachedRecordLookup } from './selection.js';
@@ -54,7 +54,7 @@ export interface ReceiverOptions extends LeaderContext {
   readonly attempts: ReceiveDeduplicator;
   readonly renewals: LeaseRenewer;
   readonly placement: Placement;
-  readonly shares: QueueShares;
+  readonly division: QueueDivision;
   readonly overlaps: Overlaps;
   readonly polls: PollRegistry;
 }

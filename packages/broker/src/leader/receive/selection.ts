@@ -141,14 +141,14 @@ export function select(
   const onlyPoison = hasPoison && request.firstAlways && !preferFresh;
   if (hasPoison) again = again.filter((candidate) => needsOwnBatch(candidate) === onlyPoison);
   const countMax = onlyPoison ? 1 : request.countMax;
-  const share = countMax === 1 ? (preferFresh ? 0 : 1) : Math.ceil(countMax / 2);
+  const retriesMax = countMax === 1 ? (preferFresh ? 0 : 1) : Math.ceil(countMax / 2);
   let used = 0;
   const takeRetries = (max: number): void => {
     while (used < again.length && retries.length < max && budget.take(again[used]!)) {
       retries.push(again[used++]!);
     }
   };
-  takeRetries(ordered ? countMax : share);
+  takeRetries(ordered ? countMax : retriesMax);
   const scan = new Scan(request, state, plan.newFromOffset, scanFrom);
   const newMax = plan.exhausted.length > 0 ? 0 : Math.min(plan.newMax, countMax - retries.length);
   const fresh = newMax > 0 ? scan.run(newMax, budget) : [];

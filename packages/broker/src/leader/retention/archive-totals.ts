@@ -15,7 +15,7 @@ export interface QueueTotal {
   endOffset: number;
   /** Before compression. */
   sizeBytes: number;
-  /** On the disk of a replica, with a share of the index parts. */
+  /** On the disk of a replica, with its fraction of the index parts. */
   localBytes: number;
   s3Bytes: number;
 }
@@ -80,8 +80,8 @@ export class ArchiveTotals {
 
   /** @returns whether the file could be read */
   *#add(totals: Map<string, TopicTotal>, file: ArchiveFileInfo): Steps<boolean> {
-    const s3Share = Number(file.location !== '');
-    const localShare = 1 - s3Share + file.index.sizeBytes / (file.data.sizeBytes || 1);
+    const s3Fraction = Number(file.location !== '');
+    const localFraction = 1 - s3Fraction + file.index.sizeBytes / (file.data.sizeBytes || 1);
     try {
       const extents = this.#archive.extents(file.name);
       yield* eachInSteps(extents ?? [], EXTENTS_PER_STEP, (extent) => {
@@ -95,8 +95,8 @@ export class ArchiveTotals {
         }
         total.endOffset = fromOffset + extent.count;
         total.sizeBytes += extent.sizeBytes;
-        total.localBytes += storedBytes * localShare;
-        total.s3Bytes += storedBytes * s3Share;
+        total.localBytes += storedBytes * localFraction;
+        total.s3Bytes += storedBytes * s3Fraction;
       });
       return extents !== null;
     } catch (error) {

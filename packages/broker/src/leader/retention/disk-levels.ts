@@ -35,10 +35,10 @@ const ARCHIVE_MARGIN_PERCENT = 10;
 export const BACKLOG_MARGIN_PERCENT = 5;
 const SPARE_LOG_MARGIN_PERCENT = 5;
 const HOLD_MARGIN_PERCENT = 7;
-/** A trim frees this share of the disk more than is needed, so that trims are rare. */
-const TRIM_STEP_SHARE = 1 / 50;
-/** Data below this share of a disk is not the reason why it is full. */
-const NEGLIGIBLE_SHARE = 1 / 128;
+/** A trim frees this fraction of the disk more than is needed, so that trims are rare. */
+const TRIM_STEP_FRACTION = 1 / 50;
+/** Data below this fraction of a disk is not the reason why it is full. */
+const NEGLIGIBLE_FRACTION = 1 / 128;
 
 /** The disk usage in percent from which retention frees space. */
 export function cleanupPercent(settings: DiskSettings): number {
@@ -86,7 +86,7 @@ export function exhaustedPercent({ diskRefusePercent }: Refusal): number {
 
 /** Whether data is too small to be blamed for filling a disk of `totalBytes`. */
 export function isNegligible(sizeBytes: number, totalBytes: number): boolean {
-  return sizeBytes < totalBytes * NEGLIGIBLE_SHARE;
+  return sizeBytes < totalBytes * NEGLIGIBLE_FRACTION;
 }
 
 /** The size of the log and the archive at which the disk has this usage. It can be negative. */
@@ -99,7 +99,7 @@ export function capacityBytes(space: DiskSpace, percent: number): number {
  * a workstation whose disk is full of other files.
  */
 export function smallStoreBytes({ totalBytes }: DiskSpace): number {
-  return Math.min(1024 ** 3, totalBytes * NEGLIGIBLE_SHARE);
+  return Math.min(1024 ** 3, totalBytes * NEGLIGIBLE_FRACTION);
 }
 
 /** Whether the disk is above this usage, and the log and the archive are large enough to matter. */
@@ -124,7 +124,7 @@ export function excessOf(
     .filter((one) => isAbove(one, percentOf(one)) && !isFilledByOthers(one))
     .sort((a, b) => capacity(a) - capacity(b));
   if (space === undefined || sizeBytes <= capacity(space)) return null;
-  return { space, sizeBytes: sizeBytes - capacity(space) + space.totalBytes * TRIM_STEP_SHARE };
+  return { space, sizeBytes: sizeBytes - capacity(space) + space.totalBytes * TRIM_STEP_FRACTION };
 }
 
 /** Whether the disk would be full even without the log and the archive. */

@@ -271,9 +271,9 @@ test('retentionBytes spares a topic whose limit is raised after the scan', async
 
 test('the reset of a broadcasting group limits a trim whose scan missed it', async () => {
   await start({ T: 5 });
-  const { metadata, keptOffsets, consumers, retention } = f.service;
+  const { metadata, clientManagedOffsets, consumers, retention } = f.service;
   await metadata.putGroup({ name: 'all', fifo: false, maxAttempts: 5 });
-  keptOffsets.addBroadcasting('all', 'T', 'client', '');
+  clientManagedOffsets.addBroadcasting('all', 'T', 'client', '');
   await consumers.resetOffset('all', 'T', 0, { kind: 'offset', offset: 3 }, false);
   const topic = f.state.tables.topics.get('T')!;
   expect(await retention.trimAll([{ topic, starts: [5], keeps: 'unconsumed' }])).toEqual([3]);

@@ -75,8 +75,8 @@ interface DiskRetentionOptions {
 const INTERVAL_MS = 2_000;
 /** The interval while the log lacks the settings of this replica. */
 const REPORT_INTERVAL_MS = 200;
-/** A short disk that has grown by this share since the last scan is scanned without delay. */
-const URGENT_GROWTH_SHARE = 1 / 100;
+/** A short disk that has grown by this fraction since the last scan is scanned without delay. */
+const URGENT_GROWTH_FRACTION = 1 / 100;
 const FORECAST_INTERVAL_MS = 5_000;
 /** A scan waits this many times the duration of the last scan: if it may trim, and otherwise. */
 const [TRIM_SCAN_PAUSE, SCAN_PAUSE] = [10, 100];
@@ -98,7 +98,7 @@ export class DiskRetention {
   /** The sizes from the last scan of all topics, and what they depend on apart from the consumers. */
   #measured = { version: '', usages: [] as readonly TopicUsage[] };
   /** The lowest usage of the fullest disk since the last scan, from 0 to 1. */
-  #lowestShare = 0;
+  #lowestFraction = 0;
   #cancel: CancelTimer | null = null;
   #running: Promise<void> = Promise.resolve();
   #isClosed = false;
@@ -128,9 +128,9 @@ export class DiskRetention {
 
   /** Call it after each check of this disk, and each report of another. */
   diskChecked(): void {
-    const share = this.#fullestShare;
-    this.#lowestShare = Math.min(this.#lowestShare, share);
-    const hasGrown = share - this.#lowestShare >= URGENT_GROWTH_SHARE;
+    const fraction = this.#fullestFraction;
+    this.#lowestFraction = Math.min(this.#lowestFraction, fraction);
+    const hasGrown = fraction - this.#lowestFraction >= URGENT_GROWTH_FRACTION;
     if (hasGrown && this.#cancel !== null && this.#isPressed) void this.#run(true);
   }
 
@@ -187,7 +187,7 @@ export class DiskRetention {
     const { state, reportLimits, remoteReaders, messaging, clock } = this.#options;
     const { waitingSinceMs } = this.#options.agePolicy();
     reportLimits();
-    this.#lowestShare = this.#fullestShare;
+    this.#lowestFraction = this.#fullestFraction;
     const isPressed = this.#isPressed;
     await remoteReaders.refresh(isPressed);
     const { appliedIndex } = state;
@@ -379,7 +379,7 @@ export class DiskRetention {
     return messaging.role.writable && rangeBytes > (limits.current.retentionBytes || Infinity);
   }
 
-  get #fullestShare(): number {
+  get #fullestFraction(): number {
     return Math.max(...this.#options.disks.all.map((one) => one.usedBytes / (one.totalBytes || 1)));
   }
 }

@@ -47,11 +47,11 @@ export function* consumedTrims(
     const levelBytes = Math.max(smallBytes / 2, levelFor(large.map(consumed), wantedBytes));
     for (const usage of wantedBytes < 1 ? [] : large) {
       const { topic, consumedEnds } = usage;
-      const share = 1 - levelBytes / consumed(usage);
-      if (share <= 0) continue;
+      const fraction = 1 - levelBytes / consumed(usage);
+      if (fraction <= 0) continue;
       wantedBytes -= consumed(usage) - levelBytes;
       const starts = consumedEnds.map(
-        (end, id) => end - Math.floor(Math.max(0, end - startOf(topic, id)) * (1 - share)),
+        (end, id) => end - Math.floor(Math.max(0, end - startOf(topic, id)) * (1 - fraction)),
       );
       trims.push({ topic, starts, keeps: 'unconsumed' });
       yield;

@@ -60,8 +60,8 @@ interface Checked extends TopicLimits {
 }
 
 const INTERVAL_MS = 2_000;
-/** A topic is trimmed by age once in this share of its limit, and at least once an hour. */
-const [AGE_STEP_SHARE, AGE_STEP_MAX_MS] = [1 / 100, 3_600_000];
+/** A topic is trimmed by age once in this fraction of its limit, and at least once an hour. */
+const [AGE_STEP_FRACTION, AGE_STEP_MAX_MS] = [1 / 100, 3_600_000];
 const TOPICS_PER_STEP = 256;
 /** The trims that are proposed together, and so may be applied in one turn. */
 const [BATCH_TOPICS_MAX, BATCH_QUEUES_MAX] = [32, 1_024];
@@ -314,7 +314,7 @@ function dueCutoffMs(checked: Checked, policy: AgePolicy, isRequested: boolean):
   if (checked.retentionMs === 0 && !policy.isDue && !isRequested) return null;
   const ageMs = checked.retentionMs || policy.defaultMs;
   const cutoffMs = policy.cutoffMs(ageMs);
-  const stepMs = isRequested ? 0 : Math.min(ageMs * AGE_STEP_SHARE, AGE_STEP_MAX_MS);
+  const stepMs = isRequested ? 0 : Math.min(ageMs * AGE_STEP_FRACTION, AGE_STEP_MAX_MS);
   return cutoffMs > policy.oldestMs && cutoffMs >= checked.cutoffMs + stepMs ? cutoffMs : null;
 }
 
@@ -326,7 +326,7 @@ function* batchesOf(trims: readonly Trim[]): Iterable<Trim[]> {
   let batch: Trim[] = [];
   let queues = 0;
   for (const trim of trims) {
-    // The count of a lite parent topic takes a turn's share of steps on its own.
+    // The count of a lite parent topic takes the steps of a whole turn on its own.
     queues += trim.topic.config.type === 'LITE' ? BATCH_QUEUES_MAX : trim.starts.length;
     if (batch.push(trim) < BATCH_TOPICS_MAX && queues < BATCH_QUEUES_MAX) continue;
     yield batch;

@@ -128,11 +128,11 @@ function addTotal(usage: TopicUsage, { queues }: TopicTotal, fromPosition: numbe
   let allBytes = 0;
   for (const total of queues.values()) {
     if (total.queueId < 0) continue;
-    const live = shareFrom(total, startOf(topic, total.queueId));
+    const live = fractionFrom(total, startOf(topic, total.queueId));
     const sizeBytes = total.sizeBytes * topic.storedCopies;
     allBytes += sizeBytes;
     usage.sizeBytes += sizeBytes * live;
-    add(total, live, shareFrom(total, consumedEnds[total.queueId] ?? 0));
+    add(total, live, fractionFrom(total, consumedEnds[total.queueId] ?? 0));
   }
   const commands = queues.get(-1);
   if (commands === undefined) return;
@@ -141,7 +141,7 @@ function addTotal(usage: TopicUsage, { queues }: TopicTotal, fromPosition: numbe
   add(commands, areKept ? 1 : usage.sizeBytes / (allBytes || 1), Number(usage.backlogBytes > 0));
 }
 
-/** The share of the messages from `offset` on. */
-function shareFrom({ fromOffset, endOffset }: QueueTotal, offset: number): number {
+/** The fraction of the messages from `offset` on. */
+function fractionFrom({ fromOffset, endOffset }: QueueTotal, offset: number): number {
   return Math.min(1, Math.max(0, endOffset - offset) / (endOffset - fromOffset || 1));
 }

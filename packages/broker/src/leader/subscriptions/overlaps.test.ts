@@ -136,9 +136,9 @@ describe.each([true, false])('a member whose connections have closed (FIFO: %s)'
   test('has left since then, unless it reconnects', async () => {
     await start({ fifo });
     await disconnect();
-    const { sharesChanged } = f.service.probe;
+    const { divisionsChanged } = f.service.probe;
     await f.clock.advance(10_000);
-    expect(f.service.probe.sharesChanged).toBeGreaterThan(sharesChanged);
+    expect(f.service.probe.divisionsChanged).toBeGreaterThan(divisionsChanged);
     expect([await consume('old'), await consume('old')]).toEqual(['a2', '']);
     expect([await letters(), f.service.probe.messagesDeferred]).toEqual([[], 0]);
   });

@@ -23,7 +23,7 @@ interface Place {
 
 /**
  * The scrub's target for the bucket. The connected replicas divide the files among themselves by name,
- * and each verifies the whole checksums of its share. A cursor is `POSITION NAME PART OFFSET CHECKSUM`.
+ * and each verifies the whole checksums of its files. A cursor is `POSITION NAME PART OFFSET CHECKSUM`.
  */
 export class BucketScrub implements Verifiable {
   readonly name = 's3';
@@ -35,8 +35,8 @@ export class BucketScrub implements Verifiable {
   }
 
   sizeBytes(): number {
-    const share = this.#options.table().catalog.files.filter(this.#share());
-    return share.reduce((total, { data, index }) => total + data.sizeBytes + index.sizeBytes, 0);
+    const assigned = this.#options.table().catalog.files.filter(this.#assignment());
+    return assigned.reduce((total, { data, index }) => total + data.sizeBytes + index.sizeBytes, 0);
   }
 
   unrepaired(): number {
@@ -71,7 +71,7 @@ export class BucketScrub implements Verifiable {
     return place === null || this.#options.remote.hasOutage(place.file) ? null : cursorAfter(place);
   }
 
-  #share(): (file: ArchiveFileInfo) => boolean {
+  #assignment(): (file: ArchiveFileInfo) => boolean {
     const { id, peersConnected } = this.#options.status();
     const rank = peersConnected.filter((other) => other < id).length;
     return ({ name, location }) =>
@@ -81,12 +81,12 @@ export class BucketScrub implements Verifiable {
   #placeOf(cursor: string): Place | null {
     const [position, name, part, at, checksum] = cursor.split(' ');
     const { files } = this.#options.table().catalog;
-    const isInShare = this.#share();
+    const isAssigned = this.#assignment();
     for (let i = firstEndingAfter(files, Number(position)); i < files.length; i++) {
       const file = files[i]!;
       if (file.name === name && file.location !== '')
         return { file, part: part as ArchivePart, at: Number(at), checksum: Number(checksum) };
-      if (isInShare(file)) return { file, part: 'data', at: 0, checksum: 0 };
+      if (isAssigned(file)) return { file, part: 'data', at: 0, checksum: 0 };
     }
     return null;
   }

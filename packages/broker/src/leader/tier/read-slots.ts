@@ -1,5 +1,5 @@
-/** One object gets at most this share of the slots, and of the places in the queue. */
-const OBJECT_SHARE = 1 / 4;
+/** One object gets at most this fraction of the slots, and of the places in the queue. */
+const OBJECT_FRACTION = 1 / 4;
 
 interface Usage {
   reading: number;
@@ -24,7 +24,7 @@ export class ReadSlots {
     const usage = this.#objects.get(path) ?? { reading: 0, waiting: 0 };
     const mustWait = !this.#hasSlot(usage);
     const isFull =
-      this.#waiting.length >= this.#maxWaiting || usage.waiting >= this.#maxWaiting * OBJECT_SHARE;
+      this.#waiting.length >= this.#maxWaiting || usage.waiting >= this.#maxWaiting * OBJECT_FRACTION;
     if (mustWait && isFull)
       throw new Error(`${this.#waiting.length} reads are already waiting. Try again.`);
     this.#objects.set(path, usage);
@@ -42,7 +42,7 @@ export class ReadSlots {
   }
 
   #hasSlot({ reading }: Usage): boolean {
-    return this.#reading < this.#maxReads && reading < this.#maxReads * OBJECT_SHARE;
+    return this.#reading < this.#maxReads && reading < this.#maxReads * OBJECT_FRACTION;
   }
 
   #count(usage: Usage, change: number): void {

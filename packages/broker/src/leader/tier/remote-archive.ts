@@ -33,8 +33,8 @@ const LIMITS = {
 };
 /** The access check makes four requests, and may have to obtain credentials. It gets 8 s more. */
 const ACCESS_COST_BYTES = 2 * 1024 ** 2;
-/** After a failed read, the bucket gets this share of `timeoutMs` to show that it responds. */
-const PROBE_TIMEOUT_SHARE = 1 / 5;
+/** After a failed read, the bucket gets this fraction of `timeoutMs` to show that it responds. */
+const PROBE_TIMEOUT_FRACTION = 1 / 5;
 const RETRIES_PER_CHECK = 8;
 
 export interface RemoteArchiveOptions {
@@ -87,7 +87,7 @@ export class RemoteArchive {
     this.#options = options;
     this.#limits = { ...LIMITS, ...options.limits };
     this.#calls = new BucketCalls(options.clock, this.#limits.timeoutMs);
-    this.#probes = new BucketCalls(options.clock, this.#limits.timeoutMs * PROBE_TIMEOUT_SHARE);
+    this.#probes = new BucketCalls(options.clock, this.#limits.timeoutMs * PROBE_TIMEOUT_FRACTION);
     this.#slots = new ReadSlots(this.#limits);
   }
 

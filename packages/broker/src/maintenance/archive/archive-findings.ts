@@ -14,8 +14,8 @@ interface ArchiveVitals {
 
 /** A job may fail once or twice because its inputs changed. */
 const FAILURES_MIN = 3;
-/** Index parts below this share of the disk are not blamed for filling it. */
-const INDEX_DISK_SHARE = 1 / 10;
+/** Index parts below this fraction of the disk are not blamed for filling it. */
+const INDEX_DISK_FRACTION = 1 / 10;
 const KEEP_OTHERS =
   'keep the other replicas of its broker group running, and start those that are down';
 
@@ -49,7 +49,7 @@ export function* indexFindings(
   { totalBytes, usedPercent }: Pick<DiskWatermark, 'totalBytes' | 'usedPercent'>,
   settings: DiskSettings,
 ): Iterable<HealthFinding> {
-  const isLarge = indexBytes * 2 >= sizeBytes && indexBytes >= totalBytes * INDEX_DISK_SHARE;
+  const isLarge = indexBytes * 2 >= sizeBytes && indexBytes >= totalBytes * INDEX_DISK_FRACTION;
   if (!isLarge || usedPercent < cleanupPercent(settings)) return;
   const percent = Math.floor((100 * indexBytes) / totalBytes);
   yield finding(

@@ -51,7 +51,7 @@ const FAILURE_PAUSE_MS = 50;
 const RETRY_BYTES_PER_MS = 1024;
 const LOG_INTERVAL_MS = 30_000;
 /**
- * The shares of the space above `diskRefusePercent` that a fetch leaves free. A file that replaces
+ * The fractions of the space above `diskRefusePercent` that a fetch leaves free. A file that replaces
  * local data may use most of it, because that is how a full replica frees space.
  */
 const [REBUILD_RESERVE, REPLACEMENT_RESERVE] = [0.8, 0.05];

@@ -11,10 +11,10 @@ import { laterCatalog } from './later-catalog.js';
 import { usedPercent, type SyncContext } from './options.js';
 
 /**
- * Only whole segments are deleted, so a segment is closed at these shares of the disk, of
+ * Only whole segments are deleted, so a segment is closed at these fractions of the disk, of
  * `retentionBytes` and of `archiveAfterMs`.
  */
-const [DISK_SHARE, BYTES_SHARE, ARCHIVE_SHARE] = [1 / 32, 1 / 8, 1 / 2];
+const [DISK_FRACTION, BYTES_FRACTION, ARCHIVE_FRACTION] = [1 / 32, 1 / 8, 1 / 2];
 const SEGMENT_LIMIT_MIN_BYTES = 1024 * 1024;
 /**
  * Without space for the head of a new segment, the write would stop the process. A larger reserve
@@ -37,7 +37,7 @@ export class Segments {
   /** Adapts the size of new segments to the disk and the settings. */
   limitSize(): void {
     const { log, settings } = this.#context;
-    log.segmentLimitBytes = Math.min(settings.segmentSizeBytes, this.#shareBytes());
+    log.segmentLimitBytes = Math.min(settings.segmentSizeBytes, this.#limitBytes());
   }
 
   async rollIfDue(): Promise<void> {
@@ -47,7 +47,7 @@ export class Segments {
     if (sizeBytes === 0 || disk.freeBytes < ROLL_FREE_MIN_BYTES) return;
     const isDue =
       sizeBytes > log.segmentLimitBytes ||
-      clock.wallMs() - firstStoreTimestampMs > settings.archiveAfterMs * ARCHIVE_SHARE ||
+      clock.wallMs() - firstStoreTimestampMs > settings.archiveAfterMs * ARCHIVE_FRACTION ||
       state.tables.archive.catalog.endPosition > start;
     if (isDue) await log.roll();
   }
@@ -73,7 +73,7 @@ export class Segments {
     return (
       end > state.tables.archive.catalog.startPosition &&
       clock.wallMs() - lastStoreTimestampMs < Math.min(sendDedupWindowMs, archiveAfterMs) &&
-      log.endPosition - end < Math.min(sendDedupRebuildBytes, this.#shareBytes()) &&
+      log.endPosition - end < Math.min(sendDedupRebuildBytes, this.#limitBytes()) &&
       !this.#isSpaceShort()
     );
   }
@@ -138,13 +138,13 @@ export class Segments {
     return voters.length === 1 && voters[0]!.id === id;
   }
 
-  #shareBytes(): number {
+  #limitBytes(): number {
     const { disk, settings } = this.#context;
-    const shareBytes = Math.min(
-      (disk.totalBytes || Infinity) * DISK_SHARE,
-      (settings.retentionBytes || Infinity) * BYTES_SHARE,
+    const limitBytes = Math.min(
+      (disk.totalBytes || Infinity) * DISK_FRACTION,
+      (settings.retentionBytes || Infinity) * BYTES_FRACTION,
     );
-    return Math.max(SEGMENT_LIMIT_MIN_BYTES, Math.floor(shareBytes));
+    return Math.max(SEGMENT_LIMIT_MIN_BYTES, Math.floor(limitBytes));
   }
 
   #isSpaceShort(): boolean {

@@ -225,8 +225,8 @@ export class Scrub {
       startedAtMs + scrubIntervalMs,
       verifiedAtMs + PLANNED_INTERVALS * scrubIntervalMs,
     );
-    const share = totalBytes < SLICE_BYTES ? 0 : Math.min(1, verifiedBytes / totalBytes);
-    return startedAtMs + share * (endMs - startedAtMs);
+    const fraction = totalBytes < SLICE_BYTES ? 0 : Math.min(1, verifiedBytes / totalBytes);
+    return startedAtMs + fraction * (endMs - startedAtMs);
   }
 
   #begin(isRequested = false): ScrubPass {

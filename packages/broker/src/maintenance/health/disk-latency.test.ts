@@ -4,7 +4,7 @@ import { DiskLatency } from './disk-latency.js';
 
 /** A file whose writes and syncs end when the test says so. */
 async function heldFile() {
-  const time = { nowMs: 0, idleMs: 0, idleShare: 1 };
+  const time = { nowMs: 0, idleMs: 0, idleFraction: 1 };
   const held: ((error?: Error) => void)[] = [];
   const hold = () =>
     new Promise<void>((resolve, reject) =>
@@ -17,7 +17,7 @@ async function heldFile() {
     for (const durationMs of durationsMs) {
       const done = file.sync();
       time.nowMs += durationMs;
-      time.idleMs += time.idleShare * durationMs;
+      time.idleMs += time.idleFraction * durationMs;
       held.shift()!();
       await done;
     }
@@ -56,7 +56,7 @@ test('the sync time ignores outliers, and falls after fast syncs or an idle minu
 
 test('slow syncs are put down to the event loop only if it was hardly idle during them', async () => {
   const { time, latency, file, sync } = await heldFile();
-  time.idleShare = 0.05;
+  time.idleFraction = 0.05;
   await sync(300, 300, 300, 300, 300);
   expect(latency.isLoopSaturated).toBe(true);
   void file.sync();

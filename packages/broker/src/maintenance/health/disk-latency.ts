@@ -12,8 +12,8 @@ import {
 const SYNCS_MIN = 5;
 const SYNCS_MAX = 9;
 const WINDOW_MS = 60_000;
-/** A replica that waits for its disk leaves the event loop idle for more than this share of a sync. */
-const IDLE_SHARE_MIN = 0.15;
+/** A replica that waits for its disk leaves the event loop idle for more than this fraction of a sync. */
+const IDLE_FRACTION_MIN = 0.15;
 
 /**
  * Times the writes and syncs of a disk. The values are computed when they are read, so they also
@@ -74,7 +74,7 @@ export class DiskLatency {
       tookMs += sync.tookMs;
       idleMs += sync.idleMs;
     }
-    return idleMs < IDLE_SHARE_MIN * tookMs;
+    return idleMs < IDLE_FRACTION_MIN * tookMs;
   }
 
   metrics(brokerGroup: string): ProbedMetric[] {

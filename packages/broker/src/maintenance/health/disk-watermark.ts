@@ -113,7 +113,7 @@ export class DiskWatermark {
     return [
       gauge(
         'raftmq_disk_used_ratio',
-        'Share of the data disk that is in use.',
+        'Fraction of the data disk that is in use.',
         () => this.usedPercent / 100,
       ),
       gauge('raftmq_disk_free_bytes', 'Bytes free on the data disk.', () => this.freeBytes),

@@ -18,23 +18,23 @@ const NEGLIGIBLE_BYTES = 32 * 1024;
 /** The check interval when idle: timer wakeups are most of an idle broker's CPU use. */
 const IDLE_INTERVAL_MS = 2_000;
 /**
- * The share of the limit above which sends are rejected; the rest absorbs bursts between checks.
+ * The fraction of the limit above which sends are rejected; the rest absorbs bursts between checks.
  */
-const REFUSE_SHARE = 0.8;
+const REFUSE_FRACTION = 0.8;
 /** Usage must fall this much further before sends resume. */
-const HYSTERESIS_SHARE = 0.05;
+const HYSTERESIS_FRACTION = 0.05;
 /**
- * While heap and buffers are below this share, a high RSS is free memory that the allocator has not
+ * While heap and buffers are below this fraction, a high RSS is free memory that the allocator has not
  * returned to the system, or belongs to an archive job. Rejecting sends would free none of it.
  */
-const HELD_SHARE = 0.25;
-/** The heap and buffers of a broker without load, which come on top of that share. */
+const HELD_FRACTION = 0.25;
+/** The heap and buffers of a broker without load, which come on top of that fraction. */
 const HELD_BYTES_MIN = 48 * 1024 * 1024;
-/** The share of the limit for each kind of buffer that clients can fill. */
-const CLIENTS_SHARE = 1 / 8;
+/** The fraction of the limit for each kind of buffer that clients can fill. */
+const CLIENTS_FRACTION = 1 / 8;
 const CLIENTS_BYTES_MAX = 512 * 1024 * 1024;
-/** Garbage is collected at most for this share of the time. */
-const COLLECT_SHARE = 0.05;
+/** Garbage is collected at most for this fraction of the time. */
+const COLLECT_FRACTION = 0.05;
 const COLLECT_INTERVAL_MS = 1_000;
 /** Rejections closer together than this are logged as one episode. */
 const QUIET_MS = 10_000;
@@ -102,7 +102,7 @@ export class MemoryWatermark {
   constructor(options: MemoryWatermarkOptions) {
     this.#options = options;
     this.limitBytes = options.limitBytes;
-    this.shareBytes = Math.min(options.limitBytes * CLIENTS_SHARE, CLIENTS_BYTES_MAX);
+    this.shareBytes = Math.min(options.limitBytes * CLIENTS_FRACTION, CLIENTS_BYTES_MAX);
     this.#refusal = new MqError(
       'TOO_MANY_REQUESTS',
       `this broker has ${Math.round(this.limitBytes / MIB)} MiB of memory, and cannot accept more sends now: send slower, or give it more memory and CPU; sends resume automatically`,
@@ -204,7 +204,7 @@ export class MemoryWatermark {
 
   #isFull(): boolean {
     const { residentBytes, heap } = this.#options;
-    const mark = this.#full ? REFUSE_SHARE - HYSTERESIS_SHARE : REFUSE_SHARE;
+    const mark = this.#full ? REFUSE_FRACTION - HYSTERESIS_FRACTION : REFUSE_FRACTION;
     const statistics = heap.statistics();
     const { usedBytes, limitBytes } = statistics;
     if (usedBytes > mark * limitBytes) return true;
@@ -213,7 +213,7 @@ export class MemoryWatermark {
   }
 
   #isHeapSmall({ usedBytes, buffersBytes } = this.#options.heap.statistics()): boolean {
-    return usedBytes + buffersBytes <= HELD_BYTES_MIN + HELD_SHARE * this.limitBytes;
+    return usedBytes + buffersBytes <= HELD_BYTES_MIN + HELD_FRACTION * this.limitBytes;
   }
 
   /** Garbage counts as usage, and V8 has little reason to collect while sends are rejected. */
@@ -222,7 +222,7 @@ export class MemoryWatermark {
     const { clock, heap } = this.#options;
     heap.collect();
     const endMs = clock.monotonicMs();
-    this.#collectAfterMs = endMs + Math.max(COLLECT_INTERVAL_MS, (endMs - nowMs) / COLLECT_SHARE);
+    this.#collectAfterMs = endMs + Math.max(COLLECT_INTERVAL_MS, (endMs - nowMs) / COLLECT_FRACTION);
     return !this.#isFull();
   }
 }

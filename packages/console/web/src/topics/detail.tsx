@@ -164,7 +164,7 @@ function Details(detail: TopicDetail): ReactNode {
 
 function Queues({ queues, summary }: TopicDetail): ReactNode {
   const rows = queues.map((queue) => ({ ...queue, count: queue.maxOffset - queue.minOffset }));
-  const shareOf = ({ count }: { count: number }): number => count / (summary.messages || 1);
+  const fractionOf = ({ count }: { count: number }): number => count / (summary.messages || 1);
   return (
     <Panel flush>
       <DataTable
@@ -194,7 +194,7 @@ function Queues({ queues, summary }: TopicDetail): ReactNode {
             header: t('share'),
             cell: (row) => (
               <div className="row">
-                <Meter ratio={shareOf(row)} /> {format.percent(shareOf(row))}
+                <Meter ratio={fractionOf(row)} /> {format.percent(fractionOf(row))}
               </div>
             ),
           },

@@ -262,10 +262,10 @@ export class ArchiveLoad extends BrokerLoad {
       archiveOf(leader)!.proposeStale(random.pick(checker.changes).command);
     if (this.#site.retention.setup.cause !== 'purge' || !faults.strikes(setup.purgeProbability / 2))
       return;
-    const share = random.pick([0.3, 0.7, 1]);
+    const fraction = random.pick([0.3, 0.7, 1]);
     const beforeMs = random.pick([Infinity, clock.wallMs() - unitMs * 15 * random.next()]);
     for (const name of this.watch.oracle.topics.keys()) {
-      if (!random.withProbability(share)) continue;
+      if (!random.withProbability(fraction)) continue;
       checker.purged.add(name);
       messaging.retention.purge(name, beforeMs, false).catch(() => undefined);
     }

@@ -34,14 +34,14 @@ export class PartDamage {
     const file = checker.file(random.pick(files));
     const parts = random.pick([['data'], ['data'], ['index'], PARTS] as const);
     const places = parts.flatMap((part) => copies.placesOf(file, part));
-    const share = random.pick([0, 0.5, 1]);
+    const fraction = random.pick([0, 0.5, 1]);
     const first = random.pick(places);
     for (const place of [first, ...places.filter((one) => one !== first)])
-      if (place === first || random.withProbability(share)) this.#damage(place, random.pick(KINDS));
+      if (place === first || random.withProbability(fraction)) this.#damage(place, random.pick(KINDS));
     this.#countSpread(file);
   }
 
-  /** Flips a bit in every copy of the oldest data part, each in another share of it. */
+  /** Flips a bit in every copy of the oldest data part, each in another part of it. */
   scatter(): void {
     const { checker, copies } = this.#site;
     const [oldest] = [...checker.listed.values()].sort((a, b) => a.fromPosition - b.fromPosition);
@@ -96,13 +96,13 @@ export class PartDamage {
     }
   }
 
-  /** @param share where the fault strikes, from 0 to 1; by default, anywhere */
-  #damage(place: StoredPart, kind: (typeof KINDS)[number], share?: number): void {
+  /** @param fraction where the fault strikes, from 0 to 1; by default, anywhere */
+  #damage(place: StoredPart, kind: (typeof KINDS)[number], fraction?: number): void {
     const { world, random, copies, faults } = this.#site;
     const { node, path, file } = place;
     const inode = copies.inodeOf(place);
     if (inode === null || inode.sizeBytes === 0) return;
-    const at = Math.floor((share ?? random.next()) * inode.sizeBytes);
+    const at = Math.floor((fraction ?? random.next()) * inode.sizeBytes);
     const source = random.pick([...this.#site.checker.listed.keys()]);
     const inject = (target: SimInode): void => {
       const pageAt = at - (at % PAGE_BYTES);

@@ -250,7 +250,7 @@ export class ReplicaArchive implements OpenedArchive {
         changeMembers: (...change) => driver.changeMembers(...change),
         promote: (dryRun) => driver.promote(dryRun),
       },
-      offsets: this.#node.application!.messaging.keptOffsets,
+      offsets: this.#node.application!.messaging.clientManagedOffsets,
       tables: state.tables,
       archiveSync: this.sync,
     }).promote({ brokerGroup: 'sim', dryRun: false, allowMessageLoss });

@@ -96,8 +96,8 @@ export class StepFaults {
     this.#world = world;
     this.#random = random;
     this.#unitMs = unitMs;
-    const share = random.pick([0.1, 0.3, 0.5]);
-    this.#targets = new Set(ARCHIVE_STEPS.filter(() => random.withProbability(share)));
+    const fraction = random.pick([0.1, 0.3, 0.5]);
+    this.#targets = new Set(ARCHIVE_STEPS.filter(() => random.withProbability(fraction)));
   }
 
   count(name: Step | (typeof ARCHIVE_EVENTS)[number] | `${string} after ${Step}`): void {

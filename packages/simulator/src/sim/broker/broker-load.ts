@@ -40,7 +40,7 @@ export function clientNetwork(
 }
 
 /** What a broker group shares with the other broker groups of its cluster. */
-export interface ClusterShare extends Neighbors {
+export interface ClusterContext extends Neighbors {
   readonly network: ClientNetwork;
   /** See {@link BrokerChecker.resetGroups}. */
   readonly resetGroups?: Set<string>;
@@ -59,7 +59,7 @@ export class BrokerLoad implements Load<BrokerApplication> {
   readonly #scenario: BrokerScenario;
   readonly #mutation: Mutation | null;
   readonly #network: ClientNetwork;
-  readonly #share: ClusterShare | null;
+  readonly #clusterContext: ClusterContext | null;
   readonly #hosts = new Map<number, BrokerHost>();
   readonly #groups: ReadonlyMap<string, SimGroup>;
   /** The committed entries, if a promotion may lose some. */
@@ -80,15 +80,15 @@ export class BrokerLoad implements Load<BrokerApplication> {
     scenario: BrokerScenario,
     mutation: Mutation | null,
     acked: (node: BrokerNode, index: number) => void,
-    share: ClusterShare | null = null,
+    clusterContext: ClusterContext | null = null,
   ) {
-    this.#share = share;
+    this.#clusterContext = clusterContext;
     this.#world = world;
     this.#random = random;
     this.#scenario = scenario;
     this.#mutation = mutation;
     this.#groups = new Map(scenario.groups.map((group) => [group.config.name, group]));
-    this.#network = share?.network ?? clientNetwork(world, random, scenario);
+    this.#network = clusterContext?.network ?? clientNetwork(world, random, scenario);
     this.watch = new BrokerChecker({
       violate: (invariant, message) => world.violate(invariant, message),
       wants: (group, message) => this.#wants(group, message),
@@ -96,7 +96,7 @@ export class BrokerLoad implements Load<BrokerApplication> {
         const group = this.#groups.get(name);
         return group !== undefined && wasDeferred(this.watch.oracle, group, message);
       },
-      resetGroups: share?.resetGroups,
+      resetGroups: clusterContext?.resetGroups,
       keepsLog: scenario.cluster.compactEveryMs === Infinity,
       stored: (index) => {
         // A node that has applied the index holds the committed entry, not a replaced one.
@@ -133,7 +133,7 @@ export class BrokerLoad implements Load<BrokerApplication> {
       this.#scenario.clientLatencyMs,
       () => this.#producers,
     );
-    const host = new BrokerHost(setup, streams, random, this.#mutation, this.#share);
+    const host = new BrokerHost(setup, streams, random, this.#mutation, this.#clusterContext);
     host.onStateLost = (what): void => this.#world.report('state-is-rebuilt', `n${node} ${what}`);
     if (this.#hasReadFaults) host.failingReads = new FailingReads();
     if (this.#scenario.remoting !== undefined) {
@@ -172,7 +172,7 @@ export class BrokerLoad implements Load<BrokerApplication> {
     this.#nodes = nodes;
     const tools = { ...this.#clientTools(), random: this.#random, nodes };
     this.#administrator =
-      this.#share?.administrator(tools) ?? new Administrator('administrator', tools);
+      this.#clusterContext?.administrator(tools) ?? new Administrator('administrator', tools);
     const { producers, groups } = this.#scenario;
     this.#producers = Array.from({ length: producers }, (_, i) => new Producer(`p${i}`, tools));
     this.#consumers = groups.flatMap((group) =>
@@ -196,7 +196,7 @@ export class BrokerLoad implements Load<BrokerApplication> {
   }
 
   get #hasReadFaults(): boolean {
-    return this.#share === null && this.#scenario.readFaultEveryMs !== Infinity;
+    return this.#clusterContext === null && this.#scenario.readFaultEveryMs !== Infinity;
   }
 
   #failNextRead(random: Prng): void {
@@ -233,7 +233,7 @@ export class BrokerLoad implements Load<BrokerApplication> {
     if (losesEntries(this.#scenario.cluster))
       this.#entries.push([{ ...entry, frame: Buffer.from(entry.frame) }, results]);
     this.watch.oracle.entry(entry, results);
-    this.#share?.committed(entry, results, this.#nodes);
+    this.#clusterContext?.committed(entry, results, this.#nodes);
   }
 
   lostBehind(index: number): void {
@@ -260,7 +260,7 @@ export class BrokerLoad implements Load<BrokerApplication> {
     if (transactions.open > 0) return `${transactions.open} transactions were not decided`;
     this.#administrator!.stop();
     // Another broker group may be waiting for consumers here to skip filtered messages.
-    await within(() => this.#share?.allConsumed() ?? this.consumed);
+    await within(() => this.#clusterContext?.allConsumed() ?? this.consumed);
     const left = this.#unconsumed();
     if (left !== null) return `${left} was not consumed`;
     for (const consumer of this.#allConsumers()) consumer.stop();
@@ -304,7 +304,7 @@ export class BrokerLoad implements Load<BrokerApplication> {
   }
 
   #clientTools(): Omit<ClientTools, 'random' | 'nodes'> {
-    const brokerGroup = this.#share?.brokerGroup ?? 'sim';
+    const brokerGroup = this.#clusterContext?.brokerGroup ?? 'sim';
     return {
       world: this.#world,
       scenario: this.#scenario,

@@ -48,8 +48,8 @@ interface RemotingScenario {
   readonly cachedMessagesMax: number;
   /** The usual maximum time that a listener takes for a message. */
   readonly listenerMs: number;
-  /** The share of messages for which a listener always fails. */
-  readonly poisonShare: number;
+  /** The fraction of messages for which a listener always fails. */
+  readonly poisonFraction: number;
 }
 
 /** Everything one seed decides about a broker group and its clients. */
@@ -101,8 +101,8 @@ export interface BrokerScenario {
   readonly deadLetterProbability: number;
   readonly extendProbability: number;
   readonly consumerThinkMs: number;
-  /** Share of consumers that work like the push consumers of SDKs. */
-  readonly pushShare: number;
+  /** Fraction of consumers that work like the push consumers of SDKs. */
+  readonly pushFraction: number;
   /** Every node computes a digest of its whole state after this many entries. */
   readonly digestEvery: number;
   /** Mean time between two failed reads of a state store or a ConsumeQueue; Infinity = never. */
@@ -215,7 +215,7 @@ export function drawBrokerScenario(seed: number, random: Prng): BrokerScenario {
     deadLetterProbability: random.pick([0, 0.05]),
     extendProbability: random.pick([0, 0.1]),
     consumerThinkMs: unitMs * random.pick([0, 0.05, 0.3]),
-    pushShare: random.fork('push').pick([0, 0.5, 1]),
+    pushFraction: random.fork('push').pick([0, 0.5, 1]),
     digestEvery: random.pick([1, 7, 50]),
     readFaultEveryMs:
       base.faults.length === 0 || base.leaderStays

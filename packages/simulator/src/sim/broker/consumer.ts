@@ -23,7 +23,7 @@ export class Consumer extends SimClient {
   constructor(name: string, tools: ClientTools, group: SimGroup) {
     super(name, tools);
     this.#group = group;
-    this.#push = tools.random.fork(`push ${name}`).withProbability(tools.scenario.pushShare);
+    this.#push = tools.random.fork(`push ${name}`).withProbability(tools.scenario.pushFraction);
   }
 
   /** Acknowledges every message from now on. */

@@ -59,7 +59,7 @@ export class RemotingListener {
 
   #succeeds({ messageId }: LoggedMessage): boolean {
     const { remoting, nackProbability } = this.#tools.scenario;
-    if (crc32(Buffer.from(messageId)) % 100 < remoting!.poisonShare * 100) return false;
+    if (crc32(Buffer.from(messageId)) % 100 < remoting!.poisonFraction * 100) return false;
     return this.wellBehaved || !this.#random.withProbability(nackProbability);
   }
 

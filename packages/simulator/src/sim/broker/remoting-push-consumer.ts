@@ -141,11 +141,11 @@ export class RemotingPushConsumer {
     if (response?.code !== responseCode.SUCCESS) return;
     const { consumerIdList } = JSON.parse(response.body.toString()) as { consumerIdList: string[] };
     const member = consumerIdList.sort().indexOf(session.clientId);
-    const share = evenShare(session.queues(topic, 'read'), consumerIdList.length, member);
+    const allocated = evenAllocation(session.queues(topic, 'read'), consumerIdList.length, member);
     for (const queue of [...this.#owned.values()])
-      if (queue.topic === topic && (queue.dropped || !share.includes(queue.queueId)))
+      if (queue.topic === topic && (queue.dropped || !allocated.includes(queue.queueId)))
         this.#release(queue);
-    for (const queueId of share)
+    for (const queueId of allocated)
       if (!this.#owned.has(keyOf({ topic, queueId }))) await this.#acquire({ topic, queueId });
   }
 
@@ -354,7 +354,7 @@ function keyOf({ topic, queueId }: Queue): string {
 }
 
 /** The queue ids of one member under the default allocation strategy; none if `member` is -1. */
-function evenShare(queues: number, members: number, member: number): number[] {
+function evenAllocation(queues: number, members: number, member: number): number[] {
   if (member < 0) return [];
   const [each, extra] = [Math.floor(queues / members), queues % members];
   const first = member * each + Math.min(member, extra);

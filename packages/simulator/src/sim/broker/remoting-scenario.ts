@@ -64,7 +64,7 @@ export function withRemoting(scenario: BrokerScenario, random: Prng): BrokerScen
       restartEveryMs: unitMs * random.pick([5, 20, Infinity]),
       cachedMessagesMax: random.pick([2, 1_000]),
       listenerMs: unitMs * random.pick([0, 0.05, 0.4]),
-      poisonShare: random.pick([0, 0.1, 0.3]),
+      poisonFraction: random.pick([0, 0.1, 0.3]),
     },
   };
 }

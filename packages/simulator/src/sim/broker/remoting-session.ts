@@ -45,8 +45,8 @@ interface Connection {
   readonly arrivesAtMs: { broker: number; client: number };
 }
 
-/** The share of lost responses in which the whole connection breaks. */
-const BREAK_SHARE = 0.05;
+/** The fraction of lost responses in which the whole connection breaks. */
+const BREAK_FRACTION = 0.05;
 
 /**
  * One run of a remoting client process, like the Java client's `MQClientInstance`: connections,
@@ -149,7 +149,7 @@ export class RemotingSession {
           const response = framed(await handler(request, connection.serverSide), request.opaque);
           if (!connection.simProcess.alive) return;
           check?.(response);
-          if (this.#random.withProbability(network.responseLoss * BREAK_SHARE))
+          if (this.#random.withProbability(network.responseLoss * BREAK_FRACTION))
             this.#break(connection);
           else this.#transmit(connection, 'client', response, () => settle(response));
         };

@@ -1,6 +1,6 @@
 import { type Prng } from '@raftmq/base';
 import { Administrator } from '../broker/administrator.js';
-import { clientNetwork, type BrokerLoad, type ClusterShare } from '../broker/broker-load.js';
+import { clientNetwork, type BrokerLoad, type ClusterContext } from '../broker/broker-load.js';
 import { type BrokerScenario } from '../broker/broker-scenario.js';
 import { type BrokerNode } from '../broker/client-network.js';
 import { type World } from '../world.js';
@@ -15,7 +15,7 @@ export function onlyGroup(
   random: Prng,
   scenario: BrokerScenario,
   own: () => { readonly nodes: readonly BrokerNode[]; readonly load: BrokerLoad },
-): ClusterShare {
+): ClusterContext {
   const brokerGroup = 'sim';
   const network = clientNetwork(world, random, scenario);
   const links = new GroupLinks(world, random.fork('links'), {

@@ -15,7 +15,7 @@ import {
 } from '@raftmq/broker/internal';
 import { isGroupTopic } from '@raftmq/protocol';
 import { type BrokerApplication } from '../broker/broker-application.js';
-import { BrokerLoad, clientNetwork, type ClusterShare } from '../broker/broker-load.js';
+import { BrokerLoad, clientNetwork, type ClusterContext } from '../broker/broker-load.js';
 import { type BrokerScenario } from '../broker/broker-scenario.js';
 import { type BrokerNode } from '../broker/client-network.js';
 import { type ClientTools } from '../broker/clients.js';
@@ -75,7 +75,7 @@ export class TwoGroups {
     const faultProbability = cluster.leaderStays ? 0 : faultRandom.pick([0, 0.1, 0.4]);
     const resetGroups = new Set<string>();
     this.groups = ['sim', 'sim-b'].map((brokerGroup, i) => {
-      const share: ClusterShare = {
+      const clusterContext: ClusterContext = {
         brokerGroup,
         network,
         resetGroups,
@@ -109,7 +109,7 @@ export class TwoGroups {
         own.cluster,
         random.fork(brokerGroup),
         mutation,
-        (forLoad, acked) => (load = new BrokerLoad(world, forLoad, own, mutation, acked, share)),
+        (forLoad, acked) => (load = new BrokerLoad(world, forLoad, own, mutation, acked, clusterContext)),
       );
       return {
         brokerGroup,

@@ -209,7 +209,7 @@ function runBroker(options: RunOptions, world: World): Promise<RunResult> {
   const mutation = options.mutation ?? null;
   const Load = options.workload === 'archive' ? ArchiveLoad : BrokerLoad;
   let load: BrokerLoad;
-  const share =
+  const clusterContext =
     scenario.remoting === undefined
       ? null
       : onlyGroup(world, random.fork('only group'), scenario, () => ({
@@ -221,7 +221,7 @@ function runBroker(options: RunOptions, world: World): Promise<RunResult> {
     scenario.cluster,
     random,
     mutation,
-    (forLoad, acked) => (load = new Load(world, forLoad, scenario, mutation, acked, share)),
+    (forLoad, acked) => (load = new Load(world, forLoad, scenario, mutation, acked, clusterContext)),
   );
   return run(options, world, [cluster], cluster);
 }

@@ -123,7 +123,7 @@ export class GroupSummaries {
       const { topic, queueId, committedOffset, lag } = progress;
       const state = source.tables.delivery(name, topic, queueId)?.state;
       const pulled =
-        messaging.keptOffsets.holderOf({ group: name, topic, queueId }, committedOffset)?.count ??
+        messaging.clientManagedOffsets.holderOf({ group: name, topic, queueId }, committedOffset)?.count ??
         0;
       return {
         ...progress,
@@ -236,7 +236,7 @@ export class GroupSummaries {
         return { message, openCount, stalledMs, isOrdered: kind === 'ordered', isOvertaken };
       }
     }
-    const holder = messaging.keptOffsets.holderOf({ group, topic, queueId }, committedOffset);
+    const holder = messaging.clientManagedOffsets.holderOf({ group, topic, queueId }, committedOffset);
     const member = pass.members
       .get(group)
       ?.members.find((one) => one.clientId === holder?.name || one.connectionId === holder?.name);

@@ -14,7 +14,7 @@ let fixture: ServiceFixture;
 beforeEach(async () => {
   fixture = await ServiceFixture.start({ pulledQueueHoldMs: HOLD_MS });
   await fixture.service.metadata.putTopic({ name: 'T', type: 'NORMAL', queues: 1, permission: 6 });
-  fixture.service.shares.setRemoting('g', true);
+  fixture.service.division.setRemoting('g', true);
 });
 afterEach(() => fixture.service.stop());
 
@@ -31,11 +31,11 @@ async function pull(offset: number, pollingMs = 0): Promise<{ bodies: string[]; 
 test('a poll that waits gets a queue when remoting consumers have not used it for the hold time', async () => {
   await fixture.send('a', 'b');
   await pull(0);
-  await fixture.service.keptOffsets.commit(QUEUE, 1);
+  await fixture.service.clientManagedOffsets.commit(QUEUE, 1);
   let received: unknown = null;
   void fixture.receive({ pollingMs: 3 * HOLD_MS }).then((messages) => (received = messages));
   await fixture.clock.advance(HOLD_MS - 100);
-  fixture.service.shares.used(QUEUE);
+  fixture.service.division.used(QUEUE);
   await fixture.clock.advance(HOLD_MS - 100);
   expect(received).toBeNull();
   await fixture.clock.advance(200);
@@ -94,9 +94,9 @@ test('a lease that does not end blocks a remoting consumer for the hold time onl
 test('a consumer that stops polling has no share; a remoting consumer never has one', async () => {
   await fixture.receive({ clientId: 'silent' });
   await fixture.receive({ clientId: 'pop', isRemoting: true });
-  expect(fixture.service.shares.receivers('g', ['T', 'elsewhere'])).toBe(1);
+  expect(fixture.service.division.receivers('g', ['T', 'elsewhere'])).toBe(1);
   await fixture.clock.advance(3 * HOLD_MS + 1);
-  expect(fixture.service.shares.receivers('g', ['T'])).toBe(0);
+  expect(fixture.service.division.receivers('g', ['T'])).toBe(0);
 });
 
 test.each([false, true])(
@@ -129,11 +129,11 @@ test.each([false, true])(
       pullOn,
       receiveSome,
       receiveSome,
-      () => service.keptOffsets.commit(QUEUE, offset),
+      () => service.clientManagedOffsets.commit(QUEUE, offset),
       () => clock.advance(random.pick([HOLD_MS / 3, HOLD_MS])),
       async () => {
-        service.shares.setRemoting('g', false);
-        service.shares.setRemoting('g', true);
+        service.division.setRemoting('g', false);
+        service.division.setRemoting('g', true);
         state.roleChanged({ role: 'follower', term: ++term, leaderId: 1, writable: false });
         state.roleChanged({ role: 'leader', term: ++term, leaderId: 0, writable: true });
         await settle();
@@ -151,14 +151,14 @@ test.each([false, true])(
 );
 
 test('the FIFO batch of a lost response returns if its queue is held during the retry', async () => {
-  const { shares, metadata } = fixture.service;
+  const { division, metadata } = fixture.service;
   await fixture.send('a');
   await metadata.putGroup({ name: 'g', fifo: true, maxAttempts: 3 });
   const call = { autoRenew: true, attemptId: 'lost', invisibleMs: 60_000 };
   expect(await fixture.receive(call)).toMatchObject([{ body: 'a' }]);
   await metadata.putTopic({ name: 'T', type: 'NORMAL', queues: 2, permission: 6 });
   for (const body of 'bc') await fixture.send(body);
-  shares.used(QUEUE);
+  division.used(QUEUE);
   expect(await fixture.receive(call)).toHaveLength(1);
   await fixture.clock.advance(HOLD_MS + 1);
   expect((await fixture.receive())[0]).toMatchObject({ body: 'a', attempt: 1 });
@@ -168,7 +168,7 @@ test.each(['lost', 'canceled'])(
   'a refused return of a %s response costs no attempt',
   async (kind) => {
     const { node, clock } = fixture;
-    const { shares, metadata } = fixture.service;
+    const { division, metadata } = fixture.service;
     await fixture.send('a');
     await metadata.putGroup({ name: 'g', fifo: true, maxAttempts: 1 });
     const call = { autoRenew: true, attemptId: 'lost', invisibleMs: 60_000 };
@@ -176,7 +176,7 @@ test.each(['lost', 'canceled'])(
       await fixture.receive(call);
       await metadata.putTopic({ name: 'T', type: 'NORMAL', queues: 2, permission: 6 });
       for (const body of 'bc') await fixture.send(body);
-      shares.used(QUEUE);
+      division.used(QUEUE);
     }
     node.hold = true;
     const cancel = new AbortController();

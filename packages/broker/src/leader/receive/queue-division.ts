@@ -9,7 +9,7 @@ import { type ReceiveCall } from './waiting-calls.js';
 import { RECHECK_MS, RETURN_MS } from '../consumers/timings.js';
 import { type LeaderContext } from '../common/context.js';
 
-export interface QueueSharesOptions extends LeaderContext {
+export interface QueueDivisionOptions extends LeaderContext {
   readonly consumerTable: ConsumerTable;
   readonly polls: PollRegistry;
 }
@@ -21,11 +21,11 @@ interface Hold {
 }
 
 /** The state of one topic for a consumer group that has remoting consumers. */
-interface TopicShares {
+interface TopicDivision {
   /** By queue id. */
   readonly holds: (Hold | undefined)[];
   /** Until this time, the offsets of remoting consumers may lag behind consumption by lease. */
-  sharedUntilMs: number;
+  mixedUntilMs: number;
 }
 
 /** A gRPC consumer counts as a member for this many hold times after its last poll ends. */
@@ -43,14 +43,14 @@ const SKIP_MAX = 50_000;
  * This state is not replicated. If it is missing or stale, messages may be delivered twice, but
  * none is lost.
  */
-export class QueueShares {
-  readonly #options: QueueSharesOptions;
+export class QueueDivision {
+  readonly #options: QueueDivisionOptions;
   /** Contains only consumer groups with remoting consumers that divide queues among themselves. */
-  readonly #groups = new Map<string, Map<string, TopicShares>>();
+  readonly #groups = new Map<string, Map<string, TopicDivision>>();
   /** Called when the result of {@link receivers} may have changed. */
   onChange: (group: string) => void = () => undefined;
 
-  constructor(options: QueueSharesOptions) {
+  constructor(options: QueueDivisionOptions) {
     this.#options = options;
   }
 
@@ -100,21 +100,21 @@ export class QueueShares {
    *   queue is free); null if the group has no remoting consumers
    */
   heldFor(call: ReceiveCall): ((queueId: number) => number) | null {
-    const shares = this.#of(call.group, call.topic);
-    if (shares === undefined) return null;
+    const division = this.#of(call.group, call.topic);
+    if (division === undefined) return null;
     const { clock, settings } = this.#options;
     const nowMs = clock.monotonicMs();
     const untilMs = Math.max(nowMs, call.deadlineMs) + RECEIVER_HOLDS * settings.pulledQueueHoldMs;
-    shares.sharedUntilMs = Math.max(shares.sharedUntilMs, untilMs + RETURN_MS);
+    division.mixedUntilMs = Math.max(division.mixedUntilMs, untilMs + RETURN_MS);
     if (call.request.isRemoting !== true) this.#noteReceiver(call, nowMs, untilMs);
     const { group, topic } = call;
-    return (queueId) => this.#heldUntilMs(shares, { group, topic, queueId }) - nowMs;
+    return (queueId) => this.#heldUntilMs(division, { group, topic, queueId }) - nowMs;
   }
 
   /** Renews the hold on a queue that a remoting consumer has just used. */
   used(queue: GroupQueue): void {
-    const shares = this.#of(queue.group, queue.topic);
-    if (shares !== undefined) this.#hold(shares, queue);
+    const division = this.#of(queue.group, queue.topic);
+    if (division !== undefined) this.#hold(division, queue);
   }
 
   /** Called on every replica when an orderly remoting consumer unlocks a queue. */
@@ -123,26 +123,26 @@ export class QueueShares {
   }
 
   /** Whether the group has remoting consumers and also consumed the topic by lease recently. */
-  isShared({ group, topic, queueId }: GroupQueue): boolean {
-    const shares = this.#of(group, topic);
-    if (shares === undefined) return false;
+  isMixed({ group, topic, queueId }: GroupQueue): boolean {
+    const division = this.#of(group, topic);
+    if (division === undefined) return false;
     const { tables, clock } = this.#options;
     const nowMs = clock.monotonicMs();
     if (tables.delivery(group, topic, queueId)?.state.quiet === false)
-      shares.sharedUntilMs = Math.max(shares.sharedUntilMs, nowMs + RETURN_MS);
-    return nowMs < shares.sharedUntilMs;
+      division.mixedUntilMs = Math.max(division.mixedUntilMs, nowMs + RETURN_MS);
+    return nowMs < division.mixedUntilMs;
   }
 
-  /** Like `Puller.pull`, but in a shared topic it omits messages that were consumed by lease. */
+  /** Like `Puller.pull`, but in a topic with both kinds of consumers it omits messages that were consumed by lease. */
   pull(request: PullRequest, puller: Puller): Promise<PullResult> {
-    const shares = this.#of(request.group, request.topic);
-    const hold = shares === undefined ? null : this.#hold(shares, request);
-    return hold !== null && this.isShared(request)
-      ? this.#pullShared(request, hold, puller)
+    const division = this.#of(request.group, request.topic);
+    const hold = division === undefined ? null : this.#hold(division, request);
+    return hold !== null && this.isMixed(request)
+      ? this.#pullMixed(request, hold, puller)
       : puller.pull(request);
   }
 
-  async #pullShared(request: PullRequest, hold: Hold, puller: Puller): Promise<PullResult> {
+  async #pullMixed(request: PullRequest, hold: Hold, puller: Puller): Promise<PullResult> {
     const { tables, clock, settings } = this.#options;
     const { group, topic, queueId } = request;
     const holdMs = settings.pulledQueueHoldMs;
@@ -161,21 +161,21 @@ export class QueueShares {
     return { ...result, records: result.records.filter(isLeft) };
   }
 
-  #heldUntilMs({ holds }: TopicShares, queue: GroupQueue): number {
+  #heldUntilMs({ holds }: TopicDivision, queue: GroupQueue): number {
     const lock = this.#options.consumerTable.lockOf(queue);
     return Math.max(holds[queue.queueId]?.untilMs ?? -Infinity, lock?.heldUntilMs ?? -Infinity);
   }
 
   /** @returns null when there is no such queue */
-  #hold(shares: TopicShares, queue: GroupQueue): Hold | null {
+  #hold(division: TopicDivision, queue: GroupQueue): Hold | null {
     const { tables, clock, settings } = this.#options;
     const { topic, queueId } = queue;
     const nowMs = clock.monotonicMs();
-    let hold = shares.holds[queueId];
+    let hold = division.holds[queueId];
     if (hold === undefined) {
       if (!(queueId >= 0 && queueId < tables.topics.get(topic)!.readQueues)) return null;
-      hold = shares.holds[queueId] = { sinceMs: nowMs, untilMs: nowMs };
-    } else if (this.#heldUntilMs(shares, queue) <= nowMs) hold.sinceMs = nowMs;
+      hold = division.holds[queueId] = { sinceMs: nowMs, untilMs: nowMs };
+    } else if (this.#heldUntilMs(division, queue) <= nowMs) hold.sinceMs = nowMs;
     hold.untilMs = nowMs + settings.pulledQueueHoldMs;
     return hold;
   }
@@ -191,18 +191,18 @@ export class QueueShares {
 
   /** Makes the group's remoting members divide the queues again. */
   notifyChange(group: string): void {
-    this.#options.probe.sharesChanged++;
+    this.#options.probe.divisionsChanged++;
     this.onChange(group);
   }
 
   /** Returns undefined if the group has no remoting consumers or the topic does not exist. */
-  #of(group: string, topic: string): TopicShares | undefined {
+  #of(group: string, topic: string): TopicDivision | undefined {
     const topics = this.#groups.get(group);
     if (topics === undefined) return undefined;
-    let shares = topics.get(topic);
-    if (shares === undefined && this.#options.tables.topics.has(topic))
-      topics.set(topic, (shares = { holds: [], sharedUntilMs: -Infinity }));
-    return shares;
+    let division = topics.get(topic);
+    if (division === undefined && this.#options.tables.topics.has(topic))
+      topics.set(topic, (division = { holds: [], mixedUntilMs: -Infinity }));
+    return division;
   }
 }
 
