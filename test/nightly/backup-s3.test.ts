@@ -139,8 +139,10 @@ const PREFIX = 'site one/mq/broker-a/';
     const proxy = createServer(({ url: path, method, headers }, response) => {
       request({ host: '127.0.0.1', port: server.port, path, method, headers }, (upstream) => {
         response.writeHead(upstream.statusCode!, upstream.headers);
-        if (Number(upstream.headers['content-length']) < 1e6 || method !== 'GET' || broken++ > 0)
-          return void upstream.pipe(response);
+        if (Number(upstream.headers['content-length']) < 1e6 || method !== 'GET' || broken++ > 0) {
+          upstream.pipe(response);
+          return;
+        }
         response.write('partial', () => response.destroy());
         upstream.resume();
       }).end();

@@ -24,7 +24,8 @@ import { pullFields, TestRemotingClient } from '../harness/remoting-client.js';
 import { testWith } from '../with-tools.js';
 
 const PACKAGE = 'org.apache.rocketmq.example.benchmark';
-const [TOPIC, GROUP] = ['BenchmarkTest', 'benchmark_consumer'];
+const TOPIC = 'BenchmarkTest';
+const GROUP = 'benchmark_consumer';
 const MESSAGES_AFTER_MIN = 200;
 
 interface Row {

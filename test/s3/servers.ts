@@ -12,8 +12,10 @@ import { loopbackPortIsFree, PortAllocator } from '@raftmq/cli';
 import { toolEnv } from '../tools.js';
 
 /** In the format that Garage requires. */
-const [ACCESS_KEY, SECRET_KEY] = [`GK${'1'.repeat(24)}`, '2'.repeat(64)];
-const [BUCKET, REGION] = ['raftmq', 'us-east-1'];
+const ACCESS_KEY = `GK${'1'.repeat(24)}`;
+const SECRET_KEY = '2'.repeat(64);
+const BUCKET = 'raftmq';
+const REGION = 'us-east-1';
 
 /** `reset` closes every connection. `silence` accepts requests and never responds. */
 type Outage = 'reset' | 'silence' | null;
@@ -133,8 +135,14 @@ async function startProxy(serverPort: number) {
   const proxy = createServer({ noDelay: true }, (socket) => {
     sockets.add(socket);
     socket.on('error', () => undefined).on('close', () => sockets.delete(socket));
-    if (outage === 'reset') return void socket.resetAndDestroy();
-    if (outage === 'silence') return void socket.resume();
+    if (outage === 'reset') {
+      socket.resetAndDestroy();
+      return;
+    }
+    if (outage === 'silence') {
+      socket.resume();
+      return;
+    }
     const upstream = connect({ host: '127.0.0.1', port: serverPort, noDelay: true });
     upstream.on('error', () => socket.destroy());
     socket.on('close', () => upstream.destroy());

@@ -73,7 +73,10 @@ export async function consume(
     }
   };
   if (workload === 'push') return listen(false);
-  if (client === 'remoting') return void (await Promise.all([listen(false), listen(true)]));
+  if (client === 'remoting') {
+    await Promise.all([listen(false), listen(true)]);
+    return;
+  }
   while (!stopped.consuming) {
     const receiver = await until('a consumer to start', Infinity, () => sdk.receiver!(name, name));
     const leavesAtMs = workload === 'churn' ? nowMs() + random.integer(1_000, 5_000) : Infinity;

@@ -100,7 +100,8 @@ export class ProducerLoop {
         const messageGroup = this.#idleGroups.shift();
         if (messageGroup === undefined) return;
         await this.#send(workload, id, { messageGroup }, { messageGroup });
-        return void this.#idleGroups.push(messageGroup);
+        this.#idleGroups.push(messageGroup);
+        return;
       }
       default:
         return this.#send(workload, id, {}, {});

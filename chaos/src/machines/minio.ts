@@ -81,7 +81,10 @@ export class Minio {
   async attach(broker: Machine): Promise<void> {
     const server = createServer({ noDelay: true }, (socket) => {
       socket.on('error', () => undefined);
-      if (relay.isCut) return void socket.resetAndDestroy();
+      if (relay.isCut) {
+        socket.resetAndDestroy();
+        return;
+      }
       const upstream = connect({ host: HOST, port: this.#port, noDelay: true });
       relay.sockets.add(socket);
       upstream.on('error', () => socket.destroy());

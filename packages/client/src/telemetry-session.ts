@@ -111,7 +111,10 @@ export class TelemetrySession {
       const orphan = decodeRecoverOrphanedTransaction(bytes);
       if (orphan !== null) return this.#owner.orphaned(orphan);
       const trial = decodeVerifyMessage(bytes);
-      if (trial !== null) return void this.#try(trial);
+      if (trial !== null) {
+        this.#try(trial);
+        return;
+      }
       command = telemetryCodec().decode(bytes);
     } catch (error) {
       this.#logger.warn({ error: errorText(error) }, 'invalid telemetry command');

@@ -158,7 +158,10 @@ function requestStop(
       socket.destroy();
     });
     socket.once('data', (greeting) => {
-      if (String(greeting) !== id) return void socket.destroy();
+      if (String(greeting) !== id) {
+        socket.destroy();
+        return;
+      }
       socket.setTimeout(EXIT_TIMEOUT_MS).write(token);
       isSent = true;
       onSent();

@@ -3,7 +3,9 @@ import { ROW_NAMES, ROWS, type Row } from './rows.js';
 
 const LONGEST_BAR_PX = 410;
 const ROW_HEIGHT_PX = 48;
-const [OURS, THEIRS, SLOWER] = ['#0f766e', '#cbd5e1', '#b45309'];
+const OURS = '#0f766e';
+const THEIRS = '#cbd5e1';
+const SLOWER = '#b45309';
 
 const TEXTS = {
   en: {

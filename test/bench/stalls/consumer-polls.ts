@@ -17,7 +17,8 @@ import { grpcCall, type Row, type Rows } from './row.js';
 import { GrpcCaller } from '../../harness/grpc-caller.js';
 
 /** Almost the most calls of one connection, in groups with almost the most polls of one queue. */
-const [GROUPS, POLLS_PER_GROUP] = [16, 1_000];
+const GROUPS = 16;
+const POLLS_PER_GROUP = 1_000;
 
 const pollFields = (name: string, group: number): Fields => ({
   ...pullFields(name),

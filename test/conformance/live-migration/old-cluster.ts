@@ -14,7 +14,8 @@ export const CLUSTER = 'Retail';
 export const OLD_HOSTS = ['10.0.1.1', '10.0.1.2'];
 export const PROXY = `${OLD_HOSTS[0]}:18081`;
 export const ACL_FILE = 'conf/plain_acl.yml';
-export const [OLD_ADMIN, APP_USER] = [credentialsOf('operator'), credentialsOf('shop-app')];
+export const OLD_ADMIN = credentialsOf('operator');
+export const APP_USER = credentialsOf('shop-app');
 const TIMEOUT_MS = 60_000;
 
 export interface OldOptions {

@@ -209,8 +209,10 @@ async function play(java: Java, cluster: Cluster): Promise<boolean> {
     let waiting = 0;
     let isKilled = false;
     const killLeader = async (): Promise<void> => {
-      if (++waiting < MOVING.length)
-        return void (await waitFor(() => isKilled, 'the leader is killed'));
+      if (++waiting < MOVING.length) {
+        await waitFor(() => isKilled, 'the leader is killed');
+        return;
+      }
       await (await cluster.leader()).kill();
       isKilled = true;
     };

@@ -6,8 +6,10 @@ import { beforeAll, expect, test } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
 import { raftmqInProcess, startCluster, type Cluster } from '../../harness/index.js';
 
-const [BODY, PROPERTY] = ['dummy-body-of-an-order', 'dummy-property-value'];
-const [PASSWORD, WRONG_PASSWORD] = ['dummy-password-of-alice', 'dummy-wrong-password'];
+const BODY = 'dummy-body-of-an-order';
+const PROPERTY = 'dummy-property-value';
+const PASSWORD = 'dummy-password-of-alice';
+const WRONG_PASSWORD = 'dummy-wrong-password';
 
 let cluster: Cluster;
 beforeAll(async () => {

@@ -17,7 +17,8 @@ const SEGMENT = '64KiB';
 /** They fill two files of the log, and begin a third. */
 const BODIES = Array.from({ length: 30 }, (_, i) => `${i} `.padEnd(5_000, '.'));
 const root = temporaryDirectory();
-const [intact, dataDir] = [join(root, 'intact'), join(root, 'data')];
+const intact = join(root, 'intact');
+const dataDir = join(root, 'data');
 const random = createPrng(1);
 
 async function fill(cluster: Cluster): Promise<void> {

@@ -61,7 +61,10 @@ export const CHECKS: readonly Check[] = [
       yield 'after';
       await f.publish('x5 x6 y3 y4');
       // A remoting consumer has an old offset, and a gRPC consumer has old receipt handles.
-      if (f.cell.protocol === 'remoting') return void (await consumer.receives('x5 x6 y3 y4'));
+      if (f.cell.protocol === 'remoting') {
+        await consumer.receives('x5 x6 y3 y4');
+        return;
+      }
       await consumer.member.poll();
       for (const delivery of lost) await succeeds(delivery.ack());
       yield 'later';

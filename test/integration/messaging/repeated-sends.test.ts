@@ -55,7 +55,10 @@ class Relay {
     client.on('data', (bytes) => broker.write(bytes));
     broker.on('data', (bytes) => {
       const id = MESSAGE_ID.exec(bytes.toString('latin1'))?.[0];
-      if (id === undefined || this.dropped.has(id)) return void client.write(bytes);
+      if (id === undefined || this.dropped.has(id)) {
+        client.write(bytes);
+        return;
+      }
       this.dropped.add(id);
       cut();
     });

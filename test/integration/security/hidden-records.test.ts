@@ -9,7 +9,8 @@ import { ADMIN, MESSAGING } from '../../harness/grpc-caller.js';
 import { credentialsOf, startCluster, type Cluster } from '../../harness/index.js';
 import { pullFields, type Fields } from '../../harness/remoting-client.js';
 
-const [group, topic] = ['shared', '%RETRY%shared'];
+const group = 'shared';
+const topic = '%RETRY%shared';
 const ANY_TIME = { beginTimestamp: 0, endTimestamp: Number.MAX_SAFE_INTEGER };
 
 let cluster: Cluster;

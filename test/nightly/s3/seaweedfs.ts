@@ -8,7 +8,8 @@ import { waitFor } from '@raftmq/base/testing';
 import { loopbackPortIsFree, PortAllocator } from '@raftmq/cli';
 import { toolEnv } from '../../tools.js';
 
-const [ACCESS_KEY, SECRET_KEY] = ['test-access-key', 'test-secret-key'];
+const ACCESS_KEY = 'test-access-key';
+const SECRET_KEY = 'test-secret-key';
 
 export interface SeaweedFs {
   readonly port: number;

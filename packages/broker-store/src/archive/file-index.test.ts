@@ -47,7 +47,10 @@ test.each<[string, (footer: Footer) => object]>([
   ['more rows than bytes', ({ blocks }) => ({ blocks: { ...blocks, rows: 2 ** 40 } })],
   ['very many columns', ({ blocks }) => ({ blocks: { ...blocks, columns: 2 ** 30 } })],
   ['empty pages', ({ blocks }) => ({ blocks: { ...blocks, pageRows: 0 } })],
-  ['more pages than the sparse index', ({ blocks }) => ({ blocks: { ...blocks, rows: 9, pageRows: 1 } })],
+  [
+    'more pages than the sparse index',
+    ({ blocks }) => ({ blocks: { ...blocks, rows: 9, pageRows: 1 } }),
+  ],
   ['a block beyond the last record', ({ records }) => ({ records: { ...records, rows: 0 } })],
 ])('a footer with %s counts as damage', (_, change) => {
   expect(() => readWith(change)).toThrow(/^damaged: /);

@@ -24,8 +24,10 @@ import { type PartWriter, type Section } from './part.js';
 const TWO_32 = 2 ** 32;
 /** The columns of a record, and the id of its extent. */
 const WIDTH = RECORD_COLUMNS + 1;
-/** The memory for a record and for a term, including the copies for sorting. */
-const [RECORD_BYTES, TERM_BYTES] = [80, 36];
+/** The memory for a record, including the copies for sorting. */
+const RECORD_BYTES = 80;
+/** The same for a term. */
+const TERM_BYTES = 36;
 const CHUNK_BITS = 10;
 const CHUNK_MASK = (1 << CHUNK_BITS) - 1;
 const STEP_MASK = (1 << 13) - 1;

@@ -103,7 +103,8 @@ export class PagedTable {
     if (this.rows === 0) return 0;
     const sparseIndex = this.#sparseIndex();
     const pages = sparseIndex.length / SPARSE_INDEX_ROW_BYTES;
-    const page = firstWhere(0, pages, (i) => readInt64(sparseIndex, i * SPARSE_INDEX_ROW_BYTES) >= key) - 1;
+    const page =
+      firstWhere(0, pages, (i) => readInt64(sparseIndex, i * SPARSE_INDEX_ROW_BYTES) >= key) - 1;
     if (page < 0) return 0;
     const cells = this.#page(page);
     const { columns } = this.#info;
@@ -120,7 +121,8 @@ export class PagedTable {
   #readSparseIndex(): Buffer {
     const part = this.#part;
     const sparseIndex = readSection(part, this.#info);
-    let isValid = sparseIndex.length === Math.ceil(this.rows / this.pageRows) * SPARSE_INDEX_ROW_BYTES;
+    let isValid =
+      sparseIndex.length === Math.ceil(this.rows / this.pageRows) * SPARSE_INDEX_ROW_BYTES;
     for (let at = 0; isValid && at < sparseIndex.length; at += SPARSE_INDEX_ROW_BYTES)
       isValid =
         isSafeInt64(sparseIndex, at) &&

@@ -44,7 +44,8 @@ export class RunCache {
   async #evict(): Promise<void> {
     for (const run of this.#loaded) {
       const full =
-        this.#loaded.size > OPEN_RUNS_MAX || this.#sparseIndexesSizeBytes > SPARSE_INDEXES_SIZE_BYTES_MAX;
+        this.#loaded.size > OPEN_RUNS_MAX ||
+        this.#sparseIndexesSizeBytes > SPARSE_INDEXES_SIZE_BYTES_MAX;
       if (!full) return;
       if (run.readers === 0) await this.drop(run);
     }

@@ -111,7 +111,10 @@ export class RunFile {
     const sparseIndex = await this.#file
       .read(RUN_HEADER_SIZE_BYTES, this.sparseIndexSizeBytes)
       .catch(this.#unreadable);
-    if (sparseIndex.length !== this.sparseIndexSizeBytes || crc32(sparseIndex) !== this.#sparseIndexCrc)
+    if (
+      sparseIndex.length !== this.sparseIndexSizeBytes ||
+      crc32(sparseIndex) !== this.#sparseIndexCrc
+    )
       throw new RunDamaged(this, 'the sparse index does not match its checksum');
     this.#sparseIndex = sparseIndex;
   }

@@ -69,8 +69,8 @@ interface WaitingRun {
 }
 
 const REINDEX_READ_BYTES = 512 * 1024;
-/** Reindexing uses at most 1/REINDEX_FRACTION of the time. */
-const REINDEX_FRACTION = 5;
+/** Reindexing uses at most this fraction of the time. */
+const REINDEX_FRACTION = 1 / 5;
 const RETRY_AFTER_MS = 30_000;
 const FAILURES_MAX = 3;
 /** A full disk and a damaged log have their own remedies, after which a retry succeeds. */
@@ -363,7 +363,7 @@ export class RunStore {
       }
       if (this.#waiting.length > 0) await this.#writeWaiting();
       const tookMs = clock.monotonicMs() - startedMs;
-      await this.#pause(Math.max(1, tookMs * (REINDEX_FRACTION - 1)));
+      await this.#pause(Math.max(1, tookMs * (1 / REINDEX_FRACTION - 1)));
     }
     const run = await this.#write(collector.buffer, at);
     this.counters.reindexedBytes += at - from;

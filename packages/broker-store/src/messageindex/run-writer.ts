@@ -95,7 +95,10 @@ export class RunWriter {
     for (let at = 0; at < filled.length; at += BLOCK_SIZE_BYTES) {
       const sparseIndexAt = this.#blocks++ * SPARSE_INDEX_ROW_BYTES;
       this.#sparseIndex.writeUInt32BE(filled.readUInt32BE(at), sparseIndexAt);
-      this.#sparseIndex.writeUInt32BE(crc32(filled.subarray(at, at + BLOCK_SIZE_BYTES)), sparseIndexAt + 4);
+      this.#sparseIndex.writeUInt32BE(
+        crc32(filled.subarray(at, at + BLOCK_SIZE_BYTES)),
+        sparseIndexAt + 4,
+      );
     }
     await this.#file.write([filled], this.#chunkAt);
     this.#chunkAt += filled.length;
@@ -109,7 +112,10 @@ export class RunWriter {
    */
   async finish(durable: boolean): Promise<string> {
     await this.flush();
-    assert(this.#sparseIndex.length === this.#blocks * SPARSE_INDEX_ROW_BYTES, 'every pair was added');
+    assert(
+      this.#sparseIndex.length === this.#blocks * SPARSE_INDEX_ROW_BYTES,
+      'every pair was added',
+    );
     const header = encodeRunHeader({
       from: this.#from,
       end: this.#end,

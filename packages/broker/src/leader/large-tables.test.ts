@@ -93,7 +93,9 @@ test('the offsets of a slave are committed in several entries', async () => {
   const topicEpoch = a.state.tables.topics.get('T')!.epoch;
   const queue = { topic: 'T', queueId: 0, offset: 1, baseOffset: -1, topicEpoch };
   const commit = jest.spyOn(a.service.clientManagedOffsets, 'commit');
-  const done = a.service.clientManagedOffsets.commitFromSlave(GROUPS.map((group) => ({ ...queue, group })));
+  const done = a.service.clientManagedOffsets.commitFromSlave(
+    GROUPS.map((group) => ({ ...queue, group })),
+  );
   const atFirst = commit.mock.calls.length;
   await done;
   expect(atFirst).toBeLessThan(500);

@@ -205,7 +205,9 @@ test('a consumer beyond the share gets its offset, and follows a later reset', a
 test('a commit that a commit in flight covers writes nothing', async () => {
   await f.send('x', 'y', 'z');
   await pull('c', 'a');
-  await Promise.all([2, 2, 1, 3, 3].map((at) => f.service.clientManagedOffsets.commit(QUEUE, at, CLIENT)));
+  await Promise.all(
+    [2, 2, 1, 3, 3].map((at) => f.service.clientManagedOffsets.commit(QUEUE, at, CLIENT)),
+  );
   expect(f.service.probe.offsetUpdates).toBe(2);
   expect(await f.service.consumers.committedOffset(QUEUE)).toBe(3);
 });

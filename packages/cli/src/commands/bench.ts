@@ -295,8 +295,8 @@ async function runBacklog(context: CommandContext, open: Open): Promise<number> 
   output.note(`writing a backlog of ${count} messages; all bodies together have ${totalMb} MB`);
   let written = 0;
   const timer = setInterval(() => output.note(`${written} of ${count} written`), BACKLOG_NOTE_MS);
-  await writeBacklog(backlog, other, { ...load, backlogPercent }, (n) => (written = n)).finally(() =>
-    clearInterval(timer),
+  await writeBacklog(backlog, other, { ...load, backlogPercent }, (n) => (written = n)).finally(
+    () => clearInterval(timer),
   );
 
   const reads = consumersOf(await open(shape.group), shape, polls);

@@ -313,7 +313,10 @@ export class TopicCopy {
 
   #load(brokerGroup: string, cursor: CopyCursor): void {
     const { key, id } = cursor;
-    if (!key.startsWith('[')) return void this.#marks.set(`${brokerGroup}/${key}`, cursor);
+    if (!key.startsWith('[')) {
+      this.#marks.set(`${brokerGroup}/${key}`, cursor);
+      return;
+    }
     const [name, queueId, generation, defaultGroup, owners] = JSON.parse(key) as LaneKey;
     const source = { brokerGroup: name, queueId, generation };
     const lanes = this.#lanesOf(source);

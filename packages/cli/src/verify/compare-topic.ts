@@ -209,8 +209,10 @@ class Comparer {
     const isKnown = walk?.source.generation === origin.generation;
     if (!isKnown && this.#source.wasRemoved?.(origin) !== true)
       return extra('copied from a topic or queue that the source no longer has');
-    if (!isKnown || origin.offset < walk.source.minOffset)
-      return void this.#options.report.deletedAtSource++;
+    if (!isKnown || origin.offset < walk.source.minOffset) {
+      this.#options.report.deletedAtSource++;
+      return;
+    }
     if (origin.offset >= walk.source.maxOffset) return extra('the source has no such offset');
     this.#checkOffsets(record, origin, committed);
     const span = walk.spans.get(queueKey(queue));
@@ -301,7 +303,10 @@ class Comparer {
 
   #noteAbsent({ source, spans }: Walk, record: Buffer): void {
     if (this.#source.isSelected?.(source, record) === false) return;
-    if (storedExpiryMs(record) <= Date.now()) return void this.#options.report.expired++;
+    if (storedExpiryMs(record) <= Date.now()) {
+      this.#options.report.expired++;
+      return;
+    }
     const offset = storedQueueOffset(record);
     const example = exampleOf(source, record);
     // The cursor only explains an absent copy. It never counts as proof that a copy exists.

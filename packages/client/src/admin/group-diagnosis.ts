@@ -157,7 +157,9 @@ export interface GroupFacts {
 /** The default of `InspectGroupRequest.stalled_after_ms`. */
 export const STALLED_AFTER_MS = 15_000;
 /** `raftmq.admin.v1.BlockerKind`. */
-const [FAILING, HELD, ORDERED] = [1, 2, 3];
+const FAILING = 1;
+const HELD = 2;
+const ORDERED = 3;
 /** The window of `GroupSummary.recent_dead_letters`. */
 const DEAD_LETTER_MINUTES = 10;
 /** A group is reported from this many recent dead letters, plus this fraction of its messages. */

@@ -66,7 +66,8 @@ type Replica = ReplicaResponse<object>;
 
 const BYTES_PER_SECOND = 64 * 1024 * 1024;
 const TIMEOUT_MS = 30_000;
-const [POLL_MIN_MS, POLL_MAX_MS] = [25, 400];
+const POLL_MIN_MS = 25;
+const POLL_MAX_MS = 400;
 
 /** See {@link ReplicasApi.scrub}. */
 export async function scrub(calls: AdminCalls, options: ScrubOptions): Promise<ScrubReport> {

@@ -17,7 +17,10 @@ export class Connections {
 
   add(socket: Socket): void {
     // The peer has already reset the connection.
-    if (socket.remoteAddress === undefined) return void socket.destroy();
+    if (socket.remoteAddress === undefined) {
+      socket.destroy();
+      return;
+    }
     const key = keyOf(socket);
     this.#open.set(key, { socket, requests: 0 });
     socket.once('close', () => this.#open.get(key)?.socket === socket && this.#open.delete(key));

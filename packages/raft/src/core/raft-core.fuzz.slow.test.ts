@@ -49,8 +49,14 @@ function actOnce(
     cluster.nowMs += random.integer(0, 30);
     return cluster.step(id, { kind: 'tick' });
   }
-  if (draw < 0.72) return void cluster.sync(id);
-  if (draw < 0.92) return void cluster.propose(id, random.integer(0, 200));
+  if (draw < 0.72) {
+    cluster.sync(id);
+    return;
+  }
+  if (draw < 0.92) {
+    cluster.propose(id, random.integer(0, 200));
+    return;
+  }
   if (draw < 0.94) return cluster.read(id, reads.next++);
   if (draw < 0.95) {
     coverage.transfers++;

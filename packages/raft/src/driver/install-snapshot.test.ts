@@ -101,7 +101,8 @@ function member(id: number, stateMissing = false): InstallSnapshot {
       if (state.kind === 'state-block' && bytesPerMs !== Infinity) {
         freeAtMs = Math.max(freeAtMs, nowMs) + state.body.length / bytesPerMs;
         waitMaxMs = Math.max(waitMaxMs, freeAtMs - nowMs);
-        return void clock.setTimer(freeAtMs - nowMs, arrive);
+        clock.setTimer(freeAtMs - nowMs, arrive);
+        return;
       }
       for (let i = copies(state); i > 0; i--) queueMicrotask(arrive);
     },

@@ -12,7 +12,8 @@ import {
 /** What the requests of one method and one client have in common. */
 export type RequestKind = Pick<Frame, 'code' | 'language' | 'version' | 'compact'>;
 
-const [DIGIT_0, DIGIT_9] = [0x30, 0x39];
+const DIGIT_0 = 0x30;
+const DIGIT_9 = 0x39;
 /** As wide as any `opaque` that is not negative. */
 const WIDEST_OPAQUE = 2 ** 31 - 1;
 const COMPACT_OPAQUE_AT = 13;

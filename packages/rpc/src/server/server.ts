@@ -227,7 +227,10 @@ export class RpcServer {
     socket.once('close', failed);
     this.#tls!.port('client').secure(socket, (secured) => {
       const isHttp2 = (secured as TLSSocket).alpnProtocol === 'h2';
-      if (!isHttp2 && this.#remoting === null) return void secured.destroy();
+      if (!isHttp2 && this.#remoting === null) {
+        secured.destroy();
+        return;
+      }
       socket.off('close', failed);
       readSecured(secured, this.#serve(secured, client, isHttp2));
     });

@@ -157,7 +157,8 @@ export class NodeCertificates {
     const { clock, logger } = this.#options;
     const { fromMs, throughMs } = this.current!;
     const leftMs = throughMs - clock.wallMs();
-    if (leftMs > Math.min(RENEWED_BEFORE_MS, (throughMs - fromMs) * RENEWED_BEFORE_FRACTION)) return;
+    if (leftMs > Math.min(RENEWED_BEFORE_MS, (throughMs - fromMs) * RENEWED_BEFORE_FRACTION))
+      return;
     if (this.#reminders.pass(clock.monotonicMs()) === null) return;
     const what =
       leftMs > 0 ? 'expires soon' : 'has expired, so clients that verify it cannot connect';

@@ -133,7 +133,10 @@ export class TlsPort implements PortTls {
     });
     server.on('secureConnection', (socket) => {
       const secured = this.#pending.get(keyOf(socket));
-      if (secured === undefined) return void socket.destroy();
+      if (secured === undefined) {
+        socket.destroy();
+        return;
+      }
       // A renegotiation could change the certificate, and costs the server more than the client.
       socket.disableRenegotiation();
       socket.on('error', () => socket.destroy());

@@ -439,7 +439,8 @@ export class LogOracle {
       case 'fire-timers':
         return timers.fire(entry, command.timers);
       case 'recall-timer':
-        return void timers.end(entry, command, 'recalled');
+        timers.end(entry, command, 'recalled');
+        return;
       case 'put-half':
         return transactions.put(entry, command, result);
       case 'end-transaction':

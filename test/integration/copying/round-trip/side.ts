@@ -174,7 +174,10 @@ async function sendGrpc(producer: Producer, topic: string, send: Send): Promise<
     ...(kind === 'lite' && { liteTopic: `lite-${choice}` }),
     ...(kind === 'priority' && { priority: choice }),
   }));
-  if (kind !== 'transactional') return void (await producer.sendBatch(inputs));
+  if (kind !== 'transactional') {
+    await producer.sendBatch(inputs);
+    return;
+  }
   const transaction = producer.beginTransaction();
   await producer.send(inputs[0]!, transaction);
   await transaction.commit();

@@ -76,7 +76,8 @@ export class ResetNotifier {
   ): Promise<void> {
     const stuck = { idleMs: STUCK_MS, isSent: false };
     if (
-      this.#options.messaging.clientManagedOffsets.unannounced({ group, topic }, client, stuck).length === 0
+      this.#options.messaging.clientManagedOffsets.unannounced({ group, topic }, client, stuck)
+        .length === 0
     )
       return;
     for (const member of await this.#members(group, topic))

@@ -125,7 +125,12 @@ async function assignment(
 }
 
 /** Mirrors the client's allocation strategies, because a group may mix both rebalancing modes. */
-function allocationOf<T>(queues: readonly T[], place: number, members: number, strategy: string): T[] {
+function allocationOf<T>(
+  queues: readonly T[],
+  place: number,
+  members: number,
+  strategy: string,
+): T[] {
   if (strategy === 'AVG_BY_CIRCLE') return queues.filter((_, i) => i % members === place);
   if (strategy !== 'AVG')
     throw new MqError(

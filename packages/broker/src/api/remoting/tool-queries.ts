@@ -153,7 +153,11 @@ async function progressRows(
       consumeTps += rateOf(traffic.reader(topic, group)?.received, MINUTE, services.clock.wallMs());
     read.add(topic);
     const lastTimestamp = await services.stored.storedAtMs(topic, queueId, committedOffset - 1);
-    const pulledTo = services.messaging.clientManagedOffsets.pulledOffset({ group, topic, queueId });
+    const pulledTo = services.messaging.clientManagedOffsets.pulledOffset({
+      group,
+      topic,
+      queueId,
+    });
     rows.push([
       topic,
       queueId,

@@ -36,7 +36,8 @@ export interface MetadataExchangeOptions {
 }
 
 /** A request or a response ends after the bucket that exceeds this count or size of values. */
-const [BATCH_RECORDS, BATCH_BYTES] = [1_000, 1024 * 1024];
+const BATCH_RECORDS = 1_000;
+const BATCH_BYTES = 1024 * 1024;
 const KEY_LENGTH_MAX = 600;
 const COUNTER_MAX = 2 ** 50;
 

@@ -3,7 +3,8 @@ import { atOnce } from '@raftmq/base';
 import { archiverLimits } from './options.js';
 import { jobBytesMax, planFiles, type Conditions, type FileFacts } from './planner.js';
 
-const [MIB, HOUR_MS] = [1024 ** 2, 3_600_000];
+const MIB = 1024 ** 2;
+const HOUR_MS = 3_600_000;
 const normal: Conditions = {
   nowMs: 100 * HOUR_MS,
   isDiskShort: false,

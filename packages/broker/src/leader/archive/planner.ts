@@ -50,10 +50,14 @@ const TABLE_BYTES_PER_INDEX_BYTE = 6;
 const DEAD_FRACTION = { local: 1 / 4, diskShort: 1 / 16, remote: 3 / 4 };
 /** Disk pressure causes rewrites only if together they free this fraction of the disk. */
 const WORTHWHILE_DISK_FRACTION = 1 / 200;
-/** A file is about to expire in the last eighth of its retention, and until trims have caught up. */
-const [EXPIRY_FRACTION, TRIM_DELAY_MS] = [1 / 8, 60_000];
-/** As fractions of a full job: below the first, sizes count as equal; above the second, S3 files stay. */
-const [TINY_FRACTION, REMOTE_MERGE_FRACTION] = [1 / 2048, 1 / 64];
+/** A file is about to expire in this last fraction of its retention. */
+const EXPIRY_FRACTION = 1 / 8;
+/** It stays so for this long afterward, until trims have caught up. */
+const TRIM_DELAY_MS = 60_000;
+/** Sizes below this fraction of a full job count as equal. */
+const TINY_FRACTION = 1 / 2048;
+/** S3 files above this fraction of a full job are not merged. */
+const REMOTE_MERGE_FRACTION = 1 / 64;
 
 /** The most bytes that a job of freely chosen size writes. It shrinks with the free space. */
 export function jobBytesMax({ freeBytes, totalBytes, limits }: Conditions): number {
@@ -171,7 +175,9 @@ function isMergeable(one: FileFacts, conditions: Conditions): boolean {
 }
 
 function hasMergeableSize(one: FileFacts, conditions: Conditions): boolean {
-  return !isRemote(one) || one.file.data.sizeBytes <= jobBytesMax(conditions) * REMOTE_MERGE_FRACTION;
+  return (
+    !isRemote(one) || one.file.data.sizeBytes <= jobBytesMax(conditions) * REMOTE_MERGE_FRACTION
+  );
 }
 
 function isAboutToExpire({ file, usage }: FileFacts, { nowMs }: Conditions): boolean {
@@ -183,7 +189,8 @@ function isAboutToExpire({ file, usage }: FileFacts, { nowMs }: Conditions): boo
 function spaceFor(one: FileFacts): number {
   const { data, index } = one.file;
   return (
-    (data.sizeBytes + index.sizeBytes) * (1 - deadFraction(one)) + (isRemote(one) ? data.sizeBytes : 0)
+    (data.sizeBytes + index.sizeBytes) * (1 - deadFraction(one)) +
+    (isRemote(one) ? data.sizeBytes : 0)
   );
 }
 

@@ -126,7 +126,9 @@ test('a stuck consumer is notified by the next leader, and again if it ignores t
   for (const waitMs of [0, 5_000, 45_000]) {
     await a.clock.advance(waitMs);
     await clientManagedOffsets.commit(QUEUE, 1, PUSH, () => Promise.resolve(true));
-    notifications.push(clientManagedOffsets.unannounced(QUEUE, PUSH, SEND).map(({ offset }) => offset));
+    notifications.push(
+      clientManagedOffsets.unannounced(QUEUE, PUSH, SEND).map(({ offset }) => offset),
+    );
   }
   expect(notifications).toEqual([[3], [], [3]]);
 });
@@ -268,7 +270,8 @@ test('a commit that goes back stops at the first retained message', async () => 
 test('at the limit on cursors, a new consumer is refused and known consumers continue', async () => {
   await a.send('a');
   expect(await pull(PUSH, 0)).toBe('a');
-  for (let i = 1; i < 200_000; i++) a.service.clientManagedOffsets.addBroadcasting('g', 'T', `c${i}`, '');
+  for (let i = 1; i < 200_000; i++)
+    a.service.clientManagedOffsets.addBroadcasting('g', 'T', `c${i}`, '');
   const late = { ...BROADCASTING, clientId: 'late', connectionId: 'late:1' };
   expect(await codeOf(pull(late, 0))).toBe('TOO_MANY_REQUESTS');
   expect(await pull(PUSH, 0)).toBe('a');
@@ -326,7 +329,10 @@ test('consumers wait for a reset whose outcome is unknown, and follow it once it
   await settle();
   a.node.expire();
   expect(await code).toBe('REQUEST_TIMEOUT');
-  const requests = Promise.all([pull(PUSH, 3), a.service.clientManagedOffsets.commit(QUEUE, 3, PUSH)]);
+  const requests = Promise.all([
+    pull(PUSH, 3),
+    a.service.clientManagedOffsets.commit(QUEUE, 3, PUSH),
+  ]);
   await settle();
   a.node.hold = false;
   a.node.commit();

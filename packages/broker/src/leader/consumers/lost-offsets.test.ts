@@ -174,7 +174,11 @@ function modelConsumer(client: PullClient, i: number) {
   const seen = new Set<string>();
   let offset = 0;
   const read = async (): Promise<void> => {
-    const result = await a.service.clientManagedOffsets.pull(requestAt(offset, queue.group), client, null);
+    const result = await a.service.clientManagedOffsets.pull(
+      requestAt(offset, queue.group),
+      client,
+      null,
+    );
     for (const record of result.records) seen.add(storedBody(record).toString());
     offset = result.nextOffset;
   };
@@ -183,7 +187,8 @@ function modelConsumer(client: PullClient, i: number) {
     await codeOf(a.service.clientManagedOffsets.commit(queue, offset, client));
   };
   const restart = async (): Promise<void> => {
-    if (client !== BROADCASTING) offset = (await a.service.clientManagedOffsets.start(queue, client)) ?? 0;
+    if (client !== BROADCASTING)
+      offset = (await a.service.clientManagedOffsets.start(queue, client)) ?? 0;
   };
   return { seen, read, steps: [read, read, read, commit, restart] };
 }

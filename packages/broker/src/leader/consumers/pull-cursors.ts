@@ -36,8 +36,10 @@ export interface PullCursorsOptions extends CursorRecordsOptions {
 
 /** The limit on cursors. Further consumers are refused, because they could miss a reset. */
 const CURSORS_MAX = 200_000;
-/** In units of visiting one cursor: loading one, and loading or dropping an entry. */
-const [LOAD_COST, ENTRY_COST] = [8, 32];
+/** The cost of loading a cursor, in units of visiting one. */
+const LOAD_COST = 8;
+/** The cost of loading or dropping an entry, in the same units. */
+const ENTRY_COST = 32;
 const SAVES_PER_STEP = 16;
 
 export class PullCursors {

@@ -41,7 +41,10 @@ class Owners {
     if (owner === undefined) return;
     this.#missing.delete(name);
     if (this.#rows.has(name)) return;
-    if (owner.reservations > 0) return void this.#missing.add(name);
+    if (owner.reservations > 0) {
+      this.#missing.add(name);
+      return;
+    }
     this.#owners.delete(name);
     this.shares.add(owner.user, -1);
   }

@@ -20,6 +20,8 @@ test('an offset that was committed at a slave does not apply to a recreated topi
   await metadata.deleteTopic('T');
   await createTopic();
   expect(replicaReads.committed(QUEUE)).toBeNull();
-  await replicaReads.handOver(8, (all) => clientManagedOffsets.commitFromSlave(all).then(() => true));
+  await replicaReads.handOver(8, (all) =>
+    clientManagedOffsets.commitFromSlave(all).then(() => true),
+  );
   expect(replicaReads.committed(QUEUE)).toBeNull();
 });

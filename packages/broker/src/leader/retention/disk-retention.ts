@@ -78,8 +78,10 @@ const REPORT_INTERVAL_MS = 200;
 /** A short disk that has grown by this fraction since the last scan is scanned without delay. */
 const URGENT_GROWTH_FRACTION = 1 / 100;
 const FORECAST_INTERVAL_MS = 5_000;
-/** A scan waits this many times the duration of the last scan: if it may trim, and otherwise. */
-const [TRIM_SCAN_PAUSE, SCAN_PAUSE] = [10, 100];
+/** A scan that may trim waits this many times the duration of the last scan. */
+const TRIM_SCAN_PAUSE = 10;
+/** The same for any other scan. */
+const SCAN_PAUSE = 100;
 const LOSS_REPORT_MS = 3_600_000;
 const NAMES_MAX = 5;
 

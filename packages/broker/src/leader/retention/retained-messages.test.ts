@@ -45,7 +45,10 @@ test('retention and decommissioning wait for a subscriber that has no offset yet
   expect(atOnce(countRemainingData(store, []))).toMatchObject([{ group: 'late', count: 1 }]);
   const { signal } = new AbortController();
   const queue = { group: 'late', topic: 'T', queueId: 0, offset: 0, batchSize: 1, pollingMs: 0 };
-  await fixture.service.clientManagedOffsets.pullAs({ ...queue, filter: ALL_MESSAGES, signal }, 'c');
+  await fixture.service.clientManagedOffsets.pullAs(
+    { ...queue, filter: ALL_MESSAGES, signal },
+    'c',
+  );
   expect([holders(), atOnce(countRemainingData(store, []))]).toEqual([[], []]);
 });
 

@@ -1,7 +1,8 @@
 import { expect, test } from '@jest/globals';
 import { RetentionGuard } from './retention-guard.js';
 
-const [MINUTE_MS, DAY_MS] = [60_000, 86_400_000];
+const MINUTE_MS = 60_000;
+const DAY_MS = 86_400_000;
 const LOG_END_MS = 1_000 * DAY_MS;
 
 /** Starts with group time a year ahead of the log. Tells whether the last entry is a day old. */

@@ -61,10 +61,12 @@ interface Checked extends TopicLimits {
 
 const INTERVAL_MS = 2_000;
 /** A topic is trimmed by age once in this fraction of its limit, and at least once an hour. */
-const [AGE_STEP_FRACTION, AGE_STEP_MAX_MS] = [1 / 100, 3_600_000];
+const AGE_STEP_FRACTION = 1 / 100;
+const AGE_STEP_MAX_MS = 3_600_000;
 const TOPICS_PER_STEP = 256;
 /** The trims that are proposed together, and so may be applied in one turn. */
-const [BATCH_TOPICS_MAX, BATCH_QUEUES_MAX] = [32, 1_024];
+const BATCH_TOPICS_MAX = 32;
+const BATCH_QUEUES_MAX = 1_024;
 
 /** Enforces the limits of every topic, and purges topics. */
 export class TopicRetention {

@@ -45,7 +45,8 @@ export interface OverlapsOptions extends MemberViewOptions {
 
 const RECORD_KIND = 'subscriptions';
 /** In units of one topic of a group. */
-const [GROUP_COST, COST_PER_STEP] = [8, 64];
+const GROUP_COST = 8;
+const COST_PER_STEP = 64;
 
 /** The {@link Overlap} of each consumer group that has subscriptions. */
 export class Overlaps {

@@ -13,7 +13,8 @@ import { ObjectHealth } from './object-health.js';
 import { RemoteArchive } from './remote-archive.js';
 import { tierFindings, tierNotices } from './tier-health.js';
 
-const [HOUR_MS, DAY_MS] = [3_600_000, 86_400_000];
+const HOUR_MS = 3_600_000;
+const DAY_MS = 86_400_000;
 const UNAVAILABLE = { code: 'ARCHIVE_UNAVAILABLE' };
 const never = (): Promise<never> => new Promise(() => undefined);
 

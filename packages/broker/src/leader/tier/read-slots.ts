@@ -24,7 +24,8 @@ export class ReadSlots {
     const usage = this.#objects.get(path) ?? { reading: 0, waiting: 0 };
     const mustWait = !this.#hasSlot(usage);
     const isFull =
-      this.#waiting.length >= this.#maxWaiting || usage.waiting >= this.#maxWaiting * OBJECT_FRACTION;
+      this.#waiting.length >= this.#maxWaiting ||
+      usage.waiting >= this.#maxWaiting * OBJECT_FRACTION;
     if (mustWait && isFull)
       throw new Error(`${this.#waiting.length} reads are already waiting. Try again.`);
     this.#objects.set(path, usage);

@@ -32,7 +32,8 @@ interface ArchiveLossOptions extends Pick<SyncContext, 'archive' | 'state' | 'dr
 }
 
 /** Further files need another request, so that each ends within its deadline. */
-const [FILES_MAX, READ_BYTES_MAX] = [200, 512 * 1024 * 1024];
+const FILES_MAX = 200;
+const READ_BYTES_MAX = 512 * 1024 * 1024;
 const KEEP_TIMEOUT_MS = 5_000;
 
 export class ArchiveLoss {

@@ -58,8 +58,10 @@ export interface ArchiveProgress {
 
 /** Combines the changes of the catalog that follow each other closely. */
 const WAKE_DELAY_MS = 20;
-/** The archiver waits up to 15 minutes to fill a file, and leaves a little log without messages. */
-const [ARCHIVE_GRACE_MS, ARCHIVE_REST_BYTES] = [30 * 60_000, 2 * 1024 * 1024];
+/** The archiver waits up to 15 minutes to fill a file. */
+const ARCHIVE_GRACE_MS = 30 * 60_000;
+/** The archiver leaves a little log without messages. */
+const ARCHIVE_REST_BYTES = 2 * 1024 * 1024;
 /** A listing of this many files fits into one response. */
 const LISTED_FILES_MAX = 10_000;
 const PROGRESS_INTERVAL_MS = 30_000;

@@ -89,7 +89,10 @@ export class Cleaner {
   /** @throws if a segment cannot be deleted */
   async run(): Promise<void> {
     const { state, log, archive, disk } = this.#context;
-    if (state.filling) return void (await this.#unblock());
+    if (state.filling) {
+      await this.#unblock();
+      return;
+    }
     if (this.#segments.blocksOnlyVoter() && (await this.#unblock())) return;
     if (state.appliedIndex + 1 < log.firstIndex) return;
     const [{ firstPosition }, { sizeBytes }] = [log, archive];

@@ -54,7 +54,8 @@ const LOG_INTERVAL_MS = 30_000;
  * The fractions of the space above `diskRefusePercent` that a fetch leaves free. A file that replaces
  * local data may use most of it, because that is how a full replica frees space.
  */
-const [REBUILD_RESERVE, REPLACEMENT_RESERVE] = [0.8, 0.05];
+const REBUILD_RESERVE = 0.8;
+const REPLACEMENT_RESERVE = 0.05;
 const REPLACEMENT_RESERVE_MAX_BYTES = 256 * 1024 * 1024;
 
 /**

@@ -14,7 +14,9 @@ import { usedPercent, type SyncContext } from './options.js';
  * Only whole segments are deleted, so a segment is closed at these fractions of the disk, of
  * `retentionBytes` and of `archiveAfterMs`.
  */
-const [DISK_FRACTION, BYTES_FRACTION, ARCHIVE_FRACTION] = [1 / 32, 1 / 8, 1 / 2];
+const DISK_FRACTION = 1 / 32;
+const BYTES_FRACTION = 1 / 8;
+const ARCHIVE_FRACTION = 1 / 2;
 const SEGMENT_LIMIT_MIN_BYTES = 1024 * 1024;
 /**
  * Without space for the head of a new segment, the write would stop the process. A larger reserve

@@ -5,7 +5,9 @@ import { ManualClock } from '../../testing/single-node.js';
 import { Scrub, SLICE_BYTES, type ScrubTarget } from './scrub.js';
 import { verifyLog } from './scrub-targets.js';
 
-const [MINUTE_MS, HOUR_MS, DAY_MS] = [60_000, 3_600_000, 86_400_000];
+const MINUTE_MS = 60_000;
+const HOUR_MS = 3_600_000;
+const DAY_MS = 86_400_000;
 const MIB = 1024 * 1024;
 
 /** A replica with two targets, of these numbers of slices. It keeps its progress across `start`. */

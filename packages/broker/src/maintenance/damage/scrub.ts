@@ -61,12 +61,12 @@ const START_DELAY_MS = 60_000;
 const SAVE_INTERVAL_MS = 60_000;
 const TIMER_MAX_MS = 3_600_000;
 /** A slice that fails is read again, because its store may repair it meanwhile. */
-const [ATTEMPTS_MAX, RETRY_MS] = [5, 1_000];
-/**
- * In intervals since the last complete pass: the time by which the next pass is planned to end, and
- * the time from which the scrub is overdue.
- */
-const [PLANNED_INTERVALS, OVERDUE_INTERVALS] = [2, 3];
+const ATTEMPTS_MAX = 5;
+const RETRY_MS = 1_000;
+/** The next pass is planned to end this many intervals after the last complete one. */
+const PLANNED_INTERVALS = 2;
+/** The scrub is overdue this many intervals after the last complete pass. */
+const OVERDUE_INTERVALS = 3;
 
 /** Runs the background passes, and those that an operator requests. */
 export class Scrub {

@@ -222,7 +222,8 @@ export class MemoryWatermark {
     const { clock, heap } = this.#options;
     heap.collect();
     const endMs = clock.monotonicMs();
-    this.#collectAfterMs = endMs + Math.max(COLLECT_INTERVAL_MS, (endMs - nowMs) / COLLECT_FRACTION);
+    this.#collectAfterMs =
+      endMs + Math.max(COLLECT_INTERVAL_MS, (endMs - nowMs) / COLLECT_FRACTION);
     return !this.#isFull();
   }
 }

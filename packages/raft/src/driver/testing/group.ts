@@ -375,7 +375,10 @@ export class Group {
       send: (message) => {
         sent.push(message);
         const link = this.links.get(`${id}>${message.to}`);
-        if (link === undefined) return void this.#inFlight.push(message);
+        if (link === undefined) {
+          this.#inFlight.push(message);
+          return;
+        }
         link.carry(messageSizeBytes(message), this.clock, () => void this.#inFlight.push(message));
       },
       isConnected: (peer) => !this.cut.has(peer) && !this.cut.has(id),

@@ -46,7 +46,10 @@ export class FoundDamage {
         (node) =>
           node === leader || (node.serving && node.reaches(leader!.id) && leader!.reaches(node.id)),
       );
-    if (!isReported) return void this.#reportedSinceMs.delete(path);
+    if (!isReported) {
+      this.#reportedSinceMs.delete(path);
+      return;
+    }
     const sinceMs = Math.max(
       this.#reportedSinceMs.get(path) ?? world.nowMs,
       bucket.hangsUntilMs.get(path) ?? 0,

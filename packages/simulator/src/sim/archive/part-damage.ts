@@ -37,7 +37,8 @@ export class PartDamage {
     const fraction = random.pick([0, 0.5, 1]);
     const first = random.pick(places);
     for (const place of [first, ...places.filter((one) => one !== first)])
-      if (place === first || random.withProbability(fraction)) this.#damage(place, random.pick(KINDS));
+      if (place === first || random.withProbability(fraction))
+        this.#damage(place, random.pick(KINDS));
     this.#countSpread(file);
   }
 

@@ -118,7 +118,10 @@ export class SimBucket {
     const { world, random, faults } = this.#options;
     const bytes = Buffer.concat(chunks);
     // The marker of a folder has no data, and is never deleted.
-    if (!isPart(path)) return void this.#markers.add(path);
+    if (!isPart(path)) {
+      this.#markers.add(path);
+      return;
+    }
     if (this.#written.has(path)) world.report('objects-kept', `${path} is written again`);
     this.#written.add(path);
     if (faults.strikes(0.03)) bytes[random.integer(0, bytes.length - 1)]! ^= 1;

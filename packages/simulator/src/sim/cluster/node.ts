@@ -640,7 +640,10 @@ export class SimNode<A extends Application = Application> implements WatchedNode
     const { world, committed } = this.#shared;
     if (log.isIncomplete && this.#appended === null)
       world.violate('no-false-damage', `n${this.id} finds damage in its log after a mere crash`);
-    if (this.isReplaced) return void (this.#log = log);
+    if (this.isReplaced) {
+      this.#log = log;
+      return;
+    }
     // The checks keep what they know of the last process until the log is repaired.
     if (!log.isIncomplete) for (const invariant of this.invariants) invariant.opened?.(this, log);
     this.#log = log;

@@ -82,7 +82,8 @@ export class PairOperator {
     const { slaveId, slaveMode } = master.driver!.status();
     if (slaveId === null) {
       const change = { kind: 'attach', id: slave.id, address: 'slave', mode: slaveMode! } as const;
-      return void master.driver!.changeMembers(change, new Map());
+      master.driver!.changeMembers(change, new Map());
+      return;
     }
     if (!nemesis.running || world.nowMs < this.#failsAtMs) return;
     if (!slave.takesPart || slave.driver?.status().slaveId !== slave.id) return;
@@ -108,7 +109,8 @@ export class PairOperator {
         committed.loseBehind(heldIndex);
         this.#pair.lostBehind(heldIndex);
       }
-      return void slave.driver!.promote();
+      slave.driver!.promote();
+      return;
     }
     this.#pair.world.note(slave.id, 'promoted');
     this.promotions++;

@@ -109,7 +109,8 @@ export class TwoGroups {
         own.cluster,
         random.fork(brokerGroup),
         mutation,
-        (forLoad, acked) => (load = new BrokerLoad(world, forLoad, own, mutation, acked, clusterContext)),
+        (forLoad, acked) =>
+          (load = new BrokerLoad(world, forLoad, own, mutation, acked, clusterContext)),
       );
       return {
         brokerGroup,

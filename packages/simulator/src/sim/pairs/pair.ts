@@ -25,7 +25,8 @@ import { PairInvariants } from './pair-invariants.js';
 
 type PairNode = SimNode<HashStateMachine>;
 
-const [SLAVE_ID, THIRD_ID] = [1, 2];
+const SLAVE_ID = 1;
+const THIRD_ID = 2;
 const NO_ADDRESSES = new Map<number, string>();
 
 /** Adapts a scenario to a pair and a spare machine. One seed in five is asynchronous. */

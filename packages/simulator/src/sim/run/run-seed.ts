@@ -221,7 +221,8 @@ function runBroker(options: RunOptions, world: World): Promise<RunResult> {
     scenario.cluster,
     random,
     mutation,
-    (forLoad, acked) => (load = new Load(world, forLoad, scenario, mutation, acked, clusterContext)),
+    (forLoad, acked) =>
+      (load = new Load(world, forLoad, scenario, mutation, acked, clusterContext)),
   );
   return run(options, world, [cluster], cluster);
 }

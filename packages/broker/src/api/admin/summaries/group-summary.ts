@@ -123,8 +123,8 @@ export class GroupSummaries {
       const { topic, queueId, committedOffset, lag } = progress;
       const state = source.tables.delivery(name, topic, queueId)?.state;
       const pulled =
-        messaging.clientManagedOffsets.holderOf({ group: name, topic, queueId }, committedOffset)?.count ??
-        0;
+        messaging.clientManagedOffsets.holderOf({ group: name, topic, queueId }, committedOffset)
+          ?.count ?? 0;
       return {
         ...progress,
         committedOffset: Math.max(state?.nextOffset ?? 0, committedOffset + pulled),
@@ -236,7 +236,10 @@ export class GroupSummaries {
         return { message, openCount, stalledMs, isOrdered: kind === 'ordered', isOvertaken };
       }
     }
-    const holder = messaging.clientManagedOffsets.holderOf({ group, topic, queueId }, committedOffset);
+    const holder = messaging.clientManagedOffsets.holderOf(
+      { group, topic, queueId },
+      committedOffset,
+    );
     const member = pass.members
       .get(group)
       ?.members.find((one) => one.clientId === holder?.name || one.connectionId === holder?.name);
