@@ -11,12 +11,14 @@ import { assert } from './assert.js';
 /** Node's own Buffer pool serves smaller sizes. */
 const POOLED_BYTES_MIN = 4 * 1024;
 const POOLED_BYTES_MAX = 4 * 1024 * 1024;
+/** The default of `pagePool.idleBytesMax`. */
+export const IDLE_PAGE_BYTES_MAX = 12 * 1024 * 1024;
 const EMPTY = Buffer.alloc(0);
 
 /** The memory of released pages, in sizes that are powers of two. One pool serves the process. */
 class PagePool {
   /** Beyond this size, the memory that has been idle longest is left to the garbage collector. */
-  idleBytesMax = 12 * 1024 * 1024;
+  idleBytesMax = IDLE_PAGE_BYTES_MAX;
   /** In the order of release. */
   readonly #idle: Buffer[] = [];
   /** Plain counters for metrics. */

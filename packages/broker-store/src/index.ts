@@ -35,7 +35,8 @@ export {
 } from './archive/ports.js';
 export { PartialRunError } from './archive/archive-reads.js';
 export { SupersededFiles } from './archive/superseded-files.js';
-export { ArchiveStore } from './archive/archive-store.js';
+export { ARCHIVE_STORE_LIMITS, ArchiveStore } from './archive/archive-store.js';
+export { WRITE_LIMITS } from './archive/data-builder.js';
 export { ArchiveInputError } from './archive/input-error.js';
 export { mayBePending } from './archive/live-commands.js';
 export { writeArchiveFile } from './archive/write-archive-file.js';
@@ -88,7 +89,7 @@ export { type InstallGuard, InstallInbox } from './install/install-inbox.js';
 export { type LocalSnapshot } from './install/local-snapshot.js';
 export { SavedStateSource } from './install/saved-state-source.js';
 export { MemoryKvEngine } from './kv/memory-engine.js';
-export { openRocksDb } from './kv/rocksdb-engine.js';
+export { openRocksDb, WRITE_BUFFER_MAX_BYTES } from './kv/rocksdb-engine.js';
 export {
   type Checkpoint,
   type ColdRow,

@@ -24,7 +24,7 @@ import { loadFailure } from './load-failure.js';
  * Delayed messages arrive in any key order, so RocksDB rewrites a whole level after every four
  * buffers. A buffer takes memory only as it fills, and `flush` empties it.
  */
-const WRITE_BUFFER_MAX_BYTES = 32 * 1024 * 1024;
+export const WRITE_BUFFER_MAX_BYTES = 32 * 1024 * 1024;
 /**
  * RocksDB preallocates the size of a buffer for its write-ahead log, and frees it at each flush. A
  * larger fraction would move a small disk back and forth across its watermarks.

@@ -6,8 +6,13 @@
  */
 
 import { totalmem } from 'node:os';
-import { MqError } from '@raftmq/base';
-import { commitLogSettings } from '@raftmq/broker-store';
+import { IDLE_PAGE_BYTES_MAX, MqError } from '@raftmq/base';
+import {
+  ARCHIVE_STORE_LIMITS,
+  commitLogSettings,
+  WRITE_BUFFER_MAX_BYTES,
+} from '@raftmq/broker-store';
+import { archiverLimits } from '../leader/archive/options.js';
 import { timerSettings } from '../leader/timers/settings.js';
 import { stateSettings } from '../state/settings.js';
 
@@ -60,19 +65,20 @@ export function checkMemoryLimit({ memoryLimitBytes, groups }: LimitSettings): v
 }
 
 export function memoryBudget(settings: LimitSettings): MemoryBudget {
-  const sizeBytes = (fullMib: number): number => Math.ceil(scaleOf(settings) * fullMib * MIB);
+  const scale = scaleOf(settings);
+  const scaled = (fullBytes: number): number => Math.ceil(scale * fullBytes);
   return {
     limitBytes: replicaLimitBytes(settings),
-    idlePageBytes: sizeBytes(12),
-    stateBufferBytes: sizeBytes(32),
+    idlePageBytes: scaled(IDLE_PAGE_BYTES_MAX),
+    stateBufferBytes: scaled(WRITE_BUFFER_MAX_BYTES),
     archiveReads: {
-      blockCacheBytes: sizeBytes(32),
-      pageCacheBytes: sizeBytes(16),
-      filterBytes: sizeBytes(128),
+      blockCacheBytes: scaled(ARCHIVE_STORE_LIMITS.blockCacheBytes),
+      pageCacheBytes: scaled(ARCHIVE_STORE_LIMITS.pageCacheBytes),
+      filterBytes: scaled(ARCHIVE_STORE_LIMITS.filterBytes),
     },
     // A job comes on top of everything else, with a thread whose own memory does not shrink.
-    archiveBufferBytes: sizeBytes(32 * scaleOf(settings)),
-    archiveTableBytes: sizeBytes(96 * scaleOf(settings)),
+    archiveBufferBytes: scaled(scale * archiverLimits.bufferBytes),
+    archiveTableBytes: scaled(scale * archiverLimits.maxTableBytes),
   };
 }
 

@@ -4,6 +4,7 @@ import {
   type ArchiveStore,
   type CommitLog,
   type RunArchiveJob,
+  WRITE_LIMITS,
 } from '@raftmq/broker-store';
 import { type Checkpoints } from '../../state/checkpoints.js';
 import { type BrokerStateMachine } from '../../state/state-machine.js';
@@ -22,7 +23,7 @@ export const archiverLimits = {
   /** Many small messages or keys end a new file early. The next job continues there. */
   maxTableBytes: 96 * MIB,
   /** See `ArchiveJob.bufferBytes`. */
-  bufferBytes: 32 * MIB,
+  bufferBytes: WRITE_LIMITS.bufferBytes,
   /** Less log than this is archived only for the age of its messages. */
   minJobBytes: MIB,
   /** More log than this is archived at any age. */
