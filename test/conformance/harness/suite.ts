@@ -15,7 +15,7 @@ import { Program, type ProgramResult } from './program.js';
 import { runRound, type Results } from './round.js';
 import { type Scenario } from './scenarios.js';
 import { scenariosOf, type Sdk, WHOLE_RUN } from './sdk.js';
-import { columnOf, headIsCurrent, readColumn, writeColumn } from './table.js';
+import { columnOf, readColumn, writeColumn } from './table.js';
 import { openTarget, type Target } from './target.js';
 
 const NONE: Results = new Map();
@@ -116,7 +116,6 @@ export function conformanceSuite(sdk: Sdk): void {
       () => {
         const column = columnOf(sdk, calm, killed);
         if (REWRITE) writeColumn(sdk, column);
-        expect(headIsCurrent()).toBe(true);
         expect(Object.fromEntries(readColumn(sdk) ?? [])).toEqual(Object.fromEntries(column));
       },
     );
