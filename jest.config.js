@@ -69,5 +69,6 @@ module.exports = {
     project('sim', withBundles, 'test/{sim,model}/**/*.test.ts'),
     project('compat', withBundles, 'test/compat/**/*.test.ts'),
     project('nightly', withBundles, 'test/nightly/**/*.test.ts'),
+    project('manual', withBundles, 'test/manual/**/*.test.ts'),
   ],
 };

@@ -15,8 +15,6 @@ import {
 
 const QUICKSTART = 'org.apache.rocketmq.example.quickstart';
 const QUICKSTART_MESSAGES = 1_000;
-/** Maven Central has no examples of 4.9. This names `lib/rocketmq-example-4.9.8.jar` of the release. */
-export const EXAMPLE_JAR = process.env['RAFTMQ_TEST_EXAMPLE_JAR'];
 /** Starting a JVM with dozens of clients takes minutes on an overloaded machine. */
 const TIMEOUT_MS = 400_000;
 const SETTINGS = {
@@ -106,7 +104,7 @@ export function quickstartTest(version: ClientVersion, { kill }: { kill: boolean
   testWith('jdk', 'maven')(
     `the quickstart with the Java remoting client ${version}${kill ? `, ${ROUNDS.restarted}` : ''}`,
     async () => {
-      const java = remotingJava(version, version === '4.9.8' ? EXAMPLE_JAR : undefined);
+      const java = remotingJava(version);
       const cluster = await startCluster({ dev: true });
       const namesrv = cluster.nameserver.grpc;
       const programs: Running[] = [];
