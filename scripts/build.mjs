@@ -1,4 +1,4 @@
-// npm run build: compiles and bundles. It installs nothing.
+// npm run build: compiles and bundles. It installs nothing. Arguments go to bundle.mjs.
 import { build } from './run.mjs';
 
-build();
+build(...process.argv.slice(2));

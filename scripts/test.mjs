@@ -23,8 +23,9 @@ const TIERS = {
   // On two cores, a third worker makes the official clients time out. The simulations have no
   // real-time limits, so they run beside the other tests, at a low CPU priority.
   ci: { projects: ['unit', 'smoke', 'integration', 'compat'], minutes: 40 },
-  // Its soak tests and benchmarks each need the whole machine.
+  // Only the test files; test/nightly/run.ts also runs the soak tests and benchmarks.
   nightly: { projects: ['nightly'], maySkip: true, workers: 1 },
+  manual: { projects: ['manual'], workers: 1 },
   coverage: { projects: NODE_PROJECTS, jestArgs: ['--coverage'] },
 };
 /** These tests mostly wait for elections and timers, so two workers would leave the cores idle. */
@@ -99,8 +100,11 @@ checkNode();
 const minutes = tiers.reduce((total, name) => total + TIERS[name].minutes, 0);
 if (jestArgs.length === 0 && minutes > 0)
   console.error(`These tests take about ${minutes} minutes on two cores.`);
-ensureInstalled();
-build('--test-workers');
+// The caller may have built already, and other jobs may be using the bundles.
+if (process.env.RAFTMQ_TEST_BUILT !== '1') {
+  ensureInstalled();
+  build('--test-workers');
+}
 
 const totals = { passed: 0, failed: 0, skipped: 0 };
 const add = (counts) => Object.entries(counts).forEach(([key, count]) => (totals[key] += count));

@@ -1,41 +1,120 @@
+# Each job runs on its own machine, and can be rerun alone. test/architecture/jobs.test.ts compares
+# the two lists with test/nightly/jobs.ts. To run a job locally: npm run test:nightly -- JOB
 name: Nightly
 
 on:
   schedule:
     - cron: '17 2 * * *'
   workflow_dispatch:
+  workflow_call:
+    inputs:
+      checks-only:
+        description: Leaves out the measurements.
+        type: boolean
+        default: false
 
 permissions:
   contents: read
 
 jobs:
-  nightly:
+  check:
     runs-on: ubuntu-24.04
-    timeout-minutes: 360
+    timeout-minutes: 200
+    strategy:
+      fail-fast: false
+      matrix:
+        job:
+          - alerts
+          - archive-seeds
+          - archive-sync
+          - backup-archive-bucket
+          - backup-s3
+          - bench-access-control
+          - bench-command
+          - bench-console-memory
+          - bench-failover-slow-disks
+          - bench-lite-topics
+          - bench-log-repair
+          - bench-regression
+          - bench-scrub
+          - bench-stalls
+          - bench-timers
+          - chaos
+          - console-accessibility
+          - examples
+          - guarantee-matrix
+          - install
+          - large-messages
+          - live-migration
+          - master-slave
+          - migration
+          - mqadmin
+          - mutations
+          - older-linux
+          - packages
+          - regression
+          - remoting-java
+          - rocketmq-benchmarks
+          - rocketmq-examples
+          - rocketmq-metrics
+          - runner
+          - rust-sdk
+          - secured-clients
+          - soak-broker-groups
+          - soak-compose
+          - soak-compose-dashboard
+          - soak-fifo-order
+          - soak-full-disk
+          - soak-full-disk-large
+          - soak-kubernetes
+          - soak-large-backup
+          - soak-memory
+          - soak-mutated-frames
+          - soak-operators
+          - soak-overload
+          - soak-overload-follower
+          - soak-overload-java-grpc
+          - soak-overload-java-remoting
+          - soak-published-ports
+          - soak-replicas
+          - soak-rolling-update
+          - soak-silent-clients
+          - soak-small-memory
+          - start-scripts
+          - upgrade
     steps:
       - uses: actions/checkout@v5
         with:
-          # The upgrade test builds an older commit.
+          # Some jobs build the baseline commit.
           fetch-depth: 0
-      - uses: ./.github/actions/setup-tools
+      - uses: ./.github/actions/run-job
         with:
-          tier: nightly
-      # The runner has cgroup v2, on which test/nightly/kubernetes/cluster.sh does not work.
-      - name: Start Kubernetes
-        run: |
-          echo '{kind: Cluster, apiVersion: kind.x-k8s.io/v1alpha4,
-            nodes: [{role: control-plane}, {role: worker}, {role: worker}, {role: worker}]}' |
-            kind create cluster --config - --wait 5m
-          kubectl patch storageclass standard -p '{"allowVolumeExpansion": true}'
-          echo "KUBECONFIG=$HOME/.kube/config" >>"$GITHUB_ENV"
-          echo 'RAFTMQ_TEST_LOAD_IMAGE=kind load image-archive' >>"$GITHUB_ENV"
-      - run: npm run test:nightly
-      - uses: actions/upload-artifact@v4
-        if: always()
+          job: ${{ matrix.job }}
+
+  measurement:
+    if: ${{ !inputs.checks-only }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 200
+    strategy:
+      fail-fast: false
+      matrix:
+        job:
+          - bench-console
+          - bench-crowd
+          - bench-failover
+          - bench-limits
+          - bench-noisy-tenant
+          - bench-peers
+          - bench-raft-transport
+          - bench-redelivery
+          - bench-remoting-pause
+          - bench-stalled-follower
+          - coverage
+    steps:
+      - uses: actions/checkout@v5
         with:
-          name: reports
-          include-hidden-files: true
-          path: |
-            coverage/
-            .build/nightly/**/*.html
-            .build/nightly/**/*.log
+          # Some jobs build the baseline commit.
+          fetch-depth: 0
+      - uses: ./.github/actions/run-job
+        with:
+          job: ${{ matrix.job }}

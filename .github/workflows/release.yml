@@ -13,8 +13,13 @@ jobs:
   test:
     uses: ./.github/workflows/ci.yml
 
+  checks:
+    uses: ./.github/workflows/nightly.yml
+    with:
+      checks-only: true
+
   publish:
-    needs: test
+    needs: [test, checks]
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     permissions:

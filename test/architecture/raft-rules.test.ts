@@ -1,6 +1,7 @@
 import { expect, test } from '@jest/globals';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { tierOf } from './tiers.js';
 
 /* The files and test titles that the pages in docs/internals link to exist. */
 
@@ -43,13 +44,6 @@ test('the page on testing gives the tier that runs each test', () => {
   const page = readFileSync(join(docs, 'verification.md'), 'utf8');
   const listed = [...page.matchAll(/\]\(\.\.\/\.\.\/(\S+)\) \| (\w+) \|$/gm)];
   expect(listed).not.toEqual([]);
-  const tierOf = (path: string): string => {
-    if (!existsSync(join(docs, '..', '..', path))) return 'missing';
-    if (/^test\/(nightly|soak|bench)\//.test(path)) return 'nightly';
-    if (path.startsWith('test/compat/')) return 'compat';
-    if (/^test\/(sim|model)\/|\.slow\.test\.ts$/.test(path)) return 'slow';
-    return /^test\/(integration|conformance)\//.test(path) ? 'integration' : 'fast';
-  };
   expect(listed.map(([, path, tier]) => [path, tier])).toEqual(
     listed.map(([, path]) => [path, tierOf(path!)]),
   );

@@ -31,7 +31,7 @@ test('finds a new program in any language, and a test file that no Jest project 
 test.each([
   ['test/nightly/alerts.test.ts', 'deploy/prometheus/alerts.test.yml'],
   ['test/nightly/chaos.test.ts', 'chaos/porcupine/main.go'],
-  ['test/nightly/programs.test.ts', 'test/soak/fifo-order.ts'],
+  ['test/nightly/programs.ts', 'test/soak/fifo-order.ts'],
   ['test/nightly/rust-sdk.test.ts', 'test/conformance/rust-sdk/src/main.rs'],
   ['test/compat/python-sdk.test.ts', 'test/conformance/python-sdk/conform.py'],
   ['test/nightly/mqadmin.test.ts', 'test/conformance/java-remoting/Tools.java'],

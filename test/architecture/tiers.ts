@@ -5,7 +5,7 @@
  * is reached when a reached file imports it or names it in code. A mention in a comment does not
  * count. `tiers.test.ts` and `first-examples.test.ts` use the result.
  */
-import { readdirSync, readFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join, posix } from 'node:path';
 import { CHECKOUT } from '../checkout.js';
@@ -117,4 +117,14 @@ export function programsNotRun(files: Files): string[] {
 /** Whether `path` is a test file or test program that a tier runs. */
 export function isRunByATier(path: string, files: Files): boolean {
   return files.has(path) && PROGRAM.test(path) && !programsNotRun(files).includes(path);
+}
+
+/** The tier of a test file or program, as docs/internals/verification.md names it. */
+export function tierOf(path: string): string {
+  if (!existsSync(join(CHECKOUT, path))) return 'missing';
+  if (/^test\/(nightly|soak|bench)\//.test(path)) return 'nightly';
+  if (path.startsWith('test/manual/')) return 'manual';
+  if (path.startsWith('test/compat/')) return 'compat';
+  if (/^test\/(sim|model)\/|\.slow\.test\.ts$/.test(path)) return 'slow';
+  return /^test\/(integration|conformance)\//.test(path) ? 'integration' : 'fast';
 }

@@ -1,7 +1,7 @@
 /*
  * Measures what access control costs: the CPU time of the brokers per single send of 1 KiB, in an
  * open cluster and in one that enforces 1,000 ACL entries. Both clusters run at once and take
- * alternating turns, so that noise affects both. The limits are 10% for gRPC and 20% for remoting.
+ * alternating turns, so that noise affects both. Exits with code 1 if a protocol exceeds its budget.
  *
  * A broker's CPU time per message falls as the rate rises, so both clusters must get the same load:
  * a turn has a fixed number of messages, and its requests are encoded and signed before it starts.
@@ -14,13 +14,13 @@ import { parseArgs } from 'node:util';
 import { AdminClient, type AclEntryInput, type ClientCredentials } from '@raftmq/client';
 import { peekStatusCode } from '@raftmq/protocol';
 import { loadService, RemotingClient, RpcChannel, signedRequest } from '@raftmq/rpc';
+import { BUDGETS } from '../budgets.js';
 import { startCluster, type Cluster } from '../harness/index.js';
 import { median } from '../percentile.js';
 import { MESSAGING, signedHeaders } from '../harness/grpc-caller.js';
 import { say } from '../say.js';
-import { useOf } from './peers/processes.js';
 import { remotingSend, sendRequestOf } from './remoting-send.js';
-import { medianRatio, takeTurns } from './turns.js';
+import { cpuUsOf, medianRatio, takeTurns } from './turns.js';
 
 const { values } = parseArgs({
   options: {
@@ -36,7 +36,10 @@ const TOPIC = 'tenant-7-orders';
 const ENTRIES = 1_000;
 const BODY = Buffer.alloc(1_024, 'x');
 const APP: ClientCredentials = { accessKey: 'app', secretKey: 'dummy-password-of-app' };
-const LIMITS_PERCENT = { gRPC: 10, remoting: 20 };
+const LIMITS_PERCENT = {
+  gRPC: BUDGETS.grpcAccessControlCpuPercentMax,
+  remoting: BUDGETS.remotingAccessControlCpuPercentMax,
+};
 const WARM_UP_ROUNDS = 8;
 
 type Protocol = keyof typeof LIMITS_PERCENT;
@@ -107,10 +110,9 @@ async function turn(cluster: Cluster, prepare: Senders[Protocol]): Promise<numbe
   const waves = Array.from({ length: Number(values.waves) }, () =>
     Array.from({ length: Number(values['in-flight']) }, prepare),
   );
-  const pids = cluster.brokers().map(({ pid }) => String(pid));
-  const beforeUs = useOf(pids).cpuUs;
+  const beforeUs = cpuUsOf(cluster.brokers());
   for (const wave of waves) await Promise.all(wave.map((send) => send()));
-  return (useOf(pids).cpuUs - beforeUs) / waves.flat().length;
+  return (cpuUsOf(cluster.brokers()) - beforeUs) / waves.flat().length;
 }
 
 /** The costs of the rounds, in microseconds per message. */

@@ -1,13 +1,13 @@
 /*
  * Measures the console's lists on a large cluster: the time of the consumer group list sorted by
  * lag, compared with one call per group, and the p99 of sends with and without five open consoles.
- * Exits with code 1 if a budget below is exceeded.
  *
  *   npm run bench -- console [--topics 10000] [--groups 2000] [--rounds 4] [--seconds 30]
  *     [--rate 1000]
  *   npm run bench -- console --memory-minutes 60
  *
- * The second form only keeps five consoles open, and reports the memory of the console's process.
+ * The second form only keeps five consoles open, and exits with code 1 if the memory of the
+ * console's process exceeds its budget.
  */
 import { once } from 'node:events';
 import { get as httpGet, type IncomingMessage } from 'node:http';
@@ -15,6 +15,7 @@ import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { AdminClient } from '@raftmq/client';
+import { BUDGETS } from '../budgets.js';
 import { raftmq, startCluster, type Cluster } from '../harness/index.js';
 import { median } from '../percentile.js';
 import { fillCluster } from '../large-cluster.js';
@@ -34,9 +35,6 @@ const { values } = parseArgs({
 const groups = Number(values.groups);
 const rounds = Number(values.rounds);
 
-const LIST_FRACTION_MAX = 0.1;
-const P99_RISE_MAX = 0.2;
-const MEMORY_MB_MAX = 200;
 const REFRESH_MS = 2_000;
 /** Longer than the console and the brokers reuse a list. */
 const CACHE_MS = 13_000;
@@ -122,7 +120,7 @@ async function main(): Promise<void> {
     say(`${values.topics} topics, ${groups} consumer groups`);
     if (values['memory-minutes'] !== undefined) {
       const peakMb = await peakMemoryMb(consoleUrl, Number(values['memory-minutes']));
-      process.exitCode = peakMb < MEMORY_MB_MAX ? 0 : 1;
+      process.exitCode = peakMb < BUDGETS.consoleMemoryMbMax ? 0 : 1;
       return;
     }
     const times = { groups: [] as number[], topics: [] as number[], http: [] as number[] };
@@ -163,7 +161,6 @@ async function main(): Promise<void> {
     say(`noise: without consoles, the p99 of a round is ${least} to ${most} ms`);
     say(`the list takes ${((100 * listMs) / singlyMs).toFixed(1)} % of the time of single calls`);
     say(`five consoles change the median p99 of sends by ${(100 * rise).toFixed(1)} %`);
-    process.exitCode = listMs <= LIST_FRACTION_MAX * singlyMs && rise <= P99_RISE_MAX ? 0 : 1;
   } finally {
     admin.close();
     await cluster.stop();

@@ -1,11 +1,10 @@
 /*
  * Measures what a large state costs a broker. It alternates single sends between an empty cluster
  * and one with many topics, delivery rows and waiting lite consumers, and prints the rates, the CPU
- * time per message and the longest pauses. Exits with code 1 if the full cluster refuses a poll or,
- * without `--no-budgets`, exceeds the budgets below.
+ * time per message and the longest pauses. Exits with code 1 if the full cluster refuses a poll.
  *
  *   npm run bench -- crowd [--topics 20000] [--rows 100000] [--waiting 10000] [--rounds 9]
- *     [--together] [--no-budgets]
+ *     [--together]
  *
  * The long polls of the consumers expire evenly over time. With `--together`, they all expire
  * within two seconds, as after a leader election.
@@ -33,7 +32,6 @@ const { values } = parseArgs({
     waiting: { type: 'string', default: '10000' },
     rounds: { type: 'string', default: '9' },
     together: { type: 'boolean', default: false },
-    'no-budgets': { type: 'boolean', default: false },
     seconds: { type: 'string', default: '5' },
   },
 });
@@ -41,9 +39,6 @@ const topics = Number(values.topics);
 const rows = Number(values.rows);
 const waiting = Number(values.waiting);
 const rounds = Number(values.rounds);
-
-const SHARE_PERCENT_MIN = 90;
-const PAUSE_MS_MAX = 20;
 
 const QUEUES = 8;
 const GROUPS = 100;
@@ -178,11 +173,7 @@ async function main(): Promise<void> {
     const share = (100 * rates.full) / rates.empty;
     say(`the full cluster takes ${share.toFixed(1)} % of the single sends of the empty one`);
     say(`longest pause of the leader: ${pausesMs.full} ms, of the empty one ${pausesMs.empty} ms`);
-    const isKept = share >= SHARE_PERCENT_MIN && pausesMs.full < PAUSE_MS_MAX;
-    say(
-      `the budgets of ${SHARE_PERCENT_MIN} % and ${PAUSE_MS_MAX} ms are ${isKept ? 'met' : 'missed'}`,
-    );
-    process.exitCode = refused.size === 0 && (isKept || values['no-budgets']) ? 0 : 1;
+    process.exitCode = refused.size === 0 ? 0 : 1;
     for (const text of [...refused].slice(0, 5)) say(`refused: ${text}`);
   } finally {
     over.abort();

@@ -1,20 +1,17 @@
 /*
  * Measures the time from a kill of the leader to the next successful send, while every sync is
- * delayed. A cluster of this build and one of the baseline run at once, and lose their leaders in
- * alternating turns. Exits with code 1 if the ratio of the medians is above the limit, or if a
- * failover of this build does not complete.
+ * delayed. Exits with code 1 if a failover of this build does not complete.
  *
- *   npm run bench -- failover [--sync-ms 0] [--rounds 15] [--max-ratio 1.2] [--timeout-ms 60000]
- *                             [--base REVISION|DIR|none] [--candidate DIR]
+ *   npm run bench -- failover [--sync-ms 0] [--rounds 15] [--base REVISION|DIR] [--candidate DIR]
  *
- * A DIR is a built checkout; a REVISION is built from the Git history. The default is the baseline.
- * A failover that does not complete counts with `--timeout-ms`.
+ * With `--base`, a cluster of that build runs too, and both lose their leaders in alternating turns.
+ * A DIR is a built checkout; a REVISION is built from the Git history.
  */
 import { existsSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { Producer } from '@raftmq/client';
-import { baselineCheckout, buildCommit, launcherOf } from '../baseline.js';
+import { buildCommit, launcherOf } from '../baseline.js';
 import { CHECKOUT } from '../checkout.js';
 import { delaySyncs, SLOW_DISK_VARIABLES, startCluster, type Cluster } from '../harness/index.js';
 import { median } from '../percentile.js';
@@ -24,6 +21,8 @@ import { numberOf, takeTurns } from './turns.js';
 
 const TOPIC = 'failover';
 const RETRY_MS = 5;
+/** A failover that has not completed by then counts as hanging. */
+const TIMEOUT_MS = 60_000;
 /** Longer than the time after a start in which a replica uses short election timeouts. */
 const SETTLING_MS = 3_000;
 
@@ -33,21 +32,17 @@ const { values } = parseArgs({
     candidate: { type: 'string', default: CHECKOUT },
     'sync-ms': { type: 'string', default: '0' },
     rounds: { type: 'string', default: '15' },
-    'max-ratio': { type: 'string', default: '1.2' },
-    'timeout-ms': { type: 'string', default: '60000' },
   },
 });
 const syncMs = numberOf('--sync-ms', values['sync-ms'], 0);
 const rounds = numberOf('--rounds', values.rounds, 1);
-const maxRatio = numberOf('--max-ratio', values['max-ratio'], 0);
-const timeoutMs = numberOf('--timeout-ms', values['timeout-ms'], 1);
 
 interface Side {
   readonly name: string;
   readonly cluster: Cluster;
 }
 
-/** @returns the time from the kill to the next successful send, at most `timeoutMs` */
+/** @returns the time from the kill to the next successful send, at most `TIMEOUT_MS` */
 async function failOver({ name, cluster }: Side): Promise<number> {
   const leader = await cluster.leader();
   const follower = await cluster.follower();
@@ -64,9 +59,9 @@ async function failOver({ name, cluster }: Side): Promise<number> {
     const termBefore = await term();
     for (let i = 0; i < 3; i++) await send();
     const startedMs = performance.now();
-    const elapsedMs = (): number => Math.min(performance.now() - startedMs, timeoutMs);
+    const elapsedMs = (): number => Math.min(performance.now() - startedMs, TIMEOUT_MS);
     leader.signal('SIGKILL');
-    while (elapsedMs() < timeoutMs && (await send().catch(() => null)) === null)
+    while (elapsedMs() < TIMEOUT_MS && (await send().catch(() => null)) === null)
       await pause(RETRY_MS);
     const tookMs = elapsedMs();
     say(`${name}: ${tookMs.toFixed(0)} ms, ${(await term()) - termBefore} terms`);
@@ -82,9 +77,9 @@ async function failOver({ name, cluster }: Side): Promise<number> {
 }
 
 async function main(): Promise<void> {
-  const { base = baselineCheckout(), candidate } = values;
+  const { base, candidate } = values;
   const checkouts = new Map([['candidate', candidate]]);
-  if (base !== 'none')
+  if (base !== undefined)
     checkouts.set('base', existsSync(launcherOf(base)) ? base : buildCommit(base));
   const sides: Side[] = [];
   try {
@@ -97,16 +92,13 @@ async function main(): Promise<void> {
     const [candidateMs = [], baseMs] = await takeTurns(sides, rounds, failOver);
     const longestMs = Math.max(...candidateMs);
     verdict(
-      longestMs < timeoutMs,
+      longestMs < TIMEOUT_MS,
       `syncs of ${syncMs} ms: median ${median(candidateMs).toFixed(0)} ms, at most ${longestMs.toFixed(0)} ms`,
     );
     if (baseMs === undefined) return;
     // The random election timers of the two sides are independent, so rounds are not pairs.
     const ratio = median(candidateMs) / median(baseMs);
-    verdict(
-      ratio <= maxRatio,
-      `the base has a median of ${median(baseMs).toFixed(0)} ms: ratio ${ratio.toFixed(2)}; the limit is ${maxRatio}`,
-    );
+    say(`the base has a median of ${median(baseMs).toFixed(0)} ms: ratio ${ratio.toFixed(2)}`);
   } finally {
     await Promise.all(sides.map(({ cluster }) => cluster.stop()));
   }

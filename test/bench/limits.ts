@@ -1,6 +1,6 @@
 /*
- * Compares RaftMQ with the limits of the machine. It takes three minutes and needs Linux;
- * docs/concepts/benchmarks.md explains the output.
+ * Compares RaftMQ with the limits of the machine. It takes three minutes and needs Linux.
+ * Each indented line is what a bare log or the disk achieves under the load of the line above it.
  *
  *   npm run bench -- limits
  */

@@ -1,6 +1,6 @@
 /*
  * Measures how much the repair of one damaged log entry transfers, and exits with code 1 unless
- * that is below 1% of the log. The figure is all loopback traffic during the repair, so it is an
+ * that is within its budget. The figure is all loopback traffic during the repair, so it is an
  * upper bound. Needs Linux, and three times the size of the log on disk.
  *
  *   npm run bench -- log-repair [--mib 1024]
@@ -9,11 +9,11 @@ import { randomBytes } from 'node:crypto';
 import { closeSync, openSync, readFileSync, readSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
+import { BUDGETS } from '../budgets.js';
 import { startCluster } from '../harness/index.js';
 import { say } from '../say.js';
 
 const MIB = 1024 * 1024;
-const SHARE_MAX = 0.01;
 const TOPIC = 'log-repair';
 /** Reading these batches of 1 MiB evicts the entries that the leader has cached. */
 const INTACT_BATCHES = 13;
@@ -65,7 +65,7 @@ async function main(): Promise<boolean> {
       `log ${Math.round(logBytes / MIB)} MiB, entry ${repairedBytes} bytes, ` +
         `transferred at most ${transferredBytes} bytes: ${(100 * share).toFixed(2)}% of the log`,
     );
-    return share < SHARE_MAX;
+    return 100 * share < BUDGETS.logRepairTransferPercentMax;
   } finally {
     await cluster.stop();
   }

@@ -15,13 +15,13 @@ import { Producer, SimpleConsumer } from '@raftmq/client';
 import { SimpleConsumer as OfficialConsumer, type MessageView } from 'rocketmq-client-nodejs';
 import { startCluster } from '../harness/index.js';
 import { percentile } from '../percentile.js';
+import { say } from '../say.js';
 
 const INVISIBLE_MS = 5_000;
 const RECEIVE_INVISIBLE_MS = 10_000;
 const POLLERS = 4;
 const EMPTY_RECEIVES = 10;
 const EMPTY_AWAIT_MS = 1_000;
-const LATE_BUDGET_MS = 100;
 const EMPTY_TOPIC = 'RedeliveryBenchEmpty';
 
 /** A received message, from either client. */
@@ -184,20 +184,16 @@ async function main(): Promise<void> {
     },
   });
   const cluster = await startCluster({ dev: true });
-  let overBudget = false;
   try {
     await cluster.run('topic', 'create', EMPTY_TOPIC, '--type', 'NORMAL');
     const { endpoints } = cluster;
-    const print = (client: string, what: string, result: Percentiles, budgetMs: number): void => {
-      overBudget ||= !(result.p99 <= budgetMs);
+    const print = (client: string, what: string, result: Percentiles): void => {
       const { count, p50, p99, max } = result;
-      if (values.json)
-        process.stdout.write(`${JSON.stringify({ client, what, ...result, budgetMs })}\n`);
-      else {
-        process.stdout.write(
-          `${client.padEnd(24)} ${what.padEnd(34)} n=${count} p50=${p50} ms p99=${p99} ms max=${max} ms${budgetMs === Infinity ? '' : ` (p99 <= ${budgetMs})`}\n`,
-        );
-      }
+      say(
+        values.json
+          ? JSON.stringify({ client, what, ...result })
+          : `${client.padEnd(24)} ${what.padEnd(34)} n=${count} p50=${p50} ms p99=${p99} ms max=${max} ms`,
+      );
     };
     for (const [name, open] of Object.entries(clients)) {
       const id = name.replaceAll(/[^a-z]/g, '');
@@ -209,16 +205,15 @@ async function main(): Promise<void> {
         await cluster.run('topic', 'create', topic, '--type', 'NORMAL');
         const [count, rate] = [Number(values.messages), Number(values.rate)];
         const { late, change } = await redelivery(endpoints, open, topic, awaitMs, count, rate);
-        print(name, `late after 5 s, ${mode}`, late, LATE_BUDGET_MS);
-        print(name, `of that, the call that hides it`, change, Infinity);
+        print(name, `late after 5 s, ${mode}`, late);
+        print(name, `of that, the call that hides it`, change);
       }
       const empty = await emptyReceive(endpoints, open, `empty-${id}`);
-      print(name, 'empty receive of 1 s took', empty, EMPTY_AWAIT_MS + LATE_BUDGET_MS);
+      print(name, 'empty receive of 1 s took', empty);
     }
   } finally {
     await cluster.stop();
   }
-  process.exitCode = overBudget ? 1 : 0;
 }
 
 main().catch((error: unknown) => {

@@ -4,7 +4,7 @@
  * same client in alternating turns. Needs Linux, the Git history and 15 GB of disk.
  *
  *   npm run bench -- regression [--base REVISION|DIR] [--candidate DIR] [--loads NAME,…]
- *                               [--rounds 9] [--warm-up-rounds 4] [--max-ratio 1.2]
+ *                               [--rounds 9] [--warm-up-rounds 4]
  *
  * A DIR is a built checkout. The base is built from the Git history if it is not a directory.
  */
@@ -18,6 +18,7 @@ import { startCluster, type Cluster, type ClusterNode, type Settings } from '../
 import { median } from '../percentile.js';
 import { CHECKOUT } from '../checkout.js';
 import { BASELINE_COMMIT, buildCommit, launcherOf } from '../baseline.js';
+import { BUDGETS } from '../budgets.js';
 import { say } from '../say.js';
 import { verdict, type BenchResult } from '../soak/programs.js';
 import { runTool } from '../tools.js';
@@ -134,13 +135,12 @@ const { values } = parseArgs({
     loads: { type: 'string', default: '' },
     rounds: { type: 'string', default: '9' },
     'warm-up-rounds': { type: 'string', default: '4' },
-    'max-ratio': { type: 'string', default: '1.2' },
   },
 });
 const loadNames = selected('--loads', values.loads, LOADS);
 const rounds = numberOf('--rounds', values.rounds, 1);
 const warmUpRounds = numberOf('--warm-up-rounds', values['warm-up-rounds'], 0);
-const maxRatio = numberOf('--max-ratio', values['max-ratio'], 0);
+const maxRatio = BUDGETS.regressionCpuRatioMax;
 
 /** @param clusters the base, then the candidate */
 async function compare(clusters: readonly Cluster[], name: keyof typeof LOADS): Promise<void> {

@@ -1,6 +1,7 @@
 /*
  * Measures what the background scrub costs: the CPU time of the brokers per single send of 1 KiB,
- * with the scrub reading at its default rate limit and without a scrub. The limit is 1.05 times.
+ * with the scrub reading at its default rate limit and without a scrub.
+ * Exits with code 1 if the difference exceeds its budget.
  *
  * The scrub runs at that limit only with more than 21 GiB of data, so this is its highest cost. A
  * short `scrubIntervalMs` has the same effect with little data. Both sides are the same processes
@@ -9,15 +10,15 @@
  *
  *   npm run bench -- scrub [--rates 100,2000] [--rounds 21] [--seconds 4] [--replicas 3]
  */
-import { readdirSync, readFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import { defaultsOf } from '@raftmq/base';
 import { brokerSettings } from '@raftmq/broker';
+import { BUDGETS } from '../budgets.js';
 import { startCluster, type Cluster } from '../harness/index.js';
 import { median } from '../percentile.js';
 import { say } from '../say.js';
 import { BenchClient, sendsOf } from './load-client.js';
-import { medianRatio, numberOf, takeTurns } from './turns.js';
+import { cpuUsOf, medianRatio, numberOf, takeTurns } from './turns.js';
 
 const { values } = parseArgs({
   options: {
@@ -28,7 +29,7 @@ const { values } = parseArgs({
   },
 });
 
-const RATIO_MAX = 1.05;
+const RATIO_MAX = 1 + BUDGETS.scrubCpuPercentMax / 100;
 const MIB = 1024 * 1024;
 const RATE_LIMIT = defaultsOf(brokerSettings).maxScrubBytesPerSecond;
 /** Entries of one message each, which cost the most to verify. They also warm up the brokers. */
@@ -41,16 +42,6 @@ interface Turn {
   readonly scrubbedBytesPerSecond: number;
 }
 
-/** The CPU time of all threads of the brokers. `useOf` counts in ticks, which is too coarse here. */
-function cpuUs(cluster: Cluster): number {
-  const files = cluster
-    .brokers()
-    .flatMap(({ pid }) =>
-      readdirSync(`/proc/${pid}/task`).map((task) => `/proc/${pid}/task/${task}/schedstat`),
-    );
-  return files.reduce((total, path) => total + parseInt(readFileSync(path, 'utf8'), 10) / 1000, 0);
-}
-
 async function turn(
   cluster: Cluster,
   client: BenchClient,
@@ -61,9 +52,9 @@ async function turn(
   const scrubbed = (): Promise<number> => cluster.metricSum(/^raftmq_scrub_verified_bytes_total/);
   const [beforeBytes, startMs] = [await scrubbed(), performance.now()];
   const count = Math.round((rate * TURN_MS) / 1000);
-  const beforeUs = cpuUs(cluster);
+  const beforeUs = cpuUsOf(cluster.brokers());
   await client.send({ ...sendsOf(1_024, 1, 64, rate), count, durationMs: 10 * TURN_MS });
-  const cpuUsPerMessage = (cpuUs(cluster) - beforeUs) / count;
+  const cpuUsPerMessage = (cpuUsOf(cluster.brokers()) - beforeUs) / count;
   const replicaSeconds = (cluster.brokers().length * (performance.now() - startMs)) / 1000;
   return {
     cpuUsPerMessage,

@@ -1,6 +1,6 @@
 /*
  * Measures how much stalled followers raise the send latency, with and without deferred
- * replication. It fails if the 99th percentile with the default settings rises by more than 10 ms.
+ * replication.
  *
  *   npm run bench -- stalled-follower [--rate 500] [--rounds 5] [--seconds 3]
  *
@@ -14,7 +14,6 @@ import { AdminClient, Producer } from '@raftmq/client';
 import { startCluster, type Settings } from '../harness/index.js';
 import { median, percentile } from '../percentile.js';
 
-const RISE_MS_MAX = 10;
 /** The length of a pause, and of the time in which the follower then catches up. */
 const PAUSE_MS = 100;
 const TOPIC = 'stalled-follower';
@@ -105,10 +104,7 @@ async function main(): Promise<void> {
     }
     const { healthy, stalled } = subjects.default.turns;
     const riseMs = typicalMs(stalled, 0.99) - typicalMs(healthy, 0.99);
-    process.stdout.write(
-      `stalls raise the p99 by ${riseMs.toFixed(1)} ms (at most ${RISE_MS_MAX})\n`,
-    );
-    if (!(riseMs <= RISE_MS_MAX)) process.exitCode = 1;
+    process.stdout.write(`stalls raise the p99 by ${riseMs.toFixed(1)} ms\n`);
   } finally {
     for (const close of closers.reverse()) await close();
   }

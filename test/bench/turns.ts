@@ -1,4 +1,5 @@
 /* Comparisons on a machine whose speed changes: all sides run at once, and take short turns. */
+import { readdirSync, readFileSync } from 'node:fs';
 import { median } from '../percentile.js';
 
 /**
@@ -19,6 +20,14 @@ export async function takeTurns<Side, Result>(
       results[i]!.push(await turn(side));
   }
   return results;
+}
+
+/** The CPU time of all threads of these processes. `useOf` counts in ticks, which a short turn has few of. */
+export function cpuUsOf(processes: readonly { readonly pid: number }[]): number {
+  const files = processes.flatMap(({ pid }) =>
+    readdirSync(`/proc/${pid}/task`).map((task) => `/proc/${pid}/task/${task}/schedstat`),
+  );
+  return files.reduce((total, path) => total + parseInt(readFileSync(path, 'utf8'), 10) / 1000, 0);
 }
 
 /** The median of the ratios within each round. */

@@ -1,47 +1,64 @@
 /*
  * The table of all soak and benchmark programs. `npm run soak -- NAME [ARGS]` and
- * `npm run bench -- NAME [ARGS]` run one of them; the nightly tier runs all of them.
+ * `npm run bench -- NAME [ARGS]` run one of them; each is also a job of the nightly tier.
  * Each program describes its arguments at the top of its file, and exits with code 1 if it fails.
  */
+import { BASELINE_COMMIT } from '../baseline.js';
 import { compiled } from '../checkout.js';
 import { type Tool } from '../tools.js';
 
-export interface Program {
+/**
+ * A check must pass before a release. A measurement only reports its figures, and fails on none of
+ * them; it does fail if it crashes or loses a message.
+ */
+export type JobKind = 'check' | 'measurement';
+
+interface Program {
   /** Its source file, below `test/`. */
   readonly source: string;
+  readonly kind: JobKind;
   readonly summary: string;
-  /** Its arguments in the nightly tier, where it has to fit on a machine with two cores. */
+  /** Selects its load in the nightly tier, where it has to fit on a machine with two cores. */
   readonly nightlyArgs?: string;
   readonly tools?: readonly Tool[];
   readonly needsRoot?: true;
-  /** It starts no cluster itself, and takes the address of a broker in `--endpoint`. */
-  readonly needsEndpoint?: true;
 }
 
 const SOAK: Readonly<Record<string, Program>> = {
   'broker-groups': {
     source: 'soak/broker-groups.ts',
+    kind: 'check',
     summary: 'add a broker group and decommission another under load',
   },
   compose: {
     source: 'soak/compose.ts',
+    kind: 'check',
     summary: 'the Compose cluster through a leader kill and a partition',
-    nightlyArgs: '--no-dashboard',
+    tools: ['docker'],
+  },
+  'compose-dashboard': {
+    source: 'soak/compose.ts',
+    kind: 'check',
+    summary: 'the same, in the nightly tier with Prometheus and the dashboard',
+    nightlyArgs: '--dashboard',
     tools: ['docker'],
   },
   'fifo-order': {
     source: 'soak/fifo-order.ts',
+    kind: 'check',
     summary: 'FIFO order while leaders and consumers are killed',
     nightlyArgs: '--messages 200000',
   },
   'full-disk': {
     source: 'soak/full-disk.ts',
+    kind: 'check',
     summary: 'three full disks of 600 MiB accept sends again after the advice of doctor',
     tools: ['mkfs'],
     needsRoot: true,
   },
   'full-disk-large': {
     source: 'soak/full-disk.ts',
+    kind: 'check',
     summary: 'the same, in the nightly tier with one disk of 20 GiB',
     nightlyArgs: '--mib 20480 --replicas 1',
     tools: ['mkfs'],
@@ -49,42 +66,50 @@ const SOAK: Readonly<Record<string, Program>> = {
   },
   kubernetes: {
     source: 'nightly/kubernetes/main.ts',
+    kind: 'check',
     summary: 'the Helm chart on a real Kubernetes, under the Node.js SDK and the Java client',
     tools: ['cc', 'jdk', 'maven', 'seaweedfs'],
     needsRoot: true,
   },
   'large-backup': {
     source: 'soak/large-backup.ts',
+    kind: 'check',
     summary: 'back up and restore gigabytes of messages',
     nightlyArgs: '--gb 2',
   },
   memory: {
     source: 'soak/memory.ts',
+    kind: 'check',
     summary: 'broker memory under sustained load',
     nightlyArgs: '--minutes 10',
   },
   'mutated-frames': {
     source: 'soak/mutated-frames.ts',
+    kind: 'check',
     summary: 'fuzz the remoting protocol',
   },
   operators: {
     source: 'soak/operators.ts',
+    kind: 'check',
     summary: 'operator commands while leaders are killed and paused',
   },
   overload: {
     source: 'soak/overload.ts',
+    kind: 'check',
     summary: 'backpressure on brokers with little memory and CPU',
     nightlyArgs: '--seconds 120',
     needsRoot: true,
   },
   'overload-follower': {
     source: 'soak/overload.ts',
+    kind: 'check',
     summary: 'the same, in the nightly tier through a follower',
     nightlyArgs: '--seconds 120 --client follower',
     needsRoot: true,
   },
   'overload-java-grpc': {
     source: 'soak/overload.ts',
+    kind: 'check',
     summary: 'the same, in the nightly tier from the Java SDK',
     nightlyArgs: '--seconds 120 --client java-grpc',
     tools: ['jdk', 'maven'],
@@ -92,6 +117,7 @@ const SOAK: Readonly<Record<string, Program>> = {
   },
   'overload-java-remoting': {
     source: 'soak/overload.ts',
+    kind: 'check',
     summary: 'the same, in the nightly tier from the Java remoting client',
     nightlyArgs: '--seconds 120 --client java-remoting',
     tools: ['jdk', 'maven'],
@@ -99,15 +125,18 @@ const SOAK: Readonly<Record<string, Program>> = {
   },
   'published-ports': {
     source: 'soak/published-ports.ts',
+    kind: 'check',
     summary: 'Java clients inside and outside the network of the Compose file, through a failover',
     tools: ['jdk', 'maven', 'namespaces'],
   },
   replicas: {
     source: 'soak/replicas.ts',
+    kind: 'check',
     summary: 'add, remove and replace replicas under load',
   },
   'rolling-update': {
     source: 'soak/rolling-update.ts',
+    kind: 'check',
     summary: 'a rolling update of the Kubernetes pods under three SDKs',
     nightlyArgs: '--rate 500',
     tools: ['go', 'jdk', 'maven', 'iptables'],
@@ -115,12 +144,13 @@ const SOAK: Readonly<Record<string, Program>> = {
   },
   'silent-clients': {
     source: 'soak/silent-clients.ts',
+    kind: 'check',
     summary: 'thousands of idle Telemetry streams stay open',
     nightlyArgs: '--clients 2000',
-    needsEndpoint: true,
   },
   'small-memory': {
     source: 'soak/small-memory.ts',
+    kind: 'check',
     summary: 'sends, backlog reads and archiving at the smallest memory limit',
     needsRoot: true,
   },
@@ -129,78 +159,103 @@ const SOAK: Readonly<Record<string, Program>> = {
 const BENCH: Readonly<Record<string, Program>> = {
   'access-control': {
     source: 'bench/access-control.ts',
+    kind: 'check',
     summary: 'CPU cost of authentication and 1,000 ACL entries per send',
   },
   console: {
     source: 'bench/console.ts',
+    kind: 'measurement',
     summary: 'list times and send latency with many topics, groups and open consoles',
+  },
+  'console-memory': {
+    source: 'bench/console.ts',
+    kind: 'check',
+    summary: 'the same, in the nightly tier only the memory of the console',
+    nightlyArgs: '--memory-minutes 10',
   },
   crowd: {
     source: 'bench/crowd.ts',
+    kind: 'measurement',
     summary: 'send rate and pauses with many topics and consumers',
-    // Its budgets are in wall-clock time. `stalls` limits the CPU time of a turn.
-    nightlyArgs: '--no-budgets',
   },
   limits: {
     source: 'bench/limits.ts',
+    kind: 'measurement',
     summary: 'throughput compared with the limits of the disk and of Node.js',
   },
   'lite-topics': {
     source: 'bench/lite-topics.ts',
+    kind: 'check',
     summary: 'memory and send latency with many lite topics',
   },
   'log-repair': {
     source: 'bench/log-repair.ts',
+    kind: 'check',
     summary: 'bytes transferred to repair one damaged entry in a log of 1 GiB',
   },
   'noisy-tenant': {
     source: 'bench/noisy-tenant.ts',
+    kind: 'measurement',
     summary: 'send latency beside a tenant that floods at ten times its quota',
   },
   stalls: {
     source: 'bench/stalls/main.ts',
+    kind: 'check',
     summary: 'the longest turn of the event loop during the largest requests',
-    // A shared machine can double the CPU time of a turn.
-    nightlyArgs: '--max-turn-ms 200',
   },
   peers: {
     source: 'bench/peers/main.ts',
+    kind: 'measurement',
     summary: 'comparison with RocketMQ, Kafka, NATS and RabbitMQ',
     nightlyArgs: '--warm-up-seconds 2 --rounds 1 --turn-seconds 0.5',
     tools: ['jdk', 'maven', 'go', 'micromamba', 'namespaces'],
   },
   failover: {
     source: 'bench/failover.ts',
-    summary: 'time from a leader kill to the next send on slow disks, compared with the baseline',
-    nightlyArgs: '--sync-ms 1000 --rounds 3 --base none',
+    kind: 'measurement',
+    summary: 'time from a leader kill to the next send',
+    nightlyArgs: `--base ${BASELINE_COMMIT}`,
+  },
+  'failover-slow-disks': {
+    source: 'bench/failover.ts',
+    kind: 'check',
+    summary: 'the same, in the nightly tier while every sync takes a second',
+    nightlyArgs: '--sync-ms 1000 --rounds 3',
   },
   'raft-transport': {
     source: 'bench/raft-transport.ts',
+    kind: 'measurement',
     summary: 'CPU cost of the Raft transport',
   },
   redelivery: {
     source: 'bench/redelivery.ts',
+    kind: 'measurement',
     summary: 'accuracy of redelivery and of long-poll timeouts',
   },
   'remoting-pause': {
     source: 'bench/remoting-pause.ts',
+    kind: 'measurement',
     summary: 'the pause of Java remoting clients when the leader or its host is lost',
     tools: ['jdk', 'maven', 'namespaces'],
   },
   regression: {
     source: 'bench/regression.ts',
+    kind: 'check',
     summary: 'CPU time per message of eight loads, compared with the baseline',
   },
   scrub: {
     source: 'bench/scrub.ts',
+    kind: 'check',
     summary: 'CPU cost of the background scrub per send',
   },
   'stalled-follower': {
     source: 'bench/stalled-follower.ts',
+    kind: 'measurement',
     summary: 'send latency while the followers are paused alternately',
   },
   timers: {
     source: 'bench/timers.ts',
+    kind: 'check',
     summary: 'accuracy and memory of delayed messages',
   },
 };

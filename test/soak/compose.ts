@@ -3,11 +3,12 @@
  * while the leader of one broker group is killed, and then the leader of the other is disconnected
  * from the network. Afterwards each side receives what the other side sent.
  *
- *   npm run soak -- compose [--fault-seconds 10] [--image NAME] [--no-dashboard]
+ *   npm run soak -- compose [--fault-seconds 10] [--image NAME] [--dashboard]
  *
  * Needs Linux, Docker with Compose, and the ports of that file. Without `--image`, it builds an
- * image. `REWRITE=1` regenerates the Perses dashboard. Exits with code 0 only if no acknowledged
- * message is missing.
+ * image. `--dashboard` also starts and checks Prometheus and Perses, whose images it pulls; with
+ * `REWRITE=1`, it regenerates the Perses dashboard. Exits with code 0 only if no acknowledged message
+ * is missing.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -29,7 +30,7 @@ const { values } = parseArgs({
   options: {
     'fault-seconds': { type: 'string', default: '10' },
     image: { type: 'string' },
-    'no-dashboard': { type: 'boolean', default: false },
+    dashboard: { type: 'boolean', default: false },
   },
 });
 
@@ -106,7 +107,7 @@ async function main(): Promise<void> {
   await checkImage(image);
   const startMs = performance.now();
   const brokers = ['a', 'b'].flatMap((group) => [0, 1, 2].map((id) => `broker-${group}-${id}`));
-  await composeUp(image, values['no-dashboard'] ? [...brokers, 'console'] : []);
+  await composeUp(image, values.dashboard ? [] : [...brokers, 'console']);
   say(`all containers are healthy after ${secondsSince(startMs).toFixed(1)} s`);
   await docker('exec', containerOf('broker-a-0'), 'raftmq', 'quickstart');
 
@@ -166,7 +167,7 @@ async function main(): Promise<void> {
 
   await compareReplicas(ENDPOINTS.join(';'));
   await Promise.all([host.receiveFrom(container), container.receiveFrom(host)]);
-  if (!values['no-dashboard']) await checkDashboard();
+  if (values.dashboard) await checkDashboard();
 }
 
 void main();

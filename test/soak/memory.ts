@@ -7,17 +7,13 @@
  */
 import { parseArgs } from 'node:util';
 import { useOf } from '../bench/peers/processes.js';
+import { BUDGETS } from '../budgets.js';
 import { startCluster, type Cluster } from '../harness/index.js';
 import { say } from '../say.js';
 import { bench, BODIES_ONLY, verdict } from './programs.js';
 
-/** The allowance in docs/operate/production.md. The leader runs the archive jobs, so it is largest. */
-const MEMORY_MB_MAX = 500;
 const PARTS = 6;
-/**
- * The allowed growth of the peak from the second period to the last. The first fills the caches.
- */
-const GROWTH_MAX = 1.1;
+const MIB_PER_MB = 1e6 / 2 ** 20;
 
 async function run(cluster: Cluster, minutes: number): Promise<void> {
   const { endpoints } = cluster;
@@ -26,9 +22,11 @@ async function run(cluster: Cluster, minutes: number): Promise<void> {
   await bench('produce', { ...load, ...BODIES_ONLY, duration: '1s' });
   const peaks: number[] = [];
   for (let part = 1; part <= PARTS; part++) {
-    let mostMb = pids.map(() => 0);
+    let mostMib = pids.map(() => 0);
     const watch = setInterval(() => {
-      mostMb = pids.map((pid, i) => Math.max(mostMb[i]!, useOf([String(pid)]).residentMb));
+      mostMib = pids.map((pid, i) =>
+        Math.max(mostMib[i]!, useOf([String(pid)]).residentMb * MIB_PER_MB),
+      );
     }, 1_000);
     const [sent, consumed] = await Promise.all([
       bench('produce', { ...load, ...BODIES_ONLY, batch: 100, concurrency: 16 }),
@@ -38,14 +36,17 @@ async function run(cluster: Cluster, minutes: number): Promise<void> {
       (one) => `${one.messagesPerSecond.toFixed(0)}/s (${one.failed} failed)`,
     );
     say(
-      `part ${part}: sent ${rates[0]}, consumed ${rates[1]}; at most ${mostMb.map(Math.round).join(', ')} MB`,
+      `part ${part}: sent ${rates[0]}, consumed ${rates[1]}; at most ${mostMib.map(Math.round).join(', ')} MiB`,
     );
-    peaks.push(Math.round(Math.max(...mostMb)));
+    peaks.push(Math.round(Math.max(...mostMib)));
   }
-  verdict(Math.max(...peaks) < MEMORY_MB_MAX, `a broker took ${Math.max(...peaks)} MB at most`);
+  // The leader runs the archive jobs, so it is the largest.
+  const peakMib = Math.max(...peaks);
+  verdict(peakMib < BUDGETS.brokerMemoryMibMax, `a broker took ${peakMib} MiB at most`);
+  // The first part fills the caches.
   verdict(
-    peaks.at(-1)! <= GROWTH_MAX * peaks[1]!,
-    `${peaks[1]} MB in the second part, ${peaks.at(-1)} in the last`,
+    100 * (peaks.at(-1)! / peaks[1]! - 1) <= BUDGETS.brokerMemoryGrowthPercentMax,
+    `${peaks[1]} MiB in the second part, ${peaks.at(-1)} in the last`,
   );
 }
 

@@ -11,14 +11,13 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { createPrng, type Prng } from '@raftmq/base';
 import { waitFor } from '@raftmq/base/testing';
+import { BUDGETS } from '../budgets.js';
 import { startCluster, type Cluster, type ClusterNode } from '../harness/index.js';
 import { sendMutatedFrames } from '../integration/bad-input/mutated-frames.js';
 import { say } from '../say.js';
 
 const ROUNDS = 10;
 const SENDERS = 8;
-/** The total for four processes, from the minimum of the first rounds to that of the last. */
-const GROWTH_MIB_MAX = 24;
 
 async function collectGarbage(cluster: Cluster, node: ClusterNode): Promise<void> {
   const { pid } = node;
@@ -64,9 +63,13 @@ async function run(cluster: Cluster, frames: number, prng: Prng): Promise<boolea
     'unforeseen failures': await sum(/unexpected_errors|remoting.*reason="failed"/),
     'connections not counted': connections - (await sum(/remoting_connections_closed/)),
   };
+  // The total for four processes, from the minimum of the first rounds to that of the last.
   const growthMib = Math.min(...heapsMib.slice(-3)) - Math.min(...heapsMib.slice(0, 3));
   say(JSON.stringify({ ...faults, 'growth of the heaps, MiB': growthMib }, null, 2));
-  return Object.values(faults).every((count) => count === 0) && growthMib <= GROWTH_MIB_MAX;
+  return (
+    Object.values(faults).every((count) => count === 0) &&
+    growthMib <= BUDGETS.fuzzingHeapGrowthMibMax
+  );
 }
 
 async function main(): Promise<void> {

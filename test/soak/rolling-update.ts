@@ -17,6 +17,7 @@ import { createInterface } from 'node:readline';
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { waitFor } from '@raftmq/base/testing';
+import { BUDGETS } from '../budgets.js';
 import { CHECKOUT } from '../checkout.js';
 import { goSdk } from '../conformance/harness/go.js';
 import { javaSdk } from '../conformance/harness/java.js';
@@ -38,7 +39,6 @@ const SHARES = new Map([
 /** The senders have no credentials. In audit mode, the brokers still check each request. */
 const ANONYMOUS = ['--access-control=audit', '--allow-anonymous=true'];
 const WARM_UP_MS = 10_000;
-const RATE_FRACTION_MIN = 0.97;
 
 const { values } = parseArgs({
   options: {
@@ -123,7 +123,7 @@ async function update(folder: string): Promise<void> {
   const seconds = secondsSince(startMs);
   const reached = Math.round((sent() - sentBefore) / seconds);
   verdict(
-    reached >= RATE_FRACTION_MIN * rate,
+    (100 * reached) / rate >= BUDGETS.rollingUpdateSendsPercentMin,
     `all pods replaced in ${seconds.toFixed(0)} s, at ${reached} messages/s of ${rate}`,
   );
   await Promise.all(senders.map((sender) => sender.finish()));

@@ -2,13 +2,14 @@
  * Opens many idle clients to one address, usually a load balancer. Like an SDK, each client has its
  * own connection with a silent Telemetry stream and periodic heartbeats.
  *
- *   npm run soak -- silent-clients --endpoint 127.0.0.1:8081 [--clients 10000] [--minutes 5]
+ *   npm run soak -- silent-clients [--endpoint 127.0.0.1:8081] [--clients 10000] [--minutes 5]
  *
- * Exits with code 0 only if all streams stayed open. Each client needs one file descriptor here,
- * and two at a load balancer.
+ * Without `--endpoint`, it starts a cluster. Exits with code 0 only if all streams stayed open. Each
+ * client needs one file descriptor here, and two at a load balancer.
  */
 import { parseArgs } from 'node:util';
 import { RpcChannel } from '@raftmq/rpc';
+import { startCluster } from '../harness/index.js';
 
 const HEARTBEAT_MS = 10_000;
 const SERVICE = 'apache.rocketmq.v2.MessagingService';
@@ -22,10 +23,7 @@ const { values } = parseArgs({
     minutes: { type: 'string', default: '5' },
   },
 });
-if (values.endpoint === undefined) throw new Error('--endpoint is missing');
-const address = values.endpoint;
 const clients = Number(values.clients);
-const endsAt = Date.now() + Number(values.minutes) * 60_000;
 
 const failures = new Map<string, number>();
 let connected = 0;
@@ -38,7 +36,7 @@ function failed(what: string, error: Error | null): void {
 }
 
 /** Connects, and resolves when the broker has responded on the stream. */
-async function client(id: number): Promise<void> {
+async function client(address: string, id: number): Promise<void> {
   const channel = new RpcChannel({ address, tls: null });
   const service = channel.service(SERVICE);
   const headers = { 'x-mq-client-id': `silent-${id}`, 'x-mq-language': 'RAFTMQ_NODE' };
@@ -75,15 +73,20 @@ function print(): void {
 }
 
 async function main(): Promise<void> {
+  const cluster = values.endpoint === undefined ? await startCluster({ dev: true }) : null;
+  const address = values.endpoint ?? cluster!.node(0).grpc;
+  const endsAt = Date.now() + Number(values.minutes) * 60_000;
   let next = 0;
   const connect = async (): Promise<void> => {
-    while (next < clients) await client(next++);
+    while (next < clients) await client(address, next++);
   };
   await Promise.all(Array.from({ length: CONNECTING_AT_ONCE }, connect));
   print();
   while (Date.now() < endsAt) await new Promise((resolve) => setTimeout(resolve, 1_000));
   print();
-  process.exit(connected === clients && failures.size === 0 ? 0 : 1);
+  const code = connected === clients && failures.size === 0 ? 0 : 1;
+  await cluster?.stop();
+  process.exit(code);
 }
 
 void main();

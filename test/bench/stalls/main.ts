@@ -2,17 +2,18 @@
  * Finds work that stalls a node. For each row, it reports each node's longest turn of the event
  * loop in CPU time, the median and the longest wait of another client's sends, and elections.
  *
- *   npm run bench -- stalls [--rows PREFIX,...] [--tables none|NAME,...] [--max-turn-ms N]
+ *   npm run bench -- stalls [--rows PREFIX,...] [--tables none|NAME,...]
  *                           [--base COMMIT|CHECKOUT] [--rounds N] [--profile DIR]
  *
  * `--base` also runs each row on another build, in turns. `--profile` writes CPU profiles.
- * Exits with code 1 if a row of this build fails, causes an election or exceeds `--max-turn-ms`.
+ * Exits with code 1 if a row of this build fails, causes an election or has a turn above the budget.
  * See docs/internals/event-loop.md.
  */
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { buildCommit, launcherOf } from '../../baseline.js';
+import { BUDGETS } from '../../budgets.js';
 import { RAFTMQ } from '../../harness/index.js';
 import { median } from '../../percentile.js';
 import { medianRatio, numberOf, selected, takeTurns } from '../turns.js';
@@ -24,14 +25,12 @@ const { values } = parseArgs({
   options: {
     rows: { type: 'string', default: '' },
     tables: { type: 'string', default: '' },
-    'max-turn-ms': { type: 'string', default: '100' },
     base: { type: 'string' },
     rounds: { type: 'string', default: '1' },
     profile: { type: 'string' },
   },
 });
 const tables = values.tables === 'none' ? [] : selected('--tables', values.tables, TABLES);
-const maxTurnMs = numberOf('--max-turn-ms', values['max-turn-ms'], 1);
 const rounds = numberOf('--rounds', values.rounds, 1);
 
 /** The default segment size. With the small segments of tests, every large send starts a new file. */
@@ -58,7 +57,7 @@ function printLine(row: string, build: string, figures: readonly string[], verdi
 function verdictOf(name: string, { turnsMs, elections, failure }: Result): string {
   if (failure !== null) return `FAILED: ${failure}`;
   if (elections > (ROWS[name]!.elections ?? 0)) return `ELECTIONS: ${elections}`;
-  return Math.max(...turnsMs) > maxTurnMs ? 'LONG TURN' : 'ok';
+  return Math.max(...turnsMs) > BUDGETS.turnCpuMsMax ? 'LONG TURN' : 'ok';
 }
 
 async function run(name: string, build: Build): Promise<Result> {

@@ -16,6 +16,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { inspect, parseArgs } from 'node:util';
+import { BUDGETS } from '../../budgets.js';
 import { CHECKOUT } from '../../checkout.js';
 import { say } from '../../say.js';
 import { secondsSince, verdict } from '../../soak/programs.js';
@@ -25,8 +26,6 @@ import { Installation, run, until, type Site } from './installation.js';
 import { acknowledged, expectReceived, SCENARIOS, type Scenario } from './scenarios.js';
 
 const SCRIPT = join(CHECKOUT, 'test', 'nightly', 'kubernetes', 'cluster.sh');
-/** An election takes well under a second. The rest allows for the polling, on a busy machine. */
-const LEADERLESS_MS_MAX = 3_000;
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
@@ -76,7 +75,7 @@ async function check(name: string, scenario: Scenario, main: Installation, start
   const longestMs = await leaderlessMs(main, startMs);
   // When all pods were deleted, the watcher must notice: that shows that it works.
   verdict(
-    longestMs > LEADERLESS_MS_MAX === (scenario.stopsGroups === true),
+    longestMs > BUDGETS.kubernetesLeaderlessMsMax === (scenario.stopsGroups === true),
     `${name}: at most ${longestMs} ms without a leader`,
   );
 }

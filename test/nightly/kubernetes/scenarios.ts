@@ -1,6 +1,7 @@
 /* What the Kubernetes test does to an installation. `main.ts` checks the clients after each one. */
 import assert from 'node:assert/strict';
 import { setTimeout as pause } from 'node:timers/promises';
+import { BUDGETS } from '../../budgets.js';
 import { say } from '../../say.js';
 import { verdict } from '../../soak/programs.js';
 import { Installation, run, until, type Site } from './installation.js';
@@ -237,7 +238,7 @@ async function failover(_: Installation, site: Site): Promise<void> {
   const stableMs = await separately(site, 'stable', (at) => pauseMsWith(at, ''));
   const podsMs = await separately(site, 'pods', (at) => pauseMsWith(at, 'pods'));
   verdict(
-    stableMs <= podsMs / 10,
+    100 * stableMs <= BUDGETS.stableAddressPausePercentMax * podsMs,
     `the Java client paused for ${stableMs} ms with the stable address, and ${podsMs} ms with the pods' addresses`,
   );
 }

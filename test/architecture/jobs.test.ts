@@ -1,0 +1,106 @@
+/* The workflows, the budgets and the docs agree with what the tiers run. */
+import { readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, test } from '@jest/globals';
+import { parse } from 'yaml';
+import { BUDGETS } from '../budgets.js';
+import { CHECKOUT } from '../checkout.js';
+import { JOBS } from '../nightly/jobs.js';
+import { linksOf, readPage } from './pages.js';
+import { tierOf } from './tiers.js';
+
+const MEASUREMENTS = 'docs/internals/measurements.md';
+const COMPATIBILITY = 'docs/reference/compatibility.md';
+
+const workflow = (name: string) => parse(readPage(`.github/workflows/${name}.yml`));
+const namesOf = (kind: string): string[] =>
+  JOBS.filter((job) => job.kind === kind).map(({ name }) => name);
+
+/** The cells of the first table below a heading, without its header. */
+function tableOf(page: string, heading: string): string[][] {
+  const [table] = /(^\|.*\n)+/m.exec(readPage(page).split(`\n## ${heading}\n`)[1]!)!;
+  const rows = table.trim().split('\n').slice(2);
+  return rows.map((row) => row.split(/ *\| */).slice(1, -1));
+}
+
+test.each(['check', 'measurement'])('the nightly workflow has a job for every %s', (kind) => {
+  expect(workflow('nightly').jobs[kind].strategy.matrix.job.toSorted()).toEqual(
+    namesOf(kind).sort(),
+  );
+});
+
+test('a release needs the tests of every change, and the checks', () => {
+  const { jobs } = workflow('release');
+  expect((jobs.publish.needs as string[]).map((name) => jobs[name].uses)).toEqual([
+    './.github/workflows/ci.yml',
+    './.github/workflows/nightly.yml',
+  ]);
+});
+
+describe('budgets', () => {
+  const rows = tableOf(MEASUREMENTS, 'Budgets').map((cells) =>
+    cells.join('|').replace(/[`,]/g, ''),
+  );
+
+  test('the docs give the value of each, and the check that enforces it', () => {
+    const stated = rows.map((row) => row.split('|'));
+    expect(Object.fromEntries(stated.map(([name, value]) => [name, Number(value)]))).toEqual(
+      BUDGETS,
+    );
+    expect(namesOf('check')).toEqual(expect.arrayContaining(stated.map(([, , job]) => job)));
+  });
+
+  test.each(['docs/operate/production.md', 'docs/zh/operate/production.md'])(
+    '%s sizes the memory with the budget',
+    (page) => expect(readPage(page)).toContain(`limit = (${BUDGETS.brokerMemoryMibMax} MiB +`),
+  );
+});
+
+describe('tested clients and tools', () => {
+  const WHEN: Readonly<Record<string, string>> = {
+    integration: 'Each change',
+    compat: 'Each change',
+    nightly: 'Nightly',
+    manual: 'By hand',
+  };
+  const rows = tableOf(COMPATIBILITY, 'Tested clients and tools').map(
+    ([software = '', protocol, , checked = '', tests]) => ({
+      software,
+      protocol,
+      when: checked.replace(/^(By hand) on \d{4}-\d\d-\d\d$/, '$1'),
+      isDated: /\d$/.test(checked),
+      paths: linksOf(COMPATIBILITY, tests).map(({ path }) => path),
+    }),
+  );
+
+  test('each row says when its test runs', () => {
+    for (const { software, when, isDated, paths } of rows) {
+      const tests = paths.filter((path) => path.endsWith('.test.ts'));
+      const tiers = tests.length === 0 ? ['manual'] : tests.map(tierOf);
+      for (const tier of tiers)
+        expect([software, when, isDated]).toEqual([software, WHEN[tier], tier === 'manual']);
+    }
+  });
+
+  test('every test that no workflow runs has a row', () => {
+    const files = readdirSync(join(CHECKOUT, 'test', 'manual'));
+    const tests = files.filter((name) => name.endsWith('.test.ts'));
+    expect(rows.flatMap(({ paths }) => paths)).toEqual(
+      expect.arrayContaining(tests.map((name) => `test/manual/${name}`)),
+    );
+  });
+
+  test.each([
+    ['README.md', 'Compatibility'],
+    ['README.zh-CN.md', '兼容性'],
+  ])('%s agrees', (page, heading) => {
+    const table = tableOf(page, heading);
+    expect(table).toHaveLength(3);
+    for (const [i, when] of ['Each change', 'Nightly', 'By hand'].entries())
+      for (const [j, protocol] of ['gRPC', 'Remoting'].entries()) {
+        const tested = rows.filter((row) => row.when === when && row.protocol === protocol);
+        for (const name of table[i]![j + 1]!.split(/, |、/))
+          expect(tested.map(({ software }) => software).join()).toContain(name);
+      }
+  });
+});

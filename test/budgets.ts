@@ -1,0 +1,22 @@
+/*
+ * The limits that the checks of the nightly tier enforce. No flag changes one. The table in
+ * docs/internals/measurements.md explains each, and `test/architecture/jobs.test.ts` compares it
+ * with these values.
+ *
+ * If the product misses a budget, fix the product, or remove the budget here and from the docs.
+ */
+export const BUDGETS = {
+  turnCpuMsMax: 100,
+  regressionCpuRatioMax: 1.2,
+  grpcAccessControlCpuPercentMax: 10,
+  remotingAccessControlCpuPercentMax: 20,
+  scrubCpuPercentMax: 5,
+  logRepairTransferPercentMax: 1,
+  brokerMemoryMibMax: 475,
+  brokerMemoryGrowthPercentMax: 10,
+  consoleMemoryMbMax: 200,
+  fuzzingHeapGrowthMibMax: 24,
+  rollingUpdateSendsPercentMin: 97,
+  kubernetesLeaderlessMsMax: 3_000,
+  stableAddressPausePercentMax: 10,
+} as const;
