@@ -22,6 +22,10 @@ const PROGRAMS = {
   'packages/cli/bundle/start-scripts': 'packages/start-scripts/src/main.ts',
   // What backups in S3 and the S3 tier load.
   'packages/cli/bundle/aws-client': 'packages/broker-store/src/s3/aws-client.ts',
+};
+
+/** What only a checkout has: `files` in `packages/cli/package.json` leaves each of them out. */
+const TEST_PROGRAMS = {
   'packages/cli/bundle/sim': 'packages/simulator/src/sim/run/main.ts',
   'packages/cli/bundle/chaos': 'chaos/src/main.ts',
   // What `raftmq chaos` finds beside itself.
@@ -99,12 +103,13 @@ function inOneByte(text) {
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
-  const inputs = await Promise.all([
+  const [, ...published] = await Promise.all([
+    bundle(TEST_PROGRAMS),
     bundle(PROGRAMS),
     bundle(WORKERS, [omitUnusedModules]),
     bundleWeb(),
   ]);
-  const notices = thirdPartyNotices(inputs.flat());
+  const notices = thirdPartyNotices(published.flat());
   await writeFile(join(root, 'packages', 'cli', 'bundle', 'THIRD-PARTY-NOTICES.txt'), notices);
   if (process.argv[2] === '--test-workers') await bundle(TEST_WORKERS);
 }

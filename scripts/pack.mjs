@@ -1,14 +1,22 @@
 // npm run pack: writes the tarball of every published package to .build/packages.
-// `--as-built` packs the existing build output instead of building from scratch.
-import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+//
+//   --as-built    packs the existing build output instead of building from scratch
+//   --only NAME   packs only this folder of packages/
+//   --out DIR     writes to this directory instead
+import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
+import { parseArgs } from 'node:util';
 import { build, root, run } from './run.mjs';
 
-const target = join(root, '.build', 'packages');
-const staging = join(root, '.build', 'staging');
+const { values: options } = parseArgs({
+  options: { 'as-built': { type: 'boolean' }, only: { type: 'string' }, out: { type: 'string' } },
+});
+const target = resolve(options.out ?? join(root, '.build', 'packages'));
+const staging = mkdtempSync(join(tmpdir(), 'raftmq-pack-'));
 /** Adapts the RocksDB binding to older Linux systems (ADR 0082). */
 const native = join(root, 'packages', 'broker-store', 'native');
-const names = readdirSync(join(root, 'packages'));
+const names = options.only ? [options.only] : readdirSync(join(root, 'packages'));
 
 /**
  * Copies a package to the staging directory and adds the files that it shares with the others.
@@ -35,14 +43,14 @@ function stage(name) {
   return directory;
 }
 
-if (process.argv[2] !== '--as-built') {
+if (!options['as-built']) {
   // The output of source files that no longer exist must not be published.
   for (const name of names)
     for (const output of ['dist', 'bundle'])
       rmSync(join(root, 'packages', name, output), { recursive: true, force: true });
   build();
 }
-for (const directory of [target, staging]) rmSync(directory, { recursive: true, force: true });
+if (options.out === undefined) rmSync(target, { recursive: true, force: true });
 mkdirSync(target, { recursive: true });
 const staged = names.map(stage).filter((directory) => directory !== null);
 run('npm', ['pack', '--silent', '--pack-destination', target, ...staged]);

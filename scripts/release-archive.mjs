@@ -15,6 +15,8 @@ import { root } from './run.mjs';
 const platform = `${process.platform}-${process.arch}`;
 const top = `raftmq-${packageVersion}`;
 const cli = join(root, 'packages', 'cli');
+const manifest = JSON.parse(readFileSync(join(cli, 'package.json'), 'utf8'));
+const included = manifest.files.filter((file) => !file.startsWith('!'));
 const pack = tar.pack();
 
 /** The RocksDB binding has binaries for 13 platforms, each also for the Bare runtime. */
@@ -24,7 +26,7 @@ const isForeignBinary = (path) =>
 
 /** Adds a file or a directory as `name`. Modes depend neither on the umask nor on the owner. */
 function add(path, name) {
-  if (isForeignBinary(path)) return;
+  if (isForeignBinary(path) || manifest.files.includes(`!${name}`)) return;
   const stats = statSync(path);
   const header = { name: `${top}/${name}`, mode: stats.mode & 0o100 ? 0o755 : 0o644 };
   if (stats.isFile()) pack.entry(header, readFileSync(path));
@@ -43,9 +45,8 @@ function dependencies() {
     .filter((path) => path !== '' && !path.endsWith('@raftmq/cli'));
 }
 
-const manifest = JSON.parse(readFileSync(join(cli, 'package.json'), 'utf8'));
 const shared = ['LICENSE', 'NOTICE', 'proto'];
-for (const file of new Set([...shared, 'README.md', ...manifest.files]))
+for (const file of new Set([...shared, 'README.md', ...included]))
   add(join(shared.includes(file) ? root : cli, file), file);
 for (const path of dependencies()) add(join(root, path), path.slice(path.indexOf('node_modules')));
 // Without this file, a package.json in a parent directory could declare the programs ES modules.

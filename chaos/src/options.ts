@@ -2,7 +2,7 @@ import { randomInt } from 'node:crypto';
 import { existsSync, readdirSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { bytes, count, errorText, ms, nearest } from '@raftmq/base';
-import { type CommandSpec, parseArguments, PROGRAMS } from '@raftmq/base/arguments';
+import { type CommandSpec, parseArguments } from '@raftmq/base/arguments';
 import { apacheSdkPath } from './clients/apache-sdk.js';
 import { CLIENTS, GRPC_CLIENTS, type ClientName } from './clients/sdk.js';
 import { FAMILIES, FAULTS } from './faults/catalog.js';
@@ -24,7 +24,9 @@ const SWITCHES = ['switchover', 'secure', 'two-groups', 'pair', 'remoting-defaul
 const heading = 'To test another cluster:';
 
 const COMMAND = {
-  ...PROGRAMS.chaos,
+  name: 'chaos',
+  summary: 'Inject faults into a real cluster and check its guarantees',
+  example: 'raftmq chaos --time 2m --mix kill-leader,network',
   options: {
     time: {
       value: 'DURATION',

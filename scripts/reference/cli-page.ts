@@ -39,7 +39,7 @@ export async function cliPage(): Promise<string> {
     ];
     const rest = help.replace(`${summary}\n\n`, '').replace(connection, '').replace(SETTINGS, '');
     return [
-      ...(heading === COMMANDS[index - 1]?.heading ? [] : [`## ${heading.replace(':', '')}`]),
+      ...(heading === COMMANDS[index - 1]?.heading ? [] : [`## ${heading}`]),
       `### raftmq ${name}`,
       lead.join(' '),
       block(rest),

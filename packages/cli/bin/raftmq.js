@@ -7,7 +7,11 @@ const { existsSync } = require('node:fs');
 const { basename, resolve } = require('node:path');
 const { endWithNpm } = require('./end-with-npm.js');
 
-const PROGRAMS = new Set(['namesrv', 'broker', 'sim', 'chaos']);
+const pathOf = (bundle) => resolve(__dirname, `../bundle/${bundle}.js`);
+
+/** Only a checkout has the bundles of these: `files` in package.json leaves them out. */
+const TEST_PROGRAMS = ['sim', 'chaos'].filter((name) => existsSync(pathOf(name)));
+const PROGRAMS = new Set(['namesrv', 'broker', ...TEST_PROGRAMS]);
 
 /** RocketMQ's start scripts. Each has a file beside this one, which only loads this one. */
 const SCRIPTS = new Set(['mqnamesrv', 'mqbroker', 'mqproxy', 'mqshutdown']);
@@ -19,7 +23,7 @@ const script = basename(require.main?.filename ?? '');
 const [bundle, args] = SCRIPTS.has(script)
   ? ['start-scripts', [script, ...process.argv.slice(2)]]
   : route(process.argv.slice(2));
-const path = resolve(__dirname, `../bundle/${bundle}.js`);
+const path = pathOf(bundle);
 
 /** Returns the bundle that handles the command line, and the arguments for its `main`. */
 function route(argv) {

@@ -173,13 +173,21 @@ describe('usage', () => {
     expect(await run('--version')).toEqual({ code: 0, data: 'raftmq 0.1.0', notes: '' });
   });
 
-  test('the overview lists each family once, and a missing command is a usage error', async () => {
-    expect((await run('')).code).toBe(2);
-    const help = await run('--help');
-    expect(help.code).toBe(0);
-    for (const name of ['dev', 'broker', 'raft', 'bench', 'sim', 'chaos']) {
-      expect(help.data.match(new RegExp(`^  ${name} `, 'gm'))).toHaveLength(1);
-    }
+  test('the overview and the next prompt fit a screen of 24 lines and 80 columns', async () => {
+    const { code, data } = await run('--help');
+    const lines = data.split('\n');
+    expect(code).toBe(0);
+    expect(lines.length).toBeLessThan(24);
+    expect(lines.filter((line) => line.length > 80)).toEqual([]);
+    expect(data).not.toMatch(/\b(sim|chaos)\b/);
+  });
+
+  test.each(['', 'topic'])('"raftmq %s" prints its help, as a usage error', async (line) => {
+    const { data } = await run(`${line} --help`.trim());
+    expect(await run(line)).toEqual({ code: 2, data, notes: '' });
+  });
+
+  test('the help of a family lists only its subcommands', async () => {
     const family = await run('topic --help');
     expect(family.data).toMatch(/^ {2}describe +Show a topic's/m);
     expect(family.data).not.toContain('consumer group');
@@ -188,7 +196,10 @@ describe('usage', () => {
   test.each([
     ['topik list', 'did you mean "raftmq topic"?'],
     ['topic lst', 'did you mean "raftmq topic list"?'],
-    ['topic', 'needs one of: create, delete, list, describe'],
+    ['send', 'did you mean "raftmq message send"?'],
+    ['list topics', 'did you mean "raftmq topic list"?'],
+    ['status', 'it is a subcommand of raft, migrate'],
+    ['topic create t --bad', 'Run "raftmq topic create --help"'],
     ['topic create', "missing required argument 'NAME'"],
     ['consumer reset g', 'does not take "g"; did you mean --group g?'],
     ['message list t', 'did you mean --topic t?'],

@@ -3,13 +3,13 @@
  * parses its arguments, runs it, and maps errors to exit codes.
  *
  * Data goes to stdout and everything else to stderr. `bin/raftmq.js` calls `main` for every command
- * except `broker`, `namesrv`, `sim` and `chaos`.
+ * that has no bundle of its own.
  */
 import { errorText, isMqError, nearest, stopSignal, unknownVariables, VERSION } from '@raftmq/base';
 import { type CommandSpec, COMPLETE } from '@raftmq/base/arguments';
 import { type AdminClient } from '@raftmq/client';
 import { type Command, parseCommandLine, type ParsedOptions, UsageError } from './command.js';
-import { COMMANDS, FAMILIES, OVERVIEW } from './commands/catalog.js';
+import { COMMANDS, FAMILIES, OVERVIEW, TOP_COMMANDS } from './commands/catalog.js';
 import { type Output, processOutput } from './output.js';
 import { explainLostQuorum } from './lost-quorum.js';
 
@@ -20,16 +20,30 @@ export interface MainEnvironment {
   readonly signal: AbortSignal;
 }
 
+const SUMMARY = 'Run and manage RaftMQ, a RocketMQ-compatible message broker';
+
+/** With the next prompt, it must fit 24 lines of 80 columns. */
+const HELP = `Usage: raftmq COMMAND [SUBCOMMAND] [options]
+
+${SUMMARY}
+
+Commands:
+${OVERVIEW}
+
+Examples:
+  raftmq dev --quickstart   Run a local cluster, and send test messages
+  raftmq doctor             Check cluster health and suggest fixes
+  raftmq topic --help       Show what a command does, and its subcommands
+  raftmq topic create -h    Show the options of a subcommand
+  raftmq --version          Show the version`;
+
 const ROOT: CommandSpec = {
   name: '',
-  summary: 'Run and manage RaftMQ, a RocketMQ-compatible message broker with Raft replication',
+  summary: SUMMARY,
   example: 'raftmq dev --quickstart',
   options: { version: { doc: 'show the version' } },
-  subcommands: OVERVIEW,
-  notes: [
-    'Run "raftmq help COMMAND" for its subcommands and options.',
-    'Exit codes: 0 success, 1 failure or incomplete result, 2 usage error, 70 internal error.',
-  ],
+  subcommands: TOP_COMMANDS,
+  help: HELP,
 };
 
 /**
@@ -43,6 +57,7 @@ export async function main(
   environment: MainEnvironment = processEnvironment(),
 ): Promise<number> {
   const { output } = environment;
+  let name = '';
   let options: ParsedOptions | null = null;
   try {
     if (argv[0] === '--version' || argv[0] === 'version') {
@@ -56,15 +71,14 @@ export async function main(
       );
     }
     const { spec, command, words } = await select(argv);
-    const parsed = parseCommandLine(spec, words, environment.variables);
+    name = spec.name;
+    const lacksCommand = command === undefined && words.length === 0;
+    const parsed = parseCommandLine(spec, lacksCommand ? ['--help'] : words, environment.variables);
     if (parsed.kind === 'print') {
       if (parsed.text !== '') output.data(parsed.text.replace(/\n$/, ''));
-      return argv.length === 0 ? 2 : 0;
+      return lacksCommand ? 2 : 0;
     }
-    if (command === undefined) {
-      const names = (spec.subcommands ?? []).map(({ name }) => name);
-      throw new UsageError(`"${spec.name}" needs one of: ${names.join(', ')}`);
-    }
+    if (command === undefined) throw new UsageError('the command is missing');
     for (const { variable, nearest: near } of unknownVariables(environment.variables))
       output.note(`${variable} is not a known environment variable; did you mean ${near}?`);
     const connects = 'endpoints' in command.options && !command.isOffline;
@@ -84,7 +98,7 @@ export async function main(
       : ended);
     return code === 0 && output.isIncomplete === true ? 1 : code;
   } catch (error) {
-    return report(error, output, options);
+    return report(error, output, name, options);
   }
 }
 
@@ -137,7 +151,6 @@ interface Selection {
 
 /** @throws UsageError for an unknown command */
 async function select(argv: readonly string[]): Promise<Selection> {
-  if (argv.length === 0) return select(['--help']);
   if (argv[0] === 'help') return { ...(await descend(argv.slice(1))), words: ['--help'] };
   if (argv[0] !== COMPLETE) return descend(argv);
   const typed = argv.slice(argv[1] === 'help' && argv.length > 2 ? 2 : 1);
@@ -155,13 +168,8 @@ async function descend(argv: readonly string[]): Promise<Selection> {
   const entry = COMMANDS.find((one) => one.name === name);
   const children = COMMANDS.filter((one) => one.name.startsWith(`${name} `));
   const subcommands = children.map(({ name, summary }) => ({ name: name.split(' ')[1]!, summary }));
-  if (entry === undefined && children.length === 0) {
-    const near = nearest(
-      first,
-      COMMANDS.map((one) => one.name.split(' ')[0]!),
-    );
-    throw new UsageError(`unknown command "${first}"; did you mean "raftmq ${near}"?`);
-  }
+  if (entry === undefined && children.length === 0)
+    throw new UsageError(`unknown command "${first}"${suggestion(first, second)}`);
   if (children.length > 0 && second !== '' && !second.startsWith('-')) {
     const near = nearest(
       second,
@@ -175,14 +183,32 @@ async function descend(argv: readonly string[]): Promise<Selection> {
   return { spec, command, words: argv.slice(isSubcommand ? 2 : 1) };
 }
 
+/** Finds the command that was meant by an unknown first word, which may be that of a subcommand. */
+function suggestion(first: string, second: string): string {
+  const parents = COMMANDS.map(({ name }) => name.split(' ')).flatMap(([parent, child]) =>
+    child === first ? [parent!] : [],
+  );
+  if (parents.length > 1 && (second === '' || second.startsWith('-')))
+    return `; it is a subcommand of ${parents.join(', ')}`;
+  const names = TOP_COMMANDS.map(({ name }) => name);
+  const near = parents.length > 0 ? `${nearest(second, parents)} ${first}` : nearest(first, names);
+  return `; did you mean "raftmq ${near}"?`;
+}
+
+/** @param name the command that failed; '' if none was selected */
 async function report(
   error: unknown,
   output: Output,
+  name: string,
   options: ParsedOptions | null,
 ): Promise<number> {
   if (error instanceof UsageError) {
     output.note(`raftmq: ${error.message}`);
-    output.note('Run "raftmq --help" for the commands, or add -h to a command for its options.');
+    output.note(
+      name === ''
+        ? 'Run "raftmq --help" for the commands.'
+        : `Run "raftmq ${name} --help" for its usage.`,
+    );
     return 2;
   }
   if (isMqError(error)) {

@@ -11,11 +11,12 @@ import { CHECKOUT } from '../../checkout.js';
 
 const root = CHECKOUT;
 const launcher = join(root, 'packages/cli/bin/raftmq.js');
+const OWN_BUNDLES = ['broker', 'namesrv', 'sim', 'chaos'];
 
 /** Runs a command line: in this process if the CLI handles it, otherwise through the launcher. */
 async function run(line: string): Promise<{ code: number | null; out: string; err: string }> {
   const words = line.split(' ');
-  if (COMMANDS.some(({ name, load }) => load === undefined && words.slice(0, 2).includes(name))) {
+  if (words.slice(0, 2).some((word) => OWN_BUNDLES.includes(word))) {
     const child = spawnSync(process.execPath, [launcher, ...words], { encoding: 'utf8' });
     return { code: child.status, out: child.stdout, err: child.stderr };
   }
@@ -44,10 +45,12 @@ test.each(COMMANDS)('$name has help with its summary and one example', async (en
   ).toEqual([example]);
   expect(help.out).not.toContain('docs/');
   expect(await run(`help ${name}`)).toEqual(help);
-  const listing = await run(name.replace(/\S+$/, '-h'));
-  const word = name.split(' ').at(-1)!;
-  expect(listing.out).toMatch(new RegExp(`^  ${word}  +${summary.slice(0, 20)}`, 'm'));
-  expect((await run('-h')).out).toContain(`\n  ${name.split(' ')[0]}  `);
+  const [first, second] = name.split(' ');
+  expect((await run('-h')).out).toMatch(new RegExp(`(  |, )${first}(,|$)`, 'm'));
+  if (second !== undefined)
+    expect((await run(`${first} -h`)).out).toMatch(
+      new RegExp(`^  ${second}  +${summary.slice(0, 20)}`, 'm'),
+    );
 
   expect(example.startsWith(`raftmq ${name} `)).toBe(true);
   const words = example.slice(`raftmq ${name} `.length).split(' ');

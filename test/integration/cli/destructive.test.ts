@@ -56,7 +56,7 @@ const HARMLESS = [
   // Servers, clients and jobs, which run unattended. The values of the Helm chart confirm its steps.
   'dev', 'broker', 'namesrv', 'console', 'demo', 'quickstart', 'quickstart producer', 'quickstart consumer', 'backup', 'restore',
   'restore topic', 'mirror', 'migrate copy', 'kubernetes prepare', 'kubernetes reconcile', 'bench produce', 'bench consume', 'bench pull',
-  'bench pipe', 'bench backlog', 'sim', 'chaos',
+  'bench pipe', 'bench backlog',
 ];
 
 let cluster: Cluster;

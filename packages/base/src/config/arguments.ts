@@ -37,8 +37,6 @@ export interface FlagSpec {
 export interface Subcommand {
   readonly name: string;
   readonly summary: string;
-  /** The help section that lists the command. */
-  readonly heading?: string;
 }
 
 /** The arguments and the help of one command. */
@@ -60,6 +58,8 @@ export interface CommandSpec {
   readonly readsPassword?: true;
   /** Listed in help. The caller selects the subcommand before it parses the arguments. */
   readonly subcommands?: readonly Subcommand[];
+  /** Replaces the generated help. */
+  readonly help?: string;
 }
 
 /** Text to print on stdout (help or completions), or the arguments to run the command with. */
@@ -72,7 +72,7 @@ export type ParsedArguments =
       readonly values: ReadonlyMap<string, readonly string[]>;
     };
 
-/** Commands with a bundle of their own. The CLI lists them without loading them. */
+/** The servers, which have bundles of their own. The CLI lists them without loading them. */
 export const PROGRAMS = {
   namesrv: {
     name: 'namesrv',
@@ -83,16 +83,6 @@ export const PROGRAMS = {
     name: 'broker',
     summary: 'Run a broker in the foreground',
     example: 'raftmq broker --config broker.yaml',
-  },
-  sim: {
-    name: 'sim',
-    summary: 'Run the deterministic simulator and check its invariants',
-    example: 'raftmq sim --workload broker --seeds 200',
-  },
-  chaos: {
-    name: 'chaos',
-    summary: 'Inject faults into a real cluster and check its guarantees',
-    example: 'raftmq chaos --time 2m --mix kill-leader,network',
   },
 } as const;
 
@@ -121,7 +111,7 @@ export function parseArguments(spec: CommandSpec, words: readonly string[]): Par
     command.parse(words, { from: 'user' });
   } catch (error) {
     if (!(error instanceof CommanderError)) throw error;
-    if (error.code === 'commander.helpDisplayed') return { kind: 'print', text };
+    if (error.code === 'commander.helpDisplayed') return { kind: 'print', text: spec.help ?? text };
     throw invalid(error.message.replace(/^error: /, '').replace(/\n\(Did (.*)\)/, '; did $1'));
   }
   const excess = command.args[spec.positionals?.length ?? 0];
@@ -144,9 +134,7 @@ function toCommander(spec: CommandSpec): Command {
   const { name, summary, example, positionals = [], notes = [], subcommands = [] } = spec;
   const columns = process.stdout.isTTY ? process.stdout.columns : MAX_HELP_COLUMNS;
   const helpWidth = Math.max(MIN_HELP_COLUMNS, Math.min(columns, MAX_HELP_COLUMNS));
-  const listed = subcommands.map((one) =>
-    new Command(one.name).summary(one.summary).helpGroup(one.heading ?? 'Commands:'),
-  );
+  const listed = subcommands.map((one) => new Command(one.name).summary(one.summary));
   const commandWord = Object.keys(spec.options).length === 0 ? 'COMMAND' : '[COMMAND]';
   const command = new Command(`raftmq ${name}`.trim())
     .description(summary)

@@ -714,7 +714,7 @@ const SECTIONS: Readonly<Record<string, readonly Entry[]>> = {
       load: async () => (await import('./kubernetes.js')).kubernetesReconcileCommand,
     },
   ],
-  'Benchmarks and fault testing': [
+  Benchmarks: [
     {
       name: 'bench produce',
       summary: 'Measure send throughput and latency',
@@ -745,15 +745,13 @@ const SECTIONS: Readonly<Record<string, readonly Entry[]>> = {
       example: 'raftmq bench backlog --count 20000 --percent 10',
       load: async () => (await import('./bench.js')).benchBacklogCommand,
     },
-    PROGRAMS.sim,
-    PROGRAMS.chaos,
   ],
 };
 
 /** All commands in help order, each with the heading of its section. */
 export const COMMANDS: readonly (Entry & { readonly heading: string })[] = Object.entries(
   SECTIONS,
-).flatMap(([title, entries]) => entries.map((entry) => ({ ...entry, heading: `${title}:` })));
+).flatMap(([title, entries]) => entries.map((entry) => ({ ...entry, heading: title })));
 
 /** Summaries of the families that are not commands themselves. */
 export const FAMILIES: Readonly<Record<string, string>> = {
@@ -778,10 +776,17 @@ export const FAMILIES: Readonly<Record<string, string>> = {
   bench: 'Run benchmarks',
 };
 
-/** What `raftmq --help` lists: the first word of each command, once. */
-export const OVERVIEW: readonly Subcommand[] = [
-  ...new Set(COMMANDS.map(({ name }) => name.split(' ')[0]!)),
-].map((name) => {
-  const { summary, heading } = COMMANDS.find((one) => `${one.name} `.startsWith(`${name} `))!;
-  return { name, summary: FAMILIES[name] ?? summary, heading };
-});
+const firstWords = (entries: readonly Entry[]): string[] => [
+  ...new Set(entries.map(({ name }) => name.split(' ')[0]!)),
+];
+
+/** The words that can follow `raftmq`. */
+export const TOP_COMMANDS: readonly Subcommand[] = firstWords(COMMANDS).map((name) => ({
+  name,
+  summary: FAMILIES[name] ?? COMMANDS.find((one) => one.name === name)!.summary,
+}));
+
+/** The commands in `raftmq --help`: one line for each section. */
+export const OVERVIEW = Object.entries(SECTIONS)
+  .map(([title, entries]) => `  ${title.padEnd(26)}${firstWords(entries).join(', ')}`)
+  .join('\n');

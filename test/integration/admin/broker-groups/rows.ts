@@ -26,8 +26,6 @@ export type Row = readonly [request: string, complete: RegExp, down: WhileDown, 
 /** The commands that send no request to an existing cluster. */
 export const EXEMPT_COMMANDS: Readonly<Record<string, string>> = {
   dev: 'starts its own cluster',
-  sim: 'simulates its own cluster',
-  chaos: 'is a test program that controls the brokers of its cluster',
   broker: 'is a server',
   namesrv: 'is a server',
   console: 'is a server, whose routes have their own rows',

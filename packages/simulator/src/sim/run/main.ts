@@ -1,5 +1,5 @@
 import { errorText, nearest } from '@raftmq/base';
-import { type CommandSpec, parseArguments, PROGRAMS } from '@raftmq/base/arguments';
+import { type CommandSpec, parseArguments } from '@raftmq/base/arguments';
 import {
   isMutation,
   mutations,
@@ -25,7 +25,9 @@ const WORKLOADS: readonly WorkloadName[] = [
 ];
 
 const COMMAND = {
-  ...PROGRAMS.sim,
+  name: 'sim',
+  summary: 'Run the deterministic simulator and check its invariants',
+  example: 'raftmq sim --workload broker --seeds 200',
   options: {
     workload: {
       value: 'NAME',
