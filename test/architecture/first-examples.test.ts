@@ -1,14 +1,14 @@
 import { expect, test } from '@jest/globals';
 import { firstExamples, obstacleOf, WHAT_A_PAGE_NEEDS } from './first-examples.js';
-import { isRunByATier, readRepository } from './tiers.js';
+import { programsRun, readRepository } from './tiers.js';
 
 /* Static checks only. `test/nightly/packages.test.ts` runs the examples. */
 
-const repository = readRepository();
+const run = programsRun(readRepository());
 
 test.each(firstExamples())('the first example of $page can be run', (example) => {
   if (example.testedBy !== undefined) {
-    expect(isRunByATier(example.testedBy, repository)).toBe(true);
+    expect(run).toContain(example.testedBy);
     return;
   }
   const obstacle = obstacleOf(example);

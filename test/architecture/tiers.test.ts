@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { isRunByATier, programsNotRun, readRepository } from './tiers.js';
+import { programsNotRun, programsRun, readRepository } from './tiers.js';
 
 const repository = readRepository();
 const notRunWith = (changes: Record<string, string>): string[] =>
@@ -52,8 +52,8 @@ test('a mention in a comment does not count', () => {
 });
 
 test('a file that exists but is not run does not count as run', () => {
-  const files = new Map([...repository, ['test/soak/unused.ts', '']]);
-  expect(isRunByATier('test/soak/unused.ts', files)).toBe(false);
-  expect(isRunByATier('test/soak/missing.ts', files)).toBe(false);
-  expect(isRunByATier('test/soak/fifo-order.ts', files)).toBe(true);
+  const run = programsRun(new Map([...repository, ['test/soak/unused.ts', '']]));
+  expect(run).not.toContain('test/soak/unused.ts');
+  expect(run).not.toContain('test/soak/missing.ts');
+  expect(run).toContain('test/soak/fifo-order.ts');
 });

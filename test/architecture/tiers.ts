@@ -114,9 +114,10 @@ export function programsNotRun(files: Files): string[] {
   return programs.filter((path) => !reached.has(path));
 }
 
-/** Whether `path` is a test file or test program that a tier runs. */
-export function isRunByATier(path: string, files: Files): boolean {
-  return files.has(path) && PROGRAM.test(path) && !programsNotRun(files).includes(path);
+/** The test files and test programs that a tier runs. */
+export function programsRun(files: Files): string[] {
+  const notRun = programsNotRun(files);
+  return [...files.keys()].filter((path) => PROGRAM.test(path) && !notRun.includes(path));
 }
 
 /** The tier of a test file or program, as docs/internals/verification.md names it. */

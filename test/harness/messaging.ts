@@ -170,7 +170,9 @@ function remotingClient(cluster: Cluster): MessagingClient {
         const messages = [];
         for (const { broker, queueId } of await queuesOf(topic)) {
           const queue = { ...pullFields(topic), consumerGroup: group, queueId, subscription: tags };
-          const stored = await broker.call('QUERY_CONSUMER_OFFSET', queue);
+          // To choose a start offset, the broker would wait a second for a heartbeat.
+          const query = { ...queue, setZeroIfNotFound: false };
+          const stored = await broker.call('QUERY_CONSUMER_OFFSET', query);
           const queueOffset = stored.fields['offset'] ?? '0';
           const pulled = await broker.call('PULL_MESSAGE', { ...queue, queueOffset });
           if (!PULL_RESULTS.includes(pulled.code))

@@ -1,3 +1,4 @@
+import assert from 'node:assert/strict';
 import { describe, expect, test } from '@jest/globals';
 import { createPrng } from '@raftmq/base';
 import { javaStringHashCode } from '../model/fifo-queue.js';
@@ -67,17 +68,17 @@ describe('StoredView', () => {
       const { bytes, at, sizeBytes } = placed(message, topic, random.integer(0, 39));
       const record = bytes.subarray(at, at + sizeBytes);
       view.read(bytes, at, sizeBytes);
-      expect(view.topic()).toBe(storedTopic(record));
-      expect(view.queueId).toBe(storedQueueId(record));
-      expect(view.queueOffset).toBe(storedQueueOffset(record));
-      expect(text(view, view.idStart, view.idEnd)).toBe(storedMessageId(record));
-      expect(text(view, view.tagStart, view.tagEnd)).toBe(storedTag(record));
-      expect(view.tagHash()).toBe(javaStringHashCode(storedTag(record) ?? ''));
-      expect(view.liteTopic()).toBe(storedLiteTopic(record));
+      assert.equal(view.topic(), storedTopic(record));
+      assert.equal(view.queueId, storedQueueId(record));
+      assert.equal(view.queueOffset, storedQueueOffset(record));
+      assert.equal(text(view, view.idStart, view.idEnd), storedMessageId(record));
+      assert.equal(text(view, view.tagStart, view.tagEnd), storedTag(record));
+      assert.equal(view.tagHash(), javaStringHashCode(storedTag(record) ?? ''));
+      assert.equal(view.liteTopic(), storedLiteTopic(record));
       const exact = storedProperty(record, '__RAFTMQ_KEYS');
-      expect(view.keysExact).toBe(exact !== null);
+      assert.equal(view.keysExact, exact !== null);
       const keys = exact ?? storedProperty(record, 'KEYS');
-      expect(text(view, view.keysStart, view.keysEnd)).toBe(keys);
+      assert.equal(text(view, view.keysStart, view.keysEnd), keys);
     }
   });
 

@@ -1,4 +1,5 @@
-import { describe, expect, test } from '@jest/globals';
+import assert from 'node:assert/strict';
+import { describe, test } from '@jest/globals';
 import { createPrng } from '@raftmq/base';
 import { DueQueue, type DueItem } from './due-queue.js';
 
@@ -17,15 +18,15 @@ describe('the due queue', () => {
       } else if (draw < 0.8) {
         queue.remove(item);
         held.delete(item);
-        expect(item.heapIndex).toBe(-1);
+        assert.equal(item.heapIndex, -1);
       } else {
         const first = queue.pop();
         const earliestMs = Math.min(...[...held].map((other) => other.dueMs));
-        expect(first?.dueMs ?? Infinity).toBe(earliestMs);
+        assert.equal(first?.dueMs ?? Infinity, earliestMs);
         if (first !== undefined) held.delete(first);
       }
-      expect(queue.size).toBe(held.size);
-      expect(queue.peek()?.dueMs ?? Infinity).toBe(
+      assert.equal(queue.size, held.size);
+      assert.equal(queue.peek()?.dueMs ?? Infinity, 
         Math.min(...[...held].map((other) => other.dueMs)),
       );
     }
