@@ -4,8 +4,14 @@ import { FORMAT_VERSION_MAX } from '@raftmq/base';
 import { CHECKOUT } from './checkout.js';
 import { runTool } from './tools.js';
 
-/** The build that upgrade tests start from, and that the regression benchmark compares with. */
+/**
+ * The build that upgrade tests start from, and that benchmarks compare with: the last release, or
+ * until there is one, the commit that froze the format.
+ */
 export const BASELINE_COMMIT = 'e5c99fe3';
+
+/** The newest format version of the baseline. */
+export const BASELINE_FORMAT_VERSION = 8;
 
 /** A built checkout of the baseline: `RAFTMQ_TEST_OLD_BUILD`, or one built from the Git history. */
 export function baselineCheckout(): string {

@@ -9,7 +9,12 @@ import { afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { FORMAT_VERSION_MAX } from '@raftmq/base';
 import { waitFor } from '@raftmq/base/testing';
 import { AdminClient, type MessageView } from '@raftmq/client';
-import { baselineCheckout, launcherOf, nextFormatLauncher } from '../baseline.js';
+import {
+  BASELINE_FORMAT_VERSION,
+  baselineCheckout,
+  launcherOf,
+  nextFormatLauncher,
+} from '../baseline.js';
 import { CHECKOUT } from '../checkout.js';
 import { archiveLog } from '../harness/archive-log.js';
 import { ADMIN } from '../harness/grpc-caller.js';
@@ -29,8 +34,8 @@ import { runTool } from '../tools.js';
 const TOPICS = { plain: 'NORMAL', later: 'DELAY', open: 'TRANSACTION', held: 'NORMAL' } as const;
 const DELAY_MS = 10_000;
 const PAUSE_MS = 40;
-const OLD = FORMAT_VERSION_MAX;
-const NEXT = OLD + 1;
+const OLD = BASELINE_FORMAT_VERSION;
+const NEXT = FORMAT_VERSION_MAX + 1;
 
 let old: string;
 let next: string;

@@ -12,7 +12,10 @@ const PACKAGE_VERSION = '0.1.0';
  */
 export const VERSION = typeof BUNDLED_VERSION === 'string' ? BUNDLED_VERSION : PACKAGE_VERSION;
 
-/** The oldest format version that this build reads and writes. A new broker group starts with it. */
+/**
+ * The format version of the first release. It never rises, because every build reads and writes all
+ * released versions. A new broker group starts with it.
+ */
 export const FORMAT_VERSION_MIN = 8;
 
 /**

@@ -22,13 +22,13 @@ test.each([
   ['the npm package', ['scripts/pack.mjs', '--as-built', '--only', 'cli', '--out']],
   ['the release archive', ['scripts/release-archive.mjs']],
 ])('%s has neither the simulator nor the chaos test', async (_name, script) => {
-    const cwd = temporaryDirectory();
-    runTool(process.execPath, [...script, cwd]);
-    runTool('tar', ['-xzf', readdirSync(cwd)[0]!, '--strip-components=1'], { cwd });
-    expect(readdirSync(join(cwd, 'bundle')).sort()).toEqual(BUNDLES);
-    for (const name of ['sim', 'chaos'])
-      expect(await runNode([join(cwd, 'bin', 'raftmq.js'), name])).toMatchObject({
-        code: 2,
-        stderr: expect.stringContaining(`unknown command "${name}"`),
-      });
+  const cwd = temporaryDirectory();
+  runTool(process.execPath, [...script, cwd]);
+  runTool('tar', ['-xzf', readdirSync(cwd)[0]!, '--strip-components=1'], { cwd });
+  expect(readdirSync(join(cwd, 'bundle')).sort()).toEqual(BUNDLES);
+  for (const name of ['sim', 'chaos'])
+    expect(await runNode([join(cwd, 'bin', 'raftmq.js'), name])).toMatchObject({
+      code: 2,
+      stderr: expect.stringContaining(`unknown command "${name}"`),
+    });
 });

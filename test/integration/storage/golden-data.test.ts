@@ -1,24 +1,36 @@
 /*
  * Every build opens the golden data of every supported format version, computes the same bytes from
- * its log, and refuses older data. If this test fails, a format has changed without a new version.
+ * its log, and refuses data from before the first release. If this test fails, a format has changed without a new version.
  *
- *   format-N/killed     a directory with messages, killed before its first checkpoint
- *   format-N/stopped    the same directory after a restart, a backup and a graceful stop
- *   format-N/archived   the same after its messages have moved to an archive file
- *   format-5*           a directory, a backup and a restored directory of an unsupported version
+ *   format-N/killed            a directory with messages, killed before its first checkpoint
+ *   format-N/stopped           the same directory after a restart and a graceful stop
+ *   format-N/archived          the same with archive files, a ConsumeQueue file, a scrub and a repair
+ *   format-N/backup            a backup of `stopped`
+ *   format-N/archived-backup   a backup with archive files
+ *   format-N/expected.json     the live settings, and a recall handle that a client holds
+ *   format-5*                  data of a version from before the first release
  *
- * `REWRITE=N` rewrites version N. Never rewrite a version that was released. Use Node.js 24, so that
- * older versions of Node.js are tested with its codec.
+ * `REWRITE=N` writes the data of a new version N. Use Node.js 24, so that older versions of Node.js
+ * are tested with its codec. `test/architecture/format-freeze.test.ts` keeps the data unchanged.
  */
-import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  cpSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, test } from '@jest/globals';
 import { FORMAT_VERSION_MAX, FORMAT_VERSION_MIN, systemClock, type Clock } from '@raftmq/base';
 import { waitFor } from '@raftmq/base/testing';
-import { roleEntries, type SimpleConsumer } from '@raftmq/client';
+import { RejectedMessage, roleEntries, type SimpleConsumer } from '@raftmq/client';
 import { KvStateStore, openRocksDb } from '@raftmq/broker-store';
 import { CHECKOUT } from '../../checkout.js';
 import { archiveLog } from '../../harness/archive-log.js';
+import { ADMIN } from '../../harness/grpc-caller.js';
 import {
   createCluster,
   credentialsOf,
@@ -35,6 +47,13 @@ import {
 const TOPICS = { plain: 'NORMAL', ordered: 'FIFO', later: 'DELAY', open: 'TRANSACTION' } as const;
 const PENDING = ['later 0', 'open 0', 'ordered 0', 'plain 0', 'plain 1'];
 const DELAY_MS = 300_000;
+const DAY_MS = 86_400_000;
+const QUOTA = { sendMessagesPerSecond: 5_000 };
+const RETENTION = { retentionMs: DAY_MS, retentionBytes: 1 << 29 };
+/** The queue in which a remoting consumer has committed offset 2. */
+const PULLED_QUEUE = { consumerGroup: 'pullers', topic: 'plain', queueId: 0 };
+/** The ConsumeQueue of fewer messages would stay in the journal. */
+const LONG_QUEUE_MESSAGES = 1_024;
 /** Every other live setting is stored as the opposite of its default, or as its default plus 1. */
 const LIVE_VALUES: Readonly<Record<string, string>> = {
   logLevel: 'warn',
@@ -45,6 +64,12 @@ const LIVE_VALUES: Readonly<Record<string, string>> = {
   groupConsumeFrom: 'last',
   maxMessageBytes: '65536',
 };
+
+/** The contents of `expected.json`. */
+interface Expected {
+  readonly settings: Record<string, string>;
+  readonly recallHandle: string;
+}
 
 const goldenOf = (name: string): string => join(__dirname, 'testdata', name);
 const consumerOf = (cluster: Cluster, topic: string): Promise<SimpleConsumer> =>
@@ -95,6 +120,74 @@ async function fill(cluster: Cluster): Promise<void> {
   await producer.close();
 }
 
+/**
+ * Adds a quota, a retention, a remoting offset, a lite topic, a dead letter and a distant timer.
+ * @returns the recall handle of the timer
+ */
+async function fillFurther(cluster: Cluster): Promise<string> {
+  const { quotas, topics, consumerGroups, deadLetters } = cluster.admin;
+  await quotas.set('user', 'shop', QUOTA);
+  await topics.setRetention('plain', RETENTION);
+  await cluster.createTopic('sessions', 'LITE');
+  await cluster.createTopic('jobs');
+  for (const name of ['pullers', 'handlers'])
+    await consumerGroups.create({
+      name,
+      fifo: false,
+      maxAttempts: 1,
+      consumeFrom: { kind: 'first' },
+    });
+  await cluster.remoting().ok('UPDATE_CONSUMER_OFFSET', { ...PULLED_QUEUE, commitOffset: 2 });
+  const producer = await cluster.producer();
+  await producer.send({ topic: 'sessions', body: 'lite', liteTopic: 'session-1' });
+  await producer.send({ topic: 'jobs', body: 'rejected job' });
+  const { recallHandle } = await producer.send({ topic: 'later', body: 'x', delayMs: DAY_MS / 2 });
+  await producer.close();
+  const handler = await cluster.pushConsumer({
+    group: 'handlers',
+    subscriptions: { jobs: '*' },
+    listener: () => Promise.reject(new RejectedMessage('invalid')),
+  });
+  await waitFor(async () => (await deadLetters.counts()).groups.length > 0, 'a dead letter');
+  await handler.close();
+  return recallHandle!;
+}
+
+/** Checks what {@link fillFurther} has added. */
+async function expectFurther(cluster: Cluster, recallHandle: string): Promise<void> {
+  const { quotas, topics, liteTopics } = cluster.admin;
+  expect((await quotas.list()).quotas).toMatchObject([{ name: 'shop', limits: QUOTA }]);
+  expect(await topics.getStorage('plain')).toMatchObject(RETENTION);
+  const { fields } = await cluster.remoting().ok('QUERY_CONSUMER_OFFSET', PULLED_QUEUE);
+  expect(fields['offset']).toBe('2');
+  expect((await liteTopics.list({ topic: 'sessions' })).liteTopics).toMatchObject([
+    { name: 'session-1' },
+  ]);
+  expect(await cluster.run('dlq', 'list', 'handlers')).toMatch(/jobs 0\/0 .* waiting +invalid/);
+  expect(await cluster.run('message', 'list', '--topic', '%DLQ%handlers')).toContain(
+    'rejected job',
+  );
+  await (await cluster.producer()).recall('later', recallHandle);
+}
+
+/** Makes the broker write a ConsumeQueue file, `scrub.json` and `faults.json`. */
+async function addLocalFiles(cluster: Cluster): Promise<void> {
+  await cluster.createTopic('long');
+  const producer = await cluster.producer();
+  await producer.sendBatch(
+    Array.from({ length: LONG_QUEUE_MESSAGES }, (_, n) => ({ topic: 'long', body: `${n}` })),
+  );
+  await producer.close();
+  flipBit(join(cluster.node().dataDir, 'raft', 'vote-a'));
+  await cluster.admin.replicas.scrub();
+}
+
+function flipBit(path: string): void {
+  const bytes = readFileSync(path);
+  bytes[bytes.length - 1]! ^= 1;
+  writeFileSync(path, bytes);
+}
+
 async function writeGolden(version: number): Promise<void> {
   const golden = goldenOf(`format-${version}`);
   const bootIdFile = join(temporaryDirectory(), 'boot-id');
@@ -109,17 +202,15 @@ async function writeGolden(version: number): Promise<void> {
   const node = cluster.node();
   const save = async (name: string, signal: NodeJS.Signals): Promise<void> => {
     await node.stop(signal);
-    const filter = (path: string): boolean =>
-      !/\/(LOG|LOCK|OPTIONS|lock|audit|tls)[^/]*$/.test(path);
+    const filter = (path: string): boolean => !/\/(LOG|LOCK|OPTIONS|lock|tls)[^/]*$/.test(path);
     cpSync(node.dataDir, join(golden, name), { recursive: true, filter });
   };
-  rmSync(golden, { recursive: true, force: true });
+  // This fails if the version has its data already.
   mkdirSync(golden);
   await fill(await cluster.start());
-  writeFileSync(
-    join(golden, 'settings.json'),
-    `${JSON.stringify(await liveSettingsOf(cluster), null, 2)}\n`,
-  );
+  const recallHandle = await fillFurther(cluster);
+  const expected: Expected = { settings: await liveSettingsOf(cluster), recallHandle };
+  writeFileSync(join(golden, 'expected.json'), `${JSON.stringify(expected, null, 2)}\n`);
   await save('killed', 'SIGKILL');
   const backUp = async (name: string): Promise<void> => {
     const backup = [RAFTMQ, 'backup', '--to', join(golden, name)];
@@ -136,6 +227,7 @@ async function writeGolden(version: number): Promise<void> {
   await archiveLog(cluster);
   await cluster.admin.settings.set('archiveAfterMs', archiveAfterMs!);
   await backUp('archived-backup');
+  await addLocalFiles(cluster);
   await save('archived', 'SIGTERM');
 }
 
@@ -243,8 +335,10 @@ describe.each(VERSIONS)('format version %d', (version) => {
     const dataDir = temporaryDirectory();
     await prepare(dataDir);
     const cluster = await open(dataDir, createdAtMs + 2 * DELAY_MS);
-    const settings = readFileSync(goldenOf(`${golden}/settings.json`), 'utf8');
-    expect(await liveSettingsOf(cluster)).toEqual(JSON.parse(settings));
+    const expected: Expected = JSON.parse(
+      readFileSync(goldenOf(`${golden}/expected.json`), 'utf8'),
+    );
+    expect(await liveSettingsOf(cluster)).toEqual(expected.settings);
     expect(await cluster.admin.cluster.finalizeUpgrade()).toEqual({
       from: version,
       to: FORMAT_VERSION_MAX,
@@ -254,12 +348,43 @@ describe.each(VERSIONS)('format version %d', (version) => {
     // The acknowledged message is stored, and the group's offset is past it.
     expect(await cluster.run('message', 'list', '--topic', 'plain')).toContain('consumed');
     expect(await receivePending(cluster)).toEqual(PENDING);
+    await expectFurther(cluster, expected.recallHandle);
+    await waitFor(async () => {
+      const { messages } = await cluster.admin.messages.findByKey({ topic: 'plain', key: 'k' });
+      return messages.length === 3;
+    }, 'the messages are found by their key');
 
     const shop = await cluster.producer({ credentials: credentialsOf('shop') });
     await shop.send({ topic: 'plain', body: 'allowed' });
     await expect(
       shop.send({ topic: 'ordered', body: 'denied', messageGroup: 'm' }),
     ).rejects.toMatchObject({ code: 'UNAUTHORIZED' });
+  });
+
+  test('the files that are not replicated keep their contents', async () => {
+    const cluster = await open(copyOf(`${golden}/archived`), createdAtMs + 2 * DELAY_MS);
+    const { audit, cluster: health, replicas } = cluster.admin;
+    const stored = await cluster
+      .remoting()
+      .pull('long', { consumerGroup: 'pullers', queueOffset: 1_022 });
+    expect(stored.map(({ body }) => body.toString())).toEqual(['1022', '1023']);
+    expect((await audit.list({ action: 'CreateUser' })).events).toMatchObject([
+      { resource: 'User:shop' },
+    ]);
+    expect((await health.diagnose()).leaderChanges.map(({ term }) => term)).toEqual([1, 2, 3, 4]);
+    expect(await cluster.metricSum(/^raftmq_store_last_repair_timestamp_s/)).toBeGreaterThan(0);
+    const status = cluster.grpc().open('GetScrubStatus', {}, ADMIN);
+    await status.first;
+    expect(status.responses).toMatchObject([{ last: { requested: true } }]);
+    expect((await replicas.scrub()).replicas).toMatchObject([{ state: 'intact' }]);
+  });
+
+  test('the data has no path of the machine that wrote it', () => {
+    const texts = readdirSync(goldenOf(golden), { recursive: true, encoding: 'utf8' })
+      .map((name) => join(goldenOf(golden), name))
+      .filter((path) => statSync(path).isFile())
+      .map((path) => readFileSync(path, 'latin1'));
+    expect(texts.join().match(/\/(tmp|home|root|var|Users)\/[\w./-]*/g)).toBeNull();
   });
 });
 
@@ -288,8 +413,9 @@ describe('an unsupported format version', () => {
   });
 });
 
+// After a refactoring that changes no bytes, update the list with `REWRITE=codecs`.
 test('no codec has gained or lost a field within the newest format version', () => {
   const path = `${goldenOf(`format-${FORMAT_VERSION_MAX}`)}-codecs.txt`;
-  if (process.env['REWRITE'] === String(FORMAT_VERSION_MAX)) writeFileSync(path, codecs());
+  if (process.env['REWRITE'] === 'codecs') writeFileSync(path, codecs());
   expect(codecs()).toBe(readFileSync(path, 'utf8'));
 });

@@ -193,8 +193,7 @@ export class TopicsApi {
 
   /**
    * Sets the retention limits of a topic. Messages beyond a limit are dropped, consumed or not.
-   * @throws MqError `TOPIC_NOT_FOUND`; `BAD_REQUEST` for an invalid limit; `PRECONDITION_FAILED` for
-   *   an age above the broker's `retentionMs` while the format version is below 5
+   * @throws MqError `TOPIC_NOT_FOUND`; `BAD_REQUEST` for an invalid limit
    */
   setRetention(
     name: string,

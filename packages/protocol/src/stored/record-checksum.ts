@@ -1,5 +1,5 @@
 /*
- * The record checksum (format 3), which lets a reader verify one message without its log entry.
+ * The record checksum, which lets a reader verify one message without its log entry.
  *
  * The body has a CRC of its own. The record checksum covers all other bytes, including that CRC and
  * the record's position. It takes the upper four bytes of the prepared transaction offset: the bits

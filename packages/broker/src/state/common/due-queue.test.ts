@@ -26,7 +26,8 @@ describe('the due queue', () => {
         if (first !== undefined) held.delete(first);
       }
       assert.equal(queue.size, held.size);
-      assert.equal(queue.peek()?.dueMs ?? Infinity, 
+      assert.equal(
+        queue.peek()?.dueMs ?? Infinity,
         Math.min(...[...held].map((other) => other.dueMs)),
       );
     }
