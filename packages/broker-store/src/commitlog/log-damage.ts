@@ -1,6 +1,7 @@
 import { counter, gauge, type Logger, type ProbedMetric } from '@raftmq/base';
 import { entryEnd, isTombstone, type DamagedRange, type Entry } from '@raftmq/raft';
 import { DamagedRanges } from './damaged-ranges.js';
+import { placeholderOf, type Gap } from './gaps.js';
 import { type Hole } from './holes.js';
 import { type Segment } from './segment.js';
 
@@ -34,30 +35,31 @@ export class LogDamage {
     return this.#unknownAt(index)?.nextKnownIndex ?? index;
   }
 
-  /** How many damaged entries have placeholders for their positions. */
-  get unknownCount(): number {
-    return this.#unknown.reduce((sum, one) => sum + one.throughIndex - one.fromIndex + 1, 0);
+  /** How many entries have placeholders for their positions, in a hole or in one of these gaps. */
+  unknownCount(gaps: readonly Gap[]): number {
+    const ranges = [...this.#unknown, ...gaps];
+    return ranges.reduce((sum, one) => sum + one.throughIndex - one.fromIndex + 1, 0);
   }
 
   /** The bytes of a damaged entry. Entries that lost their headers share their hole equally. */
   extentOf(segment: Segment, index: number): { position: number; sizeBytes: number } {
     const hole = this.#unknownAt(index) ?? rangeOf(segment, index, index);
-    const count = hole.throughIndex - hole.fromIndex + 1;
-    const holeBytes = hole.endPosition - hole.fromPosition;
-    const startOf = (i: number): number => hole.fromPosition + Math.floor((i * holeBytes) / count);
-    const position = startOf(index - hole.fromIndex);
-    return { position, sizeBytes: startOf(index - hole.fromIndex + 1) - position };
+    const position = placeholderOf(hole, index);
+    return { position, sizeBytes: placeholderOf(hole, index + 1) - position };
   }
 
   /** Records that the entry at `index` could not be read. */
   found(segment: Segment, index: number): void {
     if (this.nextKnownIndex(index) !== index) return;
-    const range = rangeOf(segment, index, index);
-    const continuesRange = this.#damaged.at(index - 1) !== undefined;
+    const range = segment.gapAt(index) ?? rangeOf(segment, index, index);
+    const continuesRange = this.#damaged.at(range.fromIndex - 1) !== undefined;
     if (!this.#damaged.add(range)) return;
     if (!continuesRange) {
       const fileOffset = segment.offsetOf(range.fromPosition);
-      this.#logger.error({ file: segment.path, fileOffset, index }, 'damaged log entry found');
+      this.#logger.error(
+        { file: segment.path, fileOffset, index: range.fromIndex },
+        'damaged log entry found',
+      );
     }
     this.#changed();
   }
@@ -72,7 +74,7 @@ export class LogDamage {
     const { index, position } = entry;
     const range = this.#damaged.at(index);
     if (range === undefined) return false;
-    const hole = this.#unknownAt(index);
+    const hole = this.#unknownAt(index) ?? segment.gapAt(index);
     if (hole === undefined)
       return position === segment.positionOf(index) && entryEnd(entry) === segment.endOf(index);
     const from = Math.max(range.fromPosition, hole.fromPosition);
@@ -94,6 +96,8 @@ export class LogDamage {
       fromPosition: first.position,
       endPosition: entryEnd(last),
     };
+    if (segment.gaps.length > 0)
+      segment.place(first.index, [first.position, ...entries.map(entryEnd)]);
     for (const entry of entries) {
       if (isTombstone(entry)) this.#lostEntries++;
       else {

@@ -364,7 +364,7 @@ export class LogWriter {
     // A pending truncation can make the in-memory index shorter than the file, so skip the sidecar.
     // A sidecar would also make placeholders pass for real entries. Startup rebuilds a missing one.
     if (this.#truncateFrom === Infinity && !this.#options.hasPlaceholders)
-      old.sidecarWork = storeSidecar(disk, directory, old, terms, logger);
+      old.sidecarWork = storeSidecar(this.#options, old, terms);
   }
 
   /** Returns the lowest position of a queued truncation; Infinity if there is none. */
@@ -391,7 +391,7 @@ export class LogWriter {
       await this.#sync(before);
       await this.#removeFiles(dropped[i]!);
     }
-    await keep.sidecarWork;
+    await keep.releaseSidecar();
     if (await disk.exists(sidecarPath(keep.path))) {
       await disk.unlink(sidecarPath(keep.path));
       await disk.syncDirectory(directory);
@@ -421,7 +421,7 @@ export class LogWriter {
 
   async #removeFiles(segment: Segment): Promise<void> {
     const { disk, directory } = this.#options;
-    await segment.sidecarWork;
+    await segment.releaseSidecar();
     await segment.close();
     if (await disk.exists(sidecarPath(segment.path))) await disk.unlink(sidecarPath(segment.path));
     await unlinkIfPresent(disk, segment.path);

@@ -72,6 +72,11 @@ export class PositionIndex {
     return this.block(i >>> BLOCK_SHIFT)[i & (BLOCK_ENTRIES - 1)]!;
   }
 
+  /** Corrects the position of entry `i`. The source of a sealed index must keep that block. */
+  set(i: number, relative: number): void {
+    this.block(i >>> BLOCK_SHIFT)[i & (BLOCK_ENTRIES - 1)] = relative;
+  }
+
   /** The last entry that starts at or before `relative`; -1 when there is none. */
   findAtOrBefore(relative: number): number {
     let low = 0;

@@ -215,13 +215,7 @@ function segmentFromSidecar(
   terms: TermRanges,
 ): Segment {
   const { path, file, origin } = found;
-  const source = sealedBlocks(
-    options.disk,
-    sidecarPath(path),
-    sidecar,
-    options.logger,
-    () => segment,
-  );
+  const source = sealedBlocks(options, sidecarPath(path), sidecar, () => segment);
   const positions = PositionIndex.sealed(
     options.blocks,
     sidecar.entryCount,
@@ -229,6 +223,7 @@ function segmentFromSidecar(
     source,
   );
   const segment: Segment = new Segment(path, origin, positions);
+  segment.sidecar = sidecar;
   segment.end = sidecar.end;
   segment.lastStoreTimestampMs = sidecar.lastStoreTimestampMs;
   segment.file = file;
@@ -242,7 +237,7 @@ async function rebuildFinished(
   found: FoundSegment,
   next: SegmentOrigin,
 ): Promise<Segment> {
-  const { disk, directory, terms, holes, logger } = recovery;
+  const { terms, holes, logger } = recovery;
   const holeCount = holes.length;
   const scan = new SegmentScan(recovery, found);
   const { segment } = scan;
@@ -259,7 +254,7 @@ async function rebuildFinished(
     { file: found.path, entries: segment.positions.count },
     'commit log index file rebuilt',
   );
-  await storeSidecar(disk, directory, segment, terms, logger);
+  await storeSidecar(recovery, segment, terms);
   return segment;
 }
 

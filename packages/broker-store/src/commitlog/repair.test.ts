@@ -474,3 +474,126 @@ it('repairs a lost entry header whose position in the index file is damaged too'
   expect(indexes(log)).toBe('3-3');
   await expectRepair(log);
 });
+
+describe('an index file that is damaged while the log is open', () => {
+  const facts = { appliedIndex: 0, recordsTerm: 0 };
+  const indexPath = (): string => `${pathOf(1)}.idx`;
+  const loseHeader = (index: number): void =>
+    zero(pathOf(index), offsetOf(index), offsetOf(index) + 8);
+  let disk: RecordingDisk;
+  let log: CommitLog;
+  let intact: Buffer;
+
+  beforeEach(async () => {
+    await writeAll();
+    log = await fixture.open({}, (disk = new RecordingDisk()));
+    intact = fs.readFileSync(indexPath());
+    zero(indexPath(), intact.length - 8, intact.length);
+  });
+  afterEach(() => log.close());
+
+  it.each(['damaged', 'removed'])('is written again by the scrub: %s', async (fault) => {
+    if (fault === 'removed') fs.rmSync(indexPath());
+    disk.failAt = (note) => note === 'sync 0.idx.tmp';
+    for (let i = 0; i < 2; i++) await expect(log.restoreFiles(0)).rejects.toThrow('injected');
+    disk.failAt = () => false;
+    expect([await log.restoreFiles(0), await log.restoreFiles(0)]).toEqual([1, 0]);
+    expect(fs.readFileSync(indexPath())).toEqual(intact);
+  });
+
+  it('is written again after a read has met the damage', async () => {
+    expect(frames(readAll(log))).toEqual(frames(ENTRIES));
+    // It waits for the repair that the read has started, and finds nothing left.
+    expect(await log.restoreFiles(0)).toBe(0);
+    expect(fs.readFileSync(indexPath())).toEqual(intact);
+  });
+
+  it('does not outlast the deletion of its segment', async () => {
+    await Promise.all([log.restoreFiles(0), readAll(log), log.compactThrough(5)]);
+    expect(fs.readdirSync(fixture.directory).filter((name) => /^0+\b/.test(name))).toEqual([]);
+  });
+
+  it.each([
+    [[1], '1-1'],
+    [[2, 4], '2-2,4-4'],
+    [[2, 3], '2-3'],
+    [[3, 4, 5], '3-5'],
+    [[1, 2, 3, 4, 5], '1-5'],
+  ])('with the headers of entries %j, costs only those until their repair', async (lost, known) => {
+    lost.forEach(loseHeader);
+    await scrub(log);
+    expect([indexes(log), log.isIncomplete]).toEqual([known, false]);
+    for (const { index, frame } of ENTRIES.filter(({ index }) => !lost.includes(index)))
+      expect(log.read(index, index, 1)[0]!.frame.equals(frame)).toBe(true);
+    for (const index of lost.toReversed()) expect(await log.repair([entry(index)])).toBe(1);
+    expect([indexes(log), log.headerlessCount]).toEqual(['', 0]);
+    expect(frames(readAll(log))).toEqual(frames(ENTRIES));
+    await log.restoreFiles(0);
+    expect(fs.readFileSync(indexPath())).toEqual(intact);
+  });
+
+  it('with a header, makes a read report the entries that it cannot locate', async () => {
+    loseHeader(2);
+    await expect(log.entryAt(entry(2).position)).rejects.toMatchObject({ code: 'LOG_CORRUPTED' });
+    expect([indexes(log), log.headerlessCount]).toEqual(['2-5', 4]);
+    await expectRepair(log);
+  });
+
+  it('with a header, lets no accepted loss take the intact entries after it', async () => {
+    loseHeader(2);
+    expect(() => log.read(2, 2, 1)).toThrow('entry 2');
+    expect([await log.acceptLoss(log.damage[0]!, facts), indexes(log)]).toEqual([false, '2-2']);
+    expect(await log.acceptLoss(log.damage[0]!, facts)).toBe(true);
+    expect(frames(log.read(3, 15, Infinity))).toEqual(frames(ENTRIES.slice(2)));
+  });
+
+  it('with a page that is unreadable for a moment, leaves no damage', async () => {
+    disk.unreadableOffset = offsetOf(2);
+    expect(() => log.read(2, 2, 1)).toThrow('entry 2');
+    disk.unreadableOffset = -1;
+    await log.verify(log.damage[0]!.fromPosition, 1);
+    expect(log.damage).toEqual([]);
+  });
+
+  it('with several headers, lets a leader replace the entries from one of them on', async () => {
+    [2, 3, 4].forEach(loseHeader);
+    const fresh = makeEntriesBehind(entry(3), { count: 9, payloadBytes: 9_000, term: 4 });
+    await log.append(fresh);
+    await scrub(log);
+    expect([indexes(log), await log.repair(ENTRIES.slice(1, 3))]).toEqual(['2-3', 2]);
+    await log.close();
+    log = await fixture.open();
+    expect(frames(readAll(log))).toEqual(frames([...ENTRIES.slice(0, 3), ...fresh]));
+  });
+});
+
+it('repairs entries of different sizes in any block of a damaged index', async () => {
+  const entries = makeEntries({ count: 1, payloadBytes: 24 });
+  while (entries.length < 9_000)
+    entries.push(
+      ...makeEntriesBehind(entries.at(-1)!, { count: 3, payloadBytes: 24 + (entries.length % 7) }),
+    );
+  const flags = { segmentSizeBytes: '1MiB' };
+  let log = await fixture.open(flags);
+  await log.append(entries);
+  await log.roll();
+  await log.close();
+  log = await fixture.open(flags);
+  const path = fixture.segment(0);
+  const intact = fs.readFileSync(`${path}.idx`);
+  fs.rmSync(`${path}.idx`);
+  // From the end of the first block into the second one.
+  zero(path, HEAD + entries[4_090]!.position, HEAD + entries[4_100]!.position);
+  await scrub(log);
+  expect(indexes(log)).toBe('4091-4100');
+  for (const [from, end] of [
+    [4_094, 4_098],
+    [4_090, 4_094],
+    [4_098, 4_100],
+  ] as const)
+    expect(await log.repair(entries.slice(from, end))).toBe(end - from);
+  expect(frames(readAll(log))).toEqual(frames(entries));
+  await log.restoreFiles(0);
+  expect(fs.readFileSync(`${path}.idx`).equals(intact)).toBe(true);
+  await log.close();
+});

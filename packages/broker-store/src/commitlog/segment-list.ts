@@ -1,3 +1,4 @@
+import { type Gap } from './gaps.js';
 import { type Segment } from './segment.js';
 
 /** The positions, the last index and the store timestamps of a segment. */
@@ -26,6 +27,10 @@ export class SegmentList {
 
   get newest(): Segment {
     return this.#segments[this.#segments.length - 1]!;
+  }
+
+  get gaps(): Gap[] {
+    return this.#segments.flatMap(({ gaps }) => gaps);
   }
 
   at(number: number): Segment | undefined {

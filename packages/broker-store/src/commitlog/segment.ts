@@ -5,9 +5,11 @@ import {
   type Entry,
   type Membership,
 } from '@raftmq/raft';
+import { splitGap, type Gap } from './gaps.js';
 import { readOrZeros } from './media-errors.js';
 import { type PositionIndex } from './position-index.js';
 import { fileOffsetOf, type DurableMark, type SegmentOrigin } from './segment-head.js';
+import { type Sidecar } from './sidecar.js';
 
 /**
  * One segment as readers see it: its entries and their positions.
@@ -33,6 +35,10 @@ export class Segment implements SegmentOrigin {
   /** Null until the writer has created the file. */
   file: DiskFile | null = null;
   mark: DurableMark;
+  /** Replaced on each change, so a caller can tell that placeholders have moved. */
+  gaps: readonly Gap[] = [];
+  /** The tables of the sidecar that the index is read from; null if the file must not be repaired. */
+  sidecar: Sidecar | null = null;
   /** Resolves when a pending sidecar write has succeeded or failed. Never rejects. */
   sidecarWork: Promise<void> = Promise.resolve();
   #readers = 0;
@@ -104,6 +110,44 @@ export class Segment implements SegmentOrigin {
     for (let i = 0; i < count; i++)
       this.positions.append(this.sizeBytes + i * ENTRY_HEADER_SIZE_BYTES);
     this.end = end;
+  }
+
+  /** Drops the entries from `index` on from the in-memory index. */
+  truncate(index: number): void {
+    this.sidecar = null;
+    this.end = this.positionOf(index);
+    this.positions.truncate(index - this.firstIndex);
+    this.gaps = this.gaps.filter(({ fromIndex }) => fromIndex < index);
+  }
+
+  gapAt(index: number): Gap | undefined {
+    return this.gaps.find((gap) => gap.fromIndex <= index && index <= gap.throughIndex);
+  }
+
+  /**
+   * Replaces placeholders, which shrinks or splits their gaps.
+   * @param known the positions of consecutive entries from `index` on
+   */
+  place(index: number, known: readonly number[]): void {
+    // A gap appears when its block is loaded.
+    this.positionOf(index);
+    for (const gap of this.gaps) {
+      const from = Math.max(index, gap.fromIndex + 1);
+      const end = Math.min(index + known.length, gap.throughIndex + 1);
+      if (from >= end) continue;
+      const { positions, gaps } = splitGap(gap, from, known.slice(from - index, end - index));
+      for (const [i, position] of positions.entries())
+        this.positions.set(gap.fromIndex + i - this.firstIndex, position - this.start);
+      this.gaps = this.gaps.filter((other) => other !== gap).concat(gaps);
+    }
+  }
+
+  /** Ends all writes of the sidecar, so that it can be deleted. */
+  async releaseSidecar(): Promise<void> {
+    this.sidecar = null;
+    await this.sidecarWork;
+    // A write that was in flight has set it again.
+    this.sidecar = null;
   }
 
   /** Reads from the file, with zeros for unreadable pages; otherwise like {@link withFile}. */

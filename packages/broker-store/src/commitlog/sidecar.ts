@@ -1,8 +1,6 @@
 import { crc32, readInt64, writeInt64, type Disk } from '@raftmq/base';
 import { readOrZeros } from './media-errors.js';
 import { type BlockSource, BLOCK_ENTRIES } from './position-index.js';
-import { type Segment } from './segment.js';
-import { type TermRanges } from './term-ranges.js';
 
 /**
  * `<start>.idx`, the sidecar: the index of a finished segment, which saves scanning it at startup.
@@ -46,39 +44,37 @@ export function sidecarPath(segmentPath: string): string {
   return `${segmentPath}.idx`;
 }
 
-/** The whole file as one Buffer. `terms` must cover the segment. */
-export function encodeSidecar(segment: Segment, terms: TermRanges): Buffer {
-  const { positions, firstIndex } = segment;
-  const fromRange = positions.count === 0 ? 0 : terms.rangeAt(firstIndex);
-  const endRange = positions.count === 0 ? 0 : terms.rangeAt(segment.lastIndex) + 1;
-  const termCount = endRange - fromRange;
-  const blockCount = positions.firsts.length;
+/** The whole file as one Buffer. The last block may be longer than its entries. */
+export function encodeSidecar(
+  facts: Omit<Sidecar, 'blockFirsts' | 'blockChecksums'>,
+  blocks: readonly Uint32Array[],
+): Buffer {
+  const { entryCount, terms } = facts;
   const blocksAt =
-    HEADER_SIZE_BYTES + termCount * TERM_SIZE_BYTES + blockCount * BLOCK_ROW_SIZE_BYTES;
-  const bytes = Buffer.alloc(blocksAt + positions.count * 4);
+    HEADER_SIZE_BYTES + terms.length * TERM_SIZE_BYTES + blocks.length * BLOCK_ROW_SIZE_BYTES;
+  const bytes = Buffer.alloc(blocksAt + entryCount * 4);
   let at = HEADER_SIZE_BYTES;
-  for (let range = fromRange; range < endRange; range++) {
-    at = writeInt64(bytes, Math.max(firstIndex, terms.firstIndexAt(range)), at);
-    at = writeInt64(bytes, terms.termOfRange(range), at);
+  for (const { firstIndex, term } of terms) {
+    at = writeInt64(bytes, firstIndex, at);
+    at = writeInt64(bytes, term, at);
   }
   let blockAt = blocksAt;
-  for (let b = 0; b < blockCount; b++) {
-    const block = positions.block(b);
-    const count = positions.blockCount(b);
+  for (const [b, block] of blocks.entries()) {
+    const count = Math.min(BLOCK_ENTRIES, entryCount - b * BLOCK_ENTRIES);
     const blockEnd = blockAt + count * 4;
     for (let i = 0; i < count; i++) bytes.writeUInt32BE(block[i]!, blockAt + i * 4);
-    at = bytes.writeUInt32BE(positions.firsts[b]!, at);
+    at = bytes.writeUInt32BE(block[0]!, at);
     at = bytes.writeUInt32BE(crc32(bytes.subarray(blockAt, blockEnd)), at);
     blockAt = blockEnd;
   }
   bytes.writeUInt32BE(SIDECAR_MAGIC, 0);
   bytes.writeUInt32BE(SIDECAR_VERSION, 4);
-  writeInt64(bytes, segment.start, 8);
-  writeInt64(bytes, segment.end, 16);
-  writeInt64(bytes, firstIndex, 24);
-  writeInt64(bytes, segment.lastStoreTimestampMs, 32);
-  bytes.writeUInt32BE(positions.count, 40);
-  bytes.writeUInt32BE(termCount, 44);
+  writeInt64(bytes, facts.start, 8);
+  writeInt64(bytes, facts.end, 16);
+  writeInt64(bytes, facts.firstIndex, 24);
+  writeInt64(bytes, facts.lastStoreTimestampMs, 32);
+  bytes.writeUInt32BE(entryCount, 40);
+  bytes.writeUInt32BE(terms.length, 44);
   bytes.writeUInt32BE(crc32(bytes.subarray(HEADER_SIZE_BYTES, blocksAt)), 48);
   bytes.writeUInt32BE(crc32(bytes.subarray(0, 52)), 52);
   return bytes;
@@ -105,8 +101,8 @@ export async function writeSidecarFile(
 }
 
 /**
- * Reads the tables of a sidecar; null when the file is missing, damaged or of another version. It
- * verifies the blocks too: without its block, a damaged entry could not be located for its repair.
+ * Verifies a whole sidecar, and returns its tables; null when the file is missing, damaged or of
+ * another version.
  */
 export async function readSidecarFile(disk: Disk, path: string): Promise<Sidecar | null> {
   if (!(await disk.exists(path))) return null;

@@ -45,6 +45,16 @@ export class TermRanges {
     return low - 1;
   }
 
+  /** The terms of these entries, each with the first of them that has it. */
+  within(fromIndex: number, throughIndex: number): { firstIndex: number; term: number }[] {
+    if (throughIndex < fromIndex) return [];
+    const from = this.rangeAt(fromIndex);
+    return this.#terms.slice(from, this.rangeAt(throughIndex) + 1).map((term, i) => ({
+      firstIndex: Math.max(fromIndex, this.#firstIndexes[from + i]!),
+      term,
+    }));
+  }
+
   /** Discards the ranges that start after `index`. */
   truncateAfter(index: number): void {
     let keep = this.#firstIndexes.length;
