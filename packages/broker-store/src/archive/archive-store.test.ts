@@ -1,8 +1,9 @@
 import { randomBytes } from 'node:crypto';
 import { cpSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
-import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
-import { crc32, nodeDisk, type Disk } from '@raftmq/base';
+import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
+import { crc32, nodeDisk, silentLogger, type Disk, type Logger } from '@raftmq/base';
 import { fileOffsetOf } from '../commitlog/segment-head.js';
+import { RecordingDisk } from '../commitlog/testing/recording-disk.js';
 import { keyTerm } from '../messageindex/term-collector.js';
 import { PartialRunError } from './archive-reads.js';
 import { DATA_HEADER_BYTES, payloadOf } from './data-format.js';
@@ -361,6 +362,26 @@ describe('the store', () => {
     expect([...(await f.open()).marks.suspects]).toEqual([name]);
     await f.store.remove(name);
     expect([...(await f.open()).marks.suspects]).toEqual([]);
+  });
+
+  test('a mark that cannot be written is reported, and written by the next call', async () => {
+    send(1);
+    const { name } = await f.archive();
+    const [disk, error] = [new RecordingDisk(), jest.fn()];
+    const logger = Object.assign(Object.create(silentLogger) as Logger, { error });
+    await f.open({ disk, logger });
+    disk.failAt = (note) => note.endsWith('.suspect');
+    f.store.marks.markSuspect(name, true);
+    await f.store.syncRemovals();
+    expect(error.mock.calls).toEqual([
+      [
+        { path: `${f.directory}/${name}.suspect`, error: expect.stringContaining('injected') },
+        expect.stringContaining('check the disk'),
+      ],
+    ]);
+    disk.failAt = () => false;
+    f.store.marks.markSuspect(name, true);
+    expect([...(await f.open()).marks.suspects]).toEqual([name]);
   });
 
   test('a verification notices that an open data part has disappeared', async () => {

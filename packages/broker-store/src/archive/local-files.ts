@@ -239,10 +239,10 @@ export class LocalFiles {
     this.version++;
     this.damagedTotal++;
     logger.error({ path: part.path, problem }, 'archive file is damaged');
-    // If the mark cannot be written, a read or the scrub finds the damage again after a restart.
+    const path = part.path + DAMAGED_SUFFIX;
     this.#change(async () => {
-      if (!part.isRemoved) await this.#createMark(part.path + DAMAGED_SUFFIX);
-    }).catch(() => {});
+      if (!part.isRemoved) await this.#createMark(path);
+    }).catch((error: unknown) => this.#markFailed(path, error));
   }
 
   /** See `SuspectMarks`. */
@@ -252,7 +252,21 @@ export class LocalFiles {
     if (isSuspect) this.suspects.add(name);
     else this.suspects.delete(name);
     const path = `${this.#options.directory}/${name}${SUSPECT_SUFFIX}`;
-    this.#change(() => (isSuspect ? this.#createMark(path) : this.#unlink(path))).catch(() => {});
+    this.#change(() => (isSuspect ? this.#createMark(path) : this.#unlink(path))).catch(
+      (error: unknown) => {
+        // A mark that is left over only causes one more verification after a restart.
+        if (isSuspect) this.suspects.delete(name);
+        this.#markFailed(path, error);
+      },
+    );
+  }
+
+  #markFailed(path: string, error: unknown): void {
+    if (this.#isClosed && isUnavailable(error)) return;
+    this.#options.logger.error(
+      { path, error: errorText(error) },
+      'a record of archive damage cannot be changed on disk; check the disk, and run "raftmq raft scrub" after the next restart',
+    );
   }
 
   async #createMark(path: string): Promise<void> {

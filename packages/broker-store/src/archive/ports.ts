@@ -97,7 +97,7 @@ export interface SuspectMarks {
   readonly suspects: ReadonlySet<string>;
   /**
    * Writes or deletes the mark in the background. It goes with the file, so a file without a local index
-   * part gets none. After a disk error, the scrub finds the damage again.
+   * part gets none. A disk error is logged, and the next call writes the mark again.
    */
   markSuspect(name: string, isSuspect: boolean): void;
 }
