@@ -4,6 +4,7 @@ import {
   errorText,
   isMqError,
   LogRateLimiter,
+  logWithheldMessage,
   type Logger,
   type MqError,
 } from '@raftmq/base';
@@ -42,7 +43,6 @@ export class CallRunner implements ServerHandlers {
   readonly probe: RpcServerProbe = { calls: 0, callsFailed: 0, foreignErrors: 0 };
   readonly methods = new Map<string, RawMethod>();
   readonly #logger: Logger;
-  readonly #withheldLimiter = new LogRateLimiter(10_000);
   readonly #errorStatus: (error: MqError) => RpcStatus;
   readonly #hint: (() => string) | undefined;
   readonly #logRateLimiter = new LogRateLimiter(LOG_INTERVAL_MS);
@@ -114,12 +114,9 @@ export class CallRunner implements ServerHandlers {
     if (isRpcError(error))
       return { code: rpcStatus[error.status], details: statusDetails(error.message) };
     if (isMqError(error)) {
-      const message = clientMessageOf(error);
-      const suppressed =
-        message === error.message ? null : this.#withheldLimiter.pass(performance.now());
-      if (suppressed !== null)
-        this.#logger.warn({ path, error: error.message, suppressed }, 'request failed');
-      return { code: rpcStatus[this.#errorStatus(error)], details: statusDetails(message) };
+      logWithheldMessage(this.#logger, path, error);
+      const details = statusDetails(clientMessageOf(error));
+      return { code: rpcStatus[this.#errorStatus(error)], details };
     }
     this.probe.foreignErrors++;
     if (isAssertionFailure(error)) {

@@ -7,10 +7,10 @@
  */
 
 import {
-  clientMessageOf,
   errorText,
   isMqError,
   LogRateLimiter,
+  logWithheldMessage,
   type Clock,
   type Logger,
   type MqError,
@@ -125,18 +125,14 @@ export function groupOf(resource: Resource, call: ApiCall): string {
 }
 
 const logLimiter = new LogRateLimiter(1_000);
-const withheldLogLimiter = new LogRateLimiter(10_000);
 
 /**
  * Logs, at a limited rate, what the response to a failed request leaves out: an unexpected error, which
  * is also counted, or a message that is only for the operator.
  */
 export function reportFailure(services: ApiServices, method: string, error: unknown): void {
-  if (!isMqError(error)) return reportUnexpected(services, method, error);
-  if (clientMessageOf(error) === error.message) return;
-  const suppressed = withheldLogLimiter.pass(services.clock.monotonicMs());
-  if (suppressed !== null)
-    services.logger.warn({ method, error: error.message, suppressed }, 'request failed');
+  if (isMqError(error)) logWithheldMessage(services.logger, method, error);
+  else reportUnexpected(services, method, error);
 }
 
 function reportUnexpected(services: ApiServices, method: string, error: unknown): void {
