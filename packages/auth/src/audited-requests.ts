@@ -22,8 +22,10 @@ import { type AuditLog, type Change, type Outcome } from './audit-log.js';
 import { callerOf, type Caller } from './caller.js';
 import { REMOTING_AUDIT } from './remoting-audit.js';
 
-/** How to read the requests and responses of a gRPC method that changes something. */
+/** How to read the requests and responses of a gRPC method that the audit log records. */
 export interface GrpcAudit {
+  /** False if the method only reads. A change needs current users. */
+  readonly isChange: boolean;
   /**
    * @param response null unless the call succeeded
    * @returns null if this request changes nothing, such as a dry run

@@ -171,7 +171,7 @@ export interface GrpcApiMethod {
   readonly acceptsOutdatedUsers: boolean;
   /** See `GrpcApi.auditOf`. */
   readonly isAudited: boolean;
-  /** See `GrpcApi.auditedReads`. */
+  /** See `GrpcAudit.isChange`. */
   readonly isChange: boolean;
 }
 

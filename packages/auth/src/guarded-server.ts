@@ -45,10 +45,8 @@ export interface GrpcApi {
   readonly name: ApiName;
   /** The permissions that a method requires. A method without an entry cannot be served. */
   readonly needOf: (method: string) => RequiredPermissions<GrpcRequest> | undefined;
-  /** How the audit log records a method that changes something; null for other methods. */
+  /** How the audit log records a method; null if it does not. It records every change. */
   readonly auditOf?: (method: string) => GrpcAudit | null;
-  /** The methods that the audit log records although they change nothing. */
-  readonly auditedReads?: readonly string[];
   /** The methods that explain or end the lack of a leader, and so cannot need current users. */
   readonly acceptOutdatedUsers?: readonly string[];
   /** Encodes the response to a rejected call. By default the call fails with a gRPC status. */
@@ -138,7 +136,7 @@ export class GuardedServer {
         need,
         acceptsOutdatedUsers,
         isAudited: audit !== null,
-        isChange: audit !== null && api.auditedReads?.includes(method) !== true,
+        isChange: audit?.isChange ?? false,
       };
       const guarded = this.#guarded(served, api, apiMethod);
       if (guarded.kind === 'unary') this.#unaryHandlers.set(guarded.path, guarded.handler);

@@ -81,7 +81,6 @@ const OK: Result = { code: statusCode.OK, message: 'OK' };
 /** Authorization of the admin API. A denial is a gRPC status: not every response has a result. */
 export const adminApi: GrpcApi = {
   name: 'admin',
-  auditedReads: Object.keys(BACKUP_OPERATIONS),
   acceptOutdatedUsers: [...BY_NAME].flatMap(
     ([name, { audit, isDiagnostic, outdatedUsersReason }]) =>
       (audit === null ? isDiagnostic : outdatedUsersReason) ? name : [],
@@ -94,11 +93,12 @@ export const adminApi: GrpcApi = {
     return ({ bytes }) => permission(readsRequest ? decodeRequest(method, bytes) : {});
   },
   auditOf(name) {
-    const { audit } = BY_NAME.get(name)!;
+    const { audit, changesNothing } = BY_NAME.get(name)!;
     if (audit === null) return null;
     const method = loadService(SERVICE).get(name)!;
     const { response } = method;
     return {
+      isChange: changesNothing !== true,
       change(requestBytes, responseBytes) {
         const decoded: { dryRun?: boolean } = decodeRequest(method, requestBytes);
         if (decoded.dryRun === true) return null;

@@ -5,12 +5,14 @@ import { operations } from './operation.js';
 export const BACKUP_OPERATIONS = operations({
   CopyState: {
     permission: () => [SUPER_USER],
+    changesNothing: true,
     audit: ({ throughIndex }) => ({ resource: 'Backup', details: { throughIndex } }),
     handle: ({ backups }, { throughIndex }) => backups.readState(throughIndex),
   },
   CopyLog: {
     runsOn: 'replica',
     permission: () => [SUPER_USER],
+    changesNothing: true,
     audit: ({ throughIndex }) => ({
       resource: 'Backup',
       details: { throughIndex },
@@ -21,6 +23,7 @@ export const BACKUP_OPERATIONS = operations({
   CopyArchive: {
     runsOn: 'replica',
     permission: () => [SUPER_USER],
+    changesNothing: true,
     audit: () => ({ resource: 'Backup', details: {}, repeats: 'operation' }),
     handle: ({ backups }, request) => backups.readArchive(request),
   },

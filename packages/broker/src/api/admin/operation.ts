@@ -79,6 +79,8 @@ export interface Operation<Request, Response, Output> {
    * the request succeeded. A dry run is never recorded.
    */
   readonly audit: ((request: Request, response: Response | null) => Change) | null;
+  /** Only reads, although the audit log records it. Like other reads, it needs no master. */
+  readonly changesNothing?: true;
   /**
    * Raises the limit on the fields and list elements of a request at the leader. Authorization cannot
    * pause, so `permission` must then have no parameter.
