@@ -4,6 +4,7 @@ import { afterEach, beforeAll, describe, expect, jest, test } from '@jest/global
 import { type User } from '@raftmq/auth';
 import { type AdminClient } from '@raftmq/client';
 import { adminApi } from '../../../packages/broker/src/api/admin/admin-service.js';
+import { UserCatchUp } from '../../../packages/broker/src/cluster/metadata/user-catch-up.js';
 import { UserStore } from '../../../packages/broker/src/leader/users/user-store.js';
 import { ADMIN, sendRequest } from '../../harness/grpc-caller.js';
 import {
@@ -134,4 +135,16 @@ describe.each<[string, ClusterOptions]>([
 test('only two changes accept outdated users', () => {
   const changes = adminApi.acceptOutdatedUsers!.filter((name) => adminApi.auditOf!(name) !== null);
   expect(changes.sort()).toEqual(['AcceptLoss', 'PromoteSlave']);
+});
+
+test('a loss is not accepted for a user whose revocation the replica learns only then', async () => {
+  const cluster = await startCluster({ secure: true, users: [{ name: 'app', type: 'Super' }] });
+  const grpc = cluster.grpc(cluster.node(), credentialsOf('app'));
+  const acceptLoss = (): Promise<string> =>
+    grpc.outcome('AcceptLoss', { brokerGroup: 'broker-a', entries: '7' }, ADMIN);
+  expect(await acceptLoss()).toContain('the damage of broker-a changed');
+  jest.spyOn(UserCatchUp.prototype, 'run').mockImplementationOnce(async () => {
+    await cluster.admin.access.deleteUser('app');
+  });
+  expect(await acceptLoss()).toMatch(/^UNAUTHENTICATED: check signature/);
 });
