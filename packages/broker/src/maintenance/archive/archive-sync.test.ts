@@ -777,6 +777,18 @@ test('a full replica deletes the segments of each file that it has fetched for a
   expect([await after(2_000), guard.prepare(2)]).toEqual(['600 a b', true]);
 });
 
+test.each([
+  ['a follower deletes', undefined, '600 a b'],
+  ['a slave keeps', 'sync', '0 a b'],
+] as const)('with a full disk, %s the log that only an object replaces', async (_, slave, left) => {
+  const { archive, others, guard, disk, after } = behind(slave);
+  archive.readRemote = async () => CONTENT;
+  others.files[0] = fileOf('a', 0, 600, LOCATION);
+  disk.freeBytes = 0.02e9;
+  guard.prepare(2);
+  expect([await after(6_000), guard.prepare(2)]).toEqual([left, true]);
+});
+
 test('a synchronous slave that waits for an install is promoted with its own log', async () => {
   const { archive, guard, world, sync, promote, after } = behind('sync');
   guard.prepare(2);

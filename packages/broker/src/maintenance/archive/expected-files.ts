@@ -78,7 +78,7 @@ export class ExpectedFiles implements InstallGuard {
     return this.#replacedEndPosition(failed);
   }
 
-  /** Whether the install lacks disk space, and verified files replace this part of the log. */
+  /** Whether the install lacks disk space, and verified files replace this log that the source has deleted. */
   async mayFree(range: PositionRange): Promise<boolean> {
     const isFreeable = (): boolean => range.endPosition <= this.#freeableEndPosition();
     return (
@@ -98,14 +98,18 @@ export class ExpectedFiles implements InstallGuard {
 
   #freeableEndPosition(): number {
     const { log, driver } = this.#context;
-    const files = this.#current()?.listing?.files ?? [];
+    const { files = [], logPosition = 0 } = this.#current()?.listing ?? {};
     const [next] = this.#unheld(files);
     const isShort =
       driver.status().installObstacle !== null ||
       !this.#fits(next !== undefined && next.fromPosition < log.endPosition ? [next] : []);
+    if (!isShort) return 0;
+    // Only the catalog of the source has the locations of the objects. A slave can be promoted without it.
+    const [unusable] = this.#isPromotable() ? this.#remote() : this.#unverified();
     // A promotion deletes a file that ends after the log.
-    const endMax = Math.min(this.#replacedEndPosition(this.#unverified()[0]), log.endPosition);
-    return isShort ? (files.findLast((file) => file.endPosition <= endMax)?.endPosition ?? 0) : 0;
+    const endMax = Math.min(this.#replacedEndPosition(unusable), log.endPosition);
+    const filesEnd = files.findLast((file) => file.endPosition <= endMax)?.endPosition ?? 0;
+    return Math.min(filesEnd, logPosition);
   }
 
   /** What the install waits for, to continue a sentence about this replica; null without an install. */
@@ -187,11 +191,14 @@ export class ExpectedFiles implements InstallGuard {
     );
   }
 
+  /** Those of them whose data is only in the bucket. */
+  #remote(): ArchiveFileInfo[] {
+    return this.#replacing().filter(({ name }) => !this.#context.archive.holds(name, 'data'));
+  }
+
   /** Those of them whose objects this replica has yet to verify. */
   #unverified(): ArchiveFileInfo[] {
-    const { archive } = this.#context;
-    const remote = this.#replacing().filter(({ name }) => !archive.holds(name, 'data'));
-    return this.#replacements.unverifiedObjects(remote);
+    return this.#replacements.unverifiedObjects(this.#remote());
   }
 
   #fits(files: readonly ArchiveFileInfo[]): boolean {
