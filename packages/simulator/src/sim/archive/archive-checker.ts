@@ -75,6 +75,8 @@ export class ArchiveChecker {
   /** By log: see {@link discardBegins}. */
   readonly #othersFirstIndex = new WeakMap<object, number>();
   #endPosition = 0;
+  /** The highest index at which a log has started after a deletion. */
+  #highestFirstIndex = 0;
 
   constructor(
     world: World,
@@ -134,6 +136,7 @@ export class ArchiveChecker {
       if (file.locatedAt > index) file.locatedAt = Infinity;
     }
     this.changes = this.changes.filter((change) => change.index <= index);
+    this.#highestFirstIndex = Math.min(this.#highestFirstIndex, index + 1);
     for (const [path, at] of this.foundAt) if (at > index) this.foundAt.delete(path);
     for (const [location, at] of this.trackedAt)
       if (at > index) this.trackedAt.set(location, Infinity);
@@ -233,20 +236,29 @@ export class ArchiveChecker {
 
   /**
    * Runs a deletion, and checks that the node keeps every live message: both in the committed state,
-   * and in the state to which a power loss would return the node.
+   * and in the oldest state with which the node could lead after a power loss.
    */
   checkDeletion(node: BrokerNode, what: string, effect: () => void): void {
-    const { durableIndex = 0 } = node.application ?? {};
+    const { durableIndex = 0, stateMachine } = node.application ?? {};
+    const { lastIndex } = this.#oracle;
     // A replica that discards its damaged log for a snapshot never serves from its checkpoint again.
     const isDiscarding = durableIndex > (node.log?.lastIndex ?? 0);
+    const savedIndex = isDiscarding ? 0 : durableIndex;
+    // One that another log has left behind takes the files of a later catalog. It must apply that catalog
+    // to be elected. A slave can be promoted without it, and then finds the files on its disk, but no object.
+    const isBehind = (stateMachine?.appliedIndex ?? Infinity) + 1 < this.#highestFirstIndex;
+    const listedIndex = isBehind ? lastIndex : savedIndex;
+    const locatedIndex = this.#nodes().length === 2 && !isDiscarding ? savedIndex : listedIndex;
     const views = [
-      ['keeps-live-messages', this.#oracle.lastIndex],
-      ['checkpoint-comes-first', isDiscarding ? 0 : durableIndex],
+      ['keeps-live-messages', lastIndex, lastIndex],
+      ['checkpoint-comes-first', listedIndex, locatedIndex],
     ] as const;
-    const held = views.map(([, index]) => this.live(index).filter(this.#heldBy(node, index)));
+    const held = views.map(([, index, located]) =>
+      this.live(index).filter(this.#heldBy(node, index, located)),
+    );
     effect();
-    views.forEach(([invariant, index], i) => {
-      const holds = this.#heldBy(node, index);
+    views.forEach(([invariant, index, located], i) => {
+      const holds = this.#heldBy(node, index, located);
       const lost = held[i]!.find(
         (message) =>
           !holds(message) &&
@@ -267,6 +279,7 @@ export class ArchiveChecker {
     const isInLog = ({ entry }: CommittedMessage): boolean => node.durable.holds(entry, true);
     const before = this.live().filter(isInLog);
     this.checkDeletion(node, what, effect);
+    this.#highestFirstIndex = Math.max(this.#highestFirstIndex, node.log?.firstIndex ?? 0);
     // A master is the only voter of its pair.
     if (nodes.length === 2) return;
     const counts = (one: BrokerNode, file: WrittenFile): boolean =>
@@ -302,13 +315,18 @@ export class ArchiveChecker {
     return entry.index >= (this.#othersFirstIndex.get(log) ?? Infinity);
   }
 
-  #heldBy(node: BrokerNode, index: number): (message: CommittedMessage) => boolean {
+  /** By the files that are listed at `index`, and the objects that are listed at `locatedIndex`. */
+  #heldBy(
+    node: BrokerNode,
+    index: number,
+    locatedIndex: number,
+  ): (message: CommittedMessage) => boolean {
     const known = new Map<WrittenFile, boolean>();
     const has = (file: WrittenFile): boolean => {
       if (file.listedAt > index) return false;
       let isHeld = known.get(file);
       if (isHeld === undefined) {
-        const parts = file.locatedAt <= index ? (['index'] as const) : PARTS;
+        const parts = file.locatedAt <= locatedIndex ? (['index'] as const) : PARTS;
         known.set(file, (isHeld = parts.every((part) => this.hasPart(node, file.info, part))));
       }
       return isHeld;
