@@ -42,3 +42,7 @@ it('seed 9000162: a replica acknowledges no entry that it has discarded', async 
 it('seed 77002133: an applied entry loses its header, and the next entry was never committed', async () => {
   await expectClean('disks', 77002133);
 });
+
+it('seed 65002: two followers have damage in an entry that the leader has deleted', async () => {
+  await expectClean('disks', 65002);
+});

@@ -194,10 +194,11 @@ export interface RepairResponse extends Routed {
   readonly id: number;
   /**
    *   entries  `body` has whole entries, or the next part of one that is too large
-   *   damaged  this replica's copy is damaged too
+   *   damaged  this replica's copy is the first damage in a log that is otherwise in order
    *   deleted  retention has deleted the entry
    *   absent   this log has no entry of the anchor's term from `fromIndex` through the anchor
-   *   unknown  like `absent`, but this replica may have acknowledged and lost such an entry
+   *   unknown  like `absent` or `damaged`, but this replica may have lost acknowledged entries, or may
+   *            discard them
    */
   readonly outcome: 'entries' | 'damaged' | 'deleted' | 'absent' | 'unknown';
   /** Without entries: the first later index that this replica may have; 0 if there is none. */

@@ -87,6 +87,25 @@ describe('a running replica', () => {
     },
   );
 
+  it.each([
+    ['the one with the lower ID discards it', false, [2, 0]],
+    ['one that takes no part goes first', true, [0, 2]],
+  ])(
+    'shares damage in an entry that the third has deleted: %s',
+    async (_, isIncomplete, discardedFrom) => {
+      const group = new Group(3, {}, { term: 1, votedFor: null });
+      for (const { log } of group.members) log.memory.append(entriesOfTerms([1, 1, 1]));
+      const [first, second, third] = group.members as [Member, Member, Member];
+      third.log.memory.compactThrough(2);
+      third.machine.appliedIndex = 2;
+      for (const member of [first, second]) damage(member, 2);
+      second.log.isIncomplete = isIncomplete;
+      await group.start();
+      await group.pass(5_000);
+      expect([first, second].map(({ log }) => log.discardedFrom)).toEqual(discardedFrom);
+    },
+  );
+
   it('applies a damaged entry after its repair', async () => {
     const group = new Group(3, {}, { term: 1, votedFor: null });
     for (const { log } of group.members) log.memory.append(entriesOfTerms([1, 1, 1]));

@@ -434,11 +434,12 @@ export class LogRepair {
    * The entries from `index` on can be replaced by ordinary replication if a majority lacks them, so
    * they are not committed, or has deleted them, so a snapshot covers them. A log that is in use
    * keeps deleted entries that it has applied: they only wait for its own retention.
+   * If one voter has deleted them, those that have them damaged count too, unless it is their turn first.
    * For a replica that has lost its disk, one replica that has deleted them is enough.
    * @returns those replicas; null if there are too few
    */
   #lackingMajority(index: number, responses: Responses): NodeId[] | null {
-    const { voters, commitIndex, recovery } = this.#options.core();
+    const { id, voters, commitIndex, recovery } = this.#options.core();
     const range = damageAt(this.#log, index);
     if (this.#isStopped || range?.fromIndex !== index) return null;
     const firstUnapplied = Math.max(index, this.#options.appliedIndex() + 1);
@@ -457,7 +458,13 @@ export class LogRepair {
     // No election waits for such a replica, and its log may not name the current voters yet.
     const source = [...responses.keys()].find((peer) => responses.get(peer)!.outcome === 'deleted');
     if (recovery === 'lost-disk' && source !== undefined && lacks(source)) return [source];
-    const lacking = voters.filter(lacks);
+    const hasSnapshot = voters.some(
+      (peer) => responses.get(peer)?.outcome === 'deleted' && lacks(peer),
+    );
+    // Two replicas with the same damage never count on each other, so a majority keeps its logs.
+    const waits = (peer: NodeId): boolean =>
+      responses.get(peer)?.outcome === 'damaged' && (this.#log.isIncomplete || peer > id);
+    const lacking = voters.filter((peer) => lacks(peer) || (hasSnapshot && waits(peer)));
     return voters.length > 0 && lacking.length >= majority(voters.length) ? lacking : null;
   }
 

@@ -38,8 +38,12 @@ export class RepairSource {
       offset > 0 && this.#large?.index === fromIndex
         ? [this.#large]
         : this.#read(fromIndex, throughIndex, sizeBytesMax);
-    if (entries === null)
-      return without('damaged', (damageAt(log, fromIndex)?.throughIndex ?? fromIndex) + 1);
+    if (entries === null) {
+      const range = damageAt(log, fromIndex);
+      // This replica may discard its log at earlier damage.
+      const isReliable = isVerified && !log.isIncomplete && range === log.damage[0];
+      return without(isReliable ? 'damaged' : 'unknown', (range?.throughIndex ?? fromIndex) + 1);
+    }
     const [first] = entries;
     const bytes =
       entries.length === 1 ? first!.frame : Buffer.concat(entries.map((one) => one.frame));
