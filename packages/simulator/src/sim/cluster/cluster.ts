@@ -390,15 +390,30 @@ export class Cluster<A extends Application = Application> {
     });
   }
 
-  /** Compacts some logs independently. Stops with the faults, so that the replicas can converge. */
+  /** Compacts some logs independently. After the faults, so that the replicas can converge, only for damage. */
   #compactSome(): void {
-    if (!this.nemesis.running) return;
     const keepFromIndex = this.load.keepFromIndex();
     for (const node of this.nodes) {
-      if (node.driver === null || node.application === null || this.#retention.withProbability(0.5))
-        continue;
+      if (node.driver === null || node.application === null) continue;
+      if (!this.nemesis.running) {
+        if (!this.#hasObsoleteDamage(node)) continue;
+        // The checkpoint reports its own failure.
+        node.application.save().catch(() => undefined);
+      }
+      if (this.#retention.withProbability(0.5)) continue;
       const ownIndex = Math.min(node.application.durableIndex, node.durableIndex);
       node.compact(Math.min(keepFromIndex - 1, ownIndex), this.#retention.withProbability(0.3));
     }
+  }
+
+  /**
+   * Whether a follower has applied a damaged entry that another replica has deleted, and that none
+   * supplies. The cleaner of a broker then deletes that segment, even if nothing else is due.
+   */
+  #hasObsoleteDamage({ driver }: SimNode<A>): boolean {
+    const { role, repair, appliedIndex } = driver!.status();
+    const index = repair?.silentPeers?.length === 0 ? repair.damage[0]?.throughIndex : undefined;
+    if (role === 'leader' || index === undefined || index > appliedIndex) return false;
+    return this.nodes.some(({ log }) => log !== null && log.firstIndex > index);
   }
 }
