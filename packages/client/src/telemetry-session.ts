@@ -112,7 +112,7 @@ export class TelemetrySession {
       if (orphan !== null) return this.#owner.orphaned(orphan);
       const trial = decodeVerifyMessage(bytes);
       if (trial !== null) {
-        this.#try(trial);
+        void this.#try(trial);
         return;
       }
       command = telemetryCodec().decode(bytes);

@@ -150,7 +150,7 @@ async function fillFurther(cluster: Cluster): Promise<string> {
   });
   await waitFor(async () => (await deadLetters.counts()).groups.length > 0, 'a dead letter');
   await handler.close();
-  return recallHandle!;
+  return recallHandle;
 }
 
 /** Checks what {@link fillFurther} has added. */
