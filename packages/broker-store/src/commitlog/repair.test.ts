@@ -509,7 +509,8 @@ describe('an index file that is damaged while the log is open', () => {
   });
 
   it('does not outlast the deletion of its segment', async () => {
-    await Promise.all([log.restoreFiles(0), readAll(log), log.compactThrough(5)]);
+    readAll(log);
+    await Promise.all([log.restoreFiles(0), log.compactThrough(5)]);
     expect(fs.readdirSync(fixture.directory).filter((name) => /^0+\b/.test(name))).toEqual([]);
   });
 
