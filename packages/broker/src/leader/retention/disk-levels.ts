@@ -4,14 +4,14 @@
  * | % | Level | Effect |
  * |---|---|---|
  * | 60 | `isShort` | The log is archived and uploaded early. |
- * | 65 | `spareLogPercent` | Log that only saves work is deleted. |
- * | 70 | `cleanupPercent` | Consumed messages are trimmed. |
- * | 80 | `trimPercent` | The same with a bucket. |
- * | 83 | `holdPercent` | A backup no longer delays deletions. |
+ * | 70 | `cleanupPercent` | Consumed messages are trimmed, and log that only saves work is deleted. |
+ * | 80 | `lastCleanupPercent` | Cleanup no longer waits for an upload or a backup. |
  * | 85 | `backlogPercent` | The largest backlogs are refused, or trimmed with `diskRetention=all`. |
  * | 90 | `diskRefusePercent` | All sends are refused. |
- * | 95 | `criticalPercent` | Delayed messages that are due wait. |
- * | 98 | `exhaustedPercent` | A slave stops copying. |
+ *
+ * Two writers continue after that, and stop before a write could fail: delayed messages that are due
+ * at `criticalPercent` (95), and a slave at `exhaustedPercent` (98). The slave must stop last, because
+ * it copies those messages, and learns of no purge once it has stopped.
  */
 
 import { type peerProto } from '@raftmq/rpc';
@@ -33,8 +33,6 @@ export const HYSTERESIS_PERCENT = 1;
 const ARCHIVE_MARGIN_PERCENT = 10;
 /** Backlogs are refused or deleted this far below the refusal of all sends. */
 export const BACKLOG_MARGIN_PERCENT = 5;
-const SPARE_LOG_MARGIN_PERCENT = 5;
-const HOLD_MARGIN_PERCENT = 7;
 /** A trim frees this fraction of the disk more than is needed, so that trims are rare. */
 const TRIM_STEP_FRACTION = 1 / 50;
 /** Data below this fraction of a disk is not the reason why it is full. */
@@ -50,10 +48,14 @@ export function backlogPercent(space: DiskSpace): number {
   return Math.max(space.cleanupPercent, space.refusePercent - BACKLOG_MARGIN_PERCENT);
 }
 
+/** The disk usage in percent from which all that may be deleted is, before any sends are refused. */
+export function lastCleanupPercent(refusePercent: number): number {
+  return refusePercent - 2 * BACKLOG_MARGIN_PERCENT;
+}
+
 /** The disk usage in percent from which consumed messages are trimmed. Uploads get time to free the space. */
 export function trimPercent(space: DiskSpace, hasBucket: boolean): number {
-  const uploadPercent = hasBucket ? backlogPercent(space) - BACKLOG_MARGIN_PERCENT : 0;
-  return Math.max(space.cleanupPercent, uploadPercent);
+  return Math.max(space.cleanupPercent, hasBucket ? lastCleanupPercent(space.refusePercent) : 0);
 }
 
 /** The disk usage in percent from which no log is kept for absent replicas or for deduplication. */
@@ -62,16 +64,9 @@ export function spareLogPercent(
   logBytes: number,
   totalBytes: number,
 ): number {
-  const { retentionDiskPercent, diskRefusePercent } = settings;
-  const percent = isNegligible(logBytes, totalBytes)
-    ? diskRefusePercent
-    : Math.min(retentionDiskPercent, diskRefusePercent - BACKLOG_MARGIN_PERCENT);
-  return percent - SPARE_LOG_MARGIN_PERCENT;
-}
-
-/** The disk usage in percent from which nothing is kept for a backup, before any sends are refused. */
-export function holdPercent({ diskRefusePercent }: Refusal): number {
-  return diskRefusePercent - HOLD_MARGIN_PERCENT;
+  const lastPercent = lastCleanupPercent(settings.diskRefusePercent);
+  if (isNegligible(logBytes, totalBytes)) return lastPercent;
+  return Math.min(settings.retentionDiskPercent, lastPercent);
 }
 
 /** The disk usage in percent at which half of the space that the refusal of sends reserves is used up. */

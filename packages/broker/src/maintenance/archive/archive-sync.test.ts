@@ -330,7 +330,7 @@ test.each(['time', 'disk'])('a hold and the deduplication window end with the %s
   );
   list(archive.add(fileOf('a', 0, 500)));
   expect(await after()).toBe('0 old a');
-  if (end === 'disk') disk.freeBytes = 0.14e9;
+  if (end === 'disk') disk.freeBytes = 0.19e9;
   else expect(await after(5_000)).toBe('200 old a');
   expect(await after(end === 'disk' ? 1_000 : 4_000)).toBe('500 a');
 });

@@ -16,7 +16,7 @@ import {
   type PositionRange,
   type SegmentRange,
 } from '@raftmq/broker-store';
-import { holdPercent } from '../../leader/retention/disk-levels.js';
+import { lastCleanupPercent } from '../../leader/retention/disk-levels.js';
 import { type ExpectedFiles } from './expected-files.js';
 import { FileQuorum } from './file-quorum.js';
 import { differences, hasData, isCovered, overlaps } from './inventory.js';
@@ -333,7 +333,7 @@ export class Cleaner {
     const { clock, disk, settings } = this.#context;
     for (const [key, { untilMs }] of this.#holds)
       if (untilMs <= clock.monotonicMs()) this.#holds.delete(key);
-    const isFull = usedPercent(disk) >= holdPercent(settings);
+    const isFull = usedPercent(disk) >= lastCleanupPercent(settings.diskRefusePercent);
     return isFull ? [] : [...this.#holds.values()];
   }
 }
