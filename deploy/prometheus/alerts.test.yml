@@ -9,9 +9,10 @@ tests:
       - { series: 'raftmq_raft_writable{broker_group="a",instance="a-0"}', values: 0x800 }
       - { series: 'raftmq_raft_writable{broker_group="a",instance="a-1"}', values: 0x800 }
       - { series: 'raftmq_disk_used_ratio{instance="a-0"}', values: 0.85x800 }
+      - { series: 'raftmq_disk_filling{instance="a-0"}', values: 1x800 }
       - { series: 'raftmq_disk_held{instance="a-0"}', values: 1x800 }
       - { series: 'raftmq_disk_refused_topics{instance="a-0"}', values: 1x800 }
-      - { series: 'raftmq_disk_full_in_seconds{instance="a-0"}', values: 3600x800 }
+      - { series: 'raftmq_disk_full_in_seconds{instance="a-0"}', values: 80000x800 }
       - { series: 'raftmq_disk_refusing{instance="a-0"}', values: 1x800 }
       - { series: 'raftmq_disk_sync_seconds{instance="a-0"}', values: 0.3x800 }
       - { series: 'raftmq_disk_wait_seconds{instance="a-0"}', values: 0+60x800 }
@@ -114,10 +115,11 @@ tests:
       - { series: 'raftmq_mirror_lag_messages{topic="t"}', values: 40x800 }
       - { series: 'raftmq_raft_writable{broker_group="a",instance="a-0"}', values: 1x800 }
       - { series: 'raftmq_raft_writable{broker_group="a",instance="a-1"}', values: 0x800 }
-      - { series: 'raftmq_disk_used_ratio{instance="a-0"}', values: 0.5x800 }
+      - { series: 'raftmq_disk_used_ratio{instance="a-0"}', values: 0.85x800 }
+      - { series: 'raftmq_disk_filling{instance="a-0"}', values: 0x800 }
       - { series: 'raftmq_disk_held{instance="a-0"}', values: 0x800 }
       - { series: 'raftmq_disk_refused_topics{instance="a-0"}', values: 0x800 }
-      - { series: 'raftmq_disk_full_in_seconds{instance="a-0"}', values: 80000x800 }
+      - { series: 'raftmq_disk_full_in_seconds{instance="a-0"}', values: Inf+0x800 }
       - { series: 'raftmq_disk_refusing{instance="a-0"}', values: 0x800 }
       - { series: 'raftmq_disk_sync_seconds{instance="a-0"}', values: 0.02x800 }
       - { series: 'raftmq_disk_wait_seconds{instance="a-0"}', values: 0.5x800 }

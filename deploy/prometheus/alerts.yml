@@ -17,7 +17,7 @@ groups:
           summary: '{{ $labels.instance }} is not ready'
           description: One more failure may stop its broker group. The reason is at /readyz of its metrics port.
       - alert: RaftmqDiskFillsUp
-        expr: raftmq_disk_used_ratio > 0.8
+        expr: raftmq_disk_used_ratio and raftmq_disk_filling == 1
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -37,7 +37,7 @@ groups:
           summary: '{{ $labels.instance }} refuses sends to topics whose backlog fills the disk'
           description: '"raftmq doctor" names the topics and consumer groups. Consume or purge their messages, or enlarge the disk.'
       - alert: RaftmqDiskFullSoon
-        expr: raftmq_disk_full_in_seconds < 6 * 3600
+        expr: raftmq_disk_full_in_seconds < 24 * 3600
         for: 10m
         labels: { severity: warning }
         annotations:

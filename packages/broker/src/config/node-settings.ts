@@ -285,7 +285,7 @@ export const nodeSettings = {
       min: 1,
       max: 100,
       live: true,
-      doc: 'Disk usage in percent above which the broker logs a warning.',
+      doc: 'Disk usage in percent above which the broker warns in its log, in "raftmq doctor" and in the metric raftmq_disk_filling.',
     }),
     diskRefusePercent: count({
       default: 90,

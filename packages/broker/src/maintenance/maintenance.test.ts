@@ -60,6 +60,14 @@ describe('the disk watermark', () => {
     expect([disk.refusal, disk.usedPercent, disk.freeBytes]).toEqual([null, 88, 12]);
   });
 
+  it('exports its warning, so that the alert follows diskWarnPercent', async () => {
+    const filling = disk.metrics().find(({ name }) => name === 'raftmq_disk_filling')!;
+    expect(filling.read()).toBe(1);
+    percent = 73;
+    await clock.advance(3_000);
+    expect(filling.read()).toBe(0);
+  });
+
   it('keeps its last state while the usage cannot be read, and stops when closed', async () => {
     percent = 95;
     await clock.advance(3_000);

@@ -117,6 +117,9 @@ export class DiskWatermark {
         () => this.usedPercent / 100,
       ),
       gauge('raftmq_disk_free_bytes', 'Bytes free on the data disk.', () => this.freeBytes),
+      gauge('raftmq_disk_filling', '1 while disk usage is above diskWarnPercent.', () =>
+        this.#warning ? 1 : 0,
+      ),
       gauge('raftmq_disk_refusing', '1 while sends are refused for lack of disk space.', () =>
         this.refusing ? 1 : 0,
       ),
