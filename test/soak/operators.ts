@@ -81,7 +81,7 @@ async function faults(cluster: Cluster, admin: AdminClient, producer: Producer):
     async () => (await admin.brokerGroups.list()).some(({ isDown }) => isDown),
     'broker-b is gone',
   );
-  await run('doctor', 1, /^FAILING: broker-b/);
+  await run('doctor', 1, /^FAILING: \[group-down\] broker-b/);
   await run('config set logLevel debug', 0, /debug/);
   await run(
     'topic retention orders --age 1s --yes',

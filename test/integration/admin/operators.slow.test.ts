@@ -186,7 +186,7 @@ test('doctor reports each stage as all replicas stop', async () => {
   const second = await cluster.leader();
   const lines = (await cluster.transcript('doctor')).trim().split('\n');
   expect(lines[0]).toMatch(
-    `3 ATTENTION: broker-a replica ${first.id}: the replica does not respond`,
+    `3 ATTENTION: [replica-down] broker-a replica ${first.id}: the replica does not respond`,
   );
   expect(lines.at(-1)).toMatch(
     new RegExp(
@@ -196,7 +196,7 @@ test('doctor reports each stage as all replicas stop', async () => {
   await (await cluster.follower()).stop();
   await untilFound('group-down');
   expect(await cluster.transcript('doctor')).toMatch(
-    /^1 FAILING: the cluster is down. broker-a: .*1 of 3 replicas respond. To do: start replica \d, \d again\n/,
+    /^1 FAILING: the cluster is down. \[group-down\] broker-a: .*1 of 3 replicas respond. To do: start replica \d, \d again\n/,
   );
   await second.stop();
   expect(await cluster.transcript('doctor --json')).toMatch(

@@ -34,7 +34,10 @@ export const doctorCommand: Command = {
     ...ADMIN_OPTIONS,
     ...JSON_OPTION,
   },
-  notes: ['Exit codes: 0 healthy, 3 something needs attention, 1 client requests are failing.'],
+  notes: [
+    'Each finding starts with its code in brackets. The guide "Respond to an alert" has a row for each code.',
+    'Exit codes: 0 healthy, 3 something needs attention, 1 client requests are failing.',
+  ],
   measures: true,
   run: async ({ options, output }) => {
     const diagnosis = await withAdmin(options, (admin) =>
@@ -111,9 +114,9 @@ function findingText(finding: Finding): string {
   return `${problemText(finding)}. To do: ${finding.remedy}`;
 }
 
-function problemText({ brokerGroup, nodeIds, what }: Finding): string {
+function problemText({ code, brokerGroup, nodeIds, what }: Finding): string {
   const replicas = nodeIds.length === 0 ? '' : ` replica ${nodeIds.join(', ')}`;
-  return `${brokerGroup || 'the cluster'}${replicas}: ${what}`;
+  return `[${code}] ${brokerGroup || 'the cluster'}${replicas}: ${what}`;
 }
 
 function changeText(change: LeaderChange): string {

@@ -18,7 +18,7 @@ export function* storageFindings(vitals: StorageVitals): Iterable<HealthFinding>
       'rebuilding',
       { store },
       `it is rebuilding its "${store}" directory after damage`,
-      'keep the other replicas of its broker group running, and start those that are down; if all of them keep reporting this, see docs/operate/disk-faults.md',
+      'keep the other replicas of its broker group running, and start those that are down; if all of them keep reporting this, see the guide "Disk faults"',
       isLeader,
     );
 }
