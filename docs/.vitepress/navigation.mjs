@@ -35,8 +35,8 @@ const sections = [
     'Reference',
     'reference',
     `cli settings rocketmq-keys metrics errors permissions client-api/index admin-api http-api compatibility remoting
-    mqadmin admin-fields fields guarantee-conditions retention repair quota-rules diagnosis helm-chart migrate-copy
-    limitations limits glossary`,
+    mqadmin admin-fields fields guarantee-conditions message-rules filter-rules retention repair pairs quota-rules
+    threats diagnosis helm-chart migrate-copy limitations limits glossary`,
     true,
   ),
   section(
@@ -84,7 +84,7 @@ const chineseSections = [
   section(
     '参考',
     'zh/reference',
-    'guarantee-conditions diagnosis migrate-copy limitations limits glossary',
+    'guarantee-conditions message-rules diagnosis migrate-copy limitations limits glossary',
   ),
 ];
 

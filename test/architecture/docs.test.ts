@@ -33,6 +33,14 @@ test('the pages that comments, scripts and deployment files name exist', () => {
   expect(dead).toEqual([]);
 });
 
+test.each(['storage', 'guarantees', 'threat-model'])(
+  'docs/concepts/%s.md has at most 1,200 words; rare cases go into the reference',
+  (name) => {
+    const words = readPage(`docs/concepts/${name}.md`).match(/\S+/g)!;
+    expect(words.length).toBeLessThanOrEqual(1_200);
+  },
+);
+
 test.each(markdownFiles('docs/zh'))('%s has as many sections as its English original', (page) => {
   const sections = (path: string) => readPage(path).match(/^##+ /gm)?.length;
   expect(sections(page)).toBe(sections(page.replace('/zh/', '/')));
