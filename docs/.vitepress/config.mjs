@@ -40,6 +40,10 @@ export default defineConfig({
     languageAlias: { haproxy: 'ini' },
     config: sourceLinks,
   },
+  // The table of results needs the width of the outline, or its last two brokers are cut off.
+  transformPageData({ relativePath, frontmatter }) {
+    if (relativePath === 'concepts/benchmarks.md') frontmatter.aside = false;
+  },
   // The search index is one chunk, which is loaded on the first search.
   vite: { build: { chunkSizeWarningLimit: 2_000 } },
   ignoreDeadLinks: 'localhostLinks',

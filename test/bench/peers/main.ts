@@ -1,7 +1,7 @@
 /*
  * Compares RaftMQ with RocketMQ, Kafka, NATS and RabbitMQ, and prints a table. For each row, the
  * systems start with empty disks, run at the same time, warm up, and take turns.
- * docs/concepts/benchmarks.md describes the method.
+ * docs/reference/benchmark-method.md describes the method.
  *
  *   npm run bench -- peers [--rows NAME,…] [--peers NAME,…] [--warm-up-seconds 120] [--rounds 9]
  *                          [--turn-seconds 1] [--write]
@@ -22,7 +22,7 @@ import { numberOf, selected, takeTurns } from '../turns.js';
 import { measureDiskUse, type DiskUse } from './disk-use.js';
 import { install, installGrpc, installNats } from './install.js';
 import { respondIsolated, startIsolated, workIsolated, type Isolated } from './isolated.js';
-import { BENCHMARK_FILES, report } from './report.js';
+import { BENCHMARK_FILES, report, runs } from './report.js';
 import {
   cellOf,
   readResults,
@@ -176,7 +176,7 @@ async function compare(): Promise<void> {
     if (values.write === true) save(name, results[name]);
     say(`${name}: took ${Math.round((performance.now() - startMs) / 1_000)} s`);
   }
-  say(report(results));
+  say(`${report(results)}\n\n${runs(results)}`);
   if (failedRows.size === 0) return;
   say(`\nFAILED: to repeat the incomplete rows, use --rows ${[...failedRows].join()}`);
   process.exitCode = 1;

@@ -1,4 +1,4 @@
-/* Generates the results section of the benchmarks page. */
+/* Generates the results on the benchmarks page, and their runs on the page of the method. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { CHECKOUT } from '../../checkout.js';
@@ -7,7 +7,6 @@ import { readResults, type Cell, type Results, type RowResult } from './results.
 import { ROW_NAMES, ROWS, type RowName } from './rows.js';
 import { SYSTEMS, type SystemName } from './systems.js';
 
-const PAGE = 'docs/concepts/benchmarks.md';
 const COLUMNS = Object.keys(SYSTEMS) as SystemName[];
 
 type Measured = RowResult & { readonly name: RowName };
@@ -92,33 +91,48 @@ function losses({ name, cells }: Measured): string[] {
   return lost.length === 0 ? [] : [`- **${ROWS[name].title}:** ${lost.join('; ')}.`];
 }
 
-/** The table, the origin of each row, and the rows that RaftMQ loses, in Markdown. */
+function measured(results: Results): Measured[] {
+  return ROW_NAMES.flatMap((name) => (results[name] ? { name, ...results[name] } : []));
+}
+
+/** The table, and the rows that RaftMQ loses, in Markdown. */
 export function report(results: Results): string {
-  const rows = ROW_NAMES.flatMap((name) => (results[name] ? { name, ...results[name] } : []));
-  const absent = ROW_NAMES.filter((name) => !(name in results));
+  const rows = measured(results);
   return [
     table(rows),
-    [
-      ...origins(rows),
-      ...rows.flatMap(warnings),
-      ...(absent.length === 0 ? [] : [`- Not measured: ${codeList(absent)}.`]),
-    ].join('\n'),
     '### Where RaftMQ loses',
     'This list has every figure of the table in which another broker is better, by any margin.',
     rows.flatMap(losses).join('\n') || 'There is none.',
   ].join('\n\n');
 }
 
+/** The origin of each row, its warnings, and the rows without a result, in Markdown. */
+export function runs(results: Results): string {
+  const rows = measured(results);
+  const absent = ROW_NAMES.filter((name) => !(name in results));
+  return [
+    ...origins(rows),
+    ...rows.flatMap(warnings),
+    ...(absent.length === 0 ? [] : [`- Not measured: ${codeList(absent)}.`]),
+  ].join('\n');
+}
+
+type GeneratedFile = [path: string, generate: () => string];
+
+/** A page with a generated part between its markers. */
+function pageWith(path: string, textOf: (results: Results) => string): GeneratedFile {
+  const generate = (): string =>
+    readFileSync(join(CHECKOUT, path), 'utf8').replace(
+      /(?<=<!-- peers -->).*(?=<!-- \/peers -->)/s,
+      `\n\n${textOf(readResults())}\n\n`,
+    );
+  return [path, generate];
+}
+
 /** The files that show the saved results, each with a function that returns its content. */
-export const BENCHMARK_FILES: readonly [path: string, generate: () => string][] = [
-  [
-    PAGE,
-    () =>
-      readFileSync(join(CHECKOUT, PAGE), 'utf8').replace(
-        /(?<=<!-- peers -->).*(?=<!-- \/peers -->)/s,
-        `\n\n${report(readResults())}\n\n`,
-      ),
-  ],
+export const BENCHMARK_FILES: readonly GeneratedFile[] = [
+  pageWith('docs/concepts/benchmarks.md', report),
+  pageWith('docs/reference/benchmark-method.md', runs),
   ['docs/images/benchmark.svg', () => chart(readResults(), 'en')],
   ['docs/images/benchmark-zh.svg', () => chart(readResults(), 'zh')],
 ];

@@ -70,7 +70,8 @@ export const CHINESE_DESCRIPTIONS: Readonly<Record<string, string>> = {
   autoCreateTopicQueues: '自动创建的主题在每个 Broker 组上的队列数。',
   memoryLimitBytes:
     '进程的内存上限；0 表示容器或机器的上限。每个 Broker 组至少需要 512MiB。低于 1GiB 时，缓存和 maxSendDedupEntries 的默认值按比例缩小。接近上限时，发送返回 TOO_MANY_REQUESTS。',
-  diskWarnPercent: '磁盘使用率超过此百分比时，Broker 通过日志、raftmq doctor 和指标 raftmq_disk_filling 发出警告。',
+  diskWarnPercent:
+    '磁盘使用率超过此百分比时，Broker 通过日志、raftmq doctor 和指标 raftmq_disk_filling 发出警告。',
   diskRefusePercent:
     '磁盘使用率超过此百分比时拒绝发送，副本变为未就绪。因堆积而占满磁盘的主题会提前 5 个百分点被拒绝。',
   archiveFetchBytesPerSecond: '新建或重建的副本获取缺失归档文件的最大速率。新文件和修复不受限制。',
