@@ -9,6 +9,7 @@
  * afterwards the group rejects nothing and has about its former throughput.
  */
 import { parseArgs } from 'node:util';
+import { BUDGETS } from '../budgets.js';
 import { type Cluster } from '../harness/index.js';
 import { say } from '../say.js';
 import { usedMib, withLimitedCluster } from './cgroups.js';
@@ -22,11 +23,11 @@ const SETTINGS = { retentionBytes: '1GiB', segmentSizeBytes: '128MiB', accessCon
 const TOPIC = 'bench';
 const CALM = '20s';
 /** The variation between two runs on one machine. */
-const AFTERWARDS_FRACTION_MIN = 0.8;
+const AFTERWARDS_FRACTION_MIN = BUDGETS.afterOverloadRatePercentMin / 100;
 /** A higher ratio means that the baseline was slowed down, so the overload was too small. */
 const AFTERWARDS_FRACTION_MAX = 1.5;
 /** A broker also has to read the requests that it rejects. */
-const MEANWHILE_FRACTION_MIN = 0.4;
+const MEANWHILE_FRACTION_MIN = BUDGETS.overloadRatePercentMin / 100;
 const REPORT_INTERVAL_MS = 30_000;
 
 const { values } = parseArgs({

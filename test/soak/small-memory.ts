@@ -5,18 +5,18 @@
  *   npm run soak -- small-memory [--minutes 20] [--memory-mib 512]
  *
  * Needs Linux, root, and 15 GB of disk. Exits with code 0 only if no broker was killed, and sends
- * were never refused for more than 5 s.
+ * were never refused for longer than the budget.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { Producer } from '@raftmq/client';
+import { BUDGETS } from '../budgets.js';
 import { type Cluster } from '../harness/index.js';
 import { say } from '../say.js';
 import { usedMib, withLimitedCluster } from './cgroups.js';
 import { bench, secondsSince, verdict } from './programs.js';
 
 const PART_SECONDS = 30;
-const REFUSAL_SECONDS_MAX = 5;
 const PROBE_INTERVAL_MS = 250;
 /** The parts take turns: small messages fill the tables, and large ones the buffers. */
 const LOADS = [
@@ -77,7 +77,7 @@ async function run(cluster: Cluster, minutes: number): Promise<void> {
     clearInterval(watch);
   }
   const seconds = await refusal;
-  verdict(seconds <= REFUSAL_SECONDS_MAX, `the longest refusal took ${seconds.toFixed(1)} s`);
+  verdict(seconds <= BUDGETS.smallMemoryRefusalSecondsMax, `the longest refusal took ${seconds.toFixed(1)} s`);
   const archivedMib =
     (await (await cluster.leader()).metric('raftmq_archive_local_bytes')) / 2 ** 20;
   verdict(archivedMib > 0, `the archive has ${archivedMib.toFixed(0)} MiB`);

@@ -140,8 +140,7 @@ export const BACKGROUND_ROWS: Rows = {
   },
 
   'background/leader-change': {
-    // Filling the tables must not cause an election on a slow machine.
-    cluster: { settings: { electionTimeoutMs: '5s' } },
+    cluster: {},
     elections: 1,
     async prepare(context) {
       await addCursors(context);
