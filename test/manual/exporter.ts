@@ -79,8 +79,14 @@ export async function checkExporter(classPath: string): Promise<void> {
     return missing.size === 0;
   };
   try {
-    const isUp = (): boolean => exporter.lines.some((line) => line.includes('Started Rocket'));
-    await waitFor(isUp, 'the exporter starts', TIMEOUT_MS);
+    const hasLogged = (text: string): boolean => exporter.lines.some((line) => line.includes(text));
+    await waitFor(
+      () => hasLogged('Started Rocket') || hasLogged('Application run failed'),
+      'the exporter starts',
+      TIMEOUT_MS,
+    );
+    if (!hasLogged('Started Rocket'))
+      throw new Error(`the exporter did not start:\n${exporter.lines.join('\n')}`);
     running.push(java(namesrv, 'Watched'));
     await waitFor(scrape, 'all figures are exported', TIMEOUT_MS / 2);
     say(`${new Set(page.match(/^rocketmq_\w+/gm)).size} metrics have values`);

@@ -77,7 +77,10 @@ async function run(cluster: Cluster, minutes: number): Promise<void> {
     clearInterval(watch);
   }
   const seconds = await refusal;
-  verdict(seconds <= BUDGETS.smallMemoryRefusalSecondsMax, `the longest refusal took ${seconds.toFixed(1)} s`);
+  verdict(
+    seconds <= BUDGETS.smallMemoryRefusalSecondsMax,
+    `the longest refusal took ${seconds.toFixed(1)} s`,
+  );
   const archivedMib =
     (await (await cluster.leader()).metric('raftmq_archive_local_bytes')) / 2 ** 20;
   verdict(archivedMib > 0, `the archive has ${archivedMib.toFixed(0)} MiB`);
