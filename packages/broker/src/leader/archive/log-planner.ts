@@ -4,7 +4,7 @@ import { entryEnd, type Entry } from '@raftmq/raft';
 import { type Liveness } from './liveness.js';
 import { type ArchiverOptions } from './options.js';
 import { jobBytesMax, type Conditions } from './planner.js';
-import { isArchivable, recordStarts, selectRecord } from './select-records.js';
+import { isArchivable, recordStartAt, recordStarts, selectRecord } from './select-records.js';
 
 const SAMPLES = 16;
 /** The log is archived early as far as this fraction of it is dead. */
@@ -119,11 +119,15 @@ export class LogPlanner {
     if (atMs - this.#sampled.atMs < limits.sampleIntervalMs) return null;
     const strideBytes = (endPosition - fromPosition) / SAMPLES;
     let [dead, deadEnd] = [0, 0];
+    // All samples can be in one large entry, so each search continues at the previous record.
+    let recordPosition = 0;
     for (let taken = 1; taken <= SAMPLES; taken++) {
       const position = fromPosition + Math.floor((taken - 0.5) * strideBytes);
       const entry = await this.#entryAt(position);
-      const at = recordStarts(entry).findLast((start) => entry.position + start <= position);
-      if (at === undefined || !isArchivable(entry, at) || selectRecord(entry, at, topics)) continue;
+      const at = recordStartAt(entry, position - entry.position, recordPosition - entry.position);
+      if (at === null) continue;
+      recordPosition = entry.position + at;
+      if (!isArchivable(entry, at) || selectRecord(entry, at, topics)) continue;
       if (++dead >= taken * DEAD_FRACTION && dead * strideBytes >= limits.minJobBytes)
         deadEnd = fromPosition + Math.floor(taken * strideBytes);
     }

@@ -39,6 +39,20 @@ export function recordStarts({ type, frame }: Entry): number[] {
   return starts;
 }
 
+/**
+ * The start of the record that holds the byte at `offset` of the frame; null if no record does.
+ *
+ * @param from the start of an earlier record, to continue a search; by default, the first
+ */
+export function recordStartAt({ type, frame }: Entry, offset: number, from = 0): number | null {
+  let start: number | null = null;
+  if (type !== entryType.records) return start;
+  const last = Math.min(offset, frame.length - 1);
+  for (let at = Math.max(from, ENTRY_HEADER_SIZE_BYTES); at <= last; at += readUInt32(frame, at))
+    start = at;
+  return start;
+}
+
 /** Whether the archive stores the record at `at` for as long as it is live. */
 export function isArchivable({ frame }: Entry, at: number): boolean {
   return isStoredMessage(frame, at) || isCommandOfKind(frame, at, ...ARCHIVED_KINDS);
