@@ -65,7 +65,7 @@ test('archived messages survive a rebuild, damage and a failover, until no copy 
 
   damage(other);
   expect(await cluster.run('raft', 'scrub')).toMatch(/archive: 1 found, repaired/);
-  expect(await cluster.run(...ACCEPT.split(' '))).toMatch(/no archive file is lost/);
+  expect(await cluster.run(...ACCEPT.split(' '))).toMatch(/no archive file is recorded as lost/);
 
   // The other two find their damage when the scrubbed replica fetches from them.
   cluster.brokers().forEach(damage);
