@@ -8,7 +8,7 @@ import { runTool } from './tools.js';
  * The build that upgrade tests start from, and that benchmarks compare with: the last release, or
  * until there is one, the commit that froze the format.
  */
-export const BASELINE_COMMIT = 'e5c99fe3';
+export const BASELINE_COMMIT = '41337cae';
 
 /** The newest format version of the baseline. */
 export const BASELINE_FORMAT_VERSION = 8;
