@@ -50,6 +50,7 @@ function logOf({ isSealed = true, isOpen = true } = {}) {
     path: 'segment',
     file: isOpen ? ({ readSync } as DiskFile) : null,
     indexAt: () => 1,
+    gapAt: () => undefined,
     positionOf: () => 0,
     endOf: () => frame.length,
     offsetOf: (position) => position,

@@ -70,6 +70,8 @@ export class ColdReader {
   load(position: number): Promise<Entry | null> {
     const segment = this.#segments.ofPosition(position);
     const index = segment.indexAt(position);
+    // A placeholder can lead to an intact entry that does not contain the position.
+    if (segment.gapAt(index) !== undefined) return Promise.resolve(this.#fail(segment, index));
     if (this.#lastLoaded?.index === index) return Promise.resolve(this.#lastLoaded);
     const running = this.#loads.get(index);
     if (running !== undefined) return running;

@@ -598,3 +598,24 @@ it('repairs entries of different sizes in any block of a damaged index', async (
   expect(fs.readFileSync(`${path}.idx`).equals(intact)).toBe(true);
   await log.close();
 });
+
+it('returns no other entry for a position whose entry it cannot locate', async () => {
+  const small = makeEntries({ count: 2, payloadBytes: 24 });
+  const entries = [...small, ...makeEntriesBehind(small[1]!, { count: 1, payloadBytes: 9_000 })];
+  let log = await fixture.open();
+  await log.append(entries);
+  await log.roll();
+  await log.close();
+  const disk = new RecordingDisk();
+  log = await fixture.open({}, disk);
+  fs.rmSync(`${fixture.segment(0)}.idx`);
+  // The first header is unreadable only while the index is rebuilt.
+  disk.unreadableOffset = HEAD;
+  log.indexAt(0);
+  disk.unreadableOffset = -1;
+  const { position } = entries[1]!;
+  await expect(log.entryAt(position)).rejects.toMatchObject({ code: 'LOG_CORRUPTED' });
+  await scrub(log);
+  expect([(await log.entryAt(position))?.index, log.damage]).toEqual([2, []]);
+  await log.close();
+});
