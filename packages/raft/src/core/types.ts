@@ -197,7 +197,7 @@ export interface RepairResponse extends Routed {
    *   damaged  this replica's copy is the first damage in a log that is otherwise in order
    *   deleted  retention has deleted the entry
    *   absent   this log has no entry of the anchor's term from `fromIndex` through the anchor
-   *   unknown  like `absent` or `damaged`, but this replica may have lost acknowledged entries, or may
+   *   unknown  like one of these three, but this replica may have lost acknowledged entries, or may
    *            discard them
    */
   readonly outcome: 'entries' | 'damaged' | 'deleted' | 'absent' | 'unknown';

@@ -1,6 +1,7 @@
 import { describe, expect, it } from '@jest/globals';
 import { silentLogger } from '@raftmq/base';
 import { entriesOfTerms } from '../core/testing/cluster.js';
+import { type RepairMessage } from '../core/types.js';
 import { LogRepair, type LogRepairOptions } from './log-repair.js';
 import { Group, TestProposal, type Member } from './testing/group.js';
 
@@ -103,6 +104,52 @@ describe('a running replica', () => {
       await group.start();
       await group.pass(5_000);
       expect([first, second].map(({ log }) => log.discardedFrom)).toEqual(discardedFrom);
+    },
+  );
+
+  it.each([
+    ['the same damage', 2],
+    ['earlier damage', 1],
+  ])(
+    'prepares to discard, and is not counted on by one that restarts with %s',
+    async (_, index) => {
+      const group = new Group(3);
+      const logs = group.members.map(({ log }) => log);
+      for (const log of logs) log.memory.append(entriesOfTerms([1, 1, 1]));
+      logs[0]!.memory.compactThrough(1);
+      logs[2]!.memory.compactThrough(2);
+      for (const member of group.members.slice(0, 2)) damage(member, 2);
+      const [voters, members] = [[0, 1, 2], logs.map((_, id) => ({ id }))];
+      /** The first replica needs a second to verify the files that replace its log. */
+      const verify = (id: number): Promise<boolean> =>
+        new Promise((resolve) => group.clock.setTimer(id === 0 ? 1_000 : 0, () => resolve(true)));
+      const start = (id: number): LogRepair => {
+        const repair = new LogRepair({
+          ...{ clock: group.clock, logger: silentLogger, timeoutMs: 100, appliedIndex: () => 0 },
+          core: () => ({ id, voters, members, slave: null, recovery: 'none', commitIndex: 0 }),
+          parts: {
+            log: logs[id],
+            markLogUnverified: async () => undefined,
+            reopen: () => undefined,
+          },
+          transport: {
+            isConnected: () => true,
+            send: (message: RepairMessage) => repairs[message.to]!.received(message),
+          },
+          mayDiscardLog: () => verify(id),
+          repaired: () => undefined,
+        } as unknown as LogRepairOptions);
+        repair.start();
+        return repair;
+      };
+      const repairs = voters.map(start);
+      await group.pass(500);
+      repairs[1]!.stop();
+      Object.assign(logs[1]!, { isIncomplete: true, damage: [] });
+      damage(group.members[1]!, index);
+      repairs[1] = start(1);
+      await group.pass(5_000);
+      expect(logs.map(({ discardedFrom }) => discardedFrom)).toEqual([2, 0, 0]);
     },
   );
 

@@ -112,6 +112,8 @@ export class LogRepair {
   #wasArchived = false;
   /** Those of the current round, which are not asked again in it. */
   #silent = new Set<NodeId>();
+  /** The responses on which this replica may yet discard its log, or has discarded it. */
+  #responses: Responses = new Map();
 
   /** A voter whose retention has deleted the damaged entry at `index`. */
   #deletedBy: { readonly peer: NodeId; readonly index: number } | null = null;
@@ -177,8 +179,9 @@ export class LogRepair {
     }
     const { id, term, recovery } = this.#options.core();
     const result = this.#source.serve(message, recovery === 'none' && !this.#mustReopen);
-    const routed = { from: id, to: message.from, term };
-    this.#options.transport.send({ kind: 'repair-response', ...routed, id: message.id, ...result });
+    const outcome = this.#mayVouch(result.outcome) ? result.outcome : 'unknown';
+    const routed = { from: id, to: message.from, term, id: message.id };
+    this.#options.transport.send({ kind: 'repair-response', ...routed, ...result, outcome });
   }
 
   stop(): void {
@@ -336,14 +339,15 @@ export class LogRepair {
   async #repairRange(range: DamagedRange, mayDiscard: boolean): Promise<number> {
     let repairedCount = 0;
     for (let index = range.fromIndex; index <= range.throughIndex && !this.#isStopped;) {
-      const responses: Responses = new Map();
+      const responses: Responses = (this.#responses = new Map());
       const count = await this.#repairFrom(index, responses);
       if (count > 0) {
         repairedCount += count;
         index += count;
       } else {
         const isFirst = index === range.fromIndex;
-        if (mayDiscard && isFirst && (await this.#discardIfUnneeded(index, responses))) break;
+        if (mayDiscard && isFirst && (await this.#discardIfUnneeded(index, responses)))
+          return repairedCount;
         const { voters } = this.#options.core();
         const peer = voters.find((voter) => responses.get(voter)?.outcome === 'deleted');
         if (peer !== undefined) this.#deletedBy = { peer, index };
@@ -351,6 +355,7 @@ export class LogRepair {
         index = Math.min(...hints.filter((hint) => hint > index));
       }
     }
+    this.#responses = new Map();
     return repairedCount;
   }
 
@@ -439,7 +444,7 @@ export class LogRepair {
    * @returns those replicas; null if there are too few
    */
   #lackingMajority(index: number, responses: Responses): NodeId[] | null {
-    const { id, voters, commitIndex, recovery } = this.#options.core();
+    const { voters, commitIndex, recovery } = this.#options.core();
     const range = damageAt(this.#log, index);
     if (this.#isStopped || range?.fromIndex !== index) return null;
     const firstUnapplied = Math.max(index, this.#options.appliedIndex() + 1);
@@ -461,11 +466,25 @@ export class LogRepair {
     const hasSnapshot = voters.some(
       (peer) => responses.get(peer)?.outcome === 'deleted' && lacks(peer),
     );
-    // Two replicas with the same damage never count on each other, so a majority keeps its logs.
-    const waits = (peer: NodeId): boolean =>
-      responses.get(peer)?.outcome === 'damaged' && (this.#log.isIncomplete || peer > id);
-    const lacking = voters.filter((peer) => lacks(peer) || (hasSnapshot && waits(peer)));
+    const lacking = voters.filter(
+      (peer) => lacks(peer) || (hasSnapshot && this.#waits(peer, responses)),
+    );
     return voters.length > 0 && lacking.length >= majority(voters.length) ? lacking : null;
+  }
+
+  /** Whether a peer has the same damage, and this replica may discard its log first. */
+  #waits(peer: NodeId, responses: Responses): boolean {
+    const isFirst = this.#log.isIncomplete || this.#options.core().id < peer;
+    return isFirst && responses.get(peer)?.outcome === 'damaged';
+  }
+
+  /**
+   * Whether a peer may get this outcome, on which it could discard its log. A restart changes the order
+   * of replicas with the same damage, so one that counts on another lets none count on it.
+   */
+  #mayVouch(outcome: RepairResponse['outcome']): boolean {
+    if (outcome !== 'damaged' && outcome !== 'deleted') return true;
+    return ![...this.#responses.keys()].some((peer) => this.#waits(peer, this.#responses));
   }
 
   /** @returns whether the entries from `index` on were discarded */

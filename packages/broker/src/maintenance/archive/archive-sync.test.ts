@@ -715,6 +715,17 @@ test.each([
   expect(await guard.mayDiscardLog(2)).toBe(may);
 });
 
+test.each([
+  ['none', false],
+  ['log-unverified', true],
+])('the end of a log with recovery %s may hide entries: %s', async (recovery, hasGap) => {
+  const { log, status, sync } = start();
+  Object.assign(log, { verify: async (fromPosition: number) => fromPosition });
+  Object.assign(status, { recovery });
+  const verified = await sync.verifyLog({ fromPosition: 1_000, endPosition: 1_100 });
+  expect(verified).toEqual({ endPosition: 1_000, hasGap });
+});
+
 test.each(['', LOCATION])(
   'a log is kept if the file at "%s" that replaces it was damaged during the wait',
   async (location) => {

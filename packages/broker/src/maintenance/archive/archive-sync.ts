@@ -203,10 +203,13 @@ export class ArchiveSync {
 
   /** Verifies the next entries of a range, for a replica that is about to discard its own copy. */
   async verifyLog({ fromPosition, endPosition }: PositionRange): Promise<VerifiedLog> {
-    const { log, limits } = this.#context;
+    const { log, limits, driver } = this.#context;
     const bytesMax = Math.min(limits.chunkBytes, endPosition - fromPosition);
     const readEnd = await log.verify(fromPosition, bytesMax);
-    if (fromPosition < log.firstPosition) return { endPosition: fromPosition, hasGap: true };
+    // Acknowledged entries may have followed the end of an unverified log.
+    const mayBeLost = readEnd <= fromPosition && driver.status().recovery === 'log-unverified';
+    if (fromPosition < log.firstPosition || mayBeLost)
+      return { endPosition: fromPosition, hasGap: true };
     const damage = log.damage.find((range) => range.endPosition > fromPosition);
     const hasGap = damage !== undefined && damage.fromPosition <= readEnd;
     return { endPosition: hasGap ? damage.fromPosition : readEnd, hasGap };
