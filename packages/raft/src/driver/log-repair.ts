@@ -339,7 +339,8 @@ export class LogRepair {
   async #repairRange(range: DamagedRange, mayDiscard: boolean): Promise<number> {
     let repairedCount = 0;
     for (let index = range.fromIndex; index <= range.throughIndex && !this.#isStopped;) {
-      const responses: Responses = (this.#responses = new Map());
+      const responses: Responses = new Map();
+      this.#responses = responses;
       const count = await this.#repairFrom(index, responses);
       if (count > 0) {
         repairedCount += count;
