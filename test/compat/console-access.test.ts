@@ -145,7 +145,7 @@ describeWith('chromium')('the console on a secured cluster', () => {
     const page = await logIn('admin', '/settings?q=diskWarnPercent');
     const dialog = page.getByRole('dialog');
     await page.getByRole('button', { name: 'Edit' }).click();
-    await dialog.getByText('above which the broker logs a warning').waitFor();
+    await dialog.getByText('above which the broker warns').waitFor();
     await dialog.getByLabel('New value').fill('79');
     await dialog.getByRole('button', { name: 'Save' }).click();
     await page.getByRole('row', { name: /79 Set at run time/ }).waitFor();
@@ -153,7 +153,7 @@ describeWith('chromium')('the console on a secured cluster', () => {
     await dialog.getByRole('button', { name: 'Revert' }).click();
     await page.getByRole('row', { name: /diskWarnPercent.*Default/ }).waitFor();
     await page.getByRole('button', { name: '中文' }).click();
-    await page.getByRole('row', { name: /Broker 记录警告/ }).waitFor();
+    await page.getByRole('row', { name: /发出警告/ }).waitFor();
   });
 
   test('clients are found by their user, and a phone shows the lag and the leader', async () => {
