@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { concatBytes, Page, pagePool } from './page.js';
+import { Arena, concatBytes, Page, pagePool } from './page.js';
 
 const KIB = 1024;
 const memoryOf = (page: Page): ArrayBufferLike => page.allocate(1).buffer;
@@ -38,4 +38,15 @@ test('joining views leaves out the bytes between them', () => {
     concatBytes([Buffer.from(text)], page),
   );
   expect(page.join([a!, b!, c!, a!])!.map(String)).toEqual(['abb', 'c', 'a']);
+});
+
+test('an arena gives out separate memory, and the same memory after a reset', () => {
+  const arena = new Arena();
+  const fill = (): Buffer[] =>
+    Array.from({ length: 40 }, (_, i) => arena.allocate(i === 7 ? 2000 * KIB : 70 * KIB).fill(i));
+  const first = fill();
+  expect(first.filter((bytes, i) => bytes[0] !== i || bytes.at(-1) !== i)).toEqual([]);
+  arena.reset();
+  const unshared = fill().flatMap(({ buffer }, i) => (buffer === first[i]!.buffer ? [] : [i]));
+  expect(unshared).toEqual([7]);
 });

@@ -113,6 +113,34 @@ export class Page implements Allocator {
   }
 }
 
+const SLAB_BYTES = 1024 * 1024;
+
+/**
+ * Memory for many Buffers that end together, and then is used again. V8 lets 64 MiB of dead Buffers
+ * accumulate, and malloc keeps their memory even after that.
+ */
+export class Arena implements Allocator {
+  readonly #slabs: Buffer[] = [];
+  #slab = 0;
+  #usedBytes = 0;
+
+  /** The result is valid until {@link reset}. A large one gets a Buffer of its own. */
+  allocate(sizeBytes: number): Buffer {
+    if (sizeBytes > SLAB_BYTES / 4) return Buffer.allocUnsafe(sizeBytes);
+    if (this.#usedBytes + sizeBytes > SLAB_BYTES) {
+      this.#slab++;
+      this.#usedBytes = 0;
+    }
+    const slab = (this.#slabs[this.#slab] ??= Buffer.allocUnsafeSlow(SLAB_BYTES));
+    return slab.subarray(this.#usedBytes, (this.#usedBytes += sizeBytes));
+  }
+
+  reset(): void {
+    this.#slab = 0;
+    this.#usedBytes = 0;
+  }
+}
+
 /** Like `Buffer.concat`, into the memory of `target`. */
 export function concatBytes(parts: readonly Buffer[], target: Allocator): Buffer {
   const bytes = target.allocate(parts.reduce((total, { length }) => total + length, 0));

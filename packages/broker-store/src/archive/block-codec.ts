@@ -1,4 +1,5 @@
 import * as zlib from 'node:zlib';
+import { concatBytes, heapAllocator } from '@raftmq/base';
 import type * as Zstd from 'zstddec' with { 'resolution-mode': 'import' };
 
 /** The index of a codec is its number in the file. */
@@ -7,6 +8,7 @@ export type Codec = (typeof CODECS)[number];
 
 /** Below this size, a call of the compressor costs more than it saves. */
 const COMPRESSED_BYTES_MIN = 256;
+const CODEC_OVERHEAD_BYTES = 256;
 const ZSTD_LEVEL_PARAMETER = 100;
 
 type Convert = (bytes: Buffer, options: object) => Buffer;
@@ -17,18 +19,19 @@ let decoder: Zstd.ZSTDDecoder | undefined;
 /** The best codec that this version of Node.js can write. */
 export const defaultCodec: Codec = native.zstdCompressSync === undefined ? 'deflate' : 'zstd';
 
-/** Returns a new buffer: the number of the codec, then the payload. */
-export function encodeBlock(records: Buffer, codec: Codec): Buffer {
+/** Returns the number of the codec, then the payload, in `memory`. */
+export function encodeBlock(records: Buffer, codec: Codec, memory = heapAllocator): Buffer {
   if (codec !== 'none' && records.length >= COMPRESSED_BYTES_MIN) {
-    const chunkSize = records.length >>> 1;
+    // Even incompressible records fit in one chunk, so zlib copies nothing.
+    const chunkSize = records.length + CODEC_OVERHEAD_BYTES;
     const payload =
       codec === 'zstd'
         ? native.zstdCompressSync!(records, { chunkSize, params: { [ZSTD_LEVEL_PARAMETER]: 1 } })
         : zlib.deflateRawSync(records, { chunkSize, level: 1 });
     if (payload.length < records.length)
-      return Buffer.concat([Buffer.of(CODECS.indexOf(codec)), payload]);
+      return concatBytes([Buffer.of(CODECS.indexOf(codec)), payload], memory);
   }
-  return Buffer.concat([Buffer.of(0), records]);
+  return concatBytes([Buffer.of(0), records], memory);
 }
 
 /**

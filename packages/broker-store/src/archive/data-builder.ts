@@ -1,4 +1,4 @@
-import { readUInt32 } from '@raftmq/base';
+import { Arena, concatBytes, readUInt32 } from '@raftmq/base';
 import { defaultCodec, encodeBlock, type Codec } from './block-codec.js';
 import {
   DATA_HEADER_BYTES,
@@ -73,6 +73,9 @@ export class DataBuilder {
   #openBytes = 0;
   #waiting: WaitingBlock[] = [];
   #waitingBytes = 0;
+  /** The payloads of the waiting blocks, and the blocks that the part has yet to flush. */
+  readonly #payloads = new Arena();
+  readonly #frames = new Arena();
 
   constructor(part: PartWriter, fileId: number, index: IndexBuilder, limits: ArchiveWriteLimits) {
     this.limits = limits;
@@ -133,7 +136,7 @@ export class DataBuilder {
     await eachRecord(block, (bytes, at, command) =>
       this.index.addRecord(extent, bytes, at, command),
     );
-    this.#enqueue(queue, payloadOf(block.stored), block);
+    this.#enqueue(queue, concatBytes([payloadOf(block.stored)], this.#payloads), block);
   }
 
   /** Writes the remaining blocks and the header, and makes the part durable. */
@@ -157,10 +160,19 @@ export class DataBuilder {
     if (this.#waitingBytes < bytesMax) return;
     // Adjacent blocks of a queue can be read from a bucket with one request.
     for (const { contents, row, payload } of this.#waiting.sort((a, b) => a.hash - b.hash)) {
-      const stored = frameBlock(contents, payload, this.#fileId, this.#part.sizeBytes);
+      const stored = frameBlock(
+        contents,
+        payload,
+        this.#fileId,
+        this.#part.sizeBytes,
+        this.#frames,
+      );
       Object.assign(row, this.#part.append(stored));
-      if (this.#part.isFull) await this.#part.flush();
+      if (!this.#part.isFull) continue;
+      await this.#part.flush();
+      this.#frames.reset();
     }
+    this.#payloads.reset();
     this.#waiting = [];
     this.#waitingBytes = 0;
   }
@@ -180,7 +192,7 @@ export class DataBuilder {
     this.#openBytes -= commands.length * COMMAND_BYTES;
     const bytes =
       commands.length === 0 ? records : Buffer.concat([records, encodeCommandFacts(commands)]);
-    this.#enqueue(queue, encodeBlock(bytes, this.limits.codec), {
+    this.#enqueue(queue, encodeBlock(bytes, this.limits.codec, this.#payloads), {
       count,
       recordBytes: bytes.length,
       firstPosition: commands[0]?.position ?? 0,

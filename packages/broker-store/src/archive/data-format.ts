@@ -3,6 +3,7 @@
 import {
   assert,
   crc32,
+  heapAllocator,
   isSafeInt64,
   readInt64,
   readUInt32,
@@ -113,10 +114,11 @@ export function frameBlock(
   payload: Buffer,
   fileId: number,
   at: number,
+  memory = heapAllocator,
 ): Buffer {
   const { recordBytes, count, topicEpoch, fromOffset, firstPosition, lastPosition } = block;
   const queue = 2 * (block.queueId + 1) + Number(block.isLite);
-  const bytes = Buffer.allocUnsafe(BLOCK_HEADER_BYTES_MAX + payload.length);
+  const bytes = memory.allocate(BLOCK_HEADER_BYTES_MAX + payload.length);
   let end: number = blockField.VARINTS;
   for (const value of [payload.length, recordBytes, count, topicEpoch, queue, fromOffset])
     end = writeVarint(bytes, value, end);
