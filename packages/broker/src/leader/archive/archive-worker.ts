@@ -1,6 +1,6 @@
 /* The entry point of the thread that job-thread.ts starts. It has a bundle of its own. */
 
-import { parentPort } from 'node:worker_threads';
+import { parentPort, workerData } from 'node:worker_threads';
 import { nodeDisk } from '@raftmq/base';
 import { writeArchiveFile, type ArchiveJob } from '@raftmq/broker-store';
 import { type JobOutcome } from './job-thread.js';
@@ -8,10 +8,8 @@ import { selectRecords } from './select-records.js';
 
 const respond = (outcome: JobOutcome): void => parentPort!.postMessage(outcome);
 
-parentPort!.on('message', (job: ArchiveJob) => {
-  writeArchiveFile(nodeDisk, job, selectRecords).then(
-    (file) => respond({ file }),
-    ({ name, message, code, input }: Error & { code?: unknown; input?: unknown }) =>
-      respond({ name, message, code, input }),
-  );
-});
+writeArchiveFile(nodeDisk, workerData as ArchiveJob, selectRecords).then(
+  (file) => respond({ file }),
+  ({ name, message, code, input }: Error & { code?: unknown; input?: unknown }) =>
+    respond({ name, message, code, input }),
+);

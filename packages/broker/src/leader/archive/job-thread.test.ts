@@ -7,13 +7,12 @@ import { ManualClock } from '../../testing/single-node.js';
 import { JobThread } from './job-thread.js';
 
 const PROGRAM = `
-const { parentPort, threadId } = require('node:worker_threads');
-parentPort.on('message', ({ name, directory }) => {
-  if (name === 'ok') return parentPort.postMessage({ file: threadId });
-  require('node:fs').writeFileSync(directory + '/' + name + '.data.tmp', '');
-  if (name === 'crash') throw new Error('out of memory');
-  if (name === 'full') parentPort.postMessage({ message: 'no space', code: 'ENOSPC' });
-});`;
+const { parentPort, threadId, workerData: { name, directory } } = require('node:worker_threads');
+setInterval(() => undefined, 1000);
+if (name === 'ok') parentPort.postMessage({ file: threadId });
+else require('node:fs').writeFileSync(directory + '/' + name + '.data.tmp', '');
+if (name === 'crash') throw new Error('out of memory');
+if (name === 'full') parentPort.postMessage({ message: 'no space', code: 'ENOSPC' });`;
 const clock = new ManualClock();
 let directory: string;
 let thread: JobThread;
@@ -29,11 +28,9 @@ afterEach(async () => {
   rmSync(directory, { recursive: true });
 });
 
-test('jobs share a thread until it is idle, and errors keep their code', async () => {
+test('each job has its own thread, and errors keep their code', async () => {
   const first = await run('ok');
   await expect(run('full')).rejects.toMatchObject({ code: 'ENOSPC' });
-  expect(await run('ok')).toBe(first);
-  await clock.advance(60_000);
   expect(await run('ok')).not.toBe(first);
 });
 

@@ -1,14 +1,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { Worker } from 'node:worker_threads';
-import {
-  MqError,
-  nodeDisk,
-  type CancelTimer,
-  type Clock,
-  type ErrorCode,
-  type Logger,
-} from '@raftmq/base';
+import { MqError, nodeDisk, type Clock, type ErrorCode, type Logger } from '@raftmq/base';
 import { writeArchiveFile, type ArchiveFileInfo, type ArchiveJob } from '@raftmq/broker-store';
 import { selectRecords } from './select-records.js';
 
@@ -29,15 +22,15 @@ interface JobThreadOptions {
   readonly program?: string;
 }
 
-const IDLE_MS = 20_000;
 const JOB_TIMEOUT_MS = 30 * 60_000;
 
-/** Runs archive jobs, one at a time, on a worker thread that exists only while there are jobs. */
+/**
+ * Runs archive jobs, one at a time. Each has a worker thread of its own, whose end frees all its memory:
+ * the memory watermark can neither collect the garbage of that thread, nor slow it down.
+ */
 export class JobThread {
   readonly #options: JobThreadOptions;
   #worker: Worker | null = null;
-  #settle: (outcome: JobOutcome) => void = () => undefined;
-  #cancelTimer: CancelTimer = () => undefined;
   #hasWarned = false;
   #isClosed = false;
 
@@ -45,12 +38,12 @@ export class JobThread {
     this.#options = options;
   }
 
-  /** Implements `RunArchiveJob`. If the thread crashes, the job fails and the next starts a new one. */
+  /** Implements `RunArchiveJob`. If the thread crashes, only the job fails. */
   readonly run = async (job: ArchiveJob): Promise<ArchiveFileInfo> => {
     const { logger, program = join(__dirname, 'archive-worker.js') } = this.#options;
     if (this.#isClosed) throw new MqError('HA_NOT_AVAILABLE', 'this replica is stopping');
     // The broker runs from its TypeScript sources, or from the bundle of an application.
-    if (this.#worker === null && !existsSync(program)) {
+    if (!existsSync(program)) {
       if (!this.#hasWarned)
         logger.warn(
           { program },
@@ -59,13 +52,7 @@ export class JobThread {
       this.#hasWarned = true;
       return writeArchiveFile(nodeDisk, job, selectRecords);
     }
-    const worker = (this.#worker ??= this.#start(program));
-    this.#endIn(JOB_TIMEOUT_MS);
-    const outcome = await new Promise<JobOutcome>((resolve) => {
-      this.#settle = resolve;
-      worker.postMessage(job);
-    });
-    this.#endIn(IDLE_MS);
+    const outcome = await this.#runInWorker(program, job);
     if ('file' in outcome) return outcome.file;
     await removeOutput(job).catch(() => undefined);
     const error = outcome.name === 'MqError' ? new MqError(outcome.code as ErrorCode) : new Error();
@@ -75,34 +62,31 @@ export class JobThread {
   /** Ends the thread. A running job fails. */
   async close(): Promise<void> {
     this.#isClosed = true;
-    this.#cancelTimer();
-    await this.#end();
+    await this.#worker?.terminate();
   }
 
-  #start(program: string): Worker {
-    const worker = new Worker(program);
-    let reason = 'no error';
-    worker.on('message', (outcome: JobOutcome) => this.#settle(outcome));
-    worker.on('error', (error) => (reason = error.message));
-    worker.on('exit', (exitCode) => {
-      if (this.#worker !== worker) return;
-      this.#worker = null;
-      this.#settle({ message: `the archive worker exited with code ${exitCode} (${reason})` });
+  /** Resolves when the thread has ended. */
+  #runInWorker(program: string, job: ArchiveJob): Promise<JobOutcome> {
+    const worker = (this.#worker = new Worker(program, { workerData: job }));
+    const end = (): void => void worker.terminate();
+    const cancelTimer = this.#options.clock.setTimer(JOB_TIMEOUT_MS, end);
+    let outcome: JobOutcome = {
+      message: 'the archive worker was stopped before it finished its job',
+    };
+    worker.on('message', (response: JobOutcome) => {
+      outcome = response;
+      end();
     });
-    return worker;
-  }
-
-  #endIn(delayMs: number): void {
-    this.#cancelTimer();
-    if (this.#worker !== null)
-      this.#cancelTimer = this.#options.clock.setTimer(delayMs, () => void this.#end());
-  }
-
-  async #end(): Promise<void> {
-    const [worker, settle] = [this.#worker, this.#settle];
-    this.#worker = null;
-    await worker?.removeAllListeners('message').terminate();
-    settle({ message: 'the archive worker was stopped before it finished its job' });
+    worker.on('error', ({ message }) => {
+      outcome = { message: `the archive worker crashed (${message})` };
+    });
+    return new Promise((resolve) => {
+      worker.on('exit', () => {
+        cancelTimer();
+        this.#worker = null;
+        resolve(outcome);
+      });
+    });
   }
 }
 
