@@ -38,6 +38,7 @@ test('one request changes several settings, and may repeat values that already a
     'traceTopicEnable=true',
     'brokerPermission=6',
     'brokerIP1=127.0.0.1',
+    'brokerIP2=127.0.0.1',
   ];
   expect(await update(...lines)).toBe('');
   expect(await shown()).toEqual(expect.arrayContaining(lines));

@@ -9,6 +9,7 @@ import {
 } from '@raftmq/protocol';
 import { type FrameContent } from '@raftmq/rpc';
 import { LIVE_SETTINGS } from '../../config/live-settings.js';
+import { configuredPeers, internalHost } from '../../config/node-settings.js';
 import { BROKER_KEYS, rocketMqSettings } from '../../config/rocketmq-keys.js';
 import { putClusterWide, type Call, type RemotingServices } from './call.js';
 
@@ -23,6 +24,7 @@ function shownSettings({
   const master = isAsync ? 'ASYNC_MASTER' : 'SYNC_MASTER';
   return {
     ...rocketMqSettings(settings),
+    brokerIP2: internalHost(settings, configuredPeers(settings)),
     brokerId: String(leads ? 0 : followerBrokerId(settings.nodeId, slaveId === settings.nodeId)),
     brokerRole: leads ? master : 'SLAVE',
     // `mqadmin exportMetrics` reports this as the number of processors.
