@@ -75,8 +75,8 @@ export class ArchiveChecker {
   /** By log: see {@link discardBegins}. */
   readonly #othersFirstIndex = new WeakMap<object, number>();
   #endPosition = 0;
-  /** The highest index at which a log has started after a deletion. */
-  #highestFirstIndex = 0;
+  /** The latest entry that a log has deleted, which is therefore committed. */
+  #lastDeleted = { index: 0, term: 0 };
 
   constructor(
     world: World,
@@ -136,7 +136,7 @@ export class ArchiveChecker {
       if (file.locatedAt > index) file.locatedAt = Infinity;
     }
     this.changes = this.changes.filter((change) => change.index <= index);
-    this.#highestFirstIndex = Math.min(this.#highestFirstIndex, index + 1);
+    if (this.#lastDeleted.index > index) this.#lastDeleted = { index: 0, term: 0 };
     for (const [path, at] of this.foundAt) if (at > index) this.foundAt.delete(path);
     for (const [location, at] of this.trackedAt)
       if (at > index) this.trackedAt.set(location, Infinity);
@@ -239,15 +239,14 @@ export class ArchiveChecker {
    * and in the oldest state with which the node could lead after a power loss.
    */
   checkDeletion(node: BrokerNode, what: string, effect: () => void): void {
-    const { durableIndex = 0, stateMachine } = node.application ?? {};
+    const { durableIndex = 0 } = node.application ?? {};
     const { lastIndex } = this.#oracle;
     // A replica that discards its damaged log for a snapshot never serves from its checkpoint again.
     const isDiscarding = durableIndex > (node.log?.lastIndex ?? 0);
     const savedIndex = isDiscarding ? 0 : durableIndex;
     // One that another log has left behind takes the files of a later catalog. It must apply that catalog
     // to be elected. A slave can be promoted without it, and then finds the files on its disk, but no object.
-    const isBehind = (stateMachine?.appliedIndex ?? Infinity) + 1 < this.#highestFirstIndex;
-    const listedIndex = isBehind ? lastIndex : savedIndex;
+    const listedIndex = this.#isLeftBehind(node) ? lastIndex : savedIndex;
     const locatedIndex = this.#nodes().length === 2 && !isDiscarding ? savedIndex : listedIndex;
     const views = [
       ['keeps-live-messages', lastIndex, lastIndex],
@@ -279,7 +278,9 @@ export class ArchiveChecker {
     const isInLog = ({ entry }: CommittedMessage): boolean => node.durable.holds(entry, true);
     const before = this.live().filter(isInLog);
     this.checkDeletion(node, what, effect);
-    this.#highestFirstIndex = Math.max(this.#highestFirstIndex, node.log?.firstIndex ?? 0);
+    const index = (node.log?.firstIndex ?? 0) - 1;
+    if (index > this.#lastDeleted.index)
+      this.#lastDeleted = { index, term: node.log!.termAt(index) };
     // A master is the only voter of its pair.
     if (nodes.length === 2) return;
     const counts = (one: BrokerNode, file: WrittenFile): boolean =>
@@ -313,6 +314,13 @@ export class ArchiveChecker {
   #isReplicatedAgain({ log }: BrokerNode, { entry }: CommittedMessage): boolean {
     if (log === null || entry.index <= log.lastIndex) return false;
     return entry.index >= (this.#othersFirstIndex.get(log) ?? Infinity);
+  }
+
+  /** Whether its log lacks a committed entry that another has deleted, so that it cannot be elected. */
+  #isLeftBehind({ log }: BrokerNode): boolean {
+    const { index, term } = this.#lastDeleted;
+    if (log === null || index < log.firstIndex) return false;
+    return index > log.lastIndex || log.termAt(index) !== term;
   }
 
   /** By the files that are listed at `index`, and the objects that are listed at `locatedIndex`. */
