@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals';
 import { chart } from '../../bench/peers/chart.js';
-import { report } from '../../bench/peers/report.js';
+import { report, runs } from '../../bench/peers/report.js';
 import { withRow, type Cells, type RowResult } from '../../bench/peers/results.js';
 
 const row = (date: string, cells: Cells): RowResult => ({
@@ -14,7 +14,7 @@ const lost = row('2026-02-02', { raftmq: {}, rocketmq: { version: '5.5.1', ratio
 
 test('a new row replaces only itself, and each row keeps its date and versions', () => {
   const results = withRow({ send: won, pull: won }, 'pull', lost);
-  expect(report(results)).toMatch(
+  expect(runs(results)).toMatch(
     /^- `send`: 2026-01-01.* 5\.5\.0\.\n- `pull`: 2026-02-02.* 5\.5\.1\.$/m,
   );
   expect(chart(results, 'zh')).toMatch(
