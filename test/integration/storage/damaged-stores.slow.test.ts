@@ -84,7 +84,7 @@ async function receive(consumer: SimpleConsumer, count: number): Promise<string>
 }
 
 async function expectResolved(cluster: Cluster, node: ClusterNode, store: string): Promise<void> {
-  const note = `note broker-a replica ${node.id}[, \\d]*: damage in its "${store}" directory was resolved`;
+  const note = `note \\[damage-resolved\\] broker-a replica ${node.id}[, \\d]*: damage in its "${store}" directory was resolved`;
   await cluster.eventually('doctor finds all well, and notes the damage', async () => {
     expect(await cluster.transcript('doctor')).toMatch(new RegExp(`^0 all is well.*${note}`, 's'));
     return true;
