@@ -147,7 +147,7 @@ export class ReadQueue {
   readonly #receive: (bytes: Buffer) => void;
   #pages: RingQueue<Page> | null = null;
   #isMeasured = false;
-  /** Of the bytes that are being handled, in whole milliseconds. */
+  /** Of the bytes that are being handled. */
   #waitedMs = 0;
   /** When the queue last began to fill, and how many pages it has delivered since. */
   #startedAtBusyMs = 0;
@@ -226,7 +226,7 @@ export class ReadQueue {
 
   /** A throttled client waits for its own limit, and not for the server. */
   #deliver(bytes: Buffer, waitedMs: number): void {
-    this.#waitedMs = isThrottled(this.#socket) ? 0 : Math.round(waitedMs);
+    this.#waitedMs = isThrottled(this.#socket) ? 0 : waitedMs;
     this.#receive(bytes);
     this.#waitedMs = 0;
   }

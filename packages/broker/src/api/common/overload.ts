@@ -104,7 +104,7 @@ export class Overload {
   /** Since when more than a few sends have been in flight, without a stall. */
   #queuedSinceMs = Infinity;
   #lateSends = 0;
-  #lateAtMs = -Infinity;
+  #lateAtMs = 0;
   /** The last refusal for any lack of capacity, here or at the leader. */
   #limitedAtMs = -Infinity;
   #refusedAtMs = -Infinity;
