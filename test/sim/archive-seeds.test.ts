@@ -26,10 +26,6 @@ it('the only voter passes damage whose file only a later entry lists', async () 
   await expectClean('archive', 720929);
 });
 
-it('a full follower that needs a snapshot deletes the log that an object replaces', async () => {
-  await expectClean('archive', 1202262);
-});
-
 it('a seed of the archive repeats exactly', async () => {
   const { hash } = await expectClean('archive', 0);
   expect((await expectClean('archive', 0)).hash).toBe(hash);

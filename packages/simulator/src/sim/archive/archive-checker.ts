@@ -75,8 +75,6 @@ export class ArchiveChecker {
   /** By log: see {@link discardBegins}. */
   readonly #othersFirstIndex = new WeakMap<object, number>();
   #endPosition = 0;
-  /** The latest entry that a log has deleted, which is therefore committed. */
-  #lastDeleted = { index: 0, term: 0 };
 
   constructor(
     world: World,
@@ -136,7 +134,6 @@ export class ArchiveChecker {
       if (file.locatedAt > index) file.locatedAt = Infinity;
     }
     this.changes = this.changes.filter((change) => change.index <= index);
-    if (this.#lastDeleted.index > index) this.#lastDeleted = { index: 0, term: 0 };
     for (const [path, at] of this.foundAt) if (at > index) this.foundAt.delete(path);
     for (const [location, at] of this.trackedAt)
       if (at > index) this.trackedAt.set(location, Infinity);
@@ -236,28 +233,20 @@ export class ArchiveChecker {
 
   /**
    * Runs a deletion, and checks that the node keeps every live message: both in the committed state,
-   * and in the oldest state with which the node could lead after a power loss.
+   * and in the state to which a power loss would return the node.
    */
   checkDeletion(node: BrokerNode, what: string, effect: () => void): void {
     const { durableIndex = 0 } = node.application ?? {};
-    const { lastIndex } = this.#oracle;
     // A replica that discards its damaged log for a snapshot never serves from its checkpoint again.
     const isDiscarding = durableIndex > (node.log?.lastIndex ?? 0);
-    const savedIndex = isDiscarding ? 0 : durableIndex;
-    // One that another log has left behind takes the files of a later catalog. It must apply that catalog
-    // to be elected. A slave can be promoted without it, and then finds the files on its disk, but no object.
-    const listedIndex = this.#isLeftBehind(node) ? lastIndex : savedIndex;
-    const locatedIndex = this.#nodes().length === 2 && !isDiscarding ? savedIndex : listedIndex;
     const views = [
-      ['keeps-live-messages', lastIndex, lastIndex],
-      ['checkpoint-comes-first', listedIndex, locatedIndex],
+      ['keeps-live-messages', this.#oracle.lastIndex],
+      ['checkpoint-comes-first', isDiscarding ? 0 : durableIndex],
     ] as const;
-    const held = views.map(([, index, located]) =>
-      this.live(index).filter(this.#heldBy(node, index, located)),
-    );
+    const held = views.map(([, index]) => this.live(index).filter(this.#heldBy(node, index)));
     effect();
-    views.forEach(([invariant, index, located], i) => {
-      const holds = this.#heldBy(node, index, located);
+    views.forEach(([invariant, index], i) => {
+      const holds = this.#heldBy(node, index);
       const lost = held[i]!.find(
         (message) =>
           !holds(message) &&
@@ -278,9 +267,6 @@ export class ArchiveChecker {
     const isInLog = ({ entry }: CommittedMessage): boolean => node.durable.holds(entry, true);
     const before = this.live().filter(isInLog);
     this.checkDeletion(node, what, effect);
-    const index = (node.log?.firstIndex ?? 0) - 1;
-    if (index > this.#lastDeleted.index)
-      this.#lastDeleted = { index, term: node.log!.termAt(index) };
     // A master is the only voter of its pair.
     if (nodes.length === 2) return;
     const counts = (one: BrokerNode, file: WrittenFile): boolean =>
@@ -316,25 +302,13 @@ export class ArchiveChecker {
     return entry.index >= (this.#othersFirstIndex.get(log) ?? Infinity);
   }
 
-  /** Whether its log lacks a committed entry that another has deleted, so that it cannot be elected. */
-  #isLeftBehind({ log }: BrokerNode): boolean {
-    const { index, term } = this.#lastDeleted;
-    if (log === null || index < log.firstIndex) return false;
-    return index > log.lastIndex || log.termAt(index) !== term;
-  }
-
-  /** By the files that are listed at `index`, and the objects that are listed at `locatedIndex`. */
-  #heldBy(
-    node: BrokerNode,
-    index: number,
-    locatedIndex: number,
-  ): (message: CommittedMessage) => boolean {
+  #heldBy(node: BrokerNode, index: number): (message: CommittedMessage) => boolean {
     const known = new Map<WrittenFile, boolean>();
     const has = (file: WrittenFile): boolean => {
       if (file.listedAt > index) return false;
       let isHeld = known.get(file);
       if (isHeld === undefined) {
-        const parts = file.locatedAt <= locatedIndex ? (['index'] as const) : PARTS;
+        const parts = file.locatedAt <= index ? (['index'] as const) : PARTS;
         known.set(file, (isHeld = parts.every((part) => this.hasPart(node, file.info, part))));
       }
       return isHeld;
