@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from '@jest/globals';
 import { isMqError } from '@raftmq/base';
 import { entryEnd, type Entry } from '@raftmq/raft';
-import { SEGMENT_HEAD_SIZE_BYTES } from './segment-head.js';
+import { HEADER_COPY_OFFSET, SEGMENT_HEAD_SIZE_BYTES } from './segment-head.js';
 import { makeEntries, makeEntriesBehind } from '../testing/entries.js';
 import { frames, LogFixture, readAll } from './testing/log-fixture.js';
 import { RecordingDisk } from './testing/recording-disk.js';
@@ -298,6 +298,15 @@ describe('files of the directory', () => {
     bytes[3]! ^= 1;
     fs.writeFileSync(fixture.segment(0), bytes);
     expect(frames(await openedEntries())).toEqual(frames(entries));
+  });
+
+  it('get the copy of their header back if the sync of a new segment lost it', async () => {
+    await written();
+    const head = fs.readFileSync(fixture.segment(0));
+    const copy = Buffer.from(head.subarray(HEADER_COPY_OFFSET));
+    fs.writeFileSync(fixture.segment(0), head.fill(0, 8192));
+    await written();
+    expect(fs.readFileSync(fixture.segment(0)).subarray(HEADER_COPY_OFFSET)).toEqual(copy);
   });
 
   it('must exist when the replica has had a log', async () => {
