@@ -22,3 +22,11 @@ test.each(Object.entries(sourceMutations))(
     }
   },
 );
+
+test('an edit cannot use a variable that the bundler has renamed', () => {
+  const program = '// packages/a.ts\nconst { store: store2 } = failure;\nreopen();';
+  expect(() => edited(program, ['a.ts', 'reopen();', 'if (store) reopen();'])).toThrow(
+    'renamed store to store2',
+  );
+  expect(edited(program, ['a.ts', 'reopen();', 'if (failure.store) reopen();'])).toContain('if (');
+});

@@ -348,8 +348,8 @@ export const sourceMutations = {
   ]),
   'state-damage-ignored': inBroker('a replica keeps running on a damaged state store', [
     FAULTS,
-    'this.#reopenFor(failure);',
-    "if (store !== 'state' || !isDamage) this.#reopenFor(failure);",
+    'if (this.#reopensFor !== null) return',
+    'if (this.#reopensFor !== null && !this.#isStateDamaged) return',
   ]),
   'damaged-queue-kept': inBroker('a replica reopens its data with the damaged ConsumeQueue file', [
     FAULTS,
@@ -547,7 +547,7 @@ export const NO_ASSERTIONS: Edit = ['base/src/assert.ts', 'if (!condition)', 'if
 
 /**
  * Applies an edit to the text of a bundle.
- * @throws Error unless the edit matches exactly once
+ * @throws Error unless the edit matches exactly once, and uses no name that the bundler has changed
  */
 export function edited(program: string, [file, from, to]: Edit): string {
   // The bundler numbers names that occur in several sources.
@@ -559,8 +559,9 @@ export function edited(program: string, [file, from, to]: Edit): string {
   );
   const pattern = new RegExp(literals.join('.*?'), 'g');
   let count = 0;
-  const replacement = (): string => {
+  const replacement = (match: string, at: number, source: string): string => {
     count++;
+    checkNames(to, source.slice(0, at + match.length));
     return to;
   };
   // The bundler puts the path of each source in front of what comes from it.
@@ -574,4 +575,18 @@ export function edited(program: string, [file, from, to]: Edit): string {
       `"${from}" occurs ${count} times in the bundled ${file}, expected once; update sim/cluster/edits.ts`,
     );
   return parts.join('');
+}
+
+/** A variable that the bundler has numbered would silently become a global of the same name. */
+function checkNames(replacement: string, precedingCode: string): void {
+  const variables = (code: string): string[] =>
+    code.replace(/'.*?'|".*?"/g, '').match(/(?<![.#\w])[a-z]\w*\b(?!:)/gi) ?? [];
+  const preceding = variables(precedingCode);
+  for (const name of variables(replacement)) {
+    const bundled = preceding.findLast((one) => one.replace(/\d+$/, '') === name) ?? name;
+    if (bundled !== name)
+      throw new Error(
+        `the bundler has renamed ${name} to ${bundled}; write "${replacement}" without it in sim/cluster/edits.ts`,
+      );
+  }
 }
