@@ -497,7 +497,8 @@ export class SimNode<A extends Application = Application> implements WatchedNode
         retentionMs: 72 * 3_600_000,
         retentionBytes: 0,
       },
-      logger,
+      // The log reports a rebuilt header or index file only in this way.
+      logger: { ...logger, warn: (_, text) => text.startsWith('damaged') && this.#foundDamage() },
       clock,
       onFailure: (error) => this.#failed('no-crash', error),
       peers: {
@@ -636,10 +637,15 @@ export class SimNode<A extends Application = Application> implements WatchedNode
     await disk.makeDirectory(state);
   }
 
+  #foundDamage(): void {
+    if (this.#appended !== null) return;
+    const message = `n${this.id} finds damage in its log after a mere crash`;
+    this.#shared.world.violate('no-false-damage', message);
+  }
+
   #opened(log: CommitLog): void {
     const { world, committed } = this.#shared;
-    if (log.isIncomplete && this.#appended === null)
-      world.violate('no-false-damage', `n${this.id} finds damage in its log after a mere crash`);
+    if (log.isIncomplete) this.#foundDamage();
     if (this.isReplaced) {
       this.#log = log;
       return;
