@@ -26,6 +26,10 @@ it('the only voter passes damage whose file only a later entry lists', async () 
   await expectClean('archive', 720929);
 });
 
+it('a power loss during a promotion takes only unconfirmed entries', async () => {
+  await expectClean('archive', 1001962607152);
+});
+
 it('a seed of the archive repeats exactly', async () => {
   const { hash } = await expectClean('archive', 0);
   expect((await expectClean('archive', 0)).hash).toBe(hash);

@@ -59,6 +59,8 @@ export interface Invariant {
   opened?(node: WatchedNode, log: OpenedLog): void;
   /** A process came up with the log and applied index it recovered. */
   booted?(node: WatchedNode): void;
+  /** A process ended, for any reason. */
+  died?(node: WatchedNode): void;
 }
 
 /** One history of committed entries, as first seen on any node. */

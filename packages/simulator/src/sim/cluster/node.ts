@@ -801,6 +801,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
     this.#shared.network.nodeDown(this.id, noticed);
     this.disk.processDied();
     this.#shared.onDeath(this);
+    for (const invariant of this.invariants) invariant.died?.(this);
     const isRestarting = this.#isRestarting && reason === 'stopped';
     this.#isRestarting = false;
     if (this.#keepUp || isRestarting)

@@ -1,4 +1,5 @@
 import { type Prng } from '@raftmq/base';
+import { type Entry } from '@raftmq/raft';
 import { type Invariant, type WatchedNode } from './invariants.js';
 import { type Load } from './load.js';
 import { type SimNode } from './node.js';
@@ -22,6 +23,8 @@ export class SyncPairOperator implements Invariant {
   /** The time of the next step. */
   #dueAtMs = 0;
   #failsNext = false;
+  /** The committed entries that the slave had yet to sync when its promotion began. */
+  #unsynced: readonly Entry[] = [];
 
   constructor(pair: OperatedPair & { readonly load: Load }, random: Prng) {
     this.#pair = pair;
@@ -44,6 +47,15 @@ export class SyncPairOperator implements Invariant {
       this.#failsNext = this.#random.withProbability(0.5);
       if (this.#failsNext) this.#disturb(master, this.#other(master));
     });
+  }
+
+  /** A crash during a promotion ends the history before the first entry that is not durable. */
+  died(slave: WatchedNode): void {
+    const lost = this.#unsynced.find(
+      (one) => !slave.isPast(one.index) && !slave.durable.holds(one),
+    );
+    this.#unsynced = [];
+    if (lost !== undefined) this.#loseBehind(slave, lost.index - 1);
   }
 
   #wait(unitsMax: number): void {
@@ -116,6 +128,7 @@ export class SyncPairOperator implements Invariant {
     if (slave.role.writable) {
       world.note(slave.id, 'promoted');
       this.promotions++;
+      this.#unsynced = [];
       if (this.#random.withProbability(0.2)) failed.replaceDisk();
       return this.#return(failed);
     }
@@ -128,12 +141,18 @@ export class SyncPairOperator implements Invariant {
   }
 
   #replace(failed: SimNode, slave: SimNode): void {
-    const { world, committed } = this.#pair;
     failed.isReplaced = true;
-    const heldIndex = committed.heldBy(slave.chain);
-    if (heldIndex === committed.lastIndex) return;
-    world.note(slave.id, `entries ${heldIndex + 1}..${committed.lastIndex} are lost`);
-    committed.loseBehind(heldIndex);
-    this.#pair.lostBehind(heldIndex);
+    const heldIndex = this.#pair.committed.heldBy(slave.chain);
+    this.#unsynced = slave.read(slave.durableIndex + 1, heldIndex);
+    this.#loseBehind(slave, heldIndex);
+  }
+
+  /** `confirmed-survives` judges each loss. */
+  #loseBehind(slave: WatchedNode, index: number): void {
+    const { world, committed } = this.#pair;
+    if (index >= committed.lastIndex) return;
+    world.note(slave.id, `entries ${index + 1}..${committed.lastIndex} are lost`);
+    committed.loseBehind(index);
+    this.#pair.lostBehind(index);
   }
 }
