@@ -16,6 +16,8 @@ const SEGMENT_REST_FRACTION = 1 / 4;
 /** An idle replica may keep this much log that is archived. */
 const IDLE_MIN_BYTES = 1024 * 1024;
 
+type EntryReader = (position: number) => Promise<Entry>;
+
 /** Decides how much of the log to archive. */
 export class LogPlanner {
   readonly #options: ArchiverOptions;
@@ -45,11 +47,12 @@ export class LogPlanner {
     const { log } = this.#options;
     this.#idle.lastEnd = Math.min(this.#idle.lastEnd, fromPosition);
     if (fromPosition >= endPosition) return fromPosition;
+    const entryAt = entryReader(this.#options);
     if (this.#duePosition <= fromPosition)
       this.#duePosition =
         dueBySize(range, conditions) ??
-        (await this.#dueAsDead(range, conditions)) ??
-        (await this.#dueByAge(range, conditions)) ??
+        (await this.#dueAsDead(range, conditions, entryAt)) ??
+        (await this.#dueByAge(range, conditions, entryAt)) ??
         this.#dueAsRest(range, conditions) ??
         this.#dueAsIdle(range, conditions) ??
         fromPosition;
@@ -62,16 +65,20 @@ export class LogPlanner {
     return endOfEntry(log, log.indexAt(limit - 1));
   }
 
-  async #dueByAge(range: PositionRange, conditions: Conditions): Promise<number | null> {
+  async #dueByAge(
+    range: PositionRange,
+    conditions: Conditions,
+    entryAt: EntryReader,
+  ): Promise<number | null> {
     const { log, settings } = this.#options;
     const { nowMs, limits } = conditions;
     const dueMs = nowMs - settings.archiveAfterMs;
-    const oldestMs = await this.#oldestMs(range, limits.minJobBytes);
+    const oldestMs = await this.#oldestMs(range, limits.minJobBytes, entryAt);
     if (oldestMs === null || oldestMs > dueMs) return null;
     const position = range.fromPosition + jobBytesMax(conditions);
     if (position < range.endPosition) {
       if (this.#full.position !== position)
-        this.#full = { position, atMs: (await this.#entryAt(position)).storeTimestampMs };
+        this.#full = { position, atMs: (await entryAt(position)).storeTimestampMs };
       if (this.#full.atMs <= dueMs) return position;
     }
     const waitMs = Math.min(settings.archiveAfterMs * BATCH_WAIT_FRACTION, limits.maxBatchWaitMs);
@@ -82,7 +89,7 @@ export class LogPlanner {
     ];
     while (low < high) {
       const middle = Math.ceil((low + high) / 2);
-      if ((await this.#entryAt(log.positionOf(middle))).storeTimestampMs <= dueMs) low = middle;
+      if ((await entryAt(log.positionOf(middle))).storeTimestampMs <= dueMs) low = middle;
       else high = middle - 1;
     }
     return endOfEntry(log, low);
@@ -92,13 +99,12 @@ export class LogPlanner {
   async #oldestMs(
     { fromPosition, endPosition }: PositionRange,
     ignoredBytesMax: number,
+    entryAt: EntryReader,
   ): Promise<number | null> {
     if (this.#oldest.position < fromPosition) this.#oldest = { position: fromPosition, atMs: null };
     const oldest = this.#oldest;
-    const slicer = new Slicer(this.#options.clock);
     while (oldest.atMs === null && oldest.position < endPosition) {
-      if (slicer.isDue) await slicer.pause();
-      const entry = await this.#entryAt(oldest.position);
+      const entry = await entryAt(oldest.position);
       const counts =
         entry.position - fromPosition >= ignoredBytesMax ||
         recordStarts(entry).some((at) => isArchivable(entry, at));
@@ -112,6 +118,7 @@ export class LogPlanner {
   async #dueAsDead(
     range: PositionRange,
     { limits, isDiskShort }: Conditions,
+    entryAt: EntryReader,
   ): Promise<number | null> {
     const { fromPosition, endPosition } = range;
     const { log, clock } = this.#options;
@@ -126,7 +133,7 @@ export class LogPlanner {
     let recordPosition = 0;
     for (let taken = 1; taken <= SAMPLES; taken++) {
       const position = fromPosition + Math.floor((taken - 0.5) * strideBytes);
-      const entry = await this.#entryAt(position);
+      const entry = await entryAt(position);
       const at = recordStartAt(entry, position - entry.position, recordPosition - entry.position);
       if (at === null) continue;
       recordPosition = entry.position + at;
@@ -187,12 +194,19 @@ export class LogPlanner {
       nowMs - idle.sinceMs >= limits.intervalMs;
     return isDue ? (idle.lastEnd = endPosition) : null;
   }
+}
 
-  async #entryAt(position: number): Promise<Entry> {
-    const entry = await this.#options.log.entryAt(position);
-    if (entry !== null) return entry;
+/** Reads the entries of one plan. A read of a cached entry copies and verifies up to 48 MiB at once. */
+function entryReader({ log, clock }: ArchiverOptions): EntryReader {
+  const slicer = new Slicer(clock);
+  let last: Entry | null = null;
+  return async (position) => {
+    if (last !== null && last.position <= position && position < entryEnd(last)) return last;
+    if (slicer.isDue) await slicer.pause();
+    last = await log.entryAt(position);
+    if (last !== null) return last;
     throw new MqError('PRECONDITION_FAILED', `the log no longer has position ${position}`);
-  }
+  };
 }
 
 /** The position after an entry that is in the log, or directly precedes it. */
