@@ -91,6 +91,6 @@ function wireStatus(error: MqError | null): { code: number; message: string } {
 }
 
 function* wireLetters(letters: readonly DeadLetter[]): Iterable<adminProto.DeadLetter> {
-  for (const letter of letters)
-    yield { ...letter, tag: letter.tag ?? '', properties: Object.fromEntries(letter.properties) };
+  for (const { tag, properties, ...letter } of letters)
+    yield { ...letter, tag: tag ?? '', properties: Object.fromEntries(properties) };
 }

@@ -37,7 +37,7 @@ export type ResendCheck = (origin: Origin, target: ResendTarget) => void;
 /** A dead letter without its body. */
 export interface DeadLetter extends Omit<adminProto.DeadLetter, 'tag' | 'properties'> {
   readonly tag: string | null;
-  /** The user properties set by the producer. */
+  /** The user properties set by the producer. Each read decodes them. */
   readonly properties: ReadonlyMap<string, string>;
 }
 
@@ -400,8 +400,11 @@ function letterOf(record: Buffer, origin: Origin, row: TopicRow, offset: number)
   const message = decodeStoredMessage(record);
   const { properties, userProperties } = message;
   const isFull = hasLargeProperties(record);
-  const own = userProperties.flatMap((name, i) =>
-    i % 2 === 0 && !addedNames.has(name) ? [[name, userProperties[i + 1]!] as const] : [],
+  // A page can have a million properties. As objects, they would stall the garbage collector.
+  const ownJson = JSON.stringify(
+    userProperties.flatMap((name, i) =>
+      i % 2 === 0 && !addedNames.has(name) ? [[name, userProperties[i + 1]!]] : [],
+    ),
   );
   return {
     queueOffset: message.queueOffset,
@@ -417,7 +420,9 @@ function letterOf(record: Buffer, origin: Origin, row: TopicRow, offset: number)
     storedMs: message.storeTimestampMs,
     tag: message.tag,
     keys: message.keys,
-    properties: new Map(own),
+    get properties() {
+      return new Map(JSON.parse(ownJson) as [string, string][]);
+    },
     bodySizeBytes: message.body.length,
     resent: row.resolved.has(offset) && !row.discarded.has(offset),
     discarded: row.discarded.has(offset),
