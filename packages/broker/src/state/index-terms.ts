@@ -1,7 +1,7 @@
 import { type TermSink } from '@raftmq/broker-store';
 import { isStoredMessage, StoredView } from '@raftmq/protocol';
 import { ENTRY_HEADER_SIZE_BYTES, entryType, type Entry } from '@raftmq/raft';
-import { commandTerms, decodeCommand, isCommandMagic } from './commands/index.js';
+import { isCommandMagic, recordTerms } from './commands/index.js';
 
 /**
  * Receives the message index terms (not Raft terms) of applied entries; see {@link
@@ -27,7 +27,7 @@ export function collectTerms(entry: Entry, sink: TermSink, whole = entry): void 
       message.read(frame, at, sizeBytes);
       sink.message(message, entry.position + at);
     } else if (isCommandMagic(frame.readUInt32BE(at + 4))) {
-      commandTerms(decodeCommand(frame, at, sizeBytes), sink, whole.position);
+      recordTerms(frame, at, sink, whole.position);
     }
     at += sizeBytes;
   }

@@ -17,10 +17,9 @@ import { fifoQueueId, isStoredMessage, StoredView } from '@raftmq/protocol';
 import { ENTRY_HEADER_SIZE_BYTES, type Entry } from '@raftmq/raft';
 import {
   COMMAND_HEADER_SIZE_BYTES,
-  commandTerms,
-  decodeCommand,
   isCommandMagic,
   isRunHead,
+  recordTerms,
 } from './commands/index.js';
 import { rowSizeBytes, rowTerms, RUN_ROW_SIZE_BYTES, runRow } from './commands/message-run.js';
 import { type RecentSends } from './recent-sends.js';
@@ -96,8 +95,7 @@ export class StagedEntry {
     if (terms === null) return;
     for (let at = this.end; this.#sizeAt(at) > 0; at += this.#sizeAt(at)) {
       if (this.#read(view, at)) terms.message(view, position + at);
-      else if (isCommandMagic(readUInt32(frame, at + 4)))
-        commandTerms(decodeCommand(frame, at, this.#sizeAt(at)), terms, position);
+      else if (isCommandMagic(readUInt32(frame, at + 4))) recordTerms(frame, at, terms, position);
       yield;
     }
   }

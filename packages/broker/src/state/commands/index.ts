@@ -314,6 +314,13 @@ export function applyCommand(
   return kind.apply(context, command);
 }
 
+/** Like {@link commandTerms} for the record at `bytes[at]`. Decodes only the kinds that have terms. */
+export function recordTerms(bytes: Buffer, at: number, sink: TermSink, position: number): void {
+  const kind = byNumber.get(readUInt32(bytes, at + 4) - COMMAND_MAGIC);
+  if (kind === undefined || kind.terms !== undefined)
+    commandTerms(decodeCommand(bytes, at, readUInt32(bytes, at)), sink, position);
+}
+
 /** Passes a command's index terms to `sink`; see {@link CommandKind.terms}. */
 export function commandTerms(command: Command, sink: TermSink, position: number): void {
   (kinds[command.kind] as CommandKind<Command>).terms?.(command, sink, position);
