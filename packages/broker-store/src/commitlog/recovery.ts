@@ -15,11 +15,9 @@ import {
   type RecoveryOptions,
 } from './segment-files.js';
 import {
-  encodeHeaderCopy,
   encodeSegmentHeader,
   fileOffsetOf,
   FIRST_ORIGIN,
-  HEADER_COPY_OFFSET,
   SEGMENT_HEAD_SIZE_BYTES,
   segmentFileName,
   type DurableMark,
@@ -366,9 +364,6 @@ async function openLast(recovery: Recovery, found: FoundSegment): Promise<Segmen
   }
   if (segment.end < fileEnd) await file.truncate(end);
   await file.write([encodeSegmentHeader(segment)], 0);
-  // The sync that created the file may have failed, and then no entry was written.
-  if (segment.end === origin.start)
-    await file.write([encodeHeaderCopy(segment)], HEADER_COPY_OFFSET);
   await rewrite(file, segment.offsetOf(durableEnd), end);
   await file.sync();
   const settled = { durableEnd: segment.end, batchEnd: segment.end, strict, followed: false };

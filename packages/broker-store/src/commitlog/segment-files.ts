@@ -12,6 +12,7 @@ import { quarantinePath } from './quarantine.js';
 import { logCorrupted, scanEntries } from './scan.js';
 import {
   decodeSegmentHeader,
+  encodeHeaderCopy,
   encodeSegmentHeader,
   FIRST_ORIGIN,
   HEADER_COPY_OFFSET,
@@ -148,6 +149,10 @@ export async function openSegments(
           ? origin
           : await rebuildHeader(options, file, head, Number(name), found.at(-1));
         if (own === null) throw headerDamaged(path, origin);
+        // The sync that created the file may have failed, and then no entry was written.
+        const isEmpty = file.sizeBytes() <= SEGMENT_HEAD_SIZE_BYTES;
+        if (isEmpty && headerOf(head.subarray(HEADER_COPY_OFFSET), own.start) === null)
+          await file.write([encodeHeaderCopy(own)], HEADER_COPY_OFFSET);
         const rebuilt = isOwn ? head : await readOrZeros(file, 0, SEGMENT_HEAD_SIZE_BYTES);
         found.push({ path, file, origin: own, marks: validMarks(rebuilt) });
       } catch (error) {
