@@ -88,19 +88,29 @@ async function textOf(metric: ProbedMetric): Promise<string> {
   const values = new Map<string, number>();
   let count = 0;
   for (const { suffix = '', labels, value } of samples) {
-    const pairs = Object.entries(labels).map(
-      ([label, text]) => `${label}="${escaped(String(text)).replaceAll('"', '\\"')}"`,
-    );
-    const series = name + suffix + (pairs.length === 0 ? '' : `{${pairs.join(',')}}`);
+    const series = name + suffix + labelsText(labels);
     values.set(series, kind === 'counter' ? value + (values.get(series) ?? 0) : value);
     if (++count % SERIES_PER_TURN === 0) await setImmediate();
   }
-  let text = `# HELP ${name} ${escaped(help)}\n# TYPE ${name} ${kind}\n`;
+  // Joined lines are one flat string, which the garbage collector need not trace.
+  const chunks = [`# HELP ${name} ${escaped(help)}\n# TYPE ${name} ${kind}\n`];
+  const lines: string[] = [];
   for (const [series, value] of values) {
-    text += `${series} ${value === Infinity ? '+Inf' : value === -Infinity ? '-Inf' : value}\n`;
-    if (++count % SERIES_PER_TURN === 0) await setImmediate();
+    lines.push(`${series} ${value === Infinity ? '+Inf' : value === -Infinity ? '-Inf' : value}\n`);
+    if (++count % SERIES_PER_TURN !== 0) continue;
+    chunks.push(lines.splice(0).join(''));
+    await setImmediate();
   }
-  return text;
+  return chunks.concat(lines).join('');
+}
+
+function labelsText(labels: Sample['labels']): string {
+  const pairs: string[] = [];
+  for (const label in labels) {
+    const text = String(labels[label]);
+    pairs.push(`${label}="${/["\\\n]/.test(text) ? escaped(text).replaceAll('"', '\\"') : text}"`);
+  }
+  return pairs.length === 0 ? '' : `{${pairs.join(',')}}`;
 }
 
 interface NamedSample extends Sample {
@@ -108,19 +118,15 @@ interface NamedSample extends Sample {
   readonly suffix?: string;
 }
 
-function histogramSamples({ read }: ProbedHistogram): NamedSample[] {
-  return read().flatMap(({ labels, values }) => {
-    const buckets = values.buckets();
-    return [
-      ...buckets.map(({ le, count }) => ({
-        suffix: '_bucket',
-        labels: { ...labels, le: String(le) },
-        value: count,
-      })),
-      { suffix: '_sum', labels, value: values.sum },
-      { suffix: '_count', labels, value: buckets.at(-1)!.count },
-    ];
-  });
+function* histogramSamples({ read }: ProbedHistogram): Iterable<NamedSample> {
+  for (const { labels, values } of read()) {
+    // The histogram can change between two samples.
+    const [buckets, { sum }] = [values.buckets(), values];
+    for (const { le, count } of buckets)
+      yield { suffix: '_bucket', labels: { ...labels, le: String(le) }, value: count };
+    yield { suffix: '_sum', labels, value: sum };
+    yield { suffix: '_count', labels, value: buckets.at(-1)!.count };
+  }
 }
 
 function escaped(text: string): string {
