@@ -201,6 +201,9 @@ export class GroupSummaries {
     const { progress: source, groupClock } = this.#source;
     const { name } = group.config;
     const queues: Queue[] = [];
+    for (const known of [this.#oldest.get(group), this.#oldestReady.get(group)])
+      for (const topic of known?.keys() ?? [])
+        if (!group.deliveries.has(topic)) known!.delete(topic);
     for (const progress of await pass.pacer.run(groupProgress(source, name, pass.budget))) {
       if (progress.lag + progress.inFlight === 0) {
         queues.push({ progress, row: undefined, head: null, retrying: 0 });
@@ -430,7 +433,6 @@ export class GroupSummaries {
     let oldest = known.get(topic);
     if (oldest?.key !== key || oldest.atMs === null) {
       oldest = { key, atMs: await messages.oldestStoredAtMs(lagging, filters, pacer) };
-      for (const name of known.keys()) if (!group.deliveries.has(name)) known.delete(name);
       known.set(topic, oldest);
     }
     return this.#ageMs(oldest.atMs);

@@ -41,6 +41,8 @@ import { SERIES_MAX } from '../../../leader/common/topic-counts.js';
 
 /** A send passes through the event loop several times, and may wait for one slice each time. */
 const SLICE_MS = 0.2;
+/** A scrape has a deadline, and on a busy broker each slice waits for a long turn of other work. */
+const SCRAPE_SLICE_MS = 4;
 const NAMES_PER_STEP = 64;
 const OPEN_MESSAGES_MAX = 1_000;
 /** From this many calls per second, summaries leave most of the core to clients. */
@@ -225,7 +227,10 @@ export class Summaries {
 
   /** The lag of every consumer group in every topic that it reads, up to the limit on series. */
   async backlogs(): Promise<Backlog[]> {
-    const pass = { ...(await this.#pass(STALLED_AFTER_MS)), pacer: new Pacer(SLICE_MS, false) };
+    const pass = {
+      ...(await this.#pass(STALLED_AFTER_MS)),
+      pacer: new Pacer(SCRAPE_SLICE_MS, false),
+    };
     const backlogs: Backlog[] = [];
     for (const group of this.#tables.groups.values()) {
       if (backlogs.length >= SERIES_MAX) break;
