@@ -50,6 +50,14 @@ describe('loadConfig', () => {
     });
   });
 
+  test('an empty NAMESRV_ADDR does not remove the addresses of the file', () => {
+    const sources = { file: readConfigFile(file('{"namesrvAddr": ["x:1"]}')) };
+    const addressesWith = (environment: Record<string, string>) =>
+      loadConfig(table, { ...sources, environment }).namesrvAddr;
+    expect(addressesWith({ NAMESRV_ADDR: '' })).toEqual(['x:1']);
+    expect(addressesWith({ RAFTMQ_NAMESRV_ADDR: '' })).toEqual([]);
+  });
+
   test('flags win over environment, environment over file', () => {
     const sources = {
       flags: { queuesMax: '3' },

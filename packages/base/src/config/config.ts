@@ -16,7 +16,7 @@ interface Common {
   readonly doc: string;
   /** `cluster`: must be equal on all nodes. Otherwise it may differ from node to node. */
   readonly scope?: 'cluster';
-  /** An environment variable that sets it, in addition to `RAFTMQ_<NAME>`. */
+  /** An environment variable that sets it, in addition to `RAFTMQ_<NAME>`, unless it is empty. */
   readonly env?: string;
   /** Can change at run time. Code must read it on each use, and never in the state machine. */
   readonly live?: boolean;
@@ -231,7 +231,7 @@ export function loadConfig<T extends SettingsTable>(
     const found =
       inFlags.find(({ name }) => name === key) ??
       inEnvironment(environmentName(key)) ??
-      (entry.env === undefined ? undefined : inEnvironment(entry.env)) ??
+      (entry.env !== undefined && environment[entry.env] ? inEnvironment(entry.env) : undefined) ??
       inFile.find(({ name }) => name === key);
     if (found !== undefined) given.add(key);
     result[key] = found === undefined ? entry.default : parseAssignment(key, entry, found);
