@@ -49,8 +49,13 @@ describe('two broker groups behind NAT', () => {
 
   test('a broker group recognizes the addresses of another, because SDKs ask any for assignments', async () => {
     const [configured, asked] = cluster.brokers();
-    const port = Number(configured!.grpc.split(':')[1]);
-    for (const host of ['127.0.0.1', PUBLIC]) {
+    const grpcPort = Number(configured!.grpc.split(':')[1]);
+    for (const [host, port, expected] of [
+      ['127.0.0.1', grpcPort, '127.0.0.1'],
+      ['localhost', grpcPort, '127.0.0.1'],
+      ['127.0.0.1', 10_911, '127.0.0.1'],
+      [PUBLIC, grpcPort, PUBLIC],
+    ] as const) {
       const call = cluster.grpc(asked).open('QueryAssignment', {
         topic: { name: 'orders' },
         group: { name: 'billing' },
@@ -58,7 +63,7 @@ describe('two broker groups behind NAT', () => {
       });
       await call.first;
       const hosts = JSON.stringify(call.responses).match(/127\.0\.0\.\d+/g);
-      expect(new Set(hosts)).toEqual(new Set([host]));
+      expect(new Set(hosts)).toEqual(new Set([expected]));
     }
   });
 

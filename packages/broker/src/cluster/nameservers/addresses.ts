@@ -275,7 +275,8 @@ export function isAddressShared(
   );
 }
 
-function isAmong(
+/** Whether an address is that of a replica, or has the host of one and a port of `otherPorts`. */
+export function isAmong(
   { host, port }: HostPort,
   replicas: readonly ReplicaAddress[],
   otherPorts: readonly (number | null)[],

@@ -107,6 +107,24 @@ describe('the groups of a topic', () => {
     expect(directory.atInternalAddresses(cached!).replicas).toMatchObject([{ host: '10.1.0.0' }]);
   });
 
+  it('need not include the broker group whose internal address a client names', async () => {
+    await make();
+    api.addTopic({ name: 'orders' });
+    const { directory, nameservers } = api.services;
+    const internal = { host: '10.1.0.0', port: 80 };
+    const replicas = [{ nodeId: 0, grpcAddress: '192.0.2.1:80', internalAddress: '10.1.0.0:80' }];
+    Object.assign(nameservers!, {
+      cluster: () => Promise.resolve([{ ...route('broker-b', 0), replicas }]),
+    });
+    jest
+      .spyOn(api.messaging.metadata, 'brokerGroups')
+      .mockReturnValue([{ name: 'broker-b', replicas: [{ nodeId: 0, ...internal }] }]);
+    respond = () => Promise.resolve([]);
+    expect(await names()).toEqual(['broker-a']);
+    expect(directory.namesInternalAddress([internal])).toBe(true);
+    expect(directory.namesInternalAddress([{ host: '192.0.2.1', port: 80 }])).toBe(false);
+  });
+
   it('are kept when a restarted NameServer has no routes yet, unless they are really gone', async () => {
     await make();
     api.addTopic({ name: 'orders', queues: 4 });

@@ -8,10 +8,16 @@ import {
   type HostPort,
   type Logger,
 } from '@raftmq/base';
-import { internalAddressOf, parseTopicType, type TopicType } from '@raftmq/protocol';
+import {
+  internalAddressOf,
+  parseTopicType,
+  type NameserverClient,
+  type TopicType,
+} from '@raftmq/protocol';
 import { type RoleStatus } from '@raftmq/raft';
 import { READABLE, type ReplicaAddress, type TopicConfig } from '../../messaging.js';
 import { type TopicsAndGroups } from '../../leader/metadata/topics-and-groups.js';
+import { isAmong } from './addresses.js';
 
 /** A broker group's part in the route of one topic. */
 export interface TopicGroup {
@@ -60,6 +66,7 @@ export interface GroupDirectoryOptions {
   readonly metadata: TopicsAndGroups;
   /** null without NameServers: then this group is the whole cluster. */
   readonly lookup: RouteLookup | null;
+  readonly nameservers: Pick<NameserverClient, 'cluster'> | null;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly cacheMs: number;
@@ -93,8 +100,11 @@ export class GroupDirectory {
    * Other broker groups as last seen, each with a topic to query when its leader must be refreshed.
    */
   readonly #others = new Map<string, TopicGroup>();
-  /** The internal addresses of those broker groups. */
-  readonly #internal = new Map<string, readonly ReplicaAddress[]>();
+  /** Both addresses of the replicas of other broker groups, also of groups in no cached route. */
+  readonly #addresses = new Map<
+    string,
+    Record<'internal' | 'advertised', readonly ReplicaAddress[]>
+  >();
   readonly #refreshedAtMs = new Map<string, number>();
   /** Since when NameServers do not name a group that the cluster has. */
   readonly #missingSinceMs = new Map<string, number>();
@@ -102,6 +112,7 @@ export class GroupDirectory {
   #lastLeaderId: number | null = null;
   #followed: RoleStatus | null = null;
   #followedAtMs = 0;
+  #askedForAddressesAtMs = -Infinity;
 
   constructor(options: GroupDirectoryOptions) {
     this.#options = options;
@@ -112,16 +123,22 @@ export class GroupDirectory {
     if (group === this.#options.ownGroup)
       return addressOf(this.#options.ownPeers(), this.#ownLeaderId());
     const other = this.#others.get(group);
-    return addressOf(this.#internal.get(group) ?? [], other?.leaderId ?? null);
+    return addressOf(this.#addresses.get(group)?.internal ?? [], other?.leaderId ?? null);
   }
 
   /** Whether a client names another broker group by an internal address, and by no advertised one. */
   namesInternalAddress(endpoints: readonly HostPort[]): boolean {
-    const isNamed = ({ host, port }: ReplicaAddress): boolean =>
-      endpoints.some((one) => one.host === host && one.port === port);
-    return [...this.#others.values()].some(
-      ({ group, replicas }) => this.#internal.get(group)?.some(isNamed) && !replicas.some(isNamed),
-    );
+    const names = (replicas: readonly ReplicaAddress[], atAnyPort: boolean): boolean =>
+      endpoints.some((one) => isAmong(one, replicas, atAnyPort ? [one.port] : []));
+    // Routes have one port of each replica, so the second round compares only the hosts.
+    for (const atAnyPort of [false, true]) {
+      if (names(this.#options.ownReplicas(), atAnyPort)) return false;
+      for (const { advertised } of this.#addresses.values())
+        if (names(advertised, atAnyPort)) return false;
+      for (const { internal } of this.#addresses.values())
+        if (names(internal, atAnyPort)) return true;
+    }
+    return false;
   }
 
   /** A result of {@link groupsOf} for a client inside the cluster's network. */
@@ -130,7 +147,7 @@ export class GroupDirectory {
     if (group.group === ownGroup)
       return { ...group, replicas: withAddressesOf(ownPeers(), group.replicas) };
     // A cached route can list a replica that has since stopped, and has no internal address here.
-    const replicas = this.#internal.get(group.group) ?? [];
+    const replicas = this.#addresses.get(group.group)?.internal ?? [];
     return replicas.length === 0 ? group : { ...group, replicas };
   }
 
@@ -246,14 +263,29 @@ export class GroupDirectory {
       .map((route) => toTopicGroup(route))
       .filter((group) => group !== null)
       .filter((group) => group.group !== this.#options.ownGroup);
-    for (const { brokerGroup, replicas } of routes)
-      this.#internal.set(brokerGroup, parsedReplicas(replicas, internalAddressOf));
+    for (const route of routes) this.#noteAddresses(route);
     for (const group of named) {
       this.#missingSinceMs.delete(group.group);
       this.#checkAddresses(group);
     }
     entry.groups = [...named, ...this.#unnamed(topicName, named)];
     for (const group of entry.groups) this.#others.set(group.group, group);
+  }
+
+  #noteAddresses(route: Omit<RemoteGroupRoute, 'topic'>): void {
+    if (route.brokerGroup === this.#options.ownGroup) return;
+    const internal = parsedReplicas(route.replicas, internalAddressOf);
+    this.#addresses.set(route.brokerGroup, { internal, advertised: advertisedReplicas(route) });
+  }
+
+  /** A client may be configured with a broker group that has none of its topics. */
+  async #fetchMissingAddresses(): Promise<void> {
+    const { metadata, ownGroup, nameservers, clock, cacheMs } = this.#options;
+    if (clock.monotonicMs() - this.#askedForAddressesAtMs < cacheMs) return;
+    if (metadata.brokerGroups().every(({ name }) => name === ownGroup || this.#addresses.has(name)))
+      return;
+    this.#askedForAddressesAtMs = clock.monotonicMs();
+    for (const route of (await nameservers?.cluster()) ?? []) this.#noteAddresses(route);
   }
 
   /** Two broker groups must not share an address: each serves only its own queues and clients. */
@@ -285,7 +317,10 @@ export class GroupDirectory {
         this.#missingSinceMs.set(name, sinceMs);
         return nowMs - sinceMs < MISSING_KEPT_MS;
       });
-    for (const { name, replicas } of missing) this.#internal.set(name, replicas);
+    for (const { name, replicas } of missing) {
+      const advertised = this.#addresses.get(name)?.advertised ?? replicas;
+      this.#addresses.set(name, { internal: replicas, advertised });
+    }
     return missing.map(({ name, replicas }) => ({
       group: name,
       leaderId: this.#others.get(name)?.leaderId ?? replicas[0]?.nodeId ?? null,
@@ -305,6 +340,7 @@ export class GroupDirectory {
     this.#routes.set(topicName, entry);
     entry.pending = lookup(topicName)
       .then((routes) => this.#take(topicName, entry, routes))
+      .then(() => this.#fetchMissingAddresses())
       .catch((error: unknown) => {
         // Old routes stay in use: a cluster lives on without its NameServers.
         logger.debug({ topic: topicName, error: errorText(error) }, 'route lookup failed');
@@ -333,7 +369,9 @@ export function withAddressesOf(
 }
 
 /** The advertised addresses in a NameServer's route, ascending by id. */
-export function advertisedReplicas({ replicas }: RemoteGroupRoute): readonly ReplicaAddress[] {
+export function advertisedReplicas({
+  replicas,
+}: Pick<RemoteGroupRoute, 'replicas'>): readonly ReplicaAddress[] {
   return parsedReplicas(replicas, ({ grpcAddress, advertisedAddress = '' }) =>
     advertisedAddress === '' ? grpcAddress : advertisedAddress,
   );
