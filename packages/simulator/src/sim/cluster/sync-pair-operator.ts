@@ -147,7 +147,7 @@ export class SyncPairOperator implements Invariant {
     this.#loseBehind(slave, heldIndex);
   }
 
-  /** `confirmed-survives` judges each loss. */
+  /** `confirmed-survives` checks each loss. */
   #loseBehind(slave: WatchedNode, index: number): void {
     const { world, committed } = this.#pair;
     if (index >= committed.lastIndex) return;
