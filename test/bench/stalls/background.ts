@@ -80,10 +80,7 @@ export const BACKGROUND_ROWS: Rows = {
         const queue = { consumerGroup: `g-${i % 2}`, topic: `t-${i >> 1}`, queueId: 0 };
         return client.ok('UPDATE_CONSUMER_OFFSET', { ...queue, commitOffset: 0 });
       });
-      const scrape = () => cluster.metricSum(/^rocketmq_consumer_lag/);
-      // A scrape waits only 2 s for the lag, so on a slow machine a later scrape has to format it.
-      return () =>
-        cluster.eventually('scrapes have the lag', () => Promise.all(listOf(16, scrape)));
+      return () => Promise.all(listOf(16, () => cluster.metricSum(/^rocketmq_consumer_lag/)));
     },
   },
 
