@@ -9,6 +9,7 @@ export const BUDGETS = {
   turnCpuMsMax: 100,
   regressionCpuRatioMax: 1.2,
   grpcAccessControlCpuPercentMax: 10,
+  remotingAccessControlCpuPercentMax: 20,
   scrubCpuPercentMax: 5,
   logRepairTransferPercentMax: 1,
   brokerMemoryMibMax: 475,

@@ -1,8 +1,7 @@
 /*
  * Measures what access control costs: the CPU time of the brokers per single send of 1 KiB, in an
  * open cluster and in one that enforces 1,000 ACL entries. Both clusters run at once and take
- * alternating turns, so that noise affects both. Exits with code 1 if gRPC exceeds its budget.
- * The cost for remoting is only reported: most of it is the signature, and depends on the processor.
+ * alternating turns, so that noise affects both. Exits with code 1 if a protocol exceeds its budget.
  *
  * A broker's CPU time per message falls as the rate rises, so both clusters must get the same load:
  * a turn has a fixed number of messages, and its requests are encoded and signed before it starts.
@@ -37,10 +36,14 @@ const TOPIC = 'tenant-7-orders';
 const ENTRIES = 1_000;
 const BODY = Buffer.alloc(1_024, 'x');
 const APP: ClientCredentials = { accessKey: 'app', secretKey: 'dummy-password-of-app' };
+const LIMITS_PERCENT = {
+  gRPC: BUDGETS.grpcAccessControlCpuPercentMax,
+  remoting: BUDGETS.remotingAccessControlCpuPercentMax,
+};
 const WARM_UP_ROUNDS = 8;
 
-const PROTOCOLS = ['gRPC', 'remoting'] as const;
-type Protocol = (typeof PROTOCOLS)[number];
+type Protocol = keyof typeof LIMITS_PERCENT;
+const PROTOCOLS = Object.keys(LIMITS_PERCENT) as Protocol[];
 /** Each function prepares one request, and returns the function that sends it. */
 type Senders = Record<Protocol, () => () => Promise<void>>;
 
@@ -150,14 +153,13 @@ async function main(): Promise<void> {
   }
   for (const protocol of PROTOCOLS) {
     const { open, secured } = costs[protocol];
+    const percent = percentMore(secured, open);
     say(
       `${protocol}: ${median(open).toFixed(1)} µs open, ${median(secured).toFixed(1)} µs secured; ` +
-        `${percentMore(secured, open).toFixed(1)}% more`,
+        `${percent.toFixed(1)}% more, limit ${LIMITS_PERCENT[protocol]}%`,
     );
+    if (percent > LIMITS_PERCENT[protocol]) process.exitCode = 1;
   }
-  const percentMax = BUDGETS.grpcAccessControlCpuPercentMax;
-  say(`the limit for gRPC is ${percentMax}%`);
-  if (percentMore(costs.gRPC.secured, costs.gRPC.open) > percentMax) process.exitCode = 1;
 }
 
 void main();
