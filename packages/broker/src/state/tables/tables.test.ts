@@ -12,6 +12,15 @@ test('the row of a group has its epoch', () => {
   expect(tables.groups.get('g')).toMatchObject({ config, epoch: 7 });
 });
 
+test('an idle delivery row is listed once more, so that a scan can pause', () => {
+  const tables = new Tables(new MemoryStateStore());
+  const group = new GroupRow({ name: 'g', fifo: false, maxAttempts: 3 }, 7);
+  tables.putGroup(group);
+  const row = tables.openDelivery(group, 'T', 0);
+  tables.deliveryChanged(row);
+  expect([[...tables.deliveries()], [...tables.deliveries()]]).toEqual([[row], []]);
+});
+
 test('a topic remembers what it held when it got more or fewer queues', () => {
   const config = { name: 'T', type: 'FIFO', queues: 2, permission: 6 } as const;
   const topic = new TopicRow(config, 7);

@@ -331,12 +331,15 @@ export class Tables {
     return row;
   }
 
-  /** The delivery rows with messages in flight or awaiting a retry. */
+  /**
+   * The delivery rows with messages in flight or awaiting a retry. A row that has become idle is
+   * listed once more, so that a caller can pause while many such rows are removed.
+   */
   *deliveries(): Iterable<DeliveryRow> {
     for (const row of this.#busy) {
       const exists = this.delivery(row.group, row.topic, row.queueId) === row;
-      if (exists && !row.state.quiet) yield row;
-      else this.#busy.delete(row);
+      if (!exists || row.state.quiet) this.#busy.delete(row);
+      if (exists) yield row;
     }
   }
 
