@@ -13,8 +13,8 @@ const VALUE_HIGH = 6;
 
 /** The search limit per chain. Chains rarely exceed five entries unless hashes are crafted. */
 const CHAIN_MAX = 64;
-/** Bounds the work of a new leader's first lookup to a few milliseconds. */
-const UNLINKED_MAX = 65_536;
+/** Bounds one batch of links. In a new table, each link can cause two page faults. */
+const UNLINKED_MAX = 1_024;
 
 /**
  * A hash table of the most recent entries, in typed arrays: a ring buffer of numbered slots, with
