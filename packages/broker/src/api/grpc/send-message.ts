@@ -184,6 +184,7 @@ function requireCheckable(call: ApiCall, messages: readonly DecodedMessage[]): v
 function isLargeRequest(request: Buffer): boolean {
   const { length } = request;
   if (length <= UNCOUNTED_BYTES_MAX) return false;
+  if (isLargeSend(0, length, 0)) return true;
   const fieldsBytes = length > FIELDS_BYTES_MAX ? sentFieldsBytes(request, FIELDS_BYTES_MAX) : 0;
   return (
     fieldsBytes > FIELDS_BYTES_MAX || isLargeSend(countSentMessages(request), length, fieldsBytes)

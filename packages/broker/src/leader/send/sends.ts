@@ -130,11 +130,12 @@ export class Sends {
     const sender = nameSalt(clientId) >>> 0;
     const path = sendPathOf(name, topic?.config, messages);
     const isSliced = slicer !== undefined && path !== 'transaction';
-    const refusal = placement.refusal(
-      topic!.config,
-      isSliced && path === 'one queue' ? [messages[0]!] : messages,
-    );
-    if (refusal !== null) throw refusal;
+    const checkPlacement = (some: readonly SentMessage[]): void => {
+      const refusal = placement.refusal(topic!.config, some);
+      if (refusal !== null) throw refusal;
+    };
+    if (!isSliced) checkPlacement(messages);
+    else if (path === 'parts') await slicer.each(messages, (one) => checkPlacement([one]));
     let result: SendResult;
     if (isSliced) result = await this.#storeLarge(topic!, messages, sender, path, slicer, user);
     else if (path === 'one queue') result = await this.#store(topic!, messages, sender);
