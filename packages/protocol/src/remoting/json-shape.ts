@@ -33,7 +33,7 @@ export function checkJsonShape(body: Buffer): void {
   let [containers, names, nameAt] = [0, 0, 0];
   for (let at = 0; at < body.length; at++) {
     const byte = body[at];
-    if (byte === QUOTE) at = endOfString(body, at);
+    if (byte === QUOTE) at = endOfString(text, at);
     else if (byte === COMMA) nameAt = at + 1;
     else if (byte === CLOSE_OBJECT) open.pop();
     else if (byte === OPEN_OBJECT || byte === OPEN_LIST) {
@@ -54,10 +54,14 @@ export function checkJsonShape(body: Buffer): void {
   }
 }
 
-function endOfString(body: Buffer, quoteAt: number): number {
-  let at = quoteAt + 1;
-  while (at < body.length && body[at] !== QUOTE) at += body[at] === BACKSLASH ? 2 : 1;
-  return at;
+/** Uses the native search, because large bodies are too rare for this code to be optimized. */
+function endOfString(text: string, quoteAt: number): number {
+  for (let at = text.indexOf('"', quoteAt + 1); at >= 0; at = text.indexOf('"', at + 1)) {
+    let escapes = 0;
+    while (text.charCodeAt(at - 1 - escapes) === BACKSLASH) escapes++;
+    if (escapes % 2 === 0) return at;
+  }
+  return text.length;
 }
 
 function tooMany(limit: string): MqError {
