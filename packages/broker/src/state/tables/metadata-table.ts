@@ -98,9 +98,20 @@ export class MetadataRow implements Row {
   readonly pending: PendingWork;
   /** The index of the entry that wrote the record. */
   readonly index: number;
+  /** Depends only on the key. */
+  readonly bucket: number;
+  /** The two halves of the record's share of its bucket's checksum, as signed integers. */
+  readonly hashHigh: number;
+  readonly hashLow: number;
 
   constructor(record: MetadataRecord, pending: PendingWork, index: number) {
-    this.key = `metadata/${record.key}`;
+    const { key, version } = record;
+    const salt = nameSalt(key);
+    recordHash.ofText(salt, `${version.counter}\n${version.brokerGroup}\n${key}`);
+    this.bucket = (salt >>> 0) % METADATA_BUCKETS;
+    this.hashHigh = recordHash.high | 0;
+    this.hashLow = recordHash.low | 0;
+    this.key = `metadata/${key}`;
     this.record = record;
     this.pending = pending;
     this.index = index;
@@ -130,11 +141,11 @@ export class MetadataTable implements Row {
   readonly #buckets = Array.from({ length: METADATA_BUCKETS }, () => new Set<MetadataRow>());
   readonly #checksums = new Uint32Array(METADATA_BUCKETS * 2);
   readonly #pending = new Set<MetadataRow>();
+  readonly #tombstones = new Set<MetadataRow>();
   readonly #watchers = new Map<string, (name: string) => void>();
   #brokerGroup = '';
   #joined = false;
   #clock = 0;
-  #deletions = 0;
   #forgotten = 0;
 
   constructor(tracker: RowTracker) {
@@ -162,7 +173,7 @@ export class MetadataTable implements Row {
 
   /** The number of tombstones. */
   get deletions(): number {
-    return this.#deletions;
+    return this.#tombstones.size;
   }
 
   /** A live view of the checksums, two numbers per bucket. Equal checksums imply equal records. */
@@ -283,17 +294,15 @@ export class MetadataTable implements Row {
     if (throughCounter <= this.#forgotten) return;
     this.#forgotten = throughCounter;
     this.#advance(throughCounter);
-    for (const row of this.#all()) {
-      const { value, version } = row.record;
-      if (value === null && version.counter <= throughCounter) this.#drop(row);
-    }
+    for (const row of this.#tombstones)
+      if (row.record.version.counter <= throughCounter) this.#drop(row);
     this.#tracker.changed(this);
   }
 
   *rows(): Iterable<Row> {
     if (!this.isOpen) return;
     yield this;
-    yield* this.#all();
+    for (const rows of this.#kinds.values()) yield* rows.values();
   }
 
   encode(): Buffer {
@@ -327,10 +336,6 @@ export class MetadataTable implements Row {
     return true;
   }
 
-  *#all(): Iterable<MetadataRow> {
-    for (const rows of this.#kinds.values()) yield* rows.values();
-  }
-
   #version(onDemand: boolean): MetadataVersion {
     if (!onDemand) this.#advance(this.#clock + 1);
     return { counter: onDemand ? 0 : this.#clock, brokerGroup: this.#brokerGroup };
@@ -362,37 +367,30 @@ export class MetadataTable implements Row {
     let rows = this.#kinds.get(kindOf(key));
     if (rows === undefined) this.#kinds.set(kindOf(key), (rows = new Map<string, MetadataRow>()));
     rows.set(key, row);
-    if (row.record.value === null) this.#deletions++;
+    if (row.record.value === null) this.#tombstones.add(row);
     if (row.pending !== pendingWork.NONE) this.#pending.add(row);
-    this.#buckets[this.#updateChecksum(row.record, 1)]!.add(row);
+    this.#buckets[row.bucket]!.add(row);
+    this.#updateChecksum(row, 1);
   }
 
   #take(row: MetadataRow): void {
     this.#kinds.get(kindOf(row.record.key))!.delete(row.record.key);
-    if (row.record.value === null) this.#deletions--;
+    if (row.record.value === null) this.#tombstones.delete(row);
     this.#pending.delete(row);
-    this.#buckets[this.#updateChecksum(row.record, -1)]!.delete(row);
+    this.#buckets[row.bucket]!.delete(row);
+    this.#updateChecksum(row, -1);
   }
 
-  /**
-   * Adds a record to its bucket's checksum, or subtracts it.
-   * @returns the bucket, which depends only on the key
-   */
-  #updateChecksum({ key, version }: MetadataRecord, sign: 1 | -1): number {
-    const salt = nameSalt(key);
-    const bucket = (salt >>> 0) % METADATA_BUCKETS;
-    recordHash.ofText(salt, `${version.counter}\n${version.brokerGroup}\n${key}`);
-    this.#checksums[bucket * 2]! += sign * recordHash.high;
-    this.#checksums[bucket * 2 + 1]! += sign * recordHash.low;
-    return bucket;
+  #updateChecksum({ bucket, hashHigh, hashLow }: MetadataRow, sign: 1 | -1): void {
+    this.#checksums[bucket * 2]! += sign * hashHigh;
+    this.#checksums[bucket * 2 + 1]! += sign * hashLow;
   }
 
   #forgetOld(): void {
-    if (this.#deletions <= DELETIONS_MAX) return;
-    const counters = new Float64Array(this.#deletions);
+    if (this.deletions <= DELETIONS_MAX) return;
+    const counters = new Float64Array(this.deletions);
     let at = 0;
-    for (const { record } of this.#all())
-      if (record.value === null) counters[at++] = record.version.counter;
+    for (const { record } of this.#tombstones) counters[at++] = record.version.counter;
     counters.sort();
     this.forget(counters[DELETIONS_MAX >>> 2]!);
   }
