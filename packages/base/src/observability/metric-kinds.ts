@@ -60,13 +60,16 @@ export function withLabels(constant: Sample['labels'], metrics: ProbedMetric[]):
     // Several times as fast as two spreads.
     labels: Object.assign({}, constant, sample.labels),
   });
+  function* addToEach(samples: Iterable<Sample>): Iterable<Sample> {
+    for (const sample of samples) yield add(sample);
+  }
   return metrics.map((metric) => {
     const labels = [...Object.keys(constant), ...(metric.labels ?? [])];
     if (metric.kind === 'histogram')
       return { ...metric, labels, read: () => metric.read().map(add) };
-    const read = async (): Promise<Sample[]> => {
+    const read = async (): Promise<Iterable<Sample>> => {
       const value = await metric.read();
-      return typeof value === 'number' ? [{ labels: constant, value }] : value.map(add);
+      return typeof value === 'number' ? [{ labels: constant, value }] : addToEach(value);
     };
     return { ...metric, labels, read };
   });

@@ -71,8 +71,11 @@ export type ProbedMetric = ProbedNumber | ProbedHistogram;
 
 interface ProbedNumber extends MetricHead {
   readonly kind: 'counter' | 'gauge';
-  /** Returns the current value, or one per label set. Counters must never decrease. */
-  readonly read: () => number | readonly Sample[] | Promise<readonly Sample[]>;
+  /**
+   * Returns the current value, or one per label set. Counters must never decrease. A generator
+   * keeps a large metric from creating all its samples in one turn of the event loop.
+   */
+  readonly read: () => number | Iterable<Sample> | Promise<Iterable<Sample>>;
 }
 
 /** Registers metrics that cost nothing between scrapes. Throws if a name is already registered. */

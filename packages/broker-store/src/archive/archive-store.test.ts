@@ -36,7 +36,7 @@ async function metric(name: string): Promise<number[]> {
     .metrics('g')
     .find((m) => m.name === `raftmq_archive_${name}`)!
     .read();
-  return (samples as readonly { value: number }[]).map(({ value }) => value);
+  return Array.from(samples as Iterable<{ value: number }>, ({ value }) => value);
 }
 
 async function scrub(cursor: string | null = ''): Promise<number> {

@@ -47,7 +47,7 @@ export function rocketMqMetrics(
   const { timers, transactions } = messaging;
   const { tables } = state;
   const stored = new StoredFigures(services);
-  const onLeader = (read: () => readonly Sample[] | Promise<readonly Sample[]>) => async () =>
+  const onLeader = (read: () => Iterable<Sample> | Promise<Iterable<Sample>>) => async () =>
     messaging.role.writable ? read() : [];
   const single = (value: number): Sample[] => [{ labels: {}, value }];
 
@@ -66,14 +66,13 @@ export function rocketMqMetrics(
   ): Sample[] =>
     kept(counts, labelsOf).map((count) => ({ labels: labelsOf(count), value: count[figure] }));
   const backlogs = (valueOf: (backlog: Backlog) => number) =>
-    onLeader(() =>
-      stored.backlogs
-        .filter((backlog) => valueOf(backlog) >= 0)
-        .map((backlog) => ({
-          labels: readerLabels({ topic: backlog.topic, label: backlog.group }),
-          value: valueOf(backlog),
-        })),
-    );
+    onLeader(function* () {
+      for (const backlog of stored.backlogs) {
+        const value = valueOf(backlog);
+        if (value >= 0)
+          yield { labels: readerLabels({ topic: backlog.topic, label: backlog.group }), value };
+      }
+    });
   const connections = (ofProducers: boolean): Promise<Sample[]> =>
     registry.count((client) => {
       if (client.clientType === clientType.UNSPECIFIED) return null;
@@ -357,7 +356,8 @@ function groupLabels({ topic, label: group }: Pick<TopicCount, 'topic' | 'label'
 }
 
 function readerLabels(reader: Pick<TopicCount, 'topic' | 'label'>): Labels {
-  return { ...groupLabels(reader), is_retry: String(reader.topic === retryTopic(reader.label)) };
+  const isRetry = reader.topic === retryTopic(reader.label);
+  return Object.assign(groupLabels(reader), { is_retry: String(isRetry) });
 }
 
 function clientLabels({ protocol, language, version, group, ...client }: ConnectedClient): Labels {
