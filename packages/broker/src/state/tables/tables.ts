@@ -338,8 +338,9 @@ export class Tables {
   *deliveries(): Iterable<DeliveryRow> {
     for (const row of this.#busy) {
       const exists = this.delivery(row.group, row.topic, row.queueId) === row;
-      if (!exists || row.state.quiet) this.#busy.delete(row);
       if (exists) yield row;
+      // After the caller's pause: a row that is removed and added again would be listed twice.
+      if (!exists || row.state.quiet) this.#busy.delete(row);
     }
   }
 
