@@ -1,5 +1,5 @@
-import { describe, expect, it, jest } from '@jest/globals';
-import { silentLogger } from '@raftmq/base';
+import { beforeEach, describe, expect, it, jest } from '@jest/globals';
+import { silentLogger, type HostPort } from '@raftmq/base';
 import { ApiFixture } from '../../testing/api-fixture.js';
 import { type RemoteGroupRoute } from './group-directory.js';
 import { settle } from '../../testing/single-node.js';
@@ -107,22 +107,60 @@ describe('the groups of a topic', () => {
     expect(directory.atInternalAddresses(cached!).replicas).toMatchObject([{ host: '10.1.0.0' }]);
   });
 
-  it('need not include the broker group whose internal address a client names', async () => {
-    await make();
-    api.addTopic({ name: 'orders' });
-    const { directory, nameservers } = api.services;
-    const internal = { host: '10.1.0.0', port: 80 };
-    const replicas = [{ nodeId: 0, grpcAddress: '192.0.2.1:80', internalAddress: '10.1.0.0:80' }];
-    Object.assign(nameservers!, {
-      cluster: () => Promise.resolve([{ ...route('broker-b', 0), replicas }]),
+  describe('need not include a broker group whose address a client names', () => {
+    const internal = (nodeId: number) => ({ nodeId, host: `10.1.0.${nodeId}`, port: 80 });
+    const behindNat = (nodeId: number) => ({
+      nodeId,
+      grpcAddress: `192.0.2.${nodeId}:80`,
+      internalAddress: `10.1.0.${nodeId}:80`,
     });
-    jest
-      .spyOn(api.messaging.metadata, 'brokerGroups')
-      .mockReturnValue([{ name: 'broker-b', replicas: [{ nodeId: 0, ...internal }] }]);
-    respond = () => Promise.resolve([]);
-    expect(await names()).toEqual(['broker-a']);
-    expect(directory.namesInternalAddress([internal])).toBe(true);
-    expect(directory.namesInternalAddress([{ host: '192.0.2.1', port: 80 }])).toBe(false);
+    let registered: Promise<RemoteGroupRoute['replicas']>;
+    const isInside = (...endpoints: HostPort[]): boolean =>
+      api.services.directory.namesInternalAddress(endpoints);
+
+    beforeEach(async () => {
+      await make();
+      api.addTopic({ name: 'orders' });
+      registered = Promise.resolve([behindNat(0)]);
+      Object.assign(api.services.nameservers!, {
+        cluster: async () => [{ ...route('broker-b', 0), replicas: await registered }],
+      });
+      jest
+        .spyOn(api.messaging.metadata, 'brokerGroups')
+        .mockReturnValue([{ name: 'broker-b', replicas: [internal(0), internal(1)] }]);
+      respond = () => Promise.resolve([]);
+    });
+
+    it('and its network is recognized', async () => {
+      expect(await names()).toEqual(['broker-a']);
+      expect(isInside(internal(0))).toBe(true);
+      expect(isInside({ host: '192.0.2.0', port: 80 })).toBe(false);
+    });
+
+    it('and a replica with one address does not decide the network', async () => {
+      await names();
+      const [own] = api.services.directory.own('orders')!.replicas;
+      expect([isInside(own!), isInside(own!, internal(0))]).toEqual([false, true]);
+    });
+
+    it('and concurrent first lookups wait for its addresses', async () => {
+      registered = new Promise((resolve) => api.clock.setTimer(100, () => resolve([behindNat(0)])));
+      const lookups = ['orders', 'other'].map((topic) =>
+        api.services.directory.groupsOf(topic).then(() => isInside(internal(0))),
+      );
+      await settle();
+      await api.clock.advance(100);
+      expect(await Promise.all(lookups)).toEqual([true, true]);
+    });
+
+    it('and a replica that registers later is recognized', async () => {
+      await names();
+      registered = Promise.resolve([behindNat(0), behindNat(1)]);
+      await api.clock.advance(5_001);
+      await names();
+      await settle();
+      expect(isInside(internal(1))).toBe(true);
+    });
   });
 
   it('are kept when a restarted NameServer has no routes yet, unless they are really gone', async () => {

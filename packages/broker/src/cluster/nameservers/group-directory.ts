@@ -112,7 +112,7 @@ export class GroupDirectory {
   #lastLeaderId: number | null = null;
   #followed: RoleStatus | null = null;
   #followedAtMs = 0;
-  #askedForAddressesAtMs = -Infinity;
+  #addressFetch = { atMs: -Infinity, done: Promise.resolve() };
 
   constructor(options: GroupDirectoryOptions) {
     this.#options = options;
@@ -126,17 +126,25 @@ export class GroupDirectory {
     return addressOf(this.#addresses.get(group)?.internal ?? [], other?.leaderId ?? null);
   }
 
-  /** Whether a client names another broker group by an internal address, and by no advertised one. */
+  /**
+   * Whether a client names another broker group by an internal address, and no replica by an
+   * advertised one. Only a replica with two different addresses shows the client's network.
+   */
   namesInternalAddress(endpoints: readonly HostPort[]): boolean {
-    const names = (replicas: readonly ReplicaAddress[], atAnyPort: boolean): boolean =>
-      endpoints.some((one) => isAmong(one, replicas, atAnyPort ? [one.port] : []));
+    const { ownPeers, ownReplicas } = this.#options;
+    const others = [...this.#addresses.values()];
+    const advertised = [...others, { internal: ownPeers(), advertised: ownReplicas() }].flatMap(
+      (group) => group.advertised.filter((one) => !isAmong(one, group.internal, [])),
+    );
+    const internal = others.flatMap((group) =>
+      group.internal.filter((one) => !isAmong(one, group.advertised, [])),
+    );
     // Routes have one port of each replica, so the second round compares only the hosts.
     for (const atAnyPort of [false, true]) {
-      if (names(this.#options.ownReplicas(), atAnyPort)) return false;
-      for (const { advertised } of this.#addresses.values())
-        if (names(advertised, atAnyPort)) return false;
-      for (const { internal } of this.#addresses.values())
-        if (names(internal, atAnyPort)) return true;
+      const names = (replicas: readonly ReplicaAddress[]): boolean =>
+        endpoints.some((one) => isAmong(one, replicas, atAnyPort ? [one.port] : []));
+      if (names(advertised)) return false;
+      if (names(internal)) return true;
     }
     return false;
   }
@@ -278,14 +286,30 @@ export class GroupDirectory {
     this.#addresses.set(route.brokerGroup, { internal, advertised: advertisedReplicas(route) });
   }
 
-  /** A client may be configured with a broker group that has none of its topics. */
+  /**
+   * A client may be configured with a broker group that has none of its topics. Waits only for an
+   * unknown group, because an unknown replica may be down for long.
+   */
   async #fetchMissingAddresses(): Promise<void> {
-    const { metadata, ownGroup, nameservers, clock, cacheMs } = this.#options;
-    if (clock.monotonicMs() - this.#askedForAddressesAtMs < cacheMs) return;
-    if (metadata.brokerGroups().every(({ name }) => name === ownGroup || this.#addresses.has(name)))
-      return;
-    this.#askedForAddressesAtMs = clock.monotonicMs();
-    for (const route of (await nameservers?.cluster()) ?? []) this.#noteAddresses(route);
+    const { metadata, ownGroup, clock, cacheMs } = this.#options;
+    const others = metadata.brokerGroups().filter(({ name }) => name !== ownGroup);
+    const isComplete = others.every(({ name, replicas }) => {
+      const known = this.#addresses.get(name)?.internal ?? [];
+      return replicas.every((one) => known.some(({ nodeId }) => nodeId === one.nodeId));
+    });
+    if (isComplete) return;
+    if (clock.monotonicMs() - this.#addressFetch.atMs >= cacheMs)
+      this.#addressFetch = { atMs: clock.monotonicMs(), done: this.#fetchAddresses() };
+    if (others.some(({ name }) => !this.#addresses.has(name))) await this.#addressFetch.done;
+  }
+
+  async #fetchAddresses(): Promise<void> {
+    const { nameservers, logger } = this.#options;
+    try {
+      for (const route of (await nameservers?.cluster()) ?? []) this.#noteAddresses(route);
+    } catch (error) {
+      logger.debug({ error: errorText(error) }, 'address lookup failed');
+    }
   }
 
   /** Two broker groups must not share an address: each serves only its own queues and clients. */
