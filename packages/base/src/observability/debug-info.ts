@@ -37,7 +37,7 @@ export async function debugInfo(settings: object, registry: MetricsRegistry): Pr
   return {
     process: JSON.stringify(facts, null, 2),
     settings: JSON.stringify(settings, hide, 2),
-    metrics: limited(await registry.metrics()),
+    metrics: limited(String(await registry.metrics())),
     log: await runYielding(logSteps()),
   };
 }

@@ -11,7 +11,7 @@ test('a scrape of many series yields to the event loop, and has all of them', as
   ]);
   let turns = 0;
   setImmediate(() => turns++);
-  const text = await registry.metrics();
+  const text = String(await registry.metrics());
   expect(text.match(/^many_total/gm)).toHaveLength(5_000);
   expect(text.endsWith('\nturns 1\n')).toBe(true);
 });
@@ -23,7 +23,11 @@ test('the text has escaped labels, infinite values, and one line for each series
     counter('c_total', 'A "b"\\.', () => [sample, sample], ['a']),
     gauge('g', 'G.', () => Infinity),
   ]);
-  expect((await registry.metrics()).split('\n\n').slice(-2)).toEqual([
+  expect(
+    String(await registry.metrics())
+      .split('\n\n')
+      .slice(-2),
+  ).toEqual([
     '# HELP c_total A "b"\\\\.\n# TYPE c_total counter\nc_total{a="\\"\\\\\\n"} 2',
     '# HELP g G.\n# TYPE g gauge\ng +Inf\n',
   ]);

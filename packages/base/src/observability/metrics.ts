@@ -23,15 +23,15 @@ export class MetricsRegistry {
     this.#probed.set(metric.name, metric);
   }
 
-  /** The Prometheus text format. */
-  async metrics(): Promise<string> {
-    const parts = [await this.#ofNode.metrics()];
+  /** The Prometheus text format, in UTF-8. */
+  async metrics(): Promise<Buffer> {
+    const chunks: Buffer[] = [Buffer.from(await this.#ofNode.metrics())];
     for (const metric of this.#probed.values()) {
       const startedAtMs = performance.now();
-      parts.push(await textOf(metric));
+      chunks.push(...(await chunksOf(metric)));
       if (performance.now() - startedAtMs >= SLOW_METRIC_MS) await setImmediate();
     }
-    return parts.join('\n');
+    return Buffer.concat(chunks);
   }
 }
 
@@ -83,7 +83,7 @@ export function exposeMetrics(registry: MetricsRegistry, metrics: readonly Probe
   for (const metric of metrics) registry.add(metric);
 }
 
-async function textOf(metric: ProbedMetric): Promise<string> {
+async function chunksOf(metric: ProbedMetric): Promise<Buffer[]> {
   const { name, help, kind } = metric;
   const read = kind === 'histogram' ? histogramSamples(metric) : await metric.read();
   const samples: Iterable<NamedSample> =
@@ -95,16 +95,16 @@ async function textOf(metric: ProbedMetric): Promise<string> {
     values.set(series, kind === 'counter' ? value + (values.get(series) ?? 0) : value);
     if (++count % SERIES_PER_TURN === 0) await setImmediate();
   }
-  // Joined lines are one flat string, which the garbage collector need not trace.
-  const chunks = [`# HELP ${name} ${escaped(help)}\n# TYPE ${name} ${kind}\n`];
-  const lines: string[] = [];
+  // Encoded lines are outside the heap, so the garbage collector need not trace or copy them.
+  const chunks: Buffer[] = [];
+  const lines = [`\n# HELP ${name} ${escaped(help)}\n# TYPE ${name} ${kind}\n`];
   for (const [series, value] of values) {
     lines.push(`${series} ${value === Infinity ? '+Inf' : value === -Infinity ? '-Inf' : value}\n`);
     if (++count % SERIES_PER_TURN !== 0) continue;
-    chunks.push(lines.splice(0).join(''));
+    chunks.push(Buffer.from(lines.splice(0).join('')));
     await setImmediate();
   }
-  return chunks.concat(lines).join('');
+  return [...chunks, Buffer.from(lines.join(''))];
 }
 
 function labelsText(labels: Sample['labels']): string {

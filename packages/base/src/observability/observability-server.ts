@@ -179,9 +179,9 @@ export class ObservabilityServer {
   /** One collection runs at a time. The requests that arrive during it share the next one. */
   #scrape(): Promise<Buffer> {
     if (this.#nextScrape !== null) return this.#nextScrape;
-    this.#nextScrape = this.#lastScrape.then(async () => {
+    this.#nextScrape = this.#lastScrape.then(() => {
       this.#nextScrape = null;
-      return Buffer.from(await this.#options.registry.metrics());
+      return this.#options.registry.metrics();
     });
     this.#lastScrape = this.#nextScrape.then(
       () => null,

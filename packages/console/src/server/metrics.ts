@@ -78,7 +78,7 @@ export class ConsoleMetrics {
     this.#responses.set(status, (this.#responses.get(status) ?? 0) + 1);
   }
 
-  text(): Promise<string> {
+  text(): Promise<Buffer> {
     return this.#registry.metrics();
   }
 }
