@@ -117,7 +117,7 @@ export class Sends {
     user: ShareUser = null,
   ): Promise<SendResult> {
     assert(messages.length > 0, 'a send call has messages');
-    const { leadership, tables, placement } = this.#options;
+    const { leadership, tables } = this.#options;
     if (!leadership.serves) throw notLeading();
     const topic = tables.topics.get(name);
     if (user !== null && topic?.config.type === 'LITE' && !messages.some(mayWait)) {
@@ -130,12 +130,10 @@ export class Sends {
     const sender = nameSalt(clientId) >>> 0;
     const path = sendPathOf(name, topic?.config, messages);
     const isSliced = slicer !== undefined && path !== 'transaction';
-    const checkPlacement = (some: readonly SentMessage[]): void => {
-      const refusal = placement.refusal(topic!.config, some);
-      if (refusal !== null) throw refusal;
-    };
-    if (!isSliced) checkPlacement(messages);
-    else if (path === 'parts') await slicer.each(messages, (one) => checkPlacement([one]));
+    // A large send for one queue is checked in `#storeLarge`.
+    if (!isSliced) this.#checkPlacement(topic!, messages);
+    else if (path === 'parts')
+      await slicer.each(messages, (one) => this.#checkPlacement(topic!, [one]));
     let result: SendResult;
     if (isSliced) result = await this.#storeLarge(topic!, messages, sender, path, slicer, user);
     else if (path === 'one queue') result = await this.#store(topic!, messages, sender);
@@ -197,12 +195,16 @@ export class Sends {
 
   /** Repeats the checks of {@link send} before each proposal, because other work runs in between. */
   #checkAgain(topic: TopicRow, messages: readonly SentMessage[], term: number): void {
-    const { leadership, tables, placement } = this.#options;
+    const { leadership, tables } = this.#options;
     const { name } = topic.config;
     if (!leadership.serves || leadership.role.term !== term) throw notLeading();
     if (tables.topics.get(name) !== topic) throw topicNotFound(name);
     sendPathOf(name, topic.config, messages);
-    const refusal = placement.refusal(topic.config, messages);
+    this.#checkPlacement(topic, messages);
+  }
+
+  #checkPlacement(topic: TopicRow, messages: readonly SentMessage[]): void {
+    const refusal = this.#options.placement.refusal(topic.config, messages);
     if (refusal !== null) throw refusal;
   }
 
