@@ -1,6 +1,7 @@
 import { availableParallelism, totalmem } from 'node:os';
+import { systemClock } from '../clock.js';
 import { recentLogLines } from '../logger.js';
-import { eachInSteps, runYielding, type Steps } from '../steps.js';
+import { Slicer } from '../steps.js';
 import { VERSION } from '../version.js';
 import { type MetricsRegistry } from './metrics.js';
 
@@ -17,7 +18,6 @@ export interface DebugInfo {
 }
 
 const METRICS_LENGTH_MAX = 2 * 1024 * 1024;
-const LOG_LENGTH_PER_STEP = 2 * 1024;
 /** No setting or log field is meant to hold such a value. This guards against one that does. */
 const SENSITIVE_NAME =
   /(secret|password|token|signature|authorization|credentials?|accessKey|keyFile|body|payload)(File|Key)?$/i;
@@ -38,16 +38,15 @@ export async function debugInfo(settings: object, registry: MetricsRegistry): Pr
     process: JSON.stringify(facts, null, 2),
     settings: JSON.stringify(settings, hide, 2),
     metrics: limited(String(await registry.metrics())),
-    log: await runYielding(logSteps()),
+    log: await recentLog(),
   };
 }
 
-function* logSteps(): Steps<string> {
-  const lines: string[] = [];
-  yield* eachInSteps(recentLogLines(), LOG_LENGTH_PER_STEP, (line) => {
-    lines.push(`${JSON.stringify(JSON.parse(line), hide)}\n`);
-    return line.length;
-  });
+async function recentLog(): Promise<string> {
+  const lines = await new Slicer(systemClock).map(
+    recentLogLines(),
+    (line) => `${JSON.stringify(JSON.parse(line), hide)}\n`,
+  );
   return lines.join('');
 }
 
