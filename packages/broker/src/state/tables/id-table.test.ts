@@ -89,6 +89,7 @@ test('a table without lookups links its entries in batches', () => {
   const table = new IdTable(2 ** 18);
   const link = jest.spyOn(table, 'link');
   for (let i = 0; i < 150_000; i++) table.add(i, i, Math.floor(i / 7), i % 1000, i);
-  expect(link).toHaveBeenCalledTimes(Math.floor(150_000 / 1_024));
-  for (const i of [0, 1_023, 1_024, 149_999]) expect(found(table, i, i)).toEqual([i]);
+  expect(link).toHaveBeenCalledTimes(146);
+  for (const i of [0, 1_023, 1_024, 65_535, 65_536, 149_999])
+    expect(found(table, i, i)).toEqual([i]);
 });
