@@ -68,7 +68,7 @@ module.exports = {
     ),
     project('sim', withBundles, 'test/{sim,model}/**/*.test.ts'),
     project('compat', withBundles, 'test/compat/**/*.test.ts'),
-    project('nightly', withBundles, 'test/nightly/**/*.test.ts'),
+    project('jobs', withBundles, 'test/jobs/**/*.test.ts'),
     project('manual', withBundles, 'test/manual/**/*.test.ts'),
   ],
 };

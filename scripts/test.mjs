@@ -23,8 +23,8 @@ const TIERS = {
   // On two cores, a third worker makes the official clients time out. The simulations have no
   // real-time limits, so they run beside the other tests, at a low CPU priority.
   ci: { projects: ['unit', 'smoke', 'integration', 'compat'], minutes: 40 },
-  // Only the test files; test/nightly/run.ts also runs the soak tests and benchmarks.
-  nightly: { projects: ['nightly'], maySkip: true, workers: 1 },
+  // Only the test files; test/jobs/run.ts also runs the soak tests and benchmarks.
+  jobs: { projects: ['jobs'], maySkip: true, workers: 1 },
   manual: { projects: ['manual'], workers: 1 },
   coverage: { projects: NODE_PROJECTS, jestArgs: ['--coverage'] },
 };

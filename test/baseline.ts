@@ -25,7 +25,7 @@ export function baselineCheckout(): string {
  */
 export function buildCommit(revision: string): string {
   const commit = runTool('git', ['rev-parse', '--short', `${revision}^{commit}`]).trim();
-  const cwd = join(CHECKOUT, '.build', 'nightly', commit);
+  const cwd = join(CHECKOUT, '.build', 'jobs', commit);
   rmSync(cwd, { recursive: true, force: true });
   mkdirSync(cwd, { recursive: true });
   runTool('git', ['archive', '-o', join(cwd, 'old.tar'), commit]);
@@ -42,7 +42,7 @@ export function buildCommit(revision: string): string {
  * @returns the `raftmq` command of the copy
  */
 export function nextFormatLauncher(): string {
-  const checkout = join(CHECKOUT, '.build', 'nightly', 'next-format');
+  const checkout = join(CHECKOUT, '.build', 'jobs', 'next-format');
   rmSync(checkout, { recursive: true, force: true });
   for (const path of [
     'packages/cli/bin',

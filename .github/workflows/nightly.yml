@@ -1,5 +1,5 @@
 # Each job runs on its own machine, and can be rerun alone. test/architecture/jobs.test.ts compares
-# the two lists with test/nightly/jobs.ts. To run a job locally: npm run test:nightly -- JOB
+# the two lists with test/jobs/jobs.ts. To run a job locally: npm run test:nightly -- JOB
 name: Nightly
 
 on:

@@ -2,7 +2,7 @@ import { expect, test } from '@jest/globals';
 import { firstExamples, obstacleOf, WHAT_A_PAGE_NEEDS } from './first-examples.js';
 import { programsRun, readRepository } from './tiers.js';
 
-/* Static checks only. `test/nightly/packages.test.ts` runs the examples. */
+/* Static checks only. `test/jobs/packages.test.ts` runs the examples. */
 
 const run = programsRun(readRepository());
 

@@ -13,7 +13,7 @@ packages and rocketmq-client-nodejs are installed and \`raftmq dev\` runs (127.0
   text, json, proto  output, drawings and definitions: the next block counts
 An example that needs more gets a line <!-- tested by test/PATH --> in front, which names the program that tries it.
 A block behind <!-- code: examples/PATH#REGION --> is tested with its example; see included-code.ts.
-Try a page: node scripts/test.mjs nightly test/nightly/packages -t PAGE.md`;
+Try a page: node scripts/test.mjs jobs test/jobs/packages -t PAGE.md`;
 
 export interface Example {
   readonly page: string;

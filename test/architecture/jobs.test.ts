@@ -5,7 +5,7 @@ import { describe, expect, test } from '@jest/globals';
 import { parse } from 'yaml';
 import { BUDGETS } from '../budgets.js';
 import { CHECKOUT } from '../checkout.js';
-import { JOBS } from '../nightly/jobs.js';
+import { JOBS } from '../jobs/jobs.js';
 import { linksOf, readPage } from './pages.js';
 import { tierOf } from './tiers.js';
 

@@ -6,7 +6,7 @@ const notRunWith = (changes: Record<string, string>): string[] =>
   programsNotRun(new Map([...repository, ...Object.entries(changes)]));
 
 test('a tier runs every test program', () => {
-  // Soak and benchmark programs belong in test/nightly/programs.ts. Start others from a test file.
+  // Soak and benchmark programs belong in test/jobs/programs.ts. Start others from a test file.
   expect(programsNotRun(repository)).toEqual([]);
 });
 
@@ -29,23 +29,23 @@ test('finds a new program in any language, and a test file that no Jest project 
 });
 
 test.each([
-  ['test/nightly/alerts.test.ts', 'deploy/prometheus/alerts.test.yml'],
-  ['test/nightly/chaos.test.ts', 'chaos/porcupine/main.go'],
-  ['test/nightly/programs.ts', 'test/soak/fifo-order.ts'],
-  ['test/nightly/rust-sdk.test.ts', 'test/conformance/rust-sdk/src/main.rs'],
+  ['test/jobs/alerts.test.ts', 'deploy/prometheus/alerts.test.yml'],
+  ['test/jobs/chaos.test.ts', 'chaos/porcupine/main.go'],
+  ['test/jobs/programs.ts', 'test/soak/fifo-order.ts'],
+  ['test/jobs/rust-sdk.test.ts', 'test/conformance/rust-sdk/src/main.rs'],
   ['test/compat/python-sdk.test.ts', 'test/conformance/python-sdk/conform.py'],
-  ['test/nightly/mqadmin.test.ts', 'test/conformance/java-remoting/Tools.java'],
+  ['test/jobs/mqadmin.test.ts', 'test/conformance/java-remoting/Tools.java'],
   ['test/compat/spring.test.ts', 'test/conformance/java-spring/Shop.java'],
-  ['test/nightly/examples.test.ts', 'examples/python/order_service.py'],
+  ['test/jobs/examples.test.ts', 'examples/python/order_service.py'],
   ['test/examples/nodejs.slow.test.ts', 'examples/nodejs/order-service.js'],
 ])('without %s, nothing runs %s', (testFile, program) => {
   // This file also runs the programs of every client.
-  const shared = 'test/nightly/secured-clients.test.ts';
+  const shared = 'test/jobs/secured-clients.test.ts';
   expect(notRunWith({ [testFile]: '', [shared]: '' })).toContain(program);
 });
 
 test('a mention in a comment does not count', () => {
-  const [program, testFile] = ['test/soak/unused.ts', 'test/nightly/unused.test.ts'];
+  const [program, testFile] = ['test/soak/unused.ts', 'test/jobs/unused.test.ts'];
   const call = "compiled('soak/unused.ts');";
   expect(notRunWith({ [program]: '', [testFile]: `// ${call}` })).toEqual([program]);
   expect(notRunWith({ [program]: '', [testFile]: call })).toEqual([]);

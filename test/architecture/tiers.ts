@@ -123,7 +123,7 @@ export function programsRun(files: Files): string[] {
 /** The tier of a test file or program, as docs/internals/verification.md names it. */
 export function tierOf(path: string): string {
   if (!existsSync(join(CHECKOUT, path))) return 'missing';
-  if (/^test\/(nightly|soak|bench)\//.test(path)) return 'nightly';
+  if (/^test\/(jobs|soak|bench)\//.test(path)) return 'nightly';
   if (path.startsWith('test/manual/')) return 'manual';
   if (path.startsWith('test/compat/')) return 'compat';
   if (/^test\/(sim|model)\/|\.slow\.test\.ts$/.test(path)) return 'slow';

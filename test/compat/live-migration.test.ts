@@ -1,4 +1,4 @@
-/* The short version of test/nightly/live-migration.test.ts. */
+/* The short version of test/jobs/live-migration.test.ts. */
 import { expectMigration } from '../conformance/live-migration/run.js';
 import { SUITE_TIMEOUT_MS } from '../conformance/remoting/java.js';
 import { testWith } from '../with-tools.js';

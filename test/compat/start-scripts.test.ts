@@ -1,4 +1,4 @@
-/* The release archive, and RocketMQ's quickstart on it. test/nightly repeats it in the usual layouts. */
+/* The release archive, and RocketMQ's quickstart on it. test/jobs repeats it in the usual layouts. */
 import { readdirSync } from 'node:fs';
 import { basename } from 'node:path';
 import { expect, test } from '@jest/globals';

@@ -1,5 +1,5 @@
 name: Run a nightly job
-description: Runs one job of test/nightly/jobs.ts, and keeps its output and reports.
+description: Runs one job of test/jobs/jobs.ts, and keeps its output and reports.
 
 inputs:
   job:
@@ -19,7 +19,7 @@ runs:
         tier: nightly
     - run: npm ci
       shell: bash
-    # The runner has cgroup v2, on which test/nightly/kubernetes/cluster.sh does not work.
+    # The runner has cgroup v2, on which test/jobs/kubernetes/cluster.sh does not work.
     - name: Start Kubernetes
       if: inputs.job == 'soak-kubernetes'
       run: |
@@ -41,5 +41,5 @@ runs:
         include-hidden-files: true
         path: |
           coverage/
-          .build/nightly/**/*.html
-          .build/nightly/**/*.log
+          .build/jobs/**/*.html
+          .build/jobs/**/*.log

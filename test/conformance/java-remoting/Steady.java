@@ -4,7 +4,7 @@ import org.apache.rocketmq.client.producer.*;
 import org.apache.rocketmq.common.message.Message;
 
 /**
- * Sends with the default settings until it is killed: see test/nightly/kubernetes. The arguments are
+ * Sends with the default settings until it is killed: see test/jobs/kubernetes. The arguments are
  * the topic and the pause between sends in milliseconds. Each line is "TIME_MS EVENT SUBJECT".
  */
 public class Steady {

@@ -1,4 +1,4 @@
-/* Starts the programs of this folder for the tests in `compat/` and `nightly/`. */
+/* Starts the programs of this folder for the tests in `compat/` and `jobs/`. */
 import { expect } from '@jest/globals';
 import { install } from '../../bench/peers/install.js';
 import { say } from '../../say.js';

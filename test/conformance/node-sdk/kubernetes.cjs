@@ -1,4 +1,4 @@
-// Sends and consumes until it is killed, and watches the leaders: see test/nightly/kubernetes.
+// Sends and consumes until it is killed, and watches the leaders: see test/jobs/kubernetes.
 // Each line is "TIME_MS EVENT SUBJECT". With --read, it only consumes.
 const { lookup } = require('node:dns/promises');
 const {

@@ -1,7 +1,7 @@
 /*
  * Runs RocketMQ's example programs and a rocketmq-streams job against three replicas, and prints
  * `OK` or `FAILED` for each.
- * Many of the programs connect to port 9876, so test/nightly/rocketmq-examples.test.ts starts this
+ * Many of the programs connect to port 9876, so test/jobs/rocketmq-examples.test.ts starts this
  * one in Linux namespaces.
  */
 import { setTimeout as sleep } from 'node:timers/promises';

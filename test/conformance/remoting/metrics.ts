@@ -1,6 +1,6 @@
 /*
  * Sends the same remoting requests to RaftMQ and to Apache RocketMQ, and returns the metrics of
- * both. test/nightly/rocketmq-metrics.test.ts starts it in Linux namespaces.
+ * both. test/jobs/rocketmq-metrics.test.ts starts it in Linux namespaces.
  */
 import { waitFor } from '@raftmq/base/testing';
 import { requestCode } from '@raftmq/protocol';

@@ -1,7 +1,7 @@
 /*
  * Follows the copying migration of docs/operate/migration.md from two brokers of Apache RocketMQ that serve `Moving.java`. Halfway,
  * `raftmq migrate` and a RaftMQ leader are killed. Prints `OK <step>` after each step.
- * test/nightly/migration.test.ts starts it in Linux namespaces.
+ * test/jobs/migration.test.ts starts it in Linux namespaces.
  */
 import { waitFor } from '@raftmq/base/testing';
 import { JARS } from '../../bench/peers/install.js';

@@ -1,6 +1,6 @@
 /*
  * Runs `Tools.java` against three replicas of RaftMQ and against a master with two slaves of Apache
- * RocketMQ, and returns both outputs. test/nightly/mqadmin.test.ts starts it in Linux namespaces.
+ * RocketMQ, and returns both outputs. test/jobs/mqadmin.test.ts starts it in Linux namespaces.
  */
 import { waitFor } from '@raftmq/base/testing';
 import { JARS } from '../../bench/peers/install.js';

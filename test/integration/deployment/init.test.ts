@@ -1,4 +1,4 @@
-/* The files of `raftmq init`. `test/nightly/install.test.ts` deploys them. */
+/* The files of `raftmq init`. `test/jobs/install.test.ts` deploys them. */
 import { X509Certificate } from 'node:crypto';
 import { readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';

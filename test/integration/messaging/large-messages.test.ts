@@ -1,4 +1,4 @@
-/* The limits around `maxMessageBytes`. `test/nightly/large-messages.test.ts` follows the largest message. */
+/* The limits around `maxMessageBytes`. `test/jobs/large-messages.test.ts` follows the largest message. */
 import { beforeAll, expect, test } from '@jest/globals';
 import { startCluster, type Cluster } from '../../harness/index.js';
 import { batchOf, sendFields } from '../../harness/remoting-client.js';

@@ -1,6 +1,6 @@
 /*
  * What data connectors, stream processors and RocketMQ's own tests expect of a broker, frame by
- * frame, at a follower. The programs themselves run in test/nightly/rocketmq-examples.test.ts.
+ * frame, at a follower. The programs themselves run in test/jobs/rocketmq-examples.test.ts.
  */
 import { beforeAll, expect, test } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';

@@ -1,4 +1,4 @@
-/* Master-slave pairs and follower reads, with real processes. test/nightly has rarer failures. */
+/* Master-slave pairs and follower reads, with real processes. test/jobs has rarer failures. */
 
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,4 +1,4 @@
-/* The settings for Java applications. `test/nightly/secured-clients.test.ts` connects with them. */
+/* The settings for Java applications. `test/jobs/secured-clients.test.ts` connects with them. */
 import { type Files } from './host-files.js';
 import { type Layout, serviceAddresses } from './layout.js';
 

@@ -1,6 +1,6 @@
 /*
  * The metrics that have the names and labels of Apache RocketMQ 5. The reference lists RocketMQ's
- * other metrics, and test/nightly/rocketmq-metrics.test.ts compares both with a running RocketMQ.
+ * other metrics, and test/jobs/rocketmq-metrics.test.ts compares both with a running RocketMQ.
  */
 import {
   counter,

@@ -21,7 +21,7 @@ import { hasTools, toolEnv } from '../tools.js';
 import { JOBS, type Job } from './jobs.js';
 import { commandOf, PROGRAMS } from './programs.js';
 
-const LOGS = join(CHECKOUT, '.build', 'nightly');
+const LOGS = join(CHECKOUT, '.build', 'jobs');
 /** This limit only ends a job that hangs. */
 const MAX_JOB_MS = 3 * 3_600_000;
 const FAILURE_CHARS_MAX = 4_000;

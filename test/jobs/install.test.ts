@@ -177,7 +177,7 @@ async function installFromArchive(): Promise<void> {
 
 /** Starts a producer. The returned function stops it, and checks that every message is received. */
 async function startLoad(): Promise<() => Promise<void>> {
-  const program = [process.execPath, compiled('nightly/install/load.ts'), 'raftmq-cluster'];
+  const program = [process.execPath, compiled('jobs/install/load.ts'), 'raftmq-cluster'];
   const load = spawn(join(directory, 'enter'), program, { stdio: ['pipe', 'pipe', 'inherit'] });
   onCleanup(() => void load.stdin.end());
   const lines = createInterface(load.stdout)[Symbol.asyncIterator]();

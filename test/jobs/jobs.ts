@@ -23,7 +23,7 @@ function tierJob(name: string, kind: JobKind, ...args: string[]): Job {
   return { name, kind, command: [process.execPath, [script, ...args]], tools: [] };
 }
 
-const testJobs = readdirSync(join(CHECKOUT, 'test', 'nightly'), {
+const testJobs = readdirSync(join(CHECKOUT, 'test', 'jobs'), {
   recursive: true,
   encoding: 'utf8',
 })
@@ -31,7 +31,7 @@ const testJobs = readdirSync(join(CHECKOUT, 'test', 'nightly'), {
   .sort()
   .map((file) => {
     const name = file.slice(0, -TEST_SUFFIX.length).replaceAll('/', '-');
-    return tierJob(name, 'check', 'nightly', `test/nightly/${file}`);
+    return tierJob(name, 'check', 'jobs', `test/jobs/${file}`);
   });
 
 const programJobs = Object.entries(PROGRAMS).flatMap(([family, programs]) =>

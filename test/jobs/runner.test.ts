@@ -6,7 +6,7 @@ import { expect, test } from '@jest/globals';
 import { CHECKOUT, compiled } from '../checkout.js';
 
 const run = (args: readonly string[], env = process.env) =>
-  spawnSync(process.execPath, [compiled('nightly/run.ts'), ...args], { env, encoding: 'utf8' });
+  spawnSync(process.execPath, [compiled('jobs/run.ts'), ...args], { env, encoding: 'utf8' });
 const withOutput = (status: number, pattern: RegExp) => ({
   status,
   stdout: expect.stringMatching(pattern),
@@ -30,7 +30,7 @@ test('a measurement is recorded with its date and commit', () => {
   expect(run(['jobs', 'bench-raft-transport'])).toMatchObject(
     withOutput(0, /^recorded +bench-raft-transport +\d+ s$/m),
   );
-  const log = join(CHECKOUT, '.build', 'nightly', 'bench-raft-transport.log');
+  const log = join(CHECKOUT, '.build', 'jobs', 'bench-raft-transport.log');
   expect(readFileSync(log, 'utf8')).toMatch(/^measurement \S+ \d{4}-\S+, commit [\da-f]{7}/);
 });
 

@@ -126,7 +126,7 @@ export class Installation {
     for (const [name, stringData] of Object.entries({ ...SECRETS, tls }))
       await this.#apply('Secret', name, { stringData });
     const [repository, tag] = this.#site.productImage.split(':');
-    const values = join(CHECKOUT, 'test', 'nightly', 'kubernetes', 'values.yaml');
+    const values = join(CHECKOUT, 'test', 'jobs', 'kubernetes', 'values.yaml');
     const image = `--set-string=image.repository=${repository!},image.tag=${tag!}`;
     await this.helm('install', 'raftmq', CHART, '-f', values, image, ...flags);
   }

@@ -65,7 +65,7 @@ const SOAK: Readonly<Record<string, Program>> = {
     needsRoot: true,
   },
   kubernetes: {
-    source: 'nightly/kubernetes/main.ts',
+    source: 'jobs/kubernetes/main.ts',
     kind: 'check',
     summary: 'the Helm chart on a real Kubernetes, under the Node.js SDK and the Java client',
     tools: ['cc', 'jdk', 'maven', 'seaweedfs'],

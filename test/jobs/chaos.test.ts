@@ -13,7 +13,7 @@ import { describeWith, testWith } from '../with-tools.js';
 
 const PORCUPINE = join(CHECKOUT, 'chaos/porcupine');
 /** The report, the logs and the history stay here. */
-const OUT = join(CHECKOUT, '.build', 'nightly', 'chaos');
+const OUT = join(CHECKOUT, '.build', 'jobs', 'chaos');
 const TIME = process.env['RAFTMQ_TEST_CHAOS_TIME'] ?? '10m';
 const timeoutMs = 3 * 3_600_000;
 

@@ -25,7 +25,7 @@ import { clientsImage, pauseImage, productImage } from './images.js';
 import { Installation, run, until, type Site } from './installation.js';
 import { acknowledged, expectReceived, SCENARIOS, type Scenario } from './scenarios.js';
 
-const SCRIPT = join(CHECKOUT, 'test', 'nightly', 'kubernetes', 'cluster.sh');
+const SCRIPT = join(CHECKOUT, 'test', 'jobs', 'kubernetes', 'cluster.sh');
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,

@@ -320,7 +320,7 @@ test('the old build starts from a backup that this build took before finalizing'
 });
 
 test('the chaos checks pass while every restart switches a broker between the two builds', () => {
-  const out = join(CHECKOUT, '.build', 'nightly', 'chaos-versions');
+  const out = join(CHECKOUT, '.build', 'jobs', 'chaos-versions');
   rmSync(out, { recursive: true, force: true });
   const report = runTool(process.execPath, [
     ...[RAFTMQ, 'chaos', '--old-build', join(old, '../../../..'), '--out', out],
