@@ -1,13 +1,17 @@
 import { expect, test } from '@jest/globals';
+import { mutations } from '@raftmq/simulator';
 import { RAFTMQ, runNode } from '../harness/index.js';
 
 const TIMEOUT_MS = 3_600_000;
+const workloads = Object.values(mutations).map(({ workload }) => workload);
 
-test(
-  'the simulator detects every injected bug',
-  async () => {
-    const { stdout, stderr } = await runNode([RAFTMQ, 'sim', '--mutation', 'all'], TIMEOUT_MS);
-    expect(stdout + stderr).toMatch(/^([1-9]\d*) of \1 found/m);
+test.concurrent.each([...new Set(workloads)])(
+  'the simulator detects every injected bug of the %s workload',
+  async (workload) => {
+    const args = [RAFTMQ, 'sim', '--mutation', 'all', '--workload', workload];
+    const { stdout, stderr } = await runNode(args, TIMEOUT_MS);
+    const count = workloads.filter((one) => one === workload).length;
+    expect(stdout + stderr).toContain(`\n${count} of ${count} found`);
   },
   TIMEOUT_MS,
 );

@@ -29,6 +29,7 @@ import {
   type ClusterNode,
 } from '../harness/index.js';
 import { say } from '../say.js';
+import { TEST_SEED } from '../seed.js';
 import { runTool } from '../tools.js';
 
 const TOPICS = { plain: 'NORMAL', later: 'DELAY', open: 'TRANSACTION', held: 'NORMAL' } as const;
@@ -324,6 +325,7 @@ test('the chaos checks pass while every restart switches a broker between the tw
   rmSync(out, { recursive: true, force: true });
   const report = runTool(process.execPath, [
     ...[RAFTMQ, 'chaos', '--old-build', join(old, '../../../..'), '--out', out],
+    ...['--seed', String(TEST_SEED)],
     ...['--mix', 'kill-leader,kill-follower,kill-all,rolling-restart', '--rounds', '2'],
     ...['--durability', 'SYNC_FLUSH', '--hold', '1s', '--rate', '50', '--clients', 'raftmq'],
   ]);

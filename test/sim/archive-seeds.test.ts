@@ -1,17 +1,13 @@
 import { expect, it } from '@jest/globals';
 import { ARCHIVE_STEPS } from '@raftmq/simulator';
-import { baseSeed, expectClean, uncoveredInArchive } from './runs.js';
+import { expectClean, uncoveredInArchive } from './runs.js';
 
 const SEEDS = 12;
 
-it(`fresh seeds run the steps of the archive on all topologies (repeat with RAFTMQ_SIM_SEED=${baseSeed})`, async () => {
-  const wanted = [...ARCHIVE_STEPS, 'archived read', 'file rewritten', 'file damaged'];
-  expect(await uncoveredInArchive(wanted, SEEDS, baseSeed)).toEqual([]);
-});
-
 it('known seeds run every step and every fault of the archive on all topologies', async () => {
   const faults = ['file damaged', 'object damaged', 'log damaged', 'promotion', 'trim for disk'];
-  expect(await uncoveredInArchive([...ARCHIVE_STEPS, ...faults], SEEDS, 11)).toEqual([]);
+  const wanted = [...ARCHIVE_STEPS, 'archived read', 'file rewritten', ...faults];
+  expect(await uncoveredInArchive(wanted, SEEDS, 11)).toEqual([]);
 });
 
 it.each([5008, 5472])('seed %i: a replica with a damaged index is not complete', async (seed) => {

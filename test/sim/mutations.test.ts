@@ -1,49 +1,24 @@
-import { describe, expect, it } from '@jest/globals';
-import { type Mutation } from '@raftmq/simulator';
-import { foundWithin } from './runs.js';
+/* test/jobs/mutations.test.ts runs all mutations. */
+import { expect, test } from '@jest/globals';
+import { RAFTMQ, runNode } from '../harness/index.js';
 
-describe('injected bugs in the raft workload', () => {
-  const bounds: readonly (readonly [Mutation, seedsMax: number])[] = [
-    ['ack-before-sync', 3],
-    ['vote-not-synced', 3],
-    ['disk-errors-ignored', 10],
-    ['power-loss-ignored', 60],
-    ['copies-trusted', 60],
-    ['time-jumps', 10],
-    ['links-overfilled', 60],
-  ];
-  it.each(bounds)('%s is found within %i seeds', async (mutation, seedsMax) => {
-    expect(await foundWithin('raft', mutation, seedsMax)).not.toBeNull();
-  });
+/** `npm run check` runs these tests at the lowest CPU priority. */
+const TIMEOUT_MS = 3_600_000;
+const inject = (names: string, seeds: number) =>
+  runNode([RAFTMQ, 'sim', '--mutation', names, '--seeds', String(seeds)], TIMEOUT_MS);
+
+test.each([
+  ['stale-offsets-trusted', 'no-skip'],
+  ['lost-offsets-trusted', 'no-skip'],
+  ['pulls-unordered', 'fifo-per-group'],
+  ['retries-inherited', 'deleted-is-gone'],
+  ['consume-from-ignored', 'start-position'],
+])('remoting clients expose %s as a violation of %s', async (name, invariant) => {
+  const { stdout, stderr } = await inject(name, 200);
+  expect(stdout + stderr).toContain(`violated ${invariant}`);
 });
 
-describe('injected bugs in the broker workload', () => {
-  const bounds: readonly (readonly [Mutation, seedsMax: number])[] = [
-    ['ack-any-lease', 10],
-    ['progress-not-saved', 10],
-    ['fired-timers-kept', 20],
-    ['attempts-forgotten', 40],
-    ['sends-forgotten', 20],
-    ['renewals-ignored', 60],
-    ['deleted-topics-kept', 100],
-    ['subscriptions-not-saved', 20],
-    ['outcomes-not-saved', 200],
-  ];
-  it.each(bounds)('%s is found within %i seeds', async (mutation, seedsMax) => {
-    expect(await foundWithin('broker', mutation, seedsMax)).not.toBeNull();
-  });
-});
-
-describe('injected bugs in the groups workload', () => {
-  const bounds: readonly (readonly [Mutation, seedsMax: number])[] = [
-    ['names-taken-again', 20],
-    ['deletions-unheard', 10],
-    ['placement-on-live-leaders', 20],
-    ['new-owner-too-early', 60],
-    ['placement-unchecked', 30],
-    ['decommissioned-too-soon', 30],
-  ];
-  it.each(bounds)('%s is found within %i seeds', async (mutation, seedsMax) => {
-    expect(await foundWithin('groups', mutation, seedsMax)).not.toBeNull();
-  });
+test('every source mutation matches the bundle, in which the bundler has renamed some names', async () => {
+  const { stdout, stderr } = await inject('all', 0);
+  expect(stdout + stderr).toMatch(/^0 of \d+ found/m);
 });

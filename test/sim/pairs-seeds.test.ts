@@ -1,14 +1,5 @@
 import { expect, it } from '@jest/globals';
-import { baseSeed, expectClean } from './runs.js';
-
-const FRESH_SEEDS = 16;
-
-it(`pairs and follower reads hold in fresh seeds (repeat with RAFTMQ_SIM_SEED=${baseSeed})`, async () => {
-  let changes = 0;
-  for (let seed = baseSeed; seed < baseSeed + FRESH_SEEDS; seed++)
-    changes += (await expectClean('pairs', seed)).replicaChanges;
-  expect(changes).toBeGreaterThan(FRESH_SEEDS);
-});
+import { expectClean } from './runs.js';
 
 it('seed 104: a promotion fails before it is stored, and the master continues', async () => {
   await expectClean('pairs', 104);

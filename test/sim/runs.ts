@@ -1,31 +1,15 @@
-import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll } from '@jest/globals';
-import {
-  mutationSeeds,
-  type Mutation,
-  type RunOptions,
-  type RunResult,
-  type WorkloadName,
-} from '@raftmq/simulator';
+import { type RunOptions, type RunResult, type WorkloadName } from '@raftmq/simulator';
 import { TestWorker } from '../workers/test-worker.js';
 import { type SeedResponse } from './seed-worker.js';
 
-const worker = new TestWorker<RunOptions, SeedResponse>('seed-worker');
-afterAll(() => worker.stop());
+/** A thread that runs one seed at a time. The caller stops it. */
+export const seedWorker = (): TestWorker<RunOptions, SeedResponse> => new TestWorker('seed-worker');
 
-/** Each commit gets its own fresh seeds, which are the same on every machine and in every run. */
-function seedOfCommit(): number {
-  const { stdout } = spawnSync('git', ['rev-parse', 'HEAD'], { cwd: __dirname, encoding: 'utf8' });
-  const seed = parseInt((stdout ?? '').slice(0, 8), 16) * 1_000;
-  // A copy without its history.
-  return Number.isNaN(seed) ? 0 : seed;
-}
-
-/** `RAFTMQ_SIM_SEED` repeats a run of another commit. */
-const given = Number(process.env['RAFTMQ_SIM_SEED'] ?? NaN);
-export const baseSeed = Number.isSafeInteger(given) && given >= 0 ? given : seedOfCommit();
+const sharedWorker = seedWorker();
+afterAll(() => sharedWorker.stop());
 
 /** Seeds that once found a bug, each with a description of that bug. */
 export function knownSeeds(file: string): readonly (readonly [seed: number, reason: string])[] {
@@ -43,6 +27,7 @@ export async function expectClean(
   workload: WorkloadName,
   seed: number,
   remoting?: boolean,
+  worker = sharedWorker,
 ): Promise<RunResult> {
   const { result, report } = await worker.ask({ seed, workload, remoting });
   if (result.failure !== null) throw new Error(report);
@@ -51,13 +36,12 @@ export async function expectClean(
 
 /**
  * Runs at least `seedsMin` seeds of the archive, and more until everything wanted has happened.
- * @param accepts selects among the seeds from `fromSeed` on
  * @returns what has not happened after ten times as many
  */
 export async function uncoveredInArchive(
   wanted: readonly string[],
   seedsMin: number,
-  fromSeed = baseSeed,
+  fromSeed: number,
 ): Promise<readonly string[]> {
   let left = wanted;
   let seed = fromSeed;
@@ -66,21 +50,4 @@ export async function uncoveredInArchive(
     left = left.filter((name) => !(name in coverage));
   }
   return left;
-}
-
-/**
- * Runs seeds with an injected bug, starting at its known seed, until an invariant fails.
- * @returns the name of that invariant, or null if no seed detected the bug
- */
-export async function foundWithin(
-  workload: WorkloadName,
-  mutation: Mutation,
-  seedsMax: number,
-): Promise<string | null> {
-  const fromSeed = mutationSeeds[mutation];
-  for (let seed = fromSeed; seed < fromSeed + seedsMax; seed++) {
-    const { failure } = (await worker.ask({ seed, workload, mutation, remoting: false })).result;
-    if (failure !== null) return failure.invariant;
-  }
-  return null;
 }

@@ -1,13 +1,5 @@
 import { expect, it } from '@jest/globals';
-import { baseSeed, expectClean } from './runs.js';
-
-it(`changing subscriptions skip nothing in fresh seeds (repeat with RAFTMQ_SIM_SEED=${baseSeed})`, async () => {
-  for (const seed of [baseSeed, baseSeed + 1]) await expectClean('subscriptions', seed);
-});
-
-it(`they skip nothing on pairs and two broker groups (repeat with RAFTMQ_SIM_SEED=${baseSeed})`, async () => {
-  for (let i = 1; i <= 3; i++) await expectClean('deployments', baseSeed + i);
-});
+import { expectClean } from './runs.js';
 
 it('a deployment has overlaps, deferrals and a promotion that loses entries', async () => {
   let leastCount = 0;

@@ -16,6 +16,6 @@ test('equals the HMAC of node:crypto for keys and inputs of every size', () => {
       const expected = createHmac('sha1', key).update(fields).update(body).digest('base64');
       expect(hmacSha1(key, fields, body)).toBe(expected);
     }),
-    { numRuns: 1_000 },
+    { numRuns: 1_000, seed: 1 },
   );
 });

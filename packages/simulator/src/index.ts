@@ -6,7 +6,7 @@
  * The same seed always gives the same run. This package is private: only tests and the `raftmq sim`
  * bundle import it.
  */
-export { mutationSeeds, type Mutation } from './sim/cluster/mutations.js';
+export { mutations } from './sim/cluster/mutations.js';
 export { ARCHIVE_EVENTS, ARCHIVE_STEPS } from './sim/archive/steps.js';
 export { BrokerChecker, type SeenDelivery } from './model/broker-checker.js';
 export { type LoggedMessage } from './model/logged-message.js';

@@ -2,7 +2,6 @@
  * Property-based round trip: any message that either protocol accepts comes out of each way of
  * copying equal for the consumers of both protocols, in the order of its queue.
  */
-import { randomInt } from 'node:crypto';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, test } from '@jest/globals';
 import fc from 'fast-check';
@@ -10,14 +9,14 @@ import { waitFor } from '@raftmq/base/testing';
 import { Migration } from '@raftmq/cli';
 import { topicTypes, type TopicType } from '@raftmq/protocol';
 import { raftmqInProcess } from '../../../harness/index.js';
+import { TEST_SEED } from '../../../seed.js';
 import { expectEqualResend } from './dead-letters.js';
 import { topicPlans } from './messages.js';
 import { Side } from './side.js';
 
 const RUNS = 2;
 const SHRINK_MS = 300_000;
-const givenSeed = process.env['RAFTMQ_TEST_SEED'];
-const seed = givenSeed === undefined ? randomInt(2 ** 31) : Number(givenSeed);
+const shrinks = process.env['RAFTMQ_TEST_SEED'] !== undefined;
 
 let source: Side;
 let target: Side;
@@ -27,7 +26,7 @@ beforeAll(async () => {
   [source, target] = await Promise.all([Side.start(), Side.start()]);
 });
 
-/** Runs `check` on fresh topics of the source. A repeated seed also shrinks the failing input. */
+/** Runs `check` on fresh topics of the source. A seed that is given also shrinks a failing input. */
 function forAnyTraffic(
   types: readonly TopicType[],
   check: (topics: readonly string[]) => Promise<void>,
@@ -42,15 +41,15 @@ function forAnyTraffic(
     }
   });
   return fc.assert(property, {
-    seed,
+    seed: TEST_SEED,
     numRuns: RUNS,
     unbiased: true,
-    endOnFailure: givenSeed === undefined,
-    ...(givenSeed !== undefined && { interruptAfterTimeLimit: SHRINK_MS }),
+    endOnFailure: !shrinks,
+    ...(shrinks && { interruptAfterTimeLimit: SHRINK_MS }),
     reporter({ failed, errorInstance, counterexample }) {
       if (!failed) return;
-      const input = givenSeed === undefined ? '' : `\nInput: ${fc.stringify(counterexample)}`;
-      throw new Error(`Repeat with RAFTMQ_TEST_SEED=${seed}\n${String(errorInstance)}${input}`);
+      const input = shrinks ? `\nInput: ${fc.stringify(counterexample)}` : '';
+      throw new Error(`Repeat with RAFTMQ_TEST_SEED=${TEST_SEED}\n${String(errorInstance)}${input}`);
     },
   });
 }

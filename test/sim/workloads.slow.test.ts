@@ -1,0 +1,4 @@
+import { test } from '@jest/globals';
+import { testWorkloads } from './workloads.js';
+
+testWorkloads(test);
