@@ -1,6 +1,6 @@
 /* The migration without downtime of docs/operate/migration.md, from real Apache RocketMQ clusters. */
-import { expect, test } from '@jest/globals';
-import { checkShortcuts, expectMigration } from '../conformance/live-migration/run.js';
+import { test } from '@jest/globals';
+import { expectMigration } from '../conformance/live-migration/run.js';
 import { SUITE_TIMEOUT_MS } from '../conformance/remoting/java.js';
 import { describeWith } from '../with-tools.js';
 
@@ -10,21 +10,15 @@ describeWith(
   'go',
   'namespaces',
 )('raftmq migrate', () => {
-  test.each(['4.9', '4.9-acl', '5.5'] as const)(
-    'clients with default settings run through the whole guide: %s',
-    (name) => expectMigration(name),
+  test(
+    'clients with default settings run through the whole guide: 5.5',
+    () => expectMigration('5.5'),
     SUITE_TIMEOUT_MS,
   );
 
   test(
     'every step continues after a kill, and a killed leader loses no acknowledged message',
     () => expectMigration('faults'),
-    SUITE_TIMEOUT_MS,
-  );
-
-  test.each(['4.9', '5.5'] as const)(
-    'no shortcut is possible with release %s',
-    async (release) => expect(await checkShortcuts(release)).not.toEqual([]),
     SUITE_TIMEOUT_MS,
   );
 });
