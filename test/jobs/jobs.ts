@@ -1,50 +1,76 @@
 /*
- * The jobs of the nightly tier: one for each test file in this folder, one for each program of
- * `programs.ts`, and the coverage report. `.github/workflows/nightly.yml` runs them in parallel.
+ * The jobs of the release tier and the weekly tier: one for each test file in this folder, one for
+ * each program of `programs.ts`, and a few that repeat other tests with a new seed.
  */
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { CHECKOUT } from '../checkout.js';
-import { type Tool } from '../tools.js';
-import { commandOf, PROGRAMS, type JobKind } from './programs.js';
+import { commandOf, PROGRAMS } from './programs.js';
+import { type Job } from './runner.js';
 
-export interface Job {
-  readonly name: string;
-  readonly kind: JobKind;
-  readonly command: readonly [string, readonly string[]];
-  /** Test files look for their tools themselves. */
-  readonly tools: readonly Tool[];
-}
+/** The checks that a release needs, short ones first. Every other job is weekly. */
+const RELEASE = [
+  'mutations',
+  'seeds',
+  'packages',
+  'older-linux',
+  'upgrade',
+  'install',
+  'soak-compose',
+  'soak-full-disk',
+  'guarantee-matrix',
+  'mqadmin',
+  'secured-clients',
+  'remoting-java',
+  'soak-overload-java-remoting',
+  'soak-overload-follower',
+  'soak-small-memory',
+  'bench-regression',
+  'chaos',
+  'live-migration',
+  'soak-kubernetes',
+];
 
 const TEST_SUFFIX = '.test.ts';
 
-function tierJob(name: string, kind: JobKind, ...args: string[]): Job {
-  const script = join(CHECKOUT, 'scripts', 'test.mjs');
-  return { name, kind, command: [process.execPath, [script, ...args]], tools: [] };
+/** A job with the test file or the program that it runs, as a path from the root of the checkout. */
+interface ListedJob extends Job {
+  readonly source: string;
 }
 
-const testJobs = readdirSync(join(CHECKOUT, 'test', 'jobs'), {
-  recursive: true,
-  encoding: 'utf8',
-})
+function testJob(name: string, suite: string, source: string): ListedJob {
+  const args = [join(CHECKOUT, 'scripts', 'test.mjs'), suite, source];
+  return { name, kind: 'check', source, command: [process.execPath, args], tools: [] };
+}
+
+const testJobs = readdirSync(join(CHECKOUT, 'test', 'jobs'))
   .filter((file) => file.endsWith(TEST_SUFFIX))
   .sort()
-  .map((file) => {
-    const name = file.slice(0, -TEST_SUFFIX.length).replaceAll('/', '-');
-    return tierJob(name, 'check', 'jobs', `test/jobs/${file}`);
-  });
+  .map((file) => testJob(file.slice(0, -TEST_SUFFIX.length), 'jobs', `test/jobs/${file}`));
 
 const programJobs = Object.entries(PROGRAMS).flatMap(([family, programs]) =>
-  Object.entries(programs).map(([name, program]): Job => ({
+  Object.entries(programs).map(([name, program]): ListedJob => ({
     name: `${family}-${name}`,
     kind: program.kind,
-    command: commandOf(program, program.nightlyArgs?.split(' ') ?? []),
+    source: `test/${program.source}`,
+    command: commandOf(program, program.jobArgs?.split(' ') ?? []),
     tools: program.tools ?? [],
   })),
 );
 
-export const JOBS: readonly Job[] = [
+export const JOBS: readonly ListedJob[] = [
   ...testJobs,
   ...programJobs,
-  tierJob('coverage', 'measurement', 'coverage'),
+  ...[
+    testJob('fresh-seeds', 'jobs', 'test/jobs/seeds.test.ts'),
+    testJob('fresh-archive-seeds', 'jobs', 'test/jobs/archive-seeds.test.ts'),
+    testJob('fresh-chaos', 'jobs', 'test/jobs/chaos.test.ts'),
+    testJob('fresh-round-trip', 'slow', 'test/integration/copying/round-trip'),
+  ].map((job) => ({ ...job, drawsSeed: true })),
+  { ...testJob('coverage', 'coverage', '.'), kind: 'measurement' },
 ];
+
+export const TIERS = {
+  release: RELEASE.map((name) => JOBS.find((job) => job.name === name)!),
+  weekly: JOBS.filter(({ name }) => !RELEASE.includes(name)),
+};

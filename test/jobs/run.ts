@@ -1,99 +1,53 @@
 /*
- * `npm run test:nightly` runs jobs of `jobs.ts` sequentially, because several need the whole machine.
- * `npm run soak` and `npm run bench` run one program of `programs.ts` with arguments of your choice.
- * Without a name, each of the three lists what it can run.
+ * The commands that run jobs and programs. docs/internals/measurements.md describes them.
+ *
+ *   tier release|weekly        npm run check:release, npm run check:weekly
+ *   job [JOB ...]              npm run job
+ *   soak|bench [NAME [ARGS]]   npm run soak, npm run bench: one program, with any arguments
+ *   names release|weekly       the names of a tier's jobs as JSON, for the workflows
  */
 import { spawnSync } from 'node:child_process';
-import {
-  appendFileSync,
-  closeSync,
-  mkdirSync,
-  openSync,
-  readFileSync,
-  writeFileSync,
-} from 'node:fs';
-import { availableParallelism } from 'node:os';
-import { join } from 'node:path';
 import { errorText } from '@raftmq/base';
 import { CHECKOUT } from '../checkout.js';
 import { say } from '../say.js';
 import { hasTools, toolEnv } from '../tools.js';
-import { JOBS, type Job } from './jobs.js';
+import { JOBS, TIERS } from './jobs.js';
 import { commandOf, PROGRAMS } from './programs.js';
+import { runJobs, type Job } from './runner.js';
 
-const LOGS = join(CHECKOUT, '.build', 'jobs');
-/** This limit only ends a job that hangs. */
-const MAX_JOB_MS = 3 * 3_600_000;
-const FAILURE_CHARS_MAX = 4_000;
 const HELP = ['', '-h', '--help'];
 
-const GROUPS = new Map([
-  ['checks', JOBS.filter(({ kind }) => kind === 'check')],
-  ['measurements', JOBS.filter(({ kind }) => kind === 'measurement')],
-]);
-
-/** The first line of a log, which says what was measured, when and where. */
-function headerOf({ name, kind }: Job): string {
-  const git = ['describe', '--always', '--dirty', '--exclude=*'];
-  const { status, stdout } = spawnSync('git', git, { cwd: CHECKOUT, encoding: 'utf8' });
-  const commit = status === 0 ? stdout.trim() : 'unknown';
-  const machine = `Node.js ${process.versions.node}, ${availableParallelism()} cores`;
-  return `${kind} ${name}: ${new Date().toISOString()}, commit ${commit}, ${machine}`;
-}
-
-/** @throws unless the job has all its tools, and exits with code 0 */
-function execute({ command: [file, args], tools }: Job, log: string): void {
-  // With CI set, a missing tool or a skipped test is a failure.
-  const env = toolEnv({ CI: '1', RAFTMQ_TEST_BUILT: '1' });
-  hasTools(tools, env);
-  const fd = openSync(log, 'a');
-  const { error, status, signal } = spawnSync(file, args, {
-    cwd: CHECKOUT,
-    env,
-    stdio: ['ignore', fd, fd],
-    timeout: MAX_JOB_MS,
-  });
-  closeSync(fd);
-  if (error !== undefined) throw error;
-  if (status !== 0) throw new Error(`exit code ${status ?? signal}`);
-}
-
-/** Prints the result line, and the end of the log after a failure. Returns whether it passed. */
-function runJob(job: Job): boolean {
-  const log = join(LOGS, `${job.name}.log`);
-  writeFileSync(log, `${headerOf(job)}\n`);
-  const startMs = performance.now();
-  let result = job.kind === 'check' ? 'passed' : 'recorded';
+async function run(jobs: readonly Job[], resumes: boolean): Promise<number> {
+  const controller = new AbortController();
+  const advice = resumes ? '; run the same command to continue' : '';
+  for (const name of ['SIGINT', 'SIGTERM'])
+    process.once(name, () => controller.abort(new Error(`interrupted by ${name}${advice}`)));
   try {
-    execute(job, log);
+    const options = { checkout: CHECKOUT, resumes, signal: controller.signal, say };
+    return (await runJobs(jobs, options)) ? 0 : 1;
   } catch (error) {
-    result = 'FAILED';
-    appendFileSync(log, `${errorText(error)}\n`);
-    process.stderr.write(readFileSync(log, 'utf8').slice(-FAILURE_CHARS_MAX));
+    process.stderr.write(`${errorText(error)}\n`);
+    return 1;
   }
-  const seconds = ((performance.now() - startMs) / 1_000).toFixed(0);
-  const line = `${result.padEnd(9)}${job.name.padEnd(30)}${seconds.padStart(6)} s`;
-  appendFileSync(log, `${line}\n`);
-  say(line);
-  return result !== 'FAILED';
 }
 
-function runJobs(names: readonly string[]): number {
-  const jobsOf = (name: string) => GROUPS.get(name) ?? JOBS.filter((job) => job.name === name);
-  const [unknown] = names.length === 0 ? [''] : names.filter((name) => jobsOf(name).length === 0);
-  if (unknown !== undefined) {
-    if (!HELP.includes(unknown)) say(`unknown job "${unknown}"`);
-    say('Usage: npm run test:nightly -- checks | measurements | JOB ...');
-    for (const [group, jobs] of GROUPS)
-      say([`\n${group}:`, ...jobs.map(({ name }) => name)].join('\n  '));
-    return HELP.includes(unknown) ? 0 : 2;
+/** Lists the jobs, after an error unless `word` asks for help. */
+function usage(word: string): number {
+  if (!HELP.includes(word)) say(`unknown job or argument "${word}"`);
+  say('Usage: npm run job -- JOB ...');
+  for (const [tier, jobs] of Object.entries(TIERS)) {
+    say(`\nJobs of \`npm run check:${tier}\`:`);
+    for (const { name, kind } of jobs) say(`  ${name.padEnd(30)}${kind}`);
   }
-  mkdirSync(LOGS, { recursive: true });
-  say(`The output of each job is in ${join(LOGS, 'JOB.log')}.`);
-  const jobs = names.flatMap(jobsOf);
-  const failed = jobs.filter((job) => !runJob(job));
-  say(`${jobs.length - failed.length} passed, ${failed.length} failed`);
-  return failed.length === 0 ? 0 : 1;
+  return HELP.includes(word) ? 0 : 2;
+}
+
+function runNamed(names: readonly string[]): Promise<number> | number {
+  const jobOf = (name: string) => JOBS.find((job) => job.name === name);
+  const [unknown] = names.length === 0 ? [''] : names.filter((name) => jobOf(name) === undefined);
+  if (unknown !== undefined) return usage(unknown);
+  const jobs = names.map((name) => jobOf(name)!);
+  return run(jobs, false);
 }
 
 function runProgram(
@@ -113,5 +67,15 @@ function runProgram(
   return spawnSync(...commandOf(program, args), { env: toolEnv(), stdio: 'inherit' }).status ?? 1;
 }
 
-const [command, ...words] = process.argv.slice(2) as ['jobs' | keyof typeof PROGRAMS, ...string[]];
-process.exitCode = command === 'jobs' ? runJobs(words) : runProgram(command, words);
+async function main([command = '', ...words]: readonly string[]): Promise<number> {
+  if (command === 'soak' || command === 'bench') return runProgram(command, words);
+  if (command === 'job') return runNamed(words);
+  const [tier = '', extra] = words;
+  if (command !== 'tier' && command !== 'names') return usage(command);
+  if ((tier !== 'release' && tier !== 'weekly') || extra !== undefined) return usage(extra ?? tier);
+  if (command === 'tier') return run(TIERS[tier], true);
+  say(JSON.stringify(TIERS[tier].map(({ name }) => name)));
+  return 0;
+}
+
+void main(process.argv.slice(2)).then((code) => (process.exitCode = code));
