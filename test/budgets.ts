@@ -19,7 +19,6 @@ export const BUDGETS = {
   overloadRatePercentMin: 40,
   afterOverloadRatePercentMin: 80,
   smallMemoryRefusalSecondsMax: 5,
-  rollingUpdateSendsPercentMin: 97,
   kubernetesLeaderlessMsMax: 3_000,
   stableAddressPausePercentMax: 10,
 } as const;

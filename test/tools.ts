@@ -29,7 +29,6 @@ const TOOLS = {
   go: apt('go version', 'golang-go'),
   haproxy: apt('haproxy -v', 'haproxy'),
   helm: { probe: 'helm version', install: 'micromamba install -c conda-forge kubernetes-helm' },
-  iptables: apt('iptables --version', 'iptables'),
   jdk: apt('javac -version', 'default-jdk-headless'),
   'kubernetes-validate': {
     probe: 'kubernetes-validate --help',

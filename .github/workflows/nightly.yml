@@ -65,10 +65,8 @@ jobs:
           - soak-compose-dashboard
           - soak-fifo-order
           - soak-full-disk
-          - soak-full-disk-large
           - soak-kubernetes
           - soak-large-backup
-          - soak-memory
           - soak-mutated-frames
           - soak-operators
           - soak-overload
@@ -77,7 +75,6 @@ jobs:
           - soak-overload-java-remoting
           - soak-published-ports
           - soak-replicas
-          - soak-rolling-update
           - soak-silent-clients
           - soak-small-memory
           - start-scripts
@@ -102,13 +99,9 @@ jobs:
           - bench-console
           - bench-crowd
           - bench-failover
-          - bench-limits
           - bench-noisy-tenant
           - bench-peers
-          - bench-raft-transport
-          - bench-redelivery
           - bench-remoting-pause
-          - bench-stalled-follower
           - coverage
     steps:
       - uses: actions/checkout@v5

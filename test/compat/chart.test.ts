@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from '@jest/globals';
 import { parse, parseAllDocuments } from 'yaml';
-import { environmentOf, parseManifests, podOf } from '../soak/kubernetes/manifests.js';
+import { environmentOf, parseManifests, podOf } from './chart-manifests.js';
 import { runTool, toolEnv } from '../tools.js';
 import { testWith } from '../with-tools.js';
 

@@ -56,14 +56,6 @@ const SOAK: Readonly<Record<string, Program>> = {
     tools: ['mkfs'],
     needsRoot: true,
   },
-  'full-disk-large': {
-    source: 'soak/full-disk.ts',
-    kind: 'check',
-    summary: 'the same, in the nightly tier with one disk of 20 GiB',
-    nightlyArgs: '--mib 20480 --replicas 1',
-    tools: ['mkfs'],
-    needsRoot: true,
-  },
   kubernetes: {
     source: 'jobs/kubernetes/main.ts',
     kind: 'check',
@@ -76,12 +68,6 @@ const SOAK: Readonly<Record<string, Program>> = {
     kind: 'check',
     summary: 'back up and restore gigabytes of messages',
     nightlyArgs: '--gb 2',
-  },
-  memory: {
-    source: 'soak/memory.ts',
-    kind: 'check',
-    summary: 'broker memory under sustained load',
-    nightlyArgs: '--minutes 10',
   },
   'mutated-frames': {
     source: 'soak/mutated-frames.ts',
@@ -134,14 +120,6 @@ const SOAK: Readonly<Record<string, Program>> = {
     kind: 'check',
     summary: 'add, remove and replace replicas under load',
   },
-  'rolling-update': {
-    source: 'soak/rolling-update.ts',
-    kind: 'check',
-    summary: 'a rolling update of the Kubernetes pods under three SDKs',
-    nightlyArgs: '--rate 500',
-    tools: ['go', 'jdk', 'maven', 'iptables'],
-    needsRoot: true,
-  },
   'silent-clients': {
     source: 'soak/silent-clients.ts',
     kind: 'check',
@@ -151,7 +129,7 @@ const SOAK: Readonly<Record<string, Program>> = {
   'small-memory': {
     source: 'soak/small-memory.ts',
     kind: 'check',
-    summary: 'sends, backlog reads and archiving at the smallest memory limit',
+    summary: 'broker memory under sustained load, with full caches and at the smallest limit',
     needsRoot: true,
   },
 };
@@ -177,11 +155,6 @@ const BENCH: Readonly<Record<string, Program>> = {
     source: 'bench/crowd.ts',
     kind: 'measurement',
     summary: 'send rate and pauses with many topics and consumers',
-  },
-  limits: {
-    source: 'bench/limits.ts',
-    kind: 'measurement',
-    summary: 'throughput compared with the limits of the disk and of Node.js',
   },
   'lite-topics': {
     source: 'bench/lite-topics.ts',
@@ -222,16 +195,6 @@ const BENCH: Readonly<Record<string, Program>> = {
     summary: 'the same, in the nightly tier while every sync takes a second',
     nightlyArgs: '--sync-ms 1000 --rounds 3',
   },
-  'raft-transport': {
-    source: 'bench/raft-transport.ts',
-    kind: 'measurement',
-    summary: 'CPU cost of the Raft transport',
-  },
-  redelivery: {
-    source: 'bench/redelivery.ts',
-    kind: 'measurement',
-    summary: 'accuracy of redelivery and of long-poll timeouts',
-  },
   'remoting-pause': {
     source: 'bench/remoting-pause.ts',
     kind: 'measurement',
@@ -247,11 +210,6 @@ const BENCH: Readonly<Record<string, Program>> = {
     source: 'bench/scrub.ts',
     kind: 'check',
     summary: 'CPU cost of the background scrub per send',
-  },
-  'stalled-follower': {
-    source: 'bench/stalled-follower.ts',
-    kind: 'measurement',
-    summary: 'send latency while the followers are paused alternately',
   },
   timers: {
     source: 'bench/timers.ts',

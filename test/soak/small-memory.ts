@@ -1,24 +1,33 @@
 /*
- * Checks the smallest supported memory limit. Three replicas, each in a control group with that
- * limit, store sends as fast as they can, archive them, and serve consumers that are far behind.
+ * Checks the memory of three replicas under sustained load. Each replica runs in a control group.
+ *
+ * 1. For a fifth of the time, the limit is 1 GiB, at which the caches have their full sizes. The
+ *    resident memory must stay within the allowance of the sizing formula.
+ * 2. Then a new cluster has the smallest supported limit. It stores sends as fast as it can,
+ *    archives them, and serves consumers that are far behind. Its memory must not grow, and it must
+ *    not refuse sends for longer than the budget.
  *
  *   npm run soak -- small-memory [--minutes 20] [--memory-mib 512]
  *
- * Needs Linux, root, and 15 GB of disk. Exits with code 0 only if no broker was killed, and sends
- * were never refused for longer than the budget.
+ * Needs Linux, root, 15 GB of disk, and at least 5 minutes. No broker may be killed.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { Producer } from '@raftmq/client';
+import { useOf } from '../bench/peers/processes.js';
 import { BUDGETS } from '../budgets.js';
-import { type Cluster } from '../harness/index.js';
+import { type Cluster, type ClusterNode } from '../harness/index.js';
+import { median } from '../percentile.js';
 import { say } from '../say.js';
 import { usedMib, withLimitedCluster } from './cgroups.js';
-import { bench, secondsSince, verdict } from './programs.js';
+import { bench, BODIES_ONLY, secondsSince, verdict, type BenchResult } from './programs.js';
 
-const PART_SECONDS = 30;
+const FULL_CACHES_LIMIT_MIB = 1024;
+const MIB_PER_MB = 1e6 / 2 ** 20;
+const SETTINGS = { retentionBytes: '3GiB', archiveAfterMs: '20s' };
+const LOAD_SECONDS = 20;
 const PROBE_INTERVAL_MS = 250;
-/** The parts take turns: small messages fill the tables, and large ones the buffers. */
+/** One round runs each load. Small messages fill the tables, and large ones the buffers. */
 const LOADS = [
   { size: 1024, batch: 100, concurrency: 16 },
   { size: 128, batch: 500, concurrency: 16 },
@@ -43,58 +52,104 @@ async function longestRefusalSeconds(endpoints: string, isOver: () => boolean): 
   return longest;
 }
 
-async function run(cluster: Cluster, minutes: number): Promise<void> {
+/** Calls `read` regularly while `work` runs, and returns the result of `work` and the samples. */
+async function sampled<T>(read: () => number, work: Promise<T>): Promise<[T, number[]]> {
+  const samples: number[] = [];
+  const timer = setInterval(() => samples.push(read()), PROBE_INTERVAL_MS);
+  return [await work.finally(() => clearInterval(timer)), samples];
+}
+
+const rateOf = ({ messagesPerSecond, failed }: BenchResult): string =>
+  `${messagesPerSecond.toFixed(0)}/s (${failed} failed)`;
+
+async function checkArchive(cluster: Cluster): Promise<void> {
+  const archivedMib =
+    (await (await cluster.leader()).metric('raftmq_archive_local_bytes')) / 2 ** 20;
+  verdict(archivedMib > 0, `the archive has ${archivedMib.toFixed(0)} MiB`);
+}
+
+async function checkAllowance(cluster: Cluster, seconds: number): Promise<void> {
+  await cluster.createTopic('bench');
+  const common = { endpoints: cluster.endpoints, topic: 'bench', duration: `${seconds}s` };
+  const residentMib = ({ pid }: ClusterNode): number =>
+    useOf([String(pid)]).residentMb * MIB_PER_MB;
+  const [[sent, consumed], samplesMib] = await sampled(
+    () => Math.max(...cluster.brokers().map(residentMib)),
+    Promise.all([
+      bench('produce', { ...common, ...BODIES_ONLY, batch: 100, concurrency: 16 }),
+      bench('consume', { ...common, headers: 'raftmq', 'ack-batch': 32 }),
+    ]),
+  );
+  say(`full-size caches: sent ${rateOf(sent)}, consumed ${rateOf(consumed)}`);
+  const peakMib = Math.round(Math.max(...samplesMib));
+  verdict(peakMib < BUDGETS.brokerMemoryMibMax, `a broker took at most ${peakMib} MiB`);
+  await checkArchive(cluster);
+}
+
+async function checkSmallestLimit(cluster: Cluster, rounds: number): Promise<void> {
   const { endpoints } = cluster;
   for (const topic of ['probe', 'bench']) await cluster.createTopic(topic);
   let isOver = false;
   const refusal = longestRefusalSeconds(endpoints, () => isOver);
-  let peaksMib = usedMib(cluster);
-  const watch = setInterval(() => {
-    peaksMib = usedMib(cluster).map((mib, i) => Math.max(mib, peaksMib[i]!));
-  }, PROBE_INTERVAL_MS);
-  const common = { endpoints, topic: 'bench', duration: `${PART_SECONDS}s` };
+  const common = { endpoints, topic: 'bench', duration: `${LOAD_SECONDS}s` };
+  const mediansMib: number[] = [];
   let readCount = 0;
   try {
-    for (let part = 0; part * PART_SECONDS < minutes * 60; part++) {
-      const load = LOADS[part % LOADS.length]!;
-      const [sent, consumed, pulled] = await Promise.all([
-        bench('produce', { ...common, ...load }),
-        bench('consume', { ...common, 'ack-batch': 32 }),
-        // A new group reads from the oldest message, which is in the archive.
-        bench('pull', { ...common, group: `backlog-${part}` }),
-      ]);
-      readCount += pulled.ok;
-      const rates = [sent, consumed, pulled].map(
-        (one) => `${one.messagesPerSecond.toFixed(0)}/s (${one.failed} failed)`,
-      );
-      say(
-        `${load.batch} x ${load.size} bytes: sent ${rates[0]}, consumed ${rates[1]}, pulled ${rates[2]}; at most ${peaksMib.join(', ')} MiB`,
-      );
-      if (cluster.brokers().some(({ isRunning }) => !isRunning)) return;
+    for (let round = 0; round < rounds; round++) {
+      const roundMib: number[] = [];
+      for (const [i, load] of LOADS.entries()) {
+        const [[sent, consumed, pulled], samplesMib] = await sampled(
+          () => Math.max(...usedMib(cluster)),
+          Promise.all([
+            bench('produce', { ...common, ...load }),
+            bench('consume', { ...common, 'ack-batch': 32 }),
+            // A new group reads from the oldest message, which is in the archive.
+            bench('pull', { ...common, group: `backlog-${round}-${i}` }),
+          ]),
+        );
+        readCount += pulled.ok;
+        roundMib.push(...samplesMib);
+        say(
+          `${load.batch} x ${load.size} bytes: sent ${rateOf(sent)}, consumed ${rateOf(consumed)}, pulled ${rateOf(pulled)}; at most ${Math.max(...samplesMib)} MiB`,
+        );
+        if (cluster.brokers().some(({ isRunning }) => !isRunning)) return;
+      }
+      mediansMib.push(median(roundMib));
     }
   } finally {
     isOver = true;
-    clearInterval(watch);
   }
   const seconds = await refusal;
   verdict(
     seconds <= BUDGETS.smallMemoryRefusalSecondsMax,
     `the longest refusal took ${seconds.toFixed(1)} s`,
   );
-  const archivedMib =
-    (await (await cluster.leader()).metric('raftmq_archive_local_bytes')) / 2 ** 20;
-  verdict(archivedMib > 0, `the archive has ${archivedMib.toFixed(0)} MiB`);
+  // The first round fills the caches.
+  verdict(
+    100 * (mediansMib.at(-1)! / mediansMib[1]! - 1) <= BUDGETS.brokerMemoryGrowthPercentMax,
+    `the median memory of each round: ${mediansMib.join(', ')} MiB`,
+  );
+  await checkArchive(cluster);
   verdict(readCount > 0, `${readCount} messages of the backlog were pulled`);
 }
 
-const { values } = parseArgs({
-  options: {
-    minutes: { type: 'string', default: '20' },
-    'memory-mib': { type: 'string', default: '512' },
-  },
-});
-void withLimitedCluster(
-  { memoryMib: Number(values['memory-mib']) },
-  { retentionBytes: '3GiB', archiveAfterMs: '20s' },
-  (cluster) => run(cluster, Number(values.minutes)),
-);
+async function main(): Promise<void> {
+  const { values } = parseArgs({
+    options: {
+      minutes: { type: 'string', default: '20' },
+      'memory-mib': { type: 'string', default: '512' },
+    },
+  });
+  const fifthSeconds = (Number(values.minutes) * 60) / 5;
+  const rounds = Math.floor((4 * fifthSeconds) / (LOADS.length * LOAD_SECONDS));
+  if (!(rounds >= 3))
+    throw new Error(`--minutes is ${values.minutes}: measuring growth needs at least 5`);
+  await withLimitedCluster({ memoryMib: FULL_CACHES_LIMIT_MIB }, SETTINGS, (cluster) =>
+    checkAllowance(cluster, fifthSeconds),
+  );
+  await withLimitedCluster({ memoryMib: Number(values['memory-mib']) }, SETTINGS, (cluster) =>
+    checkSmallestLimit(cluster, rounds),
+  );
+}
+
+void main();

@@ -46,7 +46,6 @@ export {
 export { isPromotedSince, type PromotionRefusal } from './core/pair.js';
 export { type PeerStatus } from './core/raft-core.js';
 export {
-  type AppendRequest,
   type HardState,
   type MemberChange,
   type Message,

@@ -386,7 +386,7 @@ func main() {
 	must(options.Parse(os.Args[2:]))
 	programs := map[string]func() facts{"normal": normal, "fifo": fifo, "delay": delay, "transaction": transaction,
 		"push": push, "tags": tags, "sql": sql, "topics": topics, "namespaces": namespaces, "refusals": refusals,
-		"steady": steady, "access": access}
+		"access": access}
 	result := programs[os.Args[1]]()
 	result["wrong"] = wrong
 	line, err := json.Marshal(result)

@@ -1,4 +1,4 @@
-// Sends by the clock until standard input closes, and repeats nothing itself: see test/soak/rolling-update.ts.
+// Sends at a fixed rate until standard input closes. Only the SDK retries a send.
 const { Producer, common, sleep, argument, topic, run } = require('./sdk.cjs');
 
 const rate = Number(argument('rate', '100'));

@@ -67,11 +67,14 @@ async function check(name: string, scenario: Scenario, main: Installation, start
   await clientsSend(main);
   const sent = await acknowledged(main);
   await expectReceived(main, sent);
-  const failed = async (client: 'node' | 'java'): Promise<number> =>
-    (await main.events(client, 'failed')).filter(({ atMs }) => atMs >= startMs).length;
-  say(
-    `  all ${sent.length} acknowledged messages delivered; failed sends: Node.js ${await failed('node')}, Java ${await failed('java')}`,
-  );
+  say(`  all ${sent.length} acknowledged messages delivered`);
+  for (const client of ['node', 'java'] as const) {
+    const failed = (await main.events(client, 'failed')).filter(({ atMs }) => atMs >= startMs);
+    const first = failed[0] === undefined ? '' : `, first ${failed[0].subject} ${failed[0].detail}`;
+    const finding = `${name}: ${failed.length} sends of the ${client} client failed${first}`;
+    if (scenario.failsNoSend) verdict(failed.length === 0, finding);
+    else say(`  ${finding}`);
+  }
   const longestMs = await leaderlessMs(main, startMs);
   // When all pods were deleted, the watcher must notice: that shows that it works.
   verdict(

@@ -9,6 +9,8 @@ import { Installation, run, until, type Site } from './installation.js';
 export interface Scenario {
   /** The scenario deletes all pods of a broker group, which then has no leader for a while. */
   readonly stopsGroups?: true;
+  /** No send of either client may fail during the scenario. */
+  readonly failsNoSend?: true;
   /** It uses only its own installations. */
   readonly isSeparate?: true;
   readonly run: (main: Installation, site: Site) => Promise<void>;
@@ -66,6 +68,21 @@ async function stored(main: Installation): Promise<readonly string[]> {
     (one) => one.subject === 'broker-c',
   );
   return acknowledged(main, ends.at(-1)?.atMs);
+}
+
+/** Replaces every broker and NameServer pod through a change of the pod templates. */
+async function rollingUpdate(main: Installation): Promise<void> {
+  const uids = async (): Promise<string[]> => {
+    const servers = 'raftmq-part in (namesrv,broker-a,broker-b)';
+    const path = '-o=jsonpath={.items[*].metadata.uid}';
+    return (await main.kubectl('get', 'pods', '-l', servers, path)).split(' ');
+  };
+  const before = await uids();
+  const labels = ['broker', 'namesrv'].map((part) => `${part}.podLabels.update=${Date.now()}`);
+  await main.upgrade(`--set-string=${labels.join()}`, '--wait');
+  await main.settle();
+  const kept = (await uids()).filter((uid) => before.includes(uid));
+  assert.deepEqual(kept, [], 'some pods were not replaced');
 }
 
 async function pendingPod(main: Installation): Promise<void> {
@@ -290,6 +307,7 @@ async function lostMajority(_: Installation, site: Site): Promise<void> {
 }
 
 export const SCENARIOS: Readonly<Record<string, Scenario>> = {
+  'rolling-update': { run: rollingUpdate, failsNoSend: true },
   'pending-pod': { run: pendingPod },
   'broken-setting': { run: brokenSetting },
   replicas: { run: replicas },

@@ -1,6 +1,6 @@
 /*
  * The times by which a broker tracks consumers, besides the settings `clientExpiryMs` and
- * `pulledQueueHoldMs`. Use one of them before you add another: an architecture test counts them.
+ * `pulledQueueHoldMs`. Use one of them before you add another.
  */
 
 /* Members */

@@ -1,19 +1,11 @@
 import { parseAllDocuments } from 'yaml';
 
-/* Kubernetes' objects, as far as the chart's pods need them to run. */
+/* The fields of Kubernetes objects that the chart's tests read. */
 
 type Labels = Readonly<Record<string, string>>;
 
 interface Metadata {
   readonly name: string;
-  readonly namespace: string;
-}
-
-export interface Probe {
-  readonly httpGet: { readonly port: number; readonly path: string };
-  readonly periodSeconds: number;
-  readonly timeoutSeconds: number;
-  readonly failureThreshold: number;
 }
 
 interface Container {
@@ -24,15 +16,6 @@ interface Container {
     readonly valueFrom?: { readonly fieldRef: { readonly fieldPath: string } };
   }[];
   readonly envFrom?: readonly { readonly configMapRef?: { readonly name: string } }[];
-  readonly volumeMounts?: readonly { readonly name: string; readonly mountPath: string }[];
-  readonly lifecycle?: { readonly preStop: { readonly sleep: { readonly seconds: number } } };
-  readonly startupProbe: Probe;
-  readonly livenessProbe: Probe;
-  readonly readinessProbe: Probe;
-}
-
-interface SecretVolume {
-  readonly items?: readonly { readonly key: string; readonly path: string }[];
 }
 
 interface NetworkPolicy {
@@ -52,45 +35,33 @@ interface ConfigMap {
   readonly data: Labels;
 }
 
-export interface StatefulSet {
+interface StatefulSet {
   /** Not a field of Kubernetes: the variables that the pods get from ConfigMaps. */
   readonly variables: Labels;
   readonly kind: 'StatefulSet';
   readonly metadata: Metadata;
   readonly spec: {
-    readonly serviceName: string;
     readonly replicas: number;
     readonly template: {
       readonly metadata: { readonly labels: Labels };
-      readonly spec: {
-        readonly terminationGracePeriodSeconds: number;
-        readonly containers: readonly [Container];
-        readonly volumes?: readonly { readonly name: string; readonly secret?: SecretVolume }[];
-      };
+      readonly spec: { readonly containers: readonly [Container] };
     };
   };
 }
 
-export interface Service {
+interface Service {
   readonly kind: 'Service';
   readonly metadata: Metadata;
-  readonly spec: {
-    readonly type?: string;
-    readonly clusterIP?: 'None';
-    readonly publishNotReadyAddresses?: boolean;
-    readonly selector: Labels;
-    readonly ports: readonly { readonly port: number }[];
-  };
+  readonly spec: { readonly type?: string };
 }
 
-export interface Manifests {
+interface Manifests {
   readonly sets: readonly StatefulSet[];
   readonly services: readonly Service[];
   readonly policies: readonly NetworkPolicy[];
 }
 
-export interface Pod {
-  readonly name: string;
+interface Pod {
   readonly labels: Labels;
   readonly container: Container;
   readonly set: StatefulSet;
@@ -116,7 +87,7 @@ export function parseManifests(text: string): Manifests {
 export function podOf(set: StatefulSet, index: number): Pod {
   const { metadata, spec } = set.spec.template;
   const labels = { ...metadata.labels, 'apps.kubernetes.io/pod-index': String(index) };
-  return { name: `${set.metadata.name}-${index}`, labels, container: spec.containers[0], set };
+  return { labels, container: spec.containers[0], set };
 }
 
 export function environmentOf({ container, labels, set }: Pod): Record<string, string> {
@@ -127,8 +98,4 @@ export function environmentOf({ container, labels, set }: Pod): Record<string, s
     variables[name] = value ?? labels[label ?? ''] ?? '';
   }
   return variables;
-}
-
-export function selects({ spec }: Service, { labels }: Pod): boolean {
-  return Object.entries(spec.selector).every(([name, value]) => labels[name] === value);
 }
