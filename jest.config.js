@@ -1,6 +1,6 @@
 /*
- * The Jest projects. `scripts/test.mjs` combines them into tiers, and CONTRIBUTING.md says which
- * tier a new test belongs to. Each project compiles the sources again, so keep their number small.
+ * The Jest projects, or suites. `scripts/test.mjs` combines them into tiers, and CONTRIBUTING.md says
+ * where a new test belongs. Each project compiles the sources again, so keep their number small.
  */
 const swc = [
   '@swc/jest',
@@ -66,7 +66,8 @@ module.exports = {
       { ...withBundles, testPathIgnorePatterns: ['/node_modules/'] },
       '{packages,chaos,test}/**/*.slow.test.ts',
     ),
-    project('sim', withBundles, 'test/{sim,model}/**/*.test.ts'),
+    project('sim', withBundles, 'test/sim/**/*.test.ts'),
+    project('java', withBundles, 'test/java/**/*.test.ts'),
     project('compat', withBundles, 'test/compat/**/*.test.ts'),
     project('jobs', withBundles, 'test/jobs/**/*.test.ts'),
     project('manual', withBundles, 'test/manual/**/*.test.ts'),

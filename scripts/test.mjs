@@ -1,47 +1,60 @@
-// Runs test tiers and ends with one line of totals. CONTRIBUTING.md describes the tiers.
+// Runs Jest suites, and ends with one line of totals. CONTRIBUTING.md describes suites and tiers.
 //
-//   node scripts/test.mjs [TIER ...] [JEST ARGUMENT ...]
+//   npm test -- [SUITE | change | extended ...] [JEST ARGUMENT ...]
 //
 // With Jest arguments, such as a path or `-t NAME`, only the matching tests run.
-import { mkdirSync, readFileSync, rmSync } from 'node:fs';
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { build, checkNode, ensureInstalled, root, runNode, verify } from './run.mjs';
 
-/** The projects that need only Node.js. */
-const NODE_PROJECTS = ['unit', 'smoke', 'integration', 'slow', 'sim'];
+/** The suites that need only Node.js. */
+const NODE_SUITES = ['unit', 'smoke', 'integration', 'slow', 'sim'];
+const SLOWEST_FILES_SHOWN = 5;
 
 /**
- * The Jest projects of each tier, and its duration on two fast cores. Only a tier that needs other
- * software may skip a test.
+ * The runs of Jest, by name. A run has two workers by default, because on two cores, a third makes
+ * the official clients time out. Only a run that needs other software may skip a test.
  */
-const TIERS = {
-  unit: { projects: ['unit'], minutes: 3 },
-  default: { projects: ['unit', 'smoke'], minutes: 4 },
-  integration: { projects: ['integration'], minutes: 5 },
-  slow: { projects: ['slow', 'sim'], minutes: 15 },
-  compat: { projects: ['compat'], minutes: 15, maySkip: true },
-  // On two cores, a third worker makes the official clients time out. The simulations have no
-  // real-time limits, so they run beside the other tests, at a low CPU priority.
-  ci: { projects: ['unit', 'smoke', 'integration', 'compat'], minutes: 40 },
+const RUNS = {
+  default: { suites: ['unit', 'smoke'] },
+  unit: { suites: ['unit'] },
+  smoke: { suites: ['smoke'] },
+  integration: { suites: ['integration'] },
+  sim: { suites: ['sim'] },
+  java: { suites: ['java'], maySkip: true },
+  // These tests mostly wait for elections and timers, so two workers would leave the cores idle.
+  slow: { suites: ['slow'], workers: 3 },
+  compat: { suites: ['compat'], maySkip: true },
   // Only the test files; test/jobs/run.ts also runs the soak tests and benchmarks.
-  jobs: { projects: ['jobs'], maySkip: true, workers: 1 },
-  manual: { projects: ['manual'], workers: 1 },
-  coverage: { projects: NODE_PROJECTS, jestArgs: ['--coverage'] },
+  jobs: { suites: ['jobs'], maySkip: true, workers: 1 },
+  manual: { suites: ['manual'], workers: 1 },
+  coverage: { suites: NODE_SUITES, jestArgs: ['--coverage'] },
+  change: { suites: ['unit', 'smoke', 'integration', 'java'], maySkip: true },
 };
-/** These tests mostly wait for elections and timers, so two workers would leave the cores idle. */
-const CI_SLOW = { projects: ['slow'], workers: 3 };
-const CI_BACKGROUND = {
-  projects: ['sim'],
-  inBackground: true,
-  jestArgs: ['--testTimeout=3600000'],
-};
+/** Simulations have no real-time limits, so they run beside the other tests, at a low priority. */
+const BACKGROUND_SIM = { suites: ['sim'], inBackground: true, jestArgs: ['--testTimeout=3600000'] };
 
 /** Repeated before the totals, because the failures are hard to find in a long output. */
 const failedNames = [];
 
-/** Runs the tests of one tier. A run that fails without a failed test counts as one failure. */
-async function runTier(name, tier, jestArgs) {
-  const { projects, maySkip = false, workers = 2, jestArgs: tierArgs = [], inBackground } = tier;
+/** Writes the duration of every test file to `.build/durations/NAME.tsv`, and prints the longest. */
+function recordDurations(name, files) {
+  const lines = files
+    .map((file) => [(file.endTime - file.startTime) / 1_000, relative(root, file.name)])
+    .sort(([a], [b]) => b - a)
+    .map(([seconds, path]) => `${seconds.toFixed(1)}\t${path}`);
+  const table = join('.build', 'durations', `${name}.tsv`);
+  mkdirSync(join(root, table, '..'), { recursive: true });
+  writeFileSync(join(root, table), `${lines.join('\n')}\n`);
+  if (lines.length <= SLOWEST_FILES_SHOWN) return;
+  const title = `The slowest files, in seconds (${table} has all):`;
+  console.error([title, ...lines.slice(0, SLOWEST_FILES_SHOWN)].join('\n  '));
+}
+
+/** Runs Jest once. A run that fails without a failed test counts as one failure. */
+async function runJest(name, run, jestArgs) {
+  const { suites, maySkip = false, workers = 2, jestArgs: runArgs = [], inBackground } = run;
+  console.error(`Running the tests: ${suites.join(', ')} ...`);
   const results = join(root, '.build', `jest-results-${name}.json`);
   mkdirSync(join(root, '.build'), { recursive: true });
   rmSync(results, { force: true });
@@ -50,12 +63,12 @@ async function runTier(name, tier, jestArgs) {
     [
       join(root, 'node_modules', 'jest', 'bin', 'jest.js'),
       ...jestArgs,
-      ...tierArgs,
+      ...runArgs,
       // A worker retains memory from earlier files, which slows its garbage collection.
       '--workerIdleMemoryLimit=400MB',
       ...(setsWorkers ? [] : [`--maxWorkers=${workers}`]),
       ...(jestArgs.length > 0 ? ['--passWithNoTests'] : []),
-      ...['--json', `--outputFile=${results}`, '--selectProjects', ...projects],
+      ...['--json', `--outputFile=${results}`, '--selectProjects', ...suites],
     ],
     { inBackground, env: { ...process.env, RAFTMQ_TEST_BUILT: '1' } },
   );
@@ -63,9 +76,10 @@ async function runTier(name, tier, jestArgs) {
   try {
     report = JSON.parse(readFileSync(results, 'utf8'));
   } catch (error) {
-    console.error(`Jest wrote no results for the ${name} tier: ${error.message}`);
+    console.error(`Jest wrote no results for ${suites.join(', ')}: ${error.message}`);
     return { passed: 0, failed: 1, skipped: 0 };
   }
+  if (jestArgs.length === 0) recordDurations(name, report.testResults);
   for (const file of report.testResults.filter(({ status }) => status === 'failed')) {
     const tests = file.assertionResults.filter(({ status }) => status === 'failed');
     failedNames.push(relative(root, file.name), ...tests.map(({ fullName }) => `  ${fullName}`));
@@ -88,18 +102,22 @@ async function runTier(name, tier, jestArgs) {
 }
 
 const jestArgs = process.argv.slice(2);
-const tiers = [];
-while (Object.hasOwn(TIERS, jestArgs[0])) tiers.push(jestArgs.shift());
-if (tiers.length === 0) {
-  tiers.push('default');
-  // `npm test -- PATH` also finds the tests of the other tiers that need only Node.js.
-  if (jestArgs[0]?.startsWith('-') === false) TIERS.default.projects = NODE_PROJECTS;
+const names = [];
+while (Object.hasOwn(RUNS, jestArgs[0]) || jestArgs[0] === 'extended') {
+  const name = jestArgs.shift();
+  names.push(...(name === 'extended' ? ['compat', 'slow'] : [name]));
+}
+if (names.length === 0) {
+  names.push('default');
+  // `npm test -- PATH` also finds the tests of the other suites that need only Node.js.
+  if (jestArgs[0]?.startsWith('-') === false) RUNS.default.suites = NODE_SUITES;
 }
 
 checkNode();
-const minutes = tiers.reduce((total, name) => total + TIERS[name].minutes, 0);
-if (jestArgs.length === 0 && minutes > 0)
-  console.error(`These tests take ${minutes} to ${2 * minutes} minutes on two cores.`);
+if (names[0] === 'default' && jestArgs.length === 0)
+  console.error('These tests take 4 to 8 minutes on two cores.');
+// Without a handler, this process would end without stopping Jest.
+process.on('SIGTERM', () => process.exit(143));
 // The caller may have built already, and other jobs may be using the bundles.
 if (process.env.RAFTMQ_TEST_BUILT !== '1') {
   ensureInstalled();
@@ -108,21 +126,17 @@ if (process.env.RAFTMQ_TEST_BUILT !== '1') {
 
 const totals = { passed: 0, failed: 0, skipped: 0 };
 const add = (counts) => Object.entries(counts).forEach(([key, count]) => (totals[key] += count));
-const background = tiers.includes('ci')
+const background = names.includes('change')
   ? [
       verify().then((passed) => {
         if (passed) return;
         failedNames.push('npm run verify');
         add({ failed: 1 });
       }),
-      runTier('ci-background', CI_BACKGROUND, jestArgs).then(add),
+      runJest('sim', BACKGROUND_SIM, jestArgs).then(add),
     ]
   : [];
-for (const name of tiers) {
-  console.error(`Running the ${name} tier ...`);
-  add(await runTier(name, TIERS[name], jestArgs));
-}
-if (tiers.includes('ci')) add(await runTier('ci-slow', CI_SLOW, jestArgs));
+for (const name of names) add(await runJest(name, RUNS[name], jestArgs));
 await Promise.all(background);
 const { passed, failed, skipped } = totals;
 if (failedNames.length > 0) console.error(['Failed:', ...failedNames].join('\n  '));

@@ -1,5 +1,5 @@
 /*
- * The limits that the checks of the nightly tier enforce. No flag changes one. The table in
+ * The limits that the checks of the release and weekly tiers enforce. No flag changes one. The table in
  * docs/internals/measurements.md explains each, and `test/architecture/jobs.test.ts` compares it
  * with these values.
  *

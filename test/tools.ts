@@ -1,5 +1,5 @@
 /*
- * The external tools that the compat and nightly tiers need, and how to run them.
+ * The external tools that tests need, and how to run them.
  *
  * A test never passes because its tool is missing: outside CI it is skipped and the install command
  * is printed; with the variable CI set it fails. A command that fails or times out always throws.
@@ -78,7 +78,7 @@ export function hasTools(tools: readonly Tool[], env = toolEnv()): boolean {
     .map((tool) => `missing tool ${tool}: \`${TOOLS[tool].probe}\` failed\n`)
     .map((line, i) => `${line}  install it: ${TOOLS[missing[i]!].install}\n`)
     .join('')
-    .concat('  or, on Debian and Ubuntu: .ci/install-tools [nightly]\n');
+    .concat('  or, on Debian and Ubuntu: .ci/install-tools [extended | jobs]\n');
   if ((env['CI'] ?? '') !== '') throw new Error(message);
   process.stderr.write(`Skipping tests.\n${message}`);
   return false;

@@ -1,3 +1,4 @@
+# The tiers of `npm run check` and `npm run check:extended`, divided among several machines.
 name: CI
 
 on:
@@ -25,7 +26,7 @@ jobs:
           node-version: ${{ matrix.node }}
           cache: npm
       - run: npm test
-      - run: npm run test:integration
+      - run: npm test -- integration
 
   slow:
     runs-on: ubuntu-24.04
@@ -37,7 +38,7 @@ jobs:
           node-version: 24
           cache: npm
       - run: npm run verify
-      - run: npm run test:slow
+      - run: npm test -- sim slow
 
   compat:
     runs-on: ubuntu-24.04
@@ -45,4 +46,4 @@ jobs:
     steps:
       - uses: actions/checkout@v5
       - uses: ./.github/actions/setup-tools
-      - run: npm run test:compat
+      - run: npm test -- java compat

@@ -14,9 +14,9 @@ jobs:
     uses: ./.github/workflows/ci.yml
 
   checks:
-    uses: ./.github/workflows/nightly.yml
+    uses: ./.github/workflows/jobs.yml
     with:
-      checks-only: true
+      tier: release
 
   publish:
     needs: [test, checks]

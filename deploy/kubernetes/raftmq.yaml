@@ -1,5 +1,5 @@
 # The chart with its defaults, for the namespace raftmq. Create the Secret raftmq-auth first: docs/operate/kubernetes.md. Made by
-#   REWRITE=1 npm run test:compat -- chart
+#   REWRITE=1 npm test -- compat chart
 ---
 # Source: raftmq/templates/console.yaml
 apiVersion: networking.k8s.io/v1

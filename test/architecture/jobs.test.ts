@@ -1,11 +1,12 @@
 /* The workflows, the budgets and the docs agree with what the tiers run. */
 import { readdirSync } from 'node:fs';
+import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { describe, expect, test } from '@jest/globals';
 import { parse } from 'yaml';
 import { BUDGETS } from '../budgets.js';
 import { CHECKOUT } from '../checkout.js';
-import { JOBS } from '../jobs/jobs.js';
+import { JOBS, TIERS } from '../jobs/jobs.js';
 import { linksOf, readPage } from './pages.js';
 import { tierOf } from './tiers.js';
 
@@ -13,8 +14,6 @@ const MEASUREMENTS = 'docs/internals/measurements.md';
 const COMPATIBILITY = 'docs/reference/compatibility.md';
 
 const workflow = (name: string) => parse(readPage(`.github/workflows/${name}.yml`));
-const namesOf = (kind: string): string[] =>
-  JOBS.filter((job) => job.kind === kind).map(({ name }) => name);
 
 /** The cells of the first table below a heading, without its header. */
 function tableOf(page: string, heading: string): string[][] {
@@ -23,17 +22,25 @@ function tableOf(page: string, heading: string): string[][] {
   return rows.map((row) => row.split(/ *\| */).slice(1, -1));
 }
 
-test.each(['check', 'measurement'])('the nightly workflow has a job for every %s', (kind) => {
-  expect(workflow('nightly').jobs[kind].strategy.matrix.job.toSorted()).toEqual(
-    namesOf(kind).sort(),
-  );
+test('every job is in one tier, and a release waits for no measurement and no random seed', () => {
+  expect(new Set([...TIERS.release, ...TIERS.weekly])).toEqual(new Set(JOBS));
+  expect(TIERS.release.filter((job) => job.kind !== 'check' || job.drawsSeed)).toEqual([]);
 });
 
-test('a release needs the tests of every change, and the checks', () => {
+test('the workflows run every Jest suite of the change and extended tiers', () => {
+  const { projects } = createRequire(__filename)('../../jest.config.js') as {
+    projects: { displayName: string }[];
+  };
+  const commands = readPage('.github/workflows/ci.yml').match(/(?<=run: npm test -- ).*/g)!;
+  const suites = ['unit', 'smoke', ...commands.join(' ').split(' '), 'jobs', 'manual'];
+  expect(suites.sort()).toEqual(projects.map(({ displayName }) => displayName).sort());
+});
+
+test('a release needs the first three tiers', () => {
   const { jobs } = workflow('release');
-  expect((jobs.publish.needs as string[]).map((name) => jobs[name].uses)).toEqual([
-    './.github/workflows/ci.yml',
-    './.github/workflows/nightly.yml',
+  expect((jobs.publish.needs as string[]).map((name) => jobs[name])).toEqual([
+    { uses: './.github/workflows/ci.yml' },
+    { uses: './.github/workflows/jobs.yml', with: { tier: 'release' } },
   ]);
 });
 
@@ -47,7 +54,8 @@ describe('budgets', () => {
     expect(Object.fromEntries(stated.map(([name, value]) => [name, Number(value)]))).toEqual(
       BUDGETS,
     );
-    expect(namesOf('check')).toEqual(expect.arrayContaining(stated.map(([, , job]) => job)));
+    const checks = JOBS.filter(({ kind }) => kind === 'check').map(({ name }) => name);
+    expect(checks).toEqual(expect.arrayContaining(stated.map(([, , job]) => job)));
   });
 
   test.each(['docs/operate/production.md', 'docs/zh/operate/production.md'])(
@@ -58,9 +66,10 @@ describe('budgets', () => {
 
 describe('tested clients and tools', () => {
   const WHEN: Readonly<Record<string, string>> = {
-    integration: 'Each change',
-    compat: 'Each change',
-    nightly: 'Nightly',
+    change: 'Each change',
+    extended: 'Each release',
+    release: 'Each release',
+    weekly: 'Weekly',
     manual: 'By hand',
   };
   const rows = tableOf(COMPATIBILITY, 'Tested clients and tools').map(
@@ -95,8 +104,8 @@ describe('tested clients and tools', () => {
     ['README.zh-CN.md', '兼容性'],
   ])('%s agrees', (page, heading) => {
     const table = tableOf(page, heading);
-    expect(table).toHaveLength(3);
-    for (const [i, when] of ['Each change', 'Nightly', 'By hand'].entries())
+    expect(table).toHaveLength(4);
+    for (const [i, when] of ['Each change', 'Each release', 'Weekly', 'By hand'].entries())
       for (const [j, protocol] of ['gRPC', 'Remoting'].entries()) {
         const tested = rows.filter((row) => row.when === when && row.protocol === protocol);
         for (const name of table[i]![j + 1]!.split(/, |、/))

@@ -9,6 +9,7 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join, posix } from 'node:path';
 import { CHECKOUT } from '../checkout.js';
+import { TIERS } from '../jobs/jobs.js';
 
 /** File contents by path from the root of the repository. */
 export type Files = ReadonlyMap<string, string>;
@@ -120,12 +121,12 @@ export function programsRun(files: Files): string[] {
   return [...files.keys()].filter((path) => PROGRAM.test(path) && !notRun.includes(path));
 }
 
-/** The tier of a test file or program, as docs/internals/verification.md names it. */
+/** The first tier that runs a test file or program, as docs/internals/verification.md names it. */
 export function tierOf(path: string): string {
   if (!existsSync(join(CHECKOUT, path))) return 'missing';
-  if (/^test\/(jobs|soak|bench)\//.test(path)) return 'nightly';
   if (path.startsWith('test/manual/')) return 'manual';
-  if (path.startsWith('test/compat/')) return 'compat';
-  if (/^test\/(sim|model)\/|\.slow\.test\.ts$/.test(path)) return 'slow';
-  return /^test\/(integration|conformance)\//.test(path) ? 'integration' : 'fast';
+  if (/^test\/compat\/|\.slow\.test\.ts$/.test(path)) return 'extended';
+  if (!/^test\/(jobs|soak|bench)\//.test(path)) return 'change';
+  const tiers = Object.entries(TIERS);
+  return tiers.find(([, jobs]) => jobs.some(({ source }) => source === path))?.[0] ?? 'none';
 }

@@ -18,7 +18,7 @@ const ROOT = join(__dirname, '..', '..');
 const CHART = 'deploy/helm/raftmq';
 const PLAIN = join(ROOT, 'deploy', 'kubernetes', 'raftmq.yaml');
 const HEAD = `# The chart with its defaults, for the namespace raftmq. Create the Secret raftmq-auth first: docs/operate/kubernetes.md. Made by
-#   REWRITE=1 npm run test:compat -- chart
+#   REWRITE=1 npm test -- compat chart
 `;
 
 const folder = mkdtempSync(join(tmpdir(), 'raftmq-chart-'));

@@ -2,9 +2,9 @@ const Sequencer = require('@jest/test-sequencer').default;
 
 /** Files that take long. They are small, so Jest would start them last on a fresh checkout. */
 const LONG = [
-  /[\\/]test[\\/](compat|conformance|smoke)[\\/]/,
-  /[\\/](cluster-faults|docs-site|matrix|nodejs|pages|timers)\.slow\.test\.ts$/,
-  /\.slow\.test\.ts$|[\\/]fresh-/,
+  /[\\/]test[\\/](java|compat|conformance|smoke)[\\/]/,
+  /[\\/](cluster-faults|docs-site|matrix|nodejs|pages|timers|workloads)\.slow\.test\.ts$/,
+  /\.slow\.test\.ts$/,
 ];
 
 /** Starts the long files first, so that a run does not end with one idle core. */

@@ -38,7 +38,8 @@ export function testThreeMinutes(name: string, flags: string): void {
 
 export function testArchiveRound(name: string, flags: string): void {
   describeWith('minio')(`one round of the faults of the archive, with MinIO: ${name}`, () => {
-    const run = (): void => runChaos(`minio-${name}`, `--minio minio --rounds 1 --rate 40 ${flags}`);
+    const run = (): void =>
+      runChaos(`minio-${name}`, `--minio minio --rounds 1 --rate 40 ${flags}`);
     test('no guarantee is violated, and each fault has an effect', run, CHAOS_TIMEOUT_MS);
   });
 }

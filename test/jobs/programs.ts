@@ -1,25 +1,20 @@
 /*
  * The table of all soak and benchmark programs. `npm run soak -- NAME [ARGS]` and
- * `npm run bench -- NAME [ARGS]` run one of them; each is also a job of the nightly tier.
+ * `npm run bench -- NAME [ARGS]` run one of them; each is also a job: see `jobs.ts`.
  * Each program describes its arguments at the top of its file, and exits with code 1 if it fails.
  */
 import { BASELINE_COMMIT } from '../baseline.js';
 import { compiled } from '../checkout.js';
 import { type Tool } from '../tools.js';
-
-/**
- * A check must pass before a release. A measurement only reports its figures, and fails on none of
- * them; it does fail if it crashes or loses a message.
- */
-export type JobKind = 'check' | 'measurement';
+import { type JobKind } from './runner.js';
 
 interface Program {
   /** Its source file, below `test/`. */
   readonly source: string;
   readonly kind: JobKind;
   readonly summary: string;
-  /** Selects its load in the nightly tier, where it has to fit on a machine with two cores. */
-  readonly nightlyArgs?: string;
+  /** Selects the load of its job, which has to fit on a machine with two cores. */
+  readonly jobArgs?: string;
   readonly tools?: readonly Tool[];
   readonly needsRoot?: true;
 }
@@ -39,15 +34,15 @@ const SOAK: Readonly<Record<string, Program>> = {
   'compose-dashboard': {
     source: 'soak/compose.ts',
     kind: 'check',
-    summary: 'the same, in the nightly tier with Prometheus and the dashboard',
-    nightlyArgs: '--dashboard',
+    summary: 'the same; its job runs with Prometheus and the dashboard',
+    jobArgs: '--dashboard',
     tools: ['docker'],
   },
   'fifo-order': {
     source: 'soak/fifo-order.ts',
     kind: 'check',
     summary: 'FIFO order while leaders and consumers are killed',
-    nightlyArgs: '--messages 200000',
+    jobArgs: '--messages 200000',
   },
   'full-disk': {
     source: 'soak/full-disk.ts',
@@ -60,6 +55,14 @@ const SOAK: Readonly<Record<string, Program>> = {
     source: 'jobs/kubernetes/main.ts',
     kind: 'check',
     summary: 'the Helm chart on a real Kubernetes, under the Node.js SDK and the Java client',
+    jobArgs: 'rolling-update replicas drain delete-all backup',
+    tools: ['cc', 'jdk', 'maven', 'seaweedfs'],
+    needsRoot: true,
+  },
+  'kubernetes-all': {
+    source: 'jobs/kubernetes/main.ts',
+    kind: 'check',
+    summary: 'the same; its job runs all scenarios',
     tools: ['cc', 'jdk', 'maven', 'seaweedfs'],
     needsRoot: true,
   },
@@ -67,7 +70,7 @@ const SOAK: Readonly<Record<string, Program>> = {
     source: 'soak/large-backup.ts',
     kind: 'check',
     summary: 'back up and restore gigabytes of messages',
-    nightlyArgs: '--gb 2',
+    jobArgs: '--gb 2',
   },
   'mutated-frames': {
     source: 'soak/mutated-frames.ts',
@@ -83,29 +86,29 @@ const SOAK: Readonly<Record<string, Program>> = {
     source: 'soak/overload.ts',
     kind: 'check',
     summary: 'backpressure on brokers with little memory and CPU',
-    nightlyArgs: '--seconds 120',
+    jobArgs: '--seconds 120',
     needsRoot: true,
   },
   'overload-follower': {
     source: 'soak/overload.ts',
     kind: 'check',
-    summary: 'the same, in the nightly tier through a follower',
-    nightlyArgs: '--seconds 120 --client follower',
+    summary: 'the same; its job sends through a follower',
+    jobArgs: '--seconds 120 --client follower',
     needsRoot: true,
   },
   'overload-java-grpc': {
     source: 'soak/overload.ts',
     kind: 'check',
-    summary: 'the same, in the nightly tier from the Java SDK',
-    nightlyArgs: '--seconds 120 --client java-grpc',
+    summary: 'the same; its job sends from the Java SDK',
+    jobArgs: '--seconds 120 --client java-grpc',
     tools: ['jdk', 'maven'],
     needsRoot: true,
   },
   'overload-java-remoting': {
     source: 'soak/overload.ts',
     kind: 'check',
-    summary: 'the same, in the nightly tier from the Java remoting client',
-    nightlyArgs: '--seconds 120 --client java-remoting',
+    summary: 'the same; its job sends from the Java remoting client',
+    jobArgs: '--seconds 120 --client java-remoting',
     tools: ['jdk', 'maven'],
     needsRoot: true,
   },
@@ -124,12 +127,13 @@ const SOAK: Readonly<Record<string, Program>> = {
     source: 'soak/silent-clients.ts',
     kind: 'check',
     summary: 'thousands of idle Telemetry streams stay open',
-    nightlyArgs: '--clients 2000',
+    jobArgs: '--clients 2000',
   },
   'small-memory': {
     source: 'soak/small-memory.ts',
     kind: 'check',
     summary: 'broker memory under sustained load, with full caches and at the smallest limit',
+    jobArgs: '--minutes 5',
     needsRoot: true,
   },
 };
@@ -148,8 +152,8 @@ const BENCH: Readonly<Record<string, Program>> = {
   'console-memory': {
     source: 'bench/console.ts',
     kind: 'check',
-    summary: 'the same, in the nightly tier only the memory of the console',
-    nightlyArgs: '--memory-minutes 10',
+    summary: 'the same; its job checks only the memory of the console',
+    jobArgs: '--memory-minutes 10',
   },
   crowd: {
     source: 'bench/crowd.ts',
@@ -180,20 +184,20 @@ const BENCH: Readonly<Record<string, Program>> = {
     source: 'bench/peers/main.ts',
     kind: 'measurement',
     summary: 'comparison with RocketMQ, Kafka, NATS and RabbitMQ',
-    nightlyArgs: '--warm-up-seconds 2 --rounds 1 --turn-seconds 0.5',
+    jobArgs: '--warm-up-seconds 2 --rounds 1 --turn-seconds 0.5',
     tools: ['jdk', 'maven', 'go', 'micromamba', 'namespaces'],
   },
   failover: {
     source: 'bench/failover.ts',
     kind: 'measurement',
     summary: 'time from a leader kill to the next send',
-    nightlyArgs: `--base ${BASELINE_COMMIT}`,
+    jobArgs: `--base ${BASELINE_COMMIT}`,
   },
   'failover-slow-disks': {
     source: 'bench/failover.ts',
     kind: 'check',
-    summary: 'the same, in the nightly tier while every sync takes a second',
-    nightlyArgs: '--sync-ms 1000 --rounds 3',
+    summary: 'the same; its job runs while every sync takes a second',
+    jobArgs: '--sync-ms 1000 --rounds 3',
   },
   'remoting-pause': {
     source: 'bench/remoting-pause.ts',

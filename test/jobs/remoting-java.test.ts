@@ -1,4 +1,4 @@
-/* The combinations of client version and fault that the compat tier leaves out. */
+/* The combinations of client version and fault that test/java and test/compat leave out. */
 import {
   crossedSuite,
   quickstartTest,

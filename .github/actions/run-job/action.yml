@@ -1,4 +1,4 @@
-name: Run a nightly job
+name: Run a job
 description: Runs one job of test/jobs/jobs.ts, and keeps its output and reports.
 
 inputs:
@@ -16,12 +16,12 @@ runs:
       shell: bash
     - uses: ./.github/actions/setup-tools
       with:
-        tier: nightly
+        tier: jobs
     - run: npm ci
       shell: bash
     # The runner has cgroup v2, on which test/jobs/kubernetes/cluster.sh does not work.
     - name: Start Kubernetes
-      if: inputs.job == 'soak-kubernetes'
+      if: startsWith(inputs.job, 'soak-kubernetes')
       run: |
         echo '{kind: Cluster, apiVersion: kind.x-k8s.io/v1alpha4,
           nodes: [{role: control-plane}, {role: worker}, {role: worker}, {role: worker}]}' |
@@ -30,7 +30,7 @@ runs:
         echo "KUBECONFIG=$HOME/.kube/config" >>"$GITHUB_ENV"
         echo 'RAFTMQ_TEST_LOAD_IMAGE=kind load image-archive' >>"$GITHUB_ENV"
       shell: bash
-    - run: npm run test:nightly -- "$JOB"
+    - run: npm run job -- "$JOB"
       shell: bash
       env:
         JOB: ${{ inputs.job }}

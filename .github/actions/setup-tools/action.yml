@@ -3,8 +3,8 @@ description: Installs Node.js and the third-party software that a test tier runs
 
 inputs:
   tier:
-    description: Empty for the compat tier, or `nightly`.
-    default: ''
+    description: The argument of `.ci/install-tools`.
+    default: extended
 
 runs:
   using: composite
@@ -18,7 +18,7 @@ runs:
         go-version: stable
         cache-dependency-path: '**/go.sum'
     - uses: mamba-org/setup-micromamba@v2
-    - run: .ci/install-tools $TIER
+    - run: .ci/install-tools "$TIER"
       shell: bash
       env:
         TIER: ${{ inputs.tier }}

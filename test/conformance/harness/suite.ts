@@ -4,8 +4,7 @@
  * the table in `docs/reference/compatibility.md`. The programs authenticate as a user who may only
  * produce and consume. Further tests use wrong, missing and insufficient credentials.
  *
- * A failed build fails every test of the suite. The Node.js SDK runs in the integration tier, the
- * Rust SDK in the nightly tier, and the others in the compat tier.
+ * A failed build fails every test of the suite. That page also says when each SDK runs.
  */
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { describeWith } from '../../with-tools.js';

@@ -1,6 +1,6 @@
 /*
  * Builds and starts the programs that use RocketMQ's remoting clients (the 4.x protocol).
- * The suites in test/compat and test/jobs call this module and check what the programs print.
+ * The suites in test/java, test/compat and test/jobs call this module and check what the programs print.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';

@@ -49,7 +49,9 @@ function forAnyTraffic(
     reporter({ failed, errorInstance, counterexample }) {
       if (!failed) return;
       const input = shrinks ? `\nInput: ${fc.stringify(counterexample)}` : '';
-      throw new Error(`Repeat with RAFTMQ_TEST_SEED=${TEST_SEED}\n${String(errorInstance)}${input}`);
+      throw new Error(
+        `Repeat with RAFTMQ_TEST_SEED=${TEST_SEED}\n${String(errorInstance)}${input}`,
+      );
     },
   });
 }
@@ -62,7 +64,7 @@ async function expectEqualCopy(topic: string, copy = topic): Promise<void> {
   expect(await target.read(copy)).toEqual(await source.read(topic));
 }
 
-describe(`any message is equal for consumers of both protocols (seed ${seed})`, () => {
+describe(`any message is equal for consumers of both protocols (seed ${TEST_SEED})`, () => {
   test('after a mirror', () =>
     forAnyTraffic(topicTypes, async (topics) => {
       const sides = ['--from', source.cluster.endpoints, '--to', target.cluster.endpoints];
