@@ -165,18 +165,16 @@ async function execute(
   hasTools(tools, env);
   signal.throwIfAborted();
   const fd = openSync(log, 'a');
-  const child = spawn(file, args, {
-    cwd: checkout,
-    env,
-    stdio: ['ignore', fd, fd],
-    timeout: MAX_JOB_MS,
-  });
+  const child = spawn(file, args, { cwd: checkout, env, stdio: ['ignore', fd, fd] });
   closeSync(fd);
   const stop = (): boolean => child.kill();
+  // The timer of the `timeout` option would outlive a program that cannot start.
+  const timer = setTimeout(stop, MAX_JOB_MS);
   signal.addEventListener('abort', stop);
-  const [code, killedBy] = (await once(child, 'close').finally(() =>
-    signal.removeEventListener('abort', stop),
-  )) as [number | null, string | null];
+  const [code, killedBy] = (await once(child, 'close').finally(() => {
+    clearTimeout(timer);
+    signal.removeEventListener('abort', stop);
+  })) as [number | null, string | null];
   // A program that handles the signal can exit with code 0 before it has checked everything.
   signal.throwIfAborted();
   if (child.killed) throw new Error(`stopped after ${MAX_JOB_MS / 60_000} minutes`);
