@@ -36,7 +36,7 @@ const TEST_PROGRAMS = {
 
 /** The worker threads that a broker finds beside itself. They start often, so they must be small. */
 const WORKERS = {
-  'packages/cli/bundle/archive-worker': 'packages/broker/src/leader/archive/archive-worker.ts',
+  'packages/cli/bundle/archive-worker': 'packages/broker/src/archive/write/archive-worker.ts',
 };
 
 /** Leaves out the modules that are imported only because an `index.ts` exports them. */

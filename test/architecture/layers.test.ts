@@ -4,7 +4,8 @@ import { isTest, packageNames, sources } from './sources.js';
 
 /**
  * The layers of each package, lowest first. A file may import from its own layer and from those
- * before it; type imports count. `.` stands for the files directly in `src/`.
+ * before it; type imports count. `.` stands for the files directly in `src/`. A folder belongs to
+ * the layer of its parent, unless it is listed itself.
  */
 const LAYERS: Readonly<Record<string, readonly string[]>> = {
   base: ['.', 'config', 'disk', 'observability', 'shares'],
@@ -36,7 +37,20 @@ const LAYERS: Readonly<Record<string, readonly string[]>> = {
     's3',
   ],
   namesrv: ['.'],
-  broker: ['.', 'state', 'leader', 'config', 'cluster', 'maintenance', 'api', 'node'],
+  broker: [
+    '.',
+    'state',
+    'leader',
+    'archive/bucket',
+    'archive/write',
+    'config',
+    'cluster',
+    'maintenance',
+    'archive/fetch',
+    'archive',
+    'api',
+    'node',
+  ],
   client: ['.', 'consumer', 'producer', 'admin'],
   console: ['.', 'api', 'server'],
   cli: [
@@ -96,7 +110,10 @@ describe.each([...packageNames, 'chaos'])('inside %s', (name) => {
 
   test('layers import only from lower layers', () => {
     const layers = LAYERS[name]!;
-    const layerOf = (file: string): string => (file.includes('/') ? file.split('/')[0]! : '.');
+    const layerOf = (path: string): string => {
+      const folder = dirname(path);
+      return layers.includes(folder) || !folder.includes('/') ? folder : layerOf(folder);
+    };
     expect([...new Set(files.map(({ path }) => layerOf(inside(path))))].sort()).toEqual(
       [...layers].sort(),
     );

@@ -12,7 +12,7 @@ import {
   commitLogSettings,
   WRITE_BUFFER_MAX_BYTES,
 } from '@raftmq/broker-store';
-import { archiverLimits } from '../leader/archive/options.js';
+import { archiverLimits } from '../archive/write/options.js';
 import { timerSettings } from '../leader/timers/settings.js';
 import { stateSettings } from '../state/settings.js';
 

@@ -11,8 +11,6 @@
  * - offsets/: consumer offsets
  * - subscriptions/: consumer groups whose members subscribe differently
  * - retention/: retention by age, size and disk usage, and purge
- * - archive/: moves the log into archive files; node/ creates it separately
- * - tier/: moves archive files to S3; node/ creates it separately
  * - metadata/: topics and consumer groups
  * - placement/, reassignment/: FIFO message groups across broker groups
  * - lite/: lite topic subscriptions

@@ -51,7 +51,7 @@ import {
 } from '@raftmq/raft';
 import { type Peer } from '../config/node-settings.js';
 import { acceptsLoss } from '../config/settings.js';
-import { archivedAt } from '../maintenance/archive/inventory.js';
+import { archivedAt } from '../archive/fetch/inventory.js';
 import { memoryBudget } from '../config/memory-budget.js';
 import { HANGING_MS } from '../maintenance/health/disk-findings.js';
 import { DiskLatency } from '../maintenance/health/disk-latency.js';

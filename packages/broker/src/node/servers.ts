@@ -45,7 +45,7 @@ import { MESSAGING_SERVICE } from '../api/grpc/pipeline.js';
 import { type MessagingService } from '../leader/messaging-service.js';
 import { type ClientDrain } from '../maintenance/stopping/client-drain.js';
 import { type DiskWatermark } from '../maintenance/health/disk-watermark.js';
-import { archiveHandlers } from '../maintenance/archive/peer-calls.js';
+import { archiveHandlers } from '../archive/peer-calls.js';
 import { type ArchiveLoops } from './open-archive.js';
 import { type Scrub } from '../maintenance/damage/scrub.js';
 import { type MemoryWatermark } from '../maintenance/health/memory-watermark.js';

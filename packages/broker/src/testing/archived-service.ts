@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { nodeDisk, silentLogger, systemClock } from '@raftmq/base';
 import { ArchiveStore, writeArchiveFile, type ArchiveFileInfo } from '@raftmq/broker-store';
-import { selectRecords } from '../leader/archive/select-records.js';
+import { selectRecords } from '../archive/write/select-records.js';
 import { ServiceFixture } from './service-fixture.js';
 
 const SEGMENT_HEAD = Buffer.alloc(3 * 4096);

@@ -8,7 +8,7 @@ import {
 } from '@raftmq/broker-store';
 import { type StateSource } from '@raftmq/raft';
 import { type adminProto } from '@raftmq/rpc';
-import { type ArchiveSync } from '../../maintenance/archive/archive-sync.js';
+import { type ArchiveSync } from '../../archive/archive-sync.js';
 import { type Reply } from './wire/response.js';
 
 /** The size of one synchronous read, which blocks the event loop for a few milliseconds. */

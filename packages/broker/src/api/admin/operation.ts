@@ -14,7 +14,7 @@ import { type DelayedMessages } from '../../leader/query/delayed-messages.js';
 import { type MessageQueries } from '../../leader/query/message-queries.js';
 import { type MessageTraces } from '../../leader/query/message-trace.js';
 import { type Scrub } from '../../maintenance/damage/scrub.js';
-import { type ArchiveSync } from '../../maintenance/archive/archive-sync.js';
+import { type ArchiveSync } from '../../archive/archive-sync.js';
 import { type LossAcceptance } from '../../maintenance/damage/loss-acceptance.js';
 import { type StopCheck } from '../../maintenance/stopping/stop-check.js';
 import { type StorageFaults } from '../../maintenance/damage/storage-faults.js';

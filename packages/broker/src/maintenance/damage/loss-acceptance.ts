@@ -6,7 +6,7 @@
  *   loss-plan.ts    the decision, from the reports of all members
  *
  * It needs no leader. One replica writes the tombstones, and the others fetch them by log repair.
- * Once the log is intact, the same command gives up lost archive files (archive/archive-loss.ts).
+ * Once the log is intact, the same command gives up lost archive files (../../archive/archive-loss.ts).
  */
 
 import { type Logger } from '@raftmq/base';

@@ -31,11 +31,11 @@ const inArchive = inWorkload('archive');
 const archive = (name: string): string => `broker-store/src/archive/${name}.ts`;
 const retention = (name: string): string => `broker/src/leader/retention/${name}.ts`;
 const CATALOG = 'broker/src/state/commands/archive.ts';
-const CLEANER = 'broker/src/maintenance/archive/cleaner.ts';
+const CLEANER = 'broker/src/archive/cleaner.ts';
 const SNAPSHOTS = 'broker/src/maintenance/damage/snapshot-writer.ts';
-const PART_SERVER = 'broker/src/maintenance/archive/part-server.ts';
-const JOBS = 'broker/src/leader/archive/jobs.ts';
-const TIER = 'broker/src/leader/tier/archive-tier.ts';
+const PART_SERVER = 'broker/src/archive/fetch/part-server.ts';
+const JOBS = 'broker/src/archive/write/jobs.ts';
+const TIER = 'broker/src/archive/bucket/archive-tier.ts';
 
 /** Bugs in the production code. To inject one, the simulator edits a copy of its own bundle. */
 export const sourceMutations = {
@@ -452,7 +452,7 @@ export const sourceMutations = {
     'false',
   ]),
   'deleted-before-fetch': inArchive('a replica deletes data before it has the replacement', [
-    'broker/src/maintenance/archive/inventory.ts',
+    'broker/src/archive/fetch/inventory.ts',
     'if (!isHeld(archive, files[i])) return false;',
     '',
   ]),
@@ -467,13 +467,13 @@ export const sourceMutations = {
     'true',
   ]),
   'deleted-before-majority': inArchive('a segment is deleted before a majority has its files', [
-    'broker/src/maintenance/archive/file-quorum.ts',
+    'broker/src/archive/file-quorum.ts',
     'files.length === 0',
     'true',
   ]),
   'installed-before-fetch': inArchive(
     'a snapshot replaces the log before the replica has the files for it',
-    ['broker/src/maintenance/archive/archive-sync.ts', 'options.inbox.guard = this.#expected;', ''],
+    ['broker/src/archive/archive-sync.ts', 'options.inbox.guard = this.#expected;', ''],
   ),
   'catalog-not-saved': inArchive('data is deleted before the catalog is in a durable checkpoint', [
     CLEANER,
@@ -501,12 +501,12 @@ export const sourceMutations = {
     '?.readRecord(position, sizeBytes).catch(() => null)',
   ]),
   'jobs-do-not-shrink': inArchive('archive jobs keep their size on a disk that is almost full', [
-    'broker/src/leader/archive/planner.ts',
+    'broker/src/archive/write/planner.ts',
     ', freeBytes / 4',
     '',
   ]),
   'archive-error-fatal': inArchive('a disk error stops a replica that fetches an archive file', [
-    'broker/src/maintenance/archive/fetcher.ts',
+    'broker/src/archive/fetch/fetcher.ts',
     'return await this.#explain(file, damage, copies); } catch (error) {',
     'return await this.#explain(file, damage, copies); } catch (error) { if (error.syscall) throw error;',
   ]),

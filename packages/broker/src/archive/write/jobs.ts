@@ -7,8 +7,8 @@ import {
   type PositionRange,
 } from '@raftmq/broker-store';
 import { type Command } from '../../state/commands/index.js';
-import { notLeading } from '../common/leadership.js';
-import { NextOffsets, RecordsProposer } from '../common/proposals.js';
+import { notLeading } from '../../leader/common/leadership.js';
+import { NextOffsets, RecordsProposer } from '../../leader/common/proposals.js';
 import { archiverLimits, type ArchiverOptions } from './options.js';
 import { checkOutput, logRangeOf, withDroppedMessages } from './output-check.js';
 

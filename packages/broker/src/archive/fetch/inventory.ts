@@ -10,7 +10,7 @@ import {
   type CommitLog,
   type PositionRange,
 } from '@raftmq/broker-store';
-import { lostLogFile } from '../../leader/archive/repairs.js';
+import { lostLogFile } from '../write/repairs.js';
 import { firstEndingAfter } from '../../state/combined-log.js';
 import { type SyncContext } from './options.js';
 

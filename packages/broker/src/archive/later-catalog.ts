@@ -1,14 +1,10 @@
 import { readUInt32, type Steps } from '@raftmq/base';
 import { type ArchiveCatalog } from '@raftmq/broker-store';
 import { ENTRY_HEADER_SIZE_BYTES, entryType, type Entry } from '@raftmq/raft';
-import {
-  markObjectKind,
-  replaceFilesKind,
-  trackObjectsKind,
-} from '../../state/commands/archive.js';
-import { decodeCommand, isCommandOfKind } from '../../state/commands/index.js';
-import { ArchiveTable } from '../../state/tables/archive-table.js';
-import { type SyncContext } from './options.js';
+import { markObjectKind, replaceFilesKind, trackObjectsKind } from '../state/commands/archive.js';
+import { decodeCommand, isCommandOfKind } from '../state/commands/index.js';
+import { ArchiveTable } from '../state/tables/archive-table.js';
+import { type SyncContext } from './fetch/options.js';
 
 const READ_BYTES = 256 * 1024;
 const FILES_PER_STEP = 256;

@@ -1,9 +1,9 @@
 import { formatDuration } from '@raftmq/base';
 import { type ArchiveFiles } from '@raftmq/broker-store';
 import { finding, type HealthFinding } from '@raftmq/protocol';
-import { type ArchiverFailure } from '../../leader/archive/failures.js';
-import { cleanupPercent, type DiskSettings } from '../../leader/retention/disk-levels.js';
-import { type DiskWatermark } from '../health/disk-watermark.js';
+import { type ArchiverFailure } from './write/failures.js';
+import { cleanupPercent, type DiskSettings } from '../leader/retention/disk-levels.js';
+import { type DiskWatermark } from '../maintenance/health/disk-watermark.js';
 import { type ArchiveProgress, type ArchiveSync } from './archive-sync.js';
 
 interface ArchiveVitals {

@@ -8,17 +8,17 @@ import {
   type ReadCopy,
 } from '@raftmq/broker-store';
 import { type adminProto } from '@raftmq/rpc';
-import { type PeerCalls } from '../../cluster/peers/peer-calls.js';
-import { type Archiver } from '../../leader/archive/archiver.js';
-import { type ObjectHealth } from '../../leader/tier/object-health.js';
-import { type LostFiles } from '../damage/loss-acceptance.js';
-import { refusal } from '../damage/loss-plan.js';
+import { type PeerCalls } from '../cluster/peers/peer-calls.js';
+import { type Archiver } from './write/archiver.js';
+import { type ObjectHealth } from './bucket/object-health.js';
+import { type LostFiles } from '../maintenance/damage/loss-acceptance.js';
+import { refusal } from '../maintenance/damage/loss-plan.js';
 import { type ArchiveCopies } from './copies.js';
-import { lossOf, type FileLoss } from './lost-messages.js';
-import { type SyncContext } from './options.js';
-import { PartCopies } from './part-copies.js';
-import { keepPartialCopies } from './partial-copies.js';
-import { peerInputsOf } from './peer-inputs.js';
+import { lossOf, type FileLoss } from './fetch/lost-messages.js';
+import { type SyncContext } from './fetch/options.js';
+import { PartCopies } from './fetch/part-copies.js';
+import { keepPartialCopies } from './fetch/partial-copies.js';
+import { peerInputsOf } from './fetch/peer-inputs.js';
 
 interface ArchiveLossOptions extends Pick<SyncContext, 'archive' | 'state' | 'driver' | 'peers'> {
   readonly settings: { readonly brokerGroup: string };

@@ -2,18 +2,18 @@
 
 import { type ArchiveFileInfo } from '@raftmq/broker-store';
 import { type peerProto, type UnaryHandlers } from '@raftmq/rpc';
-import { type PeerCalls } from '../../cluster/peers/peer-calls.js';
+import { type PeerCalls } from '../cluster/peers/peer-calls.js';
 import {
   type ObjectCheck,
   type ObjectHealth,
   type ObjectHealthOptions,
   type ObjectState,
-} from '../../leader/tier/object-health.js';
-import { BinaryReader, BinaryWriter } from '../../state/common/binary.js';
-import { readFileInfo, writeFileInfo } from '../../state/tables/archive-table.js';
+} from './bucket/object-health.js';
+import { BinaryReader, BinaryWriter } from '../state/common/binary.js';
+import { readFileInfo, writeFileInfo } from '../state/tables/archive-table.js';
 import { type ArchiveLoss } from './archive-loss.js';
 import { type ArchiveSync } from './archive-sync.js';
-import { type ArchivePeers } from './options.js';
+import { type ArchivePeers } from './fetch/options.js';
 
 const READ_TIMEOUT_MS = 20_000;
 const LIST_TIMEOUT_MS = 5_000;

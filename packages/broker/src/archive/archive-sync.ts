@@ -19,14 +19,14 @@
 
 import { MqError, counter, gauge, withLabels, PeriodicTask, type ProbedMetric } from '@raftmq/base';
 import { type ArchiveFileInfo, type PositionRange } from '@raftmq/broker-store';
-import { type StorageCondition } from '../damage/storage-faults.js';
+import { type StorageCondition } from '../maintenance/damage/storage-faults.js';
 import { Cleaner, type HeldData } from './cleaner.js';
-import { firstEndingAfter } from '../../state/combined-log.js';
+import { firstEndingAfter } from '../state/combined-log.js';
 import { Completeness } from './completeness.js';
 import { ArchiveCopies } from './copies.js';
-import { ExpectedFiles } from './expected-files.js';
-import { Fetcher } from './fetcher.js';
-import { lackedFiles, type LackedFile } from './inventory.js';
+import { ExpectedFiles } from './fetch/expected-files.js';
+import { Fetcher } from './fetch/fetcher.js';
+import { lackedFiles, type LackedFile } from './fetch/inventory.js';
 import {
   SYNC_LIMITS,
   type ArchiveSyncOptions,
@@ -36,12 +36,12 @@ import {
   type PartRequest,
   type SyncContext,
   type VerifiedLog,
-} from './options.js';
-import { PartServer } from './part-server.js';
-import { listInputs, readEntries } from './peer-inputs.js';
+} from './fetch/options.js';
+import { PartServer } from './fetch/part-server.js';
+import { listInputs, readEntries } from './fetch/peer-inputs.js';
 import { removeFilesAfterLog, requireNoLoss } from './promotion.js';
-import { ReplacementCheck } from './replacement-check.js';
-import { ReturningFiles } from './returning-files.js';
+import { ReplacementCheck } from './fetch/replacement-check.js';
+import { ReturningFiles } from './fetch/returning-files.js';
 import { Segments } from './segments.js';
 
 /** What a replica lacks of the listed files. */

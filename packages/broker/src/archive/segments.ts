@@ -5,10 +5,10 @@ import {
   type SegmentRange,
 } from '@raftmq/broker-store';
 import { type NodeId, type PeerStatus } from '@raftmq/raft';
-import { spareLogPercent } from '../../leader/retention/disk-levels.js';
-import { isCovered } from './inventory.js';
+import { spareLogPercent } from '../leader/retention/disk-levels.js';
+import { isCovered } from './fetch/inventory.js';
 import { laterCatalog } from './later-catalog.js';
-import { usedPercent, type SyncContext } from './options.js';
+import { usedPercent, type SyncContext } from './fetch/options.js';
 
 /**
  * Only whole segments are deleted, so a segment is closed at these fractions of the disk, of

@@ -16,13 +16,13 @@ import {
   type PositionRange,
   type SegmentRange,
 } from '@raftmq/broker-store';
-import { lastCleanupPercent } from '../../leader/retention/disk-levels.js';
-import { type ExpectedFiles } from './expected-files.js';
+import { lastCleanupPercent } from '../leader/retention/disk-levels.js';
+import { type ExpectedFiles } from './fetch/expected-files.js';
 import { FileQuorum } from './file-quorum.js';
-import { differences, hasData, isCovered, overlaps } from './inventory.js';
+import { differences, hasData, isCovered, overlaps } from './fetch/inventory.js';
 import { LogCopies } from './log-copies.js';
-import { usedPercent, type SyncContext } from './options.js';
-import { type ReplacementCheck } from './replacement-check.js';
+import { usedPercent, type SyncContext } from './fetch/options.js';
+import { type ReplacementCheck } from './fetch/replacement-check.js';
 import { type Segments } from './segments.js';
 
 /** What a backup has yet to read. */

@@ -8,8 +8,8 @@
 
 import { type PositionRange } from '@raftmq/broker-store';
 import { type NodeId } from '@raftmq/raft';
-import { lackedFiles, overlaps } from './inventory.js';
-import { type SyncContext } from './options.js';
+import { lackedFiles, overlaps } from './fetch/inventory.js';
+import { type SyncContext } from './fetch/options.js';
 
 /** Why a replica is not complete. */
 export interface Shortfall {

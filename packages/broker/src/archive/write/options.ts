@@ -9,8 +9,8 @@ import {
 import { type Checkpoints } from '../../state/checkpoints.js';
 import { type BrokerStateMachine } from '../../state/state-machine.js';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';
-import { type Proposer } from '../common/proposals.js';
-import { type ArchiveTier } from '../tier/archive-tier.js';
+import { type Proposer } from '../../leader/common/proposals.js';
+import { type ArchiveTier } from '../bucket/archive-tier.js';
 
 const MIB = 1024 * 1024;
 

@@ -12,7 +12,7 @@ import { firstEndingAfter } from '../../state/combined-log.js';
 import { firstWhere } from '../../state/search.js';
 import { type TopicRow } from '../../state/tables/tables.js';
 import { timerKeyFrom, timerOfKey } from '../../state/tables/timers-row.js';
-import { limitsOf } from '../metadata/retention-limits.js';
+import { limitsOf } from '../../leader/metadata/retention-limits.js';
 import { type ArchiverOptions } from './options.js';
 import { type Conditions, type FileUsage } from './planner.js';
 

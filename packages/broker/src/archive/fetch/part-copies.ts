@@ -1,7 +1,7 @@
 import { errorText } from '@raftmq/base';
 import { type ArchiveFileInfo, type ArchivePart, type ReadCopy } from '@raftmq/broker-store';
 import { type NodeId } from '@raftmq/raft';
-import { ObjectMissing } from '../../leader/tier/bucket-calls.js';
+import { ObjectMissing } from '../bucket/bucket-calls.js';
 import { type SyncContext } from './options.js';
 
 /** The part in the archive of a replica, and two that it has set aside. */

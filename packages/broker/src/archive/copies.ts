@@ -1,11 +1,11 @@
 import { errorText, MqError, sleep } from '@raftmq/base';
 import { isInBucket, type ArchiveFileInfo, type PositionRange } from '@raftmq/broker-store';
 import { type NodeId } from '@raftmq/raft';
-import { currentFollowers } from '../../cluster/peers/current-followers.js';
-import { firstEndingAfter } from '../../state/combined-log.js';
+import { currentFollowers } from '../cluster/peers/current-followers.js';
+import { firstEndingAfter } from '../state/combined-log.js';
 import { shortfallOf } from './completeness.js';
-import { neededFiles, overlaps } from './inventory.js';
-import { type SyncContext } from './options.js';
+import { neededFiles, overlaps } from './fetch/inventory.js';
+import { type SyncContext } from './fetch/options.js';
 
 /** How long a transfer or a removal waits for fetches. It must end before the client's timeout. */
 const FETCH_WAIT_MS = 5_000;

@@ -9,13 +9,13 @@ import {
   type PositionRange,
 } from '@raftmq/broker-store';
 import { ENTRY_HEADER_SIZE_BYTES, entryType } from '@raftmq/raft';
-import { brokerSettings } from '../../config/settings.js';
-import { encodeCommand } from '../../state/commands/index.js';
-import { ArchiveTable } from '../../state/tables/archive-table.js';
-import { ManualClock } from '../../testing/single-node.js';
+import { brokerSettings } from '../config/settings.js';
+import { encodeCommand } from '../state/commands/index.js';
+import { ArchiveTable } from '../state/tables/archive-table.js';
+import { ManualClock } from '../testing/single-node.js';
 import { archiveFindings } from './archive-findings.js';
 import { ArchiveSync } from './archive-sync.js';
-import { type ArchiveSyncOptions, type PartRequest, type VerifiedLog } from './options.js';
+import { type ArchiveSyncOptions, type PartRequest, type VerifiedLog } from './fetch/options.js';
 
 const CONTENT = Buffer.alloc(1_000);
 

@@ -1,9 +1,9 @@
 import { errorText, LogRateLimiter } from '@raftmq/base';
 import { type ArchiveCatalog, type PositionRange } from '@raftmq/broker-store';
-import { intactRanges } from '../../leader/archive/repairs.js';
-import { differences, isCovered, overlaps } from './inventory.js';
-import { type SyncContext } from './options.js';
-import { type ReplacementCheck } from './replacement-check.js';
+import { intactRanges } from './write/repairs.js';
+import { differences, isCovered, overlaps } from './fetch/inventory.js';
+import { type SyncContext } from './fetch/options.js';
+import { type ReplacementCheck } from './fetch/replacement-check.js';
 
 /**
  * Lets the only voter delete a damaged log although it lacks files for it. Only a leader can write

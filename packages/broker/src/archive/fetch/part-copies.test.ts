@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals';
 import { type ArchiveFileInfo } from '@raftmq/broker-store';
-import { ObjectMissing } from '../../leader/tier/bucket-calls.js';
+import { ObjectMissing } from '../bucket/bucket-calls.js';
 import { type SyncContext } from './options.js';
 import { PartCopies } from './part-copies.js';
 

@@ -6,9 +6,9 @@ import {
   type PositionRange,
 } from '@raftmq/broker-store';
 import { type NodeId } from '@raftmq/raft';
-import { firstEndingAfter } from '../../state/combined-log.js';
-import { overlaps } from './inventory.js';
-import { type SyncContext } from './options.js';
+import { firstEndingAfter } from '../state/combined-log.js';
+import { overlaps } from './fetch/inventory.js';
+import { type SyncContext } from './fetch/options.js';
 
 /**
  * Tells whether a majority of the voters has the archive files for a segment. Until then, no replica

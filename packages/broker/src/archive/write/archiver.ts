@@ -33,7 +33,7 @@ import {
   type PositionRange,
   type ReadCopy,
 } from '@raftmq/broker-store';
-import { notLeading } from '../common/leadership.js';
+import { notLeading } from '../../leader/common/leadership.js';
 import { Downloads } from './downloads.js';
 import { Failures, type ArchiverFailure } from './failures.js';
 import { Jobs, type JobPlan } from './jobs.js';

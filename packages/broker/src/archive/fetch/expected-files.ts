@@ -1,6 +1,6 @@
 import { type PositionRange, type ArchiveFileInfo, type InstallGuard } from '@raftmq/broker-store';
 import { type NodeId } from '@raftmq/raft';
-import { hasRequiredParts } from '../../leader/archive/repairs.js';
+import { hasRequiredParts } from '../write/repairs.js';
 import { isCovered, lacksPart, overlaps, type LackedFile } from './inventory.js';
 import { usedPercent, type FileListing, type SyncContext } from './options.js';
 import { type ReplacementCheck } from './replacement-check.js';

@@ -12,12 +12,12 @@ import {
 import { type NodeId, type RaftDriver } from '@raftmq/raft';
 import { type peerProto } from '@raftmq/rpc';
 import { type BrokerSettings } from '../../config/settings.js';
-import { type Archiver } from '../../leader/archive/archiver.js';
-import { type ObjectHealth } from '../../leader/tier/object-health.js';
+import { type Archiver } from '../write/archiver.js';
+import { type ObjectHealth } from '../bucket/object-health.js';
 import { type Checkpoints } from '../../state/checkpoints.js';
 import { type BrokerStateMachine } from '../../state/state-machine.js';
-import { type SnapshotWriter } from '../damage/snapshot-writer.js';
-import { type DiskWatermark } from '../health/disk-watermark.js';
+import { type SnapshotWriter } from '../../maintenance/damage/snapshot-writer.js';
+import { type DiskWatermark } from '../../maintenance/health/disk-watermark.js';
 
 export type PartRequest = peerProto.ReadArchivePartRequest & { readonly part: ArchivePart };
 export type InputRequest = peerProto.RepairInputRequest;

@@ -6,7 +6,7 @@
 import { MqError } from '@raftmq/base';
 import { type PeerSource, type PositionRange, type ReadCopy } from '@raftmq/broker-store';
 import { entryEnd, isPromotedSince, type Entry, type NodeId } from '@raftmq/raft';
-import { filesWithin, intactRanges } from '../../leader/archive/repairs.js';
+import { filesWithin, intactRanges } from '../write/repairs.js';
 import { type InputListing, type InputRequest, type SyncContext } from './options.js';
 
 /**

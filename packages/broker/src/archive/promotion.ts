@@ -1,9 +1,9 @@
 import { errorText, MqError } from '@raftmq/base';
 import { type ArchiveFileInfo } from '@raftmq/broker-store';
-import { isWrittenAfter } from '../../leader/archive/jobs.js';
+import { isWrittenAfter } from './write/jobs.js';
 import { shortfallOf } from './completeness.js';
-import { differences, lackedFiles, type LackedFile } from './inventory.js';
-import { type SyncContext } from './options.js';
+import { differences, lackedFiles, type LackedFile } from './fetch/inventory.js';
+import { type SyncContext } from './fetch/options.js';
 
 /**
  * Why a promotion of this slave would lose messages that its master confirmed; null if nothing is
