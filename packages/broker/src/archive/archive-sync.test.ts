@@ -216,7 +216,7 @@ function start() {
       return [log.firstPosition, ...archive.local().map(({ name }) => name)].join(' ');
     },
     codes: async (count = 0) => {
-      const failures = [{ file: '', error: 'EIO', count, sinceMs: 0 }];
+      const failures = [{ file: '', error: 'EIO', count }];
       const findings = await archiveFindings(sync, { brokerGroup: 'a', isLeader: true, failures });
       return findings.map(({ code }) => code).join(' ');
     },

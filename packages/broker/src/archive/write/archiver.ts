@@ -43,15 +43,6 @@ import { archiverLimits, type ArchiverLimits, type ArchiverOptions } from './opt
 import { fits, nextPlanMs, planFiles, type Conditions, type FileFacts } from './planner.js';
 import { hasRequiredParts, lostLogFile, planCombination, planRegeneration } from './repairs.js';
 
-export interface ArchiverStatus {
-  /** Empty at a follower. */
-  readonly failures: readonly ArchiverFailure[];
-  /** Whether a job is running, or another may follow at once. */
-  readonly isBusy: boolean;
-  /** The compressed size of the dead records in local files, as far as they are measured. */
-  readonly deadBytes: number;
-}
-
 /** What the archiver remembers while it leads. */
 interface Term {
   lacksSpace?: boolean;
@@ -130,13 +121,9 @@ export class Archiver {
     return this.#jobs.isInUse(name) || this.#downloads.has(name);
   }
 
-  status(): ArchiverStatus {
-    const term = this.#term;
-    return {
-      failures: term?.failures.all ?? [],
-      isBusy: this.#isBusy,
-      deadBytes: term?.deadBytes ?? 0,
-    };
+  /** A follower has no failures. */
+  status(): { readonly failures: readonly ArchiverFailure[] } {
+    return { failures: this.#term?.failures.all ?? [] };
   }
 
   /**

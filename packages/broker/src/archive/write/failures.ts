@@ -8,8 +8,6 @@ export interface ArchiverFailure {
   readonly error: string;
   /** The number of failures in a row. */
   readonly count: number;
-  /** The time of the first of them, in Unix milliseconds. */
-  readonly sinceMs: number;
 }
 
 /** A failure is forgotten if no attempt follows for this many of the longest pauses. */
@@ -42,9 +40,9 @@ export class Failures {
 
   add(file: string, error: unknown): void {
     const { intervalMs, maxBackoffMs } = this.#limits;
-    const { count = 0, sinceMs = this.#clock.wallMs() } = this.#byFile.get(file) ?? {};
+    const count = this.#byFile.get(file)?.count ?? 0;
     const retryAtMs = this.#clock.monotonicMs() + Math.min(maxBackoffMs, intervalMs * 2 ** count);
-    this.#byFile.set(file, { file, error: errorText(error), count: count + 1, sinceMs, retryAtMs });
+    this.#byFile.set(file, { file, error: errorText(error), count: count + 1, retryAtMs });
   }
 
   delete(file: string): void {
