@@ -46,7 +46,7 @@ export { FILE_INFO, isLocation } from './archive/file-info.js';
 export { FileIndex } from './archive/file-index.js';
 export { hasRecords } from './archive/data-format.js';
 export { readDataPart, type DataDamage, type ReadCopy } from './archive/data-reader.js';
-export { matchesPart } from './archive/part.js';
+export { chunksOf, matchesPart } from './archive/part.js';
 export { MissingBlock, type PeerSource } from './archive/part-repair.js';
 export { diskBackupStore, type BackupStore } from './backup/backup-store.js';
 export { ArchivedTopic } from './backup/archived-topic.js';

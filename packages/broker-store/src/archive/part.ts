@@ -63,6 +63,20 @@ export async function matchesPart(
   return checksum === expected.checksum;
 }
 
+/** Reads a copy of a part from its start. It ends early if a read returns nothing. */
+export async function* chunksOf(
+  read: (at: number, sizeBytes: number) => Promise<Buffer>,
+  sizeBytes: number,
+  chunkBytes: number,
+): AsyncIterable<Buffer> {
+  for (let at = 0; at < sizeBytes;) {
+    const chunk = await read(at, Math.min(chunkBytes, sizeBytes - at));
+    if (chunk.length === 0) return;
+    at += chunk.length;
+    yield chunk;
+  }
+}
+
 /** @throws the error of `part.damaged`, unless `bytes` are the contents of the section */
 export function verified(
   bytes: Buffer,

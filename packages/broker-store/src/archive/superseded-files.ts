@@ -1,6 +1,6 @@
 import { type Disk } from '@raftmq/base';
 import { supersededDirectories } from '../superseded.js';
-import { partPath } from './part.js';
+import { chunksOf, partPath } from './part.js';
 import { type ArchiveFileInfo, type ArchiveFiles, type ArchivePart } from './ports.js';
 
 const CHUNK_BYTES = 512 * 1024;
@@ -59,8 +59,7 @@ export class SupersededFiles {
   async *#chunks(path: string): AsyncIterable<Buffer> {
     const file = await this.#disk.open(path, { create: false });
     try {
-      for (let at = 0; at < file.sizeBytes(); at += CHUNK_BYTES)
-        yield await file.read(at, Math.min(CHUNK_BYTES, file.sizeBytes() - at));
+      yield* chunksOf((at, sizeBytes) => file.read(at, sizeBytes), file.sizeBytes(), CHUNK_BYTES);
     } finally {
       await file.close();
     }

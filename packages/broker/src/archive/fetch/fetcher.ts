@@ -1,5 +1,6 @@
 import { errorText, LogRateLimiter, sleep } from '@raftmq/base';
 import {
+  chunksOf,
   isInBucket,
   MissingBlock,
   type ArchiveFileInfo,
@@ -328,18 +329,5 @@ export class Fetcher {
       this.#interrupts.add(interrupt);
       work.finally(() => this.#interrupts.delete(interrupt)).then(resolve, reject);
     });
-  }
-}
-
-async function* chunksOf(
-  read: ReadCopy,
-  sizeBytes: number,
-  chunkBytes: number,
-): AsyncIterable<Buffer> {
-  for (let at = 0; at < sizeBytes;) {
-    const chunk = await read(at, Math.min(chunkBytes, sizeBytes - at));
-    if (chunk.length === 0) return;
-    at += chunk.length;
-    yield chunk;
   }
 }

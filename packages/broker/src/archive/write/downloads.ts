@@ -1,5 +1,5 @@
 import { MqError } from '@raftmq/base';
-import { type ArchiveFileInfo, type ArchiveFiles } from '@raftmq/broker-store';
+import { chunksOf, type ArchiveFileInfo, type ArchiveFiles } from '@raftmq/broker-store';
 
 const CHUNK_BYTES = 4 * 1024 * 1024;
 
@@ -45,21 +45,12 @@ export class Downloads {
     }
   }
 
-  async *#chunks(file: ArchiveFileInfo): AsyncIterable<Buffer> {
-    const { sizeBytes } = file.data;
-    for (let at = 0; at < sizeBytes; at += CHUNK_BYTES) {
-      const chunk = await this.#archive.readRemote?.(
-        file,
-        'data',
-        at,
-        Math.min(CHUNK_BYTES, sizeBytes - at),
-      );
-      if (chunk === undefined || this.#isClosed)
-        throw new MqError(
-          'ARCHIVE_UNAVAILABLE',
-          `the download of archive file ${file.name} was canceled`,
-        );
-      yield chunk;
-    }
+  #chunks(file: ArchiveFileInfo): AsyncIterable<Buffer> {
+    const read = async (at: number, sizeBytes: number): Promise<Buffer> => {
+      const chunk = await this.#archive.readRemote?.(file, 'data', at, sizeBytes);
+      if (chunk !== undefined && !this.#isClosed) return chunk;
+      throw new MqError('ARCHIVE_UNAVAILABLE', `the download of ${file.name} was canceled`);
+    };
+    return chunksOf(read, file.data.sizeBytes, CHUNK_BYTES);
   }
 }
