@@ -88,6 +88,7 @@ export default tseslint.config(
     // Pure modules: their results depend only on their inputs, which include time and randomness.
     files: [
       'packages/raft/src/core/**/*.ts',
+      'packages/broker/src/archive/deletion.ts',
       'packages/broker/src/state/deliveries/**/*.ts',
       'packages/broker/src/state/common/**/*.ts',
       'packages/namesrv/src/route-table.ts',

@@ -113,7 +113,7 @@ class FakeLog {
   isIncomplete = false;
   segmentsIn = (from: number) => [{ end: from - (from % 100) + 100, isActive: false }];
   activeSegment = { start: 900, sizeBytes: 100, firstStoreTimestampMs: Infinity };
-  termAt = () => 1;
+  termAt = (index: number) => (expect(index + 1).toBeGreaterThanOrEqual(this.firstIndex), 1);
   roll = async () => Object.assign(this.activeSegment, { start: 1_000, sizeBytes: 0 });
   compactThrough = async (index: number) => (this.firstPosition = index);
 
@@ -320,10 +320,31 @@ test.each<[string, (f: ReturnType<typeof start>) => unknown, boolean]>([
   expect((await f.after()).endsWith('a')).toBe(isKept);
 });
 
+type Fixture = ReturnType<typeof start>;
+
+test.each<[string, (f: Fixture) => unknown]>([
+  ['a backup starts', (f) => f.sync.holdings.hold('a', { files: new Set(), fromIndex: 1 }, 9_000)],
+  ['a follower falls back', (f) => (f.status.peers[0]!.matchIndex = 0)],
+  ['the replica stops', (f) => void f.sync.close()],
+])('keeps a segment if %s while its file is verified', async (_, change) => {
+  const f = start();
+  f.archive.verifyData = async () => (change(f), true);
+  f.list(f.archive.add(fileOf('a', 0, 100)));
+  expect(await f.after()).toBe('0 a');
+});
+
+test('deletes nothing while its state precedes its log', async () => {
+  const { archive, log, state, world, list, after } = start();
+  [log.firstPosition, state.appliedIndex, log.damage] = [200, 100, [fileOf('', 950, 951)]];
+  archive.add(fileOf('old', 0, 100));
+  list(archive.add(fileOf('a', 0, 500)));
+  expect([await after(), world.fatal]).toEqual(['200 old a', 0]);
+});
+
 test.each(['time', 'disk'])('a hold and the deduplication window end with the %s', async (end) => {
   const { archive, log, disk, clock, sync, list, after } = start();
   log.storedAtMs = clock.wallMs() - 115_000;
-  sync.hold(
+  sync.holdings.hold(
     'backup',
     { files: new Set([archive.add(fileOf('old', 0, 9)).name]), fromIndex: 300 },
     9_000,

@@ -2,25 +2,21 @@
  * The loop that makes the disk of a replica match the catalog of archive files. It is their
  * replication, rebuild and repair, and the only code that shortens the log.
  *
- *   inventory.ts  what this replica lacks
- *   fetcher.ts    assembles it from other replicas, the bucket and local copies (part-copies.ts)
- *   cleaner.ts    deletes redundant segments and files, once a majority has the files (file-quorum.ts)
- *   segments.ts   closes the active segment, and tells which segments are still needed
- *   copies.ts     what the other replicas can read; the transfer of leadership
- *   completeness.ts    whether this replica is complete
- *   expected-files.ts  the files that must be fetched before a snapshot replaces the log
- *   later-catalog.ts   the catalog that the only voter finds in its log after damage
- *   log-copies.ts      saves the intact part of a log that keeps the only voter from leading
- *   peer-inputs.ts     the log and the older files of other replicas, for a file that none has
- *   promotion.ts       whether a promotion would lose messages
- *   replacement-check.ts  verifies files before the data that they replace is deleted
- *   returning-files.ts the files that an old master takes back from `superseded/`
+ *   fetch/           finds what this replica lacks, and gets it from other replicas, the bucket and local copies
+ *   deletion.ts      decides what may be deleted, from what holdings.ts reads
+ *   cleaner.ts       takes the steps of that decision, with file-quorum.ts and log-copies.ts
+ *   segments.ts      closes the active segment
+ *   copies.ts        what the other replicas can read; the transfer of leadership
+ *   completeness.ts  whether this replica is complete
+ *   promotion.ts     whether a promotion would lose messages
+ *
+ * write/ and bucket/ have loops of their own, which write the files and move them to S3.
  */
 
 import { MqError, counter, gauge, withLabels, PeriodicTask, type ProbedMetric } from '@raftmq/base';
 import { type ArchiveFileInfo, type PositionRange } from '@raftmq/broker-store';
 import { type StorageCondition } from '../maintenance/damage/storage-faults.js';
-import { Cleaner, type HeldData } from './cleaner.js';
+import { Cleaner } from './cleaner.js';
 import { firstEndingAfter } from '../state/combined-log.js';
 import { Completeness } from './completeness.js';
 import { ArchiveCopies } from './copies.js';
@@ -42,7 +38,8 @@ import { listInputs, readEntries } from './fetch/peer-inputs.js';
 import { removeFilesAfterLog, requireNoLoss } from './promotion.js';
 import { ReplacementCheck } from './fetch/replacement-check.js';
 import { ReturningFiles } from './fetch/returning-files.js';
-import { Segments } from './segments.js';
+import { HoldingsReader } from './holdings.js';
+import { limitSegmentSize, rollIfDue } from './segments.js';
 
 /** What a replica lacks of the listed files. */
 export interface ArchiveProgress {
@@ -69,15 +66,14 @@ const PROGRESS_INTERVAL_MS = 30_000;
 export class ArchiveSync {
   readonly copies: ArchiveCopies;
   readonly completeness: Completeness;
+  readonly holdings: HoldingsReader;
+  readonly cleaner: Cleaner;
   readonly #expected: ExpectedFiles;
   readonly #returning: ReturningFiles;
   readonly #context: SyncContext;
-  readonly #segments: Segments;
   readonly #fetcher: Fetcher;
   readonly #replacements: ReplacementCheck;
-  readonly #cleaner: Cleaner;
   readonly #server: PartServer;
-  readonly #lastIndexAtStart: number;
   /** An earlier end of the log that is not archived yet, with its monotonic time. */
   #unarchived = { position: 0, atMs: Infinity };
   /** By the start of a file, which its replacements share. In monotonic time. */
@@ -104,10 +100,8 @@ export class ArchiveSync {
         options.onRepaired?.();
       },
     };
-    this.#lastIndexAtStart = options.log.lastIndex;
     this.#server = new PartServer(this.#context);
     this.copies = new ArchiveCopies(this.#context);
-    this.#segments = new Segments(this.#context);
     this.#fetcher = new Fetcher(this.#context, this.#wake);
     this.#replacements = new ReplacementCheck(this.#context, this.#wake);
     this.#expected = new ExpectedFiles(
@@ -119,7 +113,8 @@ export class ArchiveSync {
     options.inbox.guard = this.#expected;
     this.#returning = new ReturningFiles(this.#context, this.#wake);
     this.completeness = new Completeness(this.#context);
-    this.#cleaner = new Cleaner(this.#context, this.#segments, this.#expected, this.#replacements);
+    this.holdings = new HoldingsReader(this.#context, this.#expected);
+    this.cleaner = new Cleaner(this.#context, this.holdings, this.#replacements);
     this.#progress = this.#summarize([]);
     const { clock, limits } = this.#context;
     this.#passes = new PeriodicTask({
@@ -130,7 +125,7 @@ export class ArchiveSync {
   }
 
   start(): void {
-    this.#segments.limitSize();
+    limitSegmentSize(this.#context);
     this.#context.state.tables.archive.watchers.add(this.#wake);
     this.#passes.start(WAKE_DELAY_MS);
   }
@@ -152,18 +147,10 @@ export class ArchiveSync {
     this.#isClosed = true;
     this.#passes.stop();
     this.#context.state.tables.archive.watchers.delete(this.#wake);
-    this.#cleaner.close();
+    this.holdings.isClosed = true;
     this.#replacements.close();
     await Promise.all([this.#fetcher.close(), this.#returning.close()]);
     await this.#running;
-  }
-
-  /**
-   * Keeps files and log entries for `durationMs`, unless the disk is almost full. Another call with
-   * the same key replaces the hold; a duration of 0 releases it.
-   */
-  hold(key: string, data: HeldData, durationMs: number): void {
-    this.#cleaner.hold(key, data, durationMs);
   }
 
   /** Reads for another replica; null if there is no such copy. */
@@ -176,7 +163,7 @@ export class ArchiveSync {
    * @param filesOnly counts only the listed files, which a snapshot install keeps
    */
   gaps(filesOnly = false): PositionRange[] {
-    return filesOnly ? this.#cleaner.fileGaps() : this.copies.gaps();
+    return filesOnly ? this.cleaner.fileGaps() : this.copies.gaps();
   }
 
   /** The listed files that end after a position, for a replica that needs a snapshot. */
@@ -273,7 +260,7 @@ export class ArchiveSync {
    */
   get replacesDamagedLog(): boolean {
     if (this.#expected.wait() !== null) return true;
-    return this.#segments.blocksOnlyVoter() && this.#segments.hasArchivedDamage();
+    return this.holdings.blocksOnlyVoter && this.holdings.hasArchivedDamage;
   }
 
   /** A lower bound on how far archiving is behind `archiveAfterMs`; 0 while the delay is normal. */
@@ -345,8 +332,8 @@ export class ArchiveSync {
     );
     this.completeness.check();
     this.copies.check(lacked.filter(({ isReadable }) => !isReadable).length);
-    await this.#segments.rollIfDue();
-    if (!isReplaying) await this.#cleaner.run();
+    await rollIfDue(this.#context);
+    if (!isReplaying) await this.cleaner.run();
   }
 
   /**
@@ -354,11 +341,8 @@ export class ArchiveSync {
    * that waits at a damaged entry or for a snapshot does not count, because it may need a file or a deletion.
    */
   #isReplaying(): boolean {
-    const { state, log } = this.#context;
-    const endIndex = Math.min(this.#lastIndexAtStart, log.lastIndex);
-    return (
-      state.appliedIndex < endIndex && log.damage.length === 0 && this.#expected.wait() === null
-    );
+    const isIntact = this.#context.log.damage.length === 0;
+    return this.holdings.isReplaying && isIntact && this.#expected.wait() === null;
   }
 
   #summarize(lacked: readonly LackedFile[]): ArchiveProgress {

@@ -454,7 +454,7 @@ export class Servers {
       backups: new BackupReader({
         ...replica,
         clock,
-        hold: (...hold) => parts.archive.sync.hold(...hold),
+        hold: (...hold) => parts.archive.sync.holdings.hold(...hold),
       }),
       notices: () => [...replica.faults.notices(), ...parts.archive.s3.notices()],
       findings: async () => [

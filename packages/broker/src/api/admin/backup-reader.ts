@@ -8,7 +8,7 @@ import {
 } from '@raftmq/broker-store';
 import { type StateSource } from '@raftmq/raft';
 import { type adminProto } from '@raftmq/rpc';
-import { type ArchiveSync } from '../../archive/archive-sync.js';
+import { type HoldingsReader } from '../../archive/holdings.js';
 import { type Reply } from './wire/response.js';
 
 /** The size of one synchronous read, which blocks the event loop for a few milliseconds. */
@@ -30,7 +30,7 @@ interface BackupReaderOptions {
   readonly stateSource: StateSource;
   readonly log: Pick<CommitLog, 'base' | 'lastIndex' | 'read' | 'termAt'>;
   readonly archive: Pick<ArchiveFiles, 'catalog' | 'holds' | 'readPart' | 'readRemote'>;
-  readonly hold: ArchiveSync['hold'];
+  readonly hold: HoldingsReader['hold'];
   readonly clock: Clock;
 }
 

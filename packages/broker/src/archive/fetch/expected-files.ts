@@ -74,42 +74,23 @@ export class ExpectedFiles implements InstallGuard {
   async verifyFiles(): Promise<number> {
     const listing = this.#current()?.listing;
     const failed = await this.#replacements.findUnverifiable(this.#replacing());
-    if (listing !== this.#current()?.listing) return 0;
-    return this.#replacedEndPosition(failed);
-  }
-
-  /** Whether the install lacks disk space, and verified files replace this log that the source has deleted. */
-  async mayFree(range: PositionRange): Promise<boolean> {
-    const isFreeable = (): boolean => range.endPosition <= this.#freeableEndPosition();
-    return (
-      isFreeable() && (await this.#replacements.verify(this.#replacing(), range)) && isFreeable()
-    );
-  }
-
-  /** @param unverified the first held file that does not count */
-  #replacedEndPosition(unverified: ArchiveFileInfo | undefined): number {
-    const listing = this.#current()?.listing ?? null;
-    if (listing === null) return 0;
+    if (!listing || listing !== this.#current()?.listing) return 0;
     const first = listing.files.find(
-      (file) => file === unverified || !hasRequiredParts(this.#context.archive, file),
+      (file) => file === failed || !hasRequiredParts(this.#context.archive, file),
     );
     return first?.fromPosition ?? listing.endPosition;
   }
 
-  #freeableEndPosition(): number {
+  /** The listing for an install that lacks disk space; null if there is no such install. */
+  fullInstall(): (FileListing & { readonly isPromotable: boolean }) | null {
     const { log, driver } = this.#context;
-    const { files = [], logPosition = 0 } = this.#current()?.listing ?? {};
-    const [next] = this.#unheld(files);
+    const listing = this.#current()?.listing;
+    if (!listing) return null;
+    const [next] = this.#unheld(listing.files);
     const isShort =
       driver.status().installObstacle !== null ||
       !this.#fits(next !== undefined && next.fromPosition < log.endPosition ? [next] : []);
-    if (!isShort) return 0;
-    // Only the catalog of the source has the locations of the objects. A slave can be promoted without it.
-    const [unusable] = this.#isPromotable() ? this.#remote() : this.#unverified();
-    // A promotion deletes a file that ends after the log.
-    const endMax = Math.min(this.#replacedEndPosition(unusable), log.endPosition);
-    const filesEnd = files.findLast((file) => file.endPosition <= endMax)?.endPosition ?? 0;
-    return Math.min(filesEnd, logPosition);
+    return isShort ? { ...listing, isPromotable: this.#isPromotable() } : null;
   }
 
   /** What the install waits for, to continue a sentence about this replica; null without an install. */
@@ -191,14 +172,11 @@ export class ExpectedFiles implements InstallGuard {
     );
   }
 
-  /** Those of them whose data is only in the bucket. */
-  #remote(): ArchiveFileInfo[] {
-    return this.#replacing().filter(({ name }) => !this.#context.archive.holds(name, 'data'));
-  }
-
-  /** Those of them whose objects this replica has yet to verify. */
+  /** Those of them whose data is only in an object that this replica has yet to verify. */
   #unverified(): ArchiveFileInfo[] {
-    return this.#replacements.unverifiedObjects(this.#remote());
+    const { archive } = this.#context;
+    const remote = this.#replacing().filter(({ name }) => !archive.holds(name, 'data'));
+    return this.#replacements.unverifiedObjects(remote);
   }
 
   #fits(files: readonly ArchiveFileInfo[]): boolean {

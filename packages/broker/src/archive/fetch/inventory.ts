@@ -122,11 +122,15 @@ export function isCovered(
   range: PositionRange,
 ): boolean {
   if (range.endPosition > endPosition) return false;
-  for (let i = firstEndingAfter(files, range.fromPosition); i < files.length; i++) {
-    if (files[i]!.fromPosition >= range.endPosition) break;
-    if (!isHeld(archive, files[i]!)) return false;
-  }
-  return true;
+  return overlapping(files, range).every((file) => isHeld(archive, file));
+}
+
+/** Those of `all` that overlap a range. @param all in log order, without overlaps */
+export function overlapping<T extends PositionRange>(all: readonly T[], range: PositionRange): T[] {
+  const first = firstEndingAfter(all, range.fromPosition);
+  let end = first;
+  while (end < all.length && all[end]!.fromPosition < range.endPosition) end++;
+  return all.slice(first, end);
 }
 
 /** For `LogRepairParts.archivedAt`. */

@@ -1,5 +1,4 @@
-import { type ArchiveFileInfo, type PositionRange } from '@raftmq/broker-store';
-import { firstEndingAfter } from '../../state/combined-log.js';
+import { type ArchiveFileInfo } from '@raftmq/broker-store';
 import { type SyncContext } from './options.js';
 
 /**
@@ -26,19 +25,13 @@ export class ReplacementCheck {
   }
 
   /**
-   * Verifies the data of the files that overlap a range, and marks damaged parts. An index can be rebuilt.
-   * @param files in log order, and all held
+   * Verifies the data of held files, and marks damaged parts. An index can be rebuilt.
    * @returns false also while objects are being verified
    */
-  async verify(files: readonly ArchiveFileInfo[], range: PositionRange): Promise<boolean> {
+  async verify(files: readonly ArchiveFileInfo[]): Promise<boolean> {
     const { archive, clock } = this.#context;
-    const local: ArchiveFileInfo[] = [];
-    const remote: ArchiveFileInfo[] = [];
-    for (let i = firstEndingAfter(files, range.fromPosition); i < files.length; i++) {
-      const file = files[i]!;
-      if (file.fromPosition >= range.endPosition) break;
-      (archive.holds(file.name, 'data') ? local : remote).push(file);
-    }
+    const local = files.filter(({ name }) => archive.holds(name, 'data'));
+    const remote = files.filter(({ name }) => !archive.holds(name, 'data'));
     if (this.unverifiedObjects(remote).length > 0) return false;
     for (const file of local) {
       if (this.#isVerified(file.name)) continue;

@@ -453,8 +453,8 @@ export const sourceMutations = {
   ]),
   'deleted-before-fetch': inArchive('a replica deletes data before it has the replacement', [
     'broker/src/archive/fetch/inventory.ts',
-    'if (!isHeld(archive, files[i])) return false;',
-    '',
+    '.every((file) => isHeld(archive, file))',
+    '.every(() => true)',
   ]),
   'backlog-trimmed': inArchive('a full disk trims unconsumed messages by default', [
     retention('disk-policy'),
@@ -467,8 +467,8 @@ export const sourceMutations = {
     'true',
   ]),
   'deleted-before-majority': inArchive('a segment is deleted before a majority has its files', [
-    'broker/src/archive/file-quorum.ts',
-    'files.length === 0',
+    'broker/src/archive/deletion.ts',
+    'onDisks.length === 0',
     'true',
   ]),
   'installed-before-fetch': inArchive(
@@ -522,7 +522,7 @@ export const sourceMutations = {
   ]),
   'object-not-verified': inArchive('a replica deletes its copy without reading the object', [
     CLEANER,
-    'await objects.verifyData(file)',
+    'objects.verifyData(step.file)',
     'true',
   ]),
   'location-reused': inArchive('a second upload of a file overwrites the first', [
