@@ -1,6 +1,6 @@
 /*
- * The services that run only on the leader of a broker group. They turn client calls into Raft
- * proposals, and read the replicated state in ../state.
+ * The services of the leader of a broker group. They turn client calls into Raft proposals, and read
+ * the replicated state in ../state. Some, such as the consumer table, also run on followers.
  *
  * - send/: the send path and deduplication
  * - receive/: long polling, pull, acknowledgments, invisible duration, filters
@@ -149,8 +149,8 @@ export class MessagingService implements StateListener {
   readonly receipts: ReceiptCalls;
   readonly clientManagedOffsets: ClientManagedOffsets;
   readonly cursors: PullCursors;
-  /** The only service that also runs on followers. */
   readonly groupOffsets: GroupOffsets;
+  /** Also runs on followers. */
   readonly replicaReads: ReplicaReads;
   readonly division: QueueDivision;
   /** Followers also track the members that are connected to them. */
