@@ -5,6 +5,7 @@ import { type ArchiverFailure } from './write/failures.js';
 import { cleanupPercent, type DiskSettings } from '../leader/retention/disk-levels.js';
 import { type DiskWatermark } from '../maintenance/health/disk-watermark.js';
 import { type ArchiveProgress, type ArchiveSync } from './archive-sync.js';
+import { type Reason } from './deletion.js';
 
 interface ArchiveVitals {
   readonly brokerGroup: string;
@@ -18,6 +19,25 @@ const FAILURES_MIN = 3;
 const INDEX_DISK_FRACTION = 1 / 10;
 const KEEP_OTHERS =
   'keep the other replicas of its broker group running, and start those that are down';
+
+/** What a segment waits for, and the remedy. The other reasons concern files, or end at once. */
+const KEPT_UNTIL: Partial<Record<Reason, readonly [string, string]>> = {
+  follower: ['its followers have the entries', 'start the replica that is down, or wait for it'],
+  backup: ['a backup has read it', 'wait for the backup, or stop it'],
+  dedup: ['sendDedupWindowMs has passed', 'wait, or lower that setting'],
+  checkpoint: ['its state is complete and saved', 'wait for the rebuild, or check its disk'],
+  snapshot: ['it writes a local snapshot', 'wait: a large state is written less often'],
+  unreplaced: ['it has the archive files', KEEP_OTHERS],
+  majority: ['a majority has the archive files', 'start all replicas, and check their gRPC ports'],
+  files: ['it has verified the archive files', 'check its disk, and its access to S3'],
+};
+
+/** Says why a segment is kept although it is archived. That is often normal, so this is only a note. */
+export function* keptNotices(reason: Reason | null): Iterable<HealthFinding> {
+  const [until, remedy] = (reason && KEPT_UNTIL[reason]) ?? [];
+  const what = `it keeps an archived log segment until ${until}`;
+  if (until && remedy) yield finding('segment-kept', { until }, what, remedy);
+}
 
 /** What `raftmq doctor` reports about the archive of one replica. */
 export async function archiveFindings(

@@ -13,7 +13,7 @@ import { brokerSettings } from '../config/settings.js';
 import { encodeCommand } from '../state/commands/index.js';
 import { ArchiveTable } from '../state/tables/archive-table.js';
 import { ManualClock } from '../testing/single-node.js';
-import { archiveFindings } from './archive-findings.js';
+import { archiveFindings, keptNotices } from './archive-findings.js';
 import { ArchiveSync } from './archive-sync.js';
 import { type ArchiveSyncOptions, type PartRequest, type VerifiedLog } from './fetch/options.js';
 
@@ -339,6 +339,55 @@ test('deletes nothing while its state precedes its log', async () => {
   archive.add(fileOf('old', 0, 100));
   list(archive.add(fileOf('a', 0, 500)));
   expect([await after(), world.fatal]).toEqual(['200 old a', 0]);
+});
+
+const notesOf = ({ sync }: Fixture): string[] =>
+  [...keptNotices(sync.cleaner.keptReason)].map(({ what, remedy }) => `${what}: ${remedy}`);
+
+test.each<[string, (f: Fixture) => unknown]>([
+  ['its followers have the entries: start the replica', (f) => (f.status.peers[0]!.matchIndex = 0)],
+  [
+    'a backup has read it: wait',
+    (f) => f.sync.holdings.hold('a', { files: new Set(), fromIndex: 1 }, 90_000),
+  ],
+  ['sendDedupWindowMs has passed', (f) => (f.log.storedAtMs = f.clock.wallMs())],
+  ['its state is complete and saved', (f) => (f.world.saves = false)],
+  ['its state is complete and saved: wait for the rebuild', (f) => (f.state.filling = true)],
+  ['it writes a local snapshot', (f) => (f.snapshots.covers = async () => false)],
+  ['it has the archive files', (f) => ((f.world.sources = []), f.archive.markDamaged('a'))],
+  ['a majority has the archive files: start all replicas', (f) => f.fileGaps.clear()],
+  ['it has verified the archive files', (f) => (f.archive.verifyData = async () => false)],
+])('notes after a minute that it keeps a segment until %s', async (text, change) => {
+  const f = start();
+  f.list(f.archive.add(fileOf('a', 0, 100)));
+  change(f);
+  expect([await f.after(59_000), notesOf(f)]).toEqual(['0 a', []]);
+  await f.after(2_000);
+  expect(notesOf(f)).toEqual([expect.stringContaining(`archived log segment until ${text}`)]);
+});
+
+test.each<[string, (f: Fixture) => unknown]>([
+  ['is not archived', (f) => (f.status.peers[0]!.matchIndex = 0)],
+  ['is partly archived', (f) => f.list(f.archive.add(fileOf('a', 0, 50)))],
+  [
+    'is the empty active one',
+    (f) => {
+      f.list(f.archive.add(fileOf('a', 0, 1_100)));
+      [f.log.firstPosition, f.world.saves] = [1_000, false];
+    },
+  ],
+  [
+    'was deleted after a long wait',
+    (f) => {
+      f.list(f.archive.add(fileOf('a', 0, 100)));
+      f.log.storedAtMs = f.clock.wallMs() - 50_000;
+    },
+  ],
+])('has no note about a segment that %s', async (_, change) => {
+  const f = start();
+  change(f);
+  await f.after(75_000);
+  expect(notesOf(f)).toEqual([]);
 });
 
 test.each(['time', 'disk'])('a hold and the deduplication window end with the %s', async (end) => {

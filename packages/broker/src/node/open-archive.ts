@@ -5,7 +5,7 @@ import { memoryBudget } from '../config/memory-budget.js';
 import { Archiver } from '../archive/write/archiver.js';
 import { JobThread } from '../archive/write/job-thread.js';
 import { type MessagingService } from '../leader/messaging-service.js';
-import { archiveFindings, indexFindings } from '../archive/archive-findings.js';
+import { archiveFindings, indexFindings, keptNotices } from '../archive/archive-findings.js';
 import { ArchiveLoss } from '../archive/archive-loss.js';
 import { ArchiveSync } from '../archive/archive-sync.js';
 import { archivePeers } from '../archive/peer-calls.js';
@@ -33,6 +33,7 @@ export interface ArchiveLoops {
   /** Call it when Raft is running. The lifecycle stops the loops. */
   start(): void;
   findings(): Promise<HealthFinding[]>;
+  notices(): HealthFinding[];
   metrics(brokerGroup: string): ProbedMetric[];
 }
 
@@ -96,6 +97,7 @@ export function openArchive(parts: ArchiveParts): ArchiveLoops {
         ...s3.findings(),
       ];
     },
+    notices: () => [...keptNotices(sync.cleaner.keptReason), ...s3.notices()],
     metrics: (brokerGroup) => [sync, s3, archiver].flatMap((loop) => loop.metrics(brokerGroup)),
   };
 }

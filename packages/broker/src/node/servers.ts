@@ -456,7 +456,7 @@ export class Servers {
         clock,
         hold: (...hold) => parts.archive.sync.holdings.hold(...hold),
       }),
-      notices: () => [...replica.faults.notices(), ...parts.archive.s3.notices()],
+      notices: () => [...replica.faults.notices(), ...parts.archive.notices()],
       findings: async () => [
         ...replica.faults.findings(),
         ...replica.snapshots.findings(),

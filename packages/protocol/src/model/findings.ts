@@ -33,6 +33,7 @@ export const FINDING_PARAMETERS = {
   'archive-index-large': ['percent'],
   'archive-failing': ['reason'],
   'archive-overdue': ['age'],
+  'segment-kept': ['until'],
   'damage-resolved': ['store', 'time'],
   'loss-accepted': ['time'],
   'loss-possible': ['time'],

@@ -127,6 +127,10 @@ const PROBLEMS: Texts = {
     'Archiving is at least {{age}} behind archiveAfterMs, so the log grows.',
     '归档比 archiveAfterMs 至少滞后 {{age}}，日志因此持续增长。',
   ],
+  'segment-kept': [
+    'The replica keeps an archived log segment until {{until}}.',
+    '副本仍保留一个已归档的日志段，等待的条件是：{{until}}。',
+  ],
   'damage-resolved': [
     'Damage in the “{{store}}” directory was resolved at {{time}}.',
     '“{{store}}”目录中的损坏已于 {{time}} 处理完毕。',
@@ -419,6 +423,10 @@ const REMEDIES: Texts = {
   'archive-overdue': [
     'Read the broker’s log for failed archive jobs. If there are none, give it more CPU or a faster disk.',
     '请在 Broker 日志中查找失败的归档任务。如果没有，请增加 CPU 或使用更快的磁盘。',
+  ],
+  'segment-kept': [
+    'If its disk fills, run “raftmq doctor”, which shows the remedy.',
+    '如果磁盘即将写满，请运行“raftmq doctor”查看处理方法。',
   ],
   'damage-resolved': CHECK_DISK,
   'loss-accepted': [
