@@ -93,7 +93,7 @@ const damageAt = (at: number) => [
   { fromPosition: at, endPosition: at + 1, fromIndex: at + 1, throughIndex: at + 1 },
 ];
 const damaged = (at: number) => (r: Replica) => {
-  [r.log.damage, r.hasArchivedDamage] = [damageAt(at) as Replica['log']['damage'], true];
+  [r.log.damage, r.hasArchivedDamage] = [damageAt(at), true];
 };
 const damagedLog = (isCatalogLater: boolean) => (r: Replica) =>
   ({ kind: 'damaged-log', damage: r.log.damage[0]!, isCatalogLater }) as const;
