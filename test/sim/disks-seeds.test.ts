@@ -21,6 +21,10 @@ it('seed 1362: a snapshot replaces damage that is only partly applied, and delet
   await expectClean('disks', 1362);
 });
 
+it('seed 2014: only a replica that has lost the next entry has the copy for a lost header', async () => {
+  await expectClean('disks', 2014);
+});
+
 it('seed 9000029: retention deletes the damage that is about to be discarded', async () => {
   await expectClean('disks', 9000029);
 });

@@ -235,3 +235,36 @@ describe('a replica with an incomplete log', () => {
     expect(member.driver.status().repair).toMatchObject({ isBlocking: true, silentPeers: [] });
   });
 });
+
+describe('a replica that has lost the header of entry 2, and alone has entry 3', () => {
+  /** The other members have lost the end of their logs, so they cannot prove entry 3 uncommitted. */
+  async function start(own: number[], other: number[], payloadBytes = 8): Promise<[Group, Member]> {
+    const stores = [0, 1, 2].map((id) => ({
+      logUnverified: id > 0,
+      markLogVerified: async () => undefined,
+    }));
+    const group = new Group(3, {}, { term: own.at(-1)!, votedFor: null }, [], stores);
+    for (const [id, terms] of [own, [1], other].entries())
+      group.members[id]!.log.memory.append(entriesOfTerms(terms, payloadBytes));
+    const [member] = group.members as [Member];
+    damage(member, 2);
+    Object.assign(member.log, { isIncomplete: true, isHeaderLost: true });
+    await group.start();
+    await group.pass(5_000);
+    return [group, member];
+  }
+
+  it.each([2, 5])('repairs an entry that is no no-op, if entry 3 has term %i', async (term) => {
+    const [, member] = await start([1, 1, term], [1, 1]);
+    expect([member.requests, member.log.damage]).toEqual([['reopen'], []]);
+  });
+
+  it.each([
+    ['it may be the no-op that starts term 2', 2, 0],
+    ['it may be the promotion of a slave', 1_000_000, 8],
+  ])('takes no entry of term 1 and the same size if %s', async (_, term, payloadBytes) => {
+    const [, member] = await start([1, term, term], [1, 1], payloadBytes);
+    expect([member.requests, member.fatals]).toEqual([[], []]);
+    expect(member.driver.status().repair).toMatchObject({ isBlocking: true, silentPeers: [] });
+  });
+});

@@ -87,6 +87,15 @@ export interface RepairStatus {
   readonly silentPeers: readonly NodeId[] | null;
 }
 
+/** Identifies consecutive entries by the term of the last one, which is their anchor. */
+interface LogCopy {
+  readonly fromIndex: number;
+  readonly throughIndex: number;
+  readonly lastTerm: number;
+}
+
+type Wanted = Pick<RepairRequest, 'fromIndex' | 'throughIndex' | 'anchorIndex' | 'anchorTerm'>;
+
 /** What the replicas that responded know about one entry. */
 type Responses = Map<NodeId, RepairResponse>;
 
@@ -231,6 +240,7 @@ export class LogRepair {
         count = await this.#repairFromSlave(range);
         this.#mustReopen = count > 0;
       }
+      if (count === 0 && !this.#mustReopen) count = await this.#repairCopy(this.#inferCopy(range));
       if (this.#isStopped) return;
       if (count > 0) logger.warn({ ...range, count }, 'damaged log entries repaired from a peer');
       if (this.#mustReopen) return parts.reopen();
@@ -333,6 +343,40 @@ export class LogRepair {
   }
 
   /**
+   * Infers the term of a single entry that has lost its header, so that a peer without the next entry
+   * can supply it. A leader starts its term with a no-op, or with a promotion. Any other entry has
+   * the term of the previous one.
+   * @returns null if the term is known anyway, or cannot be inferred
+   */
+  #inferCopy({ fromIndex, throughIndex, fromPosition, endPosition }: DamagedRange): LogCopy | null {
+    const log = this.#log;
+    if (fromIndex < throughIndex || damageAt(log, fromIndex) === undefined) return null;
+    if (log.nextKnownIndex(fromIndex) === fromIndex) return null;
+    const [lastTerm, anchorTerm] = [log.termAt(fromIndex - 1), log.termAt(fromIndex)];
+    const mayStartTerm =
+      endPosition - fromPosition === ENTRY_HEADER_SIZE_BYTES ||
+      isPromotedSince(lastTerm, anchorTerm);
+    return lastTerm === anchorTerm || mayStartTerm ? null : { fromIndex, throughIndex, lastTerm };
+  }
+
+  /**
+   * Fetches these entries from any peer that has them. No response counts toward discarding.
+   * @returns how many entries were repaired
+   */
+  async #repairCopy(copy: LogCopy | null): Promise<number> {
+    if (copy === null) return 0;
+    const { throughIndex, lastTerm: anchorTerm } = copy;
+    const wanted = { throughIndex, anchorIndex: throughIndex, anchorTerm };
+    let fromIndex = copy.fromIndex;
+    while (fromIndex <= throughIndex) {
+      const count = await this.#repairFrom(() => ({ ...wanted, fromIndex }), new Map());
+      if (count === 0) break;
+      fromIndex += count;
+    }
+    return fromIndex - copy.fromIndex;
+  }
+
+  /**
    * @param mayDiscard false if repairs have changed an incomplete log since it was opened
    * @returns how many entries were repaired
    */
@@ -341,7 +385,7 @@ export class LogRepair {
     for (let index = range.fromIndex; index <= range.throughIndex && !this.#isStopped;) {
       const responses: Responses = new Map();
       this.#responses = responses;
-      const count = await this.#repairFrom(index, responses);
+      const count = await this.#repairFrom(() => this.#wantedFrom(index), responses);
       if (count > 0) {
         repairedCount += count;
         index += count;
@@ -360,25 +404,33 @@ export class LogRepair {
     return repairedCount;
   }
 
+  /** @returns the request for the damaged entries of one term from `index` on; null if there are none */
+  #wantedFrom(index: number): Wanted | null {
+    const log = this.#log;
+    const range = damageAt(log, index);
+    if (range === undefined) return null;
+    // A placeholder has the term of its anchor.
+    const anchorTerm = log.termAt(index);
+    let { throughIndex } = range;
+    while (log.termAt(throughIndex) > anchorTerm)
+      throughIndex = log.firstIndexOfTermAt(throughIndex) - 1;
+    const anchorIndex = log.nextKnownIndex(throughIndex);
+    return { fromIndex: index, throughIndex, anchorIndex, anchorTerm };
+  }
+
   /**
-   * Asks one peer after another for the damaged entries from `index` on.
+   * Asks one peer after another for damaged entries.
+   * @param wantedNow called for each peer, because the log can change during a request
    * @param responses receives the responses without entries
    * @returns how many entries were repaired
    */
-  async #repairFrom(index: number, responses: Responses): Promise<number> {
+  async #repairFrom(wantedNow: () => Wanted | null, responses: Responses): Promise<number> {
     const log = this.#log;
     const { id, members } = this.#options.core();
     for (const { id: peer } of members) {
-      const range = damageAt(log, index);
-      if (range === undefined || this.#isStopped) return 0;
+      const wanted = wantedNow();
+      if (wanted === null || this.#isStopped) return 0;
       if (peer === id || this.#silent.has(peer)) continue;
-      // A placeholder has the term of its anchor.
-      const anchorTerm = log.termAt(index);
-      let { throughIndex } = range;
-      while (log.termAt(throughIndex) > anchorTerm)
-        throughIndex = log.firstIndexOfTermAt(throughIndex) - 1;
-      const anchorIndex = log.nextKnownIndex(throughIndex);
-      const wanted = { fromIndex: index, throughIndex, anchorIndex, anchorTerm };
       const result = await this.#fetch(peer, wanted);
       if (result === null) this.#silent.add(peer);
       else if (!Array.isArray(result)) responses.set(peer, result);
@@ -391,10 +443,7 @@ export class LogRepair {
   }
 
   /** @returns null if the peer does not respond, or its entries are invalid */
-  async #fetch(
-    peer: NodeId,
-    wanted: Pick<RepairRequest, 'fromIndex' | 'throughIndex' | 'anchorIndex' | 'anchorTerm'>,
-  ): Promise<Entry[] | RepairResponse | null> {
+  async #fetch(peer: NodeId, wanted: Wanted): Promise<Entry[] | RepairResponse | null> {
     const parts: Buffer[] = [];
     let offset = 0;
     let sizeBytes = 0;

@@ -59,6 +59,8 @@ class HeldLog implements LogStorage, RepairableLog {
   refuses = false;
   /** A read of this entry fails; 0 for none. */
   damagedIndex = 0;
+  /** That entry has lost its header, so it seems to have the term of the next one. */
+  isHeaderLost = false;
   damage: readonly DamagedRange[] = [];
   isIncomplete = false;
   /** The first index that was discarded; 0 for none. */
@@ -90,7 +92,7 @@ class HeldLog implements LogStorage, RepairableLog {
   }
 
   termAt(index: number): number {
-    return this.memory.termAt(index);
+    return this.memory.termAt(this.nextKnownIndex(index));
   }
 
   firstIndexOfTermAt(index: number): number {
@@ -115,7 +117,7 @@ class HeldLog implements LogStorage, RepairableLog {
   }
 
   nextKnownIndex(index: number): number {
-    return index;
+    return this.isHeaderLost && index > 0 && index === this.damagedIndex ? index + 1 : index;
   }
 
   async verify(fromPosition: number): Promise<number> {

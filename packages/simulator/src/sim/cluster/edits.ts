@@ -310,6 +310,10 @@ export const sourceMutations = {
     'this.#log.nextKnownIndex(index) >',
     'index >',
   ]),
+  'hole-term-not-inferred': inDisks(
+    'an entry without a header is requested only from replicas that have the next entry',
+    [REPAIR, 'await this.#repairCopy(this.#inferCopy(range))', '0'],
+  ),
   'master-tail-not-restored': inDisks(
     'a master does not copy the entries that it lost from its slave',
     [REPAIR, 'await this.#restoreTail();', ';'],

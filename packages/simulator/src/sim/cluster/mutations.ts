@@ -122,6 +122,7 @@ export const mutationSeeds: Readonly<Record<Mutation, number>> = {
   'consume-from-ignored': 2,
   'copies-trusted': 46,
   'applied-hole-kept': 77002133,
+  'hole-term-not-inferred': 2014,
   'damage-skipped': 23,
   'damaged-queue-kept': 89,
   'uncommitted-damage-kept': 60,
