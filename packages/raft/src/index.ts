@@ -73,7 +73,7 @@ export {
 export { GroupClock } from './driver/group-clock.js';
 export { type LeaderChange, type LeaderChangeStore } from './driver/leader-history.js';
 export { isTombstone, recordsTermOf, sealTombstone, type LossFacts } from './core/tombstone.js';
-export { type RepairStatus } from './driver/log-repair.js';
+export { type LogCopy, type RepairStatus } from './driver/log-repair.js';
 export { RaftDriver } from './driver/raft-driver.js';
 export { type RaftStatus } from './driver/raft-driver-options.js';
 export { isPairRole, raftDriverSettings, type RaftDriverConfig } from './driver/settings.js';

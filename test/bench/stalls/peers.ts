@@ -142,6 +142,10 @@ async function archivedPart({ cluster, leader, name }: RowContext) {
 export const PEER_ROWS: Rows = {
   ...row('GetFeatures'),
   ...row('ReportRetention', () => ({ nodeId: 99 })),
+  ...row('GetLogExtent', async (context) => {
+    const { firstIndex, lastIndex } = await ask(context, 'GetLogDamage', {});
+    return { fromIndex: firstIndex, throughIndex: lastIndex, maxTerm: Number.MAX_SAFE_INTEGER };
+  }),
   ...row('RetryRepair'),
   ...row('ListArchiveGaps'),
   ...row('CheckArchiveObject'),

@@ -173,6 +173,7 @@ const PEER_ROWS: Record<string, Row> = {
   ClientsLost: 'B',
   GetFeatures: 'B',
   GetLogDamage: 'B',
+  GetLogExtent: 'B',
   RetryRepair: 'B',
   ReadArchivePart: 'B',
   ListArchiveGaps: 'B',

@@ -1,7 +1,8 @@
 /* An operator continues without log entries of which no intact copy is left (R41). */
-import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, test } from '@jest/globals';
+import { describe, expect, test } from '@jest/globals';
+import { ENTRY_HEADER_SIZE_BYTES, readEntryHeader } from '@raftmq/raft';
 import {
   startCluster,
   temporaryDirectory,
@@ -174,6 +175,58 @@ test('the acceptance waits for all replicas, and needs no leader with access con
   await c.start();
   await accept(cluster, /^0 [^]*orders +0 +15 +15 +1\n/);
   await expectAllBut(cluster, [15]);
+});
+
+describe('a replica loses the last headers of a term, and the others lose the next term', () => {
+  /**
+   * Replica 0 loses the entries from message `holeFrom` to the end of their term. Replica 1 keeps its
+   * log through message `copyThrough`, and replica 2 has no entry of the hole.
+   */
+  async function damagedCluster(holeFrom: number, copyThrough: number): Promise<Cluster> {
+    const cluster = await filledCluster({ replicas: 3 });
+    await restartAll(cluster, () => undefined);
+    await cluster.ready();
+    await cluster.converged();
+    await restartAll(cluster, () => {
+      const [first, second, third] = cluster.brokers().map(({ dataDir }) => {
+        const directory = join(dataDir, 'commitlog');
+        const names = readdirSync(directory).filter((one) => /^\d+$/.test(one));
+        return join(directory, names.sort().at(-1)!);
+      }) as [string, string, string];
+      const bytes = readFileSync(first);
+      const startOf = (i: number): number => bytes.lastIndexOf('RMQE', bytes.indexOf(label(i)));
+      const endOf = (i: number): number =>
+        startOf(i) + readEntryHeader(bytes, startOf(i))!.sizeBytes;
+      expect(readEntryHeader(bytes, endOf(19))!.sizeBytes).toBe(ENTRY_HEADER_SIZE_BYTES);
+      truncateSync(second, endOf(copyThrough));
+      truncateSync(third, startOf(holeFrom));
+      writeFileSync(first, bytes.fill(0, startOf(holeFrom), endOf(19)), { flag: 'r+' });
+    });
+    return cluster;
+  }
+
+  test('a single entry is repaired without an operator', async () => {
+    await expectAllBut(await damagedCluster(19, 19), []);
+  });
+
+  test('an operator accepts the copy of several entries, and nothing is lost', async () => {
+    const cluster = await damagedCluster(18, 19);
+    const offer =
+      /^0 Replica 0 of broker-a has lost the headers of log entries [\d-]+\. Replica 1 has/;
+    await transcriptOf(cluster, `${ACCEPT} --dry-run`, offer);
+    const { replicas } = cluster.admin;
+    const loss = { ...(await replicas.findLoss({ brokerGroup: 'broker-a' })), copyTerm: 0 };
+    await expect(replicas.acceptLoss({ brokerGroup: 'broker-a', loss })).rejects.toThrow('changed');
+    expect(await cluster.run(...ACCEPT.split(' '), '--yes')).toMatch(/is copying log entries/);
+    await expectAllBut(cluster, []);
+  });
+
+  test('an operator accepts the copy of a part, and then the loss of the rest', async () => {
+    const cluster = await damagedCluster(17, 18);
+    await transcriptOf(cluster, `${ACCEPT} --yes`, /^0 [^]*is copying log entries/);
+    await accept(cluster, /^0 [^]*orders +0 +19 +19 +1\nLost: 1 message\./);
+    await expectAllBut(cluster, [19]);
+  });
 });
 
 test('a topic is restored from a backup that was taken after a loss', async () => {

@@ -30,9 +30,14 @@ export class LogDamage {
     return this.#damaged.ranges;
   }
 
+  /** Returns the hole that contains `index`, if its entries have lost their headers. */
+  headerlessAt(index: number): Hole | undefined {
+    return this.#unknown.find((one) => one.fromIndex <= index && index <= one.throughIndex);
+  }
+
   /** See `RepairableLog.nextKnownIndex`. */
   nextKnownIndex(index: number): number {
-    return this.#unknownAt(index)?.nextKnownIndex ?? index;
+    return this.headerlessAt(index)?.nextKnownIndex ?? index;
   }
 
   /** How many entries have placeholders for their positions, in a hole or in one of these gaps. */
@@ -43,7 +48,7 @@ export class LogDamage {
 
   /** The bytes of a damaged entry. Entries that lost their headers share their hole equally. */
   extentOf(segment: Segment, index: number): { position: number; sizeBytes: number } {
-    const hole = this.#unknownAt(index) ?? rangeOf(segment, index, index);
+    const hole = this.headerlessAt(index) ?? rangeOf(segment, index, index);
     const position = placeholderOf(hole, index);
     return { position, sizeBytes: placeholderOf(hole, index + 1) - position };
   }
@@ -74,7 +79,7 @@ export class LogDamage {
     const { index, position } = entry;
     const range = this.#damaged.at(index);
     if (range === undefined) return false;
-    const hole = this.#unknownAt(index) ?? segment.gapAt(index);
+    const hole = this.headerlessAt(index) ?? segment.gapAt(index);
     if (hole === undefined)
       return position === segment.positionOf(index) && entryEnd(entry) === segment.endOf(index);
     const from = Math.max(range.fromPosition, hole.fromPosition);
@@ -132,10 +137,6 @@ export class LogDamage {
         () => this.#lostEntries,
       ),
     ];
-  }
-
-  #unknownAt(index: number): Hole | undefined {
-    return this.#unknown.find((one) => one.fromIndex <= index && index <= one.throughIndex);
   }
 }
 

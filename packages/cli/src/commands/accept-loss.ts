@@ -15,7 +15,8 @@ export const raftAcceptLossCommand: Command = {
     ...JSON_OPTION,
   },
   notes: [
-    'Refused while a replica is down, or may have an intact copy. Consumers then skip the lost offsets, and all other messages keep theirs.',
+    'Refused while a replica is down, or a repair may still succeed. Consumers then skip the lost offsets, and all other messages keep theirs.',
+    'If a replica has a copy that fits the damage but cannot be proven to be the same entries, the command offers that copy instead.',
     'This cannot be undone. Each replica keeps damaged log entries in commitlog/quarantine, and its partial copies of archive files in archive.damaged.',
   ],
   run: ({ positionals: [group = ''], options, output }) =>
@@ -23,23 +24,31 @@ export const raftAcceptLossCommand: Command = {
       const isJson = options.flag('json');
       const loss = await replicas.findLoss({ brokerGroup: group });
       if (!isJson) for (const line of lossLines(group, loss)) output.data(line);
-      const fileCount = loss.archiveFiles.length;
-      if ((loss.entries === '' && fileCount === 0) || options.flag('dry-run'))
+      if ((loss.entries === '' && loss.archiveFiles.length === 0) || options.flag('dry-run'))
         return isJson ? printJson(output, { group, accepted: false, ...loss }) : 0;
-      await confirm({ options, output }, 'accept this loss', () =>
-        isJson ? lossLines(group, loss) : [],
+      await confirm(
+        { options, output },
+        loss.copyTerm > 0 ? 'accept this copy' : 'accept this loss',
+        () => (isJson ? lossLines(group, loss) : []),
       );
       const accepted = await replicas.acceptLoss({ brokerGroup: group, loss });
-      printChange(
-        { options, output },
-        fileCount > 0
-          ? `${group} continues without the unreadable messages of ${counted(fileCount, 'archive file')}; run "raftmq doctor" to see whether more are lost`
-          : `${group} continues without ${entriesText(loss)}; each replica keeps its damaged bytes in commitlog/quarantine`,
-        { group, accepted: true, ...accepted },
-      );
+      printChange({ options, output }, acceptedText(group, loss), {
+        group,
+        accepted: true,
+        ...accepted,
+      });
       return 0;
     }),
 };
+
+function acceptedText(group: string, loss: Loss): string {
+  const { archiveFiles, copyTerm, copyNodeId, writerId } = loss;
+  if (archiveFiles.length > 0)
+    return `${group} continues without the unreadable messages of ${counted(archiveFiles.length, 'archive file')}; run "raftmq doctor" to see whether more are lost`;
+  if (copyTerm > 0)
+    return `replica ${writerId} of ${group} is copying ${entriesText(loss)} from replica ${copyNodeId}; run "raftmq doctor" to see whether damage is left`;
+  return `${group} continues without ${entriesText(loss)}; each replica keeps its damaged bytes in commitlog/quarantine`;
+}
 
 function entriesText({ entries }: Loss): string {
   return `log ${/^\d+$/.test(entries) ? 'entry' : 'entries'} ${entries}`;
@@ -52,6 +61,12 @@ function lossLines(group: string, loss: Loss): readonly string[] {
     return [
       `no replica of ${group} has found damaged log entries, and no archive file is recorded as lost`,
       'If "raftmq doctor" reports missing objects in S3, the broker has yet to confirm that they are gone.',
+    ];
+  if (loss.copyTerm > 0)
+    return [
+      `Replica ${loss.writerId} of ${group} has lost the headers of ${entriesText(loss)}. Replica ${loss.copyNodeId} has an intact copy that fits the damage, but no replica can prove that it is the original.`,
+      'If it is the original, nothing is lost. Otherwise, writes that were never acknowledged replace the original ones, and later entries may not apply.',
+      `Copy the data directory of replica ${loss.writerId} before you accept.`,
     ];
   const count = queues.reduce((sum, one) => sum + one.endOffset - one.fromOffset, 0);
   const lines = [

@@ -105,7 +105,10 @@ export interface PromoteOptions {
 /** What a promotion does. Everything that only the old master has after `lastIndex` is lost. */
 export interface Promotion extends Omit<adminProto.PromoteSlaveResponse, 'result'> {}
 
-/** Log entries or archive files of which no replica has an intact copy, and the messages in them. */
+/**
+ * Log entries or archive files of which no replica has an intact copy, and the messages in them.
+ * If `copyTerm` is not 0, replica `copyNodeId` has a copy of the entries that fits but cannot be proven.
+ */
 export interface Loss extends Omit<adminProto.AcceptLossResponse, 'result'> {}
 
 /** Options of {@link ReplicasApi.findLoss}. */
@@ -174,20 +177,27 @@ export class ReplicasApi {
 
   /**
    * Finds the log entries or archive files of which no replica has an intact copy. Changes nothing.
-   * @throws MqError `PRECONDITION_FAILED` if a replica is down or may have a copy, or if the loss
+   * @throws MqError `PRECONDITION_FAILED` if a replica is down, if a repair may still succeed, or if the loss
    * cannot be accepted; `BAD_REQUEST` if the broker group is unknown
    */
   async findLoss({ brokerGroup }: FindLossOptions): Promise<Loss> {
     const addresses = leaderFirst(await this.#calls.brokerGroup(brokerGroup));
-    return this.#loss(addresses, { brokerGroup, dryRun: true, entries: '', archiveFiles: [] });
+    return this.#loss(addresses, {
+      brokerGroup,
+      dryRun: true,
+      entries: '',
+      archiveFiles: [],
+      copyTerm: 0,
+    });
   }
 
   /**
-   * Makes a broker group continue without lost log entries or archive files. This cannot be undone.
+   * Makes a broker group continue without lost log entries or archive files, or with an unproven
+   * copy of the entries. This cannot be undone.
    * @throws MqError as `findLoss`, and `PRECONDITION_FAILED` if the damage has changed since
    */
   async acceptLoss({ brokerGroup, loss }: AcceptLossOptions): Promise<Loss> {
-    const { writerId, entries } = loss;
+    const { writerId, entries, copyTerm } = loss;
     const archiveFiles = loss.archiveFiles.map(({ name }) => name);
     const { replicas } = await this.#calls.brokerGroup(brokerGroup);
     const writer = replicas.find(({ nodeId }) => nodeId === writerId);
@@ -195,7 +205,13 @@ export class ReplicasApi {
       const message = `replica ${writerId} of ${brokerGroup} is not running: start it`;
       throw new MqError('PRECONDITION_FAILED', message);
     }
-    return this.#loss([writer.grpcAddress], { brokerGroup, dryRun: false, entries, archiveFiles });
+    return this.#loss([writer.grpcAddress], {
+      brokerGroup,
+      dryRun: false,
+      entries,
+      archiveFiles,
+      copyTerm,
+    });
   }
 
   /** Removes replicas from a running broker group. Returns and throws as `add`. */

@@ -259,6 +259,18 @@ describe('a replica that has lost the header of entry 2, and alone has entry 3',
     expect([member.requests, member.log.damage]).toEqual([['reopen'], []]);
   });
 
+  it('takes a no-op once an operator has accepted it, and only of the accepted term', async () => {
+    const [group, member] = await start([1, 1, 3], [1, 1], 0);
+    for (const [lastTerm, requests] of [
+      [2, []],
+      [1, ['reopen']],
+    ] as const) {
+      member.driver.acceptCopy({ fromIndex: 2, throughIndex: 2, lastTerm });
+      await group.pass(1_000);
+      expect(member.requests).toEqual(requests);
+    }
+  });
+
   it.each([
     ['it may be the no-op that starts term 2', 2, 0],
     ['it may be the promotion of a slave', 1_000_000, 8],

@@ -5,7 +5,7 @@
  *
  * Invariants:
  * - An entry is overwritten only by a copy from the same log. Log matching proves that, so the copy
- *   may come from any replica, and no leader is needed.
+ *   may come from any replica, and no leader is needed. Only an operator can accept another copy.
  * - Damaged entries are discarded only if a majority of the voters proves that they are not needed.
  *   Otherwise they stay in the log, and stay reported.
  */
@@ -88,7 +88,7 @@ export interface RepairStatus {
 }
 
 /** Identifies consecutive entries by the term of the last one, which is their anchor. */
-interface LogCopy {
+export interface LogCopy {
   readonly fromIndex: number;
   readonly throughIndex: number;
   readonly lastTerm: number;
@@ -117,6 +117,8 @@ export class LogRepair {
   #isStopped = false;
   /** Tombstones were written since the log was opened. */
   #hasTombstones = false;
+  /** The copy that an operator has accepted, until a round takes it. */
+  #acceptedCopy: LogCopy | null = null;
   #silentPeers: readonly NodeId[] | null = null;
   #wasArchived = false;
   /** Those of the current round, which are not asked again in it. */
@@ -181,6 +183,12 @@ export class LogRepair {
     else this.#schedule(0);
   }
 
+  /** Makes the next round fetch a copy that log matching cannot prove, for entries without headers. */
+  acceptCopy(copy: LogCopy): void {
+    this.#acceptedCopy = copy;
+    this.wake();
+  }
+
   received(message: RepairMessage): void {
     if (message.kind === 'repair-response') {
       if (message.id === this.#requestId) this.#responded?.(message);
@@ -231,7 +239,12 @@ export class LogRepair {
     this.#silent = new Set();
     if (!log.isIncomplete) await this.#restoreTail();
     if (this.#mustReopen) return this.#isStopped ? undefined : parts.reopen();
-    let repairedCount = 0;
+    const accepted = this.#acceptedCopy;
+    this.#acceptedCopy = null;
+    let repairedCount = await this.#repairCopy(accepted);
+    if (this.#isStopped) return;
+    if (repairedCount > 0)
+      logger.warn({ ...accepted, count: repairedCount }, 'accepted copy of log entries written');
     for (const range of log.damage) {
       // A failed read may have been temporary.
       if (!log.isIncomplete) await log.verify(range.fromPosition, 1);

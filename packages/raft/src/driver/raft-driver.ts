@@ -44,7 +44,7 @@ import { DiskWork } from './disk-work.js';
 import { EarlyAcks } from './early-acks.js';
 import { InstallSnapshot } from './install-snapshot.js';
 import { type LeaderChange, LeaderHistory } from './leader-history.js';
-import { LogRepair } from './log-repair.js';
+import { LogRepair, type LogCopy } from './log-repair.js';
 import { MemberWatch } from './member-watch.js';
 import { countRejected, countRole, createRaftProbe, type RaftProbe } from './probe.js';
 import { PROPOSAL_SIZE_BYTES_MAX, ProposalQueue } from './proposal-queue.js';
@@ -367,6 +367,11 @@ export class RaftDriver {
   /** Asks the other replicas for copies of damaged entries now, instead of after a pause. */
   retryRepair(): void {
     this.#repair?.wake();
+  }
+
+  /** Repairs entries that have lost their headers with a copy that an operator has accepted (R39). */
+  acceptCopy(copy: LogCopy): void {
+    this.#repair?.acceptCopy(copy);
   }
 
   /** Call when tombstones have replaced the damaged entries of the log (R41). */

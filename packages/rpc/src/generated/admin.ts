@@ -5,6 +5,7 @@ export declare namespace adminProto {
     /** Only reports the loss. Any replica does that; only the one in `writer_id` accepts it. */ readonly dryRun: boolean;
     /** The `entries` that a dry run returned. The request is refused if they have changed. */ readonly entries: string;
     /** Likewise, the names of the `archive_files`. */ readonly archiveFiles: readonly string[];
+    /** Likewise, the `copy_term`. */ readonly copyTerm: number;
   }
   interface AcceptLossResponse {
     readonly result: AdminResult | null;
@@ -16,6 +17,8 @@ export declare namespace adminProto {
     /** The node ID of the replica that accepts the loss. */ readonly writerId: number;
     /** Whether `queues` may lack offsets that a rebuild of the ConsumeQueues has not reached. */ readonly isRebuildingQueues: boolean;
     /** Only if `entries` is empty: up to 200 lost archive files. `queues` then spans their messages, of which intact blocks are kept. */ readonly archiveFiles: readonly LostArchiveFile[];
+    /** If not 0, `entries` are not given up, but replaced by an unproven copy whose last entry has this term. */ readonly copyTerm: number;
+    /** With `copy_term`: the node ID of the replica that has the copy. */ readonly copyNodeId: number;
   }
   interface AccessChange {
     readonly result: AdminResult | null;
@@ -59,7 +62,7 @@ export declare namespace adminProto {
     /** Transfers the leadership to another replica. */ TransferLeadership: { kind: 'unary'; request: TransferLeadershipRequest; response: AdminResult };
     /** Starts a membership change if necessary, and returns its progress. Repeat it until it is done. */ ChangeReplicas: { kind: 'unary'; request: ChangeReplicasRequest; response: ChangeReplicasResponse };
     /** Makes the called slave the master of its pair. Refused while the master is alive. */ PromoteSlave: { kind: 'unary'; request: PromoteSlaveRequest; response: PromoteSlaveResponse };
-    /** Continues without damaged log entries. Refused while any replica may have an intact copy. */ AcceptLoss: { kind: 'unary'; request: AcceptLossRequest; response: AcceptLossResponse };
+    /** Continues without damaged log entries. Refused while a repair may still succeed. If a replica has a copy that fits but cannot be proven, accepts that copy instead. */ AcceptLoss: { kind: 'unary'; request: AcceptLossRequest; response: AcceptLossResponse };
     /** Starts a pass of the scrub at this replica. If a requested pass is in progress, only its rate changes. */ StartScrub: { kind: 'unary'; request: StartScrubRequest; response: ScrubStatus };
     /** The progress of the scrub at this replica. */ GetScrubStatus: { kind: 'unary'; request: GetScrubStatusRequest; response: ScrubStatus };
     /** Raises the format version of the broker group, irreversibly. Refused unless all its replicas are running and support the version. */ FinalizeUpgrade: { kind: 'unary'; request: FinalizeUpgradeRequest; response: AdminResult };

@@ -64,6 +64,16 @@ export declare namespace peerProto {
     readonly queues: readonly DamagedOffsets[];
   }
   interface DamagedOffsets { readonly topic: string; readonly queueId: number; readonly fromOffset: number; readonly endOffset: number; }
+  /** Damaged entries of one known term, or the entries of one hole, which have lost their headers. */
+  interface DamagedPart {
+    readonly fromIndex: number;
+    readonly throughIndex: number;
+    /** The first entry from `from_index` on whose term is known. That term is `max_term`. */ readonly anchorIndex: number;
+    readonly minTerm: number;
+    readonly maxTerm: number;
+    /** Only for a hole. */ readonly fromPosition: number;
+    readonly endPosition: number;
+  }
   interface DiskSpace {
     readonly totalBytes: number;
     readonly usedBytes: number;
@@ -105,6 +115,20 @@ export declare namespace peerProto {
     /** All members have responded that they have no intact copy. */ readonly hasAskedAll: boolean;
     /** A topic that a damaged, unapplied entry must have deleted or resized. */ readonly changedTopic: string;
     /** The ConsumeQueues are behind `applied_index`, so `ranges` may lack offsets. */ readonly isRebuildingQueues: boolean;
+    /** The entries of `ranges`, divided by what is known about their terms. Ascending. */ readonly parts: readonly DamagedPart[];
+  }
+  /** Fails if the first or the last entry cannot be read. */
+  interface GetLogExtentRequest {
+    readonly fromIndex: number;
+    readonly throughIndex: number;
+    /** Entries of later terms are left out, except for the first entry. */ readonly maxTerm: number;
+  }
+  interface GetLogExtentResponse {
+    readonly throughIndex: number;
+    readonly firstTerm: number;
+    readonly lastTerm: number;
+    readonly fromPosition: number;
+    readonly endPosition: number;
   }
   interface GroupMember {
     readonly group: string;
@@ -236,6 +260,7 @@ export declare namespace peerProto {
     /** To the leader: the positions of the running consumers that commit no offsets. */ ListPullPositions: { kind: 'unary'; request: ListPullPositionsRequest; response: ListPullPositionsResponse };
     /** From another broker group: the consumer groups that read whole topics here. */ ListReaders: { kind: 'unary'; request: ListReadersRequest; response: ListReadersResponse };
     /** The damaged log entries of this replica, and what it would lose with them. */ GetLogDamage: { kind: 'unary'; request: GetLogDamageRequest; response: GetLogDamageResponse };
+    /** Describes intact log entries of this replica, at indexes where another replica has damage. */ GetLogExtent: { kind: 'unary'; request: GetLogExtentRequest; response: GetLogExtentResponse };
     /** The caller has new copies of damaged log entries. */ RetryRepair: { kind: 'unary'; request: RetryRepairRequest; response: RetryRepairResponse };
     /** Bytes of an archive file, for a replica that lacks it. */ ReadArchivePart: { kind: 'unary'; request: ReadArchivePartRequest; response: ReadArchivePartResponse };
     /** The log positions that this replica can read neither from its log nor from archive files. */ ListArchiveGaps: { kind: 'unary'; request: ListArchiveGapsRequest; response: ListArchiveGapsResponse };

@@ -66,10 +66,11 @@ export const REPLICA_OPERATIONS = operations({
     runsOn: 'replica',
     permission: () => [SUPER_USER],
     outdatedUsersReason: 'a broker group with a lost entry may be unable to elect a leader',
-    audit: ({ brokerGroup, entries, archiveFiles }, response) => ({
+    audit: ({ brokerGroup, entries, archiveFiles, copyTerm }, response) => ({
       resource: `BrokerGroup:${brokerGroup}`,
       details: {
         entries,
+        copyTerm: copyTerm || undefined,
         archiveFiles: archiveFiles.join() || undefined,
         offsets: response?.queues
           .map((one) => `${one.topic}/${one.queueId}:${one.fromOffset}-${one.endOffset - 1}`)

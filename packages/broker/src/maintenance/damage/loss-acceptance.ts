@@ -6,14 +6,15 @@
  *   loss-plan.ts    the decision, from the reports of all members
  *
  * It needs no leader. One replica writes the tombstones, and the others fetch them by log repair.
+ * If a replica has a copy that fits but cannot be proven, the command accepts that copy instead.
  * Once the log is intact, the same command gives up lost archive files (../../archive/archive-loss.ts).
  */
 
 import { type Logger } from '@raftmq/base';
 import { type adminProto, type peerProto, type UnaryHandlers } from '@raftmq/rpc';
 import { type PeerCalls } from '../../cluster/peers/peer-calls.js';
-import { planLoss, refusal, type LossPlan } from './loss-plan.js';
-import { lossReport, type DamagedReplica, type LossReport } from './loss-report.js';
+import { planLoss, refusal, type ExtentSource, type LossPlan } from './loss-plan.js';
+import { logExtent, lossReport, type DamagedReplica, type LossReport } from './loss-report.js';
 
 /** A replica may have to read its whole log for a report. */
 const REPORT_TIMEOUT_MS = 120_000;
@@ -43,6 +44,7 @@ export class LossAcceptance {
     const { replica } = this.#options;
     return {
       GetLogDamage: { unary: () => lossReport(replica) },
+      GetLogExtent: { unary: (request) => logExtent(replica.log, request) },
       RetryRepair: {
         unary: () => {
           replica.driver.retryRepair();
@@ -54,8 +56,8 @@ export class LossAcceptance {
 
   /** @throws MqError PRECONDITION_FAILED, saying what to do */
   async accept(request: adminProto.AcceptLossRequest): Promise<Loss> {
-    const { brokerGroup, dryRun, entries, archiveFiles } = request;
-    const { peers, archiveLoss, brokerGroup: own } = this.#options;
+    const { brokerGroup, dryRun, entries, archiveFiles, copyTerm } = request;
+    const { replica, peers, archiveLoss, logger, brokerGroup: own } = this.#options;
     if (brokerGroup !== own) throw refusal(`this replica belongs to ${own}, not to ${brokerGroup}`);
     if (dryRun) return (await this.#plan()).loss;
     if (this.#isAccepting) throw refusal(`another request is accepting a loss of ${own}`);
@@ -63,10 +65,15 @@ export class LossAcceptance {
     try {
       const { plan, loss } = await this.#plan();
       const names = loss.archiveFiles.map(({ name }) => name).join();
-      if (loss.entries !== entries || names !== archiveFiles.join()) throw changed(own);
+      if (loss.entries !== entries || loss.copyTerm !== copyTerm || names !== archiveFiles.join())
+        throw changed(own);
       if (names !== '') await archiveLoss.accept(loss);
-      else if (plan?.nodeId === peers.nodeId) await this.#writeTombstones(plan, loss);
-      else throw changed(own);
+      else if (plan?.nodeId !== peers.nodeId) throw changed(own);
+      else if (plan.copy === null) await this.#writeTombstones(plan, loss);
+      else {
+        logger.error({ ...plan.copy }, 'unproven copy of log entries accepted by an operator');
+        replica.driver.acceptCopy(plan.copy);
+      }
       return loss;
     } finally {
       this.#isAccepting = false;
@@ -87,7 +94,12 @@ export class LossAcceptance {
         ? await lossReport(replica)
         : await peers.ask(id, 'GetLogDamage', {}, REPORT_TIMEOUT_MS),
     ];
-    const plan = planLoss(brokerGroup, new Map(await Promise.all(nodeIds.map(reportOf))));
+    const extentOf: ExtentSource = async (id, request) =>
+      id === peers.nodeId
+        ? logExtent(replica.log, request)
+        : peers.ask(id, 'GetLogExtent', request, REPORT_TIMEOUT_MS);
+    const reports = new Map(await Promise.all(nodeIds.map(reportOf)));
+    const plan = await planLoss(brokerGroup, reports, extentOf);
     const ranges = plan?.ranges ?? [];
     const names = ranges.map(({ fromIndex, throughIndex }) =>
       fromIndex === throughIndex ? fromIndex : `${fromIndex}-${throughIndex}`,
@@ -100,6 +112,8 @@ export class LossAcceptance {
       isApplied: ranges.every(({ throughIndex }) => throughIndex <= plan!.appliedIndex),
       hasLostHeaders: plan?.hasLostHeaders ?? false,
       isRebuildingQueues: plan?.isRebuildingQueues ?? false,
+      copyTerm: plan?.copy?.lastTerm ?? 0,
+      copyNodeId: plan?.copy?.nodeId ?? 0,
       nodeIds,
       writerId: plan?.nodeId ?? peers.nodeId,
     };

@@ -1,15 +1,31 @@
 import { MqError } from '@raftmq/base';
-import { type LossFacts } from '@raftmq/raft';
+import { ENTRY_HEADER_SIZE_BYTES, type LogCopy, type LossFacts } from '@raftmq/raft';
 import { type OffsetRange } from '../../state/lost-entries.js';
-import { type LossReport } from './loss-report.js';
+import {
+  type DamagedPart,
+  type LogExtent,
+  type LogExtentRequest,
+  type LossReport,
+} from './loss-report.js';
 
 type Range = LossReport['ranges'][number];
+type Report = LossReport & { readonly nodeId: number };
+
+/** Asks a replica about its intact entries. Yields null if the call fails. */
+export type ExtentSource = (nodeId: number, request: LogExtentRequest) => Promise<LogExtent | null>;
+
+/** Entries of a replica that fit a hole of another one, and that log matching cannot prove. */
+interface UnprovenCopy extends LogCopy {
+  readonly nodeId: number;
+}
 
 /** What an acceptance would do. */
 export interface LossPlan extends LossFacts {
-  /** The replica that must write the tombstones. */
+  /** The replica that must write the tombstones, or the copy. */
   readonly nodeId: number;
-  /** Its damaged entries. */
+  /** If not null, this copy replaces `ranges`, and nothing is given up. */
+  readonly copy: UnprovenCopy | null;
+  /** The damaged entries that it replaces. */
   readonly ranges: readonly Pick<Range, 'fromIndex' | 'throughIndex'>[];
   /** Ascending, without overlaps. */
   readonly queues: readonly OffsetRange[];
@@ -22,12 +38,13 @@ export interface LossPlan extends LossFacts {
  * Decides from the reports of all members whether damaged entries are lost (R41).
  * @param reports by node ID; null for a member that did not respond
  * @returns null if no replica knows of damage
- * @throws MqError PRECONDITION_FAILED if a copy may exist, or the log cannot continue without them
+ * @throws MqError PRECONDITION_FAILED if a repair may still succeed, or the log cannot continue without them
  */
-export function planLoss(
+export async function planLoss(
   brokerGroup: string,
   reports: ReadonlyMap<number, LossReport | null>,
-): LossPlan | null {
+  extentOf: ExtentSource,
+): Promise<LossPlan | null> {
   const all = [...reports].flatMap(([nodeId, one]) => (one === null ? [] : [{ ...one, nodeId }]));
   const silent = [...reports.keys()].filter((nodeId) => reports.get(nodeId) === null);
   if (silent.length > 0)
@@ -40,18 +57,24 @@ export function planLoss(
     .filter(({ ranges }) => ranges.length > 0)
     .sort((a, b) => a.headerlessCount - b.headerlessCount || a.nodeId - b.nodeId);
   if (writer === undefined) return null;
-  for (const other of all) {
-    const index = writer.ranges.map((range) => firstIntact(other, range)).find((one) => one > 0);
-    if (index !== undefined)
-      throw refusal(
-        `replica ${other.nodeId} of ${brokerGroup} may have an intact copy of entry ${index}. ` +
-          `Wait until "raftmq doctor" shows that replica ${writer.nodeId} is repaired`,
-      );
-  }
+  const copies: UnprovenCopy[] = [];
+  for (const other of all)
+    copies.push(...(await unprovenCopy(brokerGroup, writer, other, extentOf)));
   if (!writer.hasAskedAll)
     throw refusal(
       `replica ${writer.nodeId} of ${brokerGroup} is still asking for intact copies. Run the command again when "raftmq doctor" reports that none exists`,
     );
+  const appliedIndex = Math.max(...all.map((one) => one.appliedIndex));
+  const facts = {
+    nodeId: writer.nodeId,
+    hasLostHeaders: writer.headerlessCount > 0,
+    appliedIndex,
+    recordsTerm: Math.max(...all.map((one) => one.recordsTerm)),
+  };
+  // Of two different copies, an election would have preferred the one of the later term.
+  const [copy] = copies.sort((a, b) => b.lastTerm - a.lastTerm || b.throughIndex - a.throughIndex);
+  if (copy !== undefined)
+    return { ...facts, copy, ranges: [copy], queues: [], isRebuildingQueues: false };
   const isLost = (range: Range): boolean =>
     writer.ranges.some(
       (own) => own.fromIndex <= range.throughIndex && range.fromIndex <= own.throughIndex,
@@ -61,19 +84,66 @@ export function planLoss(
     throw refusal(
       `a damaged entry holds the list of replicas of ${brokerGroup}, so its loss cannot be accepted. Continue with a replica that has the entry, or restore a backup`,
     );
-  const appliedIndex = Math.max(...all.map((one) => one.appliedIndex));
   if (writer.ranges.at(-1)!.throughIndex > appliedIndex) requireSkippable(brokerGroup, all);
   return {
-    nodeId: writer.nodeId,
+    ...facts,
+    copy: null,
     ranges: writer.ranges.map(({ fromIndex, throughIndex }) => ({ fromIndex, throughIndex })),
     queues: merged(lost.flatMap(({ queues }) => queues)),
-    hasLostHeaders: writer.headerlessCount > 0,
     isRebuildingQueues:
       all.some((one) => one.isRebuildingQueues) &&
       !writer.ranges.every((range) => all.some((one) => listsAllOffsets(one, range))),
-    appliedIndex,
-    recordsTerm: Math.max(...all.map((one) => one.recordsTerm)),
   };
+}
+
+/**
+ * Compares the damage of `writer` with the first entries that `other` has intact at its indexes.
+ * If those are different entries, so are all later ones (log matching).
+ * @returns nothing if `other` has no entries there, or different ones
+ * @throws MqError PRECONDITION_FAILED if the repair may end without an operator
+ */
+async function unprovenCopy(
+  brokerGroup: string,
+  writer: Report,
+  other: Report,
+  extentOf: ExtentSource,
+): Promise<UnprovenCopy[]> {
+  const fromIndex = writer.ranges.map((range) => firstIntact(other, range)).find((one) => one > 0);
+  if (fromIndex === undefined) return [];
+  const wait = refusal(
+    `replica ${other.nodeId} of ${brokerGroup} may have an intact copy of entry ${fromIndex}. ` +
+      `Wait until "raftmq doctor" shows that replica ${writer.nodeId} is repaired`,
+  );
+  const part = writer.parts.find(({ throughIndex }) => throughIndex >= fromIndex);
+  // A leader either supplies the entries, or replicates those that prove them uncommitted.
+  if (part === undefined || !writer.hasAskedAll || other.isWritable) throw wait;
+  const nextDamage = other.ranges.find((range) => range.fromIndex > fromIndex)?.fromIndex;
+  const extent = await extentOf(other.nodeId, {
+    fromIndex,
+    throughIndex: Math.min(part.throughIndex, (nextDamage ?? Infinity) - 1),
+    maxTerm: part.maxTerm,
+  });
+  if (extent === null || extent.lastTerm === part.maxTerm) throw wait;
+  const { throughIndex, lastTerm } = extent;
+  return fits(part, fromIndex, extent)
+    ? [{ nodeId: other.nodeId, fromIndex, throughIndex, lastTerm }]
+    : [];
+}
+
+/**
+ * Whether entries without the anchor's term can be those of a hole. They must end exactly where the
+ * hole does, or leave space for its other entries; the same applies to their start.
+ */
+function fits(hole: DamagedPart, fromIndex: number, extent: LogExtent): boolean {
+  const holds = (sizeBytes: number, count: number): boolean =>
+    count === 0 ? sizeBytes === 0 : sizeBytes >= count * ENTRY_HEADER_SIZE_BYTES;
+  return (
+    extent.throughIndex < hole.anchorIndex &&
+    extent.firstTerm >= hole.minTerm &&
+    extent.lastTerm < hole.maxTerm &&
+    holds(extent.fromPosition - hole.fromPosition, fromIndex - hole.fromIndex) &&
+    holds(hole.endPosition - extent.endPosition, hole.throughIndex - extent.throughIndex)
+  );
 }
 
 function requireSkippable(brokerGroup: string, reports: readonly LossReport[]): void {

@@ -4,6 +4,7 @@ import { type CommitLog, type ConsumeQueueStore } from '@raftmq/broker-store';
 import { isStoredMessage, StoredView } from '@raftmq/protocol';
 import {
   ENTRY_HEADER_SIZE_BYTES,
+  entryEnd,
   entryType,
   type DamagedRange,
   type Entry,
@@ -28,10 +29,13 @@ export interface DamagedReplica {
   readonly checkpoints: Pick<Checkpoints, 'saveDurably'>;
   readonly snapshots: Pick<SnapshotWriter, 'saveThrough'>;
   readonly peerRegistry: Pick<PeerRegistry, 'known'>;
-  readonly driver: Pick<RaftDriver, 'status' | 'retryRepair' | 'lossAccepted'>;
+  readonly driver: Pick<RaftDriver, 'status' | 'retryRepair' | 'lossAccepted' | 'acceptCopy'>;
 }
 
 export type LossReport = peerProto.GetLogDamageResponse;
+export type DamagedPart = LossReport['parts'][number];
+export type LogExtent = peerProto.GetLogExtentResponse;
+export type LogExtentRequest = peerProto.GetLogExtentRequest;
 
 /** Describes what this replica has, and what it would lose with its damaged entries. */
 export async function lossReport(replica: DamagedReplica): Promise<LossReport> {
@@ -51,6 +55,7 @@ export async function lossReport(replica: DamagedReplica): Promise<LossReport> {
       `a replica must write a snapshot of its state before the loss, and cannot: ${snapshotFailure}; see "raftmq doctor"`,
     );
   const { damage, firstIndex, lastIndex, headerlessCount } = log;
+  const parts = damage.flatMap((range) => partsOf(log, range));
   const { writable, repair } = driver.status();
   if (repair?.silentPeers?.length !== 0) driver.retryRepair();
   const ranges = [];
@@ -71,12 +76,60 @@ export async function lossReport(replica: DamagedReplica): Promise<LossReport> {
     }
   }
   return {
-    ...{ firstIndex, lastIndex, appliedIndex, headerlessCount, ranges, isRebuildingQueues },
+    ...{ firstIndex, lastIndex, appliedIndex, headerlessCount, ranges, parts, isRebuildingQueues },
     recordsTerm: lastRecordsTerm(log),
     isWritable: writable,
     hasAskedAll: repair?.silentPeers?.length === 0 && !repair.isArchived,
     changedTopic: later.changedTopic,
   };
+}
+
+/**
+ * Describes intact entries, so that they can be compared with the damage of another replica.
+ * @throws MqError PRECONDITION_FAILED if the first or the last entry cannot be read
+ */
+export function logExtent(log: CommitLog, request: LogExtentRequest): LogExtent {
+  const { fromIndex, maxTerm } = request;
+  const entryAt = (index: number): Entry => {
+    const isHeld = index >= log.firstIndex && index <= log.lastIndex;
+    const [entry] = isHeld ? readIntact(log, index, index) : [];
+    if (entry !== undefined) return entry;
+    throw new MqError('PRECONDITION_FAILED', `this replica has no intact log entry ${index}`);
+  };
+  const first = entryAt(fromIndex);
+  let throughIndex = Math.min(request.throughIndex, log.lastIndex);
+  while (throughIndex > fromIndex && log.termAt(throughIndex) > maxTerm)
+    throughIndex = log.firstIndexOfTermAt(throughIndex) - 1;
+  const last = throughIndex > fromIndex ? entryAt(throughIndex) : first;
+  return {
+    throughIndex: last.index,
+    firstTerm: first.term,
+    lastTerm: last.term,
+    fromPosition: first.position,
+    endPosition: entryEnd(last),
+  };
+}
+
+function partsOf(log: CommitLog, range: DamagedRange): DamagedPart[] {
+  const parts: DamagedPart[] = [];
+  for (let fromIndex = range.fromIndex; fromIndex <= range.throughIndex;) {
+    const maxTerm = log.termAt(fromIndex);
+    const hole = log.headerlessAt(fromIndex);
+    const continues = (index: number): boolean =>
+      index <= range.throughIndex &&
+      log.headerlessAt(index) === hole &&
+      log.termAt(index) === maxTerm;
+    let throughIndex = fromIndex;
+    while (continues(throughIndex + 1)) throughIndex++;
+    parts.push({
+      ...{ fromIndex, throughIndex, anchorIndex: log.nextKnownIndex(fromIndex), maxTerm },
+      minTerm: hole === undefined ? maxTerm : log.termAt(fromIndex - 1),
+      fromPosition: hole?.fromPosition ?? 0,
+      endPosition: hole?.endPosition ?? 0,
+    });
+    fromIndex = throughIndex + 1;
+  }
+  return parts;
 }
 
 /** The offsets whose ConsumeQueue entries point into `range`. */
