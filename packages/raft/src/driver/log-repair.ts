@@ -196,7 +196,7 @@ export class LogRepair {
     }
     const { id, term, recovery } = this.#options.core();
     const result = this.#source.serve(message, recovery === 'none' && !this.#mustReopen);
-    const outcome = this.#mayVouch(result.outcome) ? result.outcome : 'unknown';
+    const outcome = this.#mayJustifyDiscard(result.outcome) ? result.outcome : 'unknown';
     const routed = { from: id, to: message.from, term, id: message.id };
     this.#options.transport.send({ kind: 'repair-response', ...routed, ...result, outcome });
   }
@@ -530,24 +530,24 @@ export class LogRepair {
       (peer) => responses.get(peer)?.outcome === 'deleted' && lacks(peer),
     );
     const lacking = voters.filter(
-      (peer) => lacks(peer) || (hasSnapshot && this.#waits(peer, responses)),
+      (peer) => lacks(peer) || (hasSnapshot && this.#discardsBefore(peer, responses)),
     );
     return voters.length > 0 && lacking.length >= majority(voters.length) ? lacking : null;
   }
 
   /** Whether a peer has the same damage, and this replica may discard its log first. */
-  #waits(peer: NodeId, responses: Responses): boolean {
+  #discardsBefore(peer: NodeId, responses: Responses): boolean {
     const isFirst = this.#log.isIncomplete || this.#options.core().id < peer;
     return isFirst && responses.get(peer)?.outcome === 'damaged';
   }
 
   /**
-   * Whether a peer may get this outcome, on which it could discard its log. A restart changes the order
-   * of replicas with the same damage, so one that counts on another lets none count on it.
+   * Whether a peer may get this outcome, on which it could discard its log. It may not while this replica
+   * is about to discard first: a restart of the peer changes their order, and both would discard.
    */
-  #mayVouch(outcome: RepairResponse['outcome']): boolean {
+  #mayJustifyDiscard(outcome: RepairResponse['outcome']): boolean {
     if (outcome !== 'damaged' && outcome !== 'deleted') return true;
-    return ![...this.#responses.keys()].some((peer) => this.#waits(peer, this.#responses));
+    return ![...this.#responses.keys()].some((peer) => this.#discardsBefore(peer, this.#responses));
   }
 
   /** @returns whether the entries from `index` on were discarded */
