@@ -115,7 +115,7 @@ export declare namespace peerProto {
     /** All members have responded that they have no intact copy. */ readonly hasAskedAll: boolean;
     /** A topic that a damaged, unapplied entry must have deleted or resized. */ readonly changedTopic: string;
     /** The ConsumeQueues are behind `applied_index`, so `ranges` may lack offsets. */ readonly isRebuildingQueues: boolean;
-    /** The entries of `ranges`, divided by what is known about their terms. Ascending. */ readonly parts: readonly DamagedPart[];
+    /** The entries of `ranges`, divided by what is known about their terms. Ascending. Omits a hole that is being repaired. */ readonly parts: readonly DamagedPart[];
   }
   /** Fails if the first or the last entry cannot be read. */
   interface GetLogExtentRequest {

@@ -158,6 +158,7 @@ describe('another replica has intact entries at the damaged indexes', () => {
     ['that replica cannot describe them', { extent: null }],
     ['the damaged replica has not asked for them yet', { writer: { hasAskedAll: false } }],
     ['the damaged replica reports no terms', { writer: { parts: [] } }],
+    ['it reports only the terms of later entries', { part: { fromIndex: 6 } }],
   ])('the operator must wait for the repair if %s', async (_, facts) => {
     await expect(planOf(facts)).rejects.toThrow('may have an intact copy of entry 5. Wait');
   });

@@ -114,7 +114,9 @@ async function unprovenCopy(
     `replica ${other.nodeId} of ${brokerGroup} may have an intact copy of entry ${fromIndex}. ` +
       `Wait until "raftmq doctor" shows that replica ${writer.nodeId} is repaired`,
   );
-  const part = writer.parts.find(({ throughIndex }) => throughIndex >= fromIndex);
+  const part = writer.parts.find(
+    (one) => one.fromIndex <= fromIndex && fromIndex <= one.throughIndex,
+  );
   // A leader either supplies the entries, or replicates those that prove them uncommitted.
   if (part === undefined || !writer.hasAskedAll || other.isWritable) throw wait;
   const nextDamage = other.ranges.find((range) => range.fromIndex > fromIndex)?.fromIndex;

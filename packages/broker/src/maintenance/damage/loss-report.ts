@@ -121,12 +121,14 @@ function partsOf(log: CommitLog, range: DamagedRange): DamagedPart[] {
       log.termAt(index) === maxTerm;
     let throughIndex = fromIndex;
     while (continues(throughIndex + 1)) throughIndex++;
-    parts.push({
-      ...{ fromIndex, throughIndex, anchorIndex: log.nextKnownIndex(fromIndex), maxTerm },
-      minTerm: hole === undefined ? maxTerm : log.termAt(fromIndex - 1),
-      fromPosition: hole?.fromPosition ?? 0,
-      endPosition: hole?.endPosition ?? 0,
-    });
+    // The bounds of a partly repaired hole are known again only when the log is reopened.
+    if (hole === undefined || (hole.fromIndex === fromIndex && hole.throughIndex === throughIndex))
+      parts.push({
+        ...{ fromIndex, throughIndex, anchorIndex: log.nextKnownIndex(fromIndex), maxTerm },
+        minTerm: hole === undefined ? maxTerm : log.termAt(fromIndex - 1),
+        fromPosition: hole?.fromPosition ?? 0,
+        endPosition: hole?.endPosition ?? 0,
+      });
     fromIndex = throughIndex + 1;
   }
   return parts;
