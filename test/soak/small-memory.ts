@@ -17,7 +17,6 @@ import { Producer } from '@raftmq/client';
 import { useOf } from '../bench/peers/processes.js';
 import { BUDGETS } from '../budgets.js';
 import { type Cluster, type ClusterNode } from '../harness/index.js';
-import { median } from '../percentile.js';
 import { say } from '../say.js';
 import { usedMib, withLimitedCluster } from './cgroups.js';
 import { bench, BODIES_ONLY, secondsSince, verdict, type BenchResult } from './programs.js';
@@ -52,11 +51,11 @@ async function longestRefusalSeconds(endpoints: string, isOver: () => boolean): 
   return longest;
 }
 
-/** Calls `read` regularly while `work` runs, and returns the result of `work` and the samples. */
-async function sampled<T>(read: () => number, work: Promise<T>): Promise<[T, number[]]> {
-  const samples: number[] = [];
-  const timer = setInterval(() => samples.push(read()), PROBE_INTERVAL_MS);
-  return [await work.finally(() => clearInterval(timer)), samples];
+/** Returns the result of `work`, and the highest value that `read` returned meanwhile. */
+async function withPeak<T>(read: () => number[], work: Promise<T>): Promise<[T, number]> {
+  let peak = 0;
+  const timer = setInterval(() => (peak = Math.max(peak, ...read())), PROBE_INTERVAL_MS);
+  return [await work.finally(() => clearInterval(timer)), Math.round(peak)];
 }
 
 const rateOf = ({ messagesPerSecond, failed }: BenchResult): string =>
@@ -73,15 +72,14 @@ async function checkAllowance(cluster: Cluster, seconds: number): Promise<void> 
   const common = { endpoints: cluster.endpoints, topic: 'bench', duration: `${seconds}s` };
   const residentMib = ({ pid }: ClusterNode): number =>
     useOf([String(pid)]).residentMb * MIB_PER_MB;
-  const [[sent, consumed], samplesMib] = await sampled(
-    () => Math.max(...cluster.brokers().map(residentMib)),
+  const [[sent, consumed], peakMib] = await withPeak(
+    () => cluster.brokers().map(residentMib),
     Promise.all([
       bench('produce', { ...common, ...BODIES_ONLY, batch: 100, concurrency: 16 }),
       bench('consume', { ...common, headers: 'raftmq', 'ack-batch': 32 }),
     ]),
   );
   say(`full-size caches: sent ${rateOf(sent)}, consumed ${rateOf(consumed)}`);
-  const peakMib = Math.round(Math.max(...samplesMib));
   verdict(peakMib < BUDGETS.brokerMemoryMibMax, `a broker took at most ${peakMib} MiB`);
   await checkArchive(cluster);
 }
@@ -92,14 +90,14 @@ async function checkSmallestLimit(cluster: Cluster, rounds: number): Promise<voi
   let isOver = false;
   const refusal = longestRefusalSeconds(endpoints, () => isOver);
   const common = { endpoints, topic: 'bench', duration: `${LOAD_SECONDS}s` };
-  const mediansMib: number[] = [];
+  const peaksMib: number[] = [];
   let readCount = 0;
   try {
     for (let round = 0; round < rounds; round++) {
       const roundMib: number[] = [];
       for (const [i, load] of LOADS.entries()) {
-        const [[sent, consumed, pulled], samplesMib] = await sampled(
-          () => Math.max(...usedMib(cluster)),
+        const [[sent, consumed, pulled], peakMib] = await withPeak(
+          () => usedMib(cluster),
           Promise.all([
             bench('produce', { ...common, ...load }),
             bench('consume', { ...common, 'ack-batch': 32 }),
@@ -108,13 +106,13 @@ async function checkSmallestLimit(cluster: Cluster, rounds: number): Promise<voi
           ]),
         );
         readCount += pulled.ok;
-        roundMib.push(...samplesMib);
+        roundMib.push(peakMib);
         say(
-          `${load.batch} x ${load.size} bytes: sent ${rateOf(sent)}, consumed ${rateOf(consumed)}, pulled ${rateOf(pulled)}; at most ${Math.max(...samplesMib)} MiB`,
+          `${load.batch} x ${load.size} bytes: sent ${rateOf(sent)}, consumed ${rateOf(consumed)}, pulled ${rateOf(pulled)}; at most ${peakMib} MiB`,
         );
         if (cluster.brokers().some(({ isRunning }) => !isRunning)) return;
       }
-      mediansMib.push(median(roundMib));
+      peaksMib.push(Math.max(...roundMib));
     }
   } finally {
     isOver = true;
@@ -126,8 +124,8 @@ async function checkSmallestLimit(cluster: Cluster, rounds: number): Promise<voi
   );
   // The first round fills the caches.
   verdict(
-    100 * (mediansMib.at(-1)! / mediansMib[1]! - 1) <= BUDGETS.brokerMemoryGrowthPercentMax,
-    `the median memory of each round: ${mediansMib.join(', ')} MiB`,
+    100 * (peaksMib.at(-1)! / peaksMib[1]! - 1) <= BUDGETS.brokerMemoryGrowthPercentMax,
+    `the peak memory of each round: ${peaksMib.join(', ')} MiB`,
   );
   await checkArchive(cluster);
   verdict(readCount > 0, `${readCount} messages of the backlog were pulled`);
