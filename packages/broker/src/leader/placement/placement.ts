@@ -214,11 +214,11 @@ export class Placement {
     return offset < (this.of(topic.config.name)?.own.list.at(-1)?.ends[queueId] ?? 0);
   }
 
-  /** Creates the record that moves a topic's message groups from the owners `now` to `wanted`. */
-  move(topic: string, now: readonly string[], wanted: readonly string[]): MetadataRecord {
+  /** Creates the record that moves a topic's message groups from `owners` to `wanted`. */
+  move(topic: string, owners: readonly string[], wanted: readonly string[]): MetadataRecord {
     const known = this.#table.row(`topic/${topic}`)?.record;
     const deletion = known?.value === null ? known.version : (known?.deletion ?? null);
-    const value = encodePlacement({ first: this.of(topic)?.placement.first ?? now, wanted });
+    const value = encodePlacement({ first: this.of(topic)?.placement.first ?? owners, wanted });
     return newRecord(this.#table, placementKey(topic), value, deletion);
   }
 

@@ -3,6 +3,9 @@
  * file moves the topics, fence-manager.ts writes the fences that preserve FIFO order, and
  * remaining-data.ts counts the data that still blocks a decommission.
  *
+ * A broker group is a set of replicas. A message group is the FIFO key of a message. The owners of a
+ * topic are the broker groups over which its message groups are hashed; a move changes that list.
+ *
  * Invariant: all progress is in replicated metadata records, so every step is idempotent and
  * continues after a failover.
  *
@@ -45,7 +48,7 @@ export interface GroupReassignmentOptions extends LeaderContext {
 type KindFilter = (kind: Remainder['kind']) => boolean;
 type TopicsProgress = Pick<MoveProgress, 'topicsMoving' | 'awaited'>;
 /** Returns the records that update a topic; empty if the topic needs no change. */
-type Change = (topic: string) => readonly MetadataRecord[];
+type TopicChange = (topic: string) => readonly MetadataRecord[];
 
 /** Sends to a moving message group must wait for the fences, so few topics move at a time. */
 const TOPICS_MOVING_MAX = 64;
@@ -78,33 +81,37 @@ export class GroupReassignment {
   }
 
   /**
-   * Takes over this broker group's part of the message groups, including those of removed broker
-   * groups. The join is complete when `topicsMoving` is 0.
+   * Adds this broker group to the owners of every topic that has message groups, and drops the
+   * owners that have left the cluster. The join is complete when `topicsMoving` is 0.
    */
   async join(): Promise<MoveProgress> {
     const { metadata } = this.#options.tables;
     const { brokerGroup } = metadata;
     this.#requireJoined();
     const successors = this.#successors();
-    // A broker group that has not seen this one return takes over its message groups without
-    // waiting for a fence. This broker group must therefore own nothing when it becomes active.
+    // This broker group left earlier, and may still be listed as an owner. Until the other broker
+    // groups learn that it is active again, they do not wait for its fences, so two broker groups
+    // could store the same message group. It therefore gives up all topics before it becomes active.
     if (this.#options.placement.brokerGroupState() === 'left' && successors.length > 0) {
-      const progress = await this.#change((topic) => this.#handOver(topic, successors));
+      const progress = await this.#changeTopics((topic) => this.#handOver(topic, successors));
       if (progress.topicsMoving > 0) return { brokerGroupState: 'left', ...progress, remains: [] };
     }
     await this.#setState('active');
     // While this broker group counts as removed, the others would not wait for its fences.
     if (isGone(metadata, brokerGroup))
       return { brokerGroupState: 'active', topicsMoving: 1, awaited: [brokerGroup], remains: [] };
-    const progress = await this.#change((topic) =>
-      this.#move(topic, (now) => [brokerGroup, ...now.filter((name) => !isGone(metadata, name))]),
+    const progress = await this.#changeTopics((topic) =>
+      this.#move(topic, (owners) => [
+        brokerGroup,
+        ...owners.filter((owner) => !isGone(metadata, owner)),
+      ]),
     );
     return { brokerGroupState: 'active', ...progress, remains: [] };
   }
 
   /**
-   * Moves all message groups away, stops accepting sends, and leaves the cluster once no data
-   * remains.
+   * Removes this broker group from the owners of all topics, stops accepting sends, and leaves the
+   * cluster once no data remains.
    * @param readers the consumer groups and the topics they read at all other broker groups
    * @param abandon the kinds of remaining data that may be lost
    * @throws MqError PRECONDITION_FAILED if there is no other active broker group
@@ -125,7 +132,7 @@ export class GroupReassignment {
         `broker group ${brokerGroup} cannot be decommissioned: there is no other active broker group; start another broker group first`,
       );
     }
-    const progress = await this.#change((topic) => this.#handOver(topic, successors));
+    const progress = await this.#changeTopics((topic) => this.#handOver(topic, successors));
     if (progress.topicsMoving > 0)
       return { brokerGroupState: placement.brokerGroupState(), ...progress, remains: [] };
     if (placement.brokerGroupState() === 'active') {
@@ -133,10 +140,10 @@ export class GroupReassignment {
       await this.#setState('decommissioning');
     }
     if (abandon.includes('old-routes')) placement.staleRouteGrace.end();
-    const since = tables.metadata.row(brokerGroupStateKey(brokerGroup));
+    const stateRow = tables.metadata.row(brokerGroupStateKey(brokerGroup));
     // Read the grace period before settling: if it is over, every send that it admitted is applied
     // before the remaining data is counted.
-    const seconds = Math.ceil(placement.staleRouteGrace.leftMs / 1_000);
+    const graceSeconds = Math.ceil(placement.staleRouteGrace.leftMs / 1_000);
     const { term } = leadership.role;
     await cluster.settle();
     // A topic may have been created just before this broker group stopped being active.
@@ -151,12 +158,13 @@ export class GroupReassignment {
         remains: [],
       };
     const remains = await this.remaining(readers, (kind) => !abandon.includes(kind));
-    if (seconds > 0) remains.unshift({ kind: 'old-routes', topic: '', group: '', count: seconds });
+    if (graceSeconds > 0)
+      remains.unshift({ kind: 'old-routes', topic: '', group: '', count: graceSeconds });
     // Do not change the state if a concurrent join has canceled the decommission, or if a new term
     // has started the grace period again.
     if (
       term === leadership.role.term &&
-      since === tables.metadata.row(brokerGroupStateKey(brokerGroup)) &&
+      stateRow === tables.metadata.row(brokerGroupStateKey(brokerGroup)) &&
       placement.brokerGroupState() !== 'active'
     )
       await this.#setState(remains.length === 0 ? 'left' : 'decommissioning');
@@ -170,6 +178,7 @@ export class GroupReassignment {
     return listed.sort((a, b) => b.count - a.count).slice(0, REMAINS_MAX);
   }
 
+  /** The other active broker groups. */
   #successors(): readonly string[] {
     const { placement, tables } = this.#options;
     return placement.brokerGroups.filter(
@@ -177,45 +186,60 @@ export class GroupReassignment {
     );
   }
 
-  #handOver(name: string, successors: readonly string[]): readonly MetadataRecord[] {
+  /**
+   * The records that remove this broker group from the owners of a topic. If no active owner would
+   * remain, one of the successors gets the topic.
+   */
+  #handOver(topic: string, successors: readonly string[]): readonly MetadataRecord[] {
     const { names, tables } = this.#options;
     const { brokerGroup } = tables.metadata;
-    const known = names.clusterTopic(name);
-    const now = names.owners(name) ?? [];
-    if (known === null || !now.includes(brokerGroup) || groupOfGroupTopic(name) !== null) return [];
-    const rest = now.filter((other) => successors.includes(other));
-    const wanted = rest.length > 0 ? rest : [fifoBrokerGroup(name, successors)];
+    const known = names.clusterTopic(topic);
+    const owners = names.owners(topic) ?? [];
+    const isRetryOrDeadLetterTopic = groupOfGroupTopic(topic) !== null;
+    if (known === null || !owners.includes(brokerGroup) || isRetryOrDeadLetterTopic) return [];
+    const otherOwners = owners.filter((owner) => successors.includes(owner));
+    const newOwners = otherOwners.length > 0 ? otherOwners : [fifoBrokerGroup(topic, successors)];
     return hasPlacement(known.topic)
-      ? this.#move(name, () => wanted)
-      : this.#queuesAt(name, wanted);
+      ? this.#move(topic, () => newOwners)
+      : this.#addQueues(topic, newOwners);
   }
 
-  #move(name: string, to: (now: readonly string[]) => readonly string[]): MetadataRecord[] {
+  /** The records that give a topic new owners; empty if it has no message groups, or has these owners. */
+  #move(
+    topic: string,
+    newOwnersOf: (owners: readonly string[]) => readonly string[],
+  ): MetadataRecord[] {
     const { names, placement } = this.#options;
-    const now = names.owners(name);
-    if (now === null || !hasPlacement(names.clusterTopic(name)!.topic)) return [];
-    const wanted = [...new Set(to(now))].sort();
-    if (wanted.join() === now.join()) return [];
-    return [placement.move(name, now, wanted), ...this.#queuesAt(name, wanted)];
+    const owners = names.owners(topic);
+    if (owners === null || !hasPlacement(names.clusterTopic(topic)!.topic)) return [];
+    const newOwners = [...new Set(newOwnersOf(owners))].sort();
+    if (newOwners.join() === owners.join()) return [];
+    return [placement.move(topic, owners, newOwners), ...this.#addQueues(topic, newOwners)];
   }
 
-  #queuesAt(name: string, brokerGroups: readonly string[]): readonly MetadataRecord[] {
+  /** The record that creates the topic's queues at the first of the owners that has none. */
+  #addQueues(topic: string, owners: readonly string[]): readonly MetadataRecord[] {
     const { names, tables } = this.#options;
-    const have = names.clusterTopic(name)!.brokerGroups ?? brokerGroups;
-    const missing = brokerGroups.find((one) => !have.includes(one));
+    const withQueues = names.clusterTopic(topic)!.brokerGroups ?? owners;
+    const missing = owners.find((owner) => !withQueues.includes(owner));
     return missing === undefined
       ? []
-      : [alsoAt(tables.metadata.row(`topic/${name}`)!.record, missing)];
+      : [alsoAt(tables.metadata.row(`topic/${topic}`)!.record, missing)];
   }
 
-  async #change(change: Change): Promise<TopicsProgress> {
+  /** Applies `change` to as many topics as may move at a time. */
+  async #changeTopics(change: TopicChange): Promise<TopicsProgress> {
     const { waiting, inFlight, awaited } = await this.#runYielding(this.#survey(change));
     const next = waiting.slice(0, Math.max(0, TOPICS_MOVING_MAX - inFlight));
     await this.#options.cluster.publish(next.flatMap(change));
     return { topicsMoving: waiting.length + inFlight, awaited };
   }
 
-  *#survey(change: Change): Steps<{ waiting: string[]; inFlight: number; awaited: string[] }> {
+  /**
+   * Finds the topics that `change` would update (`waiting`), the number of topics whose move lacks a
+   * fence (`inFlight`), and the broker groups that have yet to write those fences (`awaited`).
+   */
+  *#survey(change: TopicChange): Steps<{ waiting: string[]; inFlight: number; awaited: string[] }> {
     const { tables, placement } = this.#options;
     const waiting: string[] = [];
     const awaited = new Set<string>();
