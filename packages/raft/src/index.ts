@@ -12,12 +12,7 @@
  */
 
 export { type ChangeRefusal } from './core/changes.js';
-export {
-  checkRaftCoreConfig,
-  raftCoreConfig,
-  raftCoreSettings,
-  type RaftCoreConfig,
-} from './core/config.js';
+export { raftCoreConfig, raftCoreSettings, type RaftCoreConfig } from './core/config.js';
 export {
   ENTRY_HEADER_SIZE_BYTES,
   ENTRY_SIZE_BYTES_MAX,
@@ -76,7 +71,12 @@ export { isTombstone, recordsTermOf, sealTombstone, type LossFacts } from './cor
 export { type LogCopy, type RepairStatus } from './driver/log-repair.js';
 export { RaftDriver } from './driver/raft-driver.js';
 export { type RaftStatus } from './driver/raft-driver-options.js';
-export { isPairRole, raftDriverSettings, type RaftDriverConfig } from './driver/settings.js';
+export {
+  isPairRole,
+  raftDriverConfig,
+  raftDriverSettings,
+  type RaftDriverConfig,
+} from './driver/settings.js';
 export { type SlaveOutcome } from './driver/slave-acks.js';
 export { BootManifest } from './log/boot-manifest.js';
 export { forceMembership, forceSingleMember } from './log/force-membership.js';

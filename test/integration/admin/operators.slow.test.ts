@@ -163,9 +163,9 @@ test('settings, limits and a purge reach a replica that was down, and survive it
   );
   expect(await kept()).toBe(0);
   expect(await cluster.transcript('config list')).toMatch(/\nmaxQueryMessages +cluster +all +3\n/);
-  expect(await cluster.transcript('config list --all')).not.toContain('tickMs');
+  expect(await cluster.transcript('config list --all')).not.toContain('maxCheckpointRows');
   expect(await cluster.transcript('config list --advanced')).toMatch(
-    /\ntickMs \(advanced\) +default +all +20\n/,
+    /\nmaxCheckpointRows \(advanced\) +default +all +16384\n/,
   );
   expect(await cluster.transcript('config unset maxQueryMessages')).toMatch(/^0 /);
   expect(

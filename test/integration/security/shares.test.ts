@@ -29,7 +29,6 @@ beforeAll(async () => {
     maxTimers: 32,
     maxTopics: 32,
     autoCreateTopic: true,
-    maxQueuedProposals: 32,
     maxInflightForwards: 64,
   };
   cluster = await startCluster({ secure: true, replicas: 3, users, settings });

@@ -224,7 +224,9 @@ export function loadConfig<T extends SettingsTable>(
     if (Object.hasOwn(table, name)) continue;
     const where = from === 'flag' ? 'flags' : from;
     const near = nearest(name, Object.keys(table));
-    throw invalid(`unknown setting "${name}" in ${where}; did you mean "${near}"?`);
+    throw invalid(
+      `unknown setting "${name}" in ${where}; did you mean "${near}"? If only an earlier version had this setting, remove it`,
+    );
   }
   const result: Record<string, unknown> = {};
   for (const [key, entry] of Object.entries(table)) {

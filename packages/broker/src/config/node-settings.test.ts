@@ -83,15 +83,22 @@ describe('the whole table', () => {
   });
 
   it('validates combinations of the settings of a component', () => {
-    const settings = loadConfig(brokerSettings, { flags: { maxAppendBytes: '32MiB' } });
-    expect(() => checkBrokerSettings(settings)).toThrow('maxAppendBytes');
+    const settings = loadConfig(brokerSettings, { flags: { brokerRole: 'SLAVE' } });
+    expect(() => checkBrokerSettings(settings)).toThrow('"brokerId" must be above 0');
+  });
+
+  it('says to remove a setting that is now a limit of the Raft package', () => {
+    const file = { path: 'broker.yaml', entries: [{ name: 'tickMs', line: 3, value: '5' }] };
+    expect(() => loadConfig(brokerSettings, { file })).toThrow(
+      /unknown setting "tickMs" in file broker.yaml:3; .* remove it/,
+    );
   });
 
   it('accepts an advanced setting, but omits it from help and completion', () => {
-    expect(read('--tick-ms=5')).toMatchObject({ settings: { tickMs: 5 } });
+    expect(read('--max-checkpoint-rows=16')).toMatchObject({ settings: { maxCheckpointRows: 16 } });
     for (const result of [read('--help'), read('__complete', '--')]) {
       expect(result).toMatchObject({ text: expect.stringContaining('--election-timeout-ms') });
-      expect(result).toMatchObject({ text: expect.not.stringContaining('--tick-ms') });
+      expect(result).toMatchObject({ text: expect.not.stringContaining('--max-checkpoint-rows') });
     }
   });
 

@@ -7,13 +7,7 @@
  */
 
 import { commitLogSettings } from '@raftmq/broker-store';
-import {
-  checkRaftCoreConfig,
-  isPairRole,
-  raftCoreConfig,
-  raftCoreSettings,
-  raftDriverSettings,
-} from '@raftmq/raft';
+import { isPairRole, raftCoreSettings, raftDriverSettings } from '@raftmq/raft';
 import { MqError, type SettingsOf } from '@raftmq/base';
 import {
   accessControlSettings,
@@ -59,7 +53,6 @@ export function checkBrokerSettings(settings: BrokerSettings): void {
   checkMemoryLimit(settings);
   checkPairSettings(settings);
   parseDelayLevels(settings.messageDelayLevel);
-  checkRaftCoreConfig(raftCoreConfig(settings));
   checkBrokerAccess(settings);
 }
 

@@ -1,11 +1,11 @@
-import { bytes, count, defaultsOf, MqError, ms, subject, type SettingsOf } from '@raftmq/base';
+import { defaultsOf, MqError, ms, subject, type SettingsOf } from '@raftmq/base';
 
 const KiB = 1024;
 const MiB = 1024 * KiB;
 const DEFAULT_ELECTION_TIMEOUT_MS = 1000;
 
 /**
- * The settings of the Raft core and their defaults. Times refer to the monotonic clock that the
+ * The settings that users can change. Times refer to the monotonic clock that the
  * driver passes to `step`. Deadlines are checked only during a step, so a late tick delays them.
  */
 export const raftCoreSettings = subject('Replication and elections', {
@@ -19,66 +19,40 @@ export const raftCoreSettings = subject('Replication and elections', {
       'leader steps down after 0.9 times this long without a majority. Raise it if pauses or a slow ' +
       'network cause elections. A broken connection to the leader starts an election at once.',
   }),
-  maxInflightAppends: count({
-    default: 256,
-    min: 1,
-    max: 65_536,
-    advanced: true,
-    doc:
-      'Maximum append requests in flight to one follower. At the limit, the follower ' +
-      'receives only heartbeats.',
-  }),
-  maxInflightBytes: bytes({
-    default: 16 * MiB,
-    min: 1,
-    max: 1024 * MiB,
-    advanced: true,
-    doc:
-      'Maximum entry bytes in flight to one follower, exceeded by at most one request. ' +
-      'Bounds the memory used for a hung follower.',
-  }),
-  minInflightBytes: bytes({
-    default: 64 * KiB,
-    min: 4,
-    max: 1024 * MiB,
-    advanced: true,
-    doc:
-      'Entry bytes that may always be in transit to one follower. The window grows to what ' +
-      'the link delivers in a quarter of the leader lease, up to maxInflightBytes.',
-  }),
-  maxAppendBytes: bytes({
-    default: 1 * MiB,
-    min: 1,
-    max: 64 * MiB,
-    advanced: true,
-    doc: 'Maximum entry bytes in one append request. A larger entry is sent alone.',
-  }),
-  maxReplicationDelayMs: ms({
-    default: 50,
-    min: 0,
-    max: 100,
-    advanced: true,
-    doc:
-      'How long the leader may collect entries for a follower that the majority does not ' +
-      'need, which saves CPU time. 0 sends every entry to all followers at once.',
-  }),
-  maxUncommittedBytes: bytes({
-    default: 64 * MiB,
-    min: 64 * KiB,
-    max: 4096 * MiB,
-    advanced: true,
-    doc:
-      'Maximum log bytes that are not yet committed and applied. At the limit, proposals ' +
-      'stay queued, which bounds the tail behind a slow quorum.',
-  }),
-  maxPendingReads: count({
-    default: 100_000,
-    min: 1,
-    max: 10_000_000,
-    advanced: true,
-    doc: 'Maximum linearizable reads waiting for their read index. Further reads are rejected.',
-  }),
 });
+
+/** The limits of the core. Only tests and the simulator change them. */
+export const CORE_LIMITS = {
+  /**
+   * Maximum append requests in flight to one follower. At the limit, the follower receives only
+   * heartbeats.
+   */
+  maxInflightAppends: 256,
+  /**
+   * Maximum entry bytes in flight to one follower, exceeded by at most one request. Bounds the
+   * memory used for a hung follower.
+   */
+  maxInflightBytes: 16 * MiB,
+  /**
+   * Entry bytes that may always be in transit to one follower. The window grows to what the link
+   * delivers in a quarter of the leader lease, up to `maxInflightBytes`.
+   */
+  minInflightBytes: 64 * KiB,
+  /** Maximum entry bytes in one append request. A larger entry is sent alone. */
+  maxAppendBytes: 1 * MiB,
+  /**
+   * How long the leader may collect entries for a follower that the majority does not need, which
+   * saves CPU time. 0 sends every entry to all followers at once.
+   */
+  maxReplicationDelayMs: 50,
+  /**
+   * Maximum log bytes that are not yet committed and applied. At the limit, proposals stay queued,
+   * which bounds the tail behind a slow quorum.
+   */
+  maxUncommittedBytes: 64 * MiB,
+  /** Maximum linearizable reads waiting for their read index. Further reads are rejected. */
+  maxPendingReads: 100_000,
+};
 
 /**
  * Derives the timers from the election timeout. A longer timeout is meant to tolerate pauses, so it
@@ -108,19 +82,20 @@ function electionTimers(timeoutMs: number) {
   } as const;
 }
 
-/** The settings and the derived timers. Only tests and the simulator set a timer directly. */
+/** The settings, the limits and the derived timers. Only tests and the simulator set a timer directly. */
 export type RaftCoreConfig = SettingsOf<typeof raftCoreSettings> &
+  Readonly<typeof CORE_LIMITS> &
   ReturnType<typeof electionTimers>;
 
 /** Returns the defaults and the timers for `electionTimeoutMs`, overridden by `changes`. */
 export function raftCoreConfig(changes: Partial<RaftCoreConfig> = {}): RaftCoreConfig {
   const timers = electionTimers(changes.electionTimeoutMs ?? DEFAULT_ELECTION_TIMEOUT_MS);
-  return { ...defaultsOf(raftCoreSettings), ...timers, ...changes };
+  return { ...defaultsOf(raftCoreSettings), ...CORE_LIMITS, ...timers, ...changes };
 }
 
 /**
- * Validates the constraints between settings.
- * @throws MqError CONFIG_INVALID naming the two settings that conflict
+ * Validates the constraints between options.
+ * @throws MqError CONFIG_INVALID naming the two options that conflict
  */
 export function checkRaftCoreConfig(config: RaftCoreConfig): void {
   const ordered: readonly (readonly [keyof RaftCoreConfig, keyof RaftCoreConfig])[] = [

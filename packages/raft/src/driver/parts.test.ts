@@ -1,5 +1,5 @@
 import { describe, expect, it } from '@jest/globals';
-import { isMqError } from '@raftmq/base';
+import { defaultsOf, isMqError } from '@raftmq/base';
 import { entryType, sealEntry, type Entry } from '../core/entry.js';
 import { SyncBarrier, type HeldStep } from './sync-barrier.js';
 import { ProposalQueue, type ProposalQueueLimits } from './proposal-queue.js';
@@ -259,8 +259,7 @@ describe('ReadRequests', () => {
 describe('raftDriverConfig', () => {
   it('applies overrides to the default settings', () => {
     const config = raftDriverConfig({ tickMs: 5 });
-    expect(config.tickMs).toBe(5);
-    expect(config.maxBatchBytes).toBe(raftDriverSettings.maxBatchBytes.default);
-    expect(Object.keys(config).sort()).toEqual(Object.keys(raftDriverSettings).sort());
+    expect(config).toEqual({ ...raftDriverConfig(), tickMs: 5 });
+    expect(config).toMatchObject({ maxBatchBytes: 1024 * 1024, ...defaultsOf(raftDriverSettings) });
   });
 });

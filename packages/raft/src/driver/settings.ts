@@ -1,5 +1,5 @@
-import { bytes, choice, count, defaultsOf, flag, ms, subject, type SettingsOf } from '@raftmq/base';
-import { raftCoreSettings } from '../core/config.js';
+import { bytes, choice, defaultsOf, flag, ms, subject, type SettingsOf } from '@raftmq/base';
+import { CORE_LIMITS } from '../core/config.js';
 
 /**
  * Maximum full entries whose write may be in flight. A write and its fsync take two event loop
@@ -8,7 +8,7 @@ import { raftCoreSettings } from '../core/config.js';
  */
 export const UNSYNCED_ENTRIES_MAX = 16;
 
-/** Settings of one replica's driver; the algorithm's own times are in the core's table. */
+/** The settings of one replica's driver that users can change. The core has its own table. */
 export const raftDriverSettings = subject('Replication and elections', {
   brokerRole: choice({
     default: 'SYNC_DOUBLE_WRITE',
@@ -49,103 +49,57 @@ export const raftDriverSettings = subject('Replication and elections', {
       'With brokerRole ASYNC, the maximum replication lag; sends wait while the majority ' +
       'is further behind. A leader failure loses at most this much time of messages.',
   }),
-  tickMs: ms({
-    default: 20,
-    min: 1,
-    max: 100,
-    advanced: true,
-    doc:
-      'How often pending proposals, reads and leadership transfers are checked for ' +
-      'timeouts. Elections and heartbeats have their own timers.',
-  }),
-  maxUnsyncedEntries: count({
-    default: 1,
-    min: 1,
-    max: UNSYNCED_ENTRIES_MAX,
-    advanced: true,
-    doc:
-      'Number of in-flight disk writes at which the leader stops sealing entries that are ' +
-      'not full. With 1, proposals that arrive during a write form the next batch (group ' +
-      'commit).',
-  }),
-  maxBatchBytes: bytes({
-    default: 1024 * 1024,
-    min: 4 * 1024,
-    max: 32 * 1024 * 1024,
-    advanced: true,
-    doc:
-      'Maximum size of an entry that batches several proposals. A larger proposal gets its ' +
-      'own entry.',
-  }),
-  maxBatchRecords: count({
-    default: 16_384,
-    min: 1,
-    max: 1_000_000,
-    advanced: true,
-    doc: 'Maximum records in an entry that batches several proposals.',
-  }),
-  maxQueuedProposalBytes: bytes({
-    default: 64 * 1024 * 1024,
-    min: 64 * 1024,
-    max: 4 * 1024 ** 3,
-    advanced: true,
-    doc: 'Maximum bytes of queued proposals. Further proposals are rejected as overloaded.',
-  }),
-  maxQueuedProposals: count({
-    default: 100_000,
-    min: 1,
-    max: 10_000_000,
-    advanced: true,
-    doc: 'Maximum number of queued proposals. Further proposals are rejected as overloaded.',
-  }),
-  proposalTimeoutMs: ms({
-    default: 10_000,
-    min: 100,
-    max: 600_000,
-    advanced: true,
-    doc:
-      'Maximum wait for the outcome of a proposal. It then fails as "unknown" if it is in ' +
-      'the log, or as "overloaded" if it is still queued.',
-  }),
-  // The core counts the uncommitted bytes of its term; the driver also counts unapplied bytes.
-  maxUncommittedBytes: raftCoreSettings.maxUncommittedBytes,
-  maxUncommittedEntries: count({
-    default: 16_384,
-    min: 16,
-    max: 1_000_000,
-    advanced: true,
-    doc:
-      'Maximum log entries that are not yet committed and applied. At the limit, proposals ' +
-      'stay queued.',
-  }),
-  maxPendingWithoutQuorum: count({
-    default: 1_000,
-    min: 1,
-    max: 10_000_000,
-    advanced: true,
-    doc:
-      'Maximum queued proposals while the leader has no contact with a majority. Further ' +
-      'proposals are rejected immediately.',
-  }),
-  applySliceBytes: bytes({
-    default: 4 * 1024 * 1024,
-    min: 4 * 1024,
-    max: 256 * 1024 * 1024,
-    advanced: true,
-    doc:
-      'Maximum bytes applied in one event loop turn, so that a long replay does not starve ' +
-      'heartbeats.',
-  }),
-  applySliceMs: ms({
-    default: 5,
-    min: 1,
-    max: 1_000,
-    advanced: true,
-    doc: 'Maximum time spent applying entries in one event loop turn.',
-  }),
 });
 
-export type RaftDriverConfig = SettingsOf<typeof raftDriverSettings>;
+/** The limits of the driver. Only tests and the simulator change them. */
+const DRIVER_LIMITS = {
+  /**
+   * How often pending proposals, reads and leadership transfers are checked for timeouts. Elections
+   * and heartbeats have their own timers.
+   */
+  tickMs: 20,
+  /**
+   * Number of in-flight disk writes at which the leader stops sealing entries that are not full.
+   * With 1, proposals that arrive during a write form the next batch (group commit).
+   */
+  maxUnsyncedEntries: 1,
+  /**
+   * Maximum size of an entry that batches several proposals. A larger proposal gets its own entry.
+   */
+  maxBatchBytes: 1024 * 1024,
+  /** Maximum records in an entry that batches several proposals. */
+  maxBatchRecords: 16_384,
+  /** Maximum bytes of queued proposals. Further proposals are rejected as overloaded. */
+  maxQueuedProposalBytes: 64 * 1024 * 1024,
+  /** Maximum number of queued proposals. Further proposals are rejected as overloaded. */
+  maxQueuedProposals: 100_000,
+  /**
+   * Maximum wait for the outcome of a proposal. It then fails as "unknown" if it is in the log, or
+   * as "overloaded" if it is still queued.
+   */
+  proposalTimeoutMs: 10_000,
+  // The core counts the uncommitted bytes of its term; the driver also counts unapplied bytes.
+  maxUncommittedBytes: CORE_LIMITS.maxUncommittedBytes,
+  /**
+   * Maximum log entries that are not yet committed and applied. At the limit, proposals stay
+   * queued.
+   */
+  maxUncommittedEntries: 16_384,
+  /**
+   * Maximum queued proposals while the leader has no contact with a majority. Further proposals are
+   * rejected immediately.
+   */
+  maxPendingWithoutQuorum: 1_000,
+  /**
+   * Maximum bytes applied in one event loop turn, so that a long replay does not starve heartbeats.
+   */
+  applySliceBytes: 4 * 1024 * 1024,
+  /** Maximum time spent applying entries in one event loop turn. */
+  applySliceMs: 5,
+};
+
+export type RaftDriverConfig = SettingsOf<typeof raftDriverSettings> &
+  Readonly<typeof DRIVER_LIMITS>;
 
 /** Whether the role is one of those of a master-slave pair. */
 export function isPairRole(brokerRole: RaftDriverConfig['brokerRole']): boolean {
@@ -154,5 +108,5 @@ export function isPairRole(brokerRole: RaftDriverConfig['brokerRole']): boolean 
 
 /** Returns the defaults with `overrides` applied. The caller's loader validates the values. */
 export function raftDriverConfig(overrides: Partial<RaftDriverConfig> = {}): RaftDriverConfig {
-  return { ...defaultsOf(raftDriverSettings), ...overrides };
+  return { ...defaultsOf(raftDriverSettings), ...DRIVER_LIMITS, ...overrides };
 }

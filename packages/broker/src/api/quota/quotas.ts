@@ -44,7 +44,7 @@ export interface QuotasOptions {
   readonly cluster: Pick<ClusterMetadata, 'table' | 'merge'>;
   /** Whether this replica is the leader and is not shutting down. */
   readonly leads: () => boolean;
-  readonly settings: { readonly autoCreateGroup: boolean; readonly maxQueuedProposals: number };
+  readonly settings: { readonly autoCreateGroup: boolean };
   readonly audit?: Pick<AuditLog, 'refused'> | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -84,7 +84,7 @@ export class Quotas implements AccessObserver {
     const { cluster, clock, logger } = options;
     this.#options = options;
     this.table = new QuotaTable(cluster.table, clock, logger);
-    this.writes = new WriteBudget(this.table, clock, () => options.settings.maxQueuedProposals);
+    this.writes = new WriteBudget(this.table, clock);
     this.#throttle = new Throttle(clock);
     this.#counts = {
       topic: new CreationCounts('topic', cluster, clock),

@@ -7,6 +7,7 @@ import {
   type ShareUser,
 } from '@raftmq/base';
 import { finding, type HealthFinding } from '@raftmq/protocol';
+import { raftDriverConfig } from '@raftmq/raft';
 import { type QuotaTable, type Tenant } from './tenants.js';
 import { TokenBucket } from './token-bucket.js';
 
@@ -35,14 +36,15 @@ export class WriteBudget {
   #refused = 0;
   #lastRefusal = { user: '', atMs: -Infinity };
 
-  constructor(table: QuotaTable, clock: Clock, maxInFlight: () => number) {
+  constructor(table: QuotaTable, clock: Clock) {
+    const { maxQueuedProposals } = raftDriverConfig();
     this.#table = table;
     this.#clock = clock;
     this.inFlight = new UserShares({
       name: 'writes',
       unit: 'write requests in flight',
       remedy: 'send fewer requests at once',
-      limit: maxInFlight,
+      limit: () => maxQueuedProposals,
     });
   }
 

@@ -7,6 +7,16 @@ import { ApiFixture } from '../../testing/api-fixture.js';
 import { type RemotingServices } from './call.js';
 import { RemotingApi } from './remoting-api.js';
 
+/** Handles a request without fields from the user `a`. */
+function handle(api: ApiFixture, name: keyof typeof requestCode) {
+  return new RemotingApi(api.services as unknown as RemotingServices).handler(
+    decodeFrame(encodeFrame({ code: requestCode[name] }))!,
+    { peer: 'host:1', id: 'host:1' } as RemotingConnection,
+    { ...INTERNAL_CALLER, userName: 'a', isChecked: true },
+    new AbortController().signal,
+  );
+}
+
 test.each([
   ['ACK_MESSAGE', true],
   ['CHANGE_MESSAGE_INVISIBLETIME', true],
@@ -19,11 +29,17 @@ test.each([
   jest.spyOn(writes, 'admit').mockImplementation(() => {
     throw new MqError('TOO_MANY_REQUESTS');
   });
-  const { code } = await new RemotingApi(api.services as unknown as RemotingServices).handler(
-    decodeFrame(encodeFrame({ code: requestCode[name] }))!,
-    { peer: 'host:1', id: 'host:1' } as RemotingConnection,
-    { ...INTERNAL_CALLER, userName: 'a', isChecked: true },
-    new AbortController().signal,
-  );
+  const { code } = await handle(api, name);
   expect([code === responseCode.SYSTEM_BUSY, writes.inFlight.heldBy('a')]).toEqual([isRefused, 0]);
+});
+
+test.each([
+  ['SEND_MESSAGE_V2', 1],
+  ['PULL_MESSAGE', 0],
+] as const)('%s counts as %d write requests until its response', async (name, count) => {
+  const api = await ApiFixture.start();
+  const { inFlight } = api.services.quotas.writes;
+  const take = jest.spyOn(inFlight, 'take');
+  await handle(api, name);
+  expect([take.mock.calls.length, inFlight.heldBy('a')]).toEqual([count, 0]);
 });

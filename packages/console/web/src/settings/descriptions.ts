@@ -205,28 +205,6 @@ export const CHINESE_DESCRIPTIONS: Readonly<Record<string, string>> = {
   maxSlaveLagBytes: '从节点落后超过此值时，SYNC_MASTER 不再等待，直接返回 SLAVE_NOT_AVAILABLE。',
   maxAsyncLagMs:
     'brokerRole 为 ASYNC 时的最大复制延迟，超过时发送会等待。Leader 故障最多丢失这段时间内的消息。',
-  tickMs: '检查提案、读取和 Leader 转移是否超时的间隔。选举和心跳有各自的定时器。',
-  maxUnsyncedEntries:
-    '进行中的磁盘写入达到此数量时，Leader 不再封装未满的条目。为 1 时，写入期间到达的提案组成下一批。',
-  maxBatchBytes: '合并多个提案的日志条目的最大大小。更大的提案单独成为一个条目。',
-  maxBatchRecords: '合并多个提案的日志条目中的记录数上限。',
-  maxQueuedProposalBytes: '排队提案的总字节数上限。超出的提案因过载被拒绝。',
-  maxQueuedProposals: '排队提案数上限。超出的提案因过载被拒绝。',
-  proposalTimeoutMs:
-    '等待提案结果的最长时间。超时后，已写入日志的提案结果未知，仍在排队的提案因过载失败。',
-  maxUncommittedBytes: '尚未提交并应用的日志字节数上限。达到上限时，提案继续排队。',
-  maxUncommittedEntries: '尚未提交并应用的日志条目数上限。达到上限时，提案继续排队。',
-  maxPendingWithoutQuorum: 'Leader 与多数副本失联时的排队提案数上限。超出的提案立即被拒绝。',
-  applySliceBytes: '每轮事件循环最多应用的字节数，避免长时间重放阻塞心跳。',
-  applySliceMs: '每轮事件循环用于应用日志的最长时间。',
   electionTimeoutMs:
     'Follower 与 Leader 失联达此时间的 1 至 2 倍后发起选举；Leader 与多数副本失联达 0.9 倍后退位。停顿或网络缓慢引发选举时请调大。连接断开会立即触发选举。',
-  maxInflightAppends: '发往单个 Follower 的在途追加请求数上限。达到上限时只发送心跳。',
-  maxInflightBytes: '发往单个 Follower 的在途日志字节数上限，最多超出一个请求。',
-  minInflightBytes:
-    '始终允许发往单个 Follower 的在途日志字节数。窗口随链路速度增长，直到 maxInflightBytes。',
-  maxAppendBytes: '单个追加请求中的日志字节数上限。更大的条目单独发送。',
-  maxReplicationDelayMs:
-    '对于多数派不需要的 Follower，Leader 可累积日志多久再发送，以节省 CPU。0 表示立即发送。',
-  maxPendingReads: '等待 ReadIndex 的线性一致读数量上限。超出的读取会被拒绝。',
 };
