@@ -3,6 +3,10 @@
  * open cluster and in one that enforces 1,000 ACL entries. Both clusters run at once and take
  * alternating turns, so that noise affects both. Exits with code 1 if a protocol exceeds its budget.
  *
+ * The remoting protocol prescribes an HMAC-SHA1 of each request, whose cost depends on whether the
+ * processor has SHA instructions. A third side of each round measures that HMAC, and it is subtracted.
+ * Nothing is subtracted for gRPC, where all requests of a turn have the same signature.
+ *
  * A broker's CPU time per message falls as the rate rises, so both clusters must get the same load:
  * a turn has a fixed number of messages, and its requests are encoded and signed before it starts.
  * Two processes of one build also differ by a few percent, so the clusters are started several times.
@@ -19,8 +23,10 @@ import { startCluster, type Cluster } from '../harness/index.js';
 import { median } from '../percentile.js';
 import { MESSAGING, signedHeaders } from '../harness/grpc-caller.js';
 import { say } from '../say.js';
+import { verdict } from '../soak/programs.js';
+import { bareHmac, overheadPercent, type Round } from './access-cost.js';
 import { remotingSend, sendRequestOf } from './remoting-send.js';
-import { cpuUsOf, medianRatio, takeTurns } from './turns.js';
+import { cpuUsOf, takeTurns } from './turns.js';
 
 const { values } = parseArgs({
   options: {
@@ -115,34 +121,42 @@ async function turn(cluster: Cluster, prepare: Senders[Protocol]): Promise<numbe
   return (cpuUsOf(cluster.brokers()) - beforeUs) / waves.flat().length;
 }
 
-/** The costs of the rounds, in microseconds per message. */
-type Costs = Record<Protocol, { open: number[]; secured: number[] }>;
-
-/** Starts both clusters, and adds their rounds to `costs`. */
-async function measure(costs: Costs): Promise<void> {
-  const sides: { cluster: Cluster; senders: Senders }[] = [];
-  for (const secure of [false, true]) {
-    const cluster = await startCluster({ dev: true, secure, replicas: Number(values.replicas) });
-    closers.push(() => cluster.stop());
-    sides.push({ cluster, senders: await sendersOf(cluster) });
-  }
-  for (const protocol of PROTOCOLS) {
-    const costsOf = (rounds: number): Promise<number[][]> =>
-      takeTurns(sides, rounds, ({ cluster, senders }) => turn(cluster, senders[protocol]));
-    await costsOf(WARM_UP_ROUNDS);
-    const [open = [], secured = []] = await costsOf(Number(values.rounds));
-    say(`  ${protocol}: ${percentMore(secured, open).toFixed(1)}% more`);
-    costs[protocol].open.push(...open);
-    costs[protocol].secured.push(...secured);
-  }
+/** @returns microseconds of CPU time per message, for as many HMACs as a turn has messages */
+function hmacTurn(protocol: Protocol): number {
+  if (protocol === 'gRPC') return 0;
+  const request = signedRequest(sendRequestOf({ topic: TOPIC, sequence: sent, body: BODY }), APP);
+  const sign = bareHmac(APP.secretKey, request);
+  const count = Number(values.waves) * Number(values['in-flight']);
+  const before = process.cpuUsage();
+  for (let i = 0; i < count; i++) sign();
+  const { user, system } = process.cpuUsage(before);
+  return (user + system) / count;
 }
 
-function percentMore(secured: readonly number[], open: readonly number[]): number {
-  return 100 * (medianRatio(secured, open) - 1);
+/** Starts a cluster, and returns the function that runs one turn on it. */
+async function startSide(secure: boolean): Promise<(protocol: Protocol) => Promise<number>> {
+  const cluster = await startCluster({ dev: true, secure, replicas: Number(values.replicas) });
+  closers.push(() => cluster.stop());
+  const senders = await sendersOf(cluster);
+  return (protocol) => turn(cluster, senders[protocol]);
+}
+
+/** Starts both clusters, and adds their rounds to `costs`. */
+async function measure(costs: Record<Protocol, Round[]>): Promise<void> {
+  const sides = [await startSide(false), hmacTurn, await startSide(true)];
+  for (const protocol of PROTOCOLS) {
+    const costsOf = (count: number): Promise<number[][]> =>
+      takeTurns(sides, count, async (side) => side(protocol));
+    await costsOf(WARM_UP_ROUNDS);
+    const [open = [], hmac = [], secured = []] = await costsOf(Number(values.rounds));
+    const rounds = open.map((openUs, i) => ({ openUs, hmacUs: hmac[i]!, securedUs: secured[i]! }));
+    say(`  ${protocol}: ${overheadPercent(rounds).toFixed(1)}% more`);
+    costs[protocol].push(...rounds);
+  }
 }
 
 async function main(): Promise<void> {
-  const costs: Costs = { gRPC: { open: [], secured: [] }, remoting: { open: [], secured: [] } };
+  const costs: Record<Protocol, Round[]> = { gRPC: [], remoting: [] };
   for (let start = 1; start <= Number(values.starts); start++) {
     say(`start ${start} of ${values.starts}`);
     try {
@@ -152,13 +166,14 @@ async function main(): Promise<void> {
     }
   }
   for (const protocol of PROTOCOLS) {
-    const { open, secured } = costs[protocol];
-    const percent = percentMore(secured, open);
-    say(
-      `${protocol}: ${median(open).toFixed(1)} µs open, ${median(secured).toFixed(1)} µs secured; ` +
-        `${percent.toFixed(1)}% more, limit ${LIMITS_PERCENT[protocol]}%`,
+    const rounds = costs[protocol];
+    const us = (side: keyof Round): string => median(rounds.map((one) => one[side])).toFixed(1);
+    const percent = overheadPercent(rounds);
+    verdict(
+      percent <= LIMITS_PERCENT[protocol],
+      `${protocol}: ${us('openUs')} µs open, ${us('securedUs')} µs secured, of which ${us('hmacUs')} µs ` +
+        `for the HMAC; ${percent.toFixed(1)}% more without it, limit ${LIMITS_PERCENT[protocol]}%`,
     );
-    if (percent > LIMITS_PERCENT[protocol]) process.exitCode = 1;
   }
 }
 

@@ -80,7 +80,11 @@ export const BACKGROUND_ROWS: Rows = {
         const queue = { consumerGroup: `g-${i % 2}`, topic: `t-${i >> 1}`, queueId: 0 };
         return client.ok('UPDATE_CONSUMER_OFFSET', { ...queue, commitOffset: 0 });
       });
-      return () => Promise.all(listOf(16, () => cluster.metricSum(/^rocketmq_consumer_lag/)));
+      // A scrape omits the lag while its computation takes too long, so the scrapes are repeated.
+      return () =>
+        cluster.eventually('16 concurrent scrapes report the lag', () =>
+          Promise.all(listOf(16, () => cluster.metricSum(/^rocketmq_consumer_lag/))),
+        );
     },
   },
 

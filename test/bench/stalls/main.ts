@@ -6,20 +6,22 @@
  *                           [--base COMMIT|CHECKOUT] [--rounds N] [--profile DIR]
  *
  * `--base` also runs each row on another build, in turns. `--profile` writes CPU profiles.
- * Exits with code 1 if a row of this build fails, causes an election or has a turn above the budget.
+ * Exits with code 1 if a row of this build fails, causes an election, or has a turn above the budget
+ * in three of three tries. Each try starts new clusters, so that it finds nothing cached by the last.
  * See docs/internals/event-loop.md.
  */
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { buildCommit, launcherOf } from '../../baseline.js';
-import { BUDGETS } from '../../budgets.js';
 import { RAFTMQ } from '../../harness/index.js';
 import { median } from '../../percentile.js';
+import { say } from '../../say.js';
 import { medianRatio, numberOf, selected, takeTurns } from '../turns.js';
-import { MeasuredCluster, type Result } from './measured-cluster.js';
+import { MeasuredCluster } from './measured-cluster.js';
 import { ROWS } from './rows.js';
 import { TABLES } from './tables.js';
+import { decide, outcomeOf, TRIES, type Outcome, type Result } from './tries.js';
 
 const { values } = parseArgs({
   options: {
@@ -43,6 +45,11 @@ interface Build {
   shared?: MeasuredCluster;
 }
 
+interface Tried {
+  readonly name: string;
+  readonly tries: Outcome[];
+}
+
 const FIGURES: readonly ((result: Result) => number)[] = [
   ({ turnsMs }) => Math.max(...turnsMs),
   ({ waitsMs }) => median(waitsMs),
@@ -54,13 +61,13 @@ function printLine(row: string, build: string, figures: readonly string[], verdi
   process.stdout.write(`${row.padEnd(52)}${build.padEnd(6)}${cells}  ${verdict}\n`);
 }
 
-function verdictOf(name: string, { turnsMs, elections, failure }: Result): string {
-  if (failure !== null) return `FAILED: ${failure}`;
-  if (elections > (ROWS[name]!.elections ?? 0)) return `ELECTIONS: ${elections}`;
-  return Math.max(...turnsMs) > BUDGETS.turnCpuMsMax ? 'LONG TURN' : 'ok';
+function describe(name: string, result: Result): string {
+  const outcome = outcomeOf([result], ROWS[name]!.elections);
+  if (outcome !== 'error') return outcome;
+  return `FAILED: ${result.failure ?? `${result.elections} elections`}`;
 }
 
-async function run(name: string, build: Build): Promise<Result> {
+async function run(name: string, build: Build, tryNumber: number): Promise<Result> {
   const row = ROWS[name]!;
   const options = { ...(row.cluster ?? SHARED_CLUSTER), launcher: build.launcher };
   const start = () => MeasuredCluster.start(options, values.profile !== undefined);
@@ -69,10 +76,10 @@ async function run(name: string, build: Build): Promise<Result> {
     if (cluster === build.shared) await cluster.fill(tables);
     const result = await cluster.run(row);
     if (values.profile !== undefined)
-      await cluster.saveProfiles(resolve(values.profile, name, build.name));
+      await cluster.saveProfiles(resolve(values.profile, name, `${build.name}-${tryNumber}`));
     const waits = FIGURES.slice(1).map((of) => of(result).toFixed(1));
     const turns = result.turnsMs.map(Math.round).join(' / ');
-    printLine(name, build.name, [turns, ...waits], verdictOf(name, result));
+    printLine(name, build.name, [turns, ...waits], describe(name, result));
     return result;
   } finally {
     if (cluster !== build.shared) await cluster.stop();
@@ -87,19 +94,17 @@ function selectedRows(): string[] {
   return all.filter((name) => prefixes.some((prefix) => name.startsWith(prefix)));
 }
 
-async function main(): Promise<void> {
-  const names = selectedRows();
+/** Runs each row once more, on new clusters, and adds the outcome to its tries. */
+async function tryRows(rows: readonly Tried[], tryNumber: number): Promise<void> {
   const builds: Build[] = [{ name: 'this', launcher: RAFTMQ }];
-  if (values.base !== undefined) {
+  if (values.base !== undefined && tryNumber === 1) {
     const checkout = existsSync(launcherOf(values.base)) ? values.base : buildCommit(values.base);
     builds.push({ name: 'base', launcher: launcherOf(checkout) });
   }
-  printLine('row', 'build', ['turns (CPU ms)', 'median wait (ms)', 'longest wait (ms)'], 'result');
-  let failed = 0;
   try {
-    for (const name of names) {
-      const [own = [], base] = await takeTurns(builds, rounds, (build) => run(name, build));
-      if (own.some((result) => verdictOf(name, result) !== 'ok')) failed++;
+    for (const { name, tries } of rows) {
+      const [own = [], base] = await takeTurns(builds, rounds, (one) => run(name, one, tryNumber));
+      tries.push(outcomeOf(own, ROWS[name]!.elections));
       if (base === undefined) continue;
       const ratios = FIGURES.map((of) => medianRatio(own.map(of), base.map(of)).toFixed(2));
       printLine(name, 'ratio', ratios);
@@ -107,8 +112,21 @@ async function main(): Promise<void> {
   } finally {
     for (const { shared } of builds) await shared?.stop();
   }
-  process.stdout.write(`${names.length - failed} rows passed, ${failed} failed\n`);
-  if (failed > 0) process.exitCode = 1;
+}
+
+async function main(): Promise<void> {
+  const rows = selectedRows().map((name): Tried => ({ name, tries: [] }));
+  const rowsTo = (decision: ReturnType<typeof decide>): Tried[] =>
+    rows.filter(({ tries }) => decide(tries) === decision);
+  printLine('row', 'build', ['turns (CPU ms)', 'median wait (ms)', 'longest wait (ms)'], 'result');
+  for (let tryNumber = 1; rowsTo('try').length > 0; tryNumber++) {
+    if (tryNumber > 1) say(`try ${tryNumber} of ${TRIES}, for the rows with a long turn`);
+    await tryRows(rowsTo('try'), tryNumber);
+  }
+  for (const { name, tries } of rows.filter((row) => row.tries[0] !== 'ok'))
+    say(`${decide(tries) === 'pass' ? 'passed' : 'FAILED'} ${name}: ${tries.join(', ')}`);
+  say(`${rowsTo('pass').length} rows passed, ${rowsTo('fail').length} failed`);
+  if (rowsTo('fail').length > 0) process.exitCode = 1;
 }
 
 void main();

@@ -13,20 +13,12 @@ import {
 } from '../../harness/index.js';
 import { type Row, type Work } from './row.js';
 import { TABLES, type TableName } from './tables.js';
+import { type Result } from './tries.js';
 
 const OTHER_TOPIC = 'other-client';
 const SEND_INTERVAL_MS = 5;
 /** Followers apply and index after the response, for about as long as the leader needed. */
 const AFTERWARD_MS = { min: 150, max: 2_000 };
-
-export interface Result {
-  /** The longest turn of each node in CPU time: the leader, the other brokers, the NameServer. */
-  readonly turnsMs: readonly number[];
-  /** The times that the other client's sends took. */
-  readonly waitsMs: readonly number[];
-  readonly elections: number;
-  readonly failure: string | null;
-}
 
 /** A cluster whose nodes have loaded turn-preload.ts. */
 export class MeasuredCluster {
