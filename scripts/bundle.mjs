@@ -30,6 +30,7 @@ const TEST_PROGRAMS = {
   'packages/cli/bundle/chaos': 'chaos/src/main.ts',
   // What `raftmq chaos` finds beside itself.
   'packages/cli/bundle/chaos-client': 'chaos/src/clients/main.ts',
+  'packages/cli/bundle/chaos-relay': 'chaos/src/machines/relay.ts',
   'packages/cli/bundle/shim': 'chaos/src/machines/shim.c',
   'packages/cli/bundle/RemotingClient': 'chaos/src/clients/RemotingClient.java',
 };

@@ -6,7 +6,7 @@
  */
 import { mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { createPrng, errorText, stopSignal } from '@raftmq/base';
+import { errorText, stopSignal } from '@raftmq/base';
 import { runs } from './clients/sdk.js';
 import { FAULTS } from './faults/catalog.js';
 import { HistoryWriter } from './history/files.js';
@@ -113,7 +113,7 @@ async function testTarget(
     machinesDirectory: join(directory, 'machines'),
     logDirectory: ensureDirectory(join(directory, 'logs')),
     history: new HistoryWriter(historyDirectory, 'run'),
-    network: new Network(createPrng(options.seed).fork('network')),
+    network: new Network(join(__dirname, 'chaos-relay.js'), options.seed, historyDirectory),
     shim,
     injectsPowerLoss: faults.some((name) => FAULTS.get(name)!.family === 'power'),
     timeoutMs: options.timeoutMs,

@@ -19,7 +19,7 @@ const RETRY_PAUSE_MS = 200;
 async function revoke(
   { cluster, env, random, recover }: FaultContext,
   away: string,
-  leave: () => Promise<unknown> | void,
+  leave: () => Promise<unknown>,
   meanwhile: () => Promise<unknown>,
 ): Promise<FaultResult> {
   const { timeoutMs, history, network } = env;
@@ -38,7 +38,7 @@ async function revoke(
   const trying = keepTrying();
   try {
     await meanwhile();
-    network.heal();
+    await network.heal();
     await recover();
     await until('all brokers to refuse the user', timeoutMs, () => users.checkRefused(victim));
   } finally {
@@ -57,7 +57,7 @@ export const accessFaults: FaultKinds = {
       const { leader, followers, env, hold } = context;
       const lag = async (): Promise<void> => {
         for (let delayMs = LAG_STEP_MS; delayMs <= LAG_MS; delayMs += LAG_STEP_MS) {
-          env.network.set(leader, followers[0], { delayMs, onlyReplication: true });
+          await env.network.set([[leader, followers[0]]], { delayMs, onlyReplication: true });
           await sleep(2 * LAG_STEP_MS);
         }
       };
@@ -70,10 +70,8 @@ export const accessFaults: FaultKinds = {
     inject(context) {
       const { leader, followers, env, hold } = context;
       const [follower, ...others] = followers;
-      const cut = (): void => {
-        for (const link of bothWays([follower], [leader, ...others]))
-          env.network.set(...link, { cut: true });
-      };
+      const cut = (): Promise<void> =>
+        env.network.set(bothWays([follower], [leader, ...others]), { cut: true });
       return revoke(context, follower.name, cut, hold);
     },
   },
@@ -97,10 +95,8 @@ export const accessFaults: FaultKinds = {
     needs: ['secure', 'two-groups', 'links'],
     inject(context) {
       const { cluster, env, hold } = context;
-      const cut = (): void => {
-        for (const link of bothWays(cluster.brokers, cluster.neighbor!.brokers))
-          env.network.set(...link, { cut: true });
-      };
+      const cut = (): Promise<void> =>
+        env.network.set(bothWays(cluster.brokers, cluster.neighbor!.brokers), { cut: true });
       return revoke(context, 'the other broker group', cut, hold);
     },
   },

@@ -1,9 +1,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type LinkFault } from '../machines/network.js';
+import { type Link, type LinkFault } from '../machines/network.js';
 import { type Server } from '../machines/server.js';
 import { type FaultResult, type FaultKinds, type FaultContext } from './fault.js';
 
-type Link = readonly [from: Server, to: Server];
 const CUT = { cut: true } as const;
 /** The findings of `raftmq doctor` on either side of a partition. */
 export const PARTITIONED = ['follower-silent', 'no-leader', 'group-down'];
@@ -25,11 +24,9 @@ export async function injectLinkFault(
   meanwhile = context.hold,
 ): Promise<FaultResult> {
   const { network } = context.env;
-  const { hits } = network;
-  for (const [from, to] of links) network.set(from, to, fault);
+  await network.set(links, fault);
   await meanwhile();
-  network.heal();
-  return { detail, struck: network.hits > hits };
+  return { detail, struck: (await network.heal()) > 0 };
 }
 
 function injectOnAllLinks(

@@ -138,6 +138,11 @@ interface Stall extends Span {
   readonly op: 'suspended';
 }
 
+/** The process that relays the connections between servers was blocked, and so were all links. */
+interface RelayBlocked extends Span {
+  readonly op: 'relay-blocked';
+}
+
 export interface NodeState {
   readonly op: 'node';
   readonly atMs: number;
@@ -226,6 +231,7 @@ export type Event = {
   | Diagnosed
   | Blackout
   | Stall
+  | RelayBlocked
   | NodeState
   | Switched
   | DeadLetter

@@ -1,16 +1,6 @@
-import { once } from 'node:events';
-import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
-import { setTimeout as sleep } from 'node:timers/promises';
-import { type Prng } from '@raftmq/base';
-import { nowMs } from '../util/time.js';
+import { fork, type ChildProcess } from 'node:child_process';
+import { on, once } from 'node:events';
 import { type Switches } from './shim.js';
-
-const HOST = '127.0.0.1';
-/** The minimum TCP retransmission timeout on Linux. It doubles with each further loss. */
-const RETRANSMIT_MS = 200;
-const PACKET_BYTES = 1460;
-/** Bytes in flight per direction of a connection. Above this limit the sender is paused. */
-const QUEUED_BYTES_MAX = 256 * 1024;
 
 /** A fault on the one-way link from one machine to another. */
 export interface LinkFault {
@@ -29,116 +19,84 @@ export interface LinkFault {
   readonly onlyReplication?: true;
 }
 
+/** The one-way link from one machine to another. */
+export type Link = readonly [from: { readonly name: string }, to: { readonly name: string }];
+
+/**
+ * The relay responds to these in order, with a number: the port on which it listens, or for `heal`,
+ * the packets that faults have affected.
+ */
+export type RelayRequest =
+  | { kind: 'listen'; from: string; to: string; port: number; isReplication: boolean }
+  | { kind: 'set'; links: (readonly [string, string])[]; fault: LinkFault }
+  | { kind: 'heal' };
+
 /** The part of a machine that the network uses. */
 interface NetworkHost {
   readonly name: string;
   readonly ports: readonly number[];
-  readonly switches: Switches;
+  readonly switches: Pick<Switches, 'divert'>;
   kill(): Promise<void>;
 }
 
-/** Proxies all connections between machines, with one relay per caller and port. */
+/** The test runner's handle on the relay process (relay.ts), which has one port per caller and port. */
 export class Network {
-  /** The number of packets that a fault has affected. */
-  hits = 0;
-  readonly #random: Prng;
-  readonly #faults = new Map<string, LinkFault>();
   readonly #machines = new Set<NetworkHost>();
-  readonly #relays: Server[] = [];
+  readonly #relay: ChildProcess;
+  readonly #responses: AsyncIterator<unknown[]>;
+  readonly #ended: Promise<unknown>;
 
-  constructor(random: Prng) {
-    this.#random = random;
+  /** @param program the bundle of relay.ts */
+  constructor(program: string, seed: number, historyDirectory: string) {
+    // Detached like the servers: Linux divides the CPU time among sessions, and the session of the
+    // test runner may be busy with other programs.
+    this.#relay = fork(program, [`${seed}`, historyDirectory], { detached: true, execArgv: [] });
+    this.#responses = on(this.#relay, 'message', { close: ['exit'] });
+    this.#ended = once(this.#relay, 'exit');
   }
 
   /** Must be called before the machine starts. */
   async attach(machine: NetworkHost): Promise<void> {
     for (const other of this.#machines) {
-      for (const port of other.ports) await this.#relay(machine, other, port);
-      for (const port of machine.ports) await this.#relay(other, machine, port);
+      for (const port of other.ports) await this.#divert(machine, other, port);
+      for (const port of machine.ports) await this.#divert(other, machine, port);
     }
     this.#machines.add(machine);
   }
 
-  set(from: { name: string }, to: { name: string }, fault: LinkFault): void {
-    this.#faults.set(`${from.name}>${to.name}`, fault);
+  /** Resolves when the fault is in effect. */
+  async set(links: readonly Link[], fault: LinkFault): Promise<void> {
+    await this.#call({
+      kind: 'set',
+      links: links.map(([from, to]) => [from.name, to.name]),
+      fault,
+    });
   }
 
-  heal(): void {
-    this.#faults.clear();
+  /**
+   * Removes all faults.
+   * @returns the number of packets that they have affected
+   */
+  heal(): Promise<number> {
+    return this.#call({ kind: 'heal' });
   }
 
-  /** Kills all machines and closes the relays. */
+  /** Kills all machines and ends the relay. */
   async close(): Promise<void> {
-    this.heal();
     await Promise.all([...this.#machines].map((machine) => machine.kill()));
-    for (const relay of this.#relays) relay.close();
+    if (this.#relay.connected) this.#relay.disconnect();
+    await this.#ended;
   }
 
-  async #relay(from: NetworkHost, to: NetworkHost, port: number): Promise<void> {
-    const options = { noDelay: true, allowHalfOpen: true };
-    const relay = createServer(options, (caller) => {
-      const callee = connect({ host: HOST, port, ...options });
-      this.#carry(caller, callee, `${from.name}>${to.name}`, port === to.ports[0]);
-      this.#carry(callee, caller, `${to.name}>${from.name}`, port === to.ports[0]);
-    });
-    await once(relay.listen(0, HOST), 'listening');
-    this.#relays.push(relay);
-    from.switches.divert(port, (relay.address() as AddressInfo).port);
+  async #divert(from: NetworkHost, to: NetworkHost, port: number): Promise<void> {
+    const link = { from: from.name, to: to.name, isReplication: port === to.ports[0] };
+    from.switches.divert(port, await this.#call({ kind: 'listen', port, ...link }));
   }
 
-  #carry(source: Socket, sink: Socket, link: string, isReplication: boolean): void {
-    let last = Promise.resolve();
-    let queuedBytes = 0;
-    source.on('data', (chunk) => {
-      const sentMs = nowMs();
-      if ((queuedBytes += chunk.length) > QUEUED_BYTES_MAX) source.pause();
-      last = last.then(async () => {
-        for (let at = 0; at < chunk.length && !sink.destroyed;) {
-          const packet = chunk.subarray(at, this.#faults.has(link) ? at + PACKET_BYTES : undefined);
-          at += packet.length;
-          await this.#travel(link, sentMs, packet.length, isReplication);
-          await this.#arrive(link, packet, sink, isReplication);
-        }
-        if ((queuedBytes -= chunk.length) <= QUEUED_BYTES_MAX) source.resume();
-      });
-    });
-    const end = (): void => {
-      last = last
-        .then(() => this.#travel(link, nowMs(), 0, isReplication))
-        .then(() => void sink.destroy());
-    };
-    source
-      .on('error', () => undefined)
-      .once('end', end)
-      .once('close', end);
-  }
-
-  async #travel(
-    link: string,
-    sentMs: number,
-    sizeBytes: number,
-    isReplication: boolean,
-  ): Promise<void> {
-    const fault = this.#faults.get(link);
-    if (fault === undefined || (fault.onlyReplication === true && !isReplication)) return;
-    const { cut = false, delayMs = 0, loss = 0, bytesPerSecond = Infinity } = fault;
-    let dueMs = cut ? Infinity : sentMs + delayMs;
-    for (let waitMs = RETRANSMIT_MS; this.#random.withProbability(loss); waitMs *= 2)
-      dueMs += waitMs;
-    dueMs = Math.max(dueMs, nowMs() + (sizeBytes * 1000) / bytesPerSecond);
-    if (dueMs > nowMs()) this.hits++;
-    while (this.#faults.has(link) && dueMs > nowMs())
-      await sleep(Math.max(1, Math.min(20, dueMs - nowMs())));
-  }
-
-  async #arrive(link: string, packet: Buffer, sink: Socket, isReplication: boolean): Promise<void> {
-    const { flips = 0, resets = 0 } = this.#faults.get(link) ?? {};
-    const at = this.#random.integer(0, packet.length - 1);
-    const isFlipped = isReplication && this.#random.withProbability(flips);
-    const breaks = this.#random.withProbability(resets);
-    if (isFlipped || breaks) this.hits++;
-    if (isFlipped) packet[at]! ^= 1 << this.#random.integer(0, 7);
-    await new Promise((resolve) => sink.write(breaks ? packet.subarray(0, at) : packet, resolve));
-    if (breaks) sink.destroy();
+  async #call(request: RelayRequest): Promise<number> {
+    this.#relay.send(request, () => undefined);
+    const response = await this.#responses.next();
+    if (response.done === true) throw new Error('the relay of the connections has exited');
+    return response.value[0] as number;
   }
 }

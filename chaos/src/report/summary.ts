@@ -45,6 +45,8 @@ export interface Summary extends Omit<Verdict, 'findings'> {
   readonly missed: readonly string[];
   /** Faults left out of the table because the test runner was suspended around them. */
   readonly uncounted: number;
+  /** The duration of each time that the relay was blocked, and with it all links between servers. */
+  readonly relayBlockedMs: readonly number[];
   /** `consumedAgain` counts the messages that were consumed at both clusters. */
   readonly switchover: (Switched & { readonly consumedAgain: number }) | null;
 }
@@ -115,6 +117,7 @@ export function summarize(
     }),
     faults: [...rows.filter(({ count }) => count > 0), rowOf('all', struck)],
     uncounted: effective.length - struck.length,
+    relayBlockedMs: only(events, 'relay-blocked').map((one) => Math.round(one.toMs - one.fromMs)),
     impossible: requested.filter((kind) => !plan.faults.includes(kind)),
     missed: rows.filter(({ count }) => count === 0).map(({ kind }) => kind),
   };

@@ -65,7 +65,7 @@ function archiveText({ archive }: Summary): string[] {
 
 /** Summarizes the run in sentences. */
 export function sentences(summary: Summary): string[] {
-  const { sends, faults, impossible, missed, uncounted } = summary;
+  const { sends, faults, impossible, missed, uncounted, relayBlockedMs } = summary;
   return [
     `${figure(faults.at(-1)!.count)} faults of ${faults.length - 1} kinds in ${clockText(summary.durationMs)} minutes. Workloads: ${summary.workloads.join(', ')}.`,
     `Sends: ${figure(sends.ok)} acknowledged, ${figure(sends.refused)} rejected, ${figure(sends.unknown)} with unknown outcome (${figure(sends.unknownStored)} of those were stored).`,
@@ -76,6 +76,11 @@ export function sentences(summary: Summary): string[] {
     ...(uncounted > 0
       ? [
           `${uncounted} more faults were checked but not counted, because the test runner was suspended around them.`,
+        ]
+      : []),
+    ...(relayBlockedMs.length > 0
+      ? [
+          `The test itself blocked all links between the servers ${figure(relayBlockedMs.length)} times, for up to ${figure(Math.max(...relayBlockedMs))} ms, because its relay got too little CPU time.`,
         ]
       : []),
     ...(impossible.length > 0

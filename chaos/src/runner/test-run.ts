@@ -28,7 +28,7 @@ import { faultCodes } from '../checkers/doctor.js';
 import { type Machine } from '../machines/machine.js';
 import { type Server, type Environment } from '../machines/server.js';
 import { type Cluster, type Target, type TopicType } from '../targets/target.js';
-import { nowMs, until, within } from '../util/time.js';
+import { nowMs, until, watchForStalls, within } from '../util/time.js';
 import { backlogOf, Switchover } from './switchover.js';
 
 const TOPIC_TYPES: Partial<Record<Workload, TopicType>> = {
@@ -102,6 +102,9 @@ export class TestRun {
    */
   async run(): Promise<readonly Event[]> {
     const { history, timeoutMs } = this.#env;
+    const stopWatching = watchForStalls(STALL_MS_MIN, (span) =>
+      history.add({ op: 'suspended', ...span }),
+    );
     try {
       await this.#begin();
       const { standby, smallDisks, minio } = this.#cluster;
@@ -109,7 +112,6 @@ export class TestRun {
         standby && new Switchover(this.#cluster, standby, `${this.#prefix}-control`, timeoutMs);
       await switchover?.sendControlMessage();
       void this.#watchLeader();
-      void this.#watchForStalls();
       void this.#checkUnauthorizedAccess();
       if (minio !== undefined) void this.#watchLogs();
       smallDisks?.start(createPrng(this.#plan.seed).fork('outages'), this.#plan.print);
@@ -125,6 +127,7 @@ export class TestRun {
       }
     } finally {
       this.#isOver = true;
+      stopWatching();
       await Promise.all(this.#processes.map((one) => one.close()));
     }
     await until('the replicas to converge', timeoutMs, () => this.#cluster.checkEqual?.()).catch(
@@ -284,7 +287,7 @@ export class TestRun {
       result = await fault.inject({ ...context, victim: victim ?? context.victim });
     } finally {
       const toMs = nowMs();
-      network.heal();
+      await network.heal();
       await this.#recover()
         .then(() => this.#waitForSends())
         .finally(() => {
@@ -418,15 +421,6 @@ export class TestRun {
     }
   }
 
-  async #watchForStalls(): Promise<void> {
-    while (!this.#isOver) {
-      const fromMs = nowMs();
-      await sleep(WATCH_EVERY_MS);
-      const toMs = nowMs();
-      if (toMs - fromMs > STALL_MS_MIN) this.#env.history.add({ op: 'suspended', fromMs, toMs });
-    }
-  }
-
   /**
    * The final read. Ends when all topics are read and no message is missing, or when there has been
    * no progress for `timeoutMs`.
@@ -455,8 +449,7 @@ export class TestRun {
       }
       const before = state;
       state = `${found.size} messages read`;
-      // Check late and rarely: a long history takes seconds to check, and this process relays no
-      // broker traffic meanwhile.
+      // Check late and rarely: a long history takes seconds to check.
       if (unread.size === 0) {
         const fromMs = nowMs();
         const missing = check(this.#reader.events, target.guarantees).findings.filter(

@@ -4,6 +4,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorText } from '@raftmq/base';
+import { type Span } from '../history/events.js';
 
 const POLL_INTERVAL_MS = 100;
 
@@ -35,6 +36,20 @@ export async function until<T>(
       throw new Error(`timed out after ${timeoutMs / 1000} s waiting for ${what}${reason}`);
     await sleep(POLL_INTERVAL_MS);
   }
+}
+
+/**
+ * Reports each time that this process ran no timer for more than `minMs`.
+ * @returns a function that stops the reports
+ */
+export function watchForStalls(minMs: number, report: (stall: Span) => void): () => void {
+  let toMs = nowMs();
+  const timer = setInterval(() => {
+    const fromMs = toMs;
+    toMs = nowMs();
+    if (toMs - fromMs > minMs) report({ fromMs, toMs });
+  }, POLL_INTERVAL_MS);
+  return () => clearInterval(timer);
 }
 
 /** @throws Error when `work` takes longer than `limitMs`; the work is not canceled */
