@@ -14,6 +14,7 @@ import {
 import { HistoryReader } from '../../chaos/src/history/files.js';
 import { check } from '../../chaos/src/checkers/check.js';
 import { REMOTING_DUPLICATES } from '../../chaos/src/checkers/rules.js';
+import { type Summary } from '../../chaos/src/report/summary.js';
 import { remotingJars } from '../conformance/remoting/java.js';
 import { describeWith } from '../with-tools.js';
 
@@ -99,6 +100,15 @@ describeWith(
     const report = readFileSync(join(out, 'report.html'), 'utf8');
     const kinds = process.platform === 'linux' ? [...ANYWHERE, 'power-loss-all'] : ANYWHERE;
     expect(kinds.filter((kind) => !report.includes(`<title>${kind}: `))).toEqual([]);
+  });
+
+  test('records the election that follows each killed leader', () => {
+    const { trials } = JSON.parse(readFileSync(join(out, 'summary.json'), 'utf8')) as {
+      trials: [Summary];
+    };
+    expect(trials[0].leaderChanges?.map(({ fault }) => fault)).toEqual(
+      expect.arrayContaining(['kill-leader', 'kill-all', 'rolling-restart']),
+    );
   });
 
   test('switches over with a backlog and retries, and mirror verify detects one removed message', () => {

@@ -9,6 +9,7 @@ import {
   type Send,
   type Stored,
 } from '../history/events.js';
+import { leaderChanges } from './failovers.js';
 import { gapsMs } from './gaps.js';
 import { check } from './check.js';
 import { type Guarantees, type Rule } from './rules.js';
@@ -139,31 +140,74 @@ const fault: Fault = {
   fromMs: 1_500,
   toMs: 2_000,
   wholeMs: 4_500,
-  failovers: 1,
+  isOrderly: false,
 };
 
-describe('with asynchronous replication, a leader failure', () => {
+describe('with asynchronous replication', () => {
   const lax = { ...STRICT, failoverLossMs: 1_000 };
+  const status = (term: number, fromMs: number, lastIndex = 7, commitIndex = lastIndex): Event => ({
+    op: 'leader-status',
+    ...{ term, fromMs, toMs: fromMs + 10, lastIndex, commitIndex },
+  });
+  const election = (term: number, cause = 'silent'): Event => ({
+    op: 'election',
+    ...{ term, cause, atMs: 60_000 },
+  });
+  /** The leader of term 1 had committed all at 0.5 s, and that of term 3 was seen at 4 s. */
+  const seen = [election(1, 'start'), status(1, 0), status(1, 500), status(3, 4_000)];
+  const orderly = { ...fault, isOrderly: true };
 
-  test('allows the loss of one window of sends', () => {
-    expect(broken([send(1), send(2), fault], lax)).toEqual([]);
-    expect(check([send(1), send(2), fault], lax).failoverLoss).toEqual({
+  test.each<[string, Event[]]>([
+    ['during a fault', [send(1), send(2), election(3), fault]],
+    ['without an injected fault', [send(1), send(2), election(3, 'no-majority')]],
+    ['of a leader that was never seen', [send(1), send(3), election(2), election(3)]],
+    ['of a leader that stalls during a clean restart', [send(2), election(3, 'stalled'), orderly]],
+    ['whose cause is reported late', [send(2), election(3), election(3, 'stalled'), orderly]],
+    ['just after a transfer', [send(2), election(3), { ...orderly, wholeMs: 2_500 }]],
+    ['long after the last commit', [send(1), status(1, 3_000, 9, 7), election(3)]],
+  ])('a leader failure %s allows the loss of one window of sends', (_, events) => {
+    expect(broken([...seen, ...events], lax)).toEqual([]);
+    expect(broken([...seen, ...events])).toContain('lost');
+  });
+
+  test('the verdict has the size of the allowed loss', () => {
+    expect(check([...seen, send(1), send(2), election(3)], lax).failoverLoss).toEqual({
       count: 2,
       longestMs: 990,
     });
-    expect(broken([send(1), send(3), { ...fault, failovers: 2 }], lax)).toEqual([]);
-    expect(broken([send(2), fault])).toEqual(['lost']);
   });
 
   test.each<[string, Event[]]>([
-    ['a longer window', [send(1), send(3), fault]],
-    ['an older send', [send(1, at(400)), fault]],
-    ['a later send', [send(5), fault]],
-    ['a message that a consumer saw', [send(2), delivery(2), fault]],
-    ['a transaction', [send(2, { dueMs: 2_000, decision: 'commit' }), fault]],
-    ['sends during a leadership transfer', [send(2), { ...fault, failovers: 0 }]],
-  ])('does not allow the loss of %s', (_, events) => {
-    expect(broken(events, lax)).toEqual(['lost']);
+    ['a send during a fault without an election', [send(2), fault]],
+    ['a send before the first leader was seen', [send(1, at(5))]],
+    ['a longer window, although a term was skipped', [send(1), send(3), election(3)]],
+    [
+      'a second window, if one election is reported twice',
+      [send(1), send(3), election(3), election(3, 'stalled')],
+    ],
+    ['a send that the old leader had committed', [send(1, at(400)), election(3), fault]],
+    [
+      'a send that it committed later',
+      [send(1), status(1, 1_500, 9, 7), status(1, 2_000, 12, 9), election(3)],
+    ],
+    ['a send to the new leader', [send(4, at(4_100)), election(3), fault]],
+    ['a message that a consumer saw', [send(2), delivery(2), election(3)]],
+    ['a transaction', [send(2, { dueMs: 2_000, decision: 'commit' }), election(3)]],
+    ['a send before a leadership transfer', [send(2), election(3, 'handed-over'), fault]],
+    [
+      'a send before a clean stop without a transfer',
+      [send(2), election(3, 'connection-lost'), orderly],
+    ],
+  ])('the loss of %s is a violation', (_, events) => {
+    expect(broken([...seen, ...events], lax)).toEqual(['lost']);
+  });
+
+  test('each leader change has the fault during which it was first seen', () => {
+    const changes = leaderChanges([...seen, election(4), status(4, 9_000), election(3), fault]);
+    expect(changes).toMatchObject([
+      { term: 3, fromMs: 500, toMs: 4_010, fault },
+      { term: 4, fromMs: 4_000, toMs: 9_010, fault: undefined },
+    ]);
   });
 });
 
@@ -250,7 +294,7 @@ describe('around a promotion', () => {
     kind: 'promote',
     detail: '',
     struck: true,
-    failovers: 1,
+    isOrderly: false,
     ...times,
   };
   const unconfirmed = [send(1, { outcome: 'unknown' }), delivery(1)];
@@ -287,7 +331,7 @@ describe('raftmq doctor', () => {
     kind: 'pause-leader',
     detail: '',
     struck: true,
-    failovers: 0,
+    isOrderly: false,
     ...{ fromMs, toMs: fromMs + 5_000, wholeMs: fromMs + 6_000 },
   });
   const lasting: Event = {
@@ -348,7 +392,7 @@ describe('on small disks', () => {
     struck: true,
     ...at(900),
     wholeMs: 2_000,
-    failovers: 0,
+    isOrderly: false,
   });
   const hour = (growing = ''): Event[] =>
     Array.from({ length: 60 }, (_, minute) => ({
@@ -384,7 +428,7 @@ describe('with MinIO', () => {
     detail: '',
     ...at(900),
     wholeMs: 2_000,
-    failovers: 0,
+    isOrderly: false,
   } as const;
   const run = { op: 'minio', objects: 1, faults: ['flip-object'] } as const;
   /** Message 0 has left the logs before its delivery. */

@@ -67,11 +67,7 @@ export class Evidence {
         ? [send]
         : [],
     );
-    this.failoverLosses = allowedFailoverLosses(
-      undone,
-      only(events, 'fault'),
-      guarantees.failoverLossMs,
-    );
+    this.failoverLosses = allowedFailoverLosses(undone, events, guarantees.failoverLossMs);
   }
 
   /** The majority power loss that may have undone the effect of `call`, if any. */

@@ -110,8 +110,25 @@ export interface Fault extends Span {
   readonly struck: boolean;
   /** When all replicas were healthy again and every client had an acknowledged send. */
   readonly wholeMs: number;
-  /** The number of terms that began until `wholeMs`; 0 for clean leadership transfers. */
-  readonly failovers: number;
+  /** The fault only stops brokers cleanly or transfers leadership, which must lose nothing. */
+  readonly isOrderly: boolean;
+}
+
+/** The leader of `term` reported the end of its log, and how much of it was committed. */
+interface LeaderStatus extends Span {
+  readonly op: 'leader-status';
+  readonly term: number;
+  readonly lastIndex: number;
+  readonly commitIndex: number;
+}
+
+/** At `atMs`, the brokers reported that they had elected a leader for `term`. */
+interface Election {
+  readonly op: 'election';
+  readonly atMs: number;
+  readonly term: number;
+  /** What ended the previous term, as in `raftmq raft elections`. */
+  readonly cause: string;
 }
 
 /** During this span, a fault blocked progress or reduced redundancy. */
@@ -227,6 +244,8 @@ export type Event = {
   | End
   | OffsetCall
   | Fault
+  | LeaderStatus
+  | Election
   | Lasting
   | Diagnosed
   | Blackout

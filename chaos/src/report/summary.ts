@@ -1,11 +1,12 @@
 import { only, type Event, type Fault, type Span, type Switched } from '../history/events.js';
+import { leaderChanges } from '../checkers/failovers.js';
 import { gapsMs, percentilesOf, type Percentiles } from '../checkers/gaps.js';
 import { type Verdict } from '../checkers/check.js';
 import { RULES, type Guarantees, type Rule } from '../checkers/rules.js';
 import { consumedAtBoth } from '../checkers/switchover.js';
 import { type TestPlan } from '../runner/test-run.js';
 
-const EXAMPLES_MAX = 5;
+export const EXAMPLES_MAX = 5;
 /** A gap starts before its fault and ends after it. */
 const NEAR_MS = 2_000;
 
@@ -29,6 +30,15 @@ interface RuleRow {
   readonly examples: readonly { readonly atMs: number | null; readonly text: string }[];
 }
 
+interface LeaderChangeRow {
+  /** When it was first seen, relative to the first send. */
+  readonly atMs: number;
+  readonly term: number;
+  readonly cause: string;
+  /** The kind of the injected fault; null if none was active. */
+  readonly fault: string | null;
+}
+
 /** The results of one test run. The keys are the format of summary.json. */
 export interface Summary extends Omit<Verdict, 'findings'> {
   readonly title: string;
@@ -39,6 +49,8 @@ export interface Summary extends Omit<Verdict, 'findings'> {
   readonly durationMs: number;
   readonly rules: readonly RuleRow[];
   readonly faults: readonly FaultRow[];
+  /** null if the target does not report its elections. */
+  readonly leaderChanges: readonly LeaderChangeRow[] | null;
   /** Requested fault kinds that this target or this machine does not support. */
   readonly impossible: readonly string[];
   /** Fault kinds that were not reached or had no effect. */
@@ -116,6 +128,14 @@ export function summarize(
       return { rule, broken: broken.length, allowed: all.length - broken.length, examples };
     }),
     faults: [...rows.filter(({ count }) => count > 0), rowOf('all', struck)],
+    leaderChanges: events.some(({ op }) => op === 'election')
+      ? leaderChanges(events).map(({ toMs, term, cause, fault }) => ({
+          atMs: Math.max(0, Math.round(toMs - fromMs)),
+          term,
+          cause,
+          fault: fault?.kind ?? null,
+        }))
+      : null,
     uncounted: effective.length - struck.length,
     relayBlockedMs: only(events, 'relay-blocked').map((one) => Math.round(one.toMs - one.fromMs)),
     impossible: requested.filter((kind) => !plan.faults.includes(kind)),

@@ -1,4 +1,4 @@
-import { type Summary } from './summary.js';
+import { EXAMPLES_MAX, type Summary } from './summary.js';
 
 export const figure = (value: number): string => value.toLocaleString('en-US');
 
@@ -36,6 +36,18 @@ function losses({ rules, promises, failoverLoss, oldestLossMs }: Summary): strin
   ];
 }
 
+function leaderChangeText({ leaderChanges }: Summary): string[] {
+  if (leaderChanges === null) return [];
+  const unprovoked = leaderChanges.filter(({ fault }) => fault === null);
+  const first = unprovoked
+    .slice(0, EXAMPLES_MAX)
+    .map(({ atMs, cause }) => `${clockText(atMs)} (${cause})`);
+  const times = first.length === 0 ? '' : `, first at ${first.join(', ')}`;
+  return [
+    `Leader changes: ${figure(leaderChanges.length)}, of which ${figure(unprovoked.length)} without an injected fault${times}.`,
+  ];
+}
+
 function switchoverText({ switchover }: Summary): string[] {
   if (switchover === null) return [];
   const { backlog, retries, consumedAgain, compared, removed } = switchover;
@@ -69,6 +81,7 @@ export function sentences(summary: Summary): string[] {
   return [
     `${figure(faults.at(-1)!.count)} faults of ${faults.length - 1} kinds in ${clockText(summary.durationMs)} minutes. Workloads: ${summary.workloads.join(', ')}.`,
     `Sends: ${figure(sends.ok)} acknowledged, ${figure(sends.refused)} rejected, ${figure(sends.unknown)} with unknown outcome (${figure(sends.unknownStored)} of those were stored).`,
+    ...leaderChangeText(summary),
     ...losses(summary),
     ...switchoverText(summary),
     ...storageText(summary),

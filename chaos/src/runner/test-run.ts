@@ -111,7 +111,6 @@ export class TestRun {
       const switchover =
         standby && new Switchover(this.#cluster, standby, `${this.#prefix}-control`, timeoutMs);
       await switchover?.sendControlMessage();
-      void this.#watchLeader();
       void this.#checkUnauthorizedAccess();
       if (minio !== undefined) void this.#watchLogs();
       smallDisks?.start(createPrng(this.#plan.seed).fork('outages'), this.#plan.print);
@@ -133,8 +132,7 @@ export class TestRun {
     await until('the replicas to converge', timeoutMs, () => this.#cluster.checkEqual?.()).catch(
       (error: unknown) => this.#recordProblem('diverged', error),
     );
-    history.flush();
-    this.#read();
+    await this.#readWithElections();
     return this.#reader.events;
   }
 
@@ -162,6 +160,9 @@ export class TestRun {
           await cluster.startAtFirst!(auditGroup, name);
       });
     }
+    cluster.recordLeaders?.(this.#env.history);
+    await until('a leader', this.#env.timeoutMs, () => cluster.leader());
+    void this.#watchLeader();
     for (const client of this.#plan.clients) this.#startClient(client);
     await this.#waitForSends();
   }
@@ -279,7 +280,6 @@ export class TestRun {
     const { history, network } = this.#env;
     const context = await this.#context(kind, random);
     const fault = FAULTS.get(kind)!;
-    const { term = 0 } = this.#cluster;
     const fromMs = nowMs();
 
     let result: FaultResult = { detail: 'the fault did not complete' };
@@ -291,10 +291,11 @@ export class TestRun {
       await this.#recover()
         .then(() => this.#waitForSends())
         .finally(() => {
-          const failovers = fault.isOrderly === true ? 0 : (this.#cluster.term ?? 0) - term;
+          const isOrderly = fault.isOrderly === true;
           const times = { fromMs, toMs, wholeMs: nowMs() };
-          history.add({ op: 'fault', kind, struck: true, ...result, ...times, failovers });
+          history.add({ op: 'fault', kind, struck: true, ...result, ...times, isOrderly });
         });
+      await this.#cluster.recordElections?.();
     }
     this.#plan.print(
       `${String(this.#acknowledged).padStart(7)} acknowledged  ${kind}: ${result.detail}${result.struck === false ? ' (no effect)' : ''}`,
@@ -388,7 +389,13 @@ export class TestRun {
     return events;
   }
 
-  /** Records the leader for the timeline. The checkers do not use these events. */
+  async #readWithElections(): Promise<void> {
+    await this.#cluster.recordElections?.();
+    this.#env.history.flush();
+    this.#read();
+  }
+
+  /** Records the leader for the timeline. Each call also records its status for the checkers. */
   async #watchLeader(): Promise<void> {
     while (!this.#isOver) {
       const atMs = nowMs();
@@ -437,13 +444,17 @@ export class TestRun {
     const allDueMs = nowMs() + (workloads.includes('delay') ? DELAY_MS_MAX : 0);
     const unread = new Set(sites.flatMap((site) => workloads.map((one) => topicOf(one, site))));
     const found = new Set<string>();
+    let known = this.#reader.events.length;
     let state = '';
     for (
       let progressMs = nowMs(), loggedMs = progressMs, checkingMs = 0;
       nowMs() - progressMs < this.#env.timeoutMs;
     ) {
       await sleep(WATCH_EVERY_MS + 5 * checkingMs);
-      for (const event of only(this.#read(), 'stored', 'end')) {
+      this.#read();
+      const events = this.#reader.events.slice(known);
+      known += events.length;
+      for (const event of only(events, 'stored', 'end')) {
         if (event.op === 'stored') found.add(`${event.site} ${event.id}`);
         else if (event.toMs > allDueMs) unread.delete(topicOf(event.workload, event.site));
       }
@@ -451,6 +462,7 @@ export class TestRun {
       state = `${found.size} messages read`;
       // Check late and rarely: a long history takes seconds to check.
       if (unread.size === 0) {
+        await this.#readWithElections();
         const fromMs = nowMs();
         const missing = check(this.#reader.events, target.guarantees).findings.filter(
           ({ rule, allowed }) => !allowed && (rule === 'lost' || rule === 'undelivered'),

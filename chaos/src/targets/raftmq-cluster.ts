@@ -1,5 +1,12 @@
-import { AdminClient, type RaftGroupStatus } from '@raftmq/client';
+import {
+  AdminClient,
+  ELECTION_CAUSES,
+  type RaftGroupStatus,
+  type RaftReplicaStatus,
+} from '@raftmq/client';
 import { REMOTING_DUPLICATES, type Guarantees } from '../checkers/rules.js';
+import { type HistoryWriter } from '../history/files.js';
+import { nowMs } from '../util/time.js';
 import { checkListens } from './listens.js';
 import { type Minio } from '../machines/minio.js';
 import { type Server } from '../machines/server.js';
@@ -61,12 +68,14 @@ export class RaftMqCluster implements Cluster {
   revokedUsers: RevokedUsers | undefined;
   smallDisks: SmallDisks | undefined;
   minio: Minio | undefined;
-  term = 0;
   readonly #group: string;
   readonly #replicas: readonly Replica[];
   readonly #admin: AdminClient;
   /** The commit index at the previous health check; null if that check passed. */
   #goalIndex: number | null = null;
+  #history: HistoryWriter | undefined;
+  /** By term, the position in `ELECTION_CAUSES` of the cause that is in the history. */
+  readonly #causes = new Map<number, number>();
 
   constructor(
     group: string,
@@ -136,9 +145,23 @@ export class RaftMqCluster implements Cluster {
   }
 
   async leader(): Promise<Server | null> {
-    const { leader, replicas } = await this.#status({ digest: false });
-    if (!replicas.some(({ id, role }) => id === leader && role === 'leader')) return null;
-    return this.#replicas.find(({ id }) => id === leader)?.server ?? null;
+    const leader = leaderOf(await this.#status({ digest: false }));
+    return this.#replicas.find(({ id }) => id === leader?.id)?.server ?? null;
+  }
+
+  recordLeaders(history: HistoryWriter): void {
+    this.#history = history;
+  }
+
+  async recordElections(): Promise<void> {
+    const diagnosis = await this.#admin.cluster.diagnose().catch(() => null);
+    for (const { brokerGroup, term, cause } of diagnosis?.leaderChanges ?? []) {
+      // The replica that knows the cause best may respond late, or lose its disk.
+      const rank = ELECTION_CAUSES.indexOf(cause);
+      if (brokerGroup !== this.#group || rank <= (this.#causes.get(term) ?? -1)) continue;
+      this.#causes.set(term, rank);
+      this.#history?.add({ op: 'election', atMs: nowMs(), term, cause });
+    }
   }
 
   async checkHealthy(): Promise<void> {
@@ -224,12 +247,25 @@ export class RaftMqCluster implements Cluster {
   }
 
   async #status(options = { digest: true }): Promise<RaftGroupStatus> {
+    const fromMs = nowMs();
     const status = (await this.#admin.cluster.raftStatus(options)).find(
       ({ group }) => group === this.#group,
     );
     if (status === undefined)
       throw new Error(`there is no broker group ${this.#group} at ${this.endpoints}`);
-    this.term = Math.max(this.term, status.term);
+    const leader = leaderOf(status);
+    if (leader !== undefined) {
+      const progress = {
+        term: status.term,
+        lastIndex: leader.lastIndex,
+        commitIndex: leader.commitIndex,
+      };
+      this.#history?.add({ op: 'leader-status', fromMs, toMs: nowMs(), ...progress });
+    }
     return status;
   }
+}
+
+function leaderOf({ leader, replicas }: RaftGroupStatus): RaftReplicaStatus | undefined {
+  return replicas.find(({ id, role }) => id === leader && role === 'leader');
 }

@@ -7,6 +7,7 @@
  */
 import { type ClientName, type Login } from '../clients/sdk.js';
 import { type Workload } from '../history/events.js';
+import { type HistoryWriter } from '../history/files.js';
 import { type Guarantees } from '../checkers/rules.js';
 import { type Minio } from '../machines/minio.js';
 import { type Server, type Environment } from '../machines/server.js';
@@ -70,8 +71,6 @@ export interface Cluster {
   readonly revokedUsers?: RevokedUsers | undefined;
   readonly smallDisks?: SmallDisks | undefined;
   readonly minio?: Minio | undefined;
-  /** The highest Raft term seen. */
-  readonly term?: number;
   /** How the test runner connects, and how the clients do. Default: anonymously. */
   readonly logins?: { readonly admin: Login; readonly application: Login };
   /** Creates the users of a secured cluster. Idempotent. */
@@ -81,6 +80,10 @@ export interface Cluster {
   /** Gives a group offsets at the start of a topic, so that retention waits for the group. */
   startAtFirst?(group: string, topic: string): Promise<void>;
   leader(): Promise<Server | null>;
+  /** From now on, adds to the history each status that a leader reports to any method. */
+  recordLeaders?(history: HistoryWriter): void;
+  /** Adds the elections that the brokers have recorded to that history. Never rejects. */
+  recordElections?(): Promise<void>;
   /** @throws Error with the reason, unless all replicas are up and have caught up */
   checkHealthy(): Promise<void>;
   /** @throws Error unless all replicas have the same state */
