@@ -6,9 +6,9 @@
  *   npm run soak -- compose [--fault-seconds 10] [--image NAME] [--dashboard]
  *
  * Needs Linux, Docker with Compose, and the ports of that file. Without `--image`, it builds an
- * image. `--dashboard` also starts and checks Prometheus and Perses, whose images it pulls; with
- * `REWRITE=1`, it regenerates the Perses dashboard. Exits with code 0 only if no acknowledged message
- * is missing.
+ * image, which needs no container registry. `--dashboard` also starts and checks Prometheus and
+ * Perses, whose images it pulls; with `REWRITE=1`, it regenerates the Perses dashboard. Exits with
+ * code 0 only if no acknowledged message is missing.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';

@@ -1,20 +1,38 @@
 import { spawnSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { errorText } from '@raftmq/base';
 import { CHECKOUT } from '../../checkout.js';
+import { productImage } from '../../jobs/kubernetes/images.js';
 import { output } from '../programs.js';
 import { say } from '../../say.js';
 
 /** Differs from the project name in `compose.yaml`, because the volumes are removed at the end. */
 const PROJECT = 'raftmq-trial';
+const DOCKERFILE = 'deploy/Dockerfile';
 export const NETWORK = `${PROJECT}_default`;
 
 export const containerOf = (service: string): string => `${PROJECT}-${service}-1`;
 export const docker = (...args: string[]): Promise<string> => output('docker', ...args);
 
-/** Builds the image as described in docs/operate/compose.md, and returns its name. */
+/**
+ * Builds the image as described in docs/operate/compose.md, and returns its name. If the base image
+ * is neither present nor can be pulled, assembles the image from this machine's programs instead.
+ */
 export async function buildImage(): Promise<string> {
+  const base = /^FROM (\S+)/m.exec(readFileSync(join(CHECKOUT, DOCKERFILE), 'utf8'))![1]!;
+  try {
+    await docker('image', 'inspect', base).catch(() => docker('pull', base));
+  } catch (error) {
+    say(errorText(error).trim());
+    say(`building the image from this machine's programs; this does not test ${DOCKERFILE}`);
+    const { name, archive } = productImage();
+    await docker('load', '--input', archive);
+    return name;
+  }
   say('building the image');
   await output(process.execPath, 'scripts/pack.mjs', '--as-built');
-  await docker('build', '-f', 'deploy/Dockerfile', '-t', PROJECT, '.build/packages');
+  await docker('build', '-f', DOCKERFILE, '-t', PROJECT, '.build/packages');
   return PROJECT;
 }
 
