@@ -116,7 +116,7 @@ describe('another replica has intact entries at the damaged indexes', () => {
       'broker-a',
       reportsOf([
         { parts: [{ ...HOLE, ...part }], ...writer },
-        { ranges: [], lastIndex: 7, ...other },
+        { ranges: [], lastIndex: 7, appliedIndex: 4, ...other },
       ]),
       async (_, request) => {
         requests.push(request);
@@ -167,6 +167,20 @@ describe('another replica has intact entries at the damaged indexes', () => {
     await planOf({ other: { ranges: [range(7, 7)] } });
     expect(requests.at(-1)).toEqual({ fromIndex: 5, throughIndex: 6, maxTerm: 5 });
   });
+
+  test.each([5, 6])(
+    'those applied through %d are offered, although the rest does not fit',
+    async (appliedIndex) => {
+      const reports = reportsOf([{ parts: [HOLE] }, { ranges: [], lastIndex: 7, appliedIndex }]);
+      const extentOf = async (_: number, { throughIndex }: LogExtentRequest) => ({
+        ...EXACT,
+        throughIndex,
+        endPosition: 1_000 + 100 * (throughIndex - 4),
+      });
+      const { copy } = (await planLoss('broker-a', reports, extentOf))!;
+      expect(copy).toEqual({ nodeId: 1, fromIndex: 5, throughIndex: appliedIndex, lastTerm: 2 });
+    },
+  );
 
   test('of two copies that fit, the one of the later term is offered', async () => {
     const reports = reportsOf([{ parts: [HOLE] }, { ranges: [] }, { ranges: [] }]);

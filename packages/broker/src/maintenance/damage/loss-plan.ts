@@ -120,16 +120,18 @@ async function unprovenCopy(
   // A leader either supplies the entries, or replicates those that prove them uncommitted.
   if (part === undefined || !writer.hasAskedAll || other.isWritable) throw wait;
   const nextDamage = other.ranges.find((range) => range.fromIndex > fromIndex)?.fromIndex;
-  const extent = await extentOf(other.nodeId, {
-    fromIndex,
-    throughIndex: Math.min(part.throughIndex, (nextDamage ?? Infinity) - 1),
-    maxTerm: part.maxTerm,
-  });
-  if (extent === null || extent.lastTerm === part.maxTerm) throw wait;
-  const { throughIndex, lastTerm } = extent;
-  return fits(part, fromIndex, extent)
-    ? [{ nodeId: other.nodeId, fromIndex, throughIndex, lastTerm }]
-    : [];
+  const lastIndex = Math.min(part.throughIndex, (nextDamage ?? Infinity) - 1);
+  // Applied entries are committed, even if different entries follow them.
+  const isPartlyApplied = fromIndex <= other.appliedIndex && other.appliedIndex < lastIndex;
+  for (const last of isPartlyApplied ? [lastIndex, other.appliedIndex] : [lastIndex]) {
+    const request = { fromIndex, throughIndex: last, maxTerm: part.maxTerm };
+    const extent = await extentOf(other.nodeId, request);
+    if (extent === null || extent.lastTerm === part.maxTerm) throw wait;
+    const { throughIndex, lastTerm } = extent;
+    if (fits(part, fromIndex, extent))
+      return [{ nodeId: other.nodeId, fromIndex, throughIndex, lastTerm }];
+  }
+  return [];
 }
 
 /**
