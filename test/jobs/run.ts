@@ -20,7 +20,7 @@ const HELP = ['', '-h', '--help'];
 async function run(jobs: readonly Job[], resumes: boolean): Promise<number> {
   const controller = new AbortController();
   const advice = resumes ? '; run the same command to continue' : '';
-  for (const name of ['SIGINT', 'SIGTERM'])
+  for (const name of ['SIGINT', 'SIGTERM', 'SIGHUP'])
     process.once(name, () => controller.abort(new Error(`interrupted by ${name}${advice}`)));
   try {
     const options = { checkout: CHECKOUT, resumes, signal: controller.signal, say };

@@ -165,9 +165,15 @@ async function execute(
   hasTools(tools, env);
   signal.throwIfAborted();
   const fd = openSync(log, 'a');
-  const child = spawn(file, args, { cwd: checkout, env, stdio: ['ignore', fd, fd] });
+  // A process group lets `stop` reach every process of the job. sudo needs the terminal, and forwards the signal.
+  const detached = file !== 'sudo';
+  const child = spawn(file, args, { cwd: checkout, env, detached, stdio: ['ignore', fd, fd] });
   closeSync(fd);
-  const stop = (): boolean => child.kill();
+  let isStopped = false;
+  const stop = (): void => {
+    isStopped = true;
+    if (child.pid !== undefined) process.kill(detached ? -child.pid : child.pid, 'SIGTERM');
+  };
   // The timer of the `timeout` option would outlive a program that cannot start.
   const timer = setTimeout(stop, MAX_JOB_MS);
   signal.addEventListener('abort', stop);
@@ -177,6 +183,6 @@ async function execute(
   })) as [number | null, string | null];
   // A program that handles the signal can exit with code 0 before it has checked everything.
   signal.throwIfAborted();
-  if (child.killed) throw new Error(`stopped after ${MAX_JOB_MS / 60_000} minutes`);
+  if (isStopped) throw new Error(`stopped after ${MAX_JOB_MS / 60_000} minutes`);
   if (code !== 0) throw new Error(`exit code ${code ?? killedBy}`);
 }

@@ -62,6 +62,16 @@ describe('runJobs', () => {
     expect(output).toMatch(/^passed +a .*^passed +b .*^passed +c .*^3 passed, 0 failed$/ms);
   });
 
+  test('an interruption also ends the processes that the job has started', async () => {
+    const child = 'trap "touch .build/ended; exit" TERM; touch .build/waits; sleep 600 & wait';
+    const controller = new AbortController();
+    const running = run([job('a', `sh -c '${child}' & wait`)], { signal: controller.signal });
+    await waitFor(() => existsSync(path('.build/waits')));
+    controller.abort(new Error('interrupted'));
+    await expect(running).rejects.toThrow('interrupted');
+    await waitFor(() => existsSync(path('.build/ended')));
+  });
+
   test('a failure stays until the job is repeated by name, and is reported even then', async () => {
     const jobs = [job('a', '[ -e .build/mended ] || { echo broken; exit 3; }'), job('b')];
     expect(await run(jobs)).toEqual({
