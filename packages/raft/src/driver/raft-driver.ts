@@ -416,8 +416,12 @@ export class RaftDriver {
     const { id } = this.#options;
     const core = this.#core;
     const members = core?.members ?? [];
+    const { role, term, leaderId, writable } = this.#role;
     return {
-      ...this.#role,
+      role,
+      term,
+      leaderId,
+      writable,
       id,
       votedFor: core?.votedFor ?? null,
       recovery: core?.recovery ?? 'none',
