@@ -126,7 +126,7 @@ export class Cluster<A extends Application = Application> {
       ...(scenario.retentionMs === undefined
         ? []
         : [new MinimumRetention(world, scenario.retentionMs)]),
-      new SteadyTime(world, scenario.faultLengthMaxMs * 2),
+      new SteadyTime(world, this.committed, scenario.faultLengthMaxMs * 2),
       ...(scenario.leaderStays ? [new LeaderStays(world, scenario.safetyMs)] : []),
       ...(this.operator === null ? [] : [this.operator]),
       ...(this.pairOperator instanceof SyncPairOperator ? [this.pairOperator] : []),

@@ -125,6 +125,11 @@ export const sourceMutations = {
     'moreLagMs === 0',
     'true',
   ]),
+  'time-not-adopted': mutation('a new leader continues from its own wall clock', [
+    'raft/src/driver/group-clock.ts',
+    'this.#timeMs -= isLate ...;',
+    '',
+  ]),
   'no-noop': mutation(
     'a new leader commits its log without appending a no-op entry',
     [

@@ -204,6 +204,7 @@ export const mutationSeeds: Readonly<Record<Mutation, number>> = {
   'sync-retried': 0,
   'tail-not-rewritten': 21,
   'time-jumps': 0,
+  'time-not-adopted': 1,
   'timer-clocks-mixed': 0,
   'timer-runs-while-saving': 7,
   'truncate-unproven': 9,

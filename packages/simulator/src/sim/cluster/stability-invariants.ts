@@ -1,7 +1,7 @@
 import { type Entry, type RoleStatus } from '@raftmq/raft';
 import { WALL_START_MS } from '../clock.js';
 import { type World } from '../world.js';
-import { type Invariant, type WatchedNode } from './invariants.js';
+import { type CommittedHistory, type Invariant, type WatchedNode } from './invariants.js';
 
 /** Monotonic clocks drift by up to 1%; the group clock slews toward wall clocks by 0.1%. */
 const PACE = 0.012;
@@ -17,19 +17,22 @@ interface Stamp {
 
 /**
  * Log timestamps advance at the rate of monotonic clocks, whatever wall clocks do (R29). At a
- * leader change they may shift by the longest message delay.
+ * leader change they may shift by the longest message delay, compared with the last committed entry.
+ * A leader that has committed nothing may have had a time that no majority has adopted.
  */
 export class SteadyTime implements Invariant {
   readonly name = 'steady-time';
   readonly #world: World;
+  readonly #committed: CommittedHistory;
   /** Keyed by the chain checksum of the entry. */
   readonly #stamps = new Map<number, Stamp>();
   readonly #lateMaxMs: number;
   readonly #firstOfTerm = new Map<number, Stamp>();
 
   /** @param lateMaxMs the longest message delay */
-  constructor(world: World, lateMaxMs: number) {
+  constructor(world: World, committed: CommittedHistory, lateMaxMs: number) {
     this.#world = world;
+    this.#committed = committed;
     this.#lateMaxMs = lateMaxMs;
   }
 
@@ -43,7 +46,7 @@ export class SteadyTime implements Invariant {
       this.#firstOfTerm.set(term, stamp);
       // If no voter has followed an earlier leader, the group clock restarts.
       if (!node.hasFollowed) this.#stamps.clear();
-      const before = this.#stamps.get(node.chain.at(entry.index - 1) ?? -1);
+      const before = this.#stamps.get(node.chain.at(this.#committed.heldBy(node.chain)) ?? -1);
       // The node may not have heard from a leader since the start of the run.
       if (before !== undefined) this.#check(node, before, stamp, atMs * 2, this.#lateMaxMs);
     } else {
