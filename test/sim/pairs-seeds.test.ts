@@ -9,7 +9,7 @@ it('seed 195: the checker does not mistake the opening of a queue for a reset', 
   await expectClean('pairs', 195);
 });
 
-it('seed 429389843: send-backs end although one entry is replicated per round trip', async () => {
+it('seed 429389843: send-backs end although the network is slow and the clients time out early', async () => {
   await expectClean('pairs', 429389843);
 });
 

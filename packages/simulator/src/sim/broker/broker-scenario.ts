@@ -147,7 +147,7 @@ export function drawBrokerScenario(seed: number, random: Prng): BrokerScenario {
     filter: random.withProbability(0.5) ? tagFilter(tags) : sqlFilter(tags),
     consumers: random.integer(1, 3),
   });
-  return {
+  return withEnoughThroughput({
     cluster: clusterOf(base, unitMs, random),
     unitMs,
     setup: {
@@ -221,7 +221,24 @@ export function drawBrokerScenario(seed: number, random: Prng): BrokerScenario {
       base.faults.length === 0 || base.leaderStays
         ? Infinity
         : unitMs * random.fork('read faults').pick([1, 4, ...Array<number>(6).fill(Infinity)]),
-  };
+  });
+}
+
+/** The clients of a scenario make a few dozen calls at once. */
+const CALLS_IN_FLIGHT = 50;
+
+/**
+ * Each retry of a call adds an entry. If the leader sends one entry per request, and cannot replicate
+ * the calls in flight within their timeout, the backlog never ends. Such a leader sends batches
+ * instead, as it does by default.
+ */
+function withEnoughThroughput(scenario: BrokerScenario): BrokerScenario {
+  const { cluster, clientTimeoutMs } = scenario;
+  const { core, network } = cluster;
+  const roundTrips = clientTimeoutMs / (2 * (network.latencyMinMs + network.latencyMeanMs));
+  if (roundTrips * core.maxInflightAppends! >= CALLS_IN_FLIGHT) return scenario;
+  const maxAppendBytes = Math.max(2048, core.maxAppendBytes!);
+  return { ...scenario, cluster: { ...cluster, core: { ...core, maxAppendBytes } } };
 }
 
 /** Send calls share a run only if they wait for the same log entry, and the entry has space. */
