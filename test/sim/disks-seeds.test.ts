@@ -25,6 +25,10 @@ it('seed 2014: only a replica that has lost the next entry has the copy for a lo
   await expectClean('disks', 2014);
 });
 
+it('seed 500173: a fault damages an entry between its sync and its early acknowledgment', async () => {
+  await expectClean('disks', 500173);
+});
+
 it('seed 9000029: retention deletes the damage that is about to be discarded', async () => {
   await expectClean('disks', 9000029);
 });
