@@ -155,7 +155,7 @@ export class Copies {
   }
 }
 
-function covers({ fromPosition, endPosition }: PositionRange, position: number): boolean {
+export function covers({ fromPosition, endPosition }: PositionRange, position: number): boolean {
   return fromPosition <= position && position < endPosition;
 }
 

@@ -7,7 +7,7 @@
 import { type BrokerNode } from '../broker/client-network.js';
 import { type SimInode } from '../sim-inode.js';
 import { PARTS, type CommittedRecord } from './archive-checker.js';
-import { describeRecord, type StoredPart } from './copies.js';
+import { covers, describeRecord, type StoredPart } from './copies.js';
 import { archiveOf, type ArchiveSite } from './replica-archive.js';
 import { type WrittenFile } from './written-file.js';
 
@@ -19,8 +19,8 @@ const KINDS = [
 
 export class PartDamage {
   readonly #site: ArchiveSite;
-  /** The paths that a fault has hit, with the damaged inode. */
-  readonly #hit = new Map<string, SimInode>();
+  /** The paths that a fault has hit, with the inode if the fault has deleted it. */
+  readonly #hit = new Map<string, SimInode | null>();
 
   constructor(site: ArchiveSite) {
     this.#site = site;
@@ -77,20 +77,28 @@ export class PartDamage {
         ? this.#site.bucket.wasReadIntact(node, place.path)
         : place.file.verifiedOn.has(node),
   ): void {
-    const { world, copies } = this.#site;
+    const { world, checker, copies } = this.#site;
     const isUnnoticed = (place: StoredPart): boolean =>
       hasVerified(place) &&
       (place.node === null
         ? archiveOf(node)?.damagedObjects().includes(place.path) !== true
         : place.node === node && archiveOf(node)?.hasNoticed(place.file.info.name) !== true);
+    // A part that a replica has deleted stays deleted.
+    const damagedInode = (place: StoredPart): SimInode | null =>
+      this.#hit.has(place.path) ? (copies.inodeOf(place) ?? this.#hit.get(place.path)!) : null;
     for (let lost: CommittedRecord | undefined; (lost = copies.findLost()) !== undefined;) {
-      const place = lost.blocks
-        .flatMap(({ file }) => copies.placesOf(file, 'data'))
-        .findLast((one) => this.#hit.has(one.path) && isUnnoticed(one));
+      const files = lost.blocks.map(({ file }) => file);
+      // A record also counts as lost if a file with it has no copy, and older files no longer cover that file.
+      const older = checker
+        .files()
+        .filter(({ info }) => files.some((file) => covers(file.info, info.fromPosition)));
+      const place = [...older, ...files]
+        .flatMap((file) => copies.placesOf(file, 'data'))
+        .findLast((one) => damagedInode(one) !== null && isUnnoticed(one));
       if (place === undefined)
         return world.report(invariant, `${what} takes the last copy of ${describeRecord(lost)}`);
       world.note(node.id, `the damage of ${place.path} is taken back`);
-      const inode = copies.inodeOf(place) ?? this.#hit.get(place.path)!;
+      const inode = damagedInode(place)!;
       inode.reset(place.file.bytes.data);
       copies.put(place, inode);
       this.#hit.delete(place.path);
@@ -126,7 +134,7 @@ export class PartDamage {
     }
     world.note(node?.id ?? null, `damage: ${path} is ${kind} at ${at}`);
     faults.count(node === null ? 'object damaged' : 'file damaged');
-    this.#hit.set(path, inode);
+    this.#hit.set(path, kind === 'deleted' ? inode : null);
     if (node !== null) file.damagedOn.add(node);
   }
 
