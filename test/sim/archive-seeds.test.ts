@@ -26,6 +26,14 @@ it('a power loss during a promotion takes only unconfirmed entries', async () =>
   await expectClean('archive', 1001962607152);
 });
 
+it('a replica with a full disk deletes segments while it awaits a snapshot', async () => {
+  await expectClean('archive', 1202262);
+});
+
+it('a slave has unnoticed damage in one of the files that a merged file replaces', async () => {
+  await expectClean('archive', 500032);
+});
+
 it('a seed of the archive repeats exactly', async () => {
   const { hash } = await expectClean('archive', 0);
   expect((await expectClean('archive', 0)).hash).toBe(hash);

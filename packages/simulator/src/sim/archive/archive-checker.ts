@@ -17,6 +17,7 @@ import { type LoggedMessage } from '../../model/logged-message.js';
 import { type BrokerNode } from '../broker/client-network.js';
 import { type SimInode } from '../sim-inode.js';
 import { type World } from '../world.js';
+import { InstallComesFirst } from './install-comes-first.js';
 import { blocksOf, type Block, type WrittenFile } from './written-file.js';
 
 export const PARTS: readonly ArchivePart[] = ['data', 'index'];
@@ -63,6 +64,7 @@ export class ArchiveChecker {
   readonly foundAt = new Map<string, number>();
   /** By location: the entry that announced its upload; Infinity if a promotion has lost that entry. */
   readonly trackedAt = new Map<string, number>();
+  readonly installs: InstallComesFirst;
   readonly #world: World;
   readonly #oracle: LogOracle;
   readonly #objects: ReadonlyMap<string, SimInode>;
@@ -86,6 +88,7 @@ export class ArchiveChecker {
     this.#world = world;
     this.#oracle = oracle;
     this.#objects = objects;
+    this.installs = new InstallComesFirst(world, () => this.changes.at(-1)?.index ?? 0);
   }
 
   /** The messages that exist after an entry; by default, after the last committed entry. */
@@ -234,14 +237,15 @@ export class ArchiveChecker {
   /**
    * Runs a deletion, and checks that the node keeps every live message: both in the committed state,
    * and in the state to which a power loss would return the node.
+   * @param awaitsSnapshot whether a snapshot will replace that state
    */
-  checkDeletion(node: BrokerNode, what: string, effect: () => void): void {
+  checkDeletion(node: BrokerNode, what: string, effect: () => void, awaitsSnapshot = false): void {
     const { durableIndex = 0 } = node.application ?? {};
     // A replica that discards its damaged log for a snapshot never serves from its checkpoint again.
     const isDiscarding = durableIndex > (node.log?.lastIndex ?? 0);
     const views = [
       ['keeps-live-messages', this.#oracle.lastIndex],
-      ['checkpoint-comes-first', isDiscarding ? 0 : durableIndex],
+      ['checkpoint-comes-first', isDiscarding || awaitsSnapshot ? 0 : durableIndex],
     ] as const;
     const held = views.map(([, index]) => this.live(index).filter(this.#heldBy(node, index)));
     effect();
@@ -266,7 +270,9 @@ export class ArchiveChecker {
     const nodes = this.#nodes();
     const isInLog = ({ entry }: CommittedMessage): boolean => node.durable.holds(entry, true);
     const before = this.live().filter(isInLog);
-    this.checkDeletion(node, what, effect);
+    const awaitsSnapshot = this.installs.awaitsSnapshot(node);
+    if (awaitsSnapshot) this.installs.requireCatalog(node);
+    this.checkDeletion(node, what, effect, awaitsSnapshot);
     // A master is the only voter of its pair.
     if (nodes.length === 2) return;
     const counts = (one: BrokerNode, file: WrittenFile): boolean =>

@@ -10,6 +10,7 @@ import { type BrokerHost } from '../broker/broker-application.js';
 import { BrokerLoad } from '../broker/broker-load.js';
 import { type BrokerScenario } from '../broker/broker-scenario.js';
 import { type BrokerNode } from '../broker/client-network.js';
+import { type Invariant } from '../cluster/invariants.js';
 import { type LoadCounts, type Within } from '../cluster/load.js';
 import { damagesLogs } from '../cluster/scenario.js';
 import { LogDamage } from '../cluster/log-damage.js';
@@ -70,6 +71,11 @@ export class ArchiveLoad extends BrokerLoad {
 
   override get counts(): LoadCounts {
     return { ...super.counts, coverage: this.#site.faults.coverage };
+  }
+
+  /** A slave may be promoted while it awaits a snapshot; `confirmed-survives` covers that. */
+  get invariants(): readonly Invariant[] {
+    return this.#scenario.cluster.pair === undefined ? [this.#site.checker.installs] : [];
   }
 
   override host(id: number): BrokerHost {

@@ -104,9 +104,15 @@ export class ReplicaArchive implements OpenedArchive {
       site.checker.verificationBegins(node, file.name);
       return verifyData(file);
     };
-    const mayDiscardLog = parts.context.inbox.mayDiscardLog.bind(parts.context.inbox);
-    parts.context.inbox.mayDiscardLog = async (source) => {
+    const { inbox } = parts.context;
+    const [prepare, mayDiscardLog] = [inbox.prepare.bind(inbox), inbox.mayDiscardLog.bind(inbox)];
+    inbox.prepare = (source) => {
+      site.checker.installs.snapshotNeeded(node);
+      return prepare(source);
+    };
+    inbox.mayDiscardLog = async (source) => {
       this.isDiscardingLog = true;
+      site.checker.installs.snapshotNeeded(node);
       site.checker.discardBegins(node);
       return (this.isDiscardingLog = await mayDiscardLog(source));
     };

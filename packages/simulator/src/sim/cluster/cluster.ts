@@ -113,6 +113,7 @@ export class Cluster<A extends Application = Application> {
         ? null
         : new LastingFault(world, random.fork('lasting fault'), scenario, plan, this.nodes);
     this.#invariants = [
+      ...(this.load.invariants ?? []),
       ...createInvariants(world, this.nodes, this.committed, lost),
       // These assume fixed membership: a replacement reuses an id, and a sole voter needs no
       // responses.

@@ -484,6 +484,19 @@ export const sourceMutations = {
     'a snapshot replaces the log before the replica has the files for it',
     ['broker/src/archive/archive-sync.ts', 'options.inbox.guard = this.#expected;', ''],
   ),
+  'elected-before-install': inArchive(
+    'a replica that awaits a snapshot starts an election, and gets votes',
+    [
+      core('follower'),
+      'replica.effects.needsInstall =',
+      'if (replica.awaits && request.needsInstall) return campaign(replica, true); replica.awaits = replica.effects.needsInstall =',
+    ],
+    [
+      core('vote'),
+      'return covers(request,',
+      'return request.lastIndex + 1 < arguments[0].log.firstIndex || covers(request,',
+    ],
+  ),
   'catalog-not-saved': inArchive('data is deleted before the catalog is in a durable checkpoint', [
     CLEANER,
     'await this.#isDurable(state.appliedIndex)',

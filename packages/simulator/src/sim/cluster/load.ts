@@ -1,5 +1,6 @@
 import { type Entry } from '@raftmq/raft';
 import { type Application, type ApplicationHost } from './application.js';
+import { type Invariant } from './invariants.js';
 import { type SimNode } from './node.js';
 
 /** A workload's counts for the summary of a run. */
@@ -22,6 +23,8 @@ export interface LoadCounts {
 /** A workload: the clients of a cluster, and the checks of what they observe. */
 export interface Load<A extends Application = Application> {
   readonly counts: LoadCounts;
+  /** What the workload requires of Raft, beyond its own invariants. */
+  readonly invariants?: readonly Invariant[];
   /** Creates the persistent part of the application. Called once per node, before anything else. */
   host(node: number): ApplicationHost<A>;
   start(nodes: readonly SimNode<A>[]): void;

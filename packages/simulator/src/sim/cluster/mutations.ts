@@ -223,6 +223,7 @@ export const mutationSeeds: Readonly<Record<Mutation, number>> = {
   'own-limits-only': 42,
   'deleted-before-majority': 0,
   'installed-before-fetch': 46,
+  'elected-before-install': 1202262,
   'catalog-not-saved': 1,
   'deleted-before-snapshot': 2,
   'undecided-file-deleted': 3,
