@@ -300,6 +300,15 @@ export const sourceMutations = {
     'this.#log.watchDamage(() => this.wake());',
     '',
   ]),
+  'gap-not-repaired': inDisks(
+    'a running replica rejects the copies of entries that a damaged index file cannot locate',
+    [log('log-damage'), 'this.#unknownAt(index) ?? segment.gapAt(index)', 'this.#unknownAt(index)'],
+  ),
+  'index-not-rewritten': inDisks('a running replica leaves the index file of a segment damaged', [
+    log('sealed-index'),
+    'if (sidecar === null) return false;',
+    'return false;',
+  ]),
   'discarded-unproven': inDisks('damaged entries are discarded when no peer responds', [
     REPAIR,
     'lacking.length >= majority(voters.length)',

@@ -1,12 +1,19 @@
 /*
  * The storage fault model for log files: flipped bits, zeroed, misdirected and unreadable pages, and
- * truncated and missing segments, on any number of nodes, running or not.
+ * truncated and missing segments, on any number of nodes, running or not. The index files of segments
+ * are derived data, and need no copy.
  *
  * Invariant of the faults: every entry that they touch keeps an intact copy on another node. The
  * group must then lose nothing, and repair every log (R39, R40).
  */
 import { crc32, readInt64, type Prng } from '@raftmq/base';
-import { canRecoverLog, entryEnd, type DamagedRange, type Entry } from '@raftmq/raft';
+import {
+  canRecoverLog,
+  ENTRY_HEADER_SIZE_BYTES,
+  entryEnd,
+  type DamagedRange,
+  type Entry,
+} from '@raftmq/raft';
 import { type SimInode } from '../sim-inode.js';
 import { type World } from '../world.js';
 import { SCRUB_BYTES, type SimNode } from './node.js';
@@ -36,6 +43,8 @@ export class LogDamage {
   readonly #world: World;
   readonly #random: Prng;
   readonly #nodes: readonly SimNode[];
+  /** A repair replaces the file. Null stands for a removed file. */
+  readonly #damagedIndexes = new Map<string, SimInode | null>();
 
   constructor(world: World, random: Prng, nodes: readonly SimNode[]) {
     this.#world = world;
@@ -51,13 +60,37 @@ export class LogDamage {
     if (mayDamageHead && this.#random.withProbability(0.15)) return this.#head(node, files);
     // Recent entries are the ones that elections and replication depend on.
     const recent = this.#random.withProbability(0.5) ? entries.slice(-8) : entries;
-    this.#damage(node, this.#random.pick(recent), false);
+    const entry = this.#random.pick(recent);
+    this.#damage(node, entry, (file) => this.#draw(node, file, entry));
+  }
+
+  /**
+   * Damages the index file of a finished segment, and the headers of up to three consecutive entries
+   * in it. Nothing on the node then has the positions of those entries.
+   */
+  indexAndHeader(node: SimNode): void {
+    const { directory } = node.disk;
+    const files = segmentsOf(node);
+    const indexed = files
+      .slice(0, -1)
+      .filter(({ path }) => directory.inode(`${path}.idx`) !== null);
+    if (indexed.length === 0) return;
+    const file = this.#random.pick(indexed);
+    const end = files[files.indexOf(file) + 1]!.start;
+    const entries = node
+      .heldEntries()
+      .filter(({ position }) => file.start <= position && position < end);
+    if (entries.length === 0) return;
+    this.#index(node, `${file.path}.idx`);
+    const from = this.#random.integer(0, entries.length - 1);
+    for (const entry of entries.slice(from, from + this.#random.integer(1, 3)))
+      this.#damage(node, entry, () => this.#flip(file, entry, ENTRY_HEADER_SIZE_BYTES));
   }
 
   /** Flips a bit in the last entry of a node that has just crashed. */
   lastEntry(node: SimNode): void {
     const entry = node.heldEntries().at(-1);
-    if (entry !== undefined) this.#damage(node, entry, true);
+    if (entry !== undefined) this.#damage(node, entry, (file) => this.#flip(file, entry));
   }
 
   /**
@@ -92,13 +125,18 @@ export class LogDamage {
     const world = this.#world;
     // No repair is due for what retention has deleted on the other nodes.
     const firstIndex = Math.max(...this.#nodes.map(({ log }) => log?.firstIndex ?? 0));
+    const firstPosition = Math.max(...this.#nodes.map(({ log }) => log?.firstPosition ?? 0));
     // After a failed sync, the page cache hides damage from the scrub until it drops the page.
     const isUnrepaired = (node: SimNode, entry: Entry): boolean =>
       entry.index >= firstIndex &&
       node.mayBeDamaged(entry.index) &&
       !node.durable.holds(entry, true);
     const damaged = (): SimNode | undefined =>
-      this.#nodes.find((node) => node.heldEntries().some((entry) => isUnrepaired(node, entry)));
+      this.#nodes.find(
+        (node) =>
+          node.heldEntries().some((entry) => isUnrepaired(node, entry)) ||
+          this.#hasDamagedIndex(node, firstPosition),
+      );
     const logBytes = Math.max(...this.#nodes.map(({ log }) => log?.durablePosition ?? 0));
     const twoPassesMs = (logBytes / SCRUB_BYTES) * core.minElectionTimeoutMs!;
     for (const deadlineMs = world.nowMs + twoPassesMs + livenessMs; damaged() !== undefined;) {
@@ -109,11 +147,19 @@ export class LogDamage {
     }
   }
 
-  #damage(node: SimNode, entry: Entry, isFlip: boolean): void {
+  #hasDamagedIndex(node: SimNode, fromPosition: number): boolean {
+    return segmentsOf(node)
+      .slice(0, -1)
+      .filter(({ start }) => start >= fromPosition)
+      .map(({ path }) => `${path}.idx`)
+      .some((path) => this.#damagedIndexes.get(path) === node.disk.directory.inode(path));
+  }
+
+  #damage(node: SimNode, entry: Entry, faultIn: (file: SegmentFile) => Fault): void {
     const files = segmentsOf(node);
     const file = files.findLast(({ start }) => start <= entry.position);
     if (file === undefined || !node.keeps(entry) || !files.every(hasIntactHead)) return;
-    const fault = isFlip ? this.#flip(file, entry) : this.#draw(node, files, file, entry);
+    const fault = faultIn(file);
     const from = file.start + Math.max(0, fault.fromOffset - HEAD_BYTES);
     let end = file.start + fault.endOffset - HEAD_BYTES;
     // Recovery cannot tell damage in the last batch from a torn write, and truncates the log there.
@@ -132,7 +178,8 @@ export class LogDamage {
     this.#inject(node, fault, lost.at(-1)?.index ?? entry.index);
   }
 
-  #draw(node: SimNode, files: readonly SegmentFile[], file: SegmentFile, entry: Entry): Fault {
+  #draw(node: SimNode, file: SegmentFile, entry: Entry): Fault {
+    const files = segmentsOf(node);
     const random = this.#random;
     const { path, inode } = file;
     const at = this.#offsetIn(file, entry);
@@ -170,7 +217,7 @@ export class LogDamage {
         return rest(`truncated to ${at} bytes`, at, () => inode.cutOff(at));
       case 'remove':
         // Nothing but the first segment says where the log begins. Earlier ones are being deleted.
-        if (file === files[0] || file.start <= (node.log?.firstPosition ?? 0))
+        if (path === files[0]!.path || file.start <= (node.log?.firstPosition ?? 0))
           return this.#flip(file, entry);
         return rest('removed', 0, () => {
           node.disk.directory.unlink(path);
@@ -179,16 +226,31 @@ export class LogDamage {
     }
   }
 
-  #flip(file: SegmentFile, entry: Entry): Fault {
-    const at = this.#offsetIn(file, entry);
+  /** @param withinBytes how much of the entry the fault may hit */
+  #flip(file: SegmentFile, entry: Entry, withinBytes?: number): Fault {
+    const at = this.#offsetIn(file, entry, withinBytes);
     const flipped = Buffer.of(file.inode.read(at, 1)[0]! ^ (1 << this.#random.integer(0, 7)));
     const inject = (): void => file.inode.corrupt(flipped, at);
     const name = `flipped bit in entry ${entry.index}, at ${at} of ${file.path}`;
     return { name, fromOffset: at, endOffset: at + 1, inject };
   }
 
-  #offsetIn({ start }: SegmentFile, { position, frame }: Entry): number {
-    return HEAD_BYTES + position - start + this.#random.integer(0, frame.length - 1);
+  #offsetIn(
+    { start }: SegmentFile,
+    { position, frame }: Entry,
+    withinBytes = frame.length,
+  ): number {
+    return HEAD_BYTES + position - start + this.#random.integer(0, withinBytes - 1);
+  }
+
+  #index({ id, disk }: SimNode, path: string): void {
+    const inode = disk.directory.inode(path)!;
+    const fault = this.#random.pick(['zeroed', 'unreadable', 'removed'] as const);
+    this.#world.note(id, `damage: ${path} ${fault}`);
+    if (fault === 'zeroed') inode.corrupt(Buffer.alloc(inode.sizeBytes), 0);
+    else if (fault === 'unreadable') inode.makeUnreadable(inode.sizeBytes - 1);
+    else disk.directory.setDurably(path, null);
+    this.#damagedIndexes.set(path, disk.directory.inode(path));
   }
 
   /** Zeroes the header or a mark of a segment. The rest of the log must be intact to rebuild it. */

@@ -132,6 +132,8 @@ export const mutationSeeds: Readonly<Record<Mutation, number>> = {
   'discarded-unproven': 39,
   'damaged-leader-stays': 1872,
   'damage-forgotten': 7,
+  'gap-not-repaired': 5,
+  'index-not-rewritten': 5,
   'decommissioned-too-soon': 2,
   'deleted-topics-kept': 2,
   'deletions-unheard': 0,

@@ -191,6 +191,8 @@ export class Nemesis {
           this.#later(lengthMs, () => node.boot());
         }
         return;
+      case 'index-damage':
+        return this.damage.indexAndHeader(victim);
       case 'damaged-last-entry':
         return this.#loseBehind(lengthMs, (node) => {
           node.kill();

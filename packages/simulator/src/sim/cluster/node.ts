@@ -497,6 +497,8 @@ export class SimNode<A extends Application = Application> implements WatchedNode
         retentionMs: 72 * 3_600_000,
         retentionBytes: 0,
       },
+      // A cached block would hide the damage of its index file.
+      indexBlocksMax: scenario.faults.includes('index-damage') ? 1 : undefined,
       // The log reports a rebuilt header or index file only in this way.
       logger: { ...logger, warn: (_, text) => text.startsWith('damaged') && this.#foundDamage() },
       clock,
@@ -670,8 +672,10 @@ export class SimNode<A extends Application = Application> implements WatchedNode
       const verify = async (): Promise<number> => {
         let at = Math.max(fromPosition, log.firstPosition);
         const end = at + SCRUB_BYTES;
-        while (!this.#stopping && at < Math.min(end, log.durablePosition))
+        while (!this.#stopping && at < Math.min(end, log.durablePosition)) {
+          if (scenario.faults.includes('index-damage')) await log.restoreFiles(at);
           at = await log.verify(at, SCRUB_BYTES);
+        }
         return at;
       };
       verify().then(

@@ -86,11 +86,16 @@ export function withDamagedTail(scenario: Scenario, random: Prng): Scenario {
   return biased({ ...scenario, leaderStays: false }, random.pick(TAIL_BIASES));
 }
 
-/** Adds damage on all nodes to the faults, except to those that could take the last intact copy. */
+/**
+ * Adds damage on all nodes to the faults, except to those that could take the last intact copy. In
+ * every fifth seed, it also hits the index files of segments.
+ */
 export function withLogDamage(scenario: Scenario): Scenario {
   const losing: readonly FaultKind[] = ['old-copy', 'lose-state', 'power-loss-behind'];
   const others = scenario.faults.filter((kind) => !losing.includes(kind));
-  const damage = Array<FaultKind>(Math.max(1, others.length)).fill('log-damage');
+  const kinds: FaultKind[] =
+    scenario.seed % 5 === 0 ? ['log-damage', 'index-damage'] : ['log-damage'];
+  const damage = kinds.flatMap((kind) => Array<FaultKind>(Math.max(1, others.length)).fill(kind));
   return {
     ...scenario,
     leaderStays: false,

@@ -36,7 +36,12 @@ const linkFaultKinds = ['narrow-link'] as const;
 /** Drawn when the leader must stay: it can tolerate one stalled follower. */
 const stableLeaderFaultKinds = ['stall-follower'] as const;
 /** Only in the `disks` workload; see log-damage.ts. */
-const damageFaultKinds = ['log-damage', 'damaged-last-entry', 'damaged-uncommitted-entry'] as const;
+const damageFaultKinds = [
+  'log-damage',
+  'index-damage',
+  'damaged-last-entry',
+  'damaged-uncommitted-entry',
+] as const;
 export type FaultKind =
   | (typeof damageFaultKinds)[number]
   | (typeof faultKinds)[number]
