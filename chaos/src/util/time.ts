@@ -4,7 +4,6 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorText } from '@raftmq/base';
-import { type Span } from '../history/events.js';
 
 const POLL_INTERVAL_MS = 100;
 
@@ -42,7 +41,10 @@ export async function until<T>(
  * Reports each time that this process ran no timer for more than `minMs`.
  * @returns a function that stops the reports
  */
-export function watchForStalls(minMs: number, report: (stall: Span) => void): () => void {
+export function watchForStalls(
+  minMs: number,
+  report: (stall: { fromMs: number; toMs: number }) => void,
+): () => void {
   let toMs = nowMs();
   const timer = setInterval(() => {
     const fromMs = toMs;

@@ -1,12 +1,11 @@
 /* The links between the servers of `raftmq chaos`. */
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { beforeEach, expect, test } from '@jest/globals';
 import { loopbackPortIsFree, PortAllocator } from '@raftmq/cli';
 import { Network } from '../../../chaos/src/machines/network.js';
 import { CHECKOUT } from '../../checkout.js';
+import { autoClose, temporaryDirectory } from '../../harness/index.js';
 
 /** Listens on its first port, and exits with code 0 when it reaches itself through the second. */
 const CALL_ITSELF = `
@@ -15,14 +14,14 @@ const CALL_ITSELF = `
   net.createServer((socket) => socket.on('data', () => process.exit(0)).on('close', () => process.exit(3)))
     .listen(port, '127.0.0.1', () => net.connect(relayPort, '127.0.0.1').write('x'));`;
 
-let directory: string;
 let network: Network;
 let ports: number[];
-const [caller, callee] = [{ name: 'caller' }, { name: 'callee' }];
+const caller = { name: 'caller' };
+const callee = { name: 'callee' };
 
 beforeEach(async () => {
-  directory = mkdtempSync(join(tmpdir(), 'raftmq-relay-'));
-  network = new Network(join(CHECKOUT, 'packages/cli/bundle/chaos-relay.js'), 1, directory);
+  const program = join(CHECKOUT, 'packages/cli/bundle/chaos-relay.js');
+  network = autoClose(new Network(program, 1, temporaryDirectory()));
   const machine = {
     switches: { divert: (...diverted: number[]) => void (ports = diverted) },
     kill: () => Promise.resolve(),
@@ -30,11 +29,6 @@ beforeEach(async () => {
   const port = await new PortAllocator(loopbackPortIsFree, Math.random).any();
   await network.attach({ ...machine, ...caller, ports: [] });
   await network.attach({ ...machine, ...callee, ports: [port] });
-});
-
-afterEach(async () => {
-  await network.close();
-  rmSync(directory, { recursive: true });
 });
 
 /** Blocks this process, as the checkers block the test runner. */
