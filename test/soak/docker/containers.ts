@@ -37,7 +37,8 @@ export async function buildImage(): Promise<string> {
 }
 
 /**
- * Starts `deploy/compose.yaml` and waits until it is healthy. All of it is removed when this process ends.
+ * Starts `deploy/compose.yaml` and waits until it is healthy. All of it is removed when this process ends;
+ * after a failure, the end of each container's log is printed first.
  * @param args for `up`, such as services
  * @param overrides further Compose files
  */
@@ -62,7 +63,11 @@ export async function composeUp(
       cwd: CHECKOUT,
     });
   down();
-  process.on('exit', down);
+  process.on('exit', (code) => {
+    if (code !== 0)
+      spawnSync('docker', [...compose, 'logs', '--tail=50'], { cwd: CHECKOUT, stdio: 'inherit' });
+    down();
+  });
   for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => process.exit(1));
   await docker(...compose, 'up', '--wait', ...args);
 }
