@@ -1,4 +1,9 @@
-/* The largest message, on three replicas with segments that are smaller than the message. */
+/*
+ * The largest message, on three replicas with segments that are smaller than the message.
+ *
+ * A broker spends up to 200 ms of CPU time on this message in one turn of its event loop. With a third
+ * of a core for the whole test, such a turn outlasts the leader's lease, and sends time out.
+ */
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import { crc32, gzipSync, inflateSync } from 'node:zlib';

@@ -9,6 +9,8 @@
  * image, which needs no container registry. `--dashboard` also starts and checks Prometheus and
  * Perses, whose images it pulls; with `REWRITE=1`, it regenerates the Perses dashboard. Exits with
  * code 0 only if no acknowledged message is missing.
+ *
+ * The containers need a third of a core to start within the `start_period` of their health checks.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
