@@ -107,7 +107,8 @@ async function main(): Promise<void> {
         group: 'lite-bench',
         subscriptions: { parent: '*' },
         liteTopics: true,
-        awaitMs: 1_000,
+        // One empty response ends the consumer, so a busy machine must not cause one.
+        awaitMs: 20_000,
       });
       await consumer.start();
       const names = Array.from({ length: Math.min(perClient, topics - from) }, (_, i) =>

@@ -11,6 +11,7 @@
 import { parseArgs } from 'node:util';
 import { BUDGETS } from '../budgets.js';
 import { type Cluster } from '../harness/index.js';
+import { median } from '../percentile.js';
 import { say } from '../say.js';
 import { usedMib, withLimitedCluster } from './cgroups.js';
 import { FLOODS } from './floods.js';
@@ -21,7 +22,9 @@ const CORES = 0.3;
 /** The log is kept short, as it would fill any disk. In audit mode, each request is checked. */
 const SETTINGS = { retentionBytes: '1GiB', segmentSizeBytes: '128MiB', accessControl: 'audit' };
 const TOPIC = 'bench';
-const CALM = '20s';
+/** The throughput without overload is the median of this many runs. */
+const CALM_RUNS = 3;
+const CALM_DURATION = '10s';
 /** The variation between two runs on one machine. */
 const AFTERWARDS_FRACTION_MIN = BUDGETS.afterOverloadRatePercentMin / 100;
 /** A higher ratio means that the baseline was slowed down, so the overload was too small. */
@@ -52,8 +55,18 @@ async function refusals(cluster: Cluster): Promise<number> {
 async function run(cluster: Cluster): Promise<void> {
   const { endpoints } = cluster;
   const load = { endpoints, topic: TOPIC, size: values.size, ...BODIES_ONLY };
-  await bench('produce', { ...load, duration: '10s' });
-  const before = (await bench('produce', { ...load, duration: CALM })).messagesPerSecond;
+  const produce = () => bench('produce', { ...load, duration: CALM_DURATION });
+  const calm = async () => {
+    const runs = [];
+    for (let i = 0; i < CALM_RUNS; i++) runs.push(await produce());
+    return {
+      failed: runs.reduce((total, one) => total + one.failed, 0),
+      messagesPerSecond: median(runs.map((one) => one.messagesPerSecond)),
+    };
+  };
+  // The first run warms up the brokers.
+  await produce();
+  const before = (await calm()).messagesPerSecond;
   const [rate, seconds] = [Math.ceil(2 * before), Number(values.seconds)];
   say(`it carries ${before} messages/s of ${values.size} bytes; now ${rate}/s for ${seconds} s`);
 
@@ -79,7 +92,7 @@ async function run(cluster: Cluster): Promise<void> {
   verdict(refused > 0, `the brokers counted ${refused} refusals`);
 
   await compareReplicas(endpoints);
-  const { failed, messagesPerSecond } = await bench('produce', { ...load, duration: CALM });
+  const { failed, messagesPerSecond } = await calm();
   verdict(
     failed === 0 &&
       messagesPerSecond >= AFTERWARDS_FRACTION_MIN * before &&
