@@ -12,7 +12,7 @@
  */
 
 export { type ChangeRefusal } from './core/changes.js';
-export { raftCoreConfig, raftCoreSettings, type RaftCoreConfig } from './core/config.js';
+export { raftCoreSettings, type RaftCoreConfig } from './core/config.js';
 export {
   ENTRY_HEADER_SIZE_BYTES,
   ENTRY_SIZE_BYTES_MAX,
