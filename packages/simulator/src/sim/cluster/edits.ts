@@ -302,7 +302,11 @@ export const sourceMutations = {
   ]),
   'gap-not-repaired': inDisks(
     'a running replica rejects the copies of entries that a damaged index file cannot locate',
-    [log('log-damage'), 'this.#unknownAt(index) ?? segment.gapAt(index)', 'this.#unknownAt(index)'],
+    [
+      log('log-damage'),
+      'this.headerlessAt(index) ?? segment.gapAt(index)',
+      'this.headerlessAt(index)',
+    ],
   ),
   'index-not-rewritten': inDisks('a running replica leaves the index file of a segment damaged', [
     log('sealed-index'),
