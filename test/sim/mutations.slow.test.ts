@@ -2,8 +2,7 @@
 import { expect, test } from '@jest/globals';
 import { RAFTMQ, runNode } from '../harness/index.js';
 
-/** `npm run check` runs these tests at the lowest CPU priority. */
-const TIMEOUT_MS = 3_600_000;
+const TIMEOUT_MS = 600_000;
 const inject = (names: string, seeds: number) =>
   runNode([RAFTMQ, 'sim', '--mutation', names, '--seeds', String(seeds)], TIMEOUT_MS);
 
