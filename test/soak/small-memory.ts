@@ -17,6 +17,7 @@ import { Producer } from '@raftmq/client';
 import { useOf } from '../bench/peers/processes.js';
 import { BUDGETS } from '../budgets.js';
 import { type Cluster, type ClusterNode } from '../harness/index.js';
+import { median } from '../percentile.js';
 import { say } from '../say.js';
 import { usedMib, withLimitedCluster } from './cgroups.js';
 import { bench, BODIES_ONLY, secondsSince, verdict, type BenchResult } from './programs.js';
@@ -90,7 +91,7 @@ async function checkSmallestLimit(cluster: Cluster, rounds: number): Promise<voi
   let isOver = false;
   const refusal = longestRefusalSeconds(endpoints, () => isOver);
   const common = { endpoints, topic: 'bench', duration: `${LOAD_SECONDS}s` };
-  const peaksMib: number[] = [];
+  const roundsMib: number[][] = [];
   let readCount = 0;
   try {
     for (let round = 0; round < rounds; round++) {
@@ -112,7 +113,7 @@ async function checkSmallestLimit(cluster: Cluster, rounds: number): Promise<voi
         );
         if (cluster.brokers().some(({ isRunning }) => !isRunning)) return;
       }
-      peaksMib.push(Math.max(...roundMib));
+      roundsMib.push(roundMib);
     }
   } finally {
     isOver = true;
@@ -122,10 +123,11 @@ async function checkSmallestLimit(cluster: Cluster, rounds: number): Promise<voi
     seconds <= BUDGETS.smallMemoryRefusalSecondsMax,
     `the longest refusal took ${seconds.toFixed(1)} s`,
   );
-  // The first round fills the caches.
+  // The first round fills the caches. A single peak depends on when garbage is collected.
+  const percents = roundsMib.at(-1)!.map((mib, i) => 100 * (mib / roundsMib[1]![i]! - 1));
   verdict(
-    100 * (peaksMib.at(-1)! / peaksMib[1]! - 1) <= BUDGETS.brokerMemoryGrowthPercentMax,
-    `the peak memory of each round: ${peaksMib.join(', ')} MiB`,
+    median(percents) <= BUDGETS.brokerMemoryGrowthPercentMax,
+    `since the second round, the peak memory of the loads grew by ${percents.map((one) => `${one.toFixed(1)}%`).join(', ')}`,
   );
   await checkArchive(cluster);
   verdict(readCount > 0, `${readCount} messages of the backlog were pulled`);
