@@ -29,6 +29,10 @@ it('seed 500173: a fault damages an entry between its sync and its early acknowl
   await expectClean('disks', 500173);
 });
 
+it('seed 798865413: an unreadable page holds only zeros of an entry', async () => {
+  await expectClean('disks', 798865413);
+});
+
 it('seed 9000029: retention deletes the damage that is about to be discarded', async () => {
   await expectClean('disks', 9000029);
 });

@@ -13,15 +13,15 @@ export function isMediaError(error: unknown): boolean {
 
 /**
  * Like `DiskFile.read`, but returns zeros for the pages that the disk cannot read, which then fail
- * their checksums.
- * @param unreadable called for each such page
+ * their checksums, unless the pages held only zeros.
+ * @param unreadable called for each such page, with the file offsets of the part that was requested
  */
 export async function readOrZeros(
   file: DiskFile,
   offset: number,
   lengthBytes: number,
   scratch?: Buffer,
-  unreadable?: (error: unknown) => void,
+  unreadable?: (error: unknown, fromOffset: number, endOffset: number) => void,
 ): Promise<Buffer> {
   try {
     return await file.read(offset, lengthBytes, scratch);
@@ -35,7 +35,7 @@ export async function readOrZeros(
       (await file.read(offset + at, Math.min(pageBytes, bytes.length - at))).copy(bytes, at);
     } catch (error) {
       if (!isMediaError(error)) throw error;
-      unreadable?.(error);
+      unreadable?.(error, offset + at, offset + at + pageBytes);
     }
     at += pageBytes;
   }

@@ -1,7 +1,14 @@
 import * as fs from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from '@jest/globals';
-import { entryEnd, entryType, sealTombstone, type Entry, type EntryId } from '@raftmq/raft';
+import {
+  entryEnd,
+  entryType,
+  sealEntry,
+  sealTombstone,
+  type Entry,
+  type EntryId,
+} from '@raftmq/raft';
 import { makeEntries, makeEntriesBehind } from '../testing/entries.js';
 import { type CommitLog } from './commit-log.js';
 import { HEADER_COPY_OFFSET, SEGMENT_HEAD_SIZE_BYTES as HEAD } from './segment-head.js';
@@ -71,6 +78,27 @@ it('finds a hole again after its segment was closed', async () => {
   const reopened = await fixture.open();
   expect([indexes(reopened), reopened.isIncomplete]).toEqual(['12-13', true]);
   await reopened.close();
+});
+
+it('writes an entry again whose unreadable page holds only zeros, which pass the checksum', async () => {
+  const meta = { ...entry(1), recordCount: 1 };
+  const entries = [sealEntry(Buffer.alloc(entry(1).frame.length), meta), entry(2)];
+  let log = await fixture.open();
+  await log.append(entries);
+  await log.close();
+  const disk = new RecordingDisk();
+  log = await fixture.open({}, disk);
+  disk.unreadableOffset = offsetOf(1) + 6_000;
+  // A write makes the disk replace the sector.
+  disk.failAt = (note) => {
+    if (note.startsWith('write ')) disk.unreadableOffset = -1;
+    return false;
+  };
+  await scrub(log);
+  expect(indexes(log)).toBe('1-1');
+  await scrub(log);
+  expect([log.damage, frames(log.read(1, 2, Infinity))]).toEqual([[], frames(entries)]);
+  await log.close();
 });
 
 describe('damage in an open log', () => {
