@@ -185,7 +185,7 @@ function parse(argv: readonly string[]): SimArguments | string {
     throw new Error('--seed cannot be used with --seeds or --from');
   }
   const named = mutationsOf(values.mutation, workload);
-  const mutation = named.length === 1 ? named[0]! : null;
+  const mutation = named.length === 1 && values.mutation !== 'all' ? named[0]! : null;
   const tested = mutation === null ? named : [];
   const trace = values.trace === 'true';
   const json = values.json === 'true';
