@@ -415,6 +415,11 @@ export const sourceMutations = {
     'a promoted slave accepts offsets from the lost history',
     [PULLS, '#divergedAtMs() {', '#divergedAtMs() { return null;'],
   ),
+  'recall-not-stored': inBroker('a recall succeeds without an entry in the log', [
+    'broker/src/leader/timers/recalls.ts',
+    'await records.command({ kind: "recall-timer", dueMs: name.dueMs, id: name.id });',
+    '',
+  ]),
   'retries-inherited': withRemoting("a deleted group's retries go to the next group of that name", [
     'broker/src/leader/metadata/group-behavior.ts',
     'return [retryTopic(group), ...;',

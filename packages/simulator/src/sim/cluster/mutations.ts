@@ -184,6 +184,7 @@ export const mutationSeeds: Readonly<Record<Mutation, number>> = {
   'receipts-unsigned': 0,
   'renewals-ignored': 9,
   'retention-by-wall-clock': 35,
+  'recall-not-stored': 1,
   'retries-inherited': 3,
   'run-offset-shared': 30,
   'run-tags-dropped': 4,
