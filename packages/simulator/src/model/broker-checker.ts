@@ -197,9 +197,6 @@ export class BrokerChecker {
   recalled(messageId: string): void {
     const timers = this.oracle.timers.of(messageId);
     if (timers.some((timer) => timer.state === 'recalled')) return;
-    // A promotion has lost the message. The broker cannot tell that from a repeated recall.
-    const isStored = timers.length + this.oracle.places(messageId).length > 0;
-    if (!isStored && this.sends.known(messageId)?.acked === false) return;
     this.#violate(
       'recall',
       `${messageId} counts as recalled, but its timers are ${timers.map((timer) => timer.state).join(', ') || 'none'}`,

@@ -58,14 +58,12 @@ export class BackedByMajority implements Invariant {
       );
   }
 
-  ackedEarly(node: WatchedNode, entry: Entry): void {
-    const { id, durable } = node;
+  ackedEarly({ id, durable }: WatchedNode, entry: Entry): void {
     const { nowMs } = this.#world;
     const { core, driver } = this.#scenario;
     const wrong = (reason: string): void =>
       this.#world.violate(this.name, `n${id} acknowledges entry ${entry.index} ${reason}`);
-    if (!durable.holds(entry) && !node.mayBeDamaged(entry.index))
-      wrong('before it is on its own disk');
+    if (!durable.holds(entry)) wrong('before it is on its own disk');
     if (nowMs - this.#ofMost(id, 'lastMs') > core.leaseMs! * PACE) wrong('after its lease expired');
     const lacking = this.#ofMost(id, 'matchIndex') + 1;
     const lagMs = nowMs - (this.#sealedMs.get(keyOf(entry.term, lacking)) ?? nowMs);
