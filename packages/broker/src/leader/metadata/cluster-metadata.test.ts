@@ -150,6 +150,29 @@ describe('topics and consumer groups of several broker groups', () => {
     expect(served(a)).toBe(served(b));
   });
 
+  test('a change succeeds while the previous one arrives from a broker group with a higher clock', async () => {
+    const put = (at: ServiceFixture, value: string): Promise<void> =>
+      at.service.cluster.put('setting/limit', Buffer.from(value));
+    for (const value of ['1', '2', '3']) await put(b, value);
+    a.node.hold = true;
+    const done = Promise.all([sendRecords(b, a), put(a, '4')]);
+    a.node.hold = false;
+    a.node.commit();
+    await done;
+    await agree(a, b);
+    for (const { service } of [a, b])
+      expect(service.cluster.table.value('setting/limit')?.toString()).toBe('4');
+  });
+
+  test('of two concurrent changes at one broker group, the one without effect fails', async () => {
+    a.node.hold = true;
+    const puts = ['1', '2'].map((value) => a.service.cluster.put('setting/a', Buffer.from(value)));
+    a.node.hold = false;
+    a.node.commit();
+    const outcomes = await Promise.allSettled(puts);
+    expect(outcomes.map(({ status }) => status)).toEqual(['fulfilled', 'rejected']);
+  });
+
   test('a restarted replica assigns the same versions as one that created the topics', async () => {
     const versions = async (names: readonly string[]): Promise<unknown[]> => {
       const { service } = await ServiceFixture.start();

@@ -76,12 +76,17 @@ export class ClusterMetadata {
         'PRECONDITION_FAILED',
         'this broker group has not joined its cluster yet; see "raftmq doctor"',
       );
-    await this.merge([newRecord(table, key, value)], 0);
-    if (table.value(key)?.toString('hex') !== value?.toString('hex'))
-      throw new MqError(
-        'PRECONDITION_FAILED',
-        `${key} was changed by a concurrent request; try again`,
-      );
+    // A record from another broker group can be older than this request and still have a higher
+    // version, because their clocks differ. The second write is newer than that record.
+    for (let attempt = 0; attempt < 2; attempt++) {
+      await this.merge([newRecord(table, key, value)], 0);
+      if (table.value(key)?.toString('hex') === value?.toString('hex')) return;
+      if (table.row(key)?.record.version.brokerGroup === table.brokerGroup) break;
+    }
+    throw new MqError(
+      'PRECONDITION_FAILED',
+      `${key} was changed by a concurrent request; try again`,
+    );
   }
 
   /** Commits records created by this leader, and triggers their immediate propagation. */
