@@ -34,6 +34,10 @@ it('a slave has unnoticed damage in one of the files that a merged file replaces
   await expectClean('archive', 500032);
 });
 
+it('a producer recalls an unconfirmed message that a promotion has lost', async () => {
+  await expectClean('archive', 798865420);
+});
+
 it('a seed of the archive repeats exactly', async () => {
   const { hash } = await expectClean('archive', 0);
   expect((await expectClean('archive', 0)).hash).toBe(hash);

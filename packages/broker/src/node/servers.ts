@@ -404,6 +404,7 @@ export class Servers {
     const { storeHost } = addresses;
     const queries = { ...queues, log: messaging.log, messageIndex, settings, clock, storeHost };
     const stored = (this.#stored = new MessageQueries(queries));
+    messaging.timers.history = stored;
     const progress = new ConsumerProgress(replica, messaging);
     return {
       ...parts,

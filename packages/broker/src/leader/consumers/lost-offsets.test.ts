@@ -1,8 +1,10 @@
 import { beforeEach, expect, test } from '@jest/globals';
-import { createPrng } from '@raftmq/base';
+import { createPrng, defaultsOf } from '@raftmq/base';
 import { ALL_MESSAGES, storedBody } from '@raftmq/protocol';
 import { ENTRY_HEADER_SIZE_BYTES, entryType, sealEntry, type Entry } from '@raftmq/raft';
 import { codeOf, ServiceFixture, testMessage } from '../../testing/service-fixture.js';
+import { brokerSettings } from '../../config/settings.js';
+import { MessageQueries } from '../query/message-queries.js';
 import { type PullClient } from './client-kind.js';
 import { ABSENT_MS } from './timings.js';
 
@@ -153,6 +155,29 @@ test('the handle of a lost delayed message does not recall another with the same
   expect(await codeOf(a.service.timers.recall('T', lost))).toBe('RECALL_FAILED');
   expect(await a.service.timers.recall('T', kept)).toBe('id-kept');
   expect(a.state.tables.timers.pending).toBe(1);
+});
+
+test('the recall of a lost delayed message fails, and that of a recalled one succeeds again', async () => {
+  const send = async (body: string, delayMs: number): Promise<string> => {
+    const bornTimestampMs = a.clock.wallMs();
+    const deliveryTimestampMs = bornTimestampMs + delayMs;
+    const message = { ...testMessage(body, { bornTimestampMs }), deliveryTimestampMs };
+    return (await a.service.sends.send('T', [message])).outcomes![0]!.recallHandle;
+  };
+  const kept = await send('kept', 60_000);
+  const lost = await lose(() => send('lost', 70_000));
+  await send('new', 80_000);
+  const { log } = a.service;
+  const entries = a.node.log.read(1, a.node.log.lastIndex);
+  const positions = entries.map(({ position }) => position).reverse();
+  a.service.timers.history = new MessageQueries({
+    ...{ tables: a.state.tables, consumeQueues: a.service.queues, log, clock: a.clock },
+    settings: defaultsOf(brokerSettings),
+    // The query verifies each candidate against the log.
+    messageIndex: { find: () => Promise.resolve({ positions, missingBytes: 0 }) },
+  });
+  expect(await codeOf(a.service.timers.recall('T', lost))).toBe('RECALL_FAILED');
+  for (let i = 0; i < 2; i++) expect(await a.service.timers.recall('T', kept)).toBe('id-kept');
 });
 
 test('a skipped entry diverges at the first term that does not depend on it', async () => {

@@ -12,6 +12,8 @@ export interface RecallsOptions extends Pick<LeaderContext, 'tables' | 'state' |
   readonly records: RecordsProposer;
   readonly probe: TimerProbe;
   readonly recallEnable: boolean;
+  /** Whether the log shows that this message was stored and then recalled. */
+  readonly wasRecalled: (topic: string, timer: RecallHandle) => Promise<boolean>;
   /** Called when a recall is committed. */
   readonly recalled: (timer: StoredTimer) => void;
   /** Called when a claimed timer is pending again. */
@@ -62,17 +64,20 @@ export class Recalls {
     return timer.messageId;
   }
 
-  /** A new timer can have the id and the due time of one that was lost. */
+  /** A new timer can have the id and the due time of a lost one, and a missing one may be lost. */
   async #requireSameMessage(topic: string, timer: RecallHandle): Promise<void> {
-    const { tables, probe } = this.#options;
+    const { tables, probe, wasRecalled } = this.#options;
     const { dueMs, timerId, messageId } = timer;
     if (timerId <= tables.timers.lastId) {
       const row = await tables.cold.get(timerKey(dueMs, timerId));
-      if (row === null || (storedMessageId(row) === messageId && storedTopic(row) === topic))
-        return;
+      const isKnown =
+        row === null
+          ? await wasRecalled(topic, timer)
+          : storedMessageId(row) === messageId && storedTopic(row) === topic;
+      if (isKnown) return;
     }
     probe.recallsFailed++;
-    throw delivered('the message was lost in a promotion or a restore');
+    throw delivered('the message was already delivered, or lost in a promotion or a restore');
   }
 
   /** Returns null until the log has the secret that signs the handles. */

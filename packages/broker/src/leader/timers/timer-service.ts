@@ -72,6 +72,11 @@ const IN_FLIGHT_BYTES_MAX = 4 * BATCH_BYTES_MAX;
 const SLEEP_MS_MAX = 1_000;
 const RETRY_MS = 100;
 
+/** See `MessageQueries.timersOf`. */
+interface TimerHistory {
+  timersOf(topic: string, messageId: string, aboutMs: number): Promise<TimerName[] | null>;
+}
+
 /** Timers of one proposal. */
 interface FiringBatch {
   readonly timers: readonly WaitingTimer[];
@@ -90,6 +95,8 @@ interface FiringBatch {
 export class TimerService {
   readonly probe: TimerProbe = createTimerProbe();
   readonly shares: TimerShares;
+  /** Searches the log. Without it, a repeated recall fails after a promotion or a restore. */
+  history: TimerHistory | null = null;
   readonly #options: TimerServiceOptions;
   readonly #window: TimerWindow;
   readonly #recalls: Recalls;
@@ -124,6 +131,8 @@ export class TimerService {
       window: this.#window,
       probe: this.probe,
       recallEnable: settings.recallEnable,
+      wasRecalled: async (topic, { messageId, dueMs }) =>
+        (await this.history?.timersOf(topic, messageId, dueMs))?.length === 0,
       recalled: (timer) => this.#byTopic?.over(timer),
       released: () => this.#scheduleCheck(),
     });
