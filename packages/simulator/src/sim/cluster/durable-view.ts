@@ -28,6 +28,8 @@ export class DurableView {
   /** Cached for the directory version `#namesVersion`. */
   #segments: readonly Segment[] = [];
   #namesVersion = -1;
+  /** By index: the term of each entry that was durable when a fault could damage it. */
+  readonly #termsBeforeDamage = new Map<number, number>();
 
   constructor(
     disk: SimDisk,
@@ -58,6 +60,16 @@ export class DurableView {
     return isCacheEnough
       ? this.#disk.isWritten(path, offset, entry.frame)
       : this.#disk.isDurable(path, offset, entry.frame);
+  }
+
+  /** Call before a fault that may destroy `entry`. */
+  beforeDamage(entry: Entry): void {
+    if (this.holds(entry)) this.#termsBeforeDamage.set(entry.index, entry.term);
+  }
+
+  /** Whether `entry` is durable, or was durable until a fault damaged it. */
+  hasStored(entry: Entry): boolean {
+    return this.holds(entry) || this.#termsBeforeDamage.get(entry.index) === entry.term;
   }
 
   /** Whether the deletion of the segment with `entry` has begun. */

@@ -175,6 +175,7 @@ export class LogDamage {
     const knowsPeers = this.#nodes.length === 1 || knowsPeersWithout(node, lost);
     if (!knowsPeers || !node.allowLogLoss(lost, hasCopy)) return;
     if (reachesTail) node.mayTruncateFrom(lost[0]?.index ?? entry.index);
+    for (const one of lost) node.durable.beforeDamage(one);
     this.#inject(node, fault, lost.at(-1)?.index ?? entry.index);
   }
 

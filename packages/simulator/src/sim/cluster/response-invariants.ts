@@ -63,7 +63,7 @@ export class BackedByMajority implements Invariant {
     const { core, driver } = this.#scenario;
     const wrong = (reason: string): void =>
       this.#world.violate(this.name, `n${id} acknowledges entry ${entry.index} ${reason}`);
-    if (!durable.holds(entry)) wrong('before it is on its own disk');
+    if (!durable.hasStored(entry)) wrong('before it is on its own disk');
     if (nowMs - this.#ofMost(id, 'lastMs') > core.leaseMs! * PACE) wrong('after its lease expired');
     const lacking = this.#ofMost(id, 'matchIndex') + 1;
     const lagMs = nowMs - (this.#sealedMs.get(keyOf(entry.term, lacking)) ?? nowMs);
