@@ -25,6 +25,14 @@ it('seed 2014: only a replica that has lost the next entry has the copy for a lo
   await expectClean('disks', 2014);
 });
 
+it('seed 500173: a fault damages an entry between its sync and its early acknowledgment', async () => {
+  await expectClean('disks', 500173);
+});
+
+it('seed 798865783: only the new replica of a growing pair has the lost end of the log', async () => {
+  await expectClean('disks', 798865783);
+});
+
 it('seed 798865413: an unreadable page holds only zeros of an entry', async () => {
   await expectClean('disks', 798865413);
 });

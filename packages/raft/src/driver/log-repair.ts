@@ -209,18 +209,23 @@ export class LogRepair {
 
   get #hasWork(): boolean {
     // Retention may have deleted the last hole of an incomplete log, which must then be reopened.
-    return this.#log.damage.length > 0 || this.#log.isIncomplete || this.#tailSource !== null;
+    return this.#log.damage.length > 0 || this.#log.isIncomplete || this.#mayLackTail;
   }
 
-  /** The slave, if this replica is a master. Its log is a prefix of this log as it was (R33). */
-  get #slave(): NodeId | null {
-    const { id, slave } = this.#options.core();
-    return slave === null || slave.id === id ? null : slave.id;
+  /**
+   * If this replica is a master: its slave, and a replica that is being added to the pair. Their logs
+   * are prefixes of this log as it was (R33).
+   */
+  get #copyHolders(): readonly NodeId[] {
+    const { id, slave, voters, members } = this.#options.core();
+    if (slave === null || slave.id === id) return [];
+    const isSoleVoter = voters.length === 1 && voters[0] === id;
+    return isSoleVoter ? members.map((one) => one.id).filter((one) => one !== id) : [slave.id];
   }
 
-  /** The slave, while this master may have lost entries. No leader would send them again. */
-  get #tailSource(): NodeId | null {
-    return this.#options.core().recovery === 'log-unverified' ? this.#slave : null;
+  /** Whether this master may have lost entries. No leader would send them again. */
+  get #mayLackTail(): boolean {
+    return this.#options.core().recovery === 'log-unverified' && this.#copyHolders.length > 0;
   }
 
   #schedule(delayMs: number): void {
@@ -250,7 +255,7 @@ export class LogRepair {
       if (!log.isIncomplete) await log.verify(range.fromPosition, 1);
       let count = await this.#repairRange(range, repairedCount === 0 || !log.isIncomplete);
       if (count + repairedCount === 0 && log.isIncomplete && !this.#mustReopen) {
-        count = await this.#repairFromSlave(range);
+        count = await this.#repairWithoutAnchor(range);
         this.#mustReopen = count > 0;
       }
       if (count === 0 && !this.#mustReopen) count = await this.#repairCopy(this.#inferCopy(range));
@@ -304,48 +309,51 @@ export class LogRepair {
     );
   }
 
-  /** Appends the entries that the slave has after the end of this log (R40). */
+  /** Appends the entries that a follower of this master has after the end of this log (R40). */
   async #restoreTail(): Promise<void> {
     const log = this.#log;
-    while (this.#tailSource !== null) {
+    while (this.#mayLackTail) {
       const fromIndex = log.lastIndex + 1;
       const { term } = this.#options.core();
-      const entries = await this.#fetchFromSlave(fromIndex, Number.MAX_SAFE_INTEGER, term);
-      if (entries === null || this.#isStopped || this.#tailSource === null) return;
+      const entries = await this.#fetchOwnEntries(fromIndex, Number.MAX_SAFE_INTEGER, term);
+      if (entries === null || this.#isStopped || !this.#mayLackTail) return;
       if (entries[0]!.position !== log.endPosition) return;
       this.#mustReopen = true;
       await log.append(entries);
       this.#options.logger.warn(
         { fromIndex, count: entries.length },
-        'end of the log restored from the slave',
+        'end of the log restored from another replica',
       );
     }
   }
 
   /** Fetches entries without an anchor: this master wrote them, in any term up to `termMax`. */
-  async #fetchFromSlave(
+  async #fetchOwnEntries(
     fromIndex: number,
     throughIndex: number,
     termMax: number,
   ): Promise<Entry[] | null> {
     const termMin = this.#log.termAt(fromIndex - 1);
     if (isPromotedSince(termMin, termMax)) return null;
-    for (let anchorTerm = termMax; anchorTerm >= termMin && this.#slave !== null; anchorTerm--) {
-      const wanted = { fromIndex, throughIndex, anchorIndex: throughIndex, anchorTerm };
-      const result = await this.#fetch(this.#slave, wanted);
-      if (result === null || Array.isArray(result)) return result;
-    }
+    for (const peer of this.#copyHolders)
+      for (let anchorTerm = termMax; anchorTerm >= termMin; anchorTerm--) {
+        if (!this.#copyHolders.includes(peer)) return null;
+        const wanted = { fromIndex, throughIndex, anchorIndex: throughIndex, anchorTerm };
+        const result = await this.#fetch(peer, wanted);
+        if (Array.isArray(result)) return result;
+        if (result === null) break;
+      }
     return null;
   }
 
   /**
-   * Repairs a hole from a slave that lacks the anchor. The copies end at a membership entry,
+   * Repairs a master's hole from a replica that lacks the anchor. The copies end at a membership entry,
    * because the group may not be a pair after it.
    * @returns how many entries were repaired
    */
-  async #repairFromSlave({ fromIndex, throughIndex }: DamagedRange): Promise<number> {
-    if (this.#slave === null || damageAt(this.#log, fromIndex) === undefined) return 0;
-    const entries = await this.#fetchFromSlave(
+  async #repairWithoutAnchor({ fromIndex, throughIndex }: DamagedRange): Promise<number> {
+    if (damageAt(this.#log, fromIndex) === undefined) return 0;
+    const entries = await this.#fetchOwnEntries(
       fromIndex,
       throughIndex,
       this.#log.termAt(fromIndex),

@@ -8,7 +8,7 @@ import {
   type RaftStatus,
   type TcpTransport,
 } from '@raftmq/raft';
-import { type peerProto, type RpcChannel, type UnaryStub } from '@raftmq/rpc';
+import { type adminProto, type peerProto, type RpcChannel, type UnaryStub } from '@raftmq/rpc';
 import { raftStatusAt, type PairChanges } from './pair-changes.js';
 import { type GroupAddresses } from '../nameservers/addresses.js';
 import { PEER_SERVICE } from '../peers/peer-calls.js';
@@ -128,7 +128,7 @@ export class PairSupervisor {
 
   /** Decides whether this replica, the only voter according to its own log, may lead. */
   async #guard(status: RaftStatus): Promise<void> {
-    const { settings, addresses, channel, clock } = this.#options;
+    const { clock } = this.#options;
     const { term, slaveId, peersConnected } = status;
     if (!this.#isHeld) {
       const hasSlave = slaveId !== null && peersConnected.includes(slaveId) && status.writable;
@@ -136,14 +136,7 @@ export class PairSupervisor {
       this.#guardAtMs = clock.monotonicMs() + GUARD_INTERVAL_MS;
     }
     const group = await this.#findGroup();
-    const logged = addresses.forPeers().find(({ nodeId }) => nodeId === slaveId);
-    const registered = group?.replicas.find(({ nodeId }) => nodeId === slaveId);
-    const slaveAddress =
-      (registered && internalAddressOf(registered)) ??
-      (logged && formatHostPort(logged.host, logged.port));
-    const found = slaveAddress === undefined ? null : await raftStatusAt(channel(slaveAddress));
-    const slave =
-      found?.brokerGroup === settings.brokerGroup && found.nodeId === slaveId ? found : null;
+    const slave = await this.#statusOf(slaveId, group);
     // A master that never had a slave is not bound by the last term of an earlier pair.
     const isBound = slaveId !== null || (group?.leaderId ?? -1) >= 0;
     const knownTerm = Math.max(slave?.term ?? 0, isBound ? (group?.term ?? 0) : 0);
@@ -155,8 +148,40 @@ export class PairSupervisor {
     // An old master that has not rejoined may have a longer log, but none of this master's entries.
     const isOldMaster = slave !== null && isPromotedSince(slave.term, term);
     const slaveLastIndex = isOldMaster ? 0 : (slave?.lastIndex ?? null);
-    const obstacle = this.#startObstacle(status, slaveLastIndex, group !== undefined);
+    const obstacle =
+      this.#startObstacle(status, slaveLastIndex, group !== undefined) ??
+      (await this.#growthObstacle(status, group));
     this.#setHeld(obstacle !== null, obstacle);
+  }
+
+  /** @returns null if the replica does not respond */
+  async #statusOf(
+    id: number | null,
+    group: GroupRoute | null | undefined,
+  ): Promise<adminProto.RaftStatusResponse | null> {
+    const { settings, addresses, channel } = this.#options;
+    const logged = addresses.forPeers().find(({ nodeId }) => nodeId === id);
+    const registered = group?.replicas.find(({ nodeId }) => nodeId === id);
+    const address =
+      (registered && internalAddressOf(registered)) ??
+      (logged && formatHostPort(logged.host, logged.port));
+    const found = address === undefined ? null : await raftStatusAt(channel(address));
+    return found?.brokerGroup === settings.brokerGroup && found.nodeId === id ? found : null;
+  }
+
+  /** A replica that is being added to the pair can be ahead of the slave, so it counts too. */
+  async #growthObstacle(
+    { id, slaveId, members, lastIndex, recovery }: RaftStatus,
+    group: GroupRoute | null | undefined,
+  ): Promise<string | null> {
+    if (recovery !== 'log-unverified') return null;
+    const added = members.find((member) => member.id !== id && member.id !== slaveId);
+    if (added === undefined || acceptsLoss(this.#options.settings)) return null;
+    const found = await this.#statusOf(added.id, group);
+    if (found === null) return mayHaveLostEnd(`replica ${added.id}`);
+    return found.lastIndex > lastIndex
+      ? `this master lost the end of its log, and is copying those entries from replica ${added.id}. If this lasts, accept the loss by starting once with trustLogAfterPowerLoss`
+      : null;
   }
 
   /**
@@ -178,7 +203,7 @@ export class PairSupervisor {
         ? `this master lost the end of its log, and its slave has those entries: ${recovery === 'log-unverified' ? 'it is copying them. If this lasts, ' : ''}${promote}`
         : null;
     if (recovery === 'log-unverified' && !acceptsLoss(this.#options.settings))
-      return 'this master may have lost the end of its log: start its slave, or accept the loss by starting once with trustLogAfterPowerLoss';
+      return mayHaveLostEnd('its slave');
     return hasNameserver
       ? null
       : 'the slave may have been promoted, and neither the slave nor a NameServer responds: start one of them';
@@ -219,4 +244,8 @@ export class PairSupervisor {
       this.#options.logger.warn({ reason: obstacle }, 'master-slave pair is blocked');
     this.obstacle = obstacle;
   }
+}
+
+function mayHaveLostEnd(replica: string): string {
+  return `this master may have lost the end of its log: start ${replica}, or accept the loss by starting once with trustLogAfterPowerLoss`;
 }

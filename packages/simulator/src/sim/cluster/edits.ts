@@ -336,6 +336,10 @@ export const sourceMutations = {
     'a master does not copy the entries that it lost from its slave',
     [REPAIR, 'await this.#restoreTail();', ';'],
   ),
+  'master-asks-only-slave': inDisks(
+    'the master of a growing pair does not copy the entries that only the new replica has',
+    [REPAIR, 'return isSoleVoter ?', 'return false ?'],
+  ),
   'damaged-leader-stays': inDisks(
     'a leader keeps leading with damage that only a snapshot can pass',
     [REPAIR, 'return deleted.peer;', 'return null;'],

@@ -158,6 +158,7 @@ export const mutationSeeds: Readonly<Record<Mutation, number>> = {
   'longest-log-wins': 14,
   'lost-disk-votes': 46,
   'mark-ahead': 21,
+  'master-asks-only-slave': 798865783,
   'master-tail-not-restored': 7,
   'members-before-noop': 26,
   'names-taken-again': 72,

@@ -206,12 +206,14 @@ export class Pair {
     else if (random.withProbability(0.04) && this.#world.nowMs < this.#growsAtMs) this.#wipe(slave);
   }
 
-  /** Lets a held replica lead, unless it is a master that lacks entries of its slave. */
+  /** Lets a held replica lead, unless it is a master that may lack entries of another member. */
   #release({ id, driver, simProcess }: PairNode): void {
     if (driver === null || !damagesLogs(this.scenario)) return;
-    const { slaveId, lastIndex } = driver.status();
-    const slave = slaveId === null || slaveId === id ? driver : this.#nodes[slaveId]!.driver;
-    if (slave !== null && slave.status().lastIndex <= lastIndex)
+    const { slaveId, lastIndex, members } = driver.status();
+    const isMaster = slaveId !== null && members.some((one) => one.id === id && one.voter);
+    const isAhead = (member: { readonly id: number }): boolean =>
+      (this.#nodes[member.id]!.driver?.status().lastIndex ?? Infinity) > lastIndex;
+    if (!isMaster || slaveId === id || !members.some(isAhead))
       this.#world.schedule(0, simProcess, 'release', () => driver.hold(false));
   }
 
