@@ -33,6 +33,10 @@ it('seed 798865783: only the new replica of a growing pair has the lost end of t
   await expectClean('disks', 798865783);
 });
 
+it('seed 799873481: the only copy of a no-op without a header needs an operator', async () => {
+  await expectClean('disks', 799873481);
+});
+
 it('seed 798865413: an unreadable page holds only zeros of an entry', async () => {
   await expectClean('disks', 798865413);
 });

@@ -6,7 +6,7 @@
  * Called by run/run-seed.ts and groups/two-groups.ts.
  */
 import { type Prng } from '@raftmq/base';
-import { type Entry } from '@raftmq/raft';
+import { ENTRY_HEADER_SIZE_BYTES, type Entry } from '@raftmq/raft';
 import { BackedByMajority } from './response-invariants.js';
 import { type Application } from './application.js';
 import { MinimumRetention, LeaderStays, SteadyTime } from './stability-invariants.js';
@@ -239,6 +239,10 @@ export class Cluster<A extends Application = Application> {
       world.run(() => world.nowMs >= deadlineMs || done());
     await within(() => this.#leader() !== null);
     if (this.#leader() === null && this.#mustAwaitOperator()) return;
+    if (this.#leader() === null && this.#acceptUnprovenCopies()) {
+      deadlineMs = world.nowMs + scenario.livenessMs;
+      await within(() => this.#leader() !== null);
+    }
     if (this.#leader() === null) this.#notConverged('no writable leader was elected');
     const undone = await this.load.finish(() => this.#leader(), within);
     if (undone !== null) this.#notConverged(undone);
@@ -254,6 +258,29 @@ export class Cluster<A extends Application = Application> {
     await within(() => this.#leader() !== null && this.#settled());
     if (!this.#settled()) this.#notConverged('a restarted replica did not catch up');
     this.#sameDigests();
+  }
+
+  /**
+   * Follows the guide for entries without headers that may include the no-op which starts a term.
+   * No replica can know their terms (ADR 0063).
+   * @returns whether a replica has such entries
+   */
+  #acceptUnprovenCopies(): boolean {
+    const accepted = this.nodes.filter((node) => {
+      const { driver, log } = node;
+      const repair = driver?.status().repair;
+      if (repair?.isBlocking !== true || repair.silentPeers?.length !== 0) return false;
+      const { fromIndex, throughIndex } = repair.damage[0] ?? { fromIndex: 0, throughIndex: -1 };
+      const lost = node
+        .heldEntries()
+        .filter(({ index }) => index >= fromIndex && index <= throughIndex);
+      const last = lost.at(-1);
+      if (last === undefined || log!.termAt(throughIndex) === last.term) return false;
+      if (lost.length === 1 && last.frame.length > ENTRY_HEADER_SIZE_BYTES) return false;
+      driver!.acceptCopy({ fromIndex, throughIndex, lastTerm: last.term });
+      return true;
+    });
+    return accepted.length > 0;
   }
 
   /**
