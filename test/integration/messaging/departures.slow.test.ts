@@ -58,11 +58,12 @@ async function killedWithLock(name: string): Promise<void> {
   await waitFor(() => notified() === before + 1, 'the other member is told of the close');
   expect(await other.locks()).toBe(false);
   await waitFor(() => notified() === before + 2, 'it is told of the departure', WAIT_MS);
-  expect(await other.locks()).toBe(true);
+  expect(await other.locks()).toBe(false);
+  await waitFor(other.locks, 'the lock expires', WAIT_MS);
 }
 
 test(
-  'a killed member loses its filter and its lock after the time to reconnect',
+  'a killed member loses its filter after the time to reconnect, and its lock later',
   async () => {
     await Promise.all([killedWithMoreTags('tags'), killedWithLock('lock')]);
   },

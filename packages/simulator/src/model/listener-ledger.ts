@@ -1,5 +1,6 @@
 import { type DeliveryName } from '@raftmq/broker/internal';
 import { deadLetterTopic, retryTopic } from '@raftmq/protocol';
+import { LockLedger } from './lock-ledger.js';
 import { type LogOracle } from './log-oracle.js';
 import { type LoggedMessage } from './logged-message.js';
 import { type Violate } from './timer-ledger.js';
@@ -15,6 +16,7 @@ interface ListenerLedgerOptions {
  * any number of times, but the group's offset must never pass a message that no member finished.
  */
 export class ListenerLedger {
+  readonly locks: LockLedger;
   readonly #oracle: LogOracle;
   readonly #options: ListenerLedgerOptions;
   /** By group: the messages that were consumed, sent back, or skipped on purpose. */
@@ -27,6 +29,7 @@ export class ListenerLedger {
   constructor(oracle: LogOracle, options: ListenerLedgerOptions) {
     this.#oracle = oracle;
     this.#options = options;
+    this.locks = new LockLedger(options.violate);
   }
 
   /** Starts to check a group. */
@@ -74,6 +77,7 @@ export class ListenerLedger {
   /** A new group of this name need not follow the resets of the deleted group. */
   groupDeleted(group: string): void {
     this.#rewound.get(group)?.clear();
+    this.locks.groupDeleted();
   }
 
   /** Called before the log loses its end, which may have acknowledgments and offset resets. */

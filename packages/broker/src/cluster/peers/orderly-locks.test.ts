@@ -39,16 +39,19 @@ test('no lock counts after its time, although the sweep has not removed it', asy
 });
 
 test.each([
-  ['has left', 'other', 35_000],
-  ['is a member', 'c', 60_000],
-])('the lock of a holder that %s outlasts its 30 s of use', async (_, member, lastsMs) => {
-  f.service.consumerTable.seen(member, 'g');
-  await locks.lock(claim(1));
-  await f.clock.advance(lastsMs - 1);
-  expect(await locks.lock(claim(1, 'next'))).toEqual([]);
-  await f.clock.advance(1);
-  expect(await locks.lock(claim(1, 'next'))).toEqual(['t/0']);
-});
+  ['has left', 'other'],
+  ['is a member', 'c'],
+])(
+  'the lock of a holder that %s lasts 60 s, because its listener may still run',
+  async (_, member) => {
+    f.service.consumerTable.seen(member, 'g');
+    await locks.lock(claim(1));
+    await f.clock.advance(59_999);
+    expect(await locks.lock(claim(1, 'next'))).toEqual([]);
+    await f.clock.advance(1);
+    expect(await locks.lock(claim(1, 'next'))).toEqual(['t/0']);
+  },
+);
 
 test('a lock outlasts its topic, because its owner may still consume, but not its group', async () => {
   const { metadata } = f.service;

@@ -26,13 +26,7 @@ import {
 } from '@raftmq/base';
 import { type GroupQueue } from '../../messaging.js';
 import { type TopicCursors } from './cursor.js';
-import {
-  LOCK_HELD_MS,
-  LOCK_OWNED_MS,
-  RECONNECT_MARGIN_MS,
-  SWEEP_INTERVAL_MS,
-  WARNING_INTERVAL_MS,
-} from './timings.js';
+import { LOCK_HELD_MS, LOCK_OWNED_MS, SWEEP_INTERVAL_MS, WARNING_INTERVAL_MS } from './timings.js';
 
 export interface ConsumerTableOptions {
   readonly clock: Clock;
@@ -75,16 +69,14 @@ export interface QueueLock {
   readonly user: ShareUser;
   /** Until then, no other client gets the lock. */
   ownedUntilMs: number;
-  /** Replaces `ownedUntilMs` if the owner has left: it can no longer believe that it has the lock. */
-  readonly abandonedAtMs: number;
-  /** Until then, its owner may consume, so gRPC members get no message from the queue. */
+  /** Until then, gRPC members get no message from the queue. It differs only after a deletion. */
   heldUntilMs: number;
 }
 
 interface TopicLocks {
   /** By queue id. A follower may not know the topic or the queue yet. */
   readonly queues: Map<number, QueueLock>;
-  /** The latest `heldUntilMs`, also of locks that were released. */
+  /** Until then, an orderly consumer may begin a message, also if its lock was released. */
   orderlyUntilMs: number;
 }
 
@@ -294,9 +286,7 @@ export class ConsumerTable {
   lockOwner(queue: GroupQueue): string | null {
     const lock = this.lockOf(queue);
     if (lock === undefined) return null;
-    const hasLeft = this.member(lock.clientId, queue.group) === undefined;
-    const untilMs = Math.min(lock.ownedUntilMs, hasLeft ? lock.abandonedAtMs : Infinity);
-    return this.#options.clock.monotonicMs() < untilMs ? lock.clientId : null;
+    return this.#options.clock.monotonicMs() < lock.ownedUntilMs ? lock.clientId : null;
   }
 
   /** @throws MqError TOO_MANY_REQUESTS if further locks do not fit */
@@ -319,12 +309,11 @@ export class ConsumerTable {
     const { locks } = this.open(queue.group);
     if (!locks.has(queue.topic)) locks.set(queue.topic, { queues: new Map(), orderlyUntilMs: 0 });
     const topic = locks.get(queue.topic)!;
-    const heldUntilMs = (topic.orderlyUntilMs = nowMs + LOCK_HELD_MS);
+    topic.orderlyUntilMs = nowMs + LOCK_HELD_MS;
     const before = topic.queues.get(queue.queueId);
     if (before !== undefined) this.#countLock(before, -1);
     const ownedUntilMs = nowMs + LOCK_OWNED_MS / speed;
-    const abandonedAtMs = nowMs + (LOCK_HELD_MS + RECONNECT_MARGIN_MS) / speed;
-    const lock = { clientId, user, ownedUntilMs, abandonedAtMs, heldUntilMs };
+    const lock = { clientId, user, ownedUntilMs, heldUntilMs: ownedUntilMs };
     topic.queues.set(queue.queueId, lock);
     this.#countLock(lock, 1);
   }

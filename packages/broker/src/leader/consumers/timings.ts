@@ -42,9 +42,9 @@ export const ABSENT_MS = 24 * 3_600_000;
 
 /* Locks */
 
-/** Orderly consumers renew their locks every 20 s, and stop this long after the last renewal. */
+/** Orderly consumers renew their locks every 20 s, and begin no message this long after a renewal. */
 export const LOCK_HELD_MS = 30_000;
-/** No other consumer gets the lock for this long after the last renewal. */
+/** No other consumer gets the queue for this long after a renewal, as in RocketMQ: a listener may still run. */
 export const LOCK_OWNED_MS = 60_000;
 
 /* Calls to other replicas and to clients */

@@ -45,7 +45,7 @@ test('a poll that waits gets a queue when remoting consumers have not used it fo
 test('a lock keeps a queue for as long as its owner may consume, and no longer', async () => {
   await fixture.send('a');
   fixture.service.consumerTable.lock(QUEUE, 'a');
-  await fixture.clock.advance(29_000);
+  await fixture.clock.advance(59_000);
   expect(await fixture.receive()).toEqual([]);
   await fixture.clock.advance(1_001);
   expect(await fixture.receive()).toMatchObject([{ body: 'a' }]);

@@ -48,6 +48,8 @@ interface RemotingScenario {
   readonly cachedMessagesMax: number;
   /** The usual maximum time that a listener takes for a message. */
   readonly listenerMs: number;
+  /** Orderly consumers lose their network, and their listeners take up to 30 s meanwhile. */
+  readonly cutsOffOrderly: boolean;
   /** The fraction of messages for which a listener always fails. */
   readonly poisonFraction: number;
 }

@@ -1,5 +1,6 @@
 import { crc32, type Prng } from '@raftmq/base';
 import { propertyName, responseCode, retryTopic, type StoredMessage } from '@raftmq/protocol';
+import { type GrantedLock } from '../../model/lock-ledger.js';
 import { type LoggedMessage } from '../../model/logged-message.js';
 import { type SimGroup } from './broker-scenario.js';
 import { type ClientTools } from './clients.js';
@@ -34,19 +35,33 @@ export class RemotingListener {
     this.#group = group;
   }
 
-  /** @returns whether the client is done with the message; otherwise it retries locally */
-  async consume(session: RemotingSession, message: PulledMessage): Promise<boolean> {
+  /**
+   * @param lock the orderly consumer's last lock on the queue
+   * @returns whether the client is done with the message; otherwise it retries locally
+   */
+  async consume(
+    session: RemotingSession,
+    message: PulledMessage,
+    lock: GrantedLock | null,
+  ): Promise<boolean> {
     const { watch, scenario } = this.#tools;
     const { config, remoting } = this.#group;
     const { orderly, retriesMax } = remoting!;
     const { logged } = message;
     if (orderly) watch.listeners.checkOrder(config.name, logged);
-    if (!this.wellBehaved) {
+    if (lock !== null) watch.listeners.locks.listenerStarts(lock);
+    const { cutsOffOrderly, secondMs } = scenario.remoting!;
+    const mayBeCutOff = lock !== null && cutsOffOrderly && !this.wellBehaved && !session.isCutOff;
+    if (mayBeCutOff && this.#random.withProbability(0.3))
+      session.cutOff((20 + this.#random.next() * 60) * secondMs);
+    if (session.isCutOff) await session.sleep((15 + this.#random.next() * 15) * secondMs);
+    else if (!this.wellBehaved) {
       const isStuck = this.#random.withProbability(0.02);
       await session.sleep(
         this.#random.next() * (isStuck ? scenario.unitMs * 8 : scenario.remoting!.listenerMs),
       );
     }
+    if (lock !== null) watch.listeners.locks.listenerEnds(lock);
     // An orderly consumer retries locally, and sends a message back only when it gives up.
     const isDone =
       this.#succeeds(logged) ||

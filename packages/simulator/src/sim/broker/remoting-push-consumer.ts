@@ -7,6 +7,7 @@ import {
   followerBrokerId,
 } from '@raftmq/protocol';
 import { type Frame, type FrameContent } from '@raftmq/rpc';
+import { type GrantedLock } from '../../model/lock-ledger.js';
 import { sqlOf, type SimGroup } from './broker-scenario.js';
 import { noteRead } from './changing-subscriptions.js';
 import { visibleIndex, type ClientTools } from './clients.js';
@@ -55,6 +56,8 @@ export class RemotingPushConsumer {
   readonly #owned = new Map<string, OwnedQueue>();
   /** The client's offset store. A frozen offset ignores the listener's progress. */
   readonly #offsets = new Map<string, Queue & { offset: number; frozen: boolean }>();
+  /** The last lock on each queue. */
+  readonly #locks = new Map<string, GrantedLock>();
   #rebalance: 'idle' | 'running' | 'again' = 'idle';
   #resets = 0;
 
@@ -258,7 +261,8 @@ export class RemotingPushConsumer {
   async #consume(queue: OwnedQueue): Promise<void> {
     queue.threads++;
     for (let message = queue.waiting.shift(); message !== undefined && !queue.dropped;) {
-      if (this.#mayConsume(queue) && (await this.#listener.consume(this.session, message))) {
+      const lock = this.#locks.get(keyOf(queue)) ?? null;
+      if (this.#mayConsume(queue) && (await this.#listener.consume(this.session, message, lock))) {
         queue.cached.delete(message.stored.queueOffset);
         if (!queue.dropped) this.#advance(queue, Math.min(queue.endOffset, ...queue.cached));
         message = queue.waiting.shift();
@@ -327,11 +331,28 @@ export class RemotingPushConsumer {
 
   /** @returns the keys of the queues that are locked; null if the request failed */
   async #lock(queues: readonly Queue[]): Promise<ReadonlySet<string> | null> {
-    const response = await this.session.request(this.#lockRequest('LOCK_BATCH_MQ', queues));
+    const { session } = this;
+    const { world } = this.#tools;
+    // The clocks of the brokers are off by up to 1%.
+    const [expiresAtMs, before] = [world.nowMs + 59 * this.#secondMs, this.#lockEpoch()];
+    const response = await session.request(this.#lockRequest('LOCK_BATCH_MQ', queues));
     if (response?.code !== responseCode.SUCCESS) return null;
-    return new Set(
-      (JSON.parse(response.body.toString()) as { lockOKMQSet: Queue[] }).lockOKMQSet.map(keyOf),
-    );
+    const { lockOKMQSet } = JSON.parse(response.body.toString()) as { lockOKMQSet: Queue[] };
+    const keys = new Set(lockOKMQSet.map(keyOf));
+    for (const key of keys)
+      this.#locks.set(key, {
+        queue: `${this.#group.config.name} ${key}`,
+        clientId: session.clientId,
+        epoch: this.#lockEpoch() === before ? before : null,
+        isValid: () => world.nowMs < expiresAtMs && !session.isClosed,
+      });
+    return keys;
+  }
+
+  #lockEpoch(): string | null {
+    const { nodes, watch } = this.#tools;
+    const leaders = nodes.filter(({ role }) => role.writable);
+    return watch.listeners.locks.epochOf(leaders.map(({ role }) => role.term));
   }
 
   #lockRequest(name: 'LOCK_BATCH_MQ' | 'UNLOCK_BATCH_MQ', queues: readonly Queue[]): FrameContent {

@@ -3,13 +3,16 @@ import { type GroupConfig } from '@raftmq/broker/internal';
 import { tagFilter } from '@raftmq/protocol';
 import { sqlFilter, type BrokerScenario, type SimGroup } from './broker-scenario.js';
 
-/** The broker holds the queue of a vanished orderly consumer this long, at any time scale. */
-const LOCKED_QUEUE_HOLD_MS = 30_000;
+/** The broker takes a group for orderly this long after its last lock, at any time scale. */
+const ORDERLY_MS = 30_000;
 
 /** Adds remoting producers, and consumer groups with remoting members, to a scenario. */
 export function withRemoting(scenario: BrokerScenario, random: Prng): BrokerScenario {
   const { unitMs, setup, cluster } = scenario;
   const secondMs = unitMs / 5;
+  const cutsOffOrderly = random.fork('cut off').withProbability(0.15);
+  /** A lock must last for a minute, and another member must want it, to show whether it is too short. */
+  const unlessCutOff = <T>(drawn: T, fixed: T): T => (cutsOffOrderly ? fixed : drawn);
   const group = (
     config: Pick<GroupConfig, 'name' | 'fifo' | 'consumeFrom'>,
     topic: string,
@@ -27,7 +30,7 @@ export function withRemoting(scenario: BrokerScenario, random: Prng): BrokerScen
       filter: random.withProbability(0.7) ? tagFilter(tags) : sqlFilter(tags),
       consumers,
       remoting: {
-        members: random.integer(1, 2),
+        members: unlessCutOff(random.integer(1, 2), 2),
         orderly: topic === 'fifo',
         retriesMax: random.integer(0, 2),
       },
@@ -46,7 +49,7 @@ export function withRemoting(scenario: BrokerScenario, random: Prng): BrokerScen
   ].filter(({ config }) => random.withProbability(config.name === 'latest' ? 0.3 : 0.7));
   return {
     ...scenario,
-    cluster: { ...cluster, livenessMs: cluster.livenessMs + LOCKED_QUEUE_HOLD_MS },
+    cluster: { ...cluster, livenessMs: cluster.livenessMs + ORDERLY_MS },
     setup: {
       ...setup,
       messaging: { ...setup.messaging, pulledQueueHoldMs: Math.round(10 * secondMs) },
@@ -54,16 +57,17 @@ export function withRemoting(scenario: BrokerScenario, random: Prng): BrokerScen
     // The new groups replace the gRPC groups with filters, so that a run takes about as long.
     groups: [...scenario.groups.filter(({ tags }) => tags === null), ...groups],
     // Operator actions are what clients with their own offsets are most likely to miss.
-    recreateTopicEveryMs: unitMs * random.pick([1.5, 3, Infinity]),
+    recreateTopicEveryMs: unitMs * unlessCutOff(random.pick([1.5, 3, Infinity]), Infinity),
     resetEveryMs: scenario.resetEveryMs === Infinity ? Infinity : unitMs,
-    groupChangeEveryMs: unitMs * random.pick([1, 3, Infinity]),
+    groupChangeEveryMs: unitMs * unlessCutOff(random.pick([1, 3, Infinity]), Infinity),
     remoting: {
       secondMs,
       producers: random.integer(1, 2),
       routePollMs: secondMs * random.pick([5, 30]),
-      restartEveryMs: unitMs * random.pick([5, 20, Infinity]),
+      restartEveryMs: unitMs * unlessCutOff(random.pick([5, 20, Infinity]), Infinity),
       cachedMessagesMax: random.pick([2, 1_000]),
       listenerMs: unitMs * random.pick([0, 0.05, 0.4]),
+      cutsOffOrderly,
       poisonFraction: random.pick([0, 0.1, 0.3]),
     },
   };

@@ -62,6 +62,7 @@ export class RemotingSession {
   #master: BrokerNode;
   #opaque = 0;
   #closed = false;
+  #cutOffUntilMs = -Infinity;
 
   constructor(clientId: string, tools: ClientTools, owner: SessionOwner) {
     this.clientId = clientId;
@@ -83,6 +84,20 @@ export class RemotingSession {
   /** The process exits. */
   close(): void {
     this.#closed = true;
+    for (const connection of this.#connections.values()) this.#break(connection);
+  }
+
+  get isClosed(): boolean {
+    return this.#closed;
+  }
+
+  get isCutOff(): boolean {
+    return this.#tools.world.nowMs < this.#cutOffUntilMs;
+  }
+
+  /** The process keeps running, but its connections break, and it can open none for this long. */
+  cutOff(durationMs: number): void {
+    this.#cutOffUntilMs = this.#tools.world.nowMs + durationMs;
     for (const connection of this.#connections.values()) this.#break(connection);
   }
 
@@ -175,7 +190,7 @@ export class RemotingSession {
   #connect(node: BrokerNode): Connection | null {
     const known = this.#connections.get(node);
     if (known !== undefined) return known;
-    if (node.simProcess === null || !node.serving || this.#closed) return null;
+    if (node.simProcess === null || !node.serving || this.#closed || this.isCutOff) return null;
     const closed = new Cancellation();
     const invokeOneway = (content: FrameContent): boolean => {
       const request = framed(content, 0);

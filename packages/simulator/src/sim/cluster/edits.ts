@@ -406,6 +406,10 @@ export const sourceMutations = {
     'an orderly remoting consumer reads a new queue before it has finished the old queues',
     [PULLS, 'if (isBroadcasting(kind)) return false;', 'return false;'],
   ),
+  'lock-too-short': withRemoting(
+    'a queue lock ends 35 s after its renewal, while the listener of its owner may still run',
+    ['broker/src/leader/consumers/consumer-table.ts', 'LOCK_OWNED_MS / speed', '35e3 / speed'],
+  ),
   'other-filters-ignored': inSubscriptions(
     'a member skips the messages that only another member selects',
     [OVERLAPS, '&& others.length === 0', ''],

@@ -155,9 +155,11 @@ export const mutationSeeds: Readonly<Record<Mutation, number>> = {
   'length-trusted': 15,
   'links-overfilled': 6,
   'log-always-restarted': 39,
+  'lock-too-short': 116,
   'longest-log-wins': 14,
   'lost-disk-votes': 46,
   'mark-ahead': 21,
+
   'master-asks-only-slave': 798865783,
   'master-tail-not-restored': 7,
   'members-before-noop': 26,
