@@ -36,7 +36,9 @@ x-namesrv: &namesrv
   # Routes from port 9876 name the containers. Those from the published port have the advertised addresses.
   command: namesrv --port 19876 --internal-port 9876
   mem_limit: 256m
-  environment: *secret-file
+  environment:
+    <<: *secret-file
+    RAFTMQ_ALLOW_ANONYMOUS: ${RAFTMQ_ALLOW_ANONYMOUS:-false}
   volumes: [*secret]
   # Avoids Node.js, whose startup would take CPU and memory from the container.
   healthcheck: &healthcheck

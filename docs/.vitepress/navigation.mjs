@@ -35,7 +35,7 @@ const sections = [
     'Reference',
     'reference',
     `cli settings rocketmq-keys metrics errors permissions client-api/index admin-api http-api compatibility remoting
-    mqadmin admin-fields fields guarantee-conditions message-rules filter-rules retention repair pairs quota-rules
+    mqadmin admin-fields fields guarantee-conditions message-rules message-properties filter-rules retention repair pairs quota-rules
     threats diagnosis helm-chart migrate-copy benchmark-method limitations limits glossary`,
     true,
   ),

@@ -74,7 +74,7 @@ const DEV_OPTIONS: ClusterOptions = {
   processes: true,
   autoRestart: true,
   clusterSecret: true,
-  nameserver: { allowUnsignedChanges: true },
+  nameserver: { allowAnonymous: true },
 };
 
 /**

@@ -30,6 +30,7 @@ export { AdminClient } from './admin/admin-client.js';
 export {
   type BrokerGroupsApi,
   type DecommissionOptions,
+  type DrainResult,
   type TransferLeadershipOptions,
 } from './admin/broker-groups-api.js';
 export {
@@ -77,7 +78,12 @@ export {
   type TrafficStats,
 } from './admin/summary-model.js';
 export { type ConnectedClient, type ConnectedClients } from './admin/connected-clients.js';
-export { type ConsumerGroupsApi, type ResetOffsetsOptions } from './admin/consumer-groups-api.js';
+export {
+  type ConsumerGroupsApi,
+  type DeletedOffset,
+  type DeleteOffsetsOptions,
+  type ResetOffsetsOptions,
+} from './admin/consumer-groups-api.js';
 export {
   type DeadLettersApi,
   type ListDeadLettersOptions,

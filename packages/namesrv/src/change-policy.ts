@@ -15,21 +15,21 @@ const CHANGES: ReadonlySet<string> = new Set<RequestName>([
 
 /**
  * Extends a policy: with a cluster secret, requests that change the NameServer are refused unless
- * `allowUnsignedChanges` is set, or a broker checks their user. A remoting request cannot be signed
+ * `allowAnonymous` is set, or a broker checks their user. A remoting request cannot be signed
  * with the secret.
  */
 export function refusingUnsignedChanges(
-  { clusterSecretFile, allowUnsignedChanges }: NamesrvConfig,
+  { clusterSecretFile, allowAnonymous }: NamesrvConfig,
   policy: Policy | undefined,
   checks: Pick<BrokerChecks, 'isEnforced'>,
 ): Policy | undefined {
-  if (clusterSecretFile === '' || allowUnsignedChanges) return policy;
+  if (clusterSecretFile === '' || allowAnonymous) return policy;
   return (request) =>
     policy?.(request) ??
     (CHANGES.has(request.method) && !checks.isEnforced
       ? new MqError(
           'UNAUTHORIZED',
-          `${request.method} is refused because this NameServer has a cluster secret and the request is not signed; to allow such changes, run the brokers with accessControl=enforce and sign the request as a user, or start the NameServer with allowUnsignedChanges=true`,
+          `${request.method} is refused because this NameServer has a cluster secret and the request is not signed; to allow such changes, run the brokers with accessControl=enforce and sign the request as a user, or start the NameServer with allowAnonymous=true`,
         )
       : null);
 }

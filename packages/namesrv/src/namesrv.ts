@@ -23,6 +23,7 @@ import { Authorizer, checkNamesrvAccess, GuardedServer, type Policy } from '@raf
 import { NAMESRV_SERVICE, type BrokerRegistration, type RegistrationAck } from '@raftmq/protocol';
 import { BrokerChecks } from './broker-checks.js';
 import { refusingUnsignedChanges } from './change-policy.js';
+import { ClientNetworks } from './client-networks.js';
 import { KvConfig } from './kv-config.js';
 import { namesrvMetrics, NamesrvProbe } from './probe.js';
 import { RouteTable, type Network } from './route-table.js';
@@ -101,6 +102,7 @@ export class Namesrv {
     this.#lifecycle.opened('TLS files', () => tls.close());
     const networkAt = (localPort: number): Network =>
       localPort !== 0 && localPort === config.internalPort ? 'internal' : 'advertised';
+    const clientNetworks = new ClientNetworks(clock);
     const apis = new GuardedServer(authorizer, {
       host: config.host,
       port: config.port,
@@ -116,6 +118,7 @@ export class Namesrv {
         authorizer,
         logger,
         networkAt,
+        clientNetworks,
         hint: () => this.#hint(),
       }),
       onShareReached: shares.refused,
@@ -141,6 +144,7 @@ export class Namesrv {
       tls,
       memory,
       networkAt,
+      clientNetworks,
       slicer: new Slicer(clock),
       streams: this.#streams,
       debugInfo: () => debugInfo(this.#config, registry),

@@ -28,6 +28,7 @@ import {
 } from '@raftmq/protocol';
 import { type Frame, type FrameContent } from '@raftmq/rpc';
 import { type BrokerChecks } from './broker-checks.js';
+import { type ClientNetworks } from './client-networks.js';
 import { type KvConfig } from './kv-config.js';
 import { type NamesrvProbe } from './probe.js';
 import { type Network, type RouteTable } from './route-table.js';
@@ -44,6 +45,7 @@ interface ApiParts {
   readonly logger: Logger;
   readonly hint: () => string;
   readonly networkAt: (localPort: number) => Network;
+  readonly clientNetworks: ClientNetworks;
 }
 
 /**
@@ -69,11 +71,13 @@ export function remotingApi(parts: ApiParts): GuardedRemotingHandler {
       if (request.code === requestCode.GET_ROUTEINFO_BY_TOPIC) requireBrokers(parts, startedAtMs);
       const verdict = await parts.checks.check(request, peer);
       if (verdict !== null) parts.authorizer.applyVerdict(caller, verdict);
+      const network = parts.networkAt(localPort);
+      if (parts.config.internalPort !== 0) parts.clientNetworks.note(peer, network);
       const response = respond(
         parts,
         request,
         verdict?.isNormalUser === true ? verdict.userName : null,
-        parts.networkAt(localPort),
+        network,
       );
       if ('code' in response) return response;
       return await longResponse(slicer, response, () => {
@@ -182,8 +186,8 @@ function wipe({ table, logger }: ApiParts, brokerGroup: string, isWiped: boolean
 /**
  * Some names have a route although no such topic exists: the template topic (the broker then
  * creates the topic, or explains how to); reply topics, whose messages are not stored; the name of
- * a broker group, to which `mqadmin clusterRT` sends; and a retry topic before its first use,
- * because a client that finds no route waits 30 s before it asks again.
+ * a broker group, to which `mqadmin clusterRT` sends; and a retry topic or the trace topic
+ * before its first use, because a client that finds no route waits 30 s, or drops its traces.
  *
  * Tools find all broker groups of a cluster in the route of the cluster's name. That route is
  * therefore complete even if only some broker groups have such a topic.
@@ -193,7 +197,9 @@ function routeOf(table: RouteTable, name: string, nowMs: number, network: Networ
   if (routes.length > 0 && !routes.some(({ cluster }) => cluster === name)) return routes;
   const all = table.cluster(nowMs, network);
   const isOneCluster = all.every(({ cluster }) => cluster === all[0]!.cluster);
-  const isEverywhere = name === TEMPLATE_TOPIC || (isOneCluster && name.startsWith(retryTopic('')));
+  const isEverywhere =
+    name === TEMPLATE_TOPIC ||
+    (isOneCluster && (name === TRACE_TOPIC || name.startsWith(retryTopic(''))));
   const groups = all.filter(
     ({ cluster, brokerGroup }) =>
       isEverywhere || [brokerGroup, cluster, `${cluster}_REPLY_TOPIC`].includes(name),

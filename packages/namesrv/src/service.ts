@@ -24,6 +24,7 @@ import {
   type RegistrationAck,
 } from '@raftmq/protocol';
 import { type BrokerChecks } from './broker-checks.js';
+import { type ClientNetworks } from './client-networks.js';
 import { type NamesrvProbe } from './probe.js';
 import { readRegistration, wellFormed, type ReaderParts } from './registration-reader.js';
 import { type Network, type RouteTable } from './route-table.js';
@@ -37,6 +38,7 @@ interface ServiceParts extends ReaderParts {
   readonly logger: Logger;
   readonly probe: NamesrvProbe;
   readonly checks: BrokerChecks;
+  readonly clientNetworks: ClientNetworks;
   readonly networkAt: (localPort: number) => Network;
   readonly debugInfo: () => Promise<DebugInfo>;
   /** The open Register streams: the owner ends them when it closes. */
@@ -49,6 +51,7 @@ const FEW_GROUPS_MAX = 64;
 const NEEDS: Readonly<Record<string, RequiredPermissions<GrpcRequest>>> = {
   Register: 'broker',
   GetDebugInfo: 'broker',
+  GetClientNetwork: 'broker',
   GetTopicRoute: ({ bytes }) => [onTopic(topicIn(bytes), 'Pub', 'Sub', 'Get')],
   GetCluster: () => [onCluster('Get')],
 };
@@ -79,7 +82,10 @@ export function namesrvMethods(parts: ServiceParts): RawMethod[] {
       const absent = request.withAbsentPairs ? table.absentPairs() : [];
       return [...table.cluster(clock.monotonicMs(), network), ...absent];
     }),
-    ...protoMethods(NAMESRV_SERVICE, { GetDebugInfo: { unary: parts.debugInfo } }),
+    ...protoMethods(NAMESRV_SERVICE, {
+      GetDebugInfo: { unary: parts.debugInfo },
+      GetClientNetwork: { unary: ({ host }: { host: string }) => parts.clientNetworks.of(host) },
+    }),
   ];
 }
 

@@ -71,9 +71,9 @@ export const namesrvSettings = {
   }),
   ...accessSettings,
   ...auditSettings,
-  allowUnsignedChanges: flag({
+  allowAnonymous: flag({
     default: false,
-    doc: 'Accept the mqadmin commands that change a NameServer even though clusterSecretFile is set: updateNamesrvConfig, updateKvConfig, deleteKvConfig, updateOrderConf, wipeWritePerm and addWritePerm. Any host that can reach the port can then run them. It has no effect while a registered broker has accessControl=enforce: that broker then checks the user.',
+    doc: 'Let anonymous clients run the mqadmin commands that change a NameServer even though clusterSecretFile is set: updateNamesrvConfig, updateKvConfig, deleteKvConfig, updateOrderConf, wipeWritePerm and addWritePerm. Any host that can reach the port can then run them. It has no effect while a registered broker has accessControl=enforce: that broker then checks the user.',
   }),
   ...tlsSettings,
   ...logSettings,

@@ -51,6 +51,11 @@ export interface ClientConnection {
    * Call it before the handler's first `await`. The first call starts the measurement.
    */
   waitedMs?(): number;
+  /**
+   * Lets the connection's further requests wait while `mustWait` returns true, which the server
+   * polls. It replaces an earlier condition. Their wait counts in {@link waitedMs}.
+   */
+  waitWhile?(mustWait: () => boolean): void;
   /** gRPC only. It replaces an earlier refusal; the response must fit into one frame of 16 KiB. */
   refuseCallsEarly?(refusal: EarlyRefusal<string, Buffer>): void;
   /** Closes the connection once the requests in flight have their responses. */

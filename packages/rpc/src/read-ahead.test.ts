@@ -3,7 +3,7 @@ import { Duplex } from 'node:stream';
 import { setImmediate } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { pauseReads } from './paused-reads.js';
-import { decideEarly, ReadAhead, readQueueOf, waitedMs } from './read-ahead.js';
+import { decideEarly, ReadAhead, readQueueOf, waitedMs, waitWhile } from './read-ahead.js';
 import { readingTurn } from './reading-turn.js';
 
 const KIB = 1024;
@@ -155,4 +155,29 @@ test('while requests may be refused, nothing is queued, and the wait is since th
   pauseReads(socket, true);
   receive(Buffer.alloc(KIB));
   expect([all.usedBytes, waitsMs]).toEqual([0, [0, 400, 800, 0, 0]]);
+});
+
+test('a connection waits while its condition holds, loses nothing, and does not hold up others', async () => {
+  const all = new ReadAhead(64 * KIB);
+  const [held, other] = [connect(all), connect(all)];
+  let mustWait = true;
+  waitWhile(held.socket, () => mustWait);
+  held.receive(Buffer.alloc(64 * KIB, 1));
+  other.receive(Buffer.from('x'));
+  for (let i = 0; i < 5; i++) await setImmediate();
+  expect([held.pieces.length, held.socket.isPaused(), other.pieces.join()]).toEqual([0, true, 'x']);
+  mustWait = false;
+  await drained(all);
+  expect(Buffer.concat(held.pieces).equals(Buffer.alloc(64 * KIB, 1))).toBe(true);
+  expect(held.socket.isPaused()).toBe(false);
+});
+
+test('a waiting connection that breaks frees its memory', async () => {
+  const all = new ReadAhead(64 * KIB);
+  const { socket, receive, pieces } = connect(all);
+  waitWhile(socket, () => true);
+  receive(Buffer.alloc(KIB));
+  socket.destroy();
+  await drained(all);
+  expect(pieces).toEqual([]);
 });

@@ -1,12 +1,13 @@
 /*
- * Measures how long requests wait before the server handles them (ADR 0085).
+ * Lets requests wait before the server handles them, and measures for how long (ADR 0085).
  *
  * The kernel does not tell how long bytes have been in a socket's buffer. So when the server cannot
  * keep up, it moves the bytes into a queue for each connection, and notes when they came. The queues
  * take turns. Only connections whose wait a handler has asked for are read ahead.
  *
- * That tells a backlog from a client that merely keeps its socket busy. Once the server refuses a
- * connection's requests, a cheaper upper bound is enough: the time since its socket was last empty.
+ * That tells a backlog from a client that merely keeps its socket busy. Bytes that are not read ahead,
+ * because the queues are full or the server refuses the connection's requests, get an upper bound:
+ * they count from when the server began to leave bytes in their socket.
  *
  * Invariant: a connection gets all of its bytes in order, also those before the peer's FIN.
  */
@@ -17,8 +18,11 @@ import { type EarlyDecision } from './call.js';
 import { isThrottled, resumeUnlessPaused } from './paused-reads.js';
 import { READING_MS_MAX, readingTurn } from './reading-turn.js';
 
-/** Reading ahead costs a copy, so it begins only when the server has been behind for this long. */
-const BEHIND_MS = 200;
+/**
+ * Reading ahead costs a copy, so it begins only when the server has been behind for this long. Of a
+ * longer event loop iteration, only this much counts for the rate of a queue.
+ */
+const BEHIND_MS = 250;
 /** The unit of memory, and of the work between two looks at the clock. */
 const PAGE_BYTES = 16 * 1024;
 /** What a connection may handle before the next one gets its turn. Its responses share a write. */
@@ -29,10 +33,6 @@ const BACKLOG_BYTES_MIN = 256 * 1024;
 const QUEUED_BYTES_MIN = 2 * 1024 * 1024;
 /** Free pages are released at this interval, unless a queue has bytes. */
 const FREE_PAGES_MS = 10_000;
-/** After this wait, the rate of a queue is known well enough to tell how long all of it takes. */
-const FORECAST_FROM_MS = 750;
-/** Of a longer event loop iteration, only this much counts for that rate. */
-const STALL_MS = 250;
 
 type Decision = ReturnType<EarlyDecision['decide']>;
 
@@ -48,6 +48,12 @@ const queues = new WeakMap<Socket, ReadQueue>();
 /** Implements `ClientConnection.waitedMs`. */
 export function waitedMs(socket: Socket): number {
   return queues.get(socket)?.measure() ?? 0;
+}
+
+/** Implements `ClientConnection.waitWhile`. */
+export function waitWhile(socket: Socket, mustWait: () => boolean): void {
+  const queue = queues.get(socket);
+  if (queue !== undefined) queue.condition = mustWait;
 }
 
 /** Asks an early refusal about the bytes that a socket has just delivered. */
@@ -78,6 +84,8 @@ export class ReadAhead {
   #freePages: Buffer[] = [];
   #freeTimer: NodeJS.Timeout | null = null;
   #isScheduled = false;
+  /** Runs while every queue must wait. */
+  #pollTimer: NodeJS.Timeout | null = null;
 
   /** @param timelyBytes see `RpcServerOptions` */
   constructor(memoryBytes: number, timelyBytes = () => Infinity) {
@@ -128,16 +136,22 @@ export class ReadAhead {
 
   readonly #run = (): void => {
     this.#isScheduled = false;
+    if (this.#pollTimer !== null) clearTimeout(this.#pollTimer);
     const startMs = performance.now();
-    this.busyMs += Math.min(startMs - this.#ranAtMs, STALL_MS);
+    this.busyMs += Math.min(startMs - this.#ranAtMs, BEHIND_MS);
     this.#ranAtMs = startMs;
     let nowMs = startMs;
     for (const queue of this.#waiting) {
       if (nowMs - startMs > READING_MS_MAX) return this.schedule(queue);
+      // It keeps its place, so it is the first once it may continue.
+      if (queue.mustWait) continue;
       this.#waiting.delete(queue);
       for (
         let i = 0;
-        i < PAGES_PER_TURN && !queue.isEmpty && nowMs - startMs <= READING_MS_MAX;
+        i < PAGES_PER_TURN &&
+        !queue.isEmpty &&
+        !queue.mustWait &&
+        nowMs - startMs <= READING_MS_MAX;
         i++
       ) {
         queue.deliverPage(nowMs);
@@ -145,6 +159,7 @@ export class ReadAhead {
       }
       if (!queue.isEmpty) this.#waiting.add(queue);
     }
+    this.#pollTimer = this.#waiting.size > 0 ? setTimeout(this.#run, READING_MS_MAX) : null;
   };
 }
 
@@ -152,6 +167,8 @@ export class ReadAhead {
 export class ReadQueue {
   /** The last one of the connection's `EarlyRefusal`. */
   decision: Decision = 'end';
+  /** See {@link waitWhile}. */
+  condition: (() => boolean) | null = null;
   readonly #all: ReadAhead;
   readonly #socket: Socket;
   readonly #receive: (bytes: Buffer) => void;
@@ -162,8 +179,8 @@ export class ReadQueue {
   /** When the queue last began to fill, and how many pages it has delivered since. */
   #startedAtBusyMs = 0;
   #deliveredPages = 0;
-  /** Since when bytes may have been in the socket without being read ahead; -1 if there are none. */
-  #unreadSinceMs = -1;
+  /** Since when the server has left bytes in the socket; Infinity if it reads them as they come. */
+  #unreadSinceMs = Infinity;
   #reads = 0;
   #knowsWhenEmpty = false;
   #allowedHalfOpen = false;
@@ -178,6 +195,10 @@ export class ReadQueue {
     return this.#pages === null;
   }
 
+  get mustWait(): boolean {
+    return this.condition !== null && this.condition() && !this.#socket.destroyed;
+  }
+
   measure(): number {
     this.#isMeasured = true;
     return this.#waitedMs;
@@ -186,18 +207,21 @@ export class ReadQueue {
   /** Call it after a read that has emptied the socket. That is not known with TLS. */
   socketEmptied(): void {
     this.#knowsWhenEmpty = true;
+    this.#caughtUp();
     // A socket that the queue has paused begins to fill again unseen.
-    this.#unreadSinceMs = !this.isEmpty && this.#socket.isPaused() ? performance.now() : -1;
+    if (!this.isEmpty && this.#socket.isPaused()) this.#leaveUnread();
   }
 
   received(bytes: Buffer): void {
     if (!this.#isMeasured) return this.#receive(bytes);
     this.#reads++;
     const all = this.#all;
-    if (!this.#isShedding && all.usedBytes < all.bytesMax / 2) this.#unreadSinceMs = -1;
-    if (this.#pages !== null) this.#append(bytes);
-    else if (this.#isShedding) this.#deliverUnqueued(bytes);
-    else if ((this.#unreadSinceMs >= 0 || all.isBehind) && !isThrottled(this.#socket))
+    if (!this.#isShedding && all.usedBytes < all.bytesMax / 2) this.#caughtUp();
+    if (this.#pages !== null || this.mustWait) this.#append(bytes);
+    else if (this.#isShedding) {
+      const sinceMs = this.#leaveUnread();
+      this.#deliver(bytes, performance.now() - sinceMs);
+    } else if ((this.#unreadSinceMs < Infinity || all.isBehind) && !isThrottled(this.#socket))
       this.#append(bytes);
     else this.#receive(bytes);
   }
@@ -208,10 +232,11 @@ export class ReadQueue {
     const pages = this.#pages!;
     const page = pages.shift()!;
     let waitedMs = nowMs - page.arrivedAtMs;
-    // While the queue grows, its last page will wait far longer than its first.
+    // While the queue grows, its last page will wait far longer than its first. Its rate is known
+    // once no single stall can dominate it.
     const busyMs = all.busyMs - this.#startedAtBusyMs;
     this.#deliveredPages++;
-    if (Math.min(waitedMs, busyMs) > FORECAST_FROM_MS && this.decision === 'end')
+    if (Math.min(waitedMs, busyMs) > 3 * BEHIND_MS && this.decision === 'end')
       waitedMs = Math.max(waitedMs, (pages.size * busyMs) / this.#deliveredPages);
     const isBacklog = this.#isShedding || all.usedBytes >= BACKLOG_BYTES_MIN;
     if (!socket.destroyed)
@@ -231,10 +256,18 @@ export class ReadQueue {
     return usedBytes >= bytesMax || this.#isShedding || isThrottled(this.#socket);
   }
 
-  #deliverUnqueued(bytes: Buffer): void {
-    const nowMs = performance.now();
-    if (this.#unreadSinceMs < 0) this.#unreadSinceMs = nowMs;
-    this.#deliver(bytes, nowMs - this.#unreadSinceMs);
+  /** The one rule for the age of bytes: when those that are read now may have arrived. */
+  get #arrivedAtMs(): number {
+    return Math.min(this.#unreadSinceMs, performance.now());
+  }
+
+  /** @returns since when bytes are left in the socket */
+  #leaveUnread(): number {
+    return (this.#unreadSinceMs = this.#arrivedAtMs);
+  }
+
+  #caughtUp(): void {
+    this.#unreadSinceMs = Infinity;
   }
 
   /** A throttled client waits for its own limit, and not for the server. */
@@ -247,7 +280,7 @@ export class ReadQueue {
   #append(bytes: Buffer): void {
     const all = this.#all;
     const pages = this.#pages ?? this.#start();
-    const arrivedAtMs = this.#unreadSinceMs < 0 ? performance.now() : this.#unreadSinceMs;
+    const arrivedAtMs = this.#arrivedAtMs;
     for (let at = 0; at < bytes.length;) {
       if (pages.size === 0 || pages.at(pages.size - 1)!.sizeBytes === PAGE_BYTES)
         pages.push(all.takePage(arrivedAtMs));
@@ -257,7 +290,7 @@ export class ReadQueue {
       at += copiedBytes;
     }
     if (!this.#mustPause) return;
-    this.#unreadSinceMs = arrivedAtMs;
+    this.#leaveUnread();
     this.#socket.pause();
   }
 
@@ -276,11 +309,11 @@ export class ReadQueue {
     this.#pages = null;
     socket.allowHalfOpen = this.#allowedHalfOpen;
     if (socket.readableEnded && !socket.allowHalfOpen) socket.end();
-    if (this.#unreadSinceMs < 0) return;
+    if (this.#unreadSinceMs === Infinity) return;
     // The next iteration of the event loop reads what came during the pause, if anything did.
     const reads = this.#reads;
     setImmediate(() => {
-      if (this.#reads === reads) this.#unreadSinceMs = -1;
+      if (this.#reads === reads) this.#caughtUp();
     });
   }
 }

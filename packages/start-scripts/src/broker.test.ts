@@ -125,7 +125,7 @@ describe('a broker', () => {
     ['brokerName=a|brokerGroup=b', /contradicts brokerName/],
     ['enableControllerMode=true', /no controller/],
     ['enableLmq=true', /no light message queues/],
-    ['brokerPermission=4', /wipeWritePerm/],
+    ['brokerPermission=4', /raftmq cluster drain/],
     ['maxMessageSize=16777217', /between 1024 and 16777216/],
     ['storePathRootDir=/a|storePathCommitLog=/b/commitlog', /one data directory/],
     ['aclEnable=yes', /true or false/],

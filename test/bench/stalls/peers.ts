@@ -193,6 +193,7 @@ export const PEER_ROWS: Rows = {
     const filters = listOf(1_024, (i) => ({ topic: `t-${i}`, key: `TAG tag-${i}` }));
     return { clientId: name, group: name, filters };
   }),
+  ...row('NoteAdvertised', () => ({ nodeId: 1, address: '127.0.0.1:1' })),
   ...row('NoteSample', () => ({
     timeMs: 30_000,
     rows: listOf(501, (i) => ({ subject: `group ${i}`.padEnd(261, 'x'), lag: i })),

@@ -42,6 +42,21 @@ func must[T any](value T, err error) T {
 	return value
 }
 
+func awaitTrace(namesrv primitive.NamesrvAddr) {
+	found := make(chan bool, 1_000)
+	reader := must(rocketmq.NewPushConsumer(consumer.WithNameServer(namesrv), consumer.WithGroupName("traces"), consumer.WithInstance("traces"), consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset)))
+	must(0, reader.Subscribe("RMQ_SYS_TRACE_TOPIC", consumer.MessageSelector{}, func(context.Context, ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
+		found <- true
+		return consumer.ConsumeSuccess, nil
+	}))
+	must(0, reader.Start())
+	select {
+	case <-found:
+	case <-time.After(time.Minute):
+		panic("no trace was stored")
+	}
+}
+
 func main() {
 	rlog.SetLogLevel("error")
 	ctx := context.Background()
@@ -53,12 +68,16 @@ func main() {
 		return primitive.NewMessage(topic, []byte(body))
 	}
 
-	sender := must(rocketmq.NewProducer(producer.WithNameServer(namesrv), timeout, producer.WithGroupName("plain"), producer.WithInstanceName("plain")))
+	// This client drops its traces unless their topic has a route.
+	traced := producer.WithTrace(&primitive.TraceConfig{Access: primitive.Local, NamesrvAddrs: namesrv})
+	sender := must(rocketmq.NewProducer(producer.WithNameServer(namesrv), timeout, traced, producer.WithGroupName("plain"), producer.WithInstanceName("plain")))
 	must(0, sender.Start())
 	for i := 0; i < 100; i++ {
 		must(sender.SendSync(ctx, message(fmt.Sprint(i))))
 	}
-	must(sender.SendSync(ctx, message("batch"), message("fails once")))
+	// The producer of a batch learns only the offset message IDs.
+	batchIDs := strings.Split(must(sender.SendSync(ctx, message("batch"), message("fails once"))).OffsetMsgID, ",")
+	ids := map[string]string{"batch": batchIDs[0], "fails once": batchIDs[1]}
 	must(sender.SendSync(ctx, message(strings.Repeat("compressed", 5000))))
 	must(sender.SendSync(ctx, message("delayed").WithDelayTimeLevel(1)))
 
@@ -83,6 +102,9 @@ func main() {
 	bodies := make(chan string)
 	reader := must(rocketmq.NewPushConsumer(consumer.WithNameServer(namesrv), consumer.WithGroupName("readers")))
 	must(0, reader.Subscribe(topic, consumer.MessageSelector{}, func(_ context.Context, got ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
+		if id, isBatch := ids[string(got[0].Body)]; isBatch && got[0].MsgId != id {
+			panic("a message of a batch has the ID " + got[0].MsgId + " instead of " + id)
+		}
 		if string(got[0].Body) == "fails once" && got[0].ReconsumeTimes == 0 {
 			return consumer.ConsumeRetryLater, nil
 		}
@@ -102,5 +124,6 @@ func main() {
 			panic(fmt.Sprintf("missing: %.20v", wanted))
 		}
 	}
+	awaitTrace(namesrv)
 	fmt.Println("OK", count, "messages came, each once")
 }

@@ -29,7 +29,7 @@ beforeAll(async () => {
   cluster = await startCluster({
     // Brokers need the secret to store passwords.
     clusterSecret: true,
-    nameserver: { allowUnsignedChanges: true },
+    nameserver: { allowAnonymous: true },
     settings: { flushDiskType: 'ASYNC_FLUSH' },
   });
   [names, broker] = [cluster.remoting(cluster.nameserver), cluster.remoting()];
@@ -552,7 +552,7 @@ const REMOTING: Partial<Record<RequestName, RequestRows>> = {
     send: (values) => errorOf(broker.call('UPDATE_BROKER_CONFIG', {}, linesOf(values))),
     fields: {
       enablePropertyFilter: [refuses(false)],
-      brokerPermission: [refuses(4)],
+      brokerPermission: [refuses(2)],
       traceTopicEnable: [refuses(false)],
       enableLmq: [accepts(false), refuses(true)],
       brokerIP1: [refuses('192.0.2.1')],

@@ -45,9 +45,12 @@ test('one request changes several settings, and may repeat values that already a
 });
 
 test.each([
-  ['brokerPermission=4', 'wipeWritePerm'],
+  ['brokerPermission=2', 'must be 4 (read) or 6'],
   ['enablePropertyFilter=false', 'always on'],
-  ['brokerIP1=10.0.0.2', 'only at startup'],
+  ['brokerIP2=10.0.0.2', 'only at startup'],
+  ['brokerIP1=0.0.0.0', 'that clients can reach'],
+  ['listenPort=0', 'from 1 to 65535'],
+  ['namesrvAddr=nameserver', 'host:port'],
   ['sendMessageThreadPoolNums=4', 'no thread pools'],
   ['deleteWhen=25', 'must match'],
   ['retentionMz=1h', 'did you mean "retentionMs"'],

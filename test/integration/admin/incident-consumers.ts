@@ -15,6 +15,8 @@ export interface Member {
   /** Only remoting clients let the application choose it. */
   readonly clientId: string;
   readonly filter: string;
+  /** What a simple or POP consumer asks for. */
+  readonly invisibleMs?: number;
   /** Resolves to whether the message was consumed. */
   readonly listener: () => Promise<boolean>;
 }
@@ -70,13 +72,13 @@ function grpcPush(options: { messageModel?: 'broadcasting'; liteTopics?: true } 
 }
 
 const grpcSimple: Start = async (member) => {
-  const { cluster, node, name, filter, listener } = member;
+  const { cluster, node, name, filter, listener, invisibleMs = INVISIBLE_MS } = member;
   const options = { endpoints: node.grpc, group: name, awaitMs: POLL_MS };
   const consumer = await cluster.simpleConsumer({ ...options, subscriptions: { [name]: filter } });
   const step = async (): Promise<void> => {
-    for (const message of await consumer.receive(16, INVISIBLE_MS)) {
+    for (const message of await consumer.receive(16, invisibleMs)) {
       // Asking for more time is no failure.
-      await consumer.changeInvisible(message, (await listener()) ? INVISIBLE_MS : RETRY_MS);
+      await consumer.changeInvisible(message, (await listener()) ? invisibleMs : RETRY_MS);
       if (await listener()) await consumer.ack(message);
     }
   };
@@ -161,9 +163,9 @@ function remotingPull(mode: 'push' | 'orderly' | 'pull' | 'broadcasting'): Start
 }
 
 const remotingPop: Start = async (member) => {
-  const { name, filter, listener } = member;
+  const { name, filter, listener, invisibleMs = INVISIBLE_MS } = member;
   const client = await connect(member, 'CONSUME_POP');
-  const fields = { consumerGroup: name, topic: name, queueId: -1, invisibleTime: INVISIBLE_MS };
+  const fields = { consumerGroup: name, topic: name, queueId: -1, invisibleTime: invisibleMs };
   const pop = { ...fields, maxMsgNums: 32, pollTime: RETRY_MS, exp: filter };
   let polling: ReturnType<typeof client.call> | undefined;
   const step = async (): Promise<void> => {

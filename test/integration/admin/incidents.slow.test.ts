@@ -3,124 +3,14 @@
  * about the group. All incidents run at once, with the default limits of the diagnosis.
  */
 import { beforeAll, describe, expect, test } from '@jest/globals';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { waitFor } from '@raftmq/base/testing';
-import {
-  type ConsumerGroupSummary,
-  type Finding,
-  type GroupDiagnosisCode,
-  type Producer,
-} from '@raftmq/client';
-import { onCleanup, startCluster, type Cluster, type ClusterNode } from '../../harness/index.js';
-import { CONSUMER_KINDS, type ConsumerKind, type Member } from './incident-consumers.js';
+import { type GroupDiagnosisCode } from '@raftmq/client';
+import { onCleanup } from '../../harness/index.js';
+import { CONSUMER_KINDS, type ConsumerKind } from './incident-consumers.js';
+import { COUNT, findingsAbout, Group, startSite, type Observation } from './incident-site.js';
 
-const COUNT = 8;
 const OUTCOME_METRIC = /^raftmq_consumer_(delivered|succeeded|failed|retrying)_messages/;
-const TAG = 'paid';
-const DETECTION_MS = 120_000;
-const OBSERVE_INTERVAL_MS = 500;
-
-/** Holds back its waiters while it is closed. */
-class Gate {
-  #opened: Promise<void> = Promise.resolve();
-  open = (): void => undefined;
-
-  close(): void {
-    this.#opened = new Promise((resolve) => (this.open = resolve));
-  }
-
-  readonly pass = (): Promise<void> => this.#opened;
-}
-
-/** What an operator sees at one time. */
-interface Observation {
-  readonly summaries: readonly ConsumerGroupSummary[];
-  /** With the notices. */
-  readonly findings: readonly Finding[];
-}
-
-/** A cluster, and the follower to which its clients connect. */
-interface Site {
-  readonly cluster: Cluster;
-  readonly node: ClusterNode;
-  readonly producer: Producer;
-  /** The first observation that passes the test, or the last one at the timeout. */
-  observe(passes: (observation: Observation) => boolean): Promise<Observation>;
-}
-
-async function startSite(): Promise<Site> {
-  const cluster = await startCluster({ replicas: 3 });
-  const node = await cluster.follower();
-  const read = async (): Promise<Observation> => {
-    await sleep(OBSERVE_INTERVAL_MS);
-    const { findings, notices } = await cluster.admin.cluster.diagnose({ consumers: true });
-    const { items } = await cluster.admin.consumerGroups.summarize();
-    return { summaries: items, findings: [...findings, ...notices] };
-  };
-  // All waiting groups share one observation.
-  let last: Observation | undefined;
-  let next: Promise<Observation> | undefined;
-  const observe: Site['observe'] = async (passes) => {
-    const endMs = Date.now() + DETECTION_MS;
-    while (last === undefined || (!passes(last) && Date.now() < endMs))
-      last = await (next ??= read().finally(() => (next = undefined)));
-    return last;
-  };
-  return { cluster, node, observe, producer: await cluster.producer({ endpoints: node.grpc }) };
-}
-
-/** A consumer group of one kind, with its own topic. */
-class Group {
-  readonly site: Site;
-  readonly name: string;
-  readonly kind: ConsumerKind;
-  readonly gate = new Gate();
-  isFailing = false;
-  #members = 0;
-
-  constructor(site: Site, name: string, kind: ConsumerKind) {
-    this.site = site;
-    this.name = name;
-    this.kind = kind;
-  }
-
-  async create(): Promise<void> {
-    const { name, kind } = this;
-    const { cluster } = this.site;
-    const fifo = kind.retry === 'in order' && name.includes('grpc');
-    await cluster.createTopic(name, kind.isLite ? 'LITE' : 'NORMAL');
-    await cluster.admin.consumerGroups.create({ name, fifo, maxAttempts: 1_000 });
-  }
-
-  join(changes: Partial<Member> = {}): Promise<() => unknown> {
-    const { name, gate } = this;
-    const { cluster, node } = this.site;
-    return this.kind.start({
-      ...{ cluster, node, name, clientId: `${name}@${this.#members++}`, filter: TAG },
-      listener: () => gate.pass().then(() => !this.isFailing),
-      ...changes,
-    });
-  }
-
-  async send(): Promise<void> {
-    const message = {
-      topic: this.name,
-      body: 'body',
-      ...(this.kind.isLite ? { liteTopic: TAG } : { tag: TAG }),
-    };
-    await Promise.all(Array.from({ length: COUNT }, () => this.site.producer.send(message)));
-  }
-
-  /** Sends messages, and waits until the broker has counted their outcome. */
-  async consumeSome(): Promise<void> {
-    await this.send();
-    const outcome = this.kind.retry === 'never' ? 'delivered' : 'succeeded';
-    const hasConsumed = ({ summaries }: Observation): boolean =>
-      summaries.some(({ name, lastMinute }) => name === this.name && lastMinute[outcome] >= COUNT);
-    expect(hasConsumed(await this.site.observe(hasConsumed))).toBe(true);
-  }
-}
 
 interface Incident {
   readonly stage: (group: Group) => Promise<unknown>;
@@ -130,7 +20,7 @@ interface Incident {
 }
 
 async function block(group: Group): Promise<void> {
-  await group.join();
+  await group.join({ invisibleMs: 10_000 });
   await group.consumeSome();
   group.gate.close();
   await group.send();
@@ -150,8 +40,10 @@ const INCIDENTS: Readonly<Record<string, Incident>> = {
   },
   'failing-listener': {
     async stage(group) {
-      group.isFailing = true;
       await group.join();
+      // Otherwise, the broker would not know how long this group usually takes.
+      if (group.kind.retry !== 'by the broker') await group.consumeSome();
+      group.isFailing = true;
       await group.send();
     },
     state: ({ retry }) =>
@@ -252,11 +144,9 @@ beforeAll(async () => {
 
 /** Waits until the group is reported as expected, and checks the advice. */
 async function expectReport({ site, name }: Group, report: Report): Promise<void> {
-  const reportOf = ({ summaries, findings }: Observation) => {
-    const { diagnosis } = summaries.find((one) => one.name === name)!;
-    const own = findings.filter(({ parameters }) =>
-      (parameters['group'] ?? parameters['groups'] ?? '').split(', ').includes(name),
-    );
+  const reportOf = (observation: Observation) => {
+    const { diagnosis } = observation.summaries.find((one) => one.name === name)!;
+    const own = findingsAbout(observation, name);
     const remedies = [diagnosis, ...own].map(({ remedy }) => remedy).join();
     return { state: diagnosis.code, findings: own.map(({ code }) => code), remedies };
   };

@@ -139,6 +139,7 @@ export const REQUESTS: Readonly<
       },
     ],
     ['ResetOffset', { ...named, target: 3 }],
+    ['DeleteOffsets', { ...named, dryRun: true }],
     ['DiscardDeadLetters', { ...named, letters: [{ queueOffset: 0, messageId: 'm' }] }],
     ['ResendDeadLetters', { ...named, offsets: [0] }],
     ['QueryMessages', { ...named, key: 'k' }],

@@ -54,7 +54,7 @@ describe('requests that change a NameServer', () => {
     for (const [name, fields] of CHANGES)
       expect(await client.call(name, fields, body)).toMatchObject({
         code: 16,
-        remark: expect.stringContaining('allowUnsignedChanges'),
+        remark: expect.stringContaining('allowAnonymous'),
       });
     expect((await client.call('GET_KV_CONFIG', { namespace: 'n', key: 'k' })).code).toBe(22);
     expect(String((await client.ok('GET_NAMESRV_CONFIG')).body)).toContain('Enable=false');
@@ -64,7 +64,7 @@ describe('requests that change a NameServer', () => {
   test.each([false, true])(
     'are allowed without a secret, or by the setting (%#)',
     async (hasSecret) => {
-      const namesrv = await startNamesrv({ allowUnsignedChanges: hasSecret }, hasSecret);
+      const namesrv = await startNamesrv({ allowAnonymous: hasSecret }, hasSecret);
       const client = cluster.remoting(namesrv);
       for (const [name, fields] of CHANGES) await client.ok(name, fields, body);
     },

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { connect, createServer, type AddressInfo } from 'node:net';
 import { describe, beforeAll, expect, jest, test } from '@jest/globals';
 import { AdminClient, Producer } from '@raftmq/client';
-import { NameserverClient } from '@raftmq/protocol';
+import { messagesIn, NameserverClient } from '@raftmq/protocol';
 import { RpcError } from '@raftmq/rpc';
 import { GrpcTransport } from '../../../packages/client/src/admin/grpc-transport.js';
 import {
@@ -14,6 +14,7 @@ import {
   startCluster,
   type Cluster,
 } from '../../harness/index.js';
+import { TestRemotingClient } from '../../harness/remoting-client.js';
 
 /** Nothing listens there, so a connection fails at once. */
 const PUBLIC = '127.0.0.9';
@@ -77,6 +78,20 @@ describe('two broker groups behind NAT', () => {
     };
     expect(await hostsAt(cluster.nameserver.grpc)).toEqual([PUBLIC]);
     expect(await hostsAt(inside)).toEqual(['127.0.0.1']);
+  });
+
+  test('a tool gets the store host that its routes name, or it would report NOT_CONSUME_YET', async () => {
+    const broker = cluster.remoting();
+    const offset = parseInt((await broker.send('tracked', 'paid')).fields['msgId']!.slice(16), 16);
+    for (const [namesrv, host] of [
+      [inside, '127.0.0.1'],
+      [cluster.nameserver.grpc, PUBLIC],
+    ] as const) {
+      const routes = await autoClose(new TestRemotingClient(namesrv)).ok('GET_BROKER_CLUSTER_INFO');
+      const [message] = messagesIn(await broker.ok('VIEW_MESSAGE_BY_ID', { offset }));
+      expect(message!.storeHost).toContain(`${host}:`);
+      expect(String(routes.body)).toContain(message!.storeHost);
+    }
   });
 
   test('doctor tells an unreachable address from a dead broker', async () => {

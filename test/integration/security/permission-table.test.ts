@@ -89,6 +89,7 @@ const ADMIN_ROWS: Record<string, Row> = {
   SummarizeGroups: 'R+',
   InspectGroup: 'R',
   ResetOffset: ['', (topic, group) => ({ topic, group, queueId: -1, target: 1 })],
+  DeleteOffsets: ['', (topic, group) => ({ topic, group, dryRun: true })],
   ListDeadLetters: 'R',
   CountDeadLetters: 'R+',
   CountDeadLetterReasons: 'R',
@@ -158,6 +159,7 @@ const ADMIN_ROWS: Record<string, Row> = {
   PrepareMove: '',
   JoinCluster: '',
   DecommissionBrokerGroup: '',
+  DrainBrokerGroup: '',
   ForgetBrokerGroup: '',
   CopyState: '',
   CopyLog: '',
@@ -169,6 +171,7 @@ const PEER_ROWS: Record<string, Row> = {
   SendClientCommand: 'B',
   ListMembers: 'B',
   NoteSample: 'B',
+  NoteAdvertised: 'B',
   AskClient: 'B',
   ClientsLost: 'B',
   GetFeatures: 'B',
@@ -206,6 +209,7 @@ const HEALTH_ROWS: Record<string, Row> = { Check: '*', List: '*', Watch: '*' };
 const NAMESRV_ROWS: Record<string, Row> = {
   Register: 'B',
   GetDebugInfo: 'B',
+  GetClientNetwork: 'B',
   GetTopicRoute: '*',
   GetCluster: '*',
 };

@@ -153,6 +153,15 @@ async function fillFurther(cluster: Cluster): Promise<string> {
   return recallHandle;
 }
 
+/** Adds what format version 9 has introduced. */
+async function fillVersion9(cluster: Cluster): Promise<void> {
+  const queue = { ...PULLED_QUEUE, topic: 'jobs' };
+  await cluster.remoting().ok('UPDATE_CONSUMER_OFFSET', { ...queue, commitOffset: 1 });
+  expect(await cluster.admin.consumerGroups.deleteOffsets(queue)).toHaveLength(1);
+  await cluster.admin.brokerGroups.drain('broker-a');
+  await cluster.admin.brokerGroups.resume('broker-a');
+}
+
 /** Checks what {@link fillFurther} has added. */
 async function expectFurther(cluster: Cluster, recallHandle: string): Promise<void> {
   const { quotas, topics, liteTopics } = cluster.admin;
@@ -209,6 +218,7 @@ async function writeGolden(version: number): Promise<void> {
   mkdirSync(golden);
   await fill(await cluster.start());
   const recallHandle = await fillFurther(cluster);
+  await fillVersion9(cluster);
   const expected: Expected = { settings: await liveSettingsOf(cluster), recallHandle };
   writeFileSync(join(golden, 'expected.json'), `${JSON.stringify(expected, null, 2)}\n`);
   await save('killed', 'SIGKILL');

@@ -53,9 +53,9 @@
 - --cluster-secret-file=/run/raftmq/cluster/secret
 {{- if eq .component "broker" }}
 - --access-control={{ include "raftmq.accessControl" .root }}
-{{- if .root.Values.auth.allowAnonymous }}
-- --allow-anonymous=true
 {{- end }}
+{{- if and .root.Values.auth.allowAnonymous (has .component (list "broker" "namesrv")) }}
+- --allow-anonymous=true
 {{- end }}
 - --tls-mode={{ $tls.mode }}
 {{- if ne $tls.metricsMode "same" }}

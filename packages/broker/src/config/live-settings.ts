@@ -25,6 +25,7 @@ export class LiveSettings {
   readonly #logger: Logger & { level?: string };
   /** The values of the records, by setting. */
   readonly #overridden = new Map<string, string>();
+  readonly #untilRestart = new Set<string>();
 
   constructor(started: BrokerSettings, logger: Logger) {
     this.current = { ...started };
@@ -35,6 +36,12 @@ export class LiveSettings {
   /** Whether a record gives all brokers the same value, whatever they were started with. */
   isClusterWide(name: Name): boolean {
     return this.#overridden.get(name)?.startsWith(AT_LEAST) === false;
+  }
+
+  /** Changes settings of this replica alone. The caller makes them take effect. */
+  setUntilRestart(values: Partial<BrokerSettings>): void {
+    Object.assign(this.current, values);
+    for (const name of Object.keys(values)) this.#untilRestart.add(name);
   }
 
   /** Applies the table's overrides, now and on every change. */
@@ -107,7 +114,11 @@ export class LiveSettings {
       yield {
         name,
         value,
-        source: this.#overridden.has(name) ? 'cluster' : own,
+        source: this.#overridden.has(name)
+          ? 'cluster'
+          : this.#untilRestart.has(name)
+            ? 'runtime'
+            : own,
         live: brokerSettings[name].live === true,
         advanced: brokerSettings[name].advanced === true,
         description: brokerSettings[name].doc,

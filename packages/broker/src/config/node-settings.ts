@@ -233,6 +233,14 @@ export const nodeSettings = {
       scope: 'cluster',
       doc: 'Consume mode of remoting push consumers with clientRebalance=false: PULL assigns each queue to one consumer; POP shares all queues, like gRPC consumers. "mqadmin setConsumeMode" overrides it per group and topic.',
     }),
+    remotingSendTimeoutMs: ms({
+      default: 3_000,
+      min: 3_000,
+      max: 600_000,
+      scope: 'cluster',
+      live: true,
+      doc: 'How long remoting producers wait for a send: their sendMsgTimeout, which a request does not contain. A higher value lets longer bursts wait before the broker refuses sends.',
+    }),
     maxRemotingPullMessages: count({
       default: 32,
       min: 1,

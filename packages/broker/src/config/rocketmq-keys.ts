@@ -86,7 +86,7 @@ export const BROKER_KEYS: KeyRules = new Map([
   ),
   ...fixed(
     '6|7',
-    'a broker is always readable and writable; to stop sends to a broker group, use "mqadmin wipeWritePerm" or "raftmq cluster decommission"',
+    'to stop sends to a running broker, use "raftmq cluster drain", or set brokerPermission=4 with "mqadmin updateBrokerConfig"',
     'brokerPermission',
   ),
   ...fixed(

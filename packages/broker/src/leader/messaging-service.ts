@@ -105,7 +105,7 @@ export interface MessagingServiceOptions {
   /** Name of the broker group; part of every receipt handle. */
   readonly brokerGroup: string;
   /** Address written into stored messages; unknown when left out. */
-  readonly storeHost?: StoredHost;
+  readonly storeHost?: () => StoredHost;
   /**
    * A Raft read barrier: resolves when a majority has confirmed this replica's leadership and all
    * earlier commits are applied. May be omitted for a single replica.
@@ -185,7 +185,7 @@ export class MessagingService implements StateListener {
     const consumeQueues = (this.queues = new TrimmedQueues(options.consumeQueues, tables, log));
     const limited = { log: (this.timeLimitedLog = new TimeLimitedLog(log, clock)) };
     const leadership = this.#leadership;
-    const storeHost = options.storeHost ?? UNKNOWN_HOST;
+    const storeHost = options.storeHost ?? ((): StoredHost => UNKNOWN_HOST);
     const offsets = (this.#offsets = new NextOffsets(tables));
     const proposer = new RecordsProposer(options.proposer, offsets, tables);
     this.outcomes = new ConsumerOutcomes(tables, clock);

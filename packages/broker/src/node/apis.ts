@@ -125,7 +125,7 @@ export function openApis(options: ApisOptions): ApiServices {
     probe,
     disk,
     memory,
-    overload: new Overload({ memory, clock, logger }),
+    overload: new Overload({ ...common, memory }),
     leaderWatch: watch,
     producers: new ProducerFinder(registry.grpc, remoting, peers),
     members: new MemberFinder(registry, clientCommands, remoting, peers),

@@ -90,6 +90,8 @@ import { peerMethods } from '../cluster/peers/long-messages.js';
 import { ConnectionShares } from '../api/quota/connection-shares.js';
 import { rocketMqMetrics } from '../api/admin/rocketmq-metrics.js';
 import { type NodeContext } from './context.js';
+import { OwnSettings } from '../cluster/nameservers/own-settings.js';
+import { drainNotices } from '../api/common/drain.js';
 import { type RegistrationClient } from '../cluster/nameservers/registration-client.js';
 import { withTopicRemedies } from '../api/common/refusal-remedies.js';
 
@@ -132,6 +134,7 @@ export class Servers {
   readonly readiness: Readiness;
   readonly stopCheck: StopCheck;
   readonly #orderlyLocks: OrderlyLocks;
+  readonly #ownSettings: OwnSettings;
   readonly #parts: ServedParts;
   #server!: GuardedServer['rpc'];
   #stored!: MessageQueries;
@@ -141,6 +144,7 @@ export class Servers {
   constructor(parts: ServedParts) {
     this.#parts = parts;
     this.#orderlyLocks = new OrderlyLocks({ ...parts, peers: parts.services.peers });
+    this.#ownSettings = new OwnSettings({ ...parts.services, ...parts });
     this.readiness = this.#readiness();
     this.stopCheck = openStopCheck(parts);
   }
@@ -242,6 +246,7 @@ export class Servers {
         ...archiveHandlers(this.#parts.archive),
         ...admin.losses.peerHandlers(),
         ...this.#parts.nameGuard.peerHandlers(),
+        ...this.#ownSettings.peerHandlers(),
         ...retention.peerHandlers,
         NoteFilters: {
           unary: (report: peerProto.NoteFiltersRequest) => services.filterReports.take(report),
@@ -282,6 +287,7 @@ export class Servers {
         queues: () => checkpoints.saveDurably().then(() => consumeQueues.flush()),
       },
       orderlyLocks: this.#orderlyLocks,
+      ownSettings: this.#ownSettings,
       storeHost: addresses.storeHost,
       delayLevelsMs: parseDelayLevels(settings.messageDelayLevel),
       hint: () => this.#hint(),
@@ -457,7 +463,11 @@ export class Servers {
         clock,
         hold: (...hold) => parts.archive.sync.holdings.hold(...hold),
       }),
-      notices: () => [...replica.faults.notices(), ...parts.archive.notices()],
+      notices: () => [
+        ...replica.faults.notices(),
+        ...parts.archive.notices(),
+        ...(messaging.role.writable ? drainNotices(state.tables.metadata) : []),
+      ],
       findings: async () => [
         ...replica.faults.findings(),
         ...replica.snapshots.findings(),

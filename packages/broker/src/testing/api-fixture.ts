@@ -104,6 +104,8 @@ export class ApiFixture {
           if (sizeBytes > this.sendBytesMax) throw new MqError('TOO_MANY_REQUESTS', 'no room');
           this.sendBytes += sizeBytes;
         },
+        sendBytesMax: Infinity,
+        reserve: (sizeBytes) => void (this.sendBytes += sizeBytes),
         leave: (sizeBytes) => void (this.sendBytes -= sizeBytes),
         lacks: (sizeBytes) => sizeBytes > this.sendBytesMax,
         countRefusals: () => undefined,

@@ -298,6 +298,12 @@ const SECTIONS: Readonly<Record<string, readonly Entry[]>> = {
       load: async () => (await import('./consumer.js')).consumerResetCommand,
     },
     {
+      name: 'consumer delete-offsets',
+      summary: "Delete a consumer group's offsets in a topic that it no longer reads",
+      example: 'raftmq consumer delete-offsets --group billing --topic orders',
+      load: async () => (await import('./consumer.js')).consumerDeleteOffsetsCommand,
+    },
+    {
       name: 'consumer stack',
       summary: 'Show the thread stacks of a consumer',
       example: 'raftmq consumer stack --group billing',
@@ -372,8 +378,20 @@ const SECTIONS: Readonly<Record<string, readonly Entry[]>> = {
       load: async () => (await import('./cluster-moves.js')).clusterJoinCommand,
     },
     {
+      name: 'cluster drain',
+      summary: 'Send new messages to the other broker groups, before maintenance',
+      example: 'raftmq cluster drain broker-b',
+      load: async () => (await import('./cluster-moves.js')).clusterDrainCommand,
+    },
+    {
+      name: 'cluster resume',
+      summary: 'Send new messages to a drained broker group again',
+      example: 'raftmq cluster resume broker-b',
+      load: async () => (await import('./cluster-moves.js')).clusterResumeCommand,
+    },
+    {
       name: 'cluster decommission',
-      summary: 'Drain a broker group and remove it from the cluster',
+      summary: 'Empty a broker group and remove it from the cluster',
       example: 'raftmq cluster decommission broker-b',
       load: async () => (await import('./cluster-moves.js')).clusterDecommissionCommand,
     },

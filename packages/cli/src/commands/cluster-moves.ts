@@ -57,6 +57,50 @@ export const clusterJoinCommand: Command = {
   },
 };
 
+/** `raftmq cluster drain`. */
+export const clusterDrainCommand: Command = {
+  positionals: ['BROKER_GROUP'],
+  options: { ...YES_OPTION, ...ADMIN_OPTIONS, ...JSON_OPTION },
+  notes: [
+    'Producers use the other broker groups after their next route refresh, which is within 30 s by default. Consumers continue. The drain survives restarts, and lasts until "raftmq cluster resume".',
+    'FIFO and LITE topics stay writable, to keep the order of their messages. To move those too, use "raftmq cluster decommission".',
+  ],
+  run: async (context) => {
+    const name = context.positionals[0]!;
+    const named = (topics: readonly string[]): string =>
+      `${counted(topics.length, 'topic')} (${topics.slice(0, REMAINS_SHOWN).join(', ')}${topics.length > REMAINS_SHOWN ? ', ...' : ''})`;
+    const result = await withAdmin(context.options, async ({ brokerGroups }) => {
+      const { unwritableTopics } = await brokerGroups.drain(name, { dryRun: true });
+      if (unwritableTopics.length > 0)
+        await confirm(context, `drain broker group ${name}`, () => [
+          `the last writable queues of ${named(unwritableTopics)}: sends fail until you resume`,
+        ]);
+      return brokerGroups.drain(name);
+    });
+    if (result.orderedTopics.length > 0)
+      context.output.note(
+        `${name} still gets the ordered messages of ${named(result.orderedTopics)}`,
+      );
+    const text = `broker group ${name} is drained; producers leave it within 30 s. To undo this, run "raftmq cluster resume ${name}"`;
+    printChange(context, text, { name, ...result });
+    return 0;
+  },
+};
+
+/** `raftmq cluster resume`. */
+export const clusterResumeCommand: Command = {
+  positionals: ['BROKER_GROUP'],
+  options: { ...ADMIN_OPTIONS, ...JSON_OPTION },
+  run: async (context) => {
+    const name = context.positionals[0]!;
+    await withAdmin(context.options, (admin) => admin.brokerGroups.resume(name));
+    printChange(context, `broker group ${name} is not drained; producers use it within 30 s`, {
+      name,
+    });
+    return 0;
+  },
+};
+
 /** `raftmq cluster decommission`. */
 export const clusterDecommissionCommand: Command = {
   positionals: ['BROKER_GROUP'],

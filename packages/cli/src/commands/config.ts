@@ -16,7 +16,7 @@ export const configListCommand: Command = {
     ...JSON_OPTION,
   },
   notes: [
-    'FROM is the source of the value: "default", "start" (a flag, variable or file), or "cluster" (raftmq config set).',
+    'FROM is the source of the value: "default", "start" (a flag, variable or file), "cluster" (raftmq config set), or "runtime" (mqadmin updateBrokerConfig, until a restart).',
     'Advanced settings tune the implementation, and may change or be removed in any release.',
   ],
   run: async ({ options, output }) => {

@@ -152,6 +152,45 @@ export const consumerResetCommand: Command = {
   },
 };
 
+/** `raftmq consumer delete-offsets`. */
+export const consumerDeleteOffsetsCommand: Command = {
+  positionals: [],
+  options: {
+    group: { value: 'NAME', doc: 'the consumer group' },
+    topic: { value: 'NAME', doc: 'the topic' },
+    ...YES_OPTION,
+    ...ADMIN_OPTIONS,
+    ...JSON_OPTION,
+  },
+  notes: [
+    'The topic then counts neither for the lag of the group nor for retention. If the group subscribes to it again, it starts like a new group.',
+    'Refused while a member subscribes to the topic. Members that read other topics can keep running.',
+  ],
+  run: async ({ options, output }) => {
+    const group = required(options, 'group');
+    const topic = required(options, 'topic');
+    const queues = await withAdmin(options, async ({ consumerGroups }) => {
+      const request = { consumerGroup: group, topic };
+      const action = `delete the offsets of consumer group ${group} in topic ${topic}`;
+      await confirm({ options, output }, action, async () => {
+        const found = await consumerGroups.deleteOffsets({ ...request, dryRun: true });
+        const lag = found.reduce((sum, queue) => sum + queue.lag, 0);
+        return [
+          `its position in ${counted(found.length, 'queue')}, with ${counted(lag, 'unconsumed message')}`,
+        ];
+      });
+      return consumerGroups.deleteOffsets(request);
+    });
+    if (options.flag('json')) return printJson(output, { group, topic, queues });
+    output.data(
+      queues.length === 0
+        ? `consumer group ${group} has no offsets in topic ${topic}`
+        : `deleted the offsets of consumer group ${group} in ${counted(queues.length, 'queue')} of topic ${topic}`,
+    );
+    return 0;
+  },
+};
+
 function resetLosses(queues: readonly ResetQueue[]): string[] {
   const moved = (sign: number): number =>
     queues.reduce((sum, { before, after }) => sum + Math.max(0, sign * (after - before)), 0);

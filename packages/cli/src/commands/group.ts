@@ -183,8 +183,7 @@ export const groupDescribeCommand: Command = {
   options: {
     'stalled-after': {
       value: 'DURATION',
-      doc: 'how long a message may stay unacknowledged before that is a problem',
-      default: '15s',
+      doc: 'how long a message may stay unacknowledged before that is a problem; by default, what the group has asked for or usually takes',
     },
     ...ADMIN_OPTIONS,
     ...JSON_OPTION,
@@ -194,7 +193,9 @@ export const groupDescribeCommand: Command = {
   ],
   run: async ({ positionals, options, output }) => {
     const name = positionals[0]!;
-    const stalledAfterMs = Math.ceil(options.durationMs('stalled-after', 1, 86_400_000));
+    const stalledAfterMs = options.has('stalled-after')
+      ? Math.ceil(options.durationMs('stalled-after', 1, 86_400_000))
+      : undefined;
     const detail = await withAdmin(options, (admin) =>
       admin.consumerGroups.inspect(name, { limit: 0, stalledAfterMs }),
     );

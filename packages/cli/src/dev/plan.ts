@@ -111,7 +111,7 @@ function namesrvPlan(options: DevOptions, port: number, metricsPort: number): No
       ...['namesrv', '--host', HOST, '--port', `${port}`, '--metrics-port', `${metricsPort}`],
       ...['--cluster-secret-file', secretFileIn(options.dataDir)],
       // It listens on loopback only, so mqadmin may change it.
-      ...['--allow-unsigned-changes', 'true'],
+      ...['--allow-anonymous', 'true'],
     ],
   };
 }

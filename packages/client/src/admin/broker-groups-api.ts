@@ -3,6 +3,14 @@ import { type adminProto } from '@raftmq/rpc';
 import { type AdminCalls, CHANGE_TIMEOUT_MS } from './admin-calls.js';
 import { type BrokerGroupInfo } from './model.js';
 
+/** The topics whose sends a drain does not move to other broker groups. */
+export interface DrainResult {
+  /** FIFO and LITE topics. They stay writable on the broker group, to keep their order. */
+  readonly orderedTopics: readonly string[];
+  /** No other broker group accepts their messages, so sends to them fail. */
+  readonly unwritableTopics: readonly string[];
+}
+
 /** Options of {@link BrokerGroupsApi.transferLeadership}. */
 export interface TransferLeadershipOptions {
   /** The node ID of the new leader. Default: the most up-to-date follower. */
@@ -72,6 +80,31 @@ export class BrokerGroupsApi {
     return this.#step(name, (group, readers) =>
       this.#calls.call(group, 'DecommissionBrokerGroup', { readers, abandon, dryRun }),
     );
+  }
+
+  /**
+   * Takes the writable queues of a broker group out of the routes until {@link resume}, so that
+   * producers use the other broker groups after their next route refresh. Consumers continue.
+   * @param options `dryRun`: returns the result without changing anything. Default: false.
+   * @throws MqError `BAD_REQUEST` if the broker group is unknown, `HA_NOT_AVAILABLE` if it is down,
+   * or `PRECONDITION_FAILED` before format version 9
+   */
+  async drain(name: string, options: { readonly dryRun?: boolean } = {}): Promise<DrainResult> {
+    const request = { drained: true, dryRun: options.dryRun };
+    const { orderedTopics, unwritableTopics } = await this.#calls.call(
+      name,
+      'DrainBrokerGroup',
+      request,
+    );
+    return { orderedTopics, unwritableTopics };
+  }
+
+  /**
+   * Ends a drain.
+   * @throws MqError `BAD_REQUEST` if the broker group is unknown, or `HA_NOT_AVAILABLE` if it is down
+   */
+  async resume(name: string): Promise<void> {
+    await this.#calls.call(name, 'DrainBrokerGroup', { drained: false });
   }
 
   /**

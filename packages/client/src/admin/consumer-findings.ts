@@ -7,6 +7,8 @@ import { type ConsumerGroupSummary } from './summary-model.js';
 type Describe = (group: string, diagnosis: GroupDiagnosis) => HealthFinding;
 
 const GROUPS_PER_CODE_MAX = 20;
+/** During a deployment, a topic can briefly have no subscriber. */
+const UNSUBSCRIBED_MS_MIN = 60_000;
 
 const stuck: Describe = (group, { code, message, remedy }) =>
   finding(
@@ -70,7 +72,7 @@ export function consumerFindings(
   );
 }
 
-/** The groups whose messages wait for consumers that may return by themselves. */
+/** The groups whose messages wait for consumers that may return by themselves, or are not wanted. */
 export function consumerNotices(all: readonly ConsumerGroupSummary[]): HealthFinding[] {
   const namesOf = (code: GroupDiagnosisCode): string => {
     const names = all
@@ -81,7 +83,22 @@ export function consumerNotices(all: readonly ConsumerGroupSummary[]): HealthFin
   };
   const reconnecting = namesOf('reconnecting');
   const absent = namesOf('no-members');
+  const unsubscribed = all
+    .filter(
+      ({ diagnosis: { code, params } }) =>
+        code === 'unsubscribed-topic' && Number(params['lagMs']) >= UNSUBSCRIBED_MS_MIN,
+    )
+    .slice(0, GROUPS_PER_CODE_MAX)
+    .map(({ name: group, diagnosis: { params, message, remedy } }) =>
+      finding(
+        'unsubscribed-topic',
+        { group, topic: params['topic']! },
+        `in consumer group ${group}, ${clause(message)}`,
+        clause(remedy),
+      ),
+    );
   return [
+    ...unsubscribed,
     finding(
       'consumers-reconnecting',
       { groups: reconnecting },

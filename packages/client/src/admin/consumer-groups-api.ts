@@ -12,7 +12,6 @@ import {
   type ResetTarget,
   type MetadataChange,
 } from './model.js';
-import { STALLED_AFTER_MS } from './group-diagnosis.js';
 import { known, mergeGroup, openMessageOf, pageOfGroups, mergeByName } from './summaries.js';
 import {
   type ConsumerGroupDetail,
@@ -38,6 +37,30 @@ export interface ResetOffsetsOptions {
   readonly dryRun?: boolean | undefined;
 }
 
+/** Options of {@link ConsumerGroupsApi.deleteOffsets}. */
+export interface DeleteOffsetsOptions {
+  /** The consumer group whose offsets are deleted. */
+  readonly consumerGroup: string;
+  /** The topic in which they are deleted. */
+  readonly topic: string;
+  /** Returns the result without changing anything. Default: false. */
+  readonly dryRun?: boolean | undefined;
+}
+
+/** A consumer offset that was deleted. */
+export interface DeletedOffset {
+  /** The broker group of the queue. */
+  readonly brokerGroup: string;
+  /** The number of the queue. */
+  readonly queueId: number;
+  /** The offset. */
+  readonly committedOffset: number;
+  /** The messages that the group had not consumed. */
+  readonly lag: number;
+}
+
+/** A consumer group that was created on first use may be missing from some broker groups. */
+const NO_GROUP_OR_TOPIC = ['CONSUMER_GROUP_NOT_FOUND', 'TOPIC_NOT_FOUND'] as const;
 const RESET_TARGETS = { beginning: 0, end: 1, timestamp: 2, offset: 3 } as const;
 const NOT_FOUND = { notFound: 'CONSUMER_GROUP_NOT_FOUND' } as const;
 const OPTIONAL = { ...NOT_FOUND, isOptional: true };
@@ -71,7 +94,7 @@ export class ConsumerGroupsApi {
     );
     const context = {
       missing: missing.map(({ brokerGroup }) => brokerGroup),
-      stalledAfterMs: STALLED_AFTER_MS,
+      stalledAfterMs: undefined,
       tags: [],
     };
     const pacer = this.#calls.pacer();
@@ -95,7 +118,7 @@ export class ConsumerGroupsApi {
    * @throws MqError `CONSUMER_GROUP_NOT_FOUND`
    */
   async inspect(name: string, options: InspectGroupOptions = {}): Promise<ConsumerGroupDetail> {
-    const { limit = 100, stalledAfterMs = STALLED_AFTER_MS } = options;
+    const { limit = 100, stalledAfterMs } = options;
     const { responses, missing } = await this.#calls.gather(
       'InspectGroup',
       { group: name, countMax: limit, stalledAfterMs },
@@ -206,17 +229,43 @@ export class ConsumerGroupsApi {
         : target.kind === 'offset'
           ? target.offset
           : 0;
-    // A consumer group that was created on first use may be missing from some broker groups.
-    const notFound = ['CONSUMER_GROUP_NOT_FOUND', 'TOPIC_NOT_FOUND'] as const;
     const responses = await this.#calls.broadcast(
       'ResetOffset',
       { group: consumerGroup, topic, queueId, target: RESET_TARGETS[target.kind], value, dryRun },
-      { brokerGroup, notFound, timeoutMs: CHANGE_TIMEOUT_MS },
+      { brokerGroup, notFound: NO_GROUP_OR_TOPIC, timeoutMs: CHANGE_TIMEOUT_MS },
     );
     return responses.flatMap(({ brokerGroup: name, response: { queues, unreachedClients } }) => {
       const unreached = unreachedClients.length === 0 ? {} : { unreachedClients };
       return queues.map((queue) => ({ brokerGroup: name, ...queue, ...unreached }));
     });
+  }
+
+  /**
+   * Deletes the offsets of a consumer group in a topic to which it no longer subscribes. The topic then
+   * counts neither for its lag nor for retention. If the group reads it again, it starts like a new group.
+   * @returns one entry per broker group and queue; none if the group had no offsets there
+   * @throws MqError `PRECONDITION_FAILED` while a member may read the topic;
+   * `CONSUMER_GROUP_NOT_FOUND` or `TOPIC_NOT_FOUND` if no broker group has both; `HA_NOT_AVAILABLE`
+   * if a broker group is down
+   */
+  async deleteOffsets(options: DeleteOffsetsOptions): Promise<readonly DeletedOffset[]> {
+    const { consumerGroup: group, topic, dryRun = false } = options;
+    const call = (dryRun: boolean) =>
+      this.#calls.broadcast(
+        'DeleteOffsets',
+        { group, topic, dryRun },
+        { notFound: NO_GROUP_OR_TOPIC, timeoutMs: CHANGE_TIMEOUT_MS },
+      );
+    // The dry run keeps one broker group from deleting what another one refuses to delete.
+    const checked = await call(true);
+    return (dryRun ? checked : await call(false)).flatMap(({ brokerGroup, response }) =>
+      response.queues.map(({ queueId, committedOffset, lag }) => ({
+        brokerGroup,
+        queueId,
+        committedOffset,
+        lag,
+      })),
+    );
   }
 
   async #list(request: AdminRequest<'ListGroups'>): Promise<readonly ConsumerGroupStatus[]> {

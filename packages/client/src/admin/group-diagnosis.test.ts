@@ -19,13 +19,15 @@ function factsOf(changes: Partial<GroupFacts>, inTopic: Partial<Subscription> = 
   const subscription: Subscription = {
     ...{ topic: 't', lag: 0, lagEstimated: false, lagMs: 0, inFlight: 0, retrying: 0 },
     ...{ inRate: 0, outRate: 0, unreadable: false, filter: '*', unmatched: 0 },
-    ...{ blocker: null, blockerKind: 0, unservedMs: -1, ...inTopic },
+    ...{ blocker: null, blockerKind: 0, unservedMs: -1, lateAfterMs: 0, unsubscribed: false },
+    ...inTopic,
   };
   return {
     ...{ name: 'g', paused: false, maxAttempts: 17, members: 1, subscriptions: [subscription] },
     ...{ conflictTopic: '', sharedClientId: '', recentDeadLetters: 0, recentMessages: 0 },
     ...{ delayedRetries: 0, lastMinute: outcomes(0, 0), lastHour: outcomes(0, 0) },
-    ...{ refusedFilter: null, tags: [], missing: [], stalledAfterMs: 15_000, ...changes },
+    ...{ refusedFilter: null, tags: [], missing: [], stalledAfterMs: 15_000, unsubscribed: [] },
+    ...changes,
   };
 }
 
@@ -62,6 +64,16 @@ test.each<[string, GroupFacts, GroupDiagnosisCode]>([
     'dead-lettering',
   ],
   ['idle after a failover', factsOf({}, { ...late, unservedMs: 100_000 }), 'reconnecting'],
+  [
+    'behind by less than it usually takes',
+    factsOf({}, { ...late, lateAfterMs: 60_000 }),
+    'healthy',
+  ],
+  [
+    'behind in a topic that it has left',
+    factsOf({ unsubscribed: factsOf({}, late).subscriptions }),
+    'unsubscribed-topic',
+  ],
   ['still idle much later', factsOf({}, { ...late, unservedMs: 200_000 }), 'idle-members'],
   [
     'held since before a failover',
@@ -76,7 +88,7 @@ test.each<[string, GroupFacts, GroupDiagnosisCode]>([
 ])('%s', (_, facts, code) => {
   const diagnosis = diagnoseGroup(facts);
   expect(diagnosis.code).toBe(code);
-  expect(diagnosis.remedy).not.toMatch(/skip|reset|delete/i);
+  expect(/skip|reset|delete/i.test(diagnosis.remedy)).toBe(code === 'unsubscribed-topic');
 });
 
 test('a skip is suggested only for a message that has blocked its queue for long, and will stay', () => {

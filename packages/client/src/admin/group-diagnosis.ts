@@ -72,6 +72,8 @@ export interface OpenMessage {
  * - `unknown`: a broker group did not respond. Parameters: `brokerGroups`.
  * - `retrying`: the consumers keep up, but messages that they sent back wait for a retry.
  *   Parameters: `count`.
+ * - `unsubscribed-topic`: the group has offsets in a topic to which no member subscribes. That
+ *   topic is not part of its lag. Parameters: `topic`, `lag`, `lagMs`.
  * - `no-offsets`: the members commit no offsets, as broadcasting consumers do, so their lag and
  *   failures are unknown.
  * - `healthy`: none of the above.
@@ -94,6 +96,7 @@ export type GroupDiagnosisCode =
   | 'slow-consumer'
   | 'unknown'
   | 'retrying'
+  | 'unsubscribed-topic'
   | 'no-offsets'
   | 'healthy';
 
@@ -140,6 +143,8 @@ export interface GroupFacts {
   readonly sharedClientId: string;
   readonly refusedFilter: adminProto.RefusedFilter | null;
   readonly subscriptions: readonly Subscription[];
+  /** The topics in which the group has offsets, and to which no member subscribes. */
+  readonly unsubscribed: readonly Subscription[];
   /** See `GroupSummary.recent_dead_letters`. */
   readonly recentDeadLetters: number;
   readonly recentMessages: number;
@@ -151,10 +156,11 @@ export interface GroupFacts {
   readonly tags: readonly adminProto.TopicTags[];
   /** The broker groups that did not respond. */
   readonly missing: readonly string[];
+  /** No message is late before this age. `Subscription.lateAfterMs` may allow more. */
   readonly stalledAfterMs: number;
 }
 
-/** The default of `InspectGroupRequest.stalled_after_ms`. */
+/** The default of `GroupFacts.stalledAfterMs`. */
 export const STALLED_AFTER_MS = 15_000;
 /** `raftmq.admin.v1.BlockerKind`. */
 const FAILING = 1;
@@ -397,7 +403,10 @@ function behind({
   maxAttempts,
 }: GroupFacts): Cause | undefined {
   const late = subscriptions
-    .filter(({ lagMs }) => lagMs >= stalledAfterMs)
+    .filter(
+      ({ lagMs, lateAfterMs, blockerKind }) =>
+        lagMs >= Math.max(stalledAfterMs, blockerKind === FAILING ? 0 : lateAfterMs),
+    )
     .sort((a, b) => b.lagMs - a.lagMs);
   const oldest = late[0];
   if (oldest === undefined) return undefined;
@@ -449,6 +458,17 @@ function noProblem(facts: GroupFacts): Cause {
   if (count > 0) {
     const message = `New messages are delivered, and ${waitingText(count)} for a retry.`;
     return { ...ok, code: 'retrying', params: { count }, message };
+  }
+  const [left] = [...facts.unsubscribed].sort((a, b) => b.lagMs - a.lagMs);
+  if (left !== undefined) {
+    const { topic, lag, lagMs } = left;
+    return {
+      code: 'unsubscribed-topic',
+      severity: 'ok',
+      params: { topic, lag, lagMs },
+      message: `No member subscribes to topic ${topic} any more, where ${waitingText(lag)} for this group.`,
+      remedy: `If the group has left the topic permanently, run "raftmq consumer delete-offsets --group ${facts.name} --topic ${topic}". Until then, a full disk keeps those messages.`,
+    };
   }
   if (hasNoOffsets(facts)) {
     const message =

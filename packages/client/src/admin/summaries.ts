@@ -3,6 +3,7 @@ import { isGroupTopic, isSystemTopic, parseTopicType, retryTopic } from '@raftmq
 import { type adminProto } from '@raftmq/rpc';
 import {
   diagnoseGroup,
+  STALLED_AFTER_MS,
   retryingOf,
   totalOf,
   type DeliveryOutcomes,
@@ -203,7 +204,7 @@ export function mergeTopic(parts: readonly Part<adminProto.TopicSummary>[]): Top
 /** Adds up the parts of one consumer group, and diagnoses it. */
 export function mergeGroup(
   parts: readonly Part<adminProto.GroupSummary>[],
-  context: Pick<GroupFacts, 'missing' | 'stalledAfterMs' | 'tags'>,
+  context: Pick<GroupFacts, 'missing' | 'tags'> & { readonly stalledAfterMs: number | undefined },
 ): ConsumerGroupSummary {
   const rows = parts.map(({ row }) => row);
   const { name, fifo, maxAttempts } = rows[0]!.group!;
@@ -211,9 +212,10 @@ export function mergeGroup(
   const members = new Set(rows.flatMap(({ clientIds }) => clientIds)).size;
   const conflictTopic = rows.find((row) => row.conflictTopic !== '')?.conflictTopic ?? '';
   const lists = parts.map(({ brokerGroup, row }) => ({ brokerGroup, row: row.topics }));
-  const subscriptions = atOnce(mergeByName(lists, ({ topic }) => topic, mergeSubscription));
+  const all = atOnce(mergeByName(lists, ({ topic }) => topic, mergeSubscription));
+  const subscriptions = all.filter(({ unsubscribed }) => !unsubscribed);
   // In Node.js 20, a spread followed by more properties takes several microseconds.
-  const { missing, stalledAfterMs, tags } = context;
+  const { missing, stalledAfterMs = STALLED_AFTER_MS, tags } = context;
   const facts = {
     name,
     paused,
@@ -228,6 +230,7 @@ export function mergeGroup(
     lastMinute: mergeOutcomes(rows.flatMap((row) => row.lastMinute ?? [])),
     lastHour: mergeOutcomes(rows.flatMap((row) => row.lastHour ?? [])),
     subscriptions,
+    unsubscribed: all.filter(({ unsubscribed }) => unsubscribed),
     missing,
     stalledAfterMs,
     tags,
@@ -296,6 +299,9 @@ function mergeSubscription(parts: readonly Part<adminProto.SubscriptionSummary>[
     blocker: worst.blocker && openMessageOf(brokerGroup, worst.blocker),
     blockerKind: worst.blockerKind,
     unservedMs: latestElectionOf(rows),
+    lateAfterMs: Math.max(...rows.map(({ lateAfterMs }) => lateAfterMs)),
+    // A broker group to which no member is connected cannot tell.
+    unsubscribed: rows.some(({ unsubscribed }) => unsubscribed),
   };
 }
 

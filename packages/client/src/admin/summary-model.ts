@@ -68,7 +68,7 @@ export interface InspectGroupOptions {
   readonly limit?: number | undefined;
   /**
    * How long a message may stay unacknowledged before that is a problem, in milliseconds. Default:
-   * 15,000.
+   * what the group has asked for, or usually takes.
    */
   readonly stalledAfterMs?: number | undefined;
 }

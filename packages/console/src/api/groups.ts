@@ -126,7 +126,7 @@ export const groupRoutes = area('Consumer groups and clients', {
     query: {
       limit: integer('The limit on `openMessages`. Default: 100.', { minimum: 0, maximum: 1_000 }),
       stalledAfterMs: integer(
-        'How long a message may stay unacknowledged before that is a problem. Default: 15,000.',
+        'How long a message may stay unacknowledged before that is a problem. Default: what the group has asked for, or usually takes.',
         { minimum: 1, maximum: 86_400_000 },
       ),
     },

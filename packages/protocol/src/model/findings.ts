@@ -43,6 +43,8 @@ export const FINDING_PARAMETERS = {
   'consumer-failing': ['group', 'failed', 'total', 'retrying'],
   'consumers-reconnecting': ['groups'],
   'no-members': ['groups'],
+  drained: ['brokerGroup'],
+  'unsubscribed-topic': ['group', 'topic'],
   'dead-lettering': ['group', 'count', 'minutes'],
   's3-failing': ['reason'],
   's3-object-missing': ['count', 'path'],

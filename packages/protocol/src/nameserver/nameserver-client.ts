@@ -39,7 +39,8 @@ const TIMEOUT_MS = 3_000;
  */
 export class NameserverClient {
   readonly #timeoutMs: number;
-  readonly #nameservers: readonly NameserverStub[];
+  readonly #options: NameserverClientOptions;
+  #nameservers: readonly NameserverStub[] = [];
   #preferred = 0;
 
   /** @throws MqError CONFIG_INVALID without an address */
@@ -51,10 +52,39 @@ export class NameserverClient {
       );
     }
     this.#timeoutMs = options.timeoutMs ?? TIMEOUT_MS;
-    this.#nameservers = options.addresses.map((address) => {
-      const channel = new RpcChannel({ address, tls: options.tls ?? null, sign: options.sign });
+    this.#options = options;
+    this.setAddresses(options.addresses);
+  }
+
+  /** Replaces the NameServers. Those that remain keep their connections. */
+  setAddresses(addresses: readonly string[]): void {
+    const { tls = null, sign } = this.#options;
+    const before = this.#nameservers;
+    const open = (address: string): NameserverStub => {
+      const channel = new RpcChannel({ address, tls, sign });
       return { address, channel, service: channel.service(NAMESRV_SERVICE) };
-    });
+    };
+    this.#nameservers = addresses.map(
+      (address) => before.find((one) => one.address === address) ?? open(address),
+    );
+    for (const one of before) if (!this.#nameservers.includes(one)) one.channel.close();
+  }
+
+  /**
+   * For brokers: whether a remoting client at this IP address got its latest routes at an
+   * `internalPort`. False if no NameServer knows. Never rejects.
+   */
+  async isInternalClient(host: string): Promise<boolean> {
+    const settings = { deadlineMs: Date.now() + this.#timeoutMs };
+    const responses = await Promise.allSettled(
+      this.#nameservers.map(({ service }) =>
+        service.unary<{ internal: boolean; ageMs: number }>('GetClientNetwork', { host }, settings),
+      ),
+    );
+    const known = responses.flatMap((one) =>
+      one.status === 'fulfilled' && one.value.ageMs >= 0 ? one.value : [],
+    );
+    return known.sort((a, b) => a.ageMs - b.ageMs)[0]?.internal ?? false;
   }
 
   /**

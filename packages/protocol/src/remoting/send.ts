@@ -33,6 +33,8 @@ export interface SendHeader {
 
 /** The region of every broker. Clients record message traces only if a response names one. */
 export const REGION = 'DefaultRegion';
+/** Starts the ID of a message that its producer sent without one. No client's IDs start like this. */
+export const GENERATED_ID_PREFIX = 'FFFFFFFFFFFF';
 
 /** The queue that the producer chose; undefined if any queue will do. */
 export function chosenQueueOf({ queueId }: SendHeader): number | undefined {
@@ -284,7 +286,9 @@ export function remotingMessage(
   bornHost: string,
   seed: string,
 ): PublishMessage & { readonly userProperties: string[] } {
-  const messageId = properties.get(propertyName.UNIQ_KEY) ?? hash('md5', seed, 'hex').toUpperCase();
+  const messageId =
+    properties.get(propertyName.UNIQ_KEY) ??
+    GENERATED_ID_PREFIX + hash('md5', seed, 'hex').slice(GENERATED_ID_PREFIX.length).toUpperCase();
   if (Buffer.byteLength(messageId) > protocolLimits.messageIdSizeBytesMax)
     throw new MqError(
       'ILLEGAL_MESSAGE_ID',

@@ -52,6 +52,7 @@ export declare namespace adminProto {
     /** The rates and totals of this broker group. */ GetStats: { kind: 'unary'; request: GetStatsRequest; response: GetStatsResponse };
     /** The rates and lag of this broker group in the last hour, as far as this replica has them. */ GetHistory: { kind: 'unary'; request: GetHistoryRequest; response: GetHistoryResponse };
     /** Moves a consumer group's offsets in a topic forward or backward. */ ResetOffset: { kind: 'unary'; request: ResetOffsetRequest; response: ResetOffsetResponse };
+    /** Deletes a consumer group's offsets in a topic to which none of its members subscribes. */ DeleteOffsets: { kind: 'unary'; request: DeleteOffsetsRequest; response: DeleteOffsetsResponse };
     /** The dead letters of a consumer group. */ ListDeadLetters: { kind: 'unary'; request: ListDeadLettersRequest; response: ListDeadLettersResponse };
     /** The number of dead letters of every consumer group that has any. */ CountDeadLetters: { kind: 'unary'; request: CountDeadLettersRequest; response: CountDeadLettersResponse };
     /** The dead letters of a consumer group that were not resent or discarded, counted by reason and topic. */ CountDeadLetterReasons: { kind: 'unary'; request: CountDeadLetterReasonsRequest; response: CountDeadLetterReasonsResponse };
@@ -102,6 +103,7 @@ export declare namespace adminProto {
     /** Checks that this broker group can take part in a join or decommission. Changes nothing. */ PrepareMove: { kind: 'unary'; request: PrepareMoveRequest; response: PrepareMoveResponse };
     /** Moves a part of the message groups to this broker group. Repeat it until no topic is moving. */ JoinCluster: { kind: 'unary'; request: JoinClusterRequest; response: MoveProgress };
     /** Decommissions this broker group: it gives up its message groups and stops accepting sends. Repeat it until the group has left. */ DecommissionBrokerGroup: { kind: 'unary'; request: DecommissionRequest; response: MoveProgress };
+    /** Takes the writable queues of this broker group out of the routes, or puts them back. It needs format version 9. */ DrainBrokerGroup: { kind: 'unary'; request: DrainBrokerGroupRequest; response: DrainBrokerGroupResponse };
     /** Removes a permanently lost broker group from the metadata. It is added again if it returns. */ ForgetBrokerGroup: { kind: 'unary'; request: ForgetBrokerGroupRequest; response: AdminResult };
     /** A snapshot of this replica's state for a backup, with the range of log entries that it needs. */ CopyState: { kind: 'serverStream'; request: CopyStateRequest; response: CopyStateResponse };
     /** Log entries of this replica, in their on-disk format. */ CopyLog: { kind: 'unary'; request: CopyLogRequest; response: CopyLogResponse };
@@ -320,6 +322,15 @@ export declare namespace adminProto {
     readonly name: string;
     /** Checks the preconditions without deleting. */ readonly dryRun: boolean;
   }
+  interface DeleteOffsetsRequest {
+    readonly group: string;
+    readonly topic: string;
+    /** Returns the result without changing anything. */ readonly dryRun: boolean;
+  }
+  interface DeleteOffsetsResponse {
+    readonly result: AdminResult | null;
+    /** The deleted offsets; empty if the group had none in the topic. */ readonly queues: readonly GroupProgress[];
+  }
   interface DeleteQuotaRequest { readonly kind: string; readonly name: string; }
   interface DeleteTopicRequest { readonly name: string; }
   interface DeleteUserRequest {
@@ -359,6 +370,16 @@ export declare namespace adminProto {
     /** As in AdminResult. */ readonly code: number;
     readonly message: string;
     /** False after a failure, and if an earlier call had discarded the dead letter. */ readonly discarded: boolean;
+  }
+  interface DrainBrokerGroupRequest {
+    /** False ends a drain. */ readonly drained: boolean;
+    readonly dryRun: boolean;
+  }
+  /** The topics for which a drain does not move the sends to other broker groups. */
+  interface DrainBrokerGroupResponse {
+    readonly result: AdminResult | null;
+    /** FIFO and LITE topics. They stay writable here, to keep the order of their messages. */ readonly orderedTopics: readonly string[];
+    /** No other broker group accepts their messages, so sends to them fail. */ readonly unwritableTopics: readonly string[];
   }
   interface FinalizeUpgradeRequest {
     /** The new format version. One that the broker group already has changes nothing. */ readonly formatVersion: number;
@@ -511,7 +532,7 @@ export declare namespace adminProto {
   interface InspectGroupRequest {
     readonly group: string;
     /** The limit on open_messages; at most 1,000. */ readonly countMax: number;
-    /** How long a queue may stall before its first message is a blocker; 0 = 15,000. */ readonly stalledAfterMs: number;
+    /** How long a queue may stall before its first message is a blocker; 0 = by what the group has asked for or usually takes. */ readonly stalledAfterMs: number;
   }
   interface InspectGroupResponse {
     readonly result: AdminResult | null;
@@ -1050,7 +1071,7 @@ export declare namespace adminProto {
   interface Setting {
     readonly name: string;
     readonly value: string;
-    /** default; start: flag, environment or file; cluster: PutSetting. */ readonly source: string;
+    /** default; start: flag, environment or file; cluster: PutSetting; runtime: `mqadmin updateBrokerConfig`, until the replica restarts. */ readonly source: string;
     /** PutSetting takes it. */ readonly live: boolean;
     /** A tuning setting, which may change or be removed in any release. */ readonly advanced: boolean;
     /** What the setting does, in English. */ readonly description: string;
@@ -1090,6 +1111,8 @@ export declare namespace adminProto {
     /** The message that holds back the committed offset of a queue, if there is one. */ readonly blocker: OpenMessage | null;
     readonly blockerKind: BlockerKind;
     /** The time since the last election, if a queue with lag has made no progress since; otherwise -1. */ readonly unservedMs: number;
+    /** The age from which a message is late, by what the group has asked for or usually takes. */ readonly lateAfterMs: number;
+    /** The group has members, and none of them subscribes to the topic. */ readonly unsubscribed: boolean;
   }
   interface SummarizeGroupsRequest {
     /** Only the groups that read this topic, with their figures in it; empty = all. */ readonly topic: string;

@@ -209,6 +209,11 @@ export declare namespace peerProto {
     /** Its broker group has no other member. */ readonly isAlone: boolean;
     readonly isLeader: boolean;
   }
+  interface NoteAdvertisedRequest {
+    readonly nodeId: number;
+    /** As in the Raft handshake. */ readonly address: string;
+  }
+  interface NoteAdvertisedResponse { }
   interface NoteFiltersRequest {
     readonly clientId: string;
     readonly group: string;
@@ -243,6 +248,7 @@ export declare namespace peerProto {
     /** From the leader: one sample of rates and lag, which every replica keeps in memory for an hour. */ NoteSample: { kind: 'unary'; request: NoteSampleRequest; response: NoteSampleResponse };
     /** Writes a command to the Telemetry stream of a local client, and waits for the response. */ AskClient: { kind: 'unary'; request: AskClientRequest; response: AskClientResponse };
     /** To the leader: these members have no connection to the calling replica anymore. */ ClientsLost: { kind: 'unary'; request: ClientsLostRequest; response: ClientsLostResponse };
+    /** The calling replica has changed the address that it advertises to clients. */ NoteAdvertised: { kind: 'unary'; request: NoteAdvertisedRequest; response: NoteAdvertisedResponse };
     /** The build and the format versions of this replica. */ GetFeatures: { kind: 'unary'; request: GetFeaturesRequest; response: GetFeaturesResponse };
     /** Waits up to 1 s until this replica has applied an entry, and returns its position. */ AwaitApplied: { kind: 'unary'; request: AwaitAppliedRequest; response: AwaitAppliedResponse };
     /** From a replica of any broker group that has no leader: the records of users that it may lack. */ ReadUserRecords: { kind: 'unary'; request: ReadUserRecordsRequest; response: ReadUserRecordsResponse };

@@ -55,6 +55,7 @@ export const TOPIC_ROWS: Rows = {
         target: 2,
         value: Date.now(),
       }),
+      DeleteOffsets: (_, name) => ({ group: name, topic: name }),
       AdvanceOffsets: async (context, topic) => {
         const { generation } = (await call(context, 'DescribeQueues', { topic })).topics[0]!;
         const offsets = times(QUEUES_MAX, (queueId) => ({ queueId, offset: 1 }));

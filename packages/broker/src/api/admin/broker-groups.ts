@@ -3,6 +3,7 @@ import { MqError, formatHostPort, checkFormatVersion, sleep } from '@raftmq/base
 import { type adminProto } from '@raftmq/rpc';
 import { advertisedReplicas, withAddressesOf } from '../../cluster/nameservers/group-directory.js';
 import { formatsOfOthers } from '../../cluster/peers/replica-formats.js';
+import { drainEffects, drainRecord } from '../common/drain.js';
 import { operations, type AdminServices } from './operation.js';
 
 const MARK_TIMEOUT_MS = 5_000;
@@ -79,6 +80,18 @@ export const BROKER_GROUP_OPERATIONS = operations({
       const remains = await moves.remaining(readers, (kind) => abandon.includes(kind));
       const brokerGroupState = metadata.brokerGroupState(settings.brokerGroup);
       return { brokerGroupState, topicsMoving: 0, awaited: [], remains };
+    },
+  },
+  DrainBrokerGroup: {
+    permission: () => [onCluster('Update')],
+    audit: ({ drained }) => ({ resource: 'Cluster', details: { drained } }),
+    handle: async ({ messaging }, { drained, dryRun }) => {
+      const record = drainRecord(messaging, drained);
+      if (record !== null && !dryRun) {
+        await messaging.cluster.put(...record);
+        await messaging.metadata.routesUpdated();
+      }
+      return drainEffects(messaging);
     },
   },
   ForgetBrokerGroup: {

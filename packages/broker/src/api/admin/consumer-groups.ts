@@ -93,6 +93,25 @@ export const CONSUMER_GROUP_OPERATIONS = operations({
       return resets.reset(group, topic, queue, target, dryRun);
     },
   },
+  DeleteOffsets: {
+    permission: ({ group, topic }) => onOffsets(group, topic),
+    audit: ({ group, topic }) => ({ resource: `Group:${group}`, details: { topic } }),
+    handle: async ({ messaging, members, subscriptions, progress }, { group, topic, dryRun }) => {
+      checkGroupName(group);
+      checkTopicName(topic);
+      if (messaging.metadata.topic(topic) === null) throw noTopic(topic);
+      if (messaging.metadata.group(group) === null) throw noGroup(group);
+      const queues = (await progress.of(group)).filter((queue) => queue.topic === topic);
+      const [member] = await members.find(group);
+      if (member !== undefined && !subscriptions.isUnsubscribed(group, topic))
+        throw new MqError(
+          'PRECONDITION_FAILED',
+          `a member of consumer group ${group} may still read topic ${topic}; stop the members that "raftmq client list --group ${group} --topic ${topic}" shows, or skip messages with "raftmq consumer reset"`,
+        );
+      await messaging.groupOffsets.delete(group, topic, dryRun);
+      return { queues };
+    },
+  },
 });
 
 function checkGroup(group: adminProto.Group | null, defaultMaxAttempts: number): GroupConfig {

@@ -23,7 +23,7 @@ beforeEach(async () => {
   source = {
     tables: state.tables,
     consumeQueues,
-    subscriptions: { filtersOf: () => filters.map(({ key }) => key) },
+    subscriptions: { filtersOf: () => filters.map(({ key }) => key), isUnsubscribed: () => false },
     backlog: new FilteredBacklog({ consumeQueues, log: node.log }),
   };
 });

@@ -21,7 +21,7 @@ export type GroupProgress = adminProto.GroupProgress;
 export interface ProgressSource {
   readonly tables: Tables;
   readonly consumeQueues: Pick<ReadableQueues, 'minOffset' | 'countTags'>;
-  readonly subscriptions: Pick<SubscriptionWatch, 'filtersOf'>;
+  readonly subscriptions: Pick<SubscriptionWatch, 'filtersOf' | 'isUnsubscribed'>;
   readonly backlog: FilteredBacklog;
 }
 

@@ -6,7 +6,7 @@ import { type TopicsAndGroups } from '../../leader/metadata/topics-and-groups.js
 
 /** The sources of a topic's placement: cluster metadata and NameServer routes. */
 export interface PlacementSources {
-  readonly messaging: { readonly metadata: Pick<TopicsAndGroups, 'owners'> };
+  readonly messaging: { readonly metadata: Pick<TopicsAndGroups, 'owners' | 'isDrained'> };
   readonly directory: {
     readonly groupsOf: (topic: string) => Promise<readonly Pick<TopicGroup, 'group' | 'topic'>[]>;
   };
@@ -32,10 +32,12 @@ export async function ownersOf(
 ): Promise<readonly string[] | null> {
   // This lookup also refreshes the leaders of the broker groups.
   const groups = await directory.groupsOf(topic);
-  // A broker group that is down drops out of the routes but still owns its message groups.
+  // A broker group that is down or drained takes no part in routes, but still owns its message groups.
   const names =
     messaging.metadata.owners(topic) ??
-    groups.flatMap(({ group, topic: { permission } }) => (permission & WRITABLE ? [group] : []));
+    groups.flatMap(({ group, topic: { permission } }) =>
+      permission & WRITABLE || messaging.metadata.isDrained(group) ? [group] : [],
+    );
   if (names.length === 0) return null;
   const ownerOf = (message: PlacedMessage): string =>
     fifoBrokerGroup(placementKeyOf(message) ?? '', names);

@@ -1,45 +1,59 @@
 import { beforeEach, expect, test } from '@jest/globals';
-import { MqError, silentLogger, type ShareUser } from '@raftmq/base';
+import { MqError, silentLogger } from '@raftmq/base';
 import { Overload, SEND_TIMEOUT_MS, type Send } from './overload.js';
 
 const STEP_MS = 10;
 const SIZE_BYTES = 4096;
+/** The sends that fill the share of a destination. */
+const SHARE = 8_192;
 
 let nowMs: number;
 let overload: Overload;
 let lacksMemory: boolean;
 let memoryRefusals: number;
 /** The sends in flight, oldest first. */
-let queue: { user: ShareUser; sentAtMs: number }[];
+let queue: { send: Send; sentAtMs: number }[];
+/** Whether the connection of the last send is not read. */
+let isHeld: () => boolean;
+let clients: number;
 
 beforeEach(() => {
-  [nowMs, lacksMemory, memoryRefusals, queue] = [100_000, false, 0, []];
+  [nowMs, lacksMemory, memoryRefusals, queue, clients] = [100_000, false, 0, [], 0];
   const memory = {
+    sendBytesMax: 2 ** 30,
     enter() {
       if (lacksMemory) throw new MqError('TOO_MANY_REQUESTS', 'no memory');
     },
+    reserve: () => undefined,
     leave: () => undefined,
     lacks: () => lacksMemory,
     countRefusals: (count: number) => void (memoryRefusals += count),
   };
-  overload = new Overload({ memory, clock: { monotonicMs: () => nowMs }, logger: silentLogger });
+  overload = new Overload({
+    ownGroup: 'broker-a',
+    memory,
+    settings: { remotingSendTimeoutMs: SEND_TIMEOUT_MS },
+    clock: { monotonicMs: () => nowMs },
+    logger: silentLogger,
+  });
 });
 
+/** By default, the sends come from 64 clients in turn. */
 const sendOf = (more: Partial<Send> = {}): Send => ({
-  sizeBytes: SIZE_BYTES,
-  user: null,
-  waitedMs: 0,
-  timeoutMs: SEND_TIMEOUT_MS,
+  ...{ sizeBytes: SIZE_BYTES, user: null, peer: `client:${clients++ % 64}` },
+  ...{ waitedMs: 0, heldBackMs: 0, timeoutMs: SEND_TIMEOUT_MS, isForOtherGroup: false },
+  connection: { waitWhile: (holds) => void (isHeld = holds) },
   ...more,
 });
 
 /** @returns how many of the sends were refused */
 function offer(count: number, more: Partial<Send> = {}): number {
   let refused = 0;
-  for (const send = sendOf(more); count > 0; count--) {
+  for (; count > 0; count--) {
     try {
+      const send = sendOf(more);
       overload.enter(send);
-      queue.push({ user: send.user, sentAtMs: nowMs });
+      queue.push({ send, sentAtMs: nowMs });
     } catch (error) {
       if ((error as MqError).code !== 'TOO_MANY_REQUESTS') throw error;
       refused++;
@@ -53,13 +67,39 @@ function run(durationMs: number, capacity: number, step: () => number) {
   const result = { refused: 0, stored: 0, longestMs: 0 };
   for (const endMs = nowMs + durationMs; nowMs < endMs; nowMs += STEP_MS) {
     result.refused += step();
-    for (const { user, sentAtMs } of queue.splice(0, capacity)) {
-      overload.leave(SIZE_BYTES, user, 'served');
+    for (const { send, sentAtMs } of queue.splice(0, capacity)) {
+      overload.leave(send, 'stored');
       result.stored++;
       result.longestMs = Math.max(result.longestMs, nowMs - sentAtMs);
     }
   }
   return result;
+}
+
+/** One client has written `count` sends at once, and its connection is read unless it is held. */
+function burst(count: number, timeoutMs: number): () => number {
+  const sentAtMs = nowMs;
+  isHeld = () => false;
+  return () => {
+    let refused = 0;
+    for (; count > 0 && !isHeld(); count--)
+      refused += offer(1, { peer: 'client:1', waitedMs: nowMs - sentAtMs, timeoutMs });
+    expect(queue.length).toBeLessThanOrEqual(SHARE);
+    return refused;
+  };
+}
+
+/** A send to another broker group that never responds. */
+function forwardForever(): Promise<unknown> {
+  const send = sendOf();
+  overload.enter(send);
+  const part = { brokerGroup: 'broker-b', sizeBytes: SIZE_BYTES };
+  return overload.forward(
+    send,
+    part,
+    () => new Promise(() => undefined),
+    () => 'stored',
+  );
 }
 
 test('at three times its capacity, a broker stays busy, and what it stores is in time', () => {
@@ -70,6 +110,44 @@ test('at three times its capacity, a broker stays busy, and what it stores is in
   expect(overload.hasRefused(1_000)).toBe(true);
   run(5_000, 5, () => offer(1));
   expect(offer(900) + run(3_000, 5, () => offer(1)).refused).toBe(0);
+});
+
+test('a burst of one client is read slowly, and stored', () => {
+  expect(run(10_000, 40, burst(40_000, SEND_TIMEOUT_MS))).toMatchObject({
+    refused: 0,
+    stored: 40_000,
+  });
+});
+
+test('one client whose sends stay late is refused in the end', () => {
+  expect(run(30_000, 40, burst(200_000, SEND_TIMEOUT_MS)).refused).toBeGreaterThan(0);
+});
+
+test('one-way sends are never refused, and wait while memory is short', () => {
+  const step = burst(200_000, Infinity);
+  lacksMemory = true;
+  expect(run(1_000, 40, step)).toMatchObject({ refused: 0, stored: 1 });
+  lacksMemory = false;
+  expect(run(50_000, 40, step)).toMatchObject({ refused: 0, stored: 199_999 });
+});
+
+test('a broker group that is down takes a bounded share, and no send to this one is refused', async () => {
+  for (let i = 0; i < SHARE; i++) void forwardForever();
+  expect(isHeld()).toBe(true);
+  const stalled = isHeld;
+  expect(run(10_000, 5, () => offer(4)).refused).toBe(0);
+  expect([stalled(), isHeld()]).toEqual([false, false]);
+  await expect(forwardForever()).rejects.toMatchObject({
+    code: 'HA_NOT_AVAILABLE',
+    message: expect.stringContaining('broker group broker-b is not storing messages'),
+  });
+});
+
+test('without a leader, sends beyond the share are refused as an outage, not as an overload', () => {
+  expect(offer(SHARE)).toBe(0);
+  nowMs += SEND_TIMEOUT_MS;
+  expect(() => offer(1)).toThrow('broker group broker-a is not storing messages');
+  expect(overload.hasRefused(1_000)).toBe(false);
 });
 
 test('a burst is accepted if it fits into the timeout of its client', () => {
@@ -99,8 +177,9 @@ test('a few sends are never refused, however slow the broker is', () => {
 
 test('sends that have waited too long to be read are refused, whatever others do', () => {
   expect(run(1_000, 20, () => offer(10, { waitedMs: 1_900, timeoutMs: 1 })).refused).toBe(0);
-  const { refused } = run(1_000, 20, () => offer(10, { waitedMs: 2_100 }) + offer(1));
-  expect(refused).toBe(1_000 - 32);
+  const step = (): number => offer(10, { waitedMs: 2_100 }) + offer(1);
+  run(500, 20, step);
+  expect(run(1_000, 20, step).refused).toBe(1_000);
   expect([offer(1, { waitedMs: 800 }), offer(1, { waitedMs: 700 })]).toEqual([1, 0]);
 });
 
@@ -123,15 +202,14 @@ test('the refusals go to the users that cause the overload', () => {
 test('a follower refuses sends itself once its leader does', () => {
   run(1_000, 5, () => offer(5));
   expect(offer(600)).toBe(0);
-  overload.leave(SIZE_BYTES, null, 'overloaded');
+  overload.leave(queue.pop()!.send, 'overloaded');
   expect(offer(1)).toBe(1);
 });
 
 test('sends that time out or are refused elsewhere do not raise the expected rate', () => {
   run(5_000, 5, () => offer(15));
   const withUnserved = (): number => {
-    for (let i = 0; i < 20; i++)
-      if (offer(1) === 0) overload.leave(SIZE_BYTES, queue.pop()!.user, 'unserved');
+    for (let i = 0; i < 20; i++) if (offer(1) === 0) overload.leave(queue.pop()!.send, 'failed');
     return offer(15);
   };
   run(10_000, 5, withUnserved);

@@ -1,14 +1,18 @@
 /*
- * Admits sends by how long they wait (ADR 0085). Without it, an overloaded broker spends its time on
- * sends whose clients have given up, and which they then send again.
+ * Send admission (ADR 0085). A sender is slowed down first: while the sends in flight to its
+ * destination fill their share, its connection is not read. Sends are refused only in two cases:
  *
- * The wait of a send has two parts: how long it has waited to be read, and how long the
- * sends in flight take at the recent rate (Little's law). At a follower, those include the sends
- * that wait at the leader. A burst may use most of its timeout. Once sends would be late, a short
- * limit applies until the refusals stop: a queue that is always full adds no throughput (Maurer,
- * "Fail at Scale", ACM Queue 13(8), 2015).
+ * - A lasting overload. Otherwise the broker would spend its time on sends whose clients have given
+ *   up. Then a short limit on the wait applies until the refusals stop: a queue that is always full
+ *   adds no throughput (Maurer, "Fail at Scale", ACM Queue 13(8), 2015).
+ * - The destination stores nothing, and its share is full.
  *
- * Invariant: only authorized sends count, for the user that was authenticated.
+ * The wait of a send is how long it has waited to be read, plus how long the sends in flight take
+ * at the recent rate (Little's law). Each broker group measures only the sends that it stores.
+ *
+ * Invariants:
+ * - Only authorized sends count, for the user that was authenticated.
+ * - A one-way send is never refused, because its client would not notice.
  */
 
 import {
@@ -23,27 +27,28 @@ import {
 } from '@raftmq/base';
 import { type ClientConnection, type EarlyDecision } from '@raftmq/rpc';
 
-/** The default of all official clients. A remoting request does not tell its timeout. */
+/** The default of all official clients. An overload ends this long after its last refusal. */
 export const SEND_TIMEOUT_MS = 3_000;
 /** A send is late if it waits for this fraction of its timeout. */
 const LATE_FRACTION = 2 / 3;
+/** Sends can be late for this long, divided by the number of their connections, without refusals. */
+const BURST_MS = 20_000;
 /** The limit on the wait during an overload. */
 const OVERLOAD_WAIT_MS = 750;
 /** The same for a send that is not yet read. It is lower, because reading the send takes time. */
 const EARLY_WAIT_MS = 500;
-/** An overload ends this long after its last refusal. */
-const OVERLOAD_MS = 3_000;
 /** So few sends are no overload, however long they wait. */
 const FEW = { sends: 32, sizeBytes: 512 * 1024 } as const;
+/** The share of one destination: a number of sends, or a fraction of the memory for sends. */
+const SHARE = { sends: 8_192, fraction: 1 / 4 } as const;
 const RATE_WINDOW_MS = 500;
 /** The rate is a decaying peak. A limit from the present rate would lower that rate, and so itself. */
 const RATE_DECAY_MS = { normal: 5_000, limited: 20_000 } as const;
-/** The rate shows the capacity only after a whole window in which sends were queued. */
-const RATE_KNOWN_MS = 2.5 * RATE_WINDOW_MS;
-/** If no send ends for this long, they wait for a leader or a disk, and not for each other. */
-const STALL_MS = 1_000;
-/** One huge send must not get the small ones behind it refused. */
-const ASSUMED_BYTES_MAX = 256 * 1024;
+/**
+ * If no send is stored for this long, they wait for a leader or a disk, and not for each other.
+ * Sends that were queued for this long have filled a whole window, so the rate shows the capacity.
+ */
+const STALL_MS = 2 * RATE_WINDOW_MS;
 const LOG_INTERVAL_MS = 60_000;
 
 /** The text of a refusal, by which a follower recognizes that of its leader. */
@@ -52,8 +57,12 @@ export const OVERLOAD_TEXT =
 
 /** The memory budget of in-flight requests. */
 export interface RequestMemory {
+  /** How many bytes of sends can be in flight. */
+  readonly sendBytesMax: number;
   /** Pair every successful call with `leave`. @throws MqError TOO_MANY_REQUESTS */
   enter(sizeBytes: number, user: ShareUser): void;
+  /** Like {@link enter}, but also beyond the limits. */
+  reserve(sizeBytes: number, user: ShareUser): void;
   leave(sizeBytes: number, user: ShareUser): void;
   /** Whether a request would be refused for any user. */
   lacks(sizeBytes: number): boolean;
@@ -65,64 +74,90 @@ export interface RequestMemory {
 export interface Send {
   readonly sizeBytes: number;
   readonly user: ShareUser;
+  /** `host:port` of the client. */
+  readonly peer: string;
+  /** Null if another broker has forwarded the send: that connection serves many clients. */
+  readonly connection: Pick<ClientConnection, 'waitWhile'> | null;
   /** How long it has waited to be read. */
   readonly waitedMs: number;
   /** How long its body came after its headers, while the broker was behind (flow control). */
-  readonly heldBackMs?: number;
-  /** How long its client waits. */
+  readonly heldBackMs: number;
+  /** How long its client waits; Infinity for a one-way send. */
   readonly timeoutMs: number;
+  /** Set by {@link Overload.forward}. */
+  isForOtherGroup: boolean;
 }
 
 /**
  * How an admitted send ended. `overloaded`: it was forwarded, and the leader is overloaded.
- * `unserved`: it timed out or was refused at another limit, which says nothing about the capacity.
+ * `failed` says nothing about the capacity.
  */
-export type SendOutcome = 'served' | 'unserved' | 'overloaded';
+export type SendOutcome = 'stored' | 'failed' | 'overloaded';
 
-/** A client with a timeout below the default must not start an overload for all others. */
-function isLate(waitMs: number, timeoutMs: number): boolean {
-  return waitMs > LATE_FRACTION * Math.max(timeoutMs, SEND_TIMEOUT_MS);
+export interface OverloadOptions {
+  readonly ownGroup: string;
+  readonly memory: RequestMemory;
+  readonly settings: { readonly remotingSendTimeoutMs: number };
+  readonly clock: Pick<Clock, 'monotonicMs'>;
+  readonly logger: Logger;
 }
 
-/** The sends in flight at one replica, and the decision whether to accept another. */
+/** The sends in flight to one broker group. */
+class Destination {
+  sends = 0;
+  sizeBytes = 0;
+  /** When it last stored a send, or had none in flight. */
+  progressAtMs = 0;
+
+  add(sends: number, sizeBytes: number, nowMs: number): void {
+    if (this.sends === 0) this.progressAtMs = nowMs;
+    this.sends += sends;
+    this.sizeBytes += sizeBytes;
+  }
+}
+
+/** The wait after which a send is late. A timeout below the default must not start an overload. */
+function lateMs(timeoutMs: number): number {
+  return LATE_FRACTION * Math.max(timeoutMs, SEND_TIMEOUT_MS);
+}
+
+/** The sends in flight at one replica, and the decision whether to read and accept another. */
 export class Overload {
+  readonly #options: OverloadOptions;
   readonly #memory: RequestMemory;
   readonly #clock: Pick<Clock, 'monotonicMs'>;
-  readonly #logger: Logger;
   readonly #logRateLimiter = new LogRateLimiter(LOG_INTERVAL_MS);
   /** One shared error: creating it costs more than the rest of a refusal. */
   readonly #refusal = new MqError('TOO_MANY_REQUESTS', OVERLOAD_TEXT);
-  #sends = 0;
-  #sizeBytes = 0;
+  readonly #own = new Destination();
+  /** The other broker groups that have sends in flight, and the sum of them. */
+  readonly #others = new Map<string, Destination>();
+  readonly #allOthers = new Destination();
   /** The bytes in flight by Normal user, and their total. All other callers count as one user. */
   readonly #userBytes = new Map<string, number>();
   #usersBytes = 0;
   #bytesPerMs = 0;
   #windowBytes = 0;
   #windowSinceMs = 0;
-  #endedAtMs = 0;
   /** Since when more than a few sends have been in flight, without a stall. */
   #queuedSinceMs = Infinity;
-  #lateSends = 0;
-  #lateAtMs = 0;
+  /** The late sends that have followed each other closely. */
+  readonly #late = { peers: new Set<string>(), sinceMs: 0, atMs: -Infinity };
   /** The last refusal for any lack of capacity, here or at the leader. */
   #limitedAtMs = -Infinity;
   #refusedAtMs = -Infinity;
   #refused = 0;
+  #refusedAsDown = 0;
 
-  constructor(options: {
-    memory: RequestMemory;
-    clock: Pick<Clock, 'monotonicMs'>;
-    logger: Logger;
-  }) {
+  constructor(options: OverloadOptions) {
+    this.#options = options;
     this.#memory = options.memory;
     this.#clock = options.clock;
-    this.#logger = options.logger;
   }
 
   /** How many bytes of sends can wait, at the recent rate, before the last one is late. */
   get timelyBytes(): number {
-    return this.#bytesPerMs * LATE_FRACTION * SEND_TIMEOUT_MS;
+    return this.#bytesPerMs * lateMs(this.#options.settings.remotingSendTimeoutMs);
   }
 
   /** Whether a send was refused for its wait in the last `withinMs`. */
@@ -132,32 +167,73 @@ export class Overload {
 
   /**
    * Admits a send, and reserves its memory. Call {@link leave} with its response.
-   * @throws MqError TOO_MANY_REQUESTS
+   * @throws MqError TOO_MANY_REQUESTS; HA_NOT_AVAILABLE if this broker group stores nothing
    */
   enter(send: Send): void {
-    const { sizeBytes, user } = send;
-    if (this.#refusesWait(send)) throw this.#refusal;
-    try {
-      this.#memory.enter(sizeBytes, user);
-    } catch (error) {
-      this.#limitedAtMs = this.#clock.monotonicMs();
-      throw error;
+    const { sizeBytes, user, connection } = send;
+    const nowMs = this.#clock.monotonicMs();
+    const isOneWay = send.timeoutMs === Infinity;
+    connection?.waitWhile?.(isOneWay ? this.#holdsOneWay : this.#holdsSends);
+    if (isOneWay) this.#memory.reserve(sizeBytes, user);
+    else {
+      if (this.#isFull(this.#own) && this.#isDown(this.#own))
+        throw this.#refuseAsDown(this.#options.ownGroup, this.#own);
+      if (this.#refusesWait(send, nowMs)) throw this.#refusal;
+      try {
+        this.#memory.enter(sizeBytes, user);
+      } catch (error) {
+        this.#limitedAtMs = nowMs;
+        throw error;
+      }
     }
-    this.#add(1, sizeBytes, user);
+    this.#add(1, sizeBytes, user, nowMs);
+  }
+
+  /**
+   * Runs the part of an admitted send that belongs to another broker group, which decides about it
+   * by its own wait. The send no longer counts for this broker group.
+   * @param sizeBytes the size of that part
+   * @throws MqError HA_NOT_AVAILABLE if that broker group stores nothing; the errors of `run`
+   */
+  async forward<T>(
+    send: Send,
+    { brokerGroup, sizeBytes }: { readonly brokerGroup: string; readonly sizeBytes: number },
+    run: () => Promise<T>,
+    outcomeOf: (response: T) => SendOutcome,
+  ): Promise<T> {
+    const nowMs = this.#clock.monotonicMs();
+    if (!send.isForOtherGroup) this.#add(-1, -send.sizeBytes, send.user, nowMs);
+    send.isForOtherGroup = true;
+    const to = this.#others.get(brokerGroup) ?? new Destination();
+    const isOneWay = send.timeoutMs === Infinity;
+    if (!isOneWay && this.#isFull(this.#allOthers) && this.#isDown(to))
+      throw this.#refuseAsDown(brokerGroup, to);
+    this.#others.set(brokerGroup, to);
+    for (const one of [to, this.#allOthers]) one.add(1, sizeBytes, nowMs);
+    send.connection?.waitWhile?.(() => this.#isFull(to) && (isOneWay || !this.#isDown(to)));
+    try {
+      const response = await run();
+      if (outcomeOf(response) !== 'failed') to.progressAtMs = this.#clock.monotonicMs();
+      return response;
+    } finally {
+      for (const one of [to, this.#allOthers]) one.add(-1, -sizeBytes, nowMs);
+      if (to.sends === 0) this.#others.delete(brokerGroup);
+    }
   }
 
   /**
    * Decides about the next sends of a connection before they are read, as if they were like the
-   * one that {@link enter} has just refused.
+   * one that {@link enter} has just refused with TOO_MANY_REQUESTS.
    * @param onRefused is called with the number of sends that were refused in that way
    */
   earlyDecision(
-    { sizeBytes, user, timeoutMs, heldBackMs = 0 }: Send,
+    { sizeBytes, user, timeoutMs, heldBackMs }: Send,
     connection: Pick<ClientConnection, 'waitedMs'>,
     onRefused: (count: number) => void,
   ): EarlyDecision {
     const caughtUpAtMs = this.#clock.monotonicMs() + Math.min(heldBackMs, 2 * EARLY_WAIT_MS);
-    const assumedBytes = Math.min(sizeBytes, ASSUMED_BYTES_MAX);
+    // One huge send must not get the small ones behind it refused.
+    const assumedBytes = Math.min(sizeBytes, FEW.sizeBytes);
     let [nowMs, waitMs, waitsTooLong] = [0, 0, false];
     return {
       decide: () => {
@@ -166,7 +242,7 @@ export class Overload {
         const unreadMs = Math.max(connection.waitedMs?.() ?? 0, caughtUpAtMs - nowMs);
         waitMs = Math.max(unreadMs, this.#queueMs(nowMs));
         waitsTooLong =
-          waitMs > EARLY_WAIT_MS && (isLate(unreadMs, timeoutMs) || !this.#isLightUser(user));
+          waitMs > EARLY_WAIT_MS && (unreadMs > lateMs(timeoutMs) || !this.#isLightUser(user));
         return waitsTooLong || this.#memory.lacks(assumedBytes) ? 'refuse' : 'serve';
       },
       refused: (count) => {
@@ -178,15 +254,18 @@ export class Overload {
     };
   }
 
-  leave(sizeBytes: number, user: ShareUser, outcome: SendOutcome): void {
+  /** Ends a send that {@link enter} has admitted. */
+  leave({ sizeBytes, user, isForOtherGroup }: Send, outcome: SendOutcome): void {
     this.#memory.leave(sizeBytes, user);
-    this.#add(-1, -sizeBytes, user);
+    if (isForOtherGroup) return;
+    const own = this.#own;
     const nowMs = this.#clock.monotonicMs();
-    if (this.#isFew) this.#queuedSinceMs = Infinity;
-    else if (nowMs - this.#endedAtMs > STALL_MS) this.#queuedSinceMs = nowMs;
-    this.#endedAtMs = nowMs;
+    this.#add(-1, -sizeBytes, user, nowMs);
+    if (outcome === 'failed') return;
+    if (!this.#isFew && nowMs - own.progressAtMs > STALL_MS) this.#queuedSinceMs = nowMs;
+    own.progressAtMs = nowMs;
     if (outcome === 'overloaded') this.#limitedAtMs = nowMs;
-    if (outcome === 'served') this.#windowBytes += sizeBytes;
+    else this.#windowBytes += sizeBytes;
     const elapsedMs = nowMs - this.#windowSinceMs;
     if (elapsedMs < RATE_WINDOW_MS) return;
     const decayMs = RATE_DECAY_MS[this.#hasLimited(nowMs) ? 'limited' : 'normal'];
@@ -203,6 +282,11 @@ export class Overload {
         'Sends refused because they would have waited too long.',
         () => this.#refused,
       ),
+      counter(
+        'raftmq_outage_refused_total',
+        'Sends refused because their broker group stored nothing, and too many already waited for it.',
+        () => this.#refusedAsDown,
+      ),
       gauge(
         'raftmq_overload_queue_seconds',
         'Expected time until the sends in flight have their responses; 0 if there are only a few.',
@@ -211,18 +295,49 @@ export class Overload {
     ];
   }
 
+  /** In an overload, sends are read so that they can be refused. */
+  readonly #holdsSends = (): boolean =>
+    this.#isFull(this.#own) &&
+    !this.#isDown(this.#own) &&
+    !this.#hasLimited(this.#clock.monotonicMs());
+
+  /** In an overload, one-way sends must not take the place of those that are refused. */
+  readonly #holdsOneWay = (): boolean => {
+    if (this.#isFull(this.#own) || this.#memory.lacks(0)) return true;
+    const nowMs = this.#clock.monotonicMs();
+    return this.#hasLimited(nowMs) && this.#queueMs(nowMs) > EARLY_WAIT_MS;
+  };
+
+  #isFull({ sends, sizeBytes }: Destination): boolean {
+    return sends >= SHARE.sends || sizeBytes >= SHARE.fraction * this.#memory.sendBytesMax;
+  }
+
+  /** Whether sends have waited for so long without progress that further ones would be late too. */
+  #isDown({ sends, progressAtMs }: Destination): boolean {
+    const stalledMs = this.#clock.monotonicMs() - progressAtMs;
+    return sends > 0 && stalledMs > lateMs(this.#options.settings.remotingSendTimeoutMs);
+  }
+
+  #refuseAsDown(brokerGroup: string, { sends }: Destination): MqError {
+    this.#refusedAsDown++;
+    return new MqError(
+      'HA_NOT_AVAILABLE',
+      `broker group ${brokerGroup} is not storing messages, and ${sends} sends already wait for it; the message was not stored: retry later, and see "raftmq doctor"`,
+    );
+  }
+
   /** Whether the short limit applies. */
   #hasLimited(nowMs: number): boolean {
-    return nowMs - this.#limitedAtMs < OVERLOAD_MS;
+    return nowMs - this.#limitedAtMs < SEND_TIMEOUT_MS;
   }
 
   get #isFew(): boolean {
-    return this.#sends < FEW.sends || this.#sizeBytes < FEW.sizeBytes;
+    return this.#own.sends < FEW.sends || this.#own.sizeBytes < FEW.sizeBytes;
   }
 
-  #add(sends: number, sizeBytes: number, user: ShareUser): void {
-    this.#sends += sends;
-    this.#sizeBytes += sizeBytes;
+  #add(sends: number, sizeBytes: number, user: ShareUser, nowMs: number): void {
+    this.#own.add(sends, sizeBytes, nowMs);
+    this.#queuedSinceMs = this.#isFew ? Infinity : Math.min(this.#queuedSinceMs, nowMs);
     if (user === null) return;
     this.#usersBytes += sizeBytes;
     const heldBytes = (this.#userBytes.get(user) ?? 0) + sizeBytes;
@@ -230,44 +345,51 @@ export class Overload {
     else this.#userBytes.set(user, heldBytes);
   }
 
-  #refusesWait({ user, waitedMs, heldBackMs = 0, timeoutMs }: Send): boolean {
+  #refusesWait({ user, peer, waitedMs, heldBackMs, timeoutMs }: Send, nowMs: number): boolean {
     const unreadMs = Math.max(waitedMs, heldBackMs);
-    const isFew = this.#isFew;
-    if (isFew && unreadMs <= OVERLOAD_WAIT_MS) return false;
-    const nowMs = this.#clock.monotonicMs();
-    if (!isFew) this.#queuedSinceMs = Math.min(this.#queuedSinceMs, nowMs);
+    if (this.#isFew && unreadMs <= OVERLOAD_WAIT_MS) return false;
     const queueMs = this.#queueMs(nowMs);
     const waitMs = unreadMs + queueMs;
     if (this.#hasLimited(nowMs)) {
       if (Math.max(unreadMs, queueMs) <= OVERLOAD_WAIT_MS) return false;
-      if (!isLate(unreadMs, timeoutMs) && this.#isLightUser(user)) return false;
-    } else if (!isLate(waitMs, timeoutMs) || this.#countLateSend(nowMs) <= FEW.sends) return false;
+      if (unreadMs <= lateMs(timeoutMs) && this.#isLightUser(user)) return false;
+    } else if (waitMs <= lateMs(timeoutMs) || !this.#isLasting(peer, nowMs)) return false;
     this.#countRefusals(1, nowMs, waitMs);
     return true;
   }
 
-  /** @returns the number of late sends that have followed each other closely */
-  #countLateSend(nowMs: number): number {
-    if (nowMs - this.#lateAtMs > STALL_MS) this.#lateSends = 0;
-    this.#lateAtMs = nowMs;
-    return ++this.#lateSends;
+  /**
+   * Counts a late send. The broker sees the end of a burst only when it has read all of it. So it
+   * waits long if that concerns one client, which may have a long timeout, and briefly if many.
+   * @returns whether late sends are now a lasting overload
+   */
+  #isLasting(peer: string, nowMs: number): boolean {
+    const late = this.#late;
+    if (nowMs - late.atMs > STALL_MS) {
+      late.peers.clear();
+      late.sinceMs = nowMs;
+    }
+    late.atMs = nowMs;
+    return (nowMs - late.sinceMs) * late.peers.add(peer).size > BURST_MS;
   }
 
   /** How long the sends in flight will take; 0 if they are few, or if that is unknown. */
   #queueMs(nowMs: number): number {
+    const { sizeBytes, progressAtMs } = this.#own;
     if (this.#isFew) return 0;
     const isKnown =
       this.#hasLimited(nowMs) ||
-      (nowMs - this.#queuedSinceMs >= RATE_KNOWN_MS && nowMs - this.#endedAtMs <= STALL_MS);
-    return isKnown && this.#bytesPerMs > 0 ? this.#sizeBytes / this.#bytesPerMs : 0;
+      (nowMs - this.#queuedSinceMs >= STALL_MS && nowMs - progressAtMs <= STALL_MS);
+    return isKnown && this.#bytesPerMs > 0 ? sizeBytes / this.#bytesPerMs : 0;
   }
 
   /** Whether a user has less than half of an equal share of the bytes in flight. */
   #isLightUser(user: ShareUser): boolean {
-    const othersBytes = this.#sizeBytes - this.#usersBytes;
+    const { sizeBytes } = this.#own;
+    const othersBytes = sizeBytes - this.#usersBytes;
     const heldBytes = user === null ? othersBytes : (this.#userBytes.get(user) ?? 0);
     const users = this.#userBytes.size + Number(othersBytes > 0) + Number(heldBytes === 0);
-    return 2 * heldBytes * users < this.#sizeBytes;
+    return 2 * heldBytes * users < sizeBytes;
   }
 
   #countRefusals(count: number, nowMs: number, waitMs: number): void {
@@ -275,7 +397,7 @@ export class Overload {
     this.#refusedAtMs = this.#limitedAtMs = nowMs;
     const suppressed = this.#logRateLimiter.pass(nowMs);
     if (suppressed === null) return;
-    const fields = { waitMs: Math.round(waitMs), sendsInFlight: this.#sends, suppressed };
-    this.#logger.warn(fields, 'overloaded; rejecting sends');
+    const fields = { waitMs: Math.round(waitMs), sendsInFlight: this.#own.sends, suppressed };
+    this.#options.logger.warn(fields, 'overloaded; rejecting sends');
   }
 }

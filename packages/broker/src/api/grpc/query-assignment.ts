@@ -21,10 +21,10 @@ export function queryAssignment(services: ApiServices): RawMethod {
     const { topic, group } = decodeQueryAssignmentRequest(request);
     const name = topicOf(topic, call);
     const groupName = groupOf(group, call);
-    const respond = (groups: readonly TopicGroup[]): Buffer => {
+    const respond = async (groups: readonly TopicGroup[]): Promise<Buffer> => {
       const { fifo } = groupBehavior(services, groupName);
       const endpoints = decodeRouteEndpoints('QueryAssignmentRequest', request);
-      const shown = reachableFrom(services, endpoints, groups);
+      const shown = await reachableFrom(services, endpoints, groups);
       const queues = assignedQueues(topic, shown, fifo, addressFormOf(call));
       if (queues.length === 0) throw new MqError('FORBIDDEN', 'no readable queue');
       return encodeQueryAssignmentResponse({ status: OK_STATUS, queues });

@@ -21,9 +21,9 @@ export function queryRoute(services: ApiServices): RawMethod {
   return unaryMethod(services, 'QueryRoute', async (call, request) => {
     const { topic } = decodeQueryRouteRequest(request);
     const name = topicOf(topic, call);
-    const respond = (groups: readonly TopicGroup[]): Buffer => {
+    const respond = async (groups: readonly TopicGroup[]): Promise<Buffer> => {
       const endpoints = decodeRouteEndpoints('QueryRouteRequest', request);
-      const shown = reachableFrom(services, endpoints, groups);
+      const shown = await reachableFrom(services, endpoints, groups);
       const queues = routeQueues(topic, shown, addressFormOf(call));
       return encodeQueryRouteResponse({ status: OK_STATUS, queues });
     };

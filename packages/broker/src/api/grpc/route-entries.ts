@@ -76,24 +76,24 @@ export function groupBrokers(group: TopicGroup, form: AddressForm): readonly Sho
  * The broker groups at the addresses that a client can reach, judging by those that it was
  * configured with (ADR 0083).
  */
-export function reachableFrom(
+export async function reachableFrom(
   services: ApiServices,
   endpoints: readonly HostPort[],
   groups: readonly TopicGroup[],
-): readonly TopicGroup[] {
+): Promise<readonly TopicGroup[]> {
   const { settings, addresses, directory, messaging, ownGroup } = services;
   if (routeAddressOf(settings.routeAddress, 'gRPC', ownGroup) !== null)
     return atRouteAddress(groups, settings.routeAddress);
   const network = addresses.networkOf(endpoints);
-  // An SDK sends its endpoints to any broker group of a route.
-  if (network === 'internal' || directory.namesInternalAddress(endpoints))
-    return groups.map((group) => withoutLostNames(services, directory.atInternalAddresses(group)));
   // Among several broker groups, an unknown address may lead to any of them.
   const isAlone =
     messaging.metadata.brokerGroups().every(({ name }) => name === ownGroup) &&
     groups.every(({ group }) => group === ownGroup);
-  if (network === 'advertised' || !isAlone)
-    return groups.map((group) => withoutLostNames(services, group));
+  const isRepeated = network === 'unknown' && isAlone;
+  // An SDK sends its endpoints to any broker group of a route.
+  if (network === 'internal' || (!isRepeated && (await directory.namesInternalAddress(endpoints))))
+    return groups.map((group) => withoutLostNames(services, directory.atInternalAddresses(group)));
+  if (!isRepeated) return groups.map((group) => withoutLostNames(services, group));
   const replicas = endpoints.map((address, nodeId) => ({ nodeId, ...address }));
   return groups.map((group) => ({ ...group, leaderId: null, replicas }));
 }

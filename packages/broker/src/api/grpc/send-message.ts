@@ -43,12 +43,13 @@ export function sendMessage(services: ApiServices): RawMethod {
   const isInactive = (): boolean =>
     services.messaging.metadata.brokerGroupState(services.ownGroup) !== 'active';
   const handle = async (
-    call: ApiCall,
+    reply: Reply,
     request: Buffer,
     owner: string | null,
     moves = 0,
     isAdmitted = false,
   ): Promise<Buffer> => {
+    const { call } = reply;
     const nowMs = services.clock.wallMs();
     const context = { peer: call.peer, nowMs };
     const slicer = isLargeRequest(request) ? new Slicer(services.clock) : undefined;
@@ -74,7 +75,7 @@ export function sendMessage(services: ApiServices): RawMethod {
         call,
         request,
         owners,
-        (part, group) => handle(call, part, group, moves),
+        (part, group) => handle(reply, part, group, moves),
         slicer,
       );
     const { metadata } = services.messaging;
@@ -113,11 +114,13 @@ export function sendMessage(services: ApiServices): RawMethod {
         ? encodeSendOkResponse(messages, firstQueueOffset)
         : encodeOutcomes(services, call, messages, result);
     };
+    const run = (): Promise<Buffer> =>
+      services.forwarder.bundled(call, request, group, store, hasMoved);
     try {
-      return await services.forwarder.bundled(call, request, group, store, hasMoved);
+      return await (group === services.ownGroup ? run() : reply.forwardSend(group, request, run));
     } catch (error) {
       if (!isNotAvailable(error) || call.hops > 0 || !hasMoved()) throw error;
-      return handle(call, request, null, moves + 1);
+      return handle(reply, request, null, moves + 1);
     }
   };
   /** The fast path, for a request that is already validated. */
@@ -127,9 +130,9 @@ export function sendMessage(services: ApiServices): RawMethod {
     const { count, bodiesSizeBytes } = send;
     const topic = resolveTopic(send.topic, call.namespace);
     if (messaging.metadata.topic(topic) === null || isInactive())
-      return reply.follow(handle(call, request, null));
+      return reply.follow(handle(reply, request, null));
     if (quotas.isActive) quotas.admitSend(call.caller, topic, ownGroup, count, bodiesSizeBytes);
-    const general = (): Promise<Buffer> => handle(call, request, null, 0, true);
+    const general = (): Promise<Buffer> => handle(reply, request, null, 0, true);
     if (!messaging.role.writable) {
       return forwarder.bundledWithListener(call, request, general, isInactive, {
         responded: (response) => reply.send(response),
@@ -153,7 +156,7 @@ export function sendMessage(services: ApiServices): RawMethod {
   const handleInOrder = (reply: Reply, isLarge: boolean): void => {
     const { call, request } = reply;
     reply.follow(
-      services.largeSends.inOrder(call.peer, isLarge, () => handle(call, request, null)),
+      services.largeSends.inOrder(call.peer, isLarge, () => handle(reply, request, null)),
     );
   };
   return replyingMethod(services, 'SendMessage', (reply) => {
@@ -165,7 +168,7 @@ export function sendMessage(services: ApiServices): RawMethod {
     if (call.hops === 0 && (isLarge || largeSends.blocks(call.peer)))
       return handleInOrder(reply, isLarge);
     const plain = isLarge ? null : readPlainSend(request, limits);
-    if (plain === null) reply.follow(handle(call, request, null));
+    if (plain === null) reply.follow(handle(reply, request, null));
     else handlePlain(reply, plain);
   });
 }

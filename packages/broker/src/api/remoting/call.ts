@@ -11,6 +11,7 @@ import {
   type Values,
   ZLIB_READER,
   type BodyReader,
+  TRACE_TOPIC,
 } from '@raftmq/protocol';
 import { type RaftStatus } from '@raftmq/raft';
 import {
@@ -24,11 +25,13 @@ import { type LiveSettings } from '../../config/live-settings.js';
 import { type MessageQueries } from '../../leader/query/message-queries.js';
 import { remotingSender } from '../../leader/transactions/producers.js';
 import { READ_WRITE, type GroupQueue } from '../../messaging.js';
+import { type Send } from '../common/overload.js';
 import { checkDiskSpace } from '../common/send-admission.js';
 import { type Tables } from '../../state/tables/tables.js';
 import { createOnDemand } from '../common/find-topic.js';
 import { type ApiServices, type Users } from '../common/services.js';
 import { type ConsumerProgress } from '../common/consumer-progress.js';
+import { type OwnSettings } from '../../cluster/nameservers/own-settings.js';
 import { type GroupAddresses } from '../../cluster/nameservers/addresses.js';
 
 /** The dependencies of the remoting handlers. */
@@ -36,7 +39,11 @@ export interface RemotingServices extends ApiServices {
   readonly live: Pick<LiveSettings, 'recordFromOneBroker'>;
   readonly users: Users;
   readonly progress: ConsumerProgress;
-  readonly addresses: Pick<GroupAddresses, 'raft' | 'networkOf'>;
+  readonly addresses: Pick<
+    GroupAddresses,
+    'raft' | 'networkOf' | 'internal' | 'changedPort' | 'hasTwoAddresses' | 'internalStoreHost'
+  >;
+  readonly ownSettings: Pick<OwnSettings, 'change'>;
   readonly raftStatus: () => RaftStatus;
   readonly startedAtMs: number;
   readonly stored: MessageQueries;
@@ -50,7 +57,7 @@ export interface RemotingServices extends ApiServices {
   };
   readonly orderlyLocks: OrderlyLocks;
   /** The store host that this replica writes into messages. */
-  readonly storeHost: StoredHost;
+  readonly storeHost: () => StoredHost;
   /** The delay of level n is at index n - 1. */
   readonly delayLevelsMs: readonly number[];
   /** Describes this server and its ports, for clients that connected to the wrong one. */
@@ -71,6 +78,8 @@ export interface Call {
   readonly signal: CallContext['signal'];
   /** The response deadline, in Unix milliseconds. */
   readonly deadlineMs: number;
+  /** Set once the request is admitted as a send. */
+  send: Send | null;
   /** Only a large send has one. */
   readonly slicer?: Slicer;
 }
@@ -152,10 +161,14 @@ export function changed(warnings: readonly string[]): FrameContent {
 export async function putClusterWide(
   { messaging: { cluster }, users }: RemotingServices,
   changes: readonly (readonly [key: string, value: Buffer | null])[],
+  warnings: readonly string[] = [],
 ): Promise<FrameContent> {
   for (const change of changes) await cluster.put(...change);
   const records = changes.flatMap(([key]) => cluster.table.row(key)?.record ?? []);
-  return changed(records.length === 0 ? [] : await users.sync.propagate(records));
+  return changed([
+    ...warnings,
+    ...(records.length === 0 ? [] : await users.sync.propagate(records)),
+  ]);
 }
 
 /** Marks a forwarded request of a client that reads only zlib. */
@@ -197,14 +210,14 @@ export function createSystemTopic(services: RemotingServices, name: string): Pro
 }
 
 /**
- * The topic of a consumer request. A retry topic and the topic that is named after the broker group
- * are routable before they exist, and are created here; only that case returns a promise.
+ * The topic of a consumer request. A retry topic, the trace topic and the topic that is named after
+ * the broker group are routable before they exist, and are created here; only that case returns a promise.
  */
 export function consumedTopic(services: RemotingServices, call: Call): string | Promise<string> {
   requireOwnQueue(services, call);
   const topic = call.fields.topic();
   if (
-    topic === services.ownGroup &&
+    (topic === services.ownGroup || topic === TRACE_TOPIC) &&
     services.messaging.metadata.topic(topic) === null &&
     call.caller.may(onTopic(topic, 'Sub'))
   )

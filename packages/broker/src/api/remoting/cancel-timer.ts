@@ -102,7 +102,7 @@ export async function cancelTimer(
   }
   await messaging.timers.recallTimers(timers);
   return fieldsResponse({
-    msgId: encodeOffsetMessageId(services.storeHost, 0),
+    msgId: encodeOffsetMessageId(services.storeHost(), 0),
     queueId: Math.max(0, header.queueId),
     queueOffset: 0,
   });

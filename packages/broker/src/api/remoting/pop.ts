@@ -12,6 +12,7 @@ import {
   storedQueueOffset,
   SUCCESS,
   Values,
+  consumerRecord,
 } from '@raftmq/protocol';
 import { type FrameContent } from '@raftmq/rpc';
 import { needsOldBrokers } from '../../leader/metadata/migration-records.js';
@@ -205,7 +206,7 @@ async function pop(services: RemotingServices, call: Call): Promise<FrameContent
     ];
     const checkpoint = `POP_CK\x01${words.join(' ')}\x02`;
     const delivery = recordOfDelivery(record, checkpoint, deliveryAttempt - 1);
-    if (delivery !== null) return delivery;
+    if (delivery !== null) return consumerRecord(delivery);
     const cause = { reason: 'no space for POP_CK', attempts: deliveryAttempt };
     abandonDelivery(services, { group, topic }, receiptHandle, cause);
     return [];

@@ -23,7 +23,6 @@ import {
   REQUEST_HEADERS,
   responseCode,
   failureResponse,
-  hasUnknownOutcome,
   requestCode,
   statusCode,
   statusOf,
@@ -34,6 +33,7 @@ import {
 import {
   decodeFrame,
   encodeFrame,
+  frameFlag,
   loadService,
   RpcError,
   type CallContext,
@@ -49,7 +49,7 @@ import { isNotAvailable } from '../../cluster/forwarding/forwarder.js';
 import { PEER_SERVICE } from '../../cluster/peers/peer-calls.js';
 import { countCall, countRefusedEarly, countResponse } from '../common/api-probe.js';
 import { reportFailure } from '../common/services.js';
-import { OVERLOAD_TEXT, SEND_TIMEOUT_MS, type SendOutcome } from '../common/overload.js';
+import { OVERLOAD_TEXT, type Send, type SendOutcome } from '../common/overload.js';
 import { QuotaExceeded } from '../quota/tenants.js';
 import { type Call, type Method, type Methods, type RemotingServices, type RunAt } from './call.js';
 import { clientMethods } from './clients.js';
@@ -136,7 +136,7 @@ export class RemotingApi {
     const deadlineMs = this.#services.clock.wallMs() + TIMEOUT_MS;
     const { peer, id: connectionId } = connection;
     const fields = new Values(request.fields);
-    const call = { request, fields, peer, caller, connectionId, signal, deadlineMs };
+    const call = { request, fields, peer, caller, connectionId, signal, deadlineMs, send: null };
     return this.#respond(call, connection);
   };
 
@@ -191,7 +191,6 @@ export class RemotingApi {
     const startedMs = clock.monotonicMs();
     let status: number = statusCode.OK;
     const user = shareUserOf(call.caller);
-    let isAdmitted = false;
     let hasCapacity = false;
     let isCounted = false;
     let response: FrameContent;
@@ -204,8 +203,7 @@ export class RemotingApi {
       }
       if (services.quotas.isActive) method.admit?.(services, call);
       if ('isSend' in method) {
-        this.#admitSend(call, name, connection);
-        isAdmitted = true;
+        call.send = this.#admitSend(call, name, connection);
       } else if ('stores' in method || sizeBytes > SMALL_BYTES_MAX) {
         services.memory.enter(sizeBytes, user);
         hasCapacity = true;
@@ -227,7 +225,7 @@ export class RemotingApi {
       if (isCounted) services.quotas.writes.inFlight.add(user, -1);
       if (hasCapacity) services.memory.leave(sizeBytes, user);
     }
-    if (isAdmitted) services.overload.leave(sizeBytes, user, outcomeOf(response));
+    if (call.send !== null) services.overload.leave(call.send, outcomeOf(response));
     const tookMs = clock.monotonicMs() - startedMs;
     const counts = probe.method(name);
     countCall(counts, status, tookMs);
@@ -238,21 +236,30 @@ export class RemotingApi {
 
   /**
    * After a refusal, the connection's next sends of the same user are decided from their headers.
-   * @throws MqError TOO_MANY_REQUESTS
+   * @throws MqError see `Overload.enter`
    */
-  #admitSend({ request, caller }: Call, name: string, connection: RemotingConnection | null): void {
-    const { overload, probe } = this.#services;
+  #admitSend(
+    { request, caller, peer }: Call,
+    name: string,
+    connection: RemotingConnection | null,
+  ): Send {
+    const { overload, probe, settings } = this.#services;
     const { code, language, version, compact } = request;
     const send = {
       sizeBytes: request.sizeBytes,
       user: shareUserOf(caller),
+      peer,
+      connection,
       waitedMs: caller.connection?.waitedMs?.() ?? 0,
-      timeoutMs: SEND_TIMEOUT_MS,
+      heldBackMs: 0,
+      timeoutMs: request.flag & frameFlag.ONE_WAY ? Infinity : settings.remotingSendTimeoutMs,
+      isForOtherGroup: false,
     };
     try {
       overload.enter(send);
+      return send;
     } catch (error) {
-      if (connection?.refusesFramesLike(request) === false) {
+      if (!isNotAvailable(error) && connection?.refusesFramesLike(request) === false) {
         const counts = probe.method(name);
         connection.refuseFramesEarly({
           like: { code, language, version, compact },
@@ -303,12 +310,12 @@ export class RemotingApi {
 
   readonly #runAt: RunAt = (brokerGroup, call) => {
     const { method } = this.#known.get(call.request.code)!;
-    return this.#forward(
-      call,
-      'stores' in method,
-      () => this.#run(method, call, null),
-      brokerGroup,
-    );
+    const { overload, ownGroup } = this.#services;
+    const run = (): Promise<FrameContent> =>
+      this.#forward(call, 'stores' in method, () => this.#run(method, call, null), brokerGroup);
+    if (call.send === null || brokerGroup === ownGroup) return run();
+    const to = { brokerGroup, sizeBytes: call.request.body.length };
+    return overload.forward(call.send, to, run, outcomeOf);
   };
 
   async #forward(
@@ -366,7 +373,10 @@ export class RemotingApi {
       const connectionId = request.fields[CONNECTION_FIELD] ?? peer;
       const fields = new Values(request.fields);
       const serve = (signal: CallContext['signal']): Promise<FrameContent> =>
-        this.#respond({ request, fields, peer, caller, connectionId, signal, deadlineMs }, null);
+        this.#respond(
+          { request, fields, peer, caller, connectionId, signal, deadlineMs, send: null },
+          null,
+        );
       // The other replica does not cancel a request when it ends the client's poll.
       const response = await (isWatchedPoll(request, caller)
         ? serveWatchedPoll(request, caller, context.signal, serve)
@@ -386,9 +396,8 @@ export class RemotingApi {
 }
 
 function outcomeOf(response: FrameContent): SendOutcome {
-  if (response.code === responseCode.SYSTEM_BUSY)
-    return response.remark === OVERLOAD_TEXT ? 'overloaded' : 'unserved';
-  return hasUnknownOutcome(response) ? 'unserved' : 'served';
+  if (response.code === responseCode.SUCCESS) return 'stored';
+  return response.remark === OVERLOAD_TEXT ? 'overloaded' : 'failed';
 }
 
 function wholeFrame(bytes: Buffer, headerBytesMax?: number): Frame {

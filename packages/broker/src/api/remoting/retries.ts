@@ -16,7 +16,7 @@ import {
   retryTopic,
   retryWaitMs,
   storedBodySizeBytes,
-  storedMessageId,
+  shownMessageId,
   storedReconsumeTimes,
   SUCCESS,
   type SendHeader,
@@ -139,7 +139,7 @@ async function recordAt(
   // After a divergence, a lost message may have had this position too.
   const needsId = id !== '' && position >= (tables.divergences.list[0]?.position ?? Infinity);
   const isReadable = record !== null && admitsRead(services, caller, record, 'Sub');
-  if (isReadable && (!needsId || (storedMessageId(record) ?? id) === id)) return record;
+  if (isReadable && (!needsId || (shownMessageId(record) ?? id) === id)) return record;
   throw new MqError(
     'MESSAGE_NOT_FOUND',
     `the message is not stored at commit log position ${position}; retention may have deleted it, or a promotion or a restore has lost it`,

@@ -296,7 +296,7 @@ function offsetIds(
       );
     }) ?? stored.positionsOf(topic, queueId, firstQueueOffset + from, end - from);
   while (positions.length < end - from) positions.push(0);
-  return encodeOffsetMessageIds(storeHost, positions);
+  return encodeOffsetMessageIds(storeHost(), positions);
 }
 
 function* offsetIdSteps(
@@ -407,7 +407,8 @@ async function reply(
   services: RemotingServices,
   { request, peer, caller }: Call,
 ): Promise<FrameContent> {
-  const { clock, storeHost, bodies, settings } = services;
+  const { clock, bodies, settings } = services;
+  const storeHost = services.storeHost();
   caller.require(onTopic(`${settings.cluster}_REPLY_TOPIC`, 'Pub'));
   const header = decodeSendHeader(request);
   const named = parseProperties(header.properties);

@@ -20,7 +20,7 @@ import { applyGroupChange, groupChange, groupConfig } from './group-config.js';
 import { requireKnownFields } from './request-fields.js';
 import { deleteGroup, deleteTopic } from './tool-deletions.js';
 import { toolResponse } from './tool-response.js';
-import { brokerConfig, putSettings } from './tool-settings.js';
+import { brokerConfig, putOwnSettings, putSettings } from './tool-settings.js';
 import { applyTopicChange, topicChange, topicConfig } from './topic-config.js';
 
 /**
@@ -77,7 +77,7 @@ export const configMethods: Methods = {
   },
   SET_MESSAGE_REQUEST_MODE: { atLeader: putMode },
   GET_BROKER_CONFIG: { here: brokerConfig },
-  UPDATE_BROKER_CONFIG: { atLeader: putSettings },
+  UPDATE_BROKER_CONFIG: { route: putOwnSettings, atLeader: putSettings },
 };
 
 /** @throws MqError TOPIC_NOT_FOUND */

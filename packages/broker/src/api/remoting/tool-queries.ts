@@ -56,10 +56,11 @@ export const toolQueryMethods: Methods = {
   },
   VIEW_MESSAGE_BY_ID: {
     before: noteReader,
-    async atLeader(services, { fields, request, caller }) {
+    async atLeader(services, call) {
+      const { fields, request } = call;
       const record = await namedRecord(
         services,
-        caller,
+        call,
         fields.between('offset', 0, Number.MAX_SAFE_INTEGER),
       );
       return {
@@ -109,8 +110,11 @@ async function consumeStats(services: RemotingServices, call: Call): Promise<Fra
   const slicer = new Slicer(services.clock);
   const topics = new Set(`${fields.text('topic', '')};${fields.text('topicList', '')}`.split(';'));
   topics.delete('');
-  const isWanted = (topic: string): boolean => topics.size === 0 || topics.has(topic);
-  const { rows, read, consumeTps } = await progressRows(services, slicer, fields.group(), isWanted);
+  const group = fields.group();
+  // As in RocketMQ, the lag of a group leaves out the topics to which it no longer subscribes.
+  const isWanted = (topic: string): boolean =>
+    topics.size === 0 ? !services.subscriptions.isUnsubscribed(group, topic) : topics.has(topic);
+  const { rows, read, consumeTps } = await progressRows(services, slicer, group, isWanted);
   function* allRows(): Iterable<OffsetTableRow | null> {
     yield* rows;
     // Connectors read an empty table as a failure, and offset 0 as "start at the beginning".
@@ -142,13 +146,17 @@ async function progressRows(
 ): Promise<{ rows: ProgressRow[]; read: ReadonlySet<string>; consumeTps: number }> {
   const { traffic } = services.probe;
   const rows: ProgressRow[] = [];
-  const read = new Set<string>();
+  const [read, skipped] = [new Set<string>(), new Set<string>()];
   let consumeTps = 0;
   for (const { topic, queueId, committedOffset, maxOffset, inFlight } of await services.progress.of(
     group,
   )) {
     if (slicer.isDue) await slicer.pause();
-    if (!isWanted(topic)) continue;
+    if (skipped.has(topic)) continue;
+    if (!read.has(topic) && !isWanted(topic)) {
+      skipped.add(topic);
+      continue;
+    }
     if (!read.has(topic))
       consumeTps += rateOf(traffic.reader(topic, group)?.received, MINUTE, services.clock.wallMs());
     read.add(topic);
@@ -415,7 +423,7 @@ async function consumeDirectly(services: RemotingServices, call: Call): Promise<
     code,
     fields: { ...fields, brokerName: services.ownGroup },
     body: await services.bodies.convertOne(
-      await namedRecord(services, call.caller, place.position),
+      await namedRecord(services, call, place.position),
       ZLIB_READER,
     ),
   });

@@ -6,8 +6,8 @@
  * equal on all replicas.
  */
 
-import { shareUserOf, type Caller } from '@raftmq/auth';
-import { MqError, Slicer } from '@raftmq/base';
+import { shareUserOf } from '@raftmq/auth';
+import { MqError, Slicer, tryParseHostPort } from '@raftmq/base';
 import {
   copyStoredMessage,
   formatProperties,
@@ -16,6 +16,7 @@ import {
   recordOfDelivery,
   storedChosenQueue,
   Values,
+  type StoredHost,
 } from '@raftmq/protocol';
 import { recordOf, type FoundMessage } from '../../leader/query/found-message.js';
 import { admitsRead, readTestOf } from '../common/retry-permissions.js';
@@ -26,9 +27,15 @@ const ORIGIN_UNIQ_KEY = 'ORIGIN_UNIQ_KEY';
 /** No page is added to a response of this size, so that it stays below the frame limit of 16 MiB. */
 export const RESPONSE_BYTES_MAX = 8 * 1024 * 1024;
 
-/** Copies a record with this replica, the leader, as its store host. */
-export function recordForTool({ storeHost }: RemotingServices, record: Buffer): Buffer {
-  return copyStoredMessage(record, { storeHost });
+/** The address of this replica, the leader, in the routes that a tool has (ADR 0083). */
+export async function storeHostFor(
+  { storeHost, addresses, nameservers }: RemotingServices,
+  { peer }: Call,
+): Promise<StoredHost> {
+  const host = tryParseHostPort(peer)?.host;
+  const isInternal =
+    addresses.hasTwoAddresses && host !== undefined && (await nameservers?.isInternalClient(host));
+  return isInternal === true ? addresses.internalStoreHost : storeHost();
 }
 
 /**
@@ -37,12 +44,13 @@ export function recordForTool({ storeHost }: RemotingServices, record: Buffer): 
  */
 export async function namedRecord(
   services: RemotingServices,
-  caller: Caller,
+  call: Call,
   position: number,
 ): Promise<Buffer> {
+  const { caller } = call;
   const found = await services.stored.named(position, shareUserOf(caller));
   if (found !== null && admitsRead(services, caller, recordOf(found), 'Sub', 'Get'))
-    return placedRecord(services, found);
+    return placedRecord(services, found, await storeHostFor(services, call));
   throw new MqError(
     'MESSAGE_NOT_FOUND',
     `no message is stored at commit log position ${position}; retention may have deleted it`,
@@ -50,8 +58,12 @@ export async function namedRecord(
 }
 
 /** A message that is not in a queue appears behind the end of one, so no group has consumed it. */
-function placedRecord(services: RemotingServices, found: FoundMessage): Buffer {
-  const record = recordForTool(services, recordOf(found));
+function placedRecord(
+  services: RemotingServices,
+  found: FoundMessage,
+  storeHost: StoredHost,
+): Buffer {
+  const record = copyStoredMessage(recordOf(found), { storeHost });
   if (found.state === 'VISIBLE') return record;
   const queueId = storedChosenQueue(record) ?? 0;
   placeStoredMessage(record, record, 0, {
@@ -71,10 +83,9 @@ interface QueriedRecords {
 }
 
 /** Finds messages by their id, or by an offset message id whose store host a tool cannot reach. */
-export async function recordsById(
-  services: RemotingServices,
-  { fields, caller }: Call,
-): Promise<QueriedRecords> {
+export async function recordsById(services: RemotingServices, call: Call): Promise<QueriedRecords> {
+  const { fields, caller } = call;
+  const storeHost = await storeHostFor(services, call);
   const key = fields.text('key');
   const { messages, missingBytes } = await services.stored.byId(
     key,
@@ -86,7 +97,7 @@ export async function recordsById(
   if (found === undefined || found.message.messageId === key) {
     const visible = messages.filter(({ state }) => state === 'VISIBLE');
     const slicer = new Slicer(services.clock);
-    const records = await slicer.map(visible, (one) => placedRecord(services, one));
+    const records = await slicer.map(visible, (one) => placedRecord(services, one, storeHost));
     return { records, missingBytes };
   }
   if (found.state === 'HIDDEN') return { records: [], missingBytes };
@@ -95,7 +106,7 @@ export async function recordsById(
     [propertyName.UNIQ_KEY, key],
     [ORIGIN_UNIQ_KEY, found.message.messageId],
   ]);
-  const record = placedRecord(services, found);
+  const record = placedRecord(services, found, storeHost);
   return { records: [recordOfDelivery(record, formatProperties(ids)) ?? record], missingBytes };
 }
 
@@ -122,6 +133,7 @@ export async function recordsByKey(
     throughMs: fields.integer('endTimestamp'),
     mayRead: readTestOf(services, call.caller, 'Sub', 'Get'),
   };
+  const storeHost = await storeHostFor(services, call);
   const records: Buffer[] = [];
   let [sizeBytes, missingBytes] = [0, 0];
   // `lastKey` is the last result of the previous page, and ends with its log position.
@@ -147,7 +159,7 @@ export async function recordsByKey(
     for (const found of page.messages) {
       if (found.state !== 'VISIBLE') continue;
       if (slicer.isDue) await slicer.pause();
-      records.push(placedRecord(services, found));
+      records.push(placedRecord(services, found, storeHost));
       sizeBytes += found.sizeBytes;
     }
     missingBytes = Math.max(missingBytes, page.missingBytes);

@@ -167,7 +167,7 @@ test.each([
 
 test('a closed segment that retention has begun to delete waits until most of it is dead', async () => {
   for (const name of ['V', 'W']) await create(name);
-  await send('T'.repeat(20) + 'U'.repeat(17) + 'V'.repeat(3));
+  await send('T'.repeat(19) + 'U'.repeat(18) + 'V'.repeat(3));
   await log.roll();
   await send('W'.repeat(20));
   await purge('T');

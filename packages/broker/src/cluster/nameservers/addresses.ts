@@ -37,8 +37,11 @@ export class GroupAddresses {
   /** The internal ports that peers have named, for entries of `peers` with `auto`. */
   readonly #internalPorts = new Map<number, number>();
   /** The hosts of this replica by its own settings. */
-  readonly #advertisedHost: string;
+  #advertisedHost: string;
   readonly #internalHost: string;
+  /** What {@link advertise} has changed. */
+  #changed: Partial<HostPort> = {};
+  #storeHost: StoredHost | null = null;
 
   /** @param grpcPort the port that this replica listens on, once it does */
   constructor(settings: BrokerSettings, peers: readonly Peer[], grpcPort: () => number) {
@@ -51,8 +54,21 @@ export class GroupAddresses {
     this.#internalHost = internalHost(settings, peers);
   }
 
+  /** Changes the advertised address for both protocols. The listeners and the internal address stay. */
+  advertise(change: Partial<HostPort>): void {
+    this.#changed = { ...this.#changed, ...change };
+    this.#advertisedHost = change.host ?? this.#advertisedHost;
+    this.#storeHost = null;
+  }
+
+  /** The port that {@link advertise} has set. */
+  get changedPort(): number | undefined {
+    return this.#changed.port;
+  }
+
   /** Applies a membership change. */
   follow(members: readonly Member[]): void {
+    this.#storeHost = null;
     this.#voters = members.filter(({ voter }) => voter).map(({ id }) => id);
     this.#slaveId = slaveOf(members)?.id ?? null;
     // A single replica uses its configured address, not the one in the log.
@@ -99,6 +115,10 @@ export class GroupAddresses {
 
   /** The advertised address of this replica. */
   get own(): ReplicaAddress {
+    return { ...this.#ownAtStart, ...this.#changed };
+  }
+
+  get #ownAtStart(): ReplicaAddress {
     const { nodeId, advertisedPort } = this.#settings;
     // A port in `peers` may be one that a proxy or container maps to ours.
     const peer = this.#ownLine;
@@ -149,8 +169,12 @@ export class GroupAddresses {
     const isConfigured = peer !== undefined && this.#peers.includes(peer);
     const isListed = listedGrpcPort(lineOf(this.#peers, nodeId)) !== undefined;
     const isKnown = isListed || this.#peers.length === 0;
-    if (!isConfigured && isKnown && !this.#hasGivenHost && advertisedPort === 0) return '';
-    const port = advertisedPort === 0 ? (listedGrpcPort(peer) ?? this.#grpcPort()) : advertisedPort;
+    const isGiven =
+      this.#hasGivenHost || advertisedPort !== 0 || Object.keys(this.#changed).length > 0;
+    if (!isConfigured && isKnown && !isGiven) return '';
+    const port =
+      this.#changed.port ??
+      (advertisedPort === 0 ? (listedGrpcPort(peer) ?? this.#grpcPort()) : advertisedPort);
     const address = formatHostPort(this.#advertisedHost, port);
     return isKnown || port === this.#internalPort ? address : `${address}@${this.#internalPort}`;
   }
@@ -162,7 +186,9 @@ export class GroupAddresses {
     // A non-default port suggests several brokers per machine or a port mapping: do not claim
     // 10911.
     const isUsual =
-      grpcPort === brokerDefaults.grpcPort && advertisedPort === 0 && this.own.port === grpcPort;
+      grpcPort === brokerDefaults.grpcPort &&
+      advertisedPort === 0 &&
+      this.#ownAtStart.port === grpcPort;
     return isUsual ? brokerDefaults.remotingPort : null;
   }
 
@@ -170,7 +196,11 @@ export class GroupAddresses {
   remotingAddress({ host, port }: HostPort): string {
     const { routeAddress, brokerGroup } = this.#settings;
     const shared = routeAddressOf(routeAddress, 'remoting', brokerGroup);
-    return formatHostPort(shared?.host ?? host, shared?.port ?? this.remotingPort ?? port);
+    return formatHostPort(shared?.host ?? host, shared?.port ?? this.#remotingPortOf(port));
+  }
+
+  #remotingPortOf(port: number): number {
+    return port === this.#changed.port ? port : (this.remotingPort ?? port);
   }
 
   /** The port that remoting clients with `vipChannelEnabled` derive; null = not opened. */
@@ -181,8 +211,22 @@ export class GroupAddresses {
   }
 
   /** The store host in messages: the remoting address, as an IP address because no name fits. */
-  get storeHost(): StoredHost {
-    return parseStoredHost(storeAddress(this.#advertisedHost, this.remotingPort ?? this.own.port));
+  readonly storeHost = (): StoredHost => {
+    if (this.#storeHost !== null) return this.#storeHost;
+    const storeHost = this.#storeHostOf({ host: this.#advertisedHost, port: this.own.port });
+    // A port of 0 is replaced once this replica listens.
+    if (this.#grpcPort() !== 0) this.#storeHost = storeHost;
+    return storeHost;
+  };
+
+  /** The store host for tools inside the cluster's network. */
+  get internalStoreHost(): StoredHost {
+    return this.#storeHostOf(this.internal);
+  }
+
+  #storeHostOf({ host, port }: HostPort): StoredHost {
+    const address = storeAddress(numeric(host), this.#remotingPortOf(port));
+    return parseStoredHost(address);
   }
 
   /** Records what a peer has sent as its {@link advertised}. */
@@ -278,7 +322,7 @@ export function isAddressShared(
 /** Whether an address is that of a replica, or has the host of one and a port of `otherPorts`. */
 export function isAmong(
   { host, port }: HostPort,
-  replicas: readonly ReplicaAddress[],
+  replicas: readonly HostPort[],
   otherPorts: readonly (number | null)[],
 ): boolean {
   return replicas.some(

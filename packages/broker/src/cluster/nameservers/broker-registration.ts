@@ -1,7 +1,7 @@
 import { formatHostPort } from '@raftmq/base';
 import { type BrokerRegistration, type RouteTopic } from '@raftmq/protocol';
 import { type GroupAddresses } from './addresses.js';
-import { READABLE, type BrokerGroupState, type TopicConfig } from '../../messaging.js';
+import { type TopicConfig } from '../../messaging.js';
 import { type TopicsAndGroups } from '../../leader/metadata/topics-and-groups.js';
 import { type MessagingService } from '../../leader/messaging-service.js';
 import { type BrokerSettings } from '../../config/settings.js';
@@ -98,7 +98,7 @@ export function brokerRegistration(source: RegistrationSource): Registration {
     term,
     leaderId: leaderId ?? -1,
     topicsVersion,
-    topics: routeTopics(topics, metadata, metadata.brokerGroupState(brokerGroup)),
+    topics: routeTopics(topics, metadata, brokerGroup),
     topicsUnchanged: changed !== null,
     changedSinceVersion: knownVersion ?? 0,
     changedTopics: changed ?? [],
@@ -108,16 +108,18 @@ export function brokerRegistration(source: RegistrationSource): Registration {
 function* routeTopics(
   topics: readonly TopicConfig[],
   metadata: TopicsAndGroups,
-  brokerGroupState: BrokerGroupState,
+  brokerGroup: string,
 ): Iterable<RouteTopic> {
-  if (brokerGroupState === 'left') return;
-  for (const { name, type, queues, permission } of topics)
+  if (metadata.brokerGroupState(brokerGroup) === 'left') return;
+  for (const topic of topics) {
+    const { name, type, queues } = topic;
     yield {
       name,
       type,
       // The topic may have changed since; the next registration reports that.
       readQueues: Math.max(queues, metadata.readQueues(name)),
       writeQueues: queues,
-      permission: brokerGroupState === 'active' ? permission : permission & READABLE,
+      permission: metadata.routePermission(topic, brokerGroup),
     };
+  }
 }

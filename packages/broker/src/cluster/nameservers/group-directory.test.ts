@@ -1,3 +1,4 @@
+import dns from 'node:dns/promises';
 import { beforeEach, describe, expect, it, jest } from '@jest/globals';
 import { silentLogger, type HostPort } from '@raftmq/base';
 import { ApiFixture } from '../../testing/api-fixture.js';
@@ -115,7 +116,7 @@ describe('the groups of a topic', () => {
       internalAddress: `10.1.0.${nodeId}:80`,
     });
     let registered: Promise<RemoteGroupRoute['replicas']>;
-    const isInside = (...endpoints: HostPort[]): boolean =>
+    const isInside = (...endpoints: HostPort[]): Promise<boolean> =>
       api.services.directory.namesInternalAddress(endpoints);
 
     beforeEach(async () => {
@@ -133,14 +134,37 @@ describe('the groups of a topic', () => {
 
     it('and its network is recognized', async () => {
       expect(await names()).toEqual(['broker-a']);
-      expect(isInside(internal(0))).toBe(true);
-      expect(isInside({ host: '192.0.2.0', port: 80 })).toBe(false);
+      expect(await isInside(internal(0))).toBe(true);
+      expect(await isInside({ host: '192.0.2.0', port: 80 })).toBe(false);
     });
 
     it('and a replica with one address does not decide the network', async () => {
       await names();
       const [own] = api.services.directory.own('orders')!.replicas;
-      expect([isInside(own!), isInside(own!, internal(0))]).toEqual([false, true]);
+      expect([await isInside(own!), await isInside(own!, internal(0))]).toEqual([false, true]);
+    });
+
+    it('and a host name counts as the address that it has here', async () => {
+      const known: Record<string, string> = { inside: '10.1.0.0', outside: '192.0.2.0' };
+      const lookup = jest
+        .spyOn(dns, 'lookup')
+        .mockImplementation(((name: string) =>
+          name in known
+            ? Promise.resolve([{ address: known[name] }])
+            : new Promise(() => undefined)) as never);
+      await names();
+      const isNamed = (host: string): Promise<boolean> => isInside({ host, port: 80 });
+      expect(await Promise.all(['inside', 'outside', 'inside'].map(isNamed))).toEqual([
+        true,
+        false,
+        true,
+      ]);
+      // A lookup that hangs delays a route briefly, and no further lookup starts.
+      const slow = Promise.all(['slow', 'slower', 'inside'].map(isNamed));
+      await settle();
+      await api.clock.advance(500);
+      expect([await slow, lookup.mock.calls.length]).toEqual([[false, false, true], 3]);
+      lookup.mockRestore();
     });
 
     it('and concurrent first lookups wait for its addresses', async () => {
@@ -159,7 +183,7 @@ describe('the groups of a topic', () => {
       await api.clock.advance(5_001);
       await names();
       await settle();
-      expect(isInside(internal(1))).toBe(true);
+      expect(await isInside(internal(1))).toBe(true);
     });
   });
 

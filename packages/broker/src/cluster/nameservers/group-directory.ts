@@ -15,9 +15,10 @@ import {
   type TopicType,
 } from '@raftmq/protocol';
 import { type RoleStatus } from '@raftmq/raft';
-import { READABLE, type ReplicaAddress, type TopicConfig } from '../../messaging.js';
+import { type ReplicaAddress, type TopicConfig } from '../../messaging.js';
 import { type TopicsAndGroups } from '../../leader/metadata/topics-and-groups.js';
 import { isAmong } from './addresses.js';
+import { HostNames } from './host-names.js';
 
 /** A broker group's part in the route of one topic. */
 export interface TopicGroup {
@@ -87,6 +88,7 @@ const GROUP_REFRESH_PAUSE_MS = 200;
 /** Brokers register at a NameServer within seconds of its start; one that does not is down. */
 const MISSING_KEPT_MS = 30_000;
 const LOST_LEADER_KEPT_MS = 200;
+const RESOLVED_ENDPOINTS_MAX = 8;
 const LOG_INTERVAL_MS = 60_000;
 
 /**
@@ -109,6 +111,7 @@ export class GroupDirectory {
   /** Since when NameServers do not name a group that the cluster has. */
   readonly #missingSinceMs = new Map<string, number>();
   readonly #logLimiter = new LogRateLimiter(LOG_INTERVAL_MS);
+  readonly #hostNames: HostNames;
   #lastLeaderId: number | null = null;
   #followed: RoleStatus | null = null;
   #followedAtMs = 0;
@@ -116,6 +119,7 @@ export class GroupDirectory {
 
   constructor(options: GroupDirectoryOptions) {
     this.#options = options;
+    this.#hostNames = new HostNames(options.clock);
   }
 
   /** gRPC address of a group's leader, for this replica; null while none is known. */
@@ -127,26 +131,33 @@ export class GroupDirectory {
   }
 
   /**
-   * Whether a client names another broker group by an internal address, and no replica by an
-   * advertised one. Only a replica with two different addresses shows the client's network.
+   * Whether a client names a replica by an internal address, and none by an advertised one. Only a
+   * replica with two different addresses shows the client's network. Never rejects.
    */
-  namesInternalAddress(endpoints: readonly HostPort[]): boolean {
+  async namesInternalAddress(endpoints: readonly HostPort[]): Promise<boolean> {
     const { ownPeers, ownReplicas } = this.#options;
-    const others = [...this.#addresses.values()];
-    const advertised = [...others, { internal: ownPeers(), advertised: ownReplicas() }].flatMap(
-      (group) => group.advertised.filter((one) => !isAmong(one, group.internal, [])),
+    const groups = [
+      ...this.#addresses.values(),
+      { internal: ownPeers(), advertised: ownReplicas() },
+    ];
+    const advertised = groups.flatMap((group) =>
+      group.advertised.filter((one) => !isAmong(one, group.internal, [])),
     );
-    const internal = others.flatMap((group) =>
+    const internal = groups.flatMap((group) =>
       group.internal.filter((one) => !isAmong(one, group.advertised, [])),
     );
-    // Routes have one port of each replica, so the second round compares only the hosts.
-    for (const atAnyPort of [false, true]) {
-      const names = (replicas: readonly ReplicaAddress[]): boolean =>
-        endpoints.some((one) => isAmong(one, replicas, atAnyPort ? [one.port] : []));
-      if (names(advertised)) return false;
-      if (names(internal)) return true;
-    }
-    return false;
+    if (internal.length === 0) return false;
+    const resolved = (some: readonly HostPort[]): Promise<HostPort[]> =>
+      this.#hostNames.resolve(some);
+    return (
+      isInternal(endpoints, advertised, internal) ??
+      isInternal(
+        await resolved(endpoints.slice(0, RESOLVED_ENDPOINTS_MAX)),
+        await resolved(advertised),
+        await resolved(internal),
+      ) ??
+      false
+    );
   }
 
   /** A result of {@link groupsOf} for a client inside the cluster's network. */
@@ -227,10 +238,11 @@ export class GroupDirectory {
       own !== null && metadata.brokerGroupState(ownGroup) === 'active',
     );
     const groups = (own === null ? others : [...others, own]).flatMap((one) => {
-      const brokerGroupState = metadata.brokerGroupState(one.group);
-      if (brokerGroupState === 'left') return [];
-      if (brokerGroupState === 'active') return one;
-      return { ...one, topic: { ...one.topic, permission: one.topic.permission & READABLE } };
+      if (metadata.brokerGroupState(one.group) === 'left') return [];
+      const permission = metadata.routePermission(one.topic, one.group);
+      return permission === one.topic.permission
+        ? one
+        : { ...one, topic: { ...one.topic, permission } };
     });
     return groups.length < 2 ? groups : [...groups].sort((a, b) => (a.group < b.group ? -1 : 1));
   }
@@ -376,6 +388,22 @@ export class GroupDirectory {
       });
     return entry.pending;
   }
+}
+
+/** @returns null if the endpoints are in neither list */
+function isInternal(
+  endpoints: readonly HostPort[],
+  advertised: readonly HostPort[],
+  internal: readonly HostPort[],
+): boolean | null {
+  // Routes have one port of each replica, so the second round compares only the hosts.
+  for (const atAnyPort of [false, true]) {
+    const names = (replicas: readonly HostPort[]): boolean =>
+      endpoints.some((one) => isAmong(one, replicas, atAnyPort ? [one.port] : []));
+    if (names(advertised)) return false;
+    if (names(internal)) return true;
+  }
+  return null;
 }
 
 function addressOf(replicas: readonly ReplicaAddress[], nodeId: number | null): string | null {

@@ -40,6 +40,7 @@ const INTERVAL_MS = 30_000;
 export class RegistrationClient {
   readonly #clock: Clock;
   readonly #options: RegistrationClientOptions;
+  #addresses: readonly string[];
   #links: readonly NameserverLink[];
   readonly #rocketMqLinks = new Map<string, RocketMqLink>();
   #isClosed = false;
@@ -48,6 +49,7 @@ export class RegistrationClient {
   constructor(options: RegistrationClientOptions) {
     this.#clock = options.clock ?? systemClock;
     this.#options = options;
+    this.#addresses = options.addresses;
     this.#links = options.addresses.map((address) => this.#newLink(address));
   }
 
@@ -60,7 +62,7 @@ export class RegistrationClient {
   get unregistered(): readonly string[] {
     const joined =
       this.#options.migration?.registration() === null ? [] : this.#rocketMqLinks.keys();
-    return [...new Set([...this.#options.addresses, ...joined])].filter(
+    return [...new Set([...this.#addresses, ...joined])].filter(
       (address) =>
         this.#linkTo(address)?.isRegistered !== true &&
         this.#rocketMqLinks.get(address)?.isRegistered !== true,
@@ -100,6 +102,15 @@ export class RegistrationClient {
   start(): void {
     for (const link of this.#links) link.start();
     this.#followMigration();
+  }
+
+  /** Replaces the configured NameServers. Those that remain keep their streams. */
+  setAddresses(addresses: readonly string[]): void {
+    const before = this.#addresses;
+    this.#addresses = addresses;
+    if (this.#isClosed) return;
+    for (const address of [...before, ...addresses])
+      this.#useStream(address, this.#rocketMqLinks.has(address) && !!this.#linkTo(address));
   }
 
   /**
@@ -164,12 +175,12 @@ export class RegistrationClient {
     }
   }
 
-  /** Opens or closes the stream to a NameServer that is not among the configured ones. */
+  /** Opens or closes the stream to a NameServer. A configured one always has a stream. */
   #useStream(address: string, isUsed: boolean): void {
     const link = this.#linkTo(address);
-    if (this.#options.addresses.includes(address) || isUsed === (link !== undefined)) return;
+    if ((isUsed || this.#addresses.includes(address)) === (link !== undefined)) return;
     link?.close();
-    const added = isUsed ? [this.#newLink(address)] : [];
+    const added = link === undefined ? [this.#newLink(address)] : [];
     this.#links = [...this.#links.filter((one) => one !== link), ...added];
     added[0]?.start();
   }

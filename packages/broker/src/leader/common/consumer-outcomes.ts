@@ -3,6 +3,9 @@ import { type adminProto } from '@raftmq/rpc';
 import { type GroupRow, type Tables } from '../../state/tables/tables.js';
 import { HOUR, MINUTE } from './statistics-windows.js';
 
+/** Fewer successes say nothing about how long a group takes. */
+const SUCCESSES_MIN = 5;
+
 /** The deliveries of one consumer group at this replica, including retries. */
 class GroupOutcomes {
   readonly delivered = new Meter([MINUTE, HOUR]);
@@ -12,6 +15,8 @@ class GroupOutcomes {
   uncommitted = 0;
   /** Messages that were sent back, and are yet to be deducted from a commit. */
   sentBack = 0;
+  /** The longest hold that ended in a success, in the last two hours that had a success. */
+  readonly holds = { sinceMs: -Infinity, longestMs: 0, longestBeforeMs: 0 };
   refused: { readonly filter: adminProto.RefusedFilter; readonly atMs: number } | null = null;
 }
 
@@ -75,6 +80,25 @@ export class ConsumerOutcomes {
     outcomes.uncommitted -= passed;
     outcomes.sentBack -= failed;
     this.count(group, 'succeeded', passed - failed);
+  }
+
+  /** Records the time from a delivery to its acknowledgment or commit. */
+  noteHold(group: string, heldMs: number): void {
+    const holds = this.#open(group)?.holds;
+    if (holds === undefined) return;
+    const nowMs = this.#clock.wallMs();
+    if (nowMs - holds.sinceMs > HOUR.spanMs)
+      Object.assign(holds, { sinceMs: nowMs, longestMs: 0, longestBeforeMs: holds.longestMs });
+    holds.longestMs = Math.max(holds.longestMs, heldMs);
+  }
+
+  /** The longest time that a group has recently needed for a message, and whether that is typical. */
+  longestHoldOf(group: GroupRow): { readonly heldMs: number; readonly isKnown: boolean } {
+    const { holds, succeeded } = this.of(group) ?? {};
+    return {
+      heldMs: Math.max(holds?.longestMs ?? 0, holds?.longestBeforeMs ?? 0),
+      isKnown: (succeeded?.messages ?? 0) >= SUCCESSES_MIN,
+    };
   }
 
   /** Records an invalid filter. Remoting consumers only log such a refusal, and try again. */

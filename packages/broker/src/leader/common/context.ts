@@ -22,5 +22,5 @@ export interface LeaderContext {
   /** The name of the broker group; part of every receipt handle and recall handle. */
   readonly brokerGroup: string;
   /** The address that is written into stored messages. */
-  readonly storeHost: StoredHost;
+  readonly storeHost: () => StoredHost;
 }

@@ -110,6 +110,7 @@ export const messagingSettings = {
       default: 300_000,
       min: 60_000,
       max: 10_800_000,
+      advanced: true,
       doc:
         'How long after its delivery a new leader keeps renewing a lease that the client may ' +
         'never have received. A client that processes the messages for longer gets them twice; ' +

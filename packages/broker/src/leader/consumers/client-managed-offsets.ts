@@ -381,7 +381,17 @@ export class ClientManagedOffsets {
     if (hasNoEffect) return true;
     if (action !== 'serve') this.#options.probe.staleCommits++;
     else if (cursor.phase === 'adopted' && offset > cursor.fromOffset) cursor.phase = 'current';
+    if (action === 'serve') this.#noteHold(visit, offset);
     return action === 'serve';
+  }
+
+  /** Records how long the message at the committed offset was held, if this commit passes it. */
+  #noteHold({ queue: { group, topic, queueId }, cursor }: Visit, offset: number): void {
+    const { tables, outcomes, clock } = this.#options;
+    const row = tables.delivery(group, topic, queueId);
+    if (cursor.firstPulledAtMs === -Infinity || offset <= (row?.state.committedOffset ?? 0)) return;
+    const heldMs = clock.monotonicMs() - cursor.firstPulledAtMs;
+    outcomes.noteHold(group, Math.min(heldMs, clock.wallMs() - (row?.movedAtMs ?? 0)));
   }
 
   #move(cursor: Cursor, fromOffset: number, { offset, keepsCache }: Move): PullResult {

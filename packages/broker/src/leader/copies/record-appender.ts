@@ -125,7 +125,7 @@ export class RecordAppender {
     const { tables, proposer, offsets, timers, liteShares, storeHost, clock } = this.#options;
     const { topic, name, key: source, nextOffset, note, copies, queues, user = null } = request;
     const rewrite = ({ record, sourceOffset: offset }: adminProto.RecordCopy): Buffer =>
-      copyStoredMessage(record, { topic, storeHost, origin: { cursorId, offset } });
+      copyStoredMessage(record, { topic, storeHost: storeHost(), origin: { cursorId, offset } });
     const isSliced = copies.length > UNSLICED_COPIES_MAX;
     const rewritten = isSliced ? await new Slicer(clock).map(copies, rewrite) : copies.map(rewrite);
     if (isSliced) this.#expectedCursor(request);

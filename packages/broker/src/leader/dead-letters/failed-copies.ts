@@ -2,7 +2,8 @@
  * The copies of a message that a consumer group failed to process: its retries, its dead letter and
  * its resend. Both protocols make them here (ADR 0033).
  *
- * Invariants: a copy keeps everything that the producer sent. The broker records the origin from
+ * Invariants: a copy keeps everything that the producer sent, except that a dead letter has no
+ * delay. The broker records the origin from
  * where the message is stored. A topic that only a client names is confined to the group's
  * namespace.
  */
@@ -35,6 +36,7 @@ import {
   type CopyChanges,
   type StoredHost,
 } from '@raftmq/protocol';
+import { type LeaderContext } from '../common/context.js';
 import { type Tables, type TopicRow } from '../../state/tables/tables.js';
 import { type ProposedRecord } from '../common/proposals.js';
 
@@ -77,12 +79,20 @@ const NO_DEAD_LETTER: Properties = Object.fromEntries(
   ].map((name) => [name, null]),
 );
 
+/** With these, a copy that an application sends would wait again, or be refused in a batch. */
+const NO_DELAY: Properties = {
+  [propertyName.DELAY_LEVEL]: null,
+  [propertyName.TIMER_DELAY_SEC]: null,
+  [propertyName.TIMER_DELAY_MS]: null,
+  [propertyName.TIMER_DELIVER_MS]: null,
+};
+
 /** Makes the copies of failed messages. Each method takes and returns a stored record. */
 export class FailedCopies {
   readonly #tables: Tables;
-  readonly #storeHost: StoredHost;
+  readonly #storeHost: () => StoredHost;
 
-  constructor({ tables, storeHost }: { readonly tables: Tables; readonly storeHost: StoredHost }) {
+  constructor({ tables, storeHost }: Pick<LeaderContext, 'tables' | 'storeHost'>) {
     this.#tables = tables;
     this.#storeHost = storeHost;
   }
@@ -188,6 +198,7 @@ export class FailedCopies {
       [deadLetterProperty.ORIGIN_QUEUE_OFFSET]: textOf(origin.queueOffset),
       [propertyName.ORIGIN_MESSAGE_ID]: origin.offsetMessageId,
       [propertyName.DEFERRED_AT]: null,
+      ...NO_DELAY,
     });
   }
 
@@ -209,7 +220,7 @@ export class FailedCopies {
     added: Properties,
   ): Buffer {
     const { REGION, RETRY_TOPIC, SHORT_ORIGIN } = propertyName;
-    const changes = { topic, storeHost: this.#storeHost, reconsumeTimes };
+    const changes = { topic, storeHost: this.#storeHost(), reconsumeTimes };
     const whole = copyIfFits(record, {
       ...changes,
       properties: { ...added, [SHORT_ORIGIN]: null },

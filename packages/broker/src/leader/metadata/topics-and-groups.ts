@@ -112,6 +112,15 @@ export class TopicsAndGroups {
     return this.#options.placement.brokerGroupState(brokerGroup);
   }
 
+  isDrained(brokerGroup: string): boolean {
+    return this.#options.placement.isDrained(brokerGroup);
+  }
+
+  /** See `Placement.routePermission`. */
+  routePermission(topic: TopicConfig, brokerGroup: string): number {
+    return this.#options.placement.routePermission(topic, brokerGroup);
+  }
+
   /** Broker groups of the cluster, also those that are down; none before this one has met any. */
   brokerGroups(): readonly KnownBrokerGroup[] {
     const records = [...this.#options.tables.metadata.records('broker')];

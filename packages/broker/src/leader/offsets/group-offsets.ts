@@ -17,6 +17,7 @@ import {
   type ResetQueue,
   type ResetTarget,
 } from '../../messaging.js';
+import { commandRefusal } from '../../state/commands/index.js';
 import {
   type PlacedQueue,
   type QueuePlace,
@@ -169,6 +170,35 @@ export class GroupOffsets {
       // A trim can precede the reset in the log.
       after: Math.max(after.get(id)!, row.queues[id]?.startOffset ?? 0),
     }));
+  }
+
+  /**
+   * Deletes a group's offsets in a topic. If it reads the topic again, it starts like a new group.
+   * @throws MqError CONSUMER_GROUP_NOT_FOUND, TOPIC_NOT_FOUND, UNSUPPORTED for lite topics,
+   *   PRECONDITION_FAILED before format version 9
+   */
+  async delete(group: string, topic: string, dryRun: boolean): Promise<void> {
+    const { tables, proposer } = this.#options;
+    const row = this.queueRow(topic, 0);
+    const command = {
+      kind: 'delete-offsets',
+      group,
+      topic,
+      epoch: this.#epoch(group, row),
+    } as const;
+    if (row.config.type === 'LITE')
+      throw new MqError(
+        'UNSUPPORTED',
+        `topic ${topic} is of type LITE, and the offsets of lite topics cannot be deleted; they end with their lite topics or with the consumer group`,
+      );
+    const refusal = commandRefusal(tables, command);
+    if (refusal !== null) throw refusal;
+    if (dryRun) return;
+    await proposer.command(command);
+    const key = startKey(group, topic);
+    if (tables.metadata.value(key) === null) return;
+    const records = [newRecord(tables.metadata, key, null)];
+    await proposer.command({ kind: 'merge-metadata', records, forgotten: 0 });
   }
 
   /**

@@ -1,4 +1,4 @@
-import { type BrokerGroupState } from '../../messaging.js';
+import { type BrokerGroupState, type TopicConfig } from '../../messaging.js';
 import { BinaryReader, BinaryWriter } from '../../state/common/binary.js';
 import {
   type MetadataRecord,
@@ -60,6 +60,18 @@ export const fencesKey = (topic: string, brokerGroup: string): string =>
 export const finishedKey = (topic: string, brokerGroup: string, group: string): string =>
   `finished/${topic}/${brokerGroup}/${group}`;
 export const brokerGroupStateKey = (brokerGroup: string): string => `broker-state/${brokerGroup}`;
+/** The record is one byte, and 1 means drained. Only that broker group writes it. */
+export const drainedKey = (brokerGroup: string): string => `drained/${brokerGroup}`;
+
+/** Remoting producers choose the queue of an ordered message among the writable ones. */
+export function ignoresDrain({ type }: TopicConfig): boolean {
+  return type === 'FIFO' || type === 'LITE';
+}
+
+/** See `api/common/drain.ts`. */
+export function isDrainedIn(table: MetadataTable, brokerGroup: string): boolean {
+  return table.value(drainedKey(brokerGroup))?.[0] === 1;
+}
 
 /** A state is stored as its index in this list. */
 const brokerGroupStates: readonly BrokerGroupState[] = ['active', 'decommissioning', 'left'];

@@ -16,6 +16,7 @@ import {
   type ClusterTopic,
   type SentMessage,
   type BrokerGroupState,
+  READABLE,
   type TopicConfig,
 } from '../../messaging.js';
 import { isLiteQueueId } from '../../state/lite/lite-queue-ids.js';
@@ -31,6 +32,8 @@ import {
   placementKey,
   newRecord,
   brokerGroupStateIn,
+  ignoresDrain,
+  isDrainedIn,
   PLACEMENT_KIND,
 } from './placement-records.js';
 import { StaleRouteGrace } from './stale-route-grace.js';
@@ -127,6 +130,18 @@ export class Placement {
     if (brokerGroup !== this.#table.brokerGroup)
       return brokerGroupStateIn(this.#table, brokerGroup);
     return (this.#brokerGroupState ??= brokerGroupStateIn(this.#table, brokerGroup));
+  }
+
+  isDrained(brokerGroup: string): boolean {
+    return isDrainedIn(this.#table, brokerGroup);
+  }
+
+  /** The permission of a topic's queues at a broker group, as routes show it. */
+  routePermission(topic: TopicConfig, brokerGroup: string): number {
+    const isWritable =
+      this.brokerGroupState(brokerGroup) === 'active' &&
+      (ignoresDrain(topic) || !this.isDrained(brokerGroup));
+    return isWritable ? topic.permission : topic.permission & READABLE;
   }
 
   /** Whether message groups may be assigned to a broker group. */

@@ -142,7 +142,7 @@ export class MessageQueries {
       const { storeHost } = this.#source;
       const ids = [
         found.offsetMessageId,
-        storeHost && encodeOffsetMessageId(storeHost, place.position),
+        storeHost && encodeOffsetMessageId(storeHost(), place.position),
       ];
       if (!ids.includes(messageId.toUpperCase())) return response;
       const { messages, missingBytes } = await this.#deliveredCopy(source, found);

@@ -17,7 +17,7 @@ export interface QuerySource {
   readonly messageIndex: Pick<MessageIndex, 'find'>;
   readonly clock: Pick<Clock, 'monotonicMs' | 'setTimer'>;
   /** This replica's address in offset message ids. */
-  readonly storeHost?: StoredHost;
+  readonly storeHost?: () => StoredHost;
   readonly settings: {
     readonly maxQueryMessages: number;
     readonly maxQueryResponseBytes: number;

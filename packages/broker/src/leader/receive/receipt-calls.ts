@@ -38,9 +38,16 @@ export class ReceiptCalls {
     const acks = targets.map(({ receiptHandle }) => this.#ackOf(receiptHandle, group, topic));
     const genuine = acks.includes(null) ? acks.filter((ack) => ack !== null) : (acks as Ack[]);
     if (genuine.length === 0) return Promise.resolve(this.#ackResults(group, acks, []));
+    this.#noteHold(group, genuine[0]!);
     return batcher
       .propose(group, genuine)
       .then((outcomes) => this.#ackResults(group, acks, outcomes));
+  }
+
+  #noteHold(group: string, { topic, queueId, offset }: Ack): void {
+    const { tables, outcomes, clock } = this.#options;
+    const history = tables.delivery(group, topic, queueId)?.state.history(offset);
+    if (history) outcomes.noteHold(group, clock.wallMs() - history.lastAtMs);
   }
 
   /** @returns null if the handle is forged or malformed */

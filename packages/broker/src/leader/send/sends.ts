@@ -162,7 +162,7 @@ export class Sends {
       return false;
     if (clientId !== this.#lastClientId) this.#lastSender = nameSalt(clientId) >>> 0;
     this.#lastClientId = clientId;
-    const records = new PlainRecords(send, name, storeHost, this.#lastSender);
+    const records = new PlainRecords(send, name, storeHost(), this.#lastSender);
     // The general path checks the format version for a large message.
     if (records.sizeBytes > protocolLimits.bodySizeBytesMax) return false;
     const call = new PlainCall(this.#options, listener);
@@ -180,7 +180,7 @@ export class Sends {
     sender: number,
   ): Promise<SendResult> {
     const { deduplicator, queueSelector, storeHost } = this.#options;
-    const options = { storeHost, sender };
+    const options = { storeHost: storeHost(), sender };
     const prepared = new Array<PreparedMessage>(messages.length);
     for (let i = 0; i < messages.length; i++)
       prepared[i] = prepareSent(messages[i]!, topic.config.name, options);
@@ -219,7 +219,7 @@ export class Sends {
     const { leadership, deduplicator, queueSelector, storeHost } = this.#options;
     const { name } = topic.config;
     const { term } = leadership.role;
-    const options = { storeHost, sender };
+    const options = { storeHost: storeHost(), sender };
     const store = async (part: readonly SentMessage[], timed: boolean): Promise<SendResult> => {
       // Unless they are delayed, all messages of a part have the same placement.
       const placed = timed ? part : [part[0]!];

@@ -8,7 +8,7 @@ import {
   type ProbedMetric,
   type ShareUser,
 } from '@raftmq/base';
-import { ALL_MESSAGES } from '@raftmq/protocol';
+import { ALL_MESSAGES, isGroupTopic } from '@raftmq/protocol';
 import { REFUSED_MEMBERS, type ConsumerTable, type Member } from '../consumers/consumer-table.js';
 import { SILENT_MS } from '../consumers/timings.js';
 
@@ -225,6 +225,19 @@ export class SubscriptionWatch {
     if (filters !== undefined) return [...filters.keys()];
     const left = this.#left.get(group)?.get(topic);
     return left === undefined ? [] : [left];
+  }
+
+  /**
+   * Whether a group has members, and all of them are known not to read a topic. A pull consumer that
+   * assigns its own queues declares no subscription, so its pulls count too.
+   */
+  isUnsubscribed(group: string, topic: string): boolean {
+    const counts = this.filterCounts(group);
+    if (counts.size === 0 || counts.has(topic) || isGroupTopic(topic)) return false;
+    const queues = [...(this.#table.cursors(group, topic)?.queues.values() ?? [])];
+    return [...this.#members(group)].every(
+      ({ declared, clientId }) => declared && !queues.some((cursors) => cursors.has(clientId)),
+    );
   }
 
   metrics(): ProbedMetric[] {

@@ -275,7 +275,7 @@ export class TimerService {
   #prepare(topic: string, message: SentMessage, sender: number): TimedMessage {
     const { deliveryTimestampMs = null, delayMs = 0 } = message;
     const { storeHost, clock, tables } = this.#options;
-    const options = { storeHost, sender };
+    const options = { storeHost: storeHost(), sender };
     if (deliveryTimestampMs === null) {
       const dueMs = delayMs > 0 ? Math.max(clock.wallMs(), tables.appliedAtMs) + delayMs : null;
       return { prepared: prepareSent(message, topic, options), dueMs, position: 0 };

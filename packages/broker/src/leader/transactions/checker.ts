@@ -252,7 +252,11 @@ export class TransactionChecker {
       recordOfDelivery(half, formatProperties(new Map(Object.entries(added)))) ??
       copyAsFits(half, { properties: { ...added, [propertyName.CHOSEN_QUEUE]: null } });
     if (producerGroupOf(row.clientId) !== null)
-      return encodeTransactionCheck(record, { number: row.number, storeHost, brokerGroup });
+      return encodeTransactionCheck(record, {
+        number: row.number,
+        storeHost: storeHost(),
+        brokerGroup,
+      });
     const recoveryMs = row.recoveryMs === 0 ? null : row.recoveryMs;
     return encodeRecoverOrphanedTransaction(record, row.transactionId, recoveryMs);
   }
@@ -379,7 +383,7 @@ export class TransactionChecker {
   #parkedCopy(record: Buffer, row: HalfRow): ProposedRecord {
     const copy = copyAsFits(record, {
       topic: PARKED_TRANSACTIONS_TOPIC,
-      storeHost: this.#options.storeHost,
+      storeHost: this.#options.storeHost(),
       properties: {
         [propertyName.TRANSACTION_PREPARED]: null,
         [propertyName.REAL_TOPIC]: row.topic,

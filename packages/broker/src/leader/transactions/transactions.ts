@@ -398,7 +398,7 @@ export class Transactions {
   }
 
   #prepare(topic: string, message: SentMessage, transactionId: string): PreparedMessage {
-    const { storeHost } = this.#options;
+    const storeHost = this.#options.storeHost();
     const brokerProperties = [propertyName.TRANSACTION_PREPARED, 'true'];
     brokerProperties.push(propertyName.TRANSACTION_ID, transactionId);
     return prepareStoredMessage(withoutTransactionId(message), topic, {

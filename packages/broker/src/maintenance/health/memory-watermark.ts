@@ -75,13 +75,15 @@ export class MemoryWatermark {
   readonly limitBytes: number;
   /** The budget for in-flight sends. Partial requests and unread responses each get the same. */
   readonly shareBytes: number;
+  /** The same, unless the proposal queue is smaller. */
+  readonly sendBytesMax: number;
   /** Sends refused: a counter. */
   refused = 0;
   readonly userShares = new UserShares({
     name: 'send_bytes',
     unit: 'bytes of sends in flight',
     remedy: 'send slower, or give the broker more memory and CPU',
-    limit: () => Math.floor(Math.min(this.shareBytes, this.#options.proposalBytes ?? Infinity)),
+    limit: () => this.sendBytesMax,
     used: () => this.requestBytes,
   });
   /** The bytes of in-flight sends. */
@@ -103,6 +105,7 @@ export class MemoryWatermark {
     this.#options = options;
     this.limitBytes = options.limitBytes;
     this.shareBytes = Math.min(options.limitBytes * CLIENTS_FRACTION, CLIENTS_BYTES_MAX);
+    this.sendBytesMax = Math.floor(Math.min(this.shareBytes, options.proposalBytes ?? Infinity));
     this.#refusal = new MqError(
       'TOO_MANY_REQUESTS',
       `this broker has ${Math.round(this.limitBytes / MIB)} MiB of memory, and cannot accept more sends now: send slower, or give it more memory and CPU; sends resume automatically`,
@@ -130,7 +133,12 @@ export class MemoryWatermark {
     const { userShares } = this;
     // The largest valid send can exceed a share.
     if (userShares.heldBy(user) > NEGLIGIBLE_BYTES) userShares.check(user, sizeBytes);
-    userShares.add(user, sizeBytes);
+    this.reserve(sizeBytes, user);
+  }
+
+  /** Like {@link enter}, but also beyond the limits. */
+  reserve(sizeBytes: number, user: ShareUser): void {
+    this.userShares.add(user, sizeBytes);
     this.requestBytes += sizeBytes;
   }
 

@@ -113,6 +113,7 @@ const commands: readonly Command[] = [
   { kind: 'change-invisible', ...name, offsets: [5, 3], leaseId: 8, invisibleMs: 1, suspend: true },
   { kind: 'dead-letter', ...name, offset: 99 },
   { kind: 'commit-offset', ...name, epoch: 12, offset: 2 ** 40 },
+  { kind: 'delete-offsets', group: 'g', topic: 'T', epoch: 7 },
   {
     kind: 'reset-offsets',
     group: 'g',

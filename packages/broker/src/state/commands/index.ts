@@ -61,9 +61,11 @@ import {
 } from './timers.js';
 import {
   commitOffsetKind,
+  deleteOffsetsKind,
   openQueuesKind,
   resetOffsetsKind,
   type CommitOffset,
+  type DeleteOffsets,
   type OpenQueues,
   type ResetOffsets,
 } from './offsets.js';
@@ -140,6 +142,7 @@ export type Command =
   | CommitOffset
   | ResetOffsets
   | OpenQueues
+  | DeleteOffsets
   | MarkResent
   | MarkDiscarded
   | AdvanceCursor
@@ -185,6 +188,7 @@ const kinds: Kinds = {
   'commit-offset': commitOffsetKind,
   'reset-offsets': resetOffsetsKind,
   'open-queues': openQueuesKind,
+  'delete-offsets': deleteOffsetsKind,
   'mark-resent': markResentKind,
   'mark-discarded': markDiscardedKind,
   'advance-cursor': advanceCursorKind,

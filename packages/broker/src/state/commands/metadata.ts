@@ -94,11 +94,11 @@ export const mergeMetadataKind: CommandKind<MergeMetadata> = {
   apply: (context, { forgotten, records }) => {
     const { tables, index } = context;
     const { metadata } = tables;
+    // These records affect the routes of all topics.
+    const routeKeys = [`broker-state/${metadata.brokerGroup}`, `drained/${metadata.brokerGroup}`];
     for (const record of records) {
       const isTaken = metadata.merge(record, index);
-      // The state of this broker group affects the routes of all topics.
-      if (isTaken && record.key === `broker-state/${metadata.brokerGroup}`)
-        context.topicChanged('', false);
+      if (isTaken && routeKeys.includes(record.key)) context.topicChanged('', false);
     }
     metadata.forget(forgotten);
     return null;

@@ -33,6 +33,9 @@ export type ResetOffsets = { readonly kind: 'reset-offsets' } & TopicPlaces;
 /** Sets a group's start offsets in queues that it has never read. Other queues are unchanged. */
 export type OpenQueues = { readonly kind: 'open-queues' } & TopicPlaces;
 
+/** Deletes a group's offsets, leases and attempt counts in a topic, as if it had never read it. */
+export type DeleteOffsets = { readonly kind: 'delete-offsets' } & Omit<TopicPlaces, 'places'>;
+
 /** A queue's committed offset before a reset; 0 if the group had never read the queue. */
 export interface PlacedQueue {
   readonly queueId: number;
@@ -70,6 +73,28 @@ export const openQueuesKind: CommandKind<OpenQueues> = {
   write: writePlaces,
   read: (reader) => ({ kind: 'open-queues', ...readPlaces(reader) }),
   apply: openQueues,
+};
+
+export const deleteOffsetsKind: CommandKind<DeleteOffsets> = {
+  number: 45,
+  needs: () => ({ version: 9, action: 'delete the offsets of a consumer group' }),
+  write: (writer, { group, topic, epoch }) => {
+    writer.text(group);
+    writer.text(topic);
+    writer.varint(epoch);
+  },
+  read: (reader) => ({
+    kind: 'delete-offsets',
+    group: reader.text(),
+    topic: reader.text(),
+    epoch: reader.varint(),
+  }),
+  apply: ({ tables }, command) => {
+    const found = find(tables, command);
+    if (found instanceof MqError) return found;
+    tables.deleteOffsets(found.group, command.topic);
+    return null;
+  },
 };
 
 /** @returns the resulting committed offset */

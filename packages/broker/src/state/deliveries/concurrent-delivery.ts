@@ -273,7 +273,15 @@ export class ConcurrentDelivery implements DeliveryState {
     for (const [offset, { lease, attempt: attempts, firstAtMs }] of this.#open) {
       const { clientId, grantedAtMs: lastAtMs, dueMs: visibleAtMs } = lease;
       const times = { firstAtMs, lastAtMs, visibleAtMs };
-      yield { offset, clientId, attempts, ...times, isRetrying: isRetrying(lease, nowMs) };
+      const isClientTimed = !lease.expiry.autoRenew && !isRetrying(lease, -Infinity);
+      yield {
+        offset,
+        clientId,
+        attempts,
+        ...times,
+        isRetrying: isRetrying(lease, nowMs),
+        isClientTimed,
+      };
     }
   }
 

@@ -99,6 +99,8 @@ export interface OpenDelivery extends DeliveryHistory {
   readonly visibleAtMs: number;
   /** Its lease expired or its invisible duration was changed, which is how a client rejects it. */
   readonly isRetrying: boolean;
+  /** The client has asked for the time until `visibleAtMs`, and the broker does not renew it. */
+  readonly isClientTimed: boolean;
 }
 
 /** Generates lease ids, which increase, are never reused, and are equal on all replicas. */

@@ -81,7 +81,7 @@ interface Places {
   compacted: Map<number, number>;
   /** Lite topics, active or compacted, with unsaved changes. */
   unsaved: Set<number>;
-  /** The rows that are not of lite topics. They are removed only with the topic or the group. */
+  /** The rows that are not of lite topics. They are removed only all together. */
   queueRows: number;
 }
 

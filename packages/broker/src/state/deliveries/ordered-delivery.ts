@@ -293,10 +293,20 @@ export class OrderedDelivery implements DeliveryState {
   *openDeliveries(nowMs: number): Iterable<OpenDelivery> {
     if (this.#batch === null) return;
     const { clientId, grantedAtMs: lastAtMs, items, renewals, autoRenew } = this.#batch;
+    const isClientTimed = !autoRenew && renewals === 0;
     for (const { offset, attempt: attempts, firstAtMs, acked, visibleAtMs, changed } of items) {
       const isRetrying = changed || visibleAtMs <= nowMs || (renewals > 0 && !autoRenew);
       if (!acked)
-        yield { offset, clientId, attempts, firstAtMs, lastAtMs, visibleAtMs, isRetrying };
+        yield {
+          offset,
+          clientId,
+          attempts,
+          firstAtMs,
+          lastAtMs,
+          visibleAtMs,
+          isRetrying,
+          isClientTimed,
+        };
     }
   }
 

@@ -265,6 +265,11 @@ export class Tables {
     this.lite.dropGroup(row.config.name);
   }
 
+  /** Deletes the delivery state of a consumer group in one topic. */
+  deleteOffsets({ deliveries }: GroupRow, topic: string): void {
+    if (deliveries.has(topic)) this.#dropAll([deliveries.dropTopic(topic)]);
+  }
+
   /** Copies the offsets of a consumer group that is about to be deleted. */
   retainOffsets(group: GroupRow): void {
     const row = RetainedOffsetsRow.of(group);

@@ -293,6 +293,15 @@ export const diagnosisTexts = defineTexts('diagnosis', {
     'New messages are delivered, and {{count}} messages are waiting for a retry.',
     '新消息投递正常，有 {{count}} 条消息在等待重试。',
   ],
+  'unsubscribed-topic': ['Unused offsets', '消费位点未使用'],
+  'unsubscribed-topic-text': [
+    'No member subscribes to topic {{topic}} any more. Its lag of {{lag}} is not counted.',
+    '已没有成员订阅主题 {{topic}}，其 {{lag}} 条堆积不计入总数。',
+  ],
+  'unsubscribed-topic-remedy': [
+    'If the group has left the topic permanently, delete its offsets there with "raftmq consumer delete-offsets". Until then, a full disk keeps those messages.',
+    '如果分组不再消费该主题，请用 "raftmq consumer delete-offsets" 删除其消费位点。在此之前，磁盘写满时不会删除这些消息。',
+  ],
   'no-offsets': ['Progress unknown', '进度未知'],
   'no-offsets-text': [
     'The members commit no offsets, as broadcasting consumers do. The broker cannot see their lag or their failures.',

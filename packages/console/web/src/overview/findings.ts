@@ -180,6 +180,14 @@ const PROBLEMS: Texts = {
     'Messages wait for consumer group {{groups}}, and no consumer is connected.',
     '消费者分组 {{groups}} 有消息在等待，但没有已连接的消费者。',
   ],
+  drained: [
+    'Broker group {{brokerGroup}} is drained, so producers send to the other broker groups.',
+    'Broker 组 {{brokerGroup}} 已停止接收新消息，生产者会发送到其他 Broker 组。',
+  ],
+  'unsubscribed-topic': [
+    'No member of consumer group {{group}} subscribes to topic {{topic}} any more, and messages wait there.',
+    '消费者分组 {{group}} 已没有成员订阅主题 {{topic}}，该主题中仍有消息在等待。',
+  ],
   'dead-lettering': [
     'In consumer group {{group}}, {{count}} messages became dead letters in the last {{minutes}} minutes.',
     '消费者分组 {{group}} 最近 {{minutes}} 分钟内有 {{count}} 条消息进入死信队列。',
@@ -467,6 +475,14 @@ const REMEDIES: Texts = {
   'no-members': [
     'Start the consumers if they should be running.',
     '如果消费者应当运行，请启动它们。',
+  ],
+  drained: [
+    'After the maintenance, run "raftmq cluster resume {{brokerGroup}}".',
+    '维护结束后，请运行 "raftmq cluster resume {{brokerGroup}}"。',
+  ],
+  'unsubscribed-topic': [
+    'If the group has left the topic permanently, run "raftmq consumer delete-offsets --group {{group}} --topic {{topic}}".',
+    '如果分组不再消费该主题，请运行 "raftmq consumer delete-offsets --group {{group}} --topic {{topic}}"。',
   ],
   'dead-lettering': [
     'Fix the cause, then resend the messages.',

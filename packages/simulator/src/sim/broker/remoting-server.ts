@@ -81,7 +81,9 @@ export function openRemotingServer(site: RemotingSite, parts: RemotingParts): Re
     messaging,
     disk: { refusal: null, refusedTopics: new Map(), usedPercent: 0, freeBytes: 0, totalBytes: 0 },
     memory: {
+      sendBytesMax: Infinity,
       enter: () => undefined,
+      reserve: () => undefined,
       leave: () => undefined,
       lacks: () => false,
       countRefusals: () => undefined,
@@ -125,6 +127,7 @@ export function openRemotingServer(site: RemotingSite, parts: RemotingParts): Re
         .find(({ id }) => id === nodeId)!
         .driver!.status(),
     live: unavailable<RemotingServices['live']>('live settings'),
+    ownSettings: unavailable<RemotingServices['ownSettings']>('own settings'),
     startedAtMs: clock.wallMs(),
     tables,
     clean: unavailable<RemotingServices['clean']>('cleaning'),
@@ -142,7 +145,7 @@ export function openRemotingServer(site: RemotingSite, parts: RemotingParts): Re
       clock,
       speed: 1_000 / secondMs,
     }),
-    storeHost: UNKNOWN_HOST,
+    storeHost: () => UNKNOWN_HOST,
     delayLevelsMs: [1, 2, 3, 5, 10].map((seconds) => Math.round(seconds * secondMs)),
     hint: () => '',
   });

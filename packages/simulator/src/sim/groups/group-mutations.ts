@@ -26,7 +26,7 @@ export function mutateSources(
   sources: PlacementSources,
 ): PlacementSources {
   if (mutation !== 'placement-on-live-leaders') return sources;
-  return { ...sources, messaging: { metadata: { owners: () => null } } };
+  return { ...sources, messaging: { metadata: { owners: () => null, isDrained: () => false } } };
 }
 
 /** Injects a bug into a replica's handling of reassignments. */

@@ -14,6 +14,38 @@ export interface QueueHead {
   readonly isOrdered: boolean;
   /** Later messages of the queue are acknowledged. */
   readonly isOvertaken: boolean;
+  /** The time until the invisible duration that the client chose ends; null if it chose none. */
+  readonly askedLeftMs: number | null;
+}
+
+/** When a consumer group counts as stuck. */
+export interface StallLimits {
+  /** For a message that keeps failing, or whose invisible duration has ended. */
+  readonly minMs: number;
+  /** For a message that a client holds. */
+  readonly heldMs: number;
+  /** Whether a client may hold a message for the invisible duration that it chose. */
+  readonly honorsAskedTime: boolean;
+}
+
+/** A remoting consumer that works may take 10 s to commit an offset. */
+const STALLED_MS_MIN = 15_000;
+/** The limit until the leader has seen how long a group takes. */
+const UNKNOWN_STALLED_MS = 120_000;
+
+/**
+ * A group is stuck once it takes twice as long as it has recently needed.
+ * @param longestHold see `ConsumerOutcomes.longestHoldOf`
+ * @param fixedMs an operator's limit, which replaces all others; 0 if there is none
+ */
+export function stallLimits(
+  longestHold: { readonly heldMs: number; readonly isKnown: boolean },
+  fixedMs: number,
+): StallLimits {
+  if (fixedMs > 0) return { minMs: fixedMs, heldMs: fixedMs, honorsAskedTime: false };
+  const floorMs = longestHold.isKnown ? STALLED_MS_MIN : UNKNOWN_STALLED_MS;
+  const heldMs = Math.max(floorMs, Math.round(2 * longestHold.heldMs));
+  return { minMs: STALLED_MS_MIN, heldMs, honorsAskedTime: true };
 }
 
 /** A pull consumer that has more uncommitted messages in a queue is working through a backlog. */
@@ -27,25 +59,29 @@ const PULL_BATCH = 32;
  *
  * @returns one kind per head
  */
-export function classifyHeads(heads: readonly QueueHead[], stalledAfterMs: number): BlockerKind[] {
+export function classifyHeads(heads: readonly QueueHead[], limits: StallLimits): BlockerKind[] {
+  const { minMs, heldMs } = limits;
   const working = new Set<string>();
   for (const { message, openCount, stalledMs } of heads) {
-    const hasBacklog =
-      message.attempt === 0 ? openCount > PULL_BATCH : message.heldMs >= stalledAfterMs;
-    if (hasBacklog && !message.retrying && stalledMs < stalledAfterMs)
-      working.add(message.clientId);
+    const hasBacklog = message.attempt === 0 ? openCount > PULL_BATCH : message.heldMs >= minMs;
+    if (hasBacklog && !message.retrying && stalledMs < heldMs) working.add(message.clientId);
   }
-  return heads.map(({ message, stalledMs, isOrdered, isOvertaken }) => {
-    const isHeld =
-      !message.retrying &&
-      Math.min(message.heldMs, stalledMs) >= stalledAfterMs &&
-      (isOvertaken || !working.has(message.clientId));
-    const hasFailed = message.retrying || message.attempt > 1;
+  return heads.map(({ message, stalledMs, isOrdered, isOvertaken, askedLeftMs }) => {
+    const isAsked = askedLeftMs !== null && limits.honorsAskedTime;
+    // A consumer that still receives gets an expired message again at once.
+    const isHeld = isAsked
+      ? -askedLeftMs >= minMs
+      : !message.retrying &&
+        Math.min(message.heldMs, stalledMs) >= heldMs &&
+        (isOvertaken || !working.has(message.clientId));
+    const isRetrying = message.retrying && !(isAsked && askedLeftMs > 0);
+    const isFailing = (isRetrying || message.attempt > 1) && message.openMs >= minMs;
     // After a failure, a whole ordered batch is delivered again with a higher attempt count.
-    const isFailing =
-      message.retrying || (hasFailed && stalledMs >= Math.min(message.openMs, stalledAfterMs));
-    if (isOrdered) return isHeld || isFailing ? blockerKind.ORDERED : blockerKind.NONE;
+    if (isOrdered) {
+      const isBlocked = isHeld || (isFailing && stalledMs >= minMs);
+      return isBlocked ? blockerKind.ORDERED : blockerKind.NONE;
+    }
     if (isHeld) return blockerKind.HELD;
-    return hasFailed && message.openMs >= stalledAfterMs ? blockerKind.FAILING : blockerKind.NONE;
+    return isFailing ? blockerKind.FAILING : blockerKind.NONE;
   });
 }

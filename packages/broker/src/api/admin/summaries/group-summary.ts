@@ -27,14 +27,19 @@ import { READABLE } from '../../../messaging.js';
 import { type OpenDelivery } from '../../../state/deliveries/delivery.js';
 import { type DeliveryRow, type GroupRow, type TopicRow } from '../../../state/tables/tables.js';
 import { type FilteredBacklog, ReadBudget, tagHashesOf } from '../../common/filtered-backlog.js';
-import { type BlockerKind, blockerKind, classifyHeads, type QueueHead } from './blockers.js';
+import {
+  type BlockerKind,
+  blockerKind,
+  classifyHeads,
+  type QueueHead,
+  stallLimits,
+  type StallLimits,
+} from './blockers.js';
 import { type QueueMessages } from './queue-messages.js';
 import { RECENT_DEAD_LETTERS_MS, type RecentDeadLetters } from './recent-dead-letters.js';
 import { SILENT_MS } from '../../../leader/consumers/timings.js';
 import { HOUR, MINUTE } from '../../../leader/common/statistics-windows.js';
 
-/** A remoting consumer that works may take 10 s to commit an offset. */
-export const STALLED_AFTER_MS = 15_000;
 /** The newest messages of a queue that are compared with an SQL filter. */
 const SQL_SAMPLE = 64;
 /** Messages that are read for examples of their tags. */
@@ -69,6 +74,7 @@ export interface Pass {
   readonly pacer: Pacer;
   readonly budget: ReadBudget;
   readonly members: ReadonlyMap<string, GroupMembers>;
+  /** An operator's limit; 0 = see `stallLimits`. */
   readonly stalledAfterMs: number;
   readonly delayedRetries: Pick<PendingTimers, 'countOf'>;
   /** When this leader was elected, by the clock of the log. */
@@ -134,7 +140,9 @@ export class GroupSummaries {
     };
     const backlogs: Backlog[] = [];
     const queues = await this.#queues(group, pass);
-    const blockers = blockersOf(queues, pass).filter((one) => one.kind >= blockerKind.HELD);
+    const blockers = blockersOf(queues, this.#limits(group, pass)).filter(
+      (one) => one.kind >= blockerKind.HELD,
+    );
     for (const [topic, own] of groupBy(queues, (queue) => queue.progress.topic)) {
       const filters = this.#filters(name, topic);
       const lagging = own.map(({ progress }) => progress).filter(({ lag }) => lag > 0);
@@ -236,7 +244,15 @@ export class GroupSummaries {
           nextOffset - first.offset > openCount &&
           this.#filters(group, topic).every((filter) => filter === ALL_MESSAGES);
         const message = this.#openMessage(row, progress, first, nowMs, pass);
-        return { message, openCount, stalledMs, isOrdered: kind === 'ordered', isOvertaken };
+        const askedLeftMs = first.isClientTimed ? first.visibleAtMs - nowMs : null;
+        return {
+          message,
+          openCount,
+          stalledMs,
+          isOrdered: kind === 'ordered',
+          isOvertaken,
+          askedLeftMs,
+        };
       }
     }
     const holder = messaging.clientManagedOffsets.holderOf(
@@ -258,6 +274,7 @@ export class GroupSummaries {
       stalledMs,
       isOrdered: messaging.consumerTable.isOrderly(group, topic),
       isOvertaken: false,
+      askedLeftMs: null,
     };
   }
 
@@ -307,7 +324,7 @@ export class GroupSummaries {
   async #summarize(group: GroupRow, queues: readonly Queue[], pass: Pass): Promise<GroupSummary> {
     const { progress, messaging } = this.#source;
     const { name } = group.config;
-    const blockers = blockersOf(queues, pass);
+    const blockers = blockersOf(queues, this.#limits(group, pass));
     const topics: adminProto.SubscriptionSummary[] = [];
     for (const [topic, own] of groupBy(queues, (queue) => queue.progress.topic)) {
       const worst = blockers.find(({ message }) => message.topic === topic);
@@ -398,7 +415,13 @@ export class GroupSummaries {
       blocker: worst?.message ?? null,
       blockerKind: worst?.kind ?? blockerKind.NONE,
       unservedMs: this.#unservedMs(queues, pass),
+      lateAfterMs: lateAfterMs(queues, this.#limits(group, pass)),
+      unsubscribed: source.subscriptions.isUnsubscribed(name, topic),
     };
+  }
+
+  #limits(group: GroupRow, { stalledAfterMs }: Pass): StallLimits {
+    return stallLimits(this.#source.messaging.outcomes.longestHoldOf(group), stalledAfterMs);
   }
 
   /** See `SubscriptionSummary.unserved_ms`. */
@@ -506,13 +529,20 @@ export class GroupSummaries {
 type Blocker = QueueHead & { readonly kind: BlockerKind };
 
 /** The heads that block their queues, the most serious first. */
-function blockersOf(queues: readonly Queue[], { stalledAfterMs }: Pass): Blocker[] {
+function blockersOf(queues: readonly Queue[], limits: StallLimits): Blocker[] {
   const heads = queues.flatMap(({ head }) => head ?? []);
-  const kinds = classifyHeads(heads, stalledAfterMs);
+  const kinds = classifyHeads(heads, limits);
   return heads
     .map((head, i) => ({ ...head, kind: kinds[i]! }))
     .filter(({ kind }) => kind !== blockerKind.NONE)
     .sort((a, b) => b.kind - a.kind || b.message.openMs - a.message.openMs);
+}
+
+/** See `SubscriptionSummary.late_after_ms`. */
+function lateAfterMs(queues: readonly Queue[], { heldMs, honorsAskedTime }: StallLimits): number {
+  const askedMs = ({ head }: Queue): number =>
+    honorsAskedTime && head?.askedLeftMs ? Math.round(head.message.heldMs + head.askedLeftMs) : 0;
+  return queues.reduce((longestMs, queue) => Math.max(longestMs, askedMs(queue)), heldMs);
 }
 
 function unidentified(

@@ -1,12 +1,11 @@
 import { describe, expect, test } from '@jest/globals';
 import { type TopicRow } from '../../../state/tables/tables.js';
-import { blockerKind, classifyHeads, type QueueHead } from './blockers.js';
+import { blockerKind, classifyHeads, stallLimits, type QueueHead } from './blockers.js';
 import { RECENT_DEAD_LETTERS_MS, RecentDeadLetters } from './recent-dead-letters.js';
 import { SAMPLE_INTERVAL_MS, SampleTable, SERIES_MAX } from './sample-table.js';
 import { SharedResult } from './shared-result.js';
 
 const { NONE, FAILING, HELD, ORDERED } = blockerKind;
-const STALLED_AFTER_MS = 15_000;
 const LONG_MS = 60_000;
 
 /** By default, client `a` has held the message for long, and the queue has not moved. */
@@ -15,7 +14,8 @@ function head(changes: Partial<Omit<QueueHead, 'message'> & QueueHead['message']
   const times = { openMs: LONG_MS, heldMs: LONG_MS, visibleAtMs: 0 };
   return {
     message: { ...place, ...times, clientId: 'a', attempt: 1, retrying: false, ...changes },
-    ...{ openCount: 1, stalledMs: LONG_MS, isOrdered: false, isOvertaken: false, ...changes },
+    ...{ openCount: 1, stalledMs: LONG_MS, isOrdered: false, isOvertaken: false },
+    ...{ askedLeftMs: null, ...changes },
   };
 }
 
@@ -42,13 +42,34 @@ test.each<[string, QueueHead[], number[]]>([
   ['a message that keeps failing', [head({ heldMs: 5, attempt: 3 })], [FAILING]],
   ['an ordered message that is held', [head({ isOrdered: true })], [ORDERED]],
   [
-    'an ordered message that failed',
+    'an ordered message that failed once',
     [head({ isOrdered: true, ...fresh, retrying: true })],
+    [NONE],
+  ],
+  [
+    'an ordered message that keeps failing',
+    [head({ isOrdered: true, heldMs: 5, retrying: true })],
     [ORDERED],
   ],
+  ['a message within its invisible duration', [head({ askedLeftMs: 1 })], [NONE]],
+  [
+    'a message whose invisible duration was extended',
+    [head({ askedLeftMs: 1, retrying: true })],
+    [NONE],
+  ],
+  ['a message long after its invisible duration', [head({ askedLeftMs: -20_000 })], [HELD]],
   ['an ordered batch that recovers', [head({ isOrdered: true, attempt: 2, ...moving })], [NONE]],
 ])('classifyHeads: %s', (_, heads, kinds) => {
-  expect(classifyHeads(heads, STALLED_AFTER_MS)).toEqual(kinds);
+  expect(classifyHeads(heads, stallLimits({ heldMs: 5, isKnown: true }, 0))).toEqual(kinds);
+});
+
+test.each([
+  ['a fast group', { heldMs: 5, isKnown: true }, 0, 15_000],
+  ['a slow group', { heldMs: 40_000, isKnown: true }, 0, 80_000],
+  ['a group that has finished nothing yet', { heldMs: 0, isKnown: false }, 0, 120_000],
+  ['the limit of an operator', { heldMs: 40_000, isKnown: true }, 3_000, 3_000],
+])('how long a message may be held: %s', (_, longestHold, fixedMs, heldMs) => {
+  expect(stallLimits(longestHold, fixedMs).heldMs).toBe(heldMs);
 });
 
 describe('SharedResult', () => {

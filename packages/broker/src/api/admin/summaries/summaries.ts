@@ -27,7 +27,6 @@ import { FilteredBacklog, ReadBudget } from '../../common/filtered-backlog.js';
 import { type ConsumerProgress } from '../../common/consumer-progress.js';
 import {
   GroupSummaries,
-  STALLED_AFTER_MS,
   total,
   type GroupSummary,
   type Pass,
@@ -201,7 +200,7 @@ export class Summaries {
     mayRead: ReadTest,
   ): Promise<Reply<'InspectGroup'>> {
     const { group: name, countMax, stalledAfterMs } = request;
-    const pass = await this.#pass(stalledAfterMs > 0 ? stalledAfterMs : STALLED_AFTER_MS);
+    const pass = await this.#pass(stalledAfterMs);
     const group = this.#tables.groups.get(name);
     if (group === undefined) throw noGroup(name);
     return this.#groups.inspect(group, Math.min(countMax, OPEN_MESSAGES_MAX), pass, mayRead);
@@ -218,7 +217,7 @@ export class Summaries {
       inBytesRate: rateOf(sent, BROKER_RECENT, nowMs, 'sizeBytes'),
       outRate: rateOf(received, BROKER_RECENT, nowMs),
       outBytesRate: rateOf(received, BROKER_RECENT, nowMs, 'sizeBytes'),
-      lag: total(groups, (group) => total(group.topics, ({ lag }) => lag)),
+      lag: total(groups, ({ topics }) => total(topics, (one) => (one.unsubscribed ? 0 : one.lag))),
       deadLetters: total(groups, ({ deadLetters }) => deadLetters),
       topics,
       groups: groups.length,
@@ -228,7 +227,7 @@ export class Summaries {
   /** The lag of every consumer group in every topic that it reads, up to the limit on series. */
   async backlogs(): Promise<Backlog[]> {
     const pass = {
-      ...(await this.#pass(STALLED_AFTER_MS)),
+      ...(await this.#pass()),
       pacer: new Pacer(SCRAPE_SLICE_MS, false),
     };
     const backlogs: Backlog[] = [];
@@ -247,7 +246,7 @@ export class Summaries {
   }
 
   async #summarizeGroups(groups: Iterable<GroupRow>): Promise<readonly GroupSummary[]> {
-    const pass = await this.#pass(STALLED_AFTER_MS);
+    const pass = await this.#pass();
     const rows: GroupSummary[] = [];
     for (const group of groups) rows.push(await this.#groups.summarize(group, pass));
     return rows;
@@ -295,7 +294,7 @@ export class Summaries {
     return new Pacer(SLICE_MS, rate >= BUSY_CALLS_RATE);
   }
 
-  async #pass(stalledAfterMs: number): Promise<Pass> {
+  async #pass(stalledAfterMs = 0): Promise<Pass> {
     const members = await this.#options.services.memberList.list();
     const { messaging, replica } = this.#options;
     return {
