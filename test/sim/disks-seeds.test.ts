@@ -37,6 +37,10 @@ it('seed 799873481: the only copy of a no-op without a header needs an operator'
   await expectClean('disks', 799873481);
 });
 
+it('seed 799873809: a page becomes unreadable while the log is being opened', async () => {
+  await expectClean('disks', 799873809);
+});
+
 it('seed 798865413: an unreadable page holds only zeros of an entry', async () => {
   await expectClean('disks', 798865413);
 });

@@ -417,9 +417,19 @@ function lostTail(
   return end === fileEnd || boundsAcknowledged ? 'nothing' : null;
 }
 
-/** Rewrites a range to make its pages dirty, so that the next fsync must write them. */
+/**
+ * Rewrites a range to make its pages dirty, so that the next fsync must write them. A page that has
+ * become unreadable since the scan is left as it is: a later read or the scrub reports that damage.
+ */
 async function rewrite(file: DiskFile, fromOffset: number, endOffset: number): Promise<void> {
   for (let at = fromOffset; at < endOffset; at += COPY_SIZE_BYTES) {
-    await file.write([await file.read(at, Math.min(COPY_SIZE_BYTES, endOffset - at))], at);
+    const end = Math.min(at + COPY_SIZE_BYTES, endOffset);
+    const gaps: [from: number, end: number][] = [];
+    const bytes = await readOrZeros(file, at, end - at, undefined, (_, ...gap) => gaps.push(gap));
+    let from = at;
+    for (const [gapFrom, gapEnd] of [...gaps, [end, end] as const]) {
+      if (from < gapFrom) await file.write([bytes.subarray(from - at, gapFrom - at)], from);
+      from = gapEnd;
+    }
   }
 }
