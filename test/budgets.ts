@@ -16,6 +16,8 @@ export const BUDGETS = {
   brokerMemoryGrowthPercentMax: 10,
   consoleMemoryMbMax: 200,
   fuzzingHeapGrowthMibMax: 24,
+  failoverPauseMsMax: 5_000,
+  restartPauseMsMax: 3_000,
   overloadRatePercentMin: 40,
   afterOverloadRatePercentMin: 80,
   smallMemoryRefusalSecondsMax: 5,

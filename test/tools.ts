@@ -30,6 +30,7 @@ const TOOLS = {
   haproxy: apt('haproxy -v', 'haproxy'),
   helm: { probe: 'helm version', install: 'micromamba install -c conda-forge kubernetes-helm' },
   jdk: apt('javac -version', 'default-jdk-headless'),
+  keepalived: apt('keepalived --version', 'keepalived'),
   'kubernetes-validate': {
     probe: 'kubernetes-validate --help',
     install: 'pip install kubernetes-validate',

@@ -25,7 +25,7 @@ const sections = [
   section(
     'Operate',
     'operate',
-    `install rocketmq-scripts compose kubernetes console addresses load-balancers
+    `install rocketmq-scripts compose kubernetes console failover addresses load-balancers
      production security users tls audit quotas apply
      monitoring scaling tiered-storage master-slave upgrade
      backup disk-faults disaster-recovery mirror migration on-call troubleshooting debug-bundle`,

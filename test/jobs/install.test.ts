@@ -12,10 +12,11 @@ import { onCleanup, temporaryDirectory } from '../harness/index.js';
 import { runTool, toolEnv } from '../tools.js';
 import { testWith } from '../with-tools.js';
 
-const GUIDE = ['install', 'upgrade', 'disaster-recovery']
+const GUIDE = ['install', 'failover', 'upgrade', 'disaster-recovery']
   .map((name) => readFileSync(join(CHECKOUT, 'docs', 'operate', `${name}.md`), 'utf8'))
   .join('\n');
 const HOSTS = ['10.0.0.1', '10.0.0.2', '10.0.0.3'];
+const FLOATING = '10.0.0.100';
 const CA = 'raftmq-cluster/ca.crt';
 let directory: string;
 
@@ -89,6 +90,16 @@ async function install(): Promise<void> {
   }
 }
 
+/** One host has the floating address, its broker knows that, and its certificate is valid there. */
+async function expectOneHolder(hosts: readonly string[]): Promise<void> {
+  await waitFor(
+    async () => (await run('raftmq raft status')).split(`holds ${FLOATING}`).length === 2,
+  );
+  const addresses = await Promise.all(hosts.map((host) => run(`ssh ${host} 'ip address'`)));
+  expect(addresses.filter((text) => text.includes(FLOATING))).toHaveLength(1);
+  await run(`raftmq topic list --context raftmq-cluster --endpoints ${FLOATING}:8081`);
+}
+
 async function checkProtection(): Promise<void> {
   const list = 'raftmq topic list --endpoints 10.0.0.1:8081';
   await expect(run(list)).rejects.toThrow('requires TLS');
@@ -143,15 +154,17 @@ async function addHost(): Promise<void> {
   });
 }
 
-testWith('systemd')(
+testWith('systemd', 'keepalived')(
   'five commands install a secured cluster, which can then be renewed and extended',
   async () => {
     await startHosts();
     await install();
+    await expectOneHolder(HOSTS);
     await checkProtection();
     await connectApplication();
     await renew();
     await addHost();
+    await expectOneHolder([...HOSTS, '10.0.0.4']);
   },
   900_000,
 );
@@ -167,7 +180,9 @@ async function installFromArchive(): Promise<void> {
   await run(
     `mkdir new && tar -xzf ${ARCHIVE} -C new && (cd new/* && touch NEW) && tar -C new -cf - $(ls new) | gzip -1 >${NEW_ARCHIVE}`,
   );
-  for (const command of commandsOf('Install the cluster').slice(0, 2)) await run(command);
+  // This cluster gets its floating address later.
+  for (const command of commandsOf('Install the cluster').slice(0, 2))
+    await run(command.replace(/ --floating-address \S+/, ''));
   // The archive needs no npm.
   for (const host of [...HOSTS, '10.0.0.4'])
     await run(`ssh ${host} 'ln -sf /bin/false /usr/local/bin/npm'`);
@@ -244,16 +259,20 @@ async function changeSettings(hosts: readonly string[]): Promise<void> {
   expect(await run('raftmq config list')).toMatch(/retentionMs +start +all +432000000/);
 }
 
-testWith('systemd')(
+testWith('systemd', 'keepalived')(
   'under load, one command replaces a lost host, and one upgrades or reconfigures the cluster',
   async () => {
     await startHosts();
     await installFromArchive();
     const checkLoad = await startLoad();
+    await follow('Add the address to an installed cluster');
+    await expectOneHolder(HOSTS);
     await replaceHost();
     const hosts = ['10.0.0.1', '10.0.0.2', '10.0.0.4'];
+    await expectOneHolder(hosts);
     await upgrade(hosts);
     await changeSettings(hosts);
+    await expectOneHolder(hosts);
     await checkLoad();
     expect(await run('raftmq doctor')).toContain(WELL);
   },

@@ -112,6 +112,13 @@ const SOAK: Readonly<Record<string, Program>> = {
     tools: ['jdk', 'maven'],
     needsRoot: true,
   },
+  'floating-address': {
+    source: 'soak/floating-address.ts',
+    kind: 'check',
+    summary: 'remoting clients through five faults of the holder of a floating address',
+    tools: ['jdk', 'maven', 'go', 'keepalived', 'namespaces'],
+    needsRoot: true,
+  },
   'published-ports': {
     source: 'soak/published-ports.ts',
     kind: 'check',
@@ -202,8 +209,10 @@ const BENCH: Readonly<Record<string, Program>> = {
   'remoting-pause': {
     source: 'bench/remoting-pause.ts',
     kind: 'measurement',
-    summary: 'the pause of Java remoting clients when the leader or its host is lost',
-    tools: ['jdk', 'maven', 'namespaces'],
+    summary:
+      'the pause of Java remoting clients when the leader or its host is lost, in four setups',
+    tools: ['jdk', 'maven', 'haproxy', 'keepalived', 'namespaces'],
+    needsRoot: true,
   },
   regression: {
     source: 'bench/regression.ts',

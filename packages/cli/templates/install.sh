@@ -21,7 +21,7 @@ programs=/opt/raftmq
 state=$etc/.state
 start_timeout_s=120
 health_timeout_s=300
-settings=(*.yaml *.env *.service)
+settings=(*.yaml *.env *.service *.conf check-*.sh)
 
 # The port that shows that a service has started.
 declare -A ports=([broker]=5557)
@@ -72,6 +72,33 @@ check_host() {
   for port in "${ports[@]}" 8081 10909 10911 10912 ${ports[namesrv]:+5558}; do
     if is_open "$port"; then fail "port $port is in use; nothing was changed. Stop the program that listens on it"; fi
   done
+}
+
+# Completes keepalived.conf with what only this host knows.
+prepare_keepalived() {
+  [[ -e keepalived.conf ]] || return 0
+  has keepalived || fail 'the floating address needs keepalived; nothing was changed. Install it: "apt-get install keepalived" or "dnf install keepalived"'
+  [[ -d /run/systemd/system ]] || fail 'the floating address needs systemd, which this host does not run; nothing was changed'
+  has ip || fail 'the command "ip" is missing; nothing was changed. Install iproute2'
+  local floating interface peer address
+  floating=$(sed -n '/virtual_ipaddress/{n;s/ //gp}' keepalived.conf)
+  read -r _ interface _ < <(ip -o address show to "$floating") ||
+    fail "no interface of this host is in the subnet of the floating address $floating; nothing was changed. Use a load balancer instead"
+  sed -i "s|^\( *interface\) .*|\1 $interface|" keepalived.conf
+  for peer in $(sed -n '/unicast_peer/,/}/{/[{}]/!p}' keepalived.conf); do
+    [[ $peer == *[a-z]* && $peer != *:* ]] || continue
+    read -r address _ < <(getent ahostsv4 "$peer") || fail "this host cannot resolve $peer; nothing was changed. Add it to DNS or to /etc/hosts"
+    sed -i "s|^\( *\)$peer\$|\1$address|" keepalived.conf
+  done
+}
+
+# A reload keeps the address where it is.
+start_keepalived() {
+  [[ -e keepalived.conf ]] || return 0
+  systemctl daemon-reload
+  if [[ -e $state/reload-keepalived ]] && systemctl is-active --quiet raftmq-keepalived; then systemctl reload raftmq-keepalived; fi
+  systemctl enable --quiet --now raftmq-keepalived
+  rm -f $state/reload-keepalived
 }
 
 # A file that was edited on this host is kept, so it must not have changed in this directory too.
@@ -168,6 +195,7 @@ put() {
       echo "replacing $path"
     fi
     if [[ $file == *.@(yaml|env|service) ]]; then mark_restart "$file"; fi
+    if [[ $file == keepalived.conf ]]; then touch $state/reload-keepalived; fi
     install -D -m "$1" -o root -g "$2" "$file" "$path.new"
     sync "$path.new"
     mv "$path.new" "$path"
@@ -179,7 +207,7 @@ install_files() {
   if [[ -e console.env ]]; then add_user raftmq-console; fi
   put 640 raftmq tls.key cluster-secret admin-password broker.env
   put 640 raftmq-console console.key
-  put 644 root *.crt *.yaml console.env *.service
+  put 644 root *.crt *.yaml console.env *.service *.conf check-*.sh
   cp "${settings[@]}" $state/
 }
 
@@ -256,6 +284,7 @@ exec 9>/run/raftmq-install.lock
 flock 9
 checksum=${package:+$(sha256sum "$package" | cut -c 1-16)}
 check_host
+prepare_keepalived
 check_edits
 unpack_program
 check_settings
@@ -265,11 +294,13 @@ select_program
 install_files
 if [[ -e $etc/.installed ]]; then
   restart_services
+  start_keepalived
   delete_old_programs
   echo 'up to date'
   exit
 fi
 start_services
+start_keepalived
 for service in "${!ports[@]}"; do await_port "$service"; done
 rm -f $state/restart-*
 touch $etc/.installed

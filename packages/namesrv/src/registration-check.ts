@@ -33,8 +33,11 @@ export function validateRegistration(registration: BrokerRegistration): string |
     return `topics version ${topicsVersion} is out of range`;
   if (registration.grpcAddress === '') return 'the gRPC address is missing';
   const { grpcAddress, remotingAddress, metricsAddress, raftAddress } = registration;
-  const internal = [registration.internalAddress ?? '', registration.internalRemotingAddress ?? ''];
-  for (const address of [grpcAddress, remotingAddress, metricsAddress, raftAddress, ...internal]) {
+  const { internalAddress, internalRemotingAddress, floatingAddress } = registration;
+  const optional = [internalAddress, internalRemotingAddress, floatingAddress].map(
+    (one) => one ?? '',
+  );
+  for (const address of [grpcAddress, remotingAddress, metricsAddress, raftAddress, ...optional]) {
     if (address !== '' && !isAddress(address)) return `address ${quote(address)} is not host:port`;
   }
   for (const name of [registration.machineName ?? '', registration.zone ?? ''])

@@ -258,7 +258,8 @@ function clusterResponse(groups: readonly GroupRoute[]): FrameContent {
  * requests. A pair whose master is down has no id 0, as in RocketMQ: producers then avoid it, and
  * consumers read from the slave.
  */
-function brokerData({ cluster, brokerGroup, leaderId, replicas }: GroupRoute): object {
+function brokerData(route: GroupRoute): object {
+  const { cluster, brokerGroup, leaderId, replicas, floatingAddress } = route;
   const addresses = replicas
     .filter(({ nodeId, pairRole }) => pairRole !== 'master' || nodeId === leaderId)
     // Replicas behind a load balancer share an address.
@@ -268,12 +269,16 @@ function brokerData({ cluster, brokerGroup, leaderId, replicas }: GroupRoute): o
     .map(({ nodeId, remotingAddress, pairRole }, i) => {
       const isSlave = pairRole === 'slave';
       return [
-        i === 0 && !isSlave ? 0 : followerBrokerId(nodeId, isSlave),
+        i === 0 && !isSlave && !floatingAddress ? 0 : followerBrokerId(nodeId, isSlave),
         remotingAddress,
       ] as const;
     });
   return {
-    brokerAddrs: Object.fromEntries(addresses),
+    // Consumers send heartbeats to every replica, so a new holder of the address knows their groups.
+    brokerAddrs: {
+      ...(floatingAddress && { 0: floatingAddress }),
+      ...Object.fromEntries(addresses),
+    },
     brokerName: brokerGroup,
     cluster,
     enableActingMaster: false,

@@ -428,5 +428,18 @@ function routeOf(
     leaderId,
     replicas,
     topic,
+    ...floatingAddressOf(group, network),
   };
+}
+
+/** The leader decides. The address is in the network of the advertised addresses. */
+function floatingAddressOf(
+  { replicas, leaderId }: GroupRecord,
+  network: Network,
+): Pick<GroupRoute, 'floatingAddress'> {
+  const record =
+    replicas.get(leaderId) ??
+    [...replicas.values()].find(({ registration }) => registration.floatingAddress);
+  const { floatingAddress, internalAddress } = record?.registration ?? {};
+  return floatingAddress && !(network === 'internal' && internalAddress) ? { floatingAddress } : {};
 }

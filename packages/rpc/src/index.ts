@@ -67,3 +67,4 @@ export {
   type UnaryHandlers,
 } from './proto-types.js';
 export { signedRequest } from './remoting/signature.js';
+export { type ConnectionResets, type TcpConnection } from './server/connection-resets.js';

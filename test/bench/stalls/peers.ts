@@ -194,6 +194,14 @@ export const PEER_ROWS: Rows = {
     return { clientId: name, group: name, filters };
   }),
   ...row('NoteAdvertised', () => ({ nodeId: 1, address: '127.0.0.1:1' })),
+  ...row('NoteHolder', () => ({
+    nodeId: 1,
+    connections: Array.from({ length: 10_000 }, (_, remotePort) => ({
+      localPort: 10_911,
+      remoteHost: '192.0.2.1',
+      remotePort,
+    })),
+  })),
   ...row('NoteSample', () => ({
     timeMs: 30_000,
     rows: listOf(501, (i) => ({ subject: `group ${i}`.padEnd(261, 'x'), lag: i })),

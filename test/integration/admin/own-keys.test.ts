@@ -52,7 +52,7 @@ describe('a drained broker group', () => {
     const before = await storedIn('mixed');
     const node = await cluster.leader('broker-b');
     expect(await update(cluster.remoting(node), 'brokerPermission=4')).toContain(
-      'stay writable here, to keep their order (1): ordered',
+      'messages still come here for 1 topic: ordered',
     );
     await expectWritable('plain', 'broker-a=6 broker-b=4');
     await expectWritable('mixed', 'broker-a=6 broker-b=4');
@@ -88,6 +88,12 @@ describe('a drained broker group', () => {
       stderr: expect.stringContaining('sends fail until you resume'),
     });
     await expectWritable('plain', 'broker-a=4 broker-b=6');
+    expect((await cluster.cli('doctor')).stdout).not.toContain('no other one takes');
+    await cluster.run('cluster', 'drain', 'broker-b', '--yes');
+    expect(await cluster.cli('doctor')).toMatchObject({
+      code: 1,
+      stdout: expect.stringContaining('no other one takes the messages of 2 topics'),
+    });
   });
 });
 

@@ -171,6 +171,7 @@ const PEER_ROWS: Record<string, Row> = {
   SendClientCommand: 'B',
   ListMembers: 'B',
   NoteSample: 'B',
+  NoteHolder: 'B',
   NoteAdvertised: 'B',
   AskClient: 'B',
   ClientsLost: 'B',

@@ -12,38 +12,83 @@ export interface FlowEvent {
   readonly brokerGroup: string;
 }
 
+/** `Flow.java` sends ordered message `n` to the queue `n % QUEUES`. */
+export const QUEUES = 4;
+
+export interface FlowOptions {
+  /** The time between the starts of two topics' clients. */
+  readonly staggerMs?: number;
+  /** The time between the starts of two sends of a producer. Default: 100. */
+  readonly sendIntervalMs?: number;
+  /** Runs in place of `Flow.java`, and gets the topics as arguments. */
+  readonly program?: string;
+}
+
 /** A producer and a push consumer for each topic. A consumer group has the name of its topic. */
 export class Flow {
   readonly #process: Process;
+  /** By event and topic. */
+  readonly #events = new Map<string, FlowEvent[]>();
+  #linesRead = 0;
 
-  /**
-   * @param variables `NAMESRV_ADDR`, `ACCESS_KEY` and `SECRET_KEY`
-   * @param staggerMs the time between the starts of two topics' clients
-   */
+  /** @param variables `NAMESRV_ADDR`, `ACCESS_KEY` and `SECRET_KEY` */
   constructor(
     machine: Machine,
     variables: NodeJS.ProcessEnv,
     topics: readonly string[],
-    staggerMs = 0,
+    { staggerMs = 0, sendIntervalMs = 100, program }: FlowOptions = {},
   ) {
     const java = ['java', '-Xmx384m', ...QUICK_JVM, `-Duser.home=${SCRATCH}/${machine.name}`];
-    const program = ['-cp', flowClassPath(), 'Flow', String(staggerMs), ...topics];
-    this.#process = machine.start([...java, ...program], variables);
+    const times = [staggerMs, sendIntervalMs].map((ms) => String(Math.round(ms)));
+    const command =
+      program === undefined ? [...java, '-cp', flowClassPath(), 'Flow', ...times] : [program];
+    this.#process = machine.start([...command, ...topics], variables);
     this.#process.child.on('close', (code) => {
       if (code !== null)
         throw new Error(`Flow has exited:\n${this.#process.lines.slice(-30).join('\n')}`);
     });
   }
 
-  events(event: 'sent' | 'received', topic: string): FlowEvent[] {
-    return this.#process.lines
-      .map((line) => line.split(' '))
-      .filter((words) => words[1] === event && words[2] === topic)
-      .map(([atMs, , , body, brokerGroup]) => ({
-        atMs: Number(atMs),
-        body: body!,
-        brokerGroup: brokerGroup!,
-      }));
+  events(event: 'sent' | 'failed' | 'received', topic: string): readonly FlowEvent[] {
+    const { lines } = this.#process;
+    for (; this.#linesRead < lines.length; this.#linesRead++) {
+      const [atMs, kind, name, body = '', brokerGroup = ''] = lines[this.#linesRead]!.split(' ');
+      const key = `${kind} ${name}`;
+      if (!this.#events.has(key)) this.#events.set(key, []);
+      this.#events.get(key)!.push({ atMs: Number(atMs), body, brokerGroup });
+    }
+    return this.#events.get(`${event} ${topic}`) ?? [];
+  }
+
+  /** Whether a send has succeeded after this time, and all messages up to that one have been received. */
+  hasRecovered(topic: string, sinceMs: number): boolean {
+    const first = this.events('sent', topic).find(({ atMs }) => atMs > sinceMs);
+    return first !== undefined && this.missing(topic, first.atMs + 1).length === 0;
+  }
+
+  /**
+   * The longest pauses that begin in a period. For the producer, that is a time without a successful
+   * send. For the consumer, it is the time from the last successful send before a message until its
+   * first delivery, so it includes the producer's pause. Call this once the clients have recovered.
+   */
+  pauses(topic: string, fromMs: number, toMs: number): { producerMs: number; consumerMs: number } {
+    const receivedAtMs = new Map(
+      this.events('received', topic)
+        .toReversed()
+        .map(({ body, atMs }) => [body, atMs]),
+    );
+    const sent = this.events('sent', topic);
+    const pauses = { producerMs: 0, consumerMs: 0 };
+    for (let i = 1; i < sent.length; i++) {
+      const [{ atMs: beforeMs }, { atMs, body }] = [sent[i - 1]!, sent[i]!];
+      if (atMs < fromMs || beforeMs > toMs) continue;
+      pauses.producerMs = Math.max(pauses.producerMs, atMs - beforeMs);
+      pauses.consumerMs = Math.max(
+        pauses.consumerMs,
+        (receivedAtMs.get(body) ?? Date.now()) - beforeMs,
+      );
+    }
+    return pauses;
   }
 
   /** The messages that were acknowledged before this time, and have not been received. */

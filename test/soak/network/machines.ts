@@ -1,4 +1,4 @@
-/* Machines on one switch, emulated with network namespaces. Needs no root. */
+/* Machines on one switch, emulated with network namespaces. Only keepalived needs root. */
 import { execFileSync, spawn, spawnSync, type ChildProcess } from 'node:child_process';
 import { appendFileSync, writeFileSync } from 'node:fs';
 import { createInterface } from 'node:readline';
@@ -33,7 +33,9 @@ export function runOnSwitch(prepare: () => void, main: () => Promise<void>): voi
   if (process.env[IS_ISOLATED] === undefined) {
     prepare();
     const env = toolEnv({ [IS_ISOLATED]: '1' });
-    const args = ['--pdeathsig=KILL', 'unshare', ...NAMESPACES, ...process.argv];
+    // In a user namespace, keepalived cannot run its checks, and takes them for passed.
+    const namespaces = NAMESPACES.filter((one) => process.getuid!() !== 0 || !one.includes('user'));
+    const args = ['--pdeathsig=KILL', 'unshare', ...namespaces, ...process.argv];
     const { status } = spawnSync('setpriv', args, { env, stdio: 'inherit' });
     process.exit(status ?? 1);
   }
@@ -76,6 +78,11 @@ export class Machine {
     shell(`ip link add name port${this.#number} up master switch type veth peer name eth0 address ${this.#mac} netns ${name}
       ip -n ${name} address add ${this.address}/24 dev eth0
       ip -n ${name} link set eth0 up`);
+    this.alias(name);
+  }
+
+  /** Makes a further name resolve to its address. */
+  alias(name: string): void {
     appendFileSync(HOSTS_FILE, `${this.address} ${name}\n`);
   }
 
@@ -87,6 +94,21 @@ export class Machine {
   disappear(observer: Machine): void {
     shell(`ip -n ${observer.name} neighbor replace ${this.address} lladdr ${this.#mac} dev eth0 nud permanent
       ip link set port${this.#number} down`);
+  }
+
+  /** Ends {@link disappear}. As after a reboot, the machine no longer has `lostAddress`. */
+  reappear(lostAddress: string): void {
+    shell(
+      `ip -n ${this.name} address flush to ${lostAddress}/32; ip link set port${this.#number} up`,
+    );
+  }
+
+  /** Starts or stops dropping all packets between this machine and others. */
+  isolate(isIsolated: boolean, others: readonly Machine[]): void {
+    // Packets go to a MAC address that no machine has, so that their sender gets no error.
+    const entry = (from: Machine, to: Machine): string =>
+      `ip -n ${from.name} neighbor ${isIsolated ? 'replace' : 'delete'} ${to.address} dev eth0 lladdr 02:00:00:00:ff:ff nud permanent`;
+    shell(others.flatMap((other) => [entry(this, other), entry(other, this)]).join('\n'));
   }
 
   /** @param hasIpc whether the command, which must be Node.js, can send messages */

@@ -1,5 +1,5 @@
 import { hostname, networkInterfaces } from 'node:os';
-import { isIP } from 'node:net';
+import { isIP, SocketAddress } from 'node:net';
 import {
   type HostPort,
   choice,
@@ -112,7 +112,7 @@ export const nodeSettings = {
       min: 0,
       max: 86_400_000,
       live: true,
-      doc: 'The mean interval at which a leader with a machineName checks whether a follower on a machine with fewer leaders should take over. 0 = never.',
+      doc: 'The mean interval at which a leader with a machineName checks whether a follower on a machine with fewer leaders should take over. With a floatingAddress, its holder takes over. 0 = never.',
     }),
   }),
   ...subject('Recovery', {
@@ -174,6 +174,12 @@ export const nodeSettings = {
       min: 0,
       max: 65_535,
       doc: 'Port that clients reach this replica at. 0 = the gRPC port of its own line in peers, else grpcPort.',
+    }),
+    floatingAddress: text({
+      default: '',
+      doc:
+        'An IP address that keepalived moves between the hosts of this broker group. Remoting clients use it as the master, and then pause for seconds after a failure, ' +
+        'instead of up to a minute. Must be the same on all replicas. "raftmq init --floating-address" sets it up.',
     }),
     routeAddress: list({
       default: [],
@@ -665,6 +671,7 @@ export function checkNodeSettings(settings: NodeSettings): void {
   }
   for (const protocol of ['gRPC', 'remoting'] as const)
     routeAddressOf(settings.routeAddress, protocol, settings.brokerGroup);
+  checkFloatingAddress(settings);
   const ports = [
     settings.grpcPort,
     settings.adminPort,
@@ -677,6 +684,26 @@ export function checkNodeSettings(settings: NodeSettings): void {
       'settings "adminPort", "grpcPort", "raftPort" and "metricsPort" must differ',
     );
   }
+}
+
+function checkFloatingAddress(settings: NodeSettings): void {
+  const { floatingAddress: address, host, groups, routeAddress, brokerGroup } = settings;
+  if (address === '') return;
+  const refuse = (reason: string): never => {
+    throw new MqError('CONFIG_INVALID', `setting "floatingAddress" is "${address}", ${reason}`);
+  };
+  const family = isIP(address);
+  if (family === 0) refuse('which is not an IP address; give it without a prefix length or a port');
+  if (new SocketAddress({ address, family: family === 4 ? 'ipv4' : 'ipv6' }).address !== address)
+    refuse('which is not the shortest form of that address; write it as "ip address" shows it');
+  if (host !== '::' && !(host === '0.0.0.0' && family === 4))
+    refuse(
+      `but the broker listens only at ${host}; set "host" to ${family === 4 ? '0.0.0.0' : '::'}`,
+    );
+  if (groups > 1)
+    refuse('but each broker group needs its own; run one broker group in this process');
+  if (routeAddressOf(routeAddress, 'remoting', brokerGroup) !== null)
+    refuse('but "routeAddress" names a load balancer for remoting clients; keep one of the two');
 }
 
 /**

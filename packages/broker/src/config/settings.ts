@@ -56,9 +56,12 @@ export function checkBrokerSettings(settings: BrokerSettings): void {
   checkBrokerAccess(settings);
 }
 
-function checkPairSettings({ brokerRole, brokerId, peers, namesrvAddr }: BrokerSettings): void {
+function checkPairSettings(settings: BrokerSettings): void {
+  const { brokerRole, brokerId, peers, namesrvAddr } = settings;
   const invalid = (reason: string): MqError =>
     new MqError('CONFIG_INVALID', `setting "brokerRole" is ${brokerRole}, ${reason}`);
+  if (isPairRole(brokerRole) && settings.floatingAddress !== '')
+    throw invalid('but a pair does not fail over by itself, so it cannot have a "floatingAddress"');
   if (brokerRole === 'SLAVE' && brokerId === 0) throw invalid('so "brokerId" must be above 0');
   if (brokerRole !== 'SLAVE' && brokerId > 0)
     throw invalid(`and "brokerId" is ${brokerId}: only a SLAVE has a brokerId above 0`);

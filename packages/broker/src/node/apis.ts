@@ -102,6 +102,7 @@ export function openApis(options: ApisOptions): ApiServices {
   const lostClients: LostClients = new LostClients({ ...common, registry, peers });
   const remoting = new RemotingFinder(registry.remoting, peers);
   const membership = new RemotingMembership({ ...common, registry, peers });
+  registry.remoting.floatingAddress = settings.floatingAddress || null;
   registry.remoting.onClustering = (group, isSharing) => membership.changed(group, isSharing);
   messaging.division.onChange = (group) => registry.remoting.notify(group);
   lifecycle.opened('remoting membership', () => membership.close());

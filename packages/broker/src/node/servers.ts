@@ -90,8 +90,9 @@ import { peerMethods } from '../cluster/peers/long-messages.js';
 import { ConnectionShares } from '../api/quota/connection-shares.js';
 import { rocketMqMetrics } from '../api/admin/rocketmq-metrics.js';
 import { type NodeContext } from './context.js';
+import { FloatingAddress } from '../cluster/floating-address/floating-address.js';
 import { OwnSettings } from '../cluster/nameservers/own-settings.js';
-import { drainNotices } from '../api/common/drain.js';
+import { drainFindings, drainNotices } from '../api/common/drain.js';
 import { type RegistrationClient } from '../cluster/nameservers/registration-client.js';
 import { withTopicRemedies } from '../api/common/refusal-remedies.js';
 
@@ -133,6 +134,7 @@ interface ServedParts extends NodeContext {
 export class Servers {
   readonly readiness: Readiness;
   readonly stopCheck: StopCheck;
+  readonly floating: FloatingAddress;
   readonly #orderlyLocks: OrderlyLocks;
   readonly #ownSettings: OwnSettings;
   readonly #parts: ServedParts;
@@ -145,6 +147,12 @@ export class Servers {
     this.#parts = parts;
     this.#orderlyLocks = new OrderlyLocks({ ...parts, peers: parts.services.peers });
     this.#ownSettings = new OwnSettings({ ...parts.services, ...parts });
+    this.floating = new FloatingAddress({
+      ...parts,
+      peers: parts.services.peers,
+      resets: () => this.#server.resets,
+      onRouteChanged: () => parts.registration()?.changed(),
+    });
     this.readiness = this.#readiness();
     this.stopCheck = openStopCheck(parts);
   }
@@ -229,6 +237,13 @@ export class Servers {
           'it is the VIP port, 2 below remotingPort, which vipChannel=false leaves closed';
         throw new MqError('CONFIG_INVALID', `${errorText(error)}; ${hint}`, { cause: error });
       });
+    if (remotingPort !== null || settings.floatingAddress !== '')
+      void server.resets.enable([
+        remotingPort ?? server.port,
+        ...(vipPort === null ? [] : [vipPort]),
+      ]);
+    this.floating.start();
+    lifecycle.opened('floating address', () => this.floating.stop());
     lifecycle.opened('health checks', () => health.close());
     await this.#observability.start();
     lifecycle.opened('metrics server', () => this.#observability.close());
@@ -247,6 +262,7 @@ export class Servers {
         ...admin.losses.peerHandlers(),
         ...this.#parts.nameGuard.peerHandlers(),
         ...this.#ownSettings.peerHandlers(),
+        ...this.floating.peerHandlers(),
         ...retention.peerHandlers,
         NoteFilters: {
           unary: (report: peerProto.NoteFiltersRequest) => services.filterReports.take(report),
@@ -351,6 +367,7 @@ export class Servers {
       this.#server,
       this.readiness,
       this.stopCheck,
+      this.floating,
       services.registry,
       services.memberList,
       services.subscriptions,
@@ -456,6 +473,7 @@ export class Servers {
       }),
       archiveSync: parts.archive.sync,
       stopCheck: this.stopCheck,
+      floating: this.floating,
       faults: replica.faults,
       isDiskHanging: () => replica.diskLatency.waitMs >= HANGING_MS,
       backups: new BackupReader({
@@ -472,6 +490,8 @@ export class Servers {
         ...replica.faults.findings(),
         ...replica.snapshots.findings(),
         ...parts.nameGuard.findings(),
+        ...(messaging.role.writable ? await drainFindings(services) : []),
+        ...this.floating.findings(messaging.role.writable),
         ...(messaging.role.writable ? namesrvFindings(parts.registration()) : []),
         ...(messaging.role.writable
           ? migrationFindings(state.tables.metadata, clock.wallMs())

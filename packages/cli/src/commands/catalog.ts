@@ -409,7 +409,7 @@ const SECTIONS: Readonly<Record<string, readonly Entry[]>> = {
     },
     {
       name: 'raft elections',
-      summary: 'List leader elections with their cause and downtime',
+      summary: 'List leader elections with their cause and duration',
       example: 'raftmq raft elections --broker-group broker-a',
       load: async () => (await import('./raft.js')).raftElectionsCommand,
     },

@@ -7,6 +7,7 @@ import { withAdmin, withConnection } from '../connection.js';
 import { contextNamed, readContexts, writeContexts } from '../contexts.js';
 import { type ClusterDirectory } from '../init/cluster-directory.js';
 import {
+  floatingAddressOf,
   type Host,
   type Layout,
   parseNames,
@@ -44,6 +45,12 @@ export const initReplaceCommand: Command = {
     });
     writeContexts(variables, contexts);
 
+    // Each keepalived must know the new host before that host can take the floating address.
+    const peers = directory
+      .presentHosts(layout)
+      .filter((one) => one !== host && one.brokerGroup === host.brokerGroup);
+    if (floatingAddressOf(layout, host) !== undefined)
+      await deploy(context, directory, ['--no-doctor', ...peers.map((one) => one.address)]);
     await deploy(context, directory, ['--no-doctor', ...file, address]);
     await raftReplaceCommand.run({
       ...context,

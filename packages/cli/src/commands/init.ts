@@ -16,12 +16,15 @@ import { CLIENTS_DIRECTORY } from '../init/client-files.js';
 import { ClusterDirectory } from '../init/cluster-directory.js';
 import {
   checkName,
+  floatingAddressOf,
   type Host,
+  keepingFloatingAddress,
   type Layout,
   parseNames,
   peerOf,
   planHosts,
   serviceAddresses,
+  withFloatingAddress,
 } from '../init/layout.js';
 
 const HOSTS_OPTION: OptionTable = {
@@ -29,6 +32,12 @@ const HOSTS_OPTION: OptionTable = {
     value: 'HOSTS',
     doc: 'the names or IP addresses at which clients and other hosts reach the hosts, separated by commas',
     multiple: true,
+  },
+};
+const FLOATING_OPTION: OptionTable = {
+  'floating-address': {
+    value: 'IP/PREFIX',
+    doc: "a free address in the hosts' subnet, with which remoting clients fail over in seconds; the hosts need keepalived",
   },
 };
 const ALT_NAME_OPTION: OptionTable = {
@@ -50,6 +59,7 @@ export const initCommand: Command = {
   positionals: [],
   options: {
     ...HOSTS_OPTION,
+    ...FLOATING_OPTION,
     'broker-group': { value: 'NAME', doc: 'the name of the broker group', default: 'broker-a' },
     cluster: {
       value: 'NAME',
@@ -95,6 +105,7 @@ export const initCommand: Command = {
       facts: [
         `Saved the context ${name}. The current context is ${contexts.current}.`,
         `The settings for Java and Spring Boot applications are in ${join(directory.path, CLIENTS_DIRECTORY)}.`,
+        ...floatingFacts(layout, layout.hosts[0]!),
         `Back up ${directory.path} and keep it private: it has the CA's key and the cluster secret.`,
       ],
       commands: [
@@ -112,24 +123,54 @@ export const initAddCommand: Command = {
   positionals: [],
   options: {
     ...HOSTS_OPTION,
+    ...FLOATING_OPTION,
     'broker-group': {
       value: 'NAME',
       doc: 'an existing broker group to add replicas to, or the name of a new one',
     },
     ...COMMON_OPTIONS,
   },
-  notes: ['An added host runs only a broker. The files of the other hosts do not change.'],
+  notes: [
+    'An added host runs only a broker. The files of the other hosts change only if their broker group has a floating address.',
+    'Without --hosts, the command gives an installed broker group a floating address. Clients keep running while you deploy it.',
+  ],
   run: async (context) => {
     const { options } = context;
     const directory = directoryOf(options);
-    const layout = directory.readLayout();
-    const hosts = hostsOf(options, layout.hosts);
-    const { joins, brokerGroup } = hosts[0]!;
+    const before = directory.readLayout();
+    const brokerGroup = options.required('broker-group');
+    const isFloatingOnly = options.has('floating-address') && !options.has('hosts');
+    const hosts = isFloatingOnly ? [] : hostsOf(options, before.hosts);
+    const layout = withFloatingOption({ ...before, hosts: [...before.hosts, ...hosts] }, options);
+    const member = layout.hosts.find((host) => host.brokerGroup === brokerGroup)!;
+    const expiresAt = await directory.add(
+      keepingFloatingAddress(layout, member),
+      hosts,
+      brokerGroup,
+    );
+    // Each keepalived must know a new host before that host can take the address.
+    const updated = directory
+      .presentHosts(before)
+      .filter(
+        (host) => host.brokerGroup === brokerGroup && floatingAddressOf(layout, host) !== undefined,
+      );
+    const update = [deployScript(directory), ...updated.map(({ address }) => address)].join(' ');
+    const facts = floatingFacts(layout, member);
+    if (isFloatingOnly)
+      return report(context, updated, expiresAt, {
+        facts,
+        commands: [update],
+        afterward:
+          'It restarts one broker at a time. "raftmq raft status" then shows which one holds the address.',
+      });
+    const { joins } = hosts[0]!;
     const change = joins
       ? `raft add ${brokerGroup} ${hosts.map(peerOf).map(quoted).join(' ')}`
       : `cluster join ${brokerGroup}`;
-    return report(context, hosts, await directory.add(layout, hosts), {
+    return report(context, hosts, expiresAt, {
+      facts,
       commands: [
+        ...(updated.length > 0 ? [update] : []),
         ...deployCommands(directory, layout, hosts),
         `raftmq ${change} --context ${layout.context}`,
       ],
@@ -173,13 +214,36 @@ function newLayout(options: ParsedOptions): Layout {
     throw new UsageError('--image applies only to containers: add --compose');
   const context = basename(resolve(options.text('dir')));
   checkContextName(context);
-  return {
+  const layout = {
     context,
     ...(options.isGiven('cluster') && { cluster: checkName('cluster', options.text('cluster')) }),
     image: options.flag('compose') ? options.required('image') : null,
     altNames: parseNames('alt-name', options.list('alt-name')),
     hosts: hostsOf(options, []),
   };
+  return withFloatingOption(layout, options);
+}
+
+function withFloatingOption(layout: Layout, options: ParsedOptions): Layout {
+  if (!options.has('floating-address')) return layout;
+  return withFloatingAddress(
+    layout,
+    options.required('broker-group'),
+    options.text('floating-address'),
+  );
+}
+
+function floatingFacts(layout: Layout, host: Host): string[] {
+  const address = floatingAddressOf(layout, host);
+  if (address !== undefined)
+    return [
+      `Remoting clients reach ${host.brokerGroup} at ${address}. Its hosts need the package keepalived.`,
+    ];
+  if (layout.hosts.filter(({ brokerGroup }) => brokerGroup === host.brokerGroup).length < 3)
+    return [];
+  return [
+    `After a failure, remoting clients pause for up to a minute. To make that seconds, run "raftmq init add --broker-group ${host.brokerGroup} --floating-address IP/PREFIX".`,
+  ];
 }
 
 function quoted(word: string): string {

@@ -49,6 +49,7 @@ function roleOf(replica: RaftReplicaStatus, pairMode = ''): string {
   // The replicas of a new broker group report the same state while they wait for each other.
   const kind = recovery === 'lost-disk' ? 'new, or lost its disk' : recovery;
   if (kind !== undefined && !learner) notes.push(`recovering: ${kind}`);
+  if (replica.heldAddress !== undefined) notes.push(`holds ${replica.heldAddress}`);
   if (installedBytes !== undefined) notes.push(`installing: ${installedBytes} bytes`);
   return notes.length === 0 ? role : `${role} (${notes.join(', ')})`;
 }
@@ -62,7 +63,7 @@ export const raftElectionsCommand: Command = {
     ...JSON_OPTION,
   },
   notes: [
-    'DOWNTIME is the time without a leader, as the replicas measured it. Each replica keeps its last 256 elections on disk.',
+    'NO LEADER is the time without a leader, as the replicas measured it. Clients can pause for longer, until they reach a running replica. Each replica keeps its last 256 elections on disk.',
   ],
   run: async ({ options, output }) => {
     const name = options.text('broker-group');
@@ -90,7 +91,7 @@ export const raftElectionsCommand: Command = {
       election.downtimeMs === null ? '-' : formatDuration(election.downtimeMs),
       election.cause,
     ]);
-    const heads = ['TIME', 'BROKER GROUP', 'TERM', 'LEADER', 'PREVIOUS', 'DOWNTIME', 'CAUSE'];
+    const heads = ['TIME', 'BROKER GROUP', 'TERM', 'LEADER', 'PREVIOUS', 'NO LEADER', 'CAUSE'];
     for (const line of table(heads, rows)) output.data(line);
     return 0;
   },

@@ -11,8 +11,14 @@ import { errorText } from '@raftmq/base';
 import { UsageError } from '../command.js';
 import { createAuthority, createKey, Issuer } from './certificates.js';
 import { clientFiles } from './client-files.js';
-import { configurationOf, type Files, readTemplate, withAddresses } from './host-files.js';
-import { type Host, type Layout } from './layout.js';
+import {
+  configurationOf,
+  type Files,
+  readTemplate,
+  withAddresses,
+  withFloatingFiles,
+} from './host-files.js';
+import { floatingAddressOf, type Host, ipOf, type Layout } from './layout.js';
 
 const LAYOUT_FILE = 'cluster.json';
 const SHARED_FILES = ['ca.crt', 'cluster-secret', 'admin-password'];
@@ -46,17 +52,22 @@ export class ClusterDirectory {
     return issuer.expiresAt;
   }
 
-  /** @throws UsageError if one of the hosts has a directory, or the CA is unusable */
-  async add(before: Layout, hosts: readonly Host[]): Promise<Date> {
-    const layout = { ...before, hosts: [...before.hosts, ...hosts] };
+  /**
+   * Writes the files of new hosts, and the floating address of their broker group.
+   *
+   * @param layout includes the new hosts
+   * @throws UsageError if one of the hosts has a directory, or the CA is unusable
+   */
+  async add(layout: Layout, hosts: readonly Host[], brokerGroup: string): Promise<Date> {
     const issuer = this.#issuer();
     const files: Files = {};
     for (const host of hosts) {
       this.#requireAbsent(pathOf(host));
       Object.assign(files, await filesOf(layout, host, issuer, (name) => this.#read(name)));
     }
+    const others = await this.#floatingFiles(layout, brokerGroup, issuer, hosts);
     this.#write(files, 'create');
-    this.#write(layoutFile(layout), 'replace');
+    this.#write({ ...others, ...layoutFile(layout) }, 'replace');
     return issuer.expiresAt;
   }
 
@@ -79,14 +90,16 @@ export class ClusterDirectory {
    * nothing of it has been deployed, so a repetition may write new keys.
    */
   async replace(layout: Layout, host: Host, lost: Host): Promise<void> {
-    const files = await filesOf(layout, host, this.#issuer(), (name) => this.#read(name));
+    const issuer = this.#issuer();
+    const files = await filesOf(layout, host, issuer, (name) => this.#read(name));
+    const others = await this.#floatingFiles(layout, host.brokerGroup, issuer, [host]);
     const inherited = withAddresses(
       layout,
       host,
       (name) => this.#read(pathOf(lost, name)),
       lost.address,
     );
-    this.#write({ ...files, ...below(host, inherited) }, 'replace');
+    this.#write({ ...files, ...below(host, inherited), ...others }, 'replace');
     this.#write(layoutFile(layout), 'replace');
   }
 
@@ -117,6 +130,27 @@ export class ClusterDirectory {
     } catch {
       throw new UsageError(`${join(this.path, LAYOUT_FILE)} is malformed; restore your backup`);
     }
+  }
+
+  /** What a floating address needs on the hosts of a broker group that are not new. */
+  async #floatingFiles(
+    layout: Layout,
+    brokerGroup: string,
+    issuer: Issuer,
+    added: readonly Host[],
+  ): Promise<Files> {
+    const files: Files = {};
+    for (const host of this.presentHosts(layout)) {
+      if (host.brokerGroup !== brokerGroup || added.includes(host)) continue;
+      const changed = withFloatingFiles(layout, host, (name) => this.#read(pathOf(host, name)));
+      Object.assign(files, below(host, changed));
+      if ('broker.yaml' in changed)
+        Object.assign(
+          files,
+          await certificatesOf(layout, host, issuer, (path) => this.#read(path)),
+        );
+    }
+    return files;
   }
 
   #issuer(): Issuer {
@@ -180,13 +214,15 @@ async function filesOf(
 }
 
 async function certificatesOf(
-  { altNames }: Layout,
+  layout: Layout,
   host: Host,
   issuer: Issuer,
   keyAt: (path: string) => string,
 ): Promise<Files> {
   // Loopback is for tools on the host, and for SSH tunnels.
-  const names = [host.address, ...altNames, 'localhost', '127.0.0.1'];
+  const names = [host.address, ...layout.altNames, 'localhost', '127.0.0.1'];
+  const floating = floatingAddressOf(layout, host);
+  if (floating !== undefined) names.push(ipOf(floating));
   const issue = async (role: 'node' | 'console', stem: string): Promise<Files> => ({
     [`${stem}.crt`]: await issuer.issue(role, keyAt(`${stem}.key`), names),
   });

@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
 import { parse } from 'yaml';
-import { configurationOf, withAddresses } from './host-files.js';
-import { planHosts, planReplacement } from './layout.js';
+import { configurationOf, withAddresses, withFloatingFiles } from './host-files.js';
+import { planHosts, planReplacement, withFloatingAddress } from './layout.js';
 
 const hosts = planHosts([], ['a', 'b', 'c'], 'broker-a');
 const before = { context: 'prod', image: null, altNames: ['lb'], hosts };
@@ -43,4 +43,31 @@ test('the other hosts join, use the new NameServer, and keep their comments', ()
 
 test('the new address must be unused', () => {
   expect(() => planReplacement(before, hosts[2]!, 'a')).toThrow('the host a twice');
+});
+
+test('each keepalived lists the other hosts, also after a replacement', () => {
+  const floating = planReplacement(
+    withFloatingAddress(before, 'broker-a', '192.0.2.9/24'),
+    hosts[2]!,
+    'd',
+  );
+  const files = withFloatingFiles(floating, floating.hosts[0]!, edited(0));
+  expect(files['keepalived.conf']).toMatch(/unicast_peer \{\s+b\s+d\s+\}[^]* 192\.0\.2\.9\/24\n/);
+  expect(parse(files['broker.yaml']!)).toMatchObject({
+    floatingAddress: '192.0.2.9',
+    retentionMs: '7d',
+  });
+});
+
+test.each([
+  ['192.0.2.9', 'with its prefix length'],
+  ['192.0.2.9/32', 'with its prefix length'],
+  ['192.0.2.2/24', 'uses that address already'],
+  ['198.51.100.9/24', '192.0.2.1 is not in that subnet'],
+  ['2001:db8::9/64', 'is not in that subnet'],
+])('the floating address %s is refused', (address, reason) => {
+  const numeric = planHosts([], ['192.0.2.1', '192.0.2.2', '192.0.2.3'], 'broker-a');
+  expect(() => withFloatingAddress({ ...before, hosts: numeric }, 'broker-a', address)).toThrow(
+    reason,
+  );
 });

@@ -1,11 +1,20 @@
 /* The configuration of one host. `templates/install.sh` installs these files. */
+import { crc32 } from '@raftmq/base';
 import { readFileSync } from 'node:fs';
 import { isIP } from 'node:net';
 import { resolve } from 'node:path';
 import { parseDocument, stringify } from 'yaml';
 import { LAUNCHER } from '../launcher.js';
 import { NODE_NAME } from './certificates.js';
-import { type Host, type Layout, peerOf, PORTS, serviceAddresses } from './layout.js';
+import {
+  floatingAddressOf,
+  type Host,
+  ipOf,
+  type Layout,
+  peerOf,
+  PORTS,
+  serviceAddresses,
+} from './layout.js';
 
 /** File contents by relative path. */
 export type Files = Record<string, string>;
@@ -37,7 +46,53 @@ export function configurationOf(layout: Layout, host: Host): Files {
     files['namesrv.yaml'] = stringify({ host: listenHost(host), metricsPort: 5558, ...SECURITY });
     files['console.env'] = consoleVariables(layout, host);
   }
-  return files;
+  return { ...files, ...keepalivedFiles(layout, host) };
+}
+
+/**
+ * The files that move the floating address; none if the host's broker group has none. They follow from
+ * the layout, so every change of its hosts writes them again.
+ */
+function keepalivedFiles(layout: Layout, host: Host): Files {
+  const floating = floatingAddressOf(layout, host);
+  if (floating === undefined) return {};
+  const others = layout.hosts.filter(
+    (one) => one.brokerGroup === host.brokerGroup && one.nodeId !== host.nodeId,
+  );
+  const values: Record<string, string | number> = {
+    ADDRESS: floating,
+    // Two clusters in one network should have different IDs.
+    ROUTER_ID: 1 + ((crc32(Buffer.from(floating)) >>> 0) % 255),
+    PRIORITY: 150 - host.nodeId,
+    PEERS: others.map(({ address }) => address).join('\n        '),
+  };
+  return {
+    'keepalived.conf': readTemplate('keepalived.conf').replace(/@(\w+)@/g, (_, name: string) =>
+      String(values[name]),
+    ),
+    ...Object.fromEntries(
+      ['check-broker.sh', 'raftmq-keepalived.service'].map((name) => [name, readTemplate(name)]),
+    ),
+  };
+}
+
+/** Adds the floating address to the files of an installed host, and keeps all that the operator has edited. */
+export function withFloatingFiles(
+  layout: Layout,
+  host: Host,
+  read: (name: string) => string,
+): Files {
+  const floating = floatingAddressOf(layout, host);
+  if (floating === undefined) return {};
+  const broker = parseDocument(read('broker.yaml'));
+  const isSet = broker.get('floatingAddress') === ipOf(floating);
+  broker.set('floatingAddress', ipOf(floating));
+  return {
+    ...keepalivedFiles(layout, host),
+    // An older script does not know these files.
+    'install.sh': readTemplate('install.sh'),
+    ...(!isSet && { 'broker.yaml': String(broker) }),
+  };
 }
 
 /**
@@ -80,6 +135,7 @@ function listenHost({ address }: Host): string {
 
 function brokerSettings(layout: Layout, host: Host): object {
   const { brokerGroup, nodeId, address } = host;
+  const floating = floatingAddressOf(layout, host);
   const replicas = layout.hosts.filter((other) => other.brokerGroup === brokerGroup);
   return {
     cluster: layout.cluster,
@@ -89,6 +145,7 @@ function brokerSettings(layout: Layout, host: Host): object {
     host: listenHost(host),
     internalHost: address,
     advertisedHost: address,
+    ...(floating !== undefined && { floatingAddress: ipOf(floating) }),
     namesrvAddr: serviceAddresses(layout, 'namesrv'),
     dataDir: DATA,
     accessControl: 'enforce',

@@ -1,5 +1,5 @@
 /* Which services run on which host. `cluster.json` stores a `Layout`. */
-import { isIP } from 'node:net';
+import { BlockList, isIP, SocketAddress } from 'node:net';
 import { formatHostPort } from '@raftmq/base';
 import { UsageError } from '../command.js';
 import { NODE_NAME } from './certificates.js';
@@ -30,6 +30,8 @@ export interface Layout {
   readonly image: string | null;
   /** Further names and addresses in every certificate. */
   readonly altNames: readonly string[];
+  /** By broker group: `IP/PREFIX`. */
+  readonly floatingAddresses?: Readonly<Record<string, string>>;
   /** Includes removed hosts, because a node ID is never used again. */
   readonly hosts: readonly Host[];
 }
@@ -79,6 +81,57 @@ export function planHosts(
   }));
 }
 
+/**
+ * Gives a broker group a floating address.
+ *
+ * @param text `IP/PREFIX`
+ * @throws UsageError if the address is invalid, or cannot move between the hosts of the broker group
+ */
+export function withFloatingAddress(layout: Layout, brokerGroup: string, text: string): Layout {
+  const refuse = (reason: string): never => {
+    throw new UsageError(`cannot use the floating address "${text}": ${reason}`);
+  };
+  const [, given = '', prefix] = /^([\da-f.:]+)\/(\d{1,3})$/i.exec(text) ?? [];
+  const family = isIP(given) === 4 ? 'ipv4' : 'ipv6';
+  if (isIP(given) === 0 || Number(prefix) < 1 || Number(prefix) > (family === 'ipv4' ? 30 : 126))
+    refuse(
+      "give a free IP address of the hosts' subnet with its prefix length, such as 10.0.0.100/24",
+    );
+  const { address } = new SocketAddress({ address: given, family });
+  const value = `${address}/${Number(prefix)}`;
+  const hosts = layout.hosts.filter((host) => host.brokerGroup === brokerGroup);
+  if (hosts.length < 3)
+    refuse(`${brokerGroup} has ${hosts.length} hosts, and needs at least 3 to fail over`);
+  const { [brokerGroup]: before = value, ...others } = layout.floatingAddresses ?? {};
+  if (before !== value) refuse(`${brokerGroup} has the floating address ${before} already`);
+  const used = [...layout.hosts.map((host) => host.address), ...Object.values(others).map(ipOf)];
+  if (used.includes(address)) refuse('the cluster uses that address already; choose a free one');
+  const subnet = new BlockList();
+  subnet.addSubnet(address, Number(prefix), family);
+  for (const host of hosts) {
+    // The host of a name listens for IPv4.
+    const isInside =
+      isIP(host.address) === 0
+        ? family === 'ipv4'
+        : isIP(host.address) === isIP(address) && subnet.check(host.address, family);
+    if (!isInside)
+      refuse(`the host ${host.address} is not in that subnet, so the address cannot move to it`);
+  }
+  return { ...layout, floatingAddresses: { ...others, [brokerGroup]: value } };
+}
+
+/** The IP address in `IP/PREFIX`. */
+export function ipOf(floatingAddress: string): string {
+  return floatingAddress.split('/')[0]!;
+}
+
+/** `IP/PREFIX`, if the host's broker group has a floating address. */
+export function floatingAddressOf(layout: Layout, { brokerGroup }: Host): string | undefined {
+  return Object.hasOwn(layout.floatingAddresses ?? {}, brokerGroup)
+    ? layout.floatingAddresses![brokerGroup]
+    : undefined;
+}
+
 /** @throws UsageError unless it is a valid name for a cluster or a broker group */
 export function checkName(flag: string, name: string): string {
   if (/^\w[\w-]{0,126}$/.test(name)) return name;
@@ -108,7 +161,13 @@ export function planReplacement(layout: Layout, lost: Host, address: string): La
     if (host === lost) return { ...host, address, joins: true, replaces: lost.address };
     return host.brokerGroup === lost.brokerGroup ? { ...host, joins: true } : host;
   });
-  return { ...layout, hosts };
+  return keepingFloatingAddress({ ...layout, hosts }, lost);
+}
+
+/** @throws UsageError if the floating address of the host's broker group cannot move to all its hosts */
+export function keepingFloatingAddress(layout: Layout, host: Host): Layout {
+  const address = floatingAddressOf(layout, host);
+  return address === undefined ? layout : withFloatingAddress(layout, host.brokerGroup, address);
 }
 
 /** The `host:port` of a service on each initial host. */

@@ -184,6 +184,8 @@ export interface RaftReplicaStatus {
   readonly pairRole?: 'master' | 'slave';
   /** Set for an old master that has not yet rejoined as the slave; its indexes are obsolete. */
   readonly superseded?: true;
+  /** The floating IP address of the broker group, if this replica holds it. */
+  readonly heldAddress?: string;
   /** Set while the replica installs a snapshot: the bytes received so far. */
   readonly installedBytes?: number;
 }

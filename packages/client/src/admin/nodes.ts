@@ -18,6 +18,8 @@ export interface NodeInfo {
   readonly up: boolean;
   /** The Raft role. */
   readonly role: ReplicaRole;
+  /** The floating IP address of the broker group, if this replica holds it. */
+  readonly heldAddress: string | null;
   /** The Raft term. */
   readonly term: number | null;
   /** The highest log index that the replica has applied. */
@@ -46,6 +48,7 @@ export function nodesOf(
       address,
       up: status !== null,
       role: (status?.role ?? 'unknown') as ReplicaRole,
+      heldAddress: status?.heldAddress || null,
       term: status?.term ?? null,
       appliedIndex: status?.appliedIndex ?? null,
       lagEntries: status === null ? null : commitIndex - status.appliedIndex,

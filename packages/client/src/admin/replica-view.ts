@@ -113,6 +113,7 @@ export function summarize(
     replicas: ids.map((id) => ({
       ...replicaStatus(id, responses.get(id), responses.get(leaderId)),
       ...pairRoleOf(best, id),
+      ...(responses.get(id)?.heldAddress ? { heldAddress: responses.get(id)!.heldAddress } : {}),
       ...(isSuperseded(id) ? { superseded: true as const } : {}),
       ...(isLearner(id) ? { learner: true as const } : {}),
     })),

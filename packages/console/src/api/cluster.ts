@@ -27,7 +27,7 @@ export const clusterRoutes = area('Cluster', {
     handle: ({ admin, lists }) => admin.cluster.stats(lists.freshness),
   }),
   'GET /cluster/elections': route({
-    summary: 'List the leader elections with their cause and downtime, newest first.',
+    summary: 'List the leader elections with their cause and duration, newest first.',
     query: { brokerGroup: Type.Optional(brokerGroup) },
     cacheMs: 1_000,
     handle: async ({ admin, query }) => {

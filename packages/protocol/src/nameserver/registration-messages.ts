@@ -37,6 +37,8 @@ export interface BrokerRegistration {
   /** The addresses inside the cluster's network; '' or absent = the advertised one above. */
   readonly internalAddress?: string;
   readonly internalRemotingAddress?: string;
+  /** `host:port` for remoting clients at the floating address; '' or absent unless one replica holds it. */
+  readonly floatingAddress?: string;
   readonly term: number;
   /** -1 = none known. */
   readonly leaderId: number;
@@ -147,6 +149,8 @@ export interface GroupRoute {
   readonly replicas: readonly RouteReplica[];
   /** The queried topic; null in a response about the whole cluster. */
   readonly topic: RouteTopic | null;
+  /** As in {@link BrokerRegistration}. Remoting clients get it as the master. */
+  readonly floatingAddress?: string;
 }
 
 /**

@@ -928,6 +928,7 @@ export declare namespace adminProto {
     /** A write or sync has not returned for 5 s, so the replica acknowledges no entries. */ readonly isDiskHanging: boolean;
     /** The replicas with which it has a Raft connection. A silent one is dropped within 4 s. */ readonly connectedIds: readonly number[];
     /** From the leader: the replicas whose recovery has not ended as far as it knows. */ readonly recovering: readonly ReplicaRecovery[];
+    /** The floating IP address, if this replica holds it. Otherwise empty. */ readonly heldAddress: string;
   }
   interface ReadRecordsRequest {
     readonly topic: string;

@@ -134,7 +134,7 @@ export declare namespace peerProto {
     readonly group: string;
     readonly clientId: string;
     /** Of a remoting member, which holds leases under this name; empty for a gRPC member. */ readonly connectionId: string;
-    /** It is a remoting member in CLUSTERING mode. */ readonly dividesQueues: boolean;
+    /** It is a remoting member in CLUSTERING mode, and this is not its connection to the floating address. */ readonly dividesQueues: boolean;
     /** Of a remoting member: the time since its first request, and since its last one. */ readonly connectedMs: number;
     readonly silentMs: number;
     /** A number of apache.rocketmq.v2.ClientType. */ readonly clientType: number;
@@ -221,6 +221,14 @@ export declare namespace peerProto {
     /** The Normal user for whose share the member counts; empty for none. */ readonly user: string;
   }
   interface NoteFiltersResponse { }
+  interface NoteHolderRequest {
+    readonly nodeId: number;
+    /** The floating IP address. */ readonly address: string;
+    /** False after the replica has lost the address. */ readonly holds: boolean;
+    /** The replica is about to stop, so routes must not name the address. */ readonly isLeaving: boolean;
+    /** Its remoting connections at the address, which the next holder resets. At most 10,000. */ readonly connections: readonly TcpConnection[];
+  }
+  interface NoteHolderResponse { }
   interface NoteQueueOwnerRequest {
     readonly group: string;
     readonly clientId: string;
@@ -249,6 +257,7 @@ export declare namespace peerProto {
     /** Writes a command to the Telemetry stream of a local client, and waits for the response. */ AskClient: { kind: 'unary'; request: AskClientRequest; response: AskClientResponse };
     /** To the leader: these members have no connection to the calling replica anymore. */ ClientsLost: { kind: 'unary'; request: ClientsLostRequest; response: ClientsLostResponse };
     /** The calling replica has changed the address that it advertises to clients. */ NoteAdvertised: { kind: 'unary'; request: NoteAdvertisedRequest; response: NoteAdvertisedResponse };
+    /** The holder of the floating address repeats this every second, and once after it has lost it. */ NoteHolder: { kind: 'unary'; request: NoteHolderRequest; response: NoteHolderResponse };
     /** The build and the format versions of this replica. */ GetFeatures: { kind: 'unary'; request: GetFeaturesRequest; response: GetFeaturesResponse };
     /** Waits up to 1 s until this replica has applied an entry, and returns its position. */ AwaitApplied: { kind: 'unary'; request: AwaitAppliedRequest; response: AwaitAppliedResponse };
     /** From a replica of any broker group that has no leader: the records of users that it may lack. */ ReadUserRecords: { kind: 'unary'; request: ReadUserRecordsRequest; response: ReadUserRecordsResponse };
@@ -387,6 +396,7 @@ export declare namespace peerProto {
     /** A code of apache.rocketmq.v2.Code; 20000 = done. */ readonly code: number;
     readonly message: string;
   }
+  interface TcpConnection { readonly localPort: number; readonly remoteHost: string; readonly remotePort: number; }
   interface TopicFilter {
     readonly topic: string;
     /** The filter as in a `subscriptions` record. */ readonly key: string;

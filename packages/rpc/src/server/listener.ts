@@ -1,6 +1,7 @@
 import { createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import { errorText, LogRateLimiter, MqError, type Logger } from '@raftmq/base';
 import { type ShareWatcher } from '../address-shares.js';
+import { ConnectionResets } from './connection-resets.js';
 import { AddressRanges } from './address-ranges.js';
 import { type UnauthenticatedConnections } from '../remoting/unauthenticated.js';
 import { wrongPortResponse } from './wrong-port-hint.js';
@@ -41,6 +42,8 @@ export interface ListenerProbe {
 }
 
 const LOG_INTERVAL_MS = 10_000;
+/** A reset discards the responses that a client has not yet received, so such a client gets more time. */
+const UNREAD_GRACE_MS = 5_000;
 /** All plaintext connections share one read buffer, which holds hundreds of small calls. */
 const READ_BYTES = 64 * 1024;
 
@@ -57,8 +60,10 @@ export class Listener {
     refusedProtocol: 0,
     proxyHeadersIgnored: 0,
   };
+  readonly resets: ConnectionResets;
   readonly #options: ListenerOptions;
-  readonly #servers: Server[] = [];
+  /** By port. */
+  readonly #servers = new Map<number, Server>();
   readonly #buffer = Buffer.allocUnsafeSlow(READ_BYTES);
   readonly #sockets = new Set<Socket>();
   readonly #perAddress = new Map<string, number>();
@@ -66,11 +71,18 @@ export class Listener {
   readonly #proxyLogRateLimiter = new LogRateLimiter(LOG_INTERVAL_MS);
   readonly #trustedProxies: AddressRanges;
   #port: number;
+  #isAccepting = true;
   #whenEmpty: (() => void) | null = null;
 
   constructor(options: ListenerOptions) {
     this.#options = options;
     this.#port = options.port;
+    this.resets = new ConnectionResets({
+      servers: this.#servers,
+      sockets: this.#sockets,
+      listenAgain: async (port) => this.#isAccepting && this.listenAt(port),
+      logger: options.logger,
+    });
     this.#trustedProxies = new AddressRanges(options.trustedProxies ?? []);
   }
 
@@ -104,7 +116,6 @@ export class Listener {
       pauseOnConnect: true,
     });
     server.on('connection', (accepted) => this.#arrived(accepted));
-    this.#servers.push(server);
     return new Promise((resolve, reject) => {
       const failed = (error: Error): void => {
         const hint = 'choose another port or stop the process that uses it';
@@ -123,7 +134,10 @@ export class Listener {
         server.on('error', (error) =>
           this.#log('cannot accept connections', { error: errorText(error) }),
         );
-        resolve((server.address() as AddressInfo).port);
+        const { port: open } = server.address() as AddressInfo;
+        this.#servers.set(open, server);
+        if (!this.#isAccepting) server.close();
+        resolve(open);
       });
     });
   }
@@ -135,18 +149,23 @@ export class Listener {
 
   /** Stops accepting connections. */
   stopAccepting(): void {
-    for (const server of this.#servers) server.close();
+    this.#isAccepting = false;
+    for (const server of this.#servers.values()) server.close();
   }
 
   /** Resolves when all connections are closed, those still open after `graceMs` by force. */
   async closeConnections(graceMs: number): Promise<void> {
     if (this.#sockets.size === 0) return;
     await new Promise<void>((resolve) => {
-      const timer = setTimeout(() => {
-        for (const socket of this.#sockets) socket.destroy();
-      }, graceMs);
+      const destroy = (isKept: (socket: Socket) => boolean): void => {
+        for (const socket of this.#sockets) if (!isKept(socket)) socket.destroy();
+      };
+      const timers = [
+        setTimeout(destroy, graceMs, (socket: Socket) => this.resets.covers(socket)),
+        setTimeout(destroy, graceMs + UNREAD_GRACE_MS, () => false),
+      ];
       this.#whenEmpty = () => {
-        clearTimeout(timer);
+        for (const timer of timers) clearTimeout(timer);
         resolve();
       };
     });

@@ -23,6 +23,7 @@ import { AddressShares, type ShareWatcher } from '../address-shares.js';
 import { type ProtoHandlers, type RawMethod } from '../call.js';
 import { CallRunner, type RpcServerProbe } from './call-runner.js';
 import { type TlsSource } from '../certificate.js';
+import { type ConnectionResets } from './connection-resets.js';
 import { Connections } from './connections.js';
 import { Listener, type ListenerProbe } from './listener.js';
 import { connectionsWithinFileLimit } from './open-files.js';
@@ -246,6 +247,10 @@ export class RpcServer {
   /** Connections open now. */
   get connections(): number {
     return this.#listener.connections;
+  }
+
+  get resets(): ConnectionResets {
+    return this.#listener.resets;
   }
 
   /** Counters of the listening port. */

@@ -85,13 +85,14 @@ export const BROKER_GROUP_OPERATIONS = operations({
   DrainBrokerGroup: {
     permission: () => [onCluster('Update')],
     audit: ({ drained }) => ({ resource: 'Cluster', details: { drained } }),
-    handle: async ({ messaging }, { drained, dryRun }) => {
+    handle: async (services, { drained, dryRun }) => {
+      const { messaging } = services;
       const record = drainRecord(messaging, drained);
       if (record !== null && !dryRun) {
         await messaging.cluster.put(...record);
         await messaging.metadata.routesUpdated();
       }
-      return drainEffects(messaging);
+      return drainEffects(services);
     },
   },
   ForgetBrokerGroup: {

@@ -33,6 +33,10 @@ export interface AdminServices extends ApiServices {
   readonly state: BrokerStateMachine;
   readonly dataFormat: DataFormat;
   readonly addresses: GroupAddresses;
+  readonly floating: {
+    /** See `FloatingAddress.held`. */
+    readonly held: string;
+  };
   readonly groupClock: Clock;
   readonly progress: ConsumerProgress;
   readonly summaries: Summaries;

@@ -121,6 +121,7 @@ async function raftStatus(
     })),
     storageCondition: faults.condition || archiveSync.condition,
     isDiskHanging: services.isDiskHanging(),
+    heldAddress: services.floating.held,
     stopState: stopCheck.state,
     stopObstacle: stopObstacle ?? '',
     pairMode: status.slaveId === null ? '' : (status.slaveMode ?? ''),

@@ -10,8 +10,10 @@ import { WRITABLE } from '../../messaging.js';
 import { type MetadataTable } from '../../state/tables/metadata-table.js';
 import { type MessagingService } from '../../leader/messaging-service.js';
 import { drainedKey, isDrainedIn, ignoresDrain } from '../../leader/placement/placement-records.js';
+import { type ApiServices } from './services.js';
 
 const FORMAT_VERSION = 9;
+const TOPICS_NAMED_MAX = 10;
 
 /** What a drain of this broker group means for the topics of applications. */
 export interface DrainEffects {
@@ -21,15 +23,23 @@ export interface DrainEffects {
   readonly unwritableTopics: readonly string[];
 }
 
-type Source = Pick<MessagingService, 'cluster' | 'metadata' | 'format'>;
+type Services = Pick<ApiServices, 'messaging' | 'nameservers'>;
 
-/** The effects of a drain, whether or not this broker group is drained. */
-export function drainEffects({ cluster: { table }, metadata }: Source): DrainEffects {
+/**
+ * The effects of a drain, whether or not this broker group is drained. Another broker group counts
+ * only if a NameServer knows its leader.
+ */
+export async function drainEffects({ messaging, nameservers }: Services): Promise<DrainEffects> {
+  const { metadata } = messaging;
+  const routes = (await nameservers?.cluster().catch(() => [])) ?? [];
   const others = metadata
     .brokerGroups()
     .map(({ name }) => name)
-    .filter((name) => name !== table.brokerGroup)
-    .filter((name) => metadata.brokerGroupState(name) === 'active' && !isDrainedIn(table, name));
+    .filter((name) => name !== messaging.cluster.table.brokerGroup)
+    .filter((name) =>
+      routes.some(({ brokerGroup, leaderId }) => brokerGroup === name && leaderId >= 0),
+    )
+    .filter((name) => metadata.brokerGroupState(name) === 'active' && !metadata.isDrained(name));
   const effects = { orderedTopics: [] as string[], unwritableTopics: [] as string[] };
   for (const topic of metadata.topics()) {
     const { name, permission } = topic;
@@ -44,12 +54,17 @@ export function drainEffects({ cluster: { table }, metadata }: Source): DrainEff
 /**
  * The record that drains this broker group, or ends that.
  * @returns null if there is nothing to change
- * @throws MqError PRECONDITION_FAILED before format version 9
+ * @throws MqError PRECONDITION_FAILED before format version 9, or for the end of a drain during a decommission
  */
 export function drainRecord(
-  { cluster: { table }, format }: Source,
+  { cluster: { table }, format, metadata }: MessagingService,
   isDrained: boolean,
 ): [key: string, value: Buffer] | null {
+  if (!isDrained && metadata.brokerGroupState(table.brokerGroup) !== 'active')
+    throw new MqError(
+      'PRECONDITION_FAILED',
+      `broker group ${table.brokerGroup} is being decommissioned, and so gets no messages; to cancel that, run "raftmq cluster join ${table.brokerGroup}" first`,
+    );
   if (isDrained === isDrainedIn(table, table.brokerGroup)) return null;
   if (format.version < FORMAT_VERSION)
     throw new MqError(
@@ -57,6 +72,30 @@ export function drainRecord(
       `draining a broker group needs format version ${FORMAT_VERSION}, and the cluster has ${format.version}; upgrade all brokers, then run "raftmq cluster upgrade finalize"`,
     );
   return [drainedKey(table.brokerGroup), Buffer.of(Number(isDrained))];
+}
+
+/** `3 topics: a, b, c`, with at most ten names. */
+export function namedTopics(topics: readonly string[]): string {
+  const names = topics.slice(0, TOPICS_NAMED_MAX).join(', ');
+  return `${topics.length} ${topics.length === 1 ? 'topic' : 'topics'}: ${names}`;
+}
+
+/** Reports the topics that a drain has left without a writable queue. */
+export async function drainFindings(services: Services): Promise<HealthFinding[]> {
+  const { table } = services.messaging.cluster;
+  const { brokerGroup } = table;
+  if (!isDrainedIn(table, brokerGroup)) return [];
+  const { unwritableTopics: topics } = await drainEffects(services);
+  if (topics.length === 0) return [];
+  return [
+    finding(
+      'drained-unwritable',
+      { brokerGroup, count: topics.length, topic: topics[0]! },
+      `broker group ${brokerGroup} is drained, and no other one takes the messages of ${namedTopics(topics)}`,
+      `run "raftmq cluster resume ${brokerGroup}"`,
+      true,
+    ),
+  ];
 }
 
 /** Reminds operators of a drain, which lasts until they end it. */
@@ -67,7 +106,7 @@ export function drainNotices(table: MetadataTable): HealthFinding[] {
     finding(
       'drained',
       { brokerGroup },
-      `broker group ${brokerGroup} is drained, so producers send to the other broker groups`,
+      `broker group ${brokerGroup} is drained, so producers do not send to it`,
       `after the maintenance, run "raftmq cluster resume ${brokerGroup}"`,
     ),
   ];

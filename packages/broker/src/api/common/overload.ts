@@ -301,9 +301,12 @@ export class Overload {
     !this.#isDown(this.#own) &&
     !this.#hasLimited(this.#clock.monotonicMs());
 
-  /** In an overload, one-way sends must not take the place of those that are refused. */
+  /**
+   * In an overload, one-way sends must not take the place of those that are refused. In an outage,
+   * they would expire.
+   */
   readonly #holdsOneWay = (): boolean => {
-    if (this.#isFull(this.#own) || this.#memory.lacks(0)) return true;
+    if (this.#isFull(this.#own) || this.#isDown(this.#own) || this.#memory.lacks(0)) return true;
     const nowMs = this.#clock.monotonicMs();
     return this.#hasLimited(nowMs) && this.#queueMs(nowMs) > EARLY_WAIT_MS;
   };

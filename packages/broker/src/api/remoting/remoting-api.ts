@@ -344,7 +344,11 @@ export class RemotingApi {
     const mayWait =
       request.code === requestCode.CONSUMER_SEND_MSG_BACK && this.#services.quotas.isActive;
     const bytes = await forwarder[isSend && !mayWait ? 'bundled' : 'unary'](
-      { ...apiCall(context, clock, TIMEOUT_MS), isBusy: isSend ? this.#isBusy : undefined },
+      {
+        ...apiCall(context, clock, TIMEOUT_MS),
+        isBusy: isSend ? this.#isBusy : undefined,
+        isOneWay: isSend && (request.flag & frameFlag.ONE_WAY) !== 0,
+      },
       wrap(request),
       brokerGroup,
       async () => wrap(await local()),

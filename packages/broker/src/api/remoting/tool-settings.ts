@@ -15,14 +15,13 @@ import {
 import { type FrameContent } from '@raftmq/rpc';
 import { LIVE_SETTINGS } from '../../config/live-settings.js';
 import { type OwnChange } from '../../cluster/nameservers/own-settings.js';
-import { drainEffects, drainRecord } from '../common/drain.js';
+import { drainEffects, drainRecord, namedTopics } from '../common/drain.js';
 import { isDrainedIn } from '../../leader/placement/placement-records.js';
 import { READABLE, WRITABLE } from '../../messaging.js';
 import { BROKER_KEYS, rocketMqSettings } from '../../config/rocketmq-keys.js';
 import { changed, putClusterWide, type Call, type RemotingServices, type RunAt } from './call.js';
 
 const NAMESERVERS_MAX = 16;
-const TOPICS_NAMED_MAX = 10;
 
 /** The keys that belong to one replica. Each returns null for an invalid value. */
 const OWN_KEYS: Readonly<
@@ -140,15 +139,13 @@ function isDrainPermission(value: string): boolean {
   );
 }
 
-function drainWarnings({ messaging }: RemotingServices): string[] {
-  const { orderedTopics, unwritableTopics } = drainEffects(messaging);
+async function drainWarnings(services: RemotingServices): Promise<string[]> {
+  const { orderedTopics, unwritableTopics } = await drainEffects(services);
   const named = (text: string, topics: readonly string[]): string[] =>
-    topics.length === 0
-      ? []
-      : [`${text} (${topics.length}): ${topics.slice(0, TOPICS_NAMED_MAX).join(', ')}`];
+    topics.length === 0 ? [] : [`${text} ${namedTopics(topics)}`];
   return [
-    ...named('FIFO and LITE topics stay writable here, to keep their order', orderedTopics),
-    ...named('sends now fail for the topics that no other broker group has', unwritableTopics),
+    ...named('to keep their order, messages still come here for', orderedTopics),
+    ...named('no other broker group takes the messages of', unwritableTopics),
   ];
 }
 
@@ -170,6 +167,7 @@ export async function putSettings(
     if (Object.hasOwn(OWN_KEYS, name)) return [];
     if (name === 'brokerPermission') {
       drains = isDrainPermission(value);
+      if (shown[name] === value) return [];
       const record = drainRecord(services.messaging, drains);
       return record === null ? [] : [record];
     }
@@ -186,5 +184,5 @@ export async function putSettings(
           : 'it is read only at startup; change it in the broker configuration and do a rolling restart';
     throw new MqError('BAD_REQUEST', `${name} cannot be changed: ${reason}`);
   });
-  return putClusterWide(services, records, drains ? drainWarnings(services) : []);
+  return putClusterWide(services, records, drains ? await drainWarnings(services) : []);
 }

@@ -122,6 +122,8 @@ export class RemotingClients {
   readonly #lost: (member: LostMember) => void;
   readonly #maxSizeBytes: number;
   #sizeBytes = 0;
+  /** See the setting. */
+  floatingAddress: string | null = null;
   /** Reports whether a group has local members in CLUSTERING mode. May repeat the same value. */
   onClustering: (group: string, isSharing: boolean) => void = () => undefined;
 
@@ -163,7 +165,9 @@ export class RemotingClients {
           clientType: consumerTypeOf(client.consumers.get(group)!),
           language: client.identity.language,
           connectionId: client.connection.id,
-          dividesQueues: isClustering(client, group),
+          // A consumer also has a connection to the holder's own address.
+          dividesQueues:
+            isClustering(client, group) && client.connection.localHost !== this.floatingAddress,
           connectedMs: nowMs - client.registeredAtMs,
           silentMs: nowMs - client.usedAtMs,
         };

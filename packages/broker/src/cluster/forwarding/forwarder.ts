@@ -304,7 +304,8 @@ export class Forwarder {
     }
     const leftMs = Math.max(0, call.deadlineMs - clock.wallMs() - DEADLINE_MARGIN_MS);
     const startMs = clock.monotonicMs();
-    const untilMs = Math.min((failed?.atMs ?? startMs) + settings.forwardHoldMs, startMs + leftMs);
+    const holdMs = call.isOneWay === true ? Infinity : settings.forwardHoldMs;
+    const untilMs = Math.min((failed?.atMs ?? startMs) + holdMs, startMs + leftMs);
     for (let attempt = 0; ; attempt++) {
       if (attempt > 0) this.counts.retries++;
       const failedAttempt = attempt === 0 ? failed : undefined;

@@ -42,6 +42,7 @@ export class GroupAddresses {
   /** What {@link advertise} has changed. */
   #changed: Partial<HostPort> = {};
   #storeHost: StoredHost | null = null;
+  #isFloatingRouted = false;
 
   /** @param grpcPort the port that this replica listens on, once it does */
   constructor(settings: BrokerSettings, peers: readonly Peer[], grpcPort: () => number) {
@@ -59,6 +60,18 @@ export class GroupAddresses {
     this.#changed = { ...this.#changed, ...change };
     this.#advertisedHost = change.host ?? this.#advertisedHost;
     this.#storeHost = null;
+  }
+
+  /** Sets whether routes name the floating address. */
+  routeFloating(isRouted: boolean): void {
+    this.#isFloatingRouted = isRouted;
+    this.#storeHost = null;
+  }
+
+  /** The master's address for remoting clients while routes name the floating address; else null. */
+  get floating(): HostPort | null {
+    const { floatingAddress: host } = this.#settings;
+    return this.#isFloatingRouted ? { host, port: this.remotingPort ?? this.#grpcPort() } : null;
   }
 
   /** The port that {@link advertise} has set. */
@@ -213,7 +226,9 @@ export class GroupAddresses {
   /** The store host in messages: the remoting address, as an IP address because no name fits. */
   readonly storeHost = (): StoredHost => {
     if (this.#storeHost !== null) return this.#storeHost;
-    const storeHost = this.#storeHostOf({ host: this.#advertisedHost, port: this.own.port });
+    const storeHost = this.#storeHostOf(
+      this.floating ?? { host: this.#advertisedHost, port: this.own.port },
+    );
     // A port of 0 is replaced once this replica listens.
     if (this.#grpcPort() !== 0) this.#storeHost = storeHost;
     return storeHost;
@@ -284,6 +299,8 @@ export class GroupAddresses {
 
   /** The network of a client that was configured with these addresses. */
   networkOf(endpoints: readonly HostPort[]): Network {
+    if (endpoints.some(({ host }) => host !== '' && host === this.#settings.floatingAddress))
+      return 'advertised';
     const networks = [
       ['advertised', this.forClients()],
       ['internal', this.forPeers()],

@@ -72,7 +72,7 @@ export function brokerRegistration(source: RegistrationSource): Registration {
   const { metadata } = messaging;
   const { cluster, brokerGroup, nodeId } = settings;
   const { term, leaderId } = messaging.role;
-  const { own, internal } = addresses;
+  const { own, internal, floating } = addresses;
   const grpcAddress = formatHostPort(own.host, own.port);
   const remotingAddress = addresses.remotingAddress(own);
   const unless = (advertised: string, address: string): string =>
@@ -90,6 +90,7 @@ export function brokerRegistration(source: RegistrationSource): Registration {
     remotingAddress,
     internalAddress: unless(grpcAddress, formatHostPort(internal.host, internal.port)),
     internalRemotingAddress: unless(remotingAddress, addresses.remotingAddress(internal)),
+    floatingAddress: floating === null ? '' : formatHostPort(floating.host, floating.port),
     metricsAddress: formatHostPort(internal.host, source.metricsPort),
     raftAddress: addresses.raft(nodeId),
     pairRole: addresses.pairRole,

@@ -2,7 +2,9 @@
  * Spreads the leaders of broker groups over machines, and then over zones. Each leader looks at the
  * NameServers' view of the cluster at random intervals, and decides only about its own leadership.
  *
- * Invariant: every transfer lowers the sum of the squared leader counts of the machines, or keeps
+ * In a broker group with a floating address, the holder leads instead, so that no request is forwarded.
+ *
+ * Invariant: every other transfer lowers the sum of the squared leader counts of the machines, or keeps
  * it and lowers that of the zones. Transfers therefore end once the cluster stops changing.
  */
 
@@ -42,6 +44,8 @@ export interface LeaderBalancerOptions {
   readonly cluster: () => Promise<readonly GroupRoute[]>;
   /** Resolves with null if the replica does not respond. */
   readonly statusOf: (nodeId: number) => Promise<{ readonly storageCondition: string } | null>;
+  /** The holder of the floating address; null if routes do not name one. */
+  readonly holderId: () => number | null;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -122,14 +126,20 @@ export class LeaderBalancer {
     const groups = (await cluster()).filter((one) => one.cluster === settings.cluster);
     const own = groups.find(({ brokerGroup }) => brokerGroup === settings.brokerGroup);
     if (own?.leaderId !== settings.nodeId) return;
-    if (betterLeader(groups, own, this.#candidates()) === null) return;
+    const holderId = this.#options.holderId();
+    const choose = (ids: readonly number[]): number | null =>
+      holderId === null
+        ? betterLeader(groups, own, ids)
+        : (ids.find((id) => id === holderId) ?? null);
+    if (choose(this.#candidates()) === null) return;
     const intact = await this.#withIntactStorage(this.#candidates());
     const candidates = this.#candidates().filter((id) => intact.includes(id));
-    const target = betterLeader(groups, own, candidates);
+    const target = choose(candidates);
     if (target === null || !this.task.isStarted) return;
     await driver.transferLeadership(target);
     this.transfers++;
-    logger.info({ to: target }, 'leadership transferred to spread the leaders');
+    const purpose = holderId === null ? 'spread the leaders' : 'the holder of the floating address';
+    logger.info({ to: target }, `leadership transferred to ${purpose}`);
   }
 
   async #withIntactStorage(ids: readonly number[]): Promise<number[]> {
@@ -151,7 +161,7 @@ export function balancerMetrics(
   return withLabels({ broker_group: brokerGroup }, [
     counter(
       'raftmq_leader_balance_transfers_total',
-      'Times this replica transferred its leadership to spread the leaders.',
+      'Times this replica transferred its leadership to spread the leaders, or to the holder of the floating address.',
       () => balancer?.transfers ?? 0,
     ),
   ]);

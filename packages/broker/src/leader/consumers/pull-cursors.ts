@@ -218,6 +218,12 @@ export class PullCursors {
       this.#drop(entry);
   }
 
+  /** Without this, a consumer that has left the topic would count as one that commits nothing. */
+  offsetsDeleted(group: string, topic: string): void {
+    const entry = this.find(group, topic);
+    if (entry !== undefined) this.#drop(entry);
+  }
+
   /** Ensures that the entry has a record for a day from now. */
   renew(entry: TopicCursors): void {
     entry.changedAtMs = this.#options.clock.wallMs();

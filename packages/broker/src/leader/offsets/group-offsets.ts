@@ -38,6 +38,7 @@ export interface GroupOffsetsOptions extends LeaderContext {
   readonly log: Pick<CommitLogReader, 'cachedRecord' | 'readRecord' | 'firstPosition'>;
   /** See `PullCursors`. */
   readonly cursors: {
+    offsetsDeleted(group: string, topic: string): void;
     find(group: string, topic: string): { readonly startsAtFirst: boolean } | undefined;
     reset(command: ResetOffsets): Promise<readonly PlacedQueue[]>;
   };
@@ -195,6 +196,7 @@ export class GroupOffsets {
     if (refusal !== null) throw refusal;
     if (dryRun) return;
     await proposer.command(command);
+    this.#options.cursors.offsetsDeleted(group, topic);
     const key = startKey(group, topic);
     if (tables.metadata.value(key) === null) return;
     const records = [newRecord(tables.metadata, key, null)];

@@ -84,6 +84,9 @@ function Replica({ node }: { node: NodeInfo }): ReactNode {
           <div className="description">
             <Mono>{node.address}</Mono>
           </div>
+          {node.heldAddress !== null && (
+            <div className="description">{t('holds', { address: node.heldAddress })}</div>
+          )}
         </div>
         <Status tone={roleTone(node)}>{t(node.role)}</Status>
       </div>

@@ -101,6 +101,7 @@ export const t = defineTexts('cluster', {
   showAll: ['Show all {{count}} elections', '显示全部 {{count}} 条记录'],
   elected: ['{{group}}: replica {{id}} became the leader', '{{group}}：副本 {{id}} 成为 Leader'],
   term: ['Term {{term}}', '任期 {{term}}'],
+  holds: ['Holds the floating address {{address}}', '持有浮动地址 {{address}}'],
   downtime: ['No leader for {{duration}}', '无 Leader {{duration}}'],
   start: ['The broker group started.', 'Broker 组启动。'],
   'handed-over': [

@@ -180,9 +180,25 @@ const PROBLEMS: Texts = {
     'Messages wait for consumer group {{groups}}, and no consumer is connected.',
     '消费者分组 {{groups}} 有消息在等待，但没有已连接的消费者。',
   ],
+  'floating-address-unheld': [
+    'No replica holds the floating address {{address}}, so remoting clients pause for up to a minute after a failure.',
+    '没有副本持有浮动地址 {{address}}，发生故障后 Remoting 客户端最多会暂停一分钟。',
+  ],
+  'floating-address-duplicated': [
+    'Replicas {{replicas}} all hold the floating address {{address}}, so routes do not name it.',
+    '副本 {{replicas}} 同时持有浮动地址 {{address}}，因此路由不再使用该地址。',
+  ],
+  'resets-unavailable': [
+    'The broker cannot reset dead connections ({{reason}}), so remoting consumers pause for 30 s after a failure.',
+    'Broker 无法重置失效的连接（{{reason}}），发生故障后 Remoting 消费者会暂停 30 秒。',
+  ],
+  'drained-unwritable': [
+    'Broker group {{brokerGroup}} is drained, so sends fail for {{count}} of its topics, such as {{topic}}.',
+    'Broker 组 {{brokerGroup}} 已停止接收新消息，因此它的 {{count}} 个主题（例如 {{topic}}）无法发送。',
+  ],
   drained: [
-    'Broker group {{brokerGroup}} is drained, so producers send to the other broker groups.',
-    'Broker 组 {{brokerGroup}} 已停止接收新消息，生产者会发送到其他 Broker 组。',
+    'Broker group {{brokerGroup}} is drained, so producers do not send to it.',
+    'Broker 组 {{brokerGroup}} 已停止接收新消息，生产者不会向它发送。',
   ],
   'unsubscribed-topic': [
     'No member of consumer group {{group}} subscribes to topic {{topic}} any more, and messages wait there.',
@@ -475,6 +491,22 @@ const REMEDIES: Texts = {
   'no-members': [
     'Start the consumers if they should be running.',
     '如果消费者应当运行，请启动它们。',
+  ],
+  'floating-address-unheld': [
+    'See "systemctl status raftmq-keepalived" on the hosts of this broker group.',
+    '请在该 Broker 组的主机上查看 "systemctl status raftmq-keepalived"。',
+  ],
+  'floating-address-duplicated': [
+    'Allow VRRP (IP protocol 112) between their hosts, and check that each keepalived.conf lists all other hosts.',
+    '请放行这些主机之间的 VRRP（IP 协议 112），并确认每个 keepalived.conf 都列出了其他所有主机。',
+  ],
+  'resets-unavailable': [
+    'Allow the broker to start a child process, and restart it.',
+    '请允许 Broker 启动子进程，然后重启它。',
+  ],
+  'drained-unwritable': [
+    'Run "raftmq cluster resume {{brokerGroup}}".',
+    '请运行 "raftmq cluster resume {{brokerGroup}}"。',
   ],
   drained: [
     'After the maintenance, run "raftmq cluster resume {{brokerGroup}}".',

@@ -35,6 +35,8 @@ export const CHINESE_DESCRIPTIONS: Readonly<Record<string, string>> = {
   advertisedHost:
     '客户端访问本副本所用的主机。留空时依次取 peers 中的 gRPC 主机、监听地址、本机第一个 IPv4 地址。',
   advertisedPort: '客户端访问本副本所用的端口。0 表示取 peers 中的 gRPC 端口，否则取 grpcPort。',
+  floatingAddress:
+    '由 keepalived 在该 Broker 组的主机之间迁移的 IP 地址。Remoting 客户端将其用作 Master，故障后只暂停数秒。所有副本必须相同。',
   routeAddress:
     '各 Broker 组的负载均衡器或 Service，{group} 代表组名：gRPC 客户端用 host:port，Remoting 客户端和 mqadmin 用 remoting://host:port。对应协议的路由以它代替副本地址。所有 Broker 须一致。',
   grpcPort: '用于 gRPC 客户端、管理和转发的端口。0 表示任意端口。',

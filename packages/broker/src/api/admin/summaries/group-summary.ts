@@ -144,6 +144,7 @@ export class GroupSummaries {
       (one) => one.kind >= blockerKind.HELD,
     );
     for (const [topic, own] of groupBy(queues, (queue) => queue.progress.topic)) {
+      if (this.#source.progress.subscriptions.isUnsubscribed(name, topic)) continue;
       const filters = this.#filters(name, topic);
       const lagging = own.map(({ progress }) => progress).filter(({ lag }) => lag > 0);
       const ready = lagging.map(undelivered).filter(({ lag }) => lag > 0);

@@ -1,0 +1,135 @@
+import os from 'node:os';
+import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
+import { silentLogger } from '@raftmq/base';
+import { ManualClock } from '../../testing/single-node.js';
+import { type peerProto, type TcpConnection } from '@raftmq/rpc';
+import { FloatingAddress } from './floating-address.js';
+
+const ADDRESS = '192.0.2.100';
+const connection = (remotePort: number): TcpConnection => ({
+  localPort: 10_911,
+  remoteHost: '192.0.2.7',
+  remotePort,
+});
+
+let clock: ManualClock;
+/** Replica 0. */
+let floating: FloatingAddress;
+let own: { holds: boolean; isDraining: boolean; isRouted: boolean; connections: TcpConnection[] };
+let sent: peerProto.NoteHolderRequest[];
+let reset: number[];
+
+beforeEach(() => {
+  [clock, sent, reset] = [new ManualClock(), [], []];
+  own = { holds: false, isDraining: false, isRouted: false, connections: [] };
+  jest
+    .spyOn(os, 'networkInterfaces')
+    .mockImplementation(() => ({ eth0: own.holds ? [{ address: ADDRESS }] : [] }) as never);
+  floating = new FloatingAddress({
+    settings: { floatingAddress: ADDRESS, nodeId: 0 },
+    addresses: {
+      peers: [{ nodeId: 0 }, { nodeId: 1 }, { nodeId: 2 }] as never,
+      routeFloating: (isRouted) => void (own.isRouted = isRouted),
+    },
+    peers: { askOthers: async (_, note) => (sent.push(note as never), []) },
+    resets: () => ({
+      ...{ failure: '', attempts: 0, connectionsAt: () => own.connections },
+      closeAt: () => void (own.connections = []),
+      resetHalfOpen: async (_, all) => void reset.push(...all.map(({ remotePort }) => remotePort)),
+    }),
+    draining: () => own.isDraining,
+    onRouteChanged: () => undefined,
+    clock,
+    logger: silentLogger,
+  });
+  floating.start();
+});
+afterEach(() => {
+  floating.stop();
+  jest.restoreAllMocks();
+});
+
+function hear(nodeId: number, more: Partial<peerProto.NoteHolderRequest> = {}): void {
+  const note = {
+    nodeId,
+    address: ADDRESS,
+    holds: true,
+    isLeaving: false,
+    connections: [],
+    ...more,
+  };
+  void floating.peerHandlers().NoteHolder!.unary(note, null as never);
+}
+
+/** These other replicas hold the address meanwhile. */
+async function pass(seconds: number, ...holders: number[]): Promise<void> {
+  for (let i = 0; i < seconds; i++) {
+    for (const nodeId of holders) hear(nodeId);
+    await clock.advance(1_000);
+  }
+}
+
+const codes = (): string[] => floating.findings(true).map(({ code }) => code);
+
+test('routes name the address once it has a holder, and keep it while it moves', async () => {
+  await pass(5);
+  expect([own.isRouted, codes()]).toEqual([false, []]);
+  for (const [seconds, ...holders] of [[20, 1], [6], [20, 2], [6, 1, 2], [20, 1]]) {
+    await pass(seconds!, ...holders);
+    expect([own.isRouted, codes()]).toEqual([true, []]);
+  }
+  expect(floating.holderId).toBe(1);
+});
+
+test.each([
+  ['floating-address-unheld', []],
+  ['floating-address-duplicated', [1, 2]],
+])('with %s, routes return to the leader', async (code, holders) => {
+  await pass(2, 1);
+  await pass(15, ...holders);
+  expect([own.isRouted, floating.holderId, codes(), floating.findings(false)]).toEqual([
+    false,
+    null,
+    [code],
+    [],
+  ]);
+});
+
+test('a holder that is about to stop leaves the routes at once, without a finding', async () => {
+  own.holds = true;
+  await pass(15);
+  own.isDraining = true;
+  await clock.advance(400);
+  expect([own.isRouted, sent.at(-1)!.isLeaving]).toEqual([false, true]);
+  await pass(35);
+  expect(codes()).toEqual([]);
+});
+
+test('the next holder resets the connections of the last one, once', async () => {
+  hear(1, { connections: [connection(1), connection(0), connection(2)] });
+  hear(2, { address: '192.0.2.101', connections: [connection(3)] });
+  hear(7, { connections: [connection(4)] });
+  await pass(2);
+  expect(reset).toEqual([]);
+  own.holds = true;
+  await pass(5);
+  expect(reset).toEqual([1, 2]);
+  // After a partition, another holder gives the address up.
+  hear(2, { connections: [connection(5)] });
+  hear(2, { holds: false, connections: [connection(6)] });
+  expect(reset).toEqual([1, 2, 6]);
+});
+
+test('a holder reports a new connection soon, and closes its connections when it loses the address', async () => {
+  own.holds = true;
+  await pass(1);
+  own.connections = [connection(1)];
+  await clock.advance(400);
+  expect(sent.at(-1)).toMatchObject({ holds: true, connections: [connection(1)] });
+  own.holds = false;
+  await pass(3);
+  expect([sent.at(-1), own.connections]).toMatchObject([
+    { holds: false, connections: [connection(1)] },
+    [],
+  ]);
+});

@@ -1,0 +1,58 @@
+import { type TcpConnection } from '@raftmq/rpc';
+
+/** What a replica last said about the floating address. */
+export interface HolderNote {
+  readonly nodeId: number;
+  readonly holds: boolean;
+  /** It is about to stop. */
+  readonly isLeaving: boolean;
+  readonly connections: readonly TcpConnection[];
+}
+
+/** A holder repeats its note at this interval. */
+export const NOTE_INTERVAL_MS = 1_000;
+const SILENT_MS = 3 * NOTE_INTERVAL_MS;
+/** While the address moves, it has no holder or two. Routes must not change meanwhile. */
+export const MOVE_MS = 10_000;
+
+/** Which replicas hold the floating address, as one replica knows it. The caller passes the time. */
+export class Holders {
+  readonly #notes = new Map<number, HolderNote & { readonly atMs: number }>();
+  /** The last time at which there was exactly one holder. */
+  #singleAtMs = -Infinity;
+
+  note(note: HolderNote, nowMs: number): void {
+    this.#notes.set(note.nodeId, { ...note, atMs: nowMs });
+    if (this.ids(nowMs).length === 1) this.#singleAtMs = nowMs;
+  }
+
+  /** Ascending. */
+  ids(nowMs: number): number[] {
+    return this.#current(nowMs)
+      .map(({ nodeId }) => nodeId)
+      .sort((a, b) => a - b);
+  }
+
+  /** Whether the address has one holder, or is still moving to the next. */
+  isHeld(nowMs: number): boolean {
+    return nowMs - this.#singleAtMs < MOVE_MS;
+  }
+
+  /** Whether routes should name the address. Before a planned stop, clients leave it without an error. */
+  isRouted(nowMs: number): boolean {
+    return this.isHeld(nowMs) && !this.#current(nowMs).some(({ isLeaving }) => isLeaving);
+  }
+
+  /** Removes and returns the connections that other replicas had at the address. */
+  takeConnections(ownId: number): TcpConnection[] {
+    return [...this.#notes.values()].flatMap((note) => {
+      if (note.nodeId === ownId) return [];
+      this.#notes.set(note.nodeId, { ...note, connections: [] });
+      return note.connections;
+    });
+  }
+
+  #current(nowMs: number): HolderNote[] {
+    return [...this.#notes.values()].filter(({ holds, atMs }) => holds && nowMs - atMs < SILENT_MS);
+  }
+}

@@ -1,0 +1,193 @@
+/*
+ * Tells remoting clients at once that their connection is dead, with a TCP reset (ADR 0092). A
+ * consumer with pending pulls writes almost nothing, so it would otherwise wait for 30 s.
+ *
+ * Node.js can neither set SO_LINGER nor connect from a port on which it listens. This file has both
+ * workarounds. If one fails, the server still serves.
+ */
+
+import { spawn } from 'node:child_process';
+import { connect, type Server, type Socket } from 'node:net';
+import { setImmediate } from 'node:timers/promises';
+import { errorText, type Logger } from '@raftmq/base';
+
+/** A connection by its two ends. The server's IP address is known from the context. */
+export interface TcpConnection {
+  readonly localPort: number;
+  readonly remoteHost: string;
+  readonly remotePort: number;
+}
+
+/** What {@link ConnectionResets} needs from a listener. */
+export interface ListeningPorts {
+  /** By port. */
+  readonly servers: ReadonlyMap<number, Server>;
+  readonly sockets: ReadonlySet<Socket>;
+  /** Listens on a port whose server was closed. Does nothing after a shutdown. */
+  listenAgain(port: number): Promise<unknown>;
+  readonly logger: Logger;
+}
+
+/**
+ * `resetAndDestroy` sets SO_LINGER to 0, and closes only the child's copy of the descriptor. The
+ * option stays on the socket, and accepted sockets inherit it from their listener.
+ */
+const SET_LINGER = `for (let fd = 3; fd < Number(process.argv[1]); fd++)
+  new (require('node:net').Socket)({ fd, readable: false }).on('error', () => {}).resetAndDestroy()`;
+const CHILD_TIMEOUT_MS = 30_000;
+/** Sockets for one child process, and connects for one closing of a listener. */
+const BATCH = 512;
+/** Long enough for one retransmission of the SYN. */
+const CONNECT_MS = 2_500;
+const LISTEN_RETRY_MS = 100;
+/** These errors of a connect mean that no SYN was sent. */
+const NOT_SENT: ReadonlySet<string> = new Set(['EADDRINUSE', 'EACCES', 'EMFILE', 'ENFILE']);
+
+/** Resets the connections of some ports when this process ends, and those that another host has lost. */
+export class ConnectionResets {
+  /** Why the last attempt to use a workaround failed; '' if it succeeded. */
+  failure = '';
+  /** The connections of other hosts for which a reset was attempted. */
+  attempts = 0;
+  readonly #listener: ListeningPorts;
+  #ports: readonly number[] = [];
+  /** A child process keeps the listeners open, so no work overlaps another. */
+  #work = Promise.resolve();
+
+  constructor(listener: ListeningPorts) {
+    this.#listener = listener;
+  }
+
+  /** Whether closing this socket discards what its client has not yet received. */
+  covers({ localPort = 0 }: Socket): boolean {
+    return this.#ports.includes(localPort);
+  }
+
+  /** Makes the kernel reset the connections of these ports when they close. Never rejects. */
+  enable(ports: readonly number[]): Promise<void> {
+    this.#ports = ports;
+    return this.#run(() => this.#setLinger());
+  }
+
+  /** The open connections to one IP address of this host, at the enabled ports. */
+  connectionsAt(host: string): TcpConnection[] {
+    return this.#socketsAt(host).flatMap(({ localPort, remoteAddress, remotePort }) =>
+      remoteAddress === undefined
+        ? []
+        : { localPort: localPort!, remoteHost: unmapped(remoteAddress), remotePort: remotePort! },
+    );
+  }
+
+  /** Closes them, because this host no longer has the address. */
+  closeAt(host: string): void {
+    for (const socket of this.#socketsAt(host)) socket.destroy();
+  }
+
+  /**
+   * Resets connections that another host had at an IP address which is now here. Their clients get a
+   * SYN and respond for the old connection, which makes this kernel send the reset (RFC 9293, section
+   * 3.5.1). Never rejects.
+   */
+  resetHalfOpen(host: string, connections: readonly TcpConnection[]): Promise<void> {
+    return this.#run(async () => {
+      for (const port of this.#ports) {
+        const own = connections.filter(({ localPort }) => localPort === port);
+        for (let at = 0; at < own.length; at += BATCH)
+          await this.#connectFrom(host, port, own.slice(at, at + BATCH));
+      }
+      await this.#setLinger();
+    });
+  }
+
+  #run(step: () => Promise<void>): Promise<void> {
+    return (this.#work = this.#work.then(() => {
+      this.failure = '';
+      return step().catch((error: unknown) => this.#failed(error));
+    }));
+  }
+
+  #failed(error: unknown): void {
+    const failure = errorText(error);
+    if (this.failure === '')
+      this.#listener.logger.warn(
+        { error: failure },
+        'cannot reset connections; remoting consumers may pause for 30 s after a failure',
+      );
+    this.failure = failure;
+  }
+
+  #socketsAt(host: string): Socket[] {
+    return [...this.#listener.sockets].filter(
+      (socket) => this.covers(socket) && unmapped(socket.localAddress ?? '') === host,
+    );
+  }
+
+  /** The port is closed only within one turn of the event loop. */
+  async #connectFrom(
+    host: string,
+    port: number,
+    connections: readonly TcpConnection[],
+  ): Promise<void> {
+    const server = this.#listener.servers.get(port);
+    if (server?.listening !== true) return;
+    server.close();
+    const sockets = connections.map(({ remoteHost, remotePort }) => {
+      const socket = connect({
+        localAddress: host,
+        localPort: port,
+        host: remoteHost,
+        port: remotePort,
+      });
+      socket.on('error', (error: NodeJS.ErrnoException) => {
+        if (NOT_SENT.has(error.code ?? '')) this.#failed(error);
+      });
+      return socket.on('connect', () => socket.destroy()).unref();
+    });
+    this.attempts += sockets.length;
+    setTimeout(() => sockets.forEach((socket) => socket.destroy()), CONNECT_MS).unref();
+    // The sockets bind in the next tick.
+    await new Promise((resolve) => process.nextTick(resolve));
+    for (;;) {
+      try {
+        await this.#listener.listenAgain(port);
+        return await setImmediate();
+      } catch (error) {
+        this.#failed(error);
+        await new Promise((resolve) => setTimeout(resolve, LISTEN_RETRY_MS));
+      }
+    }
+  }
+
+  /** Sets the option on the listeners, and then on the sockets that were accepted without it. */
+  async #setLinger(): Promise<void> {
+    const { servers, sockets } = this.#listener;
+    await setLinger(this.#ports.flatMap((port) => servers.get(port) ?? []));
+    const accepted = [...sockets].filter((socket) => this.covers(socket));
+    for (let at = 0; at < accepted.length; at += BATCH)
+      await setLinger(accepted.slice(at, at + BATCH));
+  }
+}
+
+/** @throws if the child process cannot start, or fails */
+async function setLinger(owners: readonly (Server | Socket)[]): Promise<void> {
+  // A closed socket has no handle.
+  const descriptors = owners.flatMap(
+    (one) => (one as { _handle?: { fd: number } | null })._handle?.fd ?? [],
+  );
+  if (descriptors.length === 0) return;
+  const child = spawn(process.execPath, ['--eval', SET_LINGER, String(3 + descriptors.length)], {
+    // The first three would be made blocking.
+    stdio: ['ignore', 'ignore', 'ignore', ...descriptors],
+    env: { ...process.env, NODE_OPTIONS: '' },
+    timeout: CHILD_TIMEOUT_MS,
+  });
+  const end = await new Promise((resolve, reject) => {
+    child.on('error', reject).on('exit', (code, signal) => resolve(code ?? signal));
+  });
+  if (end !== 0) throw new Error(`the child process that sets SO_LINGER ended with ${String(end)}`);
+}
+
+/** A listener on `::` shows an IPv4 address with a prefix. */
+function unmapped(address: string): string {
+  return address.replace(/^::ffff:(?=\d+\.)/, '');
+}
