@@ -57,6 +57,8 @@ tests:
       - { series: 'raftmq_s3_failing{instance="a-0"}', values: 1x800 }
       - { series: 'raftmq_s3_missing_objects{instance="a-0"}', values: 1x800 }
       - { series: 'raftmq_clock_difference_ms{instance="a-0"}', values: -70000x800 }
+      - { series: 'raftmq_floating_address_held{broker_group="a",instance="a-0"}', values: 1x800 }
+      - { series: 'raftmq_floating_address_held{broker_group="a",instance="a-1"}', values: 1x800 }
       - {
           series: 'raftmq_raft_elections_by_all_total{broker_group="a",instance="a-0"}',
           values: 0+1x800,
@@ -64,7 +66,7 @@ tests:
     promql_expr_test:
       - expr: count(count by (alertname) (ALERTS{alertstate="firing"}))
         eval_time: 700m
-        exp_samples: [{ value: 41 }]
+        exp_samples: [{ value: 42 }]
   - name: a group that begins to fail most messages is reported within two minutes
     interval: 30s
     input_series:
@@ -151,6 +153,8 @@ tests:
       - { series: 'raftmq_s3_failing{instance="a-0"}', values: 0x800 }
       - { series: 'raftmq_s3_missing_objects{instance="a-0"}', values: 0x800 }
       - { series: 'raftmq_clock_difference_ms{instance="a-0"}', values: 20x800 }
+      - { series: 'raftmq_floating_address_held{broker_group="a",instance="a-0"}', values: 1x800 }
+      - { series: 'raftmq_floating_address_held{broker_group="a",instance="a-1"}', values: 0x800 }
     promql_expr_test:
       - expr: ALERTS
         eval_time: 700m

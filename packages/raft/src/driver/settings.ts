@@ -45,6 +45,7 @@ export const raftDriverSettings = subject('Replication and elections', {
     default: 1_000,
     min: 1,
     max: 10_000,
+    advanced: true,
     doc:
       'With brokerRole ASYNC, the maximum replication lag; sends wait while the majority ' +
       'is further behind. A leader failure loses at most this much time of messages.',

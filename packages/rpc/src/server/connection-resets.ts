@@ -178,7 +178,8 @@ async function setLinger(owners: readonly (Server | Socket)[]): Promise<void> {
   const child = spawn(process.execPath, ['--eval', SET_LINGER, String(3 + descriptors.length)], {
     // The first three would be made blocking.
     stdio: ['ignore', 'ignore', 'ignore', ...descriptors],
-    env: { ...process.env, NODE_OPTIONS: '' },
+    // NODE_OPTIONS could load an agent or open a debugger's port.
+    env: {},
     timeout: CHILD_TIMEOUT_MS,
   });
   const end = await new Promise((resolve, reject) => {

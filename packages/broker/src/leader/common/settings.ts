@@ -66,7 +66,6 @@ export const messagingSettings = {
       min: 1,
       max: 100_000,
       live: true,
-      advanced: true,
       doc:
         'Maximum waiting long polls per topic, consumer group and queue. Further receive calls ' +
         'fail with TOO_MANY_REQUESTS.',
