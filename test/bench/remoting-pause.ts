@@ -19,7 +19,7 @@ import { CHECKOUT } from '../checkout.js';
 import { QUICK_JVM } from '../conformance/harness/maven.js';
 import { TestRemotingClient } from '../harness/remoting-client.js';
 import { say } from '../say.js';
-import { Flow, flowClassPath, QUEUES } from '../soak/network/flow.js';
+import { Flow, flowClassPath, QUEUES, reportPauses } from '../soak/network/flow.js';
 import { FLOATING_ADDRESS, Installation } from '../soak/network/installation.js';
 import { Machine, runOnSwitch, SCRATCH, until, type Process } from '../soak/network/machines.js';
 import { install } from './peers/install.js';
@@ -185,12 +185,6 @@ const SETUPS: Readonly<Record<string, (name: string) => Promise<Setup>>> = {
   rocketmq: rocketMq,
 };
 
-function report(what: string, pausesMs: readonly number[]): void {
-  const seconds = pausesMs.map((ms) => Math.round(ms / 100) / 10).sort((a, b) => a - b);
-  const median = (seconds[(seconds.length - 1) >> 1]! + seconds[seconds.length >> 1]!) / 2;
-  say(`${what}: median ${median.toFixed(1)} s, longest ${seconds.at(-1)} s (${seconds.join(' ')})`);
-}
-
 async function measure(setupName: string, fault: string): Promise<void> {
   if (fault !== 'kill' && fault !== 'disappear')
     throw new Error(`--fault is "${fault}"; it must be kill or disappear`);
@@ -230,14 +224,7 @@ async function measure(setupName: string, fault: string): Promise<void> {
   }
   flow.stop();
   await setup.stop();
-  report(
-    `${name}, producers`,
-    pauses.map(({ producerMs }) => producerMs),
-  );
-  report(
-    `${name}, consumers`,
-    pauses.map(({ consumerMs }) => consumerMs),
-  );
+  reportPauses(name, pauses);
 }
 
 runOnSwitch(

@@ -3,6 +3,7 @@
 #
 #   cluster.sh up DIR             starts it; DIR/bin has kubectl and helm, and DIR/logs the logs
 #   cluster.sh load DIR ARCHIVE   imports an image archive on every node
+#   cluster.sh link DIR NODE up|down   connects a node such as node1 to the network, or disconnects it
 #   cluster.sh down DIR           stops it and deletes DIR
 #
 # It needs root, cgroup v1, micromamba and apt. The control plane and each node have their own
@@ -13,7 +14,7 @@ set -euo pipefail
 script=$(readlink -f "$0")
 tools=$(readlink -m "$script/../../../../.build/tools/kubernetes")
 debian=$tools/debian
-dir=$(readlink -m "${2:?usage: cluster.sh up|load|down DIR}")
+dir=$(readlink -m "${2:?usage: cluster.sh up|load|link|down DIR}")
 export PATH=$tools/wrappers:$tools/bin:$debian/usr/bin:$debian/usr/sbin:$PATH:/usr/sbin
 export KUBECONFIG=$dir/kubeconfig
 
@@ -263,6 +264,8 @@ load() {
   for pid in "${pids[@]}"; do wait "$pid"; done
 }
 
+link() { nsenter --net --target "$(<"$dir/pid")" ip link set "$1" "$2"; }
+
 down() {
   [[ -e $dir/tokens.csv ]] || return 0
   # All other processes are in this one's PID namespace, and exit with it.
@@ -274,6 +277,6 @@ down() {
 }
 
 case $1 in
-  up | load | down | run_control_plane | run_node) "$1" "${3:-}" ;;
+  up | load | link | down | run_control_plane | run_node) "$1" "${@:3}" ;;
   *) echo "unknown command $1" >&2 && exit 2 ;;
 esac

@@ -7,10 +7,12 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { TestCa } from '@raftmq/base/testing';
 import { type RaftGroupStatus } from '@raftmq/client';
 import { CHECKOUT } from '../../checkout.js';
+import { QUICK_JVM } from '../../conformance/harness/maven.js';
 import { toolEnv } from '../../tools.js';
 
 const CHART = join(CHECKOUT, 'deploy', 'helm', 'raftmq');
 const WAIT_MS = 600_000;
+const JAVA = ['java', '-Xmx128m', ...QUICK_JVM, '-cp', '/opt/classes:/opt/jars/*'];
 /** Dummy credentials. A restored cluster needs the same cluster secret as its backup. */
 const SECRETS = {
   auth: {
@@ -28,6 +30,8 @@ export interface Site {
   readonly clientsImage: string;
   /** For temporary files. */
   readonly directory: string;
+  /** Connects a node to the network, or disconnects it. Only the cluster of `cluster.sh` can. */
+  readonly setLink: (node: string, state: 'up' | 'down') => Promise<unknown>;
 }
 
 /** A StatefulSet or a pod. */
@@ -213,10 +217,13 @@ export class Installation {
   }
 
   startJava(intervalMs: number): Promise<void> {
-    return this.startPod('java', [
-      ...['java', '-Xmx128m', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1'],
-      ...['-cp', '/opt/classes:/opt/jars/*', 'Steady', 'orders', String(intervalMs)],
-    ]);
+    return this.startPod('java', [...JAVA, 'Steady', 'orders', String(intervalMs)]);
+  }
+
+  /** Starts `Flow.java` as the administrator, in the pod `flow`. */
+  startFlow(...args: string[]): Promise<void> {
+    const user = ['ACCESS_KEY=admin', `SECRET_KEY=${SECRETS.auth['admin-password']}`];
+    return this.startPod('flow', ['env', ...user, ...JAVA, 'Flow', ...args]);
   }
 
   /** The events of a client pod, optionally only those of one kind. */

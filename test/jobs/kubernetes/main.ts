@@ -133,8 +133,14 @@ async function start(): Promise<void> {
       );
   }
   for (const { archive } of images) await run('sh', ['-c', `${load} "$0"`, archive]);
-  const site = { directory, productImage: product.name, clientsImage: clients.name };
-  await runAll(site, positionals.length > 0 ? positionals : Object.keys(SCENARIOS));
+  const site: Site = {
+    directory,
+    productImage: product.name,
+    clientsImage: clients.name,
+    setLink: (node, state) => run('bash', [SCRIPT, 'link', cluster, node, state]),
+  };
+  const checks = Object.keys(SCENARIOS).filter((name) => !SCENARIOS[name]!.isMeasurement);
+  await runAll(site, positionals.length > 0 ? positionals : checks);
 }
 
 void start();

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { setTimeout as pause } from 'node:timers/promises';
 import { BUDGETS } from '../../budgets.js';
 import { say } from '../../say.js';
+import { FlowLog, QUEUES, reportPauses } from '../../soak/network/flow.js';
 import { verdict } from '../../soak/programs.js';
 import { Installation, run, until, type Site } from './installation.js';
 
@@ -13,6 +14,8 @@ export interface Scenario {
   readonly failsNoSend?: true;
   /** It uses only its own installations. */
   readonly isSeparate?: true;
+  /** It prints figures for the guides, and runs only when it is named. */
+  readonly isMeasurement?: true;
   readonly run: (main: Installation, site: Site) => Promise<void>;
 }
 
@@ -30,6 +33,13 @@ async function withCordon(at: Installation, pod: string, work: () => Promise<voi
   const node = await at.field(`pod/${pod}`, '.spec.nodeName');
   await at.kubectl('cordon', node);
   await work().finally(() => at.kubectl('uncordon', node));
+}
+
+/** The pod must share its PID namespace. */
+async function killPod(at: Installation, pod: string): Promise<void> {
+  // The container's end also ends this command.
+  await at.kubectl('exec', pod, '--', 'node', '-e', KILL_BROKER).catch(() => undefined);
+  await at.kubectl('delete', 'pod', pod, '--force', '--grace-period=0');
 }
 
 function isTerminating(at: Installation, pod: string): Promise<string> {
@@ -227,10 +237,7 @@ async function pauseMsWith(at: Installation, address: string): Promise<number> {
   let longestMs = 0;
   await withCordon(at, pod, async () => {
     const killedMs = Date.now();
-    const kill = ['exec', pod, '--', 'node', '-e', KILL_BROKER];
-    // The container's end also ends this command.
-    await at.kubectl(...kill).catch(() => undefined);
-    await at.kubectl('delete', 'pod', pod, '--force', '--grace-period=0');
+    await killPod(at, pod);
     const times = await until('the client has sent for longer than a route refresh', async () => {
       const all = (await at.events('java', 'sent')).map(({ atMs }) => atMs);
       return all.at(-1)! > killedMs + 40_000 ? all : null;
@@ -258,6 +265,56 @@ async function failover(_: Installation, site: Site): Promise<void> {
     100 * stableMs <= BUDGETS.stableAddressPausePercentMax * podsMs,
     `the Java client paused for ${stableMs} ms with the stable address, and ${podsMs} ms with the pods' addresses`,
   );
+}
+
+/** Measures how long Java producers and consumers pause when the leader's pod is killed, and when its node is lost. */
+async function pauses(_: Installation, site: Site): Promise<void> {
+  const topicsOf = (fault: string) => Array.from({ length: 10 }, (_, i) => `${fault}-${i}`);
+  await separately(site, 'pauses', async (at) => {
+    const values = 'namesrv.replicas=3,broker.extraPodSpec.shareProcessNamespace=true';
+    const provisioned = JSON.stringify(
+      ['killed-pod', 'lost-node'].flatMap(topicsOf).map((name) => ({ name, queues: QUEUES })),
+    );
+    await at.install(
+      SMALL,
+      `--set=${values}`,
+      `--set-json=provisioning.topics=${provisioned}`,
+      '--wait',
+    );
+    /** Waits until all clients send again, and have received what they had sent by then. */
+    const recovered = (topics: readonly string[]): Promise<FlowLog> => {
+      const nowMs = Date.now();
+      return until('all clients send and receive', async () => {
+        const log = new FlowLog((await at.kubectl('logs', 'flow')).split('\n'));
+        return topics.every((topic) => log.hasRecovered(topic, nowMs)) ? log : null;
+      });
+    };
+    const measure = async (
+      fault: string,
+      start: (pod: string, node: string) => Promise<unknown>,
+    ) => {
+      const topics = topicsOf(fault);
+      const pod = `raftmq-broker-a-${(await at.raft('broker-a')).leader}`;
+      const node = await at.field(`pod/${pod}`, '.spec.nodeName');
+      await withCordon(at, pod, async () => {
+        // The clients start on another node, evenly spread over the 30 s between two polls of the routes.
+        await at.startFlow('3000', '100', ...topics);
+        await recovered(topics).then(() => pause(5_000));
+        const fromMs = Date.now();
+        await start(pod, node);
+        await pause(3_000).then(() => recovered(topics));
+        const toMs = Date.now();
+        const log = await recovered(topics);
+        reportPauses(
+          `  ${fault}`,
+          topics.map((topic) => log.pauses(topic, fromMs, toMs)),
+        );
+      }).finally(() => site.setLink(node, 'up'));
+      await at.settle();
+    };
+    await measure('killed-pod', (pod) => killPod(at, pod));
+    await measure('lost-node', (_, node) => site.setLink(node, 'down'));
+  });
 }
 
 /** Five replicas do not fit on three nodes. The chart must get out of that without the API. */
@@ -318,6 +375,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   backup: { run: backup },
   mirror: { run: mirror },
   failover: { run: failover, isSeparate: true },
+  pauses: { run: pauses, isSeparate: true, isMeasurement: true },
   spread: { run: spread, isSeparate: true },
   'lost-majority': { run: lostMajority, isSeparate: true },
 };

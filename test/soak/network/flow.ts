@@ -1,6 +1,7 @@
 /* Runs `java-remoting/Flow.java`: remoting clients with their default settings. */
 import { QUICK_JVM } from '../../conformance/harness/maven.js';
 import { remotingClassPath } from '../../conformance/remoting/java.js';
+import { say } from '../../say.js';
 import { SCRATCH, type Machine, type Process } from './machines.js';
 
 export const flowClassPath = (): string => remotingClassPath('5.5.0');
@@ -24,33 +25,20 @@ export interface FlowOptions {
   readonly program?: string;
 }
 
-/** A producer and a push consumer for each topic. A consumer group has the name of its topic. */
-export class Flow {
-  readonly #process: Process;
+/** What the clients of `Flow.java` have printed. */
+export class FlowLog {
+  readonly #lines: readonly string[];
   /** By event and topic. */
   readonly #events = new Map<string, FlowEvent[]>();
   #linesRead = 0;
 
-  /** @param variables `NAMESRV_ADDR`, `ACCESS_KEY` and `SECRET_KEY` */
-  constructor(
-    machine: Machine,
-    variables: NodeJS.ProcessEnv,
-    topics: readonly string[],
-    { staggerMs = 0, sendIntervalMs = 100, program }: FlowOptions = {},
-  ) {
-    const java = ['java', '-Xmx384m', ...QUICK_JVM, `-Duser.home=${SCRATCH}/${machine.name}`];
-    const times = [staggerMs, sendIntervalMs].map((ms) => String(Math.round(ms)));
-    const command =
-      program === undefined ? [...java, '-cp', flowClassPath(), 'Flow', ...times] : [program];
-    this.#process = machine.start([...command, ...topics], variables);
-    this.#process.child.on('close', (code) => {
-      if (code !== null)
-        throw new Error(`Flow has exited:\n${this.#process.lines.slice(-30).join('\n')}`);
-    });
+  /** @param lines may grow */
+  constructor(lines: readonly string[]) {
+    this.#lines = lines;
   }
 
   events(event: 'sent' | 'failed' | 'received', topic: string): readonly FlowEvent[] {
-    const { lines } = this.#process;
+    const lines = this.#lines;
     for (; this.#linesRead < lines.length; this.#linesRead++) {
       const [atMs, kind, name, body = '', brokerGroup = ''] = lines[this.#linesRead]!.split(' ');
       const key = `${kind} ${name}`;
@@ -98,8 +86,46 @@ export class Flow {
       ({ atMs, body }) => atMs < beforeMs && !received.has(body),
     );
   }
+}
+
+/** A producer and a push consumer for each topic. A consumer group has the name of its topic. */
+export class Flow extends FlowLog {
+  readonly #process: Process;
+
+  /** @param variables `NAMESRV_ADDR`, `ACCESS_KEY` and `SECRET_KEY` */
+  constructor(
+    machine: Machine,
+    variables: NodeJS.ProcessEnv,
+    topics: readonly string[],
+    { staggerMs = 0, sendIntervalMs = 100, program }: FlowOptions = {},
+  ) {
+    const java = ['java', '-Xmx384m', ...QUICK_JVM, `-Duser.home=${SCRATCH}/${machine.name}`];
+    const times = [staggerMs, sendIntervalMs].map((ms) => String(Math.round(ms)));
+    const command =
+      program === undefined ? [...java, '-cp', flowClassPath(), 'Flow', ...times] : [program];
+    const started = machine.start([...command, ...topics], variables);
+    super(started.lines);
+    this.#process = started;
+    this.#process.child.on('close', (code) => {
+      if (code !== null)
+        throw new Error(`Flow has exited:\n${this.#process.lines.slice(-30).join('\n')}`);
+    });
+  }
 
   stop(): void {
     this.#process.child.kill('SIGKILL');
+  }
+}
+
+/** Prints the median and the longest pause of the producers and of the consumers, and each pause. */
+export function reportPauses(what: string, pauses: readonly ReturnType<FlowLog['pauses']>[]): void {
+  for (const side of ['producer', 'consumer'] as const) {
+    const seconds = pauses
+      .map((one) => Math.round(one[`${side}Ms`] / 100) / 10)
+      .sort((a, b) => a - b);
+    const median = (seconds[(seconds.length - 1) >> 1]! + seconds[seconds.length >> 1]!) / 2;
+    say(
+      `${what}, ${side}s: median ${median.toFixed(1)} s, longest ${seconds.at(-1)} s (${seconds.join(' ')})`,
+    );
   }
 }
