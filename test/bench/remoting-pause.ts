@@ -201,10 +201,13 @@ async function measure(setupName: string, fault: string): Promise<void> {
   });
   const recovered = async (): Promise<number> => {
     const nowMs = Date.now();
-    await until(
-      () => TOPICS.every((topic) => flow.hasRecovered(topic, nowMs)),
-      'all clients send and receive',
+    const late = () => TOPICS.find((topic) => !flow.hasRecovered(topic, nowMs));
+    const progress = setInterval(
+      () => say(`  waiting for ${flow.describe(late() ?? TOPICS[0]!)}`),
+      ROUTE_POLL_MS,
     );
+    await until(() => late() === undefined, 'all clients send and receive');
+    clearInterval(progress);
     return Date.now();
   };
   const pauses: { producerMs: number; consumerMs: number }[] = [];

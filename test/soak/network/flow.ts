@@ -79,6 +79,15 @@ export class FlowLog {
     return pauses;
   }
 
+  /** Says how far the clients of a topic are, for a wait that takes long. */
+  describe(topic: string): string {
+    const counts = (['sent', 'failed', 'received'] as const).map(
+      (event) => `${this.events(event, topic).length} ${event}`,
+    );
+    const failure = this.#lines.findLast((line) => line.includes(` failed ${topic} `));
+    return `${topic}: ${counts.join(', ')}${failure === undefined ? '' : `; last: ${failure}`}`;
+  }
+
   /** The messages that were acknowledged before this time, and have not been received. */
   missing(topic: string, beforeMs: number): FlowEvent[] {
     const received = new Set(this.events('received', topic).map(({ body }) => body));
