@@ -165,16 +165,20 @@ test.each([
   expect(await after(5_000)).toEqual(['U0+1']);
 });
 
-test('a closed segment that retention has begun to delete waits until most of it is dead', async () => {
-  for (const name of ['V', 'W']) await create(name);
-  await send('T'.repeat(19) + 'U'.repeat(18) + 'V'.repeat(3));
-  await log.roll();
-  await send('W'.repeat(20));
-  await purge('T');
-  expect(await after(5_000)).toEqual([]);
-  await purge('U');
-  expect(await after(5_000)).toEqual(['V0+3']);
-});
+test.each([0, 20])(
+  'a closed segment that retention has begun to delete waits until most of it is dead, after %i more commands',
+  async (commands) => {
+    for (const name of ['V', 'W']) await create(name);
+    for (let i = 0; i < commands; i++) await create(`empty-${i}`);
+    await send('T'.repeat(20) + 'U'.repeat(17) + 'V'.repeat(3));
+    await log.roll();
+    await send('W'.repeat(20));
+    await purge('T');
+    expect(await after(5_000)).toEqual([]);
+    await purge('U');
+    expect(await after(5_000)).toEqual(['V0+3']);
+  },
+);
 
 test('a recreated topic gets neither the messages nor the commands of the earlier one', async () => {
   await send('TTT');

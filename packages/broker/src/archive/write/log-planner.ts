@@ -128,7 +128,7 @@ export class LogPlanner {
       return null;
     if (atMs - this.#sampled.atMs < limits.sampleIntervalMs) return null;
     const strideBytes = (endPosition - fromPosition) / SAMPLES;
-    let [dead, deadEnd, leadingDead] = [0, 0, 0];
+    let [dead, live, deadEnd, leadingDead] = [0, 0, 0, 0];
     // All samples can be in one large entry, so each search continues at the previous record.
     let recordPosition = 0;
     for (let taken = 1; taken <= SAMPLES; taken++) {
@@ -137,17 +137,22 @@ export class LogPlanner {
       const at = recordStartAt(entry, position - entry.position, recordPosition - entry.position);
       if (at === null) continue;
       recordPosition = entry.position + at;
-      if (!isArchivable(entry, at) || selectRecord(entry, at, topics)) continue;
+      // A command is neither live nor dead.
+      if (!isArchivable(entry, at)) continue;
+      if (selectRecord(entry, at, topics)) {
+        live++;
+        continue;
+      }
       if (++dead >= taken * DEAD_FRACTION && dead * strideBytes >= limits.minJobBytes)
         deadEnd = fromPosition + Math.floor(taken * strideBytes);
-      if (dead === taken) leadingDead = dead;
+      if (live === 0) leadingDead = dead;
     }
     this.#sampled = { version, atMs };
     if (deadEnd === 0) return null;
     // Only the deletion of a whole segment frees space.
     let end = Math.min(endPosition, log.segmentsIn(deadEnd - 1, deadEnd)[0]!.end);
     if (dead * strideBytes < (end - fromPosition) * DEAD_FRACTION) end = deadEnd;
-    if (dead === leadingDead && dead < SAMPLES && !isDiskShort)
+    if (dead === leadingDead && live > 0 && !isDiskShort)
       end = Math.min(end, this.#endOfExpired(deadEnd - Math.ceil(strideBytes / 2)));
     if (end <= fromPosition) return null;
     // What follows a dead part is sampled again, more densely.
