@@ -41,7 +41,15 @@ test('handlers of decoded messages get camelCase keys, numbers and defaults', as
   expect(seen).toEqual([{ topic: '' }]);
   expect(response).toEqual({
     brokerGroups: [
-      { cluster: '', brokerGroup: 'g', term: 2 ** 40, leaderId: -1, replicas: [], topic: null },
+      {
+        cluster: '',
+        brokerGroup: 'g',
+        term: 2 ** 40,
+        leaderId: -1,
+        replicas: [],
+        topic: null,
+        floatingAddress: '',
+      },
     ],
   });
 });

@@ -78,6 +78,7 @@ beforeEach(async () => {
     archiveSync: { condition: '', copies: { checkTarget: (target: number | null) => target } },
     faults: { condition: '' },
     isDiskHanging: () => false,
+    floating: { held: '' },
     driver: {
       status: () => ({
         role: 'leader',

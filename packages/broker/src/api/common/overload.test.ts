@@ -123,6 +123,17 @@ test('one client whose sends stay late is refused in the end', () => {
   expect(run(30_000, 40, burst(200_000, SEND_TIMEOUT_MS)).refused).toBeGreaterThan(0);
 });
 
+test.each([
+  ['an overload at a busy broker', 0, true],
+  ['no overload after a stall of the process', 2_500, false],
+])('late sends of many clients at once are %s', (_, stallMs, isRefused) => {
+  offer(200);
+  run(1_000, 5, () => offer(5));
+  nowMs += stallMs;
+  const late = { waitedMs: 2_500, sizeBytes: 100 };
+  expect(offer(64, late) > 0).toBe(isRefused);
+});
+
 test('one-way sends are never refused, and wait while memory is short', () => {
   const step = burst(200_000, Infinity);
   lacksMemory = true;

@@ -370,7 +370,9 @@ export class Overload {
     const late = this.#late;
     if (nowMs - late.atMs > STALL_MS) {
       late.peers.clear();
-      late.sinceMs = nowMs;
+      // At a busy broker, this send has waited behind others, and not for the end of a stall.
+      const isBusy = !this.#isFew && nowMs - this.#own.progressAtMs <= STALL_MS;
+      late.sinceMs = isBusy ? nowMs - STALL_MS : nowMs;
     }
     late.atMs = nowMs;
     return (nowMs - late.sinceMs) * late.peers.add(peer).size > BURST_MS;

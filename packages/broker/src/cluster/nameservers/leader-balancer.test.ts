@@ -73,41 +73,48 @@ test.each<[string, Partial<PeerStatus>, number[], number[]]>([
   expect(transferCandidates(status, 10)).toEqual(expected);
 });
 
-test.each<[(string | null)[], number[]]>([
-  [['', ''], [1]],
-  [['damaged', ''], [2]],
-  [['rebuilding', null], []],
-])('with followers whose storage is %j, leadership moves to %j', async (conditions, expected) => {
-  const clock = new ManualClock();
-  const targets: number[] = [];
-  const own = { cluster: 'c', brokerGroup: 'a' };
-  const current = { state: 'replicate', recovery: 'none', matchIndex: 100, contactMs: 0 };
-  const balancer = new LeaderBalancer({
-    settings: { ...own, nodeId: 0, leaderBalanceIntervalMs: 1_000, maxReadyLagEntries: 10 },
-    driver: {
-      status: () => ({
-        writable: targets.length === 0,
-        peers: [1, 2].map((id) => ({ id, ...current })),
-        members: ALL.map((id) => ({ id, voter: true })),
-        peersConnected: [1, 2],
-        commitIndex: 100,
-      }),
-      transferLeadership: (target: number) => Promise.resolve(void targets.push(target)),
-    },
-    cluster: () =>
-      Promise.resolve([
-        { ...own, ...group(0, 'a1', 'b1', 'c1') },
-        { ...own, brokerGroup: 'b', ...group(0, 'a1') },
-      ]),
-    statusOf: (id: number) =>
-      Promise.resolve(
-        conditions[id - 1] === null ? null : { storageCondition: conditions[id - 1] },
-      ),
-    clock,
-    logger: silentLogger,
-  } as unknown as LeaderBalancerOptions);
-  balancer.task.start();
-  await clock.advance(5_000);
-  balancer.task.stop();
-  expect(targets).toEqual(expected);
-});
+test.each<[(string | null)[], number | null, number[]]>([
+  [['', ''], null, [1]],
+  [['damaged', ''], null, [2]],
+  [['rebuilding', null], null, []],
+  [['', ''], 2, [2]],
+  [['', ''], 0, []],
+  [['', 'damaged'], 2, []],
+])(
+  'with followers whose storage is %j and the holder %j, leadership moves to %j',
+  async (conditions, holderId, expected) => {
+    const clock = new ManualClock();
+    const targets: number[] = [];
+    const own = { cluster: 'c', brokerGroup: 'a' };
+    const current = { state: 'replicate', recovery: 'none', matchIndex: 100, contactMs: 0 };
+    const balancer = new LeaderBalancer({
+      settings: { ...own, nodeId: 0, leaderBalanceIntervalMs: 1_000, maxReadyLagEntries: 10 },
+      driver: {
+        status: () => ({
+          writable: targets.length === 0,
+          peers: [1, 2].map((id) => ({ id, ...current })),
+          members: ALL.map((id) => ({ id, voter: true })),
+          peersConnected: [1, 2],
+          commitIndex: 100,
+        }),
+        transferLeadership: (target: number) => Promise.resolve(void targets.push(target)),
+      },
+      cluster: () =>
+        Promise.resolve([
+          { ...own, ...group(0, 'a1', 'b1', 'c1') },
+          { ...own, brokerGroup: 'b', ...group(0, 'a1') },
+        ]),
+      statusOf: (id: number) =>
+        Promise.resolve(
+          conditions[id - 1] === null ? null : { storageCondition: conditions[id - 1] },
+        ),
+      holderId: () => holderId,
+      clock,
+      logger: silentLogger,
+    } as unknown as LeaderBalancerOptions);
+    balancer.task.start();
+    await clock.advance(5_000);
+    balancer.task.stop();
+    expect(targets).toEqual(expected);
+  },
+);

@@ -70,6 +70,7 @@ beforeEach(async () => {
     raftAddress: '',
     internalAddress: '',
     internalRemotingAddress: '',
+    floatingAddress: '',
     term: 3,
     leaderId: -1,
     topicsVersion: 7,
