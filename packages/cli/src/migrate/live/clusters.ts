@@ -67,6 +67,9 @@ export interface Survey {
   readonly isWanted: IsWanted;
 }
 
+/** Longer than the default, because both clusters often share their hosts during a migration. */
+const ADMIN_TIMEOUT_MS = 10_000;
+
 /** The connections of one command to both clusters. */
 export class Clusters {
   readonly admin: AdminClient;
@@ -77,7 +80,7 @@ export class Clusters {
 
   constructor(options: ClustersOptions) {
     this.#options = options;
-    this.admin = new AdminClient(options.raftMq);
+    this.admin = new AdminClient({ requestTimeoutMs: ADMIN_TIMEOUT_MS, ...options.raftMq });
     this.oldClient = new RemotingClient(options.old);
     this.#client = new RemotingClient(options.raftMq);
   }
