@@ -5,6 +5,7 @@ import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
 import org.apache.rocketmq.client.consumer.listener.*;
 import org.apache.rocketmq.client.consumer.rebalance.AllocateMessageQueueAveragely;
 import org.apache.rocketmq.client.producer.*;
+import org.apache.rocketmq.common.consumer.ConsumeFromWhere;
 import org.apache.rocketmq.common.message.Message;
 import org.apache.rocketmq.common.message.MessageExt;
 
@@ -34,6 +35,8 @@ public class Flow {
     for (int attempt = 1; ; attempt++) {
       DefaultMQPushConsumer consumer = new DefaultMQPushConsumer(topic, user, new AllocateMessageQueueAveragely());
       consumer.subscribe(topic, "*");
+      // The producer may send before the consumer has its queues.
+      consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
       if (topic.equals("ordered")) {
         consumer.registerMessageListener((MessageListenerOrderly) (messages, context) -> received(messages, ConsumeOrderlyStatus.SUCCESS));
       } else {
