@@ -134,6 +134,16 @@ test.each([
   expect(offer(64, late) > 0).toBe(isRefused);
 });
 
+test('a backlog of many clients is an overload as soon as one of its sends is late', () => {
+  expect(run(2_000, 5, () => offer(5, { waitedMs: 1_000 })).refused).toBe(0);
+  expect(offer(1, { waitedMs: 2_500 })).toBe(1);
+});
+
+test('clients that send little do not turn the burst of another into an overload', () => {
+  const late = { peer: 'client:1', waitedMs: 5_000 };
+  expect(run(10_000, 5, () => offer(1, { waitedMs: 50 }) + offer(4, late)).refused).toBe(0);
+});
+
 test('one-way sends are never refused, and wait while memory is short', () => {
   const step = burst(200_000, Infinity);
   lacksMemory = true;

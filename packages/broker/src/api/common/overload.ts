@@ -31,7 +31,7 @@ import { type ClientConnection, type EarlyDecision } from '@raftmq/rpc';
 export const SEND_TIMEOUT_MS = 3_000;
 /** A send is late if it waits for this fraction of its timeout. */
 const LATE_FRACTION = 2 / 3;
-/** Sends can be late for this long, divided by the number of their connections, without refusals. */
+/** A backlog can last for this long, divided by the number of its connections, without refusals. */
 const BURST_MS = 20_000;
 /** The limit on the wait during an overload. */
 const OVERLOAD_WAIT_MS = 750;
@@ -141,8 +141,8 @@ export class Overload {
   #windowSinceMs = 0;
   /** Since when more than a few sends have been in flight, without a stall. */
   #queuedSinceMs = Infinity;
-  /** The late sends that have followed each other closely. */
-  readonly #late = { peers: new Set<string>(), sinceMs: 0, atMs: -Infinity };
+  /** The sends that were late or long unread, and have followed each other closely. */
+  readonly #backlog = { peers: new Set<string>(), sinceMs: 0, atMs: -Infinity, isLate: false };
   /** The last refusal for any lack of capacity, here or at the leader. */
   #limitedAtMs = -Infinity;
   #refusedAtMs = -Infinity;
@@ -356,26 +356,33 @@ export class Overload {
     if (this.#hasLimited(nowMs)) {
       if (Math.max(unreadMs, queueMs) <= OVERLOAD_WAIT_MS) return false;
       if (unreadMs <= lateMs(timeoutMs) && this.#isLightUser(user)) return false;
-    } else if (waitMs <= lateMs(timeoutMs) || !this.#isLasting(peer, nowMs)) return false;
+    } else {
+      const isLate = waitMs > lateMs(timeoutMs);
+      // Connections take turns, so one that sends little has no part in the backlog of another.
+      if (!isLate && unreadMs <= EARLY_WAIT_MS) return false;
+      if (!this.#isLasting(peer, isLate, nowMs)) return false;
+    }
     this.#countRefusals(1, nowMs, waitMs);
     return true;
   }
 
   /**
-   * Counts a late send. The broker sees the end of a burst only when it has read all of it. So it
-   * waits long if that concerns one client, which may have a long timeout, and briefly if many.
-   * @returns whether late sends are now a lasting overload
+   * Counts a send of a backlog. The broker sees the end of a burst only when it has read all of it.
+   * So it waits long if that concerns one client, which may have a long timeout, and briefly if many.
+   * @returns whether the backlog is now a lasting overload
    */
-  #isLasting(peer: string, nowMs: number): boolean {
-    const late = this.#late;
-    if (nowMs - late.atMs > STALL_MS) {
-      late.peers.clear();
-      // At a busy broker, this send has waited behind others, and not for the end of a stall.
-      const isBusy = !this.#isFew && nowMs - this.#own.progressAtMs <= STALL_MS;
-      late.sinceMs = isBusy ? nowMs - STALL_MS : nowMs;
+  #isLasting(peer: string, isLate: boolean, nowMs: number): boolean {
+    const backlog = this.#backlog;
+    if (nowMs - backlog.atMs > STALL_MS) {
+      backlog.peers.clear();
+      backlog.isLate = false;
+      // Unless the broker has stalled, this send has waited behind others.
+      backlog.sinceMs = nowMs - this.#own.progressAtMs > STALL_MS ? nowMs : nowMs - EARLY_WAIT_MS;
     }
-    late.atMs = nowMs;
-    return (nowMs - late.sinceMs) * late.peers.add(peer).size > BURST_MS;
+    backlog.atMs = nowMs;
+    backlog.isLate ||= isLate;
+    backlog.peers.add(peer);
+    return backlog.isLate && (nowMs - backlog.sinceMs) * backlog.peers.size > BURST_MS;
   }
 
   /** How long the sends in flight will take; 0 if they are few, or if that is unknown. */
