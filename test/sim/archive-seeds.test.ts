@@ -38,6 +38,10 @@ it('a producer recalls an unconfirmed message that a promotion has lost', async 
   await expectClean('archive', 798865420);
 });
 
+it('seed 799873609: the master has the only intact copy of an entry when it is due to fail', async () => {
+  await expectClean('archive', 799873609);
+});
+
 it('a seed of the archive repeats exactly', async () => {
   const { hash } = await expectClean('archive', 0);
   expect((await expectClean('archive', 0)).hash).toBe(hash);
