@@ -555,7 +555,7 @@ const REMOTING: Partial<Record<RequestName, RequestRows>> = {
       brokerPermission: [refuses(2)],
       traceTopicEnable: [refuses(false)],
       enableLmq: [accepts(false), refuses(true)],
-      brokerIP1: [refuses('192.0.2.1')],
+      brokerIP1: [refuses('0.0.0.0')],
       diskMaxUsedSpaceRatio: [applies(77, setting('diskMaxUsedSpaceRatio', '77'))],
     },
   },
