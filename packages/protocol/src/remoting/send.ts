@@ -33,7 +33,7 @@ export interface SendHeader {
 
 /** The region of every broker. Clients record message traces only if a response names one. */
 export const REGION = 'DefaultRegion';
-/** Starts the ID of a message that its producer sent without one. No client's IDs start like this. */
+/** Starts the ID of a message that its producer sent in a batch without one. No client's IDs start like this. */
 export const GENERATED_ID_PREFIX = 'FFFFFFFFFFFF';
 
 /** The queue that the producer chose; undefined if any queue will do. */
@@ -282,13 +282,14 @@ function keysOf(properties: SendPart['properties']): string[] {
  */
 export function remotingMessage(
   { flag, body, properties }: SendPart,
-  header: Pick<SendHeader, 'sysFlag' | 'bornTimestampMs' | 'retries'>,
+  header: Pick<SendHeader, 'sysFlag' | 'bornTimestampMs' | 'retries' | 'isBatch'>,
   bornHost: string,
   seed: string,
 ): PublishMessage & { readonly userProperties: string[] } {
+  const prefix = header.isBatch ? GENERATED_ID_PREFIX : '';
   const messageId =
     properties.get(propertyName.UNIQ_KEY) ??
-    GENERATED_ID_PREFIX + hash('md5', seed, 'hex').slice(GENERATED_ID_PREFIX.length).toUpperCase();
+    prefix + hash('md5', seed, 'hex').slice(prefix.length).toUpperCase();
   if (Buffer.byteLength(messageId) > protocolLimits.messageIdSizeBytesMax)
     throw new MqError(
       'ILLEGAL_MESSAGE_ID',
