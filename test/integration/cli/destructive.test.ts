@@ -15,6 +15,7 @@ const DESTRUCTIVE: Readonly<Record<string, readonly [args: string, shown: string
   'topic retention': ['orders --age 1s', `up to ${UNCONSUMED}`],
   'group delete': ['billing', 'unconsumed messages: 3'],
   'consumer reset': ['--group billing --topic orders --to end', '3 unconsumed messages'],
+  'consumer delete-offsets': ['--group billing --topic orders', '3 unconsumed messages'],
   'delayed recall': ['$DELAYED', 'a message of topic later'],
   'transaction rollback': ['$OPEN', 'its message of topic payments'],
   'dlq discard': ['mailer --all', '1 dead letter of group mailer'],
@@ -22,6 +23,7 @@ const DESTRUCTIVE: Readonly<Record<string, readonly [args: string, shown: string
   'config set': ['retentionMs 1m', `up to ${UNCONSUMED}`],
   'config unset': ['retentionMs', `up to ${UNCONSUMED}`],
   'user delete': ['alice', 'its password and its ACL'],
+  'cluster drain': ['broker-a', 'sends fail until you resume'],
   'cluster forget': ['broker-b', 'all messages that it stores'],
   'cluster decommission': [
     'broker-a --abandon backlog',
@@ -51,6 +53,7 @@ const HARMLESS = [
   // They add something, or change a setting.
   'context set', 'context use', 'context delete', 'init', 'init add', 'init replace', 'init renew', 'topic create', 'message send', 'message verify',
   'transaction resume', 'transaction commit', 'group create', 'group update', 'dlq resend', 'cluster upgrade', 'cluster join',
+  'cluster resume',
   'raft transfer', 'raft scrub', 'raft add', 'user create', 'user password', 'user update',
   'user enable', 'user disable', 'user keys', 'acl grant', 'acl deny', 'acl revoke', 'acl import', 'quota set', 'quota delete',
   // Servers, clients and jobs, which run unattended. The values of the Helm chart confirm its steps.

@@ -52,6 +52,8 @@ export const CHINESE_DESCRIPTIONS: Readonly<Record<string, string>> = {
   namesrvAddr: '要注册到的 NameServer（host:port）。留空时，客户端须直接使用 Broker 地址。',
   defaultMessageRequestMode:
     'clientRebalance=false 的 Remoting Push 消费者的消费模式：PULL 将每个队列分配给一个消费者，POP 共享所有队列。',
+  remotingSendTimeoutMs:
+    'Remoting 生产者等待发送结果的时长，即它们的 sendMsgTimeout。值越大，Broker 在拒绝之前可吸收的突发越长。',
   maxRemotingPullMessages:
     '一次 Remoting 拉取最多返回的消息数。与消费者的 pullBatchSize 一起调大可提高吞吐量。',
   slaveReadEnable: '让严重落后的 Remoting 消费者从 Follower 或从节点读取消息。',
