@@ -10,6 +10,7 @@ import {
   storedPhysicalOffset,
   propertiesLengthAt,
 } from '../stored/stored-fields.js';
+import { sealStoredMessage } from '../stored/record-checksum.js';
 import { recordOfDelivery } from '../stored/stored-copy.js';
 import { GENERATED_ID_PREFIX, REGION } from './send.js';
 
@@ -42,7 +43,10 @@ export function consumerRecord(record: Buffer): Buffer {
   // Of two properties with one name, clients take the last.
   if (hasGeneratedId(record))
     added += propertyName.UNIQ_KEY + NAME_END + shownMessageId(record) + VALUE_END;
-  return added === '' ? record : (recordOfDelivery(record, added) ?? record);
+  const copy = added === '' ? null : recordOfDelivery(record, added);
+  if (copy === null) return record;
+  sealStoredMessage(copy, 0);
+  return copy;
 }
 
 /** The ID is the first property of a record that got one from the broker. */
