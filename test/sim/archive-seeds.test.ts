@@ -38,7 +38,7 @@ it('a producer recalls an unconfirmed message that a promotion has lost', async 
   await expectClean('archive', 798865420);
 });
 
-it('seed 799873609: the master has the only intact copy of an entry when it is due to fail', async () => {
+it('a promoted slave has a damaged entry that only files from before a merge cover', async () => {
   await expectClean('archive', 799873609);
 });
 

@@ -5,7 +5,7 @@ import { type ArchiveCatalog } from '@raftmq/broker-store';
 import { type PeerStatus } from '@raftmq/raft';
 import { lastCleanupPercent, spareLogPercent } from '../leader/retention/disk-levels.js';
 import { type ExpectedFiles } from './fetch/expected-files.js';
-import { isCovered } from './fetch/inventory.js';
+import { isCovered, lackedFiles, overlaps } from './fetch/inventory.js';
 import { usedPercent, type SyncContext } from './fetch/options.js';
 import { laterCatalog } from './later-catalog.js';
 import { segmentLimitBytes } from './segments.js';
@@ -117,8 +117,12 @@ export class HoldingsReader {
     if (silentPeers === null) return false;
     const { catalog } = state.tables.archive;
     if (isCovered(archive, catalog, first)) return true;
+    if (!this.blocksOnlyVoter) return false;
     const { endPosition } = this.laterCatalog ?? catalog;
-    return silentPeers.length === 0 && first.endPosition <= endPosition && this.blocksOnlyVoter;
+    if (silentPeers.length === 0) return first.endPosition <= endPosition;
+    // Older files are enough for a promotion, so they must not leave the replica waiting for the old master.
+    const lacked = lackedFiles(this.#context).filter(({ file }) => overlaps([first], file));
+    return first.endPosition <= catalog.endPosition && lacked.every(({ isReadable }) => isReadable);
   }
 
   /** Whether the group has no leader for as long as this log has damage. */
