@@ -28,17 +28,22 @@ type Services = Pick<ApiServices, 'messaging' | 'nameservers'>;
 /**
  * The effects of a drain, whether or not this broker group is drained. Another broker group counts
  * only if a NameServer knows its leader.
+ * @param assumesLeaders whether the other broker groups count if no NameServer responds
  */
-export async function drainEffects({ messaging, nameservers }: Services): Promise<DrainEffects> {
+export async function drainEffects(
+  { messaging, nameservers }: Services,
+  assumesLeaders = false,
+): Promise<DrainEffects> {
   const { metadata } = messaging;
-  const routes = (await nameservers?.cluster().catch(() => [])) ?? [];
+  const routes = (await nameservers?.cluster().catch(() => null)) ?? null;
+  const hasLeader = (name: string): boolean =>
+    routes?.some(({ brokerGroup, leaderId }) => brokerGroup === name && leaderId >= 0) ??
+    assumesLeaders;
   const others = metadata
     .brokerGroups()
     .map(({ name }) => name)
     .filter((name) => name !== messaging.cluster.table.brokerGroup)
-    .filter((name) =>
-      routes.some(({ brokerGroup, leaderId }) => brokerGroup === name && leaderId >= 0),
-    )
+    .filter(hasLeader)
     .filter((name) => metadata.brokerGroupState(name) === 'active' && !metadata.isDrained(name));
   const effects = { orderedTopics: [] as string[], unwritableTopics: [] as string[] };
   for (const topic of metadata.topics()) {
@@ -85,7 +90,8 @@ export async function drainFindings(services: Services): Promise<HealthFinding[]
   const { table } = services.messaging.cluster;
   const { brokerGroup } = table;
   if (!isDrainedIn(table, brokerGroup)) return [];
-  const { unwritableTopics: topics } = await drainEffects(services);
+  // A NameServer that does not respond has its own finding.
+  const { unwritableTopics: topics } = await drainEffects(services, true);
   if (topics.length === 0) return [];
   return [
     finding(
