@@ -5,8 +5,6 @@ import { BoundedMap, within, type Clock, type HostPort } from '@raftmq/base';
 const NAMES_MAX = 1_024;
 const CACHE_MS = 30_000;
 const WAIT_MS = 500;
-/** Each lookup occupies a thread that disk operations share, and clients choose the names. */
-const LOOKUPS_MAX = 1;
 
 /** Caches the IP addresses that host names have for this broker. */
 export class HostNames {
@@ -14,7 +12,8 @@ export class HostNames {
   readonly #known = new BoundedMap<string, { addresses: readonly string[]; atMs: number }>(
     NAMES_MAX,
   );
-  readonly #lookups = new Map<string, Promise<void>>();
+  /** One at a time: it occupies a thread that disk operations share, and clients choose the names. */
+  #lookup: Promise<void> | null = null;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -40,8 +39,7 @@ export class HostNames {
     while (clock.monotonicMs() - (this.#known.get(name)?.atMs ?? -Infinity) > CACHE_MS) {
       const leftMs = endMs - clock.monotonicMs();
       if (leftMs <= 0) return;
-      if (this.#lookups.size < LOOKUPS_MAX) this.#lookups.set(name, this.#lookUp(name));
-      await within(clock, leftMs, Promise.race(this.#lookups.values()));
+      await within(clock, leftMs, (this.#lookup ??= this.#lookUp(name)));
     }
   }
 
@@ -51,6 +49,6 @@ export class HostNames {
       () => this.#known.get(name)?.addresses ?? [],
     );
     this.#known.set(name, { addresses, atMs: this.#clock.monotonicMs() });
-    this.#lookups.delete(name);
+    this.#lookup = null;
   }
 }
