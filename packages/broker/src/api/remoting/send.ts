@@ -146,9 +146,9 @@ function storeLarge(
   call: Call,
   header: SendHeader,
 ): Promise<FrameContent> {
-  const { caller, connectionId, deadlineMs, request } = call;
-  const signal = (request.flag & frameFlag.ONE_WAY) === 0 ? call.signal : null;
-  const batch = { sender: caller.userName ?? connectionId, deadlineMs, signal };
+  const isOneWay = (call.request.flag & frameFlag.ONE_WAY) !== 0;
+  const { deadlineMs, signal } = isOneWay ? { deadlineMs: Infinity, signal: null } : call;
+  const batch = { sender: call.caller.userName ?? call.connectionId, deadlineMs, signal };
   return services.largeSends.alone(batch, () => storeMessages(services, call, header));
 }
 

@@ -36,7 +36,7 @@ export interface ApiCall {
   readonly context: CallContext;
   /** The wire number of the client's type, if the leader needs it and this replica knows it. */
   readonly clientType?: number;
-  /** Its client cannot try again, so it waits for a leader until its deadline. */
+  /** Its client cannot try again, so it waits until this broker group has a leader. */
   readonly isOneWay?: boolean;
   /** Recognizes a refusal at a limit, in a response that has no gRPC status. */
   readonly isBusy?: ((response: Buffer) => boolean) | undefined;

@@ -78,6 +78,8 @@ const DEADLINE_MARGIN_MS = 50;
 const RETRY_PAUSE_MS = 50;
 const QUICK_PAUSE_MS = 10;
 const QUICK_RETRIES = 5;
+/** A one-way send has no deadline, but each attempt to forward it needs one. */
+const ONE_WAY_ATTEMPT_MS = 30_000;
 /** How long a deposed leader may still respond; what it has committed remains valid. */
 const OLD_LEADER_GRACE_MS = 250;
 /** A dead machine sends no error, and other broker groups do not announce a new leader to us. */
@@ -305,9 +307,13 @@ export class Forwarder {
     const leftMs = Math.max(0, call.deadlineMs - clock.wallMs() - DEADLINE_MARGIN_MS);
     const startMs = clock.monotonicMs();
     const holdMs = call.isOneWay === true ? Infinity : settings.forwardHoldMs;
-    const untilMs = Math.min((failed?.atMs ?? startMs) + holdMs, startMs + leftMs);
+    // Another broker group may be gone for good, and its sends would then keep their share forever.
+    const isEndless = call.isOneWay === true && held.group === this.#options.ownGroup;
+    const endMs = Math.min((failed?.atMs ?? startMs) + holdMs, startMs + leftMs);
+    const untilMs = isEndless ? Infinity : endMs;
     for (let attempt = 0; ; attempt++) {
       if (attempt > 0) this.counts.retries++;
+      if (isEndless) Object.assign(call, { deadlineMs: clock.wallMs() + ONE_WAY_ATTEMPT_MS });
       const failedAttempt = attempt === 0 ? failed : undefined;
       const { term, leaderId } = failedAttempt?.role ?? messaging.role;
       const mayTry = attempt === 0 ? failed === undefined : this.#isStillAuthorized(held);
