@@ -51,6 +51,8 @@ export interface ClientConnection {
    * Call it before the handler's first `await`. The first call starts the measurement.
    */
   waitedMs?(): number;
+  /** How many other connections of the server have requests that have waited longer to be read. */
+  connectionsBehind?(waitedMs: number): number;
   /**
    * Lets the connection's further requests wait while `mustWait` returns true, which the server
    * polls. It replaces an earlier condition. Their wait counts in {@link waitedMs}.

@@ -3,7 +3,14 @@ import { Duplex } from 'node:stream';
 import { setImmediate } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { pauseReads } from './paused-reads.js';
-import { decideEarly, ReadAhead, readQueueOf, waitedMs, waitWhile } from './read-ahead.js';
+import {
+  connectionsBehind,
+  decideEarly,
+  ReadAhead,
+  readQueueOf,
+  waitedMs,
+  waitWhile,
+} from './read-ahead.js';
 import { readingTurn } from './reading-turn.js';
 
 const KIB = 1024;
@@ -180,4 +187,17 @@ test('a waiting connection that breaks frees its memory', async () => {
   socket.destroy();
   await drained(all);
   expect(pieces).toEqual([]);
+});
+
+test('connections count as behind by the age of their oldest bytes', async () => {
+  const all = new ReadAhead(1024 * KIB);
+  const [early, late, idle] = [connect(all), connect(all), connect(all)];
+  fallBehind();
+  early.receive(Buffer.from('a'));
+  nowMs += 400;
+  late.receive(Buffer.from('b'));
+  nowMs += 200;
+  expect([100, 500, 700].map((ms) => connectionsBehind(idle.socket, ms))).toEqual([2, 1, 0]);
+  await drained(all);
+  expect(connectionsBehind(idle.socket, 100)).toBe(0);
 });

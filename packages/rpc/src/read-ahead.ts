@@ -50,6 +50,11 @@ export function waitedMs(socket: Socket): number {
   return queues.get(socket)?.measure() ?? 0;
 }
 
+/** Implements `ClientConnection.connectionsBehind`. */
+export function connectionsBehind(socket: Socket, waitedMs: number): number {
+  return queues.get(socket)?.all.countBehind(waitedMs) ?? 0;
+}
+
 /** Implements `ClientConnection.waitWhile`. */
 export function waitWhile(socket: Socket, mustWait: () => boolean): void {
   const queue = queues.get(socket);
@@ -111,6 +116,14 @@ export class ReadAhead {
     return longForMs > (this.#waiting.size > 0 ? 0 : BEHIND_MS) && this.usedBytes < this.bytesMax;
   }
 
+  /** The queues, other than the one that has its turn, whose next page has waited for longer. */
+  countBehind(waitedMs: number): number {
+    const beforeMs = performance.now() - waitedMs;
+    let count = 0;
+    for (const queue of this.#waiting) count += Number(queue.oldestAtMs < beforeMs);
+    return count;
+  }
+
   takePage(arrivedAtMs: number): Page {
     this.usedBytes += PAGE_BYTES;
     const memory = this.#freePages.pop() ?? Buffer.allocUnsafeSlow(PAGE_BYTES);
@@ -169,7 +182,7 @@ export class ReadQueue {
   decision: Decision = 'end';
   /** See {@link waitWhile}. */
   condition: (() => boolean) | null = null;
-  readonly #all: ReadAhead;
+  readonly all: ReadAhead;
   readonly #socket: Socket;
   readonly #receive: (bytes: Buffer) => void;
   #pages: RingQueue<Page> | null = null;
@@ -186,13 +199,18 @@ export class ReadQueue {
   #allowedHalfOpen = false;
 
   constructor(all: ReadAhead, socket: Socket, receive: (bytes: Buffer) => void) {
-    this.#all = all;
+    this.all = all;
     this.#socket = socket;
     this.#receive = receive;
   }
 
   get isEmpty(): boolean {
     return this.#pages === null;
+  }
+
+  /** When the next page arrived; Infinity without one. */
+  get oldestAtMs(): number {
+    return this.#pages?.at(0)?.arrivedAtMs ?? Infinity;
   }
 
   get mustWait(): boolean {
@@ -215,7 +233,7 @@ export class ReadQueue {
   received(bytes: Buffer): void {
     if (!this.#isMeasured) return this.#receive(bytes);
     this.#reads++;
-    const all = this.#all;
+    const { all } = this;
     if (!this.#isShedding && all.usedBytes < all.bytesMax / 2) this.#caughtUp();
     if (this.#pages !== null || this.mustWait) this.#append(bytes);
     else if (this.#isShedding) {
@@ -227,7 +245,7 @@ export class ReadQueue {
   }
 
   deliverPage(nowMs: number): void {
-    const all = this.#all;
+    const { all } = this;
     const socket = this.#socket;
     const pages = this.#pages!;
     const page = pages.shift()!;
@@ -252,7 +270,7 @@ export class ReadQueue {
   }
 
   get #mustPause(): boolean {
-    const { usedBytes, bytesMax } = this.#all;
+    const { usedBytes, bytesMax } = this.all;
     return usedBytes >= bytesMax || this.#isShedding || isThrottled(this.#socket);
   }
 
@@ -278,7 +296,7 @@ export class ReadQueue {
   }
 
   #append(bytes: Buffer): void {
-    const all = this.#all;
+    const { all } = this;
     const pages = this.#pages ?? this.#start();
     const arrivedAtMs = this.#arrivedAtMs;
     for (let at = 0; at < bytes.length;) {
@@ -298,9 +316,9 @@ export class ReadQueue {
     // Otherwise the peer's FIN would close the connection before its last requests are handled.
     this.#allowedHalfOpen = this.#socket.allowHalfOpen;
     this.#socket.allowHalfOpen = true;
-    this.#startedAtBusyMs = this.#all.busyMs;
+    this.#startedAtBusyMs = this.all.busyMs;
     this.#deliveredPages = 0;
-    this.#all.schedule(this);
+    this.all.schedule(this);
     return (this.#pages = new RingQueue());
   }
 

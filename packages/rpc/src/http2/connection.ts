@@ -10,7 +10,7 @@
 import { type Socket } from 'node:net';
 import { errorText } from '@raftmq/base';
 import { pauseReads } from '../paused-reads.js';
-import { waitedMs, waitWhile } from '../read-ahead.js';
+import { connectionsBehind, waitedMs, waitWhile } from '../read-ahead.js';
 import { type Ticking } from './connection-clock.js';
 import { FlowControl } from './flow-control.js';
 import { FrameDecoder } from './frames/frame-decoder.js';
@@ -183,6 +183,11 @@ export abstract class Connection
   /** See `ClientConnection.waitedMs`. */
   waitedMs(): number {
     return waitedMs(this.#socket);
+  }
+
+  /** See `ClientConnection.connectionsBehind`. */
+  connectionsBehind(waitedMs: number): number {
+    return connectionsBehind(this.#socket, waitedMs);
   }
 
   /** See `ClientConnection.waitWhile`. */

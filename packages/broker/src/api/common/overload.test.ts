@@ -139,6 +139,15 @@ test('a backlog of many clients is an overload as soon as one of its sends is la
   expect(offer(1, { waitedMs: 2_500 })).toBe(1);
 });
 
+test.each([
+  [63, 1],
+  [0, 0],
+])('a backlog includes the %i connections that still wait for their turn', (count, refused) => {
+  const send = { peer: 'client:1', connection: { connectionsBehind: () => count } };
+  expect(run(1_000, 5, () => offer(5, { ...send, waitedMs: 1_000 })).refused).toBe(0);
+  expect(offer(1, { ...send, waitedMs: 2_500 })).toBe(refused);
+});
+
 test('clients that send little do not turn the burst of another into an overload', () => {
   const late = { peer: 'client:1', waitedMs: 5_000 };
   expect(run(10_000, 5, () => offer(1, { waitedMs: 50 }) + offer(4, late)).refused).toBe(0);

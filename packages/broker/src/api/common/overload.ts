@@ -77,7 +77,7 @@ export interface Send {
   /** `host:port` of the client. */
   readonly peer: string;
   /** Null if another broker has forwarded the send: that connection serves many clients. */
-  readonly connection: Pick<ClientConnection, 'waitWhile'> | null;
+  readonly connection: Pick<ClientConnection, 'waitWhile' | 'connectionsBehind'> | null;
   /** How long it has waited to be read. */
   readonly waitedMs: number;
   /** How long its body came after its headers, while the broker was behind (flow control). */
@@ -348,7 +348,8 @@ export class Overload {
     else this.#userBytes.set(user, heldBytes);
   }
 
-  #refusesWait({ user, peer, waitedMs, heldBackMs, timeoutMs }: Send, nowMs: number): boolean {
+  #refusesWait(send: Send, nowMs: number): boolean {
+    const { user, waitedMs, heldBackMs, timeoutMs } = send;
     const unreadMs = Math.max(waitedMs, heldBackMs);
     if (this.#isFew && unreadMs <= OVERLOAD_WAIT_MS) return false;
     const queueMs = this.#queueMs(nowMs);
@@ -360,7 +361,7 @@ export class Overload {
       const isLate = waitMs > lateMs(timeoutMs);
       // Connections take turns, so one that sends little has no part in the backlog of another.
       if (!isLate && unreadMs <= EARLY_WAIT_MS) return false;
-      if (!this.#isLasting(peer, isLate, nowMs)) return false;
+      if (!this.#isLasting(send, isLate, nowMs)) return false;
     }
     this.#countRefusals(1, nowMs, waitMs);
     return true;
@@ -371,7 +372,7 @@ export class Overload {
    * So it waits long if that concerns one client, which may have a long timeout, and briefly if many.
    * @returns whether the backlog is now a lasting overload
    */
-  #isLasting(peer: string, isLate: boolean, nowMs: number): boolean {
+  #isLasting({ peer, connection }: Send, isLate: boolean, nowMs: number): boolean {
     const backlog = this.#backlog;
     if (nowMs - backlog.atMs > STALL_MS) {
       backlog.peers.clear();
@@ -382,7 +383,10 @@ export class Overload {
     backlog.atMs = nowMs;
     backlog.isLate ||= isLate;
     backlog.peers.add(peer);
-    return backlog.isLate && (nowMs - backlog.sinceMs) * backlog.peers.size > BURST_MS;
+    if (!backlog.isLate) return false;
+    // A whole round of turns can take a second, and the backlog grows meanwhile.
+    const unreadCount = 1 + (connection?.connectionsBehind?.(EARLY_WAIT_MS) ?? 0);
+    return (nowMs - backlog.sinceMs) * Math.max(backlog.peers.size, unreadCount) > BURST_MS;
   }
 
   /** How long the sends in flight will take; 0 if they are few, or if that is unknown. */
