@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# hosts.sh up DIR COUNT: runs a workstation (10.0.0.100) and COUNT hosts (10.0.0.1 and so on) until
+# hosts.sh up DIR COUNT: runs a workstation (10.0.0.200) and COUNT hosts (10.0.0.1 and so on) until
 # standard input closes. Needs root.
 #
 # A host has its own namespaces, a copy-on-write view of this machine's root file system, and systemd
@@ -23,7 +23,7 @@ workstation() {
   mount -t proc none /proc
   ip link set lo up
   ip link add switch type bridge
-  ip address add 10.0.0.100/24 dev switch
+  ip address add 10.0.0.200/24 dev switch
   ip link set switch up
   mkdir -p "$dir/bin"
   cat >"$dir/bin/ssh" <<END
