@@ -259,6 +259,14 @@ async function changeSettings(hosts: readonly string[]): Promise<void> {
   expect(await run('raftmq config list')).toMatch(/retentionMs +start +all +432000000/);
 }
 
+async function removeFloatingAddress(hosts: readonly string[]): Promise<void> {
+  expect((await follow('Remove the address')).at(-1)).toContain(WELL);
+  for (const host of hosts)
+    expect(await run(`ssh ${host} 'ip address; ls /etc/raftmq /etc/systemd/system'`)).not.toMatch(
+      new RegExp(`${FLOATING}|keepalived`),
+    );
+}
+
 testWith('systemd', 'keepalived')(
   'under load, one command replaces a lost host, and one upgrades or reconfigures the cluster',
   async () => {
@@ -271,8 +279,9 @@ testWith('systemd', 'keepalived')(
     const hosts = ['10.0.0.1', '10.0.0.2', '10.0.0.4'];
     await expectOneHolder(hosts);
     await upgrade(hosts);
-    await changeSettings(hosts);
     await expectOneHolder(hosts);
+    await changeSettings(hosts);
+    await removeFloatingAddress(hosts);
     await checkLoad();
     expect(await run('raftmq doctor')).toContain(WELL);
   },

@@ -80,10 +80,12 @@ prepare_keepalived() {
   has keepalived || fail 'the floating address needs keepalived; nothing was changed. Install it: "apt-get install keepalived" or "dnf install keepalived"'
   [[ -d /run/systemd/system ]] || fail 'the floating address needs systemd, which this host does not run; nothing was changed'
   has ip || fail 'the command "ip" is missing; nothing was changed. Install iproute2'
-  local floating interface peer address
+  local floating interface peer address own
   floating=$(sed -n '/virtual_ipaddress/{n;s/ //gp}' keepalived.conf)
-  read -r _ interface _ < <(ip -o address show to "$floating") ||
+  read -r _ interface _ own _ < <(ip -o address show to "$floating") ||
     fail "no interface of this host is in the subnet of the floating address $floating; nothing was changed. Use a load balancer instead"
+  [[ ${own#*/} == "${floating#*/}" ]] ||
+    fail "the floating address $floating must have the prefix length of this host's address $own; nothing was changed. Correct it in cluster.json and in each keepalived.conf"
   sed -i "s|^\( *interface\) .*|\1 $interface|" keepalived.conf
   for peer in $(sed -n '/unicast_peer/,/}/{/[{}]/!p}' keepalived.conf); do
     [[ $peer == *[a-z]* && $peer != *:* ]] || continue
@@ -92,9 +94,18 @@ prepare_keepalived() {
   done
 }
 
+# Otherwise this host would claim an address that the operator has given up.
+remove_keepalived() {
+  [[ -e $state/keepalived.conf ]] || return 0
+  echo 'removing the floating address'
+  if [[ -e $(path_of raftmq-keepalived.service) ]]; then systemctl disable --quiet --now raftmq-keepalived; fi
+  local file
+  for file in raftmq-keepalived.service check-broker.sh keepalived.conf; do rm -f "$(path_of $file)" $state/$file; done
+}
+
 # A reload keeps the address where it is.
 start_keepalived() {
-  [[ -e keepalived.conf ]] || return 0
+  [[ -e keepalived.conf ]] || { remove_keepalived; return; }
   systemctl daemon-reload
   if [[ -e $state/reload-keepalived ]] && systemctl is-active --quiet raftmq-keepalived; then systemctl reload raftmq-keepalived; fi
   systemctl enable --quiet --now raftmq-keepalived

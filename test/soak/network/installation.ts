@@ -25,7 +25,9 @@ export class Host {
         .replace('/var/lib/raftmq', `${this.#files}/data`)
         // The Go client has no TLS.
         .replace('tlsMode: enforcing', 'tlsMode: permissive\ntlsOutgoing: true')
-        .replace('script_user raftmq', 'script_user root');
+        .replace('script_user raftmq', 'script_user root')
+        // In a user namespace, the shell does not belong to root.
+        .replace('enable_script_security', '');
       writeFileSync(`${this.#files}/${name}`, text);
     }
   }

@@ -18,7 +18,7 @@ import {
   checkName,
   floatingAddressOf,
   type Host,
-  keepingFloatingAddress,
+  keepingFloatingAddresses,
   type Layout,
   parseNames,
   peerOf,
@@ -37,7 +37,7 @@ const HOSTS_OPTION: OptionTable = {
 const FLOATING_OPTION: OptionTable = {
   'floating-address': {
     value: 'IP/PREFIX',
-    doc: "a free address in the hosts' subnet, with which remoting clients fail over in seconds; the hosts need keepalived",
+    doc: "a free IPv4 address in the hosts' subnet, with which remoting clients fail over in seconds; the hosts need keepalived",
   },
 };
 const ALT_NAME_OPTION: OptionTable = {
@@ -143,11 +143,7 @@ export const initAddCommand: Command = {
     const hosts = isFloatingOnly ? [] : hostsOf(options, before.hosts);
     const layout = withFloatingOption({ ...before, hosts: [...before.hosts, ...hosts] }, options);
     const member = layout.hosts.find((host) => host.brokerGroup === brokerGroup)!;
-    const expiresAt = await directory.add(
-      keepingFloatingAddress(layout, member),
-      hosts,
-      brokerGroup,
-    );
+    const expiresAt = await directory.add(keepingFloatingAddresses(layout), hosts, brokerGroup);
     // Each keepalived must know a new host before that host can take the address.
     const updated = directory
       .presentHosts(before)
@@ -242,7 +238,7 @@ function floatingFacts(layout: Layout, host: Host): string[] {
   if (layout.hosts.filter(({ brokerGroup }) => brokerGroup === host.brokerGroup).length < 3)
     return [];
   return [
-    `After a failure, remoting clients pause for up to a minute. To make that seconds, run "raftmq init add --broker-group ${host.brokerGroup} --floating-address IP/PREFIX".`,
+    `After a failure, remoting clients pause for up to a minute. To make that seconds, run "raftmq init add --broker-group ${host.brokerGroup} --floating-address IP/PREFIX". Most clouds need a load balancer instead.`,
   ];
 }
 

@@ -126,7 +126,9 @@ export class ClusterDirectory {
     const text = this.#read(LAYOUT_FILE);
     try {
       const layout = JSON.parse(text) as Layout;
-      return { ...layout, hosts: [...layout.hosts], altNames: [...layout.altNames] };
+      const present = this.presentHosts(layout);
+      const hosts = layout.hosts.map((host) => ({ ...host, isRemoved: !present.includes(host) }));
+      return { ...layout, hosts, altNames: [...layout.altNames] };
     } catch {
       throw new UsageError(`${join(this.path, LAYOUT_FILE)} is malformed; restore your backup`);
     }
@@ -198,7 +200,9 @@ function below(host: Host, files: Files): Files {
 
 /** With the settings for clients, which follow from it. */
 function layoutFile(layout: Layout): Files {
-  return { ...clientFiles(layout), [LAYOUT_FILE]: `${JSON.stringify(layout, null, 2)}\n` };
+  const stored = (key: string, value: unknown): unknown =>
+    key === 'isRemoved' ? undefined : value;
+  return { ...clientFiles(layout), [LAYOUT_FILE]: `${JSON.stringify(layout, stored, 2)}\n` };
 }
 
 async function filesOf(

@@ -1,7 +1,12 @@
 import { expect, test } from '@jest/globals';
 import { parse } from 'yaml';
 import { configurationOf, withAddresses, withFloatingFiles } from './host-files.js';
-import { planHosts, planReplacement, withFloatingAddress } from './layout.js';
+import {
+  keepingFloatingAddresses,
+  planHosts,
+  planReplacement,
+  withFloatingAddress,
+} from './layout.js';
 
 const hosts = planHosts([], ['a', 'b', 'c'], 'broker-a');
 const before = { context: 'prod', image: null, altNames: ['lb'], hosts };
@@ -64,10 +69,29 @@ test.each([
   ['192.0.2.9/32', 'with its prefix length'],
   ['192.0.2.2/24', 'uses that address already'],
   ['198.51.100.9/24', '192.0.2.1 is not in that subnet'],
-  ['2001:db8::9/64', 'is not in that subnet'],
+  ['2001:db8::9/64', 'a free IPv4 address'],
+  ['127.0.0.9/8', 'a free IPv4 address'],
+  ['192.0.2.0/24', 'the first or the last'],
+  ['192.0.2.255/24', 'the first or the last'],
 ])('the floating address %s is refused', (address, reason) => {
   const numeric = planHosts([], ['192.0.2.1', '192.0.2.2', '192.0.2.3'], 'broker-a');
   expect(() => withFloatingAddress({ ...before, hosts: numeric }, 'broker-a', address)).toThrow(
     reason,
+  );
+});
+
+test('a removed host is no peer, and may be in another subnet', () => {
+  const first = planHosts([], ['192.0.2.1', '192.0.2.2', '192.0.2.3'], 'broker-a');
+  const all = [...first, ...planHosts(first, ['198.51.100.1'], 'broker-a')];
+  const marked = all.map((host) => ({ ...host, isRemoved: host.nodeId === 3 }));
+  const floating = withFloatingAddress({ ...before, hosts: marked }, 'broker-a', '192.0.2.9/24');
+  expect(configurationOf(floating, marked[0]!)['keepalived.conf']).not.toContain('198.51.100.1');
+});
+
+test('a new host cannot have the floating address of another broker group', () => {
+  const floating = withFloatingAddress(before, 'broker-a', '192.0.2.9/24');
+  const added = [...hosts, ...planHosts(hosts, ['192.0.2.9'], 'broker-b')];
+  expect(() => keepingFloatingAddresses({ ...floating, hosts: added })).toThrow(
+    'uses that address',
   );
 });

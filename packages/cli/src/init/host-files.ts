@@ -8,6 +8,7 @@ import { LAUNCHER } from '../launcher.js';
 import { NODE_NAME } from './certificates.js';
 import {
   floatingAddressOf,
+  membersOf,
   type Host,
   ipOf,
   type Layout,
@@ -56,9 +57,7 @@ export function configurationOf(layout: Layout, host: Host): Files {
 function keepalivedFiles(layout: Layout, host: Host): Files {
   const floating = floatingAddressOf(layout, host);
   if (floating === undefined) return {};
-  const others = layout.hosts.filter(
-    (one) => one.brokerGroup === host.brokerGroup && one.nodeId !== host.nodeId,
-  );
+  const others = membersOf(layout, host.brokerGroup).filter(({ nodeId }) => nodeId !== host.nodeId);
   const values: Record<string, string | number> = {
     ADDRESS: floating,
     // Two clusters in one network should have different IDs.

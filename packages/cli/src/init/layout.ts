@@ -1,5 +1,5 @@
 /* Which services run on which host. `cluster.json` stores a `Layout`. */
-import { BlockList, isIP, SocketAddress } from 'node:net';
+import { isIP, isIPv4 } from 'node:net';
 import { formatHostPort } from '@raftmq/base';
 import { UsageError } from '../command.js';
 import { NODE_NAME } from './certificates.js';
@@ -20,6 +20,8 @@ export interface Host {
   readonly isInitial: boolean;
   /** The address of the lost host that this one has replaced. */
   readonly replaces?: string;
+  /** The operator has deleted its directory. `cluster.json` does not have this. */
+  readonly isRemoved?: boolean;
 }
 
 export interface Layout {
@@ -91,33 +93,36 @@ export function withFloatingAddress(layout: Layout, brokerGroup: string, text: s
   const refuse = (reason: string): never => {
     throw new UsageError(`cannot use the floating address "${text}": ${reason}`);
   };
-  const [, given = '', prefix] = /^([\da-f.:]+)\/(\d{1,3})$/i.exec(text) ?? [];
-  const family = isIP(given) === 4 ? 'ipv4' : 'ipv6';
-  if (isIP(given) === 0 || Number(prefix) < 1 || Number(prefix) > (family === 'ipv4' ? 30 : 126))
+  const [, address = '', prefix] = /^([\d.]+)\/([1-9]\d?)$/.exec(text) ?? [];
+  if (!isIPv4(address) || Number(prefix) > 30 || LOOPBACK.test(address))
     refuse(
-      "give a free IP address of the hosts' subnet with its prefix length, such as 10.0.0.100/24",
+      "give a free IPv4 address of the hosts' subnet with its prefix length, such as 10.0.0.100/24",
     );
-  const { address } = new SocketAddress({ address: given, family });
-  const value = `${address}/${Number(prefix)}`;
-  const hosts = layout.hosts.filter((host) => host.brokerGroup === brokerGroup);
-  if (hosts.length < 3)
+  const size = 2 ** (32 - Number(prefix));
+  if ([0, size - 1].includes(numberOf(address) % size))
+    refuse('it is the first or the last address of its subnet, which no host can have');
+  const hosts = membersOf(layout, brokerGroup);
+  if (hosts.length < 3 && !Object.hasOwn(layout.floatingAddresses ?? {}, brokerGroup))
     refuse(`${brokerGroup} has ${hosts.length} hosts, and needs at least 3 to fail over`);
-  const { [brokerGroup]: before = value, ...others } = layout.floatingAddresses ?? {};
-  if (before !== value) refuse(`${brokerGroup} has the floating address ${before} already`);
+  const { [brokerGroup]: before = text, ...others } = layout.floatingAddresses ?? {};
+  if (before !== text) refuse(`${brokerGroup} has the floating address ${before} already`);
   const used = [...layout.hosts.map((host) => host.address), ...Object.values(others).map(ipOf)];
   if (used.includes(address)) refuse('the cluster uses that address already; choose a free one');
-  const subnet = new BlockList();
-  subnet.addSubnet(address, Number(prefix), family);
-  for (const host of hosts) {
-    // The host of a name listens for IPv4.
-    const isInside =
-      isIP(host.address) === 0
-        ? family === 'ipv4'
-        : isIP(host.address) === isIP(address) && subnet.check(host.address, family);
-    if (!isInside)
-      refuse(`the host ${host.address} is not in that subnet, so the address cannot move to it`);
-  }
-  return { ...layout, floatingAddresses: { ...others, [brokerGroup]: value } };
+  const subnetOf = (ip: string): number => Math.floor(numberOf(ip) / size);
+  // install.sh checks a host that is given by its name.
+  for (const { address: ip } of hosts.filter((host) => isIP(host.address) !== 0))
+    if (!isIPv4(ip) || subnetOf(ip) !== subnetOf(address))
+      refuse(`the host ${ip} is not in that subnet, so the address cannot move to it`);
+  return { ...layout, floatingAddresses: { ...others, [brokerGroup]: text } };
+}
+
+function numberOf(ipv4: string): number {
+  return ipv4.split('.').reduce((sum, part) => 256 * sum + Number(part), 0);
+}
+
+/** The hosts of a broker group, without those that were removed. */
+export function membersOf({ hosts }: Layout, brokerGroup: string): Host[] {
+  return hosts.filter((host) => host.brokerGroup === brokerGroup && host.isRemoved !== true);
 }
 
 /** The IP address in `IP/PREFIX`. */
@@ -158,16 +163,18 @@ function checkAddresses(all: readonly string[]): void {
 export function planReplacement(layout: Layout, lost: Host, address: string): Layout {
   checkAddresses([...layout.hosts.map((host) => host.address), address]);
   const hosts = layout.hosts.map((host) => {
-    if (host === lost) return { ...host, address, joins: true, replaces: lost.address };
+    if (host === lost)
+      return { ...host, address, joins: true, replaces: lost.address, isRemoved: false };
     return host.brokerGroup === lost.brokerGroup ? { ...host, joins: true } : host;
   });
-  return keepingFloatingAddress({ ...layout, hosts }, lost);
+  return keepingFloatingAddresses({ ...layout, hosts });
 }
 
-/** @throws UsageError if the floating address of the host's broker group cannot move to all its hosts */
-export function keepingFloatingAddress(layout: Layout, host: Host): Layout {
-  const address = floatingAddressOf(layout, host);
-  return address === undefined ? layout : withFloatingAddress(layout, host.brokerGroup, address);
+/** @throws UsageError if a floating address no longer fits the hosts */
+export function keepingFloatingAddresses(layout: Layout): Layout {
+  for (const [brokerGroup, address] of Object.entries(layout.floatingAddresses ?? {}))
+    withFloatingAddress(layout, brokerGroup, address);
+  return layout;
 }
 
 /** The `host:port` of a service on each initial host. */
