@@ -57,8 +57,8 @@ tests:
       - { series: 'raftmq_s3_failing{instance="a-0"}', values: 1x800 }
       - { series: 'raftmq_s3_missing_objects{instance="a-0"}', values: 1x800 }
       - { series: 'raftmq_clock_difference_ms{instance="a-0"}', values: -70000x800 }
-      - { series: 'raftmq_floating_address_held{broker_group="a",instance="a-0"}', values: 1x800 }
-      - { series: 'raftmq_floating_address_held{broker_group="a",instance="a-1"}', values: 1x800 }
+      - { series: 'raftmq_floating_address_routed{broker_group="a",instance="a-0"}', values: 0x800 }
+      - { series: 'raftmq_floating_address_routed{broker_group="a",instance="a-1"}', values: 0x800 }
       - {
           series: 'raftmq_raft_elections_by_all_total{broker_group="a",instance="a-0"}',
           values: 0+1x800,
@@ -153,8 +153,8 @@ tests:
       - { series: 'raftmq_s3_failing{instance="a-0"}', values: 0x800 }
       - { series: 'raftmq_s3_missing_objects{instance="a-0"}', values: 0x800 }
       - { series: 'raftmq_clock_difference_ms{instance="a-0"}', values: 20x800 }
-      - { series: 'raftmq_floating_address_held{broker_group="a",instance="a-0"}', values: 1x800 }
-      - { series: 'raftmq_floating_address_held{broker_group="a",instance="a-1"}', values: 0x800 }
+      - { series: 'raftmq_floating_address_routed{broker_group="a",instance="a-0"}', values: 1x800 }
+      - { series: 'raftmq_floating_address_routed{broker_group="a",instance="a-1"}', values: 0x800 }
     promql_expr_test:
       - expr: ALERTS
         eval_time: 700m

@@ -90,6 +90,7 @@ import { peerMethods } from '../cluster/peers/long-messages.js';
 import { ConnectionShares } from '../api/quota/connection-shares.js';
 import { rocketMqMetrics } from '../api/admin/rocketmq-metrics.js';
 import { type NodeContext } from './context.js';
+import { canConnect } from '../cluster/floating-address/can-connect.js';
 import { FloatingAddress } from '../cluster/floating-address/floating-address.js';
 import { OwnSettings } from '../cluster/nameservers/own-settings.js';
 import { drainFindings, drainNotices } from '../api/common/drain.js';
@@ -151,6 +152,7 @@ export class Servers {
       ...parts,
       peers: parts.services.peers,
       resets: () => this.#server.resets,
+      canConnect,
       onRouteChanged: () => parts.registration()?.changed(),
     });
     this.readiness = this.#readiness();

@@ -47,6 +47,7 @@ export const FINDING_PARAMETERS = {
   'drained-unwritable': ['brokerGroup', 'count', 'topic'],
   'floating-address-unheld': ['address'],
   'floating-address-duplicated': ['address', 'replicas'],
+  'floating-address-unreachable': ['address'],
   'resets-unavailable': ['reason'],
   'unsubscribed-topic': ['group', 'topic'],
   'dead-lettering': ['group', 'count', 'minutes'],

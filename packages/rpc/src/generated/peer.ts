@@ -228,7 +228,9 @@ export declare namespace peerProto {
     /** The replica is about to stop, so routes must not name the address. */ readonly isLeaving: boolean;
     /** Its remoting connections at the address, which the next holder resets. At most 10,000. */ readonly connections: readonly TcpConnection[];
   }
-  interface NoteHolderResponse { }
+  interface NoteHolderResponse {
+    /** This replica does not hold the address, and has just connected to it. */ readonly hasReached: boolean;
+  }
   interface NoteQueueOwnerRequest {
     readonly group: string;
     readonly clientId: string;

@@ -18,9 +18,10 @@ let floating: FloatingAddress;
 let own: { holds: boolean; isDraining: boolean; isRouted: boolean; connections: TcpConnection[] };
 let sent: peerProto.NoteHolderRequest[];
 let reset: number[];
+let isReachable: boolean;
 
 beforeEach(() => {
-  [clock, sent, reset] = [new ManualClock(), [], []];
+  [clock, sent, reset, isReachable] = [new ManualClock(), [], [], true];
   own = { holds: false, isDraining: false, isRouted: false, connections: [] };
   jest
     .spyOn(os, 'networkInterfaces')
@@ -29,9 +30,16 @@ beforeEach(() => {
     settings: { floatingAddress: ADDRESS, nodeId: 0 },
     addresses: {
       peers: [{ nodeId: 0 }, { nodeId: 1 }, { nodeId: 2 }] as never,
+      own: { port: 8081 } as never,
       routeFloating: (isRouted) => void (own.isRouted = isRouted),
     },
-    peers: { askOthers: async (_, note) => (sent.push(note as never), []) },
+    peers: {
+      async askOthers(_, note) {
+        sent.push(note as never);
+        return [{ nodeId: 1, response: { hasReached: isReachable } }] as never;
+      },
+    },
+    canConnect: async () => isReachable,
     resets: () => ({
       ...{ failure: '', attempts: 0, connectionsAt: () => own.connections },
       closeAt: () => void (own.connections = []),
@@ -93,6 +101,32 @@ test.each([
     [code],
     [],
   ]);
+});
+
+test.each([
+  ['this replica', true, []],
+  ['another replica', false, [1]],
+])('routes name an address that %s holds only while it is reachable', async (_, holds, holders) => {
+  own.holds = holds;
+  const unreachable = ['floating-address-unreachable'];
+  for (const [seconds, reachable, isRouted, findings] of [
+    [5, false, false, []],
+    [10, false, false, unreachable],
+    [2, true, true, []],
+    [6, false, true, []],
+    [6, false, false, unreachable],
+  ] as const) {
+    isReachable = reachable;
+    await pass(seconds, ...holders);
+    expect([own.isRouted, codes()]).toEqual([isRouted, findings]);
+  }
+});
+
+test('an address that gets its first holder late is not reported as unreachable at once', async () => {
+  await pass(30);
+  isReachable = false;
+  await pass(2, 1);
+  expect(codes()).toEqual([]);
 });
 
 test('a holder that is about to stop leaves the routes at once, without a finding', async () => {

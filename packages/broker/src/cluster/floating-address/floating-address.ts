@@ -12,6 +12,7 @@ import {
   PeriodicTask,
   withLabels,
   type Clock,
+  type HostPort,
   type Logger,
   type ProbedMetric,
 } from '@raftmq/base';
@@ -34,12 +35,13 @@ const CONNECTIONS_MAX = 10_000;
 
 export interface FloatingAddressOptions {
   readonly settings: Pick<BrokerSettings, 'floatingAddress' | 'nodeId'>;
-  readonly addresses: Pick<GroupAddresses, 'routeFloating' | 'peers'>;
+  readonly addresses: Pick<GroupAddresses, 'routeFloating' | 'peers' | 'own'>;
   readonly peers: Pick<PeerCalls, 'askOthers'>;
   readonly resets: () => Pick<
     ConnectionResets,
     'connectionsAt' | 'closeAt' | 'resetHalfOpen' | 'failure' | 'attempts'
   >;
+  readonly canConnect: (address: HostPort, timeoutMs: number) => Promise<boolean>;
   /** Whether this replica is about to stop. */
   readonly draining: () => boolean;
   /** Routes must now name the address, or no longer. */
@@ -96,17 +98,24 @@ export class FloatingAddress {
   }
 
   peerHandlers(): UnaryHandlers<peerProto.Peer> {
-    const unary = (note: peerProto.NoteHolderRequest): object => {
-      const { settings, addresses, clock } = this.#options;
+    const unary = async (
+      note: peerProto.NoteHolderRequest,
+    ): Promise<peerProto.NoteHolderResponse> => {
+      const { settings, addresses, clock, canConnect } = this.#options;
       const isPeer =
         note.nodeId !== settings.nodeId &&
         addresses.peers.some(({ nodeId }) => nodeId === note.nodeId);
-      if (!isPeer || note.address !== settings.floatingAddress) return {};
+      if (!isPeer || note.address !== settings.floatingAddress) return { hasReached: false };
       const connections = note.connections.slice(0, CONNECTIONS_MAX).filter(isValid);
       this.#holders.note({ ...note, connections }, clock.monotonicMs());
       // Two replicas have held the address, and the other one has given it up.
       if (this.#holds && !note.holds) this.#resetOthers();
-      return {};
+      if (this.#holds || !note.holds) return { hasReached: false };
+      // The replicas of a broker group with a floating address have the same ports.
+      const address = { host: note.address, port: addresses.own.port };
+      const hasReached = await canConnect(address, NOTE_INTERVAL_MS / 2);
+      if (hasReached) this.#holders.reached(clock.monotonicMs());
+      return { hasReached };
     };
     return { NoteHolder: { unary } };
   }
@@ -128,11 +137,20 @@ export class FloatingAddress {
         ),
       );
     const nowMs = clock.monotonicMs();
-    if (!isLeader || this.#holders.isHeld(nowMs) || nowMs - this.#startedAtMs < MOVE_MS)
-      return found;
+    if (!isLeader || nowMs - this.#startedAtMs < MOVE_MS) return found;
     const ids = this.#holders.ids(nowMs);
     const effect =
       'so routes name the leader, and remoting clients pause for up to a minute after a failure';
+    if (this.#holders.isUnreachable(nowMs))
+      found.push(
+        finding(
+          'floating-address-unreachable',
+          { address },
+          `replica ${ids[0]} holds the floating address ${address}, but the other replicas cannot connect to it, ${effect}`,
+          'check that no other machine has the address, and that no firewall drops it; in a cloud, use a load balancer instead',
+        ),
+      );
+    if (this.#holders.isHeld(nowMs)) return found;
     return [
       ...found,
       ids.length === 0
@@ -158,6 +176,12 @@ export class FloatingAddress {
         'raftmq_floating_address_held',
         '1 if this replica holds the floating address, else 0. Absent without the setting floatingAddress.',
         () => (settings.floatingAddress === '' ? [] : [{ labels: {}, value: Number(this.#holds) }]),
+      ),
+      gauge(
+        'raftmq_floating_address_routed',
+        '1 if routes name the floating address, as far as this replica knows, else 0. Absent without the setting floatingAddress.',
+        () =>
+          settings.floatingAddress === '' ? [] : [{ labels: {}, value: Number(this.#isRouted) }],
       ),
       counter(
         'raftmq_floating_address_resets_total',
@@ -190,6 +214,7 @@ export class FloatingAddress {
         this.#report(connections, nowMs);
     }
     this.#holders.note({ nodeId, holds, isLeaving: draining(), connections: [] }, nowMs);
+    if (holds && addresses.peers.length <= 1) this.#holders.reached(nowMs);
     const isRouted = this.#holders.isRouted(nowMs);
     if (isRouted === this.#isRouted) return;
     this.#isRouted = isRouted;
@@ -198,7 +223,7 @@ export class FloatingAddress {
   }
 
   #report(connections: readonly TcpConnection[], nowMs: number): void {
-    const { settings, peers, draining } = this.#options;
+    const { settings, peers, draining, clock } = this.#options;
     this.#sent = { atMs: nowMs, isLeaving: draining(), connections };
     const note = {
       nodeId: settings.nodeId,
@@ -207,7 +232,10 @@ export class FloatingAddress {
       isLeaving: draining(),
       connections: connections.slice(0, CONNECTIONS_MAX),
     };
-    void peers.askOthers('NoteHolder', note, NOTE_INTERVAL_MS);
+    void peers.askOthers('NoteHolder', note, NOTE_INTERVAL_MS).then((all) => {
+      if (all.some(({ response }) => response.hasReached))
+        this.#holders.reached(clock.monotonicMs());
+    });
   }
 
   #resetOthers(): void {

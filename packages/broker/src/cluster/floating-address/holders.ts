@@ -20,10 +20,26 @@ export class Holders {
   readonly #notes = new Map<number, HolderNote & { readonly atMs: number }>();
   /** The last time at which there was exactly one holder. */
   #singleAtMs = -Infinity;
+  /** When it last got a holder, after more time without one than a move takes. */
+  #heldSinceMs = -Infinity;
+  #reachedAtMs = -Infinity;
 
   note(note: HolderNote, nowMs: number): void {
     this.#notes.set(note.nodeId, { ...note, atMs: nowMs });
-    if (this.ids(nowMs).length === 1) this.#singleAtMs = nowMs;
+    if (this.ids(nowMs).length !== 1) return;
+    if (!this.isHeld(nowMs)) this.#heldSinceMs = nowMs;
+    this.#singleAtMs = nowMs;
+  }
+
+  /** A replica without the address has connected to it. A cloud can drop its packets although a host has it. */
+  reached(nowMs: number): void {
+    this.#reachedAtMs = nowMs;
+  }
+
+  /** Whether the address has one holder, which no other replica has reached for longer than a move takes. */
+  isUnreachable(nowMs: number): boolean {
+    const sinceMs = Math.max(this.#reachedAtMs, this.#heldSinceMs);
+    return this.ids(nowMs).length === 1 && nowMs - sinceMs >= MOVE_MS;
   }
 
   /** Ascending. */
@@ -40,7 +56,8 @@ export class Holders {
 
   /** Whether routes should name the address. Before a planned stop, clients leave it without an error. */
   isRouted(nowMs: number): boolean {
-    return this.isHeld(nowMs) && !this.#current(nowMs).some(({ isLeaving }) => isLeaving);
+    const isUsable = this.isHeld(nowMs) && nowMs - this.#reachedAtMs < MOVE_MS;
+    return isUsable && !this.#current(nowMs).some(({ isLeaving }) => isLeaving);
   }
 
   /** Removes and returns the connections that other replicas had at the address. */

@@ -188,6 +188,10 @@ const PROBLEMS: Texts = {
     'Replicas {{replicas}} all hold the floating address {{address}}, so routes do not name it.',
     '副本 {{replicas}} 同时持有浮动地址 {{address}}，因此路由不再使用该地址。',
   ],
+  'floating-address-unreachable': [
+    'The floating address {{address}} has a holder, but the other replicas cannot connect to it, so routes do not name it.',
+    '浮动地址 {{address}} 有持有者，但其他副本无法连接它，因此路由不再使用该地址。',
+  ],
   'resets-unavailable': [
     'The broker cannot reset dead connections ({{reason}}), so remoting consumers pause for 30 s after a failure.',
     'Broker 无法重置失效的连接（{{reason}}），发生故障后 Remoting 消费者会暂停 30 秒。',
@@ -499,6 +503,10 @@ const REMEDIES: Texts = {
   'floating-address-duplicated': [
     'Allow VRRP (IP protocol 112) between their hosts, and check that each keepalived.conf lists all other hosts.',
     '请放行这些主机之间的 VRRP（IP 协议 112），并确认每个 keepalived.conf 都列出了其他所有主机。',
+  ],
+  'floating-address-unreachable': [
+    'Check that no other machine has the address, and that no firewall drops it. In a cloud, use a load balancer instead.',
+    '请确认没有其他机器使用该地址，且没有防火墙丢弃发往它的流量。在云上请改用负载均衡器。',
   ],
   'resets-unavailable': [
     'Allow the broker to start a child process, and restart it.',
