@@ -26,6 +26,8 @@ import { install } from './peers/install.js';
 import { java, settingsFile } from './peers/systems.js';
 
 const ROUTE_POLL_MS = 30_000;
+/** A thread waits for each response, so a higher rate needs more threads. */
+const SENDS_PER_THREAD_SECOND = 10;
 
 const { values } = parseArgs({
   options: {
@@ -195,7 +197,9 @@ async function measure(setupName: string, fault: string): Promise<void> {
   const name = `${setupName}-${fault}`;
   const setup = await SETUPS[setupName]!(name);
   const clients = new Machine(`${name}-clients`);
-  const flow = new Flow(clients, setup.clientVariables, TOPICS, {
+  const threads = Math.ceil(Number(values.rate) / TOPICS.length / SENDS_PER_THREAD_SECOND);
+  const variables = { ...setup.clientVariables, SEND_THREADS: String(threads) };
+  const flow = new Flow(clients, variables, TOPICS, {
     staggerMs: ROUTE_POLL_MS / TOPICS.length,
     sendIntervalMs: (1_000 * TOPICS.length) / Number(values.rate),
   });
