@@ -115,6 +115,13 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} is overloaded, and refuses sends'
           description: More sends arrive than the broker can store in time. Reduce the send rate, give the leader more CPU or a faster disk, or add a broker group.
+      - alert: RaftmqFloatingAddress
+        expr: max by (broker_group) (raftmq_floating_address_routed) == 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Routes do not name the floating address of {{ $labels.broker_group }}'
+          description: Remoting clients would pause for up to a minute after a failure. The address has no holder, has several, or is unreachable. `raftmq doctor` shows which.
       - alert: RaftmqArchiveIncomplete
         expr: raftmq_archive_missing_files > 0 and delta(raftmq_archive_missing_bytes[10m]) >= 0
         for: 15m
