@@ -38,7 +38,7 @@ describeWith('chromium')('the console: topics and consumer groups', () => {
     await client.call('PULL_MESSAGE', { ...pullFields(name), sysFlag: 0 });
   }
 
-  // The broker reports a held message after 15 s, so these start before the other tests.
+  // These start before the other tests, because the broker needs up to two minutes to report them.
   beforeAll(async () => {
     const { endpoints } = app.cluster;
     producer = new Producer({ endpoints });
@@ -188,7 +188,8 @@ describeWith('chromium')('the console: topics and consumer groups', () => {
     await page.getByRole('link', { name, exact: true }).first().click();
     await page.getByRole('heading', { name, level: 1 }).waitFor();
     const verdict = page.locator('.verdict');
-    await verdict.getByText(sentence).waitFor();
+    // A group that has never finished a message may hold one for two minutes.
+    await verdict.getByText(sentence).waitFor({ timeout: 150_000 });
     if (name === 'refunds') await verdict.getByText('have these tags: paid.').waitFor();
     if (name !== 'reports' && name !== 'shipments') return;
     const { clientId } = (await app.admin.clients.list({ consumerGroup: name })).clients[0]!;

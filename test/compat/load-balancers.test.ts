@@ -62,7 +62,9 @@ async function start({ name, language, args }: Balancer): Promise<string> {
   const cluster = await startCluster({
     settings: { autoCreateTopic: true, advertisedHost: '127.0.0.1', advertisedPort: port },
   });
-  const settings = new RegExp(`\`\`\`${language}\n([^]*?)\`\`\``).exec(PAGE)![1]!;
+  const blocks = PAGE.matchAll(new RegExp(`\`\`\`${language}\n([^]*?)\`\`\``, 'g'));
+  // The page also has a configuration for remoting clients.
+  const settings = [...blocks].map(([, text]) => text!).find((text) => text.includes('8081'))!;
   const file = join(directory, `settings.${language}`);
   writeFileSync(
     file,
