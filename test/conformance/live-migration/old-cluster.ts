@@ -59,6 +59,11 @@ export class OldCluster {
       await this.#launch(address, 'namesrv.NamesrvStartup', '-c', file);
     }
     await this.startEmpty();
+    // A broker reports its start also if its first registration has timed out.
+    await waitFor(
+      async () => (await this.brokers()).length === this.masters.size,
+      'the NameServer lists every master',
+    );
   }
 
   /** Starts the brokers without any data. */
