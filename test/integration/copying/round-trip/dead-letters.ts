@@ -8,6 +8,8 @@ import { seenByGrpc, seenByRemoting, type Seen, type Side } from './side.js';
 /** The reserved properties with which the broker names the original of a retry. */
 const ORIGIN_PROPERTIES = ['RETRY_TOPIC', 'REAL_QID', 'ORIGIN_MESSAGE_ID'];
 
+const DELAY_PROPERTIES = ['DELAY', 'TIMER_DELAY_SEC', 'TIMER_DELAY_MS', 'TIMER_DELIVER_MS'];
+
 /** How a consumer of each protocol gives up on all messages of a topic. */
 const reject = {
   async remoting(side: Side, topic: string, group: string): Promise<void> {
@@ -66,7 +68,12 @@ export async function expectEqualResend(
     pulled.push(...resent.map(seenByRemoting));
   }
   expect(byId(pulled.map(withoutOrigin))).toEqual(
-    byId(originals.flatMap(({ remoting }) => remoting).map(withoutOrigin)),
+    byId(
+      originals
+        .flatMap(({ remoting }) => remoting)
+        .map(withoutOrigin)
+        .map(withoutDelay),
+    ),
   );
   expect(byId(await receive(side, topic, group, letters.length))).toEqual(
     byId(originals.flatMap(({ grpc }) => grpc)),
@@ -88,6 +95,15 @@ async function receive(side: Side, topic: string, group: string, count: number):
 function withoutOrigin(seen: Seen): Seen {
   const properties = new Map(seen['properties'] as ReadonlyMap<string, string>);
   for (const name of ORIGIN_PROPERTIES) properties.delete(name);
+  return { ...seen, properties };
+}
+
+/** A dead letter keeps only the time until which it has waited, so that a copy does not wait again. */
+function withoutDelay(seen: Seen): Seen {
+  const properties = new Map(seen['properties'] as ReadonlyMap<string, string>);
+  const dueMs = properties.get('TIMER_OUT_MS') ?? properties.get('TIMER_DELIVER_MS');
+  for (const name of DELAY_PROPERTIES) properties.delete(name);
+  if (dueMs !== undefined) properties.set('TIMER_OUT_MS', dueMs);
   return { ...seen, properties };
 }
 

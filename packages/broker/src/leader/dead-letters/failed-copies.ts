@@ -184,6 +184,11 @@ export class FailedCopies {
     reconsumeTimes: number,
   ): Buffer {
     return this.#copy(record, deadLetterTopic(group), reconsumeTimes, origin, {
+      ...NO_DELAY,
+      // It marks the wait as over, and gRPC consumers still get the delivery time from it.
+      [propertyName.TIMER_OUT_MS]:
+        storedProperty(record, propertyName.TIMER_OUT_MS) ??
+        storedProperty(record, propertyName.TIMER_DELIVER_MS),
       // The Dashboard finds the original by RETRY_TOPIC and ORIGIN_MESSAGE_ID.
       [propertyName.RETRY_TOPIC]: origin.topic || null,
       [propertyName.DLQ_ORIGIN_TOPIC]: origin.topic || null,
@@ -198,7 +203,6 @@ export class FailedCopies {
       [deadLetterProperty.ORIGIN_QUEUE_OFFSET]: textOf(origin.queueOffset),
       [propertyName.ORIGIN_MESSAGE_ID]: origin.offsetMessageId,
       [propertyName.DEFERRED_AT]: null,
-      ...NO_DELAY,
     });
   }
 
