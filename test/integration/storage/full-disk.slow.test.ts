@@ -113,7 +113,8 @@ test('doctor predicts a full disk, and names a stuck consumer', async () => {
   const { broker, clock, filler } = await startWithDisks(256 * MIB);
   const consumer = await filler.consumer('billing');
   await filler.send();
-  await waitFor(async () => (await consumer.receive(1, HOUR_MS)).length === 1);
+  // It is stuck once it has held the message for longer than it asked.
+  await waitFor(async () => (await consumer.receive(1, 10_000)).length === 1);
   const findings = await waitFor(async () => {
     await filler.send();
     clock.aheadMs += 1_000;
