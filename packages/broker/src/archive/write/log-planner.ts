@@ -139,11 +139,8 @@ export class LogPlanner {
       recordPosition = entry.position + at;
       // A command is neither live nor dead.
       if (!isArchivable(entry, at)) continue;
-      if (selectRecord(entry, at, topics)) {
-        live++;
-        continue;
-      }
-      if (++dead >= taken * DEAD_FRACTION && dead * strideBytes >= limits.minJobBytes)
+      if (selectRecord(entry, at, topics)) live++;
+      else if (++dead >= taken * DEAD_FRACTION && dead * strideBytes >= limits.minJobBytes)
         deadEnd = fromPosition + Math.floor(taken * strideBytes);
       if (live === 0) leadingDead = dead;
     }
