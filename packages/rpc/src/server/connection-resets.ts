@@ -34,6 +34,8 @@ export interface ListeningPorts {
  */
 const SET_LINGER = `for (let fd = 3; fd < Number(process.argv[1]); fd++)
   new (require('node:net').Socket)({ fd, readable: false }).on('error', () => {}).resetAndDestroy()`;
+/** The connections that the kernel keeps for a listener until it accepts them. */
+export const BACKLOG = 1_024;
 const CHILD_TIMEOUT_MS = 30_000;
 /** Sockets for one child process, and connects for one closing of a listener. */
 const BATCH = 512;
@@ -162,9 +164,27 @@ export class ConnectionResets {
   async #setLinger(): Promise<void> {
     const { servers, sockets } = this.#listener;
     await setLinger(this.#ports.flatMap((port) => servers.get(port) ?? []));
+    await this.#emptyBacklogs();
     const accepted = [...sockets].filter((socket) => this.covers(socket));
     for (let at = 0; at < accepted.length; at += BATCH)
       await setLinger(accepted.slice(at, at + BATCH));
+  }
+
+  /**
+   * A connection inherits the option at its handshake, and may then wait in the backlog. Each turn of
+   * the event loop accepts at least one of those.
+   */
+  async #emptyBacklogs(): Promise<void> {
+    const servers = [...this.#listener.servers.values()];
+    let hasAccepted = true;
+    const accepted = (): void => void (hasAccepted = true);
+    for (const server of servers) server.on('connection', accepted);
+    await setImmediate();
+    for (let turn = 0; hasAccepted && turn <= BACKLOG; turn++) {
+      hasAccepted = false;
+      await setImmediate();
+    }
+    for (const server of servers) server.off('connection', accepted);
   }
 }
 

@@ -1,7 +1,7 @@
 import { createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import { errorText, LogRateLimiter, MqError, type Logger } from '@raftmq/base';
 import { type ShareWatcher } from '../address-shares.js';
-import { ConnectionResets } from './connection-resets.js';
+import { BACKLOG, ConnectionResets } from './connection-resets.js';
 import { AddressRanges } from './address-ranges.js';
 import { type UnauthenticatedConnections } from '../remoting/unauthenticated.js';
 import { wrongPortResponse } from './wrong-port-hint.js';
@@ -128,7 +128,7 @@ export class Listener {
         );
       };
       server.once('error', failed);
-      server.listen({ host, port, backlog: 1024 }, () => {
+      server.listen({ host, port, backlog: BACKLOG }, () => {
         server.removeListener('error', failed);
         // Running out of file descriptors must not end the process or its open connections.
         server.on('error', (error) =>
