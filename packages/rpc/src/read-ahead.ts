@@ -80,7 +80,7 @@ export class ReadAhead {
   usedBytes = 0;
   /** For how long queues have had bytes, without the stalls of the process. */
   busyMs = 0;
-  #ranAtMs = -Infinity;
+  #ranAtMs = 0;
   readonly #memoryBytes: number;
   readonly #timelyBytes: () => number;
   /** The queues that have bytes, in the order of their next turn. */
@@ -187,10 +187,10 @@ export class ReadQueue {
   readonly #receive: (bytes: Buffer) => void;
   #pages: RingQueue<Page> | null = null;
   #isMeasured = false;
-  /** Of the bytes that are being handled, in whole milliseconds. */
+  /** Of the bytes that are being handled. */
   #waitedMs = 0;
   /** When the queue last began to fill, and how many pages it has delivered since. */
-  #startedAtBusyMs = NaN;
+  #startedAtBusyMs = 0;
   #deliveredPages = 0;
   /** Since when the server has left bytes in the socket; Infinity if it reads them as they come. */
   #unreadSinceMs = Infinity;
@@ -290,7 +290,7 @@ export class ReadQueue {
 
   /** A throttled client waits for its own limit, and not for the server. */
   #deliver(bytes: Buffer, waitedMs: number): void {
-    this.#waitedMs = isThrottled(this.#socket) ? 0 : Math.floor(waitedMs);
+    this.#waitedMs = isThrottled(this.#socket) ? 0 : waitedMs;
     this.#receive(bytes);
     this.#waitedMs = 0;
   }

@@ -142,7 +142,7 @@ export class Overload {
   /** Since when more than a few sends have been in flight, without a stall. */
   #queuedSinceMs = Infinity;
   /** The sends that were late or long unread, and have followed each other closely. */
-  readonly #backlog = { peers: new Set<string>(), sinceMs: NaN, atMs: -Infinity, isLate: false };
+  readonly #backlog = { peers: new Set<string>(), sinceMs: 0, atMs: -Infinity, isLate: false };
   /** The last refusal for any lack of capacity, here or at the leader. */
   #limitedAtMs = -Infinity;
   #refusedAtMs = -Infinity;
