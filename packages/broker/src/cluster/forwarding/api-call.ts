@@ -23,8 +23,8 @@ export interface ApiCall {
   readonly clientVersion: string;
   /** From x-mq-namespace; '' when absent. */
   readonly namespace: string;
-  /** The response deadline in Unix milliseconds, capped by the broker. */
-  readonly deadlineMs: number;
+  /** The response deadline in Unix milliseconds, capped by the broker. Each attempt of a one-way send has its own. */
+  deadlineMs: number;
   /** When the call reached the first replica, on this replica's monotonic clock. */
   readonly receivedAtMs: number;
   /** How often this request has been forwarded. */

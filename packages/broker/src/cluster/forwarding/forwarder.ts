@@ -313,7 +313,7 @@ export class Forwarder {
     const untilMs = isEndless ? Infinity : endMs;
     for (let attempt = 0; ; attempt++) {
       if (attempt > 0) this.counts.retries++;
-      if (isEndless) Object.assign(call, { deadlineMs: clock.wallMs() + ONE_WAY_ATTEMPT_MS });
+      if (isEndless) call.deadlineMs = clock.wallMs() + ONE_WAY_ATTEMPT_MS;
       const failedAttempt = attempt === 0 ? failed : undefined;
       const { term, leaderId } = failedAttempt?.role ?? messaging.role;
       const mayTry = attempt === 0 ? failed === undefined : this.#isStillAuthorized(held);
