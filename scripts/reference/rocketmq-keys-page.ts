@@ -1,4 +1,4 @@
-import { BROKER_KEYS } from '@raftmq/broker';
+import { BROKER_KEYS } from '@raftmq/protocol';
 import { NETWORK_KEYS, type KeyRule, type KeyRules } from '@raftmq/protocol';
 import { NAMESRV_KEYS } from '@raftmq/start-scripts';
 import { code, page, pageHead, sentence, table } from './markdown.js';
@@ -51,7 +51,7 @@ export function rocketMqKeysPage(): string {
     [...rules].filter(([key]) => !shared.has(key));
   return page(
     pageHead("RocketMQ's configuration keys", 'the key tables'),
-    'What [`mqbroker`, `mqnamesrv` and `raftmq config convert`](../operate/rocketmq-scripts.md) do with each key of RocketMQ 4.9.8 and 5.5.0. ' +
+    'What [`mqbroker`, `mqnamesrv` and `raftmq config convert`](../operate/rocketmq-scripts.md) do with each key of RocketMQ 4.9.8 and 5.5. ' +
       "A file may also contain [RaftMQ's settings](settings.md). Any other key causes a warning, or is refused if it may concern security or durability. A key of RocketMQ with an empty value counts as absent.",
     ...sections('Broker', own(BROKER_KEYS)),
     ...sections('NameServer', own(NAMESRV_KEYS)),

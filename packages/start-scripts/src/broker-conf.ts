@@ -2,8 +2,8 @@
 import { isAbsolute, join, relative } from 'node:path';
 import { isLoopback } from '@raftmq/auth';
 import { tryParseHostPort } from '@raftmq/base';
-import { BROKER_KEYS, brokerSettings } from '@raftmq/broker';
-import { brokerDefaults, largeMessageLimits, protocolLimits } from '@raftmq/protocol';
+import { brokerSettings } from '@raftmq/broker';
+import { BROKER_KEYS, brokerDefaults, largeMessageLimits, protocolLimits } from '@raftmq/protocol';
 import { type Entry } from './entries.js';
 import {
   ALL_INTERFACES,

@@ -1,19 +1,14 @@
-import { keyRows, NETWORK_KEYS, TRACE_TOPIC, type KeyRules } from '@raftmq/protocol';
-import { type BrokerSettings } from './settings.js';
+import { keyRows, NETWORK_KEYS, type KeyRules } from './config-keys.js';
 
-const { combined, unneeded, fixed } = keyRows;
-const setting: (
-  keys: string,
-  name: keyof BrokerSettings,
-  scale?: number,
-) => ReturnType<typeof fixed> = keyRows.setting;
+const { combined, setting, unneeded, fixed } = keyRows;
 
 const SECOND_MS = 1_000;
 const HOUR_MS = 3_600_000;
 
 /**
- * Every broker key of RocketMQ 4.9.8 and 5.5.0. `mqbroker`, `raftmq config convert`, the remoting
- * requests that read and change settings, and the reference page all use this table.
+ * Every broker key of RocketMQ 4.9.8 and 5.5.1. `mqbroker`, `raftmq config convert`,
+ * `raftmq migrate plan`, the remoting requests that read and change settings, and the
+ * reference page all use this table.
  */
 export const BROKER_KEYS: KeyRules = new Map([
   ...NETWORK_KEYS,
@@ -226,7 +221,7 @@ export const BROKER_KEYS: KeyRules = new Map([
      useReentrantLockWhenPutMessage debugLockEnable osPageCacheBusyTimeOutMills dispatchCqThreads
      dispatchFromSenderThread maxAsyncPutMessageRequests enableBuildConsumeQueueConcurrently
      batchDispatchRequestThreadPoolNums topicQueueLockNum spinLockCollisionRetreatOptimalDegree
-     useABSLock`,
+     useABSLock batchDeleteSubscriptionGroupMaxRate batchDeleteTopicMaxRate`,
   ),
   ...unneeded(
     'RaftMQ always serves Prometheus metrics on metricsPort, and logs to stderr',
@@ -242,7 +237,8 @@ export const BROKER_KEYS: KeyRules = new Map([
      liteLagLatencyMetricsEnable liteLagCountMetricsEnable liteLagLatencyTopK
      timerEnableCheckMetrics timerCheckMetricsWhen timerMetricSmallThreshold diskFallRecorded
      enableScheduleMessageStats sampleCountThreshold sampleSteps enableRocksDBLog
-     commercialBigCount commercialEnable commercialTimerCount commercialTransCount`,
+     commercialBigCount commercialEnable commercialTimerCount commercialTransCount
+     metricsExportBatchMaxConcurrent metricsExportBatchSplitEnabled metricsExportOtelMemoryMode`,
   ),
   ...unneeded(
     'the Raft log replicates messages and metadata',
@@ -304,7 +300,9 @@ export const BROKER_KEYS: KeyRules = new Map([
      liteEventFullDispatchDelayTime liteEventFullDispatchDelayTimeForWildcardGroup
      maxFilterMessageSize maxTransferBytesOnMessageInMemory
      maxTransferBytesOnMessageInDisk maxTransferCountOnMessageInDisk recheckReputOffsetFromCq
-     pullBatchMaxMessageCount coldDataScanEnable`,
+     pullBatchMaxMessageCount coldDataScanEnable liteEventCapacityCacheTtlMs
+     popOrderLockTimerTickMs popOrderLockTimerTicksPerWheel popRocksdbBlockCacheSize
+     popRocksdbWriteBufferSize`,
   ),
   ...unneeded(
     'RaftMQ has its own storage engine, in one data directory',
@@ -338,31 +336,8 @@ export const BROKER_KEYS: KeyRules = new Map([
      rocksdbFlushWalFrequency rocksdbWalFileRollingThreshold enableAcceleratedRecovery
      sharedByteBufferNum useSeparateStorePathForRocksdbCQ
      enableLogConsumeQueueRepeatedlyBuildWhenRecover mapedFileSizeConsumeQueue
-     storePathConsumeQueue storePathIndex storeCheckpoint abortFile`,
+     storePathConsumeQueue storePathIndex storeCheckpoint abortFile
+     correctMinOffsetMadviseEnable maxCheckMessageReuseBufferSize
+     rocksdbCQSelectiveDoubleWriteEnable rocksdbMaxSizeAmplificationPercent`,
   ),
 ]);
-
-/** The settings that have a RocketMQ equivalent, under RocketMQ's names and in its units. */
-export function rocketMqSettings(settings: BrokerSettings): Record<string, string> {
-  const isEnforced = String(settings.accessControl === 'enforce');
-  const shown: Record<string, string> = {
-    brokerPermission: '6',
-    enablePropertyFilter: 'true',
-    traceTopicEnable: 'true',
-    msgTraceTopicName: TRACE_TOPIC,
-    authenticationEnabled: isEnforced,
-    authorizationEnabled: isEnforced,
-  };
-  const named = new Set<string>();
-  for (const [key, rule] of BROKER_KEYS) {
-    // TLS keys are system properties in RocketMQ, and would reveal the paths of private keys.
-    if (rule.kind !== 'setting' || key.startsWith('tls.') || named.has(rule.setting)) continue;
-    named.add(rule.setting);
-    const value = settings[rule.setting as keyof BrokerSettings];
-    shown[key] =
-      rule.scale === undefined
-        ? [value].flat().join(';')
-        : String(Math.round(Number(value) / rule.scale));
-  }
-  return shown;
-}
