@@ -84,7 +84,9 @@ export class AuditLog {
   readonly #options: AuditLogOptions;
   readonly #logger: Logger & { level?: string };
   readonly #recent: Record<AuditEvent['kind'], AuditEvent[]> = { change: [], refusal: [] };
-  readonly #limiters: Readonly<Record<'refusal' | 'operation' | 'stream', EventLimiter>>;
+  readonly #limiters: Readonly<
+    Record<'refusal' | 'anonymous' | 'operation' | 'stream', EventLimiter>
+  >;
   readonly #written = { change: 0, refusal: 0 };
   readonly #failureLimiter = new LogRateLimiter(LOG_INTERVAL_MS);
   #journal: ChangeJournal | null = null;
@@ -107,6 +109,7 @@ export class AuditLog {
       });
     this.#limiters = {
       refusal: limiter(LOG_INTERVAL_MS, REFUSALS_PER_SOURCE_MAX),
+      anonymous: limiter(STREAM_INTERVAL_MS, REFUSALS_PER_SOURCE_MAX),
       operation: limiter(LOG_INTERVAL_MS, REPEATED_CHANGES_PER_SOURCE_MAX),
       stream: limiter(STREAM_INTERVAL_MS, REPEATED_CHANGES_PER_SOURCE_MAX),
     };
@@ -166,7 +169,8 @@ export class AuditLog {
     row.method = method;
     row.clientId = clientId;
     row.connectionId = caller.connection?.id ?? '';
-    this.#limiters.refusal.add(source, key, () => ({
+    // In audit mode, every request of every client without credentials gets here.
+    this.#limiters[enforced || user !== '' ? 'refusal' : 'anonymous'].add(source, key, () => ({
       kind: 'refusal',
       user,
       address,

@@ -8,5 +8,5 @@
  */
 
 export { Broker } from './node/broker.js';
-export { BROKER_KEYS, rocketMqSettings } from './config/rocketmq-keys.js';
+export { rocketMqSettings } from './config/rocketmq-settings.js';
 export { brokerSettings, checkBrokerSettings } from './config/settings.js';

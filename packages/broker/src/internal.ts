@@ -75,3 +75,4 @@ export { OrderlyLocks } from './cluster/peers/orderly-locks.js';
 export { PEER_SERVICE } from './cluster/peers/peer-calls.js';
 export { MessageQueries } from './leader/query/message-queries.js';
 export { INTERNAL_CALLER } from '@raftmq/auth';
+export { RocketMqLink } from './cluster/nameservers/rocketmq-link.js';

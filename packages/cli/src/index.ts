@@ -11,6 +11,7 @@ export { loopbackPortIsFree, PortAllocator, type BrokerPorts } from './dev/ports
 export { main } from './main.js';
 export { NodeProcess } from './dev/node-process.js';
 export { type ProcessPlan } from './dev/plan.js';
+export * as liveMigration from './migrate/live/index.js';
 export { Migration } from './migrate/migration.js';
 export { TopicCopy } from './copy/topic-copy.js';
 export { Mirror } from './mirror/mirror.js';

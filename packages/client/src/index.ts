@@ -207,6 +207,7 @@ export {
 export { type MigrationApi, type MigrationState } from './admin/migration-api.js';
 export {
   type ClusterMigration,
+  type MigrationLease,
   type MigrationOrder,
   type MigrationPhase,
   type TopicMigration,

@@ -12,3 +12,6 @@ export { BrokerChecker, type SeenDelivery } from './model/broker-checker.js';
 export { type LoggedMessage } from './model/logged-message.js';
 export { failureReport } from './sim/run/report.js';
 export { runSeed, type RunOptions, type RunResult, type WorkloadName } from './sim/run/run-seed.js';
+export { SimClock } from './sim/clock.js';
+export { type SimProcess } from './sim/event-heap.js';
+export { type Violation, World } from './sim/world.js';

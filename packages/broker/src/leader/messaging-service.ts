@@ -306,7 +306,7 @@ export class MessagingService implements StateListener {
     const { timers } = this;
     const confirmLeading = options.confirmLeading ?? (() => Promise.resolve());
     this.records = {
-      snapshots: new QueueSnapshots({ ...shared, secret, confirmLeading }),
+      snapshots: new QueueSnapshots({ ...shared, polls, secret, confirmLeading }),
       reader: new RecordReader({ ...shared, timers }),
       appender: new RecordAppender({ ...stored, queueSelector, timers }),
     };

@@ -410,7 +410,7 @@ export class Servers {
       ...raftMetrics(driver, brokerGroup),
       ...balancerMetrics(parts.balancer, brokerGroup),
       ...stateMetrics(state, parts.clock, brokerGroup),
-      ...migrationMetrics(state.tables.metadata),
+      ...migrationMetrics(state.tables.metadata, parts.clock),
       ...messagingMetrics(messaging, brokerGroup),
       ...timerMetrics(messaging.timers, brokerGroup),
       ...transactionMetrics(messaging.transactions, isLeader, brokerGroup),
@@ -502,6 +502,7 @@ export class Servers {
         ...refusalFindings(
           withTopicRemedies(audit.refusals.rows(), parts.messaging.metadata),
           clock.wallMs(),
+          settings.allowAnonymous,
         ),
         ...tlsFindings(parts.tls.repeatedRefusals(), 'broker'),
         ...wrongPortFindings(parts.services.probe.routeQueries.repeated(clock.monotonicMs())),
@@ -514,6 +515,7 @@ export class Servers {
         ...nodeFacts({ ...parts, log, archive: replica.archive }, settings.groups),
         nameservers: settings.namesrvAddr,
         unregisteredNameservers: parts.registration()?.unregistered ?? [],
+        plaintextHosts: parts.tls.plaintextHosts(),
       }),
       debugInfo: getDebugInfo,
     };

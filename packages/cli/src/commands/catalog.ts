@@ -99,6 +99,12 @@ const SECTIONS: Readonly<Record<string, readonly Entry[]>> = {
       load: async () => (await import('./init-replace.js')).initReplaceCommand,
     },
     {
+      name: 'init secure',
+      summary: 'Enforce TLS and access control after a migration',
+      example: 'raftmq init secure',
+      load: async () => (await import('./init-secure.js')).initSecureCommand,
+    },
+    {
       name: 'init renew',
       summary: 'Renew the certificates of all hosts of a cluster',
       example: 'raftmq init renew --days 365',
@@ -702,6 +708,12 @@ const SECTIONS: Readonly<Record<string, readonly Entry[]>> = {
       summary: 'Move the sends of topics back to the old brokers',
       example: 'raftmq migrate rollback --topic orders',
       load: async () => (await import('./migrate.js')).migrateRollbackCommand,
+    },
+    {
+      name: 'migrate restore',
+      summary: 'Give all sends back to the old brokers while RaftMQ is down',
+      example: 'raftmq migrate restore --from 10.0.1.1:9876',
+      load: async () => (await import('./migrate.js')).migrateRestoreCommand,
     },
     {
       name: 'migrate finish',

@@ -15,6 +15,7 @@ import { CA_VALID_DAYS } from '../init/certificates.js';
 import { CLIENTS_DIRECTORY } from '../init/client-files.js';
 import { ClusterDirectory } from '../init/cluster-directory.js';
 import {
+  ADMISSIONS,
   checkName,
   floatingAddressOf,
   type Host,
@@ -27,6 +28,7 @@ import {
   withFloatingAddress,
 } from '../init/layout.js';
 
+const MIGRATION_CLIENTS = ['anonymous', 'authenticated'] as const;
 const HOSTS_OPTION: OptionTable = {
   hosts: {
     value: 'HOSTS',
@@ -66,13 +68,18 @@ export const initCommand: Command = {
       doc: 'the name of the cluster; for a migration, that of the old cluster',
       default: 'DefaultCluster',
     },
+    migration: {
+      value: 'CLIENTS',
+      doc: 'admit the clients of a RocketMQ cluster without TLS, until "raftmq init secure": anonymous also without credentials, authenticated only with them',
+      choices: MIGRATION_CLIENTS,
+    },
     compose: { doc: 'write a Compose file for each host instead of systemd units' },
     image: { value: 'IMAGE', doc: 'the container image for --compose', default: 'raftmq' },
     ...ALT_NAME_OPTION,
     ...COMMON_OPTIONS,
   },
   notes: [
-    'Give 1, 3 or 5 hosts. Each runs a broker, a NameServer and the console, with TLS and access control enforced.',
+    'Give 1, 3 or 5 hosts. Each runs a broker, a NameServer and the console, with TLS and access control enforced unless you give --migration.',
     'The command writes a new directory, and saves a context with the name of that directory. It overwrites nothing, and connects to no host.',
   ],
   run: async (context) => {
@@ -106,6 +113,11 @@ export const initCommand: Command = {
         `Saved the context ${name}. The current context is ${contexts.current}.`,
         `The settings for Java and Spring Boot applications are in ${join(directory.path, CLIENTS_DIRECTORY)}.`,
         ...floatingFacts(layout, layout.hosts[0]!),
+        ...(layout.admits === undefined
+          ? []
+          : [
+              `The hosts admit ${layout.admits.join(' and ')} clients. After the migration, run "raftmq init secure".`,
+            ]),
         `Back up ${directory.path} and keep it private: it has the CA's key and the cluster secret.`,
       ],
       commands: [
@@ -215,6 +227,12 @@ function newLayout(options: ParsedOptions): Layout {
     ...(options.isGiven('cluster') && { cluster: checkName('cluster', options.text('cluster')) }),
     image: options.flag('compose') ? options.required('image') : null,
     altNames: parseNames('alt-name', options.list('alt-name')),
+    ...(options.has('migration') && {
+      admits:
+        options.choice('migration', MIGRATION_CLIENTS) === 'anonymous'
+          ? ADMISSIONS
+          : (['plaintext'] as const),
+    }),
     hosts: hostsOf(options, []),
   };
   return withFloatingOption(layout, options);
@@ -246,7 +264,8 @@ function quoted(word: string): string {
   return /^[\w@:./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
 }
 
-function deployScript({ path }: ClusterDirectory): string {
+/** The command that deploys the files of all hosts. */
+export function deployScript({ path }: ClusterDirectory): string {
   return `sh ${quoted(join(path, 'deploy.sh'))}`;
 }
 

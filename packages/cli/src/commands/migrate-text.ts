@@ -1,22 +1,15 @@
 /* The output of the commands in `migrate.ts`. */
 import { formatDuration } from '@raftmq/base';
-import { type MigrationOrder } from '@raftmq/protocol';
+import { isGroupTopic } from '@raftmq/protocol';
+import { UNKNOWN_TOPIC } from '../migrate/live/delayed.js';
 import { type Finish } from '../migrate/live/finish.js';
-import { type MoveOptions, rebalancedMs, staleRouteMs } from '../migrate/live/move.js';
+import { someOf } from '../migrate/live/operator.js';
 import { type Plan } from '../migrate/live/plan.js';
 import { type Status, type TopicStatus } from '../migrate/live/status.js';
 import { table } from '../output.js';
 
-const NAMES_SHOWN = 5;
-const WAITS_SHOWN = 8;
-
-/** A list of names that fits into a line. */
-export function someOf(names: readonly string[]): string {
-  const more = names.length - NAMES_SHOWN;
-  return names.slice(0, NAMES_SHOWN).join(', ') + (more > 0 ? ` and ${more} more` : '');
-}
-
-function section(title: string, items: readonly string[]): string[] {
+/** A titled list after an empty line; nothing without items. */
+export function section(title: string, items: readonly string[]): string[] {
   return items.length === 0 ? [] : ['', `${title}:`, ...items.map((item) => `  - ${item}`)];
 }
 
@@ -29,6 +22,7 @@ export function planText({
   oldBrokers,
   topics,
   groups,
+  settings,
   obstacles,
   notes,
 }: Plan): string[] {
@@ -58,6 +52,10 @@ export function planText({
       ['CONSUMER GROUP', 'MEMBERS', 'KIND', 'CLIENTS'],
       groups.map((one) => [one.name, one.members, kindOf(one), one.clients.join(', ') || '-']),
     ),
+    ...section(
+      'Settings that differ',
+      settings.map(({ text }) => text),
+    ),
     ...section('Notes', broadcasting.length > 0 ? [...notes, warning] : notes),
     ...section('Obstacles', obstacles),
     ...(obstacles.length > 0 ? [] : ['', 'There is no obstacle to "raftmq migrate join".']),
@@ -65,14 +63,14 @@ export function planText({
 }
 
 export function statusText(status: Status): string[] {
-  const { nameservers, topics, pending, drainedBrokers, except, problems, notes } = status;
+  const { nameservers, running, topics, pending, drainedBrokers, except, problems, notes } = status;
   const row = (topic: TopicStatus): (string | number)[] => {
     const { name, phase, sendsGoTo, backlogs, delayedCount, lastDueAtMs } = topic;
     const count = backlogs.reduce((total, one) => total + (one.count ?? 0), 0);
     return [
       name,
       phase ?? '-',
-      sendsGoTo.join(', ') || 'nowhere',
+      sendsGoTo.join(', ') || (isApplicationTopic(name) ? 'nowhere' : '-'),
       backlogs.some((one) => one.count === null) ? `~${count}` : count,
       delayedCount,
       lastDueAtMs === null ? '-' : new Date(lastDueAtMs).toISOString().replace(/\.\d+/, ''),
@@ -86,7 +84,8 @@ export function statusText(status: Status): string[] {
   return [
     nameserverLine(nameservers),
     ...(drainedBrokers.length > 0 ? [`Drained brokers: ${drainedBrokers.join(', ')}`] : []),
-    ...(except.length > 0 ? [`Left behind: ${except.join(', ')}`] : []),
+    ...(except.length > 0 ? [`Left behind or accepted: ${except.join(', ')}`] : []),
+    ...(running === null ? [] : [`Running: ${running}`]),
     '',
     ...table(
       ['TOPIC', 'PHASE', 'SENDS GO TO', 'OLD BACKLOG', 'OLD DELAYED', 'LAST DUE'],
@@ -98,18 +97,20 @@ export function statusText(status: Status): string[] {
   ];
 }
 
-export function finishText({
-  canStop,
-  obstacles,
-  toReplace,
-  toConfigure,
-  isComplete,
-}: Finish): string[] {
+function isApplicationTopic(name: string): boolean {
+  return name !== UNKNOWN_TOPIC && !isGroupTopic(name);
+}
+
+export function finishText(
+  { canStop, leftovers, obstacles, toReplace, toConfigure, isComplete }: Finish,
+  quietMs: number,
+): string[] {
   const again = 'Then run this command again.';
   const lines: string[] = [];
   if (canStop.length > 0)
     lines.push(
-      `You can stop ${canStop.join(', ')}: slaves first, then masters. Consumed messages and dead letters stay there. ${again}`,
+      `You can stop ${canStop.join(', ')}: slaves first, then masters. Every queue there is accounted for, and nothing was written for ${formatDuration(quietMs)}. ${again}`,
+      ...section('Unconsumed messages that stay there', leftovers),
     );
   if (toReplace.length > 0 && obstacles.length === 0)
     lines.push(
@@ -120,53 +121,9 @@ export function finishText({
     lines.push(
       `RaftMQ now serves all addresses. Add ${toConfigure.join(', ')} to namesrvAddr of every broker, and restart the brokers one at a time. ${again}`,
     );
-  if (isComplete) lines.push('The migration is complete.');
+  if (isComplete)
+    lines.push(
+      'The migration is complete. To enforce TLS and access control, run "raftmq init secure".',
+    );
   return [...lines, ...section('Not yet', obstacles).slice(lines.length === 0 ? 1 : 0)];
-}
-
-/** What a switch or a rollback changes in the old cluster, and what it costs. */
-export function moveNotice(
-  direction: MoveOptions['direction'],
-  topics: readonly string[],
-  orders: ReadonlyMap<string, MigrationOrder>,
-  routeIntervalMs: number,
-): string[] {
-  const withOrder = (...wanted: MigrationOrder[]): string[] =>
-    [...orders].flatMap(([topic, order]) => (wanted.includes(order) ? topic : []));
-  const [ordered, keep, strict] = [
-    withOrder('keep', 'strict'),
-    withOrder('keep'),
-    withOrder('strict'),
-  ];
-  const isSwitch = direction === 'switch';
-  const staleMs = staleRouteMs(routeIntervalMs);
-  const pauseMs = staleMs + (isSwitch ? 0 : rebalancedMs(routeIntervalMs));
-  const change = isSwitch ? 'read-only' : 'writable again';
-  return [
-    topics.length > 0 &&
-      `This changes the old cluster: ${someOf(topics)} will be ${change} at the old brokers.`,
-    ordered.length > 0 &&
-      `Order is kept for ${someOf(ordered)}. Consumers pause for up to ${formatDuration(pauseMs)}, and longer if ${isSwitch ? 'they have' : 'any of them has'} a backlog.`,
-    keep.length > 0 &&
-      `For ${someOf(keep)}, that holds only for keys that one producer process sends. For others, give --order strict.`,
-    strict.length > 0 &&
-      `Sends to ${someOf(strict)} will fail for up to ${formatDuration(staleMs)}.`,
-  ].filter((line) => line !== false);
-}
-
-/** One line for each reason, with the topics that wait for it. */
-export function waitLines(waits: ReadonlyMap<string, readonly string[]>): string[] {
-  const byReason = new Map<string, { reason: string; topics: string[] }>();
-  for (const [topic, reasons] of [...waits].sort(([a], [b]) => (a < b ? -1 : 1)))
-    for (const reason of reasons) {
-      const key = reason.replace(/\(.* left\)$/, '');
-      if (!byReason.has(key)) byReason.set(key, { reason, topics: [] });
-      byReason.get(key)!.topics.push(topic);
-    }
-  const lines = Array.from(
-    byReason.values(),
-    ({ reason, topics }) => `${someOf(topics)}: ${reason}`,
-  );
-  const more = lines.length - WAITS_SHOWN;
-  return more > 0 ? [...lines.slice(0, WAITS_SHOWN), `and ${more} more waits`] : lines;
 }

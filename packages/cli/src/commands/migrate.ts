@@ -1,8 +1,10 @@
 /* The steps of a migration without downtime. `migrate/live/` has their logic. */
+import { hostname, userInfo } from 'node:os';
 import { setTimeout as pause } from 'node:timers/promises';
-import pMap from 'p-map';
-import { errorText, formatDuration, MqError, tryParseHostPort } from '@raftmq/base';
-import { isSettled, MIGRATION_ORDERS, type MigrationOrder } from '@raftmq/protocol';
+import { formatDuration, systemClock, tryParseHostPort } from '@raftmq/base';
+import { AdminClient } from '@raftmq/client';
+import { MIGRATION_ORDERS } from '@raftmq/protocol';
+import { RemotingClient } from '@raftmq/rpc';
 import {
   type Command,
   type CommandContext,
@@ -21,31 +23,32 @@ import {
   oldSecurityOf,
   securityOf,
 } from '../connection.js';
-import {
-  Clusters,
-  isTransient,
-  oldTopics,
-  requireAvailable,
-  type Survey,
-} from '../migrate/live/clusters.js';
-import { Consumers } from '../migrate/live/consumers.js';
-import { copyDefinitions, entriesOf } from '../migrate/live/definitions.js';
-import { closedBrokers, finish, lateTopics, undoFinish } from '../migrate/live/finish.js';
-import { Move, type MoveOptions, staleRouteMs } from '../migrate/live/move.js';
-import { AT_ONCE, defaultOrder, obstacles, plan } from '../migrate/live/plan.js';
-import { status, undelivered } from '../migrate/live/status.js';
+import { Clusters, RISKS } from '../migrate/live/clusters.js';
+import { join, type MoveRequest, rollBack, switchTopics } from '../migrate/live/commands.js';
+import { finish } from '../migrate/live/finish.js';
+import { type DrainOptions } from '../migrate/live/holdings.js';
+import { Run, someOf } from '../migrate/live/operator.js';
+import { plan } from '../migrate/live/plan.js';
+import { restore } from '../migrate/live/restore.js';
+import { status } from '../migrate/live/status.js';
+import { staleRouteMs } from '../migrate/live/steps/timing.js';
 import { counted } from '../output.js';
 import { DRAINED_OPTION, drainedStores } from './migrate-copy.js';
-import { finishText, moveNotice, planText, statusText, someOf, waitLines } from './migrate-text.js';
+import { finishText, planText, section, statusText } from './migrate-text.js';
 
-const ROUND_PAUSE_MS = 1_000;
-/** While only numbers change, progress is printed this often. */
-const PROGRESS_INTERVAL_MS = 10_000;
+/** Longer than the default, because both clusters often share their hosts during a migration. */
+const ADMIN_TIMEOUT_MS = 10_000;
+const QUIET_ROUTE_INTERVALS = 4;
 
 const COMMON_OPTIONS: OptionTable = {
   except: {
     value: 'NAME',
     doc: 'a topic, consumer group or lost broker group to leave behind; if the name is ambiguous, topic:NAME or group:NAME',
+    multiple: true,
+  },
+  accept: {
+    value: 'RISK',
+    doc: 'a risk that an obstacle has named, such as release:4.9.4; later steps remember it',
     multiple: true,
   },
   ...ADMIN_OPTIONS,
@@ -65,6 +68,12 @@ const INTERVAL_OPTION: OptionTable = {
     default: '30s',
   },
 };
+const QUIET_OPTION: OptionTable = {
+  'quiet-period': {
+    value: 'DURATION',
+    doc: `for how long a broker must store no message before it may go; give the longest time between two sends of a producer that names its queues. Default: ${QUIET_ROUTE_INTERVALS} route intervals`,
+  },
+};
 const MOVE_OPTIONS: OptionTable = {
   topic: { value: 'NAME', doc: 'a topic to move', multiple: true },
   all: { doc: 'move every topic that is not excepted' },
@@ -82,7 +91,7 @@ export const migratePlanCommand: Command = {
   positionals: [],
   options: { ...FROM_OPTION, ...COMMON_OPTIONS },
   notes: ['Changes nothing. Exits with code 1 if there is an obstacle.'],
-  run: withClusters(async ({ options, output }, clusters) => {
+  run: withRun('plan', async ({ options, output }, { clusters }) => {
     const found = await plan(clusters, await clusters.survey());
     if (options.flag('json')) printJson(output, found);
     else for (const line of planText(found)) output.data(line);
@@ -98,35 +107,16 @@ export const migrateJoinCommand: Command = {
     'No route of a topic changes, so no client connects to RaftMQ yet. With --from, the command replaces the stored NameServers and --except names.',
     RESUMABLE,
   ],
-  run: withClusters(async (context, clusters) => {
-    const survey = await clusters.survey();
-    requireAvailable(survey);
-    const topics = oldTopics(survey);
-    await refuseObstacles(clusters, survey, topics);
-    const own = survey.fresh.map(({ broker }) => broker.name);
-    const { nameservers } = survey.migration;
-    context.output.note(
-      `This changes the old cluster: ${own.join(', ')} will be listed as a broker at ${nameservers.join(', ')}, without any topic of yours.`,
-    );
-    await confirm(context, 'join the old cluster');
-    const progress = new Progress(context);
-    await copyDefinitions(survey, topics, (text) => progress.show([text]));
-    await clusters.store(survey);
-    await progress.until(async () => {
-      const now = await clusters.survey();
-      requireAvailable(now);
-      const lacking = now.nameservers.filter(({ brokers }) =>
-        own.some((name) => !brokers.some((one) => one.brokerName === name && 0 in one.brokerAddrs)),
-      );
-      const lines = lacking.map(
-        ({ address }) => `waiting for the leaders to register at ${address}`,
-      );
-      return lines.length === 0 ? null : lines;
-    });
+  run: withRun('join', async (context, run) => {
+    const { survey, topics } = await join(run);
+    const rest =
+      survey.topics.size === 0
+        ? 'No traffic has moved.\nNext, run "raftmq migrate switch --topic NAME".'
+        : 'The sends go where they went before; see "raftmq migrate status".';
     printChange(
       context,
-      `Joined the cluster ${survey.clusterName}, and copied ${counted(topics.length, 'topic')}. No traffic has moved.\nNext, run "raftmq migrate switch --topic NAME".`,
-      { nameservers, topics },
+      `Joined the cluster ${survey.clusterName}, and copied ${counted(topics.length, 'topic')}. ${rest}`,
+      { nameservers: survey.migration.nameservers, topics },
     );
     return 0;
   }),
@@ -137,20 +127,27 @@ export const migrateSwitchCommand: Command = {
   positionals: [],
   options: { ...MOVE_OPTIONS, ...COMMON_OPTIONS },
   notes: [
-    'Makes the new queues readable, waits for the consumers to find them, moves the sends, and waits for the producers. The old brokers deliver what they have stored.',
+    'Makes the new queues readable, waits for the connected clients to use them, moves the sends, and checks that they arrive. The old brokers deliver what they have stored.',
+    'Exits with code 1 if it has undone the switch of a topic, or a producer has stayed behind.',
     RESUMABLE,
   ],
-  run: withClusters(async (context, clusters) => {
-    const survey = await clusters.survey();
-    const topics = chosenTopics(context.options, survey, oldTopics(survey));
-    await refuseObstacles(clusters, survey, topics);
-    await move(context, clusters, survey, 'switch', topics);
-    printChange(
-      context,
-      `The sends of ${counted(topics.length, 'topic')} go to RaftMQ. "raftmq migrate status" shows what the old brokers still hold.`,
-      { topics },
-    );
-    return 0;
+  run: withRun('switch', async (context, run) => {
+    const result = await switchTopics(run, moveRequestOf(context.options));
+    const { topics, undone, problems } = result;
+    const moved = topics.length - undone.length;
+    const lines = [
+      ...(moved > 0 || undone.length === 0
+        ? [
+            `The sends of ${counted(moved, 'topic')} go to RaftMQ. "raftmq migrate status" shows what the old brokers still hold.`,
+          ]
+        : []),
+      ...(undone.length > 0
+        ? [`The switch of ${someOf(undone)} was undone, so those sends go to the old brokers.`]
+        : []),
+      ...section('Problems', problems),
+    ];
+    printChange(context, lines.join('\n'), result);
+    return problems.length === 0 ? 0 : 1;
   }),
 };
 
@@ -160,41 +157,82 @@ export const migrateRollbackCommand: Command = {
   options: {
     ...MOVE_OPTIONS,
     leave: { doc: 'with --all: also undo the join, when RaftMQ has delivered everything' },
+    ...QUIET_OPTION,
     ...COMMON_OPTIONS,
   },
-  notes: ['RaftMQ stays in the routes, and delivers what it has stored.', RESUMABLE],
-  run: withClusters(async (context, clusters) => {
-    const leaves = context.options.flag('leave');
-    if (leaves && !context.options.flag('all')) throw new UsageError('--leave needs --all');
-    const survey = await clusters.survey();
-    requireAvailable(survey);
-    const switched = [...survey.topics.keys(), ...(await lateTopics(survey))];
-    const wanted = switched.filter((topic) => survey.isWanted(topic, 'topic'));
-    const topics = chosenTopics(context.options, survey, wanted);
-    if (survey.old.length === 0) throw refusal('no old broker is running');
-    for (const topic of topics)
-      if (!switched.includes(topic)) throw refusal(`topic ${topic} has not been switched`);
-      else if (entriesOf(survey, topic).length === 0)
-        throw refusal(
-          `no running old broker has the topic ${topic}; create it there, or add --except topic:${topic}`,
-        );
-    await move(context, clusters, survey, 'rollback', topics);
-    if (leaves) {
-      await new Progress(context).until(async () => {
-        const now = await clusters.survey();
-        requireAvailable(now);
-        const lines = [...(await undelivered(clusters, now, 'new')).values()].flat();
-        return lines.length === 0 ? null : lines;
-      });
-      await clusters.admin.migration.end();
-    }
-    const rest = leaves
+  notes: [
+    'RaftMQ stays in the routes, and delivers what it has stored. The command needs only one NameServer, and stops any other step that is running. While RaftMQ is down, use "raftmq migrate restore".',
+    RESUMABLE,
+  ],
+  run: withRun('rollback', async (context, run) => {
+    const { options } = context;
+    const leaves = options.flag('leave');
+    if (leaves && !options.flag('all')) throw new UsageError('--leave needs --all');
+    const result = await rollBack(
+      run,
+      moveRequestOf(options),
+      leaves ? drainOptionsOf(options) : null,
+    );
+    const { topics, hasLeft, leftovers, problems } = result;
+    const rest = hasLeft
       ? 'RaftMQ has left the old cluster.'
       : 'RaftMQ still delivers what it has stored.';
-    const sentence = `The sends of ${counted(topics.length, 'topic')} go to the old brokers. ${rest}`;
-    printChange(context, sentence, { topics, hasLeft: leaves });
-    return 0;
+    const lines = [
+      problems.length === 0
+        ? `The sends of ${counted(topics.length, 'topic')} go to the old brokers. ${rest}`
+        : 'The rollback is not complete for every topic.',
+      ...section('Unconsumed messages that stay in RaftMQ', leftovers),
+      ...section('Problems', problems),
+    ];
+    printChange(context, lines.join('\n'), { topics, hasLeft, leftovers, problems });
+    return problems.length === 0 ? 0 : 1;
   }),
+};
+
+/** `raftmq migrate restore`. */
+export const migrateRestoreCommand: Command = {
+  positionals: [],
+  options: {
+    from: {
+      value: 'ADDRESSES',
+      doc: 'one or more NameServers of Apache RocketMQ, as host:port;host:port',
+    },
+    cluster: { value: 'NAME', doc: 'the name of the old cluster, if the NameServers have several' },
+    except: {
+      value: 'TOPIC',
+      doc: 'a topic that you have restricted yourself, and that stays so',
+      multiple: true,
+    },
+    ...YES_OPTION,
+    ...OLD_CLUSTER_OPTIONS,
+    ...JSON_OPTION,
+  },
+  notes: [
+    'Makes every topic readable and writable at the old brokers, in any phase, and does not need RaftMQ. It keeps no order. The messages in RaftMQ are delivered when it runs again.',
+  ],
+  run: async (context) => {
+    const { options } = context;
+    options.required('from');
+    const request = {
+      nameservers: nameserversOf(options),
+      cluster: options.text('cluster'),
+      except: options.list('except'),
+    };
+    const result = await running(context, 'restore', null, (run) => restore(run, request));
+    const { topics, unavailable, problems } = result;
+    const lines = [
+      problems.length === 0
+        ? `The old brokers take the sends of all their topics; ${topics.length} had to be opened. When RaftMQ runs again, run "raftmq migrate rollback --all".`
+        : 'The old cluster is not restored for every topic.',
+      ...section(
+        'These servers did not respond. If one is an old broker, repeat the command when it does',
+        unavailable,
+      ),
+      ...section('Problems', problems),
+    ];
+    printChange(context, lines.join('\n'), result);
+    return problems.length === 0 ? 0 : 1;
+  },
 };
 
 /** `raftmq migrate status`. */
@@ -202,10 +240,10 @@ export const migrateStatusCommand: Command = {
   positionals: [],
   options: { ...FROM_OPTION, ...COMMON_OPTIONS },
   notes: [
-    'Changes nothing, and needs --from only before the join. Exits with code 1 if a route is wrong, or a server is unavailable.',
+    'Changes nothing, and needs --from only before the join. Exits with code 1 if a topic has no writable queue at a NameServer, a queue is not readable, a route is wrong, or a server is unavailable.',
   ],
-  run: withClusters(async ({ options, output }, clusters) => {
-    const found = await status(clusters, await clusters.survey());
+  run: withRun('status', async ({ options, output }, { clusters }) => {
+    const found = await status(clusters);
     if (options.flag('json')) printJson(output, found);
     else for (const line of statusText(found)) output.data(line);
     return found.problems.length === 0 ? 0 : 1;
@@ -215,183 +253,117 @@ export const migrateStatusCommand: Command = {
 /** `raftmq migrate finish`. */
 export const migrateFinishCommand: Command = {
   positionals: [],
-  options: { ...DRAINED_OPTION, ...INTERVAL_OPTION, ...YES_OPTION, ...COMMON_OPTIONS },
+  options: {
+    ...DRAINED_OPTION,
+    ...INTERVAL_OPTION,
+    ...QUIET_OPTION,
+    ...YES_OPTION,
+    ...COMMON_OPTIONS,
+  },
   notes: [
     'Run it again after each action that it names, until it reports that the migration is complete. Exits with code 1 while something has to be waited for.',
   ],
-  run: withClusters(async (context, clusters) => {
-    const { options, output } = context;
-    const waitMs = staleRouteMs(routeIntervalMs(options));
-    const result = await finish(clusters, {
-      drainedStores: drainedStores(options),
-      confirm: (names) => {
-        const closes = `${names.join(', ')} will be read-only (brokerPermission=4), and `;
-        output.note(
-          `This changes the old cluster: ${names.length > 0 ? closes : ''}RaftMQ will get the topics that are created from now on. Sends to an excepted topic that is not switched will fail.`,
-        );
-        return confirm(context, 'begin to finish the migration');
-      },
-      awaitRoutes: () => {
-        output.note(`waiting ${formatDuration(waitMs)} for producers with an earlier route`);
-        return pause(waitMs, undefined, { signal: context.signal });
-      },
-    });
+  run: withRun('finish', async ({ options, output }, run) => {
+    const drain = { ...drainOptionsOf(options), drainedStores: drainedStores(options) };
+    const result = await finish(run, drain);
     if (options.flag('json')) printJson(output, result);
-    else for (const line of finishText(result)) output.data(line);
+    else for (const line of finishText(result, drain.quietMs)) output.data(line);
     return result.obstacles.length === 0 ? 0 : 1;
   }),
 };
 
-function withClusters(
-  run: (context: CommandContext, clusters: Clusters) => Promise<number>,
+function withRun(
+  step: string,
+  work: (context: CommandContext, run: Run) => Promise<number>,
 ): Command['run'] {
-  return async (context) => {
-    const { options, variables, signal } = context;
-    const nameservers = options.text('from').match(/[^;,\s]+/g) ?? [];
-    const invalid = nameservers.find((address) => tryParseHostPort(address) === null);
-    if (invalid !== undefined) throw new UsageError(`--from has "${invalid}"; give host:port`);
-    const clusters = new Clusters({
-      raftMq: { ...addressesOf(options), ...securityOf(options) },
-      old: oldSecurityOf(options, variables),
-      nameservers: [...new Set(nameservers)],
-      except: options.list('except'),
-    });
-    signal.addEventListener('abort', () => clusters.close());
-    try {
-      return await run(context, clusters);
-    } finally {
-      clusters.close();
-    }
+  return (context) => {
+    const raftMq = { ...addressesOf(context.options), ...securityOf(context.options) };
+    return running(context, step, raftMq, (run) => work(context, run));
   };
 }
 
-function routeIntervalMs(options: ParsedOptions): number {
+/** @param raftMq null for a step that does not connect to it */
+async function running<T>(
+  context: CommandContext,
+  step: string,
+  raftMq: ConstructorParameters<typeof AdminClient>[0] | null,
+  work: (run: Run) => Promise<T>,
+): Promise<T> {
+  const { options, variables, signal, output } = context;
+  const accept = options.list('accept');
+  const unknown = accept.find((risk) => !RISKS.some((kind) => new RegExp(`^${kind}:.`).test(risk)));
+  if (unknown !== undefined)
+    throw new UsageError(
+      `--accept has "${unknown}"; give KIND:NAME, where KIND is ${RISKS.join(', ')}`,
+    );
+  const nameservers = nameserversOf(options);
+  const clients = {
+    oldClient: new RemotingClient(oldSecurityOf(options, variables)),
+    admin: new AdminClient({
+      requestTimeoutMs: ADMIN_TIMEOUT_MS,
+      ...(raftMq ?? { namesrv: nameservers.join(';') }),
+    }),
+    newClient: new RemotingClient(raftMq ?? {}),
+    plainClient: new RemotingClient(),
+  };
+  const close = (): void => Object.values(clients).forEach((client) => client.close());
+  signal.addEventListener('abort', close);
+  const sleep = (ms: number): Promise<void> => pause(ms, undefined, { signal });
+  const clusters = new Clusters(
+    { ...clients, clock: systemClock, sleep },
+    { nameservers, except: options.list('except'), accept },
+  );
+  const operator = {
+    description: `"raftmq migrate ${step}" of ${userName()} on ${hostname()}, process ${process.pid}, since ${new Date().toISOString()}`,
+    ask: options.flag('yes') ? null : (action: string) => confirm(context, action),
+    note: (line: string) => output.note(line),
+  };
+  try {
+    return await work(new Run(clusters, operator));
+  } finally {
+    close();
+  }
+}
+
+/** A container may run with a user ID that has no name. */
+function userName(): string {
+  try {
+    return userInfo().username;
+  } catch {
+    return 'an unknown user';
+  }
+}
+
+function nameserversOf(options: ParsedOptions): string[] {
+  const nameservers = options.text('from').match(/[^;,\s]+/g) ?? [];
+  const invalid = nameservers.find((address) => tryParseHostPort(address) === null);
+  if (invalid !== undefined) throw new UsageError(`--from has "${invalid}"; give host:port`);
+  return [...new Set(nameservers)];
+}
+
+function routeIntervalOf(options: ParsedOptions): number {
   return options.durationMs('route-interval', 100, 3_600_000);
 }
 
-function chosenTopics(
-  options: ParsedOptions,
-  survey: Survey,
-  all: readonly string[],
-): readonly string[] {
+function moveRequestOf(options: ParsedOptions): MoveRequest {
   const named = [...new Set(options.list('topic'))];
   if (options.flag('all') === named.length > 0) throw new UsageError('give --topic NAME, or --all');
-  requireAvailable(survey);
-  for (const topic of named)
-    if (!survey.isWanted(topic, 'topic'))
-      throw refusal(
-        `topic ${topic} is excepted; run "raftmq migrate join --from ADDRESSES" without it`,
-      );
-    else if (!oldTopics(survey).includes(topic))
-      throw new MqError('TOPIC_NOT_FOUND', `the old brokers have no topic ${topic}`);
-  return named.length > 0 ? named : all;
-}
-
-async function refuseObstacles(
-  clusters: Clusters,
-  survey: Survey,
-  topics: readonly string[],
-): Promise<void> {
-  const found = await obstacles(clusters, survey, topics);
-  if (found.length > 0) throw refusal(['these obstacles remain:', ...found].join('\n  - '));
-}
-
-function refusal(reason: string): MqError {
-  return new MqError('PRECONDITION_FAILED', `nothing was changed, because ${reason}`);
-}
-
-/** States the changes and their price, asks, and moves the topics. */
-async function move(
-  context: CommandContext,
-  clusters: Clusters,
-  survey: Survey,
-  direction: MoveOptions['direction'],
-  topics: readonly string[],
-): Promise<void> {
-  const { options, output } = context;
-  const given = options.has('order') ? options.choice('order', MIGRATION_ORDERS) : null;
-  const intervalMs = routeIntervalMs(options);
-  const consumers = new Consumers(survey);
-  const orderOf = async (topic: string): Promise<[string, MigrationOrder]> => {
-    const { phase = 'preparing', order } = survey.topics.get(topic) ?? {};
-    if (
-      order === 'none' &&
-      (given ?? order) !== order &&
-      phase !== 'preparing' &&
-      !isSettled(phase)
-    )
-      throw refusal(`the sends of topic ${topic} have already moved without an order`);
-    return [topic, given ?? (await defaultOrder(survey, consumers, topic))];
+  return {
+    topics: named.length > 0 ? named : null,
+    order: options.has('order') ? options.choice('order', MIGRATION_ORDERS) : null,
+    routeIntervalMs: routeIntervalOf(options),
   };
-  const orders = new Map(await pMap(topics, orderOf, AT_ONCE));
-  // For a topic that has arrived, the step only restores its permissions.
-  const arrived = direction === 'switch' ? 'switched' : 'rolled-back';
-  const moved = new Map(
-    [...orders].filter(([topic]) => survey.topics.get(topic)?.phase !== arrived),
-  );
-  const notice = moveNotice(direction, topics, moved, intervalMs);
-  const closed = direction === 'rollback' ? await closedBrokers(survey) : [];
-  if (closed.length > 0)
-    notice.push(
-      `${closed.map(({ broker }) => broker.name).join(', ')} will be writable again (brokerPermission=6).`,
-    );
-  const unordered = topics.filter((topic) => given === null && moved.get(topic) === 'none');
-  const groups = new Set((await pMap(unordered, (one) => consumers.awaited(one), AT_ONCE)).flat());
-  for (const group of groups)
-    if ((await consumers.oldMembers(group)).members.length > 0) groups.delete(group);
-  if (groups.size > 0)
-    notice.push(
-      `No member of ${someOf([...groups])} is connected to a broker. If one of them consumes in order, give --order keep for its topics.`,
-    );
-  for (const line of notice) output.note(line);
-  await confirm(
-    context,
-    direction === 'switch' ? 'move the sends to RaftMQ' : 'move the sends back',
-  );
-  if (direction === 'rollback') await undoFinish(clusters, survey);
-  const progress = new Progress(context);
-  const onProgress = (text: string): void => progress.show([text]);
-  const moving = new Move(clusters, await clusters.survey(), {
-    direction,
-    orders,
-    routeIntervalMs: intervalMs,
-    onProgress,
-  });
-  await progress.until(async () => {
-    const waits = await moving.round();
-    return waits.size === 0 ? null : waitLines(waits);
-  });
 }
 
-/** Prints what a step waits for: at once if that has changed, and otherwise at an interval. */
-class Progress {
-  readonly #context: CommandContext;
-  #shown = { words: '', atMs: -Infinity };
-
-  constructor(context: CommandContext) {
-    this.#context = context;
-  }
-
-  show(lines: readonly string[]): void {
-    const words = lines.join().replace(/\d+(ms|[smh])?|\s/g, '');
-    const nowMs = performance.now();
-    if (lines.length === 0) return;
-    if (words === this.#shown.words && nowMs - this.#shown.atMs < PROGRESS_INTERVAL_MS) return;
-    this.#shown = { words, atMs: nowMs };
-    for (const line of lines) this.#context.output.note(line);
-  }
-
-  /** Repeats `check` until it returns null, also while a server is unavailable. */
-  async until(check: () => Promise<readonly string[] | null>): Promise<void> {
-    const { signal } = this.#context;
-    for (;;) {
-      const lines = await check().catch((error: unknown) => {
-        if (!isTransient(error) || signal.aborted) throw error;
-        return [`waiting: ${errorText(error)}`];
-      });
-      if (lines === null) return;
-      this.show(lines);
-      await pause(lines.length === 0 ? 0 : ROUND_PAUSE_MS, undefined, { signal });
-    }
-  }
+function drainOptionsOf(options: ParsedOptions): DrainOptions {
+  const routeIntervalMs = routeIntervalOf(options);
+  const quietMs = options.has('quiet-period')
+    ? options.durationMs('quiet-period', 100, 7 * 86_400_000)
+    : QUIET_ROUTE_INTERVALS * routeIntervalMs;
+  const leastMs = staleRouteMs(routeIntervalMs);
+  if (quietMs < leastMs)
+    throw new UsageError(
+      `--quiet-period must be at least ${formatDuration(leastMs)}, in which every client queries its route`,
+    );
+  return { drainedStores: [], routeIntervalMs, quietMs };
 }

@@ -16,6 +16,7 @@ import {
   type Files,
   readTemplate,
   withAddresses,
+  withAdmissions,
   withFloatingFiles,
 } from './host-files.js';
 import { floatingAddressOf, type Host, ipOf, type Layout } from './layout.js';
@@ -114,6 +115,20 @@ export class ClusterDirectory {
       const files = withAddresses(layout, host, (name) => this.#read(pathOf(host, name)));
       this.#write(below(host, files), 'replace');
     }
+  }
+
+  /** Updates which clients all hosts admit. */
+  updateAdmissions(layout: Layout): void {
+    const files: Files = {};
+    for (const host of this.presentHosts(layout))
+      Object.assign(
+        files,
+        below(
+          host,
+          withAdmissions(layout, host, (name) => this.#read(pathOf(host, name))),
+        ),
+      );
+    this.#write({ ...files, ...layoutFile(layout) }, 'replace');
   }
 
   /** The hosts whose directories have not been deleted. */

@@ -44,7 +44,12 @@ export function configurationOf(layout: Layout, host: Host): Files {
   if (layout.image !== null) files['compose.yaml'] = composeFile(layout.image, host);
   if (host.isInitial) {
     // The broker has the default metrics port.
-    files['namesrv.yaml'] = stringify({ host: listenHost(host), metricsPort: 5558, ...SECURITY });
+    files['namesrv.yaml'] = stringify({
+      host: listenHost(host),
+      metricsPort: 5558,
+      ...SECURITY,
+      ...admitting(layout).namesrv,
+    });
     files['console.env'] = consoleVariables(layout, host);
   }
   return { ...files, ...keepalivedFiles(layout, host) };
@@ -128,6 +133,35 @@ export function withAddresses(
   };
 }
 
+/** The settings that decide which clients are admitted. Those that are undefined keep their default. */
+function admitting({ admits = [] }: Layout): Record<'broker' | 'namesrv', Record<string, unknown>> {
+  const [plaintext, anonymous] = [admits.includes('plaintext'), admits.includes('anonymous')];
+  const tlsMode = plaintext ? 'permissive' : 'enforcing';
+  return {
+    namesrv: { tlsMode },
+    broker: {
+      tlsMode,
+      tlsOutgoing: plaintext || undefined,
+      accessControl: anonymous ? 'audit' : 'enforce',
+      allowAnonymous: anonymous || undefined,
+    },
+  };
+}
+
+/** Writes which clients a layout admits into the settings of a host, and keeps all else that the operator has edited. */
+export function withAdmissions(layout: Layout, host: Host, read: (name: string) => string): Files {
+  const files: Files = {};
+  for (const [server, settings] of Object.entries(admitting(layout))) {
+    if (server === 'namesrv' && !host.isInitial) continue;
+    const document = parseDocument(read(`${server}.yaml`));
+    for (const [name, value] of Object.entries(settings))
+      if (value === undefined) document.delete(name);
+      else document.set(name, value);
+    files[`${server}.yaml`] = String(document);
+  }
+  return files;
+}
+
 function listenHost({ address }: Host): string {
   return isIP(address) === 6 ? '::' : '0.0.0.0';
 }
@@ -150,6 +184,7 @@ function brokerSettings(layout: Layout, host: Host): object {
     accessControl: 'enforce',
     adminPasswordFile: `${ETC}/admin-password`,
     ...SECURITY,
+    ...admitting(layout).broker,
   };
 }
 

@@ -24,6 +24,10 @@ export interface Host {
   readonly isRemoved?: boolean;
 }
 
+/** Clients without TLS, and clients without credentials. */
+export const ADMISSIONS = ['plaintext', 'anonymous'] as const;
+export type Admission = (typeof ADMISSIONS)[number];
+
 export interface Layout {
   readonly context: string;
   /** The name of the cluster, if it is not the default. */
@@ -34,6 +38,8 @@ export interface Layout {
   readonly altNames: readonly string[];
   /** By broker group: `IP/PREFIX`. */
   readonly floatingAddresses?: Readonly<Record<string, string>>;
+  /** The clients that the hosts admit for a migration, until `raftmq init secure`. */
+  readonly admits?: readonly Admission[];
   /** Includes removed hosts, because a node ID is never used again. */
   readonly hosts: readonly Host[];
 }

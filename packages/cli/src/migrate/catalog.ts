@@ -53,19 +53,28 @@ export async function readCatalog(broker: RemotingBroker): Promise<Catalog> {
   const groups = new Map(
     Object.entries(subscriptionGroupTable).filter(([name]) => !BUILT_IN_GROUP.test(name)),
   );
-  const ofBroker = [broker.name, broker.cluster, `${broker.cluster}_REPLY_TOPIC`];
   const allTopics = new Map(Object.entries(topicConfigTable));
   const [topics, otherTopics] = [new Map<string, TopicEntry>(), new Map<string, string>()];
   for (const [name, entry] of allTopics) {
     if (STATE_TOPIC.test(name)) continue;
     const group = groupOfGroupTopic(name);
     if (BUILT_IN_TOPICS.has(name)) otherTopics.set(name, BUILT_IN_TOPICS.get(name)!);
-    else if (ofBroker.includes(name)) otherTopics.set(name, 'the topic belongs to the broker');
+    else if (isReservedTopic(name, broker))
+      otherTopics.set(name, 'the topic belongs to the broker');
     else if (group !== null && !groups.has(group))
       otherTopics.set(name, 'its consumer group is deleted or reserved');
     else topics.set(name, entry);
   }
   return { allTopics, topics, otherTopics, groups };
+}
+
+/** Whether a broker creates the topic for itself. */
+export function isReservedTopic(
+  name: string,
+  broker: Pick<RemotingBroker, 'name' | 'cluster'>,
+): boolean {
+  const ofBroker = [broker.name, broker.cluster, `${broker.cluster}_REPLY_TOPIC`];
+  return STATE_TOPIC.test(name) || BUILT_IN_TOPICS.has(name) || ofBroker.includes(name);
 }
 
 /** Queues that may have messages; 0 without the topic. */

@@ -28,6 +28,8 @@ const TRANSIENT_CODES: readonly number[] = [
   responseCode.SERVICE_NOT_AVAILABLE,
 ];
 
+export type Transport = Pick<RemotingClient, 'invoke'>;
+
 export interface Queue {
   readonly topic: string;
   readonly queueId: number;
@@ -42,10 +44,14 @@ export class RemotingBroker extends TypedRemotingClient {
   readonly cluster: string;
 
   /** @throws MqError HA_NOT_AVAILABLE if the broker group has no master */
-  constructor(client: RemotingClient, { brokerName, cluster, brokerAddrs }: BrokerData) {
+  constructor(
+    client: Transport,
+    { brokerName, cluster, brokerAddrs }: BrokerData,
+    timeoutMs = TIMEOUT_MS,
+  ) {
     if (brokerAddrs[0] === undefined)
       throw new MqError('HA_NOT_AVAILABLE', `${brokerName} has no master`);
-    super({ transport: client, address: brokerAddrs[0], timeoutMs: TIMEOUT_MS, name: brokerName });
+    super({ transport: client, address: brokerAddrs[0], timeoutMs, name: brokerName });
     this.name = brokerName;
     this.cluster = cluster;
   }
@@ -174,13 +180,13 @@ export function propertiesIn({ body }: Frame): Map<string, string> {
   return new Map(Array.from(lines, ([, name, value]) => [name!, value!]));
 }
 
-export function nameserverAt(transport: RemotingClient, address: string): TypedRemotingClient {
+export function nameserverAt(transport: Transport, address: string): TypedRemotingClient {
   const name = 'the NameServer';
   return new TypedRemotingClient({ transport, address, name, timeoutMs: NAMESERVER_TIMEOUT_MS });
 }
 
 /** @throws MqError CONFIG_INVALID if the server is not a NameServer */
-export async function brokersAt(client: RemotingClient, address: string): Promise<BrokerData[]> {
+export async function brokersAt(client: Transport, address: string): Promise<BrokerData[]> {
   const response = await nameserverAt(client, address).invoke('GET_BROKER_CLUSTER_INFO');
   if (response.code !== responseCode.SUCCESS)
     throw new MqError('CONFIG_INVALID', `${address} is not a NameServer: ${response.remark}`);

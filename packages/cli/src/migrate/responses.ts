@@ -55,6 +55,15 @@ export interface Member {
   readonly version: number;
 }
 
+/** A consumer group's offsets in a topic, by queue ID. */
+export type QueueOffsets = Readonly<Record<string, number>>;
+
+interface ProducerEntry {
+  readonly clientId: string;
+  /** `/ip:port`. */
+  readonly remoteIP: string;
+}
+
 interface Connections {
   readonly connectionSet?: readonly Member[];
   readonly messageModel?: string;
@@ -126,6 +135,12 @@ const RESPONSES = {
     ),
     messageModel: optional(text),
     subscriptionTable: optional(table(object<unknown>({}))),
+  }),
+  GET_ALL_CONSUMER_OFFSET: object<{ offsetTable: Readonly<Record<string, QueueOffsets>> }>({
+    offsetTable: table(table(shape.integer(-1, Number.MAX_SAFE_INTEGER))),
+  }),
+  GET_ALL_PRODUCER_INFO: object<{ data?: Readonly<Record<string, readonly ProducerEntry[]>> }>({
+    data: optional(table(list(object<ProducerEntry>({ clientId: text, remoteIP: text })))),
   }),
   GET_BROKER_CLUSTER_INFO: object<{ brokerAddrTable: Readonly<Record<string, BrokerData>> }>({
     brokerAddrTable: table(brokerData),

@@ -1,11 +1,16 @@
 import { MqError } from '@raftmq/base';
 import { type AdminClient } from '@raftmq/client';
-import { responseCode, retryTopic, storedTag } from '@raftmq/protocol';
+import { parseDelayLevels, responseCode, retryTopic, storedTag } from '@raftmq/protocol';
 import { requireAll } from '../verify/verifier.js';
 import { leftBehind, queuesOf, type Catalog, type IsWanted } from './catalog.js';
 import { type RemotingBroker, type Queue } from './remoting-broker.js';
 
 export const LEVELS_TOPIC = 'SCHEDULE_TOPIC_XXXX';
+/** Every timer of release 5 passes through this queue, and a distant one again every two days. */
+export const TIMERS = { topic: 'rmq_sys_wheel_timer', queueId: 0 };
+export const DELAYED = 'delayed messages, retries or leases that are not due yet';
+/** A broker may have had more delay levels than it has now. */
+const REMOVED_LEVELS_MAX = 16;
 const HALVES = { topic: 'RMQ_SYS_TRANS_HALF_TOPIC', queueId: 0 };
 const HALVES_GROUP = 'CID_RMQ_SYS_TRANS';
 const REVIVE_TOPIC_PREFIX = 'rmq_sys_REVIVE_LOG_';
@@ -63,40 +68,91 @@ export async function unfinishedAt(
   isWanted: IsWanted,
   admin: AdminClient,
 ): Promise<{ pending: string[]; uncopied: string[] }> {
-  const { table } = await broker.query('GET_BROKER_RUNTIME_INFO');
-  const figure = (name: string): number => {
-    // A broker omits the figures of the features that it lacks or has not used.
-    const value = parseInt(table[name] ?? '0');
-    if (!Number.isNaN(value)) return Math.max(0, value);
-    throw new MqError(
-      'UNSUPPORTED',
-      `${broker.name} reports ${name} as "${table[name]}", so its unfinished messages are unknown`,
-    );
-  };
-  let delayed = figure('timerCongestNum') + figure('timerOffsetBehind');
-  for (let queueId = 0; queueId < queuesOf(catalog.allTopics.get(LEVELS_TOPIC)); queueId++)
-    delayed += await countFrom(
-      broker,
-      { topic: LEVELS_TOPIC, queueId },
-      figure(`scheduleMessageOffset_${queueId + 1}`),
-    );
+  const figures = await runtimeFigures(broker);
+  const isRaftMq = figures.version === 'RaftMQ';
+  let delayed = figures.count('timerCongestNum') + figures.count('timerOffsetBehind');
+  for (const { fromOffset, maxOffset } of isRaftMq
+    ? []
+    : await levelQueues(broker, catalog, figures))
+    delayed += maxOffset - fromOffset;
+  const needed = [
+    'dispatchBehindBytes',
+    ...(catalog.allTopics.has(TIMERS.topic) ? ['timerCongestNum'] : []),
+  ];
+  const unknown = needed.filter((name) => !isRaftMq && !figures.names.includes(name));
   // A lease moves from the timers to the revive topic and on to a retry topic, so read in that order.
   const expired = await expiredLeases(broker, catalog);
   const { popRetries, sentences } = await otherTopics(broker, catalog, isWanted);
   const counts = {
-    'delayed messages, retries or leases that are not due yet': delayed,
-    'unresolved transactions':
-      table['brokerVersionDesc'] === 'RaftMQ'
-        ? await openTransactions(admin, broker.name, isWanted)
-        : await backlogOf(broker, HALVES_GROUP, HALVES),
+    [DELAYED]: delayed,
+    'unresolved transactions': isRaftMq
+      ? await openTransactions(admin, broker.name, isWanted)
+      : await backlogOf(broker, HALVES_GROUP, HALVES),
     'expired POP leases that it has not processed yet': expired,
     'retries of POP or version 5 consumers, which have to be consumed there': popRetries,
-    'bytes of messages that are in no queue yet': figure('dispatchBehindBytes'),
+    'bytes of messages that are in no queue yet': figures.count('dispatchBehindBytes'),
   };
   const pending = Object.entries(counts).flatMap(([what, count]) =>
     count > 0 ? `${broker.name} has ${count} ${what}` : [],
   );
+  for (const name of unknown)
+    pending.push(
+      `${broker.name} does not report ${name}, so it may hold messages that are in no queue`,
+    );
   return { pending, uncopied: sentences };
+}
+
+/** What a broker reports about its state. */
+export interface RuntimeFigures {
+  /** Such as `4.9.7`, or `RaftMQ`. */
+  readonly version: string;
+  readonly names: readonly string[];
+  /**
+   * A broker omits the figures of the features that it lacks or has not used; those are 0.
+   * @throws MqError UNSUPPORTED if the figure is no number
+   */
+  count(name: string): number;
+}
+
+export async function runtimeFigures(broker: RemotingBroker): Promise<RuntimeFigures> {
+  const { table } = await broker.query('GET_BROKER_RUNTIME_INFO');
+  return {
+    version: (table['brokerVersionDesc'] ?? 'unknown').replace(/^V(?=\d)/, '').replaceAll('_', '.'),
+    names: Object.keys(table),
+    count(name) {
+      const value = parseInt(table[name] ?? '0');
+      if (!Number.isNaN(value)) return Math.max(0, value);
+      throw new MqError(
+        'UNSUPPORTED',
+        `${broker.name} reports ${name} as "${table[name]}", so its unfinished messages are unknown`,
+      );
+    },
+  };
+}
+
+/**
+ * The undelivered ranges of the delay levels' queues. Their topic declares 18 queues whatever the levels
+ * are, and early releases do not declare it at all.
+ */
+export async function levelQueues(
+  broker: RemotingBroker,
+  { allTopics }: Catalog,
+  figures: RuntimeFigures,
+): Promise<{ queueId: number; fromOffset: number; maxOffset: number }[]> {
+  const known = Math.max(
+    parseDelayLevels((await broker.config()).get('messageDelayLevel') ?? '').length,
+    queuesOf(allTopics.get(LEVELS_TOPIC)),
+    ...figures.names.map((name) =>
+      Number(/^scheduleMessageOffset_(\d{1,4})$/.exec(name)?.[1] ?? 0),
+    ),
+  );
+  const queues = [];
+  for (let queueId = 0; queueId < known + REMOVED_LEVELS_MAX; queueId++) {
+    const fromOffset = figures.count(`scheduleMessageOffset_${queueId + 1}`);
+    const maxOffset = await broker.offset('GET_MAX_OFFSET', { topic: LEVELS_TOPIC, queueId });
+    if (fromOffset < maxOffset) queues.push({ queueId, fromOffset, maxOffset });
+  }
+  return queues;
 }
 
 /** Whether a consumer of the group is connected directly. Consumers behind a proxy are not seen. */

@@ -53,6 +53,8 @@ export class CopiesApi {
       readonly topic?: string;
       readonly withOffsets?: boolean;
       readonly confirmed?: boolean;
+      /** Needs `topic`. */
+      readonly withPullers?: boolean;
     } = {},
   ): Promise<readonly BrokerGroupQueues[]> {
     const known = await this.#brokerGroups();

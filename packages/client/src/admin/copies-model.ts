@@ -75,6 +75,8 @@ export interface TopicQueues {
     /** The number of messages that are in flight or wait for a retry. */
     readonly unacknowledged: number;
   }[];
+  /** With `withPullers`: the consumers that have asked for messages in the last minute. */
+  readonly pullers: readonly adminProto.TopicPuller[];
 }
 
 /** An offset in one queue. */

@@ -1,4 +1,4 @@
-import { type ClusterMigration, type TopicMigration } from '@raftmq/protocol';
+import { type ClusterMigration, type MigrationLease, type TopicMigration } from '@raftmq/protocol';
 import { type AdminCalls } from './admin-calls.js';
 import { type MissingBrokerGroup } from './model.js';
 
@@ -8,6 +8,10 @@ export interface MigrationState {
   readonly cluster: ClusterMigration | null;
   /** The topics that have been switched at least once, ordered by name. */
   readonly topics: readonly TopicMigration[];
+  /** null before the first command. */
+  readonly lease: MigrationLease | null;
+  /** Whether a command holds the lease, and keeps renewing it. */
+  readonly isLeased: boolean;
   /** The broker groups that have not yet received the latest change. */
   readonly behind: readonly string[];
   /** The broker groups that did not respond. */
@@ -38,21 +42,24 @@ export class MigrationApi {
     }));
     const [first, ...others] = states.map((state) => JSON.stringify(state));
     const behind = others.flatMap((one, i) => (one === first ? [] : responses[i + 1]!.brokerGroup));
-    return { ...states[0]!, behind, missing };
+    const { lease = null, isLeased } = responses[0]!.response;
+    return { ...states[0]!, lease, isLeased, behind, missing };
   }
 
   /**
-   * Stores the next revision of the cluster's record, and of the records of topics.
+   * Stores the next revision of the lease, of the cluster's record, and of the records of topics.
    * @throws MqError `PRECONDITION_FAILED` if a revision does not follow the stored one, or
    *   `HA_NOT_AVAILABLE` if the first broker group is down
    */
   async put(changes: {
+    readonly lease?: Omit<MigrationLease, 'changedAtMs'>;
     readonly cluster?: ClusterMigration;
     readonly topics?: readonly Omit<TopicMigration, 'changedAtMs'>[];
   }): Promise<void> {
-    const { cluster, topics = [] } = changes;
+    const { lease, cluster, topics = [] } = changes;
     // One broker group orders all changes.
     const [first] = await this.#calls.brokerGroups();
+    if (lease !== undefined) await this.#calls.call(first!, 'PutMigration', { lease });
     if (cluster !== undefined) await this.#calls.call(first!, 'PutMigration', { cluster });
     for (let at = 0; at < topics.length; at += TOPICS_PER_CALL)
       await this.#calls.call(first!, 'PutMigration', {

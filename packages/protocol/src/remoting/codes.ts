@@ -112,6 +112,7 @@ export const requestCode = {
 
 /** The requests that RaftMQ sends to Apache RocketMQ during a migration, and does not handle itself. */
 export const migrationRequestCode = {
+  GET_ALL_CONSUMER_OFFSET: 43,
   REGISTER_BROKER: 103,
   REGISTER_TOPIC_IN_NAMESRV: 217,
 } as const;

@@ -200,7 +200,7 @@ export declare namespace adminProto {
     /** The NameServers of the old cluster as host:port, at most 16. Every replica registers there. */ readonly nameservers: readonly string[];
     /** Every broker group that the old cluster has had since the join. */ readonly oldBrokers: readonly string[];
     /** The old broker groups that may stop. */ readonly drainedBrokers: readonly string[];
-    /** What is not waited for, each as topic:NAME, group:NAME or broker:NAME. */ readonly except: readonly string[];
+    /** What is not waited for, and the accepted risks, each as KIND:NAME. */ readonly except: readonly string[];
     /** RaftMQ also serves the topics that are created from now on. */ readonly isFinishing: boolean;
   }
   interface CopyArchiveRequest {
@@ -353,6 +353,7 @@ export declare namespace adminProto {
     /** Empty = all topics. */ readonly topic: string;
     /** Includes the consumer groups and their offsets. */ readonly withOffsets: boolean;
     /** For the target of a copy: a SYNC_MASTER fails unless its slave has everything in the response. */ readonly confirmed: boolean;
+    /** Also lists the consumers that ask for messages. Needs a topic. */ readonly withPullers: boolean;
   }
   interface DescribeQueuesResponse {
     readonly result: AdminResult | null;
@@ -442,7 +443,9 @@ export declare namespace adminProto {
   interface GetMigrationResponse {
     readonly result: AdminResult | null;
     /** Absent unless the cluster has joined an Apache RocketMQ cluster. */ readonly cluster: ClusterMigration | null;
-    readonly topics: readonly TopicMigration[];
+    /** A topic whose pause has run out has the phase that applies since then. */ readonly topics: readonly TopicMigration[];
+    /** Absent before the first command. */ readonly lease: MigrationLease | null;
+    /** Whether the holder of the lease keeps renewing it. */ readonly isLeased: boolean;
   }
   interface GetPasswordKeysRequest { }
   interface GetPasswordKeysResponse {
@@ -739,6 +742,13 @@ export declare namespace adminProto {
     /** For ListMessages: the next offset of each queue. */ readonly nextOffsets: readonly number[];
     /** For ListMessages. */ readonly progress: ScanProgress | null;
   }
+  /** The right of one command to change the migration. */
+  interface MigrationLease {
+    /** Counts the changes, from 1. A change must have the next number. */ readonly revision: number;
+    /** The revision with which the holder acquired it, or last asked the brokers to register again. */ readonly firstRevision: number;
+    /** Describes the command; empty after it has released the lease. */ readonly holder: string;
+    /** Set by the broker, in Unix milliseconds. */ readonly changedAtMs: number;
+  }
   interface MoveProgress {
     readonly result: AdminResult | null;
     /** active, decommissioning or left. */ readonly brokerGroupState: string;
@@ -758,6 +768,7 @@ export declare namespace adminProto {
     /** The addresses in `namesrvAddr`. */ readonly nameservers: readonly string[];
     /** Those among them that did not accept the latest registration of the replica. */ readonly unregisteredNameservers: readonly string[];
     /** The size of the archive files on this disk in bytes. */ readonly archiveBytes: number;
+    /** The IP addresses of clients that are connected without TLS; 10 at most. */ readonly plaintextHosts: readonly string[];
   }
   /** A message that was delivered and is not acknowledged. */
   interface OpenMessage {
@@ -819,6 +830,7 @@ export declare namespace adminProto {
     readonly cluster: ClusterMigration | null;
     /** At most 64. */ readonly topics: readonly TopicMigration[];
     /** Deletes all progress instead. */ readonly end: boolean;
+    /** Needs format version 9. */ readonly lease: MigrationLease | null;
   }
   interface PutQuotaRequest {
     readonly kind: string;
@@ -1148,8 +1160,15 @@ export declare namespace adminProto {
     /** The consumer groups that get no messages of the topic from RaftMQ yet. */ readonly heldGroups: readonly string[];
     /** The permissions at the old broker groups before the switch. */ readonly oldPermissions: readonly BrokerGroupPermission[];
     /** Set by the broker, in Unix milliseconds. */ readonly changedAtMs: number;
+    /** After this time, a paused phase ends, and RaftMQ takes the sends. Needs format version 9. */ readonly pauseMs: number;
   }
   interface TopicName { readonly topic: string; }
+  /** A consumer that has asked this leader for messages of a topic in the last minute. */
+  interface TopicPuller {
+    readonly group: string;
+    /** Empty for the consumers of the group that wait for leases. */ readonly clientId: string;
+    readonly queueIds: readonly number[];
+  }
   interface TopicQueues {
     readonly topic: Topic | null;
     /** Differs between broker groups, between clusters, and after the topic is recreated. */ readonly generation: string;
@@ -1164,6 +1183,7 @@ export declare namespace adminProto {
     readonly readers: readonly ReaderOffsets[];
     /** With with_offsets: the log position of each queue's newest message; -1 if it has none. */ readonly lastPositions: readonly number[];
     /** The topic's own limits. */ readonly retention: TopicLimits | null;
+    /** With with_pullers. */ readonly pullers: readonly TopicPuller[];
   }
   interface TopicReader { readonly topic: string; readonly group: string; }
   interface TopicStats {

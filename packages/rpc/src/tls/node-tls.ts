@@ -110,6 +110,16 @@ export class NodeTls {
     return this.port('client').refusedClients.repeated(this.#options.clock.monotonicMs());
   }
 
+  /** The first IP addresses that are connected to the client port without TLS. */
+  plaintextHosts(): string[] {
+    const hosts = new Set<string>();
+    for (const { remoteAddress } of this.port('client').plaintext) {
+      if (remoteAddress !== undefined) hosts.add(remoteAddress.replace(/^::ffff:/, ''));
+      if (hosts.size === 10) break;
+    }
+    return [...hosts];
+  }
+
   metrics(): ProbedMetric[] {
     const seconds = (atMs: number): number => (atMs === Infinity ? 0 : atMs / 1000);
     const byPort = (read: (port: TlsPort) => number) => (): Sample[] =>

@@ -4,6 +4,7 @@ import { MqError, tryParseHostPort } from '@raftmq/base';
 import {
   checkGroupName,
   checkTopicName,
+  isLeased,
   MIGRATION_ORDERS,
   MIGRATION_PHASES,
 } from '@raftmq/protocol';
@@ -12,6 +13,8 @@ import {
   CLUSTER_MIGRATION_KEY,
   clusterMigration,
   MIGRATION_KIND,
+  MIGRATION_LEASE_KEY,
+  migrationLease,
   topicMigration,
   topicMigrationKey,
   topicMigrations,
@@ -22,6 +25,8 @@ import { type AdminServices, operations } from './operation.js';
 
 const NAMESERVERS_MAX = 16;
 const RECORDS_PER_ENTRY = 64;
+/** Has the lease, and the limit on a pause. */
+const FORMAT_VERSION = 9;
 
 type Change = readonly [key: string, value: Buffer | null];
 
@@ -30,17 +35,21 @@ export const MIGRATION_OPERATIONS = operations({
   GetMigration: {
     permission: () => [onCluster('Get')],
     audit: null,
-    handle: ({ messaging: { cluster } }) => ({
+    handle: ({ messaging: { cluster }, clock }) => ({
       cluster: clusterMigration(cluster.table),
-      topics: topicMigrations(cluster.table),
+      topics: topicMigrations(cluster.table, clock.wallMs()),
+      lease: migrationLease(cluster.table),
+      isLeased: isLeased(migrationLease(cluster.table), clock.wallMs()),
     }),
   },
   PutMigration: {
     // Brokers connect to the addresses in the request, and send clients' traffic where it says.
     permission: () => [SUPER_USER],
-    audit: ({ cluster, topics, end }) => ({
+    audit: ({ cluster, topics, lease, end }) => ({
       resource: 'Migration',
+      ...(lease && { repeats: 'stream' }),
       details: {
+        lease: lease ? lease.holder || 'released' : undefined,
         nameservers: cluster?.nameservers.join(';'),
         topics: topics.map(({ name, phase }) => `${name}=${phase}`).join() || undefined,
         end: end || undefined,
@@ -64,15 +73,26 @@ export const MIGRATION_OPERATIONS = operations({
 
 /** @throws MqError BAD_REQUEST, ILLEGAL_TOPIC; PRECONDITION_FAILED for an outdated revision */
 function changesOf(
-  { messaging: { cluster: metadata }, clock }: AdminServices,
-  { cluster, topics }: adminProto.PutMigrationRequest,
+  { messaging: { cluster: metadata, format }, clock }: AdminServices,
+  { cluster, topics, lease }: adminProto.PutMigrationRequest,
 ): Change[] {
   const { table } = metadata;
   if (topics.length > RECORDS_PER_ENTRY)
     throw invalid(`a request may change at most ${RECORDS_PER_ENTRY} topics`);
-  if ((cluster ?? clusterMigration(table)) === null)
+  if (format.version < FORMAT_VERSION && (lease || topics.some(({ pauseMs }) => pauseMs > 0)))
+    throw new MqError(
+      'PRECONDITION_FAILED',
+      `a migration needs format version ${FORMAT_VERSION}, and the cluster has ${format.version}; upgrade all brokers, then run "raftmq cluster upgrade finalize"`,
+    );
+  if ((!lease || topics.length > 0) && (cluster ?? clusterMigration(table)) === null)
     throw new MqError('PRECONDITION_FAILED', 'there is no migration; run "raftmq migrate join"');
   const changes: Change[] = [];
+  const changedAtMs = Math.round(clock.wallMs());
+  if (lease) {
+    const stored = migrationLease(table);
+    if (isNext('the lease', stored, { ...lease, changedAtMs: stored?.changedAtMs }))
+      changes.push([MIGRATION_LEASE_KEY, encode('the lease', { ...lease, changedAtMs })]);
+  }
   if (cluster) {
     const { nameservers } = cluster;
     if (nameservers.length < 1 || nameservers.length > NAMESERVERS_MAX)
@@ -94,7 +114,6 @@ function changesOf(
     const subject = `the migration of topic ${name}`;
     const stored = topicMigration(table, name);
     if (!isNext(subject, stored, { ...topic, changedAtMs: stored?.changedAtMs })) continue;
-    const changedAtMs = Math.round(clock.wallMs());
     changes.push([topicMigrationKey(name), encode(subject, { ...topic, changedAtMs })]);
   }
   return changes;

@@ -14,9 +14,11 @@ export const RECORD_OPERATIONS = operations({
   DescribeQueues: {
     permission: ({ topic }) => [onTopic(topic, 'Get'), onGroup('', 'Get')],
     audit: null,
-    handle: async ({ messaging }, { topic, withOffsets, confirmed }) => {
+    handle: async ({ messaging }, { topic, withOffsets, withPullers, confirmed }) => {
       const { snapshots, appender } = messaging.records;
-      let topics = await snapshots.topics(topic, withOffsets);
+      if (withPullers && topic === '')
+        throw new MqError('BAD_REQUEST', 'with_pullers needs a topic');
+      let topics = await snapshots.topics(topic, withOffsets, withPullers);
       if (confirmed) {
         // Read first: the confirmation does not cover a later append.
         topics = await collect(topics);

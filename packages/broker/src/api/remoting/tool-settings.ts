@@ -4,6 +4,7 @@ import { SUPER_USER } from '@raftmq/auth';
 import { formatHostPort, MqError, tryParseHostPort } from '@raftmq/base';
 import {
   acceptsValue,
+  BROKER_KEYS,
   followerBrokerId,
   READ_WRITE,
   responseCode,
@@ -18,7 +19,7 @@ import { type OwnChange } from '../../cluster/nameservers/own-settings.js';
 import { drainEffects, drainRecord, namedTopics } from '../common/drain.js';
 import { isDrainedIn } from '../../leader/placement/placement-records.js';
 import { READABLE, WRITABLE } from '../../messaging.js';
-import { BROKER_KEYS, rocketMqSettings } from '../../config/rocketmq-keys.js';
+import { rocketMqSettings } from '../../config/rocketmq-settings.js';
 import { changed, putClusterWide, type Call, type RemotingServices, type RunAt } from './call.js';
 
 const NAMESERVERS_MAX = 16;

@@ -1,8 +1,18 @@
-import { followerBrokerId, READ_WRITE, TEMPLATE_QUEUES, TEMPLATE_TOPIC } from '@raftmq/protocol';
 import {
+  followerBrokerId,
+  isPaused,
+  READ_WRITE,
+  repairRevision,
+  TEMPLATE_QUEUES,
+  TEMPLATE_TOPIC,
+} from '@raftmq/protocol';
+import {
+  CLUSTER_MIGRATION_KEY,
   clusterMigration,
   hasSwitchedTopic,
-  shownPermissions,
+  migrationLease,
+  shownQueuesAt,
+  topicMigrations,
 } from '../../leader/metadata/migration-records.js';
 import { isAddressShared } from './addresses.js';
 import { brokerRegistration, type RegistrationSource } from './broker-registration.js';
@@ -13,22 +23,26 @@ type Source = Omit<RegistrationSource, 'knownVersion'>;
 /**
  * What this replica tells the NameServers of the cluster that it has joined for a migration.
  * @param changes counts the changes of the migration's records
- * @param isRestored whether the data comes from a backup
+ * @param backupIndex the last index of the backup that the data comes from; 0 if there is none
  * @returns null if the replica must not be in their routes now
  */
 export function migrationRegistration(
   source: Source,
   changes: number,
-  isRestored: boolean,
+  backupIndex: number,
+  nowMs: number,
 ): RocketMqRegistration | null {
   const { settings, addresses, messaging, lists } = source;
   const { cluster, brokerGroup, nodeId } = settings;
   const { writable: isLeader, term } = messaging.role;
+  const { table } = messaging.cluster;
   // It would replace the master of the old broker group with the same name.
-  if (clusterMigration(messaging.cluster.table)?.oldBrokers.includes(brokerGroup) !== false)
-    return null;
+  if (clusterMigration(table)?.oldBrokers.includes(brokerGroup) !== false) return null;
   // An address has one broker ID.
   if (!isLeader && isAddressShared(settings, addresses)) return null;
+  let paused = 0;
+  for (const { phase } of isLeader ? topicMigrations(table, nowMs) : [])
+    paused += Number(isPaused(phase));
   return {
     cluster,
     brokerName: brokerGroup,
@@ -36,16 +50,17 @@ export function migrationRegistration(
     brokerId: isLeader ? 0 : followerBrokerId(nodeId, addresses.pairRole === 'slave'),
     term,
     topicsVersion: isLeader
-      ? `${lists.versionOf(messaging.metadata)}/${changes}/${settings.autoCreateTopic}`
+      ? `${lists.versionOf(messaging.metadata)}/${changes}/${paused}/${settings.autoCreateTopic}`
       : '',
-    topics: shownTopics(source),
-    restoredAddrs: isRestored
-      ? addresses.forClients().map((one) => addresses.remotingAddress(one))
-      : null,
+    repairRevision: repairRevision(migrationLease(table), nowMs),
+    topics: shownTopics(source, nowMs),
+    isJoinedInBackup: table.row(CLUSTER_MIGRATION_KEY)!.index <= backupIndex,
+    restoredAddrs:
+      backupIndex > 0 ? addresses.forClients().map((one) => addresses.remotingAddress(one)) : null,
   };
 }
 
-function* shownTopics(source: Source): RocketMqRegistration['topics'] {
+function* shownTopics(source: Source, nowMs: number): RocketMqRegistration['topics'] {
   const { cluster, brokerGroup, autoCreateTopic } = source.settings;
   const { table } = source.messaging.cluster;
   // Apache's proxy finds a broker group through the topic of that name.
@@ -60,9 +75,10 @@ function* shownTopics(source: Source): RocketMqRegistration['topics'] {
   // The proxy accepts transaction checks only from the broker groups in this topic's route.
   if (hasSwitchedTopic(table) && !builtIn.has(cluster))
     yield { name: cluster, readQueues: 1, writeQueues: 1, permission: 0 };
-  const shownOf = shownPermissions(table);
+  const shownOf = shownQueuesAt(table, nowMs);
   for (const topic of brokerRegistration({ ...source, knownVersion: null }).topics) {
     const shown = shownOf(topic.name);
-    if (shown !== null) yield { ...topic, permission: topic.permission & shown };
+    if (shown !== null)
+      yield { ...topic, ...shown, permission: topic.permission & shown.permission };
   }
 }

@@ -3,7 +3,7 @@ import { silentLogger, systemClock } from '@raftmq/base';
 import { waitFor } from '@raftmq/base/testing';
 import { requestCode } from '@raftmq/protocol';
 import { RpcServer, type Frame } from '@raftmq/rpc';
-import { RocketMqLink } from './rocketmq-link.js';
+import { RocketMqLink, type RocketMqRegistration } from './rocketmq-link.js';
 
 const OWN = '10.0.0.1:10911';
 
@@ -36,12 +36,24 @@ afterEach(async () => {
   await server.close(0);
 });
 
-function open(restoredAddrs: readonly string[] | null): void {
+function open(
+  restoredAddrs: readonly string[] | null,
+  more: Partial<RocketMqRegistration> = {},
+): void {
   const warn = ({ reason }: { reason: string }): void => void reasons.push(reason);
   const names = { cluster: 'c', brokerName: 'a', brokerAddr: OWN, topicsVersion: '1' };
   link = new RocketMqLink({
     address: `127.0.0.1:${server.port}`,
-    registration: () => ({ ...names, brokerId: 0, term: 1, topics: [], restoredAddrs }),
+    registration: () => ({
+      ...names,
+      brokerId: 0,
+      term: 1,
+      repairRevision: 0,
+      isJoinedInBackup: false,
+      topics: [],
+      restoredAddrs,
+      ...more,
+    }),
     confirmLeading: () => Promise.resolve(),
     onKind: () => undefined,
     isReplaced: () => false,
@@ -70,6 +82,33 @@ test('a broker group from a backup registers only after the original has left', 
   body = listOf({});
   link.changed();
   await waitFor(() => link.isRegistered, 'the registration');
+});
+
+test('a join from a backup registers only after an operator has repeated it', async () => {
+  body = listOf({});
+  const restored = { isJoinedInBackup: true };
+  open([OWN], restored);
+  await waitFor(() => reasons.length > 0, 'the warning');
+  expect([reasons, registrations]).toEqual([[expect.stringContaining('raftmq migrate join')], []]);
+  restored.isJoinedInBackup = false;
+  link.changed();
+  await waitFor(() => link.isRegistered, 'the registration');
+});
+
+test('read-only queues are registered only once a broker that takes their sends is listed', async () => {
+  body = listOf({});
+  const queues = { readQueues: 1, writeQueues: 1 };
+  const topics = [
+    { ...queues, name: 'switched', permission: 6 },
+    { ...queues, name: 'rolled-back', permission: 4, writers: ['old'] },
+  ];
+  open(null, { topics });
+  await waitFor(() => link.isRegistered, 'the registration');
+  const sent = (): string => registrations.map((one) => String(one.body)).join();
+  expect([sent().includes('"switched"'), sent().includes('"rolled-back"')]).toEqual([true, false]);
+  const old = { brokerAddrs: { 0: '10.0.1.1:10911' } };
+  body = JSON.stringify({ brokerAddrTable: { a: { brokerAddrs: { 0: OWN } }, old } });
+  await waitFor(() => sent().includes('"rolled-back"'), 'the read-only queues');
 });
 
 test('a new leader of a broker group from a backup replaces the previous one', async () => {

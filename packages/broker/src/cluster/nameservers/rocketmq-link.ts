@@ -23,6 +23,7 @@ import {
   parseJsonBody,
   responseCode,
   type RouteTopic,
+  type ShownQueues,
   TypedRemotingClient,
 } from '@raftmq/protocol';
 import { type Frame, RemotingClient } from '@raftmq/rpc';
@@ -37,7 +38,11 @@ export interface RocketMqRegistration {
   readonly term: number;
   /** Changes whenever `topics` may have changed. */
   readonly topicsVersion: string;
-  readonly topics: Iterable<Omit<RouteTopic, 'type'>>;
+  /** All topics are registered again when this rises. */
+  readonly repairRevision: number;
+  readonly topics: Iterable<Omit<RouteTopic, 'type'> & Partial<Pick<ShownQueues, 'writers'>>>;
+  /** The join was restored from a backup, and no operator has repeated it. */
+  readonly isJoinedInBackup: boolean;
   /**
    * The addresses of all replicas, if their data comes from a backup; otherwise null. The backup names
    * the NameServers of the original, which may still run.
@@ -55,6 +60,8 @@ export interface RocketMqLinkOptions {
   readonly onKind: (kind: 'raftmq' | 'rocketmq') => void;
   /** Whether this replica is registered at a RaftMQ NameServer at the address. */
   readonly isReplaced: () => boolean;
+  /** Default: a new `RemotingClient`. */
+  readonly connect?: () => Pick<RemotingClient, 'invoke' | 'close'>;
   readonly logger: Logger;
   readonly clock: Clock;
 }
@@ -63,8 +70,9 @@ export interface RocketMqLinkOptions {
 interface Sent {
   readonly identity: string;
   readonly topicsVersion: string;
+  readonly repairRevision: number;
   /** See {@link encode}. */
-  readonly topics: ReadonlyMap<string, string>;
+  readonly topics: ReadonlyMap<string, string | null>;
   readonly atMs: number;
 }
 
@@ -74,7 +82,13 @@ interface BrokerList {
   >;
 }
 
-const CHECK_INTERVAL_MS = 3_000;
+type Brokers = BrokerList['brokerAddrTable'];
+
+const CHECK_INTERVAL_MS = 1_000;
+/** If an old broker is first at a restarted NameServer, a switched topic has no writable queue there. */
+const RETRY_INTERVAL_MS = 200;
+/** Apache's brokers register at least every 60 s. One that is missing for longer is down. */
+const OLD_BROKERS_MS = 65_000;
 /** The NameServer removes a broker that has been silent for 120 s. */
 const REGISTER_INTERVAL_MS = 30_000;
 /** A timeout closes the connection, and the NameServer then removes the replica. */
@@ -100,18 +114,23 @@ export class RocketMqLink {
   readonly #options: RocketMqLinkOptions;
   readonly #task: PeriodicTask;
   readonly #logLimiter = new LogRateLimiter(LOG_INTERVAL_MS);
-  #transport = new RemotingClient();
+  #transport: Pick<RemotingClient, 'invoke' | 'close'>;
   #sent: Sent | null = null;
+  #isUnreachable = false;
+  /** When the NameServer last lacked this replica, and so may have restarted. */
+  #unlistedAtMs = -Infinity;
   #dataVersion = { timestamp: 0, counter: 0, stateVersion: 0 };
 
   constructor(options: RocketMqLinkOptions) {
     this.#options = options;
+    this.#transport = this.#connect();
     this.#task = new PeriodicTask({
       clock: options.clock,
-      intervalMs: CHECK_INTERVAL_MS,
+      intervalMs: () => (this.#isUnreachable ? RETRY_INTERVAL_MS : CHECK_INTERVAL_MS),
       run: () => this.#update(),
       onError: (error) => {
         if (!isMqError(error)) throw error;
+        this.#isUnreachable = error.code === 'HA_NOT_AVAILABLE';
         this.#failed(errorText(error));
       },
     });
@@ -130,6 +149,10 @@ export class RocketMqLink {
     this.isRegistered = false;
   }
 
+  #connect(): Pick<RemotingClient, 'invoke' | 'close'> {
+    return this.#options.connect?.() ?? new RemotingClient();
+  }
+
   get #nameserver(): TypedRemotingClient {
     const { address } = this.#options;
     return new TypedRemotingClient({ transport: this.#transport, address, timeoutMs: TIMEOUT_MS });
@@ -138,25 +161,40 @@ export class RocketMqLink {
   async #update(): Promise<void> {
     const { registration, isReplaced, clock } = this.#options;
     const own = registration();
+    this.#isUnreachable = false;
     if (own === null || isReplaced()) {
       this.#transport.close();
-      this.#transport = new RemotingClient();
+      this.#transport = this.#connect();
       this.isRegistered = false;
       return;
     }
+    if (own.isJoinedInBackup)
+      return this.#failed(
+        'this broker group was restored from a backup; once the original is gone for good, run "raftmq migrate join"',
+      );
     const sent = this.#sent;
     const identity = `${own.brokerAddr} ${own.brokerId} ${own.term}`;
     if (identity !== sent?.identity) this.isRegistered = false;
-    const isListed = identity === sent?.identity && (await this.#check(own));
-    const hasChanged = !isListed || own.topicsVersion !== sent.topicsVersion;
+    const brokers = await this.#brokers();
+    const isListed = identity === sent?.identity && this.#check(own, brokers);
     const atMs = clock.monotonicMs();
+    if (!isListed) this.#unlistedAtMs = atMs;
+    const masters =
+      atMs - this.#unlistedAtMs < OLD_BROKERS_MS
+        ? Object.keys(brokers).filter((name) => 0 in brokers[name]!.brokerAddrs)
+        : null;
+    const topicsVersion = `${own.topicsVersion} ${masters?.sort().join()}`;
+    const repairRevision = Math.max(own.repairRevision, isListed ? sent.repairRevision : 0);
+    const isWhole = !isListed || repairRevision > sent.repairRevision;
+    const hasChanged = isWhole || topicsVersion !== sent.topicsVersion;
     if (!hasChanged && atMs - sent.atMs < REGISTER_INTERVAL_MS) return;
-    if (!isListed && (await this.#isOriginalListed(own)))
+    if (!isListed && isOriginalListed(own, brokers))
       return this.#failed(
         'this broker group was restored from a backup, and the original is still registered; stop one of them',
       );
     // Only the topics of broker ID 0 are read.
-    const topics = await runYielding(encode(own.brokerId === 0 ? own.topics : []), pauseOn(clock));
+    const shown = own.brokerId === 0 ? own.topics : [];
+    const topics = await runYielding(encode(shown, masters), pauseOn(clock));
     if (hasChanged) {
       const counter = this.#dataVersion.counter + 1;
       this.#dataVersion = {
@@ -167,7 +205,7 @@ export class RocketMqLink {
     }
     // A change of one topic must not undo what `raftmq migrate` has just set in the route of another.
     const members = [...topics].flatMap(([name, member]) =>
-      hasChanged && isListed && sent.topics.get(name) === member ? [] : member,
+      member === null || (hasChanged && !isWhole && sent.topics.get(name) === member) ? [] : member,
     );
     // A topic that is merely left out stays in the route.
     for (const name of sent?.topics.keys() ?? [])
@@ -175,32 +213,23 @@ export class RocketMqLink {
     // After a failure, it is unknown what the NameServer has.
     if (sent !== null) this.#sent = { ...sent, identity: '' };
     if (!(await this.#register(own, members))) return;
-    this.#sent = { identity, topicsVersion: own.topicsVersion, topics, atMs };
-    if (!(await this.#check(own)))
+    this.#sent = { identity, topicsVersion, repairRevision, topics, atMs };
+    if (!this.#check(own, await this.#brokers()))
       this.#failed(`it does not list this replica with broker ID ${own.brokerId}`);
   }
 
-  async #check({ brokerName, brokerAddr, brokerId }: RocketMqRegistration): Promise<boolean> {
-    const isListed = (await this.#listed(brokerName))[brokerId] === brokerAddr;
+  #check({ brokerName, brokerAddr, brokerId }: RocketMqRegistration, brokers: Brokers): boolean {
+    const isListed = addressesOf(brokerName, brokers)[brokerId] === brokerAddr;
     const { address, logger } = this.#options;
     if (isListed && !this.isRegistered)
       logger.info({ namesrv: address, brokerId }, 'registered at Apache RocketMQ');
     return (this.isRegistered = isListed);
   }
 
-  async #isOriginalListed({ brokerName, restoredAddrs }: RocketMqRegistration): Promise<boolean> {
-    if (restoredAddrs === null) return false;
-    const listed = Object.values(await this.#listed(brokerName));
-    return listed.length > 0 && !listed.some((address) => restoredAddrs.includes(address));
-  }
-
-  /** The addresses of a broker group, by broker ID. */
-  async #listed(brokerName: string): Promise<Readonly<Record<string, string>>> {
-    const response = await this.#nameserver.call('GET_BROKER_CLUSTER_INFO');
-    const { brokerAddrTable } = decodeBrokerList(response);
-    return Object.hasOwn(brokerAddrTable, brokerName)
-      ? brokerAddrTable[brokerName]!.brokerAddrs
-      : {};
+  /** A RaftMQ NameServer may refuse the request. The registration then shows what it is. */
+  async #brokers(): Promise<Brokers> {
+    const response = await this.#nameserver.invoke('GET_BROKER_CLUSTER_INFO');
+    return response.code === responseCode.SUCCESS ? decodeBrokerList(response).brokerAddrTable : {};
   }
 
   /** @returns false if the server is a RaftMQ NameServer */
@@ -245,11 +274,31 @@ export class RocketMqLink {
   }
 }
 
-/** The members of the topic table as JSON, by name. The first entry for a name counts. */
-function* encode(topics: RocketMqRegistration['topics']): Steps<Map<string, string>> {
-  const members = new Map<string, string>();
-  for (const topic of topics) {
-    if (!members.has(topic.name)) members.set(topic.name, memberOf(topic));
+/** The addresses of a broker group, by broker ID. */
+function addressesOf(brokerName: string, brokers: Brokers): Readonly<Record<string, string>> {
+  return Object.hasOwn(brokers, brokerName) ? brokers[brokerName]!.brokerAddrs : {};
+}
+
+function isOriginalListed(own: RocketMqRegistration, brokers: Brokers): boolean {
+  const { brokerName, restoredAddrs } = own;
+  const listed = Object.values(addressesOf(brokerName, brokers));
+  if (restoredAddrs === null || listed.length === 0) return false;
+  return !listed.some((address) => restoredAddrs.includes(address));
+}
+
+/**
+ * The members of the topic table as JSON, by name. The first entry for a name counts.
+ * @param masters the broker groups at the NameServer, while more may be about to register; else null
+ * @returns null for a topic that waits for one of its writers
+ */
+function* encode(
+  topics: RocketMqRegistration['topics'],
+  masters: readonly string[] | null,
+): Steps<Map<string, string | null>> {
+  const members = new Map<string, string | null>();
+  for (const { writers = [], ...topic } of topics) {
+    const waits = writers.length > 0 && masters?.some((one) => writers.includes(one)) === false;
+    if (!members.has(topic.name)) members.set(topic.name, waits ? null : memberOf(topic));
     if (members.size % TOPICS_PER_STEP === 0) yield;
   }
   return members;

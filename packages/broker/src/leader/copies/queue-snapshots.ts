@@ -12,11 +12,18 @@ import { generationOf, queueBounds, requireGeneration } from './record-reader.js
 import { ifAvailable, type CombinedLog } from '../../state/combined-log.js';
 import { limitsOf } from '../metadata/retention-limits.js';
 import { type LeaderContext } from '../common/context.js';
+import { type ConsumerTable } from '../consumers/consumer-table.js';
+import { type PollRegistry } from '../receive/poll-registry.js';
+
+/** Twice the time for which a client lets a pull wait. */
+const PULLED_MS = 60_000;
 
 export interface QueueSnapshotsOptions extends LeaderContext {
   readonly consumeQueues: ReadableQueues;
   readonly log: Pick<CombinedLog, 'archive' | 'firstPosition'>;
   readonly placement: Placement;
+  readonly consumerTable: Pick<ConsumerTable, 'allCursors'>;
+  readonly polls: Pick<PollRegistry, 'receivingGroupsOf'>;
   readonly secret: ReceiptSecret;
   readonly confirmLeading: () => Promise<unknown>;
 }
@@ -33,7 +40,11 @@ export class QueueSnapshots {
    * Confirms the leadership, so that a deposed leader cannot report that nothing is left to copy.
    * @returns the topics; each is read when the iteration reaches it
    */
-  async topics(only: string, withOffsets: boolean): Promise<Iterable<adminProto.TopicQueues>> {
+  async topics(
+    only: string,
+    withOffsets: boolean,
+    withPullers = false,
+  ): Promise<Iterable<adminProto.TopicQueues>> {
     const { tables, leadership, secret, confirmLeading } = this.#options;
     leadership.requireLeader();
     if (!secret.ready) await secret.ensure();
@@ -42,7 +53,10 @@ export class QueueSnapshots {
     const halves = new Map<string, number>();
     for (const { topic } of tables.halves.rows()) halves.set(topic, (halves.get(topic) ?? 0) + 1);
     const names = only === '' ? [...tables.topics.keys()].sort() : [only];
-    return this.#snapshots(names, halves, readers);
+    const pullers = withPullers
+      ? await new Slicer(this.#options.clock).run(this.#pullers(only))
+      : [];
+    return this.#snapshots(names, halves, readers, pullers);
   }
 
   /** The log entry that created each consumer group. */
@@ -77,10 +91,32 @@ export class QueueSnapshots {
     return readers;
   }
 
+  *#pullers(topic: string): Steps<adminProto.TopicPuller[]> {
+    const { tables, consumerTable, polls, clock } = this.#options;
+    const all = Array.from({ length: tables.topics.get(topic)?.readQueues ?? 0 }, (_, id) => id);
+    const pullers = polls
+      .receivingGroupsOf(topic)
+      .map((group) => ({ group, clientId: '', queueIds: all }));
+    for (const entry of consumerTable.allCursors()) {
+      const byClient = new Map<string, number[]>();
+      for (const [cursor, queueId, name] of entry.topic === topic ? entry.all() : []) {
+        const isRecent = clock.monotonicMs() - cursor.pulledAtMs < PULLED_MS;
+        if (isRecent && byClient.get(name)?.push(queueId) === undefined)
+          byClient.set(name, [queueId]);
+        yield;
+      }
+      for (const [clientId, queueIds] of byClient)
+        pullers.push({ group: entry.group, clientId, queueIds });
+      yield;
+    }
+    return pullers;
+  }
+
   *#snapshots(
     names: readonly string[],
     halves: ReadonlyMap<string, number>,
     readers: ReadonlyMap<string, readonly string[]> | null,
+    pullers: adminProto.TopicPuller[],
   ): Iterable<adminProto.TopicQueues> {
     const { tables, placement, consumeQueues } = this.#options;
     for (const name of names) {
@@ -114,6 +150,7 @@ export class QueueSnapshots {
         retention: limitsOf(tables.metadata, name),
         openTransactions: halves.get(name) ?? 0,
         readers: (readers?.get(name) ?? []).flatMap((group) => this.#offsetsOf(group, row)),
+        pullers,
       };
     }
   }

@@ -7,14 +7,18 @@
 import {
   type ClusterMigration,
   isGroupTopic,
+  type MigrationLease,
   READ_WRITE,
-  shownPermission,
+  type ShownQueues,
+  shownQueues,
   type TopicMigration,
+  topicMigrationAt,
 } from '@raftmq/protocol';
 import { isNewer, type MetadataTable } from '../../state/tables/metadata-table.js';
 
 export const MIGRATION_KIND = 'migration';
 export const CLUSTER_MIGRATION_KEY = `${MIGRATION_KIND}/cluster`;
+export const MIGRATION_LEASE_KEY = `${MIGRATION_KIND}/lease`;
 const TOPIC_PREFIX = `${MIGRATION_KIND}/topic/`;
 
 export function topicMigrationKey(topic: string): string {
@@ -35,6 +39,12 @@ export function clusterMigration(table: MetadataTable): ClusterMigration | null 
   return value === null ? null : decode(value);
 }
 
+/** @returns null before the first command */
+export function migrationLease(table: MetadataTable): MigrationLease | null {
+  const value = table.value(MIGRATION_LEASE_KEY);
+  return value === null ? null : decode(value);
+}
+
 /** @returns null before the first switch. Ignores the record of a deleted topic with the same name. */
 export function topicMigration(table: MetadataTable, topic: string): TopicMigration | null {
   const record = table.row(topicMigrationKey(topic))?.record;
@@ -42,11 +52,12 @@ export function topicMigration(table: MetadataTable, topic: string): TopicMigrat
   return decode(record.value);
 }
 
-export function* topicMigrations(table: MetadataTable): Iterable<TopicMigration> {
+/** The records as they apply at a time, in Unix milliseconds. */
+export function* topicMigrations(table: MetadataTable, nowMs: number): Iterable<TopicMigration> {
   for (const { key } of table.records(MIGRATION_KIND)) {
     const one =
       key.startsWith(TOPIC_PREFIX) && topicMigration(table, key.slice(TOPIC_PREFIX.length));
-    if (one) yield one;
+    if (one) yield topicMigrationAt(one, nowMs);
   }
 }
 
@@ -68,22 +79,22 @@ export function isHeld(table: MetadataTable, group: string, topic: string): bool
 
 /** Whether the switch of any topic has begun. */
 export function hasSwitchedTopic(table: MetadataTable): boolean {
-  const [first] = topicMigrations(table);
+  const [first] = topicMigrations(table, 0);
   return first !== undefined;
 }
 
-/**
- * @returns a function from a topic to the permission bits that the old cluster's routes may show
- *   for it, or to null if they must not have it
- */
-export function shownPermissions(table: MetadataTable): (topic: string) => number | null {
-  const { isFinishing = false, except = [] } = clusterMigration(table) ?? {};
-  const showsGroupTopics = isFinishing || hasSwitchedTopic(table);
+/** @returns a function like `shownQueues`, also for retry and dead-letter topics */
+export function shownQueuesAt(
+  table: MetadataTable,
+  nowMs: number,
+): (topic: string) => ShownQueues | null {
+  const cluster = clusterMigration(table) ?? { isFinishing: false, except: [] };
+  const showsGroupTopics = cluster.isFinishing || hasSwitchedTopic(table);
   return (topic) => {
     // A consumer that fails a message here must find its retry.
-    if (isGroupTopic(topic)) return showsGroupTopics ? READ_WRITE : null;
-    const migration = topicMigration(table, topic);
-    if (migration !== null) return shownPermission(migration.phase);
-    return isFinishing && !except.includes(`topic:${topic}`) ? READ_WRITE : null;
+    if (isGroupTopic(topic))
+      return showsGroupTopics ? { permission: READ_WRITE, writers: [] } : null;
+    const record = topicMigration(table, topic);
+    return shownQueues(cluster, topic, record && topicMigrationAt(record, nowMs));
   };
 }

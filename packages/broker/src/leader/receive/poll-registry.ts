@@ -255,6 +255,13 @@ export class PollRegistry {
     return [...(this.#topics.get(topic)?.groups.keys() ?? [])];
   }
 
+  /** The consumer groups that have waiting receive calls on a topic. */
+  receivingGroupsOf(topic: string): string[] {
+    return [...(this.#topics.get(topic)?.groups.values() ?? [])].flatMap(({ group, waitQueues }) =>
+      [...waitQueues.keys()].some((key) => !key.startsWith(PULL_KEY)) ? group : [],
+    );
+  }
+
   /** Ends a consumer group's waiting pull calls on a topic with an empty response. */
   endPulls(topic: string, group: string): void {
     const waitQueues = this.#topics.get(topic)?.groups.get(group)?.waitQueues.values() ?? [];

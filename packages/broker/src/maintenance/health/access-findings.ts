@@ -14,14 +14,19 @@ const NAMED_MAX = 5;
 /** Shorter passwords are accepted, because users that come from RocketMQ have them. */
 const ADVISED_PASSWORD_LENGTH = 12;
 
-/** Names the clients that keep being refused, or would be, those with most refusals first. */
+/**
+ * Names the clients that keep being refused, or would be, those with most refusals first.
+ * @param allowsAnonymous whether the operator has chosen to serve clients without credentials
+ */
 export function* refusalFindings(
   rows: Iterable<RefusalRow>,
   nowMs: number,
+  allowsAnonymous: boolean,
 ): Iterable<HealthFinding> {
   const clients = new Map<string, { count: number; row: RefusalRow }>();
   for (const row of rows) {
     if (nowMs - row.lastMs > RECENT_MS) continue;
+    if (allowsAnonymous && !row.enforced && row.user === '') continue;
     const key = `${row.reason} ${row.host} ${row.user}`;
     const client = clients.get(key) ?? { count: 0, row };
     client.count += row.count;

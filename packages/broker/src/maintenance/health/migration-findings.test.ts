@@ -1,19 +1,29 @@
 import { expect, test } from '@jest/globals';
-import { topicMigrationKey } from '../../leader/metadata/migration-records.js';
+import { MIGRATION_LEASE_KEY, topicMigrationKey } from '../../leader/metadata/migration-records.js';
 import { MetadataTable } from '../../state/tables/metadata-table.js';
 import { migrationFindings } from './migration-findings.js';
 
 const MINUTE_MS = 60_000;
 
 test.each([
-  ['switching', 4, []],
-  ['switching', 5, [false]],
-  ['rollback-paused', 5, [true]],
-  ['switched', 60, []],
-])('a topic that has been %s for %d minutes', (phase, minutes, failing) => {
-  const table = new MetadataTable({ changed: () => undefined, dropped: () => undefined });
-  table.open('broker-a');
-  const record = { name: 'orders', phase, changedAtMs: 0 };
-  table.put(topicMigrationKey('orders'), Buffer.from(JSON.stringify(record)), 1);
-  expect(migrationFindings(table, minutes * MINUTE_MS).map((one) => one.failing)).toEqual(failing);
-});
+  ['switching', 'keep', 4, 'a command', []],
+  ['switching', 'keep', 5, 'a command', [false]],
+  ['switching', 'none', 1, '', [false]],
+  ['preparing', 'keep', 1, '', [false]],
+  ['rolling-back', 'keep', 1, '', [true]],
+  ['rollback-paused', 'strict', 1, '', [true]],
+  ['rollback-paused', 'strict', 5, '', []],
+  ['switched', 'keep', 60, '', []],
+])(
+  '%s with the order %s for %d minutes, leased by "%s"',
+  (phase, order, minutes, holder, failing) => {
+    const table = new MetadataTable({ changed: () => undefined, dropped: () => undefined });
+    table.open('broker-a');
+    const put = (key: string, record: object): void =>
+      table.put(key, Buffer.from(JSON.stringify(record)), 1);
+    const nowMs = minutes * MINUTE_MS;
+    put(topicMigrationKey('orders'), { phase, order, pauseMs: 2 * MINUTE_MS, changedAtMs: 0 });
+    put(MIGRATION_LEASE_KEY, { holder, changedAtMs: nowMs });
+    expect(migrationFindings(table, nowMs).map((one) => one.failing)).toEqual(failing);
+  },
+);

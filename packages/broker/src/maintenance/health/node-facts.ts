@@ -17,7 +17,7 @@ interface NodeFactsSource {
 export function nodeFacts(
   { disk, memory, log, archive }: NodeFactsSource,
   replicasInProcess: number,
-): Omit<adminProto.NodeFacts, 'nameservers' | 'unregisteredNameservers'> {
+): Omit<adminProto.NodeFacts, 'nameservers' | 'unregisteredNameservers' | 'plaintextHosts'> {
   return {
     version: VERSION,
     nodeVersion: process.versions.node,

@@ -3,43 +3,63 @@
  * RocketMQ cluster, and the sends of each topic move by a change of its route. `commands/migrate.ts`
  * is the caller of this folder; see docs/operate/migration.md.
  *
+ * The decisions are in `steps/`, which is pure. The other files read its input and make its changes.
+ *
  * Invariant: a step keeps no progress of its own. It reads both clusters again before each decision,
  * and repeats a wait that it has not seen complete, so any machine can continue it.
  */
-import { errorText, isMqError, MqError } from '@raftmq/base';
-import {
-  AdminClient,
-  type AdminClientOptions,
-  type BrokerGroupInfo,
-  type TopicQueues,
-} from '@raftmq/client';
+import { type Clock, errorText, isMqError, MqError } from '@raftmq/base';
+import { type AdminClient, type BrokerGroupInfo, type TopicQueues } from '@raftmq/client';
 import {
   type ClusterMigration,
   groupOfGroupTopic,
   isGroupTopic,
   type TopicMigration,
+  WRITABLE,
 } from '@raftmq/protocol';
-import { RemotingClient } from '@raftmq/rpc';
-import { type Security } from '../../connection.js';
 import { type Catalog, type IsWanted, readCatalog } from '../catalog.js';
-import { mergeBrokers, RemotingBroker } from '../remoting-broker.js';
+import { mergeBrokers, RemotingBroker, type Transport } from '../remoting-broker.js';
 import { Nameserver } from './nameserver.js';
-import { type BrokerData } from '../responses.js';
+import { type BrokerData, invalidResponse } from '../responses.js';
 
+/** The topics or consumer groups that are read at the same time. The old brokers also have to serve. */
+export const AT_ONCE = { concurrency: 8 };
+/** The kinds of risk that `--accept` names. */
+export const RISKS = ['release', 'nameserver', 'setting', 'client'] as const;
+
+/** How a command reaches everything outside itself. */
+export interface Connections {
+  readonly admin: AdminClient;
+  /** Connects to RaftMQ as the operator does. */
+  readonly newClient: Transport;
+  /** Connects as the applications of the old cluster do. */
+  readonly oldClient: Transport;
+  /** Connects as RaftMQ's brokers do to the old NameServers: without TLS and credentials. */
+  readonly plainClient: Transport;
+  readonly clock: Clock;
+  /** Rejects if the command is interrupted. */
+  readonly sleep: (ms: number) => Promise<void>;
+}
+
+/** What the operator adds to the stored record. */
 export interface ClustersOptions {
-  readonly raftMq: AdminClientOptions;
-  /** The credentials and TLS options for the old cluster. */
-  readonly old: Security;
   /** The NameServers of the old cluster; empty = those of the join. */
   readonly nameservers: readonly string[];
   /** Names to add to `ClusterMigration.except`, or with `nameservers`, to replace it. */
   readonly except: readonly string[];
+  /** The same for risks, each as `KIND:NAME`. */
+  readonly accept: readonly string[];
 }
 
 /** The master of a running broker group of the old cluster. */
 export interface OldBroker {
   readonly broker: RemotingBroker;
+  readonly slaves: readonly RemotingBroker[];
   readonly catalog: Catalog;
+  /** Its settings, by RocketMQ's names. */
+  readonly config: ReadonlyMap<string, string>;
+  /** The setting `brokerPermission`. */
+  readonly permission: number;
 }
 
 /** The leader of a broker group of RaftMQ. */
@@ -64,31 +84,32 @@ export interface Survey {
   readonly fresh: readonly NewBroker[];
   /** One sentence for each server that is needed and is unavailable. */
   readonly unavailable: readonly string[];
+  /** The old broker groups among those. */
+  readonly missingBrokers: readonly string[];
+  /** Describes the command that holds the lease; null if none does. */
+  readonly running: string | null;
   readonly isWanted: IsWanted;
+  readonly isAccepted: (risk: (typeof RISKS)[number], name: string) => boolean;
 }
 
-/** Longer than the default, because both clusters often share their hosts during a migration. */
-const ADMIN_TIMEOUT_MS = 10_000;
-
-/** The connections of one command to both clusters. */
-export class Clusters {
+/** Both clusters, as one command sees them. */
+export class Clusters implements Connections {
   readonly admin: AdminClient;
-  /** Connects as the applications of the old cluster do. */
-  readonly oldClient: RemotingClient;
-  readonly #client: RemotingClient;
+  readonly newClient: Transport;
+  readonly oldClient: Transport;
+  readonly plainClient: Transport;
+  readonly clock: Clock;
+  readonly sleep: Connections['sleep'];
   readonly #options: ClustersOptions;
 
-  constructor(options: ClustersOptions) {
+  constructor(connections: Connections, options: ClustersOptions) {
+    this.admin = connections.admin;
+    this.newClient = connections.newClient;
+    this.oldClient = connections.oldClient;
+    this.plainClient = connections.plainClient;
+    this.clock = connections.clock;
+    this.sleep = connections.sleep;
     this.#options = options;
-    this.admin = new AdminClient({ requestTimeoutMs: ADMIN_TIMEOUT_MS, ...options.raftMq });
-    this.oldClient = new RemotingClient(options.old);
-    this.#client = new RemotingClient(options.raftMq);
-  }
-
-  close(): void {
-    this.admin.close();
-    this.oldClient.close();
-    this.#client.close();
   }
 
   /**
@@ -97,7 +118,7 @@ export class Clusters {
    */
   async survey(): Promise<Survey> {
     const fresh = await this.#newBrokers();
-    const { cluster: stored, topics, behind } = await this.admin.migration.get();
+    const { cluster: stored, topics, behind, lease, isLeased } = await this.admin.migration.get();
     const given = this.#options.nameservers;
     if (stored === null && given.length === 0)
       throw new MqError(
@@ -129,22 +150,27 @@ export class Clusters {
           'HA_NOT_AVAILABLE',
           `${name} is not running, and may hold messages; start it, or give it up with --except broker:${name}`,
         );
-      const broker = new RemotingBroker(this.oldClient, data);
-      return { broker, catalog: await readCatalog(broker) };
+      return openOldBroker(this.oldClient, data);
     };
     const kept = given.length > 0 ? [] : stored!.except;
     const added = this.#options.except;
     const isGivenUp = (name: string): boolean =>
       [...kept, ...added].some((one) => one === name || one === `broker:${name}`);
     const old: OldBroker[] = [];
+    const missingBrokers: string[] = [];
     // A broker that runs takes sends, so it counts even if it is drained or given up.
     const opening = oldBrokers.map(async (name) => {
       const mayBeDown = drainedBrokers.includes(name) || isGivenUp(name);
-      old.push(...(await available(mayBeDown ? [] : unavailable, [open(name)])));
+      const opened = await available(mayBeDown ? [] : unavailable, [open(name)]);
+      old.push(...opened);
+      if (opened.length === 0 && !mayBeDown) missingBrokers.push(name);
     });
     await Promise.all(opening);
     const qualified = added.map((name) => qualify(name, kept, oldBrokers, old, fresh));
-    const except = union(kept, qualified);
+    // A broker that has come back must be given up again.
+    const except = union(kept, qualified, this.#options.accept).filter((one) =>
+      old.every(({ broker }) => one !== `broker:${broker.name}`),
+    );
     const isWanted: IsWanted = (name, kind) =>
       !except.includes(`${kind}:${name}`) && !except.includes(`group:${groupOfGroupTopic(name)}`);
     return {
@@ -152,7 +178,12 @@ export class Clusters {
         revision,
         nameservers: addresses,
         oldBrokers,
-        drainedBrokers,
+        // One that is writable again may have got messages.
+        drainedBrokers: drainedBrokers.filter((name) =>
+          old.every(
+            ({ broker, permission }) => broker.name !== name || (permission & WRITABLE) === 0,
+          ),
+        ),
         except,
         isFinishing,
       },
@@ -164,22 +195,11 @@ export class Clusters {
       old: old.sort((a, b) => (a.broker.name < b.broker.name ? -1 : 1)),
       fresh,
       unavailable,
+      missingBrokers: missingBrokers.sort(),
+      running: isLeased ? lease!.holder : null,
       isWanted,
+      isAccepted: (risk, name) => except.includes(`${risk}:${name}`),
     };
-  }
-
-  /**
-   * Stores the record of a survey with some changes, unless it is stored already.
-   * @returns the survey with that record
-   */
-  async store(survey: Survey, changes: Partial<ClusterMigration> = {}): Promise<Survey> {
-    const changed = { ...survey.migration, ...changes };
-    const names = Object.keys(changed) as (keyof ClusterMigration)[];
-    if (names.every((name) => String(changed[name]) === String(survey.stored?.[name])))
-      return survey;
-    const cluster = { ...changed, revision: changed.revision + 1 };
-    await this.admin.migration.put({ cluster });
-    return { ...survey, migration: cluster, stored: cluster };
   }
 
   async #newBrokers(): Promise<NewBroker[]> {
@@ -196,9 +216,22 @@ export class Clusters {
         const brokerAddrs = [leader.reachedAt ?? leader.grpcAddress];
         const data = { brokerName, cluster: info.cluster, brokerAddrs };
         const byName = new Map(topics.map((one) => [one.topic.name, one]));
-        return { broker: new RemotingBroker(this.#client, data), info, topics: byName };
+        return { broker: new RemotingBroker(this.newClient, data), info, topics: byName };
       });
   }
+}
+
+/** @throws MqError HA_NOT_AVAILABLE; UNSUPPORTED for an invalid response */
+export async function openOldBroker(transport: Transport, data: BrokerData): Promise<OldBroker> {
+  const broker = new RemotingBroker(transport, data);
+  const slaves = Object.entries(data.brokerAddrs).flatMap(([id, address]) =>
+    id === '0' ? [] : new RemotingBroker(transport, { ...data, brokerAddrs: [address] }),
+  );
+  const config = await broker.config();
+  const permission = Number(config.get('brokerPermission'));
+  if (!Number.isInteger(permission))
+    throw invalidResponse(broker.name, 'GET_BROKER_CONFIG', 'brokerPermission is no number');
+  return { broker, slaves, catalog: await readCatalog(broker), config, permission };
 }
 
 /**
@@ -256,7 +289,7 @@ export function union(...lists: readonly (readonly string[])[]): string[] {
 }
 
 /** Returns the results of the calls that succeed, and adds the transient errors to `failures`. */
-async function available<T>(failures: string[], calls: readonly Promise<T>[]): Promise<T[]> {
+export async function available<T>(failures: string[], calls: readonly Promise<T>[]): Promise<T[]> {
   return (await Promise.allSettled(calls)).flatMap((outcome) => {
     if (outcome.status === 'fulfilled') return [outcome.value];
     if (!isTransient(outcome.reason)) throw outcome.reason;

@@ -3,8 +3,12 @@ import { isMqError } from '@raftmq/base';
 import { groupOfGroupTopic, READABLE, responseCode, retryTopic } from '@raftmq/protocol';
 import { queuesOf } from '../catalog.js';
 import { type RemotingBroker } from '../remoting-broker.js';
-import { type Survey, union } from './clusters.js';
-import { decodeResponse, type Member } from '../responses.js';
+import { type Clusters, type OldBroker, type Survey, union } from './clusters.js';
+import { decodeResponse, type Member, type QueueOffsets } from '../responses.js';
+import { isAccepted } from './producers.js';
+import { type Finding, type QueueRange } from './steps/topic.js';
+
+const QUEUES_MAX = 65_536;
 
 /** The members of a consumer group at one broker. Those behind a proxy are not among them. */
 export interface Members {
@@ -13,13 +17,10 @@ export interface Members {
   readonly topics: readonly string[];
 }
 
-/** The offsets of one queue. */
-export interface QueueRange {
-  readonly side: Side;
-  readonly broker: RemotingBroker;
-  readonly queueId: number;
-  readonly minOffset: number;
-  readonly maxOffset: number;
+/** A queue of an old broker. */
+interface OldQueue extends QueueRange {
+  /** Of its newest message, in Unix milliseconds on that broker's clock; 0 if unknown. */
+  readonly storedAtMs: number;
 }
 
 /** What a consumer group has not consumed at one broker group. */
@@ -34,10 +35,12 @@ export type Side = 'old' | 'new';
 
 /** Reads the consumers of both clusters. It remembers every response, so use one for each survey. */
 export class Consumers {
+  readonly #clusters: Clusters;
   readonly #survey: Survey;
   readonly #responses = new Map<string, Promise<unknown>>();
 
-  constructor(survey: Survey) {
+  constructor(clusters: Clusters, survey: Survey) {
+    this.#clusters = clusters;
     this.#survey = survey;
   }
 
@@ -45,7 +48,7 @@ export class Consumers {
   readers(topic: string): Promise<string[]> {
     return this.#once(`readers ${topic}`, async () => {
       const lists = this.#survey.old.map(async ({ broker, catalog }) => {
-        if (!catalog.topics.has(topic)) return [];
+        if (!catalog.allTopics.has(topic)) return [];
         // The offsets of a deleted group may remain.
         return (await broker.readersOf(topic)).filter((one) => catalog.groups.has(one));
       });
@@ -53,16 +56,21 @@ export class Consumers {
     });
   }
 
-  /** The {@link readers} that are not excepted, and those of their groups that have no offsets there yet. */
-  async awaited(topic: string): Promise<string[]> {
-    const { fresh, isWanted } = this.#survey;
+  /** The {@link readers}, and those groups of the old cluster that have no offsets there yet. */
+  async groupsOf(topic: string): Promise<string[]> {
+    const { fresh } = this.#survey;
     const others = fresh.flatMap(({ topics }) => topics.get(topic)?.readers ?? []);
     const known = (name: string): boolean =>
       this.#survey.old.some(({ catalog }) => catalog.groups.has(name));
     const owner = groupOfGroupTopic(topic) ?? '';
     const own = topic === retryTopic(owner) ? [owner] : [];
     const groups = [...own, ...others.map(({ group }) => group)].filter(known);
-    return union(await this.readers(topic), groups).filter((name) => isWanted(name, 'group'));
+    return union(await this.readers(topic), groups);
+  }
+
+  /** The {@link groupsOf} a topic that are not excepted. */
+  async awaited(topic: string): Promise<string[]> {
+    return (await this.groupsOf(topic)).filter((name) => this.#survey.isWanted(name, 'group'));
   }
 
   members(broker: RemotingBroker, consumerGroup: string): Promise<Members> {
@@ -98,35 +106,58 @@ export class Consumers {
     };
   }
 
-  /** Whether a consumer group is configured for order, or has a member with an orderly listener. */
-  async isOrderly(group: string): Promise<boolean> {
-    for (const { broker, catalog } of this.#survey.old) {
-      if (catalog.groups.get(group)?.consumeMessageOrderly === true) return true;
-      const [member] = (await this.members(broker, group)).members;
-      if (member === undefined) continue;
-      return /"PROP_CONSUMEORDERLY":"?true/.test(await this.#runningInfo(broker, group, member));
-    }
-    return false;
+  /**
+   * Whether a consumer group is configured for order, or has a member with an orderly listener.
+   * @returns `silent` if it has members, and none of them responds
+   */
+  async orderOf(group: string): Promise<'orderly' | 'concurrent' | 'silent' | 'stopped'> {
+    const { old } = this.#survey;
+    if (old.some(({ catalog }) => catalog.groups.get(group)?.consumeMessageOrderly === true))
+      return 'orderly';
+    let result: 'silent' | 'stopped' = 'stopped';
+    for (const { broker } of old)
+      for (const member of (await this.members(broker, group)).members) {
+        const info = await this.#runningInfo(broker, group, member);
+        if (info !== '')
+          return /"PROP_CONSUMEORDERLY":"?true/.test(info) ? 'orderly' : 'concurrent';
+        result = 'silent';
+      }
+    return result;
   }
 
-  /** The queues of a topic on one side that consumers read. */
-  queues(side: Side, topic: string): Promise<QueueRange[]> {
-    const { old, fresh } = this.#survey;
-    if (side === 'new')
-      return Promise.resolve(
-        fresh.flatMap(({ broker, topics }) =>
-          (topics.get(topic)?.queues ?? []).map((queue) => ({ side, broker, ...queue })),
-        ),
+  /** The queues that a topic declares on one side. */
+  async queues(side: Side, topic: string): Promise<QueueRange[]> {
+    if (side === 'old') return this.#oldQueues(topic);
+    return this.#survey.fresh.flatMap(({ broker: { name: brokerGroup }, topics }) =>
+      (topics.get(topic)?.queues ?? []).map((queue) => ({ brokerGroup, ...queue })),
+    );
+  }
+
+  /** The {@link queues}, and those that an old broker has kept since their number was reduced. */
+  async allQueues(side: Side, topic: string): Promise<QueueRange[]> {
+    const queues = [...(await this.queues(side, topic))];
+    for (const { broker, catalog } of side === 'old' ? this.#survey.old : []) {
+      if (!catalog.allTopics.has(topic)) continue;
+      const offsets = await this.#offsets(broker);
+      const read = (await this.readers(topic)).flatMap((group) =>
+        Object.keys(offsets[`${topic}@${group}`] ?? {}),
       );
-    return this.#once(`queues ${topic}`, async () => {
-      const ranges = old.map(async ({ broker, catalog }) => {
-        const own: QueueRange[] = [];
-        for (let queueId = 0; queueId < queuesOf(catalog.topics.get(topic)); queueId++)
-          own.push({ side, broker, queueId, ...(await broker.range({ topic, queueId })) });
-        return own;
-      });
-      return (await Promise.all(ranges)).flat();
-    });
+      const lastRead = Math.max(-1, ...read.map(Number));
+      for (let queueId = queuesOf(catalog.allTopics.get(topic)); queueId < QUEUES_MAX; queueId++) {
+        const maxOffset = await broker.offset('GET_MAX_OFFSET', { topic, queueId });
+        if (maxOffset === 0 && queueId >= lastRead) break;
+        const minOffset = await broker.offset('GET_MIN_OFFSET', { topic, queueId });
+        queues.push({ brokerGroup: broker.name, queueId, minOffset, maxOffset });
+      }
+    }
+    return queues;
+  }
+
+  /** The newest message of each old queue, if it was stored after a time in Unix milliseconds. */
+  async newestSince(topic: string, sinceMs: number): Promise<QueueRange[]> {
+    return (await this.#oldQueues(topic)).flatMap((queue) =>
+      queue.storedAtMs > sinceMs ? { ...queue, minOffset: queue.maxOffset - 1 } : [],
+    );
   }
 
   /**
@@ -140,11 +171,11 @@ export class Consumers {
       const offset = await (isBroadcasting
         ? this.#slowestMember(group, topic, queue)
         : this.#committed(group, topic, queue));
-      const before = counts.get(queue.broker.name);
-      if (offset === null || before === null) counts.set(queue.broker.name, null);
+      const before = counts.get(queue.brokerGroup);
+      if (offset === null || before === null) counts.set(queue.brokerGroup, null);
       else if (offset < queue.maxOffset)
         counts.set(
-          queue.broker.name,
+          queue.brokerGroup,
           (before ?? 0) + queue.maxOffset - Math.max(offset, queue.minOffset),
         );
     }
@@ -160,41 +191,124 @@ export class Consumers {
     return `${group} has a backlog of ${count} at ${brokerGroup}${members.length > 0 ? '' : remedy}`;
   }
 
-  /** The connected subscribers of a topic that are not yet ready to read its new queues. */
-  async unprepared(topic: string): Promise<string[]> {
-    const sentences: string[] = [];
+  /** The connected consumers of a topic that have not shown that they read its new queues. */
+  async unprepared(topic: string): Promise<Finding[]> {
+    const survey = this.#survey;
+    const described = await this.#clusters.admin.copies.describe({ topic, withPullers: true });
+    const found: Finding[] = [];
     for (const group of await this.awaited(topic)) {
-      const { members, topics, isBroadcasting } = await this.oldMembers(group);
-      if (!topics.includes(topic)) continue;
-      if (isBroadcasting) sentences.push(...(await this.#unassigned(group, topic)));
-      for (const { broker, topics: own } of this.#survey.fresh) {
-        if (((own.get(topic)?.topic.permission ?? 0) & READABLE) === 0) continue;
+      const { members: all, topics, isBroadcasting } = await this.oldMembers(group);
+      // A consumer that names its queues declares no subscription.
+      if (!topics.includes(topic) && topics.some((one) => one !== retryTopic(group))) continue;
+      const members = all.filter(({ clientId }) => !isAccepted(survey, clientId, group));
+      const add = ({ clientId: name }: Member, text: string): void =>
+        void found.push({
+          name,
+          text: `consumer ${name} of ${group} ${text}, or add --accept client:${name}`,
+        });
+      for (const { broker } of survey.fresh) {
+        const own = described.find(({ brokerGroup }) => brokerGroup === broker.name)?.topics[0];
+        if (own !== undefined && (own.topic.permission & READABLE) === 0) continue;
+        const pullers = own?.pullers.filter((one) => one.group === group) ?? [];
+        const readsAll = (clientId: string | null): boolean =>
+          own?.queues.every(({ queueId }) =>
+            pullers.some(
+              (one) =>
+                (clientId ?? one.clientId) === one.clientId && one.queueIds.includes(queueId),
+            ),
+          ) === true;
         const ids = (await this.members(broker, group)).members.map(({ clientId }) => clientId);
-        const absent = members.find(({ clientId }) => !ids.includes(clientId));
-        if (absent !== undefined)
-          sentences.push(
-            `${absent.clientId} of ${group} has not connected to ${broker.name} ("raftmq doctor" names refused clients)`,
-          );
+        const absent = members.filter(({ clientId }) => !ids.includes(clientId));
+        // A broadcasting member starts at the end of a queue, so it must have each one while it is empty.
+        const behind = members.filter(
+          ({ clientId }) => !readsAll(isBroadcasting ? clientId : null),
+        );
+        if (!topics.includes(topic))
+          for (const member of behind)
+            add(
+              member,
+              `does not read the queues at ${broker.name}, and chooses its queues itself; restart it now, or let it discover new queues`,
+            );
+        else if (absent.length > 0)
+          for (const member of absent)
+            add(
+              member,
+              `has not connected to ${broker.name}; check its network and "raftmq doctor"`,
+            );
+        // An accepted member's share of the queues is not read.
+        else if (isBroadcasting || members.length === all.length)
+          for (const member of behind.slice(0, isBroadcasting ? undefined : 1))
+            add(
+              member,
+              `does not read all queues at ${broker.name}; check how the group allocates them`,
+            );
       }
     }
-    return sentences;
+    return found;
   }
 
-  /** A broadcasting member starts at the end of a queue, so it must have each one while it is empty. */
-  async #unassigned(group: string, topic: string): Promise<string[]> {
-    const queues = await this.queues('new', topic);
-    return [...(await this.#ownOffsets(group))].flatMap(([clientId, offsets]) => {
-      const reportsTopic = [...offsets.keys()].some((key) => key.split('/')[1] === topic);
-      return reportsTopic && queues.some((queue) => !offsets.has(offsetKey(topic, queue)))
-        ? `${clientId} of ${group} does not read the new queues yet`
-        : [];
-    });
+  /** Commits the first offset of the new queues, so that no client chooses a later one. */
+  async openOffsets(topic: string): Promise<void> {
+    for (const consumerGroup of await this.readers(topic)) {
+      if ((await this.oldMembers(consumerGroup)).isBroadcasting) continue;
+      for (const { broker, topics } of this.#survey.fresh) {
+        const { generation = '', queues = [], readers = [] } = topics.get(topic) ?? {};
+        const known = readers.find(({ group }) => group === consumerGroup)?.offsets ?? [];
+        const offsets = queues
+          .filter(({ queueId }) => known.every((one) => one.queueId !== queueId))
+          .map(({ queueId }) => ({ queueId, offset: 0 }));
+        if (offsets.length === 0) continue;
+        const where = { brokerGroup: broker.name, consumerGroup, topic, generation };
+        await this.#clusters.admin.copies.advanceOffsets({ ...where, offsets });
+      }
+    }
   }
 
-  async #committed(group: string, topic: string, queue: QueueRange): Promise<number> {
-    const { side, broker, queueId } = queue;
-    if (side === 'old') return (await broker.committedOffset(group, { topic, queueId })) ?? 0;
-    const fresh = this.#survey.fresh.find((one) => one.broker.name === broker.name);
+  #oldQueues(topic: string): Promise<OldQueue[]> {
+    const at = async ({ broker, catalog }: OldBroker): Promise<OldQueue[]> => {
+      if (!catalog.allTopics.has(topic)) return [];
+      const accepted = [responseCode.TOPIC_NOT_EXIST];
+      const { body } = await broker.call('GET_TOPIC_STATS_INFO', { topic }, { accepted });
+      const rows = new Map(queueTableIn(String(body)).map((row) => [Number(row('queueId')), row]));
+      const queues: OldQueue[] = [];
+      for (let queueId = 0; queueId < queuesOf(catalog.allTopics.get(topic)); queueId++) {
+        const figure = (name: string): number => Number(rows.get(queueId)?.(name));
+        const listed = { minOffset: figure('minOffset'), maxOffset: figure('maxOffset') };
+        // Release 4 lists only the writable queues.
+        const range = Object.values(listed).every(Number.isSafeInteger)
+          ? listed
+          : await broker.range({ topic, queueId });
+        queues.push({
+          brokerGroup: broker.name,
+          queueId,
+          ...range,
+          storedAtMs: figure('lastUpdateTimestamp') || 0,
+        });
+      }
+      return queues;
+    };
+    return this.#once(`queues ${topic}`, async () =>
+      (await Promise.all(this.#survey.old.map(at))).flat(),
+    );
+  }
+
+  /** All offsets at an old broker, by `topic@group`. */
+  #offsets(broker: RemotingBroker): Promise<Readonly<Record<string, QueueOffsets | undefined>>> {
+    return this.#once(
+      `table ${broker.name}`,
+      async () => (await broker.query('GET_ALL_CONSUMER_OFFSET')).offsetTable,
+    );
+  }
+
+  async #committed(
+    group: string,
+    topic: string,
+    { brokerGroup, queueId }: QueueRange,
+  ): Promise<number> {
+    const old = this.#survey.old.find(({ broker }) => broker.name === brokerGroup);
+    if (old !== undefined)
+      return (await this.#offsets(old.broker))[`${topic}@${group}`]?.[queueId] ?? 0;
+    const fresh = this.#survey.fresh.find(({ broker }) => broker.name === brokerGroup);
     const reader = fresh?.topics.get(topic)?.readers.find((one) => one.group === group);
     return reader?.offsets.find((one) => one.queueId === queueId)?.offset ?? 0;
   }
@@ -239,23 +353,30 @@ export class Consumers {
   }
 }
 
-function offsetKey(topic: string, { broker, queueId }: QueueRange): string {
-  return `${broker.name}/${topic}/${queueId}`;
+function offsetKey(topic: string, { brokerGroup, queueId }: QueueRange): string {
+  return `${brokerGroup}/${topic}/${queueId}`;
 }
 
 /**
- * The offsets in a consumer's running information, by `brokerName/topic/queueId`. It is not valid
- * JSON, because the keys of its `mqTable` are objects, with or without quotes.
+ * The rows of a table by queue, each as a function from the name of a field in its key or its value.
+ * Such a body is not valid JSON, because its keys are objects, with or without quotes.
  */
+function queueTableIn(body: string): ((field: string) => string | undefined)[] {
+  const entries = body.replaceAll('\\"', '"').matchAll(/\{([^{}]*)\}"?:\{([^{}]*)\}/g);
+  return Array.from(entries, ([, key, value]) => {
+    const fields = `${key},${value}`.matchAll(/"(\w+)":"?([^",]*)/g);
+    const byName = new Map(Array.from(fields, ([, name, text]) => [name!, text!]));
+    return (field) => byName.get(field);
+  });
+}
+
+/** The offsets in a consumer's running information, by `brokerName/topic/queueId`. */
 export function offsetsIn(runningInfo: string): Map<string, number> {
   const offsets = new Map<string, number>();
-  const entries = runningInfo.replaceAll('\\"', '"').matchAll(/\{([^{}]*)\}"?:\{([^{}]*)\}/g);
-  for (const [, key, value] of entries) {
-    const field = (name: string, text = key!): string | undefined =>
-      new RegExp(`"${name}":"?([^",]*)`).exec(text)?.[1];
-    const offset = Number(field('commitOffset', value));
+  for (const row of queueTableIn(runningInfo)) {
+    const offset = Number(row('commitOffset'));
     if (Number.isSafeInteger(offset))
-      offsets.set(`${field('brokerName')}/${field('topic')}/${field('queueId')}`, offset);
+      offsets.set(`${row('brokerName')}/${row('topic')}/${row('queueId')}`, offset);
   }
   return offsets;
 }

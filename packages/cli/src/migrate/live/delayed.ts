@@ -2,68 +2,76 @@
 import { decodeStoredMessage, parseDelayLevels, type StoredMessage } from '@raftmq/protocol';
 import { queuesOf } from '../catalog.js';
 import { type Queue, type RemotingBroker } from '../remoting-broker.js';
-import { LEVELS_TOPIC } from '../unfinished.js';
+import { levelQueues, LEVELS_TOPIC, runtimeFigures, TIMERS } from '../unfinished.js';
 import { type OldBroker } from './clusters.js';
 
-/** Every timer of release 5 passes through this queue, and a distant one again every two days. */
-const TIMERS = { topic: 'rmq_sys_wheel_timer', queueId: 0 };
+/** Stands for the topics of the messages that were counted, but not read. */
+export const UNKNOWN_TOPIC = '(unknown topic)';
 /** Of each queue, only this many of the newest messages are read. */
 const READ_MAX = 20_000;
 const PAGE_MESSAGES = 32;
 
 export interface Delayed {
   readonly count: number;
-  /** When the last one is due, in Unix milliseconds. */
+  /** When the last one is due, in Unix milliseconds; 0 if that is unknown. */
   readonly lastDueAtMs: number;
 }
 
-/** @returns the messages by topic, and whether the broker has more than were read */
+/** The counts add up to all that the broker holds. */
 export async function delayedAt({
   broker,
   catalog,
-}: OldBroker): Promise<{ byTopic: Map<string, Delayed>; isIncomplete: boolean }> {
-  const { table } = await broker.query('GET_BROKER_RUNTIME_INFO');
-  const levelsMs = parseDelayLevels((await broker.config()).get('messageDelayLevel') ?? '');
+  config,
+}: OldBroker): Promise<Map<string, Delayed>> {
+  const figures = await runtimeFigures(broker);
+  const levelsMs = parseDelayLevels(config.get('messageDelayLevel') ?? '');
   const byTopic = new Map<string, Delayed>();
-  let isIncomplete = false;
-  const add = ({ properties }: StoredMessage, dueAtMs: number): void => {
-    const topic = properties.get('REAL_TOPIC') ?? '';
+  const add = (topic: string, more: number, dueAtMs: number): void => {
     const { count = 0, lastDueAtMs = 0 } = byTopic.get(topic) ?? {};
-    byTopic.set(topic, { count: count + 1, lastDueAtMs: Math.max(lastDueAtMs, dueAtMs) });
+    if (more > 0)
+      byTopic.set(topic, { count: count + more, lastDueAtMs: Math.max(lastDueAtMs, dueAtMs) });
   };
-  const read = async (queue: Queue, fromOffset: number): Promise<StoredMessage[]> => {
-    const { minOffset, maxOffset } = await broker.range(queue);
-    const first = Math.max(fromOffset, minOffset);
-    isIncomplete ||= maxOffset - first > READ_MAX;
-    return headersOf(broker, queue, Math.max(first, maxOffset - READ_MAX), maxOffset);
-  };
+  const topicOf = ({ properties }: StoredMessage): string =>
+    properties.get('REAL_TOPIC') ?? UNKNOWN_TOPIC;
 
-  const levels = Math.min(levelsMs.length, queuesOf(catalog.allTopics.get(LEVELS_TOPIC)));
-  for (let queueId = 0; queueId < levels; queueId++) {
-    const delivered = parseInt(table[`scheduleMessageOffset_${queueId + 1}`] ?? '0');
-    for (const message of await read({ topic: LEVELS_TOPIC, queueId }, delivered))
-      add(message, message.storeTimestampMs + levelsMs[queueId]!);
+  for (const { queueId, fromOffset, maxOffset } of await levelQueues(broker, catalog, figures)) {
+    // The broker refuses to serve the queues that its topic does not declare.
+    const isReadable = queueId < queuesOf(catalog.allTopics.get(LEVELS_TOPIC));
+    const queue = { topic: LEVELS_TOPIC, queueId };
+    const messages = isReadable ? await newestOf(broker, queue, fromOffset, maxOffset) : [];
+    for (const one of messages)
+      add(topicOf(one), 1, one.storeTimestampMs + (levelsMs[queueId] ?? 0));
+    add(UNKNOWN_TOPIC, maxOffset - fromOffset - messages.length, 0);
   }
-  if (Number(table['timerCongestNum']) > 0 || Number(table['timerOffsetBehind']) > 0) {
-    const timers = new Map((await read(TIMERS, 0)).map((one) => [one.messageId, one]));
-    for (const timer of timers.values()) {
-      const dueAtMs = Number(timer.properties.get('TIMER_OUT_MS'));
-      if (dueAtMs > Date.now()) add(timer, dueAtMs);
-    }
+  const timerCount = figures.count('timerCongestNum') + figures.count('timerOffsetBehind');
+  if (timerCount === 0) return byTopic;
+  const { minOffset, maxOffset } = await broker.range(TIMERS);
+  const timers = await newestOf(broker, TIMERS, minOffset, maxOffset);
+  let foundCount = 0;
+  for (const timer of new Map(timers.map((one) => [one.messageId, one])).values()) {
+    const dueAtMs = Number(timer.properties.get('TIMER_OUT_MS'));
+    if (!(dueAtMs > Date.now())) continue;
+    add(topicOf(timer), 1, dueAtMs);
+    foundCount++;
   }
-  return { byTopic, isIncomplete };
+  add(UNKNOWN_TOPIC, timerCount - foundCount, 0);
+  return byTopic;
 }
 
-/** The messages in a range of offsets, without their bodies. */
-async function headersOf(
+/** The newest messages in a range of offsets, without their bodies. */
+async function newestOf(
   broker: RemotingBroker,
   queue: Queue,
   fromOffset: number,
   endOffset: number,
 ): Promise<StoredMessage[]> {
   const messages: StoredMessage[] = [];
-  for (let offset = fromOffset; offset < endOffset;) {
-    const { records, nextOffset } = await broker.read(queue, offset, PAGE_MESSAGES);
+  for (let offset = Math.max(fromOffset, endOffset - READ_MAX); offset < endOffset;) {
+    const { records, nextOffset } = await broker.read(
+      queue,
+      offset,
+      Math.min(PAGE_MESSAGES, endOffset - offset),
+    );
     for (const record of records)
       messages.push({ ...decodeStoredMessage(record), body: Buffer.alloc(0) });
     if (nextOffset <= offset) break;

@@ -2,32 +2,27 @@
  * `migrate finish`: takes the old brokers out of service, and ends the migration when RaftMQ has
  * replaced the NameServers too.
  *
- * Invariant: a broker is reported as drained only if it was empty after every client had learned that
- * it is read-only. It is made read-only only when it is empty, because it then refuses retries, and
- * the Go client drops a message whose retry is refused.
+ * A broker stays read-only only while it is drained, because it then refuses retries, and the Go client
+ * drops a message whose retry is refused.
  */
 import { MqError } from '@raftmq/base';
-import { isGroupTopic, READ_WRITE, READABLE, WRITABLE } from '@raftmq/protocol';
-import { readCatalog } from '../catalog.js';
-import { type Clusters, type OldBroker, oldTopics, type Survey, union } from './clusters.js';
+import { READ_WRITE, READABLE, WRITABLE } from '@raftmq/protocol';
+import pMap from 'p-map';
+import { type Changes, refusalsOf, withBrokerPermission } from './changes.js';
+import { AT_ONCE, oldTopics, type Survey, union } from './clusters.js';
 import { copyDefinitions } from './definitions.js';
-import { firstState, permissionsOf } from './move.js';
-import { checkRoute } from './routes.js';
-import { undelivered } from './status.js';
-
-export interface FinishOptions {
-  /** The `UNREADABLE_STORES` that the operator has declared empty. */
-  readonly drainedStores: readonly string[];
-  /** Asks the operator before RaftMQ takes new topics, and these broker groups are made read-only. */
-  readonly confirm: (names: readonly string[]) => Promise<void>;
-  /** Resolves when every client has queried its routes once more. */
-  readonly awaitRoutes: () => Promise<void>;
-}
+import { type DrainOptions, holdingsOf, proveDrained } from './holdings.js';
+import { type Proposal, type Run, someOf } from './operator.js';
+import { clusterObstacles } from './plan.js';
+import { differencesOf, inPhase } from './steps/invariant.js';
+import { viewOf, withRoutes } from './topic-views.js';
 
 /** How far the old cluster is from being gone. */
 export interface Finish {
-  /** The running old broker groups that hold nothing more. */
+  /** The running old broker groups that hold nothing more, and had no write for the quiet time. */
   readonly canStop: readonly string[];
+  /** The unconsumed messages that stay on those: dead letters, traces, and what is excepted. */
+  readonly leftovers: readonly string[];
   /** Why others must keep running, or must be started. */
   readonly obstacles: readonly string[];
   /** Once no old broker runs: the NameServers that are still those of Apache RocketMQ. */
@@ -39,73 +34,126 @@ export interface Finish {
 
 const NOTHING: Finish = {
   canStop: [],
+  leftovers: [],
   obstacles: [],
   toReplace: [],
   toConfigure: [],
   isComplete: false,
 };
 
+interface FinishProposal extends Proposal {
+  readonly survey: Survey;
+  /** Whether anything may be changed. */
+  readonly isReady: boolean;
+  /** The old brokers that seem to be drained. */
+  readonly empty: readonly string[];
+  readonly obstacles: readonly string[];
+}
+
 /** Does what is possible now, and returns what the operator has to do next. */
-export async function finish(clusters: Clusters, options: FinishOptions): Promise<Finish> {
-  const survey = await clusters.store(await clusters.survey());
-  const obstacles = [...survey.unavailable, ...(await unswitched(survey))];
-  if (obstacles.length > 0) return { ...NOTHING, obstacles };
-  if (survey.old.length > 0) return drainBrokers(clusters, survey, options);
-  if (!survey.migration.isFinishing) await options.confirm([]);
-  return replaceNameservers(clusters, await clusters.store(survey, { isFinishing: true }));
+export function finish(run: Run, options: DrainOptions): Promise<Finish> {
+  const step = { action: 'begin to finish the migration', propose: () => propose(run, options) };
+  return run.leased(step, async (proposal, changes) => {
+    const { isReady, empty, obstacles } = proposal;
+    const survey = await changes.cluster(proposal.survey);
+    if (!isReady) return { ...NOTHING, obstacles };
+    if (survey.old.length === 0)
+      return replaceNameservers(run, changes, await changes.cluster(survey, { isFinishing: true }));
+    const drained = await drainBrokers(run, changes, survey, empty, options);
+    return { ...NOTHING, ...drained, obstacles: [...obstacles, ...drained.obstacles] };
+  });
+}
+
+async function propose(run: Run, { drainedStores }: DrainOptions): Promise<FinishProposal> {
+  const survey = await run.clusters.survey();
+  const obstacles = [...survey.unavailable];
+  if (obstacles.length === 0)
+    obstacles.push(
+      ...(await clusterObstacles(run.clusters, survey)),
+      ...(await unswitched(survey)),
+    );
+  if (obstacles.length > 0) return { survey, isReady: false, empty: [], obstacles, notice: [] };
+  const empty: string[] = [];
+  for (const [name, holdings] of await holdingsOf(run, survey, 'old', drainedStores)) {
+    const refusals = await refusalsOf(survey, withBrokerPermission([...empty, name], READABLE));
+    const remedy =
+      'switch the topic, delete it, or make it read-only with "mqadmin updateTopicPerm -p 4"';
+    obstacles.push(
+      ...holdings.obstacles,
+      ...refusals.map((one) => `${one} without ${name}; ${remedy}`),
+    );
+    if (holdings.obstacles.length + refusals.length === 0) empty.push(name);
+  }
+  const open = survey.old.flatMap(({ broker: { name }, permission }) =>
+    empty.includes(name) && (permission & WRITABLE) !== 0 ? name : [],
+  );
+  const begins = !survey.migration.isFinishing && (empty.length > 0 || survey.old.length === 0);
+  const notice = [
+    ...(open.length > 0
+      ? [`This changes the old cluster: ${open.join(', ')} will be read-only (brokerPermission=4).`]
+      : []),
+    ...(begins ? ['RaftMQ will get the topics that are created from now on.'] : []),
+  ];
+  return { survey, isReady: true, empty, obstacles, notice };
 }
 
 async function unswitched(survey: Survey): Promise<string[]> {
-  const found: string[] = [];
-  for (const topic of union(oldTopics(survey), [...survey.topics.keys()]).filter((name) =>
-    survey.isWanted(name, 'topic'),
-  )) {
-    const state = survey.topics.get(topic);
+  const isUnswitched = async (topic: string): Promise<boolean> => {
+    const view = await withRoutes(survey, viewOf(survey, topic));
     // A topic that is created from then on gets its queues at RaftMQ without a switch.
-    const isHere = survey.fresh.some(({ topics }) => topics.has(topic));
-    if (state === undefined && survey.migration.isFinishing && isHere) continue;
-    const { difference } = await checkRoute(survey, topic, state);
-    if (state?.phase !== 'switched' || difference !== null) found.push(topic);
-  }
+    if (view.record === null) return !survey.migration.isFinishing || view.fresh.size === 0;
+    return view.record.phase !== 'switched' || differencesOf(inPhase(view, view.record)).length > 0;
+  };
+  const names = union(oldTopics(survey), [...survey.topics.keys()]).filter((name) =>
+    survey.isWanted(name, 'topic'),
+  );
+  const results = await pMap(names, isUnswitched, AT_ONCE);
+  const found = names.filter((_, i) => results[i]);
   if (found.length === 0) return [];
-  return [`these topics are not switched: ${found.join(', ')}; run "raftmq migrate switch --all"`];
+  return [`these topics are not switched: ${someOf(found)}; run "raftmq migrate switch --all"`];
 }
 
 async function drainBrokers(
-  clusters: Clusters,
+  run: Run,
+  changes: Changes,
   first: Survey,
-  options: FinishOptions,
-): Promise<Finish> {
-  let survey = first;
-  let holdings = await undelivered(clusters, survey, 'old', options.drainedStores);
-  const isEmpty = (name: string): boolean => holdings.get(name)?.length === 0;
-  const empty = survey.old.filter(({ broker }) => isEmpty(broker.name));
-  const open = await withPermission(empty, (permission) => (permission & WRITABLE) !== 0);
-  if (open.length > 0 || (empty.length > 0 && !survey.migration.isFinishing))
-    await options.confirm(open.map(({ broker }) => broker.name));
-  const names = empty.map(({ broker }) => broker.name);
-  const known = survey.migration.drainedBrokers;
-  if (open.length > 0 || names.some((name) => !known.includes(name))) {
-    survey = await clusters.store(survey, { isFinishing: true });
-    await setBrokerPermission(open, READABLE);
-    await options.awaitRoutes();
-    survey = await clusters.survey();
-    holdings = await undelivered(clusters, survey, 'old', options.drainedStores);
-  }
+  empty: readonly string[],
+  options: DrainOptions,
+): Promise<Pick<Finish, 'canStop' | 'leftovers' | 'obstacles'>> {
+  const isRunning = (name: string): boolean => first.old.some(({ broker }) => broker.name === name);
+  const stopped = first.migration.drainedBrokers.filter((name) => !isRunning(name));
+  const isFinishing = first.migration.isFinishing || empty.length > 0;
+  let survey = await changes.cluster(first, { isFinishing, drainedBrokers: stopped });
+  await changes.brokerPermission(survey, empty, READABLE);
+  const results = empty.length === 0 ? [] : [...(await proveDrained(run, 'old', empty, options))];
+
+  survey = await run.clusters.survey();
   // The old brokers may have created a topic or a consumer group on its first use.
   await copyDefinitions(survey, [], () => undefined);
-  const late = await unswitched(survey);
-  const canStop = late.length > 0 ? [] : names.filter(isEmpty);
-  const stopped = known.filter((name) => !holdings.has(name));
-  await clusters.store(survey, { drainedBrokers: union(stopped, canStop) });
+  const late = [...survey.unavailable, ...(await unswitched(survey))];
+  const closed = closedBrokers(survey);
+  const drained = results.filter(
+    ([name, { obstacles }]) => late.length + obstacles.length === 0 && closed.includes(name),
+  );
+  const canStop = drained.map(([name]) => name);
+  const reopened = closed.filter((name) => !canStop.includes(name));
+  await changes.brokerPermission(survey, reopened, READ_WRITE);
+  await changes.cluster(survey, { drainedBrokers: union(stopped, canStop) });
+  const opened = empty.flatMap((name) =>
+    closed.includes(name) || late.length > 0 ? [] : `${name} was made writable again meanwhile`,
+  );
   return {
-    ...NOTHING,
     canStop,
-    obstacles: [...survey.unavailable, ...late, ...[...holdings.values()].flat()],
+    leftovers: drained.flatMap(([, { leftovers }]) => leftovers),
+    obstacles: [...late, ...opened, ...results.flatMap(([, { obstacles }]) => obstacles)],
   };
 }
 
-async function replaceNameservers({ admin }: Clusters, survey: Survey): Promise<Finish> {
+async function replaceNameservers(
+  { clusters }: Run,
+  changes: Changes,
+  survey: Survey,
+): Promise<Finish> {
   const toReplace = survey.nameservers.flatMap(({ address, kind }) =>
     kind === 'RaftMQ' ? [] : address,
   );
@@ -115,13 +163,9 @@ async function replaceNameservers({ admin }: Clusters, survey: Survey): Promise<
       ...NOTHING,
       obstacles: [`${others.join(', ')} of another cluster still use the NameServers`],
     };
-  const obstacles = survey.nameservers.flatMap(({ address, brokers }) =>
-    survey.fresh
-      .filter(({ broker }) => brokers.every(({ brokerName }) => brokerName !== broker.name))
-      .map(({ broker }) => `${broker.name} is not registered at ${address}; see "raftmq doctor"`),
-  );
+  const obstacles = unregistered(survey);
   if (toReplace.length + obstacles.length > 0) return { ...NOTHING, toReplace, obstacles };
-  const { nodes } = await admin.cluster.diagnose();
+  const { nodes } = await clusters.admin.cluster.diagnose();
   const down = nodes.find(({ facts }) => facts === null);
   if (down !== undefined)
     throw new MqError(
@@ -131,55 +175,26 @@ async function replaceNameservers({ admin }: Clusters, survey: Survey): Promise<
   const toConfigure = survey.migration.nameservers.filter((address) =>
     nodes.some(({ facts }) => !facts!.nameservers.includes(address)),
   );
-  if (toConfigure.length === 0) await admin.migration.end();
+  if (toConfigure.length === 0) await changes.end(survey, false);
   return { ...NOTHING, toConfigure, isComplete: toConfigure.length === 0 };
 }
 
-/** The old brokers that `finish` may have made read-only. */
-export function closedBrokers({ old, migration }: Survey): Promise<OldBroker[]> {
-  return withPermission(migration.isFinishing ? old : [], (permission) => permission === READABLE);
-}
-
-/** The topics that RaftMQ has served from their creation on, since `finish`. */
-export async function lateTopics(survey: Survey): Promise<string[]> {
-  if (!survey.migration.isFinishing) return [];
-  const catalogs = await Promise.all(survey.fresh.map(({ broker }) => readCatalog(broker)));
-  return union(...catalogs.map(({ topics }) => [...topics.keys()])).filter(
-    (name) => !isGroupTopic(name) && !survey.topics.has(name) && survey.isWanted(name, 'topic'),
+/** The broker groups of RaftMQ that a NameServer lacks, one sentence each. */
+export function unregistered({ nameservers, fresh }: Survey): string[] {
+  return nameservers.flatMap((nameserver) =>
+    fresh.flatMap(({ broker: { name } }) =>
+      nameserver.lists(name)
+        ? []
+        : `${name} is not registered at ${nameserver.address}: see the log of its leader`,
+    ),
   );
 }
 
-/** Undoes `finish` as far as the old brokers still run, for a rollback. */
-export async function undoFinish(clusters: Clusters, survey: Survey): Promise<void> {
-  if (!survey.migration.isFinishing) return;
-  const isStopped = (name: string): boolean =>
-    survey.old.every(({ broker }) => broker.name !== name);
-  const drainedBrokers = survey.migration.drainedBrokers.filter(isStopped);
-  const reopened = await clusters.store(survey, { drainedBrokers });
-  await setBrokerPermission(await closedBrokers(survey), READ_WRITE);
-  // Without a record, these would leave the routes.
-  const topics = (await lateTopics(survey)).map((name) => ({
-    ...firstState(name),
-    revision: 1,
-    phase: 'switched' as const,
-    oldPermissions: permissionsOf(survey, name),
-  }));
-  await clusters.admin.migration.put({ topics });
-  await clusters.store(reopened, { isFinishing: false });
-}
-
-async function withPermission(
-  brokers: readonly OldBroker[],
-  matches: (permission: number) => boolean,
-): Promise<OldBroker[]> {
-  const configs = await Promise.all(brokers.map(({ broker }) => broker.config()));
-  return brokers.filter((_, i) => matches(Number(configs[i]!.get('brokerPermission'))));
-}
-
-async function setBrokerPermission(
-  brokers: readonly OldBroker[],
-  permission: number,
-): Promise<void> {
-  const body = Buffer.from(`brokerPermission=${permission}\n`);
-  await Promise.all(brokers.map(({ broker }) => broker.call('UPDATE_BROKER_CONFIG', {}, { body })));
+/** The running old brokers that `finish` may have made read-only. */
+export function closedBrokers({ old, stored }: Survey): string[] {
+  return old.flatMap(({ broker: { name }, permission }) =>
+    permission === READABLE && (stored!.isFinishing || stored!.drainedBrokers.includes(name))
+      ? name
+      : [],
+  );
 }

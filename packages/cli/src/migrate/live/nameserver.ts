@@ -1,6 +1,5 @@
 import { responseCode, type TypedRemotingClient } from '@raftmq/protocol';
-import { type RemotingClient } from '@raftmq/rpc';
-import { brokersAt, nameserverAt, propertiesIn } from '../remoting-broker.js';
+import { brokersAt, nameserverAt, propertiesIn, type Transport } from '../remoting-broker.js';
 import { decodeResponse, type BrokerData, type Route } from '../responses.js';
 
 type Kind = 'RocketMQ 4' | 'RocketMQ 5' | 'RaftMQ';
@@ -15,7 +14,7 @@ export class Nameserver {
   readonly #client: TypedRemotingClient;
 
   private constructor(
-    client: RemotingClient,
+    client: Transport,
     address: string,
     config: Map<string, string>,
     brokers: BrokerData[],
@@ -29,10 +28,17 @@ export class Nameserver {
   }
 
   /** @throws MqError HA_NOT_AVAILABLE; CONFIG_INVALID if the server is not a NameServer */
-  static async open(client: RemotingClient, address: string): Promise<Nameserver> {
+  static async open(client: Transport, address: string): Promise<Nameserver> {
     const brokers = await brokersAt(client, address);
     const config = propertiesIn(await nameserverAt(client, address).invoke('GET_NAMESRV_CONFIG'));
     return new Nameserver(client, address, config, brokers);
+  }
+
+  /** Whether a broker group had a master here when this was opened. */
+  lists(name: string): boolean {
+    return this.brokers.some(
+      ({ brokerName, brokerAddrs }) => brokerName === name && 0 in brokerAddrs,
+    );
   }
 
   /** The route has no queues if the topic is unknown. */
@@ -46,13 +52,20 @@ export class Nameserver {
   /**
    * Changes the permissions of several broker groups in a route at once, until those register a
    * change. Does nothing at a release that cannot.
+   * @param permit is awaited right before the change
    */
-  async setPermissions(topic: string, permissions: ReadonlyMap<string, number>): Promise<void> {
+  async setPermissions(
+    topic: string,
+    permissions: ReadonlyMap<string, number>,
+    permit: () => Promise<void>,
+  ): Promise<void> {
     if (this.kind !== 'RocketMQ 5') return;
     const queueDatas = (await this.route(topic)).queueDatas.map((data) => ({
       ...data,
       perm: permissions.get(data.brokerName) ?? data.perm,
     }));
+    if (queueDatas.length === 0) return;
+    await permit();
     await this.#client.call('REGISTER_TOPIC_IN_NAMESRV', { topic }, { body: { queueDatas } });
   }
 }

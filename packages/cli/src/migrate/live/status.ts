@@ -1,4 +1,4 @@
-/* What `migrate status` reports, and what keeps a broker from leaving the cluster. */
+/* What `migrate status` reports. */
 import pMap from 'p-map';
 import {
   groupOfGroupTopic,
@@ -7,14 +7,17 @@ import {
   type MigrationOrder,
   type MigrationPhase,
   retryTopic,
+  WRITABLE,
 } from '@raftmq/protocol';
-import { readCatalog } from '../catalog.js';
-import { unfinishedAt, unreadableAt } from '../unfinished.js';
-import { type Clusters, oldTopics, requireAvailable, type Survey, union } from './clusters.js';
-import { type Backlog, Consumers, type Side } from './consumers.js';
-import { delayedAt } from './delayed.js';
-import { AT_ONCE } from './plan.js';
-import { checkRoute } from './routes.js';
+import { DELAYED, unfinishedAt } from '../unfinished.js';
+import { AT_ONCE, type Clusters, union } from './clusters.js';
+import { type Backlog, Consumers } from './consumers.js';
+import { delayedAt, UNKNOWN_TOPIC } from './delayed.js';
+import { unregistered } from './finish.js';
+import { nameserverObstacles } from './plan.js';
+import { Producers } from './producers.js';
+import { differencesOf, having, inPhase, registered, violationsOf } from './steps/invariant.js';
+import { allTopics, viewOf, withRoutes } from './topic-views.js';
 
 export interface TopicStatus {
   readonly name: string;
@@ -27,15 +30,20 @@ export interface TopicStatus {
   /** At the old brokers, as are the delayed messages. */
   readonly backlogs: readonly Backlog[];
   readonly delayedCount: number;
-  /** In Unix milliseconds; null without delayed messages. */
+  /** In Unix milliseconds; null without delayed messages, or if their times are unknown. */
   readonly lastDueAtMs: number | null;
 }
 
 export interface Status {
   readonly nameservers: readonly { readonly address: string; readonly kind: string }[];
-  /** A retry topic is listed only while the old brokers hold messages for it. */
+  /** Describes the command that is running; null if there is none. */
+  readonly running: string | null;
+  /**
+   * A retry topic is listed only while the old brokers hold messages for it. So is `(unknown topic)`,
+   * which has the delayed messages that could not be read.
+   */
   readonly topics: readonly TopicStatus[];
-  /** The messages of the old brokers that are in no queue yet, one sentence for each kind. */
+  /** The other messages of the old brokers that are in no queue yet, one sentence for each kind. */
   readonly pending: readonly string[];
   readonly drainedBrokers: readonly string[];
   readonly except: readonly string[];
@@ -44,50 +52,83 @@ export interface Status {
   readonly notes: readonly string[];
 }
 
-export async function status({ admin }: Clusters, survey: Survey): Promise<Status> {
-  const { old, fresh, isWanted, migration } = survey;
-  const consumers = new Consumers(survey);
-  const problems = [...survey.unavailable];
+/** Changes nothing. It has a problem whenever the invariant of `steps/invariant.ts` does not hold. */
+export async function status(clusters: Clusters): Promise<Status> {
+  const survey = await clusters.survey();
+  const { old, isWanted, migration, running } = survey;
+  const [consumers, producers] = [new Consumers(clusters, survey), new Producers(clusters, survey)];
+  const problems = [...survey.unavailable, ...(await nameserverObstacles(clusters, survey))];
+  if (survey.stored !== null) problems.push(...unregistered(survey));
   const notes: string[] = [];
   const pending: string[] = [];
   const delayed = await Promise.all(old.map(delayedAt));
-  for (const [i, { broker, catalog }] of old.entries()) {
-    pending.push(...(await unfinishedAt(broker, catalog, isWanted, admin)).pending);
-    if (delayed[i]!.isIncomplete)
-      notes.push(`only the newest delayed messages of ${broker.name} were assigned to topics`);
+  for (const { broker, catalog } of old) {
+    const unfinished = await unfinishedAt(broker, catalog, isWanted, clusters.admin);
+    pending.push(...unfinished.pending.filter((sentence) => !sentence.endsWith(DELAYED)));
   }
-  for (const { address, brokers } of survey.stored === null ? [] : survey.nameservers)
-    for (const { broker } of fresh)
-      if (!brokers.some((one) => one.brokerName === broker.name && 0 in one.brokerAddrs))
-        problems.push(`${broker.name} is not registered at ${address}: see the log of its leader`);
 
+  /** @returns the broker groups that get its sends */
+  const check = async (name: string): Promise<string[]> => {
+    const view = await withRoutes(survey, viewOf(survey, name));
+    const { record } = view;
+    const step = record?.phase.startsWith('roll') === true ? 'rollback' : 'switch';
+    const command = `run "raftmq migrate ${step} --topic ${name}"`;
+    const remedy =
+      record === null ? 'check that its brokers run, are writable, and register there' : command;
+    const found = violationsOf(view, running !== null).slice(0, 1);
+    if (view.routes.size < survey.nameservers.length)
+      found.push('a NameServer has stopped responding');
+    // A running command is about to change the route.
+    if (record !== null && (running === null || isSettled(record.phase)))
+      found.push(
+        ...differencesOf(inPhase(view, record))
+          .map(({ text }) => text)
+          .slice(0, 1),
+      );
+    if (found.length > 0) problems.push(`topic ${name}: ${found.join(', and ')}: ${remedy}`);
+    else if (record !== null && !isSettled(record.phase) && running === null)
+      notes.push(`the ${step} of topic ${name} is unfinished: ${command}`);
+    if (record?.phase === 'switched') {
+      const newest = await consumers.newestSince(name, survey.topics.get(name)!.changedAtMs);
+      for (const { text } of await producers.senders(name, newest))
+        notes.push(`topic ${name}: ${text}`);
+    }
+    return union(...[...view.routes.values()].map((route) => having(WRITABLE, route)));
+  };
+  const names = allTopics(survey).filter(
+    (name) => survey.topics.has(name) || registered(viewOf(survey, name)).size > 0,
+  );
+  const applicationTopics = new Set(names);
   const describe = async (name: string): Promise<TopicStatus> => {
     const state = survey.topics.get(name);
-    const { writable, difference } = await checkRoute(survey, name, state);
-    const step = state?.phase.startsWith('roll') === true ? 'rollback' : 'switch';
-    const remedy = `run "raftmq migrate ${step} --topic ${name}"`;
-    if (difference !== null) problems.push(`topic ${name}: ${difference}: ${remedy}`);
-    else if (state !== undefined && !isSettled(state.phase))
-      notes.push(`the ${step} of topic ${name} is unfinished; unless it is running, ${remedy}`);
-    const own = delayed.flatMap(({ byTopic }) => byTopic.get(name) ?? []);
+    const own = delayed.flatMap((byTopic) => byTopic.get(name) ?? []);
+    const lastDueAtMs = Math.max(0, ...own.map((one) => one.lastDueAtMs));
+    const groups =
+      name === UNKNOWN_TOPIC || !isWanted(name, 'topic') ? [] : await consumers.awaited(name);
+    const queues = groups.length === 0 ? [] : await consumers.queues('old', name);
     return {
       name,
       phase: state?.phase ?? null,
       order: state?.order ?? null,
-      sendsGoTo: writable,
+      sendsGoTo: applicationTopics.has(name) ? await check(name) : [],
       heldGroups: state?.heldGroups ?? [],
-      backlogs: await backlogsOf(consumers, 'old', name),
+      backlogs: (
+        await Promise.all(groups.map((one) => consumers.backlogs(one, name, queues)))
+      ).flat(),
       delayedCount: own.reduce((total, { count }) => total + count, 0),
-      lastDueAtMs: own.length === 0 ? null : Math.max(...own.map((one) => one.lastDueAtMs)),
+      lastDueAtMs: lastDueAtMs === 0 ? null : lastDueAtMs,
     };
   };
-  const names = union(oldTopics(survey), [...survey.topics.keys()]);
-  const retries = topicsAt(survey, 'old').filter(isRetryTopic);
-  const topics = await pMap([...names, ...retries], describe, AT_ONCE);
+  const others = union(
+    ...old.map(({ catalog }) => [...catalog.topics.keys()].filter(isRetryTopic)),
+    ...delayed.map((byTopic) => [...byTopic.keys()].filter((name) => !applicationTopics.has(name))),
+  );
+  const topics = await pMap([...names, ...others], describe, AT_ONCE);
   return {
     nameservers: survey.nameservers.map(({ address, kind }) => ({ address, kind })),
+    running,
     topics: topics.filter(
-      (one) => !isGroupTopic(one.name) || one.backlogs.length + one.delayedCount > 0,
+      (one) => applicationTopics.has(one.name) || one.backlogs.length + one.delayedCount > 0,
     ),
     pending,
     drainedBrokers: migration.drainedBrokers,
@@ -97,72 +138,6 @@ export async function status({ admin }: Clusters, survey: Survey): Promise<Statu
   };
 }
 
-/**
- * The messages that the brokers of one side have yet to deliver.
- * @param drainedStores the `UNREADABLE_STORES` that the operator has declared empty
- * @returns sentences by broker group; none for a drained one
- */
-export async function undelivered(
-  clusters: Clusters,
-  survey: Survey,
-  side: Side,
-  drainedStores: readonly string[] = [],
-): Promise<ReadonlyMap<string, readonly string[]>> {
-  const { isWanted } = survey;
-  const brokers =
-    side === 'old'
-      ? survey.old
-      : await pMap(survey.fresh, async ({ broker }) => ({
-          broker,
-          catalog: await readCatalog(broker),
-        }));
-  const found = new Map(brokers.map(({ broker }) => [broker.name, new Set<string>()]));
-  const addPending = async (): Promise<void> => {
-    for (const { broker, catalog } of brokers) {
-      const { pending } = await unfinishedAt(broker, catalog, isWanted, clusters.admin);
-      const unreadable = await unreadableAt(broker, drainedStores);
-      for (const sentence of [...pending, ...unreadable]) found.get(broker.name)!.add(sentence);
-    }
-  };
-  // A message moves from a timer to a queue when it is due, and back when a consumer fails it.
-  await addPending();
-  const later = await clusters.survey();
-  requireAvailable(later);
-  const consumers = new Consumers(later);
-  const addBacklogs = async (topic: string): Promise<void> => {
-    for (const backlog of await backlogsOf(consumers, side, topic))
-      found.get(backlog.brokerGroup)?.add(`topic ${topic}: ${await consumers.describe(backlog)}`);
-    if (isGroupTopic(topic) || (await consumers.readers(topic)).length > 0) return;
-    for (const { broker, minOffset, maxOffset } of await consumers.queues(side, topic))
-      if (minOffset < maxOffset)
-        found
-          .get(broker.name)
-          ?.add(
-            `topic ${topic}: no known consumer group has read its messages at ${broker.name}; consume them, or add --except topic:${topic}`,
-          );
-  };
-  await pMap(topicsAt(later, side), addBacklogs, AT_ONCE);
-  if ([...found.values()].some(({ size }) => size === 0)) await addPending();
-  return new Map(Array.from(found, ([name, sentences]) => [name, [...sentences].sort()]));
-}
-
-/** The topics of a side that clients of the old cluster read, with retry and dead-letter topics. */
-function topicsAt({ old, fresh, topics, isWanted }: Survey, side: Side): string[] {
-  const isOldGroup = (topic: string): boolean =>
-    old.some(({ catalog }) => catalog.groups.has(groupOfGroupTopic(topic) ?? ''));
-  const names =
-    side === 'old'
-      ? old.flatMap(({ catalog }) => [...catalog.topics.keys()])
-      : [...topics.keys(), ...fresh.flatMap((one) => [...one.topics.keys()].filter(isOldGroup))];
-  return union(names).filter((name) => isWanted(name, 'topic'));
-}
-
 function isRetryTopic(topic: string): boolean {
-  return topic === retryTopic(groupOfGroupTopic(topic) ?? '');
-}
-
-async function backlogsOf(consumers: Consumers, side: Side, topic: string): Promise<Backlog[]> {
-  const groups = await consumers.awaited(topic);
-  const queues = groups.length === 0 ? [] : await consumers.queues(side, topic);
-  return (await Promise.all(groups.map((one) => consumers.backlogs(one, topic, queues)))).flat();
+  return isGroupTopic(topic) && topic === retryTopic(groupOfGroupTopic(topic)!);
 }
