@@ -12,6 +12,7 @@ import { type Job } from './runner.js';
 const RELEASE = [
   'mutations',
   'seeds',
+  'migration-seeds',
   'packages',
   'older-linux',
   'upgrade',

@@ -16,6 +16,12 @@ describeWith(
     SUITE_TIMEOUT_MS,
   );
 
+  test(
+    'the whole guide passes against a DLedger group that loses its leader',
+    () => expectMigration('dledger'),
+    SUITE_TIMEOUT_MS,
+  );
+
   test.each(['4.9', '5.5'] as const)(
     'no shortcut is possible with release %s',
     async (release) => expect(await checkShortcuts(release)).not.toEqual([]),

@@ -177,6 +177,12 @@ const BENCH: Readonly<Record<string, Program>> = {
     kind: 'check',
     summary: 'bytes transferred to repair one damaged entry in a log of 1 GiB',
   },
+  'migration-status': {
+    source: 'bench/migration-status.ts',
+    kind: 'check',
+    summary: 'the time of migrate status with 500 topics, which must cause no failed send',
+    tools: ['jdk', 'maven', 'namespaces'],
+  },
   'noisy-tenant': {
     source: 'bench/noisy-tenant.ts',
     kind: 'measurement',
