@@ -128,6 +128,11 @@ export class Applications {
     return outcome();
   }
 
+  async kill(): Promise<void> {
+    for (const program of this.#programs) program.kill();
+    await Promise.all(this.#programs.map(({ ended }) => ended));
+  }
+
   /** The lines that report a problem. */
   get complaints(): string[] {
     return this.#programs.flatMap(({ lines }) =>

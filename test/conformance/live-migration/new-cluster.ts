@@ -2,20 +2,18 @@
  * A cluster from the files of `raftmq init`, prepared as the migration guide says. Its hosts are
  * addresses of this network namespace, and its services are child processes.
  */
-import { type ChildProcess, execFileSync } from 'node:child_process';
+import { type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { readFileSync, writeFileSync } from 'node:fs';
-import { join, resolve } from 'node:path';
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { resolve } from 'node:path';
 import { waitFor } from '@raftmq/base/testing';
 import { launch as launchServer } from '../../bench/peers/systems.js';
-import { CHECKOUT } from '../../checkout.js';
 import { type CommandResult, RAFTMQ, raftmqInProcess } from '../../harness/index.js';
 import { launch, type Running } from '../remoting/java.js';
 import { CLUSTER } from './old-cluster.js';
 
 export const NEW_HOSTS = ['10.0.0.1', '10.0.0.2', '10.0.0.3'];
 export const NEW_GROUP = 'raftmq-a';
-const GUIDE = join(CHECKOUT, 'docs', 'operate', 'migration.md');
 const READY_TIMEOUT_MS = 120_000;
 
 /** Runs a command with the context that `raftmq init` has saved. */
@@ -45,24 +43,9 @@ export class NewCluster {
     this.hosts = NEW_HOSTS.slice(0, replicas);
   }
 
-  /** Writes the files, which stay secured until {@link admitOldClients}. */
-  async init(): Promise<void> {
-    await ok(
-      'init',
-      '--hosts',
-      this.hosts.join(),
-      '--cluster',
-      CLUSTER,
-      '--broker-group',
-      NEW_GROUP,
-    );
-  }
-
-  /** Runs the guide's commands that edit the settings. */
-  admitOldClients(haveCredentials: boolean): void {
-    const lines = readFileSync(GUIDE, 'utf8').match(/^sed .*/gm)!;
-    const own = lines.filter((line) => !haveCredentials || !line.includes('accessControl'));
-    execFileSync('sh', ['-ec', own.join('\n')]);
+  async init(clients: 'anonymous' | 'authenticated'): Promise<void> {
+    const names = ['--cluster', CLUSTER, '--broker-group', NEW_GROUP];
+    await ok('init', '--hosts', this.hosts.join(), ...names, '--migration', clients);
   }
 
   async start(): Promise<void> {
@@ -98,6 +81,12 @@ export class NewCluster {
         : undefined;
     };
     return waitFor(leader, 'RaftMQ is ready', READY_TIMEOUT_MS);
+  }
+
+  /** All that the brokers have logged. */
+  logs(): string[] {
+    const files = readdirSync('.').filter((name) => /^broker-10\..*\.log$/.test(name));
+    return files.flatMap((name) => readFileSync(name, 'utf8').split('\n'));
   }
 
   /** The file in which the guide has the operator edit the settings of a host. */

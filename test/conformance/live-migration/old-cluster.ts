@@ -22,6 +22,8 @@ export interface OldOptions {
   readonly release: '4.9' | '5.5';
   /** Two NameServers and two broker groups, the first with a slave. Otherwise one of each. */
   readonly isFull: boolean;
+  /** Instead, one broker group of three DLedger replicas. */
+  readonly hasDLedger?: true;
   readonly hasAcl?: true;
   /** Settings of all brokers. */
   readonly settings?: object;
@@ -68,13 +70,20 @@ export class OldCluster {
 
   /** Starts the brokers without any data. */
   async startEmpty(): Promise<void> {
-    const { isFull, hasAcl = false, settings } = this.#options;
-    const brokers = [
+    const { isFull, hasDLedger = false, hasAcl = false, settings } = this.#options;
+    const pairs = [
       { brokerName: 'broker-a', brokerId: 0 },
       { brokerName: 'broker-b', brokerId: 0 },
       { brokerName: 'broker-a', brokerId: 1, brokerRole: 'SLAVE' },
     ];
-    for (const [i, own] of brokers.slice(0, isFull ? 3 : 1).entries()) {
+    const replicas = [0, 1, 2].map((brokerId, _, all) => ({
+      ...{ brokerName: 'broker-a', brokerId, enableDLegerCommitLog: true, dLegerGroup: 'broker-a' },
+      dLegerPeers: all.map((id) => `n${id}-${OLD_HOSTS[0]}:${40_911 + id}`).join(';'),
+      dLegerSelfId: `n${brokerId}`,
+      mappedFileSizeCommitLog: 2 ** 26,
+    }));
+    const brokers = hasDLedger ? replicas : pairs.slice(0, isFull ? 3 : 1);
+    for (const [i, own] of brokers.entries()) {
       const [name, listenPort] = [`${own.brokerName}-${own.brokerId}`, 20_911 + 10 * i];
       for (const path of [name, `${name}.log`]) rmSync(path, { recursive: true, force: true });
       const file = settingsFile(name, {
@@ -94,6 +103,22 @@ export class OldCluster {
       await this.#launch(name, 'broker.BrokerStartup', '-c', file);
       if (own.brokerId === 0) this.masters.set(own.brokerName, `${OLD_HOSTS[0]}:${listenPort}`);
     }
+    if (hasDLedger) await this.#findLeader();
+  }
+
+  /** Kills the leader of the DLedger group, and waits for the next one. */
+  async failOver(): Promise<void> {
+    const before = this.masters.get('broker-a')!;
+    await this.stop(`broker-a-${(Number(before.split(':')[1]) - 20_911) / 10}`, 'SIGKILL');
+    await this.#findLeader(before);
+  }
+
+  async #findLeader(before = ''): Promise<void> {
+    const leader = async (): Promise<string | false> => {
+      const group = (await this.brokers()).find(({ brokerName }) => brokerName === 'broker-a');
+      return (group?.brokerAddrs[0] ?? before) !== before && group!.brokerAddrs[0]!;
+    };
+    this.masters.set('broker-a', await waitFor(leader, 'DLedger has a leader', 2 * TIMEOUT_MS));
   }
 
   /** Starts the proxy as a process of its own, which is its cluster mode. */
@@ -102,14 +127,14 @@ export class OldCluster {
     writeFileSync('proxy.json', JSON.stringify({ rocketMQClusterName: CLUSTER, ...ports }));
     const words = ['-pm', 'cluster', '-n', this.namesrvAddr, '-pc', resolve('proxy.json')];
     const command = java('Proxy', ...QUICK_JVM, 'org.apache.rocketmq.proxy.ProxyStartup', ...words);
-    await launch('proxy', command, /startup successfully/);
+    this.#processes.set('proxy', await launch('proxy', command, /startup successfully/));
   }
 
   /** Stops a NameServer by its address, or a broker group, slave first, as `mqshutdown` does. */
-  async stop(name: string): Promise<void> {
+  async stop(name: string, signal: NodeJS.Signals = 'SIGTERM'): Promise<void> {
     for (const [own, child] of [...this.#processes].reverse()) {
       if (!own.startsWith(name)) continue;
-      child.kill();
+      child.kill(signal);
       await once(child, 'exit');
       this.#processes.delete(own);
     }

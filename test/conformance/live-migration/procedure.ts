@@ -1,6 +1,6 @@
 /*
  * Follows docs/operate/migration.md while applications run: joins, switches, rolls back, switches
- * again, removes the old brokers and replaces the NameServers. The argument names a scenario, and the
+ * again, removes the old brokers, replaces the NameServers and secures the cluster. The argument names a scenario, and the
  * result is the `Outcome` of the applications. Tests start it in Linux namespaces.
  */
 import assert from 'node:assert/strict';
@@ -22,6 +22,16 @@ const applications = new Applications();
 const intervalMs = scenario.routeIntervalMs === undefined ? 30_000 : 3 * scenario.routeIntervalMs;
 const INTERVAL =
   scenario.routeIntervalMs === undefined ? [] : ['--route-interval', `${intervalMs}ms`];
+/** Every producer here sends several times a second. */
+const FINISH = [
+  'finish',
+  ...INTERVAL,
+  '--quiet-period',
+  `${Math.ceil((intervalMs * 7) / 6)}ms`,
+  '--yes',
+];
+/** Each address of an application writes 11 lines in 10 minutes. */
+const REFUSAL_LINES_MAX = 70;
 const TIMEOUT_MS = 300_000;
 
 /** Runs a step that must succeed, and prints its output. */
@@ -79,7 +89,7 @@ async function killLeaderDuringSwitch(): Promise<void> {
 async function finishUntil(expected: RegExp): Promise<void> {
   let shown = '';
   const hasReached = async (): Promise<boolean> => {
-    const { code, stdout, stderr } = await cli('migrate', 'finish', ...INTERVAL, '--yes');
+    const { code, stdout, stderr } = await cli('migrate', ...FINISH);
     if (stdout !== shown) say(`> raftmq migrate finish\n${stderr}${(shown = stdout)}`);
     if (code === 0 && expected.test(stdout)) return true;
     return pause(intervalMs / 6, false);
@@ -94,7 +104,7 @@ async function replaceOldServers(): Promise<void> {
       /This changes/.test((await cli('migrate', 'finish')).stderr);
     await waitFor(isEmpty, 'a broker is drained', TIMEOUT_MS);
   }
-  await interrupt(/for producers with an earlier route/, ['finish', ...INTERVAL, '--yes']);
+  await interrupt(/checking that nothing is written/, FINISH);
   await finishUntil(new RegExp(`You can stop ${names.join(', ')}:`));
   for (const name of names) await old.stop(name);
   for (const address of old.nameservers) {
@@ -120,10 +130,43 @@ async function restartWithAddresses(): Promise<void> {
   await finishUntil(/The migration is complete/);
 }
 
+/** What the operator has chosen is no problem, and the last step does not lock the applications out. */
+async function checkUnsecured(): Promise<void> {
+  assert.doesNotMatch((await cli('doctor')).stdout, /would be refused|TLS|anonymous/);
+  const refusals = fresh.logs().filter((line) => line.includes('call would be refused'));
+  say(`${refusals.length} of ${fresh.logs().length} log lines are about anonymous clients`);
+  assert(refusals.length <= REFUSAL_LINES_MAX * scenario.replicas);
+  const { code, stderr } = await cli('init', 'secure');
+  say(`> raftmq init secure\n${stderr}`);
+  assert.equal(code, 1);
+  assert.match(stderr, /a client at 10\.0\.\d\.\d is connected without TLS/);
+  assert.equal(/an anonymous client at .* would be refused/.test(stderr), scenario.hasAcl !== true);
+}
+
+/** The applications have ended, and so need no TLS and no credentials. */
+async function secure(): Promise<void> {
+  const isDone = async (): Promise<boolean> => {
+    const { code, stdout } = await cli('init', 'secure', '--quiet-period', '1s');
+    if (code === 0) say(`> raftmq init secure\n${stdout}`);
+    return code === 0 || pause(1_000, false);
+  };
+  await applications.kill();
+  await old.stop('proxy');
+  await waitFor(isDone, 'no client would be refused', TIMEOUT_MS);
+  for (const host of fresh.hosts) {
+    await fresh.signal(host, 'SIGTERM');
+    await fresh.startBroker(host);
+    await fresh.ready();
+  }
+  const settings = await ok('config', 'list', '--all');
+  assert.match(settings, /^accessControl +start +all +enforce$/m);
+  assert.match(settings, /^tlsMode +start +all +enforcing$/m);
+  await assert.rejects(old.at(`${fresh.hosts[0]}:10911`).call('GET_BROKER_RUNTIME_INFO'));
+}
+
 async function run(): Promise<Outcome> {
   await old.start();
-  await fresh.init();
-  fresh.admitOldClients(scenario.hasAcl === true);
+  await fresh.init(scenario.hasAcl === true ? 'authenticated' : 'anonymous');
   await fresh.start();
   if (scenario.hasAcl === true) {
     await ok('acl', 'import', ACL_FILE);
@@ -144,15 +187,19 @@ async function run(): Promise<Outcome> {
   // Each key of this topic has two producers.
   await migrate('switch', '--topic', 'shared', '--order', 'strict', ...INTERVAL, '--yes');
   await move('switch', [/finding the new queues/]);
+  // The old brokers must not forget the switch with their leader. A follower copies its topics every 10 s.
+  if (scenario.hasDLedger === true) await pause(10_000).then(() => old.failOver());
   await move('rollback', [/has a backlog/, /sends are paused/, /shared: producers may/]);
   await move('switch', [/finding the new queues/, /sends are paused/, /shared: producers may/]);
   assert.match(await migrate('status'), /^plain +switched +raftmq-a +[1-9]/m);
   assert.match((await cli('migrate', 'finish')).stdout, /monthly has a backlog/);
+  await checkUnsecured();
   await applications.toggleMonthly();
   await replaceOldServers();
   if (scenario.replicas > 1) await restartWithAddresses();
   // Nobody acknowledges a one-way send, so it may be lost with the leader.
   const outcome = await applications.stop((stream) => !scenario.hasFaults || stream !== 'oneway');
+  await secure();
   say(JSON.stringify({ ...outcome, lost: outcome.lost.slice(0, 50) }, null, 1));
   return outcome;
 }

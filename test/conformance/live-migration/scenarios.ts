@@ -17,6 +17,7 @@ const QUICK = {
 export const SCENARIOS = {
   short: { release: '5.5', isFull: false, replicas: 1, ...QUICK },
   faults: { release: '5.5', isFull: true, replicas: 3, hasFaults: true, ...QUICK },
+  dledger: { release: '4.9', isFull: false, hasDLedger: true, replicas: 1, ...QUICK },
   '4.9': { release: '4.9', isFull: true, replicas: 3 },
   '4.9-acl': { release: '4.9', isFull: true, replicas: 3, hasAcl: true },
   '5.5': { release: '5.5', isFull: true, replicas: 3 },

@@ -4,6 +4,7 @@
  * the release of Apache RocketMQ. It prints `OK NAME` after each check. Tests start it in namespaces.
  */
 import assert from 'node:assert/strict';
+import { appendFileSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
 import { waitFor } from '@raftmq/base/testing';
 import { messagesIn, READ_WRITE, READABLE, responseCode, WRITABLE } from '@raftmq/protocol';
@@ -15,7 +16,9 @@ import { cli, NEW_GROUP, NewCluster, ok, spawnCli } from './new-cluster.js';
 import { CLUSTER, OldCluster, type OldOptions } from './old-cluster.js';
 
 const release = process.argv[2] as OldOptions['release'];
-const old = new OldCluster({ release, isFull: false });
+/** One more than the topic of the delay levels has queues. */
+const LEVELS = '1s 5s 10s 30s 1m 2m 3m 4m 5m 6m 7m 8m 9m 10m 20m 30m 1h 2h 1d';
+const old = new OldCluster({ release, isFull: false, settings: { messageDelayLevel: LEVELS } });
 const fresh = new NewCluster(3);
 const INTERVAL_MS = 1_200;
 const FLAGS = ['--route-interval', `${INTERVAL_MS}ms`, '--yes'];
@@ -102,6 +105,13 @@ async function stepUntil(line: RegExp, ...words: string[]): Promise<ReturnType<t
   return running;
 }
 
+/** Does what `mqadmin updateBrokerConfig` does at the old broker. */
+async function configure(key: string, value: string | number): Promise<void> {
+  await (
+    await at(OLD)
+  ).call('UPDATE_BROKER_CONFIG', {}, { body: Buffer.from(`${key}=${value}\n`) });
+}
+
 const CHECKS: Record<string, () => Promise<void>> = {
   async 'a cluster that would replace a broker or refuse the clients cannot join'() {
     const other = await startCluster({ secure: true, settings: { cluster: CLUSTER } });
@@ -119,9 +129,45 @@ const CHECKS: Record<string, () => Promise<void>> = {
     const { code, stdout } = await secured.cli(['migrate', 'plan', '--from', old.namesrvAddr]);
     assert.equal(code, 1);
     assert.match(stdout, /RaftMQ would refuse the applications of the old cluster/);
-    assert.match(stdout, /other delay levels: set "messageDelayLevel: 1s 5s/);
+    assert.match(
+      stdout,
+      /the old brokers have messageDelayLevel=1s 5s .* --accept setting:messageDelayLevel/,
+    );
     await secured.stop();
     assert.equal((await old.brokers()).length, 1);
+  },
+
+  async 'plan names a shorter retention first, and its command removes the difference'() {
+    const plan = (): ReturnType<typeof cli> => cli('migrate', 'plan', '--from', old.namesrvAddr);
+    await configure('fileReservedTime', 720);
+    await configure('transactionCheckMax', 500);
+    const { code, stdout } = await plan();
+    say(stdout);
+    assert.equal(code, 1);
+    assert.match(stdout, /Settings that differ:\n  - the old brokers have fileReservedTime=720,/);
+    assert.match(
+      stdout,
+      /transactionCheckMax=500, .* run "raftmq config set transactionCheckMax 500"/,
+    );
+    assert.doesNotMatch(stdout, /unknown to RaftMQ/);
+    await ok(.../run "raftmq (config set retentionMs \d+)"/.exec(stdout)![1]!.split(' '));
+    assert.equal((await plan()).code, 0);
+  },
+
+  async 'a NameServer of the old broker cannot be left out'() {
+    const plan = (...more: string[]): ReturnType<typeof cli> =>
+      cli('migrate', 'plan', '--from', old.namesrvAddr, ...more);
+    const [alias, gone] = [old.namesrvAddr.replace('.1:', '.2:'), '10.0.1.2:1'];
+    await configure('namesrvAddr', `${old.namesrvAddr};${gone}`);
+    assert.match(
+      (await plan()).stdout,
+      /also registers at the NameServer 10.0.1.2:1, which does not respond/,
+    );
+    assert.equal((await plan('--accept', `nameserver:${gone}`)).code, 0);
+    await configure('namesrvAddr', `${old.namesrvAddr};${alias}`);
+    const { code, stdout } = await plan('--accept', `nameserver:${alias}`);
+    assert.deepEqual([code, stdout.includes(`--from '${old.namesrvAddr};${alias}'`)], [1, true]);
+    await configure('namesrvAddr', old.namesrvAddr);
   },
 
   async 'the join asks first, and changes no route'() {
@@ -245,6 +291,44 @@ const CHECKS: Record<string, () => Promise<void>> = {
     assert(back.get('2/4')! - back.get('4/4')! > INTERVAL_MS);
   },
 
+  async 'a second command is refused, and a pause ends although its command has died'() {
+    await create('abandoned');
+    const words = ['switch', '--topic', 'abandoned', '--order', 'strict'];
+    const first = await stepUntil(/sends are paused/, ...words);
+    first.kill();
+    await waitForRoute('abandoned', { [OLD]: READABLE, [NEW_GROUP]: READ_WRITE });
+    const isReported = async (): Promise<boolean> =>
+      /no command is running that would release abandoned/.test(
+        (await cli('migrate', 'status')).stdout,
+      );
+    await waitFor(isReported, 'status reports the held consumers');
+    assert.match((await cli('doctor')).stdout, /a migration step is unfinished/);
+
+    await send(OLD, 'abandoned', 'unread');
+    const second = await stepUntil(/abandoned has a backlog/, ...words);
+    assert.match(
+      (await cli('migrate', ...words, ...FLAGS)).stderr,
+      /another command is running: "raftmq migrate switch"/,
+    );
+    await step('rollback', 'abandoned', '--order', 'none');
+    assert.equal(await second.ended, 1);
+    assert.match(second.lines.at(-1)!, /another one has taken over: "raftmq migrate rollback"/);
+    await commit(OLD, 'abandoned', 1);
+    await ok('topic', 'delete', 'abandoned', '--yes');
+    await (await at(OLD)).call('DELETE_TOPIC_IN_BROKER', { topic: 'abandoned' });
+  },
+
+  async 'a group whose member does not say whether it is orderly keeps its order'() {
+    await create('silent');
+    const broker = await at(OLD);
+    await broker.call('HEART_BEAT', {}, { body: heartbeatOf('mute', 'silent') });
+    const { stderr } = await cli('migrate', 'switch', '--topic', 'silent');
+    assert.match(stderr, /Order is kept for silent\./);
+    assert.match(stderr, /No member of silent says whether it consumes in order/);
+    await broker.call('UNREGISTER_CLIENT', { clientID: 'mute', consumerGroup: 'silent' });
+    await broker.call('DELETE_TOPIC_IN_BROKER', { topic: 'silent' });
+  },
+
   async 'a change of an ordered topic that was interrupted is completed, not undone'() {
     await create('torn');
     await step('switch', 'torn', '--order', 'keep');
@@ -313,6 +397,14 @@ const CHECKS: Record<string, () => Promise<void>> = {
         );
       }, 'the due time');
     }
+  },
+
+  async 'status counts the messages of a delay level that the broker does not serve'() {
+    await send(OLD, 'later', 'x', { DELAY: 19 });
+    await waitFor(
+      async () => /^\(unknown topic\) +- +- +0 +1 /m.test(await ok('migrate', 'status')),
+      'it is counted',
+    );
   },
 
   async 'a switch takes the permission that the topic has now'() {
@@ -436,12 +528,49 @@ const CHECKS: Record<string, () => Promise<void>> = {
     await waitForRoute('kept', { [OLD]: READ_WRITE, [NEW_GROUP]: READABLE });
     await waitForRoute('TBW102', { [NEW_GROUP]: 0 });
   },
+
+  async 'finish names a client that still sends to an old broker, and leaves that writable'() {
+    await step('switch', 'kept');
+    let count = 0;
+    let isSending = true;
+    const sending = (async () => {
+      for (; isSending; await pause(INTERVAL_MS))
+        await send(OLD, 'kept', 'x').then(() => commit(OLD, 'kept', ++count));
+    })();
+    const isNamed = async (): Promise<boolean> => {
+      const { stdout } = await cli('migrate', 'finish', ...FLAGS);
+      assert.doesNotMatch(stdout, /You can stop/);
+      return /topic kept: a client at 10\.0\.1\.1:\d+ still sends to broker-a/.test(stdout);
+    };
+    await waitFor(isNamed, 'the client is named').finally(() => (isSending = false));
+    await sending;
+    assert.notEqual((await old.permissions('TBW102'))[OLD]! & WRITABLE, 0);
+  },
+
+  async 'restore gives the sends back after finish, while RaftMQ is down'() {
+    assert.match(
+      await ok('migrate', 'finish', ...FLAGS),
+      /You can stop broker-a.* nothing was written for 4.8s/,
+    );
+    for (const host of fresh.hosts) await fresh.signal(host, 'SIGKILL');
+    const words = ['restore', '--from', old.namesrvAddr];
+    assert.equal((await cli('migrate', ...words)).code, 2);
+    say(await ok('migrate', ...words, '--yes'));
+    for (const topic of ['kept', 'late'])
+      assert.equal((await old.permissions(topic))[OLD], READ_WRITE);
+    await Promise.all(fresh.hosts.map((host) => fresh.startBroker(host)));
+    await fresh.ready();
+    await ok('migrate', 'rollback', '--all', ...FLAGS);
+    await waitForRoute('kept', { [OLD]: READ_WRITE, [NEW_GROUP]: READABLE });
+    await ok('migrate', 'status');
+  },
 };
 
 workWithHosts(async () => {
   await old.start();
-  await fresh.init();
-  fresh.admitOldClients(false);
+  await fresh.init('anonymous');
+  for (const host of fresh.hosts)
+    appendFileSync(fresh.settingsFile(host, 'broker'), `messageDelayLevel: ${LEVELS}\n`);
   await fresh.start();
   const names = Object.keys(CHECKS).filter(
     (name) => release === '5.5' || !name.startsWith('release 5'),

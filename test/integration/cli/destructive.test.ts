@@ -37,7 +37,7 @@ const TESTED_SEPARATELY = [
   // These need a damaged cluster: see below, and the tests of disk faults.
   'raft promote', 'raft accept-loss',
   // These change an Apache RocketMQ cluster: see `test/conformance/live-migration/shortcuts.ts`.
-  'migrate join', 'migrate switch', 'migrate rollback', 'migrate finish',
+  'migrate join', 'migrate switch', 'migrate rollback', 'migrate restore', 'migrate finish',
 ];
 
 /** Before you add a command here, make sure that it destroys nothing that a user has stored. */
@@ -51,7 +51,7 @@ const HARMLESS = [
   'user list', 'user describe', 'user whoami', 'acl list', 'acl check', 'audit', 'audit refusals', 'quota list', 'export',
   'backup list', 'backup verify', 'mirror verify', 'migrate plan', 'migrate status',
   // They add something, or change a setting.
-  'context set', 'context use', 'context delete', 'init', 'init add', 'init replace', 'init renew', 'topic create', 'message send', 'message verify',
+  'context set', 'context use', 'context delete', 'init', 'init add', 'init replace', 'init renew', 'init secure', 'topic create', 'message send', 'message verify',
   'transaction resume', 'transaction commit', 'group create', 'group update', 'dlq resend', 'cluster upgrade', 'cluster join',
   'cluster resume',
   'raft transfer', 'raft scrub', 'raft add', 'user create', 'user password', 'user update',

@@ -2,11 +2,12 @@
  * What brokers do with the stored progress of a migration. The steps themselves run against Apache
  * RocketMQ, in test/conformance/live-migration.
  */
+import { join } from 'node:path';
 import { beforeAll, expect, test } from '@jest/globals';
 import { type ClusterMigration, type TopicMigration } from '@raftmq/client';
 import { messagesIn, responseCode } from '@raftmq/protocol';
-import { type Cluster, startCluster } from '../../harness/index.js';
-import { pullFields } from '../../harness/remoting-client.js';
+import { type Cluster, createCluster, startCluster } from '../../harness/index.js';
+import { heartbeatOf, pullFields } from '../../harness/remoting-client.js';
 
 let cluster: Cluster;
 let joined: ClusterMigration;
@@ -19,6 +20,7 @@ const stateOf = (name: string, fields: Partial<TopicMigration> = {}) =>
     order: 'keep',
     heldGroups: [],
     oldPermissions: [],
+    pauseMs: 0,
     ...fields,
   }) as const;
 
@@ -75,6 +77,44 @@ test.each(['PULL_MESSAGE', 'POP_MESSAGE'] as const)(
   },
 );
 
+test('a lease follows its revision, and a pause runs out by itself', async () => {
+  const { migration } = cluster.admin;
+  const lease = { revision: 1, firstRevision: 1, holder: 'first' };
+  await migration.put({ lease });
+  await expect(migration.put({ lease: { ...lease, holder: 'second' } })).rejects.toThrow(
+    'another command has changed the lease',
+  );
+  await migration.put({ lease: { ...lease, revision: 2, holder: '' } });
+  expect(await migration.get()).toMatchObject({ lease: { revision: 2 }, isLeased: false });
+
+  const paused = { phase: 'switch-paused', order: 'strict' } as const;
+  for (const name of ['long', 'short']) await cluster.createTopic(name);
+  await migration.put({
+    topics: [
+      stateOf('long', { ...paused, pauseMs: 3_600_000 }),
+      stateOf('short', { ...paused, pauseMs: 1 }),
+    ],
+  });
+  await cluster.eventually('only the short pause has ended', async () => {
+    const phases = (await migration.get()).topics
+      .filter(({ order }) => order === 'strict')
+      .map(({ phase }) => phase);
+    return String(phases) === 'switch-paused,switching';
+  });
+});
+
+test('a topic lists the queues that each consumer has pulled', async () => {
+  await cluster.createTopic('pulled');
+  const client = cluster.remoting(cluster.node(0, 'broker-b'));
+  await client.ok('HEART_BEAT', {}, heartbeatOf('puller', 'pulled'));
+  await client.call('PULL_MESSAGE', { ...pullFields('pulled'), sysFlag: 4 });
+  const groups = await cluster.admin.copies.describe({ topic: 'pulled', withPullers: true });
+  expect(groups.map(({ topics }) => topics[0]!.pullers)).toEqual([
+    [],
+    [{ group: 'pulled', clientId: 'puller', queueIds: [0] }],
+  ]);
+});
+
 test('server-side rebalancing is left to the old brokers until they are drained', async () => {
   await cluster.createTopic('assigned');
   const body = {
@@ -110,4 +150,27 @@ test('brokers register at a RaftMQ NameServer that takes over an address, until 
   await cluster.admin.migration.end();
   await cluster.eventually('both have left', async () => (await brokerCount()) === 0);
   expect(await cluster.admin.migration.get()).toMatchObject({ cluster: null, topics: [] });
+});
+
+test('a restored backup registers at the old NameServers only after a new join', async () => {
+  const original = await startCluster();
+  const old = await original.createNameserver();
+  await old.start();
+  const record = { ...joined, nameservers: [old.grpc] };
+  await original.admin.migration.put({ cluster: record });
+  const backup = join(original.directory, 'backup');
+  await original.run('backup', '--to', backup);
+  await original.node(0).stop();
+
+  const restored = await createCluster({ processes: true });
+  await restored.run('restore', '--from', backup, '--data-dir', restored.node(0).dataDir);
+  const { admin } = await restored.start();
+  const isRegistered = async (): Promise<boolean> =>
+    (await admin.cluster.diagnose()).nodes[0]!.facts!.unregisteredNameservers.length === 0;
+  await restored.eventually('it says why it waits', () =>
+    restored.node(0).output.includes('raftmq migrate join'),
+  );
+  expect(await isRegistered()).toBe(false);
+  await admin.migration.put({ cluster: { ...record, revision: 2 } });
+  await restored.eventually('it has registered', isRegistered);
 });
