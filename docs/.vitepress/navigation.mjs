@@ -36,7 +36,7 @@ const sections = [
     'reference',
     `cli settings rocketmq-keys metrics errors permissions client-api/index admin-api http-api compatibility remoting
     mqadmin admin-fields fields guarantee-conditions message-rules message-properties filter-rules retention repair pairs quota-rules
-    threats diagnosis helm-chart migrate-copy benchmark-method limitations limits glossary`,
+    threats diagnosis helm-chart migration-rules migrate-copy benchmark-method limitations limits glossary`,
     true,
   ),
   section(
