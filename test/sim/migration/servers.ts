@@ -366,6 +366,7 @@ export class OldBroker extends Broker {
   }
 
   override setTopic(topic: string, permission: number): void {
+    if (this.#release === '5.5.1' && this.topics.get(topic) === permission) return;
     this.topics.set(topic, permission);
     this.#version++;
     this.register(topic);

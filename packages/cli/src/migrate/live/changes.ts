@@ -5,7 +5,14 @@ import { type ClusterMigration } from '@raftmq/protocol';
 import { AT_ONCE, available, type Clusters, type OldBroker, type Survey } from './clusters.js';
 import { type Lease } from './lease.js';
 import { lacksTopics, setBrokerPermission, setTopicPermission } from './old-brokers.js';
-import { refusalOf, type TopicState, type TopicView } from './steps/invariant.js';
+import {
+  differencesOf,
+  type Permissions,
+  refusalOf,
+  registered,
+  type TopicState,
+  type TopicView,
+} from './steps/invariant.js';
 import { afterChange, type Change, routeOf } from './steps/topic.js';
 import { allTopics, viewOf, withRoutes } from './topic-views.js';
 
@@ -139,26 +146,39 @@ export class Changes {
         const brokers = survey.old.filter(({ broker }) => change.permissions.has(broker.name));
         await allSettled(brokers.map((one) => this.register(survey, one)));
         await keep();
-        return allSettled(
+        await allSettled(
           brokers.map((one) =>
             setTopicPermission(one, topic, change.permissions.get(one.broker.name)!),
           ),
         );
-      }
-      case 'routes': {
-        const route = routeOf(view, change);
-        const nameservers = survey.nameservers.filter(({ address }) => view.routes.has(address));
-        await keep();
-        // The brokers' registrations follow, so a NameServer that fails now must not stop the change.
-        await available(
-          [],
-          nameservers.map((one) => one.setPermissions(topic, route, keep)),
+        // A broker of release 5 registers nothing for a topic that has not changed.
+        const route = registered(view);
+        const stuck = differencesOf(view).flatMap(({ broker, isAbsent }) =>
+          !isAbsent &&
+          view.old.has(broker) &&
+          change.permissions.get(broker) === view.old.get(broker)
+            ? [[broker, route.get(broker)!] as const]
+            : [],
         );
+        if (stuck.length > 0) await this.#setRoutes(survey, view, new Map(stuck));
         return;
       }
+      case 'routes':
+        return this.#setRoutes(survey, view, routeOf(view, change));
       case 'register':
         return this.#lease.restart();
     }
+  }
+
+  async #setRoutes(survey: Survey, view: TopicView, route: Permissions): Promise<void> {
+    const keep = (): Promise<void> => this.#lease.keep();
+    const nameservers = survey.nameservers.filter(({ address }) => view.routes.has(address));
+    await keep();
+    // The brokers' registrations follow, so a NameServer that fails now must not stop the change.
+    await available(
+      [],
+      nameservers.map((one) => one.setPermissions(view.name, route, keep)),
+    );
   }
 
   async #permit(survey: Survey, change: (view: TopicView) => TopicView): Promise<void> {
