@@ -436,6 +436,27 @@ describe('RaftDriver: roles, reads and time', () => {
     expect(await codeOf(driver.transferLeadership(null))).toBe('PRECONDITION_FAILED');
   });
 
+  it('gives the next leader what is proposed before a transfer, also behind an unsynced entry', async () => {
+    const group = new Group(3);
+    const leader = await group.startAndElect();
+    const target = group.members.find((member) => member !== leader)!;
+    const proposals: TestProposal[] = [];
+    leader.driver.beforeTransfer = () => {
+      proposals.push(new TestProposal());
+      leader.driver.propose(proposals.at(-1)!);
+      return true;
+    };
+    // No replica has this ID, so the first call only leaves an entry that is not synced yet.
+    const refused = codeOf(leader.driver.transferLeadership(99));
+    const moved = codeOf(leader.driver.transferLeadership(target.driver.status().id));
+    expect([leader.driver.isTransferring, leader.driver.hasProposals]).toEqual([true, true]);
+    await group.until(() => target.driver.role.writable);
+    await group.pass(1000);
+    expect([await refused, await moved]).toEqual(['PRECONDITION_FAILED', 'resolved']);
+    expect(proposals.map(({ outcome }) => outcome)).toEqual(['committed', 'committed']);
+    expect([leader.driver.isTransferring, leader.driver.hasProposals]).toEqual([false, false]);
+  });
+
   it('stays leader when the target of a transfer is gone', async () => {
     const group = new Group(3);
     const leader = await group.startAndElect();

@@ -82,6 +82,11 @@ type State = 'new' | 'running' | 'stopping' | 'stopped' | 'dead';
  * `status`.
  */
 export class RaftDriver {
+  /**
+   * Called before a leadership transfer begins, whatever its cause.
+   * @returns whether it has made a proposal that the next leader should have
+   */
+  beforeTransfer: () => boolean = () => false;
   /** Counters, for metrics; see {@link RaftProbe}. */
   readonly probe: RaftProbe = createRaftProbe();
   /** While set, the leader's entries and heartbeats are dropped. Only for a slave. */
@@ -322,7 +327,7 @@ export class RaftDriver {
       );
     }
     const done = this.#transfer.begin();
-    this.#input({ kind: 'transfer', target });
+    this.#startTransfer(target);
     const targetName = target === null ? 'no other replica' : `replica ${target}`;
     const message = `${targetName} can take over now: see its state and recovery in "raftmq raft status"`;
     this.#expireTransfer(message, 'PRECONDITION_FAILED');
@@ -382,6 +387,16 @@ export class RaftDriver {
   /** Whether {@link Proposal.storedByLeader} is called. */
   get acknowledgesEarly(): boolean {
     return this.#early !== null;
+  }
+
+  /** Whether a proposal is queued, or is in the log without its outcome. */
+  get hasProposals(): boolean {
+    return this.#queue.size > 0 || this.#waiting.size > 0;
+  }
+
+  /** Whether this leader is transferring leadership, during which it seals no proposal. */
+  get isTransferring(): boolean {
+    return (this.#core?.transferTarget ?? null) !== null;
   }
 
   /** The most recent leader changes, oldest first. */
@@ -710,15 +725,30 @@ export class RaftDriver {
     this.#armTick(nowMs);
   };
 
-  /** Checks the lease at the time that the step will use, so nothing is sealed without a quorum. */
-  #maySeal(nowMs: number): boolean {
+  /** The target catches up before it takes over, so it gets what {@link beforeTransfer} proposes. */
+  #startTransfer(target: NodeId | null): void {
+    this.#guarded(() => {
+      const nowMs = this.#clock.monotonicMs();
+      if (this.beforeTransfer())
+        while (this.#running() && this.#maySeal(nowMs, true)) this.#seal(nowMs);
+    });
+    this.#input({ kind: 'transfer', target });
+  }
+
+  /**
+   * Checks the lease at the time that the step will use, so nothing is sealed without a quorum.
+   * @param isUrgent whether the proposals must not wait for others to share their entry
+   */
+  #maySeal(nowMs: number, isUrgent = false): boolean {
     const core = this.#core!;
     return (
       this.#queue.size > 0 &&
       this.#role.writable &&
       core.canPropose &&
       this.#disk.appendsInFlight <
-        (this.#queue.fillsEntry ? UNSYNCED_ENTRIES_MAX : this.#config.maxUnsyncedEntries) &&
+        (isUrgent || this.#queue.fillsEntry
+          ? UNSYNCED_ENTRIES_MAX
+          : this.#config.maxUnsyncedEntries) &&
       this.#tailHasCapacity() &&
       core.leaseValid(nowMs)
     );
@@ -818,13 +848,12 @@ export class RaftDriver {
         successor === null ? null : 'damaged entries that others have deleted';
     if (this.#running() && this.#resignation.isDue(this.#core!, nowMs)) {
       // Other replicas may be stuck at the same tombstone, so each gets its turn (R41).
-      if (this.#applier.isAtLostEntry)
-        this.#input({ kind: 'transfer', target: nextVoter(this.#core!) });
-      this.#input({ kind: 'transfer', target: successor });
+      if (this.#applier.isAtLostEntry) this.#startTransfer(nextVoter(this.#core!));
+      this.#startTransfer(successor);
     }
     if (this.#running() && this.#slowDisk.isDue(this.#core!.storeLagMs, nowMs)) {
       this.probe.slowDiskTransfers++;
-      this.#input({ kind: 'transfer', target: null });
+      this.#startTransfer(null);
     }
     this.#guarded(() => this.#expire(nowMs));
     this.#scheduleTurnEnd();
