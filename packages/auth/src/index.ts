@@ -62,7 +62,7 @@ export {
 export { type AuditEvent } from './audit-event.js';
 export { auditSettings, type AuditLog, type Change } from './audit-log.js';
 export { type RefusalRow } from './refusal-table.js';
-export { isWatchedPoll, serveWatchedPoll } from './remoting-polls.js';
+export { isPoll, isWatchedPoll, serveWatchedPoll } from './remoting-polls.js';
 export { REMOTING_AUDIT } from './remoting-audit.js';
 export { USERS_DIFFER } from './refusal.js';
 export { isOffsetQuery } from './misread-failures.js';

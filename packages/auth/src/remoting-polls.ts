@@ -13,6 +13,11 @@ const POLL_CODES: ReadonlySet<number> = new Set(
   ),
 );
 
+/** Whether the broker may hold a request until messages arrive. */
+export function isPoll({ code }: Frame): boolean {
+  return POLL_CODES.has(code);
+}
+
 /** Whether a request has to be served with {@link serveWatchedPoll}. */
 export function isWatchedPoll({ code }: Frame, caller: Caller): boolean {
   return POLL_CODES.has(code) && caller.isChecked;

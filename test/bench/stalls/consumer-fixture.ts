@@ -15,7 +15,7 @@ export interface ConsumerContext extends RowContext {
   readonly names: (topic?: string) => object;
 }
 
-interface RowOptions extends Pick<Row, 'cluster' | 'tables'> {
+interface RowOptions extends Pick<Row, 'cluster' | 'tables' | 'elections'> {
   readonly queues?: number;
   readonly type?: 'NORMAL' | 'LITE';
 }

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import { requestCode, responseCode } from '@raftmq/protocol';
 import { encodeFrame, frameFlag, signedRequest } from '@raftmq/rpc';
-import { pullFields, type Fields } from '../../harness/remoting-client.js';
+import { pullFields, sendFields, type Fields } from '../../harness/remoting-client.js';
 import { inParallel } from '../../large-cluster.js';
 import {
   consumerRow,
@@ -13,6 +13,7 @@ import {
   times,
   type ConsumerContext,
 } from './consumer-fixture.js';
+import { changeLeader } from './leader-load.js';
 import { grpcCall, type Row, type Rows } from './row.js';
 import { GrpcCaller } from '../../harness/grpc-caller.js';
 
@@ -54,6 +55,40 @@ const pulls = (ending: 'woken' | 'expired'): Row =>
           throw new Error(`a pull failed with code ${code}`);
     };
   });
+
+/** The pulls of 250 push consumers, each with four topics of eight queues and a retry topic. */
+const MOVED = { groups: 250, pollsPerGroup: 33 };
+
+/** A change of the leader sends all waiting pulls to the new one. */
+const movedPulls = (via: 'leader' | 'follower'): Row =>
+  consumerRow(
+    async (context) => {
+      const { cluster, leader, name } = context;
+      const node = via === 'leader' ? leader : await cluster.follower();
+      const allWaitAt = (at: typeof leader) =>
+        cluster.eventually(
+          'the polls wait at the leader',
+          async () =>
+            (await at.metric('raftmq_poll_waiting')) === MOVED.groups * MOVED.pollsPerGroup,
+        );
+      await openGroups(context, MOVED.groups);
+      const waiting: Promise<{ readonly code: number }>[] = [];
+      for (let group = 0; group < MOVED.groups; group++) {
+        const client = context.connect(node);
+        const fields = { ...pollFields(name, group), suspendTimeoutMillis: 20_000 };
+        waiting.push(...times(MOVED.pollsPerGroup, () => client.call('PULL_MESSAGE', fields)));
+        await received(context, client);
+      }
+      await allWaitAt(leader);
+      return async () => {
+        await allWaitAt(await changeLeader(cluster));
+        await context.remoting.ok('SEND_MESSAGE', sendFields(name), Buffer.from('x'));
+        for (const { code } of await Promise.all(waiting))
+          if (code !== responseCode.SUCCESS) throw new Error(`a pull ended with code ${code}`);
+      };
+    },
+    { cluster: {}, elections: 1 },
+  );
 
 /** One message for the waiting receive calls of many groups. */
 const wokenReceives = (groups: number, bodyBytes: number): Row =>
@@ -129,6 +164,8 @@ async function closedGrpc(context: ConsumerContext) {
 export const POLL_ROWS: Rows = {
   'remoting/PULL_MESSAGE:polls-woken': pulls('woken'),
   'remoting/PULL_MESSAGE:polls-expired': pulls('expired'),
+  'remoting/PULL_MESSAGE:polls-moved': movedPulls('leader'),
+  'remoting/PULL_MESSAGE:polls-moved-forwarded': movedPulls('follower'),
   'remoting/PULL_MESSAGE:polls-closed': consumerRow(closedRemoting),
   'grpc/ReceiveMessage:polls-woken': wokenReceives(2_000, 1_000),
   'grpc/ReceiveMessage:polls-woken-large': wokenReceives(32, 4_000_000),

@@ -10,6 +10,7 @@
 import { errorTable, isMqError, MqError, Slicer, tryParseHostPort } from '@raftmq/base';
 import {
   FORWARDED_GROUP_HEADER,
+  isPoll,
   isWatchedPoll,
   serveWatchedPoll,
   type GuardedRemotingHandler,
@@ -347,6 +348,7 @@ export class RemotingApi {
       {
         ...apiCall(context, clock, TIMEOUT_MS),
         isBusy: isSend ? this.#isBusy : undefined,
+        isPoll: isPoll(request),
         isOneWay: isSend && (request.flag & frameFlag.ONE_WAY) !== 0,
       },
       wrap(request),

@@ -27,6 +27,8 @@ export interface ApiCall {
   deadlineMs: number;
   /** When the call reached the first replica, on this replica's monotonic clock. */
   readonly receivedAtMs: number;
+  /** Whether the leader may hold this unary call until messages arrive. */
+  readonly isPoll?: boolean;
   /** How often this request has been forwarded. */
   readonly hops: number;
   /** `host:port` of the client itself. */

@@ -13,6 +13,7 @@ import {
   isMqError,
   MqError,
   nextSlice,
+  TurnBudget,
   type CancelTimer,
   type Clock,
   gauge,
@@ -62,6 +63,8 @@ interface HeldCall<T> {
   readonly local: () => Promise<T>;
   readonly remote: (address: string) => Promise<T | null>;
   readonly hasMoved?: (() => boolean) | undefined;
+  /** Whether it is a long poll, of which a change of the leader can release thousands. */
+  readonly isPoll?: boolean | undefined;
 }
 
 /** An attempt that was made outside the retry loop, and must be retried. */
@@ -85,6 +88,8 @@ const OLD_LEADER_GRACE_MS = 250;
 /** A dead machine sends no error, and other broker groups do not announce a new leader to us. */
 const SUSPECT_AFTER_MS = 500;
 const SCAN_INTERVAL_MS = 50;
+/** Forwarding a long poll takes about 0.1 ms, and so does serving it. */
+const POLLS_PER_TURN = 32;
 /** Bundles are copied and signed when they are sent, and an election releases all held calls. */
 const SENT_PER_TURN_BYTES = 2 * 1024 * 1024;
 
@@ -115,6 +120,8 @@ export class Forwarder {
   });
   readonly #options: ForwarderOptions;
   readonly #inFlight = new Set<InFlight>();
+  /** For the attempts of long polls. Other calls do not wait behind them. */
+  readonly #polls: TurnBudget;
   /** Unary calls that reached a leader without a response: they may have been executed. */
   readonly #lost = new WeakSet<ApiCall>();
   /** Calls that a leader has refused, because it has another copy of their user. */
@@ -131,11 +138,14 @@ export class Forwarder {
 
   constructor(options: ForwarderOptions) {
     this.#options = options;
+    const atTurnEnd = (run: () => void): void => void options.clock.setTimer(0, run);
+    this.#polls = new TurnBudget({ costPerTurn: POLLS_PER_TURN, atTurnEnd });
   }
 
   /** Requests at other replicas, and requests that wait for a leader. */
   get inFlight(): number {
-    return this.#inFlight.size - this.#bundles + this.#bundledCalls + this.#options.watch.waiting;
+    const waiting = this.#options.watch.waiting + this.#polls.waiting;
+    return this.#inFlight.size - this.#bundles + this.#bundledCalls + waiting;
   }
 
   /**
@@ -163,7 +173,7 @@ export class Forwarder {
       }
     }
     const remote = (to: string): Promise<Buffer | null> => this.#unaryAt(to, call, request, group);
-    return this.#hold({ call, group, local, remote, hasMoved });
+    return this.#hold({ call, group, local, remote, hasMoved, isPoll: call.isPoll });
   }
 
   /**
@@ -252,6 +262,7 @@ export class Forwarder {
     await this.#hold({
       call,
       group,
+      isPoll: true,
       local: async () => (await local(), true),
       remote: async (address) =>
         (await this.#streamAt(address, call, request, group, writer)) ? true : null,
@@ -313,10 +324,13 @@ export class Forwarder {
     const untilMs = isEndless ? Infinity : endMs;
     for (let attempt = 0; ; attempt++) {
       if (attempt > 0) this.counts.retries++;
+      const turn = held.isPoll === true ? this.#polls.take() : null;
+      if (turn !== null) await turn;
       if (isEndless) call.deadlineMs = clock.wallMs() + ONE_WAY_ATTEMPT_MS;
       const failedAttempt = attempt === 0 ? failed : undefined;
       const { term, leaderId } = failedAttempt?.role ?? messaging.role;
-      const mayTry = attempt === 0 ? failed === undefined : this.#isStillAuthorized(held);
+      const hasWaited = attempt > 0 || turn !== null;
+      const mayTry = hasWaited ? this.#isStillAuthorized(held) : failed === undefined;
       const result = mayTry ? await this.#try(held) : null;
       if (result !== null) return result;
       const nowMs = clock.monotonicMs();
