@@ -24,7 +24,14 @@
  */
 
 import { randomBytes } from 'node:crypto';
-import { defaultsOf, MqError, type Clock, type Logger, type UserShares } from '@raftmq/base';
+import {
+  defaultsOf,
+  MqError,
+  TurnBudget,
+  type Clock,
+  type Logger,
+  type UserShares,
+} from '@raftmq/base';
 import { type ArchiveReader, type ConsumeQueueStore } from '@raftmq/broker-store';
 import { UNKNOWN_HOST, type StoredHost } from '@raftmq/protocol';
 import { type RoleStatus } from '@raftmq/raft';
@@ -53,7 +60,7 @@ import { NextOffsets, RecordsProposer, type Proposer } from './common/proposals.
 import { offsetByTimestamp } from './offsets/offset-by-time.js';
 import { SendDeduplicator } from './send/send-deduplicator.js';
 import { createMessagingProbe, type MessagingProbe } from './common/probe.js';
-import { Puller } from './receive/puller.js';
+import { Puller, READ_BYTES_PER_TURN } from './receive/puller.js';
 import { QueueSelector } from './send/queue-selector.js';
 import { QueueDivision } from './receive/queue-division.js';
 import { RetryTopicDrainer } from './receive/retry-topic-drainer.js';
@@ -111,6 +118,8 @@ export interface MessagingServiceOptions {
    * earlier commits are applied. May be omitted for a single replica.
    */
   readonly confirmLeading?: () => Promise<unknown>;
+  /** Ends a turn of the event loop; `setImmediate` when left out. */
+  readonly atTurnEnd?: (run: () => void) => void;
   /** For the secret of receipt handles; the system's generator when left out. */
   readonly randomBytes?: (sizeBytes: number) => Buffer;
 }
@@ -173,7 +182,7 @@ export class MessagingService implements StateListener {
   readonly #receiver: Receiver;
   readonly #liteShares: LiteShares;
   /** What runs during a term as the leader, in the order of its start. */
-  readonly #termServices: readonly { start(): void; stop?(): void }[];
+  readonly #termServices: readonly { start?(): void; stop?(): void }[];
   /** Called on every replica, in a microtask, after consumer groups were updated. */
   onGroups: (groups: readonly string[]) => void = () => undefined;
 
@@ -340,12 +349,18 @@ export class MessagingService implements StateListener {
       queues: consumeQueues,
       offsetByTime: (...query) => offsetByTimestamp({ consumeQueues, log }, ...query),
     });
+    const readBudget = new TurnBudget({
+      costPerTurn: READ_BYTES_PER_TURN,
+      applies: () => options.proposer.hasProposals === true,
+      atTurnEnd: options.atTurnEnd ?? setImmediate,
+    });
+    const pulling = { ...shared, polls, overlaps, readBudget };
     this.consumers = new ConsumerCalls({
       ...shared,
       names,
       secret,
       receiver: this.#receiver,
-      puller: new Puller({ ...shared, polls, overlaps }),
+      puller: new Puller(pulling),
       subscriptions,
       division,
       retryDrainer: new RetryTopicDrainer({ ...shared, receiver: this.#receiver }),
@@ -366,9 +381,7 @@ export class MessagingService implements StateListener {
       ...shared,
       groupOffsets,
       puller: new Puller({
-        ...shared,
-        polls,
-        overlaps,
+        ...pulling,
         // The leader counts the messages.
         probe: createMessagingProbe(),
         outcomes: new ConsumerOutcomes(tables, clock),
@@ -390,6 +403,7 @@ export class MessagingService implements StateListener {
       this.fences,
       this.moves,
       cursors,
+      groupOffsets.deferred,
     ];
     state.setListener(this);
   }
@@ -418,7 +432,7 @@ export class MessagingService implements StateListener {
     if (change === 'began') {
       this.#offsets.reset();
       this.#receiver.reset();
-      for (const service of this.#termServices) service.start();
+      for (const service of this.#termServices) service.start?.();
     } else if (change === 'ended') {
       this.#endTerm();
       this.polls.failAll(notLeading());

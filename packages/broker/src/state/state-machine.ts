@@ -359,8 +359,7 @@ export class BrokerStateMachine implements StateMachine {
       indexRow(this.#sinks, entry, row, at, topic.idSalt);
       at += sizeBytes;
     }
-    this.tables.changed(queue);
-    this.tables.arrived(topic);
+    this.tables.arrived(queue);
     this.#context.followsStored = true;
     this.probe.messagesApplied += count;
     return at;
@@ -392,8 +391,7 @@ export class BrokerStateMachine implements StateMachine {
     const queue = this.tables.queue(topic, queueId);
     assert(queueOffset === queue.endOffset, 'queue offsets are dense');
     staged.appendTo(this.#consumeQueues, name, queue);
-    this.tables.changed(queue);
-    this.tables.arrived(topic);
+    this.tables.arrived(queue);
     if (liteName !== null) this.#applyLite(topic, liteName, queueId, queueOffset, count);
     this.probe.messagesApplied += count;
     return true;
@@ -445,8 +443,7 @@ export class BrokerStateMachine implements StateMachine {
     const tagHash = message.indexHash(liteName);
     this.#consumeQueues.append(name, queueId, queueOffset, position, sizeBytes, tagHash);
     queue.append(position, sizeBytes, tagHash);
-    this.tables.changed(queue);
-    this.tables.arrived(topic);
+    this.tables.arrived(queue);
     if (liteName !== null && !this.#applyLite(topic, liteName, queueId, queueOffset))
       return this.#dropped(name);
     this.recentSends?.add(topic.idSalt, message, position, this.#context.nowMs);

@@ -76,7 +76,11 @@ const COUNTERS = {
     'raftmq_remoting_retries_received_total',
     'Retries of remoting consumers that were delivered to gRPC consumers.',
   ],
-  offsetUpdates: ['raftmq_offset_updates_total', 'Offsets committed by UpdateOffset.'],
+  offsetUpdates: ['raftmq_offset_updates_total', 'Offset commits that were written to the log.'],
+  offsetUpdatesFailed: [
+    'raftmq_offset_updates_failed_total',
+    'Offset commits without a waiting client whose write failed. The consumer repeats them.',
+  ],
   offsetResets: ['raftmq_offset_resets_total', 'Offset resets of consumer groups.'],
   leasesRenewed: ['raftmq_delivery_renewed_total', 'Leases renewed for live clients.'],
 } as const;

@@ -34,6 +34,10 @@ import { addCount } from './counts.js';
 export interface Proposer {
   /** Whether the proposer calls {@link Proposal.storedByLeader} (asynchronous replication). */
   readonly acknowledgesEarly?: boolean;
+  /** See `RaftDriver.hasProposals`. */
+  readonly hasProposals?: boolean;
+  /** See `RaftDriver.isTransferring`. */
+  readonly isTransferring?: boolean;
   propose(proposal: Proposal): void;
   /** See `RaftDriver.extend`. */
   extend?(proposal: Proposal, moreBytes: number, moreRecords: number): boolean;
@@ -198,6 +202,8 @@ function recordSize(record: EncodedRecord): number {
 
 /** Proposes records; resolves with one result per record once they are applied. */
 export class RecordsProposer {
+  /** Called before records with a command are proposed. What it proposes precedes them. */
+  beforeCommand: () => void = () => undefined;
   /** Called for each command once it is proposed. */
   afterCommand: (command: Command, outcome: Promise<unknown>) => void = () => undefined;
   /** The number of undecided put-topic commands, by topic. */
@@ -226,6 +232,7 @@ export class RecordsProposer {
       const refusal = 'command' in record ? commandRefusal(this.#tables, record.command) : null;
       if (refusal !== null) return Promise.reject(refusal);
     }
+    if (records.some((record) => 'command' in record)) this.beforeCommand();
     const outcome = new Promise<readonly unknown[]>((resolve, reject) => {
       this.#proposer.propose(new RecordsProposal(records, this.#offsets, resolve, reject, late));
     });
@@ -235,6 +242,11 @@ export class RecordsProposer {
       this.afterCommand(record.command, outcome);
     }
     return outcome;
+  }
+
+  /** Whether a new proposal would wait for the end of a leadership transfer. */
+  get isTransferring(): boolean {
+    return this.#proposer.isTransferring === true;
   }
 
   /** Whether a topic that the tables lack may exist by the time a new proposal is applied. */

@@ -91,7 +91,7 @@ export class ClientManagedOffsets {
     const visit = this.#visit(queue, client);
     const { entry, cursor } = visit;
     // A reset may have changed the offset in the meantime.
-    offset = groupOffsets.committed(queue);
+    offset = groupOffsets.replicated(queue);
     // Clients take a refused query for "no offset", so only the pull is refused.
     if (cursor.phase === 'new' && cursors.admits(entry, client.user)) this.#add(visit);
     cursor.hasStartedHere = true;
@@ -152,6 +152,7 @@ export class ClientManagedOffsets {
   /**
    * Commits an offset, unless it is stale. Committing the current offset writes no log entry.
    * @param mayGoBack called if the committed offset is higher; true resets it to `offset`
+   * @param isAwaited whether the client waits for the result. Otherwise the commit may be deferred.
    * @returns false if the commit is stale and was ignored
    * @throws MqError see `ConsumerCalls.updateOffset`
    */
@@ -160,16 +161,24 @@ export class ClientManagedOffsets {
     offset: number,
     client = TOOL,
     mayGoBack?: () => Promise<boolean>,
+    isAwaited = true,
   ): Promise<boolean> {
-    const { groupOffsets, consumers } = this.#options;
+    const { groupOffsets, consumers, division } = this.#options;
     const isYoung = this.#needsAge(queue, client) ? await this.#isYoung(queue) : true;
-    while (this.#resetting(queue)) await this.#resetting(queue);
+    for (;;) {
+      if (this.#resetting(queue)) await this.#resetting(queue);
+      else if (isAwaited && this.#isDeferred(queue, offset)) await groupOffsets.deferred.flush();
+      else break;
+    }
     const visit = this.#visit(queue, client, isYoung);
     const committed = groupOffsets.committed(queue);
     if (!this.#admitsCommit(visit, offset, committed === offset)) return false;
-    if (committed === null || committed < offset)
-      await consumers.updateOffset(queue, offset, client.user);
-    else if (committed > offset && (await mayGoBack?.()) === true) {
+    if (committed === null || committed < offset) {
+      // A member that receives by lease would get the consumed messages again.
+      const isDeferred =
+        !isAwaited && !division.isMixed(queue) && groupOffsets.defer(queue, offset);
+      if (!isDeferred) await consumers.updateOffset(queue, offset, client.user);
+    } else if (committed > offset && (await mayGoBack?.()) === true) {
       const isStale = visit.cursor.isStale && commitsPosition(visit);
       if (groupOffsets.committed(queue) === committed && !isStale && !this.#resetting(queue))
         await groupOffsets.goBack(queue, offset);
@@ -296,6 +305,13 @@ export class ClientManagedOffsets {
     return last;
   }
 
+  /** Whether only a deferred commit has reached the offset. */
+  #isDeferred(queue: GroupQueue, offset: number): boolean {
+    const { groupOffsets } = this.#options;
+    const replicated = groupOffsets.replicated(queue) ?? Infinity;
+    return replicated < offset && offset <= groupOffsets.committed(queue)!;
+  }
+
   #resetting({ group, topic }: GroupQueue): Promise<void> | null {
     return this.#options.cursors.find(group, topic)?.resetting ?? null;
   }
@@ -386,12 +402,13 @@ export class ClientManagedOffsets {
   }
 
   /** Records how long the message at the committed offset was held, if this commit passes it. */
-  #noteHold({ queue: { group, topic, queueId }, cursor }: Visit, offset: number): void {
-    const { tables, outcomes, clock } = this.#options;
-    const row = tables.delivery(group, topic, queueId);
-    if (cursor.firstPulledAtMs === -Infinity || offset <= (row?.state.committedOffset ?? 0)) return;
+  #noteHold({ queue, cursor }: Visit, offset: number): void {
+    const { tables, outcomes, clock, groupOffsets } = this.#options;
+    if (cursor.firstPulledAtMs === -Infinity || offset <= (groupOffsets.committed(queue) ?? 0))
+      return;
+    const row = tables.delivery(queue.group, queue.topic, queue.queueId);
     const heldMs = clock.monotonicMs() - cursor.firstPulledAtMs;
-    outcomes.noteHold(group, Math.min(heldMs, clock.wallMs() - (row?.movedAtMs ?? 0)));
+    outcomes.noteHold(queue.group, Math.min(heldMs, clock.wallMs() - (row?.movedAtMs ?? 0)));
   }
 
   #move(cursor: Cursor, fromOffset: number, { offset, keepsCache }: Move): PullResult {
@@ -508,7 +525,7 @@ export class ClientManagedOffsets {
   }
 
   #commitInBackground(queue: GroupQueue, offset: number, client: PullClient): void {
-    this.commit(queue, offset, client).catch((error: unknown) => {
+    this.commit(queue, offset, client, undefined, false).catch((error: unknown) => {
       // A lost commit is harmless: the client commits again every few seconds.
       if (!isMqError(error)) this.#options.logger.error({ error: String(error) }, 'commit failed');
     });

@@ -30,6 +30,7 @@ import { type TopicRow } from '../../state/tables/tables.js';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { groupGone } from '../metadata/group-behavior.js';
 import { newRecord } from '../placement/placement-records.js';
+import { DeferredCommits } from './deferred-commits.js';
 import { offsetByTimestamp } from './offset-by-time.js';
 import { type LeaderContext } from '../common/context.js';
 
@@ -46,12 +47,31 @@ export interface GroupOffsetsOptions extends LeaderContext {
 
 /** Queries, commits and resets consumer offsets. */
 export class GroupOffsets {
+  readonly deferred: DeferredCommits;
   readonly #options: GroupOffsetsOptions;
   /** The highest commit in flight for each queue. One that it covers may join it, and writes nothing. */
   readonly #commits = new Map<string, { offset: number; result: Promise<unknown> }>();
 
   constructor(options: GroupOffsetsOptions) {
     this.#options = options;
+    this.deferred = new DeferredCommits(options);
+  }
+
+  /**
+   * Accepts a commit for which no client waits; see {@link DeferredCommits}.
+   * @param offset is beyond {@link committed}
+   * @returns false if it needs {@link update}
+   */
+  defer({ group, topic, queueId }: GroupQueue, offset: number): boolean {
+    const { tables, proposer } = this.#options;
+    const delivery = tables.delivery(group, topic, queueId);
+    const row = this.queueRow(topic, queueId);
+    const isValid = offset <= (row.queues[queueId]?.endOffset ?? 0);
+    // Without its first offset, a consumer might start at the end of the queue after a failover.
+    if (delivery === undefined || !isValid || proposer.isTransferring) return false;
+    const epoch = this.#epoch(group, row);
+    this.deferred.add(delivery, { kind: 'commit-offset', group, topic, queueId, epoch, offset });
+    return true;
   }
 
   /**
@@ -112,8 +132,15 @@ export class GroupOffsets {
     });
   }
 
+  /** The offset on which the leader's decisions rest: {@link replicated}, or a deferred one. */
+  committed(queue: GroupQueue): number | null {
+    const row = this.#options.tables.delivery(queue.group, queue.topic, queue.queueId);
+    if (row === undefined) return this.replicated(queue);
+    return Math.max(row.state.committedOffset, this.deferred.offsetOf(row));
+  }
+
   /** Includes the offsets of a deleted group: a consumer can query before it recreates its group. */
-  committed({ group, topic, queueId }: GroupQueue): number | null {
+  replicated({ group, topic, queueId }: GroupQueue): number | null {
     const { tables } = this.#options;
     return (
       tables.delivery(group, topic, queueId)?.state.committedOffset ??

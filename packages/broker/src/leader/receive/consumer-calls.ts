@@ -202,9 +202,9 @@ export class ConsumerCalls {
   async committedOffset(queue: GroupQueue): Promise<number | null> {
     const { leadership, groupOffsets, confirmLeading } = this.#options;
     leadership.requireLeader();
-    await confirmLeading();
+    await Promise.all([groupOffsets.deferred.flush(), confirmLeading()]);
     groupOffsets.queueRow(queue.topic, queue.queueId);
-    return groupOffsets.committed(queue);
+    return groupOffsets.replicated(queue);
   }
 
   /**

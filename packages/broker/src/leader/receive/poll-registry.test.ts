@@ -1,5 +1,6 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
 import { MqError } from '@raftmq/base';
+import { QueueRow } from '../../state/tables/table-rows.js';
 import { ManualClock } from '../../testing/single-node.js';
 import { PollRegistry, PULL_KEY, type Poll, type PollPlace } from './poll-registry.js';
 
@@ -227,4 +228,28 @@ describe('many polls', () => {
     await clock.advance(100);
     expect(events).toEqual(names.map((name) => `${name} HA_NOT_AVAILABLE`));
   });
+});
+
+test('applied entries retry only the pulls that they can serve', async () => {
+  polls = new PollRegistry(clock, { maxPollersPerQueue: 8, maxPollers: 8 });
+  const pull = (group: string, queueId: number): TestPoll =>
+    new TestPoll(`${group}${queueId}`, 't', group, queueId, `${PULL_KEY}${queueId}`);
+  for (const queueId of [0, 1, 2]) for (const group of 'gh') park(pull(group, queueId));
+  // An ordered pull also waits for commits in other queues.
+  park(pull('g', 3), 1_000, clock.wallMs() + 500);
+  park(new TestPoll('receive'));
+  const served = async (arrivals: number[], groups: string[]): Promise<string[]> => {
+    [messages, events] = [Infinity, []];
+    polls.applied({
+      arrivals: arrivals.map((queueId) => new QueueRow('t', queueId)),
+      touched: groups.map((group) => ({ topic: 't', group, touched: false })),
+      ...{ topicsDeleted: [], groupsDeleted: [], groupsChanged: [], timers: null, halves: [] },
+    });
+    await Promise.resolve();
+    return events;
+  };
+  expect(await served([], ['g'])).toEqual(['g3 served', 'receive served']);
+  park(new TestPoll('receive'));
+  expect(await served([1], [])).toEqual(['g1 served', 'receive served', 'h1 served']);
+  expect(await served([0, 2], [])).toEqual(['g0 served', 'g2 served', 'h0 served', 'h2 served']);
 });

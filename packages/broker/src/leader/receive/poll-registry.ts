@@ -75,6 +75,8 @@ export interface PollLimits {
 interface WaitQueue extends DueItem {
   readonly key: string;
   readonly pollGroup: PollGroup;
+  /** The queue that its pulls read; null for receive calls. */
+  readonly pulledQueueId: number | null;
   readonly polls: Set<Poll>;
   /** Whether there was a wake-up since the last attempt. */
   isWoken: boolean;
@@ -92,6 +94,14 @@ interface PollGroup {
   isDeferred: boolean;
 }
 
+/** What applied entries have changed in one topic. */
+interface TopicChange {
+  /** The queues that got messages. */
+  readonly queueIds: number[];
+  /** The consumer groups whose progress has changed. */
+  readonly groups: Set<string>;
+}
+
 /** The waiters on one topic: groups by name, and consumers of lite topics by {@link clientKey}. */
 interface TopicWaiters {
   readonly groups: Map<string, PollGroup>;
@@ -104,6 +114,9 @@ interface TopicWaiters {
  * Polls that the same messages can serve share one wait queue. A wake-up serves each wait queue
  * from the front and stops at the first poll that finds nothing, so its cost is the number of polls
  * served plus the number of wait queues. What does not fit into one turn is deferred.
+ *
+ * A pull without a time for its next attempt waits at the end of its queue. Applied entries wake it
+ * only with a message in that queue, or with a change of its consumer group.
  */
 export class PollRegistry {
   readonly userShares = new UserShares({
@@ -120,8 +133,7 @@ export class PollRegistry {
   readonly #topics = new Map<string, TopicWaiters>();
   readonly #deadlines: Alarm<PollPlace>;
   readonly #recheck: Alarm<WaitQueue>;
-  /** Changed topics and the affected consumer groups; null means all groups. */
-  #changedTopics = new Map<string, Set<string> | null>();
+  #changedTopics = new Map<string, TopicChange>();
   /** Consumer groups whose polls must be retried in all topics. */
   #changedGroups = new Set<string>();
   #changedClients: LiteClient[] = [];
@@ -172,7 +184,7 @@ export class PollRegistry {
     pollGroup.counts[queueKey] = waiting + 1;
     this.size++;
     this.userShares.add(user, 1);
-    const waitQueue = waitQueueOf(pollGroup, poll.filterKey);
+    const waitQueue = waitQueueOf(pollGroup, poll);
     waitQueue.polls.add(poll);
     pollGroup.isDeferred = false;
     const place: PollPlace = { poll, user, waitQueue, dueMs: deadlineMs, heapIndex: -1 };
@@ -208,27 +220,25 @@ export class PollRegistry {
     if (this.size === 0) return;
     if (this.#changedTopics.size + this.#changedGroups.size + this.#changedClients.length === 0)
       queueMicrotask(() => this.#wakeAffected());
-    for (const topic of arrivals) this.#changedTopics.set(topic.config.name, null);
+    for (const { topic, queueId } of arrivals) this.#changeOf(topic).queueIds.push(queueId);
     for (const group of groupsChanged) this.#changedGroups.add(group);
     for (const { topic, group, clientId } of touched) {
-      if (clientId !== undefined) {
-        this.#changedClients.push({ topic, group, clientId });
-        continue;
-      }
-      const groups = this.#changedTopics.get(topic);
-      if (groups === undefined) this.#changedTopics.set(topic, new Set([group]));
-      else groups?.add(group);
+      if (clientId === undefined) this.#changeOf(topic).groups.add(group);
+      else this.#changedClients.push({ topic, group, clientId });
     }
   }
 
-  /** Retries the polls on a topic, for one consumer group or (with null) for all. */
-  wake(topic: string, group: string | null): void {
+  /**
+   * Retries the polls on a topic, for one consumer group or (with null) for all.
+   * @param queueIds if given, the only queues at whose end a pull is retried
+   */
+  wake(topic: string, group: string | null, queueIds?: ReadonlySet<number>): void {
     const groups = this.#topics.get(topic)?.groups;
     if (groups === undefined) return;
     this.#beginSlice();
     if (group === null)
-      for (const pollGroup of [...groups.values()]) this.#servePollGroup(pollGroup);
-    else this.#servePollGroup(groups.get(group));
+      for (const pollGroup of [...groups.values()]) this.#servePollGroup(pollGroup, queueIds);
+    else this.#servePollGroup(groups.get(group), queueIds);
   }
 
   /** Retries the polls of a consumer of lite topics. */
@@ -258,15 +268,15 @@ export class PollRegistry {
   /** The consumer groups that have waiting receive calls on a topic. */
   receivingGroupsOf(topic: string): string[] {
     return [...(this.#topics.get(topic)?.groups.values() ?? [])].flatMap(({ group, waitQueues }) =>
-      [...waitQueues.keys()].some((key) => !key.startsWith(PULL_KEY)) ? group : [],
+      [...waitQueues.values()].some(({ pulledQueueId }) => pulledQueueId === null) ? group : [],
     );
   }
 
   /** Ends a consumer group's waiting pull calls on a topic with an empty response. */
   endPulls(topic: string, group: string): void {
     const waitQueues = this.#topics.get(topic)?.groups.get(group)?.waitQueues.values() ?? [];
-    const pulls = [...waitQueues].flatMap(({ key, polls }) =>
-      key.startsWith(PULL_KEY) ? [...polls] : [],
+    const pulls = [...waitQueues].flatMap(({ pulledQueueId, polls }) =>
+      pulledQueueId === null ? [] : [...polls],
     );
     this.#end(pulls, (poll) => poll.timedOut());
   }
@@ -310,6 +320,13 @@ export class PollRegistry {
     this.#deferred.clear();
   }
 
+  #changeOf(topic: string): TopicChange {
+    let change = this.#changedTopics.get(topic);
+    if (change === undefined)
+      this.#changedTopics.set(topic, (change = { queueIds: [], groups: new Set() }));
+    return change;
+  }
+
   #wakeAffected(): void {
     const changedTopics = this.#changedTopics;
     const changedGroups = this.#changedGroups;
@@ -317,9 +334,9 @@ export class PollRegistry {
     this.#changedGroups = new Set();
     const changedClients = this.#changedClients;
     this.#changedClients = [];
-    for (const [topic, groups] of changedTopics) {
-      if (groups === null) this.wake(topic, null);
-      else for (const group of groups) this.wake(topic, group);
+    for (const [topic, { queueIds, groups }] of changedTopics) {
+      const arrivals = new Set(queueIds);
+      for (const group of arrivals.size > 0 ? [null] : groups) this.wake(topic, group, arrivals);
     }
     for (const group of changedGroups) this.wakeGroup(group);
     for (const client of changedClients) this.wakeClient(client);
@@ -363,10 +380,16 @@ export class PollRegistry {
     }
   }
 
-  #servePollGroup(pollGroup: PollGroup | undefined): void {
+  #servePollGroup(pollGroup: PollGroup | undefined, queueIds?: ReadonlySet<number>): void {
     if (pollGroup === undefined || pollGroup.isDeferred) return;
-    const isDeferred = this.#isSliceOver;
-    for (const waitQueue of [...pollGroup.waitQueues.values()]) {
+    const woken: WaitQueue[] = [];
+    for (const waitQueue of pollGroup.waitQueues.values()) {
+      const { pulledQueueId, heapIndex } = waitQueue;
+      const isAtEnd = pulledQueueId !== null && heapIndex < 0;
+      if (!isAtEnd || queueIds?.has(pulledQueueId) !== false) woken.push(waitQueue);
+    }
+    const isDeferred = this.#isSliceOver && woken.length === pollGroup.waitQueues.size;
+    for (const waitQueue of woken) {
       waitQueue.isWoken = true;
       this.#serve(waitQueue);
     }
@@ -437,12 +460,13 @@ function clientKey(group: string, clientId: string): string {
   return `${group}/${clientId}`;
 }
 
-function waitQueueOf(pollGroup: PollGroup, key: string): WaitQueue {
+function waitQueueOf(pollGroup: PollGroup, { filterKey: key, queueId }: Poll): WaitQueue {
   let waitQueue = pollGroup.waitQueues.get(key);
   if (waitQueue === undefined) {
     waitQueue = {
       key,
       pollGroup,
+      pulledQueueId: key.startsWith(PULL_KEY) ? queueId : null,
       polls: new Set(),
       isWoken: false,
       dueMs: Infinity,

@@ -22,8 +22,11 @@ export interface Row {
 /** One queue of a topic: its offset range, and a rolling checksum of its messages. */
 export class QueueRow implements Row {
   readonly key: string;
+  readonly topic: string;
   readonly queueId: number;
   changed = false;
+  /** Whether messages arrived since the last {@link Tables.takeEffects}. */
+  arrived = false;
   /** Offset that the next message gets. */
   endOffset = 0;
   /** Messages below this offset were deleted by a purge or by per-topic retention. */
@@ -35,6 +38,7 @@ export class QueueRow implements Row {
 
   constructor(topic: string, queueId: number) {
     this.key = `queue/${topic}/${queueId}`;
+    this.topic = topic;
     this.queueId = queueId;
   }
 
@@ -94,8 +98,6 @@ export class TopicRow implements Row {
   readonly queueChanges = new QueueChanges();
   /** The cursors of the tools that copy messages into the topic, by `cursorName`. */
   readonly cursors = new Map<string, CursorRow>();
-  /** Whether messages arrived since the last {@link Tables.takeEffects}. */
-  arrived = false;
   /** Separates this topic's message ids from those of other topics in the deduplication window. */
   readonly idSalt: number;
 

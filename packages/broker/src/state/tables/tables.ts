@@ -53,8 +53,8 @@ export interface Touchable {
  * The effects of a batch of applied entries, for the leader's services. They may keep the lists.
  */
 export interface ApplyEffects {
-  /** Topics that got messages. */
-  readonly arrivals: readonly TopicRow[];
+  /** Queues that got messages. */
+  readonly arrivals: readonly QueueRow[];
   /** Queues whose leases changed or that were unblocked, and clients of changed lite topics. */
   readonly touched: readonly Touchable[];
   readonly topicsDeleted: readonly string[];
@@ -107,7 +107,7 @@ export class Tables {
   /** Store timestamp of the last entry applied since the start; 0 before the first one. */
   appliedAtMs = 0;
   readonly unsaved = new UnsavedRows();
-  #arrived: TopicRow[] = [];
+  #arrived: QueueRow[] = [];
   #touched: Touchable[] = [];
   #topicsDeleted: string[] = [];
   #groupsDeleted: string[] = [];
@@ -171,11 +171,12 @@ export class Tables {
     return this.unsaved.count + this.cold.unsavedCount;
   }
 
-  /** Records that a topic received messages. */
-  arrived(topic: TopicRow): void {
-    if (topic.arrived) return;
-    topic.arrived = true;
-    this.#arrived.push(topic);
+  /** Records that a queue received messages. */
+  arrived(queue: QueueRow): void {
+    this.changed(queue);
+    if (queue.arrived) return;
+    queue.arrived = true;
+    this.#arrived.push(queue);
   }
 
   /** Records that the queue may have new deliverable messages for the group. */
@@ -209,7 +210,7 @@ export class Tables {
     if (topicsDeleted.length > 0) this.#topicsDeleted = [];
     if (groupsDeleted.length > 0) this.#groupsDeleted = [];
     if (groupsChanged.length > 0) this.#groupsChanged = [];
-    for (const topic of arrivals) topic.arrived = false;
+    for (const queue of arrivals) queue.arrived = false;
     for (const row of touched) row.touched = false;
     const timers = this.timers.effects;
     const halves = this.halves.touched;
