@@ -213,6 +213,7 @@ export class BrokerApplication implements Application {
       settings: host.setup.messaging,
       timerSettings: host.setup.timers,
       brokerGroup: host.neighbors?.brokerGroup ?? 'sim',
+      atTurnEnd: (run) => void context.clock.setTimer(0, run),
       randomBytes,
     });
     this.messaging.transactions.connect(host.producers);
@@ -341,7 +342,16 @@ export class BrokerApplication implements Application {
 
   attach(proposer: Proposer): void {
     this.#proposer = proposer;
+    proposer.beforeTransfer = () => this.messaging.groupOffsets.deferred.propose();
     this.archive?.attach(this);
+  }
+
+  get hasProposals(): boolean {
+    return this.#proposer!.hasProposals;
+  }
+
+  get isTransferring(): boolean {
+    return this.#proposer!.isTransferring;
   }
 
   propose(proposal: Proposal): void {

@@ -281,7 +281,9 @@ export class RemotingPushConsumer {
     const known = this.#offsets.get(key);
     if (known === undefined) return;
     const fields = { ...this.#fields(known), commitOffset: known.offset };
-    void this.session.request(requestOf('UPDATE_CONSUMER_OFFSET', fields), { oneWay: true });
+    // Other kinds of consumers wait for the response.
+    const options = this.#random.withProbability(0.2) ? {} : ({ oneWay: true } as const);
+    void this.session.request(requestOf('UPDATE_CONSUMER_OFFSET', fields), options);
   }
 
   #commitAll(): void {

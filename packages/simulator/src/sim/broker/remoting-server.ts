@@ -28,6 +28,7 @@ import { type RemotingParts, type RemotingServer } from './broker-application.js
 import { type BrokerScenario } from './broker-scenario.js';
 import { isSteadyMember } from './changing-subscriptions.js';
 import { type BrokerNode, type ClientNetwork } from './client-network.js';
+import { LeaderAudit } from './leader-audit.js';
 
 /** Where the remoting API of a simulated process runs. */
 export interface RemotingSite {
@@ -114,6 +115,8 @@ export function openRemotingServer(site: RemotingSite, parts: RemotingParts): Re
     const reconnectMs = Math.ceil((member.reconnectMs * secondMs) / 1_000);
     addLost(isSteady ? member : { ...member, reconnectMs });
   };
+  const driver = () => site.nodes().find(({ id }) => id === nodeId)!.driver!;
+  const audit = new LeaderAudit(world, parts, driver);
   const api = new RemotingApi({
     ...apis,
     settings,
@@ -121,11 +124,7 @@ export function openRemotingServer(site: RemotingSite, parts: RemotingParts): Re
     users: unavailable<RemotingServices['users']>('users'),
     progress: unavailable<RemotingServices['progress']>('consumer progress'),
     addresses: unavailable<RemotingServices['addresses']>('Raft addresses'),
-    raftStatus: () =>
-      site
-        .nodes()
-        .find(({ id }) => id === nodeId)!
-        .driver!.status(),
+    raftStatus: () => driver().status(),
     live: unavailable<RemotingServices['live']>('live settings'),
     ownSettings: unavailable<RemotingServices['ownSettings']>('own settings'),
     startedAtMs: clock.wallMs(),
@@ -161,7 +160,9 @@ export function openRemotingServer(site: RemotingSite, parts: RemotingParts): Re
   const methods = protoMethods(PEER_SERVICE, { ...peerHandlers(apis), ...api.peerHandlers() });
   return {
     async handler(request, connection) {
+      const check = audit.requested(request);
       const response = await api.handler(request, connection, INTERNAL_CALLER, connection.signal);
+      check(response);
       if (apis.probe.unexpectedErrors > 0)
         world.report(
           'no-crash',

@@ -34,6 +34,9 @@ export interface ApplicationContext {
 
 /** The part of the Raft driver that accepts proposals and confirms leadership. */
 export interface Proposer {
+  readonly hasProposals: boolean;
+  readonly isTransferring: boolean;
+  beforeTransfer: () => boolean;
   propose(proposal: Proposal): void;
   extend(proposal: Proposal, moreBytes: number, moreRecords: number): boolean;
   readIndex(): Promise<number>;

@@ -27,6 +27,7 @@ const withRemoting = (what: string, ...edits: Edit[]) =>
 const FAULTS = 'broker/src/maintenance/damage/storage-faults.ts';
 const RECOVERY = 'broker/src/state/recovery.ts';
 const PULLS = 'broker/src/leader/consumers/client-managed-offsets.ts';
+const DEFERRED = 'broker/src/leader/offsets/deferred-commits.ts';
 const inArchive = inWorkload('archive');
 const archive = (name: string): string => `broker-store/src/archive/${name}.ts`;
 const retention = (name: string): string => `broker/src/leader/retention/${name}.ts`;
@@ -406,6 +407,26 @@ export const sourceMutations = {
     'an orderly remoting consumer reads a new queue before it has finished the old queues',
     [PULLS, 'if (isBroadcasting(kind)) return false;', 'return false;'],
   ),
+  'deferred-commit-confirmed': withRemoting('a commit is confirmed while it is only deferred', [
+    PULLS,
+    'isAwaited && this.#isDeferred(queue, offset)',
+    'false',
+  ]),
+  'deferred-commits-late': withRemoting('deferred commits wait for the next command', [
+    DEFERRED,
+    'setTimer(DEFER_MS,',
+    'setTimer(1e6,',
+  ]),
+  'deferred-commits-not-transferred': withRemoting(
+    'a leader defers commits while it transfers leadership',
+    ['broker/src/leader/offsets/group-offsets.ts', '|| proposer.isTransferring', ''],
+    [DRIVER, 'this.beforeTransfer()', 'false'],
+  ),
+  'other-queue-woken': withRemoting('only the first queue with new messages wakes its pulls', [
+    'broker/src/leader/receive/poll-registry.ts',
+    'new Set(queueIds)',
+    'new Set(queueIds.slice(0, 1))',
+  ]),
   'lock-too-short': withRemoting(
     'a queue lock ends 35 s after its renewal, while the listener of its owner may still run',
     ['broker/src/leader/consumers/consumer-table.ts', 'LOCK_OWNED_MS / speed', '35e3 / speed'],
