@@ -27,6 +27,11 @@ const COMMANDS = {
   // 32 messages are the default of RocketMQ's consumers.
   RemotingSmallPulls: () => java('Remoting', 'Remoting', NAMESRV, 'callbacks', '32'),
   RemotingThreads: () => java('Remoting', 'Remoting', NAMESRV, 'threads', '512'),
+  Push: () => java('Remoting', 'Push', NAMESRV, 'normal', '1'),
+  PushToFive: () => java('Remoting', 'Push', NAMESRV, 'normal', '5'),
+  PushTransactional: () => java('Remoting', 'Push', NAMESRV, 'transactional', '1'),
+  PushDelayed: () => java('Remoting', 'Push', NAMESRV, 'delayed', '1'),
+  PushOrdered: () => java('Remoting', 'Push', NAMESRV, 'ordered', '1'),
   Kafka: () => java('Kafka', 'Kafka', '127.0.0.1:9090'),
   Nats: () => [NATS_CLIENT, '127.0.0.1:4222'],
   Rabbit: () => java('Rabbit', 'Rabbit', '127.0.0.1:5672'),

@@ -32,7 +32,7 @@ export type JavaClient = keyof typeof JARS;
 
 const CLASSES: Readonly<Record<JavaClient, readonly string[]>> = {
   Kafka: ['Load', 'Kafka'],
-  Remoting: ['Load', 'Remoting'],
+  Remoting: ['Load', 'Remoting', 'Push'],
   Reference: [],
   Release4: [],
   Proxy: [],

@@ -41,6 +41,15 @@ const backlog = (mode: ReadMode): NonNullable<Row['reads']> => ({
   writtenBy: BATCHES,
 });
 
+/** A send counts until its delivery. The messages in flight include those that wait for their delay. */
+const pushed = (client: ClientName, what: string, whatZh: string): Row => ({
+  title: `Java push consumers: delivery of 500 ${what}`,
+  titleZh: `Java 推模式消费者：每秒投递 500 条${whatZh}`,
+  clients: sameClient(client),
+  sends: sendsOf(1024, 1, 2_048, 500),
+  turnScale: 2,
+});
+
 export const ROWS = {
   'batch-128': {
     title: '16 batches of 500 × 128 B in flight',
@@ -144,6 +153,19 @@ export const ROWS = {
     reads: { mode: 'pull', backlog: 200_000, writtenBy: SINGLES },
     topics: 8,
   },
+  'push-1': pushed('Push', 'messages per second to 1 group', '消息，1 个消费者组'),
+  'push-5': pushed('PushToFive', 'messages per second to 5 groups', '消息，5 个消费者组'),
+  'push-transactional': pushed(
+    'PushTransactional',
+    'transactional messages per second',
+    '事务消息',
+  ),
+  'push-delayed': pushed(
+    'PushDelayed',
+    'messages per second with a delay of 1 s',
+    '延时 1 秒的消息',
+  ),
+  'push-ordered': pushed('PushOrdered', 'ordered messages per second', '顺序消息'),
   disk: {
     title: 'disk bytes per JSON message, uncompressed',
     titleZh: '每条 JSON 消息的磁盘占用，未压缩',
