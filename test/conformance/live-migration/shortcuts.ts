@@ -511,9 +511,20 @@ const CHECKS: Record<string, () => Promise<void>> = {
     await ok('migrate', 'join', '--from', old.namesrvAddr, '--yes');
     await assertAsks('kept', 'switch', '--topic', 'kept');
     await step('switch', 'kept');
+    const refused = await cli('topic', 'delete', 'kept', '--yes');
+    assert.match(refused.stderr, /not deleted, because it would stay read-only at the old brokers/);
     await assertAsks('kept', 'rollback', '--topic', 'kept');
     await assertAsks('TBW102', 'finish');
-    assert.match(await ok('migrate', 'finish', ...FLAGS), /You can stop broker-a/);
+    const killed = await stepUntil(/checking that nothing is written/, 'finish');
+    killed.kill();
+    await waitFor(
+      async () =>
+        /broker-a is read-only, but not known/.test((await cli('migrate', 'status')).stdout),
+      'status reports the interrupted finish',
+    );
+    // The rollback below must ignore this stored exception.
+    const finished = await ok('migrate', 'finish', ...FLAGS, '--except', 'topic:kept');
+    assert.match(finished, /You can stop broker-a/);
     await waitForRoute('TBW102', { [OLD]: READABLE, [NEW_GROUP]: READ_WRITE });
     await old.updateTopic('late', {}, OLD);
     assert.match((await cli('migrate', 'finish', ...FLAGS)).stdout, /not switched: late/);
@@ -527,6 +538,7 @@ const CHECKS: Record<string, () => Promise<void>> = {
     await step('rollback', 'kept');
     await waitForRoute('kept', { [OLD]: READ_WRITE, [NEW_GROUP]: READABLE });
     await waitForRoute('TBW102', { [NEW_GROUP]: 0 });
+    await ok('migrate', 'join', '--from', old.namesrvAddr, '--yes');
   },
 
   async 'finish names a client that still sends to an old broker, and leaves that writable'() {
@@ -560,7 +572,10 @@ const CHECKS: Record<string, () => Promise<void>> = {
       assert.equal((await old.permissions(topic))[OLD], READ_WRITE);
     await Promise.all(fresh.hosts.map((host) => fresh.startBroker(host)));
     await fresh.ready();
-    await ok('migrate', 'rollback', '--all', ...FLAGS);
+    // The old broker was replaced, so RaftMQ has topics that cannot go back.
+    const back = await cli('migrate', 'rollback', '--all', ...FLAGS);
+    assert.equal(back.code, 1);
+    assert.match(back.stdout, /topic first stays at RaftMQ, because no running old broker has/);
     await waitForRoute('kept', { [OLD]: READ_WRITE, [NEW_GROUP]: READABLE });
     await ok('migrate', 'status');
   },

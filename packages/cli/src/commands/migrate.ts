@@ -222,7 +222,7 @@ export const migrateRestoreCommand: Command = {
     const { topics, unavailable, problems } = result;
     const lines = [
       problems.length === 0
-        ? `The old brokers take the sends of all their topics; ${topics.length} had to be opened. When RaftMQ runs again, run "raftmq migrate rollback --all".`
+        ? `The old brokers${unavailable.length > 0 ? ' that have responded' : ''} take the sends of all their topics; ${topics.length} had to be opened. When RaftMQ runs again, run "raftmq migrate rollback --all".`
         : 'The old cluster is not restored for every topic.',
       ...section(
         'These servers did not respond. If one is an old broker, repeat the command when it does',

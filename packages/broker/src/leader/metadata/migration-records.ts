@@ -4,6 +4,7 @@
  * Invariant: a migration never changes the permission that a broker enforces. It only decides what
  * the old cluster's routes show, so a send with a stale route is accepted.
  */
+import { MqError } from '@raftmq/base';
 import {
   type ClusterMigration,
   isGroupTopic,
@@ -61,11 +62,27 @@ export function* topicMigrations(table: MetadataTable, nowMs: number): Iterable<
   }
 }
 
-/** Whether an old broker is neither drained nor given up. */
-export function needsOldBrokers(table: MetadataTable): boolean {
+/** Whether an old broker is neither drained nor given up. @param among default: all of them */
+export function needsOldBrokers(table: MetadataTable, among?: readonly string[]): boolean {
   const { oldBrokers = [], drainedBrokers = [], except = [] } = clusterMigration(table) ?? {};
-  return oldBrokers.some(
+  return (among ?? oldBrokers).some(
     (name) => !drainedBrokers.includes(name) && !except.includes(`broker:${name}`),
+  );
+}
+
+/**
+ * A deletion voids the topic's record, which has the permissions that the old brokers get back.
+ * @throws MqError PRECONDITION_FAILED if the topic would stay read-only at an old broker
+ */
+export function requireDeletable(table: MetadataTable, topic: string): void {
+  const [cluster, record] = [clusterMigration(table), topicMigration(table, topic)];
+  if (cluster === null || record === null || cluster.except.includes(`topic:${topic}`)) return;
+  const restricted = record.oldPermissions.map(({ brokerGroup }) => brokerGroup);
+  if (['preparing', 'rolled-back'].includes(record.phase) || !needsOldBrokers(table, restricted))
+    return;
+  throw new MqError(
+    'PRECONDITION_FAILED',
+    `topic ${topic} was not deleted, because it would stay read-only at the old brokers; first run "raftmq migrate rollback --topic ${topic}", or if they no longer have it, add --except topic:${topic} to a step`,
   );
 }
 

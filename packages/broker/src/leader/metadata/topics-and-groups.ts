@@ -21,6 +21,7 @@ import { toolOptionsKey } from './tool-options.js';
 import { TopicLimit } from './topic-limit.js';
 import { NameShares } from './name-shares.js';
 import { type LeaderContext } from '../common/context.js';
+import { requireDeletable } from './migration-records.js';
 
 const TOMBSTONES_PER_ENTRY = 256;
 
@@ -215,6 +216,7 @@ export class TopicsAndGroups {
     this.#requireWritable();
     if (this.topic(name) === null && this.clusterTopic(name) === null)
       throw new MqError('TOPIC_NOT_FOUND', `topic ${name} does not exist`);
+    requireDeletable(this.#options.tables.metadata, name);
     await this.#delete('topic', name);
     await this.routesUpdated();
   }

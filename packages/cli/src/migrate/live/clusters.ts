@@ -88,6 +88,8 @@ export interface Survey {
   readonly missingBrokers: readonly string[];
   /** Describes the command that holds the lease; null if none does. */
   readonly running: string | null;
+  /** What this command's `--except` names, as `KIND:NAME`. */
+  readonly addedExceptions: readonly string[];
   readonly isWanted: IsWanted;
   readonly isAccepted: (risk: (typeof RISKS)[number], name: string) => boolean;
 }
@@ -197,6 +199,7 @@ export class Clusters implements Connections {
       unavailable,
       missingBrokers: missingBrokers.sort(),
       running: isLeased ? lease!.holder : null,
+      addedExceptions: qualified,
       isWanted,
       isAccepted: (risk, name) => except.includes(`${risk}:${name}`),
     };

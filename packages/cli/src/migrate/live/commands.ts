@@ -111,25 +111,40 @@ export function rollBack(
   request: MoveRequest,
   leave: DrainOptions | null,
 ): Promise<MoveResult & { hasLeft: boolean; leftovers: readonly string[] }> {
-  const propose = async (): Promise<MoveProposal & { reopened: string[] }> => {
+  const propose = async (): Promise<MoveProposal & { reopened: string[]; remaining: string[] }> => {
     const survey = await run.clusters.survey();
     const switched = [...survey.topics.keys(), ...lateTopics(survey)];
-    const wanted = switched.filter((topic) => survey.isWanted(topic, 'topic'));
     if (survey.old.length === 0) throw refusal('no old broker is running', survey.unavailable);
-    const topics = chosenTopics(survey, request, wanted);
-    for (const topic of topics)
-      if (!switched.includes(topic)) throw refusal(`topic ${topic} has not been switched`);
-      else if (entriesOf(survey, topic).length === 0)
-        throw refusal(
-          `no running old broker has the topic ${topic}; create it there, or add --except topic:${topic}`,
-        );
+    // An exception that an earlier step has stored must not block the way back.
+    const possible = switched.filter(
+      (topic) =>
+        entriesOf(survey, topic).length > 0 && !survey.addedExceptions.includes(`topic:${topic}`),
+    );
+    const lacking = (topic: string): string =>
+      `no running old broker has the topic ${topic}; create it there, or add --except topic:${topic}`;
+    const topics = request.topics ?? possible;
+    for (const topic of topics.filter((one) => !possible.includes(one))) {
+      if (switched.includes(topic) && survey.isWanted(topic, 'topic'))
+        throw refusal(lacking(topic));
+      chosenTopics(survey, { ...request, topics: [topic] }, []);
+      throw refusal(`topic ${topic} has not been switched`);
+    }
+    const phaseOf = (topic: string): MigrationPhase =>
+      survey.topics.get(topic)?.phase ?? 'switched';
     const stranded = switched.filter(
-      (topic) => !topics.includes(topic) && survey.topics.get(topic)?.phase !== 'rolled-back',
+      (topic) => !topics.includes(topic) && phaseOf(topic) !== 'rolled-back',
     );
     if (leave !== null && stranded.length > 0)
       throw refusal(
-        `RaftMQ takes the sends of ${someOf(stranded)}, which --except leaves there; delete those topics in RaftMQ, or run "raftmq migrate join --from ADDRESSES" without the exception`,
+        `RaftMQ would keep the sends of ${someOf(stranded)}; create those topics at the old brokers and give no --except for them, or delete them in RaftMQ`,
       );
+    const remaining = stranded.flatMap((topic) => {
+      if (request.topics === null && survey.isWanted(topic, 'topic'))
+        return `topic ${topic} stays at RaftMQ, because ${lacking(topic)}`;
+      // This command may have stopped the one that would have ended its pause.
+      if (isSettled(phaseOf(topic))) return [];
+      return `topic ${topic} is in the phase ${phaseOf(topic)}: switch it, or roll it back too`;
+    });
     const needed = topics.map((topic) => {
       const view = viewOf(survey, topic);
       return brokersToReopen(
@@ -147,15 +162,14 @@ export function rollBack(
         ? []
         : ['RaftMQ will leave the old cluster once it has delivered everything.']),
     ];
-    return { ...proposal, notice, reopened };
+    return { ...proposal, notice, reopened, remaining };
   };
   const step = { action: 'move the sends back', takesOver: true, propose };
-  return run.leased(step, async ({ survey, move, reopened }, changes) => {
+  return run.leased(step, async ({ survey, move, reopened, remaining }, changes) => {
     await undoFinish(changes, survey, reopened);
-    const result = {
-      topics: [...move.orders.keys()],
-      ...(await new Move(run, changes, move).complete()),
-    };
+    const moved = await new Move(run, changes, move).complete();
+    const problems = [...moved.problems, ...remaining];
+    const result = { topics: [...move.orders.keys()], ...moved, problems };
     if (leave === null || result.problems.length > 0)
       return { ...result, hasLeft: false, leftovers: [] };
     return { ...result, hasLeft: true, leftovers: await leaveWhenDrained(run, changes, leave) };
@@ -314,7 +328,7 @@ function moveNotice(
     orders.size > 0 &&
       `This changes the old cluster: ${someOf([...orders.keys()])} will be ${change} at the old brokers.`,
     ordered.length > 0 &&
-      `Order is kept for ${someOf(ordered)}. Consumers pause for up to ${formatDuration(pauseMs)}, and longer if ${isSwitch ? 'they have' : 'any of them has'} a backlog.`,
+      `Order is kept for ${someOf(ordered)}. Consumers pause for up to ${formatDuration(pauseMs)}, and longer if ${isSwitch ? 'they have' : 'any of them has'} a backlog. If this command stops, they wait until you repeat it.`,
     keep.length > 0 &&
       `For ${someOf(keep)}, that holds only for keys that one producer process sends. For others, give --order strict.`,
     strict.length > 0 &&

@@ -56,7 +56,10 @@ export function finish(run: Run, options: DrainOptions): Promise<Finish> {
   return run.leased(step, async (proposal, changes) => {
     const { isReady, empty, obstacles } = proposal;
     const survey = await changes.cluster(proposal.survey);
-    if (!isReady) return { ...NOTHING, obstacles };
+    if (!isReady) {
+      await changes.brokerPermission(survey, unprovenBrokers(survey), READ_WRITE);
+      return { ...NOTHING, obstacles };
+    }
     if (survey.old.length === 0)
       return replaceNameservers(run, changes, await changes.cluster(survey, { isFinishing: true }));
     const drained = await drainBrokers(run, changes, survey, empty, options);
@@ -188,6 +191,12 @@ export function unregistered({ nameservers, fresh }: Survey): string[] {
         : `${name} is not registered at ${nameserver.address}: see the log of its leader`,
     ),
   );
+}
+
+/** The old brokers that an interrupted `finish` has left read-only. */
+export function unprovenBrokers(survey: Survey): string[] {
+  if (survey.stored === null) return [];
+  return closedBrokers(survey).filter((name) => !survey.migration.drainedBrokers.includes(name));
 }
 
 /** The running old brokers that `finish` may have made read-only. */

@@ -65,6 +65,8 @@ export class Run {
     const confirmed = ask === null ? null : await propose();
     for (const line of confirmed?.notice ?? []) note(line);
     if (confirmed !== null && confirmed.notice.length > 0) await ask!(action);
+    // A step that is refused must not have stopped another one.
+    if (takesOver && confirmed === null) await propose();
     const onWait = (text: string): void => this.show([text]);
     const lease = await Lease.acquire(this.clusters, { holder, takesOver, onWait });
     try {

@@ -124,11 +124,14 @@ async function read({ clusters }: Run, options: RestoreOptions): Promise<OldClus
 }
 
 async function unwritable({ nameservers, old, wanted }: OldCluster): Promise<string[]> {
-  const ofTopic = async (topic: string): Promise<string[]> =>
-    [...(await routesOf(nameservers, topic))].flatMap(([address, route]) =>
+  const ofTopic = async (topic: string): Promise<string[]> => {
+    const routes = await routesOf(nameservers, topic);
+    if (routes.size === 0) return [`no NameServer has reported the route of topic ${topic}`];
+    return [...routes].flatMap(([address, route]) =>
       old.some(({ broker }) => ((route.get(broker.name) ?? 0) & WRITABLE) !== 0)
         ? []
         : `topic ${topic} has no writable queue of an old broker at ${address}`,
     );
+  };
   return (await pMap(wanted, ofTopic, AT_ONCE)).flat();
 }

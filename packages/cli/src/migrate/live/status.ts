@@ -13,7 +13,7 @@ import { DELAYED, unfinishedAt } from '../unfinished.js';
 import { AT_ONCE, type Clusters, union } from './clusters.js';
 import { type Backlog, Consumers } from './consumers.js';
 import { delayedAt, UNKNOWN_TOPIC } from './delayed.js';
-import { unregistered } from './finish.js';
+import { unprovenBrokers, unregistered } from './finish.js';
 import { nameserverObstacles } from './plan.js';
 import { Producers } from './producers.js';
 import { differencesOf, having, inPhase, registered, violationsOf } from './steps/invariant.js';
@@ -59,6 +59,8 @@ export async function status(clusters: Clusters): Promise<Status> {
   const [consumers, producers] = [new Consumers(clusters, survey), new Producers(clusters, survey)];
   const problems = [...survey.unavailable, ...(await nameserverObstacles(clusters, survey))];
   if (survey.stored !== null) problems.push(...unregistered(survey));
+  for (const name of running === null ? unprovenBrokers(survey) : [])
+    problems.push(`${name} is read-only, but not known to be drained: run "raftmq migrate finish"`);
   const notes: string[] = [];
   const pending: string[] = [];
   const delayed = await Promise.all(old.map(delayedAt));

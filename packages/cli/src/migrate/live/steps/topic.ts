@@ -371,6 +371,10 @@ class Transition {
       return this.#wait(reasons);
     }
     this.#report(...reasons);
+    if (!hasSends && reasons.length === 0)
+      this.#report(
+        'no send has arrived at RaftMQ, and the old queues get only delayed messages and transactions; check that its producers reach RaftMQ, or roll it back',
+      );
     return null;
   }
 
