@@ -84,7 +84,7 @@ type State = 'new' | 'running' | 'stopping' | 'stopped' | 'dead';
 export class RaftDriver {
   /**
    * Called before a leadership transfer begins, whatever its cause.
-   * @returns whether it has made a proposal that the next leader should have
+   * @returns whether the next leader should have the proposals that are queued now
    */
   beforeTransfer: () => boolean = () => false;
   /** Counters, for metrics; see {@link RaftProbe}. */

@@ -120,8 +120,8 @@ export class Forwarder {
   });
   readonly #options: ForwarderOptions;
   readonly #inFlight = new Set<InFlight>();
-  /** For the attempts of long polls. Other calls do not wait behind them. */
-  readonly #polls: TurnBudget;
+  /** For the attempts of long polls, by broker group. Other calls do not wait behind them. */
+  readonly #polls = new Map<string, TurnBudget>();
   /** Unary calls that reached a leader without a response: they may have been executed. */
   readonly #lost = new WeakSet<ApiCall>();
   /** Calls that a leader has refused, because it has another copy of their user. */
@@ -138,13 +138,12 @@ export class Forwarder {
 
   constructor(options: ForwarderOptions) {
     this.#options = options;
-    const atTurnEnd = (run: () => void): void => void options.clock.setTimer(0, run);
-    this.#polls = new TurnBudget({ costPerTurn: POLLS_PER_TURN, atTurnEnd });
   }
 
   /** Requests at other replicas, and requests that wait for a leader. */
   get inFlight(): number {
-    const waiting = this.#options.watch.waiting + this.#polls.waiting;
+    let { waiting } = this.#options.watch;
+    for (const budget of this.#polls.values()) waiting += budget.waiting;
     return this.#inFlight.size - this.#bundles + this.#bundledCalls + waiting;
   }
 
@@ -324,7 +323,7 @@ export class Forwarder {
     const untilMs = isEndless ? Infinity : endMs;
     for (let attempt = 0; ; attempt++) {
       if (attempt > 0) this.counts.retries++;
-      const turn = held.isPoll === true ? this.#polls.take() : null;
+      const turn = held.isPoll === true ? this.#turnOfPoll(held.group) : null;
       if (turn !== null) await turn;
       if (isEndless) call.deadlineMs = clock.wallMs() + ONE_WAY_ATTEMPT_MS;
       const failedAttempt = attempt === 0 ? failed : undefined;
@@ -343,6 +342,17 @@ export class Forwarder {
         hasMoved !== undefined && attempt < QUICK_RETRIES ? QUICK_PAUSE_MS : RETRY_PAUSE_MS;
       await watch.changed(Math.min(untilMs, nowMs + pauseMs));
     }
+  }
+
+  /** @returns null if a long poll may be tried now, which costs little while its group has no leader */
+  #turnOfPoll(group: string): Promise<void> | null {
+    const { directory, clock } = this.#options;
+    if (!this.#leads(group) && directory.leaderAddress(group) === null) return null;
+    if (!this.#polls.has(group)) {
+      const atTurnEnd = (run: () => void): void => void clock.setTimer(0, run);
+      this.#polls.set(group, new TurnBudget({ costPerTurn: POLLS_PER_TURN, atTurnEnd }));
+    }
+    return this.#polls.get(group)!.take();
   }
 
   /**

@@ -167,7 +167,7 @@ export class ClientManagedOffsets {
     const isYoung = this.#needsAge(queue, client) ? await this.#isYoung(queue) : true;
     for (;;) {
       if (this.#resetting(queue)) await this.#resetting(queue);
-      else if (isAwaited && this.#isDeferred(queue, offset)) await groupOffsets.deferred.flush();
+      else if (isAwaited && this.#isDeferred(queue, offset)) await groupOffsets.flush(queue);
       else break;
     }
     const visit = this.#visit(queue, client, isYoung);

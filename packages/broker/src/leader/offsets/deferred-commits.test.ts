@@ -83,6 +83,34 @@ test.each<[string, () => Promise<unknown>, number | null]>([
   expect(replicated()).toBe(expected);
 });
 
+test('a consumer goes back although its deferred commit is being written', async () => {
+  await pullAt(4);
+  fixture.node.hold = true;
+  // A transfer that begins now must wait for that proposal, too.
+  const { deferred } = fixture.service.groupOffsets;
+  expect([deferred.propose(), deferred.propose()]).toEqual([true, true]);
+  const back = commit(1, true, true);
+  await settle();
+  fixture.node.hold = false;
+  fixture.node.commit();
+  await back;
+  expect([replicated(), deferred.propose()]).toEqual([1, false]);
+});
+
+test('a query does not wait for the deferred commits of other groups', async () => {
+  await pullAt(4);
+  fixture.node.hold = true;
+  expect(await fixture.service.consumers.committedOffset({ ...QUEUE, group: 'h' })).toBeNull();
+});
+
+test('a stop writes the deferred commits, and later ones at once', async () => {
+  await pullAt(4);
+  await fixture.service.groupOffsets.deferred.close();
+  expect(replicated()).toBe(4);
+  await pullAt(5);
+  expect(replicated()).toBe(5);
+});
+
 test('a commit of an earlier term is not written in a later one', async () => {
   await pullAt(4);
   fixture.state.roleChanged({ role: 'follower', term: 2, leaderId: 1, writable: false });

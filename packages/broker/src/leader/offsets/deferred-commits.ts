@@ -16,12 +16,15 @@ const DEFER_MS = 500;
 /** Bounds the work of one turn, on every replica. */
 const COMMITS_MAX = 1_024;
 
+type Commits = Map<DeliveryRow, CommitOffset>;
+
 export class DeferredCommits {
   readonly #options: LeaderContext;
-  readonly #commits = new Map<DeliveryRow, CommitOffset>();
+  #waiting: Commits = new Map();
+  /** The proposals without an outcome, oldest first. Their promises never reject. */
+  readonly #proposed = new Map<Commits, Promise<void>>();
   #cancelTimer: CancelTimer | null = null;
-  /** The outcome of the last proposal, which follows those of all earlier ones. */
-  #outcome: Promise<unknown> = Promise.resolve();
+  #isClosed = false;
 
   constructor(options: LeaderContext) {
     this.#options = options;
@@ -29,48 +32,79 @@ export class DeferredCommits {
     options.proposer.beforeCommand = () => void this.propose();
   }
 
-  /** The offset that waits to be proposed for a queue; -1 if there is none. */
+  /** Whether a commit that is added now can still be proposed by this leader. */
+  get isOpen(): boolean {
+    return !this.#isClosed && !this.#options.proposer.isTransferring;
+  }
+
+  /** The highest offset of a queue that is accepted and not yet applied; -1 if there is none. */
   offsetOf(row: DeliveryRow): number {
-    return this.#commits.get(row)?.offset ?? -1;
+    let offset = this.#waiting.get(row)?.offset ?? -1;
+    for (const commits of this.#proposed.keys())
+      offset = Math.max(offset, commits.get(row)?.offset ?? -1);
+    return offset;
   }
 
   /** @param command is beyond {@link offsetOf} */
   add(row: DeliveryRow, command: CommitOffset): void {
-    this.#commits.set(row, command);
-    if (this.#commits.size >= COMMITS_MAX) this.propose();
+    this.#waiting.set(row, command);
+    if (this.#waiting.size >= COMMITS_MAX) this.propose();
     else this.#cancelTimer ??= this.#options.clock.setTimer(DEFER_MS, () => void this.propose());
   }
 
-  /** @returns whether any commit was waiting */
+  /** @returns whether any commit is now proposed and not yet applied */
   propose(): boolean {
-    if (this.#commits.size === 0) return false;
-    const { proposer, probe, outcomes } = this.#options;
-    const records = Array.from(this.#commits, ([row, command]) => ({
-      command,
-      count: Math.max(0, command.offset - row.state.committedOffset),
-    }));
-    this.stop();
-    this.#outcome = proposer.propose(records).then(
-      () => {
-        probe.offsetUpdates += records.length;
-        for (const { command, count } of records) outcomes.countCommitted(command.group, count);
-      },
-      // The consumers commit again every few seconds.
-      () => (probe.offsetUpdatesFailed += records.length),
-    );
-    return true;
+    const commits = this.#waiting;
+    if (commits.size > 0) {
+      this.#clear();
+      this.#proposed.set(commits, this.#write(commits));
+    }
+    return this.#proposed.size > 0;
   }
 
-  /** Resolves when every commit so far has been applied, or has failed. Never rejects. */
-  flush(): Promise<unknown> {
+  /** Resolves when the commits of a queue so far have been applied, or have failed. */
+  async flush(row: DeliveryRow | undefined): Promise<void> {
+    if (row === undefined) return;
+    if (this.#waiting.has(row)) this.propose();
+    await Promise.all([...this.#proposed].flatMap(([one, done]) => (one.has(row) ? done : [])));
+  }
+
+  /** Defers no further commit. Resolves when all have been applied, or have failed. */
+  async close(): Promise<void> {
+    this.#isClosed = true;
     this.propose();
-    return this.#outcome;
+    await Promise.all(this.#proposed.values());
   }
 
   /** Forgets the commits, at the end of a term. */
   stop(): void {
+    this.#clear();
+    this.#proposed.clear();
+  }
+
+  #clear(): void {
     this.#cancelTimer?.();
     this.#cancelTimer = null;
-    this.#commits.clear();
+    this.#waiting = new Map();
+  }
+
+  #write(commits: Commits): Promise<void> {
+    const { proposer, probe, outcomes } = this.#options;
+    const records = Array.from(commits, ([row, command]) => ({
+      command,
+      count: command.offset - Math.max(row.state.committedOffset, this.offsetOf(row)),
+    }));
+    return proposer.propose(records).then(
+      () => {
+        this.#proposed.delete(commits);
+        probe.offsetUpdates += records.length;
+        for (const { command, count } of records) outcomes.countCommitted(command.group, count);
+      },
+      // Proposed again, they could follow a later reset. The consumers repeat them.
+      () => {
+        this.#proposed.delete(commits);
+        probe.offsetUpdatesFailed += records.length;
+      },
+    );
   }
 }

@@ -63,12 +63,11 @@ export class GroupOffsets {
    * @returns false if it needs {@link update}
    */
   defer({ group, topic, queueId }: GroupQueue, offset: number): boolean {
-    const { tables, proposer } = this.#options;
-    const delivery = tables.delivery(group, topic, queueId);
+    const delivery = this.#options.tables.delivery(group, topic, queueId);
     const row = this.queueRow(topic, queueId);
     const isValid = offset <= (row.queues[queueId]?.endOffset ?? 0);
     // Without its first offset, a consumer might start at the end of the queue after a failover.
-    if (delivery === undefined || !isValid || proposer.isTransferring) return false;
+    if (delivery === undefined || !isValid || !this.deferred.isOpen) return false;
     const epoch = this.#epoch(group, row);
     this.deferred.add(delivery, { kind: 'commit-offset', group, topic, queueId, epoch, offset });
     return true;
@@ -130,6 +129,11 @@ export class GroupOffsets {
       epoch,
       places: [{ queueId, offset }],
     });
+  }
+
+  /** Resolves when {@link replicated} includes the queue's deferred commits, unless they have failed. */
+  flush({ group, topic, queueId }: GroupQueue): Promise<void> {
+    return this.deferred.flush(this.#options.tables.delivery(group, topic, queueId));
   }
 
   /** The offset on which the leader's decisions rest: {@link replicated}, or a deferred one. */

@@ -202,7 +202,7 @@ export class ConsumerCalls {
   async committedOffset(queue: GroupQueue): Promise<number | null> {
     const { leadership, groupOffsets, confirmLeading } = this.#options;
     leadership.requireLeader();
-    await Promise.all([groupOffsets.deferred.flush(), confirmLeading()]);
+    await Promise.all([groupOffsets.flush(queue), confirmLeading()]);
     groupOffsets.queueRow(queue.topic, queue.queueId);
     return groupOffsets.replicated(queue);
   }

@@ -46,6 +46,7 @@ export class LeaderAudit {
     const add = groupOffsets.deferred.add.bind(groupOffsets.deferred);
     groupOffsets.deferred.add = (row, command) => {
       const { role, probe } = parts.messaging;
+      if (driver().isTransferring) this.#report(row, 'a commit is deferred during a transfer');
       const accepted = { offset: command.offset, state: row.state, term: role.term, audits: 0 };
       if (!this.#accepted.has(row))
         this.#accepted.set(row, { ...accepted, failures: probe.offsetUpdatesFailed });
@@ -86,8 +87,6 @@ export class LeaderAudit {
     const driver = this.#driver();
     for (const [row, accepted] of this.#accepted) {
       const { offset, state, term, failures } = accepted;
-      if (driver.isTransferring && messaging.groupOffsets.deferred.offsetOf(row) >= 0)
-        this.#report(row, 'a commit is still deferred during a leadership transfer');
       const isOpen =
         messaging.role.writable &&
         messaging.role.term === term &&
@@ -95,6 +94,8 @@ export class LeaderAudit {
         tables.delivery(row.group, row.topic, row.queueId)?.state === state &&
         state.committedOffset < offset;
       if (!isOpen) this.#accepted.delete(row);
+      else if (driver.isTransferring && !driver.hasProposals)
+        this.#report(row, `the commit ${offset} was not proposed before a leadership transfer`);
       else if (++accepted.audits * AUDIT_INTERVAL_MS > PROPOSED_MS && !driver.hasProposals)
         this.#report(row, `the commit ${offset} was not proposed within ${PROPOSED_MS} ms`);
     }

@@ -419,7 +419,7 @@ export const sourceMutations = {
   ]),
   'deferred-commits-not-transferred': withRemoting(
     'a leader defers commits while it transfers leadership',
-    ['broker/src/leader/offsets/group-offsets.ts', '|| proposer.isTransferring', ''],
+    [DEFERRED, '&& !this.#options.proposer.isTransferring', ''],
     [DRIVER, 'this.beforeTransfer()', 'false'],
   ),
   'other-queue-woken': withRemoting('only the first queue with new messages wakes its pulls', [

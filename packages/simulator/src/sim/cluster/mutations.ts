@@ -135,7 +135,7 @@ export const mutationSeeds: Readonly<Record<Mutation, number>> = {
   'gap-not-repaired': 5,
   'index-not-rewritten': 5,
   'decommissioned-too-soon': 2,
-  'deferred-commit-confirmed': 0,
+  'deferred-commit-confirmed': 4,
   'deferred-commits-late': 0,
   'deferred-commits-not-transferred': 0,
   'other-queue-woken': 0,
