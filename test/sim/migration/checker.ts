@@ -14,6 +14,8 @@ export class Checker {
   readonly #site: Site;
   /** The old brokers that an operator has declared lost. No command waits to give them their permissions back. */
   readonly #givenUp = new Set<string>();
+  /** By topic: when its last pause ends, or was ended early by a command. The routes follow within `NOTICE_MS`. */
+  readonly #pauseEndsAtMs = new Map<string, number>();
   /** By topic and NameServer: since when it has had no writable queue, at all and without an excuse. */
   readonly #lacking = new Map<string, { sinceMs: number; unexcusedSinceMs: number | null }>();
 
@@ -73,8 +75,11 @@ export class Checker {
       ];
       if (writers.length === 0 && pauseLeftMs <= 0)
         world.report('writable', `no broker takes the sends of ${topic}`);
+      const endedAtMs = Math.min(this.#pauseEndsAtMs.get(topic) ?? -Infinity, world.nowMs);
+      const endsAtMs = isPause ? world.nowMs + pauseLeftMs : endedAtMs;
+      this.#pauseEndsAtMs.set(topic, endsAtMs);
       for (const nameserver of nameservers)
-        this.#checkRoute(topic, nameserver, writers, pauseLeftMs);
+        this.#checkRoute(topic, nameserver, writers, endsAtMs - world.nowMs);
 
       // Only the rollback of an ordered topic hides the old queues, and only a command ends that.
       const mayHide =

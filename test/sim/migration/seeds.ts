@@ -51,7 +51,7 @@ export const MUTATIONS: Readonly<Record<string, Mutation>> = {
     'return null;',
   ),
   'invariant: a NameServer may be left out': mutation(
-    'writable',
+    'way back',
     `${LIVE}/plan.ts`,
     'if (responds) found.push(',
     'if (responds) void (',
