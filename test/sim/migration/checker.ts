@@ -100,7 +100,7 @@ export class Checker {
         fresh.migration !== null &&
         !isShown &&
         unread !== undefined &&
-        fresh.writtenAtMs > this.leftAtMs
+        fresh.lastWrittenAtMs(topic) > this.leftAtMs
       )
         world.report('readable', `RaftMQ hides messages for ${unread.group}`);
     }

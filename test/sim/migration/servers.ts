@@ -179,6 +179,11 @@ export abstract class Broker implements Server {
     return this.#queues.get(topic)?.[queueId] ?? [];
   }
 
+  lastWrittenAtMs(topic: string): number {
+    const queues = this.#queues.get(topic) ?? [];
+    return Math.max(...queues.flatMap((queue) => queue.at(-1)?.atMs ?? []));
+  }
+
   get delayedCount(): number {
     return this.delivered.reduce(
       (total, offset, id) => total + this.queue(LEVELS_TOPIC, id).length - offset,

@@ -104,7 +104,10 @@ export class LeaderAudit {
   #auditPulls(): void {
     const { messaging, tables } = this.#parts;
     for (const [poll, audits] of this.#pulls) {
-      const { topic, group, queueId, place, nextOffset } = poll as Poll & { nextOffset: number };
+      const { topic, group, queueId, place } = poll;
+      // Pulls share a wait queue if they have the same offset and filter, so one scan counts for all.
+      const alike = [...(place?.waitQueue.polls ?? [])] as (Poll & { nextOffset: number })[];
+      const nextOffset = Math.max(...alike.map((one) => one.nextOffset));
       if (place === null) this.#pulls.delete(poll);
       else if (
         place.waitQueue.heapIndex >= 0 ||
