@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import { requestCode, responseCode } from '@raftmq/protocol';
 import { encodeFrame, frameFlag, signedRequest } from '@raftmq/rpc';
-import { pullFields, sendFields, type Fields } from '../../harness/remoting-client.js';
+import { pullFields, type Fields } from '../../harness/remoting-client.js';
 import { inParallel } from '../../large-cluster.js';
 import {
   consumerRow,
@@ -72,17 +72,19 @@ const movedPulls = (via: 'leader' | 'follower'): Row =>
             (await at.metric('raftmq_poll_waiting')) === MOVED.groups * MOVED.pollsPerGroup,
         );
       await openGroups(context, MOVED.groups);
+      const clients = times(GROUPS, () => context.connect(node));
       const waiting: Promise<{ readonly code: number }>[] = [];
       for (let group = 0; group < MOVED.groups; group++) {
-        const client = context.connect(node);
+        const client = clients[group % clients.length]!;
         const fields = { ...pollFields(name, group), suspendTimeoutMillis: 20_000 };
-        waiting.push(...times(MOVED.pollsPerGroup, () => client.call('PULL_MESSAGE', fields)));
+        const pull = () => client.call('PULL_MESSAGE', fields).catch(() => ({ code: NaN }));
+        waiting.push(...times(MOVED.pollsPerGroup, pull));
         await received(context, client);
       }
       await allWaitAt(leader);
       return async () => {
         await allWaitAt(await changeLeader(cluster));
-        await context.remoting.ok('SEND_MESSAGE', sendFields(name), Buffer.from('x'));
+        await fill(context, 1, 1);
         for (const { code } of await Promise.all(waiting))
           if (code !== responseCode.SUCCESS) throw new Error(`a pull ended with code ${code}`);
       };
