@@ -1,7 +1,8 @@
 /* Which producers are connected to the old brokers, what they send, and whether RaftMQ has seen them. */
 import { isMqError, tryParseHostPort } from '@raftmq/base';
-import { responseCode, storedBornHost, storedProperty } from '@raftmq/protocol';
+import { storedBornHost, storedProperty } from '@raftmq/protocol';
 import { decodeResponse } from '../responses.js';
+import { runtimeFigures } from '../unfinished.js';
 import { type Clusters, type Survey } from './clusters.js';
 import { type Finding, type QueueRange } from './steps/topic.js';
 
@@ -11,6 +12,8 @@ const READ_MAX = 32;
 const INTERNAL_GROUP = /^(CLIENT_INNER_PRODUCER$|_INNER_TRACE_PRODUCER)/;
 /** A message with one of these has waited at the broker, so its arrival in a queue is no send. */
 const WAITED_PROPERTIES = ['REAL_TOPIC', 'TIMER_OUT_MS'];
+/** The releases before 4.9.4, which `plan` refuses. They never respond to the request. */
+const WITHOUT_PRODUCER_LIST = /^(3\.|4\.[0-8]\.|4\.9\.[0-3]\b)/;
 
 interface Producer {
   readonly clientId: string;
@@ -104,14 +107,12 @@ export class Producers {
     return messages;
   }
 
-  /** Releases before 4.9.4, which `plan` refuses, do not list their producers. */
   #all(): Promise<Producer[]> {
     const lists = async (): Promise<Producer[]> => {
       const producers: Producer[] = [];
       for (const { broker } of this.#survey.old) {
-        const accepted = [responseCode.REQUEST_CODE_NOT_SUPPORTED];
-        const response = await broker.call('GET_ALL_PRODUCER_INFO', {}, { accepted });
-        if (response.code !== responseCode.SUCCESS) continue;
+        if (WITHOUT_PRODUCER_LIST.test((await runtimeFigures(broker)).version)) continue;
+        const response = await broker.call('GET_ALL_PRODUCER_INFO', {});
         const { data = {} } = decodeResponse(broker.name, 'GET_ALL_PRODUCER_INFO', response);
         for (const [group, clients] of Object.entries(data))
           for (const { clientId, remoteIP } of INTERNAL_GROUP.test(group) ? [] : clients)
