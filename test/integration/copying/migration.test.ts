@@ -116,7 +116,7 @@ async function withFakeSource(
   const server: RpcServer = new RpcServer({
     ...{ host: '127.0.0.1', port: 0, tls: null, logger: silentLogger },
     async remoting(request) {
-      if (request.fields['topic'] === 'RMQ_SYS_TRANS_HALF_TOPIC')
+      if (['RMQ_SYS_TRANS_HALF_TOPIC', 'SCHEDULE_TOPIC_XXXX'].includes(request.fields['topic']!))
         return fieldsResponse({ offset: 0 });
       if (request.code !== requestCode.GET_BROKER_CLUSTER_INFO)
         return respond(request, () =>

@@ -101,7 +101,7 @@ const SECTIONS: Readonly<Record<string, readonly Entry[]>> = {
     {
       name: 'init secure',
       summary: 'Enforce TLS and access control after a migration',
-      example: 'raftmq init secure',
+      example: 'raftmq init secure --keep plaintext',
       load: async () => (await import('./init-secure.js')).initSecureCommand,
     },
     {
