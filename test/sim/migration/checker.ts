@@ -120,8 +120,10 @@ export class Checker {
       !nameserver.isUp ||
       pauseLeftMs > -NOTICE_MS ||
       [...route.values()].some((bits) => (bits & WRITABLE) !== 0)
-    )
-      return void this.#lacking.delete(key);
+    ) {
+      this.#lacking.delete(key);
+      return;
+    }
     const lacking = this.#lacking.get(key) ?? { sinceMs: nowMs, unexcusedSinceMs: null };
     this.#lacking.set(key, lacking);
 
@@ -138,8 +140,10 @@ export class Checker {
     // The route of an ordered topic is set at the NameServers before the old brokers are told.
     const isOrdered = (fresh.records.get(topic)?.order ?? 'none') !== 'none';
     const awaitsNew = route.size > 0 && writers.includes(fresh) && !running.includes(fresh);
-    if (running.length === 0 || awaitsOld || awaitsNew)
-      return void (lacking.unexcusedSinceMs = null);
+    if (running.length === 0 || awaitsOld || awaitsNew) {
+      lacking.unexcusedSinceMs = null;
+      return;
+    }
     lacking.unexcusedSinceMs ??= nowMs;
 
     // If the command stops in between, RaftMQ repairs that route when the lease has expired.

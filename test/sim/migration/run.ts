@@ -255,7 +255,10 @@ class Operators {
       if (--writesLeft !== 0) return;
       const fault = random.integer(0, 3);
       if (fault < 2) return kill();
-      if (fault === 2) return void this.#sleep(0).then(() => this.#crashServer());
+      if (fault === 2) {
+        void this.#sleep(0).then(() => this.#crashServer());
+        return;
+      }
       process.pausedUntilMs = world.nowMs + random.integer(5_000, 40_000);
       this.#checker.interruptedAtMs = world.nowMs;
       this.#count('frozen command');

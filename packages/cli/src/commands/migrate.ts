@@ -23,14 +23,21 @@ import {
   oldSecurityOf,
   securityOf,
 } from '../connection.js';
-import { Clusters, RISKS } from '../migrate/live/clusters.js';
-import { join, type MoveRequest, rollBack, switchTopics } from '../migrate/live/commands.js';
-import { finish } from '../migrate/live/finish.js';
+import { RISKS } from '../migrate/live/clusters.js';
+import { type MoveRequest } from '../migrate/live/commands.js';
 import { type DrainOptions } from '../migrate/live/holdings.js';
-import { Run, someOf } from '../migrate/live/operator.js';
+import {
+  Clusters,
+  finish,
+  join,
+  restore,
+  rollBack,
+  Run,
+  status,
+  switchTopics,
+} from '../migrate/live/index.js';
+import { someOf } from '../migrate/live/operator.js';
 import { plan } from '../migrate/live/plan.js';
-import { restore } from '../migrate/live/restore.js';
-import { status } from '../migrate/live/status.js';
 import { staleRouteMs } from '../migrate/live/steps/timing.js';
 import { counted } from '../output.js';
 import { DRAINED_OPTION, drainedStores } from './migrate-copy.js';

@@ -1,4 +1,4 @@
-/* The steps, for the simulation in test/sim/migration. */
+/* The steps, for the commands and for the simulation in test/sim/migration. */
 export { Clusters } from './clusters.js';
 export { join, rollBack, switchTopics } from './commands.js';
 export { finish } from './finish.js';

@@ -134,7 +134,7 @@ export class Move {
       const refusal = await (goal.order === 'none'
         ? change()
         : (this.#lastOrderedChange = this.#lastOrderedChange.then(change, change)));
-      return refusal === null ? [] : [refusal as string];
+      return refusal === null ? [] : [refusal];
     }
   }
 
