@@ -1,6 +1,12 @@
 import { MqError } from '@raftmq/base';
 import { type AdminClient } from '@raftmq/client';
-import { parseDelayLevels, responseCode, retryTopic, storedTag } from '@raftmq/protocol';
+import {
+  DEFAULT_DELAY_LEVELS,
+  parseDelayLevels,
+  responseCode,
+  retryTopic,
+  storedTag,
+} from '@raftmq/protocol';
 import { requireAll } from '../verify/verifier.js';
 import { leftBehind, queuesOf, type Catalog, type IsWanted } from './catalog.js';
 import { type RemotingBroker, type Queue } from './remoting-broker.js';
@@ -140,7 +146,8 @@ export async function levelQueues(
   figures: RuntimeFigures,
 ): Promise<{ queueId: number; fromOffset: number; maxOffset: number }[]> {
   const known = Math.max(
-    parseDelayLevels((await broker.config()).get('messageDelayLevel') ?? '').length,
+    parseDelayLevels((await broker.config()).get('messageDelayLevel') ?? DEFAULT_DELAY_LEVELS)
+      .length,
     queuesOf(allTopics.get(LEVELS_TOPIC)),
     ...figures.names.map((name) =>
       Number(/^scheduleMessageOffset_(\d{1,4})$/.exec(name)?.[1] ?? 0),
