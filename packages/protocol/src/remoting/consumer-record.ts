@@ -1,22 +1,29 @@
 /* What a remoting consumer needs in a message, and a stored record may lack. */
 
+import { type Allocator, heapAllocator, readUInt16, writeInt16, writeInt32 } from '@raftmq/base';
 import { encodeOffsetMessageId } from '../stored/offset-message-id.js';
 import { parseStoredHost } from '../stored/stored-host.js';
-import { propertyName, NAME_END, VALUE_END } from '../stored/properties.js';
 import {
+  propertyName,
+  NAME_END,
+  PROPERTIES_SIZE_BYTES_MAX,
+  VALUE_END,
+} from '../stored/properties.js';
+import {
+  hasStoredRegion,
   storedMessageId,
   storedProperty,
   storedStoreHost,
   storedPhysicalOffset,
   propertiesLengthAt,
 } from '../stored/stored-fields.js';
-import { sealStoredMessage } from '../stored/record-checksum.js';
-import { recordOfDelivery } from '../stored/stored-copy.js';
+import { unsealStoredMessage } from '../stored/record-checksum.js';
 import { GENERATED_ID_PREFIX, REGION } from './send.js';
 
 const GENERATED_START = Buffer.from(propertyName.UNIQ_KEY + NAME_END + GENERATED_ID_PREFIX);
 const REGION_PROPERTY = propertyName.REGION + NAME_END + REGION + VALUE_END;
-const REGION_END = Buffer.from(REGION_PROPERTY);
+const REGION_BYTES = Buffer.from(REGION_PROPERTY);
+const NOTHING = Buffer.alloc(0);
 
 /**
  * The ID that a remoting consumer sees. A producer that sets no ID learns only the offset message
@@ -31,22 +38,57 @@ export function shownMessageId(record: Buffer): string | null {
 }
 
 /**
- * A record with its {@link shownMessageId} and a region, without which the Java client drops the
- * trace of a consumption.
- * @returns `record` itself if it has both, or has no space for them
+ * The records with their {@link shownMessageId} and a region, without which the Java client drops
+ * the trace of a consumption. A record that has no space for them stays as it is.
+ *
+ * @param target is asked once, for the memory of the result
+ * @returns all records in one Buffer; null if none of them changes
  */
+export function consumerRecords(records: readonly Buffer[], target: Allocator): Buffer | null {
+  const first = records.findIndex((record) => additionTo(record) !== NOTHING);
+  if (first < 0) return null;
+  const additions = records.map((record, i) => (i < first ? NOTHING : additionTo(record)));
+  const joined = target.allocate(
+    records.reduce((total, { length }, i) => total + length + additions[i]!.length, 0),
+  );
+  for (let i = 0, at = 0; i < records.length; i++) {
+    const record = records[i]!;
+    const added = additions[i]!;
+    const sizeBytes = record.length + added.length;
+    joined.set(record, at);
+    if (added !== NOTHING) {
+      const lengthAt = propertiesLengthAt(record);
+      joined.set(added, at + record.length);
+      writeInt32(joined, sizeBytes, at);
+      writeInt16(joined, sizeBytes - lengthAt - 2, at + lengthAt);
+      unsealStoredMessage(joined, at);
+    }
+    at += sizeBytes;
+  }
+  return joined;
+}
+
+/** Like {@link consumerRecords}, for one record. @returns `record` itself if it does not change */
 export function consumerRecord(record: Buffer): Buffer {
+  return consumerRecords([record], heapAllocator) ?? record;
+}
+
+/** The bytes to append to the properties of a record. */
+function additionTo(record: Buffer): Buffer {
   const hasRegion =
-    hasAt(record, record.length - REGION_END.length, REGION_END) ||
-    storedProperty(record, propertyName.REGION) !== null;
-  let added = hasRegion ? '' : REGION_PROPERTY;
+    hasAt(record, record.length - REGION_BYTES.length, REGION_BYTES) || hasStoredRegion(record);
+  let added = hasRegion ? NOTHING : REGION_BYTES;
   // Of two properties with one name, clients take the last.
-  if (hasGeneratedId(record))
-    added += propertyName.UNIQ_KEY + NAME_END + shownMessageId(record) + VALUE_END;
-  const copy = added === '' ? null : recordOfDelivery(record, added);
-  if (copy === null) return record;
-  sealStoredMessage(copy, 0);
-  return copy;
+  if (hasGeneratedId(record)) {
+    const id = propertyName.UNIQ_KEY + NAME_END + shownMessageId(record) + VALUE_END;
+    added = Buffer.concat([added, Buffer.from(id)]);
+  }
+  if (added === NOTHING) return NOTHING;
+  // A record that Apache RocketMQ wrote may lack the final separator.
+  if (record[record.length - 1] !== VALUE_END.charCodeAt(0))
+    added = Buffer.concat([Buffer.from(VALUE_END), added]);
+  const sizeBytes = readUInt16(record, propertiesLengthAt(record)) + added.length;
+  return sizeBytes > PROPERTIES_SIZE_BYTES_MAX ? NOTHING : added;
 }
 
 /** The ID is the first property of a record that got one from the broker. */

@@ -30,6 +30,12 @@ export function sealStoredMessage(frame: Buffer, at: number): void {
   if (upper === 0 || isChecksum(upper)) writeInt32(frame, checksumOf(frame, at, fieldAt), fieldAt);
 }
 
+/** Removes the checksum from a changed copy at `frame[at]` that will not be stored. */
+export function unsealStoredMessage(frame: Buffer, at: number): void {
+  const fieldAt = checksumAt(frame, at);
+  if (isChecksum(readInt32(frame, fieldAt))) writeInt32(frame, 0, fieldAt);
+}
+
 /** Whether the upper four bytes of a prepared transaction offset are a record checksum. */
 export function isChecksum(upper: number): boolean {
   return (upper & ~CRC_MASK) === MARK;

@@ -161,23 +161,32 @@ export function storedExpiryMs(record: Buffer): number {
   return ttlMs === null ? Infinity : storedStoreTimestampMs(record) + ttlMs;
 }
 
-/** The Horspool skip table for the name of the TTL property; 0 for its last byte. */
-const ttlSkips = new Uint8Array(256).fill(ttlName.length);
-ttlName.forEach((byte, i) => (ttlSkips[byte] = ttlName.length - 1 - i));
+/** Whether the record has the property `MSG_REGION`. */
+export function hasStoredRegion(record: Buffer): boolean {
+  return mayHaveRegion(record) && storedProperty(record, propertyName.REGION) !== null;
+}
+
+const mayHaveTtl = propertyPreCheck(TTL_PROPERTY);
+const mayHaveRegion = propertyPreCheck(propertyName.REGION);
 
 /**
- * A fast pre-check, because it runs for every delivery and few messages have a TTL. Reads about
- * every tenth byte of the properties (Horspool, 1980).
+ * A fast test for a property that is looked up in every delivery, and is often absent. It reads
+ * about every tenth byte of the properties (Horspool, 1980), and may also accept another name.
  */
-function mayHaveTtl(record: Buffer): boolean {
-  const from = propertiesLengthAt(record) + 2;
-  const end = from + readUInt16(record, from - 2);
-  for (let at = from + ttlName.length - 1; at < end;) {
-    const skip = ttlSkips[record[at]!]!;
-    if (skip === 0 && record[at + 1] === 1) return true;
-    at += skip || 1;
-  }
-  return false;
+function propertyPreCheck(name: string): (record: Buffer) => boolean {
+  const bytes = Buffer.from(name);
+  const skips = new Uint8Array(256).fill(bytes.length);
+  bytes.forEach((byte, i) => (skips[byte] = bytes.length - 1 - i));
+  return (record) => {
+    const from = propertiesLengthAt(record) + 2;
+    const end = from + readUInt16(record, from - 2);
+    for (let at = from + bytes.length - 1; at < end;) {
+      const skip = skips[record[at]!]!;
+      if (skip === 0 && record[at + 1] === 1) return true;
+      at += skip || 1;
+    }
+    return false;
+  };
 }
 
 /** The client's message id, null when the record has none. */
