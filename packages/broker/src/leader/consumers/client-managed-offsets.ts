@@ -326,6 +326,7 @@ export class ClientManagedOffsets {
     leadership.requireLeader();
     groupOffsets.queueRow(queue.topic, queue.queueId);
     const entry = cursors.open(queue.group, queue.topic);
+    entry.mayBroadcast ||= isBroadcasting(kind);
     const byName = entry.queues.get(queue.queueId);
     if (clientId !== '' && byName?.has(connectionId)) this.#rename(byName, connectionId, client);
     const cursor = byName?.get(clientId || connectionId) ?? new Cursor(kind);

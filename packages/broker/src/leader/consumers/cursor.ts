@@ -1,5 +1,5 @@
 import { BoundedMap, type ShareUser } from '@raftmq/base';
-import { type ClientKind } from './client-kind.js';
+import { isBroadcasting, type ClientKind } from './client-kind.js';
 
 /** For each group and topic. A consumer that is evicted gets messages again after a failover. */
 const VERIFIED_CONSUMERS_MAX = 1_000;
@@ -90,6 +90,8 @@ export class TopicCursors {
   readonly verified = new BoundedMap<string, Map<number, number>>(VERIFIED_CONSUMERS_MAX);
   /** The topic was deleted while the group read it, so the group reads all of its successor. */
   startsAtFirst = false;
+  /** False if no cursor is that of a broadcasting consumer. */
+  mayBroadcast = false;
   /** Some stale consumers have no cursor: they were refused, or did not fit into the record. */
   hasOmittedConsumers = false;
   /** Until this monotonic time, a consumer that got no cursor may hold an offset. */
@@ -119,6 +121,7 @@ export class TopicCursors {
   insert(queueId: number, name: string, cursor: Cursor): void {
     const cursors = this.queues.get(queueId) ?? new Map<string, Cursor>();
     this.#queues.set(queueId, cursors.set(name, cursor));
+    this.mayBroadcast ||= isBroadcasting(cursor.kind);
   }
 
   /** The number of cursors. */

@@ -100,10 +100,14 @@ export class PullCursors {
     yield* this.#loadAll();
     let cost = 0;
     for (const entry of consumerTable.allCursors()) {
-      for (cost += 1 + entry.size; cost >= COST_PER_STEP; cost -= COST_PER_STEP) yield;
       const { group, topic } = entry;
-      const isSubscribed = consumerTable.groups.get(group)?.filterCounts.has(topic) === true;
       const hasOffsets = tables.groups.get(group)?.deliveries.has(topic) === true;
+      // Every replica asks once per second, so the cursors of ordinary groups are not visited.
+      const commits = hasOffsets && !entry.mayBroadcast;
+      for (cost += commits ? 1 : 1 + entry.size; cost >= COST_PER_STEP; cost -= COST_PER_STEP)
+        yield;
+      if (commits) continue;
+      const isSubscribed = consumerTable.groups.get(group)?.filterCounts.has(topic) === true;
       if (!hasOffsets && clock.monotonicMs() < entry.awaitedUntilMs) {
         for (const queueId of tables.topics.get(topic)?.queues.keys() ?? [])
           yield { group, topic, queueId, offset: 0 };
