@@ -19,8 +19,8 @@ export function isPoll({ code }: Frame): boolean {
 }
 
 /** Whether a request has to be served with {@link serveWatchedPoll}. */
-export function isWatchedPoll({ code }: Frame, caller: Caller): boolean {
-  return POLL_CODES.has(code) && caller.isChecked;
+export function isWatchedPoll(request: Frame, caller: Caller): boolean {
+  return isPoll(request) && caller.isChecked;
 }
 
 /**
