@@ -146,8 +146,7 @@ export async function levelQueues(
   figures: RuntimeFigures,
 ): Promise<{ queueId: number; fromOffset: number; maxOffset: number }[]> {
   const known = Math.max(
-    parseDelayLevels((await broker.config()).get('messageDelayLevel') ?? DEFAULT_DELAY_LEVELS)
-      .length,
+    delayLevelsMs(await broker.config()).length,
     queuesOf(allTopics.get(LEVELS_TOPIC)),
     ...figures.names.map((name) =>
       Number(/^scheduleMessageOffset_(\d{1,4})$/.exec(name)?.[1] ?? 0),
@@ -248,4 +247,9 @@ async function backlogOf(broker: RemotingBroker, group: string, queue: Queue): P
 
 async function countFrom(broker: RemotingBroker, queue: Queue, offset: number): Promise<number> {
   return Math.max(0, (await broker.offset('GET_MAX_OFFSET', queue)) - offset);
+}
+
+/** The delay of each level at a broker with these settings. */
+export function delayLevelsMs(config: ReadonlyMap<string, string>): readonly number[] {
+  return parseDelayLevels(config.get('messageDelayLevel') ?? DEFAULT_DELAY_LEVELS);
 }

@@ -87,7 +87,8 @@ export function join(run: Run): Promise<{ survey: Survey; topics: readonly strin
 export function switchTopics(run: Run, request: MoveRequest): Promise<MoveResult> {
   const propose = async (): Promise<MoveProposal> => {
     const survey = await run.clusters.survey();
-    const topics = chosenTopics(survey, request, oldTopics(survey));
+    for (const topic of request.topics ?? []) requireOldTopic(survey, topic);
+    const topics = request.topics ?? oldTopics(survey);
     // A step that has begun must go on, because it may have paused clients.
     const starting = topics.filter((topic) =>
       isSettled(survey.topics.get(topic)?.phase ?? 'switched'),
@@ -126,7 +127,7 @@ export function rollBack(
     for (const topic of topics.filter((one) => !possible.includes(one))) {
       if (switched.includes(topic) && survey.isWanted(topic, 'topic'))
         throw refusal(lacking(topic));
-      chosenTopics(survey, { ...request, topics: [topic] }, []);
+      requireOldTopic(survey, topic);
       throw refusal(`topic ${topic} has not been switched`);
     }
     const phaseOf = (topic: string): MigrationPhase =>
@@ -234,21 +235,15 @@ function firstRecord(view: TopicView, phase: MigrationPhase): TopicMigration {
   };
 }
 
-function chosenTopics(
-  survey: Survey,
-  { topics }: MoveRequest,
-  all: readonly string[],
-): readonly string[] {
-  for (const topic of topics ?? [])
-    if (!survey.isWanted(topic, 'topic'))
-      throw refusal(
-        `topic ${topic} is excepted; run "raftmq migrate join --from ADDRESSES" without it`,
-      );
-    else if (!oldTopics(survey).includes(topic)) {
-      requireAvailable(survey);
-      throw new MqError('TOPIC_NOT_FOUND', `the old brokers have no topic ${topic}`);
-    }
-  return topics ?? all;
+/** @throws MqError unless the old brokers have the topic, and it takes part in the migration */
+function requireOldTopic(survey: Survey, topic: string): void {
+  if (!survey.isWanted(topic, 'topic'))
+    throw refusal(
+      `topic ${topic} is excepted; run "raftmq migrate join --from ADDRESSES" without it`,
+    );
+  if (oldTopics(survey).includes(topic)) return;
+  requireAvailable(survey);
+  throw new MqError('TOPIC_NOT_FOUND', `the old brokers have no topic ${topic}`);
 }
 
 async function refuseObstacles(

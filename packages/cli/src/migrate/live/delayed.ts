@@ -1,8 +1,8 @@
 /* The delayed messages and retries that wait at an old broker, by the topic that they are for. */
-import { decodeStoredMessage, parseDelayLevels, type StoredMessage } from '@raftmq/protocol';
+import { decodeStoredMessage, type StoredMessage } from '@raftmq/protocol';
 import { queuesOf } from '../catalog.js';
 import { type Queue, type RemotingBroker } from '../remoting-broker.js';
-import { levelQueues, LEVELS_TOPIC, runtimeFigures, TIMERS } from '../unfinished.js';
+import { delayLevelsMs, levelQueues, LEVELS_TOPIC, runtimeFigures, TIMERS } from '../unfinished.js';
 import { type OldBroker } from './clusters.js';
 
 /** Stands for the topics of the messages that were counted, but not read. */
@@ -24,7 +24,7 @@ export async function delayedAt({
   config,
 }: OldBroker): Promise<Map<string, Delayed>> {
   const figures = await runtimeFigures(broker);
-  const levelsMs = parseDelayLevels(config.get('messageDelayLevel') ?? '');
+  const levelsMs = delayLevelsMs(config);
   const byTopic = new Map<string, Delayed>();
   const add = (topic: string, more: number, dueAtMs: number): void => {
     const { count = 0, lastDueAtMs = 0 } = byTopic.get(topic) ?? {};
