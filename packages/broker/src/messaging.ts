@@ -115,6 +115,7 @@ export interface PullRequest extends GroupQueue {
   readonly signal: CancelSignal;
   /** Message groups that moved into the queue wait until their earlier messages are consumed. */
   readonly isOrdered?: true;
+  readonly isBroadcasting?: boolean;
   /** What a follower has already read for this pull. If the leader agrees, it reads nothing. */
   readonly followerRead?: FollowerRead | undefined;
   /** Set if the caller shares its group's queues, and so must not skip other members' messages. */

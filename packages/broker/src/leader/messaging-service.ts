@@ -7,6 +7,7 @@
  * - timers/: delayed messages
  * - transactions/: half messages and the transaction check
  * - dead-letters/: the dead-letter queue
+ * - lanes/: canary lanes, which share the messages of a consumer group
  * - consumers/: the table of consumer groups, members and queues
  * - offsets/: consumer offsets
  * - subscriptions/: consumer groups whose members subscribe differently
@@ -51,6 +52,9 @@ import { QueueSnapshots } from './copies/queue-snapshots.js';
 import { RecordAppender } from './copies/record-appender.js';
 import { RecordReader } from './copies/record-reader.js';
 import { DeadLetterResend } from './dead-letters/resend.js';
+import { EarlyRetries } from './dead-letters/early-retries.js';
+import { Skips } from './dead-letters/skips.js';
+import { Lanes } from './lanes/lanes.js';
 import { FailedCopies } from './dead-letters/failed-copies.js';
 import { DeadLetters } from './dead-letters/dead-letters.js';
 import { GroupOffsets } from './offsets/group-offsets.js';
@@ -170,6 +174,9 @@ export class MessagingService implements StateListener {
   readonly failedCopies: FailedCopies;
   /** Lists and resends dead letters for operators. */
   readonly deadLetterResend: DeadLetterResend;
+  readonly skips: Skips;
+  readonly earlyRetries: EarlyRetries;
+  readonly lanes: Lanes;
   /** Reads and appends messages exactly as they are stored. */
   readonly records: {
     readonly snapshots: QueueSnapshots;
@@ -259,14 +266,17 @@ export class MessagingService implements StateListener {
     const deadLetters = new DeadLetters({ ...shared, ...limited, copies, consumeQueues: queues });
     const groupOffsets = new GroupOffsets({ ...shared, cursors });
     this.groupOffsets = groupOffsets;
-    const overlaps = (this.overlaps = new Overlaps({
+    const copying = {
       ...moving,
       ...limited,
       copies,
       groupOffsets,
       watch: subscriptions,
       isDiskFull: options.isDiskFull ?? (() => false),
-      endPolls: (group) => polls.timeOutGroup(group),
+      endPolls: (group: string) => polls.timeOutGroup(group),
+    };
+    const overlaps = (this.overlaps = new Overlaps({
+      ...copying,
       rebalance: (group) => division.notifyChange(group),
     }));
     this.recentSends = state.recentSends;
@@ -325,11 +335,10 @@ export class MessagingService implements StateListener {
       agePolicy: options.agePolicy ?? (() => topicAgePolicy(clock)),
       purged: (topic) => cursors.topicPurged(topic),
     });
-    this.deadLetterResend = new DeadLetterResend({
-      ...shared,
-      copies,
-      endPolls: (group) => polls.timeOutGroup(group),
-    });
+    this.deadLetterResend = new DeadLetterResend({ ...copying, log });
+    this.skips = new Skips(copying);
+    this.earlyRetries = new EarlyRetries({ ...copying, timers });
+    const lanes = (this.lanes = new Lanes({ ...copying, retries: this.earlyRetries }));
     const renewals = new LeaseRenewer(shared);
     const attempts = new ReceiveDeduplicator(shared);
     this.#receiver = new Receiver({
@@ -337,6 +346,7 @@ export class MessagingService implements StateListener {
       ...limited,
       division,
       overlaps,
+      lanes,
       consumeQueues: queues,
       deadLetters,
       secret,
@@ -354,7 +364,7 @@ export class MessagingService implements StateListener {
       applies: () => options.proposer.hasProposals === true,
       atTurnEnd: options.atTurnEnd ?? setImmediate,
     });
-    const pulling = { ...shared, polls, overlaps, readBudget };
+    const pulling = { ...shared, polls, overlaps, lanes, readBudget };
     this.consumers = new ConsumerCalls({
       ...shared,
       names,
@@ -400,6 +410,7 @@ export class MessagingService implements StateListener {
       this.transactions,
       secret,
       overlaps,
+      lanes,
       this.fences,
       this.moves,
       cursors,

@@ -83,6 +83,7 @@ export const FINDING_PARAMETERS = {
   'scrub-overdue': ['age'],
   'transactions-parked': ['count'],
   'subscriptions-differ': ['group'],
+  'lane-problem': ['group', 'cause'],
   'client-refused': ['user', 'host', 'reason', 'resource', 'action', 'remedy'],
   'client-would-be-refused': ['user', 'host', 'reason', 'resource', 'action', 'remedy'],
   'quota-exceeded': ['user', 'host', 'reason', 'resource', 'action', 'remedy'],

@@ -1,12 +1,12 @@
 import { MqError } from '@raftmq/base';
-import { checkTopicName, TRACE_TOPIC } from './names.js';
+import { checkGroupName, checkTopicName, TRACE_TOPIC } from './names.js';
 
 const NAME_LENGTH_MAX = 128;
 const LIMIT_MAX = 2 ** 48;
 
 /** What a quota can apply to. */
-export const QUOTA_KINDS = ['user', 'namespace', 'topic'] as const;
-/** What a quota applies to: a user, a namespace or a topic. */
+export const QUOTA_KINDS = ['user', 'namespace', 'topic', 'group'] as const;
+/** What a quota applies to: a user, a namespace, a topic or a consumer group. */
 export type QuotaKind = (typeof QUOTA_KINDS)[number];
 
 /** The limits of a quota. Metadata records store the position in this list, so only append. */
@@ -21,11 +21,12 @@ export const QUOTA_LIMITS = [
 ] as const;
 /**
  * One limit of a quota. Rates apply per broker group, `connections` per broker, and `topics` and
- * `groups` to the whole cluster. A quota for a topic has no `topics` and no `groups`.
+ * `groups` to the whole cluster. A quota for a topic has no `topics` and no `groups`, and one for
+ * a consumer group has only the consume rates.
  */
 export type QuotaLimit = (typeof QUOTA_LIMITS)[number];
 
-/** The name of the quota that applies separately to each user, namespace or topic. */
+/** The name of the quota that applies separately to each name of its kind. */
 export const DEFAULT_QUOTA = '*';
 
 /** The flag of `raftmq quota set` for each limit. */
@@ -46,6 +47,7 @@ export function checkQuotaName(kind: string, name: string): QuotaKind {
     throw new MqError('BAD_REQUEST', `the kind of a quota must be ${QUOTA_KINDS.join(', ')}`);
   if (name === DEFAULT_QUOTA) return known;
   if (known === 'topic' && name !== TRACE_TOPIC) checkTopicName(name);
+  if (known === 'group') checkGroupName(name);
   const pattern = known === 'namespace' ? /^[\w|-]+$/ : /^[^\p{C}/,*]+$/u;
   if (name.length > NAME_LENGTH_MAX || !pattern.test(name))
     throw new MqError(
@@ -64,6 +66,11 @@ export function checkQuotaLimit(kind: QuotaKind, name: string, max: number): Quo
     throw new MqError(
       'BAD_REQUEST',
       `the limit ${limit} applies to a user or a namespace, not to a topic`,
+    );
+  if (kind === 'group' && !limit.startsWith('consume'))
+    throw new MqError(
+      'BAD_REQUEST',
+      `the limit ${limit} does not apply to a consumer group; set a consume rate`,
     );
   const min = limit.endsWith('PerSecond') ? 1 : 0;
   if (max !== Infinity && !(Number.isInteger(max) && max >= min && max <= LIMIT_MAX))

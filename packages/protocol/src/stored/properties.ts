@@ -66,6 +66,7 @@ export const deadLetterReason = {
   ATTEMPTS_USED_UP: 'attempts used up',
   REJECTED: 'rejected by the consumer',
   SUBSCRIPTIONS_DIFFER: 'subscriptions differ',
+  SKIPPED: 'skipped by an operator',
 } as const;
 
 /**

@@ -53,6 +53,12 @@ export declare namespace adminProto {
     /** The rates and lag of this broker group in the last hour, as far as this replica has them. */ GetHistory: { kind: 'unary'; request: GetHistoryRequest; response: GetHistoryResponse };
     /** Moves a consumer group's offsets in a topic forward or backward. */ ResetOffset: { kind: 'unary'; request: ResetOffsetRequest; response: ResetOffsetResponse };
     /** Deletes a consumer group's offsets in a topic to which none of its members subscribes. */ DeleteOffsets: { kind: 'unary'; request: DeleteOffsetsRequest; response: DeleteOffsetsResponse };
+    /** The first unconsumed message in each queue of a consumer group. */ ListQueueHeads: { kind: 'unary'; request: ListQueueHeadsRequest; response: ListQueueHeadsResponse };
+    /** Turns the message that blocks an ordered queue into a dead letter. */ SkipMessage: { kind: 'unary'; request: SkipMessageRequest; response: SkipMessageResponse };
+    /** Makes the next waiting retries of a consumer group due, without using up an attempt. */ RetryNow: { kind: 'unary'; request: RetryNowRequest; response: RetryNowResponse };
+    /** Opens a lane, or changes its rule. */ PutLane: { kind: 'unary'; request: PutLaneRequest; response: AdminResult };
+    /** Begins to close a lane. ListLanes shows the progress. */ CloseLane: { kind: 'unary'; request: CloseLaneRequest; response: AdminResult };
+    /** The lanes, and their state at this broker group. */ ListLanes: { kind: 'unary'; request: ListLanesRequest; response: ListLanesResponse };
     /** The dead letters of a consumer group. */ ListDeadLetters: { kind: 'unary'; request: ListDeadLettersRequest; response: ListDeadLettersResponse };
     /** The number of dead letters of every consumer group that has any. */ CountDeadLetters: { kind: 'unary'; request: CountDeadLettersRequest; response: CountDeadLettersResponse };
     /** The dead letters of a consumer group that were not resent or discarded, counted by reason and topic. */ CountDeadLetterReasons: { kind: 'unary'; request: CountDeadLetterReasonsRequest; response: CountDeadLetterReasonsResponse };
@@ -195,6 +201,7 @@ export declare namespace adminProto {
     /** The number of in-flight messages: received, unacknowledged and still invisible. */ readonly held: number;
     /** Milliseconds since the oldest in-flight message was delivered. */ readonly heldMs: number;
   }
+  interface CloseLaneRequest { readonly name: string; }
   interface ClusterMigration {
     /** Counts the changes, from 1. A change must have the next number. */ readonly revision: number;
     /** The NameServers of the old cluster as host:port, at most 16. Every replica registers there. */ readonly nameservers: readonly string[];
@@ -525,6 +532,8 @@ export declare namespace adminProto {
     readonly lastHour: DeliveryOutcomes | null;
     /** The invalid filter of a remoting member that is trying to consume. Absent if there is none. */ readonly refusedFilter: RefusedFilter | null;
     /** Remoting members have locked its queues, and so consume in order whatever group.fifo is. */ readonly orderly: boolean;
+    /** The lane that this group is, or else its lane that is not closed. Absent if there is none. */ readonly lane: Lane | null;
+    /** A consume rate of a quota has made a member wait in the last 30 seconds. */ readonly rateLimited: boolean;
   }
   interface HistorySample {
     /** In Unix milliseconds; a multiple of 30,000. */ readonly timeMs: number;
@@ -556,6 +565,15 @@ export declare namespace adminProto {
     readonly topics: readonly ClientTopic[];
     /** "grpc" or "remoting"; empty if unknown. A remoting client has one entry per consumer or producer group. */ readonly protocol: string;
     /** The user that the client authenticated as; empty if there is none, or it is unknown. */ readonly user: string;
+  }
+  interface Lane {
+    readonly name: string;
+    readonly group: string;
+    readonly where: string;
+    readonly percent: number;
+    /** "opening" until the rule applies at this broker group, then "open", "closing" or "closed". */ readonly state: string;
+    /** While closing: the messages that are still to be examined. */ readonly remaining: number;
+    /** Why opening or closing waits; empty if it does not. */ readonly problem: string;
   }
   interface LeaderChange {
     readonly term: number;
@@ -631,6 +649,11 @@ export declare namespace adminProto {
   }
   interface ListGroupsRequest { readonly name: string; }
   interface ListGroupsResponse { readonly result: AdminResult | null; readonly groups: readonly GroupStats[]; }
+  interface ListLanesRequest { }
+  interface ListLanesResponse {
+    readonly result: AdminResult | null;
+    /** Those whose consumer group the caller may get. */ readonly lanes: readonly Lane[];
+  }
   interface ListLiteTopicsRequest {
     readonly topic: string;
     /** Only names that start with it. */ readonly prefix: string;
@@ -658,6 +681,11 @@ export declare namespace adminProto {
     /** Reads the messages before the start, newest first. */ readonly newestFirst: boolean;
     /** The messages to examine: 1 to 100,000; 0 = 10,000. A call also stops at maxTraceScanBytes. */ readonly scanMax: number;
     /** A SQL92 expression over the fields of a JSON body, such as "customer.id = 7". With it, a call also stops after one second, or after 1,000 skipped bodies. */ readonly body: string;
+  }
+  interface ListQueueHeadsRequest { readonly group: string; }
+  interface ListQueueHeadsResponse {
+    readonly result: AdminResult | null;
+    /** Of the ordered queues whose messages the caller may read. At most 256, the slowest first. */ readonly heads: readonly QueueHead[];
   }
   interface ListQuotasRequest { }
   interface ListQuotasResponse {
@@ -826,6 +854,13 @@ export declare namespace adminProto {
   }
   interface PurgeTopicResponse { readonly result: AdminResult | null; readonly messages: number; }
   interface PutGroupRequest { readonly group: Group | null; readonly createOnly: boolean; }
+  interface PutLaneRequest {
+    /** The consumer group of the canary. */ readonly name: string;
+    /** The consumer group whose messages it shares. */ readonly group: string;
+    /** An SQL92 expression that selects the lane's messages. Set this or percent. */ readonly where: string;
+    /** 1 to 100, by a hash of the first key, or else of the message ID. */ readonly percent: number;
+    /** Only checks the request. */ readonly dryRun: boolean;
+  }
   interface PutMigrationRequest {
     readonly cluster: ClusterMigration | null;
     /** At most 64. */ readonly topics: readonly TopicMigration[];
@@ -883,6 +918,14 @@ export declare namespace adminProto {
     readonly progress: GroupProgress | null;
     /** As in SubscriptionSummary. */ readonly lagMs: number;
     /** The client that got the first unacknowledged message; empty = none. */ readonly clientId: string;
+  }
+  interface QueueHead {
+    readonly topic: string;
+    readonly queueId: number;
+    readonly queueOffset: number;
+    readonly messageId: string;
+    /** How long it has been the first unconsumed message of its queue. */ readonly waitingMs: number;
+    /** Later messages in its queue. */ readonly behind: number;
   }
   interface QueueOffset { readonly queueId: number; readonly offset: number; }
   interface QueueStats {
@@ -1044,6 +1087,16 @@ export declare namespace adminProto {
     /** '' = all parked ones. */ readonly transactionId: string;
   }
   interface ResumeTransactionsResponse { readonly result: AdminResult | null; readonly count: number; }
+  interface RetryNowRequest {
+    readonly group: string;
+    /** Empty in the first call. Messages that fail after that call keep their wait. */ readonly cursor: string;
+    /** At most 256, which is also the default. */ readonly countMax: number;
+  }
+  interface RetryNowResponse {
+    readonly result: AdminResult | null;
+    /** The retries that this call has made due. It can be 0 although more follow. */ readonly count: number;
+    /** For the next call; empty at the end. */ readonly cursor: string;
+  }
   interface ScanProgress {
     /** The messages that this call examined, and those in the range that follow. */ readonly scanned: number;
     readonly remaining: number;
@@ -1088,6 +1141,18 @@ export declare namespace adminProto {
     /** PutSetting takes it. */ readonly live: boolean;
     /** A tuning setting, which may change or be removed in any release. */ readonly advanced: boolean;
     /** What the setting does, in English. */ readonly description: string;
+  }
+  interface SkipMessageRequest {
+    readonly group: string;
+    readonly topic: string;
+    readonly queueId: number;
+    readonly queueOffset: number;
+    readonly messageId: string;
+  }
+  interface SkipMessageResponse {
+    readonly result: AdminResult | null;
+    /** False if the group had already passed the offset, so that nothing has changed. */ readonly skipped: boolean;
+    /** As in ResetOffsetResponse. */ readonly unreachedClients: readonly string[];
   }
   /** An examined message whose body the filter could not test. */
   interface SkippedBody {

@@ -41,10 +41,12 @@ import { BROKER_OPERATIONS } from './brokers.js';
 import { CLIENT_OPERATIONS } from './clients.js';
 import { CONSUMER_GROUP_OPERATIONS } from './consumer-groups.js';
 import { DEAD_LETTER_OPERATIONS } from './dead-letters.js';
+import { LANE_OPERATIONS } from './lanes.js';
 import { MESSAGE_OPERATIONS } from './messages.js';
 import { MIGRATION_OPERATIONS } from './migration.js';
 import { QUOTA_OPERATIONS } from './quotas.js';
 import { RECORD_OPERATIONS } from './records.js';
+import { REMEDY_OPERATIONS } from './remedies.js';
 import { REPLICA_OPERATIONS } from './replicas.js';
 import { SCRUB_OPERATIONS } from './scrub.js';
 import { TOPIC_OPERATIONS } from './topics.js';
@@ -56,6 +58,8 @@ const SERVICE = 'raftmq.admin.v1.Admin';
 const OPERATIONS: AdminOperations = {
   ...TOPIC_OPERATIONS,
   ...CONSUMER_GROUP_OPERATIONS,
+  ...REMEDY_OPERATIONS,
+  ...LANE_OPERATIONS,
   ...DEAD_LETTER_OPERATIONS,
   ...CLIENT_OPERATIONS,
   ...MESSAGE_OPERATIONS,

@@ -2,6 +2,7 @@ import { onCluster } from '@raftmq/auth';
 import { MqError } from '@raftmq/base';
 import { checkQuotaLimit, checkQuotaName, QUOTA_KINDS, type QuotaKind } from '@raftmq/protocol';
 import { type adminProto } from '@raftmq/rpc';
+import { LANES_FORMAT_VERSION } from '../../state/commands/lanes.js';
 import { type Limits } from '../quota/quota-records.js';
 import { operations } from './operation.js';
 
@@ -19,8 +20,10 @@ export const QUOTA_OPERATIONS = operations({
         remove: remove.join(','),
       },
     }),
-    handle: async ({ quotas: { table }, quotaChanges }, request) => {
+    handle: async ({ quotas: { table }, quotaChanges, messaging }, request) => {
       const kind = checkQuotaName(request.kind, request.name);
+      if (kind === 'group')
+        messaging.format.require(LANES_FORMAT_VERSION, 'limit a consumer group');
       const changes = changesOf(kind, request);
       await quotaChanges.update(kind, request.name, (before) => {
         if (before !== undefined || table.size < QUOTAS_MAX) return { ...before, ...changes };

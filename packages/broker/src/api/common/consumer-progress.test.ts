@@ -23,6 +23,7 @@ beforeEach(async () => {
   source = {
     tables: state.tables,
     consumeQueues,
+    lanes: { shareOf: () => null },
     subscriptions: { filtersOf: () => filters.map(({ key }) => key), isUnsubscribed: () => false },
     backlog: new FilteredBacklog({ consumeQueues, log: node.log }),
   };

@@ -7,6 +7,8 @@ import { type Delivery } from '../../state/deliveries/rows.js';
 import { type Tables, type TopicRow } from '../../state/tables/tables.js';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { filterFor } from '../../state/lite/delivery-queues.js';
+import { withinShare } from '../../leader/lanes/lane-share.js';
+import { type Lanes } from '../../leader/lanes/lanes.js';
 import { type SubscriptionWatch } from '../../leader/subscriptions/subscription-watch.js';
 import { FilteredBacklog, ReadBudget, tagHashesOf, type QueueRun } from './filtered-backlog.js';
 import { type MessagingService } from '../../leader/messaging-service.js';
@@ -23,6 +25,15 @@ export interface ProgressSource {
   readonly consumeQueues: Pick<ReadableQueues, 'minOffset' | 'countTags'>;
   readonly subscriptions: Pick<SubscriptionWatch, 'filtersOf' | 'isUnsubscribed'>;
   readonly backlog: FilteredBacklog;
+  readonly lanes: Pick<Lanes, 'shareOf'>;
+}
+
+/** The filters that select what a group consumes in a topic; none if they are not known. */
+export function filtersOf(source: ProgressSource, group: string, topic: string): MessageFilter[] {
+  const filters = source.subscriptions.filtersOf(group, topic).map(filterOfKey);
+  const share = source.lanes.shareOf(group, topic);
+  if (share === null || share === 'wait') return filters;
+  return (filters.length === 0 ? [ALL_MESSAGES] : filters).map((one) => withinShare(one, share));
 }
 
 /**
@@ -34,7 +45,7 @@ export function* groupProgress(
   group: string,
   budget = new ReadBudget(),
 ): Steps<GroupProgress[]> {
-  const { tables, subscriptions } = source;
+  const { tables } = source;
   const progress: GroupProgress[] = [];
   let scanned = 0;
   for (const [name, rows] of tables.groups.get(group)?.deliveries.topics() ?? []) {
@@ -45,9 +56,7 @@ export function* groupProgress(
     // Only the lite topics with something in flight have a row.
     if (tables.groups.get(group)?.deliveries.readsQueues(name) === true)
       for (let queueId = 0; queueId < topic.readQueues; queueId++) queueIds.add(queueId);
-    const filters = subscriptions
-      .filtersOf(group, name)
-      .map((key) => filterFor(topic.config.type, filterOfKey(key)));
+    const filters = filtersOf(source, group, name).map((one) => filterFor(topic.config.type, one));
     for (const queueId of [...queueIds].sort((a, b) => a - b)) {
       if (++scanned % QUEUES_PER_STEP === 0) yield;
       const state = states.get(queueId);
@@ -141,10 +150,10 @@ export class ConsumerProgress {
     },
     messaging: MessagingService,
   ) {
-    const { queues: consumeQueues, subscriptions } = messaging;
+    const { queues: consumeQueues, subscriptions, lanes } = messaging;
     this.#messaging = messaging;
     const backlog = new FilteredBacklog({ consumeQueues, log: replica.log });
-    this.source = { tables: replica.state.tables, consumeQueues, subscriptions, backlog };
+    this.source = { tables: replica.state.tables, consumeQueues, subscriptions, backlog, lanes };
   }
 
   /**

@@ -186,8 +186,8 @@ export class FilteredBacklog {
 /** The hashes of all tags that any filter accepts; null if a filter is not a tag list. */
 export function tagHashesOf(filters: readonly MessageFilter[]): ReadonlySet<number> | null {
   const hashes = new Set<number>();
-  for (const { tagHashes } of filters) {
-    if (tagHashes === null) return null;
+  for (const { tagHashes, sql } of filters) {
+    if (tagHashes === null || sql !== null) return null;
     for (const hash of tagHashes) hashes.add(hash);
   }
   return hashes;

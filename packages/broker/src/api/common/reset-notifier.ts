@@ -42,14 +42,27 @@ export class ResetNotifier {
 
   /** Like `ConsumerCalls.resetOffset`, and notifies the group's remoting members. */
   async reset(...request: Parameters<ConsumerCalls['resetOffset']>): Promise<ResetOutcome> {
-    const { messaging, clock } = this.#options;
-    const { consumers, clientManagedOffsets: offsets } = messaging;
     const [group, topic, , , dryRun] = request;
-    const members = dryRun ? [] : await this.#members(group, topic);
+    const move = (): Promise<readonly ResetQueue[]> =>
+      this.#options.messaging.consumers.resetOffset(...request);
+    return dryRun
+      ? { queues: await move(), unreachedClients: [] }
+      : this.notifying(group, topic, move);
+  }
+
+  /** Runs `move`, which resets offsets, and then notifies the group's remoting members. */
+  async notifying(
+    group: string,
+    topic: string,
+    move: () => Promise<readonly ResetQueue[]>,
+  ): Promise<ResetOutcome> {
+    const { messaging, clock } = this.#options;
+    const offsets = messaging.clientManagedOffsets;
+    const members = await this.#members(group, topic);
     for (const { messageModel, clientId, connectionId } of members)
       if (messageModel === 'BROADCASTING')
         offsets.addBroadcasting(group, topic, clientId, connectionId);
-    const queues = await consumers.resetOffset(...request);
+    const queues = await move();
     const isWaiting = (member: ReachableClient): boolean =>
       offsets.unannounced({ group, topic }, member, UNSENT).length > 0;
     const unreached = await Promise.all(

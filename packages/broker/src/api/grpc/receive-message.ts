@@ -316,6 +316,6 @@ async function deliver(
   for (let i = 0; i < written; i++) sizeBytes += storedBodySizeBytes(messages[i]!.record);
   returns.settle(handles, written, writer);
   probe.received(topic, group, written, sizeBytes);
-  quotas.consumed(call.caller, topic, written, sizeBytes);
+  quotas.consumed(call.caller, { topic, group }, written, sizeBytes);
   return statusCode.OK;
 }

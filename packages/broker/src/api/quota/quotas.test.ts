@@ -106,10 +106,25 @@ test('made-up names fill a bounded table, escape no limit, and are forgotten', a
   ]);
 });
 
+test('the rate of a consumer group spans its topics, and limits no other group', async () => {
+  set('group', 'g', { consumeMessagesPerSecond: 10 });
+  const signal = new Cancellation();
+  quotas.consumed(app, { group: 'g', topic: 'another' }, 29, 0);
+  const other = { ...poll, group: 'other' };
+  expect(await quotas.admitPoll(app, other, signal)).toEqual(other);
+  const waiting = quotas.admitPoll(app, { ...poll, group: 'g' }, signal);
+  await settle();
+  await fixture.clock.advance(2_000);
+  expect(await waiting).toMatchObject({ batchSize: 1 });
+  expect([quotas.isLimited('g'), quotas.isLimited('other')]).toEqual([true, false]);
+  await fixture.clock.advance(30_000);
+  expect(quotas.isLimited('g')).toBe(false);
+});
+
 test('a poll waits for its rate, and is refused only when its polling time ends', async () => {
   set('topic', 't', { consumeMessagesPerSecond: 10 });
   const signal = new Cancellation();
-  quotas.consumed(app, 't', 29, 0);
+  quotas.consumed(app, poll, 29, 0);
   const short = quotas.admitPoll(app, { ...poll, pollingMs: 500 }, signal).catch(String);
   const long = quotas.admitPoll(app, poll, signal);
   await settle();
@@ -160,7 +175,7 @@ test('time and deliveries pay for the writes of a user that has a rate', async (
     expect(() => quotas.writes.admit('app')).toThrow('quota exceeded');
   };
   exhaust(100_000);
-  quotas.consumed({ ...app, isChecked: true }, 't', 2, 0);
+  quotas.consumed({ ...app, isChecked: true }, poll, 2, 0);
   exhaust(8);
   await fixture.clock.advance(10);
   exhaust(10);

@@ -1,6 +1,6 @@
 /*
- * Quotas: limits on the rates, connections, topics and consumer groups of a user, a namespace or a
- * topic (a "tenant"). A request must be within all quotas that apply to it.
+ * Quotas: limits on the rates, connections, topics and consumer groups of a user, a namespace, a
+ * topic or a consumer group (a "tenant"). A request must be within all quotas that apply to it.
  *
  * Quotas are shared metadata records; their use is counted in memory. A request is refused before
  * it has any effect. Writes without a message are charged to a `WriteBudget`.
@@ -10,6 +10,7 @@
 
 import { type AccessObserver, type AuditLog, type Caller, shareUserOf } from '@raftmq/auth';
 import {
+  BoundedMap,
   type CancelSignal,
   type Clock,
   type Logger,
@@ -56,6 +57,8 @@ const RECHECK_MS = 1_000;
 const WAITING_MAX = 10_000;
 /** Clients wait 3 to 5 s for a send-back. Storing it later would only create a duplicate. */
 const SEND_BACK_WAIT_MS = 2_000;
+/** A consumer group counts as limited for this long after a poll has waited for a rate. */
+const LIMITED_MS = 30_000;
 /** The limit on tenants in a report that have no quota of their own, for each kind. */
 const REPORTED_MAX = 1_000;
 
@@ -75,6 +78,8 @@ export class Quotas implements AccessObserver {
   readonly #counts: Readonly<Record<Created, CreationCounts>>;
   /** Refusals by their metric labels. Only configured quotas get an entry. */
   readonly #refusals = new Map<string, { labels: Record<string, string>; value: number }>();
+  /** By consumer group: when a poll last waited for a rate, on the monotonic clock. */
+  readonly #limitedAtMs = new BoundedMap<string, number>(WAITING_MAX);
   /** Reused by `#tenantsOf`. */
   readonly #found: Tenant[] = [];
   #waiting = 0;
@@ -188,12 +193,13 @@ export class Quotas implements AccessObserver {
     const startedMs = clock.monotonicMs();
     for (let nowMs = startedMs, hasWaited = false; ; nowMs = clock.monotonicMs()) {
       const pollingMs = Math.max(0, Math.floor(poll.pollingMs - (nowMs - startedMs)));
-      const tenants = this.#tenantsOf(userOf(caller), poll.topic);
+      const tenants = this.#tenantsOfPoll(caller, poll);
       const tenant = tenants.find((one) => waitMsOf(one.consumes(nowMs), nowMs) > 0);
       if (tenant === undefined) {
         const tokens = tenants.map((one) => Math.floor(one.consumes(nowMs).messages.tokens(nowMs)));
         return { ...poll, pollingMs, batchSize: Math.min(poll.batchSize, ...tokens) };
       }
+      this.#limitedAtMs.set(poll.group, nowMs);
       const rate = tenant.consumes(nowMs);
       if (hasWaited && (pollingMs < REFUSAL_DELAY_MS || signal.aborted || !leads())) {
         const isMessages = rate.messages.waitMs(nowMs) > 0;
@@ -210,12 +216,23 @@ export class Quotas implements AccessObserver {
   }
 
   /** Charges the messages that a poll has delivered. */
-  consumed(caller: Caller, topic: string, messages: number, sizeBytes: number): void {
+  consumed(
+    caller: Caller,
+    poll: Pick<Poll, 'topic' | 'group'>,
+    messages: number,
+    sizeBytes: number,
+  ): void {
     if (!this.isActive || messages === 0) return;
     this.writes.delivered(shareUserOf(caller), messages);
     const nowMs = this.#options.clock.monotonicMs();
-    for (const tenant of this.#tenantsOf(userOf(caller), topic))
+    for (const tenant of this.#tenantsOfPoll(caller, poll))
       tenant.consumes(nowMs).charge(nowMs, messages, sizeBytes, Infinity);
+  }
+
+  /** Whether a consume rate has recently made a member of the consumer group wait. */
+  isLimited(group: string): boolean {
+    const limitedAtMs = this.#limitedAtMs.get(group) ?? -Infinity;
+    return this.#options.clock.monotonicMs() < limitedAtMs + LIMITED_MS;
   }
 
   /**
@@ -262,7 +279,9 @@ export class Quotas implements AccessObserver {
         quotas.has(name) ? 0 : refused.size > 0 ? 1 : 2;
       const tenants = [...this.table[kind].all()].sort((a, b) => rank(a) - rank(b));
       const countsOf = (what: Created): ReadonlyMap<string, number> | null =>
-        kind !== 'topic' && tenants.length > 0 && leads() ? this.#counts[what].counts(kind) : null;
+        (kind === 'user' || kind === 'namespace') && tenants.length > 0 && leads()
+          ? this.#counts[what].counts(kind)
+          : null;
       const [topics, groups] = [countsOf('topic'), countsOf('group')];
       for (const tenant of tenants.slice(0, quotas.size + REPORTED_MAX)) {
         const { name, limits, own, refused } = tenant;
@@ -340,6 +359,16 @@ export class Quotas implements AccessObserver {
     }
     found.length = count;
     return found;
+  }
+
+  #tenantsOfPoll(
+    caller: Caller,
+    { topic, group }: Pick<Poll, 'topic' | 'group'>,
+  ): readonly Tenant[] {
+    const ofGroup = group === TOOLS_GROUP ? null : this.table.group.find(group);
+    this.#tenantsOf(userOf(caller), topic);
+    if (ofGroup !== null) this.#found.push(ofGroup);
+    return this.#found;
   }
 
   async #wait(caller: Caller, delayMs: number): Promise<void> {

@@ -57,7 +57,7 @@ export class QuotaExceeded extends MqError {
   }
 }
 
-/** One user, namespace or topic that a quota applies to, and what it uses at this replica. */
+/** One user, namespace, topic or consumer group that a quota applies to, and what it uses at this replica. */
 export class Tenant {
   readonly kind: QuotaKind;
   readonly name: string;
@@ -188,6 +188,7 @@ export class QuotaTable implements Readonly<Record<QuotaKind, Tenants>> {
   readonly user: Tenants;
   readonly namespace: Tenants;
   readonly topic: Tenants;
+  readonly group: Tenants;
   /** The number of quotas. */
   size = 0;
 
@@ -195,6 +196,7 @@ export class QuotaTable implements Readonly<Record<QuotaKind, Tenants>> {
     this.user = new Tenants('user', clock);
     this.namespace = new Tenants('namespace', clock);
     this.topic = new Tenants('topic', clock);
+    this.group = new Tenants('group', clock);
     const take = (path: string): void => {
       const kind = QUOTA_KINDS.find((one) => path.startsWith(`${one}/`));
       if (kind === undefined) return;

@@ -30,6 +30,14 @@ const COUNTERS = {
     'raftmq_topic_trimmed_messages_total',
     'Messages that were purged, or that retention deleted.',
   ],
+  retriesReleased: [
+    'raftmq_delivery_retries_released_total',
+    'Waiting retries that "raftmq consumer retry" or the close of a lane has made due.',
+  ],
+  laneMessagesReturned: [
+    'raftmq_lane_messages_returned_total',
+    'Messages, retries and dead letters that closed lanes have given to their consumer groups.',
+  ],
   deadLettersResent: [
     'raftmq_dead_letters_resent_total',
     'Dead letters resent to their consumer group or topic.',

@@ -85,7 +85,7 @@ export class ClientManagedOffsets {
     if (group === TOOLS_GROUP) return offset;
     if (offset === null && names.group(group) === null && settings.groupConsumeFrom !== 'first')
       await names.createGroup(group, client.user);
-    const hasStart = (names.group(group)?.consumeFrom?.kind ?? 'first') !== 'first';
+    const hasStart = groupOffsets.hasStart(group);
     if (offset === null && hasStart) await groupOffsets.open(group, topic);
     while (this.#resetting(queue)) await this.#resetting(queue);
     const visit = this.#visit(queue, client);
@@ -164,6 +164,7 @@ export class ClientManagedOffsets {
     isAwaited = true,
   ): Promise<boolean> {
     const { groupOffsets, consumers, division } = this.#options;
+    if (groupOffsets.isClosedLane(queue.group, queue.topic)) return true;
     const isYoung = this.#needsAge(queue, client) ? await this.#isYoung(queue) : true;
     for (;;) {
       if (this.#resetting(queue)) await this.#resetting(queue);

@@ -22,6 +22,7 @@ import { isBroadcasting, isPush } from './client-kind.js';
 import { COST_PER_STEP } from './consumer-table.js';
 import { CursorRecords, type CursorRecordsOptions } from './cursor-records.js';
 import { TopicCursors, type Cursor } from './cursor.js';
+import { type ResetAlong } from '../offsets/group-offsets.js';
 import { invalidates, type Change } from './decision.js';
 import { ABSENT_MS, IDLE_MS, RETURN_MS } from './timings.js';
 
@@ -157,10 +158,15 @@ export class PullCursors {
    * Proposes a reset, in one entry with the record of the cursors that it invalidates. Until its
    * outcome is known, which can be after a timeout, the group's pulls and commits wait.
    */
-  async reset(command: ResetOffsets): Promise<readonly PlacedQueue[]> {
+  async reset(
+    command: ResetOffsets,
+    along: ResetAlong = () => [],
+  ): Promise<readonly PlacedQueue[]> {
     const { tables, proposer } = this.#options;
     const { group, topic, places, epoch } = command;
     while (this.find(group, topic)?.resetting) await this.find(group, topic)!.resetting;
+    const more = along();
+    if (more === null) return [];
     const entry = this.open(group, topic);
     const offsets = new Map(places.map(({ queueId, offset }) => [queueId, offset]));
     // Broadcasting consumers never commit, so a consumer offset would show a growing lag forever.
@@ -180,7 +186,7 @@ export class PullCursors {
       }
       settle();
     };
-    const records = commands.map((one) => ({ command: one }));
+    const records = [...commands.map((one) => ({ command: one })), ...more];
     const proposal = proposer.propose(records, applied);
     proposal.then(applied, (error: unknown) => error instanceof OutcomeUnknown || settle());
     // Retention must learn of the reset even without its command.

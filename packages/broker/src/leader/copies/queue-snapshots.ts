@@ -159,6 +159,9 @@ export class QueueSnapshots {
     const { tables } = this.#options;
     const group = tables.groups.get(name);
     if (group === undefined) return [];
+    // A copy has no lane, so its group must not be past what the lane has not consumed.
+    const shared = tables.lanes.unfinished(name);
+    const lane = shared?.topics.has(topic.config.name) === true ? shared.name : name;
     const offsets = [];
     let epoch = 0;
     let unacknowledged = 0;
@@ -166,7 +169,8 @@ export class QueueSnapshots {
       const row = tables.delivery(name, topic.config.name, queueId);
       epoch = Math.max(epoch, deliveryEpoch(topic, group, row));
       if (row === undefined) continue;
-      offsets.push({ queueId, offset: row.state.committedOffset });
+      const laneOffset = tables.delivery(lane, topic.config.name, queueId)?.state.committedOffset;
+      offsets.push({ queueId, offset: Math.min(row.state.committedOffset, laneOffset ?? 0) });
       unacknowledged += row.state.openCount;
     }
     return [{ group: name, epoch, offsets, unacknowledged }];

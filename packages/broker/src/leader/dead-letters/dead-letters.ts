@@ -11,11 +11,11 @@
 import { MqError } from '@raftmq/base';
 import { type CommitLogReader } from '@raftmq/broker-store';
 import { deadLetterReason, deadLetterTopic, storedReconsumeTimes } from '@raftmq/protocol';
-import { READ_WRITE } from '../../messaging.js';
 import { type QueueReader } from '../../state/lite/delivery-queues.js';
 import { type DeliveryName } from '../../state/commands/index.js';
 import { notLeading } from '../common/leadership.js';
 import { type ProposedRecord, OpenProposals } from '../common/proposals.js';
+import { groupTopicCreation } from '../metadata/group-behavior.js';
 import { proposedCopy, type DeadLetterCause, type FailedCopies } from './failed-copies.js';
 import { type LeaderContext } from '../common/context.js';
 
@@ -115,10 +115,7 @@ export class DeadLetters {
     const letters = read.filter(({ offset }) => this.#isUnacknowledged(from, offset));
     if (letters.length === 0) return;
     const topic = deadLetterTopic(from.group);
-    const config = { name: topic, type: 'NORMAL', queues: 1, permission: READ_WRITE } as const;
-    const records: ProposedRecord[] = [
-      { command: { kind: 'put-topic', ifMissing: true, topic: config } },
-    ];
+    const records: ProposedRecord[] = [{ command: groupTopicCreation(topic) }];
     let copies = 0;
     for (const { offset, record } of letters) {
       // Do not copy a message that failed in the group's own dead-letter queue: it would loop.

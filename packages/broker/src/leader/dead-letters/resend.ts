@@ -10,8 +10,6 @@ import {
   retryTopic,
   storedProperty,
 } from '@raftmq/protocol';
-import { READ_WRITE } from '../../messaging.js';
-
 import { type TopicRow } from '../../state/tables/tables.js';
 import {
   hasLargeProperties,
@@ -21,7 +19,7 @@ import {
   type Origin,
 } from './failed-copies.js';
 import { offsetByTimestamp } from '../offsets/offset-by-time.js';
-import { groupGone } from '../metadata/group-behavior.js';
+import { groupGone, groupTopicCreation } from '../metadata/group-behavior.js';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { notLeading } from '../common/leadership.js';
 import { type ProposedRecord, OpenProposals } from '../common/proposals.js';
@@ -314,9 +312,7 @@ export class DeadLetterResend {
     const { tables, proposer } = this.#options;
     const name = retryTopic(group);
     if (!tables.groups.has(group)) throw groupGone(group);
-    if (tables.topics.has(name)) return;
-    const topic = { name, type: 'NORMAL', queues: 1, permission: READ_WRITE } as const;
-    await proposer.command({ kind: 'put-topic', ifMissing: true, topic });
+    if (!tables.topics.has(name)) await proposer.command(groupTopicCreation(name));
   }
 
   /** The message for the group's retry topic, with all its attempts before it. */

@@ -15,8 +15,7 @@ import {
 } from '../../state/tables/metadata-table.js';
 import { newRecord } from '../placement/placement-records.js';
 import { type ClusterMetadata } from './cluster-metadata.js';
-import { topicsOfGroup } from './group-behavior.js';
-import { toolOptionsKey } from './tool-options.js';
+import { recordsOf, topicsOfGroup } from './group-behavior.js';
 
 interface OtherBrokerGroups {
   readonly exist: () => boolean;
@@ -55,7 +54,7 @@ export class ClusterDeletions {
 
     const version = deletionVersion(reserved.version, retainOffsets);
     const topics = kind === 'group' && !retainOffsets ? topicsOfGroup(name) : [];
-    const owned = [toolOptionsKey(kind, name), ...topics.map((topic) => `topic/${topic}`)];
+    const owned = [...recordsOf(kind, name), ...topics.map((topic) => `topic/${topic}`)];
     const keys = kind === 'topic' ? [key, deletedTopicKey(name)] : [key];
     const tombstones = [...keys, ...owned.filter((one) => table.row(one) !== undefined)].map(
       (one) => ({

@@ -9,6 +9,7 @@
  */
 
 import { isMqError, MqError } from '@raftmq/base';
+import { groupOfGroupTopic } from '@raftmq/protocol';
 import { type GroupConfig, type TopicConfig } from '../../messaging.js';
 import { commandRefusal, type Command } from '../../state/commands/index.js';
 import { type PutTopic } from '../../state/commands/topics.js';
@@ -129,6 +130,10 @@ export class ClusterMetadata {
     const name = key.slice(key.indexOf('/') + 1);
     const isTopic = key.startsWith('topic/');
     const { tables } = this.#options;
+    // Another broker group may have closed a lane sooner. Its deletion waits for the close here.
+    const deletes = value === null || pending === pendingWork.RECREATE;
+    const owner = isTopic ? groupOfGroupTopic(name) : name;
+    if (deletes && owner !== null && tables.lanes.unfinished(owner) !== undefined) return [];
     const retainOffsets = retainsOffsets(this.table.lastDeletion(key));
     // The broker group that deleted a consumer group may not have known of its topics here.
     const owned = !isTopic && !retainOffsets && tables.groups.has(name) ? topicsOfGroup(name) : [];

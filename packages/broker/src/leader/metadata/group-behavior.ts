@@ -1,7 +1,10 @@
 import { MqError } from '@raftmq/base';
 import { deadLetterTopic, retryTopic } from '@raftmq/protocol';
-import { type GroupConfig } from '../../messaging.js';
+import { READ_WRITE, type GroupConfig } from '../../messaging.js';
+import { type PutTopic } from '../../state/commands/topics.js';
 import { type MessagingSettings } from '../common/settings.js';
+import { laneKey } from '../lanes/lane-records.js';
+import { toolOptionsKey } from './tool-options.js';
 
 /** The configuration of a consumer group that is created on first use. */
 export function newGroup(
@@ -16,6 +19,17 @@ export function newGroup(
 /** The topics that belong to a consumer group, and are deleted with it. */
 export function topicsOfGroup(group: string): string[] {
   return [retryTopic(group), deadLetterTopic(group)];
+}
+
+/** The keys of the other metadata records that are deleted with a topic or a consumer group. */
+export function recordsOf(kind: 'topic' | 'group', name: string): string[] {
+  return [toolOptionsKey(kind, name), ...(kind === 'group' ? [laneKey(name)] : [])];
+}
+
+/** Creates a retry or dead-letter topic unless it exists. */
+export function groupTopicCreation(name: string): PutTopic {
+  const topic = { name, type: 'NORMAL', queues: 1, permission: READ_WRITE } as const;
+  return { kind: 'put-topic', ifMissing: true, topic };
 }
 
 /** Whether consumption is disabled for the group. */

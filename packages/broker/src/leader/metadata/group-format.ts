@@ -1,4 +1,5 @@
 import { gauge, type ProbedMetric, VERSION, FORMAT_VERSION_MAX } from '@raftmq/base';
+import { formatRefusal } from '../../state/commands/index.js';
 import { type LeaderContext } from '../common/context.js';
 
 /**
@@ -16,6 +17,15 @@ export class GroupFormat {
 
   get version(): number {
     return this.#options.tables.shared.formatVersion;
+  }
+
+  /**
+   * @param action completes "cannot"
+   * @throws MqError PRECONDITION_FAILED if this broker group has an older version
+   */
+  require(version: number, action: string): void {
+    const refusal = formatRefusal(this.#options.tables, version, action);
+    if (refusal !== null) throw refusal;
   }
 
   /** Raises the version, irreversibly. The caller has checked that the replicas support it. */

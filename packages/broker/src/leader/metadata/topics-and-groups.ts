@@ -12,12 +12,12 @@ import { decodeBrokerGroup, decodeClusterTopic } from '../../state/tables/config
 import { retainsOffsets } from '../../state/tables/metadata-table.js';
 import { type TopicRow } from '../../state/tables/tables.js';
 import { type Command } from '../../state/commands/index.js';
+import { laneRefusal } from '../../state/commands/lanes.js';
 import { newRecord } from '../placement/placement-records.js';
 import { type Placement } from '../placement/placement.js';
 import { initialLimits } from './retention-limits.js';
 import { type ClusterDeletions } from './cluster-deletions.js';
-import { groupGone, newGroup, topicsOfGroup } from './group-behavior.js';
-import { toolOptionsKey } from './tool-options.js';
+import { groupGone, newGroup, recordsOf, topicsOfGroup } from './group-behavior.js';
 import { TopicLimit } from './topic-limit.js';
 import { NameShares } from './name-shares.js';
 import { type LeaderContext } from '../common/context.js';
@@ -323,18 +323,22 @@ export class TopicsAndGroups {
     );
   }
 
-  /** Proposes a deletion, together with that of the options which RocketMQ's tools have set. */
+  /** Proposes a deletion, together with that of its other metadata records. */
   async #delete(kind: 'topic' | 'group', name: string, retainOffsets = false): Promise<void> {
+    const { tables, proposer } = this.#options;
+    const refusal =
+      kind === 'group' ? laneRefusal(tables, name, `delete consumer group ${name}`) : null;
+    if (refusal !== null) throw refusal;
     if (this.deletions?.isNeeded === true) return this.deletions.delete(kind, name, retainOffsets);
     const topics = kind === 'topic' ? [name] : retainOffsets ? [] : topicsOfGroup(name);
     const commands = topics.map((topic): Command => ({ kind: 'delete-topic', name: topic }));
     if (kind === 'group') commands.unshift({ kind: 'delete-group', name, retainOffsets });
-    const { tables, proposer } = this.#options;
-    const key = toolOptionsKey(kind, name);
-    const records = [newRecord(tables.metadata, key, null)];
-    if (tables.metadata.value(key) !== null)
-      commands.push({ kind: 'merge-metadata', records, forgotten: 0 });
-    await proposer.propose(commands.map((command) => ({ command })));
+    const records = recordsOf(kind, name)
+      .filter((key) => tables.metadata.value(key) !== null)
+      .map((key) => newRecord(tables.metadata, key, null));
+    if (records.length > 0) commands.push({ kind: 'merge-metadata', records, forgotten: 0 });
+    const [result] = await proposer.propose(commands.map((command) => ({ command })));
+    if (kind === 'group' && isMqError(result)) throw result;
   }
 
   #requireWritable(): void {

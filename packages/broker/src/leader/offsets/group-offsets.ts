@@ -10,7 +10,7 @@
 
 import { MqError } from '@raftmq/base';
 import { type CommitLogReader } from '@raftmq/broker-store';
-import { retryTopic, topicNotFound } from '@raftmq/protocol';
+import { isGroupTopic, retryTopic, topicNotFound } from '@raftmq/protocol';
 import {
   type GroupQueue,
   type OffsetQuery,
@@ -18,6 +18,7 @@ import {
   type ResetTarget,
 } from '../../messaging.js';
 import { commandRefusal } from '../../state/commands/index.js';
+import { laneRefusal } from '../../state/commands/lanes.js';
 import {
   type PlacedQueue,
   type QueuePlace,
@@ -25,14 +26,19 @@ import {
 } from '../../state/commands/offsets.js';
 import { decodeStart, encodeStart, startKey } from '../../state/tables/config-codec.js';
 import { namesEpoch } from '../../state/deliveries/group-deliveries.js';
+import { offsetAtPosition } from '../../state/search.js';
 import { type MetadataRecord } from '../../state/tables/metadata-table.js';
 import { type TopicRow } from '../../state/tables/tables.js';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';
+import { type ProposedRecord } from '../common/proposals.js';
 import { groupGone } from '../metadata/group-behavior.js';
 import { newRecord } from '../placement/placement-records.js';
 import { DeferredCommits } from './deferred-commits.js';
 import { offsetByTimestamp } from './offset-by-time.js';
 import { type LeaderContext } from '../common/context.js';
+
+/** Called just before a reset is proposed. Returns more records for its entry, or null to omit it. */
+export type ResetAlong = () => readonly ProposedRecord[] | null;
 
 export interface GroupOffsetsOptions extends LeaderContext {
   readonly consumeQueues: ReadableQueues;
@@ -41,7 +47,7 @@ export interface GroupOffsetsOptions extends LeaderContext {
   readonly cursors: {
     offsetsDeleted(group: string, topic: string): void;
     find(group: string, topic: string): { readonly startsAtFirst: boolean } | undefined;
-    reset(command: ResetOffsets): Promise<readonly PlacedQueue[]>;
+    reset(command: ResetOffsets, along?: ResetAlong): Promise<readonly PlacedQueue[]>;
   };
 }
 
@@ -158,18 +164,25 @@ export class GroupOffsets {
     return this.#resolve(topic, queueId, query);
   }
 
-  /** @throws MqError CONSUMER_GROUP_NOT_FOUND, ILLEGAL_OFFSET, and as {@link queueRow} */
+  /**
+   * @throws MqError CONSUMER_GROUP_NOT_FOUND, ILLEGAL_OFFSET, PRECONDITION_FAILED while the group is
+   *   or has a lane, and as {@link queueRow}
+   */
   async reset(
     group: string,
     topic: string,
     queueId: number | null,
     target: ResetTarget,
     dryRun: boolean,
+    along?: ResetAlong,
   ): Promise<readonly ResetQueue[]> {
-    const { cursors, probe } = this.#options;
+    const { tables, cursors, probe } = this.#options;
+    // Each of the two would repeat or skip only its own part of the messages.
+    const refusal = laneRefusal(tables, group, `reset the offsets of consumer group ${group}`);
+    if (refusal !== null) throw refusal;
     const row = this.queueRow(topic, queueId ?? 0);
     const epoch = this.#epoch(group, row);
-    const { deliveries } = this.#options.tables.groups.get(group)!;
+    const { deliveries } = tables.groups.get(group)!;
     if (row.config.type === 'LITE' && !deliveries.readsQueues(topic)) {
       // Other broker groups may own all the lite topics, so that no group has an offset here.
       if (row.queues.every((queue) => (queue?.endOffset ?? 0) === 0)) return [];
@@ -194,7 +207,8 @@ export class GroupOffsets {
         after: Math.max(offset, row.queues[id]?.startOffset ?? 0),
       }));
     }
-    const placed = await cursors.reset({ kind: 'reset-offsets', group, topic, epoch, places });
+    const command = { kind: 'reset-offsets', group, topic, epoch, places } as const;
+    const placed = await cursors.reset(command, along);
     probe.offsetResets++;
     return placed.map(({ queueId: id, before }) => ({
       queueId: id,
@@ -223,7 +237,10 @@ export class GroupOffsets {
         'UNSUPPORTED',
         `topic ${topic} is of type LITE, and the offsets of lite topics cannot be deleted; they end with their lite topics or with the consumer group`,
       );
-    const refusal = commandRefusal(tables, command);
+    const action = `delete the offsets of consumer group ${group}`;
+    const refusal =
+      commandRefusal(tables, command) ??
+      (tables.lanes.get(group) === undefined ? null : laneRefusal(tables, group, action));
     if (refusal !== null) throw refusal;
     if (dryRun) return;
     await proposer.command(command);
@@ -241,7 +258,7 @@ export class GroupOffsets {
    * A group that does not start at the first message gets its start offsets now, in all queues at
    * once. It then receives everything sent from now on: a queue that is added later, here or on
    * another broker group, is read from its beginning. So are the group's retry topic, and a topic
-   * that was recreated while the group read it.
+   * that was recreated while the group read it. A lane starts where it was opened.
    * @param startsAtEnd see `ReceiveRequest.startsAtEnd`
    */
   async open(
@@ -249,10 +266,21 @@ export class GroupOffsets {
     topic: string,
     startsAtEnd?: (queueId: number) => boolean,
   ): Promise<void> {
-    const { tables, proposer, cursors } = this.#options;
+    const { tables, proposer, cursors, consumeQueues } = this.#options;
     const row = this.queueRow(topic, 0);
     if (tables.groups.get(group)?.deliveries.readsQueues(topic) === true) return;
+    if (this.isClosedLane(group, topic)) return;
     const epoch = this.#epoch(group, row);
+    const lane = isGroupTopic(topic) ? undefined : tables.lanes.get(group);
+    if (lane !== undefined) {
+      const { fromPosition } = lane.rules[0]!;
+      const places = Array.from({ length: row.readQueues }, (_, queueId) => ({
+        queueId,
+        offset: offsetAtPosition(consumeQueues, topic, queueId, fromPosition),
+      }));
+      await proposer.command({ kind: 'open-queues', group, topic, epoch, places });
+      return;
+    }
     const { consumeFrom } = tables.groups.get(group)!.config;
     const readsAll = topic === retryTopic(group) || cursors.find(group, topic)?.startsAtFirst;
     const beginsAtFirst =
@@ -311,6 +339,18 @@ export class GroupOffsets {
     // The clocks of two broker groups may differ, so prefer the log order where it decides.
     if (epoch > start.index) return { kind: 'beginning' };
     return { kind: 'timestamp', timestampMs: decodeStart(start.record.value) };
+  }
+
+  /** Whether {@link open} must fix the start of the group before it reads a topic. */
+  hasStart(group: string): boolean {
+    const { groups, lanes } = this.#options.tables;
+    const kind = groups.get(group)?.config.consumeFrom?.kind ?? 'first';
+    return kind !== 'first' || lanes.get(group) !== undefined;
+  }
+
+  /** Whether the group is a closed lane, which keeps no offsets in the topics of applications. */
+  isClosedLane(group: string, topic: string): boolean {
+    return this.#options.tables.lanes.get(group)?.state === 'closed' && !isGroupTopic(topic);
   }
 
   /** @throws MqError TOPIC_NOT_FOUND, FORBIDDEN for a queue that does not exist */

@@ -234,9 +234,7 @@ export class ConsumerCalls {
     const { group: name, topic, startsAtEnd } = request;
     const { names, leadership, groupOffsets } = this.#options;
     if (names.group(name) === null) await names.createGroup(name, request.user);
-    const { consumeFrom } = names.group(name) ?? {};
-    if (!isLite && consumeFrom !== undefined && consumeFrom.kind !== 'first')
-      await groupOffsets.open(name, topic);
+    if (!isLite && groupOffsets.hasStart(name)) await groupOffsets.open(name, topic);
     else if (!isLite && startsAtEnd !== undefined)
       await groupOffsets.open(name, topic, startsAtEnd);
     leadership.requireLeader();

@@ -21,6 +21,7 @@ import { type DeliveredMessage, type ReceiveRequest } from '../../messaging.js';
 import { type ReceiptSecret } from '../common/receipt-secret.js';
 import { type DeadLetters } from '../dead-letters/dead-letters.js';
 import { type Placement } from '../placement/placement.js';
+import { type Lanes } from '../lanes/lanes.js';
 import { type MemberView } from '../subscriptions/member-view.js';
 import { type Overlaps } from '../subscriptions/overlaps.js';
 import { groupGone, isPaused } from '../metadata/group-behavior.js';
@@ -56,6 +57,7 @@ export interface ReceiverOptions extends LeaderContext {
   readonly placement: Placement;
   readonly division: QueueDivision;
   readonly overlaps: Overlaps;
+  readonly lanes: Pick<Lanes, 'shareOf'>;
   readonly polls: PollRegistry;
 }
 
@@ -170,9 +172,8 @@ export class Receiver implements ReceiveServer {
     call.isUnfinished = false;
     // An update of the consumer group, such as resuming it, wakes its polls.
     if (isPaused(group.config)) return Infinity;
-    if (isHeld(tables.metadata, call.group, call.topic))
+    if (isHeld(tables.metadata, call.group, call.topic) || !this.#prepareScan(call))
       return this.#options.clock.wallMs() + RECHECK_MS;
-    call.view = this.#options.overlaps.ofReceive(call.request);
     const queues = this.locks.of(call.group, call.topic, topic.readQueues);
     const plans = this.#planner.plan(
       { call, topic, group, cachedRecordLookup: this.#cached },
@@ -181,6 +182,15 @@ export class Receiver implements ReceiveServer {
     if (typeof plans === 'number') return plans;
     this.#take(call, plans);
     return null;
+  }
+
+  /** Finds what the call may take. @returns false if a lane makes it wait */
+  #prepareScan(call: ReceiveCall): boolean {
+    const share = this.#options.lanes.shareOf(call.group, call.topic);
+    if (share === 'wait') return false;
+    call.share = share;
+    call.view = this.#options.overlaps.ofReceive(call.request);
+    return true;
   }
 
   /**
@@ -345,7 +355,7 @@ export class Receiver implements ReceiveServer {
       const { unread, hasWork } = plan.selection;
       if (unread.length === 0 || hasWork || call.settled) return;
       await records.read(unread);
-      call.view = this.#options.overlaps.ofReceive(call.request);
+      if (!this.#prepareScan(call)) return;
       this.#planner.planAgain(call, plan, records.lookUpCached);
     }
   }

@@ -2,6 +2,7 @@ import { LayoutKeeper, MqError, type CancelSignal } from '@raftmq/base';
 import { type MessageFilter } from '@raftmq/protocol';
 import { type Poll, type PollPlace, type PollRegistry } from './poll-registry.js';
 import { type DeliveredMessage, type ReceiveRequest } from '../../messaging.js';
+import { withinShare, type LaneShare } from '../lanes/lane-share.js';
 import { type MemberView } from '../subscriptions/member-view.js';
 
 /**
@@ -135,6 +136,8 @@ export class ReceiveCall extends WaitingCall<readonly DeliveredMessage[]> {
   isUnfinished = false;
   /** Set if, at the last attempt, other members selected messages that this call does not. */
   view: MemberView | null = null;
+  /** Set if, at the last attempt, the group was or had a lane. */
+  share: LaneShare | null = null;
   /** The number of in-flight proposals that grant or return this call's leases. */
   inFlight = 0;
   readonly #server: ReceiveServer;
@@ -166,7 +169,7 @@ export class ReceiveCall extends WaitingCall<readonly DeliveredMessage[]> {
 
   /** The filter to scan with. */
   get filter(): MessageFilter {
-    return (this.view ?? this.request).filter;
+    return withinShare((this.view ?? this.request).filter, this.share);
   }
 
   attempt(): number | null {

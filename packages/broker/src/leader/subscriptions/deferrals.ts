@@ -6,9 +6,9 @@ import {
   storedReconsumeTimes,
   storedTopic,
 } from '@raftmq/protocol';
-import { READ_WRITE, type GroupQueue } from '../../messaging.js';
+import { type GroupQueue } from '../../messaging.js';
 import { proposedCopy, type FailedCopies } from '../dead-letters/failed-copies.js';
-import { groupGone } from '../metadata/group-behavior.js';
+import { groupGone, groupTopicCreation } from '../metadata/group-behavior.js';
 import { type LeaderContext } from '../common/context.js';
 
 export interface DeferralOptions extends LeaderContext {
@@ -101,8 +101,7 @@ async function append(
   // A separate entry, so that a group that is being deleted leaves no copy to its successor.
   if (!tables.topics.has(name)) {
     requireGroup();
-    const topic = { name, type: 'NORMAL', queues: 1, permission: READ_WRITE } as const;
-    await proposer.command({ kind: 'put-topic', ifMissing: true, topic });
+    await proposer.command(groupTopicCreation(name));
   }
   let firstOffset = Infinity;
   for (let from = 0; from < records.length;) {

@@ -306,7 +306,7 @@ export class MemberView {
 }
 
 /** A filter for scans only: it cannot be rebuilt from its key. */
-function anyOf(filters: readonly MessageFilter[]): MessageFilter {
+export function anyOf(filters: readonly MessageFilter[]): MessageFilter {
   if (filters.includes(ALL_MESSAGES)) return ALL_MESSAGES;
   if (filters.every(({ sql }) => sql === null)) {
     const tagHashes = new Set<number>();

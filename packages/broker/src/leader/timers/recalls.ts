@@ -1,10 +1,15 @@
 import { MqError } from '@raftmq/base';
 import { RecallHandles, storedMessageId, storedTopic, type RecallHandle } from '@raftmq/protocol';
 import { notLeading } from '../common/leadership.js';
-import { OutcomeUnknown, type RecordsProposer, OpenProposals } from '../common/proposals.js';
+import {
+  OutcomeUnknown,
+  type ProposedRecord,
+  type RecordsProposer,
+  OpenProposals,
+} from '../common/proposals.js';
 import { timerKey, type TimerName, type StoredTimer } from '../../state/tables/timers-row.js';
 import { type TimerProbe } from './probe.js';
-import { type TimerWindow } from './timer-window.js';
+import { type TimerWindow, type WaitingTimer } from './timer-window.js';
 import { type LeaderContext } from '../common/context.js';
 
 export interface RecallsOptions extends Pick<LeaderContext, 'tables' | 'state' | 'brokerGroup'> {
@@ -104,6 +109,40 @@ export class Recalls {
     } catch (error) {
       this.#options.probe.recallsFailed++;
       throw error;
+    }
+  }
+
+  /** See `TimerService.replace`. */
+  async replace(
+    names: readonly TimerName[],
+    replacement: (record: Buffer) => ProposedRecord,
+  ): Promise<number> {
+    const { tables, window, records, recalled, released } = this.#options;
+    const { term } = this.#open;
+    const claimed = new Set(names.flatMap((name) => window.claim(name) ?? []));
+    const pending: (StoredTimer & { readonly claim: WaitingTimer })[] = [];
+    try {
+      for (const claim of claimed) {
+        const record = await tables.cold.get(timerKey(claim.dueMs, claim.id));
+        if (record !== null) pending.push({ dueMs: claim.dueMs, id: claim.id, record, claim });
+      }
+      if (term !== this.#open.term) throw notLeading();
+      if (pending.length === 0) return 0;
+      await records.propose(
+        pending.flatMap(({ dueMs, id, record }): ProposedRecord[] => [
+          replacement(record),
+          { command: { kind: 'recall-timer', dueMs, id } },
+        ]),
+      );
+      if (term === this.#open.term) pending.forEach(recalled);
+      return pending.length;
+    } catch (error) {
+      // As for a recall, these timers stay claimed.
+      if (error instanceof OutcomeUnknown) for (const { claim } of pending) claimed.delete(claim);
+      throw error;
+    } finally {
+      for (const claim of claimed) window.release(claim);
+      released();
     }
   }
 

@@ -23,7 +23,12 @@ import {
 } from '@raftmq/protocol';
 import { type RejectReason } from '@raftmq/raft';
 import { type SendOutcome, type SentMessage } from '../../messaging.js';
-import { type NextOffsets, type Proposer, type RecordsProposer } from '../common/proposals.js';
+import {
+  type NextOffsets,
+  type ProposedRecord,
+  type Proposer,
+  type RecordsProposer,
+} from '../common/proposals.js';
 import { requireSlave } from '../common/slave-confirmation.js';
 import { prepareSent, checkSendSize, type SendSlices } from '../send/sends.js';
 import { type TopicRow } from '../../state/tables/tables.js';
@@ -293,6 +298,18 @@ export class TimerService {
   async cancel(timer: TimerName): Promise<void> {
     await this.#recalls.recall(timer);
     await requireSlave(this.#options.proposer, 'recall');
+  }
+
+  /**
+   * Ends timers before their time, in one entry with the record that replaces each. A timer that has
+   * ended or is ending is left out.
+   * @returns the number of timers that were replaced
+   */
+  replace(
+    timers: readonly TimerName[],
+    replacement: (record: Buffer) => ProposedRecord,
+  ): Promise<number> {
+    return this.#recalls.replace(timers, replacement);
   }
 
   /** @throws MqError TOO_MANY_REQUESTS if `waiting` more timers exceed the limit or the user's share */

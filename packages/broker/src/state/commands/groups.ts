@@ -4,6 +4,7 @@ import { newDelivery } from '../deliveries/rows.js';
 import { readGroup, writeGroup } from '../tables/config-codec.js';
 import { GroupRow } from '../tables/tables.js';
 import { type ApplyContext, type CommandKind } from './command-kind.js';
+import { laneRefusal } from './lanes.js';
 import {
   noteDeletion,
   noteFollowed,
@@ -63,6 +64,8 @@ export const deleteGroupKind: CommandKind<DeleteGroup> = {
   },
   apply: (context, { name, scope, retainOffsets = false }) => {
     const { tables } = context;
+    const refusal = laneRefusal(tables, name, `delete consumer group ${name}`);
+    if (refusal !== null) return refusal;
     noteDeletion(context, 'group', name, scope, retainOffsets);
     if (!retainOffsets) tables.takeRetainedOffsets(name);
     const group = tables.groups.get(name);
@@ -97,6 +100,8 @@ function putGroup(context: ApplyContext, command: PutGroup): MqError | null {
   }
   if (ifMissing) return null;
   if (config.fifo !== row.config.fifo) {
+    const refusal = laneRefusal(tables, config.name, `make consumer group ${config.name} FIFO`);
+    if (config.fifo && refusal !== null) return refusal;
     const busy = [...row.deliveries.active()].find((delivery) => !delivery.state.quiet);
     if (busy !== undefined) {
       return new MqError(

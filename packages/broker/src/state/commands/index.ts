@@ -34,6 +34,7 @@ import {
   type RenewLeases,
 } from './delivery.js';
 import { deleteGroupKind, putGroupKind, type DeleteGroup, type PutGroup } from './groups.js';
+import { changeLaneKind, type ChangeLane } from './lanes.js';
 import {
   liteExpireKind,
   liteForgetKind,
@@ -143,6 +144,7 @@ export type Command =
   | ResetOffsets
   | OpenQueues
   | DeleteOffsets
+  | ChangeLane
   | MarkResent
   | MarkDiscarded
   | AdvanceCursor
@@ -189,6 +191,7 @@ const kinds: Kinds = {
   'reset-offsets': resetOffsetsKind,
   'open-queues': openQueuesKind,
   'delete-offsets': deleteOffsetsKind,
+  'change-lane': changeLaneKind,
   'mark-resent': markResentKind,
   'mark-discarded': markDiscardedKind,
   'advance-cursor': advanceCursorKind,
@@ -238,11 +241,19 @@ export function writeCommandHeader(
 /** The error for a command that needs a newer format version than `tables` have; otherwise null. */
 export function commandRefusal(tables: Tables, command: Command): MqError | null {
   const feature = (kinds[command.kind] as CommandKind<Command>).needs?.(command) ?? null;
+  return feature && formatRefusal(tables, feature.version, feature.action);
+}
+
+/**
+ * The error for a feature of a newer format version than `tables` have; otherwise null.
+ * @param action completes "cannot"
+ */
+export function formatRefusal(tables: Tables, version: number, action: string): MqError | null {
   const { formatVersion } = tables.shared;
-  if (feature === null || formatVersion >= feature.version) return null;
+  if (formatVersion >= version) return null;
   return new MqError(
     'PRECONDITION_FAILED',
-    `cannot ${feature.action} before the upgrade is finalized: that needs format version ${feature.version}, and this broker group is at ` +
+    `cannot ${action} before the upgrade is finalized: that needs format version ${version}, and this broker group is at ` +
       `${formatVersion}; upgrade all brokers, then run "raftmq cluster upgrade finalize"`,
   );
 }

@@ -28,6 +28,7 @@ import { cursorName, CursorRow } from './cursor-row.js';
 import { DivergencesRow } from './divergences-row.js';
 import { TermsRow } from './terms-row.js';
 import { HalfTable, type HalfRow } from './half-table.js';
+import { LaneTable } from './lane-table.js';
 import { MetadataTable, type RowTracker } from './metadata-table.js';
 import { openRow, type DroppedRows } from '../common/row-format.js';
 import { RetainedOffsetsRow } from './retained-offsets.js';
@@ -103,6 +104,7 @@ export class Tables {
   /** Transactional messages that wait for a decision. */
   readonly halves: HalfTable;
   readonly deletedUnread: UnreadTable;
+  readonly lanes: LaneTable;
   readonly archive: ArchiveTable;
   /** Store timestamp of the last entry applied since the start; 0 before the first one. */
   appliedAtMs = 0;
@@ -129,6 +131,7 @@ export class Tables {
     };
     this.metadata = new MetadataTable(tracker);
     this.deletedUnread = new UnreadTable(tracker);
+    this.lanes = new LaneTable(tracker);
     this.archive = new ArchiveTable(tracker);
     this.lite = new LiteTable({ ...tracker, touched: (row) => this.touched(row) });
     this.halves = new HalfTable({
@@ -246,6 +249,7 @@ export class Tables {
       else this.takeRetainedOffsets(retained.group);
     }
     this.deletedUnread.dropTopic(row.config.name);
+    this.lanes.dropTopic(name);
     this.#dropAll([this.lite.dropParent(name)]);
     this.halves.removeTopic(row.config.name);
   }
@@ -263,11 +267,13 @@ export class Tables {
     this.#drop(row);
     this.#dropAll([...row.deliveries.topics()].map(([topic]) => row.deliveries.dropTopic(topic)));
     this.deletedUnread.dropGroup(row.config.name);
+    this.lanes.dropGroup(row.config.name);
     this.lite.dropGroup(row.config.name);
   }
 
   /** Deletes the delivery state of a consumer group in one topic. */
-  deleteOffsets({ deliveries }: GroupRow, topic: string): void {
+  deleteOffsets({ config, deliveries }: GroupRow, topic: string): void {
+    this.lanes.dropTopic(topic, config.name);
     if (deliveries.has(topic)) this.#dropAll([deliveries.dropTopic(topic)]);
   }
 
@@ -369,6 +375,7 @@ export class Tables {
     }
     yield* this.retainedOffsets.values();
     yield* this.deletedUnread.rows();
+    yield* this.lanes.rows();
     yield* this.archive.rows();
     yield* this.metadata.rows();
     yield* this.lite.rows();
@@ -448,6 +455,7 @@ export class Tables {
     else if (key === this.halves.numbers.key) this.halves.numbers.decode(row);
     else if (table === 'half') this.halves.load(key, Number(name), row);
     else if (table === 'unread' || table === 'counted') this.deletedUnread.load(table, name, row);
+    else if (table === 'lane') this.lanes.load(name, row);
     else if (table === 'retained')
       this.retainedOffsets.set(name, RetainedOffsetsRow.decode(name, row));
     else if (table === 'topic') {

@@ -2,17 +2,18 @@ import { type Clock, type MeterWindow, type Pacer } from '@raftmq/base';
 import {
   ALL_MESSAGES,
   deadLetterTopic,
-  filterOfKey,
   propertyName,
   retryTopic,
   storedMessageId,
   storedProperty,
+  storedQueueOffset,
   storedTag,
   type MessageFilter,
 } from '@raftmq/protocol';
 import { addressOfConnection, type adminProto, type ProtoComplete } from '@raftmq/rpc';
 import { type Reply } from '../wire/response.js';
 import {
+  filtersOf,
   type GroupProgress,
   groupProgress,
   type ProgressSource,
@@ -24,6 +25,7 @@ import { type PendingTimers } from '../../../leader/timers/pending-timers.js';
 import { type MessagingService } from '../../../leader/messaging-service.js';
 import { type ReadTest } from '../../../leader/query/found-message.js';
 import { READABLE } from '../../../messaging.js';
+import { nullIfUnavailable } from '../../../state/combined-log.js';
 import { type OpenDelivery } from '../../../state/deliveries/delivery.js';
 import { type DeliveryRow, type GroupRow, type TopicRow } from '../../../state/tables/tables.js';
 import { type FilteredBacklog, ReadBudget, tagHashesOf } from '../../common/filtered-backlog.js';
@@ -63,6 +65,8 @@ export interface GroupSummarySource {
   readonly recentDeadLetters: RecentDeadLetters;
   readonly messaging: MessagingService;
   readonly traffic: Traffic;
+  /** See `Quotas.isLimited`. */
+  readonly isLimited: (group: string) => boolean;
   /** The clock of `traffic`. */
   readonly clock: Pick<Clock, 'wallMs'>;
   /** The clock of the log's timestamps. */
@@ -185,14 +189,14 @@ export class GroupSummaries {
     }
     const openMessages: adminProto.OpenMessage[] = [];
     for (const message of this.#openMessages(queues, countMax, pass)) {
-      openMessages.push(await this.#identify(message, mayRead));
+      openMessages.push(await this.#identify(name, message, mayRead));
       await pass.pacer.pause();
     }
     const topics: adminProto.SubscriptionSummary[] = [];
     const unmatchedTags: adminProto.TopicTags[] = [];
     for (const one of summary.topics as readonly adminProto.SubscriptionSummary[]) {
       const { topic, blocker, unmatched } = one;
-      topics.push({ ...one, blocker: blocker && (await this.#identify(blocker, mayRead)) });
+      topics.push({ ...one, blocker: blocker && (await this.#identify(name, blocker, mayRead)) });
       const tags = unmatched > 0 ? await this.#newestTags(topic, queues, mayRead) : [];
       if (tags.length > 0) unmatchedTags.push({ topic, tags });
     }
@@ -339,6 +343,8 @@ export class GroupSummaries {
       sharedClientId: [...(pass.members.get(name)?.sharedIds ?? [])][0] ?? '',
       refusedFilter: messaging.outcomes.refusedFilterOf(group, SILENT_MS),
       orderly: messaging.consumerTable.hasLocks(name),
+      lane: messaging.lanes.statusOf(name),
+      rateLimited: this.#source.isLimited(name),
       deadLetters: waiting,
       delayedRetries: pass.delayedRetries.countOf(retryTopic(name)),
       lastMinute: this.#outcomes(group, MINUTE),
@@ -411,8 +417,12 @@ export class GroupSummaries {
       outRate: rateOf(traffic.reader(topic, name)?.received, RECENT, nowMs),
       unreadable:
         ((source.tables.topics.get(topic)?.config.permission ?? READABLE) & READABLE) === 0,
-      filter: filters[0]?.key.slice(0, FILTER_LENGTH_MAX) ?? '',
-      unmatched: await this.#unmatched(topic, queues, filters, pass),
+      filter: source.subscriptions.filtersOf(name, topic)[0]?.slice(0, FILTER_LENGTH_MAX) ?? '',
+      // A lane may rightly select none of the newest messages.
+      unmatched:
+        source.lanes.shareOf(name, topic) === null
+          ? await this.#unmatched(topic, queues, filters, pass)
+          : 0,
       blocker: worst?.message ?? null,
       blockerKind: worst?.kind ?? blockerKind.NONE,
       unservedMs: this.#unservedMs(queues, pass),
@@ -507,18 +517,26 @@ export class GroupSummaries {
 
   /** Adds the ID and the keys, which takes a read of the message. */
   async #identify(
+    group: string,
     message: adminProto.OpenMessage,
     mayRead: ReadTest,
   ): Promise<adminProto.OpenMessage> {
-    const { topic, queueId, queueOffset } = message;
-    const record = await this.#source.messages.record(topic, queueId, queueOffset);
+    const { messages, messaging } = this.#source;
+    const { topic, queueId, attempt } = message;
+    // The offset of a consumer that pulls can be at a message that its filter has skipped.
+    const head =
+      attempt === 0
+        ? await messaging.skips.head({ group, topic, queueId }).catch(nullIfUnavailable)
+        : null;
+    const queueOffset = head === null ? message.queueOffset : storedQueueOffset(head);
+    const record = head ?? (await messages.record(topic, queueId, queueOffset));
     if (record === null || !mayRead(record)) return message;
     const keys = storedProperty(record, propertyName.KEYS)?.split(' ').filter(Boolean) ?? [];
-    return { ...message, messageId: storedMessageId(record) ?? '', keys };
+    return { ...message, queueOffset, messageId: storedMessageId(record) ?? '', keys };
   }
 
   #filters(group: string, topic: string): readonly MessageFilter[] {
-    return this.#source.progress.subscriptions.filtersOf(group, topic).map(filterOfKey);
+    return filtersOf(this.#source.progress, group, topic);
   }
 
   /** -1 if the time is unknown. */

@@ -82,7 +82,7 @@ interface SummariesOptions {
     readonly driver: { readonly leaderChanges: readonly { readonly electedAtMs: number }[] };
   };
   readonly messaging: MessagingService;
-  readonly services: Pick<ApiServices, 'probe' | 'memberList'>;
+  readonly services: Pick<ApiServices, 'memberList' | 'probe' | 'quotas'>;
   readonly progress: ConsumerProgress;
   readonly tierBytes: TierBytes;
   readonly defaultRetentionMs: () => number;
@@ -117,6 +117,7 @@ export class Summaries {
       ),
       messaging,
       traffic: services.probe.traffic,
+      isLimited: (group) => services.quotas.isLimited(group),
       clock,
       groupClock,
     });

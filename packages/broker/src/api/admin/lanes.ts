@@ -1,0 +1,120 @@
+import { onGroup, onSome } from '@raftmq/auth';
+import { MqError } from '@raftmq/base';
+import {
+  checkGroupName,
+  clientType,
+  filterType,
+  noGroup,
+  parseMessageFilter,
+} from '@raftmq/protocol';
+import { type adminProto } from '@raftmq/rpc';
+import { LANES_FORMAT_VERSION, topicsReadBy } from '../../state/commands/lanes.js';
+import { operations, type AdminServices } from './operation.js';
+
+const LANES_MAX = 1_000;
+/** Messages keep the rule that held for them, so a lane remembers all of its rules. */
+const RULES_MAX = 100;
+
+export const LANE_OPERATIONS = operations({
+  PutLane: {
+    permission: ({ name, group }) => [onGroup(name, 'Update'), onGroup(group, 'Update')],
+    audit: ({ name, group, where, percent }) => ({
+      resource: `Group:${group}`,
+      details: { lane: name, where: where || undefined, percent: percent || undefined },
+    }),
+    handle: async (services, request, caller) => {
+      const { messaging, quotas } = services;
+      const { name, group, where, percent, dryRun } = request;
+      checkRequest(request);
+      messaging.format.require(LANES_FORMAT_VERSION, 'open a lane');
+      if (messaging.metadata.group(group) === null) throw noGroup(group);
+      const obstacle =
+        (await unsuitability(services, group)) ??
+        (await unsuitability(services, name)) ??
+        conflict(services, request);
+      if (obstacle !== null)
+        throw new MqError('PRECONDITION_FAILED', `cannot open lane ${name}: ${obstacle}`);
+      if (dryRun) return;
+      await quotas.admitCreation(caller, 'group', name);
+      await messaging.lanes.define(name, { group, rule: { where, percent }, isOpen: true });
+    },
+  },
+  CloseLane: {
+    // The handler also checks the group that gets the messages.
+    permission: ({ name }) => [onGroup(name, 'Update')],
+    audit: ({ name }) => ({ resource: `Group:${name}` }),
+    handle: async ({ messaging: { lanes } }, { name }, caller) => {
+      checkGroupName(name);
+      const definition = lanes.definitions.get(name);
+      if (definition === undefined)
+        throw new MqError(
+          'CONSUMER_GROUP_NOT_FOUND',
+          `there is no lane ${name}; "raftmq lane list" shows all`,
+        );
+      caller.require(onGroup(definition.group, 'Update'));
+      await lanes.define(name, { ...definition, isOpen: false });
+    },
+  },
+  ListLanes: {
+    permission: () => [onSome('Group', 'Get')],
+    audit: null,
+    handle: ({ messaging }, _, caller) => ({
+      lanes: messaging.lanes.list().filter(({ name }) => caller.may(onGroup(name, 'Get'))),
+    }),
+  },
+});
+
+function checkRequest({ name, group, where, percent }: adminProto.PutLaneRequest): void {
+  checkGroupName(name);
+  checkGroupName(group);
+  if (name === group)
+    throw new MqError(
+      'BAD_REQUEST',
+      `a lane of ${group} needs another name, such as ${group}-canary`,
+    );
+  if ((where === '') === (percent === 0) || percent < 0 || percent > 100)
+    throw new MqError(
+      'BAD_REQUEST',
+      'a lane needs either a condition or a percentage from 1 to 100',
+    );
+  if (where !== '') parseMessageFilter(filterType.SQL, where);
+}
+
+/** Why a consumer group can neither have nor be a lane; null if it can. */
+async function unsuitability(
+  { messaging: { metadata, consumerTable }, members, remoting, state: { tables } }: AdminServices,
+  group: string,
+): Promise<string | null> {
+  const config = metadata.group(group);
+  const readsLite = topicsReadBy(tables, group).some((one) => metadata.topic(one)?.type === 'LITE');
+  if (config?.fifo === true || consumerTable.hasLocks(group) || readsLite)
+    return `${group} consumes in order, and two groups that share a queue cannot keep its order`;
+  if ((await remoting.members(group)).some(({ messageModel }) => messageModel === 'BROADCASTING'))
+    return `${group} broadcasts, so each of its members must get every message`;
+  if ((await members.find(group)).some((one) => one.clientType === clientType.PULL_CONSUMER))
+    return `${group} has pull consumers, which do not read the retry topic through which a closed lane returns its messages`;
+  return null;
+}
+
+/** Why the lane does not fit with the groups and lanes that exist; null if it does. */
+function conflict(
+  { messaging: { lanes }, state: { tables } }: AdminServices,
+  { name, group }: adminProto.PutLaneRequest,
+): string | null {
+  if (lanes.definitions.has(group))
+    return `${group} is a lane, or was one; to use the name for a group, close the lane and run "raftmq group delete ${group}"`;
+  for (const lane of lanes.list()) {
+    const isSame = lane.name === name && lane.group === group;
+    if (lane.state === 'closed' || (isSame && lane.state !== 'closing')) continue;
+    if ([lane.name, lane.group].some((one) => one === name || one === group))
+      return `${lane.name} is a lane of ${lane.group}, and a group can have only one; run "raftmq lane close ${lane.name}" first`;
+  }
+  const row = tables.lanes.get(name);
+  if (row?.state === 'open' && row.rules.length >= RULES_MAX)
+    return `its rule was changed ${RULES_MAX} times, which is the limit; close it, and open it again`;
+  if (lanes.definitions.has(name)) return null;
+  if (lanes.definitions.size >= LANES_MAX)
+    return `the cluster has ${LANES_MAX} lanes, which is the limit; delete the consumer groups of closed lanes`;
+  if (topicsReadBy(tables, name).length === 0) return null;
+  return `${name} has already consumed as a group of its own; stop its members and run "raftmq group delete ${name}", or choose another name`;
+}

@@ -1,0 +1,107 @@
+import { onGroup, onOffsets, shareUserOf } from '@raftmq/auth';
+import { MqError } from '@raftmq/base';
+import {
+  checkGroupName,
+  checkTopicName,
+  noGroup,
+  storedMessageId,
+  storedQueueOffset,
+  storedStoreTimestampMs,
+} from '@raftmq/protocol';
+import { type adminProto } from '@raftmq/rpc';
+import { RELEASED_MAX } from '../../leader/dead-letters/early-retries.js';
+import { readTestOf } from '../common/retry-permissions.js';
+import { checkDiskSpace } from '../common/send-admission.js';
+import { operations, type AdminServices } from './operation.js';
+
+const HEADS_MAX = 256;
+
+/** What an operator can do for a consumer group whose messages fail. */
+export const REMEDY_OPERATIONS = operations({
+  ListQueueHeads: {
+    permission: ({ group }) => [onGroup(group, 'Get')],
+    audit: null,
+    handle: async (services, { group }, caller) => {
+      const { messaging, progress, groupClock, stored } = services;
+      const { tables } = services.state;
+      const isOrdered = await orderTestOf(services, group);
+      const mayRead = readTestOf(services, caller, 'Sub', 'Get');
+      const queues = (await progress.of(group))
+        .filter(({ topic, lag }) => lag > 0 && isOrdered(topic))
+        .map((queue) => {
+          const movedAtMs = tables.delivery(group, queue.topic, queue.queueId)?.movedAtMs ?? 0;
+          return { ...queue, movedAtMs };
+        })
+        .sort((a, b) => a.movedAtMs - b.movedAtMs);
+      const heads: adminProto.QueueHead[] = [];
+      await stored.guarded(shareUserOf(caller), async () => {
+        for (const { topic, queueId, maxOffset, movedAtMs } of queues.slice(0, HEADS_MAX)) {
+          const record = await messaging.skips.head({ group, topic, queueId });
+          if (record === null || !mayRead(record)) continue;
+          const queueOffset = storedQueueOffset(record);
+          const sinceMs = Math.max(movedAtMs, storedStoreTimestampMs(record));
+          heads.push({
+            ...{ topic, queueId, queueOffset, messageId: storedMessageId(record) ?? '' },
+            waitingMs: Math.max(0, Math.round(groupClock.wallMs() - sinceMs)),
+            behind: Math.max(0, maxOffset - queueOffset - 1),
+          });
+        }
+      });
+      return { heads };
+    },
+  },
+  SkipMessage: {
+    permission: ({ group, topic }) => onOffsets(group, topic),
+    audit: ({ group, topic, queueId, queueOffset, messageId }, response) => ({
+      resource: `Group:${group}`,
+      details: { topic, queueId, queueOffset, messageId, skipped: response?.skipped },
+    }),
+    handle: async (services, { group, topic, queueId, queueOffset, messageId }) => {
+      const { messaging, resets } = services;
+      checkTopicName(topic);
+      if (!(await orderTestOf(services, group))(topic))
+        throw new MqError(
+          'PRECONDITION_FAILED',
+          `consumer group ${group} does not consume the queues of topic ${topic} in order, so a message that fails blocks no other`,
+        );
+      checkDiskSpace(services);
+      const { queues, unreachedClients } = await resets.notifying(group, topic, () =>
+        messaging.skips.skip({ group, topic, queueId }, queueOffset, messageId),
+      );
+      return { skipped: queues.length > 0, unreachedClients };
+    },
+  },
+  RetryNow: {
+    permission: ({ group }) => [onGroup(group, 'Update')],
+    audit: ({ group }, response) => ({
+      resource: `Group:${group}`,
+      details: { count: response?.count },
+    }),
+    handle: ({ messaging }, { group, cursor, countMax }) => {
+      checkGroupName(group);
+      const count = countMax > 0 ? Math.min(countMax, RELEASED_MAX) : RELEASED_MAX;
+      return messaging.earlyRetries.release(group, cursor, count);
+    },
+  },
+});
+
+/**
+ * Whether a group may consume the queues of a topic in order. Remoting consumers decide that
+ * themselves, so it is not known while none of them runs.
+ */
+async function orderTestOf(
+  { messaging: { metadata, consumerTable }, members, state: { tables } }: AdminServices,
+  group: string,
+): Promise<(topic: string) => boolean> {
+  checkGroupName(group);
+  const hasMembers = (await members.find(group)).length > 0;
+  const config = metadata.group(group);
+  if (config === null) throw noGroup(group);
+  const hasLeases = [...tables.groups.get(group)!.deliveries.active()].some(
+    ({ state }) => !state.quiet,
+  );
+  const isUnknown = !hasLeases && (!hasMembers || consumerTable.mayMissLocks);
+  return (topic) =>
+    metadata.topic(topic)?.type !== 'LITE' &&
+    (config.fifo || isUnknown || consumerTable.isOrderly(group, topic));
+}

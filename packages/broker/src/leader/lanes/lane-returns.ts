@@ -1,0 +1,218 @@
+import { isMqError, MqError } from '@raftmq/base';
+import {
+  ALL_MESSAGES,
+  copyStoredMessage,
+  deadLetterTopic,
+  filterOfKey,
+  passesFilter,
+  retryTopic,
+  storedExpiryMs,
+  storedQueueOffset,
+} from '@raftmq/protocol';
+import { type GroupQueue } from '../../messaging.js';
+import { type Command } from '../../state/commands/index.js';
+import { namesEpoch } from '../../state/deliveries/group-deliveries.js';
+import { offsetAtPosition } from '../../state/search.js';
+import { type LaneRow } from '../../state/tables/lane-table.js';
+import { type ReadableQueues } from '../../state/trimmed-queues.js';
+import { notLeading } from '../common/leadership.js';
+import { OpenProposals, type ProposedRecord } from '../common/proposals.js';
+import { type EarlyRetries } from '../dead-letters/early-retries.js';
+import { proposedCopy } from '../dead-letters/failed-copies.js';
+import { groupTopicCreation } from '../metadata/group-behavior.js';
+import { readRecords, type RecordLog } from '../receive/selected-records.js';
+import { scanQueue } from '../receive/selection.js';
+import { type DeferralOptions } from '../subscriptions/deferrals.js';
+import { type SubscriptionWatch } from '../subscriptions/subscription-watch.js';
+import { belongsToLane } from './lane-share.js';
+
+export interface LaneReturnsOptions extends DeferralOptions {
+  readonly consumeQueues: ReadableQueues;
+  readonly log: RecordLog;
+  readonly watch: Pick<SubscriptionWatch, 'filtersOf'>;
+  readonly retries: Pick<EarlyRetries, 'release'>;
+}
+
+/** The limits on the messages that one step reads. The first one may exceed the size. */
+const BATCH_MAX = 256;
+const BATCH_BYTES_MAX = 1024 * 1024;
+
+/** The messages of a queue that a lane has not passed. */
+interface Rest extends GroupQueue {
+  readonly fromOffset: number;
+  readonly endOffset: number;
+}
+
+/**
+ * Gives a consumer group what its lane has not consumed: messages and retries go to the group's retry
+ * topic, and dead letters to its dead-letter topic. Each entry holds the copies and the lane's
+ * progress, so an interrupted close neither loses nor repeats a copy.
+ */
+export class LaneReturns {
+  readonly #options: LaneReturnsOptions;
+  /** By lane. */
+  readonly #open: OpenProposals<string, true>;
+  /** Where the search for a closing lane's waiting retries continues, in one term. */
+  readonly #searches = new WeakMap<LaneRow, { term: number; cursor: string; released: number }>();
+
+  constructor(options: LaneReturnsOptions) {
+    this.#options = options;
+    this.#open = new OpenProposals(options.state);
+  }
+
+  /** The messages that are still to be examined, without the retries that are not due. */
+  remaining(lane: LaneRow): number {
+    const all = [...this.#rests(lane), this.#letters(lane)];
+    return all.reduce((total, { fromOffset, endOffset }) => total + endOffset - fromOffset, 0);
+  }
+
+  /**
+   * Returns one batch. It also serves a closed lane, to which a member may still send messages back.
+   * @returns false if nothing is left
+   * @throws MqError if it cannot continue now
+   */
+  async step(lane: LaneRow): Promise<boolean> {
+    if (!this.#options.tables.groups.has(lane.group)) return false;
+    if (this.#open.get(lane.name) !== undefined)
+      throw new MqError('REQUEST_TIMEOUT', 'the last copies are not committed yet');
+    // A message can only move on in this order, so none is missed.
+    const [rest] = this.#rests(lane);
+    if (rest !== undefined) return this.#returnMessages(lane, rest);
+    if (lane.state === 'closing' && (await this.#releaseRetries(lane))) return true;
+    const letters = this.#letters(lane);
+    return letters.fromOffset < letters.endOffset && this.#returnLetters(lane, letters);
+  }
+
+  *#rests(lane: LaneRow): Iterable<Rest> {
+    const { tables, consumeQueues } = this.#options;
+    const group = lane.name;
+    const retries = tables.topics.get(retryTopic(group))?.queues ?? [];
+    const topics = new Map(lane.state === 'closing' ? lane.topics : []).set(
+      retryTopic(group),
+      Array.from(retries, (queue) => queue?.endOffset ?? 0),
+    );
+    for (const [topic, endOffsets] of topics)
+      for (const [queueId, endOffset] of endOffsets.entries()) {
+        const committed = tables.delivery(group, topic, queueId)?.state.committedOffset ?? 0;
+        const fromOffset = Math.max(committed, consumeQueues.minOffset(topic, queueId));
+        if (fromOffset < endOffset) yield { group, topic, queueId, fromOffset, endOffset };
+      }
+  }
+
+  #letters({ name: group }: LaneRow): Rest {
+    const { tables, consumeQueues } = this.#options;
+    const topic = deadLetterTopic(group);
+    const row = tables.topics.get(topic);
+    const endOffset = row?.queues[0]?.endOffset ?? 0;
+    const first = row?.resolved.nextMissing(consumeQueues.minOffset(topic, 0)) ?? 0;
+    return { group, topic, queueId: 0, fromOffset: Math.min(first, endOffset), endOffset };
+  }
+
+  async #returnMessages(lane: LaneRow, rest: Rest): Promise<true> {
+    const { tables, consumeQueues, copies, groupOffsets, endPolls } = this.#options;
+    const { group, topic, queueId } = rest;
+    const isRetry = topic === retryTopic(group);
+    const epoch = namesEpoch(tables.topics.get(topic)!, tables.groups.get(group)!);
+    const openedAt = isRetry ? 0 : lane.rules[0]!.fromPosition;
+    const firstOffset = offsetAtPosition(consumeQueues, topic, queueId, openedAt);
+    const fromOffset = Math.max(rest.fromOffset, firstOffset);
+    const { records, offset } = await this.#read({ ...rest, fromOffset });
+    const state = tables.delivery(group, topic, queueId)?.state;
+    const left = records.filter((record) => state?.isConsumed(storedQueueOffset(record)) !== true);
+    // The failures of a canary do not count against the group.
+    const returned = (isRetry ? left : this.#wanted(lane, topic, left)).map((record) =>
+      proposedCopy(copies.retry(record, lane.group, copies.originOf(record, group), 0)),
+    );
+    const target = retryTopic(lane.group);
+    const command: Command = { kind: 'commit-offset', group, topic, queueId, epoch, offset };
+    await this.#store(lane, target, returned.length, [...returned, { command }]);
+    if (returned.length === 0) return true;
+    await groupOffsets.open(lane.group, target);
+    endPolls(lane.group);
+    return true;
+  }
+
+  /** Consumers apply no filter to their retry topic, so the group's filter is applied here. */
+  #wanted(lane: LaneRow, topic: string, records: readonly Buffer[]): Buffer[] {
+    const { watch, clock } = this.#options;
+    const own = records.filter(
+      (record) => belongsToLane(lane, record) && clock.wallMs() < storedExpiryMs(record),
+    );
+    const filters = watch.filtersOf(lane.group, topic).map(filterOfKey);
+    if (own.length > 0 && filters.length === 0)
+      throw new MqError(
+        'PRECONDITION_FAILED',
+        `the filter of consumer group ${lane.group} in topic ${topic} is not known; start a member that subscribes to the topic, ` +
+          `or give up its messages with "raftmq consumer delete-offsets --group ${lane.group} --topic ${topic}"`,
+      );
+    return own.filter((record) => filters.some((filter) => passesFilter(filter, record)));
+  }
+
+  /** @returns false once a whole search has found no retry that waits */
+  async #releaseRetries(lane: LaneRow): Promise<boolean> {
+    const { term } = this.#open;
+    const known = this.#searches.get(lane);
+    const search = known?.term === term ? known : { term, cursor: '', released: 0 };
+    const { cursor, count } = await this.#options.retries.release(lane.name, search.cursor);
+    const released = search.released + count;
+    if (cursor === '') this.#searches.delete(lane);
+    else this.#searches.set(lane, { term, cursor, released });
+    return cursor !== '' || released > 0;
+  }
+
+  async #returnLetters(lane: LaneRow, letters: Rest): Promise<true> {
+    const { topic, fromOffset } = letters;
+    const row = this.#options.tables.topics.get(topic)!;
+    const { records, offset: endOffset } = await this.#read(letters);
+    const toTopic = deadLetterTopic(lane.group);
+    const topicEpoch = row.epoch;
+    const waiting = records.filter((record) => !row.resolved.has(storedQueueOffset(record)));
+    const moves = waiting.flatMap((record): ProposedRecord[] => {
+      const offset = storedQueueOffset(record);
+      return [
+        proposedCopy(copyStoredMessage(record, { topic: toTopic })),
+        { command: { kind: 'mark-resent', topic, topicEpoch, offset, toTopic } },
+      ];
+    });
+    // The log has lost the dead letters that were not read.
+    const offsets = Array.from({ length: endOffset - fromOffset }, (_, i) => fromOffset + i);
+    const minOffset = this.#options.consumeQueues.minOffset(topic, 0);
+    const command: Command = { kind: 'mark-discarded', topic, topicEpoch, minOffset, offsets };
+    await this.#store(lane, toTopic, waiting.length, [...moves, { command }]);
+    return true;
+  }
+
+  /** @returns the next records, and the offset after them */
+  async #read(rest: Rest): Promise<{ records: Buffer[]; offset: number }> {
+    const { consumeQueues, log, leadership } = this.#options;
+    const { term } = leadership;
+    const countMax = Math.min(BATCH_MAX, rest.endOffset - rest.fromOffset);
+    if (countMax <= 0) return { records: [], offset: rest.endOffset };
+    const scan = { ...rest, consumeQueues, filter: ALL_MESSAGES, countMax };
+    const { candidates, endOffset } = scanQueue({ ...scan, bytesMax: BATCH_BYTES_MAX });
+    const records = await readRecords(log, candidates);
+    if (term.aborted) throw notLeading();
+    return { records: records.filter((record) => record !== null), offset: endOffset };
+  }
+
+  /** @param copies how many of the records are messages for `name` */
+  async #store(
+    lane: LaneRow,
+    name: string,
+    copies: number,
+    records: readonly ProposedRecord[],
+  ): Promise<void> {
+    const { proposer, probe, isDiskFull } = this.#options;
+    if (copies > 0 && isDiskFull())
+      throw new MqError(
+        'DISK_FULL',
+        'the disk has no space for the messages of the lane; free some, and the close continues',
+      );
+    const creation = { command: groupTopicCreation(name) };
+    const outcome = proposer.propose(copies > 0 ? [creation, ...records] : records);
+    this.#open.add([[lane.name, true]], outcome);
+    const failure = (await outcome).find(isMqError);
+    if (failure !== undefined) throw failure;
+    probe.laneMessagesReturned += copies;
+  }
+}

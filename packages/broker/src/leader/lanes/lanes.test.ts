@@ -1,0 +1,251 @@
+import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
+import { ALL_MESSAGES, storedBody, tagFilter } from '@raftmq/protocol';
+import { type PullRequest } from '../../messaging.js';
+import { type LaneRule } from '../../state/tables/lane-table.js';
+import { codeOf, ServiceFixture, testMessage } from '../../testing/service-fixture.js';
+import { settle } from '../../testing/single-node.js';
+
+const CANARY = { where: "env = 'canary'", percent: 0 };
+let fixture: ServiceFixture;
+
+async function start(options: Parameters<typeof ServiceFixture.start>[0] = {}): Promise<void> {
+  fixture = await ServiceFixture.start(options);
+  const { cluster, metadata } = fixture.service;
+  await cluster.open('broker-a', true);
+  await metadata.putTopic({ name: 'T', type: 'NORMAL', queues: 1, permission: 6 });
+  await metadata.putGroup({ name: 'g', fifo: false, maxAttempts: 2 });
+}
+
+beforeEach(() => start());
+afterEach(() => fixture.service.stop());
+
+/** Lets the leader take the steps that are due. */
+async function follow(): Promise<void> {
+  for (let step = 0; step < 16; step++) {
+    await fixture.clock.advance(1);
+    await settle();
+  }
+}
+
+async function define(rule: LaneRule, isOpen = true): Promise<void> {
+  await fixture.service.lanes.define('lane', { group: 'g', rule, isOpen });
+  await follow();
+}
+
+/** Opens the lane for a group that already reads the topic. */
+async function open(rule: LaneRule = CANARY): Promise<void> {
+  await consume('g');
+  await define(rule);
+}
+
+const close = (): Promise<void> => define(CANARY, false);
+const status = (): unknown => fixture.service.lanes.statusOf('lane');
+
+/** A body that starts with "c" is for the canary. */
+async function send(...bodies: readonly string[]): Promise<void> {
+  for (const body of bodies) {
+    const userProperties = ['env', body.startsWith('c') ? 'canary' : 'production'];
+    await fixture.publish(testMessage(body, { userProperties, tag: body.slice(-1) }));
+  }
+}
+
+/** Receives and acknowledges everything. */
+async function consume(group: string, filter = ALL_MESSAGES): Promise<string[]> {
+  const bodies: string[] = [];
+  for (;;) {
+    const messages = await fixture.receive({ group, filter, clientId: group });
+    await settle();
+    if (messages.length === 0) return bodies;
+    await fixture.ack(group, ...messages.map(({ handle }) => handle));
+    bodies.push(...messages.map(({ body }) => body));
+  }
+}
+
+async function pull(
+  group: string,
+  offset: number,
+  more: Partial<PullRequest> = {},
+): Promise<string[]> {
+  const { signal } = new AbortController();
+  const request = { group, topic: 'T', queueId: 0, offset, batchSize: 32, pollingMs: 0, signal };
+  const { records } = await fixture.service.consumers.pull({
+    ...request,
+    filter: ALL_MESSAGES,
+    ...more,
+  });
+  return records.map((record) => storedBody(record).toString());
+}
+
+describe('an open lane', () => {
+  test('shares the messages that arrive after it, and other groups see no change', async () => {
+    await consume('g');
+    await send('c0');
+    await define(CANARY);
+    await send('c1', 'p1');
+    expect([await pull('g', 0), await pull('lane', 0)]).toEqual([['c0', 'p1'], ['c1']]);
+    expect([await consume('g'), await consume('lane')]).toEqual([['c0', 'p1'], ['c1']]);
+    expect(await consume('other')).toEqual(['c0', 'c1', 'p1']);
+    expect(await pull('g', 0, { isBroadcasting: true })).toEqual(['c0', 'c1', 'p1']);
+  });
+
+  test('applies to each message the rule that held when it arrived, also at the next leader', async () => {
+    await open();
+    await send('c1', 'p1');
+    await define({ where: '', percent: 100 });
+    await send('p2');
+    fixture = await fixture.successor();
+    expect([await consume('g'), await consume('lane')]).toEqual([['p1'], ['c1', 'p2']]);
+  });
+
+  test('keeps the keys of a lower percentage when it is raised', async () => {
+    const keysAt = async (percent: number): Promise<string[]> => {
+      await open({ where: '', percent });
+      for (let i = 0; i < 200; i++)
+        await fixture.publish(
+          testMessage(`k${i}`, { messageId: `${percent}-${i}`, keys: [`k${i}`, `${percent}`] }),
+        );
+      return consume('lane');
+    };
+    const [few, more] = [await keysAt(10), await keysAt(50)];
+    // The hash decides about stored messages, so these numbers must never change.
+    expect([few.length, more.length]).toEqual([18, 101]);
+    expect(more).toEqual(expect.arrayContaining(few));
+  });
+
+  test('has offsets in a new topic before its group passes a message there', async () => {
+    await define(CANARY);
+    await send('c1', 'p1');
+    expect(await pull('g', 0)).toEqual([]);
+    await follow();
+    expect(await pull('g', 0)).toEqual(['p1']);
+    expect(fixture.service.groupOffsets.committed({ group: 'lane', topic: 'T', queueId: 0 })).toBe(
+      0,
+    );
+  });
+
+  test.each(['g', 'lane'])('keeps %s from changes that would lose messages', async (group) => {
+    await open();
+    const { metadata, consumers } = fixture.service;
+    const changes = [
+      metadata.deleteGroup(group),
+      metadata.deleteGroupConfig(group),
+      metadata.putGroup({ name: group, fifo: true, maxAttempts: 2 }),
+      consumers.resetOffset(group, 'T', null, { kind: 'end' }, false),
+    ];
+    expect(new Set(await Promise.all(changes.map(codeOf)))).toEqual(
+      new Set(['PRECONDITION_FAILED']),
+    );
+    await metadata.putGroup({ name: group, fifo: false, maxAttempts: 5 });
+    await close();
+    await metadata.deleteGroup(group);
+  });
+
+  test('waits for the format version', async () => {
+    fixture.service.stop();
+    await start({ initialFormatVersion: 9 });
+    await open();
+    await send('c1');
+    expect(status()).toMatchObject({
+      state: 'opening',
+      problem: expect.stringMatching('finalize'),
+    });
+    expect([await consume('g'), await consume('lane')]).toEqual([['c1'], []]);
+    await fixture.service.format.raise(10);
+    await fixture.clock.advance(1_000);
+    await follow();
+    expect(status()).toMatchObject({ state: 'open', problem: '' });
+  });
+});
+
+describe('a close', () => {
+  test('gives the group exactly what the lane has not consumed', async () => {
+    await open();
+    await send('c1', 'p1');
+    await consume('lane');
+    await send('c2', 'c3');
+    await fixture.receive({ group: 'lane', batchSize: 1 });
+    await close();
+    await send('c4');
+    expect(status()).toMatchObject({ state: 'closed' });
+    expect((await consume('g')).sort()).toEqual(['c2', 'c3', 'c4', 'p1']);
+    expect([await consume('lane'), await pull('lane', 0)]).toEqual([[], []]);
+    expect(fixture.state.tables.groups.get('lane')!.deliveries.has('T')).toBe(false);
+  });
+
+  test('applies the filter of the group, and waits while that is not known', async () => {
+    await open();
+    await send('ca', 'cb');
+    fixture = await fixture.successor();
+    await close();
+    expect(status()).toMatchObject({
+      state: 'closing',
+      remaining: 2,
+      problem: expect.stringMatching('filter'),
+    });
+    const filter = tagFilter(['a']);
+    expect(await consume('g', filter)).toEqual([]);
+    await fixture.clock.advance(1_000);
+    await follow();
+    expect(await consume('g', filter)).toEqual(['ca']);
+  });
+
+  test('moves waiting retries and dead letters', async () => {
+    await open();
+    await send('c1');
+    for (let attempt = 0; attempt < 3; attempt++) {
+      await fixture.receive({ group: 'lane' });
+      await fixture.clock.advance(10_001);
+    }
+    const { metadata, sends, deadLetterResend } = fixture.service;
+    await metadata.putTopic({ name: '%RETRY%lane', type: 'NORMAL', queues: 1, permission: 6 });
+    const retry = testMessage('c2', { userProperties: ['RETRY_TOPIC', 'T'] });
+    await sends.send('%RETRY%lane', [{ ...retry, delayMs: 3_600_000 }]);
+    await close();
+    expect(await consume('g')).toEqual(['c2']);
+    const [own, ofLane] = await Promise.all(
+      ['g', 'lane'].map((one) => deadLetterResend.page(one, 0, 9)),
+    );
+    expect(own!.letters).toMatchObject([{ messageId: 'id-c1', originTopic: 'T', resent: false }]);
+    expect(ofLane!.letters).toMatchObject([{ resent: true }]);
+
+    // A canary that still runs can send a message back afterward.
+    await sends.send('%RETRY%lane', [{ ...retry, messageId: 'late' }]);
+    await fixture.clock.advance(1_000);
+    await follow();
+    expect(await consume('g')).toEqual(['c2']);
+  });
+
+  test('waits for disk space, and continues at the next leader', async () => {
+    await open();
+    await send('c1');
+    fixture.isDiskFull = true;
+    await close();
+    expect(status()).toMatchObject({ state: 'closing', problem: expect.stringMatching('disk') });
+    fixture = await fixture.successor();
+    await consume('g');
+    await fixture.clock.advance(1_000);
+    await follow();
+    expect(await consume('g')).toEqual(['c1']);
+  });
+
+  test('lets a later reset replay the messages of the lane too', async () => {
+    await open();
+    await send('c1', 'p1');
+    await consume('lane');
+    await close();
+    await fixture.service.consumers.resetOffset('g', 'T', null, { kind: 'beginning' }, false);
+    expect(await consume('g')).toEqual(['c1', 'p1']);
+  });
+
+  test('can be followed by a new lane with the same name, and by an ordinary group', async () => {
+    await open();
+    await close();
+    await send('c1');
+    await define(CANARY);
+    await send('c2');
+    expect([await consume('g'), await pull('lane', 0)]).toEqual([['c1'], ['c2']]);
+    await close();
+    await fixture.service.metadata.deleteGroup('lane');
+    expect([fixture.service.lanes.list(), await consume('lane')]).toEqual([[], ['c1', 'c2']]);
+  });
+});

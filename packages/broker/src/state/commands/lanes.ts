@@ -1,0 +1,127 @@
+import { MqError } from '@raftmq/base';
+import { isGroupTopic } from '@raftmq/protocol';
+import {
+  LaneRow,
+  NO_MESSAGES,
+  readLaneRule,
+  writeLaneRule,
+  type LaneRule,
+} from '../tables/lane-table.js';
+import { type Tables } from '../tables/tables.js';
+import { type ApplyContext, type CommandKind } from './command-kind.js';
+
+/** The first format version with lanes, and with quotas of consumer groups. */
+export const LANES_FORMAT_VERSION = 10;
+
+const STEPS = ['rule', 'topic', 'close', 'finish'] as const;
+
+/**
+ * One step in the life of a lane. A step that does not fit the lane's state has no effect.
+ * - `rule` opens the lane, or changes its rule for the messages after this command.
+ * - `topic` lets the group pass the lane's messages in a topic in which the lane has offsets.
+ * - `close` gives all later messages to the group, and ends deliveries to the lane.
+ * - `finish` records that the group has all that the lane left, and deletes the lane's offsets.
+ */
+export type ChangeLane = { readonly kind: 'change-lane'; readonly name: string } & (
+  | { readonly step: 'rule'; readonly group: string; readonly rule: LaneRule }
+  | { readonly step: 'topic'; readonly topic: string }
+  | { readonly step: 'close' | 'finish' }
+);
+
+export const changeLaneKind: CommandKind<ChangeLane> = {
+  number: 46,
+  needs: () => ({ version: LANES_FORMAT_VERSION, action: 'open a lane' }),
+  write: (writer, command) => {
+    writer.text(command.name);
+    writer.byte(STEPS.indexOf(command.step));
+    if (command.step === 'topic') writer.text(command.topic);
+    if (command.step !== 'rule') return;
+    writer.text(command.group);
+    writeLaneRule(writer, command.rule);
+  },
+  read: (reader) => {
+    const named = { kind: 'change-lane', name: reader.text() } as const;
+    const step = STEPS[reader.byte()] ?? reader.fail('has an unknown step');
+    if (step === 'topic') return { ...named, step, topic: reader.text() };
+    if (step !== 'rule') return { ...named, step };
+    return { ...named, step, group: reader.text(), rule: readLaneRule(reader) };
+  },
+  apply: (context, command) => {
+    const { tables } = context;
+    const lane = command.step === 'rule' ? putRule(context, command) : advance(context, command);
+    if (lane === undefined) return null;
+    tables.changed(lane);
+    tables.groupChanged(lane.name);
+    tables.groupChanged(lane.group);
+    return null;
+  },
+};
+
+function putRule(
+  { tables, position }: ApplyContext,
+  { name, group, rule }: Extract<ChangeLane, { step: 'rule' }>,
+): LaneRow | undefined {
+  const { lanes, groups } = tables;
+  let lane = lanes.get(name);
+  if (lane?.state === 'open' && lane.group === group) {
+    lane.rules.push({ fromPosition: position, ...rule });
+    return lane;
+  }
+  if (!groups.has(name) || !groups.has(group) || lanes.get(group) !== undefined) return undefined;
+  if (lanes.unfinished(name) ?? lanes.unfinished(group)) return undefined;
+  lane = new LaneRow(name, group);
+  lane.rules.push({ fromPosition: position, ...rule });
+  lanes.put(lane);
+  deleteLaneOffsets(tables, name);
+  return lane;
+}
+
+function advance(
+  { tables, position, index }: ApplyContext,
+  command: Exclude<ChangeLane, { step: 'rule' }>,
+): LaneRow | undefined {
+  const lane = tables.lanes.get(command.name);
+  if (lane === undefined || (lane.state === 'open') === (command.step === 'finish'))
+    return undefined;
+  if (command.step === 'topic') {
+    if (tables.groups.get(lane.name)!.deliveries.has(command.topic))
+      lane.topics.set(command.topic, []);
+  } else if (command.step === 'close') {
+    lane.state = 'closing';
+    lane.closedAtIndex = index;
+    lane.rules.push({ fromPosition: position, ...NO_MESSAGES });
+    for (const name of lane.topics.keys())
+      lane.topics.set(
+        name,
+        Array.from(tables.topics.get(name)!.queues, (queue) => queue?.endOffset ?? 0),
+      );
+  } else {
+    lane.state = 'closed';
+    deleteLaneOffsets(tables, lane.name);
+  }
+  return lane;
+}
+
+/** The topics in which a lane has offsets, without retry and dead-letter topics. */
+export function topicsReadBy({ groups }: Tables, name: string): string[] {
+  const topics = Array.from(groups.get(name)?.deliveries.topics() ?? [], ([topic]) => topic);
+  return topics.filter((topic) => !isGroupTopic(topic));
+}
+
+function deleteLaneOffsets(tables: Tables, name: string): void {
+  for (const topic of topicsReadBy(tables, name))
+    tables.deleteOffsets(tables.groups.get(name)!, topic);
+}
+
+/**
+ * Why a consumer group cannot be changed while it is or has a lane; null if it can.
+ * @param action completes "cannot", such as "delete consumer group billing"
+ */
+export function laneRefusal({ lanes }: Tables, group: string, action: string): MqError | null {
+  const lane = lanes.unfinished(group);
+  if (lane === undefined) return null;
+  return new MqError(
+    'PRECONDITION_FAILED',
+    `cannot ${action}, because lane ${lane.name} has a part of the messages of ${lane.group}; run "raftmq lane close ${lane.name}" first`,
+  );
+}

@@ -1,0 +1,150 @@
+import { type BinaryReader, BinaryWriter } from '../common/binary.js';
+import { openRow, rowVersion } from '../common/row-format.js';
+import { type RowTracker } from './metadata-table.js';
+import { type Row } from './table-rows.js';
+
+/** Selects the messages of a lane. */
+export interface LaneRule {
+  /** An SQL92 expression; '' if `percent` decides. */
+  readonly where: string;
+  /** 0 to 100. */
+  readonly percent: number;
+}
+
+/** The rule of a lane that is no longer open. */
+export const NO_MESSAGES: LaneRule = { where: '', percent: 0 };
+
+const LANE_STATES = ['open', 'closing', 'closed'] as const;
+
+export function writeLaneRule(writer: BinaryWriter, { where, percent }: LaneRule): void {
+  writer.text(where);
+  writer.byte(percent);
+}
+
+export function readLaneRule(reader: BinaryReader): LaneRule {
+  return { where: reader.text(), percent: reader.byte() };
+}
+
+/** A lane at this broker group. Its name is that of its consumer group. */
+export class LaneRow implements Row {
+  readonly key: string;
+  changed = false;
+  readonly name: string;
+  /** The consumer group whose messages it shares. */
+  readonly group: string;
+  state: (typeof LANE_STATES)[number] = 'open';
+  /** The index of the entry that began to close it; 0 while it is open. */
+  closedAtIndex = 0;
+  /** Each applies to the messages from its log position on. The first one opened the lane. */
+  readonly rules: (LaneRule & { readonly fromPosition: number })[] = [];
+  /**
+   * The topics in which the group may pass messages of the lane. Once the lane is no longer open,
+   * each has the end offsets that its queues had then.
+   */
+  readonly topics = new Map<string, readonly number[]>();
+
+  constructor(name: string, group: string) {
+    this.key = `lane/${name}`;
+    this.name = name;
+    this.group = group;
+  }
+
+  encode(): Buffer {
+    const writer = new BinaryWriter();
+    writer.byte(rowVersion);
+    writer.text(this.group);
+    writer.byte(LANE_STATES.indexOf(this.state));
+    writer.varint(this.closedAtIndex);
+    writer.varint(this.rules.length);
+    for (const rule of this.rules) {
+      writer.varint(rule.fromPosition);
+      writeLaneRule(writer, rule);
+    }
+    for (const topic of [...this.topics.keys()].sort()) {
+      const endOffsets = this.topics.get(topic)!;
+      writer.text(topic);
+      writer.varint(endOffsets.length);
+      for (const offset of endOffsets) writer.varint(offset);
+    }
+    return writer.finish();
+  }
+
+  static decode(name: string, bytes: Buffer): LaneRow {
+    const reader = openRow(bytes, `lane/${name}`);
+    const row = new LaneRow(name, reader.text());
+    row.state = LANE_STATES[reader.byte()] ?? reader.fail('has an unknown state');
+    row.closedAtIndex = reader.varint();
+    for (let left = reader.count(3); left > 0; left--)
+      row.rules.push({ fromPosition: reader.varint(), ...readLaneRule(reader) });
+    while (reader.remainingBytes > 0)
+      row.topics.set(
+        reader.text(),
+        Array.from({ length: reader.count(1) }, () => reader.varint()),
+      );
+    return row;
+  }
+}
+
+/** The lanes of this broker group. A closed lane stays until its consumer group is deleted. */
+export class LaneTable {
+  readonly #tracker: RowTracker;
+  readonly #byName = new Map<string, LaneRow>();
+  readonly #byGroup = new Map<string, LaneRow>();
+
+  constructor(tracker: RowTracker) {
+    this.#tracker = tracker;
+  }
+
+  get(name: string): LaneRow | undefined {
+    return this.#byName.get(name);
+  }
+
+  /** The lane that a consumer group has opened last. */
+  of(group: string): LaneRow | undefined {
+    return this.#byGroup.get(group);
+  }
+
+  /** The lane that a consumer group is or has, unless it is closed. */
+  unfinished(name: string): LaneRow | undefined {
+    return [this.get(name), this.of(name)].find((lane) => lane && lane.state !== 'closed');
+  }
+
+  rows(): Iterable<LaneRow> {
+    return this.#byName.values();
+  }
+
+  /** Adds a lane, or replaces the one with its name. */
+  put(lane: LaneRow): void {
+    this.#byName.set(lane.name, lane);
+    this.#index();
+    this.#tracker.changed(lane);
+  }
+
+  load(name: string, bytes: Buffer): void {
+    this.#byName.set(name, LaneRow.decode(name, bytes));
+    this.#index();
+  }
+
+  dropGroup(name: string): void {
+    for (const topic of [...(this.of(name)?.topics.keys() ?? [])]) this.dropTopic(topic, name);
+    const lane = this.get(name);
+    if (lane === undefined) return;
+    this.#byName.delete(name);
+    this.#index();
+    this.#tracker.dropped(lane);
+  }
+
+  /** @param group only for the lanes of this consumer group */
+  dropTopic(topic: string, group?: string): void {
+    for (const lane of this.rows())
+      if (lane.group === (group ?? lane.group) && lane.topics.delete(topic))
+        this.#tracker.changed(lane);
+  }
+
+  #index(): void {
+    const openedAt = (lane?: LaneRow): number => lane?.rules[0]!.fromPosition ?? -1;
+    this.#byGroup.clear();
+    for (const lane of this.rows())
+      if (openedAt(lane) > openedAt(this.of(lane.group))) this.#byGroup.set(lane.group, lane);
+  }
+}
