@@ -91,6 +91,16 @@ export function warnMissing(output: Output, missing: readonly MissingBrokerGroup
   );
 }
 
+/** Returns a function that prints a line of progress at most once per second, after the first. */
+export function progressNotes(output: Output): (line: string) => void {
+  let notedAtMs = performance.now();
+  return (line) => {
+    if (performance.now() < notedAtMs + 1_000) return;
+    notedAtMs = performance.now();
+    output.note(printable(line));
+  };
+}
+
 /** A count with its noun: "1 queue", "8 queues". */
 export function counted(count: number, noun: string): string {
   return `${count} ${noun}${count === 1 ? '' : 's'}`;

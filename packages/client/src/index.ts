@@ -82,8 +82,20 @@ export {
   type ConsumerGroupsApi,
   type DeletedOffset,
   type DeleteOffsetsOptions,
+  type QueueHead,
+  type QueueHeads,
   type ResetOffsetsOptions,
+  type RetryNowOptions,
+  type SkipResult,
 } from './admin/consumer-groups-api.js';
+export { type Lane } from './admin/lane-model.js';
+export {
+  type CloseLaneOptions,
+  type LaneComparison,
+  type LaneList,
+  type LaneOptions,
+  type LanesApi,
+} from './admin/lanes-api.js';
 export {
   type DeadLettersApi,
   type ListDeadLettersOptions,

@@ -23,6 +23,7 @@ type Unreported =
   | 'paused'
   | 'mismatched-filter'
   | 'failing-messages'
+  | 'rate-limited'
   | 'slow-consumer'
   | 'unknown'
   | 'retrying'
@@ -53,6 +54,22 @@ const consumes =
   async (group) => {
     for (const member of members) await group.join(member);
     await group.consumeSome();
+  };
+
+const NO_MESSAGE = "env = 'canary'";
+
+/** The group is or has a lane that selects none of the messages. */
+const besideLane =
+  (role: 'lane' | 'group'): ConsumerCase =>
+  async (group) => {
+    const { consumerGroups, lanes } = group.site.cluster.admin;
+    const names = { name: group.name, group: `${group.name}_of` };
+    if (role === 'lane')
+      await consumerGroups.create({ name: names.group, fifo: false, maxAttempts: 3 });
+    const own = role === 'lane' ? names : { name: 'canary', group: group.name };
+    await lanes.open({ ...own, where: NO_MESSAGE });
+    await group.join();
+    await (role === 'lane' ? group.send() : group.consumeSome());
   };
 
 /** The listener fails on these calls, counted from 1. */
@@ -112,6 +129,17 @@ const CASES: Record<Exclude<GroupDiagnosisCode, Unreported>, Record<string, Cons
       await client.ok('UPDATE_CONSUMER_OFFSET', { ...pullFields(name), topic, commitOffset: 0 });
       await consumes({})(group);
       await client.send(topic, 'unread');
+    },
+  },
+  'lane-without-members': { 'remoting-push is a lane that gets no message': besideLane('lane') },
+  'lane-waiting': { 'grpc-simple is a lane that gets no message': besideLane('lane') },
+  'ordered-lane': { 'remoting-push has a lane': besideLane('group') },
+  'closed-lane': {
+    async 'remoting-push is a lane that was closed and opened again'(group) {
+      await besideLane('lane')(group);
+      const { lanes } = group.site.cluster.admin;
+      await lanes.close(group.name);
+      await lanes.open({ name: group.name, group: `${group.name}_of`, where: NO_MESSAGE });
     },
   },
   'unsubscribed-topic': { 'grpc-pull assigns its queues without a subscription': consumes({}) },

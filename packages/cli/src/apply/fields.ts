@@ -7,6 +7,7 @@ import {
   type AclEntry,
   type ConsumerGroupInfo,
   type NewUser,
+  type Lane,
   type Quota,
   roleEntries,
   ROLES,
@@ -281,4 +282,14 @@ export const QUOTA_FIELDS: Fields<Quota> = {
         }),
       ),
   },
+};
+
+/** An open lane. It has either `where` or `percent`. */
+export type LaneSpec = Pick<Lane, 'name' | 'group' | 'where' | 'percent'>;
+
+export const LANE_FIELDS: Fields<LaneSpec> = {
+  name: { read: (value) => value.text() },
+  group: { key: 'of', read: (value) => value.text() },
+  where: { read: (value) => (value.raw === null ? null : value.text()) },
+  percent: { read: (value) => (value.raw === null ? null : value.integer(1, 100)) },
 };

@@ -6,6 +6,7 @@ import {
   type AdminClient,
   type ConsumerGroupInfo,
   type Identity,
+  type Lane,
   type Quota,
   type TopicInfo,
   requireComplete,
@@ -25,6 +26,8 @@ import { counted } from '../output.js';
 import {
   type Fields,
   GROUP_FIELDS,
+  LANE_FIELDS,
+  type LaneSpec,
   positionOf,
   QUOTA_FIELDS,
   TOPIC_FIELDS,
@@ -260,13 +263,16 @@ const consumerGroups: Kind<ConsumerGroupInfo, ConsumerGroupInfo> = {
     const groups = new Map(
       (await admin.consumerGroups.list()).map(({ group }) => [group.name, group]),
     );
+    // Declared as an ordinary group, a lane would get every message.
+    for (const { name } of await lanesOf(admin)) groups.delete(name);
     return [...groups.values()].filter(({ name }) => !isMirrorGroup(name) && !isReserved(name));
   },
   refusal: async ({ admin, allowsLoss }, stored, changed) => {
     if (changed !== null) return null;
-    const { members, deadLetters, lag } = requireComplete(
+    const { members, deadLetters, lag, lane } = requireComplete(
       await admin.consumerGroups.inspect(stored!.name),
     ).summary;
+    if (lane !== null) return `it has the lane ${lane.name}; close that first`;
     if (members > 0)
       return `it has ${counted(members, 'connected consumer')}; stop its consumers first`;
     if (allowsLoss) return null;
@@ -287,6 +293,41 @@ const consumerGroups: Kind<ConsumerGroupInfo, ConsumerGroupInfo> = {
     admin.consumerGroups.createOrUpdate({ fifo: false, maxAttempts: 0, ...stored, ...changed }),
   remove: ({ admin }, { name }) => admin.consumerGroups.delete(name),
 };
+
+const lanes: Kind<LaneSpec, LaneSpec> = {
+  section: 'lanes',
+  noun: 'lane',
+  fields: LANE_FIELDS,
+  idFields: ['name'],
+  check: ({ name, group, where = null, percent = null }) => {
+    checkGroupName(name);
+    if (group === undefined || (where === null) === (percent === null))
+      throw new MqError('BAD_REQUEST', 'a lane needs the key "of", and either where or percent');
+  },
+  load: async ({ admin }) => (await lanesOf(admin)).filter(({ state }) => state.startsWith('open')),
+  normalize: (_, given) => ({ where: null, percent: null, ...given }),
+  refusal: (_, stored, changed) =>
+    Promise.resolve(
+      stored !== null && changed?.group !== undefined
+        ? `it is a lane of ${stored.group}; close it first`
+        : null,
+    ),
+  // The group gets everything that the lane has not consumed.
+  losses: () => Promise.resolve([]),
+  put: (cluster, stored, changed) =>
+    report(cluster, cluster.admin.lanes.open({ ...stored!, ...changed })),
+  remove: ({ admin }, { name }) => admin.lanes.close(name),
+};
+
+/** A cluster of an older version has none. */
+async function lanesOf(admin: AdminClient): Promise<readonly Lane[]> {
+  try {
+    return requireComplete(await admin.lanes.list()).lanes;
+  } catch (error) {
+    if (isMqError(error) && error.code === 'NOT_IMPLEMENTED') return [];
+    throw error;
+  }
+}
 
 /** A LITE topic with messages that the group may read. Its lag omits idle lite topics. */
 async function liteParentOf(admin: AdminClient, group: ConsumerGroupInfo): Promise<string | null> {
@@ -404,4 +445,4 @@ const quotas: Kind<Quota, Quota> = {
 };
 
 /** In the order of an export. */
-export const KINDS = [topics, consumerGroups, users, quotas] as unknown as readonly Kind[];
+export const KINDS = [topics, consumerGroups, lanes, users, quotas] as unknown as readonly Kind[];

@@ -310,6 +310,42 @@ const SECTIONS: Readonly<Record<string, readonly Entry[]>> = {
       load: async () => (await import('./consumer.js')).consumerDeleteOffsetsCommand,
     },
     {
+      name: 'consumer skip',
+      summary: 'Make the message that blocks an ordered queue a dead letter',
+      example: 'raftmq consumer skip billing MESSAGE_ID',
+      load: async () => (await import('./consumer-remedies.js')).consumerSkipCommand,
+    },
+    {
+      name: 'consumer retry',
+      summary: "Make a consumer group's waiting retries due now",
+      example: 'raftmq consumer retry billing --rate 500',
+      load: async () => (await import('./consumer-remedies.js')).consumerRetryCommand,
+    },
+    {
+      name: 'lane open',
+      summary: "Give a part of a consumer group's messages to a canary, or change that part",
+      example: 'raftmq lane open billing-canary --of billing --percent 5',
+      load: async () => (await import('./lane.js')).laneOpenCommand,
+    },
+    {
+      name: 'lane close',
+      summary: 'Close a lane, and give its group what the canary has not consumed',
+      example: 'raftmq lane close billing-canary',
+      load: async () => (await import('./lane.js')).laneCloseCommand,
+    },
+    {
+      name: 'lane list',
+      summary: 'List lanes with their rule and state',
+      example: 'raftmq lane list',
+      load: async () => (await import('./lane.js')).laneListCommand,
+    },
+    {
+      name: 'lane describe',
+      summary: 'Compare the rate, failures and lag of a lane and its group',
+      example: 'raftmq lane describe billing-canary --json',
+      load: async () => (await import('./lane.js')).laneDescribeCommand,
+    },
+    {
       name: 'consumer stack',
       summary: 'Show the thread stacks of a consumer',
       example: 'raftmq consumer stack --group billing',

@@ -1,5 +1,6 @@
 import { formatDuration, isMqError } from '@raftmq/base';
 import { GROUP_SORTS, type OpenMessage } from '@raftmq/client';
+import { laneText } from './lane.js';
 import { consumeLimits } from '@raftmq/protocol';
 import { type Command, JSON_OPTION, printChange, UsageError, printJson } from '../command.js';
 import { confirm, YES_OPTION } from '../confirm.js';
@@ -158,7 +159,7 @@ export const groupListCommand: Command = {
     const rows = items.map((group) => [
       group.name,
       modeText(group),
-      group.maxAttempts,
+      countsAttempts(group) ? group.maxAttempts : 'client',
       group.diagnosis.code,
       group.members,
       amount(group.lag, group.lagEstimated),
@@ -174,6 +175,11 @@ export const groupListCommand: Command = {
     return 0;
   },
 };
+
+/** An orderly remoting consumer repeats a message itself, whatever the settings of its group are. */
+function countsAttempts({ orderly }: { readonly orderly: boolean }): boolean {
+  return !orderly;
+}
 
 const FILTER_SHOWN_MAX = 200;
 
@@ -220,8 +226,14 @@ export const groupDescribeCommand: Command = {
         missing,
       });
     const { lag, lagEstimated, lagMs, members, inFlight, retrying, diagnosis } = summary;
-    output.data(`${name}: ${modeText(summary)}, ${maxAttempts} attempts`);
-    output.data(retryPolicyText(retryPolicy));
+    if (countsAttempts(summary)) {
+      output.data(`${name}: ${modeText(summary)}, ${maxAttempts} attempts`);
+      output.data(retryPolicyText(retryPolicy));
+    } else {
+      output.data(`${name}: ${modeText(summary)}`);
+      output.data('the members retry by themselves, by default without a limit');
+    }
+    if (summary.lane !== null) output.data(laneText(summary.lane));
     output.data(`begins ${consumeFromText(consumeFrom)}${consumeEnabled ? '' : '; paused'}`);
     if (config.liteWildcard === true) output.data('receives all lite topics');
     output.data(

@@ -31,7 +31,7 @@ const DOCS: Readonly<Record<QuotaLimit, string>> = {
 };
 
 const DEFAULT_OPTION: OptionTable = {
-  default: { doc: 'instead of NAME: the quota that applies to each user, namespace or topic' },
+  default: { doc: 'instead of NAME: the quota that applies to each name of this kind' },
 };
 
 function isSize(limit: QuotaLimit): boolean {
@@ -88,7 +88,7 @@ export const quotaSetCommand: Command = {
     ...JSON_OPTION,
   },
   notes: [
-    'KIND is user, namespace or topic. A limit that you omit does not change. The value "unset" removes a limit, so that the default quota applies again, and "unlimited" overrides the default quota.',
+    'KIND is user, namespace, topic or group. A consumer group has only the consume rates. A limit that you omit does not change. The value "unset" removes a limit, so that the default quota applies again, and "unlimited" overrides the default quota.',
   ],
   run: (context) => {
     const { options, output } = context;

@@ -102,6 +102,9 @@ export const SUMMARY_CALL: FanOutOptions = { timeoutMs: SUMMARY_TIMEOUT_MS, isPo
 /** See {@link AdminClientOptions.polling}. */
 const RECENT_MS = 5_000;
 const REST_MS = 10;
+/** How long work in several calls waits for a broker group without a leader. */
+export const ELECTION_WAIT_MS = 30_000;
+const RETRY_MS = 250;
 
 /** These respond with the internal addresses of brokers if they are called at an internal one. */
 const LISTS_ADDRESSES: ReadonlySet<AdminMethod> = new Set(['GetRaftStatus', 'ListBrokerGroups']);
@@ -402,6 +405,23 @@ export class AdminCalls {
     const result: unknown = 'result' in response ? response.result : response;
     checkResult(result as adminProto.AdminResult | null);
     return response;
+  }
+
+  /** Like {@link call}, but repeats an idempotent request while the broker group elects a leader. */
+  async callAcrossElection<M extends CheckedMethod>(
+    to: BrokerGroupInfo | string,
+    method: M,
+    request: AdminRequest<M>,
+  ): Promise<AdminResponse<M>> {
+    for (const endMs = performance.now() + ELECTION_WAIT_MS; ; await sleep(RETRY_MS)) {
+      try {
+        return await this.call(to, method, request);
+      } catch (error) {
+        const { code } = error as MqError;
+        const isPassing = code === 'HA_NOT_AVAILABLE' || code === 'REQUEST_TIMEOUT';
+        if (!isPassing || performance.now() > endMs) throw error;
+      }
+    }
   }
 
   /** Tries the addresses in order until one responds. Recently failed addresses come last. */

@@ -17,6 +17,7 @@ import { DelayedMessagesApi } from './delayed-messages-api.js';
 import { LiteTopicsApi } from './lite-topics-api.js';
 import { MessagesApi } from './messages-api.js';
 import { MigrationApi } from './migration-api.js';
+import { LanesApi } from './lanes-api.js';
 import { QuotasApi } from './quotas-api.js';
 import { ReplicasApi } from './replicas-api.js';
 import { SettingsApi } from './settings-api.js';
@@ -72,7 +73,9 @@ export class AdminClient {
   readonly access: AccessApi;
   /** The audit log, and the clients that are refused. */
   readonly audit: AuditApi;
-  /** Quotas of users, namespaces and topics. */
+  /** Canary lanes of consumer groups. */
+  readonly lanes: LanesApi;
+  /** Quotas of users, namespaces, topics and consumer groups. */
   readonly quotas: QuotasApi;
   /** The progress of a migration from a running Apache RocketMQ cluster. */
   readonly migration: MigrationApi;
@@ -102,6 +105,7 @@ export class AdminClient {
     this.replicas = new ReplicasApi(calls);
     this.access = new AccessApi(calls);
     this.audit = new AuditApi(calls);
+    this.lanes = new LanesApi(calls, this.consumerGroups);
     this.quotas = new QuotasApi(calls);
     this.migration = new MigrationApi(calls);
     this.settings = new SettingsApi(calls);

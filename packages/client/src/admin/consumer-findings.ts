@@ -18,8 +18,20 @@ const stuck: Describe = (group, { code, message, remedy }) =>
     clause(remedy),
   );
 
+const ofLane: Describe = (group, { code, message, remedy }) =>
+  finding(
+    'lane-problem',
+    { group, cause: code },
+    `consumer group ${group} needs attention. ${message.replace(/\.$/, '')}`,
+    clause(remedy),
+  );
+
 /** The states of a consumer group that need attention. */
 const FINDINGS: Partial<Record<GroupDiagnosisCode, Describe>> = {
+  'lane-waiting': ofLane,
+  'closed-lane': ofLane,
+  'lane-without-members': ofLane,
+  'ordered-lane': ofLane,
   'blocked-queue': stuck,
   'stuck-consumer': stuck,
   'idle-members': stuck,
@@ -66,7 +78,7 @@ export function consumerFindings(
   }
   return Object.entries(FINDINGS).flatMap(([code, describe]) =>
     groups
-      .filter(({ diagnosis }) => diagnosis.code === code)
+      .filter(({ diagnosis }) => diagnosis.code === code && diagnosis.severity !== 'ok')
       .slice(0, GROUPS_PER_CODE_MAX)
       .map(({ name, diagnosis }) => describe(name, diagnosis)),
   );

@@ -1,8 +1,11 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { MqError } from '@raftmq/base';
 import { type adminProto, type ProtoInput } from '@raftmq/rpc';
 import {
   type AdminCalls,
   type AdminRequest,
   CHANGE_TIMEOUT_MS,
+  requireRunning,
   SUMMARY_CALL,
 } from './admin-calls.js';
 import {
@@ -11,6 +14,7 @@ import {
   type ResetQueue,
   type ResetTarget,
   type MetadataChange,
+  type MissingBrokerGroup,
 } from './model.js';
 import { known, mergeGroup, openMessageOf, pageOfGroups, mergeByName } from './summaries.js';
 import {
@@ -59,9 +63,54 @@ export interface DeletedOffset {
   readonly lag: number;
 }
 
+/** The first unconsumed message of an ordered queue. */
+export interface QueueHead {
+  /** The broker group of the queue. */
+  readonly brokerGroup: string;
+  /** The topic. */
+  readonly topic: string;
+  /** The number of the queue. */
+  readonly queueId: number;
+  /** The offset in the queue. */
+  readonly queueOffset: number;
+  /** The ID of the message. */
+  readonly messageId: string;
+  /** How long it has been the first, in milliseconds. */
+  readonly waitingMs: number;
+  /** The number of later messages in its queue. */
+  readonly behind: number;
+}
+
+/** The result of {@link ConsumerGroupsApi.queueHeads}. */
+export interface QueueHeads {
+  /** The one that has waited longest first; at most 256 per broker group. */
+  readonly heads: readonly QueueHead[];
+  /** The broker groups that did not respond. */
+  readonly missing: readonly MissingBrokerGroup[];
+}
+
+/** The result of {@link ConsumerGroupsApi.skip}. */
+export interface SkipResult {
+  /** False if the group had already passed the message, so that nothing has changed. */
+  readonly skipped: boolean;
+  /** The remoting members that do not have their new position yet. They get it with their next pull. */
+  readonly unreachedClients: readonly string[];
+}
+
+/** Options of {@link ConsumerGroupsApi.retryNow}. */
+export interface RetryNowOptions {
+  /** The most retries to make due per second. Default: 100. */
+  readonly perSecond?: number | undefined;
+  /** Called after each batch with the number of retries that are due so far. */
+  readonly onProgress?: ((count: number) => void) | undefined;
+  /** Ends the work after the current batch. The other retries keep their wait. */
+  readonly signal?: AbortSignal | undefined;
+}
+
 /** A consumer group that was created on first use may be missing from some broker groups. */
 const NO_GROUP_OR_TOPIC = ['CONSUMER_GROUP_NOT_FOUND', 'TOPIC_NOT_FOUND'] as const;
 const RESET_TARGETS = { beginning: 0, end: 1, timestamp: 2, offset: 3 } as const;
+const BATCHES_PER_SECOND = 4;
 const NOT_FOUND = { notFound: 'CONSUMER_GROUP_NOT_FOUND' } as const;
 const OPTIONAL = { ...NOT_FOUND, isOptional: true };
 
@@ -266,6 +315,69 @@ export class ConsumerGroupsApi {
         lag,
       })),
     );
+  }
+
+  /**
+   * Lists the first unconsumed message of each ordered queue, which {@link skip} can skip.
+   * @throws MqError `CONSUMER_GROUP_NOT_FOUND`
+   */
+  async queueHeads(name: string): Promise<QueueHeads> {
+    const options = { ...NOT_FOUND, timeoutMs: CHANGE_TIMEOUT_MS };
+    const { responses, missing } = await this.#calls.gather(
+      'ListQueueHeads',
+      { group: name },
+      options,
+    );
+    const heads = responses.flatMap(({ brokerGroup, response }) =>
+      response.heads.map((head) => ({ brokerGroup, ...head })),
+    );
+    return { heads: heads.sort((a, b) => b.waitingMs - a.waitingMs), missing };
+  }
+
+  /**
+   * Turns the message that blocks an ordered queue into a dead letter. The queue continues with the
+   * next message. A repeated or late call changes nothing.
+   * @param head from {@link queueHeads}
+   * @throws MqError `PRECONDITION_FAILED` if the queue is not ordered, or another message is its
+   * first; `DISK_FULL`
+   */
+  async skip(name: string, head: Omit<QueueHead, 'waitingMs' | 'behind'>): Promise<SkipResult> {
+    const { brokerGroup, topic, queueId, queueOffset, messageId } = head;
+    const request = { group: name, topic, queueId, queueOffset, messageId };
+    const response = await this.#calls.callAcrossElection(brokerGroup, 'SkipMessage', request);
+    return { skipped: response.skipped, unreachedClients: response.unreachedClients };
+  }
+
+  /**
+   * Makes the waiting retries of a consumer group due. The early delivery uses up no attempt. A
+   * message that fails again waits as usual.
+   * @returns the number of retries. It omits a batch whose response was lost in a failover.
+   * @throws MqError `CONSUMER_GROUP_NOT_FOUND`, `DISK_FULL`; `HA_NOT_AVAILABLE` if a broker group is down
+   */
+  async retryNow(name: string, options: RetryNowOptions = {}): Promise<number> {
+    const { perSecond = 100, onProgress, signal } = options;
+    if (!(perSecond > 0))
+      throw new MqError('BAD_REQUEST', `perSecond is ${perSecond}; it must be positive`);
+    const groups = await this.#calls.brokerGroups();
+    requireRunning(groups);
+    const owners = await this.#calls.broadcast('ListGroups', { name }, { ...NOT_FOUND, groups });
+    const cursors = new Map(owners.map(({ brokerGroup }) => [brokerGroup, '']));
+    const countMax = Math.min(Math.ceil(perSecond / BATCHES_PER_SECOND), 1_000);
+    let total = 0;
+    // The broker groups take turns, because an entry that is set again moves to the end.
+    for (const [brokerGroup, cursor] of cursors) {
+      if (signal?.aborted === true) break;
+      const startMs = performance.now();
+      const to = groups.find((one) => one.name === brokerGroup)!;
+      const request = { group: name, cursor, countMax };
+      const response = await this.#calls.callAcrossElection(to, 'RetryNow', request);
+      cursors.delete(brokerGroup);
+      if (response.cursor !== '') cursors.set(brokerGroup, response.cursor);
+      total += response.count;
+      onProgress?.(total);
+      await sleep(Math.max(0, startMs + (1_000 * response.count) / perSecond - performance.now()));
+    }
+    return total;
   }
 
   async #list(request: AdminRequest<'ListGroups'>): Promise<readonly ConsumerGroupStatus[]> {

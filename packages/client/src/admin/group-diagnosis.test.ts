@@ -27,6 +27,7 @@ function factsOf(changes: Partial<GroupFacts>, inTopic: Partial<Subscription> = 
     ...{ conflictTopic: '', sharedClientId: '', recentDeadLetters: 0, recentMessages: 0 },
     ...{ delayedRetries: 0, lastMinute: outcomes(0, 0), lastHour: outcomes(0, 0) },
     ...{ refusedFilter: null, tags: [], missing: [], stalledAfterMs: 15_000, unsubscribed: [] },
+    ...{ lane: null, orderly: false, rateLimited: false },
     ...changes,
   };
 }

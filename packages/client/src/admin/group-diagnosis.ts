@@ -1,5 +1,6 @@
 import { formatDuration } from '@raftmq/base';
 import { type adminProto } from '@raftmq/rpc';
+import { type Lane } from './lane-model.js';
 
 /** A message that was delivered and is not acknowledged. */
 export interface OpenMessage {
@@ -40,6 +41,14 @@ export interface OpenMessage {
 /**
  * The state of a consumer group. The first code that applies is reported, in this order:
  *
+ * - `lane-waiting`: the group is a lane that cannot be opened or closed. Parameters: `group`,
+ *   `problem`.
+ * - `closed-lane`: the group is a lane that is closed or closing, so its members get nothing.
+ *   Parameters: `group`, `members`.
+ * - `lane-without-members`: the group is an open lane, and no consumer is connected. Parameters:
+ *   `group`, `lag`.
+ * - `ordered-lane`: members consume in order, although the group is or has a lane. Parameters:
+ *   `lane`, `group`.
  * - `paused`: delivery is paused. Parameters: `lag`.
  * - `no-members`: no consumer is connected. Parameters: `lag`.
  * - `unreadable-topic`: the permission of a topic forbids reading. Parameters: `topic`.
@@ -65,6 +74,8 @@ export interface OpenMessage {
  *   Parameters: `lag`, `sinceMs`.
  * - `failing-messages`: the oldest message keeps failing. Parameters: `topic`, `message`,
  *   `clientId`, `attempt`, `maxAttempts`.
+ * - `rate-limited`: the members are behind, because a quota limits their rate. Parameters: `lag`,
+ *   `lagMs`, `inRate`, `outRate`.
  * - `idle-members`: members are connected, but request no messages. Parameters: `topic`, `lag`,
  *   `lagMs`.
  * - `slow-consumer`: members consume, but are behind. Parameters: `lag`, `lagMs`, `inRate`,
@@ -79,6 +90,10 @@ export interface OpenMessage {
  * - `healthy`: none of the above.
  */
 export type GroupDiagnosisCode =
+  | 'lane-waiting'
+  | 'closed-lane'
+  | 'lane-without-members'
+  | 'ordered-lane'
   | 'paused'
   | 'no-members'
   | 'unreadable-topic'
@@ -92,6 +107,7 @@ export type GroupDiagnosisCode =
   | 'mismatched-filter'
   | 'reconnecting'
   | 'failing-messages'
+  | 'rate-limited'
   | 'idle-members'
   | 'slow-consumer'
   | 'unknown'
@@ -134,6 +150,10 @@ export interface Subscription extends Omit<adminProto.SubscriptionSummary, 'bloc
 /** What a diagnosis is based on. */
 export interface GroupFacts {
   readonly name: string;
+  readonly lane: Lane | null;
+  readonly orderly: boolean;
+  /** See `GroupSummary.rate_limited`. */
+  readonly rateLimited: boolean;
   readonly paused: boolean;
   readonly maxAttempts: number;
   readonly members: number;
@@ -174,14 +194,12 @@ const DEAD_LETTERS_MIN = { count: 3, fraction: 0.05 };
 const FAILURES_MIN = 5;
 /** A remoting client may need several route refreshes of 30 s each if its NameServer is lost too. */
 const RECONNECT_MS = 180_000;
-/** Until then, a blocked queue may only have a slow listener. */
-const SKIP_AFTER_MS = 600_000;
 
 type Cause = Omit<GroupDiagnosis, 'blocker'> & { readonly blocker?: OpenMessage };
 
 /** Names the first cause that applies; see {@link GroupDiagnosisCode}. */
 export function diagnoseGroup(facts: GroupFacts): GroupDiagnosis {
-  const stop = stopped(facts);
+  const stop = ofLane(facts) ?? stopped(facts);
   const cause =
     stop ??
     blocked(facts) ??
@@ -213,7 +231,7 @@ function failing(facts: GroupFacts): Cause | undefined {
     severity: 'error',
     params: { failed, total, minutes: isQuiet ? 60 : 1, retrying },
     message: `${failed} of ${total} deliveries failed in the last ${isQuiet ? 'hour' : 'minute'}, and ${waitingText(retrying)} for a retry.`,
-    remedy: `Look for the error in the log of the consumers: "raftmq client list --group ${name}" lists them. A message becomes a dead letter after its last attempt.`,
+    remedy: `Look for the error in the log of the consumers: "raftmq client list --group ${name}" lists them. A message becomes a dead letter after its last attempt. After a fix, "raftmq consumer retry ${name}" ends the waits.`,
   };
 }
 
@@ -265,6 +283,47 @@ function deadLettering(facts: GroupFacts): Cause | undefined {
     params: { count, minutes: DEAD_LETTER_MINUTES },
     message: `${count} messages became dead letters in the last ${DEAD_LETTER_MINUTES} minutes.`,
     remedy: `See the reasons with "raftmq dlq list ${name}" and in the consumer's log. Fix the cause, then resend the messages.`,
+  };
+}
+
+function ofLane(facts: GroupFacts): Cause | undefined {
+  const { name, lane, members, orderly, missing } = facts;
+  if (lane === null) return undefined;
+  const { group, state, problem } = lane;
+  const close = `"raftmq lane close ${lane.name}"`;
+  if (lane.name === name && problem !== null)
+    return {
+      code: 'lane-waiting',
+      severity: 'error',
+      params: { group, problem },
+      message: `This lane of ${group} is ${state}, but cannot continue: ${problem}.`,
+      remedy: 'Remove the cause. The brokers then continue by themselves.',
+    };
+  if (lane.name === name && state.startsWith('clos'))
+    return {
+      code: 'closed-lane',
+      severity: members > 0 ? 'warning' : 'ok',
+      params: { group, members },
+      message: `This lane of ${group} is ${state}${members > 0 ? `, so its ${members === 1 ? 'member gets' : `${members} members get`} no messages` : ''}.`,
+      remedy: members > 0 ? `Stop the canary, or change its group name to ${group}.` : '',
+    };
+  if (lane.name === name && members === 0 && missing.length === 0 && !reconnecting(facts)) {
+    const lag = totalOf(facts.subscriptions, 'lag') + facts.delayedRetries;
+    return {
+      code: 'lane-without-members',
+      severity: lag > 0 ? 'error' : 'warning',
+      params: { group, lag },
+      message: `No consumer is connected to this lane of ${group}, and ${waitingText(lag)}.`,
+      remedy: `Start the canary, or give its messages to ${group} with ${close}.`,
+    };
+  }
+  if (!orderly) return undefined;
+  return {
+    code: 'ordered-lane',
+    severity: 'warning',
+    params: { lane: lane.name, group },
+    message: `Members consume in order, but ${group} and its lane ${lane.name} share the queues, so the order is not kept.`,
+    remedy: `Run ${close}.`,
   };
 }
 
@@ -350,11 +409,8 @@ function blocked(facts: GroupFacts): Cause | undefined {
   const message = nameOf(ordered);
   const isFailing = state === 'retrying' || (attempt ?? 1) > 1;
   const reason = isFailing ? `keeps failing on client ${clientId}` : `client ${clientId} holds`;
-  // A message with counted attempts leaves the queue by itself, as a dead letter.
-  const skip =
-    attempt === null && openMs >= SKIP_AFTER_MS
-      ? ` If the message can never succeed, skip it with "raftmq consumer reset --group ${facts.name} --topic ${topic} --broker-group ${ordered.brokerGroup} --queue ${queueId} --to ${ordered.queueOffset + 1}".`
-      : '';
+  const command = ['raftmq consumer skip', facts.name, ordered.messageId ?? []].flat().join(' ');
+  const skip = ` If the message can never succeed, make it a dead letter with "${command}".`;
   return {
     code: 'blocked-queue',
     severity: 'error',
@@ -401,6 +457,7 @@ function behind({
   subscriptions,
   stalledAfterMs,
   maxAttempts,
+  rateLimited,
 }: GroupFacts): Cause | undefined {
   const late = subscriptions
     .filter(
@@ -426,6 +483,19 @@ function behind({
       blocker,
     };
   }
+  const lag = totalOf(late, 'lag');
+  const [inRate, outRate] = [rounded(totalOf(late, 'inRate')), rounded(totalOf(late, 'outRate'))];
+  if (rateLimited) {
+    // Under its limit, a group that receives less than arrives never catches up.
+    const isLosing = inRate > outRate;
+    return {
+      code: 'rate-limited',
+      severity: isLosing ? 'warning' : 'ok',
+      params: { lag, lagMs, inRate, outRate },
+      message: `A quota limits the consumers, which are ${formatDuration(lagMs)} behind, with a lag of ${lag}: they receive ${outRate} messages per second, and ${inRate} arrive.`,
+      remedy: isLosing ? 'If the lag keeps growing, raise the limit: see "raftmq quota list".' : '',
+    };
+  }
   if (oldest.outRate === 0 && oldest.inFlight === 0) {
     return {
       code: 'idle-members',
@@ -435,8 +505,6 @@ function behind({
       remedy: `Check that the consumers subscribe to this topic and are not blocked: "raftmq client list --group ${name}" shows their subscriptions.`,
     };
   }
-  const lag = totalOf(late, 'lag');
-  const [inRate, outRate] = [rounded(totalOf(late, 'inRate')), rounded(totalOf(late, 'outRate'))];
   return {
     code: 'slow-consumer',
     severity: 'warning',

@@ -4,7 +4,7 @@ import { type AdminCalls } from './admin-calls.js';
 import { callRespondingReplicas } from './every-replica.js';
 import { type MetadataChange } from './model.js';
 
-/** The limits on a user, a namespace or a topic. */
+/** The limits on a user, a namespace, a topic or a consumer group. */
 export interface Quota {
   /** What the quota applies to. */
   readonly kind: QuotaKind;
@@ -14,11 +14,11 @@ export interface Quota {
   readonly limits: Readonly<Partial<Record<QuotaLimit, number | 'unlimited'>>>;
 }
 
-/** How much one user, namespace or topic uses of one limit. */
+/** How much one user, namespace, topic or consumer group uses of one limit. */
 export interface QuotaUsage {
   /** What the limit applies to. */
   readonly kind: QuotaKind;
-  /** The user, namespace or topic; '' for anonymous clients. */
+  /** The name of what uses it; '' for anonymous clients. */
   readonly name: string;
   /** The limit. */
   readonly limit: QuotaLimit;
@@ -85,7 +85,7 @@ export class QuotasApi {
   }
 
   /**
-   * Creates a quota, or changes some of its limits. The user, namespace or topic need not exist.
+   * Creates a quota, or changes some of its limits. What it applies to need not exist.
    * @param name `*` for the default quota of this kind
    * @param limits the limits to change; null removes a limit
    * @throws MqError `BAD_REQUEST` or `ILLEGAL_TOPIC` for an invalid name, limit or value

@@ -11,6 +11,7 @@ import {
   type OpenMessage,
   type Subscription,
 } from './group-diagnosis.js';
+import { mergeLane } from './lane-model.js';
 import {
   type ConsumerGroupSummary,
   type GROUP_SORTS,
@@ -216,8 +217,12 @@ export function mergeGroup(
   const subscriptions = all.filter(({ unsubscribed }) => !unsubscribed);
   // In Node.js 20, a spread followed by more properties takes several microseconds.
   const { missing, stalledAfterMs = STALLED_AFTER_MS, tags } = context;
+  const lanes = rows.flatMap((row) => row.lane ?? []);
   const facts = {
     name,
+    lane: lanes.length === 0 ? null : mergeLane(lanes),
+    orderly: rows.some(({ orderly }) => orderly),
+    rateLimited: rows.some(({ rateLimited }) => rateLimited),
     paused,
     maxAttempts,
     members,
@@ -238,7 +243,8 @@ export function mergeGroup(
   return {
     name,
     fifo,
-    orderly: rows.some(({ orderly }) => orderly),
+    orderly: facts.orderly,
+    lane: facts.lane,
     maxAttempts,
     paused,
     brokerGroups: parts.map(({ brokerGroup }) => brokerGroup),

@@ -1,4 +1,5 @@
 import { type DeliveryOutcomes, type GroupDiagnosis, type OpenMessage } from './group-diagnosis.js';
+import { type Lane } from './lane-model.js';
 import {
   type ConsumerGroupInfo,
   type ConsumerGroupStatus,
@@ -157,6 +158,8 @@ export interface ConsumerGroupSummary extends Pick<
 > {
   /** Whether remoting members have locked its queues, and so consume in order even without `fifo`. */
   readonly orderly: boolean;
+  /** The lane that it is, or else its lane that is not closed; null if there is none. */
+  readonly lane: Lane | null;
   /** Whether delivery is paused. */
   readonly paused: boolean;
   /** The broker groups that have the consumer group. */

@@ -1,0 +1,166 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { isMqError, MqError } from '@raftmq/base';
+import { ELECTION_WAIT_MS, type AdminCalls } from './admin-calls.js';
+import { type ConsumerGroupsApi } from './consumer-groups-api.js';
+import { mergeLane, type Lane } from './lane-model.js';
+import { type MetadataChange, type MissingBrokerGroup } from './model.js';
+import { type ConsumerGroupSummary } from './summary-model.js';
+
+/** Options of {@link LanesApi.open}. Set either `where` or `percent`. */
+export interface LaneOptions {
+  /** The consumer group of the canary. It is created with the retry settings of `group`. */
+  readonly name: string;
+  /** The consumer group whose messages it shares. */
+  readonly group: string;
+  /** An SQL92 expression on the properties of a message, such as `env = 'canary'`. */
+  readonly where?: string | null | undefined;
+  /** 1 to 100. A hash of the first key of a message decides, or else a hash of its ID. */
+  readonly percent?: number | null | undefined;
+  /** Only checks that the lane can be opened. Default: false. */
+  readonly dryRun?: boolean | undefined;
+}
+
+/** Options of {@link LanesApi.close}. */
+export interface CloseLaneOptions {
+  /** Called several times per second until the lane is closed. */
+  readonly onProgress?: ((lane: Lane) => void) | undefined;
+  /** Ends the wait. The brokers continue to close the lane. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** The result of {@link LanesApi.list}. */
+export interface LaneList {
+  /** Ordered by name. A closed lane is listed until its consumer group is deleted. */
+  readonly lanes: readonly Lane[];
+  /** The broker groups that did not respond. */
+  readonly missing: readonly MissingBrokerGroup[];
+}
+
+/** A lane and its consumer group, side by side. */
+export interface LaneComparison {
+  /** The definition and the state of the lane. */
+  readonly lane: Lane;
+  /** The figures of the consumer group that has the lane. */
+  readonly group: ConsumerGroupSummary;
+  /** The figures of the lane. */
+  readonly canary: ConsumerGroupSummary;
+  /** The broker groups that did not respond, and whose part the figures lack. */
+  readonly missing: readonly MissingBrokerGroup[];
+}
+
+const POLL_MS = 200;
+
+/** Manages canary lanes. Available as `AdminClient.lanes`. */
+export class LanesApi {
+  readonly #calls: AdminCalls;
+  readonly #groups: ConsumerGroupsApi;
+
+  /** @internal */
+  constructor(calls: AdminCalls, groups: ConsumerGroupsApi) {
+    this.#calls = calls;
+    this.#groups = groups;
+  }
+
+  /** Lists the lanes whose consumer groups the caller may get. */
+  async list(): Promise<LaneList> {
+    const { responses, missing } = await this.#calls.gather('ListLanes', {});
+    const all = responses.flatMap(({ response }) => response.lanes);
+    const names = [...new Set(all.map(({ name }) => name))].sort();
+    return {
+      lanes: names.map((name) => mergeLane(all.filter((one) => one.name === name))),
+      missing,
+    };
+  }
+
+  /**
+   * Returns the rates, failures and lag of a lane and of its consumer group.
+   * @throws MqError `CONSUMER_GROUP_NOT_FOUND` if there is no such lane
+   */
+  async compare(name: string): Promise<LaneComparison> {
+    const lane = named(await this.list(), name);
+    const [group, canary] = await Promise.all([
+      this.#groups.inspect(lane.group, { limit: 0 }),
+      this.#groups.inspect(name, { limit: 0 }),
+    ]);
+    const missing = new Map(
+      [...group.missing, ...canary.missing].map((one) => [one.brokerGroup, one]),
+    );
+    return { lane, group: group.summary, canary: canary.summary, missing: [...missing.values()] };
+  }
+
+  /**
+   * Opens a lane, or changes the rule of an open one. The rule applies to the messages that enter
+   * their queues after this resolves.
+   * @throws MqError `PRECONDITION_FAILED` for an ordered or broadcasting group, a group that has
+   * another lane, or a cluster whose upgrade is not finalized; `CONSUMER_GROUP_NOT_FOUND`;
+   * `BAD_REQUEST` or `ILLEGAL_FILTER_EXPRESSION` for an invalid rule
+   */
+  async open(options: LaneOptions): Promise<MetadataChange> {
+    const { name, group, dryRun = false } = options;
+    const request = { name, group, where: options.where ?? '', percent: options.percent ?? 0 };
+    const notFound = 'CONSUMER_GROUP_NOT_FOUND';
+    // The dry run keeps one broker group from opening what another one refuses to open.
+    const checked = await this.#calls.change('PutLane', { ...request, dryRun: true }, { notFound });
+    if (dryRun) return checked;
+    const change = await this.#calls.change('PutLane', request, { notFound });
+    await this.#until(name, 'open', change.warnings.length, {});
+    return change;
+  }
+
+  /**
+   * Closes a lane, and waits until its group has all that the lane has not consumed. The brokers do
+   * that by themselves, so a call can be interrupted and repeated.
+   * @returns the lane, which is `closed` unless `signal` has ended the wait
+   * @throws MqError `CONSUMER_GROUP_NOT_FOUND` if there is no such lane; `PRECONDITION_FAILED` or
+   * `HA_NOT_AVAILABLE` if the close has not advanced for 30 seconds, with the reason
+   */
+  async close(name: string, options: CloseLaneOptions = {}): Promise<Lane> {
+    await this.#calls.change('CloseLane', { name }, { notFound: 'CONSUMER_GROUP_NOT_FOUND' });
+    return this.#until(name, 'closed', 0, options);
+  }
+
+  /** @param missingMax the number of broker groups that need not have reached the state */
+  async #until(
+    name: string,
+    state: Lane['state'],
+    missingMax: number,
+    { onProgress, signal }: CloseLaneOptions,
+  ): Promise<Lane> {
+    for (let advancedAtMs = performance.now(); ; await sleep(POLL_MS)) {
+      let obstacle: MqError | null = null;
+      try {
+        const list = await this.list();
+        const lane = named(list, name);
+        const isComplete = list.missing.length <= missingMax;
+        if (lane.state === state && isComplete) return lane;
+        if (signal?.aborted === true) return { ...lane, state: 'closing' };
+        onProgress?.(lane);
+        const waits = (code: MqError['code'], reason: string): MqError =>
+          new MqError(
+            code,
+            `lane ${name} is not ${state} yet, and the brokers keep trying: ${reason}`,
+          );
+        if (!isComplete)
+          obstacle = waits('HA_NOT_AVAILABLE', `${list.missing[0]!.brokerGroup} does not respond`);
+        else if (lane.problem !== null) obstacle = waits('PRECONDITION_FAILED', lane.problem);
+        else if (lane.state.startsWith('open') !== (state === 'open'))
+          obstacle = waits('PRECONDITION_FAILED', `another request has made it ${lane.state}`);
+      } catch (error) {
+        if (!isMqError(error) || !['HA_NOT_AVAILABLE', 'REQUEST_TIMEOUT'].includes(error.code))
+          throw error;
+        obstacle = error;
+      }
+      if (obstacle === null) advancedAtMs = performance.now();
+      else if (performance.now() > advancedAtMs + ELECTION_WAIT_MS) throw obstacle;
+    }
+  }
+}
+
+function named({ lanes }: LaneList, name: string): Lane {
+  const lane = lanes.find((one) => one.name === name);
+  if (lane !== undefined) return lane;
+  throw new MqError(
+    'CONSUMER_GROUP_NOT_FOUND',
+    `there is no lane ${name}; "raftmq lane list" shows all`,
+  );
+}
