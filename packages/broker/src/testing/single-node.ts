@@ -359,6 +359,8 @@ export interface Applies {
  * to refuse.
  */
 export class SingleNode {
+  /** Tests set it, because this node commits at once. */
+  hasProposals = false;
   readonly log: MemoryLog;
   readonly clock: ManualClock;
   readonly machines: Applies[] = [];

@@ -78,6 +78,25 @@ const unary = (of: ApiCall = call(), atLeader = local) =>
 const lost = 'no leader of group broker-a responded in time';
 
 describe('a unary call', () => {
+  it('does not wait behind long polls, which go to a new leader over several turns', async () => {
+    await make();
+    api.follow(null);
+    peers.responses.set('10.0.0.1:8081', () => Promise.resolve(ok));
+    const polls = Array.from({ length: 100 }, () => unary({ ...call(), isPoll: true }));
+    await settle();
+    api.follow(1, 3);
+    await settle();
+    const inFirstTurn = peers.calls.length;
+    expect(inFirstTurn).toBeLessThanOrEqual(32);
+    expect(await unary()).toEqual(ok);
+    expect([peers.calls.length, api.services.forwarder.inFlight]).toEqual([
+      inFirstTurn + 1,
+      100 - inFirstTurn,
+    ]);
+    for (let turn = 0; turn < 4; turn++) await api.clock.advance(50);
+    expect(await Promise.all(polls)).toEqual(polls.map(() => ok));
+  });
+
   it("counts for its user's share until it fails", async () => {
     await make({ maxInflightForwards: 32, forwardHoldMs: 100 });
     api.follow(null);
