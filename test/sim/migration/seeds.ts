@@ -45,7 +45,7 @@ export const MUTATIONS: Readonly<Record<string, Mutation>> = {
     "return 'drained';",
   ),
   'invariant: a change is not checked': mutation(
-    'writable',
+    'readable',
     `${LIVE}/steps/invariant.ts`,
     'if (closed.length === 0) return null;',
     'return null;',
