@@ -32,7 +32,14 @@ function summariesOf({
   const figures = { sizeBytes: 1536, inRate: 2.54, outRate: 120.4, consumerGroups: 1, maxLag: 6 };
   const topic = { ...config, ...figures, queues: 4, messages: 28, brokerGroups };
   const diagnosis = { code: 'paused', message: 'It is paused.', remedy: 'Resume it.' };
-  const summary = { ...group, brokerGroups: [brokerGroup], lag: 6, lagMs: 90_000, diagnosis };
+  const summary = {
+    ...group,
+    brokerGroups: [brokerGroup],
+    lag: 6,
+    lagMs: 90_000,
+    diagnosis,
+    lane: null,
+  };
   const inBrokerGroup = (rows: readonly object[]) => rows.map((row) => ({ brokerGroup, ...row }));
   const queues = inBrokerGroup(fake.topics[0]?.queues ?? []);
   return {

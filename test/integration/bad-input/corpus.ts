@@ -140,6 +140,10 @@ export const REQUESTS: Readonly<
     ],
     ['ResetOffset', { ...named, target: 3 }],
     ['DeleteOffsets', { ...named, dryRun: true }],
+    ['SkipMessage', { ...named, queueOffset: 1, messageId: 'm' }],
+    ['RetryNow', { ...named, cursor: '1', countMax: 1 }],
+    ['PutLane', { ...named, name: 'lane', percent: 5, dryRun: true }],
+    ['PutLane', { ...named, name: 'lane', where: 'a > 1', dryRun: true }],
     ['DiscardDeadLetters', { ...named, letters: [{ queueOffset: 0, messageId: 'm' }] }],
     ['ResendDeadLetters', { ...named, offsets: [0] }],
     ['QueryMessages', { ...named, key: 'k' }],
@@ -147,7 +151,7 @@ export const REQUESTS: Readonly<
     ['SearchMessages', { ...named, text: 'k' }],
     ['CopyArchive', { name: 'a', offsetBytes: 1 }],
     ['CopyLog', { throughIndex: 2 }],
-    ...'ListTopics ListGroups SummarizeTopics SummarizeGroups InspectGroup GetStats GetHistory ListDeadLetters GetMessage TraceMessage GetTransaction ListTransactions ResumeTransactions ForgetBrokerGroup ListDelayedMessages RecallDelayedMessage ListLiteTopics CountDeadLetterReasons DeleteTopic DeleteGroup'
+    ...'ListTopics ListGroups SummarizeTopics SummarizeGroups InspectGroup ListQueueHeads CloseLane GetStats GetHistory ListDeadLetters GetMessage TraceMessage GetTransaction ListTransactions ResumeTransactions ForgetBrokerGroup ListDelayedMessages RecallDelayedMessage ListLiteTopics CountDeadLetterReasons DeleteTopic DeleteGroup'
       .split(' ')
       .map((method) => [method, named] as const),
   ],

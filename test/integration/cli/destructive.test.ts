@@ -16,6 +16,7 @@ const DESTRUCTIVE: Readonly<Record<string, readonly [args: string, shown: string
   'group delete': ['billing', 'unconsumed messages: 3'],
   'consumer reset': ['--group billing --topic orders --to end', '3 unconsumed messages'],
   'consumer delete-offsets': ['--group billing --topic orders', '3 unconsumed messages'],
+  'consumer skip': ['billing $FIRST', 'with 2 messages behind it'],
   'delayed recall': ['$DELAYED', 'a message of topic later'],
   'transaction rollback': ['$OPEN', 'its message of topic payments'],
   'dlq discard': ['mailer --all', '1 dead letter of group mailer'],
@@ -46,14 +47,14 @@ const HARMLESS = [
   // They only read.
   'completion', 'context list', 'topic list', 'topic describe', 'topic lite', 'message get', 'message search', 'message query',
   'message list', 'message tail', 'message trace', 'delayed list', 'transaction get', 'transaction list', 'group list',
-  'group describe', 'consumer progress', 'consumer in-flight', 'consumer stack', 'client list', 'dlq counts', 'dlq list', 'doctor',
+  'group describe', 'consumer progress', 'consumer in-flight', 'consumer stack', 'lane list', 'lane describe', 'client list', 'dlq counts', 'dlq list', 'doctor',
   'debug bundle', 'cluster list', 'cluster nodes', 'raft status', 'raft elections', 'raft may-stop', 'config list', 'config convert',
   'user list', 'user describe', 'user whoami', 'acl list', 'acl check', 'audit', 'audit refusals', 'quota list', 'export',
   'backup list', 'backup verify', 'mirror verify', 'migrate plan', 'migrate status',
   // They add something, or change a setting.
   'context set', 'context use', 'context delete', 'init', 'init add', 'init replace', 'init renew', 'init secure', 'topic create', 'message send', 'message verify',
   'transaction resume', 'transaction commit', 'group create', 'group update', 'dlq resend', 'cluster upgrade', 'cluster join',
-  'cluster resume',
+  'cluster resume', 'consumer retry', 'lane open', 'lane close',
   'raft transfer', 'raft scrub', 'raft add', 'user create', 'user password', 'user update',
   'user enable', 'user disable', 'user keys', 'acl grant', 'acl deny', 'acl revoke', 'acl import', 'quota set', 'quota delete',
   // Servers, clients and jobs, which run unattended. The values of the Helm chart confirm its steps.
@@ -101,7 +102,8 @@ beforeAll(async () => {
   await cluster.run(
     ...'consumer reset --group billing --topic orders --to beginning --yes'.split(' '),
   );
-  for (const topic of ['orders', 'orders', 'orders', 'mails']) await send(`--topic ${topic}`);
+  values['FIRST'] = await send('--topic orders');
+  for (const topic of ['orders', 'orders', 'mails']) await send(`--topic ${topic}`);
   values['DELAYED'] = await send('--topic later --delay 1h');
   values['OPEN'] = await send('--topic payments --transaction open');
   values['FILE'] = join(temporaryDirectory(), 'resources.yaml');

@@ -7,6 +7,7 @@
  * - timers/: delayed messages
  * - transactions/: half messages and the transaction check
  * - dead-letters/: the dead-letter queue
+ * - remedies/: skipping a message, and ending the waits of retries
  * - lanes/: canary lanes, which share the messages of a consumer group
  * - consumers/: the table of consumer groups, members and queues
  * - offsets/: consumer offsets
@@ -52,8 +53,8 @@ import { QueueSnapshots } from './copies/queue-snapshots.js';
 import { RecordAppender } from './copies/record-appender.js';
 import { RecordReader } from './copies/record-reader.js';
 import { DeadLetterResend } from './dead-letters/resend.js';
-import { EarlyRetries } from './dead-letters/early-retries.js';
-import { Skips } from './dead-letters/skips.js';
+import { EarlyRetries } from './remedies/early-retries.js';
+import { Skips } from './remedies/skips.js';
 import { Lanes } from './lanes/lanes.js';
 import { FailedCopies } from './dead-letters/failed-copies.js';
 import { DeadLetters } from './dead-letters/dead-letters.js';

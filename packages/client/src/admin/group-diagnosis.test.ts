@@ -92,11 +92,9 @@ test.each<[string, GroupFacts, GroupDiagnosisCode]>([
   expect(/skip|reset|delete/i.test(diagnosis.remedy)).toBe(code === 'unsubscribed-topic');
 });
 
-test('a skip is suggested only for a message that has blocked its queue for long, and will stay', () => {
-  const remedy = (heldMs: number, attempt: number | null): string =>
-    diagnoseGroup(factsOf({}, holding(3, heldMs, attempt))).remedy;
-  expect(remedy(20_000, null) + remedy(900_000, 9)).not.toContain('skip');
-  expect(remedy(900_000, null)).toContain(
-    '"raftmq consumer reset --group g --topic t --broker-group a --queue 3 --to 2"',
-  );
+test('a skip, which keeps the message as a dead letter, is offered only for a blocked queue', () => {
+  const remedy = (blockerKind: 2 | 3, attempt: number | null): string =>
+    diagnoseGroup(factsOf({}, holding(blockerKind, 900_000, attempt))).remedy;
+  for (const attempt of [null, 9]) expect(remedy(3, attempt)).toContain('"raftmq consumer skip g');
+  expect(remedy(2, null)).not.toContain('skip');
 });

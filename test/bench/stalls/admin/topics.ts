@@ -5,6 +5,8 @@ import { append, call, callRows, COPIES_MAX, QUEUES_MAX, seed, times } from './c
 
 const ALL_QUEUES = { queueId: -1 };
 
+const laneOf = (group: string) => ({ name: `${group}-lane`, group, percent: 50 });
+
 /** A topic with the most queues, all with messages, and a group that lags in each. */
 async function widestTopic(context: RowContext): Promise<void> {
   const { name } = context;
@@ -40,6 +42,7 @@ export const TOPIC_ROWS: Rows = {
       GetStats: () => ({}),
       GetHistory: () => ({}),
       CountDeadLetters: () => ({}),
+      ListLanes: () => ({}),
       PrepareMove: () => ({ brokerGroup: 'broker-a' }),
     },
   ),
@@ -60,6 +63,17 @@ export const TOPIC_ROWS: Rows = {
         const { generation } = (await call(context, 'DescribeQueues', { topic })).topics[0]!;
         const offsets = times(QUEUES_MAX, (queueId) => ({ queueId, offset: 1 }));
         return { group: topic, topic, generation, offsets };
+      },
+      ListQueueHeads: (_, group) => ({ group }),
+      SkipMessage: async (context, group) => {
+        const [head] = (await call(context, 'ListQueueHeads', { group })).heads;
+        return { group, ...head };
+      },
+      RetryNow: (_, group) => ({ group }),
+      PutLane: (_, group) => laneOf(group),
+      CloseLane: async (context, group) => {
+        await call(context, 'PutLane', laneOf(group));
+        return laneOf(group);
       },
       'ListMessages:queues': (_, topic) => ({ topic, ...ALL_QUEUES, start: 'NEWEST' }),
       'DeleteTopic:queues': (_, name) => ({ name }),

@@ -9,7 +9,7 @@ import {
   storedStoreTimestampMs,
 } from '@raftmq/protocol';
 import { type adminProto } from '@raftmq/rpc';
-import { RELEASED_MAX } from '../../leader/dead-letters/early-retries.js';
+import { RELEASED_MAX } from '../../leader/remedies/early-retries.js';
 import { readTestOf } from '../common/retry-permissions.js';
 import { checkDiskSpace } from '../common/send-admission.js';
 import { operations, type AdminServices } from './operation.js';

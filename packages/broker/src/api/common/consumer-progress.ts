@@ -7,7 +7,7 @@ import { type Delivery } from '../../state/deliveries/rows.js';
 import { type Tables, type TopicRow } from '../../state/tables/tables.js';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { filterFor } from '../../state/lite/delivery-queues.js';
-import { withinShare } from '../../leader/lanes/lane-share.js';
+import { withinShare } from '../../leader/receive/lane-share.js';
 import { type Lanes } from '../../leader/lanes/lanes.js';
 import { type SubscriptionWatch } from '../../leader/subscriptions/subscription-watch.js';
 import { FilteredBacklog, ReadBudget, tagHashesOf, type QueueRun } from './filtered-backlog.js';

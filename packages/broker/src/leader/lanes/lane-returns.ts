@@ -17,14 +17,14 @@ import { type LaneRow } from '../../state/tables/lane-table.js';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { notLeading } from '../common/leadership.js';
 import { OpenProposals, type ProposedRecord } from '../common/proposals.js';
-import { type EarlyRetries } from '../dead-letters/early-retries.js';
+import { type EarlyRetries } from '../remedies/early-retries.js';
 import { proposedCopy } from '../dead-letters/failed-copies.js';
 import { groupTopicCreation } from '../metadata/group-behavior.js';
 import { readRecords, type RecordLog } from '../receive/selected-records.js';
 import { scanQueue } from '../receive/selection.js';
 import { type DeferralOptions } from '../subscriptions/deferrals.js';
 import { type SubscriptionWatch } from '../subscriptions/subscription-watch.js';
-import { belongsToLane } from './lane-share.js';
+import { belongsToLane } from '../receive/lane-share.js';
 
 export interface LaneReturnsOptions extends DeferralOptions {
   readonly consumeQueues: ReadableQueues;

@@ -20,9 +20,15 @@ import { topicsReadBy, type ChangeLane } from '../../state/commands/lanes.js';
 import { type LaneRow, type LaneRule } from '../../state/tables/lane-table.js';
 import { RECHECK_MS } from '../consumers/timings.js';
 import { type ClusterMetadata } from '../metadata/cluster-metadata.js';
-import { decodeLane, encodeLane, LANE_KIND, laneKey, type LaneDefinition } from './lane-records.js';
+import {
+  decodeLane,
+  encodeLane,
+  LANE_KIND,
+  laneKey,
+  type LaneDefinition,
+} from '../metadata/lane-records.js';
 import { LaneReturns, type LaneReturnsOptions } from './lane-returns.js';
-import { belongsToLane, type LaneShare } from './lane-share.js';
+import { belongsToLane, type LaneShare } from '../receive/lane-share.js';
 
 export interface LanesOptions extends LaneReturnsOptions {
   readonly cluster: Pick<ClusterMetadata, 'put'>;

@@ -3,7 +3,7 @@ import { deadLetterTopic, retryTopic } from '@raftmq/protocol';
 import { READ_WRITE, type GroupConfig } from '../../messaging.js';
 import { type PutTopic } from '../../state/commands/topics.js';
 import { type MessagingSettings } from '../common/settings.js';
-import { laneKey } from '../lanes/lane-records.js';
+import { laneKey } from './lane-records.js';
 import { toolOptionsKey } from './tool-options.js';
 
 /** The configuration of a consumer group that is created on first use. */

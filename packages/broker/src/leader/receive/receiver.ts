@@ -21,7 +21,7 @@ import { type DeliveredMessage, type ReceiveRequest } from '../../messaging.js';
 import { type ReceiptSecret } from '../common/receipt-secret.js';
 import { type DeadLetters } from '../dead-letters/dead-letters.js';
 import { type Placement } from '../placement/placement.js';
-import { type Lanes } from '../lanes/lanes.js';
+import { type LaneShares } from './lane-share.js';
 import { type MemberView } from '../subscriptions/member-view.js';
 import { type Overlaps } from '../subscriptions/overlaps.js';
 import { groupGone, isPaused } from '../metadata/group-behavior.js';
@@ -57,7 +57,7 @@ export interface ReceiverOptions extends LeaderContext {
   readonly placement: Placement;
   readonly division: QueueDivision;
   readonly overlaps: Overlaps;
-  readonly lanes: Pick<Lanes, 'shareOf'>;
+  readonly lanes: LaneShares;
   readonly polls: PollRegistry;
 }
 

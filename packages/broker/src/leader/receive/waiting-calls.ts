@@ -2,7 +2,7 @@ import { LayoutKeeper, MqError, type CancelSignal } from '@raftmq/base';
 import { type MessageFilter } from '@raftmq/protocol';
 import { type Poll, type PollPlace, type PollRegistry } from './poll-registry.js';
 import { type DeliveredMessage, type ReceiveRequest } from '../../messaging.js';
-import { withinShare, type LaneShare } from '../lanes/lane-share.js';
+import { withinShare, type LaneShare } from './lane-share.js';
 import { type MemberView } from '../subscriptions/member-view.js';
 
 /**

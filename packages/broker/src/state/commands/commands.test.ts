@@ -115,6 +115,16 @@ const commands: readonly Command[] = [
   { kind: 'commit-offset', ...name, epoch: 12, offset: 2 ** 40 },
   { kind: 'delete-offsets', group: 'g', topic: 'T', epoch: 7 },
   {
+    kind: 'change-lane',
+    name: 'l',
+    step: 'rule',
+    group: 'g',
+    rule: { where: 'a > 1', percent: 5 },
+  },
+  { kind: 'change-lane', name: 'l', step: 'topic', topic: 'T' },
+  { kind: 'change-lane', name: 'l', step: 'close' },
+  { kind: 'change-lane', name: 'l', step: 'finish' },
+  {
     kind: 'reset-offsets',
     group: 'g',
     topic: 'T',

@@ -18,6 +18,11 @@ export interface LaneShare {
   readonly has: (record: Buffer) => boolean;
 }
 
+/** See `Lanes`. */
+export interface LaneShares {
+  shareOf(group: string, topic: string): LaneShare | 'wait' | null;
+}
+
 const HASH_COST_NS = 1_000;
 const filters = new WeakMap<LaneRule, MessageFilter>();
 

@@ -14,7 +14,7 @@ import { type LeaderContext } from '../common/context.js';
 import { notLeading } from '../common/leadership.js';
 import { groupGone } from '../metadata/group-behavior.js';
 import { type TimerService } from '../timers/timer-service.js';
-import { proposedCopy } from './failed-copies.js';
+import { proposedCopy } from '../dead-letters/failed-copies.js';
 
 export interface EarlyRetriesOptions extends LeaderContext {
   readonly timers: Pick<TimerService, 'replace'>;

@@ -21,7 +21,7 @@ import { readRecords, type RecordLog } from '../receive/selected-records.js';
 import { scanQueue } from '../receive/selection.js';
 import { anyOf } from '../subscriptions/member-view.js';
 import { type SubscriptionWatch } from '../subscriptions/subscription-watch.js';
-import { proposedCopy, type FailedCopies } from './failed-copies.js';
+import { proposedCopy, type FailedCopies } from '../dead-letters/failed-copies.js';
 
 export interface SkipsOptions extends LeaderContext {
   readonly consumeQueues: ReadableQueues;
