@@ -26,7 +26,7 @@ const sections = [
     'Operate',
     'operate',
     `install rocketmq-scripts compose kubernetes console failover addresses load-balancers
-     production security users tls audit quotas apply
+     production security users tls audit quotas consumer-groups lanes apply
      monitoring scaling tiered-storage master-slave upgrade
      backup disk-faults disaster-recovery mirror migration on-call troubleshooting debug-bundle`,
     true,
