@@ -45,9 +45,9 @@ export function shownMessageId(record: Buffer): string | null {
  * @returns all records in one Buffer; null if none of them changes
  */
 export function consumerRecords(records: readonly Buffer[], target: Allocator): Buffer | null {
-  const first = records.findIndex((record) => additionTo(record) !== NOTHING);
-  if (first < 0) return null;
-  const additions = records.map((record, i) => (i < first ? NOTHING : additionTo(record)));
+  const lengthsAt = records.map(propertiesLengthAt);
+  const additions = records.map((record, i) => additionTo(record, lengthsAt[i]!));
+  if (additions.every((added) => added === NOTHING)) return null;
   const joined = target.allocate(
     records.reduce((total, { length }, i) => total + length + additions[i]!.length, 0),
   );
@@ -57,7 +57,7 @@ export function consumerRecords(records: readonly Buffer[], target: Allocator): 
     const sizeBytes = record.length + added.length;
     joined.set(record, at);
     if (added !== NOTHING) {
-      const lengthAt = propertiesLengthAt(record);
+      const lengthAt = lengthsAt[i]!;
       joined.set(added, at + record.length);
       writeInt32(joined, sizeBytes, at);
       writeInt16(joined, sizeBytes - lengthAt - 2, at + lengthAt);
@@ -74,12 +74,13 @@ export function consumerRecord(record: Buffer): Buffer {
 }
 
 /** The bytes to append to the properties of a record. */
-function additionTo(record: Buffer): Buffer {
+function additionTo(record: Buffer, lengthAt: number): Buffer {
   const hasRegion =
-    hasAt(record, record.length - REGION_BYTES.length, REGION_BYTES) || hasStoredRegion(record);
+    hasAt(record, record.length - REGION_BYTES.length, REGION_BYTES) ||
+    hasStoredRegion(record, lengthAt);
   let added = hasRegion ? NOTHING : REGION_BYTES;
   // Of two properties with one name, clients take the last.
-  if (hasGeneratedId(record)) {
+  if (hasGeneratedId(record, lengthAt)) {
     const id = propertyName.UNIQ_KEY + NAME_END + shownMessageId(record) + VALUE_END;
     added = Buffer.concat([added, Buffer.from(id)]);
   }
@@ -87,13 +88,13 @@ function additionTo(record: Buffer): Buffer {
   // A record that Apache RocketMQ wrote may lack the final separator.
   if (record[record.length - 1] !== VALUE_END.charCodeAt(0))
     added = Buffer.concat([Buffer.from(VALUE_END), added]);
-  const sizeBytes = readUInt16(record, propertiesLengthAt(record)) + added.length;
+  const sizeBytes = readUInt16(record, lengthAt) + added.length;
   return sizeBytes > PROPERTIES_SIZE_BYTES_MAX ? NOTHING : added;
 }
 
 /** The ID is the first property of a record that got one from the broker. */
-function hasGeneratedId(record: Buffer): boolean {
-  return hasAt(record, propertiesLengthAt(record) + 2, GENERATED_START);
+function hasGeneratedId(record: Buffer, lengthAt = propertiesLengthAt(record)): boolean {
+  return hasAt(record, lengthAt + 2, GENERATED_START);
 }
 
 /** For a few bytes, this is faster than a native comparison. */

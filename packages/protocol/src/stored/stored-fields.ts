@@ -155,15 +155,18 @@ export function storedChosenQueue(record: Buffer): number | null {
 
 /** When the message expires, in Unix milliseconds; Infinity if it has no time to live (TTL). */
 export function storedExpiryMs(record: Buffer): number {
-  if (!mayHaveTtl(record)) return Infinity;
+  if (!mayHaveTtl(record, propertiesLengthAt(record))) return Infinity;
   const ttl = findProperty(record, ttlName, ttlNameHash);
   const ttlMs = ttl === null ? null : parseTtlMs(ttl);
   return ttlMs === null ? Infinity : storedStoreTimestampMs(record) + ttlMs;
 }
 
-/** Whether the record has the property `MSG_REGION`. */
-export function hasStoredRegion(record: Buffer): boolean {
-  return mayHaveRegion(record) && storedProperty(record, propertyName.REGION) !== null;
+/**
+ * Whether the record has the property `MSG_REGION`.
+ * @param lengthAt its {@link propertiesLengthAt}
+ */
+export function hasStoredRegion(record: Buffer, lengthAt: number): boolean {
+  return mayHaveRegion(record, lengthAt) && storedProperty(record, propertyName.REGION) !== null;
 }
 
 const mayHaveTtl = propertyPreCheck(TTL_PROPERTY);
@@ -173,12 +176,12 @@ const mayHaveRegion = propertyPreCheck(propertyName.REGION);
  * A fast test for a property that is looked up in every delivery, and is often absent. It reads
  * about every tenth byte of the properties (Horspool, 1980), and may also accept another name.
  */
-function propertyPreCheck(name: string): (record: Buffer) => boolean {
+function propertyPreCheck(name: string): (record: Buffer, lengthAt: number) => boolean {
   const bytes = Buffer.from(name);
   const skips = new Uint8Array(256).fill(bytes.length);
   bytes.forEach((byte, i) => (skips[byte] = bytes.length - 1 - i));
-  return (record) => {
-    const from = propertiesLengthAt(record) + 2;
+  return (record, lengthAt) => {
+    const from = lengthAt + 2;
     const end = from + readUInt16(record, from - 2);
     for (let at = from + bytes.length - 1; at < end;) {
       const skip = skips[record[at]!]!;
