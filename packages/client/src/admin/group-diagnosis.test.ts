@@ -98,3 +98,14 @@ test('a skip, which keeps the message as a dead letter, is offered only for a bl
   for (const attempt of [null, 9]) expect(remedy(3, attempt)).toContain('"raftmq consumer skip g');
   expect(remedy(2, null)).not.toContain('skip');
 });
+
+test('a group that a quota holds back is a warning only if it cannot catch up', () => {
+  const stateOf = (inTopic: Partial<Subscription>): unknown => {
+    const behind = { lag: 900, lagMs: 600_000, ...inTopic };
+    const { code, severity } = diagnoseGroup(factsOf({ rateLimited: true }, behind));
+    return [code, severity];
+  };
+  expect(stateOf({ inRate: 0, outRate: 0 })).toEqual(['rate-limited', 'ok']);
+  expect(stateOf({ inRate: 20, outRate: 10, filter: 'TAG a' })).toEqual(['rate-limited', 'ok']);
+  expect(stateOf({ inRate: 20, outRate: 10 })).toEqual(['rate-limited', 'warning']);
+});

@@ -458,6 +458,7 @@ function behind({
   stalledAfterMs,
   maxAttempts,
   rateLimited,
+  lane,
 }: GroupFacts): Cause | undefined {
   const late = subscriptions
     .filter(
@@ -486,8 +487,9 @@ function behind({
   const lag = totalOf(late, 'lag');
   const [inRate, outRate] = [rounded(totalOf(late, 'inRate')), rounded(totalOf(late, 'outRate'))];
   if (rateLimited) {
-    // Under its limit, a group that receives less than arrives never catches up.
-    const isLosing = inRate > outRate;
+    // A group that wants all that arrives, and receives less, never catches up.
+    const isLosing =
+      inRate > outRate && lane === null && late.every(({ filter }) => filter === '*');
     return {
       code: 'rate-limited',
       severity: isLosing ? 'warning' : 'ok',
