@@ -209,8 +209,10 @@ describeWith('chromium')('the console: topics and consumer groups', () => {
     await stack.waitFor({ state: 'detached' });
     expect(await app.tab.accessibilityViolations()).toEqual([]);
     const skip = await open('Skip message');
-    await skip.getByText('1 unconsumed message will be skipped.').waitFor();
-    await run(`${await confirm(skip)} --dry-run`);
+    await skip.getByText('order-0').waitFor();
+    expect(await confirm(skip)).toBe(
+      `raftmq consumer skip shipments ${firstIds.get('shipments')!}`,
+    );
     const { queues } = await app.admin.consumerGroups.inspect('shipments');
     expect(queues).toMatchObject([{ committedOffset: 1 }]);
     await app.tab.open('/clients');

@@ -1,8 +1,12 @@
-import { GROUP_SORTS, type ResetQueue, type ResetTarget } from '@raftmq/client';
+import { GROUP_SORTS, requireComplete, type ResetQueue, type ResetTarget } from '@raftmq/client';
 import { type Static, type TObject, Type } from '@sinclair/typebox';
 import { HttpError } from '../errors.js';
 import { area, type Context, oneOf, route } from '../route.js';
 import { pageQuery, summaryQuery } from './lists.js';
+import { storedMessage } from './stored-message.js';
+
+const BLOCKER_BODY_BYTES_MAX = 4_096;
+const RETRY_DURATION_MS = 10_000;
 
 const text = (description: string) => Type.Optional(Type.String({ description }));
 const flag = (description: string) => Type.Optional(Type.Boolean({ description }));
@@ -10,6 +14,10 @@ const integer = (description: string, bounds: object = { minimum: 0 }) =>
   Type.Optional(Type.Integer({ description, ...bounds }));
 
 const group = Type.String({ description: 'The name of a consumer group.' });
+const stalledAfterMs = integer(
+  'How long a message may stay unacknowledged before that is a problem. Default: what the group has asked for, or usually takes.',
+  { minimum: 1, maximum: 86_400_000 },
+);
 const settings = {
   fifo: flag('Whether the messages of a message group are consumed in order.'),
   maxAttempts: integer('Deliveries before a message becomes a dead letter.', { minimum: 1 }),
@@ -125,10 +133,7 @@ export const groupRoutes = area('Consumer groups and clients', {
     params: { group },
     query: {
       limit: integer('The limit on `openMessages`. Default: 100.', { minimum: 0, maximum: 1_000 }),
-      stalledAfterMs: integer(
-        'How long a message may stay unacknowledged before that is a problem. Default: what the group has asked for, or usually takes.',
-        { minimum: 1, maximum: 86_400_000 },
-      ),
+      stalledAfterMs,
     },
     cacheMs: 1_000,
     handle: ({ admin, params, query }) => admin.consumerGroups.inspect(params.group, query),
@@ -147,6 +152,78 @@ export const groupRoutes = area('Consumer groups and clients', {
     example: { topic: 'orders', to: 'beginning' },
     preview: (context) => reset(context, true),
     handle: (context) => reset(context, false),
+  }),
+  'GET /groups/:group/blocker': route({
+    summary: 'Show the message that blocks an ordered queue of a consumer group.',
+    description:
+      'It is the message of the diagnosis `blocked-queue`, with the first 4 KiB of its body. Without that diagnosis, the status is 404.',
+    params: { group },
+    query: { stalledAfterMs },
+    handle: async ({ admin: { consumerGroups, messages }, params, query }) => {
+      const { summary } = await consumerGroups.inspect(params.group, { ...query, limit: 0 });
+      const { code, blocker } = summary.diagnosis;
+      const none = `no message that you can skip blocks a queue of ${params.group} now`;
+      if (code !== 'blocked-queue' || !blocker) throw new HttpError(404, 'MESSAGE_NOT_FOUND', none);
+      const { brokerGroup, topic, queueId } = blocker;
+      const found = await consumerGroups.queueHeads(params.group);
+      const head = found.heads.find(
+        (one) => one.brokerGroup === brokerGroup && one.topic === topic && one.queueId === queueId,
+      );
+      if (head === undefined) {
+        requireComplete(found);
+        throw new HttpError(404, 'MESSAGE_NOT_FOUND', none);
+      }
+      const page = await messages.list({
+        ...{ topic, brokerGroup, queueId, count: 1, maxBodyBytes: BLOCKER_BODY_BYTES_MAX },
+        start: { kind: 'offset', value: head.queueOffset },
+      });
+      const message = page.messages.find(({ queueOffset }) => queueOffset === head.queueOffset);
+      if (message === undefined) throw new HttpError(404, 'MESSAGE_NOT_FOUND', none);
+      return { head, message: storedMessage(message) };
+    },
+  }),
+  'POST /groups/:group/skip': route({
+    summary: 'Turn the message that blocks an ordered queue into a dead letter.',
+    description:
+      'Take the fields from `head` of `GET /groups/:group/blocker`. No other message is skipped, so you can repeat the request: `skipped` is false if the group has already passed the message.',
+    params: { group },
+    body: {
+      brokerGroup: Type.String({ description: 'The broker group of the queue.' }),
+      topic: Type.String({ description: 'The topic.' }),
+      queueId: Type.Integer({ minimum: 0, maximum: 1_023, description: 'The queue.' }),
+      queueOffset: Type.Integer({ minimum: 0, description: 'The offset of the message.' }),
+      messageId: Type.String({ description: 'The ID of the message.' }),
+    },
+    example: {
+      brokerGroup: 'broker-a',
+      topic: 'orders',
+      queueId: 0,
+      queueOffset: 7,
+      messageId: 'ID',
+    },
+    handle: ({ admin, params, body }) => admin.consumerGroups.skip(params.group, body),
+  }),
+  'POST /groups/:group/retry': route({
+    summary: 'Make the waiting retries of a consumer group due, without using up an attempt.',
+    description:
+      'If `complete` is false, the request has reached `maxDurationMs`, and other retries may still wait: repeat it.',
+    params: { group },
+    body: {
+      perSecond: integer('The most retries per second. Default: 100.', {
+        minimum: 1,
+        maximum: 1_000_000,
+      }),
+      maxDurationMs: integer('No batch starts after this time. Default: 10,000.', {
+        minimum: 1,
+        maximum: 60_000,
+      }),
+    },
+    example: { perSecond: 100 },
+    handle: async ({ admin, params, body: { perSecond, maxDurationMs = RETRY_DURATION_MS } }) => {
+      const signal = AbortSignal.timeout(maxDurationMs);
+      const count = await admin.consumerGroups.retryNow(params.group, { perSecond, signal });
+      return { count, complete: !signal.aborted };
+    },
   }),
   'POST /groups/:group/stack': route({
     summary: 'Get the thread stacks of a member.',

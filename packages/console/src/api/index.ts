@@ -9,6 +9,7 @@ import { auditRoutes } from './audit.js';
 import { clusterRoutes } from './cluster.js';
 import { groupRoutes } from './groups.js';
 import { deadLetterRoutes } from './dead-letters.js';
+import { laneRoutes } from './lanes.js';
 import { messageRoutes } from './messages.js';
 import { messagingRoutes } from './messaging.js';
 import { overviewRoutes } from './overview.js';
@@ -26,6 +27,7 @@ type Routes = typeof sessionRoutes &
   typeof messagingRoutes &
   typeof topicRoutes &
   typeof groupRoutes &
+  typeof laneRoutes &
   typeof messageRoutes &
   typeof deadLetterRoutes &
   typeof transactionRoutes &
@@ -42,6 +44,7 @@ export const routes: Routes = {
   ...messagingRoutes,
   ...topicRoutes,
   ...groupRoutes,
+  ...laneRoutes,
   ...messageRoutes,
   ...deadLetterRoutes,
   ...transactionRoutes,

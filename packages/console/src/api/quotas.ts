@@ -11,7 +11,9 @@ import { area, oneOf, route } from '../route.js';
 
 const params = {
   kind: oneOf(QUOTA_KINDS),
-  name: Type.String({ description: 'A user, namespace or topic; `*` is the default of the kind.' }),
+  name: Type.String({
+    description: 'A user, namespace, topic or consumer group; `*` is the default of the kind.',
+  }),
 };
 const limit = Type.Optional(
   Type.Union([Type.Integer({ minimum: 0 }), Type.Literal('unlimited'), Type.Null()]),
@@ -33,8 +35,10 @@ export const quotaRoutes = area('Quotas', {
     handle: ({ admin }) => admin.quotas.list(),
   }),
   'PATCH /access/quotas/:kind/:name': route({
-    summary: 'Set limits of a `user`, `namespace` or `topic`. The name `*` sets the default.',
-    description: 'A limit that you omit keeps its value, and `null` removes a limit.',
+    summary:
+      'Set limits of a `user`, `namespace`, `topic` or `group`. The name `*` sets the default.',
+    description:
+      'A limit that you omit keeps its value, and `null` removes a limit. A `group` has only the consume rates.',
     params,
     body: limits as Record<QuotaLimit, typeof limit>,
     example: { sendMessagesPerSecond: 1000 },

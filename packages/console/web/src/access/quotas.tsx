@@ -20,7 +20,7 @@ import {
 } from '../ui/index.js';
 import { t } from './texts.js';
 
-const KINDS: readonly QuotaKind[] = ['user', 'namespace', 'topic'];
+const KINDS: readonly QuotaKind[] = ['user', 'namespace', 'topic', 'group'];
 /** The flag of `raftmq quota set` for each limit. */
 const FLAGS: Record<QuotaLimit, string> = {
   sendMessagesPerSecond: '--send-messages',
@@ -32,6 +32,11 @@ const FLAGS: Record<QuotaLimit, string> = {
   groups: '--groups',
 };
 const LIMITS = Object.keys(FLAGS) as QuotaLimit[];
+
+function appliesTo(kind: QuotaKind, limit: QuotaLimit): boolean {
+  if (kind === 'group') return limit.startsWith('consume');
+  return kind !== 'topic' || (limit !== 'topics' && limit !== 'groups');
+}
 
 const amount = (limit: QuotaLimit, value: number | 'unlimited'): string =>
   value === 'unlimited'
@@ -144,9 +149,7 @@ function SetQuota({ quota }: { quota?: Quota }): ReactNode {
   const form = useForm({ initialValues });
   const { values } = form;
   const { kind, name } = values;
-  const offered = LIMITS.filter(
-    (limit) => kind !== 'topic' || (limit !== 'topics' && limit !== 'groups'),
-  );
+  const offered = LIMITS.filter((limit) => appliesTo(kind, limit));
   const changed = offered.filter((limit) => values[limit] !== initialValues[limit]);
   const isValid = (limit: QuotaLimit): boolean => /^(\d*|unlimited)$/.test(values[limit]);
   const parse = (text: string) => (text === '' ? null : text === 'unlimited' ? text : Number(text));

@@ -171,6 +171,7 @@ export const t = defineTexts('access', {
   appliesTo: ['Applies to', '适用对象'],
   namespace: ['Namespace', '命名空间'],
   topic: ['Topic', '主题'],
+  group: ['Consumer group', '消费者分组'],
   limits: ['Limits', '上限'],
   limit: ['Limit', '上限'],
   usage: ['Usage', '用量'],
@@ -191,8 +192,8 @@ export const t = defineTexts('access', {
   ],
   noQuotas: ['There are no quotas', '暂无配额'],
   noQuotasHelp: [
-    'A quota keeps one user, namespace or topic from slowing down the others.',
-    '配额可以防止某个用户、命名空间或主题拖慢其他使用者。',
+    'A quota keeps one user, namespace, topic or consumer group from slowing down the others.',
+    '配额可以防止某个用户、命名空间、主题或消费者分组拖慢其他使用者。',
   ],
   quotaSaved: ['The quota of {{name}} was set.', '已设置 {{name}} 的配额。'],
   deleteQuota: ['Delete the quota of {{name}}', '删除 {{name}} 的配额'],

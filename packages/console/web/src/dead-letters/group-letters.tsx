@@ -51,6 +51,7 @@ function reasonText(reason: string): string {
   if (
     reason === 'attempts used up' ||
     reason === 'rejected by the consumer' ||
+    reason === 'skipped by an operator' ||
     reason === 'subscriptions differ'
   )
     return t(reason);

@@ -27,6 +27,7 @@ export const t = defineTexts('deadLetters', {
   'attempts used up': ['Attempts used up', '重试次数用尽'],
   'subscriptions differ': ['Subscriptions differ', '订阅不一致'],
   'rejected by the consumer': ['Rejected by the consumer', '被消费者拒绝'],
+  'skipped by an operator': ['Skipped by an operator', '被运维人员跳过'],
   uncounted: [
     '{{count}} more dead letters are not included in these counts.',
     '另有 {{count}} 条死信未计入。',

@@ -52,7 +52,7 @@ function formOf({ fifo, maxAttempts, retryPolicy, consumeFrom }: Config) {
 }
 
 /** The form of a group's settings. `changes` and `flags` have only what differs from `config`. */
-function useSettings(config: Config) {
+function useSettings(config: Config, orderly = false) {
   const old = formOf(config);
   const [form, set] = useSetState(old);
   const waits = form.waits.replaceAll(' ', '');
@@ -85,7 +85,7 @@ function useSettings(config: Config) {
       />
       <NumberInput
         label={t('maxAttempts')}
-        description={t('maxAttemptsHelp')}
+        description={t(orderly ? 'orderlyAttemptsHelp' : 'maxAttemptsHelp')}
         {...{ min: 1, max: ATTEMPTS_MAX, allowDecimal: false, hideControls: true }}
         value={form.maxAttempts}
         onChange={(maxAttempts) => set({ maxAttempts })}
@@ -128,9 +128,9 @@ export function CreateGroup(): ReactNode {
   );
 }
 
-export function EditGroup({ config }: { config: Config }): ReactNode {
+export function EditGroup({ config, orderly }: { config: Config; orderly: boolean }): ReactNode {
   const { name } = config;
-  const { form, changes, flags, valid, ...settings } = useSettings(config);
+  const { form, changes, flags, valid, ...settings } = useSettings(config, orderly);
   const order = 'fifo' in changes ? ['--fifo', String(form.fifo)] : [];
   return (
     <EditAction
@@ -310,34 +310,5 @@ export function ResetOffsets(props: { name: string; topics: readonly string[] })
         />
       )}
     </Action>
-  );
-}
-
-/** Moves one queue past its first message. */
-export function SkipMessage(props: {
-  name: string;
-  message: GroupDetail['openMessages'][number];
-}): ReactNode {
-  const { name } = props;
-  const { topic, queueId, brokerGroup, queueOffset } = props.message;
-  const offset = queueOffset + 1;
-  const input = {
-    params: { group: name },
-    body: { topic, to: 'offset' as const, offset, queueId, brokerGroup },
-  };
-  const place = ['--broker-group', brokerGroup, '--queue', queueId];
-  return (
-    <Action
-      // The dialog closes if another message becomes the first one.
-      key={`${brokerGroup}/${topic}/${queueId}/${offset}`}
-      label={t('skip')}
-      description={t('skipHelp')}
-      danger
-      command={['consumer', 'reset', '--group', name, '--topic', topic, ...place, '--to', offset]}
-      preview={() => preview('POST /groups/:group/reset', input)}
-      renderPreview={ResetPreview}
-      run={() => call('POST /groups/:group/reset', input)}
-      done={(result) => resetDone(name, result)}
-    />
   );
 }

@@ -41,12 +41,13 @@ import {
   PauseGroup,
   ResetOffsets,
   retryText,
-  SkipMessage,
   StackDump,
   startText,
 } from './actions.js';
 import { diagnosisText, diagnosisTone, remedyText, type GroupDetail } from './diagnosis.js';
+import { LanePanel, OpenLane } from './lane.js';
 import { Blank, LagTime } from './list.js';
+import { RetryNow, SkipMessage } from './remedies.js';
 import { t } from './texts.js';
 
 type OpenMessage = GroupDetail['openMessages'][number];
@@ -55,21 +56,22 @@ export function GroupPage(): ReactNode {
   const { group: name } = usePathParams<'group'>();
   const query = useApi('GET /groups/:group', { params: { group: name } });
   const { config, summary } = query.data ?? {};
+  const isOrdered = config?.fifo === true || summary?.orderly === true;
   const findings = useFindings((one) => isAbout(one, 'group', name));
   return (
     <Page
       title={name}
       parent={{ label: t('title'), link: links.groups() }}
-      badges={
-        (config?.fifo === true || summary?.orderly) && <Status tone="neutral">{t('fifo')}</Status>
-      }
+      badges={isOrdered && <Status tone="neutral">{t('fifo')}</Status>}
       actions={
         config &&
         summary && (
           <>
+            {summary.retrying > 0 && <RetryNow name={name} retrying={summary.retrying} />}
+            {summary.lane === null && !isOrdered && <OpenLane group={name} />}
             <ResetOffsets name={name} topics={summary.topics} />
             {!summary.paused && <PauseGroup name={name} paused={false} />}
-            <EditGroup config={config} />
+            <EditGroup config={config} orderly={summary.orderly} />
             <DeleteGroup name={name} />
           </>
         )
@@ -81,6 +83,7 @@ export function GroupPage(): ReactNode {
             <PartialResult unavailable={detail.missing} />
             <Diagnosis {...detail} />
             <Findings findings={findings} />
+            {detail.summary.lane && <LanePanel lane={detail.summary.lane} />}
             <Conflicts {...detail} />
             <DeletedUnread {...detail} />
             <Figures {...detail} />
@@ -101,7 +104,7 @@ function Diagnosis({ summary }: GroupDetail): ReactNode {
     <>
       {code === 'paused' && <PauseGroup name={name} paused primary />}
       {blocker && <StackDump group={name} clientId={blocker.clientId} />}
-      {blocker && code === 'blocked-queue' && <SkipMessage name={name} message={blocker} />}
+      {code === 'blocked-queue' && <SkipMessage name={name} />}
       {code === 'mismatched-filter' && (
         <AppLink link={links.messages({ topic })}>{t('seeMessages')}</AppLink>
       )}
@@ -283,8 +286,9 @@ function Details(detail: GroupDetail): ReactNode {
       <Facts
         items={[
           [t('mode'), t(config.fifo ? 'fifo' : summary.orderly ? 'orderly' : 'concurrent')],
-          [t('maxAttempts'), <Count value={config.maxAttempts} />],
-          [t('retryWaits'), retryText(config)],
+          summary.orderly && [t('retries'), t('orderlyRetries')],
+          !summary.orderly && [t('maxAttempts'), <Count value={config.maxAttempts} />],
+          !summary.orderly && [t('retryWaits'), retryText(config)],
           [t('consumeFrom'), startText(config)],
         ]}
       />

@@ -29,7 +29,7 @@ export function remedyText({ code, remedy, params }: Diagnosis): string {
   const key = `${code}-remedy`;
   if (remedy === '' || !diagnosisTexts.has(key)) return '';
   const tags = params['tags'] ? `${diagnosisTexts('tags', params)} ` : '';
-  return tags + diagnosisTexts(key);
+  return tags + diagnosisTexts(key, params);
 }
 
 export function DiagnosisBadge({ diagnosis }: { diagnosis: Diagnosis }): ReactNode {

@@ -82,6 +82,12 @@ export const t = defineTexts('groups', {
     'After this many deliveries, a message becomes a dead letter.',
     '达到该次数后，消息进入死信队列。',
   ],
+  orderlyAttemptsHelp: [
+    'This does not apply to orderly remoting consumers. They retry by themselves, by default without a limit.',
+    '对 Remoting 顺序消费者无效。它们自行重试，默认不限次数。',
+  ],
+  retries: ['Retries', '重试'],
+  orderlyRetries: ['By the clients, by default without a limit', '由客户端自行重试，默认不限次数'],
   retryWaits: ['Delays between attempts', '重试间隔'],
   retryWaitsHelp: [
     'Such as 1s,5s,30s. The last delay repeats.',
@@ -160,8 +166,99 @@ export const t = defineTexts('groups', {
   ],
   skip: ['Skip message', '跳过该消息'],
   skipHelp: [
-    'The queue continues after this message. The group never receives it again, and it does not become a dead letter.',
-    '队列将从该消息之后继续。该分组不会再收到这条消息，它也不会进入死信队列。',
+    'This message becomes a dead letter of {{name}}, and its queue continues with the next one. You can resend it later, out of order.',
+    '这条消息将成为 {{name}} 的死信，队列从下一条消息继续。之后可以重新发送它，但不再保证顺序。',
+  ],
+  blockedFor: ['First in its queue for', '位于队首的时长'],
+  behind: ['Messages behind it', '其后的消息数'],
+  skipDone: ['The message is now a dead letter of {{name}}.', '该消息已成为 {{name}} 的死信。'],
+  skipPassed: [
+    'Nothing was skipped, because {{name}} has already passed this message.',
+    '{{name}} 已越过这条消息，因此没有跳过任何消息。',
+  ],
+  retryNow: ['Retry now', '立即重试'],
+  retryNowHelp: [
+    '{{count}} message is waiting for a retry. Delivering it now uses up no attempt. If it fails again, it waits as usual.',
+    '{{count}} messages are waiting for a retry. Delivering them now uses up no attempt. A message that fails again waits as usual.',
+    '有 {{count}} 条消息在等待重试。立即投递不消耗投递次数；再次失败的消息照常等待。',
+  ],
+  retryRate: ['Messages per second', '每秒消息数'],
+  retryRateHelp: [
+    'The console stops after 10 seconds, and you can repeat the action. The command continues to the end.',
+    '控制台执行 10 秒后停止，可以再次执行；等效命令则会一直执行到结束。',
+  ],
+  retried: [
+    '{{count}} retry is due now.',
+    '{{count}} retries are due now.',
+    '{{count}} 条重试消息已到期，可立即投递。',
+  ],
+  retriedPart: [
+    '{{count}} retry is due now. Repeat the action for those that still wait.',
+    '{{count}} retries are due now. Repeat the action for those that still wait.',
+    '{{count}} 条重试消息已到期，可立即投递。如仍有消息在等待，请再次执行。',
+  ],
+  canaryLane: ['Canary lane', '金丝雀（灰度）泳道'],
+  laneOf: ['{{name}} is a lane of {{group}}.', '{{name}} 是 {{group}} 的泳道。'],
+  rule: ['Rule', '规则'],
+  percentRule: ['{{percent}}% of the messages', '{{percent}}% 的消息'],
+  'lane-opening': ['Opening', '正在开启'],
+  'lane-open': ['Open', '已开启'],
+  'lane-closing': ['Closing', '正在关闭'],
+  'lane-closed': ['Closed', '已关闭'],
+  remaining: ['Messages still to examine', '待检查的消息数'],
+  laneProblem: ['Why it waits', '等待原因'],
+  laneHidden: [
+    'To compare the figures, you need Get on both consumer groups.',
+    '对比数据需要这两个消费者分组的 Get 权限。',
+  ],
+  succeeded: ['Succeeded', '成功'],
+  failed: ['Failed', '失败'],
+  outcomesHelp: [
+    'Successes and failures count the deliveries of the last minute.',
+    '成功和失败按最近一分钟的投递统计。',
+  ],
+  openLane: ['Open lane', '开启泳道'],
+  openLaneHelp: [
+    'A lane is a second consumer group that takes a part of the new messages of this one. Open it before you start the canary.',
+    '泳道是另一个消费者分组，它接收本分组的一部分新消息。请先开启泳道，再启动金丝雀（灰度）实例。',
+  ],
+  laneName: ['Consumer group of the canary', '金丝雀实例的消费者分组'],
+  byPercent: ['By percentage', '按百分比'],
+  byWhere: ['By message properties', '按消息属性'],
+  percent: ['Percentage', '百分比'],
+  percentHelp: [
+    'A hash of the first key of a message decides, or else a hash of its ID.',
+    '由消息第一个 Key 的哈希值决定；没有 Key 时使用消息 ID。',
+  ],
+  where: ['SQL92 condition', 'SQL92 条件'],
+  percentPreview: [
+    '{{name}} will get {{percent}}% of the new messages of {{group}}.',
+    '{{name}} 将接收 {{group}} 的 {{percent}}% 的新消息。',
+  ],
+  wherePreview: [
+    '{{name}} will get the new messages of {{group}} where {{where}}.',
+    '{{name}} 将接收 {{group}} 中满足 {{where}} 的新消息。',
+  ],
+  laneOpened: ['Opened lane {{name}}.', '已开启泳道 {{name}}。'],
+  changeRule: ['Change rule', '修改规则'],
+  changeRuleHelp: [
+    'Messages that are already in their queues keep the previous rule.',
+    '已进入队列的消息仍按之前的规则分配。',
+  ],
+  ruleChanged: ['Changed the rule of lane {{name}}.', '已修改泳道 {{name}} 的规则。'],
+  closeLane: ['Close lane', '关闭泳道'],
+  closeLaneHelp: [
+    '{{group}} gets all that {{name}} has not consumed, including its retries and dead letters.',
+    '{{name}} 尚未消费的所有消息（包括重试消息和死信）都将交给 {{group}}。',
+  ],
+  canaryRuns: [
+    'The canary is still running. Stop it first, or a message that it is processing can reach both groups.',
+    '金丝雀实例仍在运行。请先停止它，否则它正在处理的消息可能被两个分组都收到。',
+  ],
+  laneClosed: ['Closed lane {{name}}.', '已关闭泳道 {{name}}。'],
+  laneClosing: [
+    'Lane {{name}} is closing. The brokers continue by themselves.',
+    '泳道 {{name}} 正在关闭，Broker 会自动完成。',
   ],
   seeMessages: ['See the messages', '查看消息'],
   seeDeadLetters: ['See the dead letters', '查看死信'],
@@ -178,6 +275,40 @@ export const diagnosisTexts = defineTexts('diagnosis', {
     '{{brokerGroups}} 没有响应，因此无法确定该分组的状态。',
   ],
   'unknown-remedy': ['The Cluster page shows what is down.', '请在“集群”页面查看故障的副本。'],
+  'lane-waiting': ['Lane is waiting', '泳道受阻'],
+  'lane-waiting-text': [
+    'This lane of {{group}} cannot finish opening or closing: {{problem}}.',
+    '{{group}} 的这条泳道无法完成开启或关闭：{{problem}}。',
+  ],
+  'lane-waiting-remedy': [
+    'Remove the cause. The brokers then continue by themselves.',
+    '请排除该原因，之后 Broker 会自动继续。',
+  ],
+  'closed-lane': ['Closed lane', '泳道已关闭'],
+  'closed-lane-text': [
+    'This lane of {{group}} is closed or closing, so it gets no messages.',
+    '{{group}} 的这条泳道已关闭或正在关闭，因此不会收到消息。',
+  ],
+  'closed-lane-remedy': [
+    'The canary is still running. Stop it, or change its group name to {{group}}.',
+    '金丝雀（灰度）实例仍在运行。请停止它，或将其分组名称改为 {{group}}。',
+  ],
+  'lane-without-members': ['Lane without members', '泳道没有成员'],
+  'lane-without-members-text': [
+    'No consumer is connected to this lane of {{group}}, and {{count}} message is waiting.',
+    'No consumer is connected to this lane of {{group}}, and {{count}} messages are waiting.',
+    '{{group}} 的这条泳道没有已连接的消费者，有 {{count}} 条消息在等待。',
+  ],
+  'lane-without-members-remedy': [
+    'Start the canary, or close the lane to give its messages to {{group}}.',
+    '请启动金丝雀（灰度）实例，或关闭泳道，将其消息交给 {{group}}。',
+  ],
+  'ordered-lane': ['Lane breaks the order', '泳道破坏顺序'],
+  'ordered-lane-text': [
+    'Members consume in order, but {{group}} and its lane {{lane}} share the queues, so the order is not kept.',
+    '成员按顺序消费，但 {{group}} 与其泳道 {{lane}} 共用队列，因此无法保证顺序。',
+  ],
+  'ordered-lane-remedy': ['Close the lane.', '请关闭泳道。'],
   paused: ['Paused', '已暂停'],
   'paused-text': [
     'Delivery to this group is paused, and {{count}} message is waiting.',
@@ -234,8 +365,8 @@ export const diagnosisTexts = defineTexts('diagnosis', {
     '主题 {{topic}} 的顺序队列 {{queueId}} 已被客户端 {{clientId}} 未确认的一条消息阻塞 {{openMs}}，其后还有 {{behind}} 条消息。',
   ],
   'blocked-queue-remedy': [
-    'Find out why the consumer does not finish this message: see its log, or get a stack dump.',
-    '请查看消费者的日志或线程堆栈，了解它为何没有处理完这条消息。',
+    'Find out why the consumer does not finish this message: see its log, or get a stack dump. If the message can never succeed, skip it.',
+    '请查看消费者的日志或线程堆栈，了解它为何没有处理完这条消息。如果这条消息不可能处理成功，请跳过它。',
   ],
   'stuck-consumer': ['Stuck consumer', '消费者卡住'],
   'stuck-consumer-text': [
@@ -275,8 +406,8 @@ export const diagnosisTexts = defineTexts('diagnosis', {
   minute: ['minute', '一分钟'],
   hour: ['hour', '一小时'],
   'failing-consumer-remedy': [
-    'Look for the error in the log of the consumers. A message becomes a dead letter after its last attempt.',
-    '请在消费者的日志中查找错误。消息在最后一次投递失败后进入死信队列。',
+    'Look for the error in the log of the consumers. A message becomes a dead letter after its last attempt. After a fix, “Retry now” ends the waits.',
+    '请在消费者的日志中查找错误。消息在最后一次投递失败后进入死信队列。修复后，可用“立即重试”结束等待。',
   ],
   reconnecting: ['Reconnecting', '正在重连'],
   'reconnecting-text': [
@@ -315,6 +446,15 @@ export const diagnosisTexts = defineTexts('diagnosis', {
   'failing-messages-remedy': [
     'Look for the error in the log of the consumer. Other messages are still delivered, and this message becomes a dead letter after its last attempt.',
     '请在消费者的日志中查找错误。其他消息仍会投递；这条消息在最后一次投递失败后进入死信队列。',
+  ],
+  'rate-limited': ['Rate limited', '已限速'],
+  'rate-limited-text': [
+    'A quota limits the consumers, which are {{lagMs}} behind, with a lag of {{lag}}: they receive {{outRate}}, and {{inRate}} arrive.',
+    '消费者受配额限速，落后 {{lagMs}}，堆积 {{lag}} 条消息：消费速率为 {{outRate}}，流入速率为 {{inRate}}。',
+  ],
+  'rate-limited-remedy': [
+    'If the lag keeps growing, raise the quota on the Access page.',
+    '如果堆积持续增长，请在“访问控制”页面调高配额。',
   ],
   'idle-members': ['Not receiving', '未接收消息'],
   'idle-members-text': [

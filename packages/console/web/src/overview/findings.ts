@@ -29,6 +29,7 @@ const CHECK_DISK = [
   'Check the kernel log and the health of the disk, and replace it if this recurs.',
   '请检查内核日志和磁盘的健康状况；如果再次发生，请更换磁盘。',
 ] as const;
+const SEE_GROUP = ['The page of the group shows the cause.', '请在该分组的页面查看原因。'] as const;
 const SEE_REFUSALS = [
   'Correct the client’s credentials, or grant the permission.',
   '请更正客户端的凭据，或授予相应权限。',
@@ -168,6 +169,10 @@ const PROBLEMS: Texts = {
     '消费者分组 {{group}} 中多个运行中的消费者使用同一个客户端 ID {{clientId}}，因此会重复消费相同的消息。',
   ],
   'consumer-stuck': ['Consumer group {{group}} is stuck.', '消费者分组 {{group}} 的消费已停滞。'],
+  'lane-problem': [
+    'Consumer group {{group}} is or has a lane that needs attention.',
+    '消费者分组 {{group}} 的泳道状态需要关注。',
+  ],
   'consumer-failing': [
     'In consumer group {{group}}, {{failed}} of {{total}} recent deliveries failed. Waiting for a retry: {{retrying}}.',
     '消费者分组 {{group}} 最近的 {{total}} 次投递中有 {{failed}} 次失败，{{retrying}} 条消息在等待重试。',
@@ -486,7 +491,8 @@ const REMEDIES: Texts = {
     'Give each process its own client ID: set a unique instanceName, or the Java system property rocketmq.client.name.',
     '请为每个进程设置不同的客户端 ID：设置唯一的 instanceName，或 Java 系统属性 rocketmq.client.name。',
   ],
-  'consumer-stuck': ['The page of the group shows the cause.', '请在该分组的页面查看原因。'],
+  'consumer-stuck': SEE_GROUP,
+  'lane-problem': SEE_GROUP,
   'consumer-failing': [
     'Look for the error in the log of the consumers.',
     '请在消费者的日志中查找错误。',

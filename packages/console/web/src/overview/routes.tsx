@@ -4,6 +4,7 @@ import { Availability, byBrokerGroup, roleTone } from '../cluster/broker-group.j
 import { Elections } from '../cluster/elections.js';
 import { t as cluster } from '../cluster/texts.js';
 import { DiagnosisBadge, diagnosisText } from '../groups/diagnosis.js';
+import { SkipMessage } from '../groups/remedies.js';
 import { diagnosisTexts } from '../groups/texts.js';
 import {
   AppLink,
@@ -98,6 +99,9 @@ function Content({ health, stats, laggingGroups, unavailable }: Overview): React
   const hasFailingGroup = troubled.some(
     ({ diagnosis: { code, severity } }) =>
       code === 'dead-lettering' ||
+      code === 'closed-lane' ||
+      code === 'lane-without-members' ||
+      code === 'ordered-lane' ||
       code === 'inconsistent-subscriptions' ||
       (severity === 'error' && code !== 'no-members'),
   );
@@ -254,7 +258,12 @@ function LaggingGroups({ items, missing }: NonNullable<Overview['laggingGroups']
             id: 'why',
             header: t('why'),
             width: '45%',
-            cell: ({ diagnosis }) => diagnosisText(diagnosis),
+            cell: ({ name, diagnosis }) => (
+              <>
+                {diagnosisText(diagnosis)}{' '}
+                {diagnosis.code === 'blocked-queue' && <SkipMessage name={name} inRow />}
+              </>
+            ),
           },
         ]}
       />

@@ -37,6 +37,8 @@ interface ActionProps<Result, Preview> {
   confirmName?: string;
   /** The dry run. It runs again when the command changes, and confirming requires its result. */
   preview?: () => Promise<Preview>;
+  /** The end of the command, where only the preview knows it. */
+  previewedArgs?: (preview: Preview) => CommandArgs;
   renderPreview?: (preview: Preview) => ReactNode;
   /** Gets the preview that the user has confirmed. */
   run: (preview: Preview) => Promise<Result>;
@@ -113,6 +115,7 @@ function ActionForm<Result, Preview>(
     gcTime: 0,
     refetchOnWindowFocus: false,
   });
+  const previewedArgs = dryRun.isSuccess ? props.previewedArgs?.(dryRun.data) : undefined;
   const isReady =
     valid &&
     (props.preview === undefined || dryRun.isSuccess) &&
@@ -160,7 +163,7 @@ function ActionForm<Result, Preview>(
         )}
         <div>
           <div className="caption">{common('command')}</div>
-          <Command args={props.command} />
+          <Command args={[...props.command, ...(previewedArgs ?? [])]} />
         </div>
         {action.isError && (
           <Notice tone="bad" title={common('failed')}>
