@@ -19,7 +19,9 @@ RECEIPT=$(sed 's/.*"receipt":"\\([^"]*\\)".*/\\1/' received.json)
 curl -fsS $API/groups/billing/ack --json "{\\"receipts\\": [\\"$RECEIPT\\"]}"
 \`\`\`
 
-Each of these requests opens its own connection to the brokers. For throughput, use an [SDK](compatibility.md). To generate a client for this API, use the [OpenAPI document](../../packages/console/openapi.json).
+Each of these requests opens its own connection to the brokers. For throughput, use an [SDK](compatibility.md).
+
+This page describes the requests, and names the fields of the responses. The [OpenAPI document](../../packages/console/openapi.json) has the type and the meaning of each response field. You can also generate a client from it.
 
 ## Conventions
 
@@ -115,14 +117,28 @@ function fieldTable(heading: string, schema: Schema): string[] {
   return rows.length === 0 ? [] : [table([heading, 'Type', 'Description'], rows)];
 }
 
-function result(heading: string, schema: Schema): string[] {
-  const tables = fieldTable(heading, schema);
-  if (tables.length > 0) return tables;
-  return [`${heading}: ${schema.properties === undefined ? typeText(schema) : '`{}`'}`];
+/** The names of the fields, each with the named types that it contains. */
+function fieldList(schema: Schema, prefix = ''): string[] {
+  if (schema.items !== undefined) return fieldList(schema.items, prefix.replace(/\.$/, '[].'));
+  if (schema.anyOf !== undefined)
+    return [...new Set(schema.anyOf.flatMap((one) => fieldList(one, prefix)))];
+  return fieldsOf(schema).flatMap(([name, field]) => {
+    const inner = fieldList(field, `${prefix}${name}.`);
+    if (inner.length > 0) return inner;
+    const type = typeText(field);
+    return [code(prefix + name) + (type.includes('](#') ? ` (${type})` : '')];
+  });
+}
+
+function result(heading: string, schema: Schema): string {
+  const fields = fieldList(schema).join(', ');
+  if (fields !== '') return `${heading}: ${fields}`;
+  return `${heading}: ${schema.properties === undefined ? typeText(schema) : '`{}`'}`;
 }
 
 function section(operation: Operation): string[] {
-  const { method, path, summary, description = '', example, preview } = operation;
+  const { method, path, summary, description = '', example, query, preview } = operation;
+  const parameters = Object.fromEntries(fieldsOf(query).filter(([name]) => name !== 'dryRun'));
   const url = `$API${path.replace(/:(\w+)/g, (_, name: string) => name.toUpperCase())}`;
   const verb = method === 'POST' ? '' : `-X ${method} `;
   const curl = `curl ${verb}${url} --json '${JSON.stringify(example)}'`;
@@ -130,10 +146,10 @@ function section(operation: Operation): string[] {
     `### ${code(`${method} ${path}`)}`,
     prose(`${summary} ${description}`.trim()),
     ...(example === undefined ? [] : [`\`\`\`sh\n${curl}\n\`\`\``]),
-    ...fieldTable('Query parameter', operation.query),
+    ...fieldTable('Query parameter', { ...query, properties: parameters }),
     ...fieldTable('Request field', operation.body),
-    ...result('Response', operation.response),
-    ...(preview === null ? [] : result('Response of a dry run', preview)),
+    result('Response', operation.response),
+    ...(preview === null ? [] : [result('With `?dryRun=true`', preview)]),
   ];
 }
 
@@ -156,7 +172,7 @@ export function httpApiPage(): string {
       .flatMap(([name, schema]) => [
         `### ${name}`,
         ...(schema.description === undefined ? [] : [prose(schema.description)]),
-        ...fieldTable('Field', schema),
+        result('Fields', schema),
       ]),
   );
 }
