@@ -15,7 +15,7 @@ export function crc32(bytes: Buffer, seed = 0): number {
 }
 
 /**
- * Loads the hardware-accelerated implementation (ADR 0025).
+ * Loads the hardware-accelerated implementation (ADR 0027).
  * @returns null, after a warning, if it cannot be loaded
  */
 function library(): Crc32 | null {
