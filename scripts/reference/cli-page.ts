@@ -6,7 +6,39 @@ import { MemoryOutput } from '../../packages/cli/src/testing.js';
 import { CHECKOUT } from './checkout.js';
 import { code, page, pageHead, prose, table } from './markdown.js';
 
-const CONNECTION_OPTIONS = /^Connection options:\n(.+\n)+\n/m;
+/** Options that several commands have. The page shows each set once, from the help of `command`. */
+const SHARED_OPTIONS = [
+  {
+    title: 'Connection options',
+    command: 'topic list',
+    only: /^--(context|namesrv|endpoints|user|password-file|tls\S*|insecure) /,
+  },
+  {
+    title: 'Options for two clusters',
+    command: 'mirror',
+    only: /^--((from-|to-)?(context|user|password-file|tls\S*|insecure)) /,
+  },
+  { title: 'Options for the old cluster', command: 'migrate restore', only: /^--from-/ },
+  { title: 'Migration options', command: 'migrate plan', only: /^--(except|accept) / },
+  { title: 'S3 options', command: 'backup', only: /^--s3-/ },
+  { title: 'ACL options', command: 'acl grant', only: /^--(role|topic|group|resource|actions) / },
+  { title: 'Dead letter options', command: 'dlq list', only: /^--(filter|reason|from|through) / },
+  {
+    title: 'Benchmark options',
+    command: 'bench produce',
+    only: /^--(topics|queues|protocol|headers|watch|json) /,
+  },
+];
+/** Flags that the conventions explain. A command names them in its usage line. */
+const CONVENTIONAL_FLAGS = [
+  '--json print JSON instead of text',
+  '--yes do not show what is lost, and do not ask; required outside a terminal',
+];
+const LIST = new Intl.ListFormat('en');
+const HELP_FLAG = '-h, --help show this help';
+/** An option with its description, which can continue on further lines. */
+const OPTION = /^ {2}-.*\n(?: {3,}\S.*\n)*/gm;
+const EMPTY_SECTION = /^(?:\w+ o|O)ptions:\n(?:\n|$(?![^]))/gm;
 /** The sections between the options and the notes of a server. Settings have their own page. */
 const SETTINGS = /(?<=^ {2}--print-config(?:.+\n)+\n)[^]*?(?=^A flag overrides)/m;
 
@@ -23,21 +55,41 @@ async function helpOf({ name, load }: (typeof COMMANDS)[number]): Promise<string
 
 const block = (text: string): string => `\`\`\`text\n${text.trim()}\n\`\`\``;
 
+/** Wrapping differs between commands, so options are compared without it. */
+const unwrap = (option: string): string => option.trim().replace(/\s+/g, ' ');
+
+const optionsIn = (help: string): string[] => (help.match(OPTION) ?? []).map(unwrap);
+
+const without = (help: string, options: readonly string[]): string =>
+  help.replace(OPTION, (option) => (options.includes(unwrap(option)) ? '' : option));
+
 export async function cliPage(): Promise<string> {
   const helps = await Promise.all(COMMANDS.map(helpOf));
-  const connection = CONNECTION_OPTIONS.exec(
-    helps.find((h) => h.includes('raftmq topic list'))!,
-  )![0];
+  const shared = SHARED_OPTIONS.map(({ title, command, only }) => {
+    const help = helps[COMMANDS.findIndex(({ name }) => name === command)]!;
+    const text = help
+      .match(OPTION)!
+      .filter((option) => only.test(unwrap(option)))
+      .join('');
+    const link = `[${title.replace(/^[A-Z](?=[a-z])/, (first) => first.toLowerCase())}](#${title.toLowerCase().replaceAll(' ', '-')})`;
+    return { title, text, link, options: optionsIn(text) };
+  });
   const commands = COMMANDS.flatMap(({ name, heading, summary }, index) => {
-    const help = helps[index]!;
+    const help = `${helps[index]!}\n`;
+    const options = optionsIn(help);
+    const sets = shared.filter((set) => set.options.every((option) => options.includes(option)));
+    const flags = CONVENTIONAL_FLAGS.filter((flag) => options.includes(flag));
     const lead = [
       `${prose(summary)}.`,
-      ...(help.includes(connection)
-        ? ['Takes the [connection options](#connection-options).']
-        : []),
+      ...(sets.length > 0 ? [`Takes ${LIST.format(sets.map(({ link }) => `the ${link}`))}.`] : []),
       ...(SETTINGS.test(help) ? ['Takes each of its [settings](settings.md) as a flag.'] : []),
     ];
-    const rest = help.replace(`${summary}\n\n`, '').replace(connection, '').replace(SETTINGS, '');
+    const omitted = [HELP_FLAG, ...flags, ...sets.flatMap((set) => set.options)];
+    const rest = without(help.replace(`${summary}\n\n`, '').replace(SETTINGS, ''), omitted)
+      .replace(EMPTY_SECTION, '')
+      .replace(/^Usage: .*/m, (usage) =>
+        [usage, ...flags.map((flag) => `[${flag.split(' ')[0]!}]`)].join(' '),
+      );
     return [
       ...(heading === COMMANDS[index - 1]?.heading ? [] : [`## ${heading}`]),
       `### raftmq ${name}`,
@@ -51,7 +103,8 @@ export async function cliPage(): Promise<string> {
     '```sh\nraftmq topic create greetings\nraftmq message send --topic greetings --key first --body hello\nraftmq message query --topic greetings --key first\nraftmq raft status\n```',
     '## Conventions',
     [
-      '- Data goes to standard output, and progress and errors go to standard error. Commands that print data take `--json`.',
+      '- Every command takes `-h` or `--help`.',
+      '- Data goes to standard output, and progress and errors go to standard error. With `--json`, a command prints JSON instead of text.',
       '- A command that destroys data first shows what would be lost, and asks you to type `yes`. Outside a terminal, it changes nothing and exits with code 2, unless you add `--yes`.',
       '- A flag overrides its environment variable.',
       '- A duration is a number with `ms`, `s`, `m`, `h` or `d`.',
@@ -67,8 +120,7 @@ export async function cliPage(): Promise<string> {
         ['70', 'An internal assertion failed. Report it as a bug.'],
       ],
     ),
-    '### Connection options',
-    block(connection),
+    ...shared.flatMap(({ title, text }) => [`### ${title}`, block(`Options:\n${text}`)]),
     '### Shell completion',
     'Add one line to the startup file of your shell.',
     table(
