@@ -11,8 +11,11 @@ export function adminApiPage(): string {
   const methods = [...proto.matchAll(METHOD)].map(
     ([, comment, name, request, stream, response]) => {
       if (comment === '') throw new Error(`${PROTO}: add a comment that describes ${name}`);
+      const description = prose(comment!.replace(/\s*\/\/\s*/g, ' ').trim());
+      if (request === `${name}Request` && stream === undefined && response === `${name}Response`)
+        return [code(name!), description];
       const types = `${code(request!)} → ${stream === undefined ? '' : 'stream of '}${code(response!)}`;
-      return [code(name!), `${prose(comment!.replace(/\s*\/\/\s*/g, ' ').trim())}<br>${types}`];
+      return [code(name!), `${description}<br>${types}`];
     },
   );
   return page(
@@ -20,6 +23,7 @@ export function adminApiPage(): string {
     `Every broker serves the gRPC service \`raftmq.admin.v1.Admin\` on its client port. A call concerns one broker group. Followers forward calls to the leader, except those that concern "this replica".`,
     `From Node.js, use [\`AdminClient\`](client-api/index.md), which calls all broker groups for you. For another language, generate a client from [\`${PROTO}\`](../../${PROTO}), which also describes the fields of each request and response. A failure is an \`AdminResult\` with an [error code](errors.md) and a message; 20000 means success.`,
     '## Methods',
+    'A method such as `ListTopics` takes a `ListTopicsRequest` and returns a `ListTopicsResponse`, unless its row names other types.',
     table(['Method', 'Description'], methods),
   );
 }

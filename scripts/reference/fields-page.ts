@@ -15,11 +15,13 @@ import {
 import { code, page, pageHead, sentence, table } from './markdown.js';
 
 const HEAD = ['Name', 'Treatment', 'Effect or reason'];
+/** The effect of most honored fields, which the introduction states once. */
+const TARGET = 'What the request applies to.';
 
 const list = (names: string): string => names.split(' ').map(code).join(', ');
 
 function cellsOf(rule: FieldRule): string[] {
-  if ('honored' in rule) return ['Honored', rule.honored];
+  if ('honored' in rule) return ['Honored', rule.honored === TARGET ? '' : rule.honored];
   if ('noEffect' in rule) return ['No effect', rule.noEffect];
   const except = rule.except === undefined ? '' : `, except ${code(rule.except)}`;
   return [`Refused${except}`, sentence(rule.refused)];
@@ -41,7 +43,7 @@ const nested = (kind: string, sections: Readonly<Record<string, FieldRules>>): s
 export function fieldsPage(): string {
   return page(
     pageHead("RocketMQ's properties, fields and attributes", '`packages/protocol/src/fields`'),
-    'What RaftMQ does with each system property, request field and attribute of RocketMQ 5.5.1. A refusal fails the whole request, with an error that names the field.',
+    'What RaftMQ does with each system property, request field and attribute of RocketMQ 5.5.1. A refusal fails the whole request, with an error that names the field. An honored field without a description names what the request applies to.',
     '## Message properties',
     'A gRPC producer sets `SystemProperties` instead. Most of these names are reserved there, and refused as user properties.',
     flat(MESSAGE_PROPERTIES),

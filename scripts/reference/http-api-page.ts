@@ -112,8 +112,24 @@ function rowsOf(schema: Schema, prefix = ''): string[][] {
   });
 }
 
-function fieldTable(heading: string, schema: Schema): string[] {
-  const rows = rowsOf(schema);
+/** The route whose table has the fields of a nested object, by the rows of those fields. */
+type Described = Map<string, string>;
+
+function fieldTable(
+  heading: string,
+  schema: Schema,
+  route: string,
+  described: Described,
+): string[] {
+  const rows = fieldsOf(schema).flatMap(([name, field]) => {
+    const [own, ...inner] = rowsOf({ ...schema, properties: { [name]: field } });
+    const key = JSON.stringify(inner);
+    const first = described.get(key);
+    if (inner.length > 0 && first !== undefined)
+      return [[own![0]!, own![1]!, `${own![2]!} Its fields are as in ${first}.`.trim()]];
+    described.set(key, route);
+    return [own!, ...inner];
+  });
   return rows.length === 0 ? [] : [table([heading, 'Type', 'Description'], rows)];
 }
 
@@ -136,18 +152,19 @@ function result(heading: string, schema: Schema): string {
   return `${heading}: ${schema.properties === undefined ? typeText(schema) : '`{}`'}`;
 }
 
-function section(operation: Operation): string[] {
+function section(operation: Operation, described: Described): string[] {
   const { method, path, summary, description = '', example, query, preview } = operation;
   const parameters = Object.fromEntries(fieldsOf(query).filter(([name]) => name !== 'dryRun'));
+  const route = code(`${method} ${path}`);
   const url = `$API${path.replace(/:(\w+)/g, (_, name: string) => name.toUpperCase())}`;
   const verb = method === 'POST' ? '' : `-X ${method} `;
   const curl = `curl ${verb}${url} --json '${JSON.stringify(example)}'`;
   return [
-    `### ${code(`${method} ${path}`)}`,
+    `### ${route}`,
     prose(`${summary} ${description}`.trim()),
     ...(example === undefined ? [] : [`\`\`\`sh\n${curl}\n\`\`\``]),
-    ...fieldTable('Query parameter', { ...query, properties: parameters }),
-    ...fieldTable('Request field', operation.body),
+    ...fieldTable('Query parameter', { ...query, properties: parameters }, route, described),
+    ...fieldTable('Request field', operation.body, route, described),
     result('Response', operation.response),
     ...(preview === null ? [] : [result('With `?dryRun=true`', preview)]),
   ];
@@ -155,6 +172,7 @@ function section(operation: Operation): string[] {
 
 export function httpApiPage(): string {
   const all = operations();
+  const described: Described = new Map();
   return page(
     pageHead('HTTP API', 'the routes of the console'),
     INTRO,
@@ -164,7 +182,9 @@ export function httpApiPage(): string {
     ),
     ...[...new Set(all.map(({ area }) => area))].flatMap((area) => [
       `## ${area}`,
-      ...all.filter((operation) => operation.area === area).flatMap(section),
+      ...all
+        .filter((operation) => operation.area === area)
+        .flatMap((operation) => section(operation, described)),
     ]),
     '## Types',
     ...Object.entries(schemas().types)

@@ -13,7 +13,7 @@ const SECTIONS: readonly (readonly [title: string, names: RegExp, intro?: string
     'Metrics with RocketMQ names',
     /^rocketmq_/,
     [
-      'These have the names and labels of Apache RocketMQ 5.5.1, so existing dashboards, alerts and autoscalers can use them. `node_id` is the name of the broker group. The differences are:',
+      'These have the names and labels of Apache RocketMQ 5.5.1, so existing dashboards, alerts and autoscalers can use them. Each also has the labels `cluster`, `node_type` and `node_id`, which is the name of the broker group. The differences are:',
       '',
       '- A delayed or transactional message counts once, under its own topic. RocketMQ also counts it under a system topic.',
       '- `is_retry` is `true` for the retry topic of a remoting group. The retries of gRPC and POP consumers stay in their queue, and count with `is_retry="false"`.',
@@ -41,6 +41,9 @@ const SECTIONS: readonly (readonly [title: string, names: RegExp, intro?: string
   ['Console', /^raftmq_console_/, '`raftmq console` exports these at `/metrics` on its own port.'],
   ['Other broker metrics', /./],
 ];
+
+/** Every metric with a RocketMQ name has these, so its section names them once. */
+const NODE_LABELS = ['cluster', 'node_type', 'node_id'];
 
 interface Metric {
   readonly name: string;
@@ -142,6 +145,14 @@ export function definedMetrics(): Metric[] {
     .sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
+function rowOf({ name, kind, help, labels }: Metric): string[] {
+  const own = labels.filter(
+    (label) => !name.startsWith('rocketmq_') || !NODE_LABELS.includes(label),
+  );
+  const list = own.length === 0 ? '' : ` Labels: ${own.map(code).join(', ')}.`;
+  return [code(name), `${prose(help)}<br>Type: ${kind}.${list}`];
+}
+
 export function metricsPage(): string {
   const metrics = definedMetrics();
   const sectionOf = ({ name }: Metric) => SECTIONS.find(([, names]) => names.test(name));
@@ -153,12 +164,7 @@ export function metricsPage(): string {
       ...(section[2] === undefined ? [] : [section[2]]),
       table(
         ['Metric', 'Description'],
-        metrics
-          .filter((metric) => sectionOf(metric) === section)
-          .map(({ name, kind, help, labels }) => [
-            code(name),
-            `${prose(help)}<br>Type: ${kind}.${labels.length === 0 ? '' : ` Labels: ${labels.map(code).join(', ')}.`}`,
-          ]),
+        metrics.filter((metric) => sectionOf(metric) === section).map(rowOf),
       ),
     ]),
     '## Metrics that only RocketMQ has',
