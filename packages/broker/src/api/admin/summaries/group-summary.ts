@@ -532,7 +532,8 @@ export class GroupSummaries {
     const record = head ?? (await messages.record(topic, queueId, queueOffset));
     if (record === null || !mayRead(record)) return message;
     const keys = storedProperty(record, propertyName.KEYS)?.split(' ').filter(Boolean) ?? [];
-    return { ...message, queueOffset, messageId: storedMessageId(record) ?? '', keys };
+    const behind = Math.max(0, message.behind - (queueOffset - message.queueOffset));
+    return { ...message, queueOffset, behind, messageId: storedMessageId(record) ?? '', keys };
   }
 
   #filters(group: string, topic: string): readonly MessageFilter[] {
