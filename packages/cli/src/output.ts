@@ -91,12 +91,12 @@ export function warnMissing(output: Output, missing: readonly MissingBrokerGroup
   );
 }
 
-/** Returns a function that prints a line of progress at most once per second, after the first. */
+/** Returns a function that prints a line of progress if it is new, at most once per second, after the first. */
 export function progressNotes(output: Output): (line: string) => void {
-  let notedAtMs = performance.now();
+  let [noted, notedAtMs] = ['', performance.now()];
   return (line) => {
-    if (performance.now() < notedAtMs + 1_000) return;
-    notedAtMs = performance.now();
+    if (line === noted || performance.now() < notedAtMs + 1_000) return;
+    [noted, notedAtMs] = [line, performance.now()];
     output.note(printable(line));
   };
 }

@@ -49,6 +49,11 @@ export interface LaneComparison {
 }
 
 const POLL_MS = 200;
+/**
+ * After a failover, a close waits for the filter of the group. A remoting member with default settings
+ * may need 30 s to refresh its routes, and 30 s more until its next heartbeat.
+ */
+const CLOSE_WAIT_MS = 90_000;
 
 /** Manages canary lanes. Available as `AdminClient.lanes`. */
 export class LanesApi {
@@ -112,7 +117,7 @@ export class LanesApi {
    * that by themselves, so a call can be interrupted and repeated.
    * @returns the lane, which is `closed` unless `signal` has ended the wait
    * @throws MqError `CONSUMER_GROUP_NOT_FOUND` if there is no such lane; `PRECONDITION_FAILED` or
-   * `HA_NOT_AVAILABLE` if the close has not advanced for 30 seconds, with the reason
+   * `HA_NOT_AVAILABLE` if the close has not advanced for 90 seconds, with the reason
    */
   async close(name: string, options: CloseLaneOptions = {}): Promise<Lane> {
     await this.#calls.change('CloseLane', { name }, { notFound: 'CONSUMER_GROUP_NOT_FOUND' });
@@ -126,6 +131,7 @@ export class LanesApi {
     missingMax: number,
     { onProgress, signal }: CloseLaneOptions,
   ): Promise<Lane> {
+    const waitMs = state === 'closed' ? CLOSE_WAIT_MS : ELECTION_WAIT_MS;
     for (let advancedAtMs = performance.now(); ; await sleep(POLL_MS)) {
       let obstacle: MqError | null = null;
       try {
@@ -151,7 +157,7 @@ export class LanesApi {
         obstacle = error;
       }
       if (obstacle === null) advancedAtMs = performance.now();
-      else if (performance.now() > advancedAtMs + ELECTION_WAIT_MS) throw obstacle;
+      else if (performance.now() > advancedAtMs + waitMs) throw obstacle;
     }
   }
 }

@@ -142,8 +142,8 @@ export class LaneReturns {
     if (own.length > 0 && filters.length === 0)
       throw new MqError(
         'PRECONDITION_FAILED',
-        `the filter of consumer group ${lane.group} in topic ${topic} is not known; start a member that subscribes to the topic, ` +
-          `or give up its messages with "raftmq consumer delete-offsets --group ${lane.group} --topic ${topic}"`,
+        `the filter of consumer group ${lane.group} in topic ${topic} is not known; start a member that subscribes to the topic, or after a failover, wait a minute for it to reconnect; ` +
+          `if the group no longer reads the topic, give up its messages with "raftmq consumer delete-offsets --group ${lane.group} --topic ${topic}"`,
       );
     return own.filter((record) => filters.some((filter) => passesFilter(filter, record)));
   }
