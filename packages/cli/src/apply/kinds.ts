@@ -15,9 +15,11 @@ import {
   checkGroupName,
   checkQuotaLimit,
   checkQuotaName,
+  filterType,
   isGroupTopic,
   isMirrorGroup,
   isSystemTopic,
+  parseMessageFilter,
   QUOTA_LIMITS,
 } from '@raftmq/protocol';
 import { countFailed } from '../failed-messages.js';
@@ -303,6 +305,7 @@ const lanes: Kind<LaneSpec, LaneSpec> = {
     checkGroupName(name);
     if (group === undefined || (where === null) === (percent === null))
       throw new MqError('BAD_REQUEST', 'a lane needs the key "of", and either where or percent');
+    if (where !== null) parseMessageFilter(filterType.SQL, where);
   },
   load: async ({ admin }) => (await lanesOf(admin)).filter(({ state }) => state.startsWith('open')),
   normalize: (_, given) => ({ where: null, percent: null, ...given }),
