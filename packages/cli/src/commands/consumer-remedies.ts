@@ -9,6 +9,9 @@ import { counted, printable, progressNotes, table, warnMissing } from '../output
 /** A remoting consumer that works may take this long to commit its offset. */
 const BLOCKED_MS_MIN = 10_000;
 const BODY_BYTES_MAX = 1_024;
+/** The gRPC protocol cannot take back a batch that a client has received. */
+const OWN_COPY_WARNING =
+  'A gRPC push consumer can keep retrying its own copy of this message, and then repeat the rest of its batch out of order. To prevent that, restart it after the skip.';
 
 /** `raftmq consumer skip`. */
 export const consumerSkipCommand: Command = {
@@ -39,7 +42,7 @@ async function listBlockers(
   const heads = all.filter(({ waitingMs }) => waitingMs >= BLOCKED_MS_MIN);
   if (options.flag('json')) return printJson(output, { group, heads, missing });
   if (heads.length === 0) {
-    output.data(`no message has blocked an ordered queue of ${group} for 10 seconds`);
+    output.data(`no ordered queue of ${group} has been blocked for 10 seconds or longer`);
     return 0;
   }
   const rows = heads.map((head) => [
@@ -69,10 +72,13 @@ async function skip(
     requireComplete(found);
     throw new MqError(
       'MESSAGE_NOT_FOUND',
-      `nothing was skipped: message ${messageId} blocks no ordered queue of ${group}; it may have been consumed or skipped already, see "raftmq consumer skip ${group}"`,
+      `nothing was skipped: message ${messageId} is not the first of an ordered queue of ${group}; it may have been consumed or skipped already, and "raftmq consumer skip ${group}" lists the messages that block a queue`,
     );
   }
   for (const line of await headLines(admin, head)) output.note(line);
+  const { fifo, orderly, members } = (await admin.consumerGroups.inspect(group, { limit: 0 }))
+    .summary;
+  if (fifo && !orderly && members > 0) output.note(OWN_COPY_WARNING);
   await confirm({ options, output }, `make this message a dead letter of ${group}`);
   const { skipped, unreachedClients } = await admin.consumerGroups.skip(group, head);
   if (unreachedClients.length > 0)
@@ -98,6 +104,7 @@ async function headLines(admin: AdminClient, head: QueueHead): Promise<readonly 
   });
   return [
     ...messages.flatMap(messageLines),
+    '',
     `It has been the first of its queue for ${formatDuration(waitingMs)}, with ${counted(behind, 'message')} behind it.`,
   ];
 }
@@ -112,6 +119,7 @@ export const consumerRetryCommand: Command = {
   },
   notes: [
     'The early delivery uses up no attempt. A message that fails again waits as usual. Dead letters need "raftmq dlq resend".',
+    'If a leader fails meanwhile, the command continues, but its count can omit one batch.',
     'A message whose invisible duration a gRPC consumer has extended looks like a retry, so it is delivered again too.',
   ],
   endsBySignal: true,

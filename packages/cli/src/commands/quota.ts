@@ -95,7 +95,9 @@ export const quotaSetCommand: Command = {
     const target = targetOf(context);
     const given = QUOTA_LIMITS.filter((limit) => options.isFlag(QUOTA_FLAGS[limit]));
     if (given.length === 0)
-      throw new UsageError('give at least one limit, such as --send-messages 1000');
+      throw new UsageError(
+        `give at least one limit, such as --${target.kind === 'group' ? 'consume' : 'send'}-messages 1000`,
+      );
     const changes = Object.fromEntries(given.map((limit) => [limit, limitOf(options, limit)]));
     return withAdmin(options, async ({ quotas }) => {
       const { warnings } = await quotas.set(target.kind, target.name, changes);
