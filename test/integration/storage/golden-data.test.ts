@@ -49,6 +49,7 @@ const PENDING = ['later 0', 'open 0', 'ordered 0', 'plain 0', 'plain 1'];
 const DELAY_MS = 300_000;
 const DAY_MS = 86_400_000;
 const QUOTA = { sendMessagesPerSecond: 5_000 };
+const GROUP_QUOTA = { consumeMessagesPerSecond: 4_000 };
 const RETENTION = { retentionMs: DAY_MS, retentionBytes: 1 << 29 };
 /** The queue in which a remoting consumer has committed offset 2. */
 const PULLED_QUEUE = { consumerGroup: 'pullers', topic: 'plain', queueId: 0 };
@@ -162,10 +163,64 @@ async function fillVersion9(cluster: Cluster): Promise<void> {
   await cluster.admin.brokerGroups.resume('broker-a');
 }
 
+const eventsOf = (cluster: Cluster, group: string): Promise<SimpleConsumer> =>
+  cluster.simpleConsumer({ group, subscriptions: { events: '*' }, awaitMs: 0 });
+
+/** Adds an open lane with two rules, a closed lane that has returned its messages, and a group quota. */
+async function fillVersion10(cluster: Cluster): Promise<void> {
+  const { consumerGroups, lanes, quotas } = cluster.admin;
+  await cluster.createTopic('events');
+  for (const name of ['billing', 'shipping'])
+    await consumerGroups.create({ name, fifo: false, maxAttempts: 9 });
+  const members = [await eventsOf(cluster, 'billing'), await eventsOf(cluster, 'shipping')];
+  for (const member of members) await member.receive(1, 60_000);
+  await quotas.set('group', 'billing', GROUP_QUOTA);
+  for (const group of ['billing', 'shipping'])
+    await lanes.open({ name: `${group}-canary`, group, percent: 100 });
+  const producer = await cluster.producer();
+  await producer.send({ topic: 'events', body: 'first rule' });
+  await lanes.open({ name: 'billing-canary', group: 'billing', where: "env = 'canary'" });
+  for (const env of ['canary', 'stable'])
+    await producer.send({ topic: 'events', body: env, properties: { env } });
+  await lanes.close('shipping-canary');
+  for (const client of [producer, ...members]) await client.close();
+}
+
+async function expectVersion10(cluster: Cluster): Promise<void> {
+  const { lanes, quotas } = cluster.admin;
+  expect((await quotas.list()).quotas).toContainEqual({
+    kind: 'group',
+    name: 'billing',
+    limits: GROUP_QUOTA,
+  });
+  expect((await lanes.list()).lanes).toMatchObject([
+    { name: 'billing-canary', group: 'billing', state: 'open', where: "env = 'canary'" },
+    { name: 'shipping-canary', group: 'shipping', state: 'closed', percent: 100 },
+  ]);
+  for (const [group, expected] of Object.entries({
+    billing: ['stable'],
+    'billing-canary': ['canary', 'first rule'],
+    shipping: ['canary', 'first rule', 'stable'],
+  })) {
+    const consumer = await eventsOf(cluster, group);
+    const bodies: string[] = [];
+    await waitFor(async () => {
+      for (const { body } of await consumer.receive(8, 600_000)) bodies.push(body.toString());
+      return bodies.length >= expected.length;
+    }, `${group} gets its messages`);
+    expect([group, bodies.sort(), await consumer.receive(8, 600_000)]).toEqual([
+      group,
+      expected,
+      [],
+    ]);
+  }
+}
+
 /** Checks what {@link fillFurther} has added. */
 async function expectFurther(cluster: Cluster, recallHandle: string): Promise<void> {
   const { quotas, topics, liteTopics } = cluster.admin;
-  expect((await quotas.list()).quotas).toMatchObject([{ name: 'shop', limits: QUOTA }]);
+  const ofUsers = (await quotas.list()).quotas.filter(({ kind }) => kind === 'user');
+  expect(ofUsers).toMatchObject([{ name: 'shop', limits: QUOTA }]);
   expect(await topics.getStorage('plain')).toMatchObject(RETENTION);
   const { fields } = await cluster.remoting().ok('QUERY_CONSUMER_OFFSET', PULLED_QUEUE);
   expect(fields['offset']).toBe('2');
@@ -219,6 +274,7 @@ async function writeGolden(version: number): Promise<void> {
   await fill(await cluster.start());
   const recallHandle = await fillFurther(cluster);
   await fillVersion9(cluster);
+  await fillVersion10(cluster);
   const expected: Expected = { settings: await liveSettingsOf(cluster), recallHandle };
   writeFileSync(join(golden, 'expected.json'), `${JSON.stringify(expected, null, 2)}\n`);
   await save('killed', 'SIGKILL');
@@ -359,6 +415,7 @@ describe.each(VERSIONS)('format version %d', (version) => {
     expect(await cluster.run('message', 'list', '--topic', 'plain')).toContain('consumed');
     expect(await receivePending(cluster)).toEqual(PENDING);
     await expectFurther(cluster, expected.recallHandle);
+    if (version >= 10) await expectVersion10(cluster);
     await waitFor(async () => {
       const { messages } = await cluster.admin.messages.findByKey({ topic: 'plain', key: 'k' });
       return messages.length === 3;
