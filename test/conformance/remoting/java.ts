@@ -105,6 +105,11 @@ export function remotingClassPath(version: ClientVersion): string {
   });
 }
 
+/** Builds the programs in `java-sdk/`, which use the Java v5 SDK. */
+export function sdkJava(): Java {
+  return javaWith(buildJava({ directory: join(SOURCES, 'java-sdk') }), 'java-sdk');
+}
+
 /** Builds the program in `java-spring/` with a release of rocketmq-spring. */
 export function springJava(version: string): Java {
   const directory = join(SOURCES, 'java-spring');
