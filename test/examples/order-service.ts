@@ -79,7 +79,10 @@ const range = (first: number, last: number): number[] =>
   Array.from({ length: last - first + 1 }, (_, index) => first + index);
 
 /** Waits until each expected text starts a line. */
-async function waitForLines(lines: readonly string[], expected: readonly string[]): Promise<void> {
+export async function waitForLines(
+  lines: readonly string[],
+  expected: readonly string[],
+): Promise<void> {
   const missing = (): string[] =>
     expected.filter((text) => !lines.some((line) => line.startsWith(text)));
   await waitFor(() => missing().length === 0 || lines.includes('exited')).catch(() => undefined);

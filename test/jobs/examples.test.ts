@@ -1,4 +1,5 @@
 /* The order services of `examples/` that need Java, Go or Python. */
+import { testLaneGuide } from '../examples/lane-guide.js';
 import { testOrderService } from '../examples/order-service.js';
 import { testWith } from '../with-tools.js';
 
@@ -28,6 +29,8 @@ testWith('jdk', 'maven')('the order service with Spring Boot survives a leader k
     ...MAVEN,
   }),
 );
+
+testWith('jdk', 'maven')('the order service with Spring Boot runs as a canary', testLaneGuide);
 
 testWith('go')('the order service in Go survives a leader kill', () =>
   testOrderService({

@@ -16,7 +16,7 @@ class Consumers {
 
   @Component
   @RocketMQMessageListener(
-      consumerGroup = "warehouse",
+      consumerGroup = "${warehouse.group:warehouse}", // A canary overrides the property.
       topic = "orders",
       selectorExpression = "placed",
       tlsEnable = TLS,
