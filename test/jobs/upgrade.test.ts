@@ -1,6 +1,6 @@
 /*
  * Rolling upgrades from the baseline (`test/baseline.ts`), and the ways back to it. The new build is
- * this one with a next format version.
+ * this one, in most tests with a next format version.
  */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -8,7 +8,7 @@ import { setTimeout } from 'node:timers/promises';
 import { afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { FORMAT_VERSION_MAX } from '@raftmq/base';
 import { waitFor } from '@raftmq/base/testing';
-import { AdminClient, type MessageView } from '@raftmq/client';
+import { AdminClient, type MessageView, type SimpleConsumer } from '@raftmq/client';
 import {
   BASELINE_FORMAT_VERSION,
   baselineCheckout,
@@ -318,6 +318,136 @@ test('the old build starts from a backup that this build took before finalizing'
   expect(await tooNew!.exited()).toBe(1);
   expect(tooNew!.output).toContain(`has format version ${NEXT}`);
   await restartAll([tooNew!], next);
+});
+
+/** Leaves the group `NAME-steps` with a blocked queue, and `NAME-mails` with a retry in two hours. */
+async function leaveFailures(target: Cluster, name: string): Promise<void> {
+  const [steps, mails] = [`${name}-steps`, `${name}-mails`];
+  await target.createTopic(steps, 'FIFO');
+  await target.createTopic(mails);
+  await target.run('group', 'create', steps, '--fifo');
+  await target.run('group', 'create', mails, '--retry-waits', '2h');
+  const producer = await target.producer();
+  for (const body of ['blocking', 'next'])
+    await producer.send({ topic: steps, body, messageGroup: 'm' });
+  await producer.send({ topic: mails, body: 'mail' });
+  const holder = await memberOf(target, steps);
+  expect(await holder.receive(1, 3_600_000)).toHaveLength(1);
+  const failing = await target.pushConsumer({
+    group: mails,
+    subscriptions: { [mails]: '*' },
+    listener: () => Promise.reject(new Error('no mail server')),
+  });
+  await waitFor(
+    async () => (await target.admin.consumerGroups.inspect(mails)).summary.retrying === 1,
+    'the mail waits for its retry',
+  );
+  for (const client of [producer, holder, failing]) await client.close();
+}
+
+const memberOf = (target: Cluster, group: string, topic = group): Promise<SimpleConsumer> =>
+  target.simpleConsumer({ group, subscriptions: { [topic]: '*' }, awaitMs: 0 });
+
+/** Acknowledges the next messages. @returns each as its body and its attempt */
+async function take(consumer: SimpleConsumer, count: number): Promise<string[]> {
+  const taken: MessageView[] = [];
+  await waitFor(async () => {
+    const messages = await consumer.receive(32, 60_000);
+    await consumer.ackAll(messages);
+    return taken.push(...messages) >= count;
+  }, `${count} messages arrive`);
+  return taken.map(({ body, deliveryAttempt }) => `${body.toString()} ${deliveryAttempt}`);
+}
+
+/** Resolves what {@link leaveFailures} has left. */
+async function skipAndRetry(target: Cluster, name: string): Promise<void> {
+  const [steps, mails] = [`${name}-steps`, `${name}-mails`];
+  const [head] = (await target.admin.consumerGroups.queueHeads(steps)).heads;
+  await target.run('consumer', 'skip', steps, head!.messageId, '--yes');
+  expect(await take(await memberOf(target, steps), 1)).toEqual(['next 1']);
+  expect(await target.run('message', 'list', '--topic', `%DLQ%${steps}`)).toContain('blocking');
+  await target.run('consumer', 'retry', mails);
+  expect(await take(await memberOf(target, mails), 1)).toEqual(['mail 1']);
+}
+
+/** Finalizes the upgrade, before which a lane and a quota of the group `billing` are refused. */
+async function finalizeAndOperate(target: Cluster): Promise<void> {
+  const open = 'lane open billing-canary --of billing --percent 100';
+  const limit = 'quota set group billing --consume-messages 2';
+  for (const command of [open, limit])
+    expect(await target.transcript(command)).toMatch(
+      /^1 .* before the upgrade is finalized: .* run "raftmq cluster upgrade finalize"/,
+    );
+  await target.run('cluster', 'upgrade', 'finalize');
+  await skipAndRetry(target, 'late');
+
+  const producer = await target.producer();
+  const billing = await memberOf(target, 'billing');
+  expect(await take(billing, 1)).toEqual(['old 1']);
+  await target.run(...open.split(' '));
+  await producer.send({ topic: 'billing', body: 'first' });
+  expect(await billing.receive(32, 60_000)).toEqual([]);
+  expect(await take(await memberOf(target, 'billing-canary', 'billing'), 1)).toEqual(['first 1']);
+  await producer.send({ topic: 'billing', body: 'second' });
+  await target.run('lane', 'close', 'billing-canary');
+  expect(await take(billing, 1)).toEqual(['second 1']);
+
+  await target.run(...limit.split(' '));
+  await producer.sendBatch(Array.from({ length: 10 }, () => ({ topic: 'billing', body: 'x' })));
+  expect(await billing.receive(32, 60_000)).toHaveLength(2);
+}
+
+test('an upgraded cluster and an old backup can skip, retry, limit a group and open a lane', async () => {
+  const backup = temporaryDirectory();
+  const group = await createGroup('broker-a', 3);
+  await restartAll(group, old);
+  await cluster.leader();
+  for (const name of ['early', 'late']) await leaveFailures(cluster, name);
+  for (const topic of ['billing', 'traffic']) await cluster.createTopic(topic);
+  await cluster.run('group', 'create', 'billing');
+  const producer = await cluster.producer();
+  await producer.send({ topic: 'billing', body: 'old' });
+
+  const [sent, received] = [[] as string[], new Set<string>()];
+  await cluster.pushConsumer({
+    group: 'traffic',
+    subscriptions: { traffic: '*' },
+    listener: ({ body }) => void received.add(body.toString()),
+  });
+  const sender = (async () => {
+    for (let n = 0; isLoaded; n++, await setTimeout(PAUSE_MS))
+      await producer.send({ topic: 'traffic', body: `${n}` }).then(
+        () => sent.push(`${n}`),
+        () => undefined,
+      );
+  })();
+  const roll = async (node: ClusterNode, launcher: string): Promise<void> => {
+    const goal = sent.length + 20;
+    await waitFor(() => sent.length >= goal, 'more sends are acknowledged');
+    await restartAll([node], launcher);
+  };
+  await roll(group[0]!, old);
+  const backUp = [old, 'backup', '--to', backup, '--endpoints', cluster.endpoints];
+  const backedUp = [...sent];
+  expect(await runNode(backUp)).toMatchObject({ code: 0 });
+
+  // Neither command needs the new format, so a replica of the old build must apply their entries.
+  for (const node of group.slice(0, 2)) await roll(node, RAFTMQ);
+  await roll(group[2]!, old);
+  await skipAndRetry(cluster, 'early');
+  await roll(group[2]!, RAFTMQ);
+  await finalizeAndOperate(cluster);
+  isLoaded = false;
+  await sender;
+  await waitFor(() => sent.every((body) => received.has(body)), 'everything is delivered');
+  await cluster.converged(group);
+  await cluster.stop();
+
+  cluster = await createCluster({ processes: true, settings: { diskRefusePercent: 99 } });
+  const restore = [RAFTMQ, 'restore', '--from', backup, '--data-dir', cluster.node().dataDir];
+  expect(await runNode(restore)).toMatchObject({ code: 0 });
+  await finalizeAndOperate(await cluster.start());
+  await expectStored('traffic', backedUp, 'restored');
 });
 
 test('the chaos checks pass while every restart switches a broker between the two builds', () => {
