@@ -15,6 +15,11 @@ describe('known seeds with remoting clients', () => {
   );
 });
 
+it('a lane is changed and closed, and returns messages, retries and dead letters', async () => {
+  const { lanes } = await expectClean('broker', 25, true);
+  expect(Math.min(...Object.values(lanes))).toBeGreaterThan(0);
+});
+
 describe('determinism', () => {
   it('a seed with remoting clients is deterministic', async () => {
     const first = await expectClean('broker', 15, true);

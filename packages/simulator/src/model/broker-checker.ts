@@ -86,6 +86,7 @@ export class BrokerChecker {
     const wants = (group: string, message: LoggedMessage): boolean =>
       options.wants(group, message) &&
       this.oracle.deletedAt(message) === Infinity &&
+      this.oracle.lanes.isOwed(group, message) &&
       options.wasDeferred?.(group, message) !== true;
     this.oracle = new LogOracle({
       ...options,
@@ -346,6 +347,7 @@ export class BrokerChecker {
     }
     if (!this.#options.wants(group, logged))
       this.#violate('filter', `${what}, which does not match its filter`);
+    this.oracle.lanes.delivered(group, logged, sinceIndex, what);
     // A retry belongs to the group that existed when the message was sent back.
     const isRetry = topic === retryTopic(group);
     const timer = this.oracle.timers
@@ -396,6 +398,8 @@ export class BrokerChecker {
     const { topic, queueId, queueOffset, messageId } = delivery;
     const model = this.oracle.delivery(group, topic, queueId);
     if (this.oracle.placedAt({ group, topic, queueId }) > delivery.epoch) return;
+    // The end of a close has deleted the lane's offsets.
+    if (model === null && this.oracle.lanes.stateOf(group) === 'closed') return;
     // The message was deleted with its topic.
     if (this.oracle.topics.get(topic)?.epoch !== delivery.topicEpoch) return;
     if (this.oracle.groups.get(group)?.fifo === true) return;

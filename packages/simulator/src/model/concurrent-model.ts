@@ -108,7 +108,10 @@ export class ConcurrentModel implements DeliveryModel {
     let outcome: ModelOutcome = 'stale';
     for (const offset of offsets) {
       const held = this.#held.get(offset);
-      if (held === undefined || !held.leases.includes(leaseId)) continue;
+      if (held === undefined) continue;
+      // An operator who releases retries names the last lease of the broker group.
+      const isRelease = suspend && leaseId > held.leases[0]!;
+      if (!isRelease && !held.leases.includes(leaseId)) continue;
       held.visibleAtMs = visibleAtMs;
       held.suspended = suspend;
       held.autoRenew = false;

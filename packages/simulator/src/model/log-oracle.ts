@@ -1,6 +1,6 @@
 /*
  * Reference models (test oracles) of the broker's behavior: queues, leases, FIFO order, timers,
- * transactions and lite topics.
+ * transactions, lite topics and lanes.
  *
  * The models are written from the documented behavior, and favor simplicity over speed. Their input
  * is the committed log. Used by the simulator and by the model-based tests in test/model.
@@ -15,10 +15,16 @@ import {
   type DeliveryName,
   type DeliveryOutcome,
 } from '@raftmq/broker/internal';
-import { decodeStoredMessage, isStoredMessage, type StoredMessage } from '@raftmq/protocol';
+import {
+  decodeStoredMessage,
+  isGroupTopic,
+  isStoredMessage,
+  type StoredMessage,
+} from '@raftmq/protocol';
 import { ENTRY_HEADER_SIZE_BYTES, entryType, type Entry } from '@raftmq/raft';
 import { type LoggedMessage } from './logged-message.js';
 import { TimerLedger, type LedgerEntry, type Violate } from './timer-ledger.js';
+import { LaneLedger } from './lane-ledger.js';
 import { LiteLedger } from './lite-ledger.js';
 import { TransactionLedger } from './transaction-ledger.js';
 import { newDeliveryModel, type DeliveryModel, type DeliveryStart } from './delivery-model.js';
@@ -77,9 +83,12 @@ export class LogOracle {
   timers: TimerLedger;
   transactions: TransactionLedger;
   lites: LiteLedger;
+  lanes: LaneLedger;
   #options: OracleOptions;
   /** Messages of the entry that is being read, so far. */
   #inEntry: LoggedMessage[] = [];
+  /** Those that directly follow the creation of a topic; null after any other command. */
+  #afterCreation: LoggedMessage[] | null = null;
   /** Every place of a message id, in the order of the log. */
   readonly #places = new Map<string, LoggedMessage[]>();
   /** The number of granted deliveries that no consumer has received yet. */
@@ -99,6 +108,7 @@ export class LogOracle {
     this.timers = new TimerLedger(options.violate);
     this.transactions = new TransactionLedger(options.violate);
     this.lites = new LiteLedger(options.violate);
+    this.lanes = new LaneLedger(this, options.violate);
   }
 
   /** Forgets the end of the log. `kept` has the arguments of {@link entry} for the rest. */
@@ -112,6 +122,7 @@ export class LogOracle {
     this.timers = new TimerLedger(violate);
     this.transactions = new TransactionLedger(violate);
     this.lites = new LiteLedger(violate);
+    this.lanes = new LaneLedger(this, violate);
     this.#options = { violate, wants };
     for (const one of kept) this.entry(...one);
     this.#options = options;
@@ -215,13 +226,16 @@ export class LogOracle {
     if (entry.type !== entryType.records) return;
     const { frame } = entry;
     this.#inEntry = [];
+    this.#afterCreation = null;
     let at = ENTRY_HEADER_SIZE_BYTES;
     for (let i = 0; i < entry.recordCount; i++) {
       const sizeBytes = frame.readUInt32BE(at);
       if (isStoredMessage(frame, at)) {
         this.#stored(entry, decodeStoredMessage(frame.subarray(at, at + sizeBytes)), results[i]);
       } else if (isCommandMagic(frame.readUInt32BE(at + 4))) {
-        this.#command(entry, decodeCommand(frame, at, sizeBytes), results[i]);
+        const command = decodeCommand(frame, at, sizeBytes);
+        this.#command(entry, command, results[i]);
+        this.#afterCreation = command.kind === 'put-topic' ? [] : null;
       }
       at += sizeBytes;
     }
@@ -259,6 +273,8 @@ export class LogOracle {
     };
     queue.push(logged);
     this.#inEntry.push(logged);
+    this.#afterCreation?.push(logged);
+    this.lanes.stored(logged);
     if (topic.lite) this.lites.stored(logged);
     const places = this.#places.get(message.messageId);
     if (places === undefined) this.#places.set(message.messageId, [logged]);
@@ -289,7 +305,10 @@ export class LogOracle {
         else if (!command.ifMissing) Object.assign(known, { maxAttempts, paused });
         return;
       }
+      case 'change-lane':
+        return this.#laneChanged(entry, command);
       case 'delete-group':
+        if (this.lanes.refusesDeletion(command.name, result)) return;
         for (const key of this.groups.get(command.name)?.deliveries.keys() ?? []) {
           const [topic, id] = key.split('/');
           this.#options.moving?.(
@@ -351,6 +370,15 @@ export class LogOracle {
       default:
         return this.#ledgers(this.#ledgerEntry(entry), command, result);
     }
+  }
+
+  #laneChanged(entry: Entry, command: CommandOf<'change-lane'>): void {
+    const deletesOffsets = this.lanes.changed(this.#ledgerEntry(entry), command, (name, offset) =>
+      this.#options.moving?.(name, offset, command.kind),
+    );
+    if (!deletesOffsets) return;
+    const { deliveries } = this.groups.get(command.name)!;
+    for (const key of [...deliveries.keys()]) if (!isGroupTopic(key)) deliveries.delete(key);
   }
 
   #topicPut(entry: Entry, { topic, ifMissing, mayShrink }: CommandOf<'put-topic'>): void {
@@ -439,8 +467,11 @@ export class LogOracle {
       case 'fire-timers':
         return timers.fire(entry, command.timers);
       case 'recall-timer':
-        timers.end(entry, command, 'recalled');
-        return;
+        return timers.recall(entry, command);
+      case 'mark-resent':
+        return this.lanes.resolved(entry, command.topic, [command.offset]);
+      case 'mark-discarded':
+        return this.lanes.resolved(entry, command.topic, command.offsets);
       case 'put-half':
         return transactions.put(entry, command, result);
       case 'end-transaction':
@@ -469,6 +500,7 @@ export class LogOracle {
     if (refused !== isMqError(result))
       this.#violate('offset-no-regress', `${where} is ${refused ? 'accepted' : 'rejected'}`);
     if (refused) return;
+    this.lanes.committing(command, this.#afterCreation ?? []);
     this.#options.moving?.(command, offset, command.kind);
     const model = this.#open(command, group);
     model.skipTo(offset);

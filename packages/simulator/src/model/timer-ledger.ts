@@ -1,5 +1,5 @@
 import { type Command } from '@raftmq/broker/internal';
-import { decodeStoredMessage } from '@raftmq/protocol';
+import { decodeStoredMessage, isGroupTopic } from '@raftmq/protocol';
 
 /** A message that waits, or waited, for its delivery time. */
 interface LoggedTimer {
@@ -84,12 +84,20 @@ export class TimerLedger {
     entry: LedgerEntry,
     names: readonly { readonly dueMs: number; readonly id: number }[],
   ): void {
-    const timers = names.map((name) => this.end(entry, name, 'fired'));
+    const timers = names.map((name) => this.#end(entry, name, 'fired'));
     const isVoid = ({ topic, topicEpoch }: LoggedTimer): boolean =>
       entry.topicEpoch(topic) !== topicEpoch;
     // The message may have been sent again to the recreated topic, so match live timers first.
     for (const timer of timers) if (!isVoid(timer)) this.#fired(entry, timer);
     for (const timer of timers) if (isVoid(timer)) this.#fired(entry, timer);
+  }
+
+  /** The timer of a retry is recalled only to release it, so the retry is earlier in the same entry. */
+  recall(entry: LedgerEntry, name: { readonly dueMs: number; readonly id: number }): void {
+    const { topic, topicEpoch, messageId } = this.#end(entry, name, 'recalled');
+    if (!isGroupTopic(topic) || entry.topicEpoch(topic) !== topicEpoch) return;
+    if (!entry.takeMessage(topic, messageId))
+      this.#violate('timer-fires', `the retry of ${messageId} was released, but is in no queue`);
   }
 
   #fired(entry: LedgerEntry, timer: LoggedTimer): void {
@@ -109,7 +117,7 @@ export class TimerLedger {
     timer.state = 'dropped';
   }
 
-  end(
+  #end(
     entry: LedgerEntry,
     name: { readonly dueMs: number; readonly id: number },
     state: 'fired' | 'recalled',

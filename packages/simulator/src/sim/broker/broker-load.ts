@@ -1,7 +1,7 @@
 /*
  * The `broker` workload: simulated producers, consumers and an administrator, against the
  * production messaging service and remoting API. It covers deduplication, FIFO order, delayed
- * messages, transactions, retries and the dead-letter queue.
+ * messages, transactions, retries, the dead-letter queue and lanes.
  *
  * Every response is checked against the committed log (model/). Driven by `Cluster`.
  */
@@ -22,6 +22,7 @@ import { ClientNetwork, type BrokerNode } from './client-network.js';
 import { type ClientTools, type SimClient } from './clients.js';
 import { Consumer } from './consumer.js';
 import { checkQueues } from './final-checks.js';
+import { LaneOperator } from './lane-operator.js';
 import { Producer } from './producer.js';
 import { producerStreams } from './producer-streams.js';
 import { FailingReads } from './failing-reads.js';
@@ -66,6 +67,7 @@ export class BrokerLoad implements Load<BrokerApplication> {
   readonly #entries: [Entry, readonly unknown[]][] = [];
   #nodes: readonly BrokerNode[] = [];
   #administrator: Administrator | null = null;
+  #laneOperator: LaneOperator | null = null;
   #producers: readonly Producer[] = [];
   #consumers: readonly Consumer[] = [];
   #remotingProducers: readonly RemotingProducer[] = [];
@@ -87,7 +89,8 @@ export class BrokerLoad implements Load<BrokerApplication> {
     this.#random = random;
     this.#scenario = scenario;
     this.#mutation = mutation;
-    this.#groups = new Map(scenario.groups.map((group) => [group.config.name, group]));
+    const groups = scenario.groups.concat(scenario.lane ?? []);
+    this.#groups = new Map(groups.map((group) => [group.config.name, group]));
     this.#network = clusterContext?.network ?? clientNetwork(world, random, scenario);
     this.watch = new BrokerChecker({
       violate: (invariant, message) => world.violate(invariant, message),
@@ -108,7 +111,7 @@ export class BrokerLoad implements Load<BrokerApplication> {
         if (holder !== undefined && holder.log!.firstIndex <= index) acked(holder, index);
       },
     });
-    for (const { config, remoting } of scenario.groups)
+    for (const { config, remoting } of groups)
       if (remoting !== undefined) this.watch.listeners.add(config.name);
   }
 
@@ -121,6 +124,7 @@ export class BrokerLoad implements Load<BrokerApplication> {
       remotingReads: remotingReceivedCount,
       overlaps: this.watch.overlapCount,
       deferrals: countDeferrals(this.watch.oracle, this.#scenario.groups),
+      lanes: this.watch.oracle.lanes.counts,
     };
   }
 
@@ -161,7 +165,7 @@ export class BrokerLoad implements Load<BrokerApplication> {
         if (message !== null) index = Math.min(index, message.index);
       }
     }
-    return index;
+    return Math.min(index, this.#firstLaneLetter()?.index ?? Infinity);
   }
 
   digestAt(index: number): boolean {
@@ -173,7 +177,8 @@ export class BrokerLoad implements Load<BrokerApplication> {
     const tools = { ...this.#clientTools(), random: this.#random, nodes };
     this.#administrator =
       this.#clusterContext?.administrator(tools) ?? new Administrator('administrator', tools);
-    const { producers, groups } = this.#scenario;
+    const { producers, lane } = this.#scenario;
+    const groups = [...this.#groups.values()];
     this.#producers = Array.from({ length: producers }, (_, i) => new Producer(`p${i}`, tools));
     this.#consumers = groups.flatMap((group) =>
       Array.from(
@@ -191,7 +196,16 @@ export class BrokerLoad implements Load<BrokerApplication> {
         (_, i) => new RemotingConsumer(`${group.config.name}-r${i}`, tools, group),
       ),
     );
+    if (lane !== undefined) {
+      const canaries = this.#allConsumers().filter(({ name }) => name.startsWith(lane.config.name));
+      this.#laneOperator = new LaneOperator(tools, canaries);
+      // The other producers alone would send a lane only a few messages.
+      const topics = this.#scenario.topics.filter(({ name }) => name === lane.topic);
+      const scenario = { ...this.#scenario, topics, messagesPerSendMax: 2 };
+      this.#producers = [...this.#producers, new Producer('lane', { ...tools, scenario })];
+    }
     for (const client of this.#clients()) client.start();
+    this.#laneOperator?.start();
     if (this.#hasReadFaults) this.#failNextRead(this.#random.fork('read faults'));
   }
 
@@ -220,6 +234,7 @@ export class BrokerLoad implements Load<BrokerApplication> {
     this.#network.heal();
     for (const producer of this.#allProducers()) producer.finish();
     this.#administrator!.finish();
+    this.#laneOperator?.finish();
     for (const consumer of this.#allConsumers()) consumer.finish();
   }
 
@@ -264,8 +279,10 @@ export class BrokerLoad implements Load<BrokerApplication> {
     const left = this.#unconsumed();
     if (left !== null) return `${left} was not consumed`;
     for (const consumer of this.#allConsumers()) consumer.stop();
+    this.#laneOperator?.stop();
     const idle = (): boolean =>
       this.#administrator!.ended &&
+      this.#laneOperator?.ended !== false &&
       this.#allConsumers().every((consumer) => consumer.ended) &&
       this.#network.running(this.#nodes).length === 0;
     await within(idle);
@@ -316,7 +333,9 @@ export class BrokerLoad implements Load<BrokerApplication> {
 
   /** Every group with each topic that it must consume, including its retry topic. */
   #subscriptions(): readonly SimGroup[] {
-    return this.#scenario.groups.flatMap((group) =>
+    const { groups, lane } = this.#scenario;
+    const wasOpened = lane && this.watch.oracle.lanes.stateOf(lane.config.name) !== null;
+    return (wasOpened ? [...groups, lane] : groups).flatMap((group) =>
       group.remoting === undefined
         ? [group]
         : [group, { ...group, topic: retryTopic(group.config.name) }],
@@ -338,7 +357,7 @@ export class BrokerLoad implements Load<BrokerApplication> {
     if (this.#checkedIndex === oracle.lastIndex) return this.#left;
     this.#checkedIndex = oracle.lastIndex;
     // Sending a message back starts a new timer.
-    this.#left = oracle.timers.waiting > 0 ? 'a retry' : null;
+    this.#left = oracle.timers.waiting > 0 ? 'a retry' : this.#leftInLane();
     for (const { config, topic } of this.#subscriptions()) {
       for (const queueId of oracle.deliveryQueues(topic)) {
         const message = oracle.unconsumed(config.name, topic, queueId);
@@ -348,6 +367,18 @@ export class BrokerLoad implements Load<BrokerApplication> {
       }
     }
     return this.#left;
+  }
+
+  #leftInLane(): string | null {
+    const { lane } = this.#scenario;
+    const state = lane && this.watch.oracle.lanes.stateOf(lane.config.name);
+    if (state === 'open' || state === 'closing') return `the rest of the ${state} lane`;
+    return this.#firstLaneLetter() === undefined ? null : 'a dead letter of the closed lane';
+  }
+
+  #firstLaneLetter(): LoggedMessage | undefined {
+    const { lane } = this.#scenario;
+    return lane && this.watch.oracle.lanes.waitingLetters(lane.config.name)[0];
   }
 
   #eachSendOnce(): void {

@@ -54,6 +54,10 @@ export function mutateStore(mutation: Mutation | null, store: StateStore): State
       return savingStore(store, (index, rows, cold) =>
         store.save(index, withoutPuts(rows, 'lite-client/'), cold),
       );
+    case 'lane-not-saved':
+      return savingStore(store, (index, rows, cold) =>
+        store.save(index, withoutPuts(rows, 'lane/'), cold),
+      );
     case 'outcomes-not-saved':
       return savingStore(store, (index, rows, cold) =>
         store.save(index, rows, withoutPuts(cold, 'txn/')),

@@ -62,6 +62,8 @@ export interface BrokerScenario {
   readonly setup: BrokerSetup;
   readonly topics: readonly TopicConfig[];
   readonly groups: readonly SimGroup[];
+  /** The lane of one of `groups`. The broker creates its consumer group. */
+  readonly lane?: SimGroup;
   readonly producers: number;
   /** The calls that a producer makes at once to a NORMAL topic. Absent = one. */
   readonly concurrentSends?: number;

@@ -28,6 +28,8 @@ const FAULTS = 'broker/src/maintenance/damage/storage-faults.ts';
 const RECOVERY = 'broker/src/state/recovery.ts';
 const PULLS = 'broker/src/leader/consumers/client-managed-offsets.ts';
 const DEFERRED = 'broker/src/leader/offsets/deferred-commits.ts';
+const lanes = (name: string): string => `broker/src/leader/lanes/${name}.ts`;
+const LANE_RETURNS = lanes('lane-returns');
 const inArchive = inWorkload('archive');
 const archive = (name: string): string => `broker-store/src/archive/${name}.ts`;
 const retention = (name: string): string => `broker/src/leader/retention/${name}.ts`;
@@ -458,6 +460,68 @@ export const sourceMutations = {
     PULLS,
     'const hasStart = ...;',
     'const hasStart = false;',
+  ]),
+  'lane-rule-retroactive': withRemoting("a lane's new rule also applies to earlier messages", [
+    lanes('lane-share'),
+    'rules.findLast(({ fromPosition }) => fromPosition < position)',
+    'rules.findLast(({ fromPosition }, i) => i === 0 ? fromPosition < position : rules[0].fromPosition < position && (rules[i].percent > 0 || rules[i].where !== ""))',
+  ]),
+  'lane-not-awaited': withRemoting(
+    "a group passes its lane's messages in a topic in which the lane has no offsets",
+    [lanes('lanes'), ': 0); return "wait";', ': 0); return this.#shareOfGroup(lane, "");'],
+  ),
+  'lane-offset-first': withRemoting("a close commits the lane's offset before the copies", [
+    LANE_RETURNS,
+    'await this.#store(lane, target, returned.length,',
+    'await this.#store(lane, target, 0, [{ command }]); await this.#store(lane, target, returned.length,',
+  ]),
+  'lane-copies-first': withRemoting("a close commits the copies before the lane's offset", [
+    LANE_RETURNS,
+    '[...returned, { command }]);',
+    'returned.length > 0 ? returned : [{ command }]); await this.#store(lane, target, 0, [{ command }]);',
+  ]),
+  'lane-retries-dropped': withRemoting("a close passes the lane's retries without a copy", [
+    LANE_RETURNS,
+    'isRetry ? left :',
+    'isRetry ? [] :',
+  ]),
+  'lane-timers-kept': withRemoting('a close leaves the retries that are not due', [
+    LANE_RETURNS,
+    'await this.#releaseRetries(lane)',
+    'false',
+  ]),
+  'lane-letters-kept': withRemoting("a close leaves the lane's dead letters", [
+    LANE_RETURNS,
+    'letters.fromOffset < letters.endOffset',
+    'false',
+  ]),
+  'closed-lane-served': withRemoting('a lane gets its remaining messages after the close', [
+    lanes('lanes'),
+    'own?.state !== "open"',
+    '!own',
+  ]),
+  'closed-lane-forgotten': withRemoting(
+    'after a close, a group that is behind gets what its lane has consumed',
+    [lanes('lanes'), 'this.#passed.get(lane)?.has(topic) === true', 'true'],
+  ),
+  'open-lane-reset': withRemoting('the offsets of an open lane can be reset', [
+    'broker/src/leader/offsets/group-offsets.ts',
+    'laneRefusal(tables, group, `reset ...`)',
+    'null',
+  ]),
+  'open-lane-deleted': withRemoting(
+    'the consumer group of an open lane can be deleted',
+    [
+      'broker/src/leader/metadata/topics-and-groups.ts',
+      'kind === "group" ? laneRefusal(...) :',
+      '',
+    ],
+    ['broker/src/state/commands/groups.ts', 'laneRefusal(tables, name, `delete ...`)', 'null'],
+  ),
+  'skip-without-letter': withRemoting('a skipped message does not become a dead letter', [
+    'broker/src/leader/dead-letters/skips.ts',
+    'this.#letter(queue, head)',
+    '[]',
   ]),
   'learners-counted': inReplicas('learners count toward the commit quorum', [
     core('leader'),

@@ -1,4 +1,5 @@
 import { type Entry } from '@raftmq/raft';
+import { type LaneCounts } from '../../model/lane-ledger.js';
 import { type Application, type ApplicationHost } from './application.js';
 import { type Invariant } from './invariants.js';
 import { type SimNode } from './node.js';
@@ -16,6 +17,7 @@ export interface LoadCounts {
   readonly overlaps?: number;
   /** Copies in retry topics that waited for another member. */
   readonly deferrals?: number;
+  readonly lanes?: LaneCounts;
   /** How often each step of the archive ran, and was hit by each fault. */
   readonly coverage?: Readonly<Record<string, number>>;
 }

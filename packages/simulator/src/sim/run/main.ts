@@ -1,5 +1,6 @@
 import { errorText, nearest } from '@raftmq/base';
 import { type CommandSpec, parseArguments } from '@raftmq/base/arguments';
+import { NO_LANES, type LaneCounts } from '../../model/lane-ledger.js';
 import {
   isMutation,
   mutations,
@@ -102,6 +103,7 @@ interface Totals {
   overlaps: number;
   deferrals: number;
   promotions: number;
+  readonly lanes: LaneCounts;
 }
 
 /**
@@ -141,6 +143,7 @@ export async function main(argv: readonly string[]): Promise<number> {
     overlaps: 0,
     deferrals: 0,
     promotions: 0,
+    lanes: { ...NO_LANES },
   };
   let failed: RunResult | null = null;
   const runs = parsed
@@ -252,6 +255,8 @@ function add(totals: Totals, result: RunResult): void {
   totals.overlaps += result.overlaps;
   totals.deferrals += result.deferrals;
   totals.promotions += result.promotions;
+  for (const name of Object.keys(NO_LANES) as (keyof LaneCounts)[])
+    totals.lanes[name] += result.lanes[name];
 }
 
 function progress(totals: Totals, count: number, elapsedMs: number): void {
@@ -284,6 +289,7 @@ function summary(
       overlaps: totals.overlaps,
       deferrals: totals.deferrals,
       promotions: totals.promotions,
+      lanes: totals.lanes,
       elapsedSeconds: Math.round(elapsedMs) / 1000,
     });
   }
@@ -293,7 +299,7 @@ function summary(
     `${(totals.virtualMs / 1000).toFixed(0)} virtual seconds, ${totals.steps} events, ${totals.faults} faults, ` +
     `${totals.entries} entries committed, ${totals.acked} values acknowledged, ${totals.reads} reads, ` +
     `${totals.remotingSends} remoting sends, ${totals.remotingDeliveries} remoting deliveries, ${totals.installs} snapshots installed, ${totals.replicaChanges} membership changes, ` +
-    `${totals.overlaps} overlaps, ${totals.deferrals} deferrals, ${totals.promotions} promotions; ` +
+    `${totals.overlaps} overlaps, ${totals.deferrals} deferrals, ${totals.promotions} promotions, ${totals.lanes.closed} lanes closed; ` +
     (failed === null
       ? 'all invariants held'
       : `seed ${failed.seed} violated ${failed.failure!.invariant}`)

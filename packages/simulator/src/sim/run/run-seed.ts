@@ -6,6 +6,7 @@
  * (main.ts), by mutation testing, and by test/sim.
  */
 import { createPrng, errorText, type Prng } from '@raftmq/base';
+import { NO_LANES, type LaneCounts } from '../../model/lane-ledger.js';
 import { ArchiveLoad } from '../archive/archive-load.js';
 import { withArchive } from '../archive/archive-scenario.js';
 import { type BrokerApplication } from '../broker/broker-application.js';
@@ -19,6 +20,7 @@ import {
   withChangingSubscriptions,
   withOnlyDeployments,
 } from '../broker/changing-subscriptions.js';
+import { withLane } from '../broker/lane-operator.js';
 import { withFollowerReads, withRemoting } from '../broker/remoting-scenario.js';
 import { withBias, withDamagedTail, withLogDamage } from '../cluster/scenario-bias.js';
 import { Cluster } from '../cluster/cluster.js';
@@ -91,6 +93,7 @@ export interface RunResult {
   /** See {@link LoadCounts}. */
   readonly overlaps: number;
   readonly deferrals: number;
+  readonly lanes: LaneCounts;
   readonly promotions: number;
   readonly coverage: Readonly<Record<string, number>>;
 }
@@ -166,7 +169,9 @@ function brokerScenario({ seed, workload, remoting }: RunOptions, random: Prng):
   }
   const hasRemoting =
     workload === 'broker' && (remoting ?? random.fork('protocols').withProbability(0.5));
-  return hasRemoting ? withRemoting(scenario, random.fork('remoting scenario')) : scenario;
+  if (!hasRemoting) return scenario;
+  const both = withRemoting(scenario, random.fork('remoting scenario'));
+  return seed % 4 < 2 ? withLane(both, random.fork('lane scenario')) : both;
 }
 
 function raftScenario(options: RunOptions, random: Prng): Scenario {
@@ -274,6 +279,7 @@ async function run(
     remotingDeliveries: sum(({ load }) => load.counts.remotingReads ?? 0),
     overlaps: sum(({ load }) => load.counts.overlaps ?? 0),
     deferrals: sum(({ load }) => load.counts.deferrals ?? 0),
+    lanes: clusters[0]!.load.counts.lanes ?? NO_LANES,
     promotions: sum(({ pairOperator }) => pairOperator?.promotions ?? 0),
     coverage: clusters[0]!.load.counts.coverage ?? {},
   };
