@@ -228,6 +228,19 @@ describe('a close', () => {
     expect(await consume('g')).toEqual(['c1']);
   });
 
+  test('returns a retry once, although a member still commits its old offset', async () => {
+    await open();
+    const queue = { group: 'lane', topic: '%RETRY%lane', queueId: 0 };
+    const { metadata, sends, groupOffsets, queues } = fixture.service;
+    await metadata.putTopic({ name: queue.topic, type: 'NORMAL', queues: 1, permission: 6 });
+    await sends.send(queue.topic, [testMessage('c1')]);
+    await close();
+    await groupOffsets.goBack(queue, 0);
+    await fixture.clock.advance(1_000);
+    await follow();
+    expect(queues.maxOffset('%RETRY%g', 0)).toBe(1);
+  });
+
   test('lets a later reset replay the messages of the lane too', async () => {
     await open();
     await send('c1', 'p1');

@@ -128,6 +128,8 @@ export class GroupOffsets {
     const epoch = this.#epoch(group, this.queueRow(topic, queueId));
     const offset = Math.max(wanted, this.#options.consumeQueues.minOffset(topic, queueId));
     if (offset >= (this.committed(queue) ?? Infinity)) return;
+    // A close has moved the offset. Each commit of a member that still runs would repeat its copies.
+    if ((this.#options.tables.lanes.get(group)?.state ?? 'open') !== 'open') return;
     await this.#options.proposer.command({
       kind: 'reset-offsets',
       group,
