@@ -20,6 +20,7 @@ const CURSORS = {
   'at 50': { phase: 'current', nextOffset: 50, reachedOffset: 50 },
   stale: { phase: 'stale', nextOffset: 50, commitOffset: 45 },
   notified: { phase: 'stale', nextOffset: 50, commitOffset: 45, notifiedAtMs: 0 },
+  refused: { phase: 'stale', commitOffset: 45 },
   queried: { phase: 'stale', commitOffset: 45, queriedOffset: 20 },
   'adopted, 20 to 30': { phase: 'adopted', fromOffset: 20, nextOffset: 30 },
 } satisfies Record<string, Partial<Cursor>>;
@@ -135,6 +136,8 @@ test.each<Row>([
   ['tool',            'divergence at 40', 'new',               90, 'serve'],
   ['tool',            'reset to 10',      'queried',           45, 'serve'],
   ['tool',            'reset to 10',      'stale',             45, 'refuse'],
+  ['tool',            'recreation',       'refused',           45, 'refuse'],
+  ['tool',            'recreation',       'refused',           46, 'refuse'],
 ])('a commit by %s, with change %s and cursor %s, of %d: %s', (...row) => {
   expect(outcome('commit', row)).toBe(row[4]);
 });

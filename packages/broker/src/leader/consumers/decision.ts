@@ -64,8 +64,10 @@ export function invalidates(kind: Change['kind'], safeOffset: number, cursor: Cu
 /** Serves a request, moves its consumer to another offset, or refuses it. */
 export function decide(request: OffsetRequest, cursor: Cursor, queue: QueueState): Decision {
   const { type, kind, offset } = request;
-  // A tool has no position: each of its commits is a new decision.
-  if (type === 'commit' && kind === 'tool' && !cursor.hasPulled) return SERVE;
+  // A tool has no position: each of its commits is a new decision. The last commit of a consumer
+  // that stops looks the same, but follows its periodic commits on the same connection.
+  const hasOldPosition = cursor.isStale && cursor.commitOffset >= 0 && cursor.queriedOffset < 0;
+  if (type === 'commit' && kind === 'tool' && !cursor.hasPulled && !hasOldPosition) return SERVE;
   const missed = missedChange(request, cursor, queue);
   if (missed !== null)
     return {
