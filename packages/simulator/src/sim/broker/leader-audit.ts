@@ -1,6 +1,6 @@
 /* Checks what a leader does in time: it writes the commits that it has accepted, and wakes its pulls. */
 import { type MessagingService } from '@raftmq/broker/internal';
-import { requestCode, responseCode } from '@raftmq/protocol';
+import { type MessageFilter, requestCode, responseCode } from '@raftmq/protocol';
 import { type RaftDriver } from '@raftmq/raft';
 import { frameFlag, type Frame, type FrameContent } from '@raftmq/rpc';
 import { type World } from '../world.js';
@@ -105,14 +105,22 @@ export class LeaderAudit {
     const { messaging, tables } = this.#parts;
     for (const [poll, audits] of this.#pulls) {
       const { topic, group, queueId, place } = poll;
-      // Pulls share a wait queue if they have the same offset and filter, so one scan counts for all.
-      const alike = [...(place?.waitQueue.polls ?? [])] as (Poll & { nextOffset: number })[];
-      const nextOffset = Math.max(...alike.map((one) => one.nextOffset));
+      const { nextOffset, request } = poll as Poll & {
+        nextOffset: number;
+        request: { filter: MessageFilter };
+      };
+      const { tagHashes } = request.filter;
+      const endOffset = place === null ? 0 : messaging.queues.maxOffset(topic, queueId!);
+      // Pulls with the same offset and tags share one scan, so only the first passes other tags.
+      const hasMessage = (): boolean =>
+        nextOffset < endOffset &&
+        (tagHashes === null ||
+          messaging.queues.countTags(topic, queueId!, nextOffset, endOffset, tagHashes) > 0);
       if (place === null) this.#pulls.delete(poll);
       else if (
         place.waitQueue.heapIndex >= 0 ||
         tables.groups.get(group)?.config.consumeEnabled === false ||
-        nextOffset >= messaging.queues.maxOffset(topic, queueId!)
+        !hasMessage()
       )
         this.#pulls.set(poll, 0);
       else if (audits < 2) this.#pulls.set(poll, audits + 1);

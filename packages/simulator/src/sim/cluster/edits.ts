@@ -462,7 +462,7 @@ export const sourceMutations = {
     'const hasStart = false;',
   ]),
   'lane-rule-retroactive': withRemoting("a lane's new rule also applies to earlier messages", [
-    lanes('lane-share'),
+    'broker/src/leader/receive/lane-share.ts',
     'rules.findLast(({ fromPosition }) => fromPosition < position)',
     'rules.findLast(({ fromPosition }, i) => i === 0 ? fromPosition < position : rules[0].fromPosition < position && (rules[i].percent > 0 || rules[i].where !== ""))',
   ]),
@@ -519,7 +519,7 @@ export const sourceMutations = {
     ['broker/src/state/commands/groups.ts', 'laneRefusal(tables, name, `delete ...`)', 'null'],
   ),
   'skip-without-letter': withRemoting('a skipped message does not become a dead letter', [
-    'broker/src/leader/dead-letters/skips.ts',
+    'broker/src/leader/remedies/skips.ts',
     'this.#letter(queue, head)',
     '[]',
   ]),
