@@ -143,6 +143,7 @@ export function openApis(options: ApisOptions): ApiServices {
     quotas: new Quotas({
       ...common,
       cluster: messaging.cluster,
+      lanes: messaging.lanes,
       leads: () => messaging.role.writable && !draining(),
       audit: options.audit,
     }),

@@ -72,7 +72,7 @@ async function skip(
     requireComplete(found);
     throw new MqError(
       'MESSAGE_NOT_FOUND',
-      `nothing was skipped: message ${messageId} is not the first of an ordered queue of ${group}; it may have been consumed or skipped already, and "raftmq consumer skip ${group}" lists the messages that block a queue`,
+      `nothing was skipped: message ${messageId} is not the first of an ordered queue of ${group}; it may have been consumed or skipped already, or you may not read its topic; "raftmq consumer skip ${group}" lists the messages that block a queue`,
     );
   }
   for (const line of await headLines(admin, head)) output.note(line);

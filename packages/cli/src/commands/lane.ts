@@ -1,7 +1,7 @@
 import { type ConsumerGroupSummary, type Lane } from '@raftmq/client';
 import { type Command, JSON_OPTION, printChange, printJson, UsageError } from '../command.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
-import { amount, printable, progressNotes, table, warnMissing } from '../output.js';
+import { amount, counted, printable, progressNotes, table, warnMissing } from '../output.js';
 import { delayCell, rateCell } from './summary-options.js';
 
 function ruleText({ where, percent }: Pick<Lane, 'where' | 'percent'>): string {
@@ -74,10 +74,14 @@ export const laneCloseCommand: Command = {
       note(
         problem === null ? `${remaining} messages are still to be examined` : `waiting: ${problem}`,
       );
-    const lane = await withAdmin(options, async ({ lanes, consumerGroups }) => {
+    const lane = await withAdmin(options, async ({ lanes }) => {
       const closed = await lanes.close(name, { onProgress, signal });
-      const { members } = (await consumerGroups.inspect(name, { limit: 0 })).summary;
-      if (members > 0) output.note(`the canary still runs, and gets no messages; stop it`);
+      const { group, canary } = await lanes.compare(name);
+      if (canary.members > 0) output.note('the canary still runs, and gets no messages; stop it');
+      if (group.deadLetters > 0)
+        output.note(
+          `${group.name} has ${counted(group.deadLetters, 'dead letter')}, including those of the lane and the messages that only the canary subscribed to; see "raftmq dlq list ${group.name}"`,
+        );
       return closed;
     });
     const isClosed = lane.state === 'closed';

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isMqError, MqError } from '@raftmq/base';
-import { ELECTION_WAIT_MS, type AdminCalls } from './admin-calls.js';
+import { CHANGE_TIMEOUT_MS, ELECTION_WAIT_MS, type AdminCalls } from './admin-calls.js';
 import { type ConsumerGroupsApi } from './consumer-groups-api.js';
 import { mergeLane, type Lane } from './lane-model.js';
 import { type MetadataChange, type MissingBrokerGroup } from './model.js';
@@ -98,18 +98,20 @@ export class LanesApi {
    * their queues after this resolves.
    * @throws MqError `PRECONDITION_FAILED` for an ordered or broadcasting group, a group that has
    * another lane, or a cluster whose upgrade is not finalized; `CONSUMER_GROUP_NOT_FOUND`;
-   * `BAD_REQUEST` or `ILLEGAL_FILTER_EXPRESSION` for an invalid rule
+   * `BAD_REQUEST` or `ILLEGAL_FILTER_EXPRESSION` for an invalid rule; `HA_NOT_AVAILABLE` if a broker group is down
    */
   async open(options: LaneOptions): Promise<MetadataChange> {
     const { name, group, dryRun = false } = options;
     const request = { name, group, where: options.where ?? '', percent: options.percent ?? 0 };
-    const notFound = 'CONSUMER_GROUP_NOT_FOUND';
-    // The dry run keeps one broker group from opening what another one refuses to open.
-    const checked = await this.#calls.change('PutLane', { ...request, dryRun: true }, { notFound });
-    if (dryRun) return checked;
-    const change = await this.#calls.change('PutLane', request, { notFound });
-    await this.#until(name, 'open', change.warnings.length, {});
-    return change;
+    const call = { notFound: 'CONSUMER_GROUP_NOT_FOUND', timeoutMs: CHANGE_TIMEOUT_MS } as const;
+    // A broker group that does not know the lane would give the canary all of its messages. The dry
+    // run keeps one broker group from opening what another one refuses to open.
+    await this.#calls.broadcast('PutLane', { ...request, dryRun: true }, call);
+    if (!dryRun) {
+      await this.#calls.broadcast('PutLane', request, call);
+      await this.#until(name, 'open', {});
+    }
+    return { warnings: [] };
   }
 
   /**
@@ -121,14 +123,12 @@ export class LanesApi {
    */
   async close(name: string, options: CloseLaneOptions = {}): Promise<Lane> {
     await this.#calls.change('CloseLane', { name }, { notFound: 'CONSUMER_GROUP_NOT_FOUND' });
-    return this.#until(name, 'closed', 0, options);
+    return this.#until(name, 'closed', options);
   }
 
-  /** @param missingMax the number of broker groups that need not have reached the state */
   async #until(
     name: string,
     state: Lane['state'],
-    missingMax: number,
     { onProgress, signal }: CloseLaneOptions,
   ): Promise<Lane> {
     const waitMs = state === 'closed' ? CLOSE_WAIT_MS : ELECTION_WAIT_MS;
@@ -137,7 +137,7 @@ export class LanesApi {
       try {
         const list = await this.list();
         const lane = named(list, name);
-        const isComplete = list.missing.length <= missingMax;
+        const isComplete = list.missing.length === 0;
         if (lane.state === state && isComplete) return lane;
         if (signal?.aborted === true) return { ...lane, state: 'closing' };
         onProgress?.(lane);

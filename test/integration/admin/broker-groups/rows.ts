@@ -153,7 +153,7 @@ export const COMMAND_ROWS: readonly Row[] = [
   ['restore topic orders --from $DIR/backup --as restored', /restored with 2 messages/, 'fails'],
 
   ['consumer retry workers', /0 waiting retries are due/, 'fails'],
-  ['lane open traffic-canary --of traffic --percent 5', /is open/, 'deferred', shows('lane list', /traffic-canary +traffic/)],
+  ['lane open traffic-canary --of traffic --percent 5', /is open/, 'fails'],
   ['lane describe traffic-canary', /traffic-canary +lane-without-members/, 'partial'],
   ['lane close traffic-canary', /is closed/, 'waits'],
   ['delayed recall reminders-b --yes', /recalled 1 message/, 'fails'],

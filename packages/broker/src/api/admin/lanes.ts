@@ -1,4 +1,4 @@
-import { onGroup, onSome } from '@raftmq/auth';
+import { onGroup, onSome, onTopic } from '@raftmq/auth';
 import { MqError } from '@raftmq/base';
 import {
   checkGroupName,
@@ -28,6 +28,9 @@ export const LANE_OPERATIONS = operations({
       checkRequest(request);
       messaging.format.require(LANES_FORMAT_VERSION, 'open a lane');
       if (messaging.metadata.group(group) === null) throw noGroup(group);
+      // The lag of a lane shows which messages match its condition.
+      for (const topic of where === '' ? [] : topicsReadBy(services.state.tables, group))
+        caller.require(onTopic(topic, 'Sub', 'Get'));
       const obstacle =
         (await unsuitability(services, group)) ??
         (await unsuitability(services, name)) ??

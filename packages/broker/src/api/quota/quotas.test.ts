@@ -3,6 +3,7 @@ import { INTERNAL_CALLER, type Caller } from '@raftmq/auth';
 import { Cancellation } from '@raftmq/base';
 import { type QuotaKind } from '@raftmq/protocol';
 import { type ClientConnection } from '@raftmq/rpc';
+import { encodeLane, laneKey } from '../../leader/metadata/lane-records.js';
 import { newRecord } from '../../leader/placement/placement-records.js';
 import { ApiFixture } from '../../testing/api-fixture.js';
 import { settle } from '../../testing/single-node.js';
@@ -119,6 +120,16 @@ test('the rate of a consumer group spans its topics, and limits no other group',
   expect([quotas.isLimited('g'), quotas.isLimited('other')]).toEqual([true, false]);
   await fixture.clock.advance(30_000);
   expect(quotas.isLimited('g')).toBe(false);
+});
+
+test('a lane counts toward the rate of its group', async () => {
+  set('group', 'g', { consumeMessagesPerSecond: 10 });
+  const { table } = fixture.messaging.cluster;
+  const lane = encodeLane({ group: 'g', rule: { where: '', percent: 5 }, isOpen: true });
+  table.merge(newRecord(table, laneKey('lane'), lane), 1);
+  quotas.consumed(app, { ...poll, group: 'lane' }, 7, 0);
+  const admitted = await quotas.admitPoll(app, { ...poll, group: 'g' }, new Cancellation());
+  expect(admitted.batchSize).toBe(3);
 });
 
 test('a poll waits for its rate, and is refused only when its polling time ends', async () => {

@@ -25,6 +25,7 @@ import {
   type QuotaLimit,
 } from '@raftmq/protocol';
 import { type adminProto, type ClientConnection } from '@raftmq/rpc';
+import { type Lanes } from '../../leader/lanes/lanes.js';
 import { type ClusterMetadata } from '../../leader/metadata/cluster-metadata.js';
 import { CreationCounts, type Created } from './creation-counts.js';
 import { type Rate } from './rate.js';
@@ -45,6 +46,7 @@ export interface QuotasOptions {
   readonly cluster: Pick<ClusterMetadata, 'table' | 'merge'>;
   /** Whether this replica is the leader and is not shutting down. */
   readonly leads: () => boolean;
+  readonly lanes: Pick<Lanes, 'definitions'>;
   readonly settings: { readonly autoCreateGroup: boolean };
   readonly audit?: Pick<AuditLog, 'refused'> | undefined;
   readonly clock: Clock;
@@ -361,13 +363,17 @@ export class Quotas implements AccessObserver {
     return found;
   }
 
+  /** A lane also counts toward the rate of its group, because they usually share what it protects. */
   #tenantsOfPoll(
     caller: Caller,
     { topic, group }: Pick<Poll, 'topic' | 'group'>,
   ): readonly Tenant[] {
-    const ofGroup = group === TOOLS_GROUP ? null : this.table.group.find(group);
     this.#tenantsOf(userOf(caller), topic);
-    if (ofGroup !== null) this.#found.push(ofGroup);
+    for (const name of [group, this.#options.lanes.definitions.get(group)?.group]) {
+      const tenant =
+        name === undefined || name === TOOLS_GROUP ? null : this.table.group.find(name);
+      if (tenant !== null) this.#found.push(tenant);
+    }
     return this.#found;
   }
 

@@ -2,15 +2,18 @@ import { isMqError, MqError } from '@raftmq/base';
 import {
   ALL_MESSAGES,
   copyStoredMessage,
+  deadLetterReason,
   deadLetterTopic,
   filterOfKey,
   passesFilter,
   retryTopic,
   storedExpiryMs,
   storedQueueOffset,
+  storedTopic,
 } from '@raftmq/protocol';
 import { type GroupQueue } from '../../messaging.js';
 import { type Command } from '../../state/commands/index.js';
+import { topicsReadBy } from '../../state/commands/lanes.js';
 import { namesEpoch } from '../../state/deliveries/group-deliveries.js';
 import { offsetAtPosition } from '../../state/search.js';
 import { type LaneRow } from '../../state/tables/lane-table.js';
@@ -45,7 +48,7 @@ interface Rest extends GroupQueue {
 
 /**
  * Gives a consumer group what its lane has not consumed: messages and retries go to the group's retry
- * topic, and dead letters to its dead-letter topic. Each entry holds the copies and the lane's
+ * topic, and dead letters to its dead-letter topic, as does what the group does not subscribe to. Each entry holds the copies and the lane's
  * progress, so an interrupted close neither loses nor repeats a copy.
  */
 export class LaneReturns {
@@ -87,7 +90,17 @@ export class LaneReturns {
     const { tables, consumeQueues } = this.#options;
     const group = lane.name;
     const retries = tables.topics.get(retryTopic(group))?.queues ?? [];
-    const topics = new Map(lane.state === 'closing' ? lane.topics : []).set(
+    const topics = new Map<string, readonly number[]>();
+    const closedAt = lane.rules.at(-1)!.fromPosition;
+    for (const topic of lane.state === 'closing' ? topicsReadBy(tables, group) : []) {
+      const endAtClose = (_: unknown, queueId: number): number =>
+        offsetAtPosition(consumeQueues, topic, queueId, closedAt);
+      topics.set(
+        topic,
+        lane.topics.get(topic) ?? Array.from(tables.topics.get(topic)!.queues, endAtClose),
+      );
+    }
+    topics.set(
       retryTopic(group),
       Array.from(retries, (queue) => queue?.endOffset ?? 0),
     );
@@ -109,7 +122,7 @@ export class LaneReturns {
   }
 
   async #returnMessages(lane: LaneRow, rest: Rest): Promise<true> {
-    const { tables, consumeQueues, copies, groupOffsets, endPolls } = this.#options;
+    const { tables, consumeQueues, groupOffsets, endPolls } = this.#options;
     const { group, topic, queueId } = rest;
     const isRetry = topic === retryTopic(group);
     const epoch = namesEpoch(tables.topics.get(topic)!, tables.groups.get(group)!);
@@ -119,33 +132,51 @@ export class LaneReturns {
     const { records, offset } = await this.#read({ ...rest, fromOffset });
     const state = tables.delivery(group, topic, queueId)?.state;
     const left = records.filter((record) => state?.isConsumed(storedQueueOffset(record)) !== true);
-    // The failures of a canary do not count against the group.
-    const returned = (isRetry ? left : this.#wanted(lane, topic, left)).map((record) =>
-      proposedCopy(copies.retry(record, lane.group, copies.originOf(record, group), 0)),
+    const all = (isRetry ? left : this.#ownOf(lane, left)).flatMap(
+      (record) => this.#copy(lane, record) ?? [],
     );
-    const target = retryTopic(lane.group);
     const command: Command = { kind: 'commit-offset', group, topic, queueId, epoch, offset };
-    await this.#store(lane, target, returned.length, [...returned, { command }]);
-    if (returned.length === 0) return true;
-    await groupOffsets.open(lane.group, target);
+    const returned = all.map((copy) => proposedCopy(copy));
+    const targets = [...new Set(all.map(storedTopic))];
+    await this.#store(lane, targets, returned.length, [...returned, { command }]);
+    if (!targets.includes(retryTopic(lane.group))) return true;
+    await groupOffsets.open(lane.group, retryTopic(lane.group));
     endPolls(lane.group);
     return true;
   }
 
-  /** Consumers apply no filter to their retry topic, so the group's filter is applied here. */
-  #wanted(lane: LaneRow, topic: string, records: readonly Buffer[]): Buffer[] {
-    const { watch, clock } = this.#options;
-    const own = records.filter(
-      (record) => belongsToLane(lane, record) && clock.wallMs() < storedExpiryMs(record),
+  #ownOf(lane: LaneRow, records: readonly Buffer[]): Buffer[] {
+    const nowMs = this.#options.clock.wallMs();
+    return records.filter(
+      (record) => belongsToLane(lane, record) && nowMs < storedExpiryMs(record),
     );
-    const filters = watch.filtersOf(lane.group, topic).map(filterOfKey);
-    if (own.length > 0 && filters.length === 0)
+  }
+
+  /**
+   * Consumers apply no filter to their retry topic, so the group's filter is applied here. The failures
+   * of a canary do not count against the group.
+   * @returns a retry or a dead letter of the group; null if neither group subscribes to the message
+   */
+  #copy(lane: LaneRow, record: Buffer): Buffer | null {
+    const { watch, copies } = this.#options;
+    const { name, group } = lane;
+    const origin = copies.originOf(record, name);
+    const { topic } = origin;
+    const selects = (one: string): boolean =>
+      watch.filtersOf(one, topic).some((key) => passesFilter(filterOfKey(key), record));
+    // Without a queue, only the canary says where the message is from, and it may not send there.
+    if (origin.queueId !== null && selects(group)) return copies.retry(record, group, origin, 0);
+    const isRead = lane.topics.has(topic);
+    if (isRead && origin.queueId !== null && watch.filtersOf(group, topic).length === 0)
       throw new MqError(
         'PRECONDITION_FAILED',
-        `the filter of consumer group ${lane.group} in topic ${topic} is not known; start a member that subscribes to the topic, or after a failover, wait a minute for it to reconnect; ` +
-          `if the group no longer reads the topic, give up its messages with "raftmq consumer delete-offsets --group ${lane.group} --topic ${topic}"`,
+        `the filter of consumer group ${group} in topic ${topic} is not known; start a member that subscribes to the topic, or after a failover, wait a minute for it to reconnect; ` +
+          `if the group no longer reads the topic, "raftmq consumer delete-offsets --group ${group} --topic ${topic}" makes these messages dead letters`,
       );
-    return own.filter((record) => filters.some((filter) => passesFilter(filter, record)));
+    const isUnknown = !isRead && watch.filtersOf(name, topic).length === 0;
+    if (storedTopic(record) === topic && !isUnknown && !selects(name)) return null;
+    const cause = { reason: deadLetterReason.SUBSCRIPTIONS_DIFFER, attempts: 0 };
+    return copies.deadLetter(record, group, origin, cause, 0);
   }
 
   /** @returns false once a whole search has found no retry that waits */
@@ -178,7 +209,7 @@ export class LaneReturns {
     const offsets = Array.from({ length: endOffset - fromOffset }, (_, i) => fromOffset + i);
     const minOffset = this.#options.consumeQueues.minOffset(topic, 0);
     const command: Command = { kind: 'mark-discarded', topic, topicEpoch, minOffset, offsets };
-    await this.#store(lane, toTopic, waiting.length, [...moves, { command }]);
+    await this.#store(lane, [toTopic], waiting.length, [...moves, { command }]);
     return true;
   }
 
@@ -195,10 +226,10 @@ export class LaneReturns {
     return { records: records.filter((record) => record !== null), offset: endOffset };
   }
 
-  /** @param copies how many of the records are messages for `name` */
+  /** @param copies how many of the records are messages for the `topics` */
   async #store(
     lane: LaneRow,
-    name: string,
+    topics: readonly string[],
     copies: number,
     records: readonly ProposedRecord[],
   ): Promise<void> {
@@ -208,8 +239,8 @@ export class LaneReturns {
         'DISK_FULL',
         'the disk has no space for the messages of the lane; free some, and the close continues',
       );
-    const creation = { command: groupTopicCreation(name) };
-    const outcome = proposer.propose(copies > 0 ? [creation, ...records] : records);
+    const creations = topics.map((name) => ({ command: groupTopicCreation(name) }));
+    const outcome = proposer.propose(copies > 0 ? [...creations, ...records] : records);
     this.#open.add([[lane.name, true]], outcome);
     const failure = (await outcome).find(isMqError);
     if (failure !== undefined) throw failure;

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
-import { ALL_MESSAGES, storedBody, tagFilter } from '@raftmq/protocol';
+import { ALL_MESSAGES, propertyName, storedBody, tagFilter } from '@raftmq/protocol';
 import { type PullRequest } from '../../messaging.js';
 import { type LaneRule } from '../../state/tables/lane-table.js';
 import { codeOf, ServiceFixture, testMessage } from '../../testing/service-fixture.js';
@@ -112,6 +112,22 @@ describe('an open lane', () => {
     expect(more).toEqual(expect.arrayContaining(few));
   });
 
+  test('also shares the dead letters of a third group', async () => {
+    const topic = '%DLQ%third';
+    await fixture.service.metadata.putTopic({
+      name: topic,
+      type: 'NORMAL',
+      queues: 1,
+      permission: 6,
+    });
+    await fixture.receive({ topic });
+    await define(CANARY);
+    for (const env of ['canary', 'production'])
+      await fixture.publish(testMessage(env, { userProperties: ['env', env] }), topic);
+    const both = [await pull('g', 0, { topic }), await pull('lane', 0, { topic })];
+    expect(both).toEqual([['production'], ['canary']]);
+  });
+
   test('has offsets in a new topic before its group passes a message there', async () => {
     await define(CANARY);
     await send('c1', 'p1');
@@ -198,7 +214,9 @@ describe('a close', () => {
     }
     const { metadata, sends, deadLetterResend } = fixture.service;
     await metadata.putTopic({ name: '%RETRY%lane', type: 'NORMAL', queues: 1, permission: 6 });
-    const retry = testMessage('c2', { userProperties: ['RETRY_TOPIC', 'T'] });
+    const retry = testMessage('c2', {
+      userProperties: ['RETRY_TOPIC', 'T', propertyName.CHOSEN_QUEUE, '0'],
+    });
     await sends.send('%RETRY%lane', [{ ...retry, delayMs: 3_600_000 }]);
     await close();
     expect(await consume('g')).toEqual(['c2']);
@@ -213,6 +231,32 @@ describe('a close', () => {
     await fixture.clock.advance(1_000);
     await follow();
     expect(await consume('g')).toEqual(['c2']);
+  });
+
+  test('makes dead letters of what only the canary subscribes to, or only claims', async () => {
+    const { metadata, sends, deadLetterResend } = fixture.service;
+    for (const name of ['new', '%RETRY%lane'])
+      await metadata.putTopic({ name, type: 'NORMAL', queues: 1, permission: 6 });
+    await consume('g', tagFilter(['a']));
+    await define(CANARY);
+    const filter = tagFilter(['a', 'b']);
+    for (const topic of ['T', 'new']) await fixture.receive({ group: 'lane', topic, filter });
+    await send('ca', 'cb', 'cc');
+    const userProperties = ['env', 'canary', 'RETRY_TOPIC', 'T'];
+    await fixture.publish(testMessage('new', { userProperties, tag: 'a' }), 'new');
+    await sends.send('%RETRY%lane', [testMessage('claimed', { userProperties, tag: 'a' })]);
+    await close();
+    expect(await consume('g', tagFilter(['a']))).toEqual(['ca']);
+    const { letters } = await deadLetterResend.page('g', 0, 9);
+    expect(letters.map(({ messageId }) => messageId)).toEqual(['id-cb', 'id-new', 'id-claimed']);
+  });
+
+  test('knows the filter of a group whose members have stopped', async () => {
+    await open();
+    await send('c1');
+    fixture.service.consumers.clientGone('g', null);
+    await close();
+    expect(status()).toMatchObject({ state: 'closed' });
   });
 
   test('waits for disk space, and continues at the next leader', async () => {
@@ -233,7 +277,8 @@ describe('a close', () => {
     const queue = { group: 'lane', topic: '%RETRY%lane', queueId: 0 };
     const { metadata, sends, groupOffsets, queues } = fixture.service;
     await metadata.putTopic({ name: queue.topic, type: 'NORMAL', queues: 1, permission: 6 });
-    await sends.send(queue.topic, [testMessage('c1')]);
+    const userProperties = ['RETRY_TOPIC', 'T', propertyName.CHOSEN_QUEUE, '0'];
+    await sends.send(queue.topic, [testMessage('c1', { userProperties })]);
     await close();
     await groupOffsets.goBack(queue, 0);
     await fixture.clock.advance(1_000);

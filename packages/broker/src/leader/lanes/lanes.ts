@@ -15,7 +15,7 @@
  */
 
 import { errorText, isMqError, MqError, PeriodicTask } from '@raftmq/base';
-import { isGroupTopic, storedQueueId, storedQueueOffset } from '@raftmq/protocol';
+import { groupOfGroupTopic, retryTopic, storedQueueId, storedQueueOffset } from '@raftmq/protocol';
 import { topicsReadBy, type ChangeLane } from '../../state/commands/lanes.js';
 import { type LaneRow, type LaneRule } from '../../state/tables/lane-table.js';
 import { RECHECK_MS } from '../consumers/timings.js';
@@ -104,13 +104,13 @@ export class Lanes {
     const own = lanes.get(group);
     if (own !== undefined || this.#definitions.has(group)) {
       if (own?.state !== 'open' || topics.get(topic)?.config.type === 'LITE') return 'wait';
-      if (isGroupTopic(topic)) return null;
+      if (groupOfGroupTopic(topic) === group) return null;
       return { lane: own, isLane: true, has: (record) => belongsToLane(own, record) };
     }
     const lane = lanes.of(group);
     if (lane === undefined) return null;
     if (lane.topics.has(topic)) return this.#shareOfGroup(lane, topic);
-    if (lane.state !== 'open' || !this.#isDivided(topic)) return null;
+    if (lane.state !== 'open' || !this.#isDivided(lane, topic)) return null;
     this.#awaited.set(lane, (this.#awaited.get(lane) ?? new Set<string>()).add(topic));
     this.#task.wake(this.#problems.has(lane.name) ? RECHECK_MS : 0);
     return 'wait';
@@ -156,9 +156,10 @@ export class Lanes {
     return new Set([...rows, ...this.#definitions.keys()]);
   }
 
-  #isDivided(topic: string): boolean {
+  #isDivided({ name, group }: LaneRow, topic: string): boolean {
     const type = this.#options.tables.topics.get(topic)?.config.type;
-    return type !== undefined && type !== 'LITE' && !isGroupTopic(topic);
+    const isOwn = topic === retryTopic(group) || groupOfGroupTopic(topic) === name;
+    return type !== undefined && type !== 'LITE' && !isOwn;
   }
 
   /** After the lane is closed, a group that goes back in a queue gets all messages. */
@@ -240,7 +241,7 @@ export class Lanes {
   async #addTopic(lane: LaneRow): Promise<boolean> {
     const { tables, groupOffsets } = this.#options;
     const topic = [...(this.#awaited.get(lane) ?? []), ...topicsReadBy(tables, lane.group)].find(
-      (one) => !lane.topics.has(one) && this.#isDivided(one),
+      (one) => !lane.topics.has(one) && this.#isDivided(lane, one),
     );
     if (topic === undefined) return false;
     await groupOffsets.open(lane.name, topic);

@@ -10,7 +10,7 @@
 
 import { MqError } from '@raftmq/base';
 import { type CommitLogReader } from '@raftmq/broker-store';
-import { isGroupTopic, retryTopic, topicNotFound } from '@raftmq/protocol';
+import { groupOfGroupTopic, retryTopic, topicNotFound } from '@raftmq/protocol';
 import {
   type GroupQueue,
   type OffsetQuery,
@@ -273,7 +273,7 @@ export class GroupOffsets {
     if (tables.groups.get(group)?.deliveries.readsQueues(topic) === true) return;
     if (this.isClosedLane(group, topic)) return;
     const epoch = this.#epoch(group, row);
-    const lane = isGroupTopic(topic) ? undefined : tables.lanes.get(group);
+    const lane = groupOfGroupTopic(topic) === group ? undefined : tables.lanes.get(group);
     if (lane !== undefined) {
       const { fromPosition } = lane.rules[0]!;
       const places = Array.from({ length: row.readQueues }, (_, queueId) => ({
@@ -350,9 +350,12 @@ export class GroupOffsets {
     return kind !== 'first' || lanes.get(group) !== undefined;
   }
 
-  /** Whether the group is a closed lane, which keeps no offsets in the topics of applications. */
+  /** Whether the group is a closed lane, which keeps offsets only in its own topics. */
   isClosedLane(group: string, topic: string): boolean {
-    return this.#options.tables.lanes.get(group)?.state === 'closed' && !isGroupTopic(topic);
+    return (
+      this.#options.tables.lanes.get(group)?.state === 'closed' &&
+      groupOfGroupTopic(topic) !== group
+    );
   }
 
   /** @throws MqError TOPIC_NOT_FOUND, FORBIDDEN for a queue that does not exist */

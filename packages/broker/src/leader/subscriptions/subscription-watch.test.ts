@@ -180,16 +180,16 @@ describe('filters of a group', () => {
     expect(watch.filtersOf('g', 't')).toEqual(['TAG x']);
     await clock.advance(2_000);
     expect(watch.filtersOf('g', 't')).toEqual(['TAG x']);
-    expect([consumerTable.size, watch.filtersOf('g', 'u')]).toEqual([0, []]);
+    expect([consumerTable.size, watch.filtersOf('g', 'u')]).toEqual([0, ['*']]);
   });
 
-  test('are forgotten when a member subscribed to everything, and before there are too many', () => {
+  test('are replaced by a subscription to everything, and forgotten before there are too many', () => {
     watch.used('a', 'g', 't', 'TAG x');
     watch.gone('a', 'g');
     watch.used('b', 'g', 't', '*');
     expect(watch.filtersOf('g', 't')).toEqual(['*']);
     watch.gone('b', 'g');
-    expect(watch.filtersOf('g', 't')).toEqual([]);
+    expect(watch.filtersOf('g', 't')).toEqual(['*']);
     for (let i = 0; i <= 1_024; i++) {
       watch.used('a', `g${i}`, 't', 'TAG x');
       watch.gone('a', `g${i}`);

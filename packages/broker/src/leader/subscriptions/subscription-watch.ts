@@ -354,7 +354,7 @@ export class SubscriptionWatch {
     this.#left.delete(group);
     for (const [topic, filter] of topics) {
       left.delete(topic);
-      if (filter !== ALL_MESSAGES.key) left.set(topic, filter);
+      left.set(topic, filter);
     }
     if (left.size > 0) this.#left.set(group, left);
   }

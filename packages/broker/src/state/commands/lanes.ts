@@ -1,5 +1,5 @@
 import { MqError } from '@raftmq/base';
-import { isGroupTopic } from '@raftmq/protocol';
+import { groupOfGroupTopic } from '@raftmq/protocol';
 import {
   LaneRow,
   NO_MESSAGES,
@@ -102,10 +102,10 @@ function advance(
   return lane;
 }
 
-/** The topics in which a lane has offsets, without retry and dead-letter topics. */
+/** The topics in which a group has offsets, without its own retry and dead-letter topics. */
 export function topicsReadBy({ groups }: Tables, name: string): string[] {
   const topics = Array.from(groups.get(name)?.deliveries.topics() ?? [], ([topic]) => topic);
-  return topics.filter((topic) => !isGroupTopic(topic));
+  return topics.filter((topic) => groupOfGroupTopic(topic) !== name);
 }
 
 function deleteLaneOffsets(tables: Tables, name: string): void {

@@ -472,13 +472,13 @@ export const sourceMutations = {
   ),
   'lane-offset-first': withRemoting("a close commits the lane's offset before the copies", [
     LANE_RETURNS,
-    'await this.#store(lane, target, returned.length,',
-    'await this.#store(lane, target, 0, [{ command }]); await this.#store(lane, target, returned.length,',
+    'await this.#store(lane, targets, returned.length,',
+    'await this.#store(lane, targets, 0, [{ command }]); await this.#store(lane, targets, returned.length,',
   ]),
   'lane-copies-first': withRemoting("a close commits the copies before the lane's offset", [
     LANE_RETURNS,
     '[...returned, { command }]);',
-    'returned.length > 0 ? returned : [{ command }]); await this.#store(lane, target, 0, [{ command }]);',
+    'returned.length > 0 ? returned : [{ command }]); await this.#store(lane, targets, 0, [{ command }]);',
   ]),
   'lane-retries-dropped': withRemoting("a close passes the lane's retries without a copy", [
     LANE_RETURNS,
