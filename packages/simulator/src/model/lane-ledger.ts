@@ -220,7 +220,11 @@ export class LaneLedger {
       .filter((one) => isRetry || this.#owners.get(one) === lane)
       .filter(isLeft);
     const model = this.#oracle.delivery(lane.name, topic, queueId);
-    for (const copy of copies.filter((one) => one.topic === retryTopic(lane.group))) {
+    // A retry that the canary has sent itself, and a message of a topic that only it reads.
+    const { epoch: topicEpoch = 0 } = this.#oracle.topics.get(topic) ?? {};
+    const mayBeLetter = isRetry || !lane.topics.has(topicKey({ topic, topicEpoch }));
+    const targets = [retryTopic(lane.group), ...(mayBeLetter ? [deadLetterTopic(lane.group)] : [])];
+    for (const copy of copies.filter((one) => targets.includes(one.topic))) {
       const alike = passed.filter(({ messageId }) => messageId === copy.messageId);
       // The canary may have consumed it while the copy was in flight.
       const original = alike.find((one) => !model?.isConsumed(one.queueOffset)) ?? alike[0];
