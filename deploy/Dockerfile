@@ -6,15 +6,17 @@
 FROM node:24-bookworm-slim AS install
 WORKDIR /install
 COPY raftmq-cli-*.tgz raftmq.tgz
-RUN npm install --no-audit --no-fund --loglevel=error ./raftmq.tgz \
+RUN npm install --ignore-scripts --no-audit --no-fund --loglevel=error ./raftmq.tgz \
   # The RocksDB binding and its dependencies ship binaries for every platform, and for the Bare runtime.
-  && find node_modules -path '*/prebuilds/*' \( -type f -o -empty \) ! -path "*/linux-$(node -p process.arch)/*.node" ! -name old.so -delete \
+  && find node_modules -path '*/prebuilds/*' \( -type f -o -empty \) ! -path "*/linux-$(node -p process.arch)/*.node" -delete \
+  # Only older systems need this copy.
+  && rm -r node_modules/@raftmq/cli/bundle/adapted-rocksdb \
   # A broker must not read the sample configuration instead of a mounted one.
   && rm -r node_modules/@raftmq/cli/conf
 
 FROM node:24-bookworm-slim
 COPY --from=install /install/node_modules /opt/raftmq/node_modules
-# RocksDB needs libatomic, which slim images lack, if npm is configured to skip install scripts.
+# RocksDB needs libatomic, which slim images lack.
 RUN apt-get update && apt-get install -y --no-install-recommends libatomic1 && rm -rf /var/lib/apt/lists/* /var/cache/apt/* \
   && for name in raftmq mqnamesrv mqbroker mqproxy mqshutdown mqadmin; do ln -s /opt/raftmq/node_modules/.bin/$name /usr/local/bin/; done \
   && ln -s /opt/raftmq/node_modules/@raftmq/cli/bin/tools.sh /usr/local/bin/ \

@@ -1,9 +1,10 @@
 // Bundles each program that `raftmq` starts into one file (docs/internals/adr/0007-bundles.md). It reads the
 // sources, so it needs no build first. `--test-workers` adds the worker threads of the tests.
 import { build } from 'esbuild';
-import { mkdir, writeFile } from 'node:fs/promises';
+import { mkdir, readFile, rename, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { adaptedFiles } from '../packages/broker-store/native/adapt-rocksdb.js';
 import { buildVersion } from './build-version.mjs';
 import { bundleWeb } from './bundle-web.mjs';
 import { root } from './run.mjs';
@@ -51,6 +52,31 @@ const omitUnusedModules = {
     ),
 };
 
+/** rocksdb-native for older Linux systems (ADR 0082), in each package that loads RocksDB. */
+const ADAPTED_ROCKSDB = ['cli', 'broker-store'].map(
+  (name) => `packages/${name}/bundle/adapted-rocksdb`,
+);
+
+/** A program finds that copy beside itself. */
+const findAdaptedRocksDb = {
+  name: 'find-adapted-rocksdb',
+  setup: (bundler) =>
+    bundler.onResolve({ filter: /\/adapted-rocksdb\/index\.js$/ }, () => ({
+      path: './adapted-rocksdb/index.js',
+      external: true,
+    })),
+};
+
+/** Makes the JavaScript of rocksdb-native load the adapted binary. */
+const loadAdaptedBinary = {
+  name: 'load-adapted-binary',
+  setup: (bundler) =>
+    bundler.onLoad({ filter: /rocksdb-native[\\/]binding\.js$/ }, () => ({
+      contents:
+        'module.exports = require(`${__dirname}/prebuilds/linux-${process.arch}/rocksdb-native.node`);',
+    })),
+};
+
 /** Three folders below the root, like the programs, so that they find `proto/`. */
 const TEST_WORKERS = {
   '.build/bundles/test-workers/seed-worker': 'test/sim/seed-worker.ts',
@@ -65,7 +91,7 @@ export async function bundle(entryPoints, plugins = []) {
   const { outputFiles, metafile } = await build({
     absWorkingDir: root,
     entryPoints,
-    plugins,
+    plugins: [findAdaptedRocksDb, ...plugins],
     outdir: root,
     bundle: true,
     platform: 'node',
@@ -103,8 +129,26 @@ function inOneByte(text) {
   return text.replace(/[^\x00-\x7f]/g, '?');
 }
 
+/** Never writes in place, because a running process may have loaded the file. */
+async function replaceFile(path, bytes) {
+  if ((await readFile(path).catch(() => null))?.equals(bytes)) return;
+  await mkdir(dirname(path), { recursive: true });
+  await writeFile(`${path}.${process.pid}`, bytes);
+  await rename(`${path}.${process.pid}`, path);
+}
+
+async function bundleAdaptedRocksDb() {
+  const source = 'node_modules/rocksdb-native/index.js';
+  const entryPoints = Object.fromEntries(ADAPTED_ROCKSDB.map((one) => [`${one}/index`, source]));
+  const notices = thirdPartyNotices(await bundle(entryPoints, [loadAdaptedBinary]));
+  const files = [...adaptedFiles(), ['THIRD-PARTY-NOTICES.txt', Buffer.from(notices)]];
+  for (const directory of ADAPTED_ROCKSDB)
+    for (const [path, bytes] of files) await replaceFile(join(root, directory, path), bytes);
+}
+
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
-  const [, ...published] = await Promise.all([
+  const [, , ...published] = await Promise.all([
+    bundleAdaptedRocksDb(),
     bundle(TEST_PROGRAMS),
     bundle(PROGRAMS),
     bundle(WORKERS, [omitUnusedModules]),

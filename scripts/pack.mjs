@@ -22,8 +22,6 @@ const { values: options } = parseArgs({
 });
 const target = resolve(options.out ?? join(root, '.build', 'packages'));
 const staging = mkdtempSync(join(tmpdir(), 'raftmq-pack-'));
-/** Adapts the RocksDB binding to older Linux systems (ADR 0082). */
-const native = join(root, 'packages', 'broker-store', 'native');
 const names = options.only ? [options.only] : readdirSync(join(root, 'packages'));
 
 /**
@@ -42,10 +40,11 @@ function stage(name) {
     cpSync(join(root, file), join(directory, file), { recursive: true });
   // The only script is the one that refuses `npm pack` in the source directory.
   const published = { ...manifest, files: [...manifest.files, 'NOTICE'], scripts: undefined };
-  if (manifest.dependencies?.['rocksdb-native'] !== undefined) {
-    cpSync(native, join(directory, 'native'), { recursive: true });
-    published.files.push('native');
-    published.scripts = { postinstall: 'node native/adapt-rocksdb.js' };
+  // npm accepts a provenance statement only for a package that names the repository of the workflow.
+  const { GITHUB_SERVER_URL: server, GITHUB_REPOSITORY: repository } = process.env;
+  if (repository !== undefined) {
+    const url = `git+${server}/${repository}.git`;
+    published.repository = { type: 'git', url, directory: `packages/${name}` };
   }
   writeFileSync(join(directory, 'package.json'), `${JSON.stringify(published, null, 2)}\n`);
   return directory;

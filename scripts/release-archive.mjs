@@ -1,23 +1,39 @@
-// node scripts/release-archive.mjs DIRECTORY: writes the release archive for this platform from the
-// existing build output, and prints its path. The archive is the CLI package together with its
-// dependencies in the versions of package-lock.json, so it runs without npm and without a network.
+// node scripts/release-archive.mjs DIRECTORY [x64|arm64]: writes a release archive from the existing
+// build output, and prints its path. It is for this platform, or for Linux on the given architecture.
+// The archive is the CLI package together with its dependencies in the versions of package-lock.json,
+// so it runs without npm and without a network.
 import { execSync } from 'node:child_process';
-import { createWriteStream, mkdirSync, readdirSync, readFileSync, statSync } from 'node:fs';
+import {
+  cpSync,
+  createWriteStream,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+} from 'node:fs';
+import { tmpdir } from 'node:os';
 import { basename, dirname, join, relative, resolve, sep } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { createGzip } from 'node:zlib';
 import tar from 'tar-stream';
-// Also if npm has installed the dependencies without running scripts.
-import '../packages/broker-store/native/adapt-rocksdb.js';
 import { packageVersion } from './build-version.mjs';
 import { root } from './run.mjs';
 
-const platform = `${process.platform}-${process.arch}`;
+const [directory = '.', arch] = process.argv.slice(2);
+if (![undefined, 'x64', 'arm64'].includes(arch)) {
+  console.error(`unknown architecture "${arch}": give x64 or arm64`);
+  process.exit(2);
+}
+const ownPlatform = `${process.platform}-${process.arch}`;
+const platform = arch === undefined ? ownPlatform : `linux-${arch}`;
 const top = `raftmq-${packageVersion}`;
 const cli = join(root, 'packages', 'cli');
 const manifest = JSON.parse(readFileSync(join(cli, 'package.json'), 'utf8'));
 const included = manifest.files.filter((file) => !file.startsWith('!'));
 const pack = tar.pack();
+const CLI_ONLY = '--workspace @raftmq/cli --omit dev';
 
 /** The RocksDB binding has binaries for 13 platforms, each also for the Bare runtime. */
 const isForeignBinary = (path) =>
@@ -35,27 +51,43 @@ function add(path, name) {
       if (child !== 'node_modules') add(join(path, child), `${name}/${child}`);
 }
 
-/** The directories of the packages that the bundles load at run time, relative to the checkout. */
-function dependencies() {
-  const command = 'npm ls --workspace @raftmq/cli --omit dev --all --parseable';
-  return execSync(command, { cwd: root, encoding: 'utf8' })
+/** Installs the dependencies for another platform in a temporary directory, and returns its path. */
+function installForeign() {
+  const cwd = mkdtempSync(join(tmpdir(), 'raftmq-archive-'));
+  process.on('exit', () => rmSync(cwd, { recursive: true }));
+  const workspaces = readdirSync(join(root, 'packages')).map(
+    (one) => `packages/${one}/package.json`,
+  );
+  for (const file of ['package.json', 'package-lock.json', ...workspaces])
+    cpSync(join(root, file), join(cwd, file));
+  const target = `--os linux --cpu ${arch} --libc glibc`;
+  const quiet = '--ignore-scripts --no-audit --no-fund --prefer-offline --loglevel=error';
+  execSync(`npm ci ${CLI_ONLY} ${target} ${quiet}`, { cwd });
+  return cwd;
+}
+
+/** The directories of the packages that the bundles load at run time, relative to `cwd`. */
+function dependencies(cwd) {
+  return execSync(`npm ls ${CLI_ONLY} --all --parseable`, { cwd, encoding: 'utf8' })
     .trim()
     .split(/\r?\n/)
-    .map((path) => relative(root, path).replaceAll(sep, '/'))
+    .map((path) => relative(cwd, path).replaceAll(sep, '/'))
     .filter((path) => path !== '' && !path.endsWith('@raftmq/cli'));
 }
 
 const shared = ['LICENSE', 'NOTICE', 'proto'];
 for (const file of new Set([...shared, 'README.md', ...included]))
   add(join(shared.includes(file) ? root : cli, file), file);
-for (const path of dependencies()) add(join(root, path), path.slice(path.indexOf('node_modules')));
+const installed = platform === ownPlatform ? root : installForeign();
+for (const path of dependencies(installed))
+  add(join(installed, path), path.slice(path.indexOf('node_modules')));
 // Without this file, a package.json in a parent directory could declare the programs ES modules.
 const { name, version, license, engines } = manifest;
 const own = JSON.stringify({ name, version, license, engines, private: true }, null, 2);
 pack.entry({ name: `${top}/package.json` }, `${own}\n`);
 pack.finalize();
 
-const archive = resolve(process.argv[2] ?? '.', `${top}-${platform}.tar.gz`);
+const archive = resolve(directory, `${top}-${platform}.tar.gz`);
 mkdirSync(dirname(archive), { recursive: true });
 await pipeline(pack, createGzip(), createWriteStream(archive));
 console.log(archive);

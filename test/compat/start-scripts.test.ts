@@ -13,7 +13,11 @@ testQuickstart("RocketMQ's jars", 'no configuration', []);
 test('the archive has the licenses, and the native libraries of one platform', () => {
   const cwd = unpack();
   const files = readdirSync(cwd, { recursive: true, encoding: 'utf8' });
-  expect(files.filter((path) => basename(path).startsWith('rocksdb-native.'))).toHaveLength(1);
+  expect(files.filter((path) => basename(path).startsWith('rocksdb-native.')).sort()).toEqual(
+    ['bundle/adapted-rocksdb', 'node_modules/rocksdb-native'].map(
+      (directory) => `${directory}/prebuilds/linux-${process.arch}/rocksdb-native.node`,
+    ),
+  );
   expect(parseInt(runTool('du', ['-sk', cwd]))).toBeLessThan(MAX_UNPACKED_KIB);
   expect(files).toEqual(
     expect.arrayContaining([

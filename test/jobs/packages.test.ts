@@ -47,7 +47,7 @@ beforeAll(async () => {
   const others = ['rocketmq-client-nodejs', 'typescript', '@types/node'];
   const wanted = [...packages, ...others.map((name) => `${name}@${devDependencies[name]!}`)];
   const options = ['--prefer-offline', '--no-audit', '--no-fund', '--loglevel=error'];
-  await run('npm', ['install', ...options, ...wanted], { cwd: folder });
+  await run('npm', ['install', '--ignore-scripts', ...options, ...wanted], { cwd: folder });
   cluster = await startCluster({
     dev: true,
     launcher: join(folder, 'node_modules', '.bin', 'raftmq'),
@@ -99,16 +99,9 @@ test('the installed broker writes archive files on its worker thread', async () 
   await single.stop();
 });
 
-test('the installation adapts RocksDB to older Linux, as in the checkout', () => {
-  const binaryIn = (directory: string): Buffer =>
-    readFileSync(
-      join(
-        directory,
-        `node_modules/rocksdb-native/prebuilds/linux-${process.arch}/rocksdb-native.node`,
-      ),
-    );
-  expect(binaryIn(folder).includes('libatomic.so.1')).toBe(false);
-  expect(binaryIn(folder).equals(binaryIn(root))).toBe(true);
+test.each(PUBLISHED)('@raftmq/%s has no install script', (name) => {
+  const file = join(folder, 'node_modules', '@raftmq', name, 'package.json');
+  expect(JSON.parse(readFileSync(file, 'utf8'))).not.toHaveProperty('scripts');
 });
 
 test.each(PUBLISHED)('@raftmq/%s has a README and the license files', (name) => {

@@ -1,10 +1,16 @@
 'use strict';
-// Adapts the installed Linux binary of rocksdb-native to glibc 2.28 and the libstdc++ of GCC 8, the
-// oldest that Node.js supports (ADR 0082). npm runs this file after an installation. It changes only
-// what the binary asks of the dynamic loader, never its code, and a second run changes nothing.
-const { existsSync, readFileSync, renameSync, writeFileSync } = require('node:fs');
+// Adapts a copy of the Linux binary of rocksdb-native to glibc 2.28 and the libstdc++ of GCC 8, the
+// oldest that Node.js supports (ADR 0082). It changes only what the binary asks of the dynamic
+// loader, never its code. scripts/bundle.mjs writes the result.
+const { createHash } = require('node:crypto');
+const { readFileSync } = require('node:fs');
 const { dirname, join } = require('node:path');
 
+/** The SHA-256 of each binary of rocksdb-native 3.18.1. compat.c is written for exactly these. */
+const ORIGINALS = {
+  x64: '04b10bc0bf522ff0f7e611ee940226895bd1361a59dea1ce67dc38b7402b7cf5',
+  arm64: 'c368480d00d6cec5ff1c94f64a06fae5a08434b9a4265b485e1c2e16a526ccce',
+};
 /** The newest symbol version of each kind that those libraries have. */
 const NEWEST_VERSIONS = { GLIBC: '2.28', GLIBCXX: '3.4.25', CXXABI: '1.3.11' };
 /** The binary names this library but uses none of its symbols, so compat.c takes its place. */
@@ -67,19 +73,26 @@ function adapt(file) {
   return file;
 }
 
-/** Never writes in place: a process may have loaded the file, or a package store may share it. */
-function replaceFile(path, bytes) {
-  if (existsSync(path) && readFileSync(path).equals(bytes)) return;
-  const temporary = `${path}.${process.pid}`;
-  writeFileSync(temporary, bytes);
-  renameSync(temporary, path);
+/**
+ * @returns pairs of a relative path and its bytes: for each architecture, the adapted binary and the
+ * library that it needs
+ * @throws if an installed binary is not the expected one
+ */
+function adaptedFiles() {
+  const installed = dirname(require.resolve('rocksdb-native'));
+  return Object.entries(ORIGINALS).flatMap(([arch, digest]) => {
+    const binary = join('prebuilds', `linux-${arch}`, 'rocksdb-native.node');
+    const original = readFileSync(join(installed, binary));
+    if (createHash('sha256').update(original).digest('hex') !== digest)
+      throw new Error(
+        `${join(installed, binary)} does not have the SHA-256 that ${__filename} names: run ` +
+          '"npm ci". After an update of rocksdb-native, change it there and run the job older-linux',
+      );
+    return [
+      [binary, adapt(original)],
+      [join(dirname(binary), COMPAT_FILE), readFileSync(join(__dirname, `compat-${arch}.so`))],
+    ];
+  });
 }
 
-const compat = join(__dirname, `compat-${process.arch}.so`);
-if (process.platform === 'linux' && existsSync(compat)) {
-  const installed = dirname(require.resolve('rocksdb-native'));
-  const directory = join(installed, 'prebuilds', `linux-${process.arch}`);
-  const binary = join(directory, 'rocksdb-native.node');
-  replaceFile(join(directory, COMPAT_FILE), readFileSync(compat));
-  replaceFile(binary, adapt(readFileSync(binary)));
-}
+module.exports = { adaptedFiles };

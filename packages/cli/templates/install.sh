@@ -142,7 +142,7 @@ unpack_program() {
   mkdir -p $programs/.partial
   if tar -tzf "$package" package/package.json &>/dev/null; then
     has npm || fail "npm is not in $PATH; install it, or give the release archive"
-    npm install --global --prefix $programs/.partial --no-audit --no-fund --loglevel=error "$package"
+    npm install --global --prefix $programs/.partial --ignore-scripts --no-audit --no-fund --loglevel=error "$package"
   else
     tar -xzof "$package" -C $programs/.partial --strip-components=1
   fi

@@ -7,6 +7,7 @@ import { runTool } from '../../tools.js';
 
 const BUNDLES = [
   'THIRD-PARTY-NOTICES.txt',
+  'adapted-rocksdb',
   'archive-worker.js',
   'aws-client.js',
   'broker.js',

@@ -24,7 +24,7 @@ export async function checkImage(image: string): Promise<void> {
   const run = (...args: string[]): Promise<string> => docker('run', '--rm', '--read-only', ...args);
   const list = "find /opt/raftmq -type f -path '*/prebuilds/*' -printf '%f\\n' | sort";
   const binaries = await run(image, 'sh', '-c', list);
-  verdict(binaries === 'old.so\nrocksdb-native.node', `prebuilt binaries: ${binaries}`);
+  verdict(binaries === 'rocksdb-native.node', `prebuilt binaries: ${binaries}`);
 
   const file = join(CHECKOUT, '.build', 'mounted-broker.conf');
   writeFileSync(file, 'brokerName=mounted\n');

@@ -18,7 +18,7 @@ import { MqError, errorText, nodeDisk, readInt64, writeInt64 } from '@raftmq/bas
 import { type KvBatch, type KvEngine, type KvPair, type KvSnapshot } from '../ports.js';
 import { isProcessError, ReadFailure, type OnReadFailure } from '../read-failure.js';
 import { limitInfoLog } from './info-log.js';
-import { loadFailure } from './load-failure.js';
+import { loadBinding } from './load-binding.js';
 
 /**
  * Delayed messages arrive in any key order, so RocksDB rewrites a whole level after every four
@@ -54,13 +54,13 @@ const CLOSED = /session is closed|destroyed/i;
 
 /** Loads the binding lazily, so that a missing system library can be reported clearly. */
 function loadLibrary(): typeof RocksDbNative.default {
-  try {
-    // Not `import()`: users embed brokers in Jest, which rejects it for installed packages.
-    // eslint-disable-next-line @typescript-eslint/no-require-imports
-    return require('rocksdb-native') as typeof RocksDbNative.default;
-  } catch (error) {
-    throw loadFailure(error);
-  }
+  // Not `import()`: users embed brokers in Jest, which rejects it for installed packages.
+  /* eslint-disable @typescript-eslint/no-require-imports */
+  return loadBinding<unknown>(
+    () => require('rocksdb-native'),
+    () => require('../../bundle/adapted-rocksdb/index.js'),
+  ) as typeof RocksDbNative.default;
+  /* eslint-enable @typescript-eslint/no-require-imports */
 }
 
 export interface RocksDbOptions {
