@@ -31,7 +31,7 @@ import {
   type QueueState,
 } from './decision.js';
 import { type PullCursors } from './pull-cursors.js';
-import { ABSENT_MS, NOTIFY_AGAIN_MS, SILENT_MS } from './timings.js';
+import { ABSENT_MS, NOTIFY_AGAIN_MS, RETURN_MS, SILENT_MS } from './timings.js';
 import { type LeaderContext } from '../common/context.js';
 import { offsetAtPosition } from '../../state/search.js';
 
@@ -468,7 +468,17 @@ export class ClientManagedOffsets {
       committedOffset: groupOffsets.committed(queue),
       changes,
       omittedOffset: entry.hasOmittedConsumers ? movedTo : Infinity,
+      staleOffset: client.kind === 'tool' ? this.#staleOffset(entry, queueId) : -1,
     };
+  }
+
+  #staleOffset({ queues, awaitedUntilMs }: TopicCursors, queueId: number): number {
+    const nowMs = this.#options.clock.monotonicMs();
+    let offset = -1;
+    for (const { isStale, usedAtMs, nextOffset } of queues.get(queueId)?.values() ?? [])
+      if (isStale && nowMs < Math.max(usedAtMs + RETURN_MS, awaitedUntilMs))
+        offset = Math.max(offset, nextOffset);
+    return offset;
   }
 
   #isRecreated(topic: string): boolean {

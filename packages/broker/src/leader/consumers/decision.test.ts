@@ -34,7 +34,7 @@ function outcome(type: OffsetRequest['type'], row: Row, queue = {}): string {
     Object.assign(new Cursor(kind), CURSORS[cursor]),
     {
       ...{ minOffset: 0, maxOffset: 100, committedOffset: 20, omittedOffset: Infinity },
-      ...{ changes: CHANGES[change], ...queue },
+      ...{ staleOffset: -1, changes: CHANGES[change], ...queue },
     },
   );
   const text =
@@ -168,3 +168,17 @@ test.each<[string, boolean, boolean, ClientKind]>([
 ])('model "%s", automatic %s, commits %s: %s', (model, isAutomatic, commits, kind) => {
   expect(classify(model, isAutomatic, commits)).toBe(kind);
 });
+
+test.each<[keyof typeof CURSORS, number, string]>([
+  ['new', 21, 'refuse'],
+  ['new', 50, 'refuse'],
+  ['new', 51, 'serve'],
+  ['new', 5, 'serve'],
+  ['started', 30, 'serve'],
+])(
+  'while a stale consumer has pulled up to 50, a commit without a heartbeat, with cursor %s, of %d: %s',
+  (cursor, offset, decision) =>
+    expect(
+      outcome('commit', ['tool', 'reset to 20', cursor, offset, ''], { staleOffset: 50 }),
+    ).toBe(decision),
+);

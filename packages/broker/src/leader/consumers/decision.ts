@@ -38,6 +38,8 @@ export interface QueueState {
   readonly changes: readonly Change[];
   /** Stale consumers without a cursor may pull beyond this offset; Infinity if there are none. */
   readonly omittedOffset: number;
+  /** Stale consumers that may still be running have pulled up to this offset; -1 if there are none. */
+  readonly staleOffset: number;
 }
 
 export interface Move {
@@ -67,7 +69,8 @@ export function decide(request: OffsetRequest, cursor: Cursor, queue: QueueState
   // A tool has no position: each of its commits is a new decision. The last commit of a consumer
   // that stops looks the same, but follows its periodic commits on the same connection.
   const hasOldPosition = cursor.isStale && cursor.commitOffset >= 0 && cursor.queriedOffset < 0;
-  if (type === 'commit' && kind === 'tool' && !cursor.hasPulled && !hasOldPosition) return SERVE;
+  if (type === 'commit' && kind === 'tool' && !cursor.hasPulled && !hasOldPosition)
+    return mayHaveReconnected(request, cursor, queue) ? REFUSE : SERVE;
   const missed = missedChange(request, cursor, queue);
   if (missed !== null)
     return {
@@ -94,6 +97,12 @@ export function moveOf({ kind, isNotified }: Cursor, queue: QueueState): Move {
   // The 4.x Java client does not store the moved offset of a broadcasting consumer, and returns
   // with another one. It does follow the next offset of an empty response.
   return { action: 'move', offset, keepsCache: isBroadcasting(kind) && isNotified };
+}
+
+/** Whether the first request on a connection may be the commit of a stale consumer. */
+function mayHaveReconnected({ offset }: OffsetRequest, cursor: Cursor, queue: QueueState): boolean {
+  const movesForward = offset > (queue.committedOffset ?? 0);
+  return cursor.phase === 'new' && movesForward && offset <= queue.staleOffset;
 }
 
 /** The change that a consumer may have missed, although no change has made its cursor stale. */
