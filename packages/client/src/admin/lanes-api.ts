@@ -1,6 +1,11 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isMqError, MqError } from '@raftmq/base';
-import { CHANGE_TIMEOUT_MS, ELECTION_WAIT_MS, type AdminCalls } from './admin-calls.js';
+import {
+  CHANGE_TIMEOUT_MS,
+  ELECTION_WAIT_MS,
+  requireComplete,
+  type AdminCalls,
+} from './admin-calls.js';
 import { type ConsumerGroupsApi } from './consumer-groups-api.js';
 import { mergeLane, type Lane } from './lane-model.js';
 import { type MetadataChange, type MissingBrokerGroup } from './model.js';
@@ -162,9 +167,11 @@ export class LanesApi {
   }
 }
 
-function named({ lanes }: LaneList, name: string): Lane {
-  const lane = lanes.find((one) => one.name === name);
+function named(list: LaneList, name: string): Lane {
+  const lane = list.lanes.find((one) => one.name === name);
   if (lane !== undefined) return lane;
+  // Only a missing broker group may know the lane.
+  requireComplete(list);
   throw new MqError(
     'CONSUMER_GROUP_NOT_FOUND',
     `there is no lane ${name}; "raftmq lane list" shows all`,

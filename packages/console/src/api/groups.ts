@@ -160,10 +160,13 @@ export const groupRoutes = area('Consumer groups and clients', {
     params: { group },
     query: { stalledAfterMs },
     handle: async ({ admin: { consumerGroups, messages }, params, query }) => {
-      const { summary } = await consumerGroups.inspect(params.group, { ...query, limit: 0 });
-      const { code, blocker } = summary.diagnosis;
+      const detail = await consumerGroups.inspect(params.group, { ...query, limit: 0 });
+      const { code, blocker } = detail.summary.diagnosis;
       const none = `no message that you can skip blocks a queue of ${params.group} now`;
-      if (code !== 'blocked-queue' || !blocker) throw new HttpError(404, 'MESSAGE_NOT_FOUND', none);
+      if (code !== 'blocked-queue' || !blocker) {
+        requireComplete(detail);
+        throw new HttpError(404, 'MESSAGE_NOT_FOUND', none);
+      }
       const { brokerGroup, topic, queueId } = blocker;
       const found = await consumerGroups.queueHeads(params.group);
       const head = found.heads.find(
