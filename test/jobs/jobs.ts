@@ -5,7 +5,7 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { CHECKOUT } from '../checkout.js';
-import { commandOf, PROGRAMS } from './programs.js';
+import { commandOf, nodeCommand, PROGRAMS } from './programs.js';
 import { type Job } from './runner.js';
 
 /** The checks that a release needs, short ones first. Every other job is weekly. */
@@ -15,6 +15,7 @@ const RELEASE = [
   'migration-seeds',
   'packages',
   'older-linux',
+  'arm64',
   'upgrade',
   'install',
   'soak-compose',
@@ -32,6 +33,9 @@ const RELEASE = [
   'soak-kubernetes',
 ];
 
+/** The test files that start hosts with systemd. */
+const NEEDS_ROOT = ['install'];
+
 const TEST_SUFFIX = '.test.ts';
 
 /** A job with the test file or the program that it runs, as a path from the root of the checkout. */
@@ -41,7 +45,8 @@ interface ListedJob extends Job {
 
 function testJob(name: string, suite: string, source: string): ListedJob {
   const args = [join(CHECKOUT, 'scripts', 'test.mjs'), suite, source];
-  return { name, kind: 'check', source, command: [process.execPath, args], tools: [] };
+  const command = nodeCommand(args, NEEDS_ROOT.includes(name));
+  return { name, kind: 'check', source, command, tools: [] };
 }
 
 const testJobs = readdirSync(join(CHECKOUT, 'test', 'jobs'))

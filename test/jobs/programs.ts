@@ -241,7 +241,11 @@ export const PROGRAMS = { soak: SOAK, bench: BENCH };
 
 /** The command line that runs a program, with `sudo` if the program needs it. */
 export function commandOf(program: Program, args: readonly string[]): [string, string[]] {
-  const words = [compiled(program.source), ...args];
-  if (program.needsRoot !== true || process.getuid?.() === 0) return [process.execPath, words];
+  return nodeCommand([compiled(program.source), ...args], program.needsRoot === true);
+}
+
+/** The command line that runs Node.js with these arguments, with `sudo` if it needs root. */
+export function nodeCommand(words: string[], needsRoot: boolean): [string, string[]] {
+  if (!needsRoot || process.getuid?.() === 0) return [process.execPath, words];
   return ['sudo', ['-E', 'env', `PATH=${process.env['PATH']}`, process.execPath, ...words]];
 }
