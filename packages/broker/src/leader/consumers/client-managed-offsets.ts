@@ -373,7 +373,7 @@ export class ClientManagedOffsets {
   #decide(visit: Visit, request: OffsetRequest): Decision {
     const { cursors, probe } = this.#options;
     const { entry, cursor } = visit;
-    const state = this.#stateOf(visit);
+    const state = this.#stateOf(visit, request.type === 'commit');
     const decision = decide(request, cursor, state);
     const { action, missed } = decision;
     const hasPosition = request.type === 'pull' || commitsPosition(visit);
@@ -441,7 +441,7 @@ export class ClientManagedOffsets {
       cursors.verified(queue, client.clientId, divergedAtMs);
   }
 
-  #stateOf({ entry, queue, client, cursor, isYoung }: Visit): QueueState {
+  #stateOf({ entry, queue, client, cursor, isYoung }: Visit, isCommit = false): QueueState {
     const { consumeQueues, groupOffsets } = this.#options;
     const { topic, queueId } = queue;
     const resetOffset = entry.resetOffsets.get(queueId);
@@ -468,7 +468,7 @@ export class ClientManagedOffsets {
       committedOffset: groupOffsets.committed(queue),
       changes,
       omittedOffset: entry.hasOmittedConsumers ? movedTo : Infinity,
-      staleOffset: client.kind === 'tool' ? this.#staleOffset(entry, queueId) : -1,
+      staleOffset: client.kind === 'tool' && isCommit ? this.#staleOffset(entry, queueId) : -1,
     };
   }
 
