@@ -170,6 +170,12 @@ function electionSettings(launcher: string): Settings {
     : { minElectionTimeoutMs: 10_000, maxElectionTimeoutMs: 20_000, leaseMs: 9_000 };
 }
 
+/** An older base admits anonymous clients without this setting. */
+function nameserverSettings(launcher: string): Settings {
+  const help = runTool(process.execPath, [launcher, 'namesrv', '--help']);
+  return help.includes('--allow-anonymous') ? { allowAnonymous: true } : {};
+}
+
 async function main(): Promise<void> {
   const base = values.base ?? BASELINE_COMMIT;
   say(`the base is ${base}`);
@@ -182,6 +188,7 @@ async function main(): Promise<void> {
           dev: true,
           launcher,
           settings: electionSettings(launcher),
+          nameserver: nameserverSettings(launcher),
           autoRestart: false,
         }),
       );
