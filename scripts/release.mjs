@@ -1,6 +1,10 @@
-// npm run release: writes the packages, this platform's archive, the chart, the image, a software bill
-// of materials and the checksums to .build/release. It publishes nothing. `--as-built` is as for `npm run pack`.
-// It skips the chart and the image if their tools are missing; with `--complete`, that is a failure.
+// npm run release: writes the packages, the Linux archives for x64 and arm64, the chart, the image, a
+// software bill of materials and the checksums to .build/release. It publishes nothing, and skips the
+// chart and the image if their tools are missing.
+//
+//   --complete   also builds the image for the other architecture, which needs emulation, and fails
+//                if anything was skipped
+//   --as-built   as for `npm run pack`
 import { spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { cpSync, createReadStream, openSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
@@ -10,6 +14,8 @@ import { root, run } from './run.mjs';
 
 const packages = join(root, '.build', 'packages');
 const target = join(root, '.build', 'release');
+/** Node.js's name of each architecture, and Docker's. */
+const ARCHITECTURES = { x64: 'amd64', arm64: 'arm64' };
 const options = process.argv.slice(2);
 const missing = [];
 const works = (command, ...args) => spawnSync(command, args, { stdio: 'ignore' }).status === 0;
@@ -20,7 +26,8 @@ run(process.execPath, [
 ]);
 rmSync(target, { recursive: true, force: true });
 cpSync(packages, target, { recursive: true });
-run(process.execPath, [join(root, 'scripts', 'release-archive.mjs'), target]);
+for (const arch of Object.keys(ARCHITECTURES))
+  run(process.execPath, [join(root, 'scripts', 'release-archive.mjs'), target, arch]);
 
 // The bundles contain development dependencies, such as those of the console, so none is omitted.
 const sbom = openSync(join(target, `raftmq-${packageVersion}.cdx.json`), 'w');
@@ -34,16 +41,26 @@ if (works('helm', 'version'))
   run('helm', ['package', 'deploy/helm/raftmq', ...versions, '--destination', target]);
 else missing.push('the chart, because helm is not installed');
 
+// Each build takes the same name, so this machine's architecture is last.
+const others = Object.keys(ARCHITECTURES).filter((arch) => arch !== process.arch);
+const imageArchitectures = [...(options.includes('--complete') ? others : []), process.arch];
 const builder = ['docker', 'podman', 'buildah'].find((command) => works(command, 'info'));
 if (builder === undefined)
   missing.push('the image, because none of docker, podman and buildah works here');
-else {
-  const image = `raftmq:${packageVersion}`;
-  const archive = join(target, `raftmq-image-${packageVersion}.tar`);
-  run(builder, ['build', '-f', join(root, 'deploy', 'Dockerfile'), '-t', image, packages]);
-  if (builder === 'buildah') run(builder, ['push', image, `docker-archive:${archive}:${image}`]);
-  else run(builder, ['save', '-o', archive, image]);
-}
+else
+  for (const arch of imageArchitectures) {
+    const image = `raftmq:${packageVersion}`;
+    const archive = join(target, `raftmq-image-${packageVersion}-linux-${arch}.tar`);
+    const flags = [
+      '--platform',
+      `linux/${ARCHITECTURES[arch]}`,
+      '-f',
+      join(root, 'deploy', 'Dockerfile'),
+    ];
+    run(builder, ['build', ...flags, '-t', image, packages]);
+    if (builder === 'buildah') run(builder, ['push', image, `docker-archive:${archive}:${image}`]);
+    else run(builder, ['save', '-o', archive, image]);
+  }
 
 let checksums = '';
 for (const name of readdirSync(target).sort()) {

@@ -1,5 +1,6 @@
 # A tag such as v0.1.0 publishes the npm packages, the container image and a GitHub release.
 # It needs the repository secret NPM_TOKEN, with permission to publish in the @raftmq scope.
+# If the last job fails, rerun only that job: it publishes the same files, and repeats no package.
 name: Release
 
 on:
@@ -18,43 +19,103 @@ jobs:
     with:
       tier: release
 
-  publish:
-    needs: [test, checks]
+  build:
     runs-on: ubuntu-24.04
-    timeout-minutes: 30
-    permissions:
-      contents: write
-      packages: write
+    timeout-minutes: 45
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-node@v5
         with:
           node-version: 24
-      - run: npm ci
-      - run: npm run release -- --complete
       - name: Check that every package has the version of the tag
         run: |
-          for package in .build/packages/*.tgz; do
-            [[ $package == *"-${GITHUB_REF_NAME#v}.tgz" ]] || { echo "$package does not match $GITHUB_REF_NAME"; exit 1; }
+          for manifest in package.json packages/*/package.json; do
+            version=$(node -p "require('./$manifest').version")
+            [[ v$version == "$GITHUB_REF_NAME" ]] || { echo "$manifest has version $version, but the tag is $GITHUB_REF_NAME"; exit 1; }
           done
+      - uses: docker/setup-qemu-action@v3
+        with:
+          platforms: arm64
+      - run: npm ci
+      - run: npm run release -- --complete
+      - uses: actions/upload-artifact@v4
+        with:
+          name: release
+          include-hidden-files: true
+          overwrite: true
+          path: |
+            .build/packages/
+            .build/release/
+
+  try:
+    needs: build
+    strategy:
+      matrix:
+        include:
+          - { arch: x64, runner: ubuntu-24.04 }
+          - { arch: arm64, runner: ubuntu-24.04-arm }
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 15
+    env:
+      ARCH: ${{ matrix.arch }}
+    steps:
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 24
+      - uses: actions/download-artifact@v5
+        with:
+          name: release
+      - name: Run the quickstart from the archive
+        run: |
+          (cd release && sha256sum --check --quiet SHA256SUMS)
+          tar -xzf "release/raftmq-${GITHUB_REF_NAME#v}-linux-$ARCH.tar.gz"
+          "raftmq-${GITHUB_REF_NAME#v}/bin/raftmq" dev --quickstart --once
       - name: Run the quickstart in the image
-        run: docker run --rm "raftmq:${GITHUB_REF_NAME#v}" dev --quickstart --once
+        run: |
+          docker load --input "release/raftmq-image-${GITHUB_REF_NAME#v}-linux-$ARCH.tar"
+          docker run --rm "raftmq:${GITHUB_REF_NAME#v}" dev --quickstart --once
+
+  publish:
+    needs: [test, checks, try]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    permissions:
+      contents: write
+      packages: write
+      # For the provenance statements of the npm packages.
+      id-token: write
+    env:
+      GH_TOKEN: ${{ github.token }}
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 24
+      - uses: actions/download-artifact@v5
+        with:
+          name: release
+          path: .build
       - name: Publish the npm packages
         env:
           NPM_TOKEN: ${{ secrets.NPM_TOKEN }}
         run: |
           registry=$(npm config get registry)
           npm config set "${registry#https:}:_authToken" "$NPM_TOKEN"
-          for package in .build/packages/*.tgz; do npm publish "./$package"; done
+          node scripts/publish-packages.mjs .build/packages --provenance
       - name: Publish the image
-        env:
-          GH_TOKEN: ${{ github.token }}
         run: |
-          image="ghcr.io/${GITHUB_REPOSITORY,,}:${GITHUB_REF_NAME#v}"
+          version=${GITHUB_REF_NAME#v}
+          image="ghcr.io/${GITHUB_REPOSITORY,,}:$version"
           docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
-          docker tag "raftmq:${GITHUB_REF_NAME#v}" "$image"
-          docker push "$image"
+          for arch in x64 arm64; do
+            docker load --input ".build/release/raftmq-image-$version-linux-$arch.tar"
+            docker tag "raftmq:$version" "$image-$arch"
+            docker push "$image-$arch"
+          done
+          docker buildx imagetools create --tag "$image" "$image-x64" "$image-arm64"
       - name: Create the release
-        env:
-          GH_TOKEN: ${{ github.token }}
-        run: gh release create "$GITHUB_REF_NAME" --notes 'See CHANGELOG.md.' .build/release/*
+        run: |
+          gh release view "$GITHUB_REF_NAME" >/dev/null ||
+            gh release create "$GITHUB_REF_NAME" --draft --verify-tag --notes 'See CHANGELOG.md.'
+          gh release upload "$GITHUB_REF_NAME" --clobber .build/release/*
+          gh release edit "$GITHUB_REF_NAME" --draft=false

@@ -36,11 +36,12 @@ test('the workflows run every Jest suite of the change and extended tiers', () =
   expect(suites.sort()).toEqual(projects.map(({ displayName }) => displayName).sort());
 });
 
-test('a release needs the first three tiers', () => {
+test('a release needs the first three tiers, and a trial of its files', () => {
   const { jobs } = workflow('release');
   expect((jobs.publish.needs as string[]).map((name) => jobs[name])).toEqual([
     { uses: './.github/workflows/ci.yml' },
     { uses: './.github/workflows/jobs.yml', with: { tier: 'release' } },
+    expect.objectContaining({ needs: 'build' }),
   ]);
 });
 
