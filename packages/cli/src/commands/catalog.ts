@@ -323,7 +323,7 @@ const SECTIONS: Readonly<Record<string, readonly Entry[]>> = {
     },
     {
       name: 'lane open',
-      summary: "Give a part of a consumer group's messages to a canary, or change that part",
+      summary: "Give a part of a group's messages to a canary, or change that part",
       example: 'raftmq lane open billing-canary --of billing --percent 5',
       load: async () => (await import('./lane.js')).laneOpenCommand,
     },
@@ -336,7 +336,7 @@ const SECTIONS: Readonly<Record<string, readonly Entry[]>> = {
     {
       name: 'lane list',
       summary: 'List lanes with their rule and state',
-      example: 'raftmq lane list',
+      example: 'raftmq lane list --json',
       load: async () => (await import('./lane.js')).laneListCommand,
     },
     {
