@@ -19,7 +19,15 @@ test.each(['leader', 'follower'] as const)(
   async (role) => {
     await cluster.createTopic(role);
     const client = cluster.remoting(await cluster[role]());
-    const batch = () => client.ok('SEND_BATCH_MESSAGE', sendFields(role), batchOf(bodies));
+    // A pull returns a message that has an ID as it is stored, with its record checksum.
+    const parts = bodies.map((body) =>
+      encodeSendPart({
+        flag: 0,
+        body: Buffer.from(body),
+        properties: new Map([['UNIQ_KEY', body]]),
+      }),
+    );
+    const batch = () => client.ok('SEND_BATCH_MESSAGE', sendFields(role), Buffer.concat(parts));
     const sent = await Promise.all([
       batch(),
       client.send(role, 'a'),
