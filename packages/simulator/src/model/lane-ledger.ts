@@ -1,9 +1,23 @@
 import { crc32, isMqError } from '@raftmq/base';
 import { type Command, type DeliveryName } from '@raftmq/broker/internal';
 import { deadLetterTopic, isGroupTopic, retryTopic } from '@raftmq/protocol';
-import { type LogOracle } from './log-oracle.js';
+import { type DeliveryModel } from './delivery-model.js';
 import { type LoggedMessage } from './logged-message.js';
-import { type LedgerEntry, type Violate } from './timer-ledger.js';
+import { type LedgerEntry, type TimerLedger, type Violate } from './timer-ledger.js';
+
+/** What the ledger reads of the `LogOracle` that owns it. */
+interface LogModel {
+  readonly topics: ReadonlyMap<
+    string,
+    { readonly epoch: number; readonly queues: LoggedMessage[][] }
+  >;
+  readonly groups: ReadonlyMap<string, { readonly deliveries: ReadonlyMap<string, DeliveryModel> }>;
+  readonly timers: TimerLedger;
+  places(messageId: string): readonly LoggedMessage[];
+  deletedAt(message: LoggedMessage): number;
+  delivery(group: string, topic: string, queueId: number): DeliveryModel | null;
+  placedAt(name: DeliveryName): number;
+}
 
 type CommandOf<K extends Command['kind']> = Extract<Command, { readonly kind: K }>;
 export type LaneRule = Extract<CommandOf<'change-lane'>, { step: 'rule' }>['rule'];
@@ -45,7 +59,7 @@ export function whereTag(tag: string): string {
  */
 export class LaneLedger {
   readonly counts = { ...NO_LANES };
-  readonly #oracle: LogOracle;
+  readonly #oracle: LogModel;
   readonly #violate: Violate;
   /** The last lane of each name. */
   readonly #lanes = new Map<string, Lane>();
@@ -53,7 +67,7 @@ export class LaneLedger {
   /** The messages, retries and dead letters of lanes that were copied to their groups, and by which entry. */
   readonly #returned = new Map<LoggedMessage, number>();
 
-  constructor(oracle: LogOracle, violate: Violate) {
+  constructor(oracle: LogModel, violate: Violate) {
     this.#oracle = oracle;
     this.#violate = violate;
   }
