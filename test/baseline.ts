@@ -4,19 +4,21 @@ import { FORMAT_VERSION_MAX } from '@raftmq/base';
 import { CHECKOUT } from './checkout.js';
 import { runTool } from './tools.js';
 
-/**
- * The build that upgrade tests start from, and that benchmarks compare with: the last release, or
- * until there is one, the commit that froze the format.
- */
-export const BASELINE_COMMIT = '41337cae';
-
-/** The newest format version of the baseline. */
-export const BASELINE_FORMAT_VERSION = 8;
-
-/** A built checkout of the baseline: `RAFTMQ_TEST_OLD_BUILD`, or one built from the Git history. */
-export function baselineCheckout(): string {
-  return process.env['RAFTMQ_TEST_OLD_BUILD'] ?? buildCommit(BASELINE_COMMIT);
+/** An earlier build, whose data and whose messages between nodes this build must understand. */
+export interface Baseline {
+  readonly name: string;
+  readonly commit: string;
+  /** The newest one that the build supports. */
+  readonly formatVersion: number;
 }
+
+/** The commit that froze the format, and every release. Upgrade tests start from each of them. */
+export const BASELINES: readonly [Baseline, ...Baseline[]] = [
+  { name: 'the oldest format', commit: '41337cae', formatVersion: 8 },
+];
+
+/** The latest baseline, with which benchmarks compare. */
+export const BASELINE_COMMIT = BASELINES.at(-1)!.commit;
 
 /**
  * Builds a commit or tag of the Git history.

@@ -1,5 +1,5 @@
 /*
- * Rolling upgrades from the baseline (`test/baseline.ts`), and the ways back to it. The new build is
+ * Rolling upgrades from each baseline (`test/baseline.ts`), and the ways back to it. The new build is
  * this one, in most tests with a next format version.
  */
 import { rmSync } from 'node:fs';
@@ -9,12 +9,7 @@ import { afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { FORMAT_VERSION_MAX } from '@raftmq/base';
 import { waitFor } from '@raftmq/base/testing';
 import { AdminClient, type MessageView, type SimpleConsumer } from '@raftmq/client';
-import {
-  BASELINE_FORMAT_VERSION,
-  baselineCheckout,
-  launcherOf,
-  nextFormatLauncher,
-} from '../baseline.js';
+import { BASELINES, buildCommit, launcherOf, nextFormatLauncher } from '../baseline.js';
 import { CHECKOUT } from '../checkout.js';
 import { archiveLog } from '../harness/archive-log.js';
 import { ADMIN } from '../harness/grpc-caller.js';
@@ -35,17 +30,17 @@ import { runTool } from '../tools.js';
 const TOPICS = { plain: 'NORMAL', later: 'DELAY', open: 'TRANSACTION', held: 'NORMAL' } as const;
 const DELAY_MS = 10_000;
 const PAUSE_MS = 40;
-const OLD = BASELINE_FORMAT_VERSION;
 const NEXT = FORMAT_VERSION_MAX + 1;
 
-let old: string;
+/** The `raftmq` command of each baseline, by its commit. */
+const launchers = new Map<string, string>();
 let next: string;
 let cluster: Cluster;
 let isLoaded = true;
 let isConsuming = true;
 
 beforeAll(() => {
-  old = launcherOf(baselineCheckout());
+  for (const { commit } of BASELINES) launchers.set(commit, launcherOf(buildCommit(commit)));
   next = nextFormatLauncher();
 });
 beforeEach(async () => {
@@ -65,6 +60,8 @@ beforeEach(async () => {
 afterEach(() => {
   isLoaded = isConsuming = false;
 });
+
+const fromEach = test.each([...BASELINES]);
 
 const createGroup = (name: string, replicas: number): Promise<ClusterNode[]> =>
   cluster.createGroup(name, { replicas });
@@ -106,219 +103,231 @@ async function raftmq(...words: string[]): Promise<string> {
   return `${code}: ${stdout}${stderr}`;
 }
 
-test('upgrade, go back, upgrade again and finalize: everything pending is delivered', async () => {
-  const group = await createGroup('broker-a', 3);
-  await restartAll(group, old);
+fromEach(
+  '$name: upgrade, go back, upgrade again and finalize: everything pending is delivered',
+  async ({ commit, formatVersion }) => {
+    const old = launchers.get(commit)!;
+    const group = await createGroup('broker-a', 3);
+    await restartAll(group, old);
 
-  const { admin } = cluster;
-  for (const [name, type] of Object.entries(TOPICS))
-    await waitFor(
-      () =>
-        admin.topics.createOrUpdate({ name, type, queues: 2, permission: 6 }).then(
-          () => true,
-          () => false,
-        ),
-      `topic ${name} exists`,
-    );
-  await admin.consumerGroups.createOrUpdate({
-    name: 'g',
-    fifo: false,
-    maxAttempts: 100,
-    consumeFrom: { kind: 'first' },
-  });
-  const producer = await cluster.producer({
-    topics: ['open'],
-    checker: { check: () => (isLoaded ? 'unknown' : 'commit') },
-  });
-  const consumers = await Promise.all(
-    Object.keys(TOPICS).map((topic) =>
-      cluster.simpleConsumer({ group: 'g', subscriptions: { [topic]: '*' }, awaitMs: 1_000 }),
-    ),
-  );
-
-  // The old build grants these leases, and the finalized cluster gets their acknowledgments.
-  const holder = consumers.pop()!;
-  const held: MessageView[] = [];
-  for (let n = 0; n < 20; n++) await producer.send({ topic: 'held', body: `${n}` });
-  while (held.length < 20) held.push(...(await holder.receive(20, 3_600_000)));
-
-  const sent = new Set<string>();
-  const received = new Set<string>();
-  const senders = ['plain', 'later', 'open'].map(async (topic) => {
-    for (let n = 0; isLoaded; n++) {
-      const message = {
-        topic,
-        body: `${topic} ${n}`,
-        ...(topic === 'later' && { delayMs: DELAY_MS }),
-      };
-      const transaction = topic === 'open' ? producer.beginTransaction() : undefined;
-      await producer.send(message, transaction).then(
-        () => sent.add(message.body),
-        () => undefined,
+    const { admin } = cluster;
+    for (const [name, type] of Object.entries(TOPICS))
+      await waitFor(
+        () =>
+          admin.topics.createOrUpdate({ name, type, queues: 2, permission: 6 }).then(
+            () => true,
+            () => false,
+          ),
+        `topic ${name} exists`,
       );
-      await setTimeout(PAUSE_MS);
-    }
-  });
-  const receivers = consumers.map(async (consumer) => {
-    while (isConsuming) {
-      const messages = await consumer.receive(32, 10_000).catch(() => setTimeout(PAUSE_MS, []));
-      for (const message of messages) {
-        // Every tenth message stays leased until its first delivery expires.
-        if (message.deliveryAttempt === 1 && message.body.toString().endsWith('0')) continue;
-        received.add(message.body.toString());
-        await consumer.ack(message).catch(() => undefined);
+    await admin.consumerGroups.createOrUpdate({
+      name: 'g',
+      fifo: false,
+      maxAttempts: 100,
+      consumeFrom: { kind: 'first' },
+    });
+    const producer = await cluster.producer({
+      topics: ['open'],
+      checker: { check: () => (isLoaded ? 'unknown' : 'commit') },
+    });
+    const consumers = await Promise.all(
+      Object.keys(TOPICS).map((topic) =>
+        cluster.simpleConsumer({ group: 'g', subscriptions: { [topic]: '*' }, awaitMs: 1_000 }),
+      ),
+    );
+
+    // The old build grants these leases, and the finalized cluster gets their acknowledgments.
+    const holder = consumers.pop()!;
+    const held: MessageView[] = [];
+    for (let n = 0; n < 20; n++) await producer.send({ topic: 'held', body: `${n}` });
+    while (held.length < 20) held.push(...(await holder.receive(20, 3_600_000)));
+
+    const sent = new Set<string>();
+    const received = new Set<string>();
+    const senders = ['plain', 'later', 'open'].map(async (topic) => {
+      for (let n = 0; isLoaded; n++) {
+        const message = {
+          topic,
+          body: `${topic} ${n}`,
+          ...(topic === 'later' && { delayMs: DELAY_MS }),
+        };
+        const transaction = topic === 'open' ? producer.beginTransaction() : undefined;
+        await producer.send(message, transaction).then(
+          () => sent.add(message.body),
+          () => undefined,
+        );
+        await setTimeout(PAUSE_MS);
       }
-    }
-  });
-  const sendsGoOn = (): Promise<unknown> => {
-    const goal = sent.size + 60;
-    return waitFor(() => sent.size >= goal, 'more sends are acknowledged');
-  };
-  const roll = async (launcher: string, replicas = group): Promise<void> => {
-    for (const node of replicas) {
-      await sendsGoOn();
-      await restart(node, launcher);
+    });
+    const receivers = consumers.map(async (consumer) => {
+      while (isConsuming) {
+        const messages = await consumer.receive(32, 10_000).catch(() => setTimeout(PAUSE_MS, []));
+        for (const message of messages) {
+          // Every tenth message stays leased until its first delivery expires.
+          if (message.deliveryAttempt === 1 && message.body.toString().endsWith('0')) continue;
+          received.add(message.body.toString());
+          await consumer.ack(message).catch(() => undefined);
+        }
+      }
+    });
+    const sendsGoOn = (): Promise<unknown> => {
+      const goal = sent.size + 60;
+      return waitFor(() => sent.size >= goal, 'more sends are acknowledged');
+    };
+    const roll = async (launcher: string, replicas = group): Promise<void> => {
+      for (const node of replicas) {
+        await sendsGoOn();
+        await restart(node, launcher);
+        await node.ready();
+      }
+    };
+
+    await roll(next, group.slice(0, 2));
+    await expect(admin.cluster.finalizeUpgrade()).rejects.toThrow('replica 2 of broker-a reads');
+    await roll(next, group.slice(2));
+    await cluster.converged(group);
+    // Each build then reads archive files that the other has written.
+    await admin.settings.set('archiveAfterMs', '1s');
+    await roll(old);
+    await roll(next);
+    expect(await admin.cluster.upgradeStatus()).toMatchObject({
+      state: 'pending',
+      formatVersion,
+    });
+    expect(await admin.cluster.finalizeUpgrade()).toEqual({ from: formatVersion, to: NEXT });
+    await archiveLog(cluster, group);
+
+    for (const node of group) {
+      await node.stop(node.id === 1 ? 'SIGKILL' : 'SIGTERM');
+      const before = filesOf(node.dataDir);
+      await restart(node, old);
+      expect(await node.exited()).toBe(1);
+      expect(node.output).toMatch(
+        new RegExp(`^raftmq broker: .* version ${NEXT}, .*newer version$`, 'm'),
+      );
+      expect(filesOf(node.dataDir)).toEqual(before);
+      await restart(node, next);
       await node.ready();
     }
-  };
 
-  await roll(next, group.slice(0, 2));
-  await expect(admin.cluster.finalizeUpgrade()).rejects.toThrow('replica 2 of broker-a reads');
-  await roll(next, group.slice(2));
-  await cluster.converged(group);
-  // Each build then reads archive files that the other has written.
-  await admin.settings.set('archiveAfterMs', '1s');
-  await roll(old);
-  await roll(next);
-  expect(await admin.cluster.upgradeStatus()).toMatchObject({
-    state: 'pending',
-    formatVersion: OLD,
-  });
-  expect(await admin.cluster.finalizeUpgrade()).toEqual({ from: OLD, to: NEXT });
-  await archiveLog(cluster, group);
-
-  for (const node of group) {
-    await node.stop(node.id === 1 ? 'SIGKILL' : 'SIGTERM');
-    const before = filesOf(node.dataDir);
-    await restart(node, old);
-    expect(await node.exited()).toBe(1);
-    expect(node.output).toMatch(
-      new RegExp(`^raftmq broker: .* version ${NEXT}, .*newer version$`, 'm'),
+    await sendsGoOn();
+    isLoaded = false;
+    await Promise.all(senders);
+    await waitFor(() => [...sent].every((body) => received.has(body)), 'everything is delivered');
+    isConsuming = false;
+    await Promise.all(receivers);
+    for (const message of held) await holder.ack(message);
+    for (const topic of ['plain', 'later', 'open'])
+      await expectStored(
+        topic,
+        [...sent].filter((body) => body.startsWith(topic)),
+        `new-${topic}`,
+      );
+    await cluster.converged(group);
+    const counts = ['plain', 'later', 'open'].map(
+      (topic) => `${[...sent].filter((body) => body.startsWith(topic)).length} ${topic}`,
     );
-    expect(filesOf(node.dataDir)).toEqual(before);
-    await restart(node, next);
-    await node.ready();
-  }
+    say(`delivered: ${counts.join(', ')}; ${held.length} leases of the old build acknowledged`);
+  },
+);
 
-  await sendsGoOn();
-  isLoaded = false;
-  await Promise.all(senders);
-  await waitFor(() => [...sent].every((body) => received.has(body)), 'everything is delivered');
-  isConsuming = false;
-  await Promise.all(receivers);
-  for (const message of held) await holder.ack(message);
-  for (const topic of ['plain', 'later', 'open'])
-    await expectStored(
-      topic,
-      [...sent].filter((body) => body.startsWith(topic)),
-      `new-${topic}`,
+fromEach(
+  '$name: several broker groups are finalized together, also after an interruption',
+  async ({ commit, formatVersion }) => {
+    const old = launchers.get(commit)!;
+    const namesrv = (await (await cluster.createNameserver({}, { launcher: old })).start()).grpc;
+    const admin = autoClose(new AdminClient({ namesrv }));
+    const upgrade = (action: string): Promise<string> =>
+      raftmq('cluster', 'upgrade', action, '--namesrv', namesrv);
+    const expectVersions = (finalized: number, pending: number): Promise<unknown> =>
+      waitFor(async () => {
+        const { replicas } = await admin.cluster.upgradeStatus().catch(() => ({ replicas: [] }));
+        const versions = replicas.map((one) => one.formatVersion ?? '-').join('');
+        return versions === `${NEXT}`.repeat(finalized) + `${formatVersion}`.repeat(pending);
+      }, `${finalized} replicas have the next format version, and ${pending} the old one`);
+    const [a, b] = [await createGroup('broker-a', 3), await createGroup('broker-b', 1)];
+    await restartAll([...a, ...b], old);
+
+    await restartAll(a, next);
+    await expectVersions(0, 4);
+    await restartAll([cluster.nameserver], next);
+    await cluster.ready();
+    await expectVersions(0, 4);
+    expect(await upgrade('finalize')).toMatch(
+      new RegExp(`^1: .*replica 0 of broker-b reads .* up to ${formatVersion}`),
     );
-  await cluster.converged(group);
-  const counts = ['plain', 'later', 'open'].map(
-    (topic) => `${[...sent].filter((body) => body.startsWith(topic)).length} ${topic}`,
-  );
-  say(`delivered: ${counts.join(', ')}; ${held.length} leases of the old build acknowledged`);
-});
+    await admin.topics.create({ name: 'mixed', type: 'NORMAL', queues: 1, permission: 6 });
+    expect(await admin.topics.describe('mixed')).toHaveLength(2);
+    await b[0]!.stop('SIGTERM');
+    expect(await upgrade('finalize')).toMatch(/^1: .*replica 0 of broker-b does not respond/);
+    await restartAll(b, next);
+    await restartAll(await createGroup('broker-c', 1), next);
+    await expectVersions(0, 5);
 
-test('several broker groups are finalized together, also after an interruption', async () => {
-  const namesrv = (await (await cluster.createNameserver({}, { launcher: old })).start()).grpc;
-  const admin = autoClose(new AdminClient({ namesrv }));
-  const upgrade = (action: string): Promise<string> =>
-    raftmq('cluster', 'upgrade', action, '--namesrv', namesrv);
-  const expectVersions = (finalized: number, pending: number): Promise<unknown> =>
-    waitFor(async () => {
-      const { replicas } = await admin.cluster.upgradeStatus().catch(() => ({ replicas: [] }));
-      const versions = replicas.map((one) => one.formatVersion ?? '-').join('');
-      return versions === `${NEXT}`.repeat(finalized) + `${OLD}`.repeat(pending);
-    }, `${finalized} replicas have the next format version, and ${pending} the old one`);
-  const [a, b] = [await createGroup('broker-a', 3), await createGroup('broker-b', 1)];
-  await restartAll([...a, ...b], old);
+    // This is the state after a command that was interrupted after the first broker group.
+    const leader = await waitFor(async () => {
+      const [status] = await admin.cluster.raftStatus();
+      return a.find(({ id }) => id === status!.leader);
+    }, 'broker-a has a leader');
+    const caller = cluster.grpc(leader);
+    await caller.outcome('FinalizeUpgrade', { formatVersion: NEXT }, ADMIN);
+    await expectVersions(3, 2);
+    const follower = a.find((node) => node !== leader)!;
+    await follower.stop('SIGKILL');
+    const status = await upgrade('status');
+    expect(await upgrade('finalize')).toMatch(/^0: the upgrade is finalized/);
+    expect(status).toContain('broker-a cannot go back');
+    expect(await upgrade('finalize')).toMatch(/^0: nothing to finalize/);
 
-  await restartAll(a, next);
-  await expectVersions(0, 4);
-  await restartAll([cluster.nameserver], next);
-  await cluster.ready();
-  await expectVersions(0, 4);
-  expect(await upgrade('finalize')).toMatch(
-    new RegExp(`^1: .*replica 0 of broker-b reads .* up to ${OLD}`),
-  );
-  await admin.topics.create({ name: 'mixed', type: 'NORMAL', queues: 1, permission: 6 });
-  expect(await admin.topics.describe('mixed')).toHaveLength(2);
-  await b[0]!.stop('SIGTERM');
-  expect(await upgrade('finalize')).toMatch(/^1: .*replica 0 of broker-b does not respond/);
-  await restartAll(b, next);
-  await restartAll(await createGroup('broker-c', 1), next);
-  await expectVersions(0, 5);
+    await restartAll([follower, ...(await createGroup('broker-d', 1))], next);
+    await expectVersions(6, 0);
+    await restart(b[0]!, old);
+    expect(await b[0]!.exited()).toBe(1);
+  },
+);
 
-  // This is the state after a command that was interrupted after the first broker group.
-  const leader = await waitFor(async () => {
-    const [status] = await admin.cluster.raftStatus();
-    return a.find(({ id }) => id === status!.leader);
-  }, 'broker-a has a leader');
-  const caller = cluster.grpc(leader);
-  await caller.outcome('FinalizeUpgrade', { formatVersion: NEXT }, ADMIN);
-  await expectVersions(3, 2);
-  const follower = a.find((node) => node !== leader)!;
-  await follower.stop('SIGKILL');
-  const status = await upgrade('status');
-  expect(await upgrade('finalize')).toMatch(/^0: the upgrade is finalized/);
-  expect(status).toContain('broker-a cannot go back');
-  expect(await upgrade('finalize')).toMatch(/^0: nothing to finalize/);
+fromEach(
+  '$name: the old build starts from a backup that this build took before finalizing',
+  async ({ commit }) => {
+    const old = launchers.get(commit)!;
+    const backup = temporaryDirectory();
+    const [original] = await createGroup('broker-a', 1);
+    const run = async (line: string, { grpc }: ClusterNode): Promise<string> => {
+      const output = await raftmq(...line.split(' '), '--endpoints', grpc);
+      expect(output).toMatch(/^0: /);
+      return output;
+    };
+    await restartAll([original!], old);
+    await run('topic create orders --queues 1', original!);
+    await run('message send --topic orders --body before-upgrade', original!);
+    await restartAll([original!], next);
+    await run('message send --topic orders --body after-upgrade', original!);
+    await run(`backup --to ${backup}`, original!);
+    const [generation] = /\d{8}T[\d.]+Z/.exec(await raftmq('backup', 'list', '--from', backup))!;
+    await run('cluster upgrade finalize', original!);
+    await run(`backup --to ${backup}`, original!);
+    await original!.stop('SIGTERM');
 
-  await restartAll([follower, ...(await createGroup('broker-d', 1))], next);
-  await expectVersions(6, 0);
-  await restart(b[0]!, old);
-  expect(await b[0]!.exited()).toBe(1);
-});
+    const restore = async (replicas: readonly ClusterNode[], ...flags: string[]): Promise<void> => {
+      const words = ['restore', '--from', backup, '--broker-group', 'broker-a', ...flags];
+      for (const { dataDir } of replicas)
+        expect(await raftmq(...words, '--data-dir', dataDir)).toMatch(/^0: /);
+    };
+    const group = await createGroup('broker-a', 3);
+    await restore(group, '--generation', generation);
+    await restartAll(group, old);
+    const listed = await run('message list --topic orders', group[0]!);
+    expect(listed).toMatch(/before-upgrade[^]*after-upgrade/);
 
-test('the old build starts from a backup that this build took before finalizing', async () => {
-  const backup = temporaryDirectory();
-  const [original] = await createGroup('broker-a', 1);
-  const run = async (line: string, { grpc }: ClusterNode): Promise<string> => {
-    const output = await raftmq(...line.split(' '), '--endpoints', grpc);
-    expect(output).toMatch(/^0: /);
-    return output;
-  };
-  await restartAll([original!], old);
-  await run('topic create orders --queues 1', original!);
-  await run('message send --topic orders --body before-upgrade', original!);
-  await restartAll([original!], next);
-  await run('message send --topic orders --body after-upgrade', original!);
-  await run(`backup --to ${backup}`, original!);
-  const [generation] = /\d{8}T[\d.]+Z/.exec(await raftmq('backup', 'list', '--from', backup))!;
-  await run('cluster upgrade finalize', original!);
-  await run(`backup --to ${backup}`, original!);
-  await original!.stop('SIGTERM');
-
-  const restore = async (replicas: readonly ClusterNode[], ...flags: string[]): Promise<void> => {
-    const words = ['restore', '--from', backup, '--broker-group', 'broker-a', ...flags];
-    for (const { dataDir } of replicas)
-      expect(await raftmq(...words, '--data-dir', dataDir)).toMatch(/^0: /);
-  };
-  const group = await createGroup('broker-a', 3);
-  await restore(group, '--generation', generation);
-  await restartAll(group, old);
-  const listed = await run('message list --topic orders', group[0]!);
-  expect(listed).toMatch(/before-upgrade[^]*after-upgrade/);
-
-  // The old build must not serve a backup from after the finalization, nor make it unusable.
-  const [tooNew] = await createGroup('broker-a', 1);
-  await restore([tooNew!]);
-  await restart(tooNew!, old);
-  expect(await tooNew!.exited()).toBe(1);
-  expect(tooNew!.output).toContain(`has format version ${NEXT}`);
-  await restartAll([tooNew!], next);
-});
+    // The old build must not serve a backup from after the finalization, nor make it unusable.
+    const [tooNew] = await createGroup('broker-a', 1);
+    await restore([tooNew!]);
+    await restart(tooNew!, old);
+    expect(await tooNew!.exited()).toBe(1);
+    expect(tooNew!.output).toContain(`has format version ${NEXT}`);
+    await restartAll([tooNew!], next);
+  },
+);
 
 /** Leaves the group `NAME-steps` with a blocked queue, and `NAME-mails` with a retry in two hours. */
 async function leaveFailures(target: Cluster, name: string): Promise<void> {
@@ -398,6 +407,7 @@ async function finalizeAndOperate(target: Cluster): Promise<void> {
 }
 
 test('an upgraded cluster and an old backup can skip, retry, limit a group and open a lane', async () => {
+  const old = launchers.get(BASELINES[0].commit)!;
   const backup = temporaryDirectory();
   const group = await createGroup('broker-a', 3);
   await restartAll(group, old);
@@ -450,14 +460,18 @@ test('an upgraded cluster and an old backup can skip, retry, limit a group and o
   await expectStored('traffic', backedUp, 'restored');
 });
 
-test('the chaos checks pass while every restart switches a broker between the two builds', () => {
-  const out = join(CHECKOUT, '.build', 'jobs', 'chaos-versions');
-  rmSync(out, { recursive: true, force: true });
-  const report = runTool(process.execPath, [
-    ...[RAFTMQ, 'chaos', '--old-build', join(old, '../../../..'), '--out', out],
-    ...['--seed', String(TEST_SEED)],
-    ...['--mix', 'kill-leader,kill-follower,kill-all,rolling-restart', '--rounds', '2'],
-    ...['--durability', 'SYNC_FLUSH', '--hold', '1s', '--rate', '50', '--clients', 'raftmq'],
-  ]);
-  say(report.slice(report.lastIndexOf('Sends: ')));
-});
+fromEach(
+  '$name: the chaos checks pass while every restart switches a broker between the two builds',
+  ({ commit }) => {
+    const old = launchers.get(commit)!;
+    const out = join(CHECKOUT, '.build', 'jobs', `chaos-versions-${commit}`);
+    rmSync(out, { recursive: true, force: true });
+    const report = runTool(process.execPath, [
+      ...[RAFTMQ, 'chaos', '--old-build', join(old, '../../../..'), '--out', out],
+      ...['--seed', String(TEST_SEED)],
+      ...['--mix', 'kill-leader,kill-follower,kill-all,rolling-restart', '--rounds', '2'],
+      ...['--durability', 'SYNC_FLUSH', '--hold', '1s', '--rate', '50', '--clients', 'raftmq'],
+    ]);
+    say(report.slice(report.lastIndexOf('Sends: ')));
+  },
+);
