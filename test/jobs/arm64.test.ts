@@ -13,7 +13,9 @@ const ROOT = join(DEBIAN, 'root');
 testWith('debian-keyring', 'qemu')(
   'a broker runs on arm64 with either RocksDB binary, and its data directory moves from and to x64',
   async () => {
-    if (!existsSync(ROOT)) runTool('bash', [join(__dirname, 'systems', 'debian-arm64.sh'), DEBIAN]);
+    const unpack = join(__dirname, 'systems', 'unpack-debian.sh');
+    if (!existsSync(ROOT))
+      runTool('bash', [unpack, DEBIAN, 'trixie', 'arm64', 'nodejs', 'libatomic1']);
     const installation = installArchive('arm64');
     const emulated = (rocksDb: System['rocksDb'], variable: string): System => ({
       node: wrapper(`exec qemu-aarch64 -L '${ROOT}' -E '${variable}' '${ROOT}/usr/bin/node'`),
