@@ -26,7 +26,7 @@ const CONFORMANCE = join(CHECKOUT, 'test', 'conformance');
 const PATH = 'PATH=/usr/local/bin:/usr/bin:/opt/java/bin';
 const DATA_DIRECTORY = '/var/lib/raftmq';
 /** What the entry point, the start scripts, deploy/compose.yaml and the tests run in a container. */
-const UTILITIES = 'bash cat dirname env find grep ls od readlink sed sh sort tr'.split(' ');
+const UTILITIES = 'bash cat dirname env find grep ls od readlink sed sh sleep sort tr'.split(' ');
 
 export interface Image {
   /** `REPOSITORY:TAG`. The tag depends on the content. */
