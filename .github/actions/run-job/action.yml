@@ -17,6 +17,11 @@ runs:
     - uses: ./.github/actions/setup-tools
       with:
         tier: jobs
+    # npm 12 skips the install scripts of dependencies, and an installation must work with it.
+    - name: Use npm 12
+      if: inputs.job == 'install' || inputs.job == 'packages'
+      run: npm install --global npm@12
+      shell: bash
     - run: npm ci
       shell: bash
     # The runner has cgroup v2, on which test/jobs/kubernetes/cluster.sh does not work.
