@@ -5,8 +5,9 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { CHECKOUT } from '../checkout.js';
-import { commandOf, nodeCommand, PROGRAMS } from './programs.js';
+import { commandOf, PROGRAMS } from './programs.js';
 import { type Job } from './runner.js';
+import { nodeCommand } from './sudo.js';
 
 /** The checks that a release needs, short ones first. Every other job is weekly. */
 const RELEASE = [
@@ -14,10 +15,12 @@ const RELEASE = [
   'seeds',
   'migration-seeds',
   'packages',
+  'native-libraries',
   'older-linux',
   'arm64',
   'upgrade',
   'install',
+  'testcontainers',
   'soak-compose',
   'soak-full-disk',
   'guarantee-matrix',

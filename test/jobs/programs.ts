@@ -7,6 +7,7 @@ import { BASELINE_COMMIT } from '../baseline.js';
 import { compiled } from '../checkout.js';
 import { type Tool } from '../tools.js';
 import { type JobKind } from './runner.js';
+import { nodeCommand } from './sudo.js';
 
 interface Program {
   /** Its source file, below `test/`. */
@@ -242,10 +243,4 @@ export const PROGRAMS = { soak: SOAK, bench: BENCH };
 /** The command line that runs a program, with `sudo` if the program needs it. */
 export function commandOf(program: Program, args: readonly string[]): [string, string[]] {
   return nodeCommand([compiled(program.source), ...args], program.needsRoot === true);
-}
-
-/** The command line that runs Node.js with these arguments, with `sudo` if it needs root. */
-export function nodeCommand(words: string[], needsRoot: boolean): [string, string[]] {
-  if (!needsRoot || process.getuid?.() === 0) return [process.execPath, words];
-  return ['sudo', ['-E', 'env', `PATH=${process.env['PATH']}`, process.execPath, ...words]];
 }

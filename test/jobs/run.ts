@@ -14,6 +14,7 @@ import { hasTools, toolEnv } from '../tools.js';
 import { JOBS, TIERS } from './jobs.js';
 import { commandOf, PROGRAMS } from './programs.js';
 import { runJobs, type Job } from './runner.js';
+import { restoreOwner } from './sudo.js';
 
 const HELP = ['', '-h', '--help'];
 
@@ -64,7 +65,10 @@ function runProgram(
     return HELP.includes(name) ? 0 : 2;
   }
   if (!hasTools(program.tools ?? [])) return 1;
-  return spawnSync(...commandOf(program, args), { env: toolEnv(), stdio: 'inherit' }).status ?? 1;
+  const [file, words] = commandOf(program, args);
+  const { status } = spawnSync(file, words, { env: toolEnv(), stdio: 'inherit' });
+  restoreOwner(file, CHECKOUT);
+  return status ?? 1;
 }
 
 async function main([command = '', ...words]: readonly string[]): Promise<number> {

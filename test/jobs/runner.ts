@@ -20,6 +20,7 @@ import { availableParallelism } from 'node:os';
 import { join, relative } from 'node:path';
 import { errorText } from '@raftmq/base';
 import { hasTools, toolEnv, type Tool } from '../tools.js';
+import { restoreOwner } from './sudo.js';
 
 /**
  * A check passes or fails. A measurement only reports its figures, and fails on none of them; it
@@ -180,6 +181,7 @@ async function execute(
   const [code, killedBy] = (await once(child, 'close').finally(() => {
     clearTimeout(timer);
     signal.removeEventListener('abort', stop);
+    restoreOwner(file, checkout);
   })) as [number | null, string | null];
   // A program that handles the signal can exit with code 0 before it has checked everything.
   signal.throwIfAborted();
