@@ -1,5 +1,5 @@
 # A tag such as v0.1.0 publishes the npm packages, the container image and a GitHub release.
-# It needs the repository secret NPM_TOKEN, with permission to publish in the @raftmq scope.
+# Each npm package must name this workflow as its trusted publisher: see CONTRIBUTING.md.
 # If the last job fails, rerun only that job: it publishes the same files, and repeats no package.
 name: Release
 
@@ -82,7 +82,7 @@ jobs:
     permissions:
       contents: write
       packages: write
-      # For the provenance statements of the npm packages.
+      # For trusted publishing to npm, and for the provenance statements.
       id-token: write
     env:
       GH_TOKEN: ${{ github.token }}
@@ -96,12 +96,9 @@ jobs:
           name: release
           path: .build
       - name: Publish the npm packages
-        env:
-          NPM_TOKEN: ${{ secrets.NPM_TOKEN }}
         run: |
-          registry=$(npm config get registry)
-          npm config set "${registry#https:}:_authToken" "$NPM_TOKEN"
-          node scripts/publish-packages.mjs .build/packages --provenance
+          if [[ $GITHUB_REF_NAME == *-* ]]; then tag=next; else tag=latest; fi
+          node scripts/publish-packages.mjs .build/packages --provenance --tag "$tag"
       - name: Publish the image
         run: |
           version=${GITHUB_REF_NAME#v}
@@ -115,7 +112,9 @@ jobs:
           docker buildx imagetools create --tag "$image" "$image-x64" "$image-arm64"
       - name: Create the release
         run: |
+          image="ghcr.io/${GITHUB_REPOSITORY,,}"
+          notes="See CHANGELOG.md. The image is $image:${GITHUB_REF_NAME#v}; install the chart with --set image.repository=$image."
           gh release view "$GITHUB_REF_NAME" >/dev/null ||
-            gh release create "$GITHUB_REF_NAME" --draft --verify-tag --notes 'See CHANGELOG.md.'
+            gh release create "$GITHUB_REF_NAME" --draft --verify-tag --notes "$notes"
           gh release upload "$GITHUB_REF_NAME" --clobber .build/release/*
           gh release edit "$GITHUB_REF_NAME" --draft=false
