@@ -3,6 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { homedir, userInfo } from 'node:os';
 import { join } from 'node:path';
+import { toolEnv } from '../tools.js';
 
 /** Where npm, Maven, Go, micromamba and RocketMQ's clients write, below the home directory. */
 const HOME_PATHS = [
@@ -19,7 +20,7 @@ const HOME_PATHS = [
 /** The command line that runs Node.js with these arguments, with `sudo` if it needs root. */
 export function nodeCommand(words: string[], needsRoot: boolean): [string, string[]] {
   if (!needsRoot || process.getuid?.() === 0) return [process.execPath, words];
-  return ['sudo', ['-E', 'env', `PATH=${process.env['PATH']}`, process.execPath, ...words]];
+  return ['sudo', ['-E', 'env', `PATH=${toolEnv()['PATH']}`, process.execPath, ...words]];
 }
 
 /**
