@@ -14,6 +14,8 @@ export interface Baseline {
 
 /** The commit that froze the format, and every release. Upgrade tests start from each of them. */
 export const BASELINES: readonly [Baseline, ...Baseline[]] = [
+  // Never released. It responds `damaged` also from an unverified log, so a broker group that mixes
+  // it with a later build must not have damaged logs.
   { name: 'the oldest format', commit: '41337cae', formatVersion: 8 },
 ];
 

@@ -13,8 +13,8 @@ const PACKAGE_VERSION = '0.1.0';
 export const VERSION = typeof BUNDLED_VERSION === 'string' ? BUNDLED_VERSION : PACKAGE_VERSION;
 
 /**
- * The format version of the first release. It never rises, because every build reads and writes all
- * released versions. A new broker group starts with it.
+ * The oldest supported format version. It never rises, because every build reads and writes all
+ * versions since the freeze. A new broker group starts with it.
  */
 export const FORMAT_VERSION_MIN = 8;
 
