@@ -67,6 +67,17 @@ test('`npx raftmq` runs a cluster, sends and receives', () => {
   );
   expect([status, stderr]).toEqual([0, expect.anything()]);
   expect(stdout).toContain('received  1000 messages');
+  expect(stdout).toContain('  npx raftmq quickstart producer');
+});
+
+test('started without npm, `raftmq dev` suggests no command with npx', async () => {
+  const { stdout } = await run(
+    join(folder, 'node_modules', '.bin', 'raftmq'),
+    'dev --replicas 1 --quickstart --once --grpc-port 0 --namesrv-port 0'.split(' '),
+    { env: { ...process.env, npm_command: undefined } },
+  );
+  expect(stdout).toContain('  raftmq quickstart producer');
+  expect(stdout).not.toContain('npx');
 });
 
 test("the CLI installs RocketMQ's start scripts, which also run with sh", async () => {

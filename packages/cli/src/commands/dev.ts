@@ -223,6 +223,8 @@ function summary(
 ): readonly string[] {
   const endpoints = plan.brokers.map((broker) => broker.grpc).join(';');
   const first = plan.brokers[0]!.grpc;
+  // Outside an npm project, npx would download whichever package has this name.
+  const raftmq = process.env['npm_command'] === undefined ? 'raftmq' : 'npx raftmq';
   const brokers = plan.brokers.length === 1 ? '1 broker' : `${plan.brokers.length} brokers`;
   return [
     `RaftMQ is ready after ${(tookMs / 1000).toFixed(1)} s: ${brokers}, 1 NameServer.`,
@@ -235,8 +237,8 @@ function summary(
     '',
     ...(admin === null ? [] : [...admin.introduce(), '']),
     'Send and receive a first message:',
-    `  npx raftmq quickstart producer --endpoints '${endpoints}' --count 1`,
-    `  npx raftmq quickstart consumer --endpoints '${endpoints}' --count 1`,
+    `  ${raftmq} quickstart producer --endpoints '${endpoints}' --count 1`,
+    `  ${raftmq} quickstart consumer --endpoints '${endpoints}' --count 1`,
     'Or use the official SDK (npm install rocketmq-client-nodejs), in a .mjs file:',
     `  import { Producer } from 'rocketmq-client-nodejs';`,
     ...(admin === null
