@@ -47,7 +47,10 @@ async function migrate(...words: string[]): Promise<string> {
 async function interrupt(line: RegExp, words: readonly string[]): Promise<void> {
   if (scenario.hasFaults !== true) return;
   const step = spawnCli('migrate', ...words);
-  await waitFor(() => step.lines.some((one) => line.test(one)), String(line), TIMEOUT_MS);
+  let hasEnded = false;
+  void step.ended.then(() => (hasEnded = true));
+  const isDue = (): boolean => hasEnded || step.lines.some((one) => line.test(one));
+  await waitFor(isDue, String(line), TIMEOUT_MS);
   step.kill();
   assert.equal(await step.ended, null, `the step had already ended:\n${step.lines.join('\n')}`);
   say(`killed raftmq migrate ${words.join(' ')} at ${String(line)}`);
