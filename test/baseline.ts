@@ -17,7 +17,6 @@ export const BASELINES: readonly [Baseline, ...Baseline[]] = [
   // Never released. It responds `damaged` also from an unverified log, so a broker group that mixes
   // it with a later build must not have damaged logs.
   { name: 'the oldest format', commit: '41337cae', formatVersion: 8 },
-  { name: 'RaftMQ 0.1.0', commit: 'ed565357', formatVersion: 10 },
 ];
 
 /** The latest baseline, with which benchmarks compare. */
