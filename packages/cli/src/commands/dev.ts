@@ -172,7 +172,7 @@ async function runCluster(
     if (!signal.aborted) {
       const tookMs = performance.now() - startedAt;
       const { consoleUrl } = supervisor;
-      for (const line of summary(plan, wanted.dataDir, tookMs, admin, consoleUrl))
+      for (const line of summary(plan, wanted.dataDir, tookMs, admin, consoleUrl, variables))
         output.data(line);
       const run = (command: string): Promise<number> =>
         runAgainst(plan, command, variables, signal);
@@ -220,11 +220,12 @@ function summary(
   tookMs: number,
   admin: FirstAdmin | null,
   consoleUrl: string | null,
+  variables: CommandContext['variables'],
 ): readonly string[] {
   const endpoints = plan.brokers.map((broker) => broker.grpc).join(';');
   const first = plan.brokers[0]!.grpc;
   // Outside an npm project, npx would download whichever package has this name.
-  const raftmq = process.env['npm_command'] === undefined ? 'raftmq' : 'npx raftmq';
+  const raftmq = variables['npm_command'] === undefined ? 'raftmq' : 'npx raftmq';
   const brokers = plan.brokers.length === 1 ? '1 broker' : `${plan.brokers.length} brokers`;
   return [
     `RaftMQ is ready after ${(tookMs / 1000).toFixed(1)} s: ${brokers}, 1 NameServer.`,
