@@ -86,7 +86,14 @@ export class LocalFiles {
     return this.#names.get([this.version], () => [...this.files.keys()].sort());
   }
 
-  async load(): Promise<void> {
+  /** A change that loading causes, such as the record of damage, waits until it has ended. */
+  load(): Promise<void> {
+    const loading = this.#load();
+    this.#lastChange = loading.catch(() => {});
+    return loading;
+  }
+
+  async #load(): Promise<void> {
     const { disk, directory, logger } = this.#options;
     let entries: string[];
     try {

@@ -123,6 +123,28 @@ test.each(['data', 'index'] as const)(
   },
 );
 
+test('damage that is found at startup does not disturb the repair that follows', async () => {
+  const path = f.path(file, 'index');
+  const index = readFileSync(path);
+  writeFileSync(path, index.subarray(0, -1));
+  let listings = 0;
+  let written!: () => void;
+  const isWritten = new Promise<void>((resolve) => (written = resolve));
+  const disk: Disk = {
+    ...nodeDisk,
+    // A further listing would take the output of the repair for the leftover of a crash.
+    async list(directory) {
+      if (directory === f.directory && ++listings > 1) await isWritten;
+      return nodeDisk.list(directory);
+    },
+    open: (path, options) =>
+      nodeDisk.open(path, options).finally(() => path.endsWith('.tmp') && written()),
+  };
+  await f.open({ disk });
+  await f.store.repair.assemble(file, 'index', await localCopies());
+  expect(readFileSync(path).equals(index)).toBe(true);
+});
+
 test('rebuilds a missing index part from a data part that is not local', async () => {
   const index = readFileSync(f.path(file, 'index'));
   await f.store.remove(file.name);
