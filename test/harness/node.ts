@@ -7,7 +7,7 @@ import { get, type IncomingMessage } from 'node:http';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { assert, flagName, loadConfig, silentLogger, type DiskUsage } from '@raftmq/base';
+import { assert, flagName, loadConfig, nodeDisk, silentLogger, type DiskUsage } from '@raftmq/base';
 import { waitFor } from '@raftmq/base/testing';
 import { Broker, brokerSettings } from '@raftmq/broker';
 import { NodeProcess, type BrokerPorts, type ProcessPlan } from '@raftmq/cli';
@@ -268,7 +268,7 @@ export class ClusterNode {
       onRestart: () => {
         if (!this.#staysDown) this.#reopening = this.broker.stop().then(() => this.#open(flags));
       },
-      ...(this.disk !== null && { diskUsage: () => this.#diskUsage() }),
+      diskUsage: (path) => (this.disk === null ? freeSpaceOnly(path) : this.#diskUsage()),
       ...inject,
     });
   }
@@ -298,4 +298,10 @@ export class ClusterNode {
       .reduce((total, sizeBytes) => total + sizeBytes, otherBytes);
     return { usedBytes, totalBytes, freeBytes: totalBytes - usedBytes };
   }
+}
+
+/** A disk without the other files of the machine, whose size must not change a test's result. */
+async function freeSpaceOnly(path: string): Promise<DiskUsage> {
+  const { freeBytes } = await nodeDisk.usage(path);
+  return { usedBytes: 0, totalBytes: freeBytes, freeBytes };
 }
