@@ -224,8 +224,9 @@ function summary(
 ): readonly string[] {
   const endpoints = plan.brokers.map((broker) => broker.grpc).join(';');
   const first = plan.brokers[0]!.grpc;
-  // Outside an npm project, npx would download whichever package has this name.
-  const raftmq = variables['npm_command'] === undefined ? 'raftmq' : 'npx raftmq';
+  // Outside an npm project, "npx raftmq" would download whichever package has this name.
+  const npx = __dirname.includes('_npx') ? 'npx @raftmq/cli' : 'npx raftmq';
+  const raftmq = variables['npm_command'] === undefined ? 'raftmq' : npx;
   const brokers = plan.brokers.length === 1 ? '1 broker' : `${plan.brokers.length} brokers`;
   return [
     `RaftMQ is ready after ${(tookMs / 1000).toFixed(1)} s: ${brokers}, 1 NameServer.`,
