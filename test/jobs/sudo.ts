@@ -32,5 +32,7 @@ export function restoreOwner(file: string, checkout: string): void {
   const { uid, gid } = userInfo();
   const paths = [join(checkout, '.build'), ...HOME_PATHS.map((path) => join(homedir(), path))];
   const chown = ['chown', '--recursive', '--no-dereference', '--from=0', `${uid}:${gid}`];
-  spawnSync('sudo', [...chown, ...paths.filter((path) => existsSync(path))], { stdio: 'inherit' });
+  const words = [...chown, ...paths.filter((path) => existsSync(path))];
+  if (spawnSync('sudo', words, { stdio: 'inherit' }).status !== 0)
+    console.warn(`Some files still belong to root. To change that, run: sudo ${words.join(' ')}`);
 }
