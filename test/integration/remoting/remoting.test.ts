@@ -10,7 +10,7 @@ import {
   responseCode,
   type StoredMessage,
 } from '@raftmq/protocol';
-import { encodeFrame, type Frame } from '@raftmq/rpc';
+import { encodeFrame, type Frame, type FrameContent } from '@raftmq/rpc';
 import { startCluster, type Cluster } from '../../harness/index.js';
 import {
   type TestRemotingClient,
@@ -223,6 +223,49 @@ describe('consumers', () => {
     ).toMatchObject({ code: 21, fields: { nextBeginOffset: '0' } });
     await commit('back', 1);
     expect(await committed('back')).toBe('1');
+  });
+
+  describe('a commit without a heartbeat, at a leader that never knew the position of its sender', () => {
+    const running = (PROP_CONSUME_TYPE: string): FrameContent => ({
+      code: responseCode.SUCCESS,
+      body: Buffer.from(JSON.stringify({ properties: { PROP_CONSUME_TYPE } })),
+    });
+    const failure = (remark: string): FrameContent => ({ code: responseCode.SYSTEM_ERROR, remark });
+    const ABSENT = failure('The Consumer Group <any> not exist in this consumer');
+    const target = { kind: 'beginning' } as const;
+
+    async function commitAs(name: string, response: FrameContent): Promise<number> {
+      const sender = cluster.remoting(await cluster.follower());
+      sender.respond = () => response;
+      const fields = { ...pullFields(name), commitOffset: 2 };
+      return (await sender.call('UPDATE_CONSUMER_OFFSET', fields)).code;
+    }
+
+    async function prepare(name: string): Promise<void> {
+      await client.ok('SEND_BATCH_MESSAGE', sendFields(name), batchOf(['a', 'b', 'c']));
+      await commit(name, 1);
+    }
+
+    test.each([
+      ['push', running('CONSUME_PASSIVELY')],
+      ['pull', running('CONSUME_ACTIVELY')],
+      ['failing', failure('java.lang.NullPointerException')],
+    ])('of a %s consumer applies, but does not undo a reset', async (kind, response) => {
+      const name = `silent-${kind}`;
+      await prepare(name);
+      expect([await commitAs(name, response), await committed(name)]).toEqual([0, '2']);
+      const other = `${name}-reset`;
+      await prepare(other);
+      await admin.consumerGroups.resetOffsets({ consumerGroup: other, topic: other, target });
+      expect([await commitAs(other, response), await committed(other)]).toEqual([1, '0']);
+    });
+
+    test('of a tool applies also after a reset', async () => {
+      const name = 'silent-tool';
+      await prepare(name);
+      await admin.consumerGroups.resetOffsets({ consumerGroup: name, topic: name, target });
+      expect([await commitAs(name, ABSENT), await committed(name)]).toEqual([0, '2']);
+    });
   });
 
   test('POP leases, releases and acknowledges a message', async () => {

@@ -1,13 +1,16 @@
 import { MqError, type Clock } from '@raftmq/base';
-import { requestCode, Values } from '@raftmq/protocol';
-import { type RemotingConnection } from '@raftmq/rpc';
+import { requestCode, responseCode, Values } from '@raftmq/protocol';
+import { type Frame, type RemotingConnection } from '@raftmq/rpc';
 import { type Subscription } from '../../cluster/clients/remoting-clients.js';
 import { REQUEST_TIMEOUT_MS, ROUND_TRIP_MS } from '../../leader/consumers/timings.js';
 
-/** What a consumer reports about itself. Both fields are empty if it does not respond. */
+/** What a consumer reports about itself. The texts and lists are empty if it does not respond. */
 interface RunningInfo {
+  /** The client has responded that it runs no consumer of the group. */
+  readonly isAbsent: boolean;
   readonly subscriptions: readonly Subscription[];
   readonly consumeFromWhere: string;
+  readonly consumeType: string;
 }
 
 /** fastjson writes a `MessageQueue` object as a key, which is not valid JSON. */
@@ -58,8 +61,16 @@ async function query(connection: RemotingConnection, consumerGroup: string): Pro
   const response = await connection.invoke(request, REQUEST_TIMEOUT_MS);
   const json = response?.body.toString().replace(OBJECT_KEY, '"":') ?? '';
   const info = Values.ofJson(Buffer.from(json || '{}'));
+  const properties = new Values(info.raw('properties') ?? {});
   return {
+    isAbsent: response !== null && deniesConsumer(response),
     subscriptions: info.objects('subscriptionSet').map(parseSubscription),
-    consumeFromWhere: new Values(info.raw('properties') ?? {}).label('consumeFromWhere', ''),
+    consumeFromWhere: properties.label('consumeFromWhere', ''),
+    consumeType: properties.label('PROP_CONSUME_TYPE', ''),
   };
+}
+
+/** A Java client reports a missing consumer and a failure with the same code. */
+function deniesConsumer({ code, remark, body }: Frame): boolean {
+  return code === responseCode.SYSTEM_ERROR ? /not exist in/.test(remark ?? '') : body.length === 0;
 }

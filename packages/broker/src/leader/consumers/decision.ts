@@ -66,8 +66,8 @@ export function invalidates(kind: Change['kind'], safeOffset: number, cursor: Cu
 /** Serves a request, moves its consumer to another offset, or refuses it. */
 export function decide(request: OffsetRequest, cursor: Cursor, queue: QueueState): Decision {
   const { type, kind, offset } = request;
-  // A tool has no position: each of its commits is a new decision. The last commit of a consumer
-  // that stops looks the same, but follows its periodic commits on the same connection.
+  // A tool has no position: each of its commits is a new decision. A consumer whose client cannot be
+  // asked what it runs may look like one, but has usually committed on the same connection before.
   const hasOldPosition = cursor.isStale && cursor.commitOffset >= 0 && cursor.queriedOffset < 0;
   if (type === 'commit' && kind === 'tool' && !cursor.hasPulled && !hasOldPosition)
     return mayHaveReconnected(request, cursor, queue) ? REFUSE : SERVE;
