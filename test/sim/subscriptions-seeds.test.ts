@@ -18,6 +18,8 @@ it.each([
   ['subscriptions', 950_095],
   ['subscriptions', 1_102_791],
   ['subscriptions', 399_850_362_001],
+  ['archive', 54],
+  ['deployments', 63],
   ['deployments', 1_090_000],
   ['pairs', 1_102_683],
 ] as const)('%s seed %i, which failed once, is clean', async (workload, seed) => {

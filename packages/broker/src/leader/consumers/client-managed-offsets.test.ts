@@ -1,4 +1,4 @@
-import { beforeEach, expect, test } from '@jest/globals';
+import { beforeEach, describe, expect, test } from '@jest/globals';
 import { ALL_MESSAGES, fifoBrokerGroup, storedBody } from '@raftmq/protocol';
 import { encodeBrokerGroup } from '../../state/tables/config-codec.js';
 import { METADATA_BUCKETS } from '../../state/tables/metadata-table.js';
@@ -75,6 +75,30 @@ test('a leader that never saw a consumer still corrects it in a recreated topic'
   expect(await a.service.consumers.committedOffset(QUEUE)).toBeNull();
   expect(await pull(PUSH, 2)).toBe('moved to 0');
   expect(await pull({ ...BROADCASTING, clientId: 'b', connectionId: 'b:1' }, 9)).toBe('moved to 0');
+});
+
+describe('a recreated topic whose first messages are deleted', () => {
+  beforeEach(async () => {
+    await recreate('w', 'x');
+    await a.service.retention.purge('T', Infinity, false);
+  });
+
+  async function commitAhead(): Promise<number | null> {
+    await a.send('y', 'z');
+    await a.service.consumers.updateOffset(QUEUE, 3);
+    await failOver();
+    await a.service.clientManagedOffsets.commit(QUEUE, 4, PUSH);
+    return a.service.consumers.committedOffset(QUEUE);
+  }
+
+  test('still refuses the commit of an unknown consumer that is ahead of its group', async () => {
+    expect(await commitAhead()).toBe(3);
+  });
+
+  test('accepts that commit a day later', async () => {
+    await a.clock.advance(24 * 3_600_000);
+    expect(await commitAhead()).toBe(4);
+  });
 });
 
 test('a topic counts as recreated although a concurrent update replaced its tombstone', async () => {

@@ -60,15 +60,17 @@ interface Visit {
   readonly queue: GroupQueue;
   readonly client: PullClient;
   cursor: Cursor;
-  /** Whether a recreated queue is younger than `ABSENT_MS`. Only a new cursor needs to know. */
+  /** Whether a recreated queue may be younger than `ABSENT_MS`. Only a new cursor needs to know. */
   readonly isYoung: boolean;
 }
 
 export class ClientManagedOffsets {
   readonly #options: ClientManagedOffsetsOptions;
+  readonly #startedAtMs: number;
 
   constructor(options: ClientManagedOffsetsOptions) {
     this.#options = options;
+    this.#startedAtMs = options.clock.wallMs();
   }
 
   /**
@@ -497,11 +499,16 @@ export class ClientManagedOffsets {
     return byName?.has(clientId || connectionId) !== true && this.#isRecreated(topic);
   }
 
-  /** A topic does not record its creation time, so this uses the age of the queue's first message. */
+  /**
+   * A topic does not store its creation time. It is old only with evidence: this replica has had it
+   * for long enough, or the queue has an old message. Deleted messages may have had any age.
+   */
   async #isYoung({ topic, queueId }: GroupQueue): Promise<boolean> {
-    const { groupOffsets, clock } = this.#options;
-    const since = { kind: 'timestamp', timestampMs: clock.wallMs() - ABSENT_MS } as const;
-    return (await groupOffsets.query(topic, queueId, since)) === 0;
+    const { groupOffsets, consumeQueues, tables, clock } = this.#options;
+    const timestampMs = clock.wallMs() - ABSENT_MS;
+    if ((tables.topics.get(topic)?.createdAtMs ?? this.#startedAtMs) <= timestampMs) return false;
+    const offset = await groupOffsets.query(topic, queueId, { kind: 'timestamp', timestampMs });
+    return offset <= consumeQueues.minOffset(topic, queueId);
   }
 
   /** The time of the last divergence; null if consumers can no longer have missed one. */

@@ -80,7 +80,9 @@ function putTopic(context: ApplyContext, command: PutTopic): MqError | null {
     else noteTopic(context, config, { onDemand: ifMissing, scope });
   };
   if (row === undefined) {
-    tables.putTopic(new TopicRow(command.topic, index));
+    const created = new TopicRow(command.topic, index);
+    created.createdAtMs = tables.appliedAtMs;
+    tables.putTopic(created);
     note(command.topic);
     context.topicChanged(name, false);
     return null;

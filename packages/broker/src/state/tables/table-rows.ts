@@ -88,6 +88,8 @@ export class TopicRow implements Row {
   config: TopicConfig;
   /** The index of the entry that created the topic. It distinguishes recreated topics. */
   readonly epoch: number;
+  /** The store timestamp of that entry. It is not stored: null if the row was loaded. */
+  createdAtMs: number | null = null;
   /** By queue id; holes for queues without a message. */
   readonly queues: (QueueRow | undefined)[] = [];
   /** For a dead-letter topic, the offsets of the dead letters that were resent or discarded. */
