@@ -3,6 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { homedir, userInfo } from 'node:os';
 import { join } from 'node:path';
+import { say } from '../say.js';
 import { toolEnv } from '../tools.js';
 
 /** Where npm, Maven, Go, micromamba and RocketMQ's clients write, below the home directory. */
@@ -34,5 +35,5 @@ export function restoreOwner(file: string, checkout: string): void {
   const chown = ['chown', '--recursive', '--no-dereference', '--from=0', `${uid}:${gid}`];
   const words = [...chown, ...paths.filter((path) => existsSync(path))];
   if (spawnSync('sudo', words, { stdio: 'inherit' }).status !== 0)
-    console.warn(`Some files still belong to root. To change that, run: sudo ${words.join(' ')}`);
+    say(`Some files still belong to root. To change that, run: sudo ${words.join(' ')}`);
 }
