@@ -1,5 +1,5 @@
 import { uptime } from 'node:os';
-import { nextSlice } from './next-slice.js';
+import { Scheduler, systemScheduler } from './scheduler.js';
 
 /** Cancels a timer; calling it again, or after the timer fired, does nothing. */
 export type CancelTimer = () => void;
@@ -22,8 +22,8 @@ export interface Clock {
   resourceUsage?(): Pick<NodeJS.ResourceUsage, 'fsRead' | 'involuntaryContextSwitches'> | undefined;
   /** Calls `fire` once after at least `delayMs`. Does not keep a process alive by itself. */
   setTimer(delayMs: number, fire: () => void): CancelTimer;
-  /** Yields between slices of long work. Default: a timer of 0 ms. See `pauseOn`. */
-  readonly pause?: () => Promise<void>;
+  /** Divides the time of the event loop that this clock belongs to. See {@link schedulerOf}. */
+  readonly scheduler?: Scheduler;
 }
 
 /** The clock of this machine. */
@@ -32,7 +32,7 @@ export const systemClock: Clock = {
   wallMs: () => Date.now(),
   ...(process.platform === 'linux' ? { sleptMs: () => uptime() * 1_000 - performance.now() } : {}),
   resourceUsage: () => process.resourceUsage(),
-  pause: () => new Promise((resolve) => setTimeout(resolve, 0).unref()).then(nextSlice),
+  scheduler: systemScheduler,
   setTimer(delayMs, fire) {
     // Node.js polls no sockets while a timer is due, so work that yields through very short timers
     // would starve I/O.
@@ -45,6 +45,25 @@ export const systemClock: Clock = {
     };
   },
 };
+
+/** The part of a clock that work needs to share the event loop. */
+export type SchedulingClock = Pick<Clock, 'monotonicMs' | 'setTimer' | 'scheduler'>;
+
+const simulatedSchedulers = new WeakMap<SchedulingClock, Scheduler>();
+
+/** The scheduler of a clock. A simulated clock gets a deterministic one, whose turns end with a timer of 0 ms. */
+export function schedulerOf(clock: SchedulingClock): Scheduler {
+  let scheduler = clock.scheduler ?? simulatedSchedulers.get(clock);
+  if (scheduler === undefined) {
+    scheduler = new Scheduler({
+      monotonicMs: () => clock.monotonicMs(),
+      atTurnEnd: (run) => void clock.setTimer(0, run),
+      afterJob: queueMicrotask,
+    });
+    simulatedSchedulers.set(clock, scheduler);
+  }
+  return scheduler;
+}
 
 /** Resolves after at least `delayMs`. Does not keep a process alive. */
 export function sleep(clock: Pick<Clock, 'setTimer'>, delayMs: number): Promise<void> {

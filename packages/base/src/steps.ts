@@ -1,25 +1,17 @@
-import { type Clock } from './clock.js';
-import { nextSlice } from './next-slice.js';
+import { schedulerOf, type SchedulingClock } from './clock.js';
+import { SLICE_MS, type WorkClass } from './scheduler.js';
 
-/** Long-running work split into steps of about 0.1 ms, so that it can yield to the event loop. */
+/** Long work that yields after each item, so that a {@link Slicer} can pause it there. */
 export type Steps<T> = Generator<undefined, T>;
 
-/** A millisecond or two of work. */
-const STEPS_PER_TURN = 16;
+/** Time stands still on a simulated clock, so a slice also ends after this many steps. */
+const STEPS_PER_SLICE = 1_024;
 
-/**
- * Visits the items in steps. An expensive item counts as several steps.
- * @param visit returns the item's cost, in any unit; default 1
- */
-export function* eachInSteps<T>(
-  items: Iterable<T>,
-  costPerStep: number,
-  visit: (item: T) => number | void,
-): Steps<void> {
-  let cost = 0;
+/** Visits the items, one in each step. */
+export function* eachInSteps<T>(items: Iterable<T>, visit: (item: T) => unknown): Steps<void> {
   for (const item of items) {
-    cost += Math.min(visit(item) ?? 1, costPerStep * STEPS_PER_TURN);
-    for (; cost >= costPerStep; cost -= costPerStep) yield;
+    visit(item);
+    yield;
   }
 }
 
@@ -32,51 +24,36 @@ export function atOnce<T>(steps: Steps<T>): T {
 }
 
 /**
- * Runs the steps in batches.
- * @param pause yields to the event loop between batches. Code that is simulated passes {@link pauseOn}.
+ * Runs one long computation in slices, between which the scheduler serves other work. The first slice
+ * begins at once, so a short computation never waits.
  */
-export async function runYielding<T>(steps: Steps<T>, pause = nextSlice): Promise<T> {
-  for (let taken = 1; ; taken++) {
-    const step = steps.next();
-    if (step.done === true) return step.value;
-    if (taken % STEPS_PER_TURN === 0) await pause();
-  }
-}
-
-/**
- * A pause for {@link runYielding} that also works with a simulated clock. It does not keep a
- * process alive.
- */
-export function pauseOn(clock: Pick<Clock, 'setTimer' | 'pause'>): () => Promise<void> {
-  return clock.pause ?? (() => new Promise((resolve) => clock.setTimer(0, resolve)));
-}
-
-const SLICE_MS = 4;
-/** Reading the clock costs about as much as a cheap item. */
-const ITEMS_PER_CHECK = 8;
-
-/** Slices the work of one request by time, for steps whose cost the client decides. */
 export class Slicer {
-  readonly #clock: Pick<Clock, 'monotonicMs' | 'setTimer'>;
+  readonly #clock: SchedulingClock;
+  readonly #workClass: WorkClass;
   #endsAtMs: number;
+  #steps = 0;
   #pause: Promise<void> | null = null;
 
-  constructor(clock: Pick<Clock, 'monotonicMs' | 'setTimer'>) {
+  constructor(clock: SchedulingClock, workClass: WorkClass = 'background') {
     this.#clock = clock;
+    this.#workClass = workClass;
     this.#endsAtMs = clock.monotonicMs() + SLICE_MS;
   }
 
-  /** Whether the slice is used up, so that the caller should await {@link pause}. */
+  /** Whether the slice is used up, so that the caller should await {@link pause}. Counts as a step. */
   get isDue(): boolean {
-    return this.#clock.monotonicMs() >= this.#endsAtMs;
+    return ++this.#steps > STEPS_PER_SLICE || this.#clock.monotonicMs() >= this.#endsAtMs;
   }
 
-  /** Yields to the event loop. Concurrent callers share the next slice. */
+  /** Waits for the next slice. Concurrent callers share it. */
   pause(): Promise<void> {
-    return (this.#pause ??= pauseOn(this.#clock)().then(() => {
-      this.#pause = null;
-      this.#endsAtMs = this.#clock.monotonicMs() + SLICE_MS;
-    }));
+    return (this.#pause ??= schedulerOf(this.#clock)
+      .wait(this.#workClass)
+      .then(() => {
+        this.#pause = null;
+        this.#steps = 0;
+        this.#endsAtMs = this.#clock.monotonicMs() + SLICE_MS;
+      }));
   }
 
   async run<T>(steps: Steps<T>): Promise<T> {
@@ -87,14 +64,15 @@ export class Slicer {
     }
   }
 
-  async each<T>(items: readonly T[], visit: (item: T, i: number) => unknown): Promise<void> {
-    for (let i = 0; i < items.length; i++) {
-      if (i % ITEMS_PER_CHECK === 0 && this.isDue) await this.pause();
-      visit(items[i]!, i);
+  async each<T>(items: Iterable<T>, visit: (item: T, i: number) => unknown): Promise<void> {
+    let i = 0;
+    for (const item of items) {
+      if (this.isDue) await this.pause();
+      visit(item, i++);
     }
   }
 
-  async map<T, R>(items: readonly T[], convert: (item: T, i: number) => R): Promise<R[]> {
+  async map<T, R>(items: Iterable<T>, convert: (item: T, i: number) => R): Promise<R[]> {
     const results: R[] = [];
     await this.each(items, (item, i) => results.push(convert(item, i)));
     return results;

@@ -7,8 +7,7 @@ import {
   counter,
   gauge,
   withLabels,
-  type ProbedMetric,
-} from '@raftmq/base';
+  type ProbedMetric, schedulerOf, type Scheduler } from '@raftmq/base';
 
 /**
  * The maximum rate at which group time slews toward the leader's wall clock. It is enough to follow
@@ -74,6 +73,10 @@ export class GroupClock implements Clock {
 
   setTimer(delayMs: number, fire: () => void): CancelTimer {
     return this.#machine.setTimer(delayMs, fire);
+  }
+
+  get scheduler(): Scheduler {
+    return schedulerOf(this.#machine);
   }
 
   resourceUsage(): ReturnType<Required<Clock>['resourceUsage']> {

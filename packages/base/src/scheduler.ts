@@ -1,0 +1,245 @@
+/*
+ * Divides the time of a thread's event loop among classes of work (ADR 0095).
+ *
+ * Time passes in rounds, in which each class has one slice. Work that arrives while its class has time
+ * left runs at once. Other work waits in the queue of its class, which is served at the end of a turn.
+ * A round ends when no class that has time left has work, so an unused slice costs the others nothing.
+ * This is deficit round robin (Shreedhar and Varghese, SIGCOMM 1995), with time instead of bytes.
+ *
+ * Invariants:
+ * - The jobs of a class run in the order in which they were queued, never within the call that queues them.
+ * - A class with waiting jobs runs them for one slice per round, on average, whatever the others do.
+ * - A turn runs at most one slice of each queue. Raft's timers and messages belong to no class and
+ *   never wait in a queue, so they run in every turn.
+ */
+
+import { Histogram } from './observability/histogram.js';
+import { RingQueue } from './ring-queue.js';
+
+/** In the order in which their queues are served. `clients` are those that connect or disconnect. */
+export const WORK_CLASSES = ['sends', 'deliveries', 'clients', 'background'] as const;
+export type WorkClass = (typeof WORK_CLASSES)[number];
+
+/** The time of each class in a round. A send needs several turns, and waits for the others in each. */
+export const SLICE_MS = 1;
+/** Jobs that overrun a slice use up later ones, but a stall of the process must not cost many. */
+const OVERRUN_MS_MAX = 8 * SLICE_MS;
+
+/** What a scheduler needs from a real or simulated event loop. */
+export interface EventLoop {
+  /** Milliseconds since some fixed point. */
+  monotonicMs(): number;
+  /** Calls `run` after the I/O of this turn, or of the next one if that of this turn is over. */
+  atTurnEnd(run: () => void): void;
+  /** Calls `run` when the promise callbacks that a job has caused have run. */
+  afterJob(run: () => void): void;
+}
+
+/** The counters of one class, for metrics. */
+export interface WorkStatistics {
+  readonly totalMs: number;
+  /** How long each job has waited in the queue. */
+  readonly waits: Histogram;
+  readonly waitingJobs: number;
+}
+
+interface Job {
+  readonly run: () => void;
+  readonly queuedAtMs: number;
+}
+
+/** The time and the queue of one class. */
+class Account implements WorkStatistics {
+  readonly jobs = new RingQueue<Job>();
+  readonly waits = Histogram.ofLatency();
+  totalMs = 0;
+  /** The time of this round, and the part of it that jobs took. Both include an earlier overrun. */
+  spentMs = 0;
+  jobsMs = 0;
+  /** See {@link Scheduler.reserve}. */
+  reservedMs = 0;
+  /** The jobs that may still run in this turn. One that is queued by a job waits for the next turn. */
+  dueJobs = 0;
+  /** Whether it has worked since the end of the last turn. */
+  isActive = false;
+  /** Since when each round has begun with waiting jobs. */
+  behindSinceMs = Infinity;
+
+  get waitingJobs(): number {
+    return this.jobs.size;
+  }
+
+  get hasTimeLeft(): boolean {
+    return this.spentMs + this.reservedMs < SLICE_MS;
+  }
+
+  /** Only jobs are charged for an overrun: work that never waits could otherwise starve the queue. */
+  beginRound(nowMs: number): void {
+    const overrunMs = this.jobs.size === 0 ? 0 : Math.max(0, this.jobsMs - SLICE_MS);
+    this.spentMs = this.jobsMs = Math.min(overrunMs, OVERRUN_MS_MAX);
+    this.behindSinceMs = this.jobs.size === 0 ? Infinity : Math.min(this.behindSinceMs, nowMs);
+  }
+}
+
+/** Get the one of a thread with `schedulerOf`. Long computations use it through `Slicer`. */
+export class Scheduler {
+  readonly #loop: EventLoop;
+  readonly #accounts: Readonly<Record<WorkClass, Account>> = {
+    sends: new Account(),
+    deliveries: new Account(),
+    clients: new Account(),
+    background: new Account(),
+  };
+  readonly #inOrder = WORK_CLASSES.map((workClass) => this.#accounts[workClass]);
+  /** The class for which time counts, and since when it has not been added to its account. */
+  #current: WorkClass | null = null;
+  #sinceMs = 0;
+  /** The class whose job is running. The job's time counts for it, whatever the job enters. */
+  #serving: Account | null = null;
+  /** When the first class began to work in this turn. */
+  #turnStartMs = Infinity;
+  #isTurnEndScheduled = false;
+
+  constructor(loop: EventLoop) {
+    this.#loop = loop;
+  }
+
+  /** The class that was entered last in this turn. */
+  get current(): WorkClass | null {
+    return this.#current;
+  }
+
+  /** The time since the first class began to work in this turn; 0 while a job runs. */
+  get turnMs(): number {
+    return Math.max(0, this.#loop.monotonicMs() - this.#turnStartMs);
+  }
+
+  /** Counts the time from now on for a class, until another one is entered or the turn ends. */
+  enter(workClass: WorkClass): void {
+    if (this.#current === workClass) return;
+    if (this.#serving === null) {
+      this.#turnStartMs = Math.min(this.#turnStartMs, this.#count());
+      this.#accounts[workClass].isActive = true;
+      this.#scheduleTurnEnd();
+    }
+    this.#current = workClass;
+  }
+
+  /** Counts the time from now on for no class. */
+  leave(): void {
+    if (this.#current === null || this.#serving !== null) return;
+    this.#count();
+    this.#current = null;
+  }
+
+  /** Whether work of a class may run now: it has time left, and would overtake no waiting job. */
+  hasTime(workClass: WorkClass): boolean {
+    const account = this.#accounts[workClass];
+    if (account.jobs.size > 0 && account !== this.#serving) return false;
+    this.#count();
+    return account.hasTimeLeft;
+  }
+
+  /**
+   * Sets time aside for work that was started but runs later in this turn or early in the next one,
+   * such as writing a response. Its measured time replaces the estimate at the end of the turn.
+   */
+  reserve(workClass: WorkClass, estimatedMs: number): void {
+    this.#accounts[workClass].reservedMs += estimatedMs;
+    this.#scheduleTurnEnd();
+  }
+
+  /**
+   * Runs a job at the end of a turn, when its class has time. The caller limits the number of its jobs,
+   * for example to one for each connection or request. An error of the job is an uncaught exception.
+   */
+  queue(workClass: WorkClass, run: () => void): void {
+    this.#accounts[workClass].jobs.push({ run, queuedAtMs: this.#loop.monotonicMs() });
+    this.#scheduleTurnEnd();
+  }
+
+  /** Like {@link queue}, for the code that follows an `await`. */
+  wait(workClass: WorkClass): Promise<void> {
+    return new Promise((resolve) => this.queue(workClass, resolve));
+  }
+
+  /** Runs a job at once if its class {@link hasTime}, and queues it otherwise. */
+  run(workClass: WorkClass, run: () => void): void {
+    if (!this.hasTime(workClass)) return this.queue(workClass, run);
+    this.enter(workClass);
+    run();
+  }
+
+  /** For how long a class has had more work than time in every round; 0 if it keeps up. */
+  behindMs(workClass: WorkClass): number {
+    return Math.max(0, this.#loop.monotonicMs() - this.#accounts[workClass].behindSinceMs);
+  }
+
+  statistics(workClass: WorkClass): WorkStatistics {
+    return this.#accounts[workClass];
+  }
+
+  /** Adds the time since the last call to the class that has used it. @returns the present time */
+  #count(): number {
+    const nowMs = this.#loop.monotonicMs();
+    const elapsedMs = nowMs - this.#sinceMs;
+    this.#sinceMs = nowMs;
+    if (this.#current === null) return nowMs;
+    const account = this.#serving ?? this.#accounts[this.#current];
+    account.totalMs += elapsedMs;
+    account.spentMs += elapsedMs;
+    if (this.#serving !== null) account.jobsMs += elapsedMs;
+    return nowMs;
+  }
+
+  #scheduleTurnEnd(): void {
+    if (this.#isTurnEndScheduled) return;
+    this.#isTurnEndScheduled = true;
+    this.#loop.atTurnEnd(this.#endTurn);
+  }
+
+  readonly #endTurn = (): void => {
+    const nowMs = this.#count();
+    this.#current = null;
+    this.#turnStartMs = Infinity;
+    // A class that has just worked may have more work that only the next turn shows. Node.js accepts
+    // one connection per turn, for example.
+    let continuesRound = false;
+    let hasJobs = false;
+    for (const account of this.#inOrder) {
+      account.reservedMs = 0;
+      account.dueJobs = account.jobs.size;
+      hasJobs ||= account.dueJobs > 0;
+      continuesRound ||= account.hasTimeLeft && (account.isActive || account.dueJobs > 0);
+      account.isActive = false;
+    }
+    if (!hasJobs || !continuesRound) for (const account of this.#inOrder) account.beginRound(nowMs);
+    if (hasJobs) this.#runNextJob();
+    else this.#isTurnEndScheduled = false;
+  };
+
+  readonly #runNextJob = (): void => {
+    const nowMs = this.#count();
+    const index = this.#inOrder.findIndex(({ dueJobs, hasTimeLeft }) => dueJobs > 0 && hasTimeLeft);
+    const account = (this.#serving = this.#inOrder[index] ?? null);
+    this.#current = WORK_CLASSES[index] ?? null;
+    if (account === null) return this.#loop.atTurnEnd(this.#endTurn);
+    const { run, queuedAtMs } = account.jobs.shift()!;
+    account.dueJobs--;
+    account.waits.add(nowMs - queuedAtMs);
+    try {
+      run();
+    } finally {
+      this.#loop.afterJob(this.#runNextJob);
+    }
+  };
+}
+
+/** The scheduler of this thread's event loop. */
+export const systemScheduler = new Scheduler({
+  monotonicMs: () => performance.now(),
+  atTurnEnd: (run) => void setImmediate(run),
+  // Node.js runs a tick only when no microtask is left. The second tick follows those that the
+  // microtasks have queued, which write the responses.
+  afterJob: (run) => queueMicrotask(() => process.nextTick(() => process.nextTick(run))),
+});
