@@ -1,7 +1,5 @@
 import { InFlightMap } from './in-flight-map.js';
-import { type Steps } from './steps.js';
-
-const LISTENERS_PER_STEP = 16;
+import { type Scheduler } from './scheduler.js';
 
 /** Called once on cancellation. */
 type CancelListener = (() => void) | { handleEvent(): void };
@@ -35,17 +33,22 @@ export class Cancellation implements CancelSignal {
     this.#listeners?.delete(listener);
   }
 
-  /** Like {@link abort}, for many listeners. One that is removed between two steps is not called. */
-  *abortInSteps(): Steps<void> {
+  /**
+   * Like {@link abort}, for a connection that has ended: thousands can end at once, or one with thousands
+   * of calls. `aborted` is set at once, but the listeners are called within the time for `clients`.
+   * One that is removed before its turn is not called.
+   */
+  abortInJobs(scheduler: Scheduler): void {
+    if (this.aborted) return;
     this.aborted = true;
-    let count = 0;
-    for (const listener of this.#listeners?.values() ?? []) {
-      if (this.#listeners?.get(listener) === undefined) continue;
-      this.#listeners.delete(listener);
-      if (typeof listener === 'function') listener();
-      else listener.handleEvent();
-      if (++count % LISTENERS_PER_STEP === 0) yield;
-    }
+    const listeners = this.#listeners;
+    if (listeners === null) return;
+    for (const listener of listeners.values())
+      scheduler.run('clients', () => {
+        if (listeners.get(listener) === undefined) return;
+        listeners.delete(listener);
+        call(listener);
+      });
   }
 
   /** Calls the current listeners in the order they were added. Later calls do nothing. */
@@ -53,9 +56,11 @@ export class Cancellation implements CancelSignal {
     const listeners = this.#listeners?.values() ?? [];
     this.aborted = true;
     this.#listeners = null;
-    for (const listener of listeners) {
-      if (typeof listener === 'function') listener();
-      else listener.handleEvent();
-    }
+    for (const listener of listeners) call(listener);
   }
+}
+
+function call(listener: CancelListener): void {
+  if (typeof listener === 'function') listener();
+  else listener.handleEvent();
 }

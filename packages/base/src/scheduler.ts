@@ -94,7 +94,7 @@ export class Scheduler {
   /** The class for which time counts, and since when it has not been added to its account. */
   #current: WorkClass | null = null;
   #sinceMs = 0;
-  /** The class whose job is running. The job's time counts for it, whatever the job enters. */
+  /** The class whose job is running. The job uses up that class's slice, whatever class it enters. */
   #serving: Account | null = null;
   /** When the first class began to work in this turn. */
   #turnStartMs = Infinity;
@@ -117,11 +117,10 @@ export class Scheduler {
   /** Counts the time from now on for a class, until another one is entered or the turn ends. */
   enter(workClass: WorkClass): void {
     if (this.#current === workClass) return;
-    if (this.#serving === null) {
-      this.#turnStartMs = Math.min(this.#turnStartMs, this.#count());
-      this.#accounts[workClass].isActive = true;
-      this.#scheduleTurnEnd();
-    }
+    const nowMs = this.#count();
+    if (this.#serving === null) this.#turnStartMs = Math.min(this.#turnStartMs, nowMs);
+    this.#accounts[workClass].isActive = true;
+    this.#scheduleTurnEnd();
     this.#current = workClass;
   }
 
@@ -185,10 +184,13 @@ export class Scheduler {
     const elapsedMs = nowMs - this.#sinceMs;
     this.#sinceMs = nowMs;
     if (this.#current === null) return nowMs;
-    const account = this.#serving ?? this.#accounts[this.#current];
+    const account = this.#accounts[this.#current];
     account.totalMs += elapsedMs;
     account.spentMs += elapsedMs;
-    if (this.#serving !== null) account.jobsMs += elapsedMs;
+    const serving = this.#serving;
+    if (serving === null) return nowMs;
+    serving.jobsMs += elapsedMs;
+    if (serving !== account) serving.spentMs += elapsedMs;
     return nowMs;
   }
 

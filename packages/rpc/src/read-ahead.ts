@@ -13,10 +13,9 @@
  */
 
 import { type Socket } from 'node:net';
-import { RingQueue } from '@raftmq/base';
+import { RingQueue, SLICE_MS, systemScheduler as scheduler } from '@raftmq/base';
 import { type EarlyDecision } from './call.js';
 import { isThrottled, resumeUnlessPaused } from './paused-reads.js';
-import { READING_MS_MAX, readingTurn } from './reading-turn.js';
 
 /**
  * Reading ahead costs a copy, so it begins only when the server has been behind for this long. Of a
@@ -25,8 +24,6 @@ import { READING_MS_MAX, readingTurn } from './reading-turn.js';
 const BEHIND_MS = 250;
 /** The unit of memory, and of the work between two looks at the clock. */
 const PAGE_BYTES = 16 * 1024;
-/** What a connection may handle before the next one gets its turn. Its responses share a write. */
-const PAGES_PER_TURN = 4;
 /** Less than this waits because the process was stalled, and not because there is too much. */
 const BACKLOG_BYTES_MIN = 256 * 1024;
 /** The queues may always hold this much, because the rate of an idle server says nothing. */
@@ -110,10 +107,10 @@ export class ReadAhead {
     return (bytes) => queue.received(bytes);
   }
 
-  /** Whether a connection whose queue is empty should begin to use it. */
+  /** Whether a connection that has had to yield should begin to use its queue. */
   get isBehind(): boolean {
-    const longForMs = readingTurn.longForMs(performance.now());
-    return longForMs > (this.#waiting.size > 0 ? 0 : BEHIND_MS) && this.usedBytes < this.bytesMax;
+    const behindMs = scheduler.behindMs('sends');
+    return behindMs > (this.#waiting.size > 0 ? 0 : BEHIND_MS) && this.usedBytes < this.bytesMax;
   }
 
   /** The queues, other than the one that has its turn, whose next page has waited for longer. */
@@ -143,9 +140,13 @@ export class ReadAhead {
 
   schedule(queue: ReadQueue): void {
     this.#waiting.add(queue);
-    if (!this.#isScheduled) setImmediate(this.#run);
-    this.#isScheduled = true;
+    this.#scheduleRun();
   }
+
+  readonly #scheduleRun = (): void => {
+    if (!this.#isScheduled) scheduler.queue('sends', this.#run);
+    this.#isScheduled = true;
+  };
 
   readonly #run = (): void => {
     this.#isScheduled = false;
@@ -153,26 +154,17 @@ export class ReadAhead {
     const startMs = performance.now();
     this.busyMs += Math.min(startMs - this.#ranAtMs, BEHIND_MS);
     this.#ranAtMs = startMs;
-    let nowMs = startMs;
     for (const queue of this.#waiting) {
-      if (nowMs - startMs > READING_MS_MAX) return this.schedule(queue);
       // It keeps its place, so it is the first once it may continue.
       if (queue.mustWait) continue;
+      // A connection gets a whole slice, so that its responses share a write.
+      do queue.deliverPage(performance.now());
+      while (!queue.isEmpty && !queue.mustWait && scheduler.hasTime('sends'));
       this.#waiting.delete(queue);
-      for (
-        let i = 0;
-        i < PAGES_PER_TURN &&
-        !queue.isEmpty &&
-        !queue.mustWait &&
-        nowMs - startMs <= READING_MS_MAX;
-        i++
-      ) {
-        queue.deliverPage(nowMs);
-        nowMs = performance.now();
-      }
       if (!queue.isEmpty) this.#waiting.add(queue);
+      if (this.#waiting.size > 0 && !scheduler.hasTime('sends')) return this.#scheduleRun();
     }
-    this.#pollTimer = this.#waiting.size > 0 ? setTimeout(this.#run, READING_MS_MAX) : null;
+    this.#pollTimer = this.#waiting.size > 0 ? setTimeout(this.#scheduleRun, SLICE_MS) : null;
   };
 }
 
@@ -182,6 +174,8 @@ export class ReadQueue {
   decision: Decision = 'end';
   /** See {@link waitWhile}. */
   condition: (() => boolean) | null = null;
+  /** Whether the last read has left the socket paused for lack of time. */
+  hasYielded = false;
   readonly all: ReadAhead;
   readonly #socket: Socket;
   readonly #receive: (bytes: Buffer) => void;
@@ -234,12 +228,14 @@ export class ReadQueue {
     if (!this.#isMeasured) return this.#receive(bytes);
     this.#reads++;
     const { all } = this;
+    const isBehind = this.hasYielded && all.isBehind;
+    this.hasYielded = false;
     if (!this.#isShedding && all.usedBytes < all.bytesMax / 2) this.#caughtUp();
     if (this.#pages !== null || this.mustWait) this.#append(bytes);
     else if (this.#isShedding) {
       const sinceMs = this.#leaveUnread();
       this.#deliver(bytes, performance.now() - sinceMs);
-    } else if ((this.#unreadSinceMs < Infinity || all.isBehind) && !isThrottled(this.#socket))
+    } else if ((this.#unreadSinceMs < Infinity || isBehind) && !isThrottled(this.#socket))
       this.#append(bytes);
     else this.#receive(bytes);
   }

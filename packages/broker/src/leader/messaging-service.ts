@@ -26,14 +26,7 @@
  */
 
 import { randomBytes } from 'node:crypto';
-import {
-  defaultsOf,
-  MqError,
-  TurnBudget,
-  type Clock,
-  type Logger,
-  type UserShares,
-} from '@raftmq/base';
+import { defaultsOf, MqError, type Clock, type Logger, type UserShares } from '@raftmq/base';
 import { type ArchiveReader, type ConsumeQueueStore } from '@raftmq/broker-store';
 import { UNKNOWN_HOST, type StoredHost } from '@raftmq/protocol';
 import { type RoleStatus } from '@raftmq/raft';
@@ -65,7 +58,7 @@ import { NextOffsets, RecordsProposer, type Proposer } from './common/proposals.
 import { offsetByTimestamp } from './offsets/offset-by-time.js';
 import { SendDeduplicator } from './send/send-deduplicator.js';
 import { createMessagingProbe, type MessagingProbe } from './common/probe.js';
-import { Puller, READ_BYTES_PER_TURN } from './receive/puller.js';
+import { Puller } from './receive/puller.js';
 import { QueueSelector } from './send/queue-selector.js';
 import { QueueDivision } from './receive/queue-division.js';
 import { RetryTopicDrainer } from './receive/retry-topic-drainer.js';
@@ -123,8 +116,6 @@ export interface MessagingServiceOptions {
    * earlier commits are applied. May be omitted for a single replica.
    */
   readonly confirmLeading?: () => Promise<unknown>;
-  /** Ends a turn of the event loop; `setImmediate` when left out. */
-  readonly atTurnEnd?: (run: () => void) => void;
   /** For the secret of receipt handles; the system's generator when left out. */
   readonly randomBytes?: (sizeBytes: number) => Buffer;
 }
@@ -360,12 +351,7 @@ export class MessagingService implements StateListener {
       queues: consumeQueues,
       offsetByTime: (...query) => offsetByTimestamp({ consumeQueues, log }, ...query),
     });
-    const readBudget = new TurnBudget({
-      costPerTurn: READ_BYTES_PER_TURN,
-      applies: () => options.proposer.hasProposals === true,
-      atTurnEnd: options.atTurnEnd ?? setImmediate,
-    });
-    const pulling = { ...shared, polls, overlaps, lanes, readBudget };
+    const pulling = { ...shared, polls, overlaps, lanes };
     this.consumers = new ConsumerCalls({
       ...shared,
       names,

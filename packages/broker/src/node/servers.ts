@@ -12,6 +12,7 @@ import {
   type ProbedMetric,
   shareMetrics,
   type UserShares,
+  schedulerMetrics,
 } from '@raftmq/base';
 import { GuardedServer, type Authorizer } from '@raftmq/auth';
 import { parseDelayLevels, type HealthFinding } from '@raftmq/protocol';
@@ -73,6 +74,7 @@ import { openStopCheck, quorumEndpoints } from './quorum-endpoints.js';
 import { type Replica } from './replica.js';
 import { OrderlyLocks } from '../cluster/peers/orderly-locks.js';
 import { RemotingApi } from '../api/remoting/remoting-api.js';
+import { workClassOf } from '../api/common/work-classes.js';
 import { apiMetrics } from '../api/common/api-metrics.js';
 import { balancerMetrics, type LeaderBalancer } from '../cluster/nameservers/leader-balancer.js';
 import { stateMetrics } from '../state/probe.js';
@@ -183,6 +185,7 @@ export class Servers {
         return remoting.handler(request, connection, caller, signal);
       },
       trustedProxies: settings.trustedProxies,
+      workClassOf,
       timelyBytes: () => services.overload.timelyBytes,
       logger,
       limits: {
@@ -378,6 +381,7 @@ export class Servers {
       services.quotas,
       { metrics: () => shareMetrics(this.#userShares()) },
       { metrics: pagePoolMetrics },
+      { metrics: schedulerMetrics },
       log,
       consumeQueues,
       messageIndex,

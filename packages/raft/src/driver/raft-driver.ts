@@ -18,7 +18,14 @@
  * The broker calls `propose`, `readIndex`, `transferLeadership` and `changeMembers`.
  */
 
-import { assert, MqError, RingQueue, type CancelTimer, type Clock } from '@raftmq/base';
+import {
+  assert,
+  MqError,
+  RingQueue,
+  type CancelTimer,
+  type Clock,
+  schedulerOf,
+} from '@raftmq/base';
 import { type ChangeRefusal } from '../core/changes.js';
 import { raftCoreConfig } from '../core/config.js';
 import { isPromotedSince, type PromotionRefusal } from '../core/pair.js';
@@ -572,6 +579,8 @@ export class RaftDriver {
     if (!this.#takesPart()) return;
     if (this.#stepping) return this.#inputs.push(input);
     this.#stepping = true;
+    // Replication must not use up the time of the class of work that ran before it.
+    schedulerOf(this.#clock).leave();
     try {
       this.#noticeStall(nowMs);
       this.#step(input, nowMs);

@@ -7,6 +7,8 @@ import {
   logWithheldMessage,
   type Logger,
   type MqError,
+  systemScheduler,
+  type WorkClass,
 } from '@raftmq/base';
 import { type RawMethod, type RawMethodOf } from '../call.js';
 import { type ServerCall, type ServerHandlers, type StatusResponse } from './server-call.js';
@@ -29,6 +31,7 @@ export interface RpcServerProbe {
 }
 
 interface CallRunnerOptions {
+  readonly workClassOf: (path: string) => WorkClass;
   readonly logger: Logger;
   /** Status of a call whose handler threw an MqError. */
   readonly errorStatus: ((error: MqError) => RpcStatus) | undefined;
@@ -42,12 +45,14 @@ const LOG_INTERVAL_MS = 1_000;
 export class CallRunner implements ServerHandlers {
   readonly probe: RpcServerProbe = { calls: 0, callsFailed: 0, foreignErrors: 0 };
   readonly methods = new Map<string, RawMethod>();
+  readonly #workClassOf: (path: string) => WorkClass;
   readonly #logger: Logger;
   readonly #errorStatus: (error: MqError) => RpcStatus;
   readonly #hint: (() => string) | undefined;
   readonly #logRateLimiter = new LogRateLimiter(LOG_INTERVAL_MS);
 
-  constructor({ logger, errorStatus, hint }: CallRunnerOptions) {
+  constructor({ logger, errorStatus, hint, workClassOf }: CallRunnerOptions) {
+    this.#workClassOf = workClassOf;
     this.#logger = logger;
     this.#errorStatus = errorStatus ?? defaultErrorStatus;
     this.#hint = hint;
@@ -68,8 +73,8 @@ export class CallRunner implements ServerHandlers {
     return { code: rpcStatus.UNIMPLEMENTED, details: details + hint };
   }
 
-  runUnary({ handler }: RawMethodOf<'unary'>, request: Buffer, call: ServerCall): void {
-    this.probe.calls++;
+  runUnary({ path, handler }: RawMethodOf<'unary'>, request: Buffer, call: ServerCall): void {
+    this.#begin(path);
     try {
       const result = handler(request, call);
       if (Buffer.isBuffer(result)) call.respond(result);
@@ -84,11 +89,11 @@ export class CallRunner implements ServerHandlers {
   }
 
   runServerStream(
-    { handler }: RawMethodOf<'server-stream'>,
+    { path, handler }: RawMethodOf<'server-stream'>,
     request: Buffer,
     call: ServerCall,
   ): void {
-    this.probe.calls++;
+    this.#begin(path);
     try {
       handler(request, call, call).then(
         () => call.end(),
@@ -99,13 +104,18 @@ export class CallRunner implements ServerHandlers {
     }
   }
 
-  runBidi({ handler }: RawMethodOf<'bidi'>, call: ServerCall): void {
-    this.probe.calls++;
+  runBidi({ path, handler }: RawMethodOf<'bidi'>, call: ServerCall): void {
+    this.#begin(path);
     try {
       handler(call, call);
     } catch (error) {
       call.fail(error as Error);
     }
+  }
+
+  #begin(path: string): void {
+    this.probe.calls++;
+    systemScheduler.enter(this.#workClassOf(path));
   }
 
   /** Converts an error to a status. Unexpected errors are logged here and nowhere else. */

@@ -10,7 +10,7 @@ import { type ServerHandlers } from './server-call.js';
 import { ServerConnection, type ServerHost } from './server-connection.js';
 import { type UnauthenticatedConnections } from '../remoting/unauthenticated.js';
 import { isAssertionFailure } from '../status.js';
-import { type ByteReceiver } from './protocol-sniffer.js';
+import { type ByteReceiver } from './socket-reader.js';
 
 const LOG_INTERVAL_MS = 10_000;
 /** The timer resolution for call deadlines. */

@@ -1,5 +1,5 @@
 import { createServer, type AddressInfo, type Server, type Socket } from 'node:net';
-import { errorText, LogRateLimiter, MqError, type Logger } from '@raftmq/base';
+import { errorText, LogRateLimiter, MqError, type Logger, systemScheduler } from '@raftmq/base';
 import { type ShareWatcher } from '../address-shares.js';
 import { BACKLOG, ConnectionResets } from './connection-resets.js';
 import { AddressRanges } from './address-ranges.js';
@@ -172,6 +172,7 @@ export class Listener {
   }
 
   #arrived(accepted: Socket): void {
+    systemScheduler.enter('clients');
     const address = accepted.remoteAddress ?? '';
     const here = this.#perAddress.get(address) ?? 0;
     const { maxConnections, connectionsPerAddressMax, unauthenticated } = this.#options;

@@ -18,6 +18,8 @@ import {
   counter,
   gauge,
   samplesBy,
+  systemScheduler,
+  type WorkClass,
 } from '@raftmq/base';
 import { AddressShares, type ShareWatcher } from '../address-shares.js';
 import { type ProtoHandlers, type RawMethod } from '../call.js';
@@ -32,7 +34,7 @@ import { protoMethods } from '../proto-method.js';
 import { ReadAhead } from '../read-ahead.js';
 import { type RpcStatus } from '../status.js';
 import { NodeTls } from '../tls/node-tls.js';
-import { readSecured, type ByteReceiver } from './protocol-sniffer.js';
+import { readSecured, type ByteReceiver } from './socket-reader.js';
 import { RefusedConnections } from './refused-connections.js';
 import { UnauthenticatedConnections } from '../remoting/unauthenticated.js';
 import { type RemotingHandler } from '../remoting/connection.js';
@@ -61,6 +63,8 @@ export interface RpcServerOptions {
   readonly onShareReached?: ShareWatcher;
   /** How many bytes of requests the handlers can serve in time. Limits reading ahead, to 2 MiB or more. */
   readonly timelyBytes?: () => number;
+  /** The class of work of a gRPC method's path, or of a remoting request code. Default: `clients`. */
+  readonly workClassOf?: (request: string | number) => WorkClass;
   readonly clock?: Clock;
   readonly limits?: Partial<RpcServerLimits>;
 }
@@ -151,9 +155,15 @@ export class RpcServer {
   #closing: Promise<void> | null = null;
 
   constructor(options: RpcServerOptions) {
-    const { logger, errorStatus, hint, clock = systemClock } = options;
+    const {
+      logger,
+      errorStatus,
+      hint,
+      clock = systemClock,
+      workClassOf = () => 'clients',
+    } = options;
     const limits = { ...rpcServerLimits, ...options.limits };
-    this.#runner = new CallRunner({ logger, errorStatus, hint });
+    this.#runner = new CallRunner({ logger, errorStatus, hint, workClassOf });
     this.probe = this.#runner.probe;
     const connectionLimits = {
       ...limits,
@@ -174,11 +184,15 @@ export class RpcServer {
     this.#refused = new RefusedConnections(connectionLimits, logger);
     this.#readAhead = new ReadAhead(limits.readAheadBytesMax, options.timelyBytes);
     this.connectionProbe = this.#connections.probe;
+    const { remoting: handler } = options;
     const remoting =
-      options.remoting === undefined
+      handler === undefined
         ? null
         : new RemotingConnections(
-            options.remoting,
+            (request, connection) => {
+              systemScheduler.enter(workClassOf(request.code));
+              return handler(request, connection);
+            },
             limits,
             this.#connections.partialMemory,
             logger,

@@ -1,4 +1,4 @@
-import { errorText, pauseOn, type Clock } from '@raftmq/base';
+import { errorText, schedulerOf } from '@raftmq/base';
 import {
   consumeLimits,
   deadLetterTopic,
@@ -7,29 +7,10 @@ import {
   type BodyReader,
 } from '@raftmq/protocol';
 import { readsAsStored } from '../../leader/common/body-converter.js';
+import { LARGE_DELIVERY_BYTES, responseMs } from '../../leader/common/delivery-cost.js';
 import { type DeadLetterCause } from '../../leader/dead-letters/failed-copies.js';
 import { type DeliveredMessage, type PullResult } from '../../messaging.js';
 import { type ApiServices } from './services.js';
-
-/** One commit can complete many deliveries. The large ones share a budget for each turn. */
-const LARGE_DELIVERY_BYTES = 512 * 1024;
-const TURN_BYTES_MAX = 2 * 1024 * 1024;
-const turns = new WeakMap<Clock, { sizeBytes: number; readonly ended: Promise<unknown> }>();
-
-/** @returns null if a delivery may be written now; otherwise the end of this turn */
-function waitForTurn(clock: Clock, messages: readonly DeliveredMessage[]): Promise<unknown> | null {
-  let sizeBytes = 0;
-  for (const { record } of messages) sizeBytes += record.length;
-  if (sizeBytes < LARGE_DELIVERY_BYTES) return null;
-  const turn = turns.get(clock) ?? {
-    sizeBytes: 0,
-    ended: pauseOn(clock)().then(() => turns.delete(clock)),
-  };
-  turns.set(clock, turn);
-  if (turn.sizeBytes >= TURN_BYTES_MAX) return turn.ended;
-  turn.sizeBytes += sizeBytes;
-  return null;
-}
 
 /**
  * A pull result whose bodies the reader can read. If they exceed the budget of one response, the
@@ -63,8 +44,23 @@ export function readableDeliveries(
   messages: readonly DeliveredMessage[],
   reader: BodyReader,
 ): readonly DeliveredMessage[] | Promise<readonly DeliveredMessage[]> {
-  const wait = waitForTurn(services.clock, messages);
-  if (wait !== null) return wait.then(() => readableDeliveries(services, source, messages, reader));
+  let sizeBytes = 0;
+  for (const { record } of messages) sizeBytes += record.length;
+  // One commit can complete many deliveries.
+  const scheduler = schedulerOf(services.clock);
+  if (sizeBytes >= LARGE_DELIVERY_BYTES && !scheduler.hasTime('deliveries'))
+    return scheduler.wait('deliveries').then(() => asReadable(services, source, messages, reader));
+  scheduler.enter('deliveries');
+  scheduler.reserve('deliveries', responseMs(sizeBytes));
+  return asReadable(services, source, messages, reader);
+}
+
+function asReadable(
+  services: ApiServices,
+  source: { readonly group: string; readonly topic: string },
+  messages: readonly DeliveredMessage[],
+  reader: BodyReader,
+): readonly DeliveredMessage[] | Promise<readonly DeliveredMessage[]> {
   if (messages.every(({ record }) => readsAsStored(reader, record))) return messages;
   return convertDeliveries(services, source, messages, reader);
 }

@@ -1,13 +1,5 @@
 import { onGroup, onTopic, type Caller, type Permission, shareUserOf } from '@raftmq/auth';
-import {
-  MqError,
-  UserShares,
-  type ShareUser,
-  pauseOn,
-  runYielding,
-  type Clock,
-  type Steps,
-} from '@raftmq/base';
+import { MqError, UserShares, type ShareUser, type Clock, Slicer } from '@raftmq/base';
 import { clientType, remotingSdk, requestCode, retryTopic } from '@raftmq/protocol';
 import { type RemotingConnection, type peerProto } from '@raftmq/rpc';
 import { RECONNECT_MARGIN_MS } from '../../leader/consumers/timings.js';
@@ -87,8 +79,6 @@ const REQUESTS_MAX = 100_000;
 const CORRELATION_ID_LENGTH_MAX = 64;
 /** Sends register at most this many producer groups per connection. */
 const PRODUCER_GROUPS_MAX = 64;
-/** Each notification is a write to a socket. */
-const NOTIFIED_PER_STEP = 8;
 /** The Java client registers this producer group in every process, for its own use. */
 const INNER_PRODUCER_GROUP = 'CLIENT_INNER_PRODUCER';
 const NO_MEMBERSHIP = {
@@ -111,13 +101,13 @@ export class RemotingClients {
     used: () => this.#sizeBytes,
   });
   readonly #byConnection = new Map<string, Client>();
+  readonly #byClientId = new Map<string, Set<Client>>();
   readonly #members = new Map<string, Set<Client>>();
   /** The connection id for each {@link requestKey}, oldest first. */
   readonly #requests = new Map<string, string>();
   /** The groups whose members are being notified, and whether that must be repeated. */
   readonly #rebalancing = new Map<string, boolean>();
   readonly #clock: Clock;
-  readonly #pause: () => Promise<void>;
   readonly #capacity: ClientCapacity;
   readonly #lost: (member: LostMember) => void;
   readonly #maxSizeBytes: number;
@@ -137,7 +127,6 @@ export class RemotingClients {
     this.#lost = lost;
     this.#capacity = capacity;
     this.#clock = clock;
-    this.#pause = pauseOn(clock);
     this.#maxSizeBytes = maxSizeBytes;
   }
 
@@ -206,7 +195,7 @@ export class RemotingClients {
     this.#sizeBytes += addedBytes;
     this.userShares.add(client.user, addedBytes);
     client.sizeBytes = declared.sizeBytes;
-    client.identity = identity;
+    this.#identify(client, identity);
     this.used(connection.id);
     this.#watch(client, caller, declared.consumers);
     client.producers = new Set(declared.producers);
@@ -214,10 +203,9 @@ export class RemotingClients {
     client.consumers = new Map(declared.consumers.map((one) => [one.group, one]));
     const left = [...before.keys()].filter((group) => !client.consumers.has(group));
     const joined = [...client.consumers.keys()].filter((group) => !before.has(group));
-    for (const group of joined)
-      this.#members.set(group, (this.#members.get(group) ?? new Set<Client>()).add(client));
+    for (const group of joined) addTo(this.#members, group, client);
     this.#leave(client, left);
-    void runYielding(this.#notifyAll(joined), this.#pause);
+    this.#notifyAll(joined);
   }
 
   /**
@@ -236,7 +224,7 @@ export class RemotingClients {
     if (this.#isForeign(connection, identity.clientId, caller))
       identity = { ...identity, clientId: '' };
     const client = this.#client(connection, identity, caller);
-    if (client.identity.clientId === '') client.identity = identity;
+    if (client.identity.clientId === '') this.#identify(client, identity);
     if (client.producers.size < PRODUCER_GROUPS_MAX) client.producers.add(group);
   }
 
@@ -265,8 +253,8 @@ export class RemotingClients {
 
   /** Whether a member of the group has a connection here. */
   hasMember(clientId: string, group: string): boolean {
-    for (const { identity } of this.#members.get(group) ?? [])
-      if (identity.clientId === clientId) return true;
+    for (const { consumers } of this.#byClientId.get(clientId) ?? [])
+      if (consumers.has(group)) return true;
     return false;
   }
 
@@ -333,33 +321,34 @@ export class RemotingClients {
   rebalance(consumerGroup: string): boolean {
     const isRunning = this.#rebalancing.has(consumerGroup);
     this.#rebalancing.set(consumerGroup, true);
-    if (!isRunning) void runYielding(this.#tellMembers(consumerGroup), this.#pause);
+    if (!isRunning) void this.#tellMembers(consumerGroup);
     for (const client of this.#members.get(consumerGroup) ?? [])
       if (isClustering(client, consumerGroup)) return true;
     return false;
   }
 
-  /** In a large group, all changes during one round of notifications share the next round. */
-  *#tellMembers(consumerGroup: string): Steps<void> {
+  /**
+   * Each notification is a write to a socket. They are background work, so when many members join or
+   * leave, the changes share a round of notifications, and members that have left get none.
+   */
+  async #tellMembers(consumerGroup: string): Promise<void> {
     const request = { code: requestCode.NOTIFY_CONSUMER_IDS_CHANGED, fields: { consumerGroup } };
-    for (let count = 0; this.#rebalancing.get(consumerGroup) === true;) {
+    const slicer = new Slicer(this.#clock);
+    while (this.#rebalancing.get(consumerGroup) === true) {
+      await slicer.pause();
       this.#rebalancing.set(consumerGroup, false);
-      for (const client of this.#members.get(consumerGroup) ?? []) {
+      await slicer.each(this.#members.get(consumerGroup) ?? [], (client) => {
         if (isClustering(client, consumerGroup)) client.connection.invokeOneway(request);
-        if (++count % NOTIFIED_PER_STEP === 0) yield;
-      }
+      });
     }
     this.#rebalancing.delete(consumerGroup);
   }
 
-  *#notifyAll(groups: readonly string[], lost?: Omit<LostMember, 'group'>): Steps<void> {
-    let count = 0;
-    for (const group of groups) {
+  #notifyAll(groups: readonly string[], lost?: Omit<LostMember, 'group'>): void {
+    void new Slicer(this.#clock, 'clients').each(groups, (group) => {
       if (lost !== undefined) this.#lost({ ...lost, group });
       this.notify(group);
-      count += this.#members.get(group)?.size ?? 1;
-      for (; count >= NOTIFIED_PER_STEP; count -= NOTIFIED_PER_STEP) yield;
-    }
+    });
   }
 
   /** Finds or registers the client of an open connection. */
@@ -383,9 +372,16 @@ export class RemotingClients {
       sizeBytes: 0,
     };
     this.#byConnection.set(connection.id, client);
+    addTo(this.#byClientId, identity.clientId, client);
     this.#watch(client, caller, []);
     connection.signal.addEventListener('abort', client.remove);
     return client;
+  }
+
+  #identify(client: Client, identity: Identity): void {
+    removeFrom(this.#byClientId, client.identity.clientId, client);
+    client.identity = identity;
+    addTo(this.#byClientId, identity.clientId, client);
   }
 
   #watch(client: Client, caller: Caller, consumers: readonly Membership[]): void {
@@ -402,6 +398,7 @@ export class RemotingClients {
     client.stopWatch();
     client.connection.signal.removeEventListener('abort', client.remove);
     this.#byConnection.delete(client.connection.id);
+    removeFrom(this.#byClientId, client.identity.clientId, client);
     this.#sizeBytes -= client.sizeBytes;
     this.userShares.add(client.user, -client.sizeBytes);
     this.#capacity.release(client.user);
@@ -412,8 +409,8 @@ export class RemotingClients {
   #isForeign(connection: RemotingConnection, clientId: string, { userName }: Caller): boolean {
     if (userName === null || clientId === '' || clientId === this.clientId(connection.id))
       return false;
-    for (const { identity, caller } of this.#byConnection.values())
-      if (identity.clientId === clientId && (caller.userName ?? userName) !== userName) return true;
+    for (const { caller } of this.#byClientId.get(clientId) ?? [])
+      if ((caller.userName ?? userName) !== userName) return true;
     return false;
   }
 
@@ -422,14 +419,20 @@ export class RemotingClients {
     groups: readonly string[],
     reconnectMs = remotingSdk.heartbeatIntervalMs + RECONNECT_MARGIN_MS,
   ): void {
-    for (const group of groups) {
-      const members = this.#members.get(group)!;
-      members.delete(client);
-      if (members.size === 0) this.#members.delete(group);
-    }
+    for (const group of groups) removeFrom(this.#members, group, client);
     const { clientId } = client.identity;
-    void runYielding(this.#notifyAll(groups, { clientId, reconnectMs }), this.#pause);
+    this.#notifyAll(groups, { clientId, reconnectMs });
   }
+}
+
+function addTo(index: Map<string, Set<Client>>, key: string, client: Client): void {
+  index.set(key, (index.get(key) ?? new Set<Client>()).add(client));
+}
+
+function removeFrom(index: Map<string, Set<Client>>, key: string, client: Client): void {
+  const clients = index.get(key);
+  clients?.delete(client);
+  if (clients?.size === 0) index.delete(key);
 }
 
 function isClustering({ consumers }: Client, group: string): boolean {

@@ -12,8 +12,6 @@ import {
   errorTable,
   isMqError,
   MqError,
-  nextSlice,
-  TurnBudget,
   type CancelTimer,
   type Clock,
   gauge,
@@ -22,6 +20,7 @@ import {
   type ShareUser,
   counterMetrics,
   countersOf,
+  schedulerOf,
 } from '@raftmq/base';
 import { FORWARDED_AGE_HEADER, isOffsetQuery, shareUserOf, USERS_DIFFER } from '@raftmq/auth';
 import { decodeReason, peekStatusCode } from '@raftmq/protocol';
@@ -88,8 +87,8 @@ const OLD_LEADER_GRACE_MS = 250;
 /** A dead machine sends no error, and other broker groups do not announce a new leader to us. */
 const SUSPECT_AFTER_MS = 500;
 const SCAN_INTERVAL_MS = 50;
-/** Forwarding a long poll takes about 0.1 ms, and so does serving it. */
-const POLLS_PER_TURN = 32;
+/** Forwarding a long poll takes about this long, and so does serving it. */
+const POLL_MS = 0.1;
 /** Bundles are copied and signed when they are sent, and an election releases all held calls. */
 const SENT_PER_TURN_BYTES = 2 * 1024 * 1024;
 
@@ -120,8 +119,8 @@ export class Forwarder {
   });
   readonly #options: ForwarderOptions;
   readonly #inFlight = new Set<InFlight>();
-  /** For the attempts of long polls, by broker group. Other calls do not wait behind them. */
-  readonly #polls = new Map<string, TurnBudget>();
+  /** The long polls that wait for the scheduler. */
+  #queuedPolls = 0;
   /** Unary calls that reached a leader without a response: they may have been executed. */
   readonly #lost = new WeakSet<ApiCall>();
   /** Calls that a leader has refused, because it has another copy of their user. */
@@ -142,8 +141,7 @@ export class Forwarder {
 
   /** Requests at other replicas, and requests that wait for a leader. */
   get inFlight(): number {
-    let { waiting } = this.#options.watch;
-    for (const budget of this.#polls.values()) waiting += budget.waiting;
+    const waiting = this.#options.watch.waiting + this.#queuedPolls;
     return this.#inFlight.size - this.#bundles + this.#bundledCalls + waiting;
   }
 
@@ -298,7 +296,7 @@ export class Forwarder {
     const ended: Promise<void> = Promise.allSettled([result]).then(() => {
       if (this.#queuedQueries.get(user) === ended) this.#queuedQueries.delete(user);
       // Otherwise a queue of queries that fail at once would run in one turn.
-      return nextSlice();
+      return schedulerOf(this.#options.clock).wait('deliveries');
     });
     this.#queuedQueries.set(user, ended);
     return result;
@@ -348,11 +346,13 @@ export class Forwarder {
   #turnOfPoll(group: string): Promise<void> | null {
     const { directory, clock } = this.#options;
     if (!this.#leads(group) && directory.leaderAddress(group) === null) return null;
-    if (!this.#polls.has(group)) {
-      const atTurnEnd = (run: () => void): void => void clock.setTimer(0, run);
-      this.#polls.set(group, new TurnBudget({ costPerTurn: POLLS_PER_TURN, atTurnEnd }));
+    const scheduler = schedulerOf(clock);
+    if (scheduler.hasTime('deliveries')) {
+      scheduler.reserve('deliveries', POLL_MS);
+      return null;
     }
-    return this.#polls.get(group)!.take();
+    this.#queuedPolls++;
+    return scheduler.wait('deliveries').then(() => void this.#queuedPolls--);
   }
 
   /**

@@ -3,10 +3,9 @@ import {
   type Clock,
   UserShares,
   type ShareUser,
-  pauseOn,
-  runYielding,
-  type CancelTimer,
-  eachInSteps,
+  schedulerOf,
+  Slicer,
+  type Scheduler,
 } from '@raftmq/base';
 import { type DueItem } from '../../state/common/due-queue.js';
 import { type ApplyEffects } from '../../state/tables/tables.js';
@@ -14,14 +13,6 @@ import { Alarm } from '../common/alarm.js';
 
 /** The prefix of a pull call's {@link Poll.filterKey}. */
 export const PULL_KEY = 'pull/';
-
-/** The time for attempts in one turn of the event loop. */
-const SLICE_MS = 4;
-/** The polls that one wake-up serves at once. Their responses are written after it is timed. */
-const SERVED_MAX = 64;
-/** A poll counts once more for each this many bytes of its messages. */
-const BYTES_PER_POLL = 32 * 1024;
-const ENDED_PER_STEP = 8;
 
 /** A long polling receive or pull call that waits for messages. */
 export interface Poll {
@@ -37,8 +28,6 @@ export interface Poll {
   place: PollPlace | null;
   /** Whether the call has its response or error. */
   readonly settled?: boolean;
-  /** The size of the messages that the last successful attempt selected. */
-  readonly selectedBytes?: number;
   /**
    * Tries to serve the poll now.
    * @returns null if the poll is being served and no longer waits; otherwise the wall-clock time of
@@ -113,7 +102,8 @@ interface TopicWaiters {
  *
  * Polls that the same messages can serve share one wait queue. A wake-up serves each wait queue
  * from the front and stops at the first poll that finds nothing, so its cost is the number of polls
- * served plus the number of wait queues. What does not fit into one turn is deferred.
+ * served plus the number of wait queues. What does not fit into the time for deliveries
+ * is deferred.
  *
  * A pull without a time for its next attempt waits at the end of its queue. Applied entries wake it
  * only with a message in that queue, or with a change of its consumer group.
@@ -129,6 +119,7 @@ export class PollRegistry {
   /** The number of waiting polls. */
   size = 0;
   readonly #clock: Clock;
+  readonly #scheduler: Scheduler;
   readonly #limits: PollLimits;
   readonly #topics = new Map<string, TopicWaiters>();
   readonly #deadlines: Alarm<PollPlace>;
@@ -141,23 +132,17 @@ export class PollRegistry {
   readonly #groupCounts = new Map<string, number>();
   /** The wait queues to serve in later turns, by topic. The topics take turns. */
   readonly #deferred = new Map<string, Set<WaitQueue>>();
-  #cancelDeferred: CancelTimer | null = null;
-  /** The time of recent attempts, less the time between them, as of `#countedAtMs`. */
-  #spentMs = 0;
-  #countedAtMs = 0;
-  #served = 0;
+  #isDeferredQueued = false;
 
   constructor(clock: Clock, limits: PollLimits) {
     this.#clock = clock;
+    this.#scheduler = schedulerOf(clock);
     this.#limits = limits;
     this.#deadlines = new Alarm(clock, (place) => {
       this.remove(place.poll);
       place.poll.timedOut();
     });
-    this.#recheck = new Alarm(clock, (waitQueue) => {
-      this.#beginSlice();
-      this.#serve(waitQueue);
-    });
+    this.#recheck = new Alarm(clock, (waitQueue) => this.#serve(waitQueue));
   }
 
   /**
@@ -235,7 +220,6 @@ export class PollRegistry {
   wake(topic: string, group: string | null, queueIds?: ReadonlySet<number>): void {
     const groups = this.#topics.get(topic)?.groups;
     if (groups === undefined) return;
-    this.#beginSlice();
     if (group === null)
       for (const pollGroup of [...groups.values()]) this.#servePollGroup(pollGroup, queueIds);
     else this.#servePollGroup(groups.get(group), queueIds);
@@ -245,14 +229,12 @@ export class PollRegistry {
   wakeClient({ topic, group, clientId }: LiteClient): void {
     const pollGroup = this.#topics.get(topic)?.clients.get(clientKey(group, clientId));
     if (pollGroup === undefined) return;
-    this.#beginSlice();
     this.#servePollGroup(pollGroup);
   }
 
   /** Retries all polls of a consumer group after its configuration changed. */
   wakeGroup(group: string): void {
     if (!this.#groupCounts.has(group)) return;
-    this.#beginSlice();
     for (const { groups, clients } of [...this.#topics.values()]) {
       this.#servePollGroup(groups.get(group));
       for (const pollGroup of [...clients.values()])
@@ -304,19 +286,16 @@ export class PollRegistry {
   /** Removes the polls at once. Many get their responses over several turns. */
   #end(polls: readonly Poll[], respond: (poll: Poll) => void): void {
     for (const poll of polls) this.remove(poll);
-    const steps = eachInSteps(polls, ENDED_PER_STEP, (poll) => {
+    void new Slicer(this.#clock, 'deliveries').each(polls, (poll) => {
       // The timeout of a call that a retry has replaced would return the retry's leases.
       if (poll.settled !== true) respond(poll);
     });
-    void runYielding(steps, pauseOn(this.#clock));
   }
 
   /** Cancels all timers. Call {@link failAll} first. */
   stop(): void {
     this.#deadlines.stop();
     this.#recheck.stop();
-    this.#cancelDeferred?.();
-    this.#cancelDeferred = null;
     this.#deferred.clear();
   }
 
@@ -342,16 +321,8 @@ export class PollRegistry {
     for (const client of changedClients) this.wakeClient(client);
   }
 
-  /** One turn can have many wake-ups, so a slice gets back only the time since the last one. */
-  #beginSlice(): void {
-    const nowMs = this.#clock.monotonicMs();
-    this.#spentMs = Math.max(0, this.#spentMs - (nowMs - this.#countedAtMs));
-    this.#countedAtMs = nowMs;
-    this.#served = 0;
-  }
-
   get #isSliceOver(): boolean {
-    return this.#spentMs >= SLICE_MS || this.#served >= SERVED_MAX;
+    return !this.#scheduler.hasTime('deliveries');
   }
 
   #defer(waitQueue: WaitQueue): void {
@@ -361,13 +332,12 @@ export class PollRegistry {
   }
 
   #scheduleDeferred(): void {
-    this.#cancelDeferred ??= this.#clock.setTimer(0, () => this.#serveDeferred());
+    if (!this.#isDeferredQueued) this.#scheduler.queue('deliveries', () => this.#serveDeferred());
+    this.#isDeferredQueued = true;
   }
 
   #serveDeferred(): void {
-    this.#cancelDeferred = null;
-    this.#spentMs = 0;
-    this.#beginSlice();
+    this.#isDeferredQueued = false;
     for (const [topic, waitQueues] of this.#deferred) {
       if (this.#isSliceOver) return this.#scheduleDeferred();
       for (const waitQueue of waitQueues) {
@@ -401,16 +371,13 @@ export class PollRegistry {
     for (const poll of waitQueue.polls) {
       if (this.#isSliceOver) return this.#defer(waitQueue);
       const { place } = poll;
+      this.#scheduler.enter('deliveries');
       const recheckAtMs = poll.attempt();
-      const nowMs = this.#clock.monotonicMs();
-      this.#spentMs += nowMs - this.#countedAtMs;
-      this.#countedAtMs = nowMs;
       waitQueue.isWoken = false;
       if (recheckAtMs !== null) {
         this.#recheck.set(waitQueue, this.#monotonic(recheckAtMs));
         return;
       }
-      this.#served += 1 + Math.floor((poll.selectedBytes ?? 0) / BYTES_PER_POLL);
       if (poll.place === place) this.remove(poll);
     }
   }

@@ -13,11 +13,12 @@
  * Callers: the messaging service, through consumer-calls.ts and receipt-calls.ts.
  */
 
-import { isMqError, MqError, pauseOn } from '@raftmq/base';
+import { isMqError, MqError, pauseOn, schedulerOf } from '@raftmq/base';
 import { ReadFailure } from '@raftmq/broker-store';
 import { storedQueueOffset } from '@raftmq/protocol';
 import { type QueueReader } from '../../state/lite/delivery-queues.js';
 import { type DeliveredMessage, type ReceiveRequest } from '../../messaging.js';
+import { responseMs } from '../common/delivery-cost.js';
 import { type ReceiptSecret } from '../common/receipt-secret.js';
 import { type DeadLetters } from '../dead-letters/dead-letters.js';
 import { type Placement } from '../placement/placement.js';
@@ -204,11 +205,11 @@ export class Receiver implements ReceiveServer {
       queueMicrotask(() => void this.#deliver(together));
     }
     calls.push({ call, plans });
-    call.selectedBytes = 0;
     call.inFlight++;
+    const scheduler = schedulerOf(this.#options.clock);
     for (const { lock, shareable, selection } of plans) {
       lock.locked = true;
-      call.selectedBytes += selection.sizeBytes;
+      scheduler.reserve('deliveries', responseMs(selection.sizeBytes));
       const { fresh, retries, dropped, exhausted, unread, endOffset } = selection;
       if (!shareable || exhausted.length + unread.length > 0) {
         lock.open = null;

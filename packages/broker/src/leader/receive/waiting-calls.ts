@@ -35,7 +35,6 @@ export abstract class WaitingCall<T> implements Poll {
   /** On the monotonic clock. */
   readonly deadlineMs: number;
   place: PollPlace | null = null;
-  selectedBytes = 0;
   /** Whether the call has its response or error. */
   settled = false;
   readonly #signal: CancelSignal;

@@ -213,7 +213,6 @@ export class BrokerApplication implements Application {
       settings: host.setup.messaging,
       timerSettings: host.setup.timers,
       brokerGroup: host.neighbors?.brokerGroup ?? 'sim',
-      atTurnEnd: (run) => void context.clock.setTimer(0, run),
       randomBytes,
     });
     this.messaging.transactions.connect(host.producers);
