@@ -1,6 +1,8 @@
 import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { expect, test } from '@jest/globals';
+import { SLICE_MS } from './scheduler.js';
+import { SteppedLoop } from './testing/stepped-loop.js';
 import { Cancellation } from './cancellation.js';
 
 test('current listeners are notified of a cancellation once, in order', () => {
@@ -42,15 +44,18 @@ test('listeners removed from a long-lived signal are freed by the next minor col
   expect(oldBytes() - beforeBytes).toBeLessThan(4 * 2 ** 20);
 });
 
-test('a cancellation in steps does not notify a listener that was removed in between', () => {
+test('a cancellation in jobs does not notify a listener that was removed in between', () => {
+  const loop = new SteppedLoop();
   const cancellation = new Cancellation();
   const notified: number[] = [];
-  const listeners = Array.from({ length: 40 }, (_, i) => () => void notified.push(i));
+  const listeners = Array.from({ length: 40 }, (_, i) => () => {
+    notified.push(i);
+    loop.nowMs += SLICE_MS / 16;
+  });
   for (const listener of listeners) cancellation.addEventListener('abort', listener);
-  const steps = cancellation.abortInSteps();
-  steps.next();
+  cancellation.abortInJobs(loop.scheduler);
   expect([cancellation.aborted, notified.length]).toEqual([true, 16]);
   cancellation.removeEventListener('abort', listeners.pop()!);
-  while (steps.next().done !== true);
+  while (loop.endTurn());
   expect(notified).toEqual([...listeners.keys()]);
 });

@@ -2,6 +2,7 @@ import { type Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import { setImmediate } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
+import { systemScheduler } from '@raftmq/base';
 import { pauseReads } from './paused-reads.js';
 import {
   connectionsBehind,
@@ -11,7 +12,6 @@ import {
   waitedMs,
   waitWhile,
 } from './read-ahead.js';
-import { readingTurn } from './reading-turn.js';
 
 const KIB = 1024;
 let nowMs = 0;
@@ -30,18 +30,22 @@ function connect(all: ReadAhead, costMs = 0, isMeasured = true) {
     write: (_, __, done) => done(),
   }) as Socket;
   const [pieces, waitsMs]: [Buffer[], number[]] = [[], []];
-  const receive = all.open(socket, (bytes) => {
+  const received = all.open(socket, (bytes) => {
     pieces.push(Buffer.from(bytes));
     if (isMeasured) waitsMs.push(waitedMs(socket));
     nowMs += costMs;
   });
+  const receive = (bytes: Buffer, hasYielded = true): void => {
+    readQueueOf(socket)!.hasYielded = hasYielded;
+    received(bytes);
+  };
   if (isMeasured) waitedMs(socket);
   socket.resume();
   return { socket, pieces, waitsMs, receive };
 }
 
 function fallBehind(): void {
-  readingTurn.isLong();
+  jest.spyOn(systemScheduler, 'behindMs').mockReturnValue(300);
   nowMs += 300;
 }
 
@@ -60,6 +64,16 @@ test('bytes are queued only for a measured connection of a server that is behind
   nowMs += 60_000;
   await drained(all);
   expect([producer.pieces.join(), producer.waitsMs]).toEqual(['a,b', [0, 0]]);
+});
+
+test('a connection that has not had to yield is served at once beside a backlog', async () => {
+  const all = new ReadAhead(1024 * KIB);
+  const [heavy, light] = [connect(all), connect(all)];
+  fallBehind();
+  heavy.receive(Buffer.from('a'));
+  light.receive(Buffer.from('b'), false);
+  expect([heavy.pieces.join(), light.pieces.join()]).toEqual(['', 'b']);
+  await drained(all);
 });
 
 test('a backlog keeps its order and its age, lets others go first, and outlasts the FIN', async () => {

@@ -74,7 +74,6 @@ import { openStopCheck, quorumEndpoints } from './quorum-endpoints.js';
 import { type Replica } from './replica.js';
 import { OrderlyLocks } from '../cluster/peers/orderly-locks.js';
 import { RemotingApi } from '../api/remoting/remoting-api.js';
-import { workClassOf } from '../api/common/work-classes.js';
 import { apiMetrics } from '../api/common/api-metrics.js';
 import { balancerMetrics, type LeaderBalancer } from '../cluster/nameservers/leader-balancer.js';
 import { stateMetrics } from '../state/probe.js';
@@ -98,6 +97,7 @@ import { OwnSettings } from '../cluster/nameservers/own-settings.js';
 import { drainFindings, drainNotices } from '../api/common/drain.js';
 import { type RegistrationClient } from '../cluster/nameservers/registration-client.js';
 import { withTopicRemedies } from '../api/common/refusal-remedies.js';
+import { workClassOf } from './work-classes.js';
 
 /** How long open calls may take to finish at shutdown. */
 const CLOSE_GRACE_MS = 1_000;

@@ -360,7 +360,6 @@ export interface Applies {
  */
 export class SingleNode {
   /** Tests set it, because this node commits at once. */
-  hasProposals = false;
   readonly log: MemoryLog;
   readonly clock: ManualClock;
   readonly machines: Applies[] = [];

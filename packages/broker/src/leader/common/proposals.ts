@@ -34,8 +34,6 @@ import { addCount } from './counts.js';
 export interface Proposer {
   /** Whether the proposer calls {@link Proposal.storedByLeader} (asynchronous replication). */
   readonly acknowledgesEarly?: boolean;
-  /** See `RaftDriver.hasProposals`. */
-  readonly hasProposals?: boolean;
   /** See `RaftDriver.isTransferring`. */
   readonly isTransferring?: boolean;
   propose(proposal: Proposal): void;

@@ -1,7 +1,8 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
-import { MqError } from '@raftmq/base';
+import { MqError, schedulerOf } from '@raftmq/base';
 import { QueueRow } from '../../state/tables/table-rows.js';
 import { ManualClock } from '../../testing/single-node.js';
+import { responseMs } from '../common/delivery-cost.js';
 import { PollRegistry, PULL_KEY, type Poll, type PollPlace } from './poll-registry.js';
 
 let clock: ManualClock;
@@ -40,6 +41,7 @@ class TestPoll implements Poll {
     attempts++;
     if (messages === 0) return this.recheckAtMs;
     messages--;
+    schedulerOf(clock).reserve('deliveries', responseMs(0));
     events.push(`${this.name} served`);
     return null;
   }
@@ -193,8 +195,11 @@ describe('many polls', () => {
     polls.wake('t', null);
     polls.wake('u', null);
     expect(events.length).toBeLessThan(100);
-    expect(events.pop()).toBe('other served');
+    const firstCount = events.length;
     await clock.advance(100);
+    // The topics take turns, one slice each.
+    expect(events.indexOf('other served')).toBe(2 * firstCount);
+    events.splice(2 * firstCount, 1);
     expect(events).toEqual(names.map((name) => `${name} served`));
   });
 

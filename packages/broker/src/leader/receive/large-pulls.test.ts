@@ -1,4 +1,5 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { schedulerOf, SLICE_MS } from '@raftmq/base';
 import { ALL_MESSAGES } from '@raftmq/protocol';
 import { codeOf, ServiceFixture, testMessage } from '../../testing/service-fixture.js';
 
@@ -18,14 +19,16 @@ async function pullBeforeEndOfTerm(): Promise<string[]> {
   const request = { ...queue, filter: ALL_MESSAGES, signal: new AbortController().signal };
   const pulls = [1, 2, 3].map(() => codeOf(fixture.service.consumers.pull(request)));
   fixture.service.roleChanged({ role: 'follower', term: 2, leaderId: 1, writable: false });
+  await fixture.clock.advance(0);
   return Promise.all(pulls);
 }
 
-test('large pulls do not wait while no proposal is in flight', async () => {
+test('large pulls do not wait while deliveries have time', async () => {
   expect(await pullBeforeEndOfTerm()).toEqual(['OK', 'OK', 'OK']);
 });
 
-test('large pulls wait for later turns beside proposals, and fail if the term ends first', async () => {
-  fixture.node.hasProposals = true;
+test('large pulls wait for later turns once that time is used up, and fail if the term ends first', async () => {
+  await fixture.clock.advance(0);
+  schedulerOf(fixture.clock).reserve('deliveries', 0.99 * SLICE_MS);
   expect(await pullBeforeEndOfTerm()).toEqual(['OK', 'HA_NOT_AVAILABLE', 'HA_NOT_AVAILABLE']);
 });
