@@ -1,7 +1,13 @@
 import { setImmediate } from 'node:timers/promises';
 import { beforeEach, expect, jest, test } from '@jest/globals';
 import fc from 'fast-check';
-import { SLICE_MS, systemScheduler, WORK_CLASSES, type Scheduler, type WorkClass } from './scheduler.js';
+import {
+  SLICE_MS,
+  systemScheduler,
+  WORK_CLASSES,
+  type Scheduler,
+  type WorkClass,
+} from './scheduler.js';
 import { SteppedLoop } from './testing/stepped-loop.js';
 
 let loop: SteppedLoop;
@@ -131,8 +137,9 @@ test('a stall of the process during a job costs its class only a few rounds', ()
 
 test('a class is behind for as long as each round begins with its jobs waiting', () => {
   for (let i = 0; i < 10; i++) scheduler.queue('sends', () => (loop.nowMs += SLICE_MS));
+  // The first slice belongs to the round in which the jobs came.
   for (let turn = 0; turn < 5; turn++) loop.endTurn();
-  expect([scheduler.behindMs('sends'), scheduler.behindMs('clients')]).toEqual([5 * SLICE_MS, 0]);
+  expect([scheduler.behindMs('sends'), scheduler.behindMs('clients')]).toEqual([4 * SLICE_MS, 0]);
   while (loop.endTurn());
   expect(scheduler.behindMs('sends')).toBe(0);
 });

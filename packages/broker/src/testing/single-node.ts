@@ -359,7 +359,6 @@ export interface Applies {
  * to refuse.
  */
 export class SingleNode {
-  /** Tests set it, because this node commits at once. */
   readonly log: MemoryLog;
   readonly clock: ManualClock;
   readonly machines: Applies[] = [];

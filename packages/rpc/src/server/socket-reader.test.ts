@@ -56,6 +56,8 @@ test('connections that yielded are resumed in order, as many per turn as fit int
   systemScheduler.reserve('sends', SLICE_MS);
   for (const { reader } of all) expect(reader.read(FULL, true)).toBe(false);
   const resumed: number[] = [];
+  // New connections have had work and have time left, so the round lasts for another turn.
+  await turns(1);
   for (let turn = 0; turn < 3; turn++) {
     await turns(1);
     resumed.push(all.findLastIndex(({ resume }) => resume.mock.calls.length > 0) + 1);
@@ -81,7 +83,11 @@ test('of many small reads in one turn, the later ones wait in order, but not tho
 });
 
 test.each<[string, (one: ReturnType<typeof connect>) => unknown, string[]]>([
-  ['the next read', ({ reader }) => reader.read(Buffer.alloc(9_000, 'b'), false), ['a', 'bbbbbbbb']],
+  [
+    'the next read',
+    ({ reader }) => reader.read(Buffer.alloc(9_000, 'b'), false),
+    ['a', 'bbbbbbbb'],
+  ],
   ['the FIN', ({ socket }) => socket.emit('end'), ['a']],
 ])('a read that waits is handled once, before %s', async (_, arrive, expected) => {
   connect('sends', 30).reader.read(FULL, false);

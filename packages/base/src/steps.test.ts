@@ -1,0 +1,22 @@
+import { expect, test } from '@jest/globals';
+import { SLICE_MS } from './scheduler.js';
+import { Slicer } from './steps.js';
+import { SteppedLoop } from './testing/stepped-loop.js';
+
+test.each([
+  ['its time is used up', SLICE_MS / 4, 4],
+  ['it has taken 1,024 steps on a clock that stands still', 0, 1_024],
+])('a slice ends when %s, and the next one is a job of its class', async (_, costMs, count) => {
+  const loop = new SteppedLoop();
+  const { scheduler } = loop;
+  const clock = { monotonicMs: () => loop.nowMs, setTimer: () => () => undefined, scheduler };
+  let visited = 0;
+  const done = new Slicer(clock, 'clients').each(new Array<null>(2 * count), () => {
+    visited++;
+    loop.nowMs += costMs;
+  });
+  expect([visited, scheduler.statistics('clients').waitingJobs]).toEqual([count, 1]);
+  loop.endTurn();
+  await done;
+  expect(visited).toBe(2 * count);
+});
