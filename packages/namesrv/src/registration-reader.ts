@@ -17,7 +17,6 @@ import { type IndexedRegistration, type RouteTable } from './route-table.js';
 
 const SMALL_BYTES_MAX = 16 * 1024;
 const SMALL_TOPICS_MAX = 1_000;
-const TOPICS_PER_STEP = 256;
 
 export interface ReaderParts {
   readonly table: Pick<RouteTable, 'topicCount'>;
@@ -72,7 +71,7 @@ function* decodeAndIndex(bytes: Buffer): Steps<IndexedRegistration> {
   const registration = (yield* decodeInParts(request, bytes)) as BrokerRegistration;
   const topicsByName = new Map<string, RouteTopic>();
   const index = (topic: RouteTopic): void => void topicsByName.set(topic.name, topic);
-  yield* eachInSteps(registration.topics, TOPICS_PER_STEP, index);
+  yield* eachInSteps(registration.topics, index);
   return { ...registration, topicsByName };
 }
 

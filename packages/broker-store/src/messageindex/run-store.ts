@@ -3,7 +3,7 @@ import {
   assert,
   errorText,
   MqError,
-  runYielding,
+  Slicer,
   type Clock,
   type Disk,
   type Logger,
@@ -309,7 +309,7 @@ export class RunStore {
 
   async #write(buffer: PairBuffer, end: number): Promise<RunFile> {
     const { disk, directory } = this.#options;
-    const pairs = await runYielding(buffer.sorted(), nextTurn);
+    const pairs = await new Slicer(this.#options.clock).run(buffer.sorted());
     await disk.makeDirectory(directory);
     const writer = await RunWriter.open(disk, directory, buffer.from, end, buffer.count);
     try {

@@ -1,7 +1,7 @@
 import {
   counter,
   gauge,
-  runYielding,
+  Slicer,
   withLabels,
   type Clock,
   type ProbedMetric,
@@ -42,7 +42,7 @@ const GROUPS_MAX = 10_000;
 export function outcomeMetrics(
   messaging: MessagingService,
   tables: Tables,
-  clock: Pick<Clock, 'wallMs'>,
+  clock: Clock,
   brokerGroup: string,
 ): ProbedMetric[] {
   function* byGroup(valueOf: (group: GroupRow) => number | undefined): Steps<Sample[]> {
@@ -56,11 +56,11 @@ export function outcomeMetrics(
     return samples;
   }
   const countsOf = (outcome: 'delivered' | 'succeeded' | 'failed'): Promise<Sample[]> =>
-    runYielding(byGroup((group) => messaging.outcomes.of(group)?.[outcome].messages));
+    new Slicer(clock).run(byGroup((group) => messaging.outcomes.of(group)?.[outcome].messages));
   const retrying = async (): Promise<Sample[]> => {
     if (!messaging.role.writable) return [];
     const delayed = await messaging.timers.pendingByTopic();
-    return runYielding(
+    return new Slicer(clock).run(
       byGroup(({ config, deliveries }) => {
         let count = delayed.countOf(retryTopic(config.name));
         for (const [, rows] of deliveries.topics())

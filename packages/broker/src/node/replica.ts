@@ -239,7 +239,7 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
         recentSends: isOff ? null : new RecentSends(settings, randomBytes(8)),
         sendDedupRebuildBytes,
         mayBeMissing: hasPeers,
-        pause: () => new Promise((resolve) => setImmediate(resolve)),
+        clock,
         onFatal,
       });
     },

@@ -1,4 +1,4 @@
-import { runYielding, PeriodicTask, type Clock, type Logger } from '@raftmq/base';
+import { PeriodicTask, Slicer, type Clock, type Logger } from '@raftmq/base';
 import {
   type CommitLogReader,
   type MessageIndex,
@@ -53,8 +53,6 @@ export class Checkpoints {
   #running: Promise<void> | null = null;
   readonly #checks: PeriodicTask;
   #intervalStartedAtMs = 0;
-  /** Ends the current pause at shutdown, because timers do not keep the process alive. */
-  #goOn: () => void = () => undefined;
   #stopped = false;
   #isAbandoned = false;
 
@@ -118,7 +116,6 @@ export class Checkpoints {
   async stop(): Promise<void> {
     this.#stopped = true;
     this.#checks.stop();
-    this.#goOn();
     await this.save();
   }
 
@@ -155,13 +152,13 @@ export class Checkpoints {
       round < ROUNDS_AHEAD_MAX && unsaved.unencodedCount > ROWS_AT_ONCE_MAX;
       round++
     )
-      await runYielding(unsaved.encodeAhead(), () => this.#pause());
+      await new Slicer(clock).run(unsaved.encodeAhead());
     this.#savedAppliedBytes = state.appliedBytes;
     const capture = state.capture();
     await log.makeDurable();
     await consumeQueues.flush();
-    const cold = await runYielding(capture.cold, () => this.#pause());
-    const rows = await runYielding(capture.rows, () => this.#pause());
+    const cold = await new Slicer(clock).run(capture.cold);
+    const rows = await new Slicer(clock).run(capture.rows);
     if (this.#isAbandoned) return;
     await stateStore.save(capture.appliedIndex, rows, cold);
     this.#savedIndex = capture.appliedIndex;
@@ -185,7 +182,7 @@ export class Checkpoints {
     const { log, consumeQueues, messageIndex } = this.#options;
     this.#droppedBelow = log.firstPosition;
     messageIndex?.dropBelow(log.firstPosition);
-    await runYielding(consumeQueues.dropBelow(log.firstPosition), () => this.#pause());
+    await new Slicer(this.#options.clock).run(consumeQueues.dropBelow(log.firstPosition));
   }
 
   #flushIsDue(): boolean {
@@ -204,15 +201,6 @@ export class Checkpoints {
     await stateStore.flush();
     this.#flushedAtMs = clock.monotonicMs();
     this.#durableIndex = this.#savedIndex;
-  }
-
-  /** Yields to the event loop, so that Raft keeps running. Does not yield during shutdown. */
-  async #pause(): Promise<void> {
-    if (this.#stopped) return;
-    await new Promise<void>((resolve) => {
-      this.#goOn = resolve;
-      this.#options.clock.setTimer(0, resolve);
-    });
   }
 }
 

@@ -1,4 +1,11 @@
-import { atOnce, isMqError, MqError, runYielding, type Logger } from '@raftmq/base';
+import {
+  atOnce,
+  isMqError,
+  MqError,
+  Slicer,
+  type Logger,
+  type SchedulingClock,
+} from '@raftmq/base';
 import {
   ReadFailure,
   type CommitLogReader,
@@ -24,8 +31,8 @@ export interface RecoveryOptions {
   readonly sendDedupRebuildBytes?: number;
   /** Whether missing state can be replaced by another replica's snapshot. Default false. */
   readonly mayBeMissing?: boolean;
-  /** Yields to the event loop while many rows are loaded. By default, nothing does. */
-  readonly pause?: () => Promise<void>;
+  /** With a clock, the rows are loaded in slices. By default, they are loaded at once. */
+  readonly clock?: SchedulingClock;
   /** Called if a ConsumeQueue fails after recovery. The process must then stop. */
   readonly onFatal: (error: unknown) => void;
 }
@@ -61,8 +68,8 @@ export async function openBrokerState(options: RecoveryOptions): Promise<BrokerS
     await cutQueues(tables, consumeQueues);
     return new BrokerStateMachine(tables, consumeQueues, 0, onFatal, recentSends);
   }
-  if (options.pause === undefined) tables.load(saved.rows);
-  else await runYielding(tables.loadSteps(saved.rows), options.pause);
+  if (options.clock === undefined) tables.load(saved.rows);
+  else await new Slicer(options.clock).run(tables.loadSteps(saved.rows));
   const filling = async (at: QueueFillOptions['at']): Promise<BrokerStateMachine> => {
     const fill = await beginFill(tables, options, { throughIndex: appliedIndex, at });
     const fromIndex = log.firstIndex;

@@ -19,10 +19,11 @@
 import {
   assert,
   atOnce,
-  runYielding,
   MqError,
   readInt32,
   readUInt32,
+  Slicer,
+  systemClock,
   type Steps,
 } from '@raftmq/base';
 import { type ConsumeQueueStore } from '@raftmq/broker-store';
@@ -258,7 +259,7 @@ export class BrokerStateMachine implements StateMachine {
 
   /** Computes the state digest over several turns. Concurrent callers share one computation. */
   sharedDigest(): Promise<StateDigest> {
-    return (this.#digesting ??= runYielding(this.digestSteps()).finally(() => {
+    return (this.#digesting ??= new Slicer(systemClock).run(this.digestSteps()).finally(() => {
       this.#digesting = null;
     }));
   }

@@ -5,7 +5,7 @@
  * `change` warns that it gets the change later. None of them omits a broker group silently.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { formatHostPort, MqError, type Pacer, parseHostPort } from '@raftmq/base';
+import { formatHostPort, MqError, parseHostPort } from '@raftmq/base';
 import { decodeReason, NameserverClient, statusCode } from '@raftmq/protocol';
 import { type adminProto, type CallSigner, type MethodOf, type ProtoInput } from '@raftmq/rpc';
 import { addressesOf, parseEndpoints } from '../endpoints.js';
@@ -20,6 +20,7 @@ import {
 import { callFailure, isTransportFailure, statusToError } from '../status-error.js';
 import { GrpcTransport } from './grpc-transport.js';
 import { type AdminResponses, listPacer } from './long-lists.js';
+import { type Pacer } from './pacer.js';
 import { type BrokerGroupInfo, type MissingBrokerGroup, type MetadataChange } from './model.js';
 import { brokerGroupOf, downBrokerGroup, leaderFirst } from './replica-view.js';
 

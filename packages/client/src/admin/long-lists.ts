@@ -2,9 +2,9 @@
  * Reads a response with thousands of rows without blocking the event loop, and without holding all
  * decoded rows at once.
  */
-import { Pacer } from '@raftmq/base';
 import { type adminProto, type MessageCodec, splitMessage } from '@raftmq/rpc';
 import { callFailure } from '../status-error.js';
+import { Pacer } from './pacer.js';
 
 /** The list field of each method whose rows are decoded while they are read. */
 const LONG_LISTS = { SummarizeTopics: 'topics', SummarizeGroups: 'groups' } as const;

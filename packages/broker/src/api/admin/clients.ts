@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { onGroup, onTopic, onCluster } from '@raftmq/auth';
-import { MqError, runYielding } from '@raftmq/base';
+import { MqError, Slicer } from '@raftmq/base';
 import {
   statusCode,
   checkGroupName,
@@ -50,14 +50,14 @@ export const CLIENT_OPERATIONS = operations({
     runsOn: 'replica',
     permission: () => [onCluster('Get')],
     audit: null,
-    handle: ({ messaging, state, registry, subscriptions, groupClock }, query, caller) => {
+    handle: ({ messaging, state, registry, subscriptions, clock, groupClock }, query, caller) => {
       const deliveries = messaging.role.writable ? state.tables.deliveries() : [];
       const shows = {
         group: (name: string) => caller.may(onGroup(name, 'Get', 'List')),
         topic: (name: string) => caller.may(onTopic(name, 'Get', 'List')),
       };
       const clients = { registry, subscriptions, deliveries, nowMs: groupClock.wallMs(), shows };
-      return runYielding(listClients(clients, query));
+      return new Slicer(clock).run(listClients(clients, query));
     },
   },
   VerifyMessage: {

@@ -1,5 +1,5 @@
 import { onTopic, onSome, shareUserOf } from '@raftmq/auth';
-import { MqError, runYielding } from '@raftmq/base';
+import { MqError, Slicer } from '@raftmq/base';
 import { brokerDefaults, checkTopicName, noTopic } from '@raftmq/protocol';
 import { type adminProto, type ProtoComplete } from '@raftmq/rpc';
 import { listLiteTopics } from '../../leader/query/lite-topic-list.js';
@@ -108,10 +108,10 @@ export const TOPIC_OPERATIONS = operations({
   ListLiteTopics: {
     permission: ({ topic }) => [onTopic(topic, 'Get')],
     audit: null,
-    handle: ({ stored, state }, request, caller) => {
+    handle: ({ stored, state, clock }, request, caller) => {
       checkTopicName(request.topic);
       return stored.guarded(shareUserOf(caller), () =>
-        runYielding(listLiteTopics(state.tables, request)),
+        new Slicer(clock).run(listLiteTopics(state.tables, request)),
       );
     },
   },

@@ -1,5 +1,12 @@
 import { type adminProto } from '@raftmq/rpc';
-import { runYielding, type Steps, counter, withLabels, type ProbedMetric } from '@raftmq/base';
+import {
+  Slicer,
+  systemClock,
+  type Steps,
+  counter,
+  withLabels,
+  type ProbedMetric,
+} from '@raftmq/base';
 import { type CommitLogReader } from '@raftmq/broker-store';
 import { ALL_MESSAGES, filterOfKey, tagFilter, type MessageFilter } from '@raftmq/protocol';
 import { isLiteQueueId } from '../../state/lite/lite-queue-ids.js';
@@ -171,7 +178,7 @@ export class ConsumerProgress {
 
   /** See {@link groupProgress}. */
   of(group: string): Promise<readonly GroupProgress[]> {
-    return runYielding(groupProgress(this.source, group));
+    return new Slicer(systemClock).run(groupProgress(this.source, group));
   }
 
   metrics(brokerGroup: string): ProbedMetric[] {

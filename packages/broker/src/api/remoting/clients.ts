@@ -3,7 +3,7 @@ import {
   atOnce,
   isMqError,
   MqError,
-  pauseOn,
+  schedulerOf,
   Slicer,
   type ShareUser,
   type Steps,
@@ -84,7 +84,7 @@ function inOrder<Rest extends unknown[]>(
     if (call.request.sizeBytes <= ONE_TURN_BYTES_MAX && !largeSends.blocks(key))
       return handle(services, call, ...rest);
     const started = largeSends.inOrder(key, true, async () => {
-      await pauseOn(clock)();
+      await schedulerOf(clock).wait('clients');
       return { response: handle(services, call, ...rest) };
     });
     return started.then(({ response }) => response);

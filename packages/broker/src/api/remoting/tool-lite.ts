@@ -5,9 +5,8 @@
  * queue, so these handlers count messages to give RocketMQ's numbers.
  */
 
-import { setImmediate } from 'node:timers/promises';
 import { onGroup, onTopic, shareUserOf } from '@raftmq/auth';
-import { MqError, runYielding, Slicer, type Steps } from '@raftmq/base';
+import { MqError, Slicer, type Steps } from '@raftmq/base';
 import {
   joinedText,
   jsonMember,
@@ -148,13 +147,17 @@ function count(
   { signal, deadlineMs, caller }: Call,
   starts: Iterable<readonly [LiteTopicRow, number] | null>,
 ): Promise<LiteCount[]> {
-  return stored.guarded(shareUserOf(caller), () =>
-    runYielding(countLiteMessages(messaging.queues, starts), async () => {
-      await setImmediate();
+  return stored.guarded(shareUserOf(caller), async () => {
+    const [steps, slicer] = [countLiteMessages(messaging.queues, starts), new Slicer(clock)];
+    for (;;) {
+      const step = steps.next();
+      if (step.done === true) return step.value;
+      if (!slicer.isDue) continue;
+      await slicer.pause();
       if (signal.aborted || clock.wallMs() >= deadlineMs)
         throw new MqError('REQUEST_TIMEOUT', 'too many messages to count; name one lite topic');
-    }),
-  );
+    }
+  });
 }
 
 async function topicInfo(services: RemotingServices, call: Call): Promise<FrameContent> {

@@ -122,7 +122,7 @@ export class Liveness {
       firstPosition = Math.min(firstPosition, firstCommand(view), ...view.firstPositions);
     }
     const changed: PositionRange[] = [];
-    yield* eachInSteps(this.#topics, 16, ([name, before]) => {
+    yield* eachInSteps(this.#topics, ([name, before]) => {
       const positions = changedPositions(before, topics.get(name));
       if (positions.length === 0) return;
       const [from, through] = [Math.min(...positions), Math.max(...positions)];
@@ -130,7 +130,7 @@ export class Liveness {
       if (through >= endPosition) this.logVersion++;
     });
     this.#markStale(catalog, changed);
-    yield* eachInSteps(this.#watched, 64, ([file, watched]) => {
+    yield* eachInSteps(this.#watched, ([file, watched]) => {
       const isPending = ({ topic, dueMs }: Watched): boolean => {
         const pending = topics.get(topic)?.pending;
         return pending !== undefined && mayBePending(pending, dueMs);
@@ -257,7 +257,7 @@ export class Liveness {
   /** By topic, the times at which its undecided half messages were stored. */
   *#halfTimes(): Steps<Map<string, Set<number>>> {
     const times = new Map<string, Set<number>>();
-    yield* eachInSteps(this.#options.state.tables.halves.rows(), 512, ({ topic, storedAtMs }) => {
+    yield* eachInSteps(this.#options.state.tables.halves.rows(), ({ topic, storedAtMs }) => {
       times.set(topic, (times.get(topic) ?? new Set<number>()).add(storedAtMs));
     });
     return times;

@@ -58,7 +58,7 @@ export function* checkOutput(
   if (job.segments.length > 0) yield* addLog(sources, job, expected);
   const mayLack = output.hasLoss && job.segments.length > 0;
   for (const side of [expected, found])
-    yield* eachInSteps(side, 128, ([key, { topic }]) => {
+    yield* eachInSteps(side, ([key, { topic }]) => {
       // The ConsumeQueues of a deleted topic are gone, and nothing reads its messages.
       if (sources.state.tables.topics.get(topic)?.epoch !== job.topics.get(topic)!.epoch) return;
       const [want, got] = [expected.get(key), found.get(key)];
@@ -85,7 +85,7 @@ function* addFile(
   const extents = archive.extents(name);
   if (extents === null)
     throw new MqError('ARCHIVE_UNAVAILABLE', `the index of archive file ${name} is missing`);
-  yield* eachInSteps(extents, 128, (extent) => {
+  yield* eachInSteps(extents, (extent) => {
     const { topic, queueId } = extent;
     const end = extent.fromOffset + extent.count;
     if (queueId >= 0)

@@ -89,7 +89,7 @@ export function* planFiles(
  */
 export function* nextPlanMs(files: readonly FileFacts[], conditions: Conditions): Steps<number> {
   let nextMs = Infinity;
-  yield* eachInSteps(files, FILES_PER_STEP, (one) => {
+  yield* eachInSteps(files, (one) => {
     const { file, usage } = one;
     if (usage === null || (usage.deadBytes === 0 && !hasMergeableSize(one, conditions))) return;
     for (const ageMs of [conditions.limits.mergeAfterMs, usage.retentionMs + TRIM_DELAY_MS])
@@ -112,7 +112,7 @@ function* planEmptying(files: readonly FileFacts[]): Steps<FilePlan | null> {
 
 function* planRewrite(files: readonly FileFacts[], conditions: Conditions): Steps<FilePlan | null> {
   const candidates: FileFacts[] = [];
-  yield* eachInSteps(files, FILES_PER_STEP, (one) => {
+  yield* eachInSteps(files, (one) => {
     if (one.isUsable && (one.usage?.deadBytes ?? 0) > 0 && fits(spaceFor(one), conditions))
       candidates.push(one);
   });
@@ -143,7 +143,7 @@ function* planMerge(files: readonly FileFacts[], conditions: Conditions): Steps<
   const { minMergeFiles, maxTableBytes } = conditions.limits;
   const bytesMax = jobBytesMax(conditions);
   const sizes: number[] = [];
-  yield* eachInSteps(files, FILES_PER_STEP, (one) => {
+  yield* eachInSteps(files, (one) => {
     sizes.push(
       isMergeable(one, conditions)
         ? Math.max(

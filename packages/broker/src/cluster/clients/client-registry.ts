@@ -9,13 +9,13 @@
  */
 
 import {
-  eachInSteps,
   gauge,
   MqError,
-  runYielding,
+  Slicer,
   type ProbedMetric,
   type Sample,
   UserShares,
+  type SchedulingClock,
 } from '@raftmq/base';
 import { type ClientCapacity, type ConnectedClient, type GroupMember } from './connected-client.js';
 import { GrpcClients, type GrpcClientsOptions } from './grpc-clients.js';
@@ -29,14 +29,13 @@ export interface ClientRegistryOptions extends Omit<GrpcClientsOptions, 'capacit
   readonly maxHeartbeatsBytes?: number;
 }
 
-const CLIENTS_PER_STEP = 64;
-
 /** The clients of both protocols at one replica. */
 export class ClientRegistry {
   readonly grpc: GrpcClients;
   readonly remoting: RemotingClients;
   readonly owners: ClientOwners;
   readonly userShares: readonly UserShares[];
+  readonly #clock: SchedulingClock;
 
   constructor({ maxClients, maxHeartbeatsBytes, ...options }: ClientRegistryOptions) {
     const shares = new UserShares({
@@ -58,6 +57,7 @@ export class ClientRegistry {
       },
       release: (user) => shares.add(user, -1),
     };
+    this.#clock = options.clock;
     this.grpc = new GrpcClients({ ...options, capacity });
     this.remoting = new RemotingClients(capacity, options.clock, options.lost, maxHeartbeatsBytes);
     this.owners = new ClientOwners(options.clock, options.expiryMs, maxClients);
@@ -99,7 +99,7 @@ export class ClientRegistry {
       const key = Object.values(labels).join('\n');
       series.set(key, { labels, value: (series.get(key)?.value ?? 0) + 1 });
     };
-    await runYielding(eachInSteps(this.clients(), CLIENTS_PER_STEP, add));
+    await new Slicer(this.#clock).each(this.clients(), add);
     return [...series.values()];
   }
 

@@ -1,11 +1,10 @@
 import {
   LogRateLimiter,
+  Slicer,
   type CancelTimer,
   type Clock,
   errorText,
-  runYielding,
   type Logger,
-  pauseOn,
   type Steps,
 } from '@raftmq/base';
 import {
@@ -192,7 +191,7 @@ export class NameserverLink {
       this.#cancelTimer();
       this.#cancelTimer = clock.setTimer(intervalMs, () => this.send());
       const registration = this.#options.registration(this.#ackedVersion);
-      const bytes = await runYielding(this.#encode(registration), pauseOn(clock));
+      const bytes = await new Slicer(clock, 'clients').run(this.#encode(registration));
       this.#sentUnchanged = registration.topicsUnchanged;
       if (!stream.closed) stream.write(bytes);
     }

@@ -11,10 +11,9 @@ import {
   isMqError,
   LogRateLimiter,
   MqError,
-  pauseOn,
   PeriodicTask,
-  runYielding,
   shape,
+  Slicer,
   type Clock,
   type Logger,
   type Steps,
@@ -194,7 +193,7 @@ export class RocketMqLink {
       );
     // Only the topics of broker ID 0 are read.
     const shown = own.brokerId === 0 ? own.topics : [];
-    const topics = await runYielding(encode(shown, masters), pauseOn(clock));
+    const topics = await new Slicer(clock, 'clients').run(encode(shown, masters));
     if (hasChanged) {
       const counter = this.#dataVersion.counter + 1;
       this.#dataVersion = {

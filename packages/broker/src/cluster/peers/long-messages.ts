@@ -2,7 +2,7 @@
  * Encodes and decodes the peer messages with long lists in parts. Protobuf reads concatenated
  * messages as one, with their lists joined, so the bytes are those that every version reads.
  */
-import { eachInSteps, errorText, runYielding, type Steps } from '@raftmq/base';
+import { errorText, Slicer, systemClock, type Steps } from '@raftmq/base';
 import {
   decodeInParts,
   loadService,
@@ -31,7 +31,7 @@ const BYTES_PER_STEP = 4 * 1024;
 /** Copies a live view, and yields to the event loop if it is long. */
 export async function collect<T>(items: Iterable<T>): Promise<T[]> {
   const all: T[] = [];
-  await runYielding(eachInSteps(items, ITEMS_PER_STEP, (item) => void all.push(item)));
+  await new Slicer(systemClock).each(items, (item) => void all.push(item));
   return all;
 }
 
@@ -48,7 +48,9 @@ export function peerMethods(service: string, handlers: ProtoHandlers): RawMethod
         const message = await decodeLong(request, bytes).catch((error: unknown) => {
           throw new RpcError('INVALID_ARGUMENT', `cannot decode the message: ${errorText(error)}`);
         });
-        return runYielding(encodeSteps(response, await handler.unary(message as never, context)));
+        return new Slicer(systemClock).run(
+          encodeSteps(response, await handler.unary(message as never, context)),
+        );
       },
     };
   });
@@ -56,7 +58,7 @@ export function peerMethods(service: string, handlers: ProtoHandlers): RawMethod
 
 /** Decodes a message of {@link LONG_METHODS}. Rejects with the codec's error if it is malformed. */
 export function decodeLong(codec: MessageCodec<object>, bytes: Buffer): Promise<object> {
-  return runYielding(decodeInParts(codec, bytes));
+  return new Slicer(systemClock).run(decodeInParts(codec, bytes));
 }
 
 function* encodeSteps(codec: MessageCodec<object>, message: object): Steps<Buffer> {

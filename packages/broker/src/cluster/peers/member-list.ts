@@ -1,4 +1,4 @@
-import { eachInSteps, gauge, runYielding, type ProbedMetric } from '@raftmq/base';
+import { gauge, Slicer, systemClock, type ProbedMetric } from '@raftmq/base';
 import { type ClientRegistry } from '../clients/client-registry.js';
 import { type GroupMember } from '../clients/connected-client.js';
 import { collect } from './long-messages.js';
@@ -20,8 +20,6 @@ interface MemberListOptions {
   /** Whether routes name one address for all replicas. */
   readonly isAddressShared: () => boolean;
 }
-
-const MEMBERS_PER_STEP = 64;
 
 /** Lists the members of all consumer groups, and finds the members that share a client ID. */
 export class MemberList {
@@ -58,7 +56,7 @@ export class MemberList {
     };
     for (const members of [own, ...others.map(({ response }) => response.members)]) {
       if (!isAddressShared()) connections.clear();
-      await runYielding(eachInSteps(members, MEMBERS_PER_STEP, add));
+      await new Slicer(systemClock).each(members, add);
     }
     return groups;
   }

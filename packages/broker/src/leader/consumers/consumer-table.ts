@@ -14,12 +14,10 @@
  */
 
 import {
-  eachInSteps,
   LogRateLimiter,
   MqError,
-  pauseOn,
   PeriodicTask,
-  runYielding,
+  Slicer,
   UserShares,
   type Clock,
   type ShareUser,
@@ -133,11 +131,7 @@ export class ConsumerTable {
     this.#sweeps = new PeriodicTask({
       clock,
       intervalMs: () => (this.#groups.size > 0 ? SWEEP_INTERVAL_MS : Infinity),
-      run: () =>
-        runYielding(
-          eachInSteps(this.#sweep(), COST_PER_STEP, (cost) => cost),
-          pauseOn(clock),
-        ),
+      run: () => new Slicer(clock).each(this.#sweep(), (cost) => cost),
     });
     this.#sweeps.start();
   }

@@ -7,8 +7,7 @@ import {
   eachInSteps,
   isMqError,
   MqError,
-  pauseOn,
-  runYielding,
+  Slicer,
   UserShares,
   type ShareUser,
   type Steps,
@@ -41,7 +40,6 @@ const CURSORS_MAX = 200_000;
 const LOAD_COST = 8;
 /** The cost of loading or dropping an entry, in the same units. */
 const ENTRY_COST = 32;
-const SAVES_PER_STEP = 16;
 
 export class PullCursors {
   readonly userShares = new UserShares({
@@ -74,7 +72,7 @@ export class PullCursors {
   start(): void {
     this.stop();
     this.#loaded = new Set();
-    void runYielding(this.#loadAll(), pauseOn(this.#options.clock));
+    void new Slicer(this.#options.clock, 'deliveries').run(this.#loadAll());
   }
 
   stop(): void {
@@ -216,10 +214,10 @@ export class PullCursors {
       entry.startsAtFirst ||=
         entry.hasOmittedConsumers || entry.size > 0 || polling.has(entry.group);
     }
-    const saves = eachInSteps(entries, SAVES_PER_STEP, (entry) => {
+    const saves = eachInSteps(entries, (entry) => {
       if (consumerTable.cursors(entry.group, topic) === entry) this.records.save(entry);
     });
-    void runYielding(saves, pauseOn(clock));
+    void new Slicer(clock, 'deliveries').run(saves);
   }
 
   groupDeleted(group: string): void {
@@ -329,7 +327,6 @@ export class PullCursors {
     if (loaded === null) return;
     yield* eachInSteps(
       this.records.list(),
-      COST_PER_STEP,
       ([group, topic]) => ENTRY_COST + LOAD_COST * this.#load(group, topic),
     );
     if (this.#loaded === loaded) this.#loaded = null;

@@ -1,4 +1,4 @@
-import { MqError, pauseOn, type Clock } from '@raftmq/base';
+import { MqError, schedulerOf, type Clock } from '@raftmq/base';
 import { type CommitLogReader } from '@raftmq/broker-store';
 import { javaStringHashCode, storedLiteTopic } from '@raftmq/protocol';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';
@@ -38,7 +38,7 @@ export async function offsetBefore(
     );
   const hash = javaStringHashCode(lite.name);
   for (let end = endOffset, left = count; end > lite.firstOffset; end -= CHUNK) {
-    if (end < endOffset) await pauseOn(clock)();
+    if (end < endOffset) await schedulerOf(clock).wait('deliveries');
     const from = Math.max(end - CHUNK, lite.firstOffset);
     const found: (readonly [offset: number, position: number, sizeBytes: number])[] = [];
     for (let at = from; at < end;) {

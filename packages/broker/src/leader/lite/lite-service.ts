@@ -8,15 +8,7 @@
  * Callers: receive/consumer-calls.ts. The replicated side is state/lite.
  */
 
-import {
-  errorText,
-  runYielding,
-  MqError,
-  pauseOn,
-  type CancelTimer,
-  type Steps,
-  Slicer,
-} from '@raftmq/base';
+import { errorText, MqError, type CancelTimer, type Steps, Slicer } from '@raftmq/base';
 import { liteAction, type LiteStart, type TopicReader } from '@raftmq/protocol';
 import { type LiteSubscriptionChange } from '../../messaging.js';
 import {
@@ -246,7 +238,7 @@ export class LiteService {
     this.stop();
     this.#cancelScan = this.#options.clock.setTimer(LITE_SWEEP_INTERVAL_MS, () => {
       this.#schedule();
-      void runYielding(this.#scan(), pauseOn(this.#options.clock));
+      void new Slicer(this.#options.clock, 'deliveries').run(this.#scan());
     });
   }
 

@@ -12,7 +12,7 @@
  * Callers: the admin API, through the messaging service.
  */
 
-import { runYielding, MqError, pauseOn, type Steps } from '@raftmq/base';
+import { MqError, Slicer, type Steps } from '@raftmq/base';
 import { type ConsumeQueueStore } from '@raftmq/broker-store';
 import {
   fifoBrokerGroup,
@@ -77,7 +77,7 @@ export class GroupReassignment {
    * The consumer groups that read each topic here; input for decommissioning another broker group.
    */
   readers(): Promise<readonly TopicReader[]> {
-    return this.#runYielding(readersOf(this.#options.tables));
+    return this.#runInSlices(readersOf(this.#options.tables));
   }
 
   /**
@@ -147,7 +147,7 @@ export class GroupReassignment {
     const { term } = leadership.role;
     await cluster.settle();
     // A topic may have been created just before this broker group stopped being active.
-    const late = await this.#runYielding(
+    const late = await this.#runInSlices(
       this.#survey((topic) => this.#handOver(topic, successors)),
     );
     if (late.waiting.length > 0)
@@ -173,7 +173,7 @@ export class GroupReassignment {
 
   /** The largest amounts of data that would be lost if this broker group were removed now. */
   async remaining(readers: readonly TopicReader[], isListed: KindFilter): Promise<Remainder[]> {
-    const all = await this.#runYielding(countRemainingData(this.#options, readers));
+    const all = await this.#runInSlices(countRemainingData(this.#options, readers));
     const listed = all.filter(({ kind }) => isListed(kind));
     return listed.sort((a, b) => b.count - a.count).slice(0, REMAINS_MAX);
   }
@@ -229,7 +229,7 @@ export class GroupReassignment {
 
   /** Applies `change` to as many topics as may move at a time. */
   async #changeTopics(change: TopicChange): Promise<TopicsProgress> {
-    const { waiting, inFlight, awaited } = await this.#runYielding(this.#survey(change));
+    const { waiting, inFlight, awaited } = await this.#runInSlices(this.#survey(change));
     const next = waiting.slice(0, Math.max(0, TOPICS_MOVING_MAX - inFlight));
     await this.#options.cluster.publish(next.flatMap(change));
     return { topicsMoving: waiting.length + inFlight, awaited };
@@ -280,7 +280,7 @@ export class GroupReassignment {
     );
   }
 
-  #runYielding<T>(steps: Steps<T>): Promise<T> {
-    return runYielding(steps, pauseOn(this.#options.clock));
+  #runInSlices<T>(steps: Steps<T>): Promise<T> {
+    return new Slicer(this.#options.clock).run(steps);
   }
 }

@@ -1,4 +1,4 @@
-import { errorText, pauseOn, runYielding, type Steps } from '@raftmq/base';
+import { errorText, schedulerOf, Slicer, type Steps } from '@raftmq/base';
 import { type ConsumeQueueStore } from '@raftmq/broker-store';
 import { fifoBrokerGroup } from '@raftmq/protocol';
 import { DeliveryQueues } from '../../state/lite/delivery-queues.js';
@@ -73,16 +73,14 @@ export class MovedLiteTopics {
     if (!leadership.serves || moves?.isFenced !== true) return;
     const { version: move, deletion } = moves.record;
     const isGone = isSameVersion(moves.finished(metadata.brokerGroup, ALL_GROUPS), move);
-    const buckets = isGone
-      ? []
-      : await runYielding(this.#marks(topic, moves.own.list), pauseOn(clock));
+    const buckets = isGone ? [] : await new Slicer(clock).run(this.#marks(topic, moves.own.list));
     const total = buckets.reduce((count, { length }) => count + length, 0);
     let parts = 1;
     while (parts < LITE_PARTS_MAX && parts * MARKS_PER_PART < total) parts *= 2;
     for (let index = 0; index < LITE_PARTS_MAX; index++) {
       let value: Buffer | null = null;
       if (!isGone && index < parts) {
-        if (index > 0) await pauseOn(clock)();
+        if (index > 0) await schedulerOf(clock).wait('background');
         const marks = new Set(buckets.filter((_, i) => i % parts === index).flat());
         value = encodeLitePart({ move, parts, marks });
         if (value === null)

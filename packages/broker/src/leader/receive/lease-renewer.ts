@@ -1,4 +1,4 @@
-import { runYielding, pauseOn, PeriodicTask, type Steps } from '@raftmq/base';
+import { PeriodicTask, Slicer, type Steps } from '@raftmq/base';
 import { consumeLimits, defaultRetryPolicy, retryWaitMs } from '@raftmq/protocol';
 import { type RenewableLease } from '../../state/deliveries/delivery.js';
 import { type DeliveryRow } from '../../state/tables/tables.js';
@@ -82,7 +82,7 @@ export class LeaseRenewer {
 
   async #scan(): Promise<void> {
     const { term } = this.#options.leadership;
-    const batch = await runYielding(this.#look(), pauseOn(this.#options.clock));
+    const batch = await new Slicer(this.#options.clock, 'deliveries').run(this.#look());
     if (!term.aborted) await this.#propose(batch);
   }
 

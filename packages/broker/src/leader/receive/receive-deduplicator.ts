@@ -1,4 +1,4 @@
-import { pauseOn, runYielding, type Steps } from '@raftmq/base';
+import { Slicer, type Steps } from '@raftmq/base';
 import { defaultRetryPolicy, retryWaitMs } from '@raftmq/protocol';
 import { type DeliveryName } from '../../state/commands/index.js';
 import { type ProposedRecord } from '../common/proposals.js';
@@ -88,7 +88,9 @@ export class ReceiveDeduplicator {
     this.stop();
     this.#responses = new Map();
     this.#before = new Map();
-    this.#loaded = runYielding((this.#loading = this.#load()), pauseOn(this.#options.clock));
+    this.#loaded = new Slicer(this.#options.clock, 'deliveries').run(
+      (this.#loading = this.#load()),
+    );
   }
 
   *#load(): Steps<void> {

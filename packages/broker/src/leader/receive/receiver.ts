@@ -13,7 +13,7 @@
  * Callers: the messaging service, through consumer-calls.ts and receipt-calls.ts.
  */
 
-import { isMqError, MqError, pauseOn } from '@raftmq/base';
+import { isMqError, MqError, schedulerOf } from '@raftmq/base';
 import { ReadFailure } from '@raftmq/broker-store';
 import { storedQueueOffset } from '@raftmq/protocol';
 import { type QueueReader } from '../../state/lite/delivery-queues.js';
@@ -255,7 +255,7 @@ export class Receiver implements ReceiveServer {
       // A later call must not pass the messages that an earlier one could not read.
       const failed: QueueLock[] = [];
       for (const planned of calls) loaded.push(await this.#load(planned, failed));
-      if (failed.length > 0) await pauseOn(this.#options.clock)();
+      if (failed.length > 0) await schedulerOf(this.#options.clock).wait('deliveries');
       delivered = await this.#leases.grant(loaded);
     } catch (error) {
       if (!isMqError(error))
@@ -343,7 +343,8 @@ export class Receiver implements ReceiveServer {
       }
     }
     // The call may stop in thousands of lite topics in a row, so let other calls run in between.
-    if (call.view !== null && loaded.length === 0 && plans[0]!.lock.lite) await pauseOn(clock)();
+    if (call.view !== null && loaded.length === 0 && plans[0]!.lock.lite)
+      await schedulerOf(clock).wait('deliveries');
     return { call, plans: loaded };
   }
 

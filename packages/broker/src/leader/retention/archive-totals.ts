@@ -34,7 +34,6 @@ export interface FileGroup {
   totals: ReadonlyMap<string, TopicTotal> | null;
 }
 
-const EXTENTS_PER_STEP = 256;
 const GROUP_FILES_MIN = 32;
 /** Groups are larger if they would have more totals than this together, which take about 40 MiB. */
 const TOTALS_MAX = 200_000;
@@ -84,7 +83,7 @@ export class ArchiveTotals {
     const localFraction = 1 - s3Fraction + file.index.sizeBytes / (file.data.sizeBytes || 1);
     try {
       const extents = this.#archive.extents(file.name);
-      yield* eachInSteps(extents ?? [], EXTENTS_PER_STEP, (extent) => {
+      yield* eachInSteps(extents ?? [], (extent) => {
         const { topic, topicEpoch: epoch, queueId, fromOffset, storedBytes } = extent;
         if (totals.get(topic)?.epoch !== epoch) totals.set(topic, { epoch, queues: new Map() });
         const { queues } = totals.get(topic)!;

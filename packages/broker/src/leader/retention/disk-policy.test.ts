@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { runYielding } from '@raftmq/base';
+import { Slicer, systemClock } from '@raftmq/base';
 import { type TopicRow } from '../../state/tables/tables.js';
 import { planRetention, type Oldest, type RetentionFacts } from './disk-policy.js';
 import { type RetentionLimits } from './group-limits.js';
@@ -26,7 +26,7 @@ async function planFor(read: number, behind: number, changes: Changes): Promise<
   const { retentionBytes = 0, diskRetention = 'consumed', otherPercent = 0 } = changes;
   const storeBytes = (read + behind) * UNIT_BYTES;
   const sizes = { totalBytes: 100 * UNIT_BYTES, usedBytes: storeBytes + otherPercent * UNIT_BYTES };
-  const plan = await runYielding(
+  const plan = await new Slicer(systemClock).run(
     planRetention({
       disks: [{ ...sizes, storeBytes, cleanupPercent: 70, refusePercent: 90 }],
       topics: [topicOf('read', read, 0), topicOf('behind', 0, behind)],

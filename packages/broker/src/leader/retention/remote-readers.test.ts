@@ -12,7 +12,7 @@ test('the pull positions of a failed leader count until two minutes after the el
     askLeader: async (nodeId) => (nodeId === null ? null : { term: 1, positions }),
     askReaders: async () => null,
     role: () => role as never,
-    clock: { monotonicMs: () => nowMs },
+    clock: { ...systemClock, monotonicMs: () => nowMs },
   });
   const after = async (ms: number): Promise<unknown[]> => {
     nowMs += ms;

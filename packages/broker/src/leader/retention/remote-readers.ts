@@ -1,4 +1,4 @@
-import { eachInSteps, runYielding, type Clock, type Steps } from '@raftmq/base';
+import { eachInSteps, Slicer, type Steps, type SchedulingClock } from '@raftmq/base';
 import { type RoleStatus } from '@raftmq/raft';
 import { type peerProto } from '@raftmq/rpc';
 import { RETURN_MS } from '../consumers/timings.js';
@@ -18,7 +18,7 @@ interface RemoteReadersOptions {
   /** Calls `ListReaders`. Resolves with null if that fails. */
   readonly askReaders: (replica: ReplicaAddress) => Promise<peerProto.ListReadersResponse | null>;
   readonly role: () => Pick<RoleStatus, 'role' | 'term' | 'leaderId' | 'writable'>;
-  readonly clock: Pick<Clock, 'monotonicMs'>;
+  readonly clock: SchedulingClock;
 }
 
 const GROUP_CALL_INTERVAL_MS = 5_000;
@@ -77,10 +77,10 @@ export class RemoteReaders {
     const leads = (): boolean => role().role === 'leader' && role().term === term;
     if (!leads()) return { term: 0, positions: [] };
     const positions: peerProto.PullPosition[] = [];
-    const steps = eachInSteps(cursors.uncommitted(), POSITIONS_PER_STEP, (one) =>
+    const steps = eachInSteps(cursors.uncommitted(), (one) =>
       one === undefined ? POSITIONS_PER_STEP : void positions.push(one),
     );
-    await runYielding(steps);
+    await new Slicer(this.#options.clock).run(steps);
     // The end of the term has cleared the cursors, so the list would be incomplete.
     return leads() ? { term, positions } : { term: 0, positions: [] };
   }
@@ -90,7 +90,7 @@ export class RemoteReaders {
     const { tables, role } = this.#options;
     if (!role().writable) return { readers: [], isLeader: false };
     return {
-      readers: await runYielding(listReaders(tables)),
+      readers: await new Slicer(this.#options.clock).run(listReaders(tables)),
       isLeader: true,
     };
   }

@@ -1,11 +1,11 @@
 import {
   errorText,
   gauge,
-  runYielding,
+  Slicer,
   withLabels,
-  type Clock,
   type Logger,
   type ProbedMetric,
+  type SchedulingClock,
 } from '@raftmq/base';
 import { type Tables, type TopicRow } from '../../state/tables/tables.js';
 import { type TopicUsage, type UsageMeter } from './topic-usage.js';
@@ -14,7 +14,7 @@ interface TierBytesOptions {
   readonly tables: Pick<Tables, 'topics' | 'archive'>;
   readonly meter: UsageMeter;
   readonly isLeader: () => boolean;
-  readonly clock: Pick<Clock, 'monotonicMs'>;
+  readonly clock: SchedulingClock;
   readonly logger: Logger;
 }
 
@@ -109,7 +109,7 @@ export class TierBytes {
 
   async #measure(topics: Iterable<TopicRow>): Promise<TopicUsage[]> {
     const retained = Array.from(topics, (topic) => ({ topic, ...NO_READERS }));
-    return runYielding(this.#options.meter.measure(retained));
+    return new Slicer(this.#options.clock).run(this.#options.meter.measure(retained));
   }
 }
 

@@ -7,15 +7,7 @@
  * Callers: the admin API, and `DiskRetention`, which decides the trims for disk space.
  */
 
-import {
-  errorText,
-  isMqError,
-  runYielding,
-  LogRateLimiter,
-  pauseOn,
-  Slicer,
-  PeriodicTask,
-} from '@raftmq/base';
+import { errorText, isMqError, LogRateLimiter, Slicer, PeriodicTask } from '@raftmq/base';
 import { noTopic } from '@raftmq/protocol';
 import { type Command } from '../../state/commands/index.js';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';
@@ -74,7 +66,6 @@ export class TopicRetention {
   readonly rewinds: Rewinds;
   readonly #options: TopicRetentionOptions;
   readonly #sizes: TopicSizes;
-  readonly #pause: () => Promise<void>;
   readonly #checked = new WeakMap<TopicRow, Checked>();
   readonly #logLimiter = new LogRateLimiter(60_000);
   /** Runs while this replica leads. */
@@ -87,7 +78,6 @@ export class TopicRetention {
     this.unread = new UnreadCounter(options);
     this.rewinds = new Rewinds(tables);
     this.#sizes = new TopicSizes(options.consumeQueues);
-    this.#pause = pauseOn(clock);
     this.task = new PeriodicTask({
       clock,
       intervalMs: () => this.#intervalMs(),
@@ -105,7 +95,7 @@ export class TopicRetention {
   async storage(
     name: string,
   ): Promise<TopicLimits & { sizeBytes: number; sizeEstimated: boolean }> {
-    const size = await runYielding(this.#sizes.estimate(this.#topic(name)), this.#pause);
+    const size = await new Slicer(this.#options.clock).run(this.#sizes.estimate(this.#topic(name)));
     return { ...size, ...limitsOf(this.#options.tables.metadata, name) };
   }
 

@@ -29,7 +29,6 @@ export interface TopicUsage extends RetainedTopic {
   s3Bytes: number;
 }
 
-const QUEUES_PER_STEP = 256;
 /** Blocks that are read of one queue in the log. */
 const SAMPLES_MAX = 256;
 
@@ -73,7 +72,7 @@ export class UsageMeter {
     const divided = new Map<string, TopicUsage>();
     const names = (usages.size < totals.size ? usages : totals).keys();
     yield;
-    yield* eachInSteps(names, QUEUES_PER_STEP, (name) => {
+    yield* eachInSteps(names, (name) => {
       const [usage, total] = [usages.get(name), totals.get(name)];
       if (usage === undefined || total?.epoch !== usage.topic.epoch) return 1;
       if (files.length > 1 && isDivided(usage, total)) divided.set(name, usage);

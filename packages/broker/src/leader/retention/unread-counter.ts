@@ -1,4 +1,4 @@
-import { pauseOn, runYielding, type Clock, type Steps } from '@raftmq/base';
+import { Slicer, type Clock, type Steps } from '@raftmq/base';
 import { type CountUnread } from '../../state/commands/unread.js';
 import { type LiteTopicRow } from '../../state/lite/lite-rows.js';
 import { type Tables, type TopicRow } from '../../state/tables/tables.js';
@@ -28,7 +28,7 @@ export class UnreadCounter {
     if (command === null) return [];
     if (topic.config.type !== 'LITE') return [command];
     const steps = this.#liteCounts(topic, offsets);
-    return [{ ...command, liteCounts: await runYielding(steps, pauseOn(this.#options.clock)) }];
+    return [{ ...command, liteCounts: await new Slicer(this.#options.clock).run(steps) }];
   }
 
   #command(topic: TopicRow, offsets: readonly number[]): CountUnread | null {

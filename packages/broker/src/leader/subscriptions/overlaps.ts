@@ -17,10 +17,9 @@ import {
   eachInSteps,
   isMqError,
   MqError,
-  pauseOn,
   PeriodicTask,
-  runYielding,
   sleep,
+  Slicer,
   type CancelTimer,
   type ShareUser,
 } from '@raftmq/base';
@@ -46,7 +45,6 @@ export interface OverlapsOptions extends MemberViewOptions {
 const RECORD_KIND = 'subscriptions';
 /** In units of one topic of a group. */
 const GROUP_COST = 8;
-const COST_PER_STEP = 64;
 
 /** The {@link Overlap} of each consumer group that has subscriptions. */
 export class Overlaps {
@@ -101,8 +99,8 @@ export class Overlaps {
     for (const group of watch.subscribedGroups()) this.#unloaded.set(group, false);
     for (const group of watch.inconsistentGroupNames()) this.#unloaded.set(group, true);
     const load = (group: string): number => GROUP_COST + this.#get(group)!.topics.size;
-    const steps = eachInSteps(this.#unloaded.keys(), COST_PER_STEP, load);
-    void runYielding(steps, pauseOn(this.#options.clock));
+    const steps = eachInSteps(this.#unloaded.keys(), load);
+    void new Slicer(this.#options.clock).run(steps);
   }
 
   /** Loads the group first, if {@link start} has not reached it yet. */
@@ -329,12 +327,12 @@ export class Overlaps {
 
   /** Expires assumed filters, repeats failed writes, and ends overlaps. */
   #sweep(): Promise<void> {
-    const steps = eachInSteps(this.#groups, COST_PER_STEP, ([group, overlap]) => {
+    const steps = eachInSteps(this.#groups, ([group, overlap]) => {
       const { size } = overlap.topics;
       this.#sweepGroup(group, overlap);
       return GROUP_COST + size;
     });
-    return runYielding(steps, pauseOn(this.#options.clock));
+    return new Slicer(this.#options.clock).run(steps);
   }
 
   #sweepGroup(group: string, overlap: Overlap): void {

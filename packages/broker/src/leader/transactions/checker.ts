@@ -2,8 +2,7 @@ import {
   eachInSteps,
   errorText,
   isMqError,
-  pauseOn,
-  runYielding,
+  Slicer,
   type CancelTimer,
   type Steps,
   type CancelSignal,
@@ -51,7 +50,6 @@ const ACTIVE_MAX = 32;
 const weightOf = (row: HalfRow): number => 1 + Math.floor(row.bodySizeBytes / (2 * 1024 * 1024));
 /** A check may need no I/O, so a backlog pauses after this many. */
 const CHECKS_PER_TURN = 128;
-const ROWS_PER_STEP = 64;
 /** The maximum number of checks recorded by one command. */
 const COUNTED_MAX = 1_000;
 /** The retry delay for transient conditions: no producer, a pending decision, a failed proposal. */
@@ -108,12 +106,12 @@ export class TransactionChecker {
   /** Called when leadership begins. Schedules a check for every open transaction. */
   start(): void {
     this.stop();
-    void runYielding((this.#scheduling = this.#scheduleAll()), pauseOn(this.#options.clock));
+    void new Slicer(this.#options.clock).run((this.#scheduling = this.#scheduleAll()));
   }
 
   *#scheduleAll(): Steps<void> {
     const scheduled = (this.#scheduled = new Set());
-    yield* eachInSteps(this.#options.tables.halves.rows(), ROWS_PER_STEP, (row) => {
+    yield* eachInSteps(this.#options.tables.halves.rows(), (row) => {
       if (!scheduled.has(row)) this.#schedule(row);
     });
     this.#scheduled = null;

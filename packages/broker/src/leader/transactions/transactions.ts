@@ -10,16 +10,7 @@
  * state/commands/transactions.ts.
  */
 
-import {
-  assert,
-  eachInSteps,
-  isMqError,
-  MqError,
-  pauseOn,
-  runYielding,
-  UserShares,
-  type ShareUser,
-} from '@raftmq/base';
+import { assert, isMqError, MqError, Slicer, UserShares, type ShareUser } from '@raftmq/base';
 import {
   encodeStoredMessage,
   prepareStoredMessage,
@@ -127,7 +118,7 @@ export class Transactions {
 
   #eachRow(visit: (row: HalfRow) => void): Promise<void> {
     const { tables, clock } = this.#options;
-    return runYielding(eachInSteps(tables.halves.rows(), 128, visit), pauseOn(clock));
+    return new Slicer(clock).each(tables.halves.rows(), visit);
   }
 
   /** A row may have changed or ended since it was selected. */

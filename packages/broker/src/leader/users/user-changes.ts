@@ -1,5 +1,5 @@
 import { hash, timingSafeEqual } from 'node:crypto';
-import { MqError, type Clock, runYielding, type Steps } from '@raftmq/base';
+import { MqError, Slicer, type Clock, type Steps } from '@raftmq/base';
 import {
   checkPassword,
   checkUserName,
@@ -37,7 +37,7 @@ const DELETED_AT_ONCE_MAX = 500;
 export interface UserChangesOptions {
   readonly store: UserStore;
   readonly metadata: Pick<ClusterMetadata, 'table' | 'merge'>;
-  readonly clock: Pick<Clock, 'wallMs'>;
+  readonly clock: Clock;
   /**
    * Makes committed records take effect on the other replicas and broker groups.
    * @returns one warning for each broker group or replica that has not confirmed them
@@ -255,7 +255,7 @@ export class UserChanges {
     entries: readonly PolicyEntry[],
     edits: Iterable<AclEdit>,
   ): Promise<Write[]> {
-    return runYielding(this.#aclWrites(id, entries, edits));
+    return new Slicer(this.#options.clock).run(this.#aclWrites(id, entries, edits));
   }
 
   *#aclWrites(

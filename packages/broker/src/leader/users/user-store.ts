@@ -11,7 +11,7 @@
  */
 
 import { keyIdOf, type PasswordCipher, type User, type UserDirectory } from '@raftmq/auth';
-import { gauge, type ProbedMetric, runYielding, type Steps } from '@raftmq/base';
+import { gauge, Slicer, systemClock, type ProbedMetric, type Steps } from '@raftmq/base';
 import {
   isNewer,
   type MetadataRecord,
@@ -260,7 +260,7 @@ export class UserStore implements UserDirectory {
     this.#isNotifying = true;
     queueMicrotask(() => {
       this.#isNotifying = false;
-      if (!this.#isDecoding) this.#decoding = runYielding(this.#decodeAhead());
+      if (!this.#isDecoding) this.#decoding = new Slicer(systemClock).run(this.#decodeAhead());
       for (const listener of this.#listeners) listener();
     });
   }

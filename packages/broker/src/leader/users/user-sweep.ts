@@ -1,4 +1,4 @@
-import { eachInSteps, nextSlice, runYielding } from '@raftmq/base';
+import { eachInSteps, schedulerOf, Slicer, systemClock } from '@raftmq/base';
 import { keyIdOf } from '@raftmq/auth';
 import { type MetadataRecord, type MetadataTable } from '../../state/tables/metadata-table.js';
 import { type ClusterMetadata } from '../metadata/cluster-metadata.js';
@@ -9,7 +9,6 @@ import { type UserStore } from './user-store.js';
 /** Beyond this number, the oldest deletion markers become tombstones, which expire. */
 const MARKERS_MAX = 100_000;
 const RECORDS_PER_ENTRY = 1_000;
-const MARKERS_PER_STEP = 128;
 const REVISION_DIGITS = 6;
 
 /**
@@ -34,7 +33,7 @@ export async function sweepUsers(
     try {
       do await metadata.publish(records.splice(0, RECORDS_PER_ENTRY));
       while (records.length > 0);
-      if (store.unswept.size > 0) await nextSlice();
+      if (store.unswept.size > 0) await schedulerOf(systemClock).wait('background');
     } catch (error) {
       for (const name of names) store.unswept.add(name);
       throw error;
@@ -47,10 +46,10 @@ export async function sweepUsers(
       .sort((a, b) => a.version.counter - b.version.counter)
       .slice(0, RECORDS_PER_ENTRY);
   };
-  const steps = eachInSteps(store.markers, MARKERS_PER_STEP, (key) => {
+  const steps = eachInSteps(store.markers, (key) => {
     if (oldest.push(table.row(key)!.record) === 2 * RECORDS_PER_ENTRY) prune();
   });
-  await runYielding(steps);
+  await new Slicer(systemClock).run(steps);
   prune();
   await metadata.publish(oldest.map((record) => revised(record, null)));
 }

@@ -19,7 +19,7 @@ const SUPER = { caller: { require: (): void => undefined } };
 const KEEP: UserUpdate = { type: null, status: null, ciphertext: null };
 
 let nowMs: number;
-const clock = { wallMs: () => (nowMs += 1_000) };
+const clock = { ...systemClock, wallMs: () => (nowMs += 1_000) };
 
 function entry(resource: string, more: Partial<AclEntry> = {}): PolicyEntry {
   return {

@@ -399,9 +399,9 @@ export class Tables {
   /** Like {@link load}. The tables must not be used before the last step. */
   *loadSteps(rows: ReadonlyMap<string, Buffer>): Steps<void> {
     const keysByRank: string[][] = [[], [], [], []];
-    yield* eachInSteps(rows.keys(), 1_024, (key) => void keysByRank[loadRank(key)]!.push(key));
+    yield* eachInSteps(rows.keys(), (key) => void keysByRank[loadRank(key)]!.push(key));
     for (const keys of keysByRank)
-      yield* eachInSteps(keys, 64, (key) => this.#loadRow(key, rows.get(key)!));
+      yield* eachInSteps(keys, (key) => this.#loadRow(key, rows.get(key)!));
     this.halves.loaded();
     for (const topic of this.topics.values()) this.queuesChanged(topic);
   }

@@ -1,4 +1,4 @@
-import { pauseOn, type Prng } from '@raftmq/base';
+import { schedulerOf, type Prng } from '@raftmq/base';
 import {
   ArchiveStore,
   SupersededFiles,
@@ -339,7 +339,7 @@ export class ReplicaArchive implements OpenedArchive {
     archiveOf(successor)?.proposeStale(change);
     if (faults.strikes(0.05)) {
       this.proposeStale({ ...change, term: term - 1 });
-      await pauseOn(context.clock)();
+      await schedulerOf(context.clock).wait('background');
     }
     return add;
   }

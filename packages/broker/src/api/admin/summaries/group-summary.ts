@@ -1,4 +1,4 @@
-import { type Clock, type MeterWindow, type Pacer } from '@raftmq/base';
+import { type Clock, type MeterWindow, type Slicer } from '@raftmq/base';
 import {
   ALL_MESSAGES,
   deadLetterTopic,
@@ -75,7 +75,7 @@ export interface GroupSummarySource {
 
 /** What the summaries of one response share. */
 export interface Pass {
-  readonly pacer: Pacer;
+  readonly slicer: Slicer;
   readonly budget: ReadBudget;
   readonly members: ReadonlyMap<string, GroupMembers>;
   /** An operator's limit; 0 = see `stallLimits`. */
@@ -162,7 +162,7 @@ export class GroupSummaries {
         .map(({ message, stalledMs }) => Math.min(message.openMs, stalledMs));
       const blockedMs = Math.min(Math.max(-1, ...blocked), this.#ageMs(pass.electedAtMs));
       backlogs.push({ group: name, topic, lag, inFlight, lagMs, readyMs, blockedMs });
-      await pass.pacer.pause();
+      if (pass.slicer.isDue) await pass.slicer.pause();
     }
     return backlogs;
   }
@@ -184,13 +184,13 @@ export class GroupSummaries {
       const lagMs =
         progress.lag === 0
           ? 0
-          : this.#ageMs(await messages.oldestStoredAtMs([progress], filters, pass.pacer));
+          : this.#ageMs(await messages.oldestStoredAtMs([progress], filters, pass.slicer));
       details.push({ progress, lagMs, clientId: head?.message.clientId ?? '' });
     }
     const openMessages: adminProto.OpenMessage[] = [];
     for (const message of this.#openMessages(queues, countMax, pass)) {
       openMessages.push(await this.#identify(name, message, mayRead));
-      await pass.pacer.pause();
+      if (pass.slicer.isDue) await pass.slicer.pause();
     }
     const topics: adminProto.SubscriptionSummary[] = [];
     const unmatchedTags: adminProto.TopicTags[] = [];
@@ -217,7 +217,7 @@ export class GroupSummaries {
     for (const known of [this.#oldest.get(group), this.#oldestReady.get(group)])
       for (const topic of known?.keys() ?? [])
         if (!group.deliveries.has(topic)) known!.delete(topic);
-    for (const progress of await pass.pacer.run(groupProgress(source, name, pass.budget))) {
+    for (const progress of await pass.slicer.run(groupProgress(source, name, pass.budget))) {
       if (progress.lag + progress.inFlight === 0) {
         queues.push({ progress, row: undefined, head: null, retrying: 0 });
         continue;
@@ -225,7 +225,7 @@ export class GroupSummaries {
       const row = source.tables.delivery(name, progress.topic, progress.queueId) ?? undefined;
       const retrying = row?.state.retryingCount(groupClock.wallMs()) ?? 0;
       queues.push({ progress, row, head: this.#head(group, progress, row, pass), retrying });
-      if (pass.pacer.isDue) await pass.pacer.pause();
+      if (pass.slicer.isDue) await pass.slicer.pause();
     }
     return queues;
   }
@@ -448,7 +448,7 @@ export class GroupSummaries {
     group: GroupRow,
     lagging: readonly GroupProgress[],
     filters: readonly MessageFilter[],
-    { pacer }: Pick<Pass, 'pacer'>,
+    { slicer }: Pick<Pass, 'slicer'>,
     times = this.#oldest,
   ): Promise<number> {
     if (lagging.length === 0) return 0;
@@ -466,7 +466,7 @@ export class GroupSummaries {
     if (known === undefined) times.set(group, (known = new Map<string, never>()));
     let oldest = known.get(topic);
     if (oldest?.key !== key || oldest.atMs === null) {
-      oldest = { key, atMs: await messages.oldestStoredAtMs(lagging, filters, pacer) };
+      oldest = { key, atMs: await messages.oldestStoredAtMs(lagging, filters, slicer) };
       known.set(topic, oldest);
     }
     return this.#ageMs(oldest.atMs);
@@ -477,7 +477,7 @@ export class GroupSummaries {
     topic: string,
     queues: readonly Queue[],
     filters: readonly MessageFilter[],
-    { pacer }: Pass,
+    { slicer }: Pass,
   ): Promise<number> {
     const { progress: source, samples } = this.#source;
     if (filters.length === 0 || filters.includes(ALL_MESSAGES)) return 0;
@@ -495,7 +495,7 @@ export class GroupSummaries {
       }
       const fromOffset = Math.max(minOffset, endOffset - SQL_SAMPLE);
       const run = { topic, topicEpoch, queueId, fromOffset, endOffset };
-      const found = await pacer.run(samples.count(run, filters, new ReadBudget()));
+      const found = await slicer.run(samples.count(run, filters, new ReadBudget()));
       if (found.messages > 0 || found.isEstimate) return 0;
       unmatched += endOffset - fromOffset;
     }

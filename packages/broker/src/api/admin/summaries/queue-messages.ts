@@ -1,4 +1,4 @@
-import { type Pacer } from '@raftmq/base';
+import { type Slicer } from '@raftmq/base';
 import { type MessageFilter } from '@raftmq/protocol';
 import { type GroupProgress } from '../../common/consumer-progress.js';
 import { isLiteQueueId } from '../../../state/lite/lite-queue-ids.js';
@@ -45,7 +45,7 @@ export class QueueMessages {
   async oldestStoredAtMs(
     queues: readonly GroupProgress[],
     filters: readonly MessageFilter[],
-    pacer: Pacer,
+    slicer: Slicer,
   ): Promise<number | null> {
     const { queues: consumeQueues, log } = this.#messaging;
     const tagHashes = filters.length === 0 ? null : tagHashesOf(filters);
@@ -65,7 +65,7 @@ export class QueueMessages {
           queueId: id,
           offset: slice.fromOffset + at,
         };
-      await pacer.pause();
+      if (slicer.isDue) await slicer.pause();
     }
     return (
       oldest && timestampAt({ consumeQueues, log }, oldest.topic, oldest.queueId, oldest.offset)

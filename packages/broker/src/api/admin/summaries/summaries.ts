@@ -9,7 +9,7 @@
  * Callers: the admin operations, on the leader. `AdminClient` adds up the broker groups.
  */
 
-import { type Clock, Pacer, type Steps } from '@raftmq/base';
+import { Slicer, type Clock, type Steps } from '@raftmq/base';
 import { type CommitLogReader } from '@raftmq/broker-store';
 import { isGroupTopic, isSystemTopic, noGroup, noTopic } from '@raftmq/protocol';
 import { type adminProto, type ProtoComplete } from '@raftmq/rpc';
@@ -38,14 +38,8 @@ import { SharedResult } from './shared-result.js';
 import { SizeBudget, TopicSizeCache } from './topic-size-cache.js';
 import { SERIES_MAX } from '../../../leader/common/topic-counts.js';
 
-/** A send passes through the event loop several times, and may wait for one slice each time. */
-const SLICE_MS = 0.2;
-/** A scrape has a deadline, and on a busy broker each slice waits for a long turn of other work. */
-const SCRAPE_SLICE_MS = 4;
 const NAMES_PER_STEP = 64;
 const OPEN_MESSAGES_MAX = 1_000;
-/** From this many calls per second, summaries leave most of the core to clients. */
-const BUSY_CALLS_RATE = 50;
 
 type TopicSummary = ProtoComplete<adminProto.TopicSummary> & {
   readonly topic: { readonly name: string };
@@ -131,7 +125,7 @@ export class Summaries {
       this.#summarizeGroups(this.#tables.groups.values()),
     );
     this.#topicCount = new SharedResult(clock, version, () =>
-      this.#pacer().run(countTopics(this.#tables)),
+      this.#slicer().run(countTopics(this.#tables)),
     );
     this.#allTopics = new SharedResult(clock, version, () =>
       this.#summarizeTopics(this.#tables.topics.values()),
@@ -150,9 +144,9 @@ export class Summaries {
       this.#readers(name, maxAgeMs),
     ]);
     const readers = new Map<string, adminProto.GroupLag[]>();
-    const pacer = this.#pacer();
+    const slicer = this.#slicer();
     for (const { group, topics: read } of groups) {
-      if (pacer.isDue) await pacer.pause();
+      if (slicer.isDue) await slicer.pause();
       if (!visible.group(group.name)) continue;
       for (const { topic, lag } of read as readonly adminProto.SubscriptionSummary[]) {
         if (!readers.has(topic)) readers.set(topic, []);
@@ -166,7 +160,7 @@ export class Summaries {
       tiers: await this.#options.tierBytes.of(one),
     };
     const matches = nameFilter(filter, one === undefined ? visible.topic : () => true);
-    const shown = await pacer.run(selected(topics, ({ topic }) => matches(topic.name)));
+    const shown = await slicer.run(selected(topics, ({ topic }) => matches(topic.name)));
     function* rows(): Iterable<TopicSummary> {
       for (const row of shown) {
         const own = readers.get(row.topic.name);
@@ -184,7 +178,7 @@ export class Summaries {
     const { topic, filter, maxAgeMs } = request;
     const groups = await this.#readers(topic, maxAgeMs);
     const matches = nameFilter(filter, visible.group);
-    const shown = await this.#pacer().run(selected(groups, ({ group }) => matches(group.name)));
+    const shown = await this.#slicer().run(selected(groups, ({ group }) => matches(group.name)));
     if (topic === '') return { groups: shown };
     function* rows(): Iterable<ProtoComplete<adminProto.GroupSummary>> {
       for (const row of shown) {
@@ -227,10 +221,7 @@ export class Summaries {
 
   /** The lag of every consumer group in every topic that it reads, up to the limit on series. */
   async backlogs(): Promise<Backlog[]> {
-    const pass = {
-      ...(await this.#pass()),
-      pacer: new Pacer(SCRAPE_SLICE_MS, false),
-    };
+    const pass = await this.#pass();
     const backlogs: Backlog[] = [];
     for (const group of this.#tables.groups.values()) {
       if (backlogs.length >= SERIES_MAX) break;
@@ -255,10 +246,10 @@ export class Summaries {
 
   async #summarizeTopics(topics: Iterable<TopicRow>): Promise<readonly TopicSummary[]> {
     const { services, clock } = this.#options;
-    const [pacer, budget] = [this.#pacer(), new SizeBudget()];
+    const [slicer, budget] = [this.#slicer(), new SizeBudget()];
     const rows: TopicSummary[] = [];
     for (const topic of topics) {
-      const { messages, sizeBytes, sizeEstimated } = await this.#sizes.of(topic, budget, pacer);
+      const { messages, sizeBytes, sizeEstimated } = await this.#sizes.of(topic, budget, slicer);
       const traffic = services.probe.traffic.topic(topic.config.name);
       const nowMs = clock.wallMs();
       const readers = traffic?.readers.values() ?? [];
@@ -282,24 +273,20 @@ export class Summaries {
         last !== undefined && TOPIC_FIGURES.every((key) => last[key] === row[key]);
       if (!isUnchanged) this.#topicRows.set(topic, row);
       rows.push(isUnchanged ? last : row);
-      if (pacer.isDue) await pacer.pause();
+      if (slicer.isDue) await slicer.pause();
     }
     return rows;
   }
 
-  #pacer(): Pacer {
-    const { services, clock } = this.#options;
-    const { sent, received } = services.probe.traffic;
-    const nowMs = clock.wallMs();
-    const rate = total([sent, received], (meter) => rateOf(meter, BROKER_RECENT, nowMs, 'calls'));
-    return new Pacer(SLICE_MS, rate >= BUSY_CALLS_RATE);
+  #slicer(): Slicer {
+    return new Slicer(this.#options.clock);
   }
 
   async #pass(stalledAfterMs = 0): Promise<Pass> {
     const members = await this.#options.services.memberList.list();
     const { messaging, replica } = this.#options;
     return {
-      pacer: this.#pacer(),
+      slicer: this.#slicer(),
       budget: new ReadBudget(),
       members,
       stalledAfterMs,

@@ -1,4 +1,4 @@
-import { type Pacer } from '@raftmq/base';
+import { type Slicer } from '@raftmq/base';
 import { type TierBytes } from '../../../leader/retention/tier-bytes.js';
 import { TopicSizes } from '../../../leader/retention/topic-sizes.js';
 import { type TopicRow } from '../../../state/tables/tables.js';
@@ -45,7 +45,7 @@ export class TopicSizeCache {
     this.#sizes = new TopicSizes(queues);
   }
 
-  async of(topic: TopicRow, budget: SizeBudget, pacer: Pacer): Promise<TopicSize> {
+  async of(topic: TopicRow, budget: SizeBudget, slicer: Slicer): Promise<TopicSize> {
     let [messages, written] = [0, 0];
     if (topic.queues.length > 0) {
       for (const [queueId, start] of this.#sizes.starts(topic).entries()) {
@@ -67,7 +67,7 @@ export class TopicSizeCache {
       const sizeBytes = Math.round((last.sizeBytes / last.messages) * messages);
       return { messages, sizeBytes, sizeEstimated: true };
     }
-    const estimate = await this.#estimate(topic, pacer).catch(nullIfUnavailable);
+    const estimate = await this.#estimate(topic, slicer).catch(nullIfUnavailable);
     if (estimate === null) return { messages, sizeBytes: -1, sizeEstimated: true };
     const size = { ...estimate, messages, written, atMs };
     this.#measured.set(topic, size);
@@ -75,9 +75,9 @@ export class TopicSizeCache {
     return size;
   }
 
-  async #estimate(topic: TopicRow, pacer: Pacer): Promise<Omit<TopicSize, 'messages'>> {
+  async #estimate(topic: TopicRow, slicer: Slicer): Promise<Omit<TopicSize, 'messages'>> {
     const sizeBytes = await this.#tiers.archivedSizeOf(topic);
     if (sizeBytes !== null) return { sizeBytes, sizeEstimated: true };
-    return pacer.run(this.#sizes.estimate(topic));
+    return slicer.run(this.#sizes.estimate(topic));
   }
 }

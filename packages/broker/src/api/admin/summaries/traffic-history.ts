@@ -9,8 +9,8 @@
 import {
   errorText,
   gauge,
-  Pacer,
   PeriodicTask,
+  Slicer,
   type Clock,
   type Logger,
   type Meter,
@@ -25,7 +25,6 @@ import { rateOf, RECENT, type Traffic } from '../../common/traffic.js';
 import { groupBy, total } from './group-summary.js';
 import { ROWS_PER_KIND_MAX, SAMPLE_INTERVAL_MS, SampleTable } from './sample-table.js';
 
-const SLICE_MS = 0.2;
 const TOPICS_PER_STEP = 32;
 const PEER_TIMEOUT_MS = 2_000;
 /** Shortly after a multiple of the interval, this window starts at the previous one. */
@@ -68,8 +67,8 @@ export class TrafficHistory {
   }
 
   async #sample(): Promise<void> {
-    const { leads, peers } = this.#options;
-    const [steps, pacer] = [takeSample(this.#options), new Pacer(SLICE_MS, true)];
+    const { leads, peers, clock } = this.#options;
+    const [steps, slicer] = [takeSample(this.#options), new Slicer(clock)];
     while (this.task.isStarted && leads()) {
       const step = steps.next();
       if (step.done === true) {
@@ -77,7 +76,7 @@ export class TrafficHistory {
         await peers.askOthers('NoteSample', step.value, PEER_TIMEOUT_MS);
         return;
       }
-      if (pacer.isDue) await pacer.pause();
+      if (slicer.isDue) await slicer.pause();
     }
   }
 }

@@ -3,7 +3,7 @@
  * encoding of responses, and consumer groups. Nothing here reads or changes the state of the broker.
  */
 
-import { type Clock, pauseOn, Slicer } from '@raftmq/base';
+import { type Clock, Slicer } from '@raftmq/base';
 import { type ProtoMethod, type adminProto, type ProtoComplete } from '@raftmq/rpc';
 
 type Response<M extends keyof adminProto.Admin> = adminProto.Admin[M]['response'];
@@ -35,7 +35,7 @@ export async function writeLongResponse(
   clock: Clock,
 ): Promise<Buffer> {
   return Buffer.concat(
-    await partsOf((part) => codec.encode(part), response, pauseOn(clock), ENTRIES_PER_PART),
+    await partsOf((part) => codec.encode(part), response, new Slicer(clock), ENTRIES_PER_PART),
   );
 }
 
@@ -44,7 +44,7 @@ type Encode = (message: object) => Buffer;
 async function partsOf(
   encode: Encode,
   message: object,
-  pause: () => Promise<void>,
+  slicer: Slicer,
   entriesMax: number,
 ): Promise<Buffer[]> {
   const lists = Object.entries(message).filter(([, value]) => isList(value));
@@ -60,8 +60,8 @@ async function partsOf(
       if (part.length < entriesMax && partValues < VALUES_PER_PART) continue;
       parts.push(encode({ [name]: part }));
       [part, partValues] = [[], 0];
-      await pause();
-      if (isLong) parts.push(await longEntry((one) => encode({ [name]: [one] }), entry, pause));
+      if (slicer.isDue) await slicer.pause();
+      if (isLong) parts.push(await longEntry((one) => encode({ [name]: [one] }), entry, slicer));
     }
     parts.push(encode({ [name]: part }));
   }
@@ -69,11 +69,7 @@ async function partsOf(
 }
 
 /** @param encode returns the field of one entry: its tag, its length and its content */
-async function longEntry(
-  encode: Encode,
-  entry: object,
-  pause: () => Promise<void>,
-): Promise<Buffer> {
+async function longEntry(encode: Encode, entry: object, slicer: Slicer): Promise<Buffer> {
   const tag = encode({}).subarray(0, -1);
   // The message type does not have this list.
   if (tag.length === 0) return tag;
@@ -81,7 +77,7 @@ async function longEntry(
     const field = encode(part).subarray(tag.length);
     return field.subarray(field.findIndex((byte) => byte < 0x80) + 1);
   };
-  const parts = await partsOf(contentOf, entry, pause, Infinity);
+  const parts = await partsOf(contentOf, entry, slicer, Infinity);
   const varint: number[] = [];
   let left = parts.reduce((total, { length }) => total + length, 0);
   for (; left >= 0x80; left >>>= 7) varint.push((left & 0x7f) | 0x80);
