@@ -31,7 +31,8 @@ export interface RpcServerProbe {
 }
 
 interface CallRunnerOptions {
-  readonly workClassOf: (path: string) => WorkClass;
+  /** Default: `clients`. */
+  readonly workClassOf?: (path: string) => WorkClass;
   readonly logger: Logger;
   /** Status of a call whose handler threw an MqError. */
   readonly errorStatus: ((error: MqError) => RpcStatus) | undefined;
@@ -51,7 +52,7 @@ export class CallRunner implements ServerHandlers {
   readonly #hint: (() => string) | undefined;
   readonly #logRateLimiter = new LogRateLimiter(LOG_INTERVAL_MS);
 
-  constructor({ logger, errorStatus, hint, workClassOf }: CallRunnerOptions) {
+  constructor({ logger, errorStatus, hint, workClassOf = () => 'clients' }: CallRunnerOptions) {
     this.#workClassOf = workClassOf;
     this.#logger = logger;
     this.#errorStatus = errorStatus ?? defaultErrorStatus;

@@ -4,7 +4,7 @@ import { type ConnectionLimits } from '../http2/frames/limits.js';
 import { rpcStatus } from '../status.js';
 import { CallRunner } from './call-runner.js';
 import { Connections } from './connections.js';
-import { type ByteReceiver } from './protocol-sniffer.js';
+import { type ByteReceiver } from './socket-reader.js';
 import { wrongPortResponse } from './wrong-port-hint.js';
 
 /** How long a refused client may take to send a request and read the explanation. */
