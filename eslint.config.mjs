@@ -7,8 +7,12 @@ const RESTRICTED_SYNTAX = [
   },
   {
     selector:
-      ':matches(Program, ExportNamedDeclaration) > VariableDeclaration > VariableDeclarator[id.type="ArrayPattern"][init.type="ArrayExpression"]',
-    message: 'Declare each constant of a module on its own line.',
+      'VariableDeclarator[id.type="ArrayPattern"] > ArrayExpression.init:not(:has(> SpreadElement))',
+    message: 'Declare each variable in its own statement.',
+  },
+  {
+    selector: ':matches(SpreadElement, JSXSpreadAttribute) > ObjectExpression',
+    message: 'Write these properties without the spread.',
   },
 ];
 

@@ -5,7 +5,8 @@
 export function percentile(values: ArrayLike<number>, share: number): number {
   const sorted = Float64Array.from(values).sort();
   const rank = share * (sorted.length - 1);
-  const [low = NaN, high = NaN] = [sorted[Math.floor(rank)], sorted[Math.ceil(rank)]];
+  const low = sorted[Math.floor(rank)] ?? NaN;
+  const high = sorted[Math.ceil(rank)] ?? NaN;
   return low === high ? low : low + (high - low) * (rank % 1);
 }
 

@@ -31,7 +31,8 @@ test('every rule is on the page once', () => {
 test('the files and tests that the page names exist', () => {
   const wrong = rows.flatMap((cells) => {
     const built = cells.length === 4;
-    const [kept, tests] = [links(cells[2]!), links(cells[3] ?? '')];
+    const kept = links(cells[2]!);
+    const tests = links(cells[3] ?? '');
     if (built && (kept.length === 0 || tests.length === 0)) return [`${cells[0]}: no file or test`];
     return [...kept, ...tests]
       .filter(isMissing)

@@ -45,7 +45,8 @@ test.each([
 });
 
 test('a mention in a comment does not count', () => {
-  const [program, testFile] = ['test/soak/unused.ts', 'test/jobs/unused.test.ts'];
+  const program = 'test/soak/unused.ts';
+  const testFile = 'test/jobs/unused.test.ts';
   const call = "compiled('soak/unused.ts');";
   expect(notRunWith({ [program]: '', [testFile]: `// ${call}` })).toEqual([program]);
   expect(notRunWith({ [program]: '', [testFile]: call })).toEqual([]);

@@ -157,7 +157,8 @@ async function main(): Promise<void> {
       );
     }
     const rise = median(p99s.open) / median(p99s.closed) - 1;
-    const [least, most] = [Math.min(...p99s.closed), Math.max(...p99s.closed)];
+    const least = Math.min(...p99s.closed);
+    const most = Math.max(...p99s.closed);
     say(`noise: without consoles, the p99 of a round is ${least} to ${most} ms`);
     say(`the list takes ${((100 * listMs) / singlyMs).toFixed(1)} % of the time of single calls`);
     say(`five consoles change the median p99 of sends by ${(100 * rise).toFixed(1)} %`);

@@ -27,7 +27,8 @@ function loopbackBytes(): number {
 }
 
 function flipBit(path: string): void {
-  const [file, byte] = [openSync(path, 'r+'), Buffer.alloc(1)];
+  const file = openSync(path, 'r+');
+  const byte = Buffer.alloc(1);
   readSync(file, byte, 0, 1, DAMAGED_OFFSET);
   writeSync(file, Buffer.of(byte[0]! ^ 1), 0, 1, DAMAGED_OFFSET);
   closeSync(file);

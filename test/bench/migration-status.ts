@@ -83,7 +83,9 @@ async function measure(): Promise<number> {
   );
   await ok('migrate', 'status');
 
-  let [sent, failed, isDone] = [0, 0, false];
+  let sent = 0;
+  let failed = 0;
+  let isDone = false;
   const sending = (async () => {
     for (; !isDone; await pause(SEND_INTERVAL_MS)) await send(sent++, own!).catch(() => failed++);
   })();

@@ -69,8 +69,13 @@ async function connect({ protocol, tenant, address }: Turn): Promise<Send> {
     };
   }
   const producer = new Producer({
-    ...{ endpoints: address, credentials, topics: [tenant], requestTimeoutMs: 30_000 },
-    ...{ attemptsMax: 1, batchMessagesMax: 1, inFlightMax: IN_FLIGHT_MAX },
+    endpoints: address,
+    credentials,
+    topics: [tenant],
+    requestTimeoutMs: 30_000,
+    attemptsMax: 1,
+    batchMessagesMax: 1,
+    inFlightMax: IN_FLIGHT_MAX,
   });
   closers.push(() => producer.close());
   await producer.start();
@@ -88,7 +93,10 @@ async function runTurn(turn: Turn): Promise<TurnResult> {
   const send = senders.get(turn.protocol) ?? (await connect(turn));
   senders.set(turn.protocol, send);
   const latenciesMs: number[] = [];
-  let [issued, inFlight, refused, skipped] = [0, 0, 0, 0];
+  let issued = 0;
+  let inFlight = 0;
+  let refused = 0;
+  let skipped = 0;
   const startMs = performance.now();
   const endMs = startMs + LEAD_IN_MS + turn.seconds * 1_000;
   const issue = async (): Promise<void> => {
@@ -137,7 +145,8 @@ async function main(): Promise<void> {
       json: { type: 'boolean', default: false },
     },
   });
-  const [quota, seconds] = [Number(values.quota), Number(values.seconds)];
+  const quota = Number(values.quota);
+  const seconds = Number(values.seconds);
   const cluster = await startCluster({
     dev: true,
     secure: true,

@@ -132,20 +132,18 @@ async function rocketMq(name: string): Promise<Setup> {
   const brokers = await Promise.all(
     machines.map(({ address }, id) =>
       start(id, 'Broker', {
-        ...{
-          brokerName: 'broker-a',
-          brokerIP1: address,
-          brokerIP2: address,
-          namesrvAddr: list(9876),
-        },
-        ...{
-          enableControllerMode: true,
-          controllerAddr: list(9878),
-          brokerId: -1,
-          brokerRole: 'SLAVE',
-        },
-        ...{ allAckInSyncStateSet: true, minInSyncReplicas: 2 },
-        ...{ storePathRootDir: `${process.cwd()}/store-${id}`, mappedFileSizeCommitLog: 2 ** 26 },
+        brokerName: 'broker-a',
+        brokerIP1: address,
+        brokerIP2: address,
+        namesrvAddr: list(9876),
+        enableControllerMode: true,
+        controllerAddr: list(9878),
+        brokerId: -1,
+        brokerRole: 'SLAVE',
+        allAckInSyncStateSet: true,
+        minInSyncReplicas: 2,
+        storePathRootDir: `${process.cwd()}/store-${id}`,
+        mappedFileSizeCommitLog: 2 ** 26,
       }),
     ),
   );
@@ -164,7 +162,10 @@ async function rocketMq(name: string): Promise<Setup> {
   const queues = { readQueueNums: QUEUES, writeQueueNums: QUEUES, perm: 6, order: false };
   for (const topic of TOPICS)
     await call(`${machines[await masterId()]!.address}:10911`, 'UPDATE_AND_CREATE_TOPIC', {
-      ...{ topic, defaultTopic: 'TBW102', topicFilterType: 'SINGLE_TAG', ...queues },
+      topic,
+      defaultTopic: 'TBW102',
+      topicFilterType: 'SINGLE_TAG',
+      ...queues,
     });
   const kill = (...all: Process[]): void => all.forEach(({ child }) => child.kill('SIGKILL'));
   return {

@@ -22,9 +22,19 @@ export function sendRequestOf({
 }: RemotingMessage): FrameContent {
   const id = sequence.toString(16).padStart(32, '0');
   const fields = {
-    ...{ a: 'bench', b: topic, c: 'TBW102', d: '4', e: String(sequence % QUEUES), f: '0' },
-    ...{ g: String(Date.now()), h: '0', i: `${properties}UNIQ_KEY\x01${id}\x02WAIT\x01true\x02` },
-    ...{ j: '0', k: 'false', m: 'false', n: 'broker-a' },
+    a: 'bench',
+    b: topic,
+    c: 'TBW102',
+    d: '4',
+    e: String(sequence % QUEUES),
+    f: '0',
+    g: String(Date.now()),
+    h: '0',
+    i: `${properties}UNIQ_KEY\x01${id}\x02WAIT\x01true\x02`,
+    j: '0',
+    k: 'false',
+    m: 'false',
+    n: 'broker-a',
   };
   return { code: requestCode.SEND_MESSAGE_V2, fields, body };
 }

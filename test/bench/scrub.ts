@@ -50,7 +50,8 @@ async function turn(
 ): Promise<Turn> {
   await cluster.admin.settings.set('maxScrubBytesPerSecond', `${isScrubbing ? RATE_LIMIT : 0}`);
   const scrubbed = (): Promise<number> => cluster.metricSum(/^raftmq_scrub_verified_bytes_total/);
-  const [beforeBytes, startMs] = [await scrubbed(), performance.now()];
+  const beforeBytes = await scrubbed();
+  const startMs = performance.now();
   const count = Math.round((rate * TURN_MS) / 1000);
   const beforeUs = cpuUsOf(cluster.brokers());
   await client.send({ ...sendsOf(1_024, 1, 64, rate), count, durationMs: 10 * TURN_MS });

@@ -53,7 +53,9 @@ describeWith('chromium')('the console: topics and consumer groups', () => {
     let finish = (): void => undefined;
     const finished = new Promise<void>((resolve) => (finish = resolve));
     const blocked = new PushConsumer({
-      ...{ endpoints, group: 'shipments', subscriptions: { shipments: '*' } },
+      endpoints,
+      group: 'shipments',
+      subscriptions: { shipments: '*' },
       listener: () => finished,
     });
     closers.push(finish, () => blocked.close());

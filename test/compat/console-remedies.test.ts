@@ -58,7 +58,8 @@ describeWith('chromium')('the console: remedies for a consumer group', () => {
     const subscriptions = { billing: '*' };
     await app.cluster.pushConsumer({ group: 'billing', subscriptions, listener: () => undefined });
     await app.cluster.pushConsumer({
-      ...{ group: 'billing-canary', subscriptions },
+      group: 'billing-canary',
+      subscriptions,
       listener: ({ keys }) => {
         if (keys[0] !== 'order-0') throw new Error('the canary has a bug');
       },

@@ -467,7 +467,8 @@ export class Cluster {
     const { host, ports } = options.address ?? { host: HOST, ports: reserved };
     const addressOf = async (portKind: typeof kind | 'raft', port: number): Promise<string> =>
       recordTraffic ? this.traffic.relay(portKind, port) : `${host}:${port}`;
-    const [grpc, raft] = [await addressOf(kind, ports.grpc), await addressOf('raft', ports.raft)];
+    const grpc = await addressOf(kind, ports.grpc);
+    const raft = await addressOf('raft', ports.raft);
     const remoting = dev && kind === 'broker' ? `${host}:${ports.remoting}` : grpc;
     let name = kind === 'broker' ? `${group}-${id}` : kind;
     if (this.nodes.some((node) => node.name === name)) name += `.${this.nodes.length}`;

@@ -28,7 +28,8 @@ export async function raftmqInProcess(
   variables: Variables = {},
   signal: AbortSignal = new AbortController().signal,
 ): Promise<CommandResult> {
-  let [stdout, stderr] = ['', ''];
+  let stdout = '';
+  let stderr = '';
   const output = {
     data: (line: string) => void (stdout += `${line}\n`),
     note: (line: string) => void (stderr += `${line}\n`),

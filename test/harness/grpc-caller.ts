@@ -50,7 +50,8 @@ export class GrpcCaller {
     const canceled = new AbortController();
     const settings = { deadlineMs: null, headers: this.headers, signal: canceled.signal };
     const stream = this.channel.bidi(method.path, settings);
-    let [heard, ended] = [(_: unknown): void => undefined, (_: unknown): void => undefined];
+    let heard = (_: unknown): void => undefined;
+    let ended = (_: unknown): void => undefined;
     const call: OpenCall = {
       responses: [],
       failure: undefined,

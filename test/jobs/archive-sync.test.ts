@@ -39,7 +39,8 @@ test('archived messages survive a rebuild, damage and a failover, until no copy 
     async () => (await cluster.metricSum(/^raftmq_store_log_bytes/)) < 100_000,
   );
 
-  const [leader, rebuilt] = [await cluster.leader(), await cluster.follower()];
+  const leader = await cluster.leader();
+  const rebuilt = await cluster.follower();
   await rebuilt.kill();
   rmSync(rebuilt.dataDir, { recursive: true });
   await rebuilt.start();
@@ -87,7 +88,8 @@ test('a rebuild of the ConsumeQueues passes log damage that the archive covers',
   const cluster = await startCluster({ replicas: 3, settings: { segmentSizeBytes: '1MiB' } });
   await cluster.createTopic('orders');
   // The leader keeps its archived segments for the stopped follower.
-  const [leader, stopped] = [await cluster.leader(), await cluster.follower()];
+  const leader = await cluster.leader();
+  const stopped = await cluster.follower();
   await stopped.stop();
   const client = messagingClient(cluster, 'gRPC');
   const bodies = BODIES.slice(0, 10);

@@ -142,7 +142,8 @@ describeWith('jdk', 'maven')('the Java clients with default settings', () => {
       expect(output.includes('restart it after the skip')).toBe(client === 'v5');
     };
 
-    let [firstId, brokerGroup] = ['', ''];
+    let firstId = '';
+    let brokerGroup = '';
     await each(sides, async (side) => {
       [firstId = '', brokerGroup = ''] = await blocker(side, 'bad-1');
       expect(await run(`group describe ${side.group} --stalled-after 5s`)).toMatch(
@@ -263,8 +264,11 @@ describeWith('jdk', 'maven')('the Java clients with default settings', () => {
     }
     const setPercent = (percent: number): Promise<unknown> =>
       each(sides, ({ lane, group }) => run(`lane open ${lane} --of ${group} --percent ${percent}`));
-    const [marked, plain] = [named('marked', 20), named('plain', 20)];
-    const [low, high, late] = [named('low', 100), named('high', 100), named('late', 40)];
+    const marked = named('marked', 20);
+    const plain = named('plain', 20);
+    const low = named('low', 100);
+    const high = named('high', 100);
+    const late = named('late', 40);
     await send('orders', marked, { properties: { env: 'canary' } });
     await send('orders', plain);
     await setPercent(20);
@@ -324,8 +328,10 @@ describeWith('jdk', 'maven')('the Java clients with default settings', () => {
       const canary = await Members.start(cluster, side.client, [{ group: lane, ...wanted }]);
       sides.push({ ...side, lane, canary });
     }
-    const [dead, bad] = [named('dead', 8), named('bad', 8)];
-    const [done, backlog] = [named('done', 8), named('backlog', 600)];
+    const dead = named('dead', 8);
+    const bad = named('bad', 8);
+    const done = named('done', 8);
+    const backlog = named('backlog', 600);
     await send('bills', [...dead, ...done], wanted);
     await each(sides, async ({ lane, canary }) => {
       await reaches(lane, { deadLetters: dead.length, lag: 0 });

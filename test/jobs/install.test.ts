@@ -140,7 +140,8 @@ async function renew(): Promise<void> {
   const state = () =>
     run('ssh 10.0.0.1 "systemctl show -p MainPID raftmq-broker; cat /etc/raftmq/broker.yaml"');
   await run(`ssh 10.0.0.1 'echo "# edited" >>/etc/raftmq/broker.yaml'`);
-  const [serialBefore, stateBefore] = [await serial(), await state()];
+  const serialBefore = await serial();
+  const stateBefore = await state();
   expect((await follow('Renew the certificates'))[1]).toContain('kept /etc/raftmq/broker.yaml');
   await waitFor(async () => (await serial()) !== serialBefore);
   expect(await state()).toBe(stateBefore);

@@ -18,7 +18,8 @@ const { SUCCESS } = responseCode;
 
 test('a paused master steps down after a promotion, and the pair grows to three', async () => {
   const cluster = await startCluster({ pair: 'ASYNC_MASTER', processes: true });
-  const [a, b] = [cluster.node(0), cluster.node(1)];
+  const a = cluster.node(0);
+  const b = cluster.node(1);
   await cluster.createTopic(TOPIC, 'MIXED');
   await cluster.converged();
   expect(await send(a, 'one')).toBe(SUCCESS);
@@ -50,7 +51,8 @@ test('a paused master steps down after a promotion, and the pair grows to three'
 
 test('a master that lost its disk does not replace the data of its slave', async () => {
   const cluster = await startCluster({ pair: 'ASYNC_MASTER', processes: true });
-  const [a, b] = [cluster.node(0), cluster.node(1)];
+  const a = cluster.node(0);
+  const b = cluster.node(1);
   await cluster.createTopic(TOPIC, 'MIXED');
   await cluster.converged();
   expect(await send(a, 'one')).toBe(SUCCESS);
@@ -72,7 +74,8 @@ test('after a power loss with ASYNC_FLUSH, a master waits for its slave', async 
   // Without a boot id, every kill counts as a power loss.
   const settings = { flushDiskType: 'ASYNC_FLUSH', bootIdFile: '/nonexistent' };
   const cluster = await startCluster({ pair: 'SYNC_MASTER', processes: true, settings });
-  const [a, b] = [cluster.node(0), cluster.node(1)];
+  const a = cluster.node(0);
+  const b = cluster.node(1);
   await cluster.createTopic(TOPIC, 'MIXED');
   await cluster.converged();
   await Promise.all([a.kill(), b.stop()]);

@@ -69,7 +69,8 @@ describeWith(
 
   test('the differences are exactly those that the reference lists', () => {
     const found = ROCKETMQ_DELIVERIES.flatMap((delivery) => {
-      const [ours, theirs] = [comparable(raftMq, delivery), comparable(rocketMq, delivery)];
+      const ours = comparable(raftMq, delivery);
+      const theirs = comparable(rocketMq, delivery);
       return [...new Set([...ours.keys(), ...theirs.keys()])]
         .filter((name) => ours.get(name) !== theirs.get(name))
         .map(

@@ -108,7 +108,8 @@ export async function runJobs(jobs: readonly Job[], options: RunOptions): Promis
 
 function commitOf(cwd: string): string {
   const git = (...args: string[]) => spawnSync('git', args, { cwd, encoding: 'utf8' });
-  const [head, status] = [git('rev-parse', '--short=8', 'HEAD'), git('status', '--porcelain')];
+  const head = git('rev-parse', '--short=8', 'HEAD');
+  const status = git('status', '--porcelain');
   const isClean = head.status === 0 && status.status === 0 && status.stdout === '';
   return isClean ? head.stdout.trim() : UNCOMMITTED;
 }

@@ -245,7 +245,8 @@ fromEach(
         const versions = replicas.map((one) => one.formatVersion ?? '-').join('');
         return versions === `${NEXT}`.repeat(finalized) + `${formatVersion}`.repeat(pending);
       }, `${finalized} replicas have the next format version, and ${pending} the old one`);
-    const [a, b] = [await createGroup('broker-a', 3), await createGroup('broker-b', 1)];
+    const a = await createGroup('broker-a', 3);
+    const b = await createGroup('broker-b', 1);
     await restartAll([...a, ...b], old);
 
     await restartAll(a, next);
@@ -331,7 +332,8 @@ fromEach(
 
 /** Leaves the group `NAME-steps` with a blocked queue, and `NAME-mails` with a retry in two hours. */
 async function leaveFailures(target: Cluster, name: string): Promise<void> {
-  const [steps, mails] = [`${name}-steps`, `${name}-mails`];
+  const steps = `${name}-steps`;
+  const mails = `${name}-mails`;
   await target.createTopic(steps, 'FIFO');
   await target.createTopic(mails);
   await target.run('group', 'create', steps, '--fifo');
@@ -370,7 +372,8 @@ async function take(consumer: SimpleConsumer, count: number): Promise<string[]> 
 
 /** Resolves what {@link leaveFailures} has left. */
 async function skipAndRetry(target: Cluster, name: string): Promise<void> {
-  const [steps, mails] = [`${name}-steps`, `${name}-mails`];
+  const steps = `${name}-steps`;
+  const mails = `${name}-mails`;
   const [head] = (await target.admin.consumerGroups.queueHeads(steps)).heads;
   await target.run('consumer', 'skip', steps, head!.messageId, '--yes');
   expect(await take(await memberOf(target, steps), 1)).toEqual(['next 1']);
@@ -418,7 +421,8 @@ test('an upgraded cluster and an old backup can skip, retry, limit a group and o
   const producer = await cluster.producer();
   await producer.send({ topic: 'billing', body: 'old' });
 
-  const [sent, received] = [[] as string[], new Set<string>()];
+  const sent = [] as string[];
+  const received = new Set<string>();
   await cluster.pushConsumer({
     group: 'traffic',
     subscriptions: { traffic: '*' },

@@ -19,7 +19,8 @@ export async function checkAclRequests(base: URL): Promise<void> {
     assert.equal((JSON.parse(text) as { status: number }).status, 0, `${path}: ${text}`);
     return text;
   };
-  const [username, subject] = ['web', 'User:web'];
+  const username = 'web';
+  const subject = 'User:web';
   const userInfo = { username, password: 'dummy-secret', userType: 'Normal', userStatus: 'enable' };
   const aclWith = (...actions: string[]): object => {
     const entry = {

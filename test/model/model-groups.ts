@@ -75,7 +75,8 @@ export const GROUPS: readonly ModelGroup[] = [
   group('ordered', 'fifo', true, 3),
   group('ordered-picky', 'fifo', true, 4, ['a']),
   sqlGroup('ordered-dear', 'fifo', true, "NOT color = 'red' AND TAGS <> 'b'", (property) => {
-    const [color, tag] = [property('color'), property('TAGS')];
+    const color = property('color');
+    const tag = property('TAGS');
     return color !== undefined && color !== 'red' && tag !== undefined && tag !== 'b';
   }),
   group('urgent', 'urgent', false, 3),

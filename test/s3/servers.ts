@@ -45,7 +45,9 @@ export async function startS3Server(kind: 'minio' | 'garage'): Promise<S3Server>
   const server = spawn(kind, args, { env, stdio: 'ignore' });
   const exited = once(server, 'exit');
   const client = new S3Client({
-    ...{ endpoint: `http://127.0.0.1:${port}`, region: REGION, forcePathStyle: true },
+    endpoint: `http://127.0.0.1:${port}`,
+    region: REGION,
+    forcePathStyle: true,
     credentials: { accessKeyId: ACCESS_KEY, secretAccessKey: SECRET_KEY },
     requestChecksumCalculation: 'WHEN_REQUIRED',
     responseChecksumValidation: 'WHEN_REQUIRED',

@@ -29,7 +29,8 @@ describe('determinism', () => {
   });
 
   it.each([1, 3, 7, 11])('seed %i is deterministic', async (seed) => {
-    const [first, second] = [await expectClean('broker', seed), await expectClean('broker', seed)];
+    const first = await expectClean('broker', seed);
+    const second = await expectClean('broker', seed);
     expect(second).toEqual(first);
     expect((await expectClean('broker', seed + 1)).hash).not.toBe(first.hash);
   });

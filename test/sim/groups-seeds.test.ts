@@ -10,7 +10,8 @@ describe('known seeds', () => {
 
 describe('determinism', () => {
   it.each([1, 3])('seed %i is deterministic', async (seed) => {
-    const [first, second] = [await expectClean('groups', seed), await expectClean('groups', seed)];
+    const first = await expectClean('groups', seed);
+    const second = await expectClean('groups', seed);
     expect(second).toEqual(first);
   });
 });

@@ -10,7 +10,8 @@ describe('known seeds', () => {
 
 describe('determinism', () => {
   it.each([1, 3, 7, 11])('seed %i is deterministic', async (seed) => {
-    const [first, second] = [await expectClean('raft', seed), await expectClean('raft', seed)];
+    const first = await expectClean('raft', seed);
+    const second = await expectClean('raft', seed);
     expect(second).toEqual(first);
     expect((await expectClean('raft', seed + 1)).hash).not.toBe(first.hash);
   });

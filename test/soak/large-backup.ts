@@ -128,7 +128,8 @@ async function main(): Promise<void> {
     await compareReplicas(recreated.endpoints);
     for (const [group, got] of times) {
       const came = await consume(recreated.endpoints, group);
-      const [missing, twice] = [got.filter((n) => n === 0).length, got.filter((n) => n > 1).length];
+      const missing = got.filter((n) => n === 0).length;
+      const twice = got.filter((n) => n > 1).length;
       verdict(
         missing + twice === 0,
         `${group} goes on with ${came} of ${count} messages: ${missing} missing, ${twice} twice`,

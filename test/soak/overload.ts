@@ -67,7 +67,8 @@ async function run(cluster: Cluster): Promise<void> {
   // The first run warms up the brokers.
   await produce();
   const before = (await calm()).messagesPerSecond;
-  const [rate, seconds] = [Math.ceil(2 * before), Number(values.seconds)];
+  const rate = Math.ceil(2 * before);
+  const seconds = Number(values.seconds);
   say(`it carries ${before} messages/s of ${values.size} bytes; now ${rate}/s for ${seconds} s`);
 
   const startMs = performance.now();

@@ -43,7 +43,8 @@ async function run(cluster: Cluster): Promise<boolean> {
     replicas: string[],
   ): Promise<void> =>
     load.phase(name, async () => {
-      const [over, startedAtMs] = [pause(PHASE_MS), performance.now()];
+      const over = pause(PHASE_MS);
+      const startedAtMs = performance.now();
       const voters = await admin.replicas[kind]({ brokerGroup: 'broker-a', replicas });
       const seconds = ((performance.now() - startedAtMs) / 1_000).toFixed(1);
       process.stdout.write(`${name}: replicas ${voters.join(', ')} after ${seconds} s\n`);

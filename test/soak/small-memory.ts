@@ -39,7 +39,8 @@ const LOADS = [
 async function longestRefusalSeconds(endpoints: string, isOver: () => boolean): Promise<number> {
   const producer = new Producer({ endpoints, topics: ['probe'], attemptsMax: 1 });
   await producer.start();
-  let [longest, failingSinceMs] = [0, Infinity];
+  let longest = 0;
+  let failingSinceMs = Infinity;
   for (; !isOver(); await pause(PROBE_INTERVAL_MS)) {
     const sentAtMs = performance.now();
     failingSinceMs = await producer.send({ topic: 'probe', body: 'probe' }).then(

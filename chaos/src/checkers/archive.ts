@@ -25,7 +25,9 @@ export function checkArchive(evidence: Evidence, events: readonly Event[]): Arch
   }
   const samples = only(events, 'archived');
   const faultsEndMs = faults.at(-1)?.wholeMs ?? 0;
-  let [next, throughMs, deliveries] = [0, -Infinity, 0];
+  let next = 0;
+  let throughMs = -Infinity;
+  let deliveries = 0;
   for (const { id, toMs } of evidence.deliveries) {
     for (; next < samples.length && samples[next]!.atMs < toMs; next++)
       throughMs = samples[next]!.throughMs;

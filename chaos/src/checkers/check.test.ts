@@ -147,11 +147,17 @@ describe('with asynchronous replication', () => {
   const lax = { ...STRICT, failoverLossMs: 1_000 };
   const status = (term: number, fromMs: number, lastIndex = 7, commitIndex = lastIndex): Event => ({
     op: 'leader-status',
-    ...{ term, fromMs, toMs: fromMs + 10, lastIndex, commitIndex },
+    term,
+    fromMs,
+    toMs: fromMs + 10,
+    lastIndex,
+    commitIndex,
   });
   const election = (term: number, cause = 'silent'): Event => ({
     op: 'election',
-    ...{ term, cause, atMs: 60_000 },
+    term,
+    cause,
+    atMs: 60_000,
   });
   /** The leader of term 1 had committed all at 0.5 s, and that of term 3 was seen at 4 s. */
   const seen = [election(1, 'start'), status(1, 0), status(1, 500), status(3, 4_000)];
@@ -332,7 +338,9 @@ describe('raftmq doctor', () => {
     detail: '',
     struck: true,
     isOrderly: false,
-    ...{ fromMs, toMs: fromMs + 5_000, wholeMs: fromMs + 6_000 },
+    fromMs,
+    toMs: fromMs + 5_000,
+    wholeMs: fromMs + 6_000,
   });
   const lasting: Event = {
     op: 'lasting',

@@ -30,7 +30,8 @@ export function leaderChanges(events: readonly Event[]): LeaderChange[] {
     .filter(({ term }) => term > firstTerm)
     .sort((a, b) => a.term - b.term)
     .map(({ term, cause, atMs }) => {
-      let [fromMs, toMs] = [0, atMs];
+      let fromMs = 0;
+      let toMs = atMs;
       for (const status of statuses) {
         if (status.term >= term) toMs = Math.min(toMs, status.toMs);
         else if (status.lastIndex <= committed.get(status.term)!)

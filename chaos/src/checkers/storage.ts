@@ -91,7 +91,13 @@ export function checkStorage(evidence: Evidence, events: readonly Event[]): Stor
   const countOf = (op: 'stored' | 'dead-letter'): number =>
     new Set(only(events, op).map(({ id }) => id)).size;
   return {
-    ...{ diskBytes, fills, outages, uploads, reads, failures, isGrowthChecked },
+    diskBytes,
+    fills,
+    outages,
+    uploads,
+    reads,
+    failures,
+    isGrowthChecked,
     peakDiskPercent: samples.reduce((peak, one) => Math.max(peak, one.diskPercent), 0),
     deadLetters: countOf('dead-letter'),
     backlog: countOf('stored'),

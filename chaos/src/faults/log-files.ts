@@ -27,7 +27,8 @@ function segmentsOf(directory: string): SegmentFile[] {
     .filter((name) => /^\d{20}$/.test(name))
     .sort()
     .map((name) => {
-      const [path, from] = [join(directory, name), Number(name)];
+      const path = join(directory, name);
+      const from = Number(name);
       const sizeBytes = statSync(path, { throwIfNoEntry: false })?.size ?? 0;
       return { path, from, end: from + Math.max(0, sizeBytes - SEGMENT_HEAD_BYTES) };
     });

@@ -87,7 +87,8 @@ export class Bucket {
     const sizeBytes = statSync(path, { throwIfNoEntry: false })?.size;
     if (sizeBytes === undefined) return fail(response, 404, 'NoSuchKey');
     const [range, from = 0, to = Infinity] = /(\d+)-(\d+)/.exec(request.headers.range ?? '') ?? [];
-    const [start, end] = [Number(from), Math.min(Number(to), sizeBytes - 1)];
+    const start = Number(from);
+    const end = Math.min(Number(to), sizeBytes - 1);
     if (range) response.setHeader('Content-Range', `bytes ${start}-${end}/${sizeBytes}`);
     response.writeHead(range ? 206 : 200, { 'Content-Length': end + 1 - start });
     if (request.method === 'HEAD' || end < start) return response.end();

@@ -81,12 +81,10 @@ function unsyncedWrites(journals: readonly string[]): Map<bigint, Write[]> {
     for (let at = 0; at + RECORD_BYTES <= journal.length;) {
       const field = (i: number): number => Number(journal.readBigInt64LE(at + i * 8));
       const inode = journal.readBigUInt64LE(at);
-      const [position, sizeBytes, oldSizeBytes, end] = [
-        field(1),
-        field(2),
-        field(3),
-        at + RECORD_BYTES + field(4),
-      ];
+      const position = field(1);
+      const sizeBytes = field(2);
+      const oldSizeBytes = field(3);
+      const end = at + RECORD_BYTES + field(4);
       if (end > journal.length) break;
       let writes = byInode.get(inode) ?? [];
       if (sizeBytes === 0) {

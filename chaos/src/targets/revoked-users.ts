@@ -81,7 +81,8 @@ export class RevokedUsers {
 
   /** Creates a user who may do everything. */
   async create(kind: RevocationKind): Promise<Victim> {
-    const [name, password] = [`revoked-${++this.#count}`, secret()];
+    const name = `revoked-${++this.#count}`;
+    const password = secret();
     const type = kind === 'loss of permissions' ? 'Normal' : 'Super';
     await this.#admin.access.createUser({ name, password, type, acl: EVERYTHING });
     const login = this.#login({ accessKey: name, secretKey: password });

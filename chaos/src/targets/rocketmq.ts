@@ -83,11 +83,9 @@ async function open(env: Environment, jars: string, settings: object): Promise<C
     ];
   };
   const ports = new PortAllocator(loopbackPortIsFree, Math.random);
-  const [namesPort, grpcServerPort, remotingListenPort] = [
-    await ports.any(),
-    await ports.any(),
-    await ports.any(),
-  ];
+  const namesPort = await ports.any();
+  const grpcServerPort = await ports.any();
+  const remotingListenPort = await ports.any();
   const namesrvAddr = `${HOST}:${namesPort}`;
   const nameServer = new Machine(env, 'namesrv', [namesPort], (machine) =>
     java(machine, 'namesrv.NamesrvStartup', '-c', properties({ listenPort: namesPort })),

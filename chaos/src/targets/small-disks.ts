@@ -75,7 +75,9 @@ export class SmallDisks {
       const durationMs = PHASES_MS[phase % PHASES_MS.length]!;
       this.#nextPhase = setTimeout(() => enter(phase + 1), durationMs);
       if (phase % 2 === 0) return;
-      const [kind, fromMs, { counts }] = [random.pick(OUTAGES), nowMs(), this.#bucket];
+      const kind = random.pick(OUTAGES);
+      const fromMs = nowMs();
+      const { counts } = this.#bucket;
       print(`S3 outage (${kind}) for ${durationMs / 1000} s, after ${counts.uploads} uploads`);
       this.#bucket.setOutage(kind);
       this.#endOutage = () => {

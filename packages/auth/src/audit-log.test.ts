@@ -136,7 +136,8 @@ test('a short name does not keep the header that it was cut from in memory', () 
   setFlagsFromString('--expose-gc');
   const collect = runInNewContext('gc') as () => void;
   const heapBytes = (): number => (collect(), process.memoryUsage().heapUsed);
-  const [log, before] = [open(), heapBytes()];
+  const log = open();
+  const before = heapBytes();
   for (let i = 0; i < 2_000; i++) {
     const header = Buffer.from(`made-up-name-${i}/`.padEnd(16_000, 'x')).toString();
     refuse(log, header.split('/')[0]!, '10.0.0.1');

@@ -154,15 +154,28 @@ export class AuditLog {
   /** Counts a refusal, and writes it unless its user, host and reason have written too many. */
   refused(caller: Caller, refusal: RefusedRequest): void {
     const { reason, action, isEnforced: enforced } = refusal;
-    const [user, resource] = [clip(refusal.user), clip(refusal.resource)];
+    const user = clip(refusal.user);
+    const resource = clip(refusal.resource);
     const { address, api, method } = caller;
-    const [host, clientId] = [sourceIpOf(address), clip(caller.clientId)];
+    const host = sourceIpOf(address);
+    const clientId = clip(caller.clientId);
     const source = `${reason} ${host} ${refusal.isKnownUser ? user : ''}`;
     const key = `${action} ${resource} ${user}`;
     const nowMs = this.#options.clock.wallMs();
     const row = this.refusals.open(source, key, () => ({
-      ...{ user, host, reason, resource, action, enforced, method, clientId, connectionId: '' },
-      ...{ remedy: clip(refusal.remedy(), TEXT_LENGTH_MAX), firstMs: nowMs, lastMs: 0, count: 0 },
+      user,
+      host,
+      reason,
+      resource,
+      action,
+      enforced,
+      method,
+      clientId,
+      connectionId: '',
+      remedy: clip(refusal.remedy(), TEXT_LENGTH_MAX),
+      firstMs: nowMs,
+      lastMs: 0,
+      count: 0,
     }));
     row.count++;
     row.lastMs = nowMs;

@@ -140,7 +140,8 @@ export class ClusterSecret {
   hasSigned(signature: string, signedText: string, body: Buffer | null): boolean {
     const given = Buffer.from(signature, 'base64url');
     if (given.length !== NONCE_BYTES + TAG_BYTES) return false;
-    const [nonce, tag] = [given.subarray(0, NONCE_BYTES), given.subarray(NONCE_BYTES)];
+    const nonce = given.subarray(0, NONCE_BYTES);
+    const tag = given.subarray(NONCE_BYTES);
     return this.#keys.some((key) => timingSafeEqual(tag, gmac(key, nonce, signedText, body)));
   }
 }

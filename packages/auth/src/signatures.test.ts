@@ -29,8 +29,19 @@ test.each([
 });
 
 const SEND = {
-  ...{ m: 'false', k: 'false', j: '0', i: 'TAGS\x01t\x02', h: '0', g: '1700000000000' },
-  ...{ a: 'pg', b: 'orders', c: 'TBW102', d: '4', e: '0', f: '0', AccessKey: 'dummy-user' },
+  m: 'false',
+  k: 'false',
+  j: '0',
+  i: 'TAGS\x01t\x02',
+  h: '0',
+  g: '1700000000000',
+  a: 'pg',
+  b: 'orders',
+  c: 'TBW102',
+  d: '4',
+  e: '0',
+  f: '0',
+  AccessKey: 'dummy-user',
 };
 const ROUTE = {
   topic: 'acl-t',

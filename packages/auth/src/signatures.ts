@@ -22,7 +22,8 @@ export interface Authorization {
 
 /** Reads `MQv2-HMAC-SHA1 Credential=NAME[/REGION/...], SignedHeaders=..., Signature=HEX`. */
 export function parseAuthorization(header: string): Authorization {
-  let [userName, signature] = ['', ''];
+  let userName = '';
+  let signature = '';
   for (const part of header.slice(header.indexOf(' ') + 1).split(',')) {
     const text = part.trim();
     if (text.startsWith('Credential=')) userName = text.slice('Credential='.length).split('/')[0]!;

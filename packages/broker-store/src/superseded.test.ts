@@ -58,8 +58,10 @@ test('an archive file leaves the directory only as a verified copy', async () =>
   await setAside();
   const superseded = await SupersededFiles.open(nodeDisk, data);
   const archive = await ArchiveStore.open({
-    ...{ disk: nodeDisk, directory: join(data, 'archive') },
-    ...{ clock: systemClock, logger: silentLogger },
+    disk: nodeDisk,
+    directory: join(data, 'archive'),
+    clock: systemClock,
+    logger: silentLogger,
     catalog: () => ({ startPosition: 0, endPosition: 0, files: [] }),
   });
   const part = { sizeBytes: 4, checksum: crc32(Buffer.from('good')) };

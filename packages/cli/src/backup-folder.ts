@@ -82,7 +82,8 @@ function openS3(options: ParsedOptions): Promise<S3Store> {
   const endpoint = options.text('s3-endpoint');
   if (!isS3Endpoint(endpoint))
     throw new UsageError('--s3-endpoint must be a URL, such as https://s3.example.com:9000');
-  const [region, pathStyle] = [options.text('s3-region'), options.flag('s3-path-style')];
+  const region = options.text('s3-region');
+  const pathStyle = options.flag('s3-path-style');
   return S3Store.create({ endpoint, region, pathStyle });
 }
 

@@ -288,7 +288,8 @@ function withSide(
   side: Side,
 ): ParsedOptions {
   const variable = SIDE_VARIABLES[side].password;
-  const [password, file] = [variables[variable], options.text(`${side}-password-file`)];
+  const password = variables[variable];
+  const file = options.text(`${side}-password-file`);
   if (password || file !== '') own = own.with({ password, 'password-file': file });
   else if (options.has(`${side}-user`))
     throw new UsageError(

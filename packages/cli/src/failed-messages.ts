@@ -7,7 +7,8 @@ export async function countFailed(
   group: string,
 ): Promise<{ readonly deadLetters: number; readonly retries: number }> {
   const topic = retryTopic(group);
-  let [deadLetters, retries] = [0, 0];
+  let deadLetters = 0;
+  let retries = 0;
   for (const { queues } of await admin.topics.describe(deadLetterTopic(group)))
     for (const { minOffset, maxOffset } of queues) deadLetters += maxOffset - minOffset;
   const statuses = await admin.consumerGroups.describe(group);

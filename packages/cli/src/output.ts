@@ -93,7 +93,8 @@ export function warnMissing(output: Output, missing: readonly MissingBrokerGroup
 
 /** Returns a function that prints a line of progress if it is new, at most once per second, after the first. */
 export function progressNotes(output: Output): (line: string) => void {
-  let [noted, notedAtMs] = ['', performance.now()];
+  let noted = '';
+  let notedAtMs = performance.now();
   return (line) => {
     if (line === noted || performance.now() < notedAtMs + 1_000) return;
     [noted, notedAtMs] = [line, performance.now()];

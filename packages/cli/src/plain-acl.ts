@@ -67,7 +67,8 @@ export function readPlainAcl(path: string): PlainAcl {
 
 function filesAt(path: string): readonly string[] {
   if (!statSync(path).isDirectory()) return [path];
-  const [main, folder] = [join(path, 'plain_acl.yml'), join(path, 'acl')];
+  const main = join(path, 'plain_acl.yml');
+  const folder = join(path, 'acl');
   const more = existsSync(folder) ? readdirSync(folder, { recursive: true, encoding: 'utf8' }) : [];
   const files = [
     ...(existsSync(main) ? [main] : []),

@@ -63,7 +63,8 @@ beforeEach(() => void jest.useFakeTimers());
 afterEach(() => void jest.useRealTimers());
 
 test('a history keeps the newest points of a limited number of series', async () => {
-  const [history, cluster] = [new History(), fakeAdmin()];
+  const history = new History();
+  const cluster = fakeAdmin();
   for (let i = 0; i < MAX_POINTS + 5; i++) {
     cluster.topics = [`topic-${i}`];
     cluster.lists.forget();
@@ -79,7 +80,8 @@ test('a history keeps the newest points of a limited number of series', async ()
 });
 
 test('an outage, a partial total and a pause are gaps, and the history continues', async () => {
-  const [history, cluster] = [new History(), fakeAdmin()];
+  const history = new History();
+  const cluster = fakeAdmin();
   const lags = async () => (await history.read(cluster, 'cluster')).map(({ lag }) => lag);
   await history.sample(cluster);
   cluster.error = new MqError('HA_NOT_AVAILABLE');
@@ -94,7 +96,8 @@ test('an outage, a partial total and a pause are gaps, and the history continues
 });
 
 test("the brokers' samples fill the times without samples, and outlast an outage", async () => {
-  const [history, cluster] = [new History(), fakeAdmin()];
+  const history = new History();
+  const cluster = fakeAdmin();
   const lags = async () => (await history.read(cluster, 'cluster')).map(({ lag }) => lag);
   cluster.past = [30, 150, 180, 210, 240].map((lag) => ({
     timeMs: lag * 1_000,
@@ -113,7 +116,8 @@ test("the brokers' samples fill the times without samples, and outlast an outage
 });
 
 test('a user who loses a permission loses the series, and a refused call is not repeated', async () => {
-  const [history, cluster] = [new History(), fakeAdmin()];
+  const history = new History();
+  const cluster = fakeAdmin();
   cluster.topics = ['orders'];
   expect(await history.read(cluster, 'topic orders')).toHaveLength(1);
   Object.assign(cluster, { topics: [], error: new MqError('UNAUTHORIZED'), statsCalls: 0 });
@@ -158,7 +162,8 @@ test("a user's credentials are released when the user is disabled or has left", 
 });
 
 test('a long list is read less often than the samples, and leaves no gaps', async () => {
-  const [history, cluster] = [new History(), fakeAdmin()];
+  const history = new History();
+  const cluster = fakeAdmin();
   cluster.topics = Array.from({ length: 2_000 }, () => 'orders');
   const summarize = jest.spyOn(cluster.admin.topics, 'summarize');
   for (let i = 0; i < 6; i++) {

@@ -231,7 +231,8 @@ export class History {
 
   /** While a broker group does not respond, the previous result remains. */
   #pastOf(source: Source, subject: Subject): Promise<readonly HistorySample[]> {
-    const [last, atMs] = [this.#past.get(subject), Date.now()];
+    const last = this.#past.get(subject);
+    const atMs = Date.now();
     if (last !== undefined && atMs < last.atMs + PAST_INTERVAL_MS) return last.samples;
     const previous = last?.samples ?? [];
     const samples = readPast(source, subject).then(

@@ -42,7 +42,8 @@ export class KvConfig {
     const lengthOf = (text: string | undefined): number =>
       text === undefined ? 0 : ENTRY_LENGTH + namespace.length + key.length + text.length;
     const old = entries.get(key);
-    const [oldLength, newLength] = [lengthOf(old?.value), lengthOf(value)];
+    const oldLength = lengthOf(old?.value);
+    const newLength = lengthOf(value);
     this.userShares.check(user, newLength - (old?.user === user ? oldLength : 0));
     const length = this.#length + newLength - oldLength;
     if (length > LENGTH_MAX)

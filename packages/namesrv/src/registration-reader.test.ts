@@ -17,7 +17,8 @@ const LARGE = request.encode({
 
 function read(bytes: Buffer) {
   const stream = { closed: false, pause: jest.fn(), resume: jest.fn(), fail: jest.fn() };
-  const [take, memory] = [jest.fn(), new MethodMemory(LARGE.length)];
+  const take = jest.fn();
+  const memory = new MethodMemory(LARGE.length);
   const slicer = new Slicer({ ...systemClock, monotonicMs: () => 0 });
   readRegistration({ table: { topicCount: 0 }, slicer, memory }, stream, bytes, take);
   return { stream, take, done: () => waitFor(() => memory.usedBytes === 0) };
@@ -40,7 +41,8 @@ test('a large registration is decoded in parts while its stream is paused', asyn
 });
 
 test('a registration has no effect if it is malformed, or its stream has closed', async () => {
-  const [closed, malformed] = [read(LARGE), read(LARGE.subarray(0, -1))];
+  const closed = read(LARGE);
+  const malformed = read(LARGE.subarray(0, -1));
   closed.stream.closed = true;
   for (const { take, done } of [closed, malformed]) {
     await done();

@@ -73,7 +73,8 @@ export function* decodeInSteps(
   const shape = requestShape(method);
   const counter = new ValueCounter(bytes);
   const singles: Buffer[] = [];
-  let [singleValues, stepValues] = [0, 0];
+  let singleValues = 0;
+  let stepValues = 0;
   while (counter.at < bytes.length) {
     const { at, values } = counter;
     if (counter.pass(shape, bytes.length, values + UNSPLIT_VALUES_MAX)?.isList !== true) {

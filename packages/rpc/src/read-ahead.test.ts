@@ -29,7 +29,8 @@ function connect(all: ReadAhead, costMs = 0, isMeasured = true) {
     read() {},
     write: (_, __, done) => done(),
   }) as Socket;
-  const [pieces, waitsMs]: [Buffer[], number[]] = [[], []];
+  const pieces: Buffer[] = [];
+  const waitsMs: number[] = [];
   const receive = all.open(socket, (bytes) => {
     pieces.push(Buffer.from(bytes));
     if (isMeasured) waitsMs.push(waitedMs(socket));
@@ -51,7 +52,8 @@ async function drained(all: ReadAhead): Promise<void> {
 
 test('bytes are queued only for a measured connection of a server that is behind', async () => {
   const all = new ReadAhead(1024 * KIB);
-  const [producer, other] = [connect(all), connect(all, 0, false)];
+  const producer = connect(all);
+  const other = connect(all, 0, false);
   producer.receive(Buffer.from('a'));
   fallBehind();
   for (const { receive } of [producer, other]) receive(Buffer.from('b'));
@@ -64,7 +66,8 @@ test('bytes are queued only for a measured connection of a server that is behind
 
 test('a backlog keeps its order and its age, lets others go first, and outlasts the FIN', async () => {
   const all = new ReadAhead(4096 * KIB);
-  const [heavy, light] = [connect(all, 10), connect(all)];
+  const heavy = connect(all, 10);
+  const light = connect(all);
   const sent = Buffer.from(Array.from({ length: 1000 * KIB }, (_, i) => i % 251));
   const reused = Buffer.alloc(50 * KIB);
   fallBehind();
@@ -166,7 +169,8 @@ test('while requests may be refused, nothing is queued, and the wait is since th
 
 test('a connection waits while its condition holds, loses nothing, and does not hold up others', async () => {
   const all = new ReadAhead(64 * KIB);
-  const [held, other] = [connect(all), connect(all)];
+  const held = connect(all);
+  const other = connect(all);
   let mustWait = true;
   waitWhile(held.socket, () => mustWait);
   held.receive(Buffer.alloc(64 * KIB, 1));
@@ -191,7 +195,9 @@ test('a waiting connection that breaks frees its memory', async () => {
 
 test('connections count as behind by the age of their oldest bytes', async () => {
   const all = new ReadAhead(1024 * KIB);
-  const [early, late, idle] = [connect(all), connect(all), connect(all)];
+  const early = connect(all);
+  const late = connect(all);
+  const idle = connect(all);
   fallBehind();
   early.receive(Buffer.from('a'));
   nowMs += 400;

@@ -66,7 +66,8 @@ export function splitMessage(
 ): { readonly head: Buffer; readonly parts: readonly Buffer[] } {
   const heads: Buffer[] = [];
   const parts: Buffer[] = [];
-  let [from, count] = [0, 0];
+  let from = 0;
+  let count = 0;
   for (let at = 0; at < bytes.length;) {
     const tag = readVarint(bytes, at);
     const field = Math.floor(tag.value / 8);

@@ -260,7 +260,8 @@ test('a broker in a container names exactly the variables that it lacks', () => 
     const server = configure(sourcesOf('', ['-n', 'rmqnamesrv:9876'], variables));
     return obstacleOf(server)?.match(/(?<=^ {2})RAFTMQ_\w+(?==)/gm) ?? [];
   };
-  const [secret, anonymous] = ['RAFTMQ_CLUSTER_SECRET', 'RAFTMQ_ALLOW_ANONYMOUS'];
+  const secret = 'RAFTMQ_CLUSTER_SECRET';
+  const anonymous = 'RAFTMQ_ALLOW_ANONYMOUS';
   expect(lacking({})).toEqual([secret, anonymous]);
   expect(lacking({ RAFTMQ_CLUSTER_SECRET_FILE: 'secret' })).toEqual([anonymous]);
   expect(lacking({ [anonymous]: 'true' })).toEqual([secret]);

@@ -110,11 +110,9 @@ export function readCommandLine(script: Script, argv: readonly string[]): Comman
     throw invalid(
       'RaftMQ has no separate proxy, because every broker serves gRPC. Start the brokers with "mqbroker --enable-proxy", and give gRPC clients their addresses',
     );
-  const [file, proxyFile, namesrv] = [
-    given.get('config'),
-    given.get('proxyConfig'),
-    given.get('namesrv'),
-  ];
+  const file = given.get('config');
+  const proxyFile = given.get('proxyConfig');
+  const namesrv = given.get('namesrv');
   const proxy = proxyFile === undefined ? { entries: [], notes: [] } : proxyConfigIn(proxyFile);
   return {
     action: given.has('all') ? 'all' : given.has('important') ? 'important' : 'run',

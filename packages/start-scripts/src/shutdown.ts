@@ -72,7 +72,8 @@ export async function acceptShutdown(
   kind: Kind,
   onRequest: OnRequest,
 ): Promise<void> {
-  const [id, token] = [randomName(), randomName()];
+  const id = randomName();
+  const token = randomName();
   const server = createServer((socket) => {
     socket.on('error', () => undefined);
     const timer = setTimeout(() => socket.destroy(), GREETING_TIMEOUT_MS);

@@ -53,7 +53,9 @@ async function readFor(
 ): Promise<BenchResult> {
   const endMs = performance.now() + durationMs;
   const count = Math.floor((READ_FRACTION * backlog) / topics);
-  let [ok, failed, seconds] = [0, 0, 0];
+  let ok = 0;
+  let failed = 0;
+  let seconds = 0;
   for (let leftMs = durationMs; leftMs > MIN_READ_FRACTION * durationMs;) {
     const pass = await reader.read({ mode, count, durationMs: Math.ceil(leftMs) });
     ok += pass.ok;

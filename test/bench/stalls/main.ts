@@ -87,7 +87,8 @@ async function run(name: string, build: Build, tryNumber: number): Promise<Resul
 }
 
 function selectedRows(): string[] {
-  const [all, prefixes] = [Object.keys(ROWS), values.rows.split(',')];
+  const all = Object.keys(ROWS);
+  const prefixes = values.rows.split(',');
   const unknown = prefixes.find((prefix) => !all.some((name) => name.startsWith(prefix)));
   if (unknown !== undefined)
     throw new Error(`no row starts with "${unknown}"; the rows are ${all.join(', ')}`);

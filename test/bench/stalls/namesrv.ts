@@ -100,7 +100,8 @@ function closeChannels({ cluster }: RowContext): Promise<unknown> {
 function withRoutes(registrations: () => Buffer[], prepare: Row['prepare']): Row {
   return {
     async prepare(context) {
-      const [all, register] = [registrations(), openRegister(context.cluster)];
+      const all = registrations();
+      const register = openRegister(context.cluster);
       await inParallel(all.length, 256, (i) => register(all[i]!));
       return prepare(context);
     },

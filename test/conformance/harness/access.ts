@@ -43,20 +43,32 @@ const refused = (reason: string) => ({ send: reason, receive: reason });
 /** The application comes last, so that a refused consumer has had time to receive. */
 export const ACCESS_CASES: readonly AccessCase[] = [
   {
-    ...{ name: 'missing', title: 'no credentials', user: '', password: '' },
+    name: 'missing',
+    title: 'no credentials',
+    user: '',
+    password: '',
     ...refused('username cannot be null'),
   },
   {
-    ...{ name: 'wrong', title: 'a wrong password', user: 'mistyped', password: 'not-the-secret' },
+    name: 'wrong',
+    title: 'a wrong password',
+    user: 'mistyped',
+    password: 'not-the-secret',
     acl: APPLICATION.acl!,
     ...refused('check signature failed'),
   },
   {
-    ...{ name: 'none', title: 'no permissions', user: 'newcomer', password: PASSWORD },
+    name: 'none',
+    title: 'no permissions',
+    user: 'newcomer',
+    password: PASSWORD,
     ...refused('User:newcomer has no permission'),
   },
   {
-    ...{ name: 'viewer', title: 'only read-only permissions', user: 'viewer', password: PASSWORD },
+    name: 'viewer',
+    title: 'only read-only permissions',
+    user: 'viewer',
+    password: PASSWORD,
     acl: roleEntries('read-only'),
     hasRoute: true,
     ...refused('User:viewer has no permission'),

@@ -18,7 +18,8 @@ export class Verdict {
   }
 
   equal(actual: unknown, expected: unknown, what: string): void {
-    const [is, wanted] = [JSON.stringify(actual), JSON.stringify(expected)];
+    const is = JSON.stringify(actual);
+    const wanted = JSON.stringify(expected);
     this.check(is === wanted, `${what} is ${is}, not ${wanted}`);
   }
 

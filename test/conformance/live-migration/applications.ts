@@ -189,8 +189,10 @@ async function hasQueues(old: OldCluster, consumerGroup: string): Promise<boolea
 }
 
 function outcomeOf(events: readonly Event[], isAcknowledged: (stream: string) => boolean): Outcome {
-  const [missing, received] = [new Set<string>(), new Set<string>()];
-  const [lastAtMs, lastOfKey] = [new Map<string, number>(), new Map<string, number>()];
+  const missing = new Set<string>();
+  const received = new Set<string>();
+  const lastAtMs = new Map<string, number>();
+  const lastOfKey = new Map<string, number>();
   const outcome = {
     sent: 0,
     refused: {} as Record<string, number>,

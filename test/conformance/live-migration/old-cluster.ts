@@ -77,14 +77,18 @@ export class OldCluster {
       { brokerName: 'broker-a', brokerId: 1, brokerRole: 'SLAVE' },
     ];
     const replicas = [0, 1, 2].map((brokerId, _, all) => ({
-      ...{ brokerName: 'broker-a', brokerId, enableDLegerCommitLog: true, dLegerGroup: 'broker-a' },
+      brokerName: 'broker-a',
+      brokerId,
+      enableDLegerCommitLog: true,
+      dLegerGroup: 'broker-a',
       dLegerPeers: all.map((id) => `n${id}-${OLD_HOSTS[0]}:${40_911 + id}`).join(';'),
       dLegerSelfId: `n${brokerId}`,
       mappedFileSizeCommitLog: 2 ** 26,
     }));
     const brokers = hasDLedger ? replicas : pairs.slice(0, isFull ? 3 : 1);
     for (const [i, own] of brokers.entries()) {
-      const [name, listenPort] = [`${own.brokerName}-${own.brokerId}`, 20_911 + 10 * i];
+      const name = `${own.brokerName}-${own.brokerId}`;
+      const listenPort = 20_911 + 10 * i;
       for (const path of [name, `${name}.log`]) rmSync(path, { recursive: true, force: true });
       const file = settingsFile(name, {
         brokerClusterName: CLUSTER,

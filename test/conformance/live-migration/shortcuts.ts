@@ -157,7 +157,8 @@ const CHECKS: Record<string, () => Promise<void>> = {
   async 'a NameServer of the old broker cannot be left out'() {
     const plan = (...more: string[]): ReturnType<typeof cli> =>
       cli('migrate', 'plan', '--from', old.namesrvAddr, ...more);
-    const [alias, gone] = [old.namesrvAddr.replace('.1:', '.2:'), '10.0.1.2:1'];
+    const alias = old.namesrvAddr.replace('.1:', '.2:');
+    const gone = '10.0.1.2:1';
     await configure('namesrvAddr', `${old.namesrvAddr};${gone}`);
     assert.match(
       (await plan()).stdout,

@@ -22,7 +22,9 @@ const COMMIT = 1;
 
 const quiet = (): void => undefined;
 const clientOptions = (endpoints: string) => ({
-  ...{ endpoints, namespace: '', requestTimeout: 30_000 },
+  endpoints,
+  namespace: '',
+  requestTimeout: 30_000,
   logger: { debug: quiet, info: quiet, warn: quiet, error: quiet },
 });
 

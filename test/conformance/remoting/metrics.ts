@@ -48,14 +48,15 @@ async function play(address: string, metricsAddress: string): Promise<string> {
     const stored = await call(
       'SEND_MESSAGE',
       {
-        ...{
-          producerGroup: 'shop',
-          topic,
-          defaultTopic: 'TBW102',
-          defaultTopicQueueNums: 1,
-          queueId: 0,
-        },
-        ...{ sysFlag, bornTimestamp: Date.now(), flag: 0, properties },
+        producerGroup: 'shop',
+        topic,
+        defaultTopic: 'TBW102',
+        defaultTopicQueueNums: 1,
+        queueId: 0,
+        sysFlag,
+        bornTimestamp: Date.now(),
+        flag: 0,
+        properties,
       },
       { sent },
     );
@@ -68,8 +69,14 @@ async function play(address: string, metricsAddress: string): Promise<string> {
 
   for (const [topic, type] of Object.entries(TOPICS)) {
     await call('UPDATE_AND_CREATE_TOPIC', {
-      ...{ topic, defaultTopic: 'TBW102', readQueueNums: 1, writeQueueNums: 1, perm: 6 },
-      ...{ topicFilterType: 'SINGLE_TAG', order: false, attributes: `+message.type=${type}` },
+      topic,
+      defaultTopic: 'TBW102',
+      readQueueNums: 1,
+      writeQueueNums: 1,
+      perm: 6,
+      topicFilterType: 'SINGLE_TAG',
+      order: false,
+      attributes: `+message.type=${type}`,
     });
     await call('UPDATE_AND_CREATE_SUBSCRIPTIONGROUP', {}, { groupName: topic });
   }
@@ -82,11 +89,9 @@ async function play(address: string, metricsAddress: string): Promise<string> {
         producerDataSet: [{ groupName: 'shop' }],
         consumerDataSet: [
           {
-            ...{
-              groupName: 'pulled',
-              consumeType: 'CONSUME_PASSIVELY',
-              messageModel: 'CLUSTERING',
-            },
+            groupName: 'pulled',
+            consumeType: 'CONSUME_PASSIVELY',
+            messageModel: 'CLUSTERING',
             consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET',
             subscriptionDataSet: [
               { topic: 'pulled', subString: '*', expressionType: 'TAG', subVersion: 1 },
@@ -106,12 +111,23 @@ async function play(address: string, metricsAddress: string): Promise<string> {
   // RocketMQ indexes a message after it has responded.
   await waitFor(async () => (await call('GET_MAX_OFFSET', queue))['offset'] === '10');
   await call('PULL_MESSAGE', {
-    ...{ ...queue, queueOffset: 0, maxMsgNums: 5, sysFlag: 0, commitOffset: 0 },
-    ...{ suspendTimeoutMillis: 0, subVersion: 1, expressionType: 'TAG' },
+    ...queue,
+    queueOffset: 0,
+    maxMsgNums: 5,
+    sysFlag: 0,
+    commitOffset: 0,
+    suspendTimeoutMillis: 0,
+    subVersion: 1,
+    expressionType: 'TAG',
   });
   await call('CONSUMER_SEND_MSG_BACK', {
-    ...{ offset: first.position, group: 'pulled', delayLevel: -1, originMsgId: first.id },
-    ...{ originTopic: 'pulled', unitMode: false, maxReconsumeTimes: 16 },
+    offset: first.position,
+    group: 'pulled',
+    delayLevel: -1,
+    originMsgId: first.id,
+    originTopic: 'pulled',
+    unitMode: false,
+    maxReconsumeTimes: 16,
   });
   await call('UPDATE_CONSUMER_OFFSET', { ...queue, commitOffset: 2 });
 
@@ -119,15 +135,17 @@ async function play(address: string, metricsAddress: string): Promise<string> {
   await send('popped');
   const pop = (invisibleTime: number) =>
     call('POP_MESSAGE', {
-      ...{ consumerGroup: 'popped', topic: 'popped', queueId: -1, maxMsgNums: 1, invisibleTime },
-      ...{
-        pollTime: 30_000,
-        bornTime: Date.now(),
-        initMode: 0,
-        expType: 'TAG',
-        exp: '*',
-        order: false,
-      },
+      consumerGroup: 'popped',
+      topic: 'popped',
+      queueId: -1,
+      maxMsgNums: 1,
+      invisibleTime,
+      pollTime: 30_000,
+      bornTime: Date.now(),
+      initMode: 0,
+      expType: 'TAG',
+      exp: '*',
+      order: false,
     });
   await pop(1_000);
   await pop(600_000);
@@ -137,13 +155,14 @@ async function play(address: string, metricsAddress: string): Promise<string> {
     const half = await send('decided', { TRAN_MSG: true, PGROUP: 'shop' }, FLAG.prepared);
     if (decision === null) continue;
     await call('END_TRANSACTION', {
-      ...{ topic: 'decided', producerGroup: 'shop', tranStateTableOffset: half.queueOffset },
-      ...{
-        commitLogOffset: half.position,
-        commitOrRollback: decision,
-        fromTransactionCheck: false,
-      },
-      ...{ msgId: half.id, transactionId: half.id },
+      topic: 'decided',
+      producerGroup: 'shop',
+      tranStateTableOffset: half.queueOffset,
+      commitLogOffset: half.position,
+      commitOrRollback: decision,
+      fromTransactionCheck: false,
+      msgId: half.id,
+      transactionId: half.id,
     });
   }
   await waitFor(

@@ -93,7 +93,8 @@ export function remotingSide(program: Running): Side {
 
 /** The official Node.js SDK, which takes a single address in `endpoints`. */
 export async function v5Side(endpoints: string, topics: string[]): Promise<Side> {
-  const [COMMIT, ROLLBACK] = [1, 2];
+  const COMMIT = 1;
+  const ROLLBACK = 2;
   const quiet = (): void => undefined;
   const logger = { debug: quiet, info: quiet, warn: quiet, error: quiet };
   const options = { endpoints, namespace: '', logger, requestTimeout: 30_000 };
@@ -125,7 +126,8 @@ export async function v5Side(endpoints: string, topics: string[]): Promise<Side>
     },
     async join(name, _, failsFrom) {
       const consume = (view: MessageView): Promise<ConsumeResult> => {
-        const [n, attempt] = [numberOf(view), view.deliveryAttempt ?? 0];
+        const n = numberOf(view);
+        const attempt = view.deliveryAttempt ?? 0;
         const ok = n < failsFrom || n % 10 !== 3 || attempt > 1;
         const { topic, messageId: id, tag = '', keys } = view;
         const own = view.properties.get('own') ?? '';

@@ -238,8 +238,11 @@ async function makeUser(username: string): Promise<void> {
 
 const userRows = (request: RequestName): RequestRows => ({
   defaults: (username) => ({
-    ...{ username, 'body.username': username, password: PASSWORD },
-    ...{ userType: null, userStatus: null },
+    username,
+    'body.username': username,
+    password: PASSWORD,
+    userType: null,
+    userStatus: null,
   }),
   send: sendUser(request),
   fields: {
@@ -264,7 +267,9 @@ const userRows = (request: RequestName): RequestRows => ({
 
 const aclRows = (request: RequestName): RequestRows => ({
   defaults: (name) => ({
-    ...{ subject: `User:${name}`, 'body.subject': `User:${name}`, policyType: null },
+    subject: `User:${name}`,
+    'body.subject': `User:${name}`,
+    policyType: null,
     ...ENTRY,
   }),
   prepare: makeUser,
@@ -306,8 +311,15 @@ const permIs = (perm: number) => (name: string) => routeIs(name, { perm });
 const REMOTING: Partial<Record<RequestName, RequestRows>> = {
   UPDATE_AND_CREATE_TOPIC: {
     defaults: (topic) => ({
-      ...{ topic, defaultTopic: 'TBW102', readQueueNums: 8, writeQueueNums: 8, perm: 6 },
-      ...{ topicFilterType: 'SINGLE_TAG', topicSysFlag: 0, order: false, force: false },
+      topic,
+      defaultTopic: 'TBW102',
+      readQueueNums: 8,
+      writeQueueNums: 8,
+      perm: 6,
+      topicFilterType: 'SINGLE_TAG',
+      topicSysFlag: 0,
+      order: false,
+      force: false,
       attributes: null,
     }),
     send: remoting('UPDATE_AND_CREATE_TOPIC', 'header'),
@@ -382,8 +394,15 @@ const REMOTING: Partial<Record<RequestName, RequestRows>> = {
   },
   UPDATE_AND_CREATE_STATIC_TOPIC: {
     defaults: (topic) => ({
-      ...{ topic, defaultTopic: 'TBW102', readQueueNums: 1, writeQueueNums: 1, perm: 6 },
-      ...{ topicFilterType: 'SINGLE_TAG', topicSysFlag: 0, order: false, force: false },
+      topic,
+      defaultTopic: 'TBW102',
+      readQueueNums: 1,
+      writeQueueNums: 1,
+      perm: 6,
+      topicFilterType: 'SINGLE_TAG',
+      topicSysFlag: 0,
+      order: false,
+      force: false,
     }),
     send(values) {
       const mapping = { totalQueues: 1, hostedQueues: { 0: [{ bname: 'broker-a' }] } };
@@ -410,11 +429,21 @@ const REMOTING: Partial<Record<RequestName, RequestRows>> = {
   },
   UPDATE_AND_CREATE_SUBSCRIPTIONGROUP: {
     defaults: (groupName) => ({
-      ...{ groupName, consumeEnable: true, consumeFromMinEnable: true },
-      ...{ consumeBroadcastEnable: true, consumeMessageOrderly: false, retryQueueNums: 1 },
-      ...{ retryMaxTimes: 16, groupRetryPolicy: { type: 'CUSTOMIZED' }, brokerId: 0 },
-      ...{ whichBrokerWhenConsumeSlowly: 1, notifyConsumerIdsChangedEnable: true },
-      ...{ groupSysFlag: 0, consumeTimeoutMinute: 15, subscriptionDataSet: null, attributes: {} },
+      groupName,
+      consumeEnable: true,
+      consumeFromMinEnable: true,
+      consumeBroadcastEnable: true,
+      consumeMessageOrderly: false,
+      retryQueueNums: 1,
+      retryMaxTimes: 16,
+      groupRetryPolicy: { type: 'CUSTOMIZED' },
+      brokerId: 0,
+      whichBrokerWhenConsumeSlowly: 1,
+      notifyConsumerIdsChangedEnable: true,
+      groupSysFlag: 0,
+      consumeTimeoutMinute: 15,
+      subscriptionDataSet: null,
+      attributes: {},
     }),
     send: remoting('UPDATE_AND_CREATE_SUBSCRIPTIONGROUP', 'body'),
     fields: {
@@ -514,7 +543,12 @@ const REMOTING: Partial<Record<RequestName, RequestRows>> = {
   },
   INVOKE_BROKER_TO_RESET_OFFSET: {
     defaults: (name) => ({
-      ...{ group: name, topic: name, queueId: -1, offset: null, timestamp: 0, isForce: false },
+      group: name,
+      topic: name,
+      queueId: -1,
+      offset: null,
+      timestamp: 0,
+      isForce: false,
     }),
     prepare: makeReader,
     send: remoting('INVOKE_BROKER_TO_RESET_OFFSET', 'header'),
@@ -796,7 +830,8 @@ test('a configuration that was read is accepted, and changes nothing', async () 
   await admin.topics.setRetention(name, { retentionMs: 90_000, retentionBytes: 1_000 });
   const retryPolicy = { kind: 'exponential', initialMs: 10, maxMs: 40, multiplier: 1.5 } as const;
   await admin.consumerGroups.create({ name, fifo: true, maxAttempts: 9, retryPolicy });
-  const [topic, group] = [(await topicOf(name)) as Json, (await groupOf(name)) as Json];
+  const topic = (await topicOf(name)) as Json;
+  const group = (await groupOf(name)) as Json;
   expect(await REMOTING.UPDATE_AND_CREATE_TOPIC!.send({ ...topic, topic: name })).toBe('');
   expect(await REMOTING.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP!.send(group)).toBe('');
   expect([await topicOf(name), await groupOf(name)]).toEqual([topic, group]);
@@ -825,7 +860,9 @@ test.each(['NORMAL', 'FIFO', 'DELAY', 'PRIORITY'])(
     const { fields } = await broker.send(type, 'decided', half, { f: 4 });
     expect((await broker.call('PULL_MESSAGE', pullFields(type))).code).toBe(19);
     await broker.ok('END_TRANSACTION', {
-      ...{ producerGroup: 'senders', msgId: 'AB12', commitOrRollback: 8 },
+      producerGroup: 'senders',
+      msgId: 'AB12',
+      commitOrRollback: 8,
       tranStateTableOffset: fields['queueOffset']!,
     });
     expect((await broker.pull(type))[0]!.body.toString()).toBe('decided');

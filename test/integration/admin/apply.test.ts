@@ -68,7 +68,8 @@ const auditedChanges = async (): Promise<number> =>
   (await cluster.admin.audit.list({ kind: 'change' })).events.length;
 
 test('a dry run shows what apply then does, and a second apply changes nothing', async () => {
-  const [empty, flags] = [await exported(), `--password-dir ${passwords}`];
+  const empty = await exported();
+  const flags = `--password-dir ${passwords}`;
   const dry = await apply(EVERYTHING, `${flags} --dry-run`);
   expect(dry.stdout).toContain('+ topic orders\n    type: FIFO\n    queues: 3\n');
   expect(dry.stdout).toContain('8 to create');
@@ -82,7 +83,10 @@ test('a dry run shows what apply then does, and a second apply changes nothing',
     retention: { retentionMs: 90_061_001, retentionBytes: 1.5 * 1024 ** 3 },
   });
   expect((await cluster.admin.consumerGroups.describe('billing'))[0]!.group).toEqual({
-    ...{ name: 'billing', fifo: true, maxAttempts: 5, consumeEnabled: false },
+    name: 'billing',
+    fifo: true,
+    maxAttempts: 5,
+    consumeEnabled: false,
     retryPolicy: { kind: 'list', waitsMs: [1_500, 120_000] },
     consumeFrom: { kind: 'timestamp', timestampMs: Date.UTC(2026, 0, 31, 11) },
   });

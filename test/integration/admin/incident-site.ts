@@ -86,7 +86,11 @@ export class Group {
     const { name, gate } = this;
     const { cluster, node } = this.site;
     return this.kind.start({
-      ...{ cluster, node, name, clientId: `${name}@${this.#members++}`, filter: TAG },
+      cluster,
+      node,
+      name,
+      clientId: `${name}@${this.#members++}`,
+      filter: TAG,
       listener: () => gate.pass().then(() => !this.isFailing),
       ...changes,
     });

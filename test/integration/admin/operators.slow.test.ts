@@ -72,7 +72,8 @@ test('client list shows SDK, filter and what is held, until it is acknowledged',
 test('message trace distinguishes a dead letter from a consumed message', async () => {
   const { messageId } = await (await producerOf('traced')).send({ topic: 'traced', body: 'm' });
   await admin.consumerGroups.create({ name: 'bad', fifo: false, maxAttempts: 1 });
-  const [good, bad] = [await consumerOf('good', 'traced'), await consumerOf('bad', 'traced')];
+  const good = await consumerOf('good', 'traced');
+  const bad = await consumerOf('bad', 'traced');
   await good.ack(await waitFor(async () => (await good.receive(1, 600_000))[0], 'a message'));
   await bad.changeInvisible(
     await waitFor(async () => (await bad.receive(1, 600_000))[0], 'a message'),
@@ -91,7 +92,8 @@ test('an operator decides transactions, and the first decision stands', async ()
   const producer = await producerOf('paid', 'TRANSACTION');
   const begin = async (body: string): Promise<string> =>
     (await producer.send({ topic: 'paid', body }, producer.beginTransaction())).messageId;
-  const [yes, no] = [await begin('yes'), await begin('no')];
+  const yes = await begin('yes');
+  const no = await begin('no');
   for (let i = 0; i < 2; i++)
     expect(await cluster.transcript(`transaction commit ${yes}`)).toMatch(/^0 .* is committed/);
   expect(await cluster.transcript(`transaction rollback ${no} --yes`)).toMatch(

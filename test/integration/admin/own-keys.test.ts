@@ -100,7 +100,8 @@ describe('a drained broker group', () => {
 test('a replica advertises another address until it restarts, and its peers learn it', async () => {
   const cluster = await startCluster({ replicas: 3, nameserver: true });
   await cluster.createTopic('orders');
-  const [leader, follower] = [await cluster.leader(), await cluster.follower()];
+  const leader = await cluster.leader();
+  const follower = await cluster.follower();
   const client = cluster.remoting(follower);
   const lines = ['brokerIP1=127.0.0.9', 'listenPort=32768'];
   expect(await update(client, ...lines, 'deleteWhen=25')).toContain('must match');
@@ -126,10 +127,8 @@ test('a replica advertises another address until it restarts, and its peers lear
 });
 
 test('a broker moves to other NameServers', async () => {
-  const [cluster, other] = [
-    await startCluster({ nameserver: true }),
-    await startCluster({ groups: 0, nameserver: true }),
-  ];
+  const cluster = await startCluster({ nameserver: true });
+  const other = await startCluster({ groups: 0, nameserver: true });
   const groupsAt = async ({ nameserver }: Cluster): Promise<number> =>
     (await autoClose(new NameserverClient({ addresses: [nameserver.grpc] })).cluster()).length;
   const client = cluster.remoting();

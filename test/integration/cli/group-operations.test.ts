@@ -30,7 +30,8 @@ test('consumer skip shows the message, needs a confirmation, and skips it once',
   await cluster.run('group', 'create', 'tracking', '--fifo');
   const producer = await cluster.producer();
   const send = (body: string) => producer.send({ topic: 'steps', body, messageGroup: 'm' });
-  const [{ messageId }, second] = [await send('first step'), await send('second step')];
+  const { messageId } = await send('first step');
+  const second = await send('second step');
   const consumer = await cluster.simpleConsumer({
     group: 'tracking',
     subscriptions: { steps: '*' },

@@ -67,7 +67,8 @@ async function sendByGrpc(port: number, topic: string): Promise<void> {
 }
 
 test('a broker boots, survives a hangup, stops, and runs again from its converted file', async () => {
-  const [namesrvPort, port] = [await ports.any(), await listenPort()];
+  const namesrvPort = await ports.any();
+  const port = await listenPort();
   const namesrvAddr = `localhost:${namesrvPort}`;
   const namesrv = await booted(start('sh', [join(BIN, 'mqnamesrv'), `listenPort=${namesrvPort}`]));
   expect(namesrv.output).toContain(
@@ -206,7 +207,8 @@ test("the image's entry point takes raftmq's arguments and RocketMQ's commands",
 });
 
 test('servers with the secret in a variable enforce the users of broker.conf', async () => {
-  const [namesrvPort, port] = [await ports.any(), await listenPort()];
+  const namesrvPort = await ports.any();
+  const port = await listenPort();
   const variables = { RAFTMQ_CLUSTER_SECRET: 'dummy'.repeat(8), RAFTMQ_HOST: '127.0.0.1' };
   const user = { username: 'root', password: 'dummy-password' };
   const conf = `listenPort=${port}\naclEnable=true\ninitAuthenticationUser=${JSON.stringify(user)}`;

@@ -263,7 +263,8 @@ describe('without authentication, other machines', () => {
 
 describe('pages', () => {
   test('every view gets the app, with a strict policy and a new nonce', async () => {
-    const [first, second] = [await call(mainUrl, 'GET /'), await call(mainUrl, 'GET /topics/a.b')];
+    const first = await call(mainUrl, 'GET /');
+    const second = await call(mainUrl, 'GET /topics/a.b');
     const nonce = /nonce="(.+?)"/.exec(first.text)![1]!;
     expect(second.text).toContain('<base href="/">');
     expect(second.text).not.toContain(nonce);

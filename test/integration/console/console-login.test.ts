@@ -66,7 +66,8 @@ test('a session lasts from the login to the logout', async () => {
     'x-forwarded-for': '192.0.2.1',
   });
   expect(proxied.headers['set-cookie']![0]).toMatch(/; Secure$/);
-  const [session, other] = [await cookieOf('viewer'), await cookieOf('viewer')];
+  const session = await cookieOf('viewer');
+  const other = await cookieOf('viewer');
   expect((await api(session, 'GET /settings')).outcome).toBe('200');
   await api(session, 'DELETE /session');
   expect((await api(session, 'GET /settings')).outcome).toBe('401 LOGIN_REQUIRED');
@@ -106,7 +107,8 @@ test.each([{ enabled: false }, { password: 'another-dummy-password' }])(
   async (update) => {
     const name = Object.keys(update)[0]!;
     const { secretKey } = await cluster.addUser({ name, type: 'Super' });
-    const [session, idle] = [await cookieOf(name), await cookieOf(name)];
+    const session = await cookieOf(name);
+    const idle = await cookieOf(name);
     expect((await api(basic('admin'), `PATCH /access/users/${name}`, update)).outcome).toBe('200');
     expect((await api(session, 'PUT /settings/logLevel', { value: 'info' })).outcome).toBe(
       '401 LOGIN_REQUIRED',

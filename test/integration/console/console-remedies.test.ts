@@ -106,7 +106,8 @@ test('a retry ends at its time limit, and the next request continues', async () 
 });
 
 test('a lane is opened, compared, changed and closed', async () => {
-  const [open, close] = ['PUT /lanes/canary', 'POST /lanes/canary/close'];
+  const open = 'PUT /lanes/canary';
+  const close = 'POST /lanes/canary/close';
   const rule = { group: 'billing', where: "env = 'canary'" };
   await expectRefused(['other', 'viewer', 'half'], open, rule);
   expect((await api('owner', open, { ...rule, percent: 5 })).status).toBe(400);

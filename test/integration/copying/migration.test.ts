@@ -59,10 +59,8 @@ test('messages are copied unchanged and once, and a group resumes at the same me
     })),
   );
   expect(await fresh.pull('orders', { queueOffset: 4 })).toMatchObject([{ reconsumeTimes: 2 }]);
-  const [[original], [copy]] = [
-    await old.pull('orders', { queueOffset: 3 }),
-    await fresh.pull('orders'),
-  ];
+  const [original] = await old.pull('orders', { queueOffset: 3 });
+  const [copy] = await fresh.pull('orders');
   expect(copy!.properties).toEqual(original!.properties);
   expect((await fresh.ok('QUERY_CONSUMER_OFFSET', pullFields('orders'))).fields['offset']).toBe(
     '2',
@@ -114,7 +112,10 @@ async function withFakeSource(
   const client = new RemotingClient();
   const address = (): string => `127.0.0.1:${server.port}`;
   const server: RpcServer = new RpcServer({
-    ...{ host: '127.0.0.1', port: 0, tls: null, logger: silentLogger },
+    host: '127.0.0.1',
+    port: 0,
+    tls: null,
+    logger: silentLogger,
     async remoting(request) {
       if (['RMQ_SYS_TRANS_HALF_TOPIC', 'SCHEDULE_TOPIC_XXXX'].includes(request.fields['topic']!))
         return fieldsResponse({ offset: 0 });

@@ -19,7 +19,8 @@ async function startSingle() {
 }
 
 function mirrorOf(from: { endpoints: string }, to: { endpoints: string }): Mirror {
-  const [source, target] = [{ endpoints: from.endpoints }, { endpoints: to.endpoints }];
+  const source = { endpoints: from.endpoints };
+  const target = { endpoints: to.endpoints };
   return autoClose(new Mirror({ name: 'standby', from: source, to: target, topics: [] }));
 }
 

@@ -68,8 +68,13 @@ async function copyFaultily(
   await copy.append({ brokerGroup, queueId: 0, generation: topics[0]!.generation }, []);
   const target = (await standby.admin.copies.describe({ topic }))[0]!.topics[0]!;
   await standby.admin.copies.append({
-    ...{ ...target.cursors[0]!, brokerGroup, topic, nextOffset: 3, messageGroups: [] },
-    ...{ generation: target.generation, queues: target.topic.queues },
+    ...target.cursors[0]!,
+    brokerGroup,
+    topic,
+    nextOffset: 3,
+    messageGroups: [],
+    generation: target.generation,
+    queues: target.topic.queues,
     copies: choose([...records]).map((one) => ({ queueId: 0, ...one })),
   });
 }
@@ -99,7 +104,8 @@ test('the command exits with code 0 until one message is removed from the standb
 
 test('without --name, the command finds the name of the only mirror', async () => {
   await send('named', ['a']);
-  const [from, to] = [active.cluster.clientOptions, standby.cluster.clientOptions];
+  const from = active.cluster.clientOptions;
+  const to = standby.cluster.clientOptions;
   const one = new Mirror({ name: 'east', from, to, topics: ['named'] });
   await one.round().finally(() => one.close());
   const sides = ['--from', from.endpoints, '--to', to.endpoints, '--topic', 'named'];

@@ -89,7 +89,8 @@ export const CHECKS: readonly Check[] = [
     cells: { protocol: ['gRPC'] },
     async *run(f) {
       yield 'before';
-      const [queued, waiting] = [f.requests('x1 y1 x2'), f.requests('x3 y2', { delayMs: WAIT_MS })];
+      const queued = f.requests('x1 y1 x2');
+      const waiting = f.requests('x3 y2', { delayMs: WAIT_MS });
       await f.publish(queued);
       await f.send([...queued, ...waiting]);
       yield 'after';

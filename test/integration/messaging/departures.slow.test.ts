@@ -48,7 +48,8 @@ async function killedWithLock(name: string): Promise<void> {
       (await client.ok('LOCK_BATCH_MQ', {}, claim)).body.includes('queueId');
     return { client, locks };
   };
-  const [killed, other] = [await join('killed'), await join('other')];
+  const killed = await join('killed');
+  const other = await join('other');
   expect(await killed.locks()).toBe(true);
   const notified = (): number =>
     other.client.asked.filter(({ code }) => code === requestCode.NOTIFY_CONSUMER_IDS_CHANGED)

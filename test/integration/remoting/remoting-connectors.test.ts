@@ -77,7 +77,8 @@ test('a route changes before the change of its topic is acknowledged', async () 
   const leader = cluster.remoting(await cluster.leader());
   const codes: number[][] = [];
   for (let i = 0; i < 10; i++) {
-    const [topic, name] = [`by-tool-${i}`, `by-admin-${i}`];
+    const topic = `by-tool-${i}`;
+    const name = `by-admin-${i}`;
     const fields = { topic, readQueueNums: 1, writeQueueNums: 1, perm: 6 };
     await leader.ok('UPDATE_AND_CREATE_TOPIC', fields);
     const created = await routeCode(topic);

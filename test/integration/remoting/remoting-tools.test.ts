@@ -224,7 +224,8 @@ test('the cleaning requests delete expired messages and queue entries outside re
 });
 
 test('the requests for lite topics find the groups, and the largest and oldest lags', async () => {
-  const [topic, group] = ['parent', 'bound'];
+  const topic = 'parent';
+  const group = 'bound';
   await cluster.createTopic(topic, 'LITE');
   const attributes = { 'lite.bind.topic': topic, 'lite.sub.wildcard': 'true' };
   await broker.ok('UPDATE_AND_CREATE_SUBSCRIPTIONGROUP', {}, { groupName: group, attributes });

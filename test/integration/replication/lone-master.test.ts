@@ -7,7 +7,8 @@ const { SUCCESS, SLAVE_NOT_AVAILABLE } = responseCode;
 
 test('a synchronous master confirms sends alone until its first slave attaches', async () => {
   const cluster = await createCluster({ pair: 'SYNC_MASTER' });
-  const [master, slave] = [cluster.node(0), cluster.node(1)];
+  const master = cluster.node(0);
+  const slave = cluster.node(1);
   await cluster.nameserver.start();
   await master.restart();
   await cluster.createTopic(TOPIC, 'MIXED');

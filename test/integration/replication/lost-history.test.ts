@@ -16,7 +16,8 @@ type Loss = (
 ) => Promise<ClusterNode>;
 
 const promote: Loss = async (cluster, work) => {
-  const [master, slave] = [cluster.node(0), cluster.node(1)];
+  const master = cluster.node(0);
+  const slave = cluster.node(1);
   await slave.stop();
   await work(master);
   await master.stop();
@@ -31,7 +32,8 @@ const promote: Loss = async (cluster, work) => {
 };
 
 const restore: Loss = async (cluster, work) => {
-  const [node, backup] = [cluster.node(), join(cluster.directory, 'backup')];
+  const node = cluster.node();
+  const backup = join(cluster.directory, 'backup');
   await cluster.run('backup', '--to', backup);
   await work(node);
   await node.stop();
@@ -41,7 +43,8 @@ const restore: Loss = async (cluster, work) => {
 };
 
 const forgetPeers: Loss = async (cluster, work) => {
-  const [leader, survivor] = [await cluster.leader(), await cluster.follower()];
+  const leader = await cluster.leader();
+  const survivor = await cluster.follower();
   await survivor.stop();
   await work(leader);
   await Promise.all(cluster.brokers().map((node) => node.stop()));
@@ -179,7 +182,8 @@ test('a synchronous master confirms a decision or a recall only when its slave h
   const { recallHandle } = await cluster.eventually('a send is confirmed', () =>
     producer.send({ ...message, deliverAt: new Date(Date.now() + 3_600_000) }),
   );
-  const [first, second] = [producer.beginTransaction(), producer.beginTransaction()];
+  const first = producer.beginTransaction();
+  const second = producer.beginTransaction();
   for (const transaction of [first, second]) await producer.send(message, transaction);
   const requests = [
     () => first.commit(),

@@ -86,7 +86,8 @@ test('a synchronous master confirms a send only when its slave has it', async ()
 
 test('a slave serves consumers, is promoted, and its old master rejoins as the slave', async () => {
   const cluster = await startCluster({ pair: 'SYNC_MASTER', processes: true });
-  const [a, b] = [cluster.node(0), cluster.node(1)];
+  const a = cluster.node(0);
+  const b = cluster.node(1);
   await cluster.createTopic(TOPIC, 'MIXED');
   await cluster.converged();
   for (const body of ['one', 'two'])
@@ -152,7 +153,8 @@ test('a slave serves consumers, is promoted, and its old master rejoins as the s
 
 test('a slave without a master still checks credentials', async () => {
   const cluster = await startCluster({ pair: 'SYNC_MASTER', processes: true, secure: true });
-  const [a, b] = [cluster.node(0), cluster.node(1)];
+  const a = cluster.node(0);
+  const b = cluster.node(1);
   await cluster.createTopic(TOPIC);
   await cluster.eventually('a send is confirmed', () => cluster.remoting(a).send(TOPIC, 'one'));
   await Promise.all([a.kill(), b.kill()]);
@@ -170,7 +172,8 @@ test('a slave without a master still checks credentials', async () => {
 test('a consumer that is far behind reads from a follower, and returns to the leader', async () => {
   const settings = { slaveReadEnable: true, slaveReadLagBytes: 25_000 };
   const cluster = await startCluster({ pair: 'ASYNC_MASTER', processes: true, settings });
-  const [a, b] = [cluster.node(0), cluster.node(1)];
+  const a = cluster.node(0);
+  const b = cluster.node(1);
   await cluster.createTopic(TOPIC, 'MIXED');
   await cluster.converged();
   for (const digit of '01234') await send(a, digit.repeat(10_000));

@@ -28,7 +28,8 @@ const prints = (cluster: Cluster, command: string, pattern: RegExp): Promise<boo
 
 test('a slave that waits for a snapshot is promoted with the messages that it confirmed', async () => {
   const cluster = await startPair();
-  const [master, slave] = [cluster.node(0), cluster.node(1)];
+  const master = cluster.node(0);
+  const slave = cluster.node(1);
   await slave.stop();
   await archiveLog(cluster, [master]);
   for (let i = 0; i < 8; i++) await send(master, large());
@@ -42,7 +43,8 @@ test('a slave that waits for a snapshot is promoted with the messages that it co
 
 test('a master that has lost its files writes them again from the log of its returning slave', async () => {
   const cluster = await startPair();
-  const [master, slave] = [cluster.node(0), cluster.node(1)];
+  const master = cluster.node(0);
+  const slave = cluster.node(1);
   await cluster.converged();
   await slave.stop();
   await archiveLog(cluster, [master]);
@@ -59,7 +61,8 @@ test('a master that has lost its files writes them again from the log of its ret
 
 test('the old master gives back the files that its promoted slave lacked', async () => {
   const cluster = await startPair();
-  const [master, slave] = [cluster.node(0), cluster.node(1)];
+  const master = cluster.node(0);
+  const slave = cluster.node(1);
   await archiveLog(cluster);
   await slave.stop();
   await master.stop();

@@ -11,7 +11,8 @@ const COUNT = 12;
 async function startPair(clock = shiftedClock()): Promise<[Cluster, ClusterNode, ClusterNode]> {
   const settings = { segmentSizeBytes: '64KiB', absentReplicaMs: 1_000 };
   const cluster = await createCluster({ pair: 'ASYNC_MASTER', settings, inject: { clock } });
-  const [master, slave] = [cluster.node(0), cluster.node(1)];
+  const master = cluster.node(0);
+  const slave = cluster.node(1);
   slave.settings = { ...slave.settings, retentionBytes: '128KiB' };
   slave.disk = { totalBytes: 1e9 };
   await cluster.start();

@@ -25,7 +25,8 @@ async function errorOf(port: number): Promise<string> {
 
 test('an SDK at the wrong port gets an error that names the right one', async () => {
   const cluster = await startCluster({ nameserver: true });
-  const [namesrv, broker] = [cluster.nameserver, cluster.node()];
+  const namesrv = cluster.nameserver;
+  const broker = cluster.node();
   const right = `RocketMQ clients (version 5, gRPC) need the endpoints ${broker.grpc}.`;
   const ports = [namesrv.ports.grpc, namesrv.ports.metrics, broker.ports.metrics];
   for (const error of await Promise.all(ports.map(errorOf))) expect(error).toContain(right);

@@ -45,7 +45,9 @@ test('only an unauthenticated connection is paused, and it is read again', async
 });
 
 test('a retry is read only with a permission on its original topic', async () => {
-  const [admin, group, topic] = [cluster.remoting(), 'shared', '%RETRY%shared'];
+  const admin = cluster.remoting();
+  const group = 'shared';
+  const topic = '%RETRY%shared';
   await cluster.addUser({
     name: 'member',
     acl: [
@@ -90,7 +92,8 @@ test('a retry is read only with a permission on its original topic', async () =>
     expect(`${name} ${(await member.call(name, fields)).remark}`).toContain('Topic:closed');
   // A lease and a release would be two entries for each POP.
   const lastIndex = () => cluster.node().metric('raftmq_raft_last_index');
-  const [indexBefore, pops] = [await lastIndex(), 10];
+  const indexBefore = await lastIndex();
+  const pops = 10;
   for (let i = 0; i < pops; i++) {
     const fields = { ...pop, consumerGroup: group, topic, queueId: -1 };
     expect((await member.call('POP_MESSAGE', fields)).remark).toContain('Topic:closed');

@@ -45,10 +45,8 @@ test('an unauthenticated connection times out, and an idle authenticated one sta
   const known = cluster.remoting();
   await known.ok('GET_BROKER_CONFIG');
   const stream = cluster.grpc().open('Telemetry');
-  const [unknown, checker] = [
-    cluster.remoting(cluster.node(), null),
-    cluster.grpc(cluster.node(), null),
-  ];
+  const unknown = cluster.remoting(cluster.node(), null);
+  const checker = cluster.grpc(cluster.node(), null);
   expect((await unknown.call('GET_BROKER_CONFIG')).code).toBe(16);
   const watch = checker.open('Watch', {}, HEALTH_SERVICE);
   const silent = await rawSocket(cluster.endpoints);
@@ -115,10 +113,8 @@ test('with adminPort, the client port has no admin API, and tools find the other
 
 test('a NameServer serves tools as a broker decides, and stays closed without brokers', async () => {
   const cluster = await startCluster({ secure: true, nameserver: true });
-  const [admin, unknown] = [
-    cluster.remoting(cluster.nameserver),
-    cluster.remoting(cluster.nameserver, null),
-  ];
+  const admin = cluster.remoting(cluster.nameserver);
+  const unknown = cluster.remoting(cluster.nameserver, null);
   const entry = { namespace: 'n', key: 'k' };
 
   await admin.ok('PUT_KV_CONFIG', { ...entry, value: 'v' });

@@ -59,7 +59,8 @@ test('a replica without its group is not ready, refuses with a retryable status,
   // The users are outdated after five election timeouts.
   const cluster = await start({ electionTimeoutMs: '1s' });
   const node = await cluster.follower();
-  const [address, others] = [node.grpc, cluster.brokers().filter((other) => other !== node)];
+  const address = node.grpc;
+  const others = cluster.brokers().filter((other) => other !== node);
   const isReadable = async (): Promise<boolean> => {
     const client = cluster.remoting(node);
     const { code } = await client.call('GET_BROKER_CONFIG').finally(() => client.socket.destroy());

@@ -83,10 +83,8 @@ test('an unknown user gets the response of a wrong password; a token is named as
 
 test('a route query needs only a permission on its topic, and Get creates no topic', async () => {
   const query = { topic: { name: 'routed' } };
-  const [viewer, writer] = [
-    await addUser('viewer', allow('*', 'Get')),
-    await addUser('router', allow('Topic:routed', 'Pub')),
-  ];
+  const viewer = await addUser('viewer', allow('*', 'Get'));
+  const writer = await addUser('router', allow('Topic:routed', 'Pub'));
   expect(await grpc(viewer).outcome('QueryRoute', query)).toMatch(/^40402/);
   await remoting(viewer).call('GET_MAX_OFFSET', { topic: '%RETRY%unborn', queueId: 0 });
   expect(JSON.stringify(await cluster.admin.consumerGroups.list())).not.toContain('unborn');
@@ -126,10 +124,8 @@ test('the user of a forwarded call is signed', async () => {
 
 describe('a stored message', () => {
   test('is read or copied only with a permission on its own topic', async () => {
-    const [own, secret] = [
-      await topicWithMessage('own'),
-      await topicWithMessage('secret', { UNIQ_KEY: 'secret-id' }),
-    ];
+    const own = await topicWithMessage('own');
+    const secret = await topicWithMessage('secret', { UNIQ_KEY: 'secret-id' });
     const user = await addUser(
       'reader',
       ...consumes('own'),
@@ -251,10 +247,8 @@ test('a dead letter cannot claim a topic, and its resend needs a permission on t
 });
 
 test('a client id belongs to the user who first used it', async () => {
-  const [first, second] = [
-    await addUser('first', ...consumes('ids')),
-    await addUser('second', ...consumes('ids')),
-  ];
+  const first = await addUser('first', ...consumes('ids'));
+  const second = await addUser('second', ...consumes('ids'));
   const group = { name: 'ids' };
   expect(await grpc(first, 'taken', leader).outcome('Heartbeat', { group, clientType: 2 })).toMatch(
     /^20000/,
@@ -314,7 +308,8 @@ test('lists contain only names that the caller may see', async () => {
       decision: 'Deny' as const,
     })),
   );
-  const [admin, client] = [cluster.as(user, follower.grpc), remoting(user)];
+  const admin = cluster.as(user, follower.grpc);
+  const client = remoting(user);
   const clients = grpc(user).open('ListClients', { countMax: 100 }, ADMIN);
   await clients.closed;
   for (const list of [
@@ -453,7 +448,8 @@ describe('revocation', () => {
     async (name, revoke, text) => {
       await topicWithMessage(name);
       await addUser(name, ...consumes(name), allow('Group:pullers', 'Sub'));
-      const [topic, group] = [{ name }, { name }];
+      const topic = { name };
+      const group = { name };
       const settings = { clientType: 2, subscription: { group, subscriptions: [{ topic }] } };
       const receive = {
         group,
@@ -538,7 +534,8 @@ describe('revocation', () => {
   // Changes the leader, so it comes last.
   test('a new leader stops renewing the leases of a consumer whose polls were empty', async () => {
     await topicWithMessage('held');
-    const [topic, group] = [{ name: 'held' }, { name: 'held' }];
+    const topic = { name: 'held' };
+    const group = { name: 'held' };
     const receive = async (user: string, seconds: number): Promise<string> => {
       const longPollingTimeout = { seconds };
       const request = {

@@ -60,7 +60,8 @@ function outcomeOf(
   headers: Readonly<Record<string, string>> = CLIENT,
 ): Promise<string> {
   const method = loadService(service).get(name)!;
-  const [bytes, settings] = [method.request.encode(request), { deadlineMs: null, headers }];
+  const bytes = method.request.encode(request);
+  const settings = { deadlineMs: null, headers };
   const read = (response: Buffer): string => {
     if (service !== MESSAGING) return 'responded';
     const { code, message } = decodeStatusResponse(response);
@@ -140,8 +141,10 @@ describe('a policy', () => {
       seen.push(`${who.join(' ')}${attempt.isBroker ? ' by broker' : ''}: ${needs.join(', ')}`);
       return new MqError('UNAUTHORIZED', 'no');
     };
-    const [channel, client] = [channelTo(broker.grpc), cluster.remoting(broker)];
-    const [topic, group] = [{ name: 't' }, { name: 'g' }];
+    const channel = channelTo(broker.grpc);
+    const client = cluster.remoting(broker);
+    const topic = { name: 't' };
+    const group = { name: 'g' };
     const ann = { ...CLIENT, authorization: 'ann', 'x-mq-namespace': 'ns' };
     await outcomeOf(channel, [MESSAGING, 'SendMessage'], { messages: [{ topic }] }, ann);
     await outcomeOf(channel, [MESSAGING, 'ReceiveMessage'], { group, messageQueue: { topic } });
@@ -242,7 +245,8 @@ describe('the secret', () => {
   });
 
   test('never signs with the same nonce, in one process or in two', () => {
-    const [one, other] = [secretOf('a'), secretOf('a')];
+    const one = secretOf('a');
+    const other = secretOf('a');
     const signatures = [one, one, other].map((secret) => secret.sign('words', null));
     expect(new Set(signatures).size).toBe(3);
     expect(signatures.every((signature) => other.hasSigned(signature, 'words', null))).toBe(true);

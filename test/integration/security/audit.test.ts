@@ -83,7 +83,8 @@ describe('three replicas in audit mode', () => {
 
   test('changes of users and settings are recorded without secrets', async () => {
     const { access, settings } = cluster.admin;
-    const [password, tool] = ['dummy-audited-password', remotingAs('admin')];
+    const password = 'dummy-audited-password';
+    const tool = remotingAs('admin');
     await access.createUser({ name: 'eve', password });
     await tool.ok('AUTH_UPDATE_USER', { username: 'eve' }, { password: `${password}-2` });
     await access.grant('eve', [{ resource: 'Topic:a*', actions: ['Pub'] }]);

@@ -98,8 +98,14 @@ const QUESTIONS: Record<string, Question> = {
     }),
   POP_MESSAGE: (user, exp) =>
     remoting(user, 'POP_MESSAGE', {
-      ...{ consumerGroup: `pop-${exp}-${user}`, topic, queueId: -1, expType: 'TAG', exp },
-      ...{ maxMsgNums: 8, invisibleTime: 600_000, pollTime: 0 },
+      consumerGroup: `pop-${exp}-${user}`,
+      topic,
+      queueId: -1,
+      expType: 'TAG',
+      exp,
+      maxMsgNums: 8,
+      invisibleTime: 600_000,
+      pollTime: 0,
     }),
   PullMessage: consume('PullMessage'),
   ReceiveMessage: consume('ReceiveMessage'),
@@ -107,7 +113,8 @@ const QUESTIONS: Record<string, Question> = {
 
 test.each(Object.entries(QUESTIONS))('%s does not reveal a match', async (_, ask) => {
   await cluster.eventually('an administrator sees a difference', async () => {
-    const [hit, miss] = [await ask('admin', 'secret'), await ask('admin', 'absent')];
+    const hit = await ask('admin', 'secret');
+    const miss = await ask('admin', 'absent');
     return JSON.stringify(hit) !== JSON.stringify(miss);
   });
   const asked = async (word: string): Promise<string> =>

@@ -126,7 +126,8 @@ test.each(Object.entries(WRITES).map(([name, write], i) => [name, write, `owner-
   'with rights on a group alone, %s stores no retry, and no dead letter with an origin',
   async (_, write, group) => {
     const user = await ownerOf(group);
-    const [retries, letters] = [`%RETRY%${group}`, `%DLQ%${group}`];
+    const retries = `%RETRY%${group}`;
+    const letters = `%DLQ%${group}`;
     for (const topic of [retries, letters])
       for (const properties of [
         {},

@@ -361,7 +361,8 @@ const nodesOf = (kind: string): Promise<ClusterNode[]> =>
     : Promise.resolve([cluster.nameserver]);
 
 beforeAll(async () => {
-  const [topics, groups] = [['t'], ['g']];
+  const topics = ['t'];
+  const groups = ['g'];
   cluster = await createCluster({
     secure: true,
     nameserver: true,
@@ -443,17 +444,32 @@ const messagingRequest = (t: string, g: string): object => ({
 });
 
 const adminRequest = (t: string, g: string): object => ({
-  ...{ name: t, topic: t, group: g, position: stored.position, start: 'OFFSET' },
-  ...{ messageId: ID, transactionId: ID, key: ID, text: ID },
+  name: t,
+  topic: t,
+  group: g,
+  position: stored.position,
+  start: 'OFFSET',
+  messageId: ID,
+  transactionId: ID,
+  key: ID,
+  text: ID,
 });
 
 function remotingRequest(topic: string, g: string): [Fields, object] {
   const groups = { consumerGroup: g, group: g, groupName: g, producerGroup: 'senders' };
   const query = { key: ID, offset: stored.position, maxNum: 1, index: 0, count: 1, timestamp: -1 };
   const fields = {
-    ...{ ...pullFields(topic), b: topic, parentTopic: topic, ...groups, ...query },
-    ...{ username: 'reader', subject: 'User:reader' },
-    ...{ clientId: MEMBER, commitOffset: 1, beginTimestamp: 0, endTimestamp: Date.now() },
+    ...pullFields(topic),
+    b: topic,
+    parentTopic: topic,
+    ...groups,
+    ...query,
+    username: 'reader',
+    subject: 'User:reader',
+    clientId: MEMBER,
+    commitOffset: 1,
+    beginTimestamp: 0,
+    endTimestamp: Date.now(),
   };
   const lists = { topicConfigList: [{ topicName: topic }], groupConfigList: [groups] };
   const subscription = { topic, subString: '*', expressionType: 'TAG', subVersion: 1 };
@@ -668,7 +684,8 @@ describe('the handlers', () => {
       stored = places.get(brokerGroup)!;
       const node = await entry();
       await consume();
-      const [before, forwardedBefore] = [await state(), forwarded];
+      const before = await state();
+      const forwardedBefore = forwarded;
       const outcomes = await sendAll(node, 'reader', 't', 'g');
       if (route !== 'a leader') expect(forwarded).toBeGreaterThan(forwardedBefore);
       // For a consumer, these would create a topic, a group or an offset.

@@ -96,7 +96,8 @@ describe('sending', () => {
 
   test('a batch larger than the burst passes, and counts in full', async () => {
     await setQuota('topic --default --send-messages 1');
-    const [client, producer] = [remoting('a'), await producerOf('b')];
+    const client = remoting('a');
+    const producer = await producerOf('b');
     const bodies = Array.from({ length: 200 }, (_, i) => `${i}`);
     await client.ok('SEND_BATCH_MESSAGE', sendFields('batch-1'), batchOf(bodies));
     await producer.sendBatch(bodies.map((body) => ({ topic: 'batch-2', body })));
@@ -176,7 +177,8 @@ describe('consuming', () => {
 describe('connections', () => {
   test('a connection beyond the limit of its user is refused and closed', async () => {
     await setQuota('user a --connections 1');
-    const [first, second] = [remoting('a'), remoting('a')];
+    const first = remoting('a');
+    const second = remoting('a');
     expect(await codeOfSend(first, 'sends')).toBe(responseCode.SUCCESS);
     expect(await codeOfSend(second, 'sends')).toBe(responseCode.SYSTEM_BUSY);
     await waitFor(() => second.socket.destroyed, 'the broker closes the connection');
@@ -193,7 +195,8 @@ describe('connections', () => {
 
   test('a topic limits the connections that use it', async () => {
     await setQuota('topic sends --connections 1');
-    const [first, second] = [remoting('a'), remoting('b')];
+    const first = remoting('a');
+    const second = remoting('b');
     expect(await codeOfSend(first, 'sends')).toBe(responseCode.SUCCESS);
     expect((await second.call('PULL_MESSAGE', pullFields('sends'))).remark).toMatch('connections');
     expect(await codeOfSend(second, 'reads')).toBe(responseCode.SUCCESS);

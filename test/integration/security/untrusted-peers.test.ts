@@ -58,7 +58,8 @@ test.each<Record<string, string>>([{}, { trustedProxies: '10.0.0.0/8;::1' }])(
 
 test('two connections with one address are two clients', async () => {
   const cluster = await start({}, { trustedProxies: ['127.0.0.0/8'] });
-  const [first, second] = [await member(cluster, 'one'), await member(cluster, 'two')];
+  const first = await member(cluster, 'one');
+  const second = await member(cluster, 'two');
   expect(await members(first)).toEqual([`one ${CLAIMED}`, `two ${CLAIMED}`]);
   await first.ok('UNREGISTER_CLIENT', { clientID: 'one', consumerGroup: 'g' });
   expect(await members(second)).toEqual([`two ${CLAIMED}`]);

@@ -39,13 +39,15 @@ const app = { name: 'app', password: credentialsOf('app').secretKey };
 test('broker groups share users, and a restored backup does not revive a deleted one', async () => {
   const cluster = await startCluster({ secure: true, groups: 2 });
   const { directory } = cluster;
-  const [a, b] = [cluster.node(), cluster.node(0, 'broker-b')];
+  const a = cluster.node();
+  const b = cluster.node(0, 'broker-b');
   const { access } = clientOf(a.grpc);
   expect(await access.createUser(app)).toEqual({ warnings: [] });
   expect(await canLogIn(b)).toBe('yes');
   await access.createUser({ name: 'kept', password: credentialsOf('kept').secretKey });
 
-  const [backup, dataDir] = [join(directory, 'backup'), join(directory, 'restored')];
+  const backup = join(directory, 'backup');
+  const dataDir = join(directory, 'restored');
   const args = ['--to', backup, '--endpoints', b.grpc, '--broker-group', 'broker-b'];
   expect(await cluster.cli(['backup', ...args])).toMatchObject({ code: 0 });
   await b.stop();
@@ -142,7 +144,8 @@ test('a slave without its master learns revocations from another broker group', 
     users: names.map((name) => ({ name, type: 'Super' })),
     settings: { electionTimeoutMs: '1s', forwardHoldMs: 200 },
   });
-  const [master, slave] = [cluster.node(0), cluster.node(1)];
+  const master = cluster.node(0);
+  const slave = cluster.node(1);
   const others = cluster.brokers('broker-b');
   const { access } = clientOf(others[0]!.grpc);
   const logins = (): Promise<string[]> =>
@@ -167,7 +170,8 @@ test('a slave without its master learns revocations from another broker group', 
 
   // It decides about reads, but about no change, neither its own nor that of a NameServer.
   await Promise.all(others.map((node) => node.stop()));
-  const [own, relayed] = [cluster.remoting(slave), cluster.remoting(cluster.nameserver)];
+  const own = cluster.remoting(slave);
+  const relayed = cluster.remoting(cluster.nameserver);
   await own.ok('GET_BROKER_CONFIG');
   expect((await own.call('DELETE_EXPIRED_COMMITLOG')).remark).toContain('cannot check credentials');
   await cluster.eventually('a read at the NameServer', () => relayed.ok('GET_NAMESRV_CONFIG'));

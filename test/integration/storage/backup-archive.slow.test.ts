@@ -76,7 +76,8 @@ test('a topic is restored from damaged copies of data parts and the log, without
   await cluster.createTopic('recreated', 'NORMAL', 3);
   for (const topic of ['orders', 'recreated']) await send(topic, 'recent', 3);
 
-  const [first, second] = [temporaryDirectory(), temporaryDirectory()];
+  const first = temporaryDirectory();
+  const second = temporaryDirectory();
   for (const name of ['archive', 'commitlog'])
     cpSync(join(cluster.node().dataDir, name), join(first, name), { recursive: true });
   const archive = join(first, 'archive');

@@ -136,7 +136,8 @@ test('a leader with a damaged state store and no local snapshot gets one from it
 
 test('a master without a state store and a local snapshot waits for its slave, and copies that state', async () => {
   const cluster = await startCluster({ pair: 'ASYNC_MASTER', settings: SHORT_LOG });
-  const [master, slave] = [cluster.node(0), cluster.node(1)];
+  const master = cluster.node(0);
+  const slave = cluster.node(1);
   await sendDelayed(cluster);
   await compactLog(cluster, master);
   await cluster.converged();

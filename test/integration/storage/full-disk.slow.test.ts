@@ -66,7 +66,8 @@ test('retention frees only what every group has consumed, and keeps what waits',
   });
   const transaction = producer.beginTransaction();
   await producer.send({ topic: 'decided', body: 'half' }, transaction);
-  const [fast, slow] = [await filler.consumer('fast'), await filler.consumer('slow')];
+  const fast = await filler.consumer('fast');
+  const slow = await filler.consumer('slow');
   await filler.send();
   await consume(slow, 1);
   await consume(fast, 1);

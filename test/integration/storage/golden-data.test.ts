@@ -468,7 +468,8 @@ describe('an unsupported format version', () => {
   );
 
   test('a backup is refused and left unchanged', async () => {
-    const [backup, dataDir] = [copyOf('format-5-backup'), temporaryDirectory()];
+    const backup = copyOf('format-5-backup');
+    const dataDir = temporaryDirectory();
     const text = expect.stringMatching(/has format 2, .*: restore it with RaftMQ 0\.1\.0\+/);
     expect(await restore(backup, dataDir)).toMatchObject({ code: 1, stderr: text });
     expect(await raftmqInProcess(['backup', 'verify', '--from', backup])).toMatchObject({

@@ -30,7 +30,8 @@ test('a broker without its archive files fails only the requests that need them'
   await archiveLog(cluster);
   expect(await tiers()).toMatchObject({ logBytes: 0, s3Bytes: 0 });
   expect((await tiers()).archiveBytes).toBeGreaterThan(0);
-  const [archive, aside] = [join(node.dataDir, 'archive'), join(cluster.directory, 'aside')];
+  const archive = join(node.dataDir, 'archive');
+  const aside = join(cluster.directory, 'aside');
   await node.whileDown(() => {
     renameSync(archive, aside);
     rmSync(join(node.dataDir, 'queues'), { recursive: true });

@@ -114,7 +114,8 @@ async function start(): Promise<void> {
     );
   const directory = mkdtempSync(join(tmpdir(), 'raftmq-kubernetes-'));
   const cluster = join(directory, 'cluster');
-  const [product, clients] = [productImage(), clientsImage()];
+  const product = productImage();
+  const clients = clientsImage();
   const images = [product, clients];
   process.on('SIGINT', () => process.exit(1)).on('SIGTERM', () => process.exit(1));
   process.on('exit', () => {

@@ -49,7 +49,9 @@ export async function startSeaweedFs(directory: string, bucket: string): Promise
   const exited = once(server, 'exit');
   const endpoint = `http://127.0.0.1:${port}`;
   const client = new S3Client({
-    ...{ endpoint, region: 'us-east-1', forcePathStyle: true },
+    endpoint,
+    region: 'us-east-1',
+    forcePathStyle: true,
     credentials: { accessKeyId: ACCESS_KEY, secretAccessKey: SECRET_KEY },
   });
   const stop = async (): Promise<void> => {

@@ -205,13 +205,11 @@ export class NewCluster extends Broker {
         });
         const queues = { readQueues: QUEUES, writeQueues: QUEUES };
         return {
-          ...{
-            cluster: CLUSTER,
-            brokerName: this.name,
-            brokerAddr: this.address,
-            brokerId: 0,
-            term: this.#term,
-          },
+          cluster: CLUSTER,
+          brokerName: this.name,
+          brokerAddr: this.address,
+          brokerId: 0,
+          term: this.#term,
           topicsVersion: JSON.stringify(shown),
           repairRevision: repairRevision(this.#lease, this.nowMs()),
           topics: [{ name: this.name, permission: READ_WRITE }, ...shown].map((one) => ({

@@ -22,7 +22,10 @@ const mutation = (
   text: string,
   replacement: string,
 ): Mutation => ({
-  ...{ invariant, file, text, replacement },
+  invariant,
+  file,
+  text,
+  replacement,
 });
 
 export const MUTATIONS: Readonly<Record<string, Mutation>> = {
@@ -116,7 +119,11 @@ export async function runSeeds(
   const outfile = join(CHECKOUT, '.build', 'bundles', 'migration-seeds', `${name}.js`);
   await build({
     entryPoints: [join(CHECKOUT, 'test', 'sim', 'migration', 'main.ts')],
-    ...{ outfile, bundle: true, platform: 'node', conditions: ['source'], logLevel: 'error' },
+    outfile,
+    bundle: true,
+    platform: 'node',
+    conditions: ['source'],
+    logLevel: 'error',
     external: ['rocksdb-native', '@node-rs/crc32', 'lz4-napi', './aws-client.js'],
     plugins: mutationName === undefined ? [] : [mutating(MUTATIONS[mutationName]!)],
   });

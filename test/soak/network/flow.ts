@@ -68,7 +68,8 @@ export class FlowLog {
     const sent = this.events('sent', topic);
     const pauses = { producerMs: 0, consumerMs: 0 };
     for (let i = 1; i < sent.length; i++) {
-      const [{ atMs: beforeMs }, { atMs, body }] = [sent[i - 1]!, sent[i]!];
+      const { atMs: beforeMs } = sent[i - 1]!;
+      const { atMs, body } = sent[i]!;
       if (atMs < fromMs || beforeMs > toMs) continue;
       pauses.producerMs = Math.max(pauses.producerMs, atMs - beforeMs);
       pauses.consumerMs = Math.max(

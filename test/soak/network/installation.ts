@@ -110,7 +110,9 @@ export class Installation {
       /^-Dtls.*/gm,
     )!;
     this.clientVariables = {
-      ...{ NAMESRV_ADDR: namesrv, ACCESS_KEY: 'admin', SECRET_KEY: secretKey },
+      NAMESRV_ADDR: namesrv,
+      ACCESS_KEY: 'admin',
+      SECRET_KEY: secretKey,
       JDK_JAVA_OPTIONS: javaOptions.join(' ').replace('ca.crt', tls.rootCertificatesFile),
     };
   }

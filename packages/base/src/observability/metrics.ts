@@ -124,7 +124,8 @@ interface NamedSample extends Sample {
 function* histogramSamples({ read }: ProbedHistogram): Iterable<NamedSample> {
   for (const { labels, values } of read()) {
     // The histogram can change between two samples.
-    const [buckets, { sum }] = [values.buckets(), values];
+    const buckets = values.buckets();
+    const { sum } = values;
     for (const { le, count } of buckets)
       yield { suffix: '_bucket', labels: { ...labels, le: String(le) }, value: count };
     yield { suffix: '_sum', labels, value: sum };

@@ -367,7 +367,8 @@ describe('the store', () => {
   test('a mark that cannot be written is reported, and written by the next call', async () => {
     send(1);
     const { name } = await f.archive();
-    const [disk, error] = [new RecordingDisk(), jest.fn()];
+    const disk = new RecordingDisk();
+    const error = jest.fn();
     const logger = Object.assign(Object.create(silentLogger) as Logger, { error });
     await f.open({ disk, logger });
     disk.failAt = (note) => note.endsWith('.suspect');

@@ -145,8 +145,11 @@ export function parseBlockHeader(bytes: Buffer, at: number): BlockHeader | null 
   if (headerChecksum(bytes, at) !== readUInt32(bytes, blockField.CHECKSUM)) return null;
   const varints = new Varints(bytes, blockField.VARINTS);
   const sizeBytes = end + varints.next();
-  const [recordBytes, count, topicEpoch] = [varints.next(), varints.next(), varints.next()];
-  const [queue, fromOffset] = [varints.next(), varints.next()];
+  const recordBytes = varints.next();
+  const count = varints.next();
+  const topicEpoch = varints.next();
+  const queue = varints.next();
+  const fromOffset = varints.next();
   const firstPosition = varints.next();
   const lastPosition = firstPosition + varints.next();
   const isValid =
@@ -230,8 +233,11 @@ function parseCommandFacts(bytes: Buffer, from: number, count: number): CommandF
   const column = (): number[] => Array.from({ length: count }, () => varints.next());
   const sums = (value = 0): number[] =>
     column().map((cell) => (value += cell % 2 === 0 ? cell / 2 : -(cell + 1) / 2));
-  const [entryPositions, timesMs, dueTimesMs] = [sums(), sums(), sums()];
-  const [distances, termCounts] = [column(), column()];
+  const entryPositions = sums();
+  const timesMs = sums();
+  const dueTimesMs = sums();
+  const distances = column();
+  const termCounts = column();
   if (!(varints.at + 4 * termCounts.reduce((total, one) => total + one, 0) <= bytes.length))
     throw new Error('the index terms of a block of commands end after the block');
   let at = varints.at - 4;

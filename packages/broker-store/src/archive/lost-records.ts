@@ -62,7 +62,10 @@ export async function lostRecords(
 function fromHeaders(damage: readonly DataDamage[]): LostRecords {
   const headers = damage.flatMap(({ header }) => header ?? []);
   const runs = headers.map(({ topic, topicEpoch, queueId, fromOffset, count }) => ({
-    ...{ topic, topicEpoch, queueId, fromOffset },
+    topic,
+    topicEpoch,
+    queueId,
+    fromOffset,
     endOffset: fromOffset + count,
   }));
   return { runs, isComplete: headers.length === damage.length };

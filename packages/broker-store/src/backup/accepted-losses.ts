@@ -30,7 +30,8 @@ export class AcceptedLosses {
   }
 
   noteMessage(record: Buffer): void {
-    const [queueId, offset] = [storedQueueId(record), storedQueueOffset(record)];
+    const queueId = storedQueueId(record);
+    const offset = storedQueueOffset(record);
     this.#skipTo(queueId, offset);
     this.#next.set(queueId, { offset: offset + 1, afterPosition: storedPhysicalOffset(record) });
   }

@@ -151,7 +151,8 @@ async function* verifiedChunks(
   part: ArchivePart,
   progress: (newBytes: number) => void,
 ): AsyncGenerator<Buffer> {
-  let [at, checksum] = [0, 0];
+  let at = 0;
+  let checksum = 0;
   while (at < file[part].sizeBytes) {
     const bytes = await from.archived(file.name, part, at);
     if (bytes === null) throw new FileGone();

@@ -232,7 +232,8 @@ export class ArchivedTopic implements TopicSource {
     this.missingCount = 0;
     for await (const records of this.stored(progress))
       for (const record of records) {
-        const [queueId, offset] = [storedQueueId(record), storedQueueOffset(record)];
+        const queueId = storedQueueId(record);
+        const offset = storedQueueOffset(record);
         const position = storedPhysicalOffset(record);
         const { startOffset = offset, endOffset = offset } = this.queues.get(queueId) ?? {};
         if (offset < endOffset) {
@@ -293,7 +294,7 @@ export class ArchivedTopic implements TopicSource {
     };
     const file = await openPart(segment.store, segment.path);
     try {
-      for (let [end, searchFrom] = [start, start]; ;) {
+      for (let end = start, searchFrom = start; ;) {
         const header = await findEntryHeader(file, start, searchFrom);
         if (header === null) {
           const next = this.#segments[this.#segments.indexOf(segment) + 1];

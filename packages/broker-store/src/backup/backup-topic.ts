@@ -159,7 +159,8 @@ export class BackupTopic implements TopicSource {
   }
 
   async unfinished(progress: (readBytes: number) => void): Promise<Unfinished> {
-    const [retries, deadLetters] = [new Map<string, number>(), new Map<string, number>()];
+    const retries = new Map<string, number>();
+    const deadLetters = new Map<string, number>();
     const isOther = (topic: string): boolean => topic !== this.#name && this.#topics.has(topic);
     const count = (record: Buffer): void => {
       const origin =
@@ -299,7 +300,8 @@ function decodeTopicRow(row: RowReader): TopicRow {
   row.text();
   const bits = row.next();
   const type = topicTypes[bits & ~HAS_READ_QUEUES] ?? row.unsupported();
-  const [queues, permission] = [row.next(), row.next()];
+  const queues = row.next();
+  const permission = row.next();
   if ((bits & HAS_READ_QUEUES) !== 0) row.next();
   row.list(2 * row.count());
   const before = Array.from({ length: row.count() }, () => row.list(row.count()).length);

@@ -140,7 +140,10 @@ const backup = (
   more: Partial<TakeBackupOptions> = {},
 ): Promise<BackupManifest> =>
   takeBackup({
-    ...{ store, directory, from, clock: { wallMs: () => nowMs } },
+    store,
+    directory,
+    from,
+    clock: { wallMs: () => nowMs },
     about: { ...ME, raftmqVersion: '1', generation: generationAt((nowMs += HOUR_MS)) },
     committedIndex: from.log.length,
     segmentSizeBytes: SEGMENT_BYTES / 2,
@@ -170,7 +173,11 @@ async function restoreFrom(
   more: Partial<RestoreOptions> = {},
 ): Promise<void> {
   await restoreBackup({
-    ...{ disk: nodeDisk, store, directory, manifest, logger: silentLogger },
+    disk: nodeDisk,
+    store,
+    directory,
+    manifest,
+    logger: silentLogger,
     segments: await checkBackup(store, directory, manifest),
     segmentSizeBytes: 2 * SEGMENT_BYTES,
     dataDirectories: names.map((name) => join(root, name)),
@@ -190,7 +197,9 @@ async function opened(name: string) {
     logger: silentLogger,
   });
   const log = await inbox.openLog({
-    ...{ disk: nodeDisk, clock: systemClock, logger: silentLogger },
+    disk: nodeDisk,
+    clock: systemClock,
+    logger: silentLogger,
     directory: `${dataDir}/commitlog`,
     config: { ...defaultsOf(commitLogSettings), segmentSizeBytes: SEGMENT_BYTES },
   });
@@ -198,7 +207,9 @@ async function opened(name: string) {
   await inbox.install(log, states);
   await inbox.close();
   const votes = new FileHardStateStore({
-    ...{ disk: nodeDisk, directory: `${dataDir}/raft`, logger: silentLogger },
+    disk: nodeDisk,
+    directory: `${dataDir}/raft`,
+    logger: silentLogger,
   });
   const { term } = await votes.load();
   await votes.close();

@@ -145,7 +145,8 @@ async function checkArchive(
 async function checkContents(state: BackupFile, manifest: BackupManifest): Promise<void> {
   const { path } = state;
   const files: ArchiveFileInfo[] = [];
-  let [isFirst, rowCount] = [true, 0];
+  let isFirst = true;
+  let rowCount = 0;
   for await (const block of readBlocks(state)) {
     if ((block.kind === 'head') !== isFirst) throw damaged(path, 'its blocks are out of order');
     isFirst = false;

@@ -45,7 +45,8 @@ export async function expireGenerations(
   const kept = all.filter((one) => !expired.includes(one));
   const filesOf = (generations: readonly Generation[]): Set<string> =>
     new Set(generations.flatMap(({ manifest }) => (manifest ? pathsOf(directory, manifest) : [])));
-  const [needed, released] = [filesOf(kept), filesOf(expired)];
+  const needed = filesOf(kept);
+  const released = filesOf(expired);
   const isAbandoned = (path: string): boolean => writtenAtMs(path) < nowMs - ABANDONED_AFTER_MS;
   const pathsIn = async (parent: string, pattern: RegExp): Promise<string[]> =>
     (await store.list(parent)).flatMap((name) => (pattern.test(name) ? `${parent}/${name}` : []));

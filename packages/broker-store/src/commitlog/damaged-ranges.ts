@@ -24,7 +24,8 @@ export class DamagedRanges {
     const after = this.ranges.filter((one) => one.fromIndex - 1 > range.throughIndex);
     if (before.length + after.length >= RANGES_MAX) return false;
     const touched = this.ranges.slice(before.length, this.ranges.length - after.length);
-    const [first = range, last = range] = [touched[0], touched.at(-1)];
+    const first = touched[0] ?? range;
+    const last = touched.at(-1) ?? range;
     const { fromIndex, fromPosition } = first.fromIndex < range.fromIndex ? first : range;
     const { throughIndex, endPosition } = last.throughIndex > range.throughIndex ? last : range;
     this.ranges = [...before, { fromIndex, throughIndex, fromPosition, endPosition }, ...after];

@@ -28,7 +28,8 @@ export async function skipHole(
   durableEnd: number,
   next: SegmentOrigin | null,
 ): Promise<Hole | null> {
-  const [fromIndex, fromPosition] = [segment.lastIndex + 1, segment.end];
+  const fromIndex = segment.lastIndex + 1;
+  const fromPosition = segment.end;
   const lastTerm = terms.termOfRange(terms.count - 1);
   /** Whether the entries from `fromIndex` through `index` can end at `end`, before one of `term`. */
   const isPossible = ({ index, term }: EntryId, end: number): boolean =>

@@ -94,7 +94,8 @@ export class LogDamage {
 
   /** Records that these consecutive entries were written again. */
   repaired(segment: Segment, entries: readonly Entry[]): void {
-    const [first, last] = [entries[0]!, entries.at(-1)!];
+    const first = entries[0]!;
+    const last = entries.at(-1)!;
     const range = {
       fromIndex: first.index,
       throughIndex: last.index,
@@ -142,6 +143,7 @@ export class LogDamage {
 
 /** Returns the range of these entries of `segment`. */
 export function rangeOf(segment: Segment, fromIndex: number, throughIndex: number): DamagedRange {
-  const [fromPosition, endPosition] = [segment.positionOf(fromIndex), segment.endOf(throughIndex)];
+  const fromPosition = segment.positionOf(fromIndex);
+  const endPosition = segment.endOf(throughIndex);
   return { fromIndex, throughIndex, fromPosition, endPosition };
 }

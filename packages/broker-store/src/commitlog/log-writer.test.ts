@@ -43,7 +43,8 @@ describe('truncating the tail', () => {
     const again = await fixture.open({}, disk);
     disk.notes.length = 0;
     await again.append(makeEntriesBehind(old[1]!, { count: 1, term: 2 }));
-    const [second, third] = [old[5]!.position, old[10]!.position];
+    const second = old[5]!.position;
+    const third = old[10]!.position;
     expect(disk.notes).toEqual([
       `mark ${second}`,
       `sync ${second}`,

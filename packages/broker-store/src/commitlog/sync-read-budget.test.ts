@@ -43,7 +43,8 @@ test.each([
   ['was preempted, and waited for a device', { disk: 8, cpu: 1 }, false],
   ['waited for a file system that counts no reads', { disk: 0, cpu: 0 }, false],
 ])('after a slow read that %s', (_, waits, mayBlock) => {
-  let [nowMs, reads] = [0, 0];
+  let nowMs = 0;
+  let reads = 0;
   const budget = new SyncReadBudget({
     monotonicMs: () => nowMs,
     setTimer: () => () => undefined,

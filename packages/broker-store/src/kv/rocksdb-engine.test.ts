@@ -72,7 +72,8 @@ test.each([0, 1])(
   'a MANIFEST that ends after %i of 2 tables is damage if later writes exist',
   async (tables) => {
     path = mkdtempSync(join(tmpdir(), 'raftmq-rocksdb-'));
-    const [live, killed] = [join(path, 'live'), join(path, 'killed')];
+    const live = join(path, 'live');
+    const killed = join(path, 'killed');
     const engine = await openRocksDb(live);
     const name = readdirSync(live).find((one) => one.startsWith('MANIFEST'))!;
     const manifests = [];

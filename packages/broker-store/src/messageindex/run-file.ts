@@ -175,7 +175,8 @@ export class RunFile {
    */
   async verify(block: number, count: number): Promise<number> {
     const slash = this.path.lastIndexOf('/');
-    const [directory, name] = [this.path.slice(0, slash), this.path.slice(slash + 1)];
+    const directory = this.path.slice(0, slash);
+    const name = this.path.slice(slash + 1);
     if (!(await this.#disk.exists(this.path))) throw new RunDamaged(this, 'the file is missing');
     const copy = await RunFile.open(this.#disk, directory, name);
     if (copy === null) throw new RunDamaged(this, 'the header or the size is wrong');

@@ -145,7 +145,9 @@ export class S3Store implements BackupStore {
   async write(path: string, chunks: Chunks, signal?: AbortSignal): Promise<void> {
     const { partSizeBytes } = this.#profile;
     const options = abortedBy(signal);
-    const [aws, client, name] = [this.#aws, this.#client, nameOf(path)];
+    const aws = this.#aws;
+    const client = this.#client;
+    const name = nameOf(path);
     const writing = <T>(request: Promise<T>): Promise<T> =>
       this.#explained('write', path, () => request);
     const Parts: { PartNumber: number; ETag: string | undefined }[] = [];

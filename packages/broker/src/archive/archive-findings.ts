@@ -52,7 +52,8 @@ export async function archiveFindings(
   const { files: unreadable, silent } = await sync.copies.lostWithout(null);
   const files = unreadable.filter((one) => sync.isLost(one));
   if (files.length === 0 || silent.length > 0) return findings;
-  const [count, file] = [files.length, files[0]!.name];
+  const count = files.length;
+  const file = files[0]!.name;
   const lost = finding(
     'archive-lost',
     { count, file },

@@ -128,7 +128,9 @@ class FakeLog {
 }
 
 function start() {
-  const [clock, archive, log] = [new ManualClock(), new FakeArchive(), new FakeLog()];
+  const clock = new ManualClock();
+  const archive = new FakeArchive();
+  const log = new FakeLog();
   const table = new ArchiveTable({ changed: () => undefined, dropped: () => undefined });
   const world = {
     saves: true,
@@ -158,7 +160,12 @@ function start() {
     contactMs: clock.monotonicMs(),
   });
   const status = {
-    ...{ id: 0, term: 1, leaderId: 0, writable: true, commitIndex: 1_000, peersConnected: [1, 2] },
+    id: 0,
+    term: 1,
+    leaderId: 0,
+    writable: true,
+    commitIndex: 1_000,
+    peersConnected: [1, 2],
     members: [0, 1, 2].map((id) => ({ id, voter: true })),
     peers: [1, 2].map(peerOf),
     installObstacle: null,
@@ -169,7 +176,12 @@ function start() {
     saveDurably: async () => void (world.saves && (checkpoints.savedIndex = state.appliedIndex)),
   };
   const options = {
-    ...{ clock, archive, log, state, checkpoints, logger: silentLogger },
+    clock,
+    archive,
+    log,
+    state,
+    checkpoints,
+    logger: silentLogger,
     settings: { ...defaultsOf(brokerSettings) },
     disk: { totalBytes: 1e9, freeBytes: 1e9, check: async () => undefined },
     stateSource: { keepFromIndex: Infinity },
@@ -208,7 +220,13 @@ function start() {
   const sync = new ArchiveSync(options as unknown as ArchiveSyncOptions);
   sync.start();
   return {
-    ...{ ...options, sync, world, others, status, gaps, fileGaps },
+    ...options,
+    sync,
+    world,
+    others,
+    status,
+    gaps,
+    fileGaps,
     list: (file: ArchiveFileInfo, ...remove: string[]) => table.replace(remove, file, 0),
     /** Lets time pass, and returns the start of the log and the local files. */
     after: async (durationMs = 1_000) => {
@@ -447,7 +465,8 @@ test('the only voter cuts its log after damage whose file only a later entry lis
   const add = archive.add(fileOf('a', 0, 500));
   const command = encodeCommand({ kind: 'replace-files', term: 1, remove: [], add, dropBefore: 0 });
   const frame = Buffer.concat([Buffer.alloc(ENTRY_HEADER_SIZE_BYTES), command]);
-  let [cutAt, snapshotFailure] = [0, 'the disk is full' as string | null];
+  let cutAt = 0;
+  let snapshotFailure = 'the disk is full' as string | null;
   Object.assign(log, {
     damage: [{ fromPosition: 150, endPosition: 151, fromIndex: 151, throughIndex: 151 }],
     read: () => [{ type: entryType.records, term: 1, storeTimestampMs: 0, frame }],

@@ -58,7 +58,8 @@ export class Cleaner {
     const { filling } = state;
     this.#gaps.clear();
     if ((filling || this.#holdings.blocksOnlyVoter) && (await this.#cleanDamagedLog())) return;
-    const [{ firstPosition }, { sizeBytes }] = [log, archive];
+    const { firstPosition } = log;
+    const { sizeBytes } = archive;
     const isRebuilding = filling || state.appliedIndex + 1 < log.firstIndex;
     const catalog = isRebuilding ? null : await this.#saveCatalog();
     while (await this.#clean(catalog, { kind: 'segment', segment: log.oldestSegment }));
@@ -79,7 +80,8 @@ export class Cleaner {
   async #cleanDamagedLog(): Promise<boolean> {
     const { log, state } = this.#context;
     await this.#holdings.readAhead();
-    const [[damage], later] = [log.damage, this.#holdings.laterCatalog];
+    const [damage] = log.damage;
+    const later = this.#holdings.laterCatalog;
     if (damage === undefined) return false;
     const item = { kind: 'damaged-log', damage, isCatalogLater: later !== null } as const;
     return this.#clean(later ?? state.tables.archive.catalog, item);

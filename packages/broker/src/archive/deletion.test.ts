@@ -34,9 +34,16 @@ function newReplica() {
   /** Whole files, or parts as `NAME.PART`. */
   const lacks = new Set<string>();
   return {
-    ...{ table, lacks, appliedIndex: 1_000, followerIndex: Infinity, isDurable: true },
-    ...{ isClosed: false, isReplaying: false, areOldProposalsDecided: true },
-    ...{ hasArchivedDamage: false, blocksOnlyVoter: false },
+    table,
+    lacks,
+    appliedIndex: 1_000,
+    followerIndex: Infinity,
+    isDurable: true,
+    isClosed: false,
+    isReplaying: false,
+    areOldProposalsDecided: true,
+    hasArchivedDamage: false,
+    blocksOnlyVoter: false,
     /** The step that fails. */
     fails: '',
     dedupWindow: { afterPosition: 0, afterMs: Infinity },
@@ -49,7 +56,9 @@ function newReplica() {
       isDamaged: (_name: string): boolean => false,
     },
     log: {
-      ...{ firstPosition: 0, endPosition: 1_000, activeSegment: { start: 900 } },
+      firstPosition: 0,
+      endPosition: 1_000,
+      activeSegment: { start: 900 },
       damage: [] as Holdings['log']['damage'],
       segmentsIn: (at: number) => [{ end: at - (at % 100) + 100, isActive: at >= 900 }],
     },
@@ -142,13 +151,20 @@ function cases(item: Item | ((r: Replica) => Item), common: Change[], lines: Lin
 
 /** The leader deletes objects, so `ArchiveTier` decides this row. */
 async function objectAfterTwoDays(isListed: boolean, slaveIndex: number | null): Promise<string> {
-  const [clock, { table }] = [new ManualClock(), apply(newReplica(), [uploadA()])];
+  const clock = new ManualClock();
+  const { table } = apply(newReplica(), [uploadA()]);
   if (!isListed) table.bucket.release(OWN, clock.wallMs() - 2 * 86_400_000);
-  const [slaveId, peers] = [slaveIndex === null ? null : 1, [{ id: 1, matchIndex: slaveIndex }]];
+  const slaveId = slaveIndex === null ? null : 1;
+  const peers = [{ id: 1, matchIndex: slaveIndex }];
   let outcome = 'keep';
   const tier = new ArchiveTier({
-    ...{ clock, logger: silentLogger, remote: {}, health: {}, table: () => table },
-    ...{ settings: { archiveBucket: '' }, role: () => ({ writable: true, term: 1 }) },
+    clock,
+    logger: silentLogger,
+    remote: {},
+    health: {},
+    table: () => table,
+    settings: { archiveBucket: '' },
+    role: () => ({ writable: true, term: 1 }),
     status: () => ({ slaveId, peers, lastIndex: 1_000 }),
     bucket: { remove: async () => void (outcome = 'delete') },
     propose: async () => table.bucket.forget([OWN]),
@@ -173,7 +189,9 @@ async function supersededFile(name: string, isIntact: boolean): Promise<string> 
     if (!isIntact) throw new Error('wrong checksum');
   };
   const context = {
-    ...{ log, state: { tables: { archive: table } }, logger: silentLogger },
+    log,
+    state: { tables: { archive: table } },
+    logger: silentLogger,
     archive: { ...archive, local: () => [], receive },
     disk: { totalBytes: 0, check: async () => undefined },
     supersededFiles: await SupersededFiles.open(nodeDisk, dataDir),

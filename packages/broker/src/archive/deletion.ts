@@ -105,7 +105,8 @@ function senderFiles({ fullInstall, archive, log }: Holdings, end: number) {
 }
 
 function decideDamagedLog(held: Holdings, catalog: ArchiveCatalog, item: ItemOf<'damaged-log'>) {
-  const [{ log, blocksOnlyVoter }, { damage, isCatalogLater }] = [held, item];
+  const { log, blocksOnlyVoter } = held;
+  const { damage, isCatalogLater } = item;
   const isFirst = log.damage[0]?.fromPosition === damage.fromPosition;
   if (!held.hasArchivedDamage || !isFirst) return keep('changed');
   const last = log.segmentsIn(damage.fromPosition, damage.endPosition).at(-1);
@@ -125,7 +126,8 @@ function decideDamagedLog(held: Holdings, catalog: ArchiveCatalog, item: ItemOf<
 }
 
 function decideUnlisted(held: Holdings, catalog: ArchiveCatalog, item: ItemOf<'unlisted'>) {
-  const [{ archive, log }, { name, info }] = [held, item];
+  const { archive, log } = held;
+  const { name, info } = item;
   if (held.table.file(name) !== undefined) return keep('changed');
   // A file without its index part may have any range.
   const range = info ?? { fromPosition: 0, endPosition: catalog.endPosition + 1 };

@@ -69,7 +69,13 @@ export class HoldingsReader {
     const dedupBytes = Math.min(settings.sendDedupRebuildBytes, segmentLimitBytes(this.#context));
     const dedupMs = Math.min(settings.sendDedupWindowMs, settings.archiveAfterMs);
     return {
-      ...{ catalog, steps, log, archive, isInUse, appliedIndex, table: tables.archive },
+      catalog,
+      steps,
+      log,
+      archive,
+      isInUse,
+      appliedIndex,
+      table: tables.archive,
       followerIndex: Math.min(
         this.#context.stateSource.keepFromIndex,
         ...peers.filter((peer) => this.#isWaitedFor(peer)).map(({ matchIndex }) => matchIndex + 1),

@@ -72,8 +72,15 @@ async function during<T>(call: Promise<T>, durationMs = 1_000): Promise<T> {
 
 async function pull(at: 'consumers' | 'replicaReads', fields: Partial<PullRequest> = {}) {
   const { records } = await f.service[at].pull({
-    ...{ group: 'p', topic: 'T', queueId: 0, offset: 0, batchSize: 9, pollingMs: 0 },
-    ...{ filter: ALL_MESSAGES, signal: new AbortController().signal, ...fields },
+    group: 'p',
+    topic: 'T',
+    queueId: 0,
+    offset: 0,
+    batchSize: 9,
+    pollingMs: 0,
+    filter: ALL_MESSAGES,
+    signal: new AbortController().signal,
+    ...fields,
   });
   return records.map((record) => String(storedBody(record))).join('');
 }

@@ -104,7 +104,8 @@ test('a delayed message counts until it is recalled or due', async () => {
 });
 
 test('a group reserves its retry and dead-letter topics, which the share never refuses', async () => {
-  const [topics, groups] = [lowered('topics'), lowered('consumer_groups')];
+  const topics = lowered('topics');
+  const groups = lowered('consumer_groups');
   const { metadata } = f.service;
   await f.receive({ user: 'a' });
   await Promise.allSettled(numbers(40).map((name) => putTopic(name, 'a')));
@@ -122,7 +123,8 @@ test('a group reserves its retry and dead-letter topics, which the share never r
 });
 
 test('lite topics and subscriptions count until they end', async () => {
-  const [topics, subscriptions] = [lowered('lite_topics'), lowered('lite_subscriptions')];
+  const topics = lowered('lite_topics');
+  const subscriptions = lowered('lite_subscriptions');
   await putTopic('L');
   let writes = 0;
   const subscribe = (names: string[]) =>
@@ -177,7 +179,8 @@ test.each(['poll', 'declaration'])(
   async (how) => {
     const held = lowered('group_members');
     const { subscriptions } = f.service;
-    const [x, y] = [filterOfKey('TAG x'), filterOfKey('TAG y')];
+    const x = filterOfKey('TAG x');
+    const y = filterOfKey('TAG y');
     for (const clientId of numbers(30)) await f.receive({ clientId, user: 'a', filter: x });
     const late = { clientId: 'late', user: 'a', filter: y };
     if (how === 'poll') await expect(f.receive(late)).rejects.toThrow(SHARE);

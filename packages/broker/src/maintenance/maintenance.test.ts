@@ -135,7 +135,8 @@ describe('readiness', () => {
   });
 
   it('waits after a restart for the entries that the leader has committed meanwhile', () => {
-    let [own, leaders] = [32, 0];
+    let own = 32;
+    let leaders = 0;
     const restarted = new Readiness({
       ...source,
       role: () => follower,
@@ -164,7 +165,8 @@ describe('readiness', () => {
   });
 
   it('reports what a recovering replica waits for', () => {
-    const [known, details] = [role, () => readiness.reasons().map(({ detail }) => detail)];
+    const known = role;
+    const details = () => readiness.reasons().map(({ detail }) => detail);
     recovery = 'log-unverified';
     role = follower;
     expect(reasons()).toEqual(['recovering']);

@@ -85,7 +85,8 @@ async function setStateAside(options: DerivedStoresOptions, damage: MqError): Pr
   const hasSnapshot = await snapshot.verifyAll();
   if (!options.hasPeers && !snapshot.reaches(options.firstLogIndex))
     throw damage instanceof ReadFailure ? stateLost(damage.message) : damage;
-  const [directory, aside] = [`${dataDir}/state`, `${dataDir}/state.damaged`];
+  const directory = `${dataDir}/state`;
+  const aside = `${dataDir}/state.damaged`;
   // An incomplete rebuild is worth less than the store that it was to replace.
   const keepsEarlier = faults.record.rebuilding.includes('state') && (await nodeDisk.exists(aside));
   await nodeDisk.removeDirectory(keepsEarlier ? directory : aside);

@@ -111,7 +111,8 @@ export function openRetention(
   };
   let isReporting = false;
   const report = async (): Promise<unknown> => {
-    const [own, { leaderId }] = [limits.unrecorded, messaging.role];
+    const own = limits.unrecorded;
+    const { leaderId } = messaging.role;
     if (own === null || leaderId === null) return;
     if (leaderId === own.nodeId) return record(own);
     return peers().ask(leaderId, 'ReportRetention', own, REPORT_TIMEOUT_MS);

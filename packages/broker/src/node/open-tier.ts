@@ -42,7 +42,10 @@ export function openTier(parts: TierParts): S3Tier {
   if (settings.archiveBucket !== '') bucket.load().catch(() => undefined);
   const proposer = new RecordsProposer(driver, new NextOffsets(tables), tables);
   const common = {
-    ...{ bucket, settings, clock, logger },
+    bucket,
+    settings,
+    clock,
+    logger,
     table: () => tables.archive,
     status: () => driver.status(),
     propose: (command: Command) => proposer.command(command),

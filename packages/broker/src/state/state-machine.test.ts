@@ -456,7 +456,8 @@ describe('the state machine', () => {
       for (let i = 0; i < 150; i++) load.step();
       const { leader, node, prng, clock } = load;
       await leader.checkpoints.save();
-      const [throughIndex, digest] = [node.log.lastIndex, leader.state.digest()];
+      const throughIndex = node.log.lastIndex;
+      const digest = leader.state.digest();
       const stateStore = given(leader.stateStore, node.log);
       for (let i = 0; i < 50; i++) load.step();
       node.log.firstIndex = prng.integer(2, throughIndex - 1);
@@ -471,10 +472,8 @@ describe('the state machine', () => {
       expect((await stateStore.load()).installed).toBeUndefined();
       expect(state.digest()).toBe(leader.state.digest());
       for (const [topic, queueId] of leader.consumeQueues.queues()) {
-        const [from, end] = [
-          consumeQueues.minOffset(topic, queueId),
-          consumeQueues.maxOffset(topic, queueId),
-        ];
+        const from = consumeQueues.minOffset(topic, queueId);
+        const end = consumeQueues.maxOffset(topic, queueId);
         expect(end).toBe(leader.consumeQueues.maxOffset(topic, queueId));
         const own = consumeQueues.read(topic, queueId, from, end);
         expect(own).toEqual(leader.consumeQueues.read(topic, queueId, from, end));

@@ -147,6 +147,7 @@ function joined(fromOffset: number, parts: readonly QueueSlice[]): QueueSlice {
   const column = (name: 'positions' | 'sizesBytes' | 'tagHashes'): number[] =>
     ([] as number[]).concat(...parts.map((part) => part[name]));
   const positions = column('positions');
-  const [sizesBytes, tagHashes] = [column('sizesBytes'), column('tagHashes')];
+  const sizesBytes = column('sizesBytes');
+  const tagHashes = column('tagHashes');
   return { fromOffset, count: positions.length, positions, sizesBytes, tagHashes };
 }

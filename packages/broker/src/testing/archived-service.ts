@@ -45,7 +45,8 @@ export class ArchivedService {
     } = this.f;
     const { firstPosition: fromPosition, endPosition } = log;
     const { directory } = this.store;
-    const [name, path] = [`file-${endPosition}`, join(this.#directory, 'segment')];
+    const name = `file-${endPosition}`;
+    const path = join(this.#directory, 'segment');
     writeFileSync(path, Buffer.concat([SEGMENT_HEAD, ...log.entries.map(({ frame }) => frame)]));
     const topics = new Map(
       Array.from(tables.topics, ([topic, { epoch, config }]) => [

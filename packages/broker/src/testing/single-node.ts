@@ -118,7 +118,8 @@ export class MemoryConsumeQueueStore implements ConsumeQueueStore {
 
   appendEncoded(topic: string, queueId: number, offset: number, entries: Buffer): void {
     for (let at = 0; at < entries.length; at += QUEUE_ENTRY_SIZE_BYTES) {
-      const [sizeBytes, tagHash] = [entries.readInt32BE(at + 8), entries.readInt32BE(at + 16)];
+      const sizeBytes = entries.readInt32BE(at + 8);
+      const tagHash = entries.readInt32BE(at + 16);
       this.append(topic, queueId, offset++, Number(entries.readBigInt64BE(at)), sizeBytes, tagHash);
     }
   }

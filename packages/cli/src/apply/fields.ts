@@ -235,10 +235,8 @@ function aclOf(value: Value): AclEntry[] {
 
 function entriesOf(item: Value): AclEntry[] {
   const common = ['decision', 'sourceIps', 'policy'];
-  const [ofRole, ofResource] = [
-    ['role', 'topics', 'groups'],
-    ['resource', 'actions'],
-  ];
+  const ofRole = ['role', 'topics', 'groups'];
+  const ofResource = ['resource', 'actions'];
   const values = item.mapping([...ofRole, ...ofResource, ...common]).has('role')
     ? item.mapping([...ofRole, ...common])
     : item.mapping([...ofResource, ...common], ofResource);

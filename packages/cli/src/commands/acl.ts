@@ -80,7 +80,8 @@ function listOf(options: ParsedOptions, name: string): string[] {
  * @param otherwise the actions if the flags name neither a role nor actions; null = they must
  */
 function selection(options: ParsedOptions, otherwise: AclAction[] | null): AclEntryInput[] {
-  const [topics, groups] = [listOf(options, 'topic'), listOf(options, 'group')];
+  const topics = listOf(options, 'topic');
+  const groups = listOf(options, 'group');
   if (options.has('role')) {
     if (options.has('actions') || options.has('resource'))
       throw new UsageError('--role takes --topic and --group, and no --actions or --resource');

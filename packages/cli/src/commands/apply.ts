@@ -57,7 +57,8 @@ export const applyCommand: Command = {
 
     return withCluster(context, async (cluster) => {
       const { changes, unchanged } = await planChanges(cluster, declared, options.flag('prune'));
-      const [dryRun, isJson] = [options.flag('dry-run'), options.flag('json')];
+      const dryRun = options.flag('dry-run');
+      const isJson = options.flag('json');
       if (!isJson) for (const line of changes.flatMap(diffLines)) output.data(line);
       const refused = changes.filter(({ refusal }) => refusal !== null);
       for (const change of refused)
@@ -69,7 +70,9 @@ export const applyCommand: Command = {
 
       const count = (action: Change['action']): number =>
         changes.filter((one) => one.action === action).length;
-      const [created, updated, deleted] = [count('create'), count('update'), count('delete')];
+      const created = count('create');
+      const updated = count('update');
+      const deleted = count('delete');
       if (isJson) {
         const rows = changes.map(({ make: _make, losses: _losses, ...change }, i) => ({
           ...change,

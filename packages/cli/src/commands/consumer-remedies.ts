@@ -99,7 +99,11 @@ async function skip(
 async function headLines(admin: AdminClient, head: QueueHead): Promise<readonly string[]> {
   const { brokerGroup, topic, queueId, queueOffset: value, waitingMs, behind } = head;
   const { messages } = await admin.messages.list({
-    ...{ topic, brokerGroup, queueId, count: 1, maxBodyBytes: BODY_BYTES_MAX },
+    topic,
+    brokerGroup,
+    queueId,
+    count: 1,
+    maxBodyBytes: BODY_BYTES_MAX,
     start: { kind: 'offset', value },
   });
   return [

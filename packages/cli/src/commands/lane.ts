@@ -32,7 +32,8 @@ export const laneOpenCommand: Command = {
   ],
   run: async (context) => {
     const { positionals, options } = context;
-    const [name, group] = [positionals[0]!, options.text('of')];
+    const name = positionals[0]!;
+    const group = options.text('of');
     if (group === '') throw new UsageError('--of is missing');
     if (options.has('where') === options.has('percent'))
       throw new UsageError('give either --where or --percent');

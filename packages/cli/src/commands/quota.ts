@@ -147,7 +147,8 @@ export const quotaListCommand: Command = {
       one.kind === (kind ?? one.kind) && one.name === (name ?? one.name);
     const all = await withAdmin(options, (admin) => admin.quotas.list());
     output.isIncomplete = all.incomplete;
-    const [quotas, usage] = [all.quotas.filter(isWanted), all.usage.filter(isWanted)];
+    const quotas = all.quotas.filter(isWanted);
+    const usage = all.usage.filter(isWanted);
     if (options.flag('json')) return printJson(output, { ...all, quotas, usage });
     const rows = QUOTA_KINDS.flatMap((one) => [
       ...quotas.filter((quota) => quota.kind === one).flatMap(rowsWithoutUse),

@@ -79,7 +79,8 @@ export const raftElectionsCommand: Command = {
       );
     const isWanted = (one: { brokerGroup: string }): boolean =>
       name === '' || one.brokerGroup === name;
-    const [elections, missing] = [leaderChanges.filter(isWanted), down.filter(isWanted)];
+    const elections = leaderChanges.filter(isWanted);
+    const missing = down.filter(isWanted);
     warnMissing(output, missing);
     if (options.flag('json')) return printJson(output, { elections, missing });
     const rows = elections.map((election) => [

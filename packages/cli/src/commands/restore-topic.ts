@@ -68,7 +68,8 @@ async function restore(admin: AdminClient, context: CommandContext): Promise<num
     throw new UsageError(
       `--${unused} cannot be used with --${isArchive ? 'from-archive' : 'from'}`,
     );
-  const [topic, text] = [positionals[0]!, options.text('since')];
+  const topic = positionals[0]!;
+  const text = options.text('since');
   const name = options.has('as') ? options.text('as') : topic;
   const since = { text, ms: text === '' ? 0 : parseTime('since', text, Date.now()) };
   await checkName(admin, name);

@@ -135,7 +135,8 @@ export function withAddresses(
 
 /** The settings that decide which clients are admitted. Those that are undefined keep their default. */
 function admitting({ admits = [] }: Layout): Record<'broker' | 'namesrv', Record<string, unknown>> {
-  const [plaintext, anonymous] = [admits.includes('plaintext'), admits.includes('anonymous')];
+  const plaintext = admits.includes('plaintext');
+  const anonymous = admits.includes('anonymous');
   const tlsMode = plaintext ? 'permissive' : 'enforcing';
   return {
     namesrv: { tlsMode },

@@ -18,8 +18,15 @@ function group(
   more: Partial<MembershipReport> = {},
 ): [string, MembershipReport[]] {
   const reportOf = (nodeId: number): MembershipReport => ({
-    ...{ brokerGroup, nodeId, term: 1, leaderId: running[0]!, commitIndex: 9, isLogged: true },
-    ...{ participates: voters.includes(nodeId), removed: [], brokerGroups: [brokerGroup] },
+    brokerGroup,
+    nodeId,
+    term: 1,
+    leaderId: running[0]!,
+    commitIndex: 9,
+    isLogged: true,
+    participates: voters.includes(nodeId),
+    removed: [],
+    brokerGroups: [brokerGroup],
     members: voters.map((id) => ({ id, voter: true })),
     ...more,
   });

@@ -54,7 +54,8 @@ export async function readCatalog(broker: RemotingBroker): Promise<Catalog> {
     Object.entries(subscriptionGroupTable).filter(([name]) => !BUILT_IN_GROUP.test(name)),
   );
   const allTopics = new Map(Object.entries(topicConfigTable));
-  const [topics, otherTopics] = [new Map<string, TopicEntry>(), new Map<string, string>()];
+  const topics = new Map<string, TopicEntry>();
+  const otherTopics = new Map<string, string>();
   for (const [name, entry] of allTopics) {
     if (STATE_TOPIC.test(name)) continue;
     const group = groupOfGroupTopic(name);

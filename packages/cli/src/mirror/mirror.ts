@@ -244,7 +244,8 @@ export class Mirror {
     active: ClusterView,
     chosen: ReadonlySet<string> | null,
   ): Promise<ReadonlySet<string>> {
-    const [from, to] = [this.#from.admin.consumerGroups, this.#to.admin.consumerGroups];
+    const from = this.#from.admin.consumerGroups;
+    const to = this.#to.admin.consumerGroups;
     const own = mirrorGroup(this.#options.name);
     if (active.groups.some((one) => !one.isDown && !one.groupCreatedIndexes.has(own)))
       await from.createOrUpdate({ name: own, fifo: false, maxAttempts: 1 });
@@ -338,7 +339,8 @@ export class Mirror {
     );
     let behind = 0;
     await this.#eachTopic(round, async (mirror) => {
-      const [sources, targets] = [before.parts(mirror.topic), standby.parts(mirror.topic)];
+      const sources = before.parts(mirror.topic);
+      const targets = standby.parts(mirror.topic);
       if (mirror.copy === null || mirror.parts[0]?.topic.type === 'LITE') return;
       if (
         targets.some(

@@ -18,7 +18,8 @@ const FIELDS: Readonly<Record<string, (message: StoredMessage) => unknown>> = {
  * and host of storage belong to a cluster, and are not compared.
  */
 export function differences(originalRecord: Buffer, copyRecord: Buffer): string[] {
-  const [original, copy] = [decodeStoredMessage(originalRecord), decodeStoredMessage(copyRecord)];
+  const original = decodeStoredMessage(originalRecord);
+  const copy = decodeStoredMessage(copyRecord);
   const names = Object.keys(FIELDS).filter(
     (name) => FIELDS[name]!(original) !== FIELDS[name]!(copy),
   );

@@ -98,8 +98,11 @@ const reporting = (
 ): ReturnType<typeof replica> =>
   replica(nodeId, {
     findings: found.map(([code, parameters = {}]) => ({
-      ...{ code, parameters, failing: code === 'topic-refused' },
-      ...{ what: code + JSON.stringify(parameters), remedy: '' },
+      code,
+      parameters,
+      failing: code === 'topic-refused',
+      what: code + JSON.stringify(parameters),
+      remedy: '',
     })),
   });
 const leaderless = {

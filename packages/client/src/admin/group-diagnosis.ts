@@ -473,7 +473,8 @@ function behind({
   const keptUp = Math.max(retrying, (oldest.outRate * stalledAfterMs) / 1_000, 1);
   if (blocker !== null && oldest.blockerKind === FAILING && oldest.lag - retrying <= keptUp) {
     const { clientId } = blocker;
-    const [message, attempt] = [nameOf(blocker), blocker.attempt ?? 1];
+    const message = nameOf(blocker);
+    const attempt = blocker.attempt ?? 1;
     return {
       code: 'failing-messages',
       severity: 'warning',
@@ -485,7 +486,8 @@ function behind({
     };
   }
   const lag = totalOf(late, 'lag');
-  const [inRate, outRate] = [rounded(totalOf(late, 'inRate')), rounded(totalOf(late, 'outRate'))];
+  const inRate = rounded(totalOf(late, 'inRate'));
+  const outRate = rounded(totalOf(late, 'outRate'));
   if (rateLimited) {
     // A group that wants all that arrives, and receives less, never catches up.
     const isLosing =

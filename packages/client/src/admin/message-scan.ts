@@ -61,7 +61,8 @@ export async function scan(calls: AdminCalls, options: ScanMessagesOptions): Pro
 export function countSkipped(skipped: readonly adminProto.SkippedBody[]): SkippedBodies {
   const count = (wanted: string): number =>
     skipped.filter(({ reason }) => reason === wanted).length;
-  const [notJson, tooLarge] = [count('notJson'), count('tooLarge')];
+  const notJson = count('notJson');
+  const tooLarge = count('tooLarge');
   return { notJson, tooLarge, unreadable: skipped.length - notJson - tooLarge };
 }
 

@@ -59,10 +59,8 @@ const decode = (bytes: Buffer) =>
 
 test.each([0, 1, 32, 33, 100])('a list of %i rows is read in parts like a whole', (length) => {
   const rows = Array.from({ length }, (_, i) => ({ topic: { name: `t-${i}` }, messages: i }));
-  const [result, list] = [
-    codec.encode({ result: { code: 20000 } }),
-    codec.encode({ topics: rows }),
-  ];
+  const result = codec.encode({ result: { code: 20000 } });
+  const list = codec.encode({ topics: rows });
   for (const parts of [
     [result, list],
     [list, result],

@@ -20,7 +20,10 @@ function groupsOf(
       const status = { leaderId: 0, version, formatVersion, formatVersionMax };
       const response = { findings: findings.map((code) => ({ code })), leaderChanges: [] };
       return {
-        ...{ brokerGroup: `g${at}`, nodeId, address: '', failure: '' },
+        brokerGroup: `g${at}`,
+        nodeId,
+        address: '',
+        failure: '',
         status: replica === 'down' ? null : (status as adminProto.RaftStatusResponse),
         response: replica === 'down' ? null : (response as unknown as adminProto.GetHealthResponse),
       };

@@ -91,7 +91,10 @@ async function reset(
 ): Promise<ResetResult> {
   const { topic, queueId, brokerGroup } = body;
   const queues = await admin.consumerGroups.resetOffsets({
-    ...{ consumerGroup: params.group, topic, queueId, brokerGroup },
+    consumerGroup: params.group,
+    topic,
+    queueId,
+    brokerGroup,
     target: targetOf(body),
     dryRun,
   });
@@ -177,7 +180,11 @@ export const groupRoutes = area('Consumer groups and clients', {
         throw new HttpError(404, 'MESSAGE_NOT_FOUND', none);
       }
       const page = await messages.list({
-        ...{ topic, brokerGroup, queueId, count: 1, maxBodyBytes: BLOCKER_BODY_BYTES_MAX },
+        topic,
+        brokerGroup,
+        queueId,
+        count: 1,
+        maxBodyBytes: BLOCKER_BODY_BYTES_MAX,
         start: { kind: 'offset', value: head.queueOffset },
       });
       const message = page.messages.find(({ queueOffset }) => queueOffset === head.queueOffset);

@@ -77,7 +77,8 @@ export class Authenticator {
   }
 
   async #verify(request: FastifyRequest, credentials: ClientCredentials): Promise<Admission> {
-    const [address, user] = [request.ip, credentials.accessKey];
+    const address = request.ip;
+    const user = credentials.accessKey;
     this.#limiter.check(address, user);
     const takeBack = this.callers.has(credentials) ? null : this.#limiter.count(address, user);
     let admission: Admission | null | undefined;

@@ -40,7 +40,8 @@ export class ResponseCache {
 
   #trim(): void {
     const nowMs = performance.now();
-    let [count, characters] = [0, 0];
+    let count = 0;
+    let characters = 0;
     for (const [key, entry] of [...this.#entries].reverse()) {
       const fits = count < MAX_ENTRIES && characters + entry.characters <= MAX_CHARACTERS;
       if (!fits || entry.expiresAtMs <= nowMs) this.#entries.delete(key);

@@ -307,22 +307,27 @@ const leaves: ((prng: Prng) => Sample)[] = [
     };
   },
   (prng) => {
-    const [a, b] = [prng.pick(names), prng.pick(names)];
+    const a = prng.pick(names);
+    const b = prng.pick(names);
     const operator = prng.pick(Object.keys(compare));
     const texts = operator === '=' || operator === '<>';
     return {
       sql: `${a}${operator}${b}`,
       meaning: (p) => {
-        const [left, right] = [p.get(a), p.get(b)];
+        const left = p.get(a);
+        const right = p.get(b);
         if (left === undefined || right === undefined) return null;
         if (texts) return (left === right) === (operator === '=');
-        const [x, y] = [asNumber(left), asNumber(right)];
+        const x = asNumber(left);
+        const y = asNumber(right);
         return x === null || y === null ? null : compare[operator]!(x, y);
       },
     };
   },
   (prng) => {
-    const [name, text, equal] = [prng.pick(names), prng.pick(values), prng.withProbability(0.5)];
+    const name = prng.pick(names);
+    const text = prng.pick(values);
+    const equal = prng.withProbability(0.5);
     return {
       sql: `${name} ${equal ? '=' : '<>'} ${quoted(text)}`,
       meaning: (p) => (p.has(name) ? (p.get(name) === text) === equal : null),
@@ -339,7 +344,8 @@ const leaves: ((prng: Prng) => Sample)[] = [
   (prng) => {
     const name = prng.pick(names);
     const not = prng.withProbability(0.5);
-    const [low, high] = [prng.pick(['0', '-3', '1']), prng.pick(['1', '2.5', '10'])];
+    const low = prng.pick(['0', '-3', '1']);
+    const high = prng.pick(['1', '2.5', '10']);
     return {
       sql: `${name} ${not ? 'NOT ' : ''}BETWEEN ${low} AND ${high}`,
       meaning: (p) => {

@@ -25,7 +25,8 @@ export const OK_STATUS: Status = { code: statusCode.OK, message: 'OK' };
  */
 export function statusOf(error: unknown, language: ClientLanguage): Status {
   if (isMqError(error)) {
-    const [code, message] = [error.status, clientMessageOf(error)];
+    const code = error.status;
+    const message = clientMessageOf(error);
     // A retry succeeds after a repair or at the next leader. INTERNAL_SERVER_ERROR would not say so: it
     // is also the final response to a recall that came too late.
     if (error.code === 'LOG_CORRUPTED' || error.code === 'DISK_FAILED')

@@ -30,7 +30,9 @@ export function checkJsonShape(body: Buffer): void {
   const text = body.toString('latin1');
   const root: Names = new Map();
   const open: Names[] = [];
-  let [containers, names, nameAt] = [0, 0, 0];
+  let containers = 0;
+  let names = 0;
+  let nameAt = 0;
   for (let at = 0; at < body.length; at++) {
     const byte = body[at];
     if (byte === QUOTE) at = endOfString(text, at);

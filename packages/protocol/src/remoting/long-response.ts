@@ -59,7 +59,9 @@ export async function longResponse(
   afterPause: () => void,
 ): Promise<FrameContent> {
   const body: Buffer[] = [];
-  let [text, count, sizeBytes] = ['', 0, 0];
+  let text = '';
+  let count = 0;
+  let sizeBytes = 0;
   for (const piece of pieces) {
     text += piece;
     if (text.length >= CHUNK_LENGTH) {

@@ -79,7 +79,8 @@ describe('the record checksum', () => {
       physicalOffset: 2 ** 45 - 9,
       storeTimestampMs: 1.8e12,
     };
-    const [updated, computed] = [Buffer.concat(records), Buffer.concat(records)];
+    const updated = Buffer.concat(records);
+    const computed = Buffer.concat(records);
     let at = 0;
     for (const [i, record] of records.entries()) {
       const own = { queueOffset: first.queueOffset + i, physicalOffset: first.physicalOffset + at };

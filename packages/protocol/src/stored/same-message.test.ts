@@ -8,9 +8,16 @@ import {
 
 function sendWith(...userProperties: string[]): PreparedMessage {
   const message = {
-    ...{ messageId: 'id-1', body: Buffer.from('Hello'), tag: null, keys: [], userProperties },
-    ...{ messageGroup: null, traceContext: null, gzip: false },
-    ...{ bornTimestampMs: 1, bornHost: '127.0.0.1:1234' },
+    messageId: 'id-1',
+    body: Buffer.from('Hello'),
+    tag: null,
+    keys: [],
+    userProperties,
+    messageGroup: null,
+    traceContext: null,
+    gzip: false,
+    bornTimestampMs: 1,
+    bornHost: '127.0.0.1:1234',
   };
   return prepareStoredMessage(message, 'orders');
 }

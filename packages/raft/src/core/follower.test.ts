@@ -11,8 +11,14 @@ test('the response to a request of an earlier term confirms no read and no lease
   const follower = new RaftCore({ ...options, log: new MemoryLog([]), hardState });
   const message = {
     ...({ kind: 'append-request', from: 2, to: 1, term: 4, needsInstall: false } as const),
-    ...{ prevIndex: 0, prevTerm: 0, commitIndex: 0, entries: [], wallMs: 0 },
-    ...{ readRound: 90, sentAtMs: 7_000, sentBytes: 4_096 },
+    prevIndex: 0,
+    prevTerm: 0,
+    commitIndex: 0,
+    entries: [],
+    wallMs: 0,
+    readRound: 90,
+    sentAtMs: 7_000,
+    sentBytes: 4_096,
   };
   expect(follower.step({ kind: 'message', message }, 0, 0).sendNow).toMatchObject([
     { term: 5, success: false, readRound: 0, sentAtMs: 0, sentBytes: 0 },

@@ -42,7 +42,9 @@ export function voteResult(
   voterCount: number,
   acceptsLoss: boolean,
 ): VoteResult {
-  let [yes, logUnverified, no] = [0, 0, 0];
+  let yes = 0;
+  let logUnverified = 0;
+  let no = 0;
   for (const vote of votes) {
     if (vote === 'yes') yes++;
     else if (vote === 'no') no++;

@@ -119,13 +119,17 @@ describe('a running replica', () => {
       logs[0]!.memory.compactThrough(1);
       logs[2]!.memory.compactThrough(2);
       for (const member of group.members.slice(0, 2)) damage(member, 2);
-      const [voters, members] = [[0, 1, 2], logs.map((_, id) => ({ id }))];
+      const voters = [0, 1, 2];
+      const members = logs.map((_, id) => ({ id }));
       /** The first replica needs a second to verify the files that replace its log. */
       const verify = (id: number): Promise<boolean> =>
         new Promise((resolve) => group.clock.setTimer(id === 0 ? 1_000 : 0, () => resolve(true)));
       const start = (id: number): LogRepair => {
         const repair = new LogRepair({
-          ...{ clock: group.clock, logger: silentLogger, timeoutMs: 100, appliedIndex: () => 0 },
+          clock: group.clock,
+          logger: silentLogger,
+          timeoutMs: 100,
+          appliedIndex: () => 0,
           core: () => ({ id, voters, members, slave: null, recovery: 'none', commitIndex: 0 }),
           parts: {
             log: logs[id],
@@ -213,7 +217,11 @@ describe('a replica with an incomplete log', () => {
       const core = { id: 0, voters: [0], members: [{ id: 0 }, { id: 1 }], slave: null, recovery };
       const deleted = { kind: 'repair-response', outcome: 'deleted', nextIndex: 9 };
       const repair: LogRepair = new LogRepair({
-        ...{ clock, logger: silentLogger, timeoutMs: 100, core: () => core, appliedIndex: () => 0 },
+        clock,
+        logger: silentLogger,
+        timeoutMs: 100,
+        core: () => core,
+        appliedIndex: () => 0,
         parts: { log, markLogUnverified: async () => undefined, reopen: () => undefined },
         transport: {
           isConnected: () => true,

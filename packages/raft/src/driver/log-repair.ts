@@ -373,7 +373,8 @@ export class LogRepair {
     const log = this.#log;
     if (fromIndex < throughIndex || damageAt(log, fromIndex) === undefined) return null;
     if (log.nextKnownIndex(fromIndex) === fromIndex) return null;
-    const [lastTerm, anchorTerm] = [log.termAt(fromIndex - 1), log.termAt(fromIndex)];
+    const lastTerm = log.termAt(fromIndex - 1);
+    const anchorTerm = log.termAt(fromIndex);
     const mayStartTerm =
       endPosition - fromPosition === ENTRY_HEADER_SIZE_BYTES ||
       isPromotedSince(lastTerm, anchorTerm);

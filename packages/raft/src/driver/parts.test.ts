@@ -40,7 +40,9 @@ describe('SyncBarrier', () => {
   it('releases a step only when it and all before it are durable, in order', () => {
     const released: number[] = [];
     const logLimiter = new SyncBarrier(({ term }) => released.push(term));
-    const [a, b, c] = [step(2, 1), step(1, 2), step(0, 3)];
+    const a = step(2, 1);
+    const b = step(1, 2);
+    const c = step(0, 3);
     for (const each of [a, b, c]) logLimiter.enter(each);
     logLimiter.done(b);
     logLimiter.done(a);
@@ -127,12 +129,10 @@ describe('ProposalQueue', () => {
 describe('WaitingEntries', () => {
   it('settles the applied entry, and rejects entries of earlier terms as lost', () => {
     const waiting = new WaitingEntries();
-    const [a, b, c, d] = [
-      new TestProposal(),
-      new TestProposal(),
-      new TestProposal(),
-      new TestProposal(1, 2),
-    ];
+    const a = new TestProposal();
+    const b = new TestProposal();
+    const c = new TestProposal();
+    const d = new TestProposal(1, 2);
     waiting.add(entry(5, 3), [a], 0);
     waiting.add(entry(6, 3), [b], 0);
     waiting.add(entry(7, 3), [c], 0);
@@ -155,7 +155,8 @@ describe('WaitingEntries', () => {
 
   it('settles an entry of an earlier leadership that a later one commits', () => {
     const waiting = new WaitingEntries();
-    const [old, own] = [new TestProposal(), new TestProposal()];
+    const old = new TestProposal();
+    const own = new TestProposal();
     waiting.add(entry(5, 3), [old], 0);
     waiting.add(entry(7, 9), [own], 1);
     waiting.applied(entry(5, 3), ['x']);
@@ -164,7 +165,8 @@ describe('WaitingEntries', () => {
 
   it('expires the oldest first', () => {
     const waiting = new WaitingEntries();
-    const [a, b] = [new TestProposal(), new TestProposal()];
+    const a = new TestProposal();
+    const b = new TestProposal();
     waiting.add(entry(1, 1), [a], 10);
     waiting.add(entry(2, 1), [b], 20);
     expect(waiting.expire(20)).toBe(1);
@@ -213,7 +215,8 @@ describe('WaitingEntries', () => {
 describe('ReadRequests', () => {
   it('shares a round within a turn, and serves it when the index is applied', async () => {
     const reads = new ReadRequests(10, 100);
-    const [a, b] = [reads.add(), reads.add()];
+    const a = reads.add();
+    const b = reads.add();
     const first = reads.startRound(0)!;
     const late = reads.add();
     const second = reads.startRound(0)!;

@@ -49,7 +49,8 @@ describe('a slow leader (R28)', () => {
     const group = new Group(3);
     const old = await group.startAndElect();
     old.log.disk.open = old.votes.open = false;
-    const [first, second] = [new TestProposal(), new TestProposal()];
+    const first = new TestProposal();
+    const second = new TestProposal();
     old.driver.propose(first);
     await group.pass(1_900);
     old.driver.propose(second);

@@ -70,7 +70,8 @@ function slowProposal(group: Group, slices: number) {
 test('a proposal is sealed as it was staged, and no later one overtakes it', async () => {
   const group = new Group(1);
   const { driver } = await group.startAndElect();
-  const [large, small] = [slowProposal(group, 3), new TestProposal()];
+  const large = slowProposal(group, 3);
+  const small = new TestProposal();
   driver.propose(large);
   driver.propose(small);
   await group.settle();

@@ -234,7 +234,8 @@ export class BootManifest implements LogVerificationStore {
 
   #save(clean: boolean): Promise<void> {
     const bootId = this.#options.bootId ?? '';
-    const [unsynced, logUnverified] = [this.#unsynced, this.#logUnverified];
+    const unsynced = this.#unsynced;
+    const logUnverified = this.#logUnverified;
     return this.#slots.save(encode({ clean, unsynced, logUnverified, bootId, lagMs: this.#lagMs }));
   }
 }

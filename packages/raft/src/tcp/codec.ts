@@ -476,6 +476,7 @@ function readRepairResponse(reader: ControlReader, body: Buffer): RepairResponse
   const routed = { from: reader.uint32(), to: reader.uint32(), term: reader.number() };
   const outcome = REPAIR_OUTCOMES[reader.byte()];
   if (outcome === undefined) throw malformed('a repair response has an unknown outcome');
-  const [id, nextIndex] = [reader.number(), reader.number()];
+  const id = reader.number();
+  const nextIndex = reader.number();
   return { kind: 'repair-response', ...routed, id, outcome, nextIndex, body };
 }

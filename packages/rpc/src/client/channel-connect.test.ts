@@ -126,7 +126,8 @@ describe('TLS', () => {
   });
 
   test('reads its CA file for each connection, and ignores a broken update', async () => {
-    const [first, second] = [tlsDirectory(), tlsDirectory()];
+    const first = tlsDirectory();
+    const second = tlsDirectory();
     const file = join(tlsDirectory(), 'roots.pem');
     const trust = (directory: string): void =>
       copyFileSync(join(directory, 'server-cert.pem'), file);

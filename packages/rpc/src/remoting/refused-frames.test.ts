@@ -33,7 +33,8 @@ test.each(['java', 'go', 'compact'])(
     ];
     const stream = Buffer.concat([request(0), ...others, request(7), request(2 ** 31 - 1)]);
     for (const pieceBytes of [stream.length, 1_000, 333, 1]) {
-      const [served, responses]: [number[], Frame[]] = [[], []];
+      const served: number[] = [];
+      const responses: Frame[] = [];
       let counted = 0;
       const refused = new RefusedFrames({
         like: decodeFrame(request(9))!,

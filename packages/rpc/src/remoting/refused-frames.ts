@@ -84,7 +84,8 @@ export class RefusedFrames {
     if (bytes[at + 4] !== 0 || this.refusal.like.compact) return null;
     if (!hasAt(bytes, at + FRAME_PREFIX_BYTES, start)) return null;
     const digitsEnd = bodyAt - end.length;
-    let [digitsAt, opaque] = [digitsEnd, 0];
+    let digitsAt = digitsEnd;
+    let opaque = 0;
     for (
       let unit = 1;
       bytes[digitsAt - 1]! >= DIGIT_0 && bytes[digitsAt - 1]! <= DIGIT_9;

@@ -26,7 +26,8 @@ test('matches like net.BlockList, with every prefix length', () => {
   for (const network of addresses) {
     for (let bits = 0; bits <= (isIPv4(network) ? 32 : 128); bits++) {
       const range = `${network}/${bits}`;
-      const [list, ranges] = [new BlockList(), new AddressRanges([range])];
+      const list = new BlockList();
+      const ranges = new AddressRanges([range]);
       list.addSubnet(network, bits, familyOf(network));
       expect([range, probes.filter((one) => ranges.has(one))]).toEqual([
         range,

@@ -4,7 +4,9 @@ import { type StreamListener } from '../call.js';
 import { Health } from './health.js';
 
 test('one address has a share of the Watch calls, and a change reaches them over several turns', () => {
-  let [isReady, writes, failures] = [true, 0, 0];
+  let isReady = true;
+  let writes = 0;
+  let failures = 0;
   let poll = (): void => undefined;
   const named: string[] = [];
   const { handlers } = new Health({

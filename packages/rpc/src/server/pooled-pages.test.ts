@@ -83,7 +83,8 @@ describe.each([
 ])('%s (TLS: %s)', (protocol, usesTls) => {
   /** Opens a client. Its function requests these responses, and returns those with wrong bytes. */
   function readerAt(port: number): (from: number, count: number) => Promise<number[]> {
-    const [address, tls] = [`127.0.0.1:${port}`, usesTls ? { verify: false } : null];
+    const address = `127.0.0.1:${port}`;
+    const tls = usesTls ? { verify: false } : null;
     const remoting = new RemotingClient({ tls });
     opened.add(() => remoting.close());
     const channel = opened.channelTo(address, { tls });

@@ -265,7 +265,8 @@ test('the CA and the certificate rotate through symlink swaps; a broken CA file 
     symlinkSync(join('..data', name), join(mount, name)),
     join(mount, name)
   );
-  const [oldPem, newPem] = [readFileSync(ca.file, 'utf8'), readFileSync(otherCa.file, 'utf8')];
+  const oldPem = readFileSync(ca.file, 'utf8');
+  const newPem = readFileSync(otherCa.file, 'utf8');
   publish(ca, oldPem);
   const server = await start({
     ...node,

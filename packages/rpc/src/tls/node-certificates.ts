@@ -145,7 +145,8 @@ export class NodeCertificates {
     const nowMs = clock.wallMs();
     const found = materialOf(files, settings);
     if (!isValid(found, nowMs) && isValid(this.current!, nowMs)) {
-      const [from, through] = [isoTime(found.fromMs), isoTime(found.throughMs)];
+      const from = isoTime(found.fromMs);
+      const through = isoTime(found.throughMs);
       throw invalid(`the certificate is valid only from ${from} to ${through}`);
     }
     this.current = found;

@@ -332,11 +332,9 @@ export class BrokerChecker {
   /** The checks of every delivery, with either protocol. */
   #delivered(group: string, record: Buffer, sinceIndex: number): LoggedMessage {
     const messageId = storedMessageId(record) ?? '';
-    const [topic, queueId, offset] = [
-      storedTopic(record),
-      storedQueueId(record),
-      storedQueueOffset(record),
-    ];
+    const topic = storedTopic(record);
+    const queueId = storedQueueId(record);
+    const offset = storedQueueOffset(record);
     const logged = this.oracle
       .places(messageId)
       .find(({ position }) => position === storedPhysicalOffset(record));

@@ -192,10 +192,12 @@ export class SimNetwork {
   }
 
   #connect(a: NodeId, b: NodeId): void {
-    const [here, there] = [this.#endpoints.get(a), this.#endpoints.get(b)];
+    const here = this.#endpoints.get(a);
+    const there = this.#endpoints.get(b);
     // A peer that is down connects by itself when it starts.
     if (here === undefined || there === undefined) return;
-    const [out, back] = [this.#link(a, b), this.#link(b, a)];
+    const out = this.#link(a, b);
+    const back = this.#link(b, a);
     if (out.up && back.up) return;
     if (out.mode !== 'open' || back.mode !== 'open') return this.#connectSoon(a, b);
     for (const [link, endpoint, peer] of [

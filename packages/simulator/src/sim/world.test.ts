@@ -58,7 +58,8 @@ describe('World', () => {
 
   it('holds back events of a paused process, in order, and drops those of a dead one', async () => {
     const world = new World(null);
-    const [paused, dead] = [simProcess(0), simProcess(1)];
+    const paused = simProcess(0);
+    const dead = simProcess(1);
     const seen: string[] = [];
     world.schedule(5, paused, 'x', () => seen.push(`x ${world.nowMs}`));
     world.schedule(6, paused, 'y', () => seen.push(`y ${world.nowMs}`));

@@ -208,7 +208,8 @@ describe('a snapshot install', () => {
 
   it('is atomic, wherever the power loss occurs', async () => {
     const { machine: from, entries } = await leader();
-    let [kept, replaced] = [0, 0];
+    let kept = 0;
+    let replaced = 0;
     for (let seed = 1; seed <= 120; seed++) {
       const random = createPrng(seed);
       const to = new Machine(seed);

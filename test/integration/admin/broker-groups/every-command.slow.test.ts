@@ -51,7 +51,8 @@ const named = (rows: readonly Row[]) => rows.map((row) => [row[0], row] as const
 async function run(line: string, address: Record<string, string>, stopAt?: RegExp) {
   const interrupt = new AbortController();
   onCleanup(() => interrupt.abort());
-  let [stdout, text] = ['', ''];
+  let stdout = '';
+  let text = '';
   const note = (printed: string): void => {
     text += `${printed}\n`;
     if (stopAt?.test(printed)) interrupt.abort();

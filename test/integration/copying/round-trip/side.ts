@@ -129,7 +129,8 @@ export class Side {
       if (content.fillsProperties) properties.set(FILLER, 'x'.repeat(freeBytes));
       return { flag: content.flag, body: encode(plainBody(content)), properties };
     });
-    const [first, isBatch] = [parts[0]!, parts.length > 1];
+    const first = parts[0]!;
+    const isBatch = parts.length > 1;
     const { fields } = await client.send(
       topic,
       isBatch ? Buffer.concat(parts.map(encodeSendPart)) : first.body,
@@ -208,8 +209,18 @@ export function seenByGrpc(view: MessageView): Seen {
   const { messageId, tag, keys, messageGroup, liteTopic, bornTimestampMs, corrupted } = view;
   const { bornHost, messageType, traceContext, priority, deliveryTimestampMs } = received;
   return {
-    ...{ messageId, tag, keys, messageGroup, liteTopic, bornTimestampMs, corrupted },
-    ...{ bornHost, messageType, traceContext, priority, deliveryTimestampMs },
+    messageId,
+    tag,
+    keys,
+    messageGroup,
+    liteTopic,
+    bornTimestampMs,
+    corrupted,
+    bornHost,
+    messageType,
+    traceContext,
+    priority,
+    deliveryTimestampMs,
     body: summary(view.body),
     properties: propertiesOf(view.properties),
   };
@@ -218,7 +229,12 @@ export function seenByGrpc(view: MessageView): Seen {
 export function seenByRemoting(message: StoredMessage): Seen {
   const { messageId, flag, sysFlag, bornTimestampMs, bornHost, reconsumeTimes } = message;
   return {
-    ...{ messageId, flag, sysFlag, bornTimestampMs, bornHost, reconsumeTimes },
+    messageId,
+    flag,
+    sysFlag,
+    bornTimestampMs,
+    bornHost,
+    reconsumeTimes,
     body: summary(message.body),
     properties: propertiesOf(message.properties),
   };

@@ -41,7 +41,10 @@ export const REMEDY_OPERATIONS = operations({
           const queueOffset = storedQueueOffset(record);
           const sinceMs = Math.max(movedAtMs, storedStoreTimestampMs(record));
           heads.push({
-            ...{ topic, queueId, queueOffset, messageId: storedMessageId(record) ?? '' },
+            topic,
+            queueId,
+            queueOffset,
+            messageId: storedMessageId(record) ?? '',
             waitingMs: Math.max(0, Math.round(groupClock.wallMs() - sinceMs)),
             behind: Math.max(0, maxOffset - queueOffset - 1),
           });

@@ -256,7 +256,8 @@ function* editsOf(
   user: StoredUser,
   warn: (text: string) => void,
 ): Iterable<AclEdit> {
-  const [revoke, grant] = [limited(request.revoke), limited(request.grant)];
+  const revoke = limited(request.revoke);
+  const grant = limited(request.grant);
   /** By resource: whether anything was revoked. */
   const revoked = new Map<string, boolean>();
   for (const given of revoke) {

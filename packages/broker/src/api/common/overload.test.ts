@@ -40,8 +40,13 @@ beforeEach(() => {
 
 /** By default, the sends come from 64 clients in turn. */
 const sendOf = (more: Partial<Send> = {}): Send => ({
-  ...{ sizeBytes: SIZE_BYTES, user: null, peer: `client:${clients++ % 64}` },
-  ...{ waitedMs: 0, heldBackMs: 0, timeoutMs: SEND_TIMEOUT_MS, isForOtherGroup: false },
+  sizeBytes: SIZE_BYTES,
+  user: null,
+  peer: `client:${clients++ % 64}`,
+  waitedMs: 0,
+  heldBackMs: 0,
+  timeoutMs: SEND_TIMEOUT_MS,
+  isForOtherGroup: false,
   connection: { waitWhile: (holds) => void (isHeld = holds) },
   ...more,
 });
@@ -249,7 +254,8 @@ test('sends that time out or are refused elsewhere do not raise the expected rat
 test('an early refusal follows the wait and the memory, and ends with the overload', () => {
   lacksMemory = true;
   expect(offer(1)).toBe(1);
-  let [waitedMs, counted] = [0, 0];
+  let waitedMs = 0;
+  let counted = 0;
   const early = overload.earlyDecision(
     sendOf(),
     { waitedMs: () => waitedMs },

@@ -234,7 +234,9 @@ export class Overload {
     const caughtUpAtMs = this.#clock.monotonicMs() + Math.min(heldBackMs, 2 * EARLY_WAIT_MS);
     // One huge send must not get the small ones behind it refused.
     const assumedBytes = Math.min(sizeBytes, FEW.sizeBytes);
-    let [nowMs, waitMs, waitsTooLong] = [0, 0, false];
+    let nowMs = 0;
+    let waitMs = 0;
+    let waitsTooLong = false;
     return {
       decide: () => {
         nowMs = this.#clock.monotonicMs();

@@ -65,7 +65,8 @@ export class CreationCounts {
     const max = tenant.limits[this.limit];
     if (max === Infinity) return false;
     // Deletions and changes of quotas advance the version.
-    const [version, nowMs] = [this.#cluster.table.clock, this.#clock.monotonicMs()];
+    const version = this.#cluster.table.clock;
+    const nowMs = this.#clock.monotonicMs();
     const full = this.#full.get(tenant);
     if (full?.version === version && nowMs < full.untilMs) return true;
     if ((this.counts(tenant.kind).get(tenant.name) ?? 0) < max) return false;

@@ -31,7 +31,8 @@ export function decodeLimits(value: Buffer): Limits {
   if (reader.byte() !== FORMAT_VERSION) reader.fail('has an unknown format version');
   const limits: Partial<Record<QuotaLimit, number>> = {};
   while (reader.remainingBytes > 0) {
-    const [limit, stored] = [QUOTA_LIMITS[reader.byte()], reader.varint()];
+    const limit = QUOTA_LIMITS[reader.byte()];
+    const stored = reader.varint();
     if (limit !== undefined) limits[limit] = stored === 0 ? Infinity : stored - 1;
   }
   return limits;

@@ -154,7 +154,8 @@ test('refusals are delayed with one timer, and too many of them pause their conn
   const caller = { ...app, isBroker: false, connection: connection as ClientConnection };
   const { clock } = fixture;
   const setTimer = clock.setTimer.bind(clock);
-  let [timers, responses] = [0, 0];
+  let timers = 0;
+  let responses = 0;
   clock.setTimer = (...args) => (timers++, setTimer(...args));
   const refuse = (): void =>
     void Promise.resolve(quotas.slowDown(caller, 10, 'refusal')).then(() => responses++);

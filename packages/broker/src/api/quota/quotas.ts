@@ -284,7 +284,8 @@ export class Quotas implements AccessObserver {
         (kind === 'user' || kind === 'namespace') && tenants.length > 0 && leads()
           ? this.#counts[what].counts(kind)
           : null;
-      const [topics, groups] = [countsOf('topic'), countsOf('group')];
+      const topics = countsOf('topic');
+      const groups = countsOf('group');
       for (const tenant of tenants.slice(0, quotas.size + REPORTED_MAX)) {
         const { name, limits, own, refused } = tenant;
         const sent = leads() ? tenant.sends(ownGroup, nowMs).use(nowMs) : null;

@@ -79,7 +79,8 @@ export class Tenant {
 
   /** A changed rate starts with a full bucket, and without the debt from the previous rate. */
   configure(own: Limits, defaults: Limits): void {
-    const [before, limits] = [this.limits, effective(own, defaults)];
+    const before = this.limits;
+    const limits = effective(own, defaults);
     const hasChanged = (prefix: string): boolean =>
       QUOTA_LIMITS.some((limit) => limit.startsWith(prefix) && before[limit] !== limits[limit]);
     if (hasChanged('send')) this.#sends.clear();

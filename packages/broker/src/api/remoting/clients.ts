@@ -261,7 +261,8 @@ function claimOf(
   const body = lockBody(request.body);
   const named = new Map<string, object>();
   for (const queue of body.objects('mqSet')) {
-    const [topic, queueId] = [queue.topic(), queue.integer('queueId')];
+    const topic = queue.topic();
+    const queueId = queue.integer('queueId');
     if (queue.text('brokerName') === brokerName)
       named.set(`${topic}/${queueId}`, { brokerName, queueId, topic });
   }

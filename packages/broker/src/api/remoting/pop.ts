@@ -68,7 +68,8 @@ export const popMethods: Methods = {
   CHANGE_MESSAGE_INVISIBLETIME: {
     async atLeader(services, { fields }) {
       const { receipts } = services.messaging;
-      const [group, topic] = [fields.group(), fields.topic()];
+      const group = fields.group();
+      const topic = fields.topic();
       const invisibleTime = fields.between('invisibleTime', 0, consumeLimits.invisibleMsMax);
       const target = targetOf(services, fields);
       // Afterward, the message may already belong to another consumer.
@@ -111,7 +112,8 @@ async function assignment(
       return jsonResponse({ messageQueueAssignments: [] });
     // The client is not a known member yet. An empty response keeps its current assignment.
     if (place < 0) return jsonResponse({});
-    const [all, strategy] = [queues, body.text('strategyName', 'AVG')];
+    const all = queues;
+    const strategy = body.text('strategyName', 'AVG');
     // In POP mode, every member gets a queue.
     if (mode === 'POP' && members.length > all.length)
       queues = all.filter((_, i) => i === place % all.length);

@@ -93,7 +93,9 @@ async function putMode(
 ): Promise<FrameContent> {
   const { messaging, quotas } = services;
   const body = Values.ofJson(request.body);
-  const [group, topic, mode] = [body.group(), body.topic(), body.word('mode', ['PULL', 'POP'])];
+  const group = body.group();
+  const topic = body.topic();
+  const mode = body.word('mode', ['PULL', 'POP']);
   if (mode !== 'PULL' && mode !== 'POP')
     throw new MqError('BAD_REQUEST', 'the mode must be PULL or POP');
   requireKnownFields(body, ['topic', 'consumerGroup', 'mode', 'popShareQueueNum']);

@@ -224,7 +224,8 @@ function* parentOf(services: RemotingServices, { caller }: Call, group: string):
 async function groupInfo(services: RemotingServices, call: Call): Promise<FrameContent> {
   const { tables, stored } = services;
   const { config, deliveries } = namedGroup(services, call);
-  const [group, liteTopic] = [config.name, call.fields.text('liteTopic', '')];
+  const group = config.name;
+  const liteTopic = call.fields.text('liteTopic', '');
   const slicer = new Slicer(services.clock);
   const parentTopic = await slicer.run(parentOf(services, call, group));
   const named = tables.lite.byName(parentTopic, liteTopic);

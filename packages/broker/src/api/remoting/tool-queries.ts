@@ -146,7 +146,8 @@ async function progressRows(
 ): Promise<{ rows: ProgressRow[]; read: ReadonlySet<string>; consumeTps: number }> {
   const { traffic } = services.probe;
   const rows: ProgressRow[] = [];
-  const [read, skipped] = [new Set<string>(), new Set<string>()];
+  const read = new Set<string>();
+  const skipped = new Set<string>();
   let consumeTps = 0;
   for (const { topic, queueId, committedOffset, maxOffset, inFlight } of await services.progress.of(
     group,
@@ -198,7 +199,9 @@ async function brokerConsumeStats(services: RemotingServices, call: Call): Promi
   const { metadata, cluster } = services.messaging;
   const isOrder = fields.flag('isOrder');
   const groups: string[] = [];
-  let [totalDiff, totalInflightDiff, sizeBytes] = [0, 0, 0];
+  let totalDiff = 0;
+  let totalInflightDiff = 0;
+  let sizeBytes = 0;
   for (const { name } of [...metadata.groups()]) {
     if (slicer.isDue) await slicer.pause();
     if (signal.aborted) throw new MqError('REQUEST_TIMEOUT', 'the client has disconnected');
@@ -274,8 +277,10 @@ function subscriptionData(one: RemotingClientInfo['subscriptions'][number]): obj
 }
 
 async function resetOffset(services: RemotingServices, { fields }: Call): Promise<FrameContent> {
-  const [topic, timestampMs] = [fields.topic(), fields.integer('timestamp')];
-  const [queueId, offset] = [fields.integer('queueId', -1), fields.integer('offset', -1)];
+  const topic = fields.topic();
+  const timestampMs = fields.integer('timestamp');
+  const queueId = fields.integer('queueId', -1);
+  const offset = fields.integer('offset', -1);
   if (offset < -1 || (offset >= 0 && queueId < 0))
     throw unsupportedValue('offset', offset, 'use an offset of 0 or more, together with a queueId');
   // Tools that name a queue have no option for `isForce`, and always send false.

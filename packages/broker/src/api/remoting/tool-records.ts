@@ -135,7 +135,8 @@ export async function recordsByKey(
   };
   const storeHost = await storeHostFor(services, call);
   const records: Buffer[] = [];
-  let [sizeBytes, missingBytes] = [0, 0];
+  let sizeBytes = 0;
+  let missingBytes = 0;
   // `lastKey` is the last result of the previous page, and ends with its log position.
   const lastKey = fields.text('lastKey', '');
   let beforePosition =

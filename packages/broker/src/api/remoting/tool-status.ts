@@ -60,7 +60,8 @@ function waitingMeter({ messaging }: RemotingServices, topic: string): Meter | u
 
 function statistics(services: RemotingServices, { fields }: Call): FrameContent {
   const { probe, clock } = services;
-  const [name, key] = [fields.label('statsName'), fields.text('statsKey')];
+  const name = fields.label('statsName');
+  const key = fields.text('statsKey');
   const [topic = '', group = ''] = key.split('@', 2);
   const [meterOf, figure] = STATISTICS.get(name) ?? [];
   const waiting = name === 'TOPIC_PUT_NUMS' ? waitingMeter(services, topic) : undefined;

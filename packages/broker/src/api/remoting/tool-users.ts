@@ -159,7 +159,8 @@ function subjectName(subject: string): string {
 
 function updateOf({ request, fields }: Call): UserUpdate {
   const user = Values.ofJson(request.body);
-  const [type, status] = [user.text('userType', ''), user.text('userStatus', '')];
+  const type = user.text('userType', '');
+  const status = user.text('userStatus', '');
   const ciphertext = fields.text(PASSWORD_FIELD, '');
   return {
     type: type === '' ? null : parseUserType(type),

@@ -90,12 +90,17 @@ class Fixture {
     const limits = { maxReads: 8, maxWaitingReads: 8 };
     const remote = new RemoteArchive({ ...this.#common, bucket, replicaId: String(id), limits });
     const status = () => ({
-      ...{ id, leaderId: 0, writable: id === 0 && this.role.writable },
+      id,
+      leaderId: 0,
+      writable: id === 0 && this.role.writable,
       members: this.replicas.map((_, other) => ({ id: other, voter: true })) as never,
       peersConnected: [...this.replicas.keys()].filter((other) => other !== id),
     });
     const health = new ObjectHealth({
-      ...{ ...this.#common, remote, status, limits: { chunkBytes: 300 } },
+      ...this.#common,
+      remote,
+      status,
+      limits: { chunkBytes: 300 },
       marks: { suspects, markSuspect: (name, isSet) => suspects[isSet ? 'add' : 'delete'](name) },
       propose: (command) => this.propose(command),
       ask: (other, check) => this.replicas[other]!.health.serve(check),
@@ -441,7 +446,7 @@ describe('the health of an object', () => {
   beforeEach(() => f.addUploaded('a', 'b', 'c', 'd'));
 
   test('is verified by the scrub, in which each byte is read by one replica', async () => {
-    const [, ...followers] = [f.leader, f.join(), f.join()];
+    const followers = [f.join(), f.join()];
     await f.after();
     const readBytes = () =>
       f.replicas.reduce((sum, { remote }) => sum + remote.counts.readBytes, 0);
@@ -517,7 +522,8 @@ describe('the health of an object', () => {
     'is restored by an upload to a new location, with archiveBucket "%s"',
     async (archiveBucket) => {
       f.settings.archiveBucket = archiveBucket;
-      const [a, b] = [f.file('a'), f.file('b')];
+      const a = f.file('a');
+      const b = f.file('b');
       f.flipBit('a');
       f.objects.delete(`${b.location}.index`);
       await expect(f.remote.read(b, 'index', 0, 1)).rejects.toThrow(ObjectMissing);

@@ -238,7 +238,8 @@ export class ArchiveTier {
   /** Repairs first, then files that free a short disk, foreign files, and the rest by age. Also updates {@link backlog}. */
   #dueFiles(): ArchiveFileInfo[] {
     const { role, clock } = this.#options;
-    const [wallMs, nowMs] = [clock.wallMs(), clock.monotonicMs()];
+    const wallMs = clock.wallMs();
+    const nowMs = clock.monotonicMs();
     const due: ArchiveFileInfo[] = [];
     for (const { file, dueAtMs } of role().writable ? this.#candidatesByTime() : []) {
       if (dueAtMs > wallMs) break;
@@ -358,7 +359,8 @@ export class ArchiveTier {
       read: (at: number, sizeBytes: number) => Promise<Buffer | null>,
       onDamage?: () => void,
     ): AsyncGenerator<Buffer> {
-      let [at, found] = [0, 0];
+      let at = 0;
+      let found = 0;
       while (at < sizeBytes && isCurrent() && !calls.isClosed) {
         const chunk = await read(at, Math.min(chunkBytes, sizeBytes - at));
         if (!chunk?.length) break;
@@ -398,7 +400,8 @@ export class ArchiveTier {
   #dueDeletions(countMax: number): string[] {
     const { table, role, status } = this.#options;
     const { bucket } = table();
-    const [{ term }, obsoleteAtMs] = [role(), this.#overdueAtMs()];
+    const { term } = role();
+    const obsoleteAtMs = this.#overdueAtMs();
     if (bucket.obsoleteAt(obsoleteAtMs, 1).length === 0) return [];
     const { slaveId, peers, lastIndex } = status();
     if (this.#awaited?.term !== term) this.#awaited = { term, index: lastIndex, obsoleteAtMs };

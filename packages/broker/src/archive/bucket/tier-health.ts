@@ -22,7 +22,8 @@ function failureOf({ tier, remote, health }: TierParts): string | null {
 /** What an operator should know, although nothing is wrong. */
 export function* tierNotices({ foreign }: ArchiveTier): Iterable<HealthFinding> {
   if (foreign.length === 0) return;
-  const [count, path] = [foreign.length, foreign[0]!.location];
+  const count = foreign.length;
+  const path = foreign[0]!.location;
   yield finding(
     's3-foreign-objects',
     { count, path },

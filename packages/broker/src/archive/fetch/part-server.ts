@@ -45,7 +45,8 @@ export class PartServer {
     const expected = state.tables.archive.file(name)?.[part];
     const before = at === 0 ? 0 : this.#checksums.get(`${name} ${part} ${at}`);
     if (bytes === null || expected === undefined || before === undefined) return bytes;
-    const [end, checksum] = [at + bytes.length, crc32(bytes, before)];
+    const end = at + bytes.length;
+    const checksum = crc32(bytes, before);
     if (end < expected.sizeBytes && bytes.length > 0) {
       this.#checksums.set(`${name} ${part} ${end}`, checksum);
     } else if (checksum !== expected.checksum) {

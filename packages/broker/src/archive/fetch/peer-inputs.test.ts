@@ -21,10 +21,15 @@ async function readFrom(
     state: { appliedIndex },
     limits: { chunkBytes: 100 },
     log: {
-      ...{ firstIndex: 1, lastIndex: terms.length, firstPosition: 0, endPosition: terms.length },
+      firstIndex: 1,
+      lastIndex: terms.length,
+      firstPosition: 0,
+      endPosition: terms.length,
       damage: [],
       entryAt: async (position: number) => ({
-        ...{ position, index: position + 1, term: terms[position] },
+        position,
+        index: position + 1,
+        term: terms[position],
         frame: Buffer.of(terms[position]!),
       }),
     },

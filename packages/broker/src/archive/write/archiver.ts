@@ -303,7 +303,8 @@ export class Archiver {
       limits,
     };
     const slicer = new Slicer(clock);
-    const [index, atMs] = [state.appliedIndex, clock.monotonicMs()];
+    const index = state.appliedIndex;
+    const atMs = clock.monotonicMs();
     if (
       index !== term.updated.index ||
       atMs - term.updated.atMs >= IDLE_INTERVALS * limits.intervalMs

@@ -102,7 +102,8 @@ export class Liveness {
     const { cold, timers, appliedAtMs } = this.#options.state.tables;
     const endMs = appliedAtMs + 1;
     if (endMs <= this.#dueFromMs) return;
-    const [from, before] = [timerKeyFrom(this.#dueFromMs), timerKeyFrom(endMs)];
+    const from = timerKeyFrom(this.#dueFromMs);
+    const before = timerKeyFrom(endMs);
     const [first] = timers.pending > 0 ? await cold.range(from, before, 1) : [];
     this.#dueFromMs = first === undefined ? endMs : timerOfKey(first.key).dueMs;
   }
@@ -125,7 +126,8 @@ export class Liveness {
     yield* eachInSteps(this.#topics, 16, ([name, before]) => {
       const positions = changedPositions(before, topics.get(name));
       if (positions.length === 0) return;
-      const [from, through] = [Math.min(...positions), Math.max(...positions)];
+      const from = Math.min(...positions);
+      const through = Math.max(...positions);
       changed.push({ fromPosition: from, endPosition: through + 1 });
       if (through >= endPosition) this.logVersion++;
     });
@@ -279,7 +281,9 @@ export class Liveness {
   *#measure(file: ArchiveFileInfo): Steps<number> {
     const bytesByRetention = new Map<number, number>();
     const watched: Watched[] = [];
-    let [count, liveBytes, commandBytes] = [0, 0, 0];
+    let count = 0;
+    let liveBytes = 0;
+    let commandBytes = 0;
     let deadBytes = -(this.#residueBytes.get(file) ?? 0);
     this.#setUsage(file, null);
     this.#failed.add(file);

@@ -83,10 +83,8 @@ export class LogPlanner {
     }
     const waitMs = Math.min(settings.archiveAfterMs * BATCH_WAIT_FRACTION, limits.maxBatchWaitMs);
     if (oldestMs > dueMs - waitMs) return null;
-    let [low, high] = [
-      log.indexAt(range.fromPosition),
-      log.indexAt(Math.min(position, range.endPosition - 1)),
-    ];
+    let low = log.indexAt(range.fromPosition);
+    let high = log.indexAt(Math.min(position, range.endPosition - 1));
     while (low < high) {
       const middle = Math.ceil((low + high) / 2);
       if ((await entryAt(log.positionOf(middle))).storeTimestampMs <= dueMs) low = middle;
@@ -128,7 +126,10 @@ export class LogPlanner {
       return null;
     if (atMs - this.#sampled.atMs < limits.sampleIntervalMs) return null;
     const strideBytes = (endPosition - fromPosition) / SAMPLES;
-    let [dead, live, deadEnd, leadingDead] = [0, 0, 0, 0];
+    let dead = 0;
+    let live = 0;
+    let deadEnd = 0;
+    let leadingDead = 0;
     // All samples can be in one large entry, so each search continues at the previous record.
     let recordPosition = 0;
     for (let taken = 1; taken <= SAMPLES; taken++) {

@@ -49,7 +49,8 @@ export function* checkOutput(
   job: ArchiveJob,
   output: ArchiveFileInfo,
 ): Steps<void> {
-  const [expected, found] = [new QueueOffsets(), new QueueOffsets()];
+  const expected = new QueueOffsets();
+  const found = new QueueOffsets();
   if (output.fromPosition !== job.fromPosition || output.endPosition !== job.endPosition)
     throw mismatch(job, 'covers another range of the log');
   yield* addFile(sources, job, output.name, found);
@@ -61,7 +62,8 @@ export function* checkOutput(
     yield* eachInSteps(side, 128, ([key, { topic }]) => {
       // The ConsumeQueues of a deleted topic are gone, and nothing reads its messages.
       if (sources.state.tables.topics.get(topic)?.epoch !== job.topics.get(topic)!.epoch) return;
-      const [want, got] = [expected.get(key), found.get(key)];
+      const want = expected.get(key);
+      const got = found.get(key);
       const isWithin =
         got === undefined ||
         (want !== undefined &&
@@ -130,7 +132,8 @@ export async function withDroppedMessages(
 ): Promise<ArchiveJob['topics'] | null> {
   const { log, consumeQueues, clock } = sources;
   const { fromPosition, endPosition } = logRangeOf(job);
-  const [topics, dropped] = [new Map(job.topics), new Set<number>()];
+  const topics = new Map(job.topics);
+  const dropped = new Set<number>();
   const message = new StoredView();
   const slicer = new Slicer(clock);
   for (let position = fromPosition; position < endPosition;) {

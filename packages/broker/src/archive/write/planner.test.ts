@@ -18,7 +18,8 @@ function file(
   deadMiB = 0,
   { location = '', retentionMs = Infinity, isUsable = true, throughMs = 0 } = {},
 ): FileFacts {
-  const [liveBytes, deadBytes] = [liveMiB * MIB, deadMiB * MIB];
+  const liveBytes = liveMiB * MIB;
+  const deadBytes = deadMiB * MIB;
   const parts = {
     data: { sizeBytes: liveBytes + deadBytes, checksum: 0 },
     index: { sizeBytes: 0, checksum: 0 },
@@ -88,7 +89,8 @@ test.each([0.001, 0.3])(
   '10,000 files of about %d MiB become few, and each byte is copied a few times',
   (sizeMiB) => {
     const files: FileFacts[] = [];
-    let [addedMiB, copiedMiB] = [0, 0];
+    let addedMiB = 0;
+    let copiedMiB = 0;
     for (let i = 0; i < 10_000; i++) {
       const nextMiB = (sizeMiB * (1 + ((i * 7) % 11))) / 6;
       files.push(file(nextMiB));

@@ -156,7 +156,9 @@ function* planMerge(files: readonly FileFacts[], conditions: Conditions): Steps<
   });
   for (let from = 0; from < files.length; from++) {
     if (from % FILES_PER_STEP === 0) yield;
-    let [totalBytes, largestBytes, count] = [0, 0, 0];
+    let totalBytes = 0;
+    let largestBytes = 0;
+    let count = 0;
     for (let taken = 1; taken <= INPUT_FILES_MAX; taken++) {
       const sizeBytes = sizes[from + taken - 1] ?? Infinity;
       if ((totalBytes += sizeBytes) > bytesMax) break;

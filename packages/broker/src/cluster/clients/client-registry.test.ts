@@ -54,7 +54,8 @@ test('a large group is notified over several turns, and every member after the l
   const notified = new Set<string>();
   const consumers = [{ group: 'g', subscriptions: [] } as unknown as Membership];
   for (let i = 0; i < 300; i++) {
-    const [id, { signal }] = [`c${i}`, new AbortController()];
+    const id = `c${i}`;
+    const { signal } = new AbortController();
     clients.heartbeat(
       { id, signal, invokeOneway: () => notified.add(id) } as unknown as RemotingConnection,
       { clientId: id, language: 'JAVA', version: 0, seenAtMs: 0 },

@@ -41,7 +41,9 @@ beforeEach(() => {
     },
     canConnect: async () => isReachable,
     resets: () => ({
-      ...{ failure: '', attempts: 0, connectionsAt: () => own.connections },
+      failure: '',
+      attempts: 0,
+      connectionsAt: () => own.connections,
       closeAt: () => void (own.connections = []),
       resetHalfOpen: async (_, all) => void reset.push(...all.map(({ remotePort }) => remotePort)),
     }),

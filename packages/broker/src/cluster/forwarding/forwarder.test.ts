@@ -538,7 +538,8 @@ describe('bundled calls', () => {
       await new Promise<void>((resolve) => (release = resolve));
       yield encodeBundledResults([{ index: 1, status: 0, content: Buffer.from('slow') }]);
     });
-    const [quick, slow] = [bundled('a'), bundled('b')];
+    const quick = bundled('a');
+    const slow = bundled('b');
     await quick;
     await settle();
     expect(api.services.forwarder.inFlight).toBe(1);

@@ -146,7 +146,8 @@ test('a new broker group can be forced to serve when the others are permanently 
 });
 
 test('the first broker groups of a cluster do not wait for each other', async () => {
-  const [a, b] = [await start('a'), await start('b')];
+  const a = await start('a');
+  const b = await start('b');
   await until(() => joined(a) && joined(b));
 });
 
@@ -159,7 +160,8 @@ test('without a NameServer response, a new broker group cannot tell whether it i
 });
 
 test('a broker group catches up on changes made while it was down, even without NameServers', async () => {
-  const [a, b] = [await start('a'), await start('b')];
+  const a = await start('a');
+  const b = await start('b');
   await until(() => joined(a) && joined(b));
   await a.fixture.service.metadata.putTopic(orders);
   await until(() => topicAt(b) !== null);
@@ -228,7 +230,8 @@ test('a new broker group does not join a cluster with an unsupported format vers
 test.each([false, true])(
   'a deletion that the cluster has forgotten does not hit a new topic (recreated then: %s)',
   async (isRecreated) => {
-    const [a, b] = [await start('a'), await start('b')];
+    const a = await start('a');
+    const b = await start('b');
     await until(() => joined(a) && joined(b));
     for (const { sync } of [a, b]) sync.stop();
     const exchange = (): Promise<unknown> =>
@@ -253,8 +256,10 @@ test.each([false, true])(
 );
 
 test('the deletion of a topic at one broker group does not delete its successor at another', async () => {
-  const [a, b] = [await start('a'), await start('b')];
-  const [atA, atB] = [a.fixture.service.metadata, b.fixture.service.metadata];
+  const a = await start('a');
+  const b = await start('b');
+  const atA = a.fixture.service.metadata;
+  const atB = b.fixture.service.metadata;
   await until(() => joined(a) && joined(b));
   await atA.putTopic(orders);
   await until(() => topicAt(b) !== null);
@@ -272,10 +277,12 @@ test('the deletion of a topic at one broker group does not delete its successor 
 
 /** Two broker groups with the topic `orders` and the consumer group `g`. They sync only on request. */
 async function startTwo() {
-  const [a, b] = [await start('a'), await start('b')];
+  const a = await start('a');
+  const b = await start('b');
   await until(() => joined(a) && joined(b));
   for (const { sync } of [a, b]) sync.stop();
-  const [atA, atB] = [a.fixture.service.metadata, b.fixture.service.metadata];
+  const atA = a.fixture.service.metadata;
+  const atB = b.fixture.service.metadata;
   const exchange = () => a.sync.exchange.run((request) => b.sync.exchange.respond(request));
   await atA.putTopic(orders);
   await atA.putGroup({ name: 'g', fifo: false, maxAttempts: 5 });
@@ -357,7 +364,8 @@ test.each(['limit', 'topic'])(
 );
 
 test('many records reach an empty broker group in several calls and entries', async () => {
-  const [a, b] = [await start('a'), await start('b')];
+  const a = await start('a');
+  const b = await start('b');
   await until(() => joined(a) && joined(b));
   const version = { counter: 1, brokerGroup: 'a' };
   const recordsOf = (kind: string) =>
@@ -382,7 +390,8 @@ test('the addresses of the other broker groups do not wait for NameServers that 
   let hangs = false;
   const cluster = (): Promise<GroupRoute[]> =>
     hangs ? new Promise(() => undefined) : nameservers.cluster();
-  const [a, b] = [await start('a', { nameservers: { cluster } }), await start('b')];
+  const a = await start('a', { nameservers: { cluster } });
+  const b = await start('b');
   await until(() => joined(a) && joined(b));
   hangs = true;
   let addresses: readonly string[] | null = null;

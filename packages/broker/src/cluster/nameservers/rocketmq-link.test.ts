@@ -20,7 +20,10 @@ const listOf = (brokerAddrs: object): string =>
 beforeEach(async () => {
   [registrations, reasons] = [[], []];
   server = new RpcServer({
-    ...{ host: '127.0.0.1', port: 0, tls: null, logger: silentLogger },
+    host: '127.0.0.1',
+    port: 0,
+    tls: null,
+    logger: silentLogger,
     remoting: async (request) => {
       if (request.code === requestCode.GET_BROKER_CLUSTER_INFO)
         return { code: 0, body: Buffer.from(body) };

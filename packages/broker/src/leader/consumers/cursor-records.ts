@@ -178,7 +178,9 @@ class EncodedCursors implements StoredCursors {
   *all(): Generator<PlacedCursor> {
     const reader = new BinaryReader(this.#consumers, 0, this.#consumers.length, this.#key);
     while (reader.remainingBytes > 0) {
-      const [name, hasClientId, broadcasts] = [reader.text(), reader.flag(), reader.flag()];
+      const name = reader.text();
+      const hasClientId = reader.flag();
+      const broadcasts = reader.flag();
       this.hasOmission = name === '';
       for (let left = reader.count(2); left > 0; left--) {
         const cursor = new Cursor(broadcasts ? 'broadcasting-push' : 'unknown').invalidate();

@@ -33,8 +33,13 @@ function outcome(type: OffsetRequest['type'], row: Row, queue = {}): string {
     { type, kind, offset },
     Object.assign(new Cursor(kind), CURSORS[cursor]),
     {
-      ...{ minOffset: 0, maxOffset: 100, committedOffset: 20, omittedOffset: Infinity },
-      ...{ staleOffset: -1, changes: CHANGES[change], ...queue },
+      minOffset: 0,
+      maxOffset: 100,
+      committedOffset: 20,
+      omittedOffset: Infinity,
+      staleOffset: -1,
+      changes: CHANGES[change],
+      ...queue,
     },
   );
   const text =

@@ -171,7 +171,10 @@ test('the recall of a lost delayed message fails, and that of a recalled one suc
   const entries = a.node.log.read(1, a.node.log.lastIndex);
   const positions = entries.map(({ position }) => position).reverse();
   a.service.timers.history = new MessageQueries({
-    ...{ tables: a.state.tables, consumeQueues: a.service.queues, log, clock: a.clock },
+    tables: a.state.tables,
+    consumeQueues: a.service.queues,
+    log,
+    clock: a.clock,
     settings: defaultsOf(brokerSettings),
     // The query verifies each candidate against the log.
     messageIndex: { find: () => Promise.resolve({ positions, missingBytes: 0 }) },

@@ -155,7 +155,8 @@ export async function readQueued(
 ): Promise<Buffer | null> {
   const slice = consumeQueues.read(topic, queueId, offset, 1);
   if (slice.count === 0 || slice.fromOffset !== offset) return null;
-  const [position, sizeBytes] = [slice.positions[0]!, slice.sizesBytes[0]!];
+  const position = slice.positions[0]!;
+  const sizeBytes = slice.sizesBytes[0]!;
   return log.cachedRecord(position, sizeBytes) ?? (await log.readRecord(position, sizeBytes));
 }
 

@@ -30,7 +30,7 @@ describe('dead letters', () => {
   test('carry their origin, the reason, and the times of their attempts', async () => {
     const startedMs = fixture.clock.wallMs();
     await makeDeadLetters('a');
-    const [page] = [await fixture.service.deadLetterResend.page('g', 0, 10)];
+    const page = await fixture.service.deadLetterResend.page('g', 0, 10);
     expect(page).toMatchObject({ nextOffset: 1, endOffset: 1 });
     expect(page.letters[0]).toEqual({
       queueOffset: 0,
@@ -105,7 +105,8 @@ describe('dead letters', () => {
 
   test('of a retry that was migrated from Apache RocketMQ stay in their namespace', async () => {
     const { metadata, deadLetterResend } = fixture.service;
-    const [group, retries] = ['test%g', '%RETRY%test%g'];
+    const group = 'test%g';
+    const retries = '%RETRY%test%g';
     await metadata.putGroup({ name: group, fifo: false, maxAttempts: 1 });
     await metadata.putTopic({ ...topic, name: retries });
     const userProperties = ['RETRY_TOPIC', 'T', 'REAL_TOPIC', retries, 'REAL_QID', '0'];

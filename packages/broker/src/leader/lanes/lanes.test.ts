@@ -106,7 +106,8 @@ describe('an open lane', () => {
         );
       return consume('lane');
     };
-    const [few, more] = [await keysAt(10), await keysAt(50)];
+    const few = await keysAt(10);
+    const more = await keysAt(50);
     // The hash decides about stored messages, so these numbers must never change.
     expect([few.length, more.length]).toEqual([18, 101]);
     expect(more).toEqual(expect.arrayContaining(few));

@@ -75,7 +75,8 @@ export function needsOldBrokers(table: MetadataTable, among?: readonly string[])
  * @throws MqError PRECONDITION_FAILED if the topic would stay read-only at an old broker
  */
 export function requireDeletable(table: MetadataTable, topic: string): void {
-  const [cluster, record] = [clusterMigration(table), topicMigration(table, topic)];
+  const cluster = clusterMigration(table);
+  const record = topicMigration(table, topic);
   if (cluster === null || record === null || cluster.except.includes(`topic:${topic}`)) return;
   const restricted = record.oldPermissions.map(({ brokerGroup }) => brokerGroup);
   if (['preparing', 'rolled-back'].includes(record.phase) || !needsOldBrokers(table, restricted))

@@ -427,7 +427,8 @@ export class MessageQueries {
     let end = ascending ? log.endPosition : (continueAt ?? log.endPosition);
     let last = -1;
     const slicer = new Slicer(this.#source.clock);
-    let [scanned, hidden] = [0, 0];
+    let scanned = 0;
+    let hidden = 0;
     const isAtLimit = (): boolean => Math.max(scanned, hidden) >= CANDIDATES_MAX;
     while (!isAtLimit()) {
       const range = { fromPosition: from, endPosition: end, ascending, countMax: PAGE };

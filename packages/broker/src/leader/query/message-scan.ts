@@ -116,7 +116,8 @@ class QueueWalk {
       const slice = this.#slice;
       const at = offset - (slice?.fromOffset ?? 0);
       if (slice !== null && at >= 0 && at < slice.count) {
-        const [position, sizeBytes] = [slice.positions[at]!, slice.sizesBytes[at]!];
+        const position = slice.positions[at]!;
+        const sizeBytes = slice.sizesBytes[at]!;
         return { walk: this, offset, position, sizeBytes, tagHash: slice.tagHashes[at]! };
       }
       const from = newestFirst ? Math.max(this.low, this.high - ENTRIES_PER_READ) : offset;

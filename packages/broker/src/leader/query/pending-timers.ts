@@ -92,7 +92,8 @@ async function firstStoredAt(
   let isExact = true;
   // The first probe is at the start, because most due times have few timers.
   for (let probeId = 0; id < endId; probeId = Math.floor((id + endId) / 2)) {
-    const [from, end] = [timerKey(dueMs, probeId), timerKey(dueMs, endId)];
+    const from = timerKey(dueMs, probeId);
+    const end = timerKey(dueMs, endId);
     const rows = await cold.range(from, end, PROBE_ROWS, PAGE.bytesMax);
     const earlier = rows.filter(({ value }) => storedStoreTimestampMs(value) < storedMs);
     const last = earlier.at(-1);

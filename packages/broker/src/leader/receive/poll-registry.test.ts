@@ -243,7 +243,11 @@ test('applied entries retry only the pulls that they can serve', async () => {
     polls.applied({
       arrivals: arrivals.map((queueId) => new QueueRow('t', queueId)),
       touched: groups.map((group) => ({ topic: 't', group, touched: false })),
-      ...{ topicsDeleted: [], groupsDeleted: [], groupsChanged: [], timers: null, halves: [] },
+      topicsDeleted: [],
+      groupsDeleted: [],
+      groupsChanged: [],
+      timers: null,
+      halves: [],
     });
     await Promise.resolve();
     return events;

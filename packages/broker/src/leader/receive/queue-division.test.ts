@@ -112,7 +112,9 @@ test.each([false, true])(
       if (fifo && body !== '0') expect(consumed.has(Number(body) - 1)).toBe(true);
       consumed.set(Number(body), by);
     };
-    let [offset, committed, term] = [0, 0, 1];
+    let offset = 0;
+    let committed = 0;
+    let term = 1;
     const pullOn = async (): Promise<void> => {
       const { bodies, next } = await pull(offset);
       for (const body of bodies) consume(body, 'remoting');

@@ -13,8 +13,14 @@ function topicOf(name: string, consumed: number, unconsumed: number): TopicUsage
   const sizeBytes = (consumed + unconsumed) * UNIT_BYTES;
   return {
     topic: { config: { name }, queues } as TopicRow,
-    ...{ consumedEnds: [consumed], hasBacklog: unconsumed > 0, lags: new Map(), retentionMs: 0 },
-    ...{ sizeBytes, localBytes: sizeBytes, logBytes: 0, s3Bytes: 0 },
+    consumedEnds: [consumed],
+    hasBacklog: unconsumed > 0,
+    lags: new Map(),
+    retentionMs: 0,
+    sizeBytes,
+    localBytes: sizeBytes,
+    logBytes: 0,
+    s3Bytes: 0,
     backlogBytes: unconsumed * UNIT_BYTES,
   };
 }
@@ -31,8 +37,12 @@ async function planFor(read: number, behind: number, changes: Changes): Promise<
       disks: [{ ...sizes, storeBytes, cleanupPercent: 70, refusePercent: 90 }],
       topics: [topicOf('read', read, 0), topicOf('behind', 0, behind)],
       limits: { retentionMs: 1e9, retentionBytes, diskRetention },
-      ...{ knowsReaders: true, waiting: new Map(), hasBucket: false },
-      ...{ logBytes: storeBytes, blockedSegment: null, ...changes },
+      knowsReaders: true,
+      waiting: new Map(),
+      hasBucket: false,
+      logBytes: storeBytes,
+      blockedSegment: null,
+      ...changes,
     }),
   );
   const names = (all: readonly TopicUsage[]): string =>

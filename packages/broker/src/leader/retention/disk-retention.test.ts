@@ -76,7 +76,12 @@ async function start(counts: Record<string, number>) {
   const agePolicy = (f.agePolicy = brokerAgePolicy({ ...parts, groupClock: clock }));
   const meter = new UsageMeter(state.tables, f.consumeQueues, archive);
   const retention = new DiskRetention({
-    ...{ ...parts, remoteReaders, archive, archiver, meter, agePolicy },
+    ...parts,
+    remoteReaders,
+    archive,
+    archiver,
+    meter,
+    agePolicy,
     messaging: service,
     logQueues: f.consumeQueues,
     hasBucket: () => state.tables.archive.catalog.files.length > 0,

@@ -62,7 +62,8 @@ export class GroupLimits {
   recordOf(report: Report): [key: string, value: Buffer] | null {
     const { tables, members } = this.#options;
     if (!members.peers.some(({ nodeId }) => nodeId === report.nodeId)) return null;
-    const [key, value] = [this.#keyOf(report.nodeId), encode(report)];
+    const key = this.#keyOf(report.nodeId);
+    const value = encode(report);
     return tables.metadata.value(key)?.equals(value) === true ? null : [key, value];
   }
 
@@ -93,6 +94,7 @@ function encode({ retentionMs, retentionBytes, diskRetention }: Report): Buffer 
 function decode(value: Buffer | null): RetentionLimits[] {
   if (value === null) return [];
   const reader = new BinaryReader(value, 0, value.length, 'retention of a replica');
-  const [retentionMs, retentionBytes] = [reader.varint(), reader.varint()];
+  const retentionMs = reader.varint();
+  const retentionBytes = reader.varint();
   return [{ retentionMs, retentionBytes, diskRetention: DISK_RETENTIONS[reader.byte()] ?? 'off' }];
 }

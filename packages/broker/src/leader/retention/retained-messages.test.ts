@@ -122,8 +122,12 @@ describe('the messages of a lite topic', () => {
   };
   const subscribe = (group: string, ...names: string[]): Promise<void> =>
     fixture.service.consumers.syncLiteSubscription({
-      ...{ topic: 'T', group, clientId: 'client', names },
-      ...{ action: liteAction.COMPLETE_ADD, start: null },
+      topic: 'T',
+      group,
+      clientId: 'client',
+      names,
+      action: liteAction.COMPLETE_ADD,
+      start: null,
     });
 
   beforeEach(async () => {

@@ -16,7 +16,8 @@ function start(count: number, type: TopicConfig['type'] = 'NORMAL') {
   const world = { reads: 0, unreadable: '' };
   const extents = (name: string): ArchiveExtent[] | null => {
     world.reads++;
-    const [common, i] = [{ topic: 'T', topicEpoch: 1, count: 10 }, Number(name)];
+    const common = { topic: 'T', topicEpoch: 1, count: 10 };
+    const i = Number(name);
     const sizes = (sizeBytes: number) => ({ sizeBytes, storedBytes: sizeBytes });
     if (name === world.unreadable) return null;
     return [

@@ -74,7 +74,8 @@ export class UsageMeter {
     const names = (usages.size < totals.size ? usages : totals).keys();
     yield;
     yield* eachInSteps(names, QUEUES_PER_STEP, (name) => {
-      const [usage, total] = [usages.get(name), totals.get(name)];
+      const usage = usages.get(name);
+      const total = totals.get(name);
       if (usage === undefined || total?.epoch !== usage.topic.epoch) return 1;
       if (files.length > 1 && isDivided(usage, total)) divided.set(name, usage);
       else addTotal(usage, total, files[0]!.fromPosition);

@@ -162,7 +162,8 @@ describe('runs', () => {
       logger: silentLogger,
       onFatal: unexpectedFatal,
     });
-    const [applied, parsed] = [termList(), termList()];
+    const applied = termList();
+    const parsed = termList();
     follower.setTermSink(applied);
     for (const entry of log.entries) {
       follower.apply(entry, null);
@@ -180,7 +181,8 @@ describe('runs', () => {
     for (let queueId = 0; queueId < QUEUES; queueId++) {
       const slice = consumeQueues.read('T', queueId, 0, sent.length);
       for (let i = 0; i < slice.count; i++, count++) {
-        const [position, sizeBytes] = [slice.positions[i]!, slice.sizesBytes[i]!];
+        const position = slice.positions[i]!;
+        const sizeBytes = slice.sizesBytes[i]!;
         view.read(log.cachedRecord(position, sizeBytes)!, 0, sizeBytes);
         expect([view.queueId, view.queueOffset]).toEqual([queueId, i]);
         expect(slice.tagHashes[i]).toBe(view.tagHash());

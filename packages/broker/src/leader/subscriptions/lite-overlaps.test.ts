@@ -93,7 +93,11 @@ describe('an ordinary consumer of a LITE topic', () => {
     await send('xb1 xa1');
     const queue = { group: 'g', topic: 'L', queueId: 0 };
     const { records, nextOffset } = await leader.service.consumers.pull({
-      ...{ ...queue, offset: 0, batchSize: 16, pollingMs: 0, filter: filterOf('a') },
+      ...queue,
+      offset: 0,
+      batchSize: 16,
+      pollingMs: 0,
+      filter: filterOf('a'),
       signal: new AbortController().signal,
       member: { clientId: 'a', isPush: true, isFilterAssumed: false, isOrderly: false },
     });

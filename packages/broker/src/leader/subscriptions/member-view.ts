@@ -232,7 +232,8 @@ export class MemberView {
     ) {
       const slice = consumeQueues.read(this.#parts.reader.topic, queueId, searchedOffset, 1);
       if (slice.count === 0) break;
-      const [position, sizeBytes] = [slice.positions[0]!, slice.sizesBytes[0]!];
+      const position = slice.positions[0]!;
+      const sizeBytes = slice.sizesBytes[0]!;
       searchedOffset = slice.fromOffset;
       const record =
         log.cachedRecord(position, sizeBytes) ?? (await log.readRecord(position, sizeBytes));

@@ -308,8 +308,10 @@ function* entriesOf(value: Buffer | null): Iterable<Entry> {
   if (!isRecord(value)) return;
   const reader = new BinaryReader(value, 1, value.length, 'subscriptions');
   while (reader.remainingBytes > 0) {
-    const [topic, key] = [reader.text(), reader.bytes().toString()];
-    const [sinceMs, endedAtMs] = [reader.varint(), reader.varint() || Infinity];
+    const topic = reader.text();
+    const key = reader.bytes().toString();
+    const sinceMs = reader.varint();
+    const endedAtMs = reader.varint() || Infinity;
     yield { topic, key, sinceMs, endedAtMs, isBlocking: reader.flag() };
   }
 }

@@ -56,7 +56,11 @@ async function consume(clientId: string, more: Partial<ReceiveRequest> = {}): Pr
 
 function pullOf(clientId: string, topic = 'T', more: Partial<PullMember> = {}): PullRequest {
   return {
-    ...{ group: 'g', topic, queueId: 0, batchSize: 64, pollingMs: 0 },
+    group: 'g',
+    topic,
+    queueId: 0,
+    batchSize: 64,
+    pollingMs: 0,
     offset: f.state.tables.delivery('g', topic, 0)?.state.committedOffset ?? 0,
     filter: filterOf(clientId, topic),
     signal: new AbortController().signal,

@@ -86,7 +86,8 @@ export class UnreadRetries {
       if (slice.count === 0) break;
       endOffset = slice.fromOffset + 1;
       if (tables.delivery(group, topic, 0)?.state.isConsumed(slice.fromOffset) === true) continue;
-      const [position, sizeBytes] = [slice.positions[0]!, slice.sizesBytes[0]!];
+      const position = slice.positions[0]!;
+      const sizeBytes = slice.sizesBytes[0]!;
       readBytes += sizeBytes;
       const record =
         log.cachedRecord(position, sizeBytes) ?? (await log.readRecord(position, sizeBytes));

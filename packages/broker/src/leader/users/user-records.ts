@@ -123,7 +123,8 @@ export function decodeEntry(value: Buffer): PolicyEntry {
   const reader = readerOf(value);
   const list = (): string[] => Array.from({ length: reader.count(1) }, () => reader.text());
   const policy = parsePolicyType(reader.text());
-  const [resource, decision] = [reader.text(), reader.text()];
+  const resource = reader.text();
+  const decision = reader.text();
   return { policy, ...parseAclEntry({ resource, decision, actions: list(), sourceIps: list() }) };
 }
 

@@ -171,7 +171,8 @@ describe('changes at broker groups that cannot reach each other', () => {
     const idOf = (user: { name: string; generation: number } | null): string =>
       `${user?.name}/${user?.generation}`;
     for (let i = 0; i < 300; i++) {
-      const [at, name] = [prng.pick(leaders), prng.pick(['app', 'other'])];
+      const at = prng.pick(leaders);
+      const name = prng.pick(['app', 'other']);
       const steps = [
         () => at.create(name, `password-${i}`),
         () => at.setPassword(name, `password-${i}`),
@@ -319,7 +320,8 @@ describe('a large ACL', () => {
   });
 
   test('is not decoded in one turn by the sweep', async () => {
-    const [leader, other] = [new Leader('a'), new Leader('b')];
+    const leader = new Leader('a');
+    const other = new Leader('b');
     await leader.create('app', 'first', entries(600));
     await other.merge(leader.records());
     const sweep = sweepUsers(other.store, other);
@@ -339,7 +341,8 @@ describe('a large ACL', () => {
   });
 
   test('is not written if its user changes during a pause', async () => {
-    const [leader, other] = [new Leader('a'), new Leader('b')];
+    const leader = new Leader('a');
+    const other = new Leader('b');
     await leader.create('app');
     await other.merge(leader.records());
     await other.changes.update('app', { ...KEEP, type: 'Super' }, SUPER);

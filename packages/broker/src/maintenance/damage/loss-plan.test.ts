@@ -93,8 +93,13 @@ test.each<[string, Partial<LossReport>, boolean]>([
 describe('another replica has intact entries at the damaged indexes', () => {
   /** Entries 5 through 7 have lost their headers. Entry 4 has term 2, and entry 8 has term 5. */
   const HOLE: DamagedPart = {
-    ...{ fromIndex: 5, throughIndex: 7, anchorIndex: 8, minTerm: 2, maxTerm: 5 },
-    ...{ fromPosition: 1_000, endPosition: 2_000 },
+    fromIndex: 5,
+    throughIndex: 7,
+    anchorIndex: 8,
+    minTerm: 2,
+    maxTerm: 5,
+    fromPosition: 1_000,
+    endPosition: 2_000,
   };
   const KNOWN_TERM = { anchorIndex: 5, minTerm: 5, fromPosition: 0, endPosition: 0 };
   const EXACT = {

@@ -76,7 +76,13 @@ export async function lossReport(replica: DamagedReplica): Promise<LossReport> {
     }
   }
   return {
-    ...{ firstIndex, lastIndex, appliedIndex, headerlessCount, ranges, parts, isRebuildingQueues },
+    firstIndex,
+    lastIndex,
+    appliedIndex,
+    headerlessCount,
+    ranges,
+    parts,
+    isRebuildingQueues,
     recordsTerm: lastRecordsTerm(log),
     isWritable: writable,
     hasAskedAll: repair?.silentPeers?.length === 0 && !repair.isArchived,
@@ -124,7 +130,10 @@ function partsOf(log: CommitLog, range: DamagedRange): DamagedPart[] {
     // The bounds of a partly repaired hole are known again only when the log is reopened.
     if (hole === undefined || (hole.fromIndex === fromIndex && hole.throughIndex === throughIndex))
       parts.push({
-        ...{ fromIndex, throughIndex, anchorIndex: log.nextKnownIndex(fromIndex), maxTerm },
+        fromIndex,
+        throughIndex,
+        anchorIndex: log.nextKnownIndex(fromIndex),
+        maxTerm,
         minTerm: hole === undefined ? maxTerm : log.termAt(fromIndex - 1),
         fromPosition: hole?.fromPosition ?? 0,
         endPosition: hole?.endPosition ?? 0,
@@ -153,7 +162,8 @@ async function indexed(
       }
       return low;
     };
-    const [fromOffset, endOffset] = [offsetAt(fromPosition), offsetAt(endPosition)];
+    const fromOffset = offsetAt(fromPosition);
+    const endOffset = offsetAt(endPosition);
     if (fromOffset < endOffset) found.push({ topic, queueId, fromOffset, endOffset });
     await setImmediate();
   }

@@ -226,7 +226,8 @@ describe('the scrub of the log', () => {
       restoreFiles: () => Promise.resolve(0),
       async verify(position: number): Promise<number> {
         const entry = Math.floor(position / ENTRY_BYTES);
-        const [fromPosition, endPosition] = [entry * ENTRY_BYTES, (entry + 1) * ENTRY_BYTES];
+        const fromPosition = entry * ENTRY_BYTES;
+        const endPosition = (entry + 1) * ENTRY_BYTES;
         const isDamaged = entry === damagedEntry && !log.entries.includes(entry);
         const range = { fromIndex: entry, throughIndex: entry, fromPosition, endPosition };
         log.damage = isDamaged ? [range] : [];

@@ -232,7 +232,8 @@ export class Scrub {
   #begin(isRequested = false): ScrubPass {
     const { targets, clock, settings } = this.#options;
     this.#failedAttempts = 0;
-    let [localBytes, remoteBytes] = [0, 0];
+    let localBytes = 0;
+    let remoteBytes = 0;
     for (const target of targets)
       if (target.isRemote) remoteBytes += target.sizeBytes();
       else localBytes += target.sizeBytes();

@@ -26,7 +26,11 @@ function start(stateBytes: number) {
     },
   };
   const writer = new SnapshotWriter({
-    ...{ snapshot, state, log, clock, logger: silentLogger },
+    snapshot,
+    state,
+    log,
+    clock,
+    logger: silentLogger,
     stateSource: {
       openLocal: async () => ({ appliedIndex: state.tablesIndex, close: async () => undefined }),
     },

@@ -46,12 +46,14 @@ export function* storageNotices(record: FaultRecord, nowMs: number): Iterable<He
     );
   }
   if (lastRepair !== null && nowMs - lastRepair.atMs < NOTICE_MS) {
-    const [store, time] = [lastRepair.store, timeOf(lastRepair.atMs)];
+    const store = lastRepair.store;
+    const time = timeOf(lastRepair.atMs);
     const what = `damage in its "${store}" directory was resolved at ${time}`;
     yield finding('damage-resolved', { store, time }, what, CHECK_DISK);
   }
   if (lastError !== null && nowMs - lastError.atMs < NOTICE_MS) {
-    const [reason, time] = [lastError.reason, timeOf(lastError.atMs)];
+    const reason = lastError.reason;
+    const time = timeOf(lastError.atMs);
     const what = `a disk operation failed at ${time} (${reason})`;
     yield finding('disk-error', { reason, time }, what, CHECK_DISK);
   }

@@ -37,7 +37,12 @@ function checkOf(
   const members = Array.from({ length: size }, (_, id) => ({ id, voter: true, address: '' }));
   return new StopCheck({
     status: () => ({
-      ...{ id: 0, members, leaderId: 0, recovery: 'none', commitIndex: 1_000, peersConnected: [] },
+      id: 0,
+      members,
+      leaderId: 0,
+      recovery: 'none',
+      commitIndex: 1_000,
+      peersConnected: [],
       ...own,
     }),
     statusOf: (id) => Promise.resolve(statusOf(id)),

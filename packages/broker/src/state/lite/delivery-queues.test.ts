@@ -63,7 +63,8 @@ test.each([1, 2, 3, 5, 8, 1_000])(
       append(topic, random.pick(['x', 'y']), random.pick([0, 1, 30, 200, BLOCK_ENTRIES]));
       if (random.withProbability(0.04)) {
         const id = random.integer(0, 1);
-        const [min, max] = [store.minOffset(topic, id), store.maxOffset(topic, id)];
+        const min = store.minOffset(topic, id);
+        const max = store.maxOffset(topic, id);
         store.forgetBelow(topic, id, random.pick([random.integer(min, max), max]));
       } else if (random.withProbability(0.015)) {
         table.dropParent(topic);

@@ -69,7 +69,9 @@ export class DivergencesRow implements Row {
     const reader = openRow(row, this.key);
     this.#isPending = reader.flag();
     for (let left = reader.count(3); left > 0; left--) {
-      const [atMs, position, lastLeaseId] = [reader.varint(), reader.varint(), reader.varint()];
+      const atMs = reader.varint();
+      const position = reader.varint();
+      const lastLeaseId = reader.varint();
       this.list.push({ atMs, position, lastLeaseId });
     }
     reader.finish();

@@ -15,7 +15,8 @@ function found(table: IdTable, high: number, low: number): number[] {
   for (let at = table.newest(high, low); at !== 0; at = table.earlier(at)) {
     const value = table.value(at);
     values.push(value);
-    const [extra, stamp] = [table.extra(at), table.stamp(at)];
+    const extra = table.extra(at);
+    const stamp = table.stamp(at);
     // No `expect`, which would take most of the test's time.
     if (extra !== value % 1000 || stamp !== Math.floor(value / 7) >>> 0)
       throw new Error(`${value} is found with extra ${extra} and stamp ${stamp}`);

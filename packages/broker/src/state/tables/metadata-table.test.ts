@@ -59,7 +59,8 @@ describe('records of several broker groups', () => {
   });
 
   test('a record created on demand loses against an explicit record', () => {
-    const [a, b] = [table('broker-a'), table('broker-b')];
+    const a = table('broker-a');
+    const b = table('broker-b');
     a.put('group/g', Buffer.from('in order'), 1);
     for (let i = 0; i < 9; i++) b.put(`group/${i}`, Buffer.from('x'), 1);
     b.put('group/g', Buffer.from('defaults'), 1, true);
@@ -69,7 +70,9 @@ describe('records of several broker groups', () => {
   });
 
   test('a deleted and recreated name is a different resource', () => {
-    const [a, b, c] = [table('broker-a'), table('broker-b'), table('broker-c')];
+    const a = table('broker-a');
+    const b = table('broker-b');
+    const c = table('broker-c');
     a.put('topic/T', Buffer.of(1), 1);
     const { record } = a.row('topic/T')!;
     b.merge(record, 1);
@@ -87,7 +90,8 @@ describe('records of several broker groups', () => {
   });
 
   test('tombstones are limited, and all broker groups keep the same ones', () => {
-    const [a, b] = [table('broker-a'), table('broker-b')];
+    const a = table('broker-a');
+    const b = table('broker-b');
     for (let i = 0; i <= DELETIONS_MAX; i++) {
       a.put(`topic/${i}`, Buffer.of(1), i);
       if (i < 100) b.merge(a.row(`topic/${i}`)!.record, i);

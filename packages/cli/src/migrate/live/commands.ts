@@ -310,11 +310,9 @@ function moveNotice(
 ): string[] {
   const withOrder = (...wanted: MigrationOrder[]): string[] =>
     [...orders].flatMap(([topic, order]) => (wanted.includes(order) ? topic : []));
-  const [ordered, keep, strict] = [
-    withOrder('keep', 'strict'),
-    withOrder('keep'),
-    withOrder('strict'),
-  ];
+  const ordered = withOrder('keep', 'strict');
+  const keep = withOrder('keep');
+  const strict = withOrder('strict');
   const isSwitch = direction === 'switch';
   const staleMs = staleRouteMs(routeIntervalMs);
   const pauseMs = staleMs + (isSwitch ? 0 : rebalancedMs(routeIntervalMs));

@@ -159,7 +159,8 @@ async function sendersSince(
   name: string,
   ageMs: number,
 ): Promise<string[]> {
-  const [consumers, producers] = [new Consumers(clusters, survey), new Producers(clusters, survey)];
+  const consumers = new Consumers(clusters, survey);
+  const producers = new Producers(clusters, survey);
   const sinceMs = clusters.clock.wallMs() - ageMs;
   const ofTopic = async (topic: string): Promise<string[]> => {
     const newest = await consumers.newestSince(topic, sinceMs);

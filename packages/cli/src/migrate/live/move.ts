@@ -95,10 +95,8 @@ export class Move {
       const isListed = survey.nameservers.every((one) => one.lists(old.broker.name));
       if (isListed) await this.#changes.register(survey, old);
     }
-    const [consumers, producers] = [
-      new Consumers(clusters, survey),
-      new Producers(clusters, survey),
-    ];
+    const consumers = new Consumers(clusters, survey);
+    const producers = new Producers(clusters, survey);
     const waits = new Map<string, readonly string[]>();
     const errors: unknown[] = [];
     const advance = (topic: string): Promise<unknown> =>

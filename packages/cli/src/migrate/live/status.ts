@@ -56,7 +56,8 @@ export interface Status {
 export async function status(clusters: Clusters): Promise<Status> {
   const survey = await clusters.survey();
   const { old, isWanted, migration, running } = survey;
-  const [consumers, producers] = [new Consumers(clusters, survey), new Producers(clusters, survey)];
+  const consumers = new Consumers(clusters, survey);
+  const producers = new Producers(clusters, survey);
   const problems = [...survey.unavailable, ...(await nameserverObstacles(clusters, survey))];
   if (survey.stored !== null) problems.push(...unregistered(survey));
   for (const name of running === null ? unprovenBrokers(survey) : [])

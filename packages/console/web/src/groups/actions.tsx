@@ -34,7 +34,8 @@ const ATTEMPTS_MAX = 10_000;
 export function retryText({ retryPolicy: policy }: Config): string {
   if (policy === undefined) return t('defaultRetries');
   if (policy.kind === 'list') return policy.waitsMs.map(format.duration).join(', ');
-  const [initial, max] = [format.duration(policy.initialMs), format.duration(policy.maxMs)];
+  const initial = format.duration(policy.initialMs);
+  const max = format.duration(policy.maxMs);
   return t('exponential', { initial, max, multiplier: policy.multiplier });
 }
 
@@ -86,7 +87,10 @@ function useSettings(config: Config, orderly = false) {
       <NumberInput
         label={t('maxAttempts')}
         description={t(orderly ? 'orderlyAttemptsHelp' : 'maxAttemptsHelp')}
-        {...{ min: 1, max: ATTEMPTS_MAX, allowDecimal: false, hideControls: true }}
+        min={1}
+        max={ATTEMPTS_MAX}
+        allowDecimal={false}
+        hideControls
         value={form.maxAttempts}
         onChange={(maxAttempts) => set({ maxAttempts })}
       />
@@ -238,7 +242,8 @@ export function ResetOffsets(props: { name: string; topics: readonly string[] })
   const { name, topics } = props;
   const initial = { topic: topics[0] ?? '', to: 'ago' as ResetTo, ago: '1h', time: '' };
   const [{ topic, to, ago, time }, set] = useSetState(initial);
-  const [agoMs, timeMs] = [parseDuration(ago), Date.parse(time)];
+  const agoMs = parseDuration(ago);
+  const timeMs = Date.parse(time);
   const isTime = timeMs >= 0;
   const position = { ago, time: isTime ? new Date(timeMs).toISOString() : 'TIME' };
   const input = () => ({

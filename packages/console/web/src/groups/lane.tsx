@@ -88,7 +88,9 @@ function Comparison({ name }: { name: string }): ReactNode {
   if ([403, 404].includes(statusOf(query.error) ?? 0))
     return <Notice tone="info">{t('laneHidden')}</Notice>;
   const count = (id: string, header: string, value: (row: GroupSummary) => number) => ({
-    ...{ id, header, numeric: true },
+    id,
+    header,
+    numeric: true,
     cell: (row: GroupSummary) => <Count value={value(row)} />,
   });
   return (
@@ -176,7 +178,10 @@ export function OpenLane({ group, lane }: { group: string; lane?: Lane }): React
         <NumberInput
           label={t('percent')}
           description={t('percentHelp')}
-          {...{ min: 1, max: 100, allowDecimal: false, hideControls: true }}
+          min={1}
+          max={100}
+          allowDecimal={false}
+          hideControls
           value={percent}
           onChange={(value) => set({ percent: value })}
         />

@@ -79,7 +79,10 @@ export function RetryNow({ name, retrying }: { name: string; retrying: number })
       <NumberInput
         label={t('retryRate')}
         description={t('retryRateHelp')}
-        {...{ min: 1, max: RETRIES_PER_SECOND.max, allowDecimal: false, hideControls: true }}
+        min={1}
+        max={RETRIES_PER_SECOND.max}
+        allowDecimal={false}
+        hideControls
         value={rate}
         onChange={setRate}
       />

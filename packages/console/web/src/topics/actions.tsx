@@ -46,7 +46,10 @@ function useSettings(config: Config) {
       <NumberInput
         label={t('queuesEach')}
         description={config.name !== '' && Number(queues) < config.queues && t('fewerQueues')}
-        {...{ min: 1, max: QUEUES_MAX, allowDecimal: false, hideControls: true }}
+        min={1}
+        max={QUEUES_MAX}
+        allowDecimal={false}
+        hideControls
         value={queues}
         onChange={(value) => set({ queues: value })}
       />
@@ -111,7 +114,8 @@ export function ChangeRetention({ config: { name }, retention }: TopicDetail): R
     size: retention.retentionBytes === 0 ? '' : printSize(retention.retentionBytes),
   };
   const [{ age, size }, set] = useSetState(initial);
-  const [retentionMs, retentionBytes] = [limitOf(age, parseAge), limitOf(size, parseSize)];
+  const retentionMs = limitOf(age, parseAge);
+  const retentionBytes = limitOf(size, parseSize);
   const input = {
     params: { topic: name },
     body: { retentionMs: retentionMs!, retentionBytes: retentionBytes! },

@@ -209,7 +209,8 @@ export class ArchiveChecker {
   /** Checks a copy that a rename has just given its final name. */
   checkFetched(node: BrokerNode, label: string): void {
     const [, name, suffix] = /([\w-]+)\.(\w+)\.tmp$/.exec(label)!;
-    const [{ info }, part] = [this.#files.get(name!)!, suffix as ArchivePart];
+    const { info } = this.#files.get(name!)!;
+    const part = suffix as ArchivePart;
     if (isPart(node.disk.writtenBytes(partPath(node, info.name, part)), info, part)) return;
     this.#world.report('listed-file-stored', `n${node.id} stores a wrong copy of ${name}.${part}`);
   }

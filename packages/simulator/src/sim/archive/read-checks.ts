@@ -15,7 +15,8 @@ export async function checkRead(
 ): Promise<boolean> {
   const { world, checker, faults } = site;
   const archive = archiveOf(node)!;
-  const [wasComplete, startedAtMs] = [archive.isComplete, world.nowMs];
+  const wasComplete = archive.isComplete;
+  const startedAtMs = world.nowMs;
   const location = archive.locationAt(message.position);
   const { topic, queueId, queueOffset, position } = message.logged;
   const { queues, log } = node.application!.messaging;

@@ -105,7 +105,8 @@ export class ReplicaArchive implements OpenedArchive {
       return verifyData(file);
     };
     const { inbox } = parts.context;
-    const [prepare, mayDiscardLog] = [inbox.prepare.bind(inbox), inbox.mayDiscardLog.bind(inbox)];
+    const prepare = inbox.prepare.bind(inbox);
+    const mayDiscardLog = inbox.mayDiscardLog.bind(inbox);
     inbox.prepare = (source) => {
       site.checker.installs.snapshotNeeded(node);
       return prepare(source);
@@ -118,7 +119,10 @@ export class ReplicaArchive implements OpenedArchive {
     };
     if (site.retention.setup.cause === 'purge') return;
     this.retention = new ReplicaRetention({
-      ...{ ...site, ...parts, node, archive: store },
+      ...site,
+      ...parts,
+      node,
+      archive: store,
       archiveBucket: site.setup.settings.archiveBucket,
       call: (id, run) => this.#call(id, (peer) => run(peer.retention!)),
     });
@@ -127,7 +131,8 @@ export class ReplicaArchive implements OpenedArchive {
   attach(application: BrokerApplication): void {
     const { setup, bucket, random, freeBytes } = this.#site;
     const { context, state } = this.#parts;
-    const [node, { tables }] = [this.#node, state];
+    const node = this.#node;
+    const { tables } = state;
     const proposer: ConstructorParameters<typeof RecordsProposer>[0] = {
       propose: (proposal) => {
         application.propose(proposal);
@@ -278,7 +283,8 @@ export class ReplicaArchive implements OpenedArchive {
 
   #syncOptions() {
     const { faults, setup } = this.#site;
-    const [node, driver] = [this.#node, this.#node.driver!];
+    const node = this.#node;
+    const driver = this.#node.driver!;
     const disk = {
       ...this.#usage(),
       check: async (): Promise<void> => void Object.assign(disk, this.#usage()),
@@ -384,7 +390,8 @@ export class ReplicaArchive implements OpenedArchive {
   #call<T>(id: number, run: (peer: ReplicaArchive) => Promise<T>): Promise<T | null> {
     const { world, random, faults, unitMs, nodes } = this.#site;
     const { simProcess, clock, onFatal } = this.#parts.context;
-    const [node, other] = [this.#node, nodes()[id]!];
+    const node = this.#node;
+    const other = nodes()[id]!;
     const latencyMs = unitMs * 0.02 * random.next();
     return new Promise((resolve) => {
       const cancel = clock.setTimer(unitMs, () => resolve(null));

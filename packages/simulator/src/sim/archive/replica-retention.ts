@@ -47,7 +47,11 @@ export class ReplicaRetention {
     const settings = { ...defaultsOf(brokerSettings), ...limits, archiveBucket, nodeId: node.id };
     if (overruledIds.some((id) => id === node.id)) settings.diskRetention = 'all';
     this.#disk = new DiskWatermark({
-      ...{ clock, logger, settings, path: context.directory, intervalMs: Infinity },
+      clock,
+      logger,
+      settings,
+      path: context.directory,
+      intervalMs: Infinity,
       usage: async () => {
         const totalBytes = retention.diskBytes(node.id, state.appliedIndex);
         const usedBytes = log.endPosition - log.firstPosition + archive.sizeBytes;
@@ -64,7 +68,10 @@ export class ReplicaRetention {
       return responses.flatMap((response) => (response === null ? [] : { response }));
     };
     this.inputs = openRetentionInputs({
-      ...{ clock, logger, groupClock: clock, disk: this.#disk },
+      clock,
+      logger,
+      groupClock: clock,
+      disk: this.#disk,
       live: new LiveSettings(settings, logger),
       replica: { ...options, log },
       members: {

@@ -111,7 +111,9 @@ export class StepFaults {
 
   /** Call it from an event of the world, while no code of the node runs: the process may end. */
   after(step: Step, node: BrokerNode): void {
-    const [world, random, unitMs] = [this.#world, this.#random, this.#unitMs];
+    const world = this.#world;
+    const random = this.#random;
+    const unitMs = this.#unitMs;
     this.count(step);
     const isDue = this.#targets.has(step) && world.nowMs >= this.#quietUntilMs;
     // Few uploads and deletions of objects happen before the faults end.

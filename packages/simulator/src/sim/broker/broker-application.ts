@@ -283,7 +283,11 @@ export class BrokerApplication implements Application {
       onFatal,
     });
     const snapshots = new SnapshotWriter({
-      ...{ state, checkpoints, log, clock, logger },
+      state,
+      checkpoints,
+      log,
+      clock,
+      logger,
       snapshot: inbox.local,
       stateSource: new SavedStateSource(portableState, log, () => checkpoints.save()),
       faults: faults ?? { record: NO_FAULTS, snapshotRepaired: () => undefined },

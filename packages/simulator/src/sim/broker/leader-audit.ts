@@ -62,7 +62,8 @@ export class LeaderAudit {
     const { tables, messaging } = this.#parts;
     const rowNow = (): Delivery | undefined =>
       tables.delivery(fields['consumerGroup']!, fields['topic']!, Number(fields['queueId']));
-    const [state, role] = [rowNow()?.state, messaging.role];
+    const state = rowNow()?.state;
+    const role = messaging.role;
     return (response) => {
       const isSame = role.writable && role === messaging.role && state === rowNow()?.state;
       if (!isSame || state === undefined || response.code !== responseCode.SUCCESS) return;

@@ -105,10 +105,8 @@ export class RemotingProducer extends SimClient {
     const count = this.random.integer(1, scenario.messagesPerSendMax);
     const parts = Array.from({ length: count }, () => this.#message());
     await this.#sendWithRetries(topic, parts, 0, (ids, { fields }, before, chosen) => {
-      const [queueId, firstQueueOffset] = [
-        Number(fields['queueId']),
-        Number(fields['queueOffset']),
-      ];
+      const queueId = Number(fields['queueId']);
+      const firstQueueOffset = Number(fields['queueOffset']);
       watch.sent(topic, ids, { queueId, firstQueueOffset, outcomes: null }, before);
       if (keepsQueue) watch.sentToChosenQueue(topic, ids[0]!, chosen, queueId);
     });

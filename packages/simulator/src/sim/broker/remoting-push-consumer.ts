@@ -336,7 +336,8 @@ export class RemotingPushConsumer {
     const { session } = this;
     const { world } = this.#tools;
     // The clocks of the brokers are off by up to 1%.
-    const [expiresAtMs, before] = [world.nowMs + 59 * this.#secondMs, this.#lockEpoch()];
+    const expiresAtMs = world.nowMs + 59 * this.#secondMs;
+    const before = this.#lockEpoch();
     const response = await session.request(this.#lockRequest('LOCK_BATCH_MQ', queues));
     if (response?.code !== responseCode.SUCCESS) return null;
     const { lockOKMQSet } = JSON.parse(response.body.toString()) as { lockOKMQSet: Queue[] };
@@ -379,7 +380,8 @@ function keyOf({ topic, queueId }: Queue): string {
 /** The queue ids of one member under the default allocation strategy; none if `member` is -1. */
 function evenAllocation(queues: number, members: number, member: number): number[] {
   if (member < 0) return [];
-  const [each, extra] = [Math.floor(queues / members), queues % members];
+  const each = Math.floor(queues / members);
+  const extra = queues % members;
   const first = member * each + Math.min(member, extra);
   return Array.from({ length: each + (member < extra ? 1 : 0) }, (_, i) => first + i);
 }

@@ -192,7 +192,8 @@ export class SimNode<A extends Application = Application> implements WatchedNode
 
   /** Whether the node has a state from which its log continues. */
   get hasState(): boolean {
-    const [log, application] = [this.#log, this.#application];
+    const log = this.#log;
+    const application = this.#application;
     if (log === null || application === null) return this.#hadState;
     return application.appliedIndex + 1 >= log.firstIndex;
   }
@@ -251,7 +252,8 @@ export class SimNode<A extends Application = Application> implements WatchedNode
 
   /** Entries up to this index survive a power loss. */
   get durableIndex(): number {
-    const [log, driver] = [this.#log!, this.#driver!];
+    const log = this.#log!;
+    const driver = this.#driver!;
     const written = driver.status().durableIndex;
     if (!this.#acknowledgesUnsynced || log.durablePosition >= log.endPosition) return written;
     return Math.min(written, log.indexAt(log.durablePosition) - 1);
@@ -363,12 +365,10 @@ export class SimNode<A extends Application = Application> implements WatchedNode
 
   /** SIGTERM: stops serving, stops the driver, closes the state and the log, and exits. */
   stopCleanly(): void {
-    const [simProcess, driver, log, application] = [
-      this.#simProcess,
-      this.#driver,
-      this.#log,
-      this.#application,
-    ];
+    const simProcess = this.#simProcess;
+    const driver = this.#driver;
+    const log = this.#log;
+    const application = this.#application;
     if (simProcess === null || driver === null || log === null || application === null) return;
     if (this.#stopping) return;
     this.#stopping = true;
@@ -729,7 +729,8 @@ export class SimNode<A extends Application = Application> implements WatchedNode
   }
 
   #appending(entries: readonly Entry[]): void {
-    const [first, last] = [entries[0]!, entries[entries.length - 1]!];
+    const first = entries[0]!;
+    const last = entries[entries.length - 1]!;
     if (first.index <= this.chain.lastIndex) {
       this.#shared.world.note(
         this.id,

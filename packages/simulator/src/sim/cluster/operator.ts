@@ -216,7 +216,8 @@ export class Operator implements Invariant {
   #maybeInjectFault({ id }: WatchedNode): void {
     if (!this.#random.withProbability(this.#faultProbability)) return;
     const { nodes, nemesis, scenario } = this.#group;
-    const [here, subject] = [[nodes[id]!], [this.#subject]];
+    const here = [nodes[id]!];
+    const subject = [this.#subject];
     const withinMs = this.#random.pick([0, 1, 5]) * scenario.disk.syncMaxMs;
     for (const node of this.#random.pick([here, here, subject, subject, this.members]))
       nemesis.injectSoon(node, withinMs);

@@ -30,7 +30,8 @@ function committedAs(chain: LogChain): CommittedHistory {
 
 describe('PowerLossTracker', () => {
   it('reports lost entries until the log has its committed entries again', () => {
-    const [power, committed] = [new PowerLossTracker(), committedAs(chainOf(1, 1, 1))];
+    const power = new PowerLossTracker();
+    const committed = committedAs(chainOf(1, 1, 1));
     const had = chainOf(1, 1, 1, 1);
     expect(power.hasLostEntries(chainOf(1), committed)).toBe(false);
     const { bootId } = power;
@@ -52,7 +53,8 @@ describe('PowerLossTracker', () => {
 describe('leader completeness where entries may be lost', () => {
   const node = (id: number, chain: LogChain): WatchedNode => ({ id, chain }) as WatchedNode;
   const elect = (leader: LogChain, other: LogChain, mayLose: boolean): number[] => {
-    const [committed, lost] = [committedAs(chainOf(1, 1, 1)), [] as number[]];
+    const committed = committedAs(chainOf(1, 1, 1));
+    const lost = [] as number[];
     const nodes = [node(0, leader), node(1, other)];
     const note = mayLose ? (index: number): void => void lost.push(index) : null;
     const invariant = new LeaderCompleteness(new World(null), committed, nodes, note);

@@ -40,10 +40,8 @@ export class MetadataChurnClient extends SimClient {
       const name = `passing-${number}`;
       // FIFO topics also have a list of their owning broker groups.
       const type = number % 2 === 0 ? 'NORMAL' : 'FIFO';
-      const [isTopic, isGone] = [
-        this.random.withProbability(0.6),
-        this.random.withProbability(0.4),
-      ];
+      const isTopic = this.random.withProbability(0.6);
+      const isGone = this.random.withProbability(0.4);
       const queues = this.random.integer(1, 4);
       const maxAttempts = this.random.integer(1, 16);
       await this.call({

@@ -235,7 +235,8 @@ export class TwoGroups {
     for (const [key, { value }] of this.#metadataOracle.changes) {
       // A broker creates a deleted retry or dead-letter topic again when it needs the topic.
       if (value === null && isGroupTopic(key.slice('topic/'.length))) continue;
-      const [last, is] = [settingsOf(key, value), settingsOf(key, table.value(key))];
+      const last = settingsOf(key, value);
+      const is = settingsOf(key, table.value(key));
       if (isDeepStrictEqual(last, is)) continue;
       this.#world.violate(
         'newest-change-stands',
@@ -244,7 +245,8 @@ export class TwoGroups {
     }
     const { oracle } = load.watch;
     for (const record of [...table.records('topic'), ...table.records('group')]) {
-      const [kind, name] = [record.key.slice(0, 5), record.key.slice(6)];
+      const kind = record.key.slice(0, 5);
+      const name = record.key.slice(6);
       const isTopic = kind === 'topic';
       const createdAt = (isTopic ? oracle.topics : oracle.groups).get(name)?.epoch ?? Infinity;
       const createdAfter = this.#metadataOracle.createdAfter(brokerGroup, record.key);

@@ -272,8 +272,12 @@ export class GroupSummaries {
     return {
       message: {
         ...unidentified(progress, committedOffset),
-        ...{ clientId: member.clientId, attempt: 0, retrying: false },
-        ...{ openMs: heldMs, heldMs, visibleAtMs: 0 },
+        clientId: member.clientId,
+        attempt: 0,
+        retrying: false,
+        openMs: heldMs,
+        heldMs,
+        visibleAtMs: 0,
       },
       openCount: Math.min(holder.count, progress.lag),
       stalledMs,

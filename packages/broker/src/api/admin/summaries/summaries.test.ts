@@ -14,8 +14,12 @@ function head(changes: Partial<Omit<QueueHead, 'message'> & QueueHead['message']
   const times = { openMs: LONG_MS, heldMs: LONG_MS, visibleAtMs: 0 };
   return {
     message: { ...place, ...times, clientId: 'a', attempt: 1, retrying: false, ...changes },
-    ...{ openCount: 1, stalledMs: LONG_MS, isOrdered: false, isOvertaken: false },
-    ...{ askedLeftMs: null, ...changes },
+    openCount: 1,
+    stalledMs: LONG_MS,
+    isOrdered: false,
+    isOvertaken: false,
+    askedLeftMs: null,
+    ...changes,
   };
 }
 

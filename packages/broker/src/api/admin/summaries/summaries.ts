@@ -255,7 +255,8 @@ export class Summaries {
 
   async #summarizeTopics(topics: Iterable<TopicRow>): Promise<readonly TopicSummary[]> {
     const { services, clock } = this.#options;
-    const [pacer, budget] = [this.#pacer(), new SizeBudget()];
+    const pacer = this.#pacer();
+    const budget = new SizeBudget();
     const rows: TopicSummary[] = [];
     for (const topic of topics) {
       const { messages, sizeBytes, sizeEstimated } = await this.#sizes.of(topic, budget, pacer);
@@ -311,7 +312,8 @@ export class Summaries {
 
 /** The applications' topics in the cluster, including those of other broker groups. */
 function* countTopics({ topics, metadata }: Tables): Steps<number> {
-  let [count, seen] = [0, 0];
+  let count = 0;
+  let seen = 0;
   const isOwn = (name: string): boolean => !isGroupTopic(name) && !isSystemTopic(name);
   for (const name of topics.keys()) {
     if (isOwn(name)) count++;

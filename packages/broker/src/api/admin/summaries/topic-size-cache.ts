@@ -46,7 +46,8 @@ export class TopicSizeCache {
   }
 
   async of(topic: TopicRow, budget: SizeBudget, pacer: Pacer): Promise<TopicSize> {
-    let [messages, written] = [0, 0];
+    let messages = 0;
+    let written = 0;
     if (topic.queues.length > 0) {
       for (const [queueId, start] of this.#sizes.starts(topic).entries()) {
         const end = topic.queues[queueId]?.endOffset ?? start;

@@ -69,7 +69,8 @@ export class TrafficHistory {
 
   async #sample(): Promise<void> {
     const { leads, peers } = this.#options;
-    const [steps, pacer] = [takeSample(this.#options), new Pacer(SLICE_MS, true)];
+    const steps = takeSample(this.#options);
+    const pacer = new Pacer(SLICE_MS, true);
     while (this.task.isStarted && leads()) {
       const step = steps.next();
       if (step.done === true) {
@@ -95,7 +96,9 @@ function* takeSample({
     outRate: rate(traffic.received),
     lag: 0,
   };
-  const [groups, topics, budget] = [new TopRows(), new TopRows(), new ReadBudget()];
+  const groups = new TopRows();
+  const topics = new TopRows();
+  const budget = new ReadBudget();
   const maxLags = new Map<string, number>();
   for (const group of progress.tables.groups.keys()) {
     const row = { subject: `group ${group}`, inRate: 0, outRate: 0, lag: 0 };
@@ -114,7 +117,8 @@ function* takeSample({
   let count = 0;
   for (const topic of progress.tables.topics.keys()) {
     if (++count % TOPICS_PER_STEP === 0) yield;
-    const [meters, lag = 0] = [traffic.topic(topic), maxLags.get(topic)];
+    const meters = traffic.topic(topic);
+    const lag = maxLags.get(topic) ?? 0;
     if (meters === undefined && lag === 0) continue;
     const outRate = total(meters?.readers.values() ?? [], ({ received }) => rate(received));
     topics.add({ subject: `topic ${topic}`, inRate: rate(meters?.sent), outRate, lag });

@@ -119,7 +119,8 @@ export function differencesOf(view: TopicView): Difference[] {
  * @returns why the change must not be made now; null if it may
  */
 export function refusalOf(before: TopicView, after: TopicView, isAtomic = false): string | null {
-  const [now, next] = [registered(before), registered(after)];
+  const now = registered(before);
+  const next = registered(after);
   const losing = (bit: number): string[] =>
     having(bit, now).filter((broker) => ((next.get(broker) ?? 0) & bit) === 0);
   // An ordered rollback announces its pause of the consumers. RaftMQ leaves only once it is drained.
