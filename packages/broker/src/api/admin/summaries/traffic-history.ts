@@ -68,7 +68,8 @@ export class TrafficHistory {
 
   async #sample(): Promise<void> {
     const { leads, peers, clock } = this.#options;
-    const [steps, slicer] = [takeSample(this.#options), new Slicer(clock)];
+    const steps = takeSample(this.#options);
+    const slicer = new Slicer(clock);
     while (this.task.isStarted && leads()) {
       const step = steps.next();
       if (step.done === true) {
@@ -94,7 +95,9 @@ function* takeSample({
     outRate: rate(traffic.received),
     lag: 0,
   };
-  const [groups, topics, budget] = [new TopRows(), new TopRows(), new ReadBudget()];
+  const groups = new TopRows();
+  const topics = new TopRows();
+  const budget = new ReadBudget();
   const maxLags = new Map<string, number>();
   for (const group of progress.tables.groups.keys()) {
     const row = { subject: `group ${group}`, inRate: 0, outRate: 0, lag: 0 };
@@ -113,7 +116,8 @@ function* takeSample({
   let count = 0;
   for (const topic of progress.tables.topics.keys()) {
     if (++count % TOPICS_PER_STEP === 0) yield;
-    const [meters, lag = 0] = [traffic.topic(topic), maxLags.get(topic)];
+    const meters = traffic.topic(topic);
+    const lag = maxLags.get(topic) ?? 0;
     if (meters === undefined && lag === 0) continue;
     const outRate = total(meters?.readers.values() ?? [], ({ received }) => rate(received));
     topics.add({ subject: `topic ${topic}`, inRate: rate(meters?.sent), outRate, lag });
