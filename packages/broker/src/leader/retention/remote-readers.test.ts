@@ -1,3 +1,4 @@
+import { systemClock } from '@raftmq/base';
 import { expect, test } from '@jest/globals';
 import { RemoteReaders } from './remote-readers.js';
 

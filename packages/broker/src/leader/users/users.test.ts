@@ -1,7 +1,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { beforeEach, describe, expect, test } from '@jest/globals';
 import { hash } from 'node:crypto';
-import { createPrng, silentLogger } from '@raftmq/base';
+import { createPrng, silentLogger, systemClock } from '@raftmq/base';
 import { PasswordCipher, type AclEntry } from '@raftmq/auth';
 import {
   METADATA_BUCKETS,
