@@ -6,6 +6,9 @@
  * A round ends when no class that has time left has work, so an unused slice costs the others nothing.
  * This is deficit round robin (Shreedhar and Varghese, SIGCOMM 1995), with time instead of bytes.
  *
+ * Much of a send's cost comes later, when Raft replicates and applies it, and that work cannot wait.
+ * So the slices of the other classes grow to the time that sends and Raft took in the last round.
+ *
  * Invariants:
  * - The jobs of a class run in the order in which they were queued, never within the call that queues them.
  * - A class with waiting jobs runs them for one slice per round, on average, whatever the others do.
@@ -20,10 +23,10 @@ import { RingQueue } from './ring-queue.js';
 export const WORK_CLASSES = ['sends', 'deliveries', 'clients', 'background'] as const;
 export type WorkClass = (typeof WORK_CLASSES)[number];
 
-/** The time of each class in a round. A send needs several turns, and waits for the others in each. */
+/** The shortest slice. A send needs several turns, and waits for the others in each. */
 export const SLICE_MS = 1;
-/** Jobs that overrun a slice use up later ones, but a stall of the process must not cost many. */
-const OVERRUN_MS_MAX = 8 * SLICE_MS;
+/** The longest slice, and the most that jobs pay back for overrunning one: a stall must not count. */
+const SLICE_MS_MAX = 8 * SLICE_MS;
 
 /** What a scheduler needs from a real or simulated event loop. */
 export interface EventLoop {
@@ -53,6 +56,7 @@ class Account implements WorkStatistics {
   readonly jobs = new RingQueue<Job>();
   readonly waits = Histogram.ofLatency();
   totalMs = 0;
+  sliceMs = SLICE_MS;
   /** The time of this round, and the part of it that jobs took. Both include an earlier overrun. */
   spentMs = 0;
   jobsMs = 0;
@@ -70,13 +74,14 @@ class Account implements WorkStatistics {
   }
 
   get hasTimeLeft(): boolean {
-    return this.spentMs + this.reservedMs < SLICE_MS;
+    return this.spentMs + this.reservedMs < this.sliceMs;
   }
 
   /** Only jobs are charged for an overrun: work that never waits could otherwise starve the queue. */
-  beginRound(nowMs: number): void {
-    const overrunMs = this.jobs.size === 0 ? 0 : Math.max(0, this.jobsMs - SLICE_MS);
-    this.spentMs = this.jobsMs = Math.min(overrunMs, OVERRUN_MS_MAX);
+  beginRound(nowMs: number, sliceMs: number): void {
+    const overrunMs = this.jobs.size === 0 ? 0 : Math.max(0, this.jobsMs - this.sliceMs);
+    this.sliceMs = sliceMs;
+    this.spentMs = this.jobsMs = Math.min(overrunMs, SLICE_MS_MAX);
     this.behindSinceMs = this.jobs.size === 0 ? Infinity : Math.min(this.behindSinceMs, nowMs);
   }
 }
@@ -98,6 +103,8 @@ export class Scheduler {
   #serving: Account | null = null;
   /** When the first class began to work in this turn. */
   #turnStartMs = Infinity;
+  /** The time of this round that sends took, or that counted for no class. */
+  #sendsMs = 0;
   #isTurnEndScheduled = false;
 
   constructor(loop: EventLoop) {
@@ -183,6 +190,9 @@ export class Scheduler {
     const nowMs = this.#loop.monotonicMs();
     const elapsedMs = nowMs - this.#sinceMs;
     this.#sinceMs = nowMs;
+    // The event loop can have been idle only while no end of a turn was scheduled.
+    const isSends = this.#current === null ? this.#isTurnEndScheduled : this.#current === 'sends';
+    if (isSends) this.#sendsMs += elapsedMs;
     if (this.#current === null) return nowMs;
     const account = this.#accounts[this.#current];
     account.totalMs += elapsedMs;
@@ -196,8 +206,17 @@ export class Scheduler {
 
   #scheduleTurnEnd(): void {
     if (this.#isTurnEndScheduled) return;
+    this.#count();
     this.#isTurnEndScheduled = true;
     this.#loop.atTurnEnd(this.#endTurn);
+  }
+
+  #beginRound(nowMs: number): void {
+    const { sends } = this.#accounts;
+    const sliceMs = Math.min(Math.max(this.#sendsMs, SLICE_MS), SLICE_MS_MAX);
+    this.#sendsMs = 0;
+    for (const account of this.#inOrder)
+      account.beginRound(nowMs, account === sends ? SLICE_MS : sliceMs);
   }
 
   readonly #endTurn = (): void => {
@@ -215,7 +234,7 @@ export class Scheduler {
       continuesRound ||= account.hasTimeLeft && (account.isActive || account.dueJobs > 0);
       account.isActive = false;
     }
-    if (!hasJobs || !continuesRound) for (const account of this.#inOrder) account.beginRound(nowMs);
+    if (!hasJobs || !continuesRound) this.#beginRound(nowMs);
     if (hasJobs) this.#runNextJob();
     else this.#isTurnEndScheduled = false;
   };
