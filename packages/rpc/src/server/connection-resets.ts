@@ -34,8 +34,12 @@ export interface ListeningPorts {
  */
 const SET_LINGER = `for (let fd = 3; fd < Number(process.argv[1]); fd++)
   new (require('node:net').Socket)({ fd, readable: false }).on('error', () => {}).resetAndDestroy()`;
-/** The connections that the kernel keeps for a listener until it accepts them. */
-export const BACKLOG = 1_024;
+/**
+ * The connections that the kernel keeps for a listener until it accepts them; Linux allows at most
+ * `net.core.somaxconn`. After a failover, all clients come at once, and one that finds the backlog
+ * full tries again only after 1, 3, 7 and 15 s.
+ */
+export const BACKLOG = 16_384;
 const CHILD_TIMEOUT_MS = 30_000;
 /** Sockets for one child process, and connects for one closing of a listener. */
 const BATCH = 512;
