@@ -145,7 +145,7 @@ export class Namesrv {
       memory,
       networkAt,
       clientNetworks,
-      slicer: new Slicer(clock),
+      slicer: new Slicer(clock, 'clients'),
       streams: this.#streams,
       debugInfo: () => debugInfo(this.#config, registry),
     };

@@ -1,11 +1,8 @@
-import { setImmediate } from 'node:timers/promises';
 import { collectDefaultMetrics, Registry } from 'prom-client';
 import { assert } from '../assert.js';
+import { systemClock } from '../clock.js';
+import { Slicer } from '../steps.js';
 import { type Histogram } from './histogram.js';
-
-/** A scrape yields to the event loop after this many series, and after each slow metric. */
-const SERIES_PER_TURN = 2_048;
-const SLOW_METRIC_MS = 2;
 
 /** All metrics of one process. It formats them itself, because prom-client does not yield. */
 export class MetricsRegistry {
@@ -26,10 +23,10 @@ export class MetricsRegistry {
   /** The Prometheus text format, in UTF-8. */
   async metrics(): Promise<Buffer> {
     const chunks: Buffer[] = [Buffer.from(await this.#ofNode.metrics())];
+    const slicer = new Slicer(systemClock);
     for (const metric of this.#probed.values()) {
-      const startedAtMs = performance.now();
-      chunks.push(...(await chunksOf(metric)));
-      if (performance.now() - startedAtMs >= SLOW_METRIC_MS) await setImmediate();
+      if (slicer.isDue) await slicer.pause();
+      chunks.push(...(await chunksOf(metric, slicer)));
     }
     return Buffer.concat(chunks);
   }
@@ -83,26 +80,25 @@ export function exposeMetrics(registry: MetricsRegistry, metrics: readonly Probe
   for (const metric of metrics) registry.add(metric);
 }
 
-async function chunksOf(metric: ProbedMetric): Promise<Buffer[]> {
+async function chunksOf(metric: ProbedMetric, slicer: Slicer): Promise<Buffer[]> {
   const { name, help, kind } = metric;
   const read = kind === 'histogram' ? histogramSamples(metric) : await metric.read();
   const samples: Iterable<NamedSample> =
     typeof read === 'number' ? [{ labels: {}, value: read }] : read;
   const values = new Map<string, number>();
-  let count = 0;
   for (const { suffix = '', labels, value } of samples) {
     const series = name + suffix + labelsText(labels);
     values.set(series, kind === 'counter' ? value + (values.get(series) ?? 0) : value);
-    if (++count % SERIES_PER_TURN === 0) await setImmediate();
+    if (slicer.isDue) await slicer.pause();
   }
   // Encoded lines are outside the heap, so the garbage collector need not trace or copy them.
   const chunks: Buffer[] = [];
   const lines = [`\n# HELP ${name} ${escaped(help)}\n# TYPE ${name} ${kind}\n`];
   for (const [series, value] of values) {
     lines.push(`${series} ${value === Infinity ? '+Inf' : value === -Infinity ? '-Inf' : value}\n`);
-    if (++count % SERIES_PER_TURN !== 0) continue;
+    if (!slicer.isDue) continue;
     chunks.push(Buffer.from(lines.splice(0).join('')));
-    await setImmediate();
+    await slicer.pause();
   }
   return [...chunks, Buffer.from(lines.join(''))];
 }

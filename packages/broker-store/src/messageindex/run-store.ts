@@ -1,8 +1,8 @@
-import { setImmediate as nextTurn } from 'node:timers/promises';
 import {
   assert,
   errorText,
   MqError,
+  schedulerOf,
   Slicer,
   type Clock,
   type Disk,
@@ -246,7 +246,7 @@ export class RunStore {
 
   async #run(): Promise<void> {
     // Do not run in the event loop turn that applies the entry.
-    await nextTurn();
+    await schedulerOf(this.#options.clock).wait('background');
     let failures = 0;
     while (!this.#closing) {
       try {

@@ -7,7 +7,6 @@ import { ArchiveTable } from '../state/tables/archive-table.js';
 import { type SyncContext } from './fetch/options.js';
 
 const READ_BYTES = 256 * 1024;
-const FILES_PER_STEP = 256;
 
 /**
  * The catalog that this replica will have when it has applied its log up to the next damaged entry.
@@ -17,9 +16,9 @@ const FILES_PER_STEP = 256;
 export function* laterCatalog({ state, log }: SyncContext): Steps<ArchiveCatalog> {
   const { tablesIndex, tables } = state;
   const table = new ArchiveTable({ changed: () => undefined, dropped: () => undefined });
-  for (const [i, row] of [...tables.archive.rows()].entries()) {
+  for (const row of [...tables.archive.rows()]) {
     table.load(row.key, row.encode());
-    if (i % FILES_PER_STEP === 0) yield;
+    yield;
   }
   const damage = log.damage.find(({ throughIndex }) => throughIndex > tablesIndex);
   const throughIndex = damage === undefined ? log.lastIndex : damage.fromIndex - 1;

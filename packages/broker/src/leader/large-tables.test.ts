@@ -6,7 +6,8 @@ import { settle } from '../testing/single-node.js';
 import { Cursor, TopicCursors } from './consumers/cursor.js';
 import { Overlap } from './subscriptions/overlap.js';
 
-const GROUPS = Array.from({ length: 600 }, (_, i) => `g-${i}`);
+/** More than the steps of one slice on a clock that stands still. */
+const GROUPS = Array.from({ length: 1_500 }, (_, i) => `g-${i}`);
 const LAST = GROUPS.at(-1)!;
 const CLIENT = { clientId: 'a', connectionId: 'host:1', kind: 'broadcasting-push' } as const;
 
@@ -41,15 +42,15 @@ test('stale cursors count before the new leader has loaded them', async () => {
   const loaded = jest.spyOn(Cursor.prototype, 'invalidate');
   const kept = jest.spyOn(TopicCursors.prototype, 'insert');
   a = await a.successor();
-  expect(loaded.mock.calls.length).toBeLessThan(500);
+  expect(loaded.mock.calls.length).toBeLessThan(1_250);
   expect(await pull(LAST, 1)).toMatchObject({ isMoved: true, nextOffset: 0 });
-  await a.service.metadata.deleteGroup('g-598');
+  await a.service.metadata.deleteGroup('g-1498');
   await settle();
-  expect(a.state.tables.metadata.value('cursors/T/g-598/broker-a')).toBeNull();
-  expect([...a.service.cursors.uncommitted()].filter(Boolean)).toHaveLength(599);
+  expect(a.state.tables.metadata.value('cursors/T/g-1498/broker-a')).toBeNull();
+  expect([...a.service.cursors.uncommitted()].filter(Boolean)).toHaveLength(GROUPS.length - 1);
   await a.clock.advance(1);
   expect(kept).toHaveBeenCalledTimes(1);
-  expect(await pull('g-597', 1)).toMatchObject({ isMoved: true, nextOffset: 0 });
+  expect(await pull('g-1497', 1)).toMatchObject({ isMoved: true, nextOffset: 0 });
 });
 
 test('recorded filters count before the new leader has loaded them', async () => {
@@ -58,11 +59,11 @@ test('recorded filters count before the new leader has loaded them', async () =>
   await inAllGroups((group) => declare('old', group, 'TAG x'));
   const loaded = jest.spyOn(Overlap, 'decode');
   a = await a.successor();
-  expect(loaded.mock.calls.length).toBeLessThan(500);
+  expect(loaded.mock.calls.length).toBeLessThan(1_250);
   declare('new', LAST, 'TAG y');
   expect(a.service.overlaps.subscribedSinceMs(LAST, 'T')).not.toBeNull();
   await a.clock.advance(1);
-  expect(loaded).toHaveBeenCalledTimes(600);
+  expect(loaded).toHaveBeenCalledTimes(GROUPS.length);
 });
 
 test('a repeated receive waits until the new leader knows all leases', async () => {
@@ -126,9 +127,9 @@ test('the cursors of a deleted topic are stale at once, and are saved in several
   const invalidated = jest.spyOn(Cursor.prototype, 'invalidate');
   await a.service.metadata.deleteTopic('T');
   await settle();
-  expect(invalidated).toHaveBeenCalledTimes(600);
-  expect(saved()).toBeLessThan(500);
+  expect(invalidated).toHaveBeenCalledTimes(GROUPS.length);
+  expect(saved()).toBeLessThan(1_250);
   await a.clock.advance(1);
   await settle();
-  expect(saved()).toBe(600);
+  expect(saved()).toBe(GROUPS.length);
 });

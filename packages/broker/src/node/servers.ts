@@ -454,11 +454,12 @@ export class Servers {
       history: this.#openHistory(progress),
       stored,
       traces: new MessageTraces(queries, stored),
-      delayed: new DelayedMessages(messaging.records.reader, messaging.timers),
+      delayed: new DelayedMessages(messaging.records.reader, messaging.timers, services.clock),
       deadLetterCounts: new DeadLetterCounts({
         ...queues,
         letters: messaging.deadLetterResend,
         storedAtMs: (...message) => stored.storedAtMs(...message),
+        clock: services.clock,
       }),
       audit,
       quotaChanges: new QuotaChanges(services.quotas.table, messaging.cluster),

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
-import { defaultsOf, silentLogger } from '@raftmq/base';
+import { defaultsOf, silentLogger, systemClock, type Clock } from '@raftmq/base';
 import { writeDeliveryRow } from './deliveries/rows.js';
 import { ServiceFixture } from '../testing/service-fixture.js';
 import { MemoryStateStore, settle, unexpectedFatal } from '../testing/single-node.js';
@@ -20,7 +20,14 @@ let expected: Buffer;
 
 beforeEach(async () => {
   fixture = await ServiceFixture.start();
-  const { state, consumeQueues, node, clock } = fixture;
+  const { state, consumeQueues, node } = fixture;
+  let nowMs = 0;
+  // Four steps use up a slice, and no timer ever fires.
+  const clock: Clock = {
+    ...systemClock,
+    monotonicMs: () => (nowMs += 0.25),
+    setTimer: () => () => undefined,
+  };
   stateStore = new MemoryStateStore();
   checkpoints = new Checkpoints({
     state,
@@ -62,7 +69,6 @@ test('a large row is written over many event loop iterations, as of the start of
   await settle();
   expect(stateStore.appliedIndex).toBe(0);
   changeAll();
-  await fixture.clock.advance(1_000);
   await saved;
   expect(stateStore.appliedIndex).toBe(fixture.state.appliedIndex);
   expect(stateStore.rows.get(row.key)!.equals(expected)).toBe(true);

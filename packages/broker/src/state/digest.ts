@@ -14,9 +14,6 @@ export interface StateDigest {
   readonly hex: string;
 }
 
-/** The number of rows hashed, and of hashes added, per step. */
-const ROWS = 64;
-const HASHES = 4_096;
 const HASH_SIZE_BYTES = 32;
 /** A map rehashes all its keys at once when it grows, so the hashes are kept in many maps. */
 const SHARDS = 64;
@@ -30,11 +27,10 @@ export function* digestSteps(tables: Tables, appliedIndex: () => number): Steps<
   const changes = tables.watch();
   const shards = Array.from({ length: SHARDS }, () => new Map<string, string>());
   const shardOf = (key: string): Map<string, string> => shards[crc32(key) % SHARDS]!;
-  let rows = 0;
   try {
     for (const row of tables.rows()) {
       shardOf(row.key).set(row.key, yield* hashOf(row.key, encodeNow(row)));
-      if (++rows % ROWS === 0) yield;
+      yield;
     }
   } finally {
     tables.unwatch(changes);
@@ -44,7 +40,7 @@ export function* digestSteps(tables: Tables, appliedIndex: () => number): Steps<
   for (const [key, steps] of again) {
     if (steps === null) shardOf(key).delete(key);
     else shardOf(key).set(key, yield* hashOf(key, steps));
-    if (++rows % ROWS === 0) yield;
+    yield;
   }
   return { appliedIndex: index, hex: yield* sumOf(shards) };
 }
@@ -55,11 +51,10 @@ function* hashOf(key: string, steps: Steps<Buffer>): Steps<string> {
 
 function* sumOf(shards: readonly ReadonlyMap<string, string>[]): Steps<string> {
   const sum = Buffer.alloc(HASH_SIZE_BYTES);
-  let added = 0;
   for (const shard of shards) {
     for (const each of shard.values()) {
       for (let i = 0; i < HASH_SIZE_BYTES; i++) sum[i] = sum[i]! + each.charCodeAt(i);
-      if (++added % HASHES === 0) yield;
+      yield;
     }
   }
   return sum.toString('hex');

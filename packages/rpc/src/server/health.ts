@@ -1,4 +1,4 @@
-import { type CancelTimer, type Clock } from '@raftmq/base';
+import { Slicer, type CancelTimer, type Clock } from '@raftmq/base';
 import { AddressShares, type ShareWatcher } from '../address-shares.js';
 import { type ProtoHandlers, type RpcStream } from '../call.js';
 import { RpcError } from '../status.js';
@@ -27,7 +27,6 @@ interface Watch {
 
 const WATCHES_MAX = 10_000;
 const ONE_ADDRESS_SHARE = 0.75;
-const WRITES_PER_TURN = 256;
 const SHOWN_NAME_LENGTH_MAX = 255;
 /** The polling interval while a Watch call is open. */
 const POLL_MS = 500;
@@ -144,14 +143,13 @@ export class Health {
     const statuses = new Map(
       [null, ...this.#services.keys()].map((name) => [name, this.#status(name)]),
     );
-    let writes = 0;
-    for (const watch of this.#watches) {
-      if (watch.lastSent === statuses.get(watch.service)) continue;
-      this.#sendStatus(watch);
-      if (++writes === WRITES_PER_TURN) break;
-    }
-    const delayMs = writes === WRITES_PER_TURN ? 0 : POLL_MS;
-    this.#cancelPoll = this.#watches.size > 0 ? this.#clock.setTimer(delayMs, this.#poll) : null;
+    const sent = new Slicer(this.#clock, 'clients').each(this.#watches, (watch) => {
+      if (!this.#closed && watch.lastSent !== statuses.get(watch.service)) this.#sendStatus(watch);
+    });
+    void sent.then(() => {
+      const isWatched = this.#watches.size > 0 && !this.#closed;
+      this.#cancelPoll = isWatched ? this.#clock.setTimer(POLL_MS, this.#poll) : null;
+    });
   };
 
   #sendStatus(watch: Watch): void {

@@ -4,6 +4,7 @@ import { MqError, type ProcessUse, FORMAT_VERSION_MAX } from '@raftmq/base';
 import { encodeStoredMessage, prepareStoredMessage } from '@raftmq/protocol';
 import { loadService, type RpcError } from '@raftmq/rpc';
 import { callContext, callUnary, ApiFixture } from '../../testing/api-fixture.js';
+import { settle } from '../../testing/single-node.js';
 import { type ReachableMember } from '../../cluster/peers/member-finder.js';
 import { type DeadLetter, type DeadLetterResend } from '../../leader/dead-letters/resend.js';
 import { adminMethods } from './admin-service.js';
@@ -475,7 +476,10 @@ describe('offsets and dead letters', () => {
 });
 
 it('refuses a request with too many values', async () => {
-  expect(await call('PutQuota', { remove: Array(32_769).fill('') })).toMatchObject({
+  const response = call('PutQuota', { remove: Array(32_769).fill('') });
+  await settle();
+  await api.clock.advance(0);
+  expect(await response).toMatchObject({
     code: 40000,
     message: expect.stringContaining('more than 32768 values'),
   });

@@ -1,5 +1,4 @@
-import { setImmediate } from 'node:timers/promises';
-import { errorText, MqError, sleep, type Clock } from '@raftmq/base';
+import { errorText, MqError, sleep, Slicer, type Clock } from '@raftmq/base';
 import {
   type ArchiveFileInfo,
   type ArchiveFiles,
@@ -84,7 +83,7 @@ export class BackupReader {
 
   async readLog(request: adminProto.CopyLogRequest): Promise<Reply<'CopyLog'>> {
     const { afterIndex, afterTerm, throughIndex } = request;
-    const { log, state } = this.#options;
+    const { log, state, clock } = this.#options;
     const last = Math.min(throughIndex, state.appliedIndex, log.lastIndex);
     if (afterIndex >= last)
       throw new MqError(
@@ -94,6 +93,7 @@ export class BackupReader {
     if (afterIndex < log.base.index || log.termAt(afterIndex) !== afterTerm)
       return { gone: true, entries: undefined };
     this.#renewHold(afterIndex + 1);
+    const slicer = new Slicer(clock);
     const frames: Buffer[] = [];
     let sizeBytes = 0;
     for (let index = afterIndex; index < last && sizeBytes < RESPONSE_BYTES;) {
@@ -104,7 +104,7 @@ export class BackupReader {
         sizeBytes += frame.length;
         index++;
       }
-      await setImmediate();
+      if (slicer.isDue) await slicer.pause();
     }
     return { gone: undefined, entries: Buffer.concat(frames) };
   }

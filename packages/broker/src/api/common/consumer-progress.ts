@@ -54,7 +54,6 @@ export function* groupProgress(
 ): Steps<GroupProgress[]> {
   const { tables } = source;
   const progress: GroupProgress[] = [];
-  let scanned = 0;
   for (const [name, rows] of tables.groups.get(group)?.deliveries.topics() ?? []) {
     const topic = tables.topics.get(name);
     if (topic === undefined) continue;
@@ -65,7 +64,7 @@ export function* groupProgress(
       for (let queueId = 0; queueId < topic.readQueues; queueId++) queueIds.add(queueId);
     const filters = filtersOf(source, group, name).map((one) => filterFor(topic.config.type, one));
     for (const queueId of [...queueIds].sort((a, b) => a - b)) {
-      if (++scanned % QUEUES_PER_STEP === 0) yield;
+      yield;
       const state = states.get(queueId);
       const one = yield* queueProgress(source, { topic, queueId, state, filters, budget });
       // A queue that is being removed is listed until it is drained.
@@ -75,8 +74,6 @@ export function* groupProgress(
   }
   return progress;
 }
-
-const QUEUES_PER_STEP = 32;
 
 /** Messages of a queue that are compared with the tags that a group asks for. */
 const REFUSED_MAX = 1_000;

@@ -30,8 +30,6 @@ export interface Matches {
 const BLOCK = 1_024;
 /** The minimum number of blocks or records examined per queue. */
 const SAMPLES_MIN = 16;
-/** Reads between two yields to the event loop. */
-const STEP = 8;
 /** Records that a filter on properties looks at in one queue. */
 const RECORDS_MAX = 256;
 /** The approximate size limit of the cached block counts; beyond it the cache is cleared. */
@@ -130,7 +128,7 @@ export class FilteredBacklog {
       blocks.set(block, tagged);
       this.#keptBytes += BLOCK_KEPT_BYTES;
       found += tagged;
-      if (i % STEP === STEP - 1) yield;
+      yield;
     }
     if (sampled === missing.length) return { messages: messages + found, isEstimate: false };
     const estimate = Math.round((found / sampled) * missing.length);
@@ -150,7 +148,7 @@ export class FilteredBacklog {
       const record = this.#recordAt(run, first + sampleIndex(i, sampled, available));
       if (record !== null) seen++;
       if (record !== null && filters.some((filter) => passesFilter(filter, record))) found++;
-      if (i % STEP === STEP - 1) yield;
+      yield;
     }
     if (seen === 0) return { messages: all, isEstimate: all > 0 };
     return { messages: Math.round((found / seen) * all), isEstimate: seen < all };

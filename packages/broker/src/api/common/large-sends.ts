@@ -82,7 +82,7 @@ export class LargeSends {
 
   async #startAll(peer: string | null, waiting: RingQueue<Start>): Promise<void> {
     this.#waiting.set(peer, waiting);
-    const slicer = new Slicer(this.#clock);
+    const slicer = new Slicer(this.#clock, 'sends');
     while (waiting.size > 0) {
       if (slicer.isDue) await slicer.pause();
       const large = waiting.shift()!();

@@ -52,7 +52,7 @@ export function sendMessage(services: ApiServices): RawMethod {
     const { call } = reply;
     const nowMs = services.clock.wallMs();
     const context = { peer: call.peer, nowMs };
-    const slicer = isLargeRequest(request) ? new Slicer(services.clock) : undefined;
+    const slicer = isLargeRequest(request) ? new Slicer(services.clock, 'sends') : undefined;
     const send =
       slicer === undefined
         ? decodeSendMessageRequest(request, context)

@@ -286,7 +286,7 @@ class TelemetrySession implements ClientStream {
 
   /** Large Settings, and those that follow them, are registered in the order of their arrival. */
   async #registerInSlices(settings: SettingsMessage): Promise<void> {
-    const slicer = new Slicer(this.#services.clock);
+    const slicer = new Slicer(this.#services.clock, 'clients');
     this.#unregistered++;
     await this.#pending;
     await slicer.pause();

@@ -107,7 +107,7 @@ export async function memberIds(
   const members = await remoting.members(group);
   // If the replicas share an address, the leader does not get the heartbeats of all members.
   const reported = members.filter(({ nodeId }) => nodeId !== services.settings.nodeId);
-  const slicer = new Slicer(services.clock);
+  const slicer = new Slicer(services.clock, 'clients');
   for (const member of caller.may(onGroup(group, 'Sub')) ? reported : []) {
     const steps = declare(services, member.clientId, member, 'report', shareUserOf(caller));
     while (steps.next().done !== true) if (slicer.isDue) await slicer.pause();
@@ -152,7 +152,7 @@ async function declareRefused(
   consumers: readonly Membership[],
   user: ShareUser,
 ): Promise<void> {
-  const slicer = new Slicer(services.clock);
+  const slicer = new Slicer(services.clock, 'clients');
   for (const consumer of consumers) {
     await slicer.run(declare(services, REFUSED_MEMBERS, consumer, 'client', user));
     void services.filterReports.report(REFUSED_MEMBERS, consumer.group, 'heartbeat', user);
@@ -172,7 +172,7 @@ async function heartbeat(
   if (connection.signal.aborted)
     throw new MqError('PRECONDITION_FAILED', 'the connection has closed; connect again');
   const { language, version, sizeBytes } = request;
-  const slicer = sizeBytes > SMALL_BYTES_MAX ? new Slicer(services.clock) : null;
+  const slicer = sizeBytes > SMALL_BYTES_MAX ? new Slicer(services.clock, 'clients') : null;
   const body = heartbeatBody(request.body);
   const identity = {
     clientId: body.label('clientID'),

@@ -210,7 +210,7 @@ export class RemotingApi {
         hasCapacity = true;
       }
       const isLarge = 'stores' in method && method.isLarge?.(call.request) === true;
-      if (isLarge) call = { ...call, slicer: new Slicer(clock) };
+      if (isLarge) call = { ...call, slicer: new Slicer(clock, 'sends') };
       const waits = isLarge || ('stores' in method && services.largeSends.blocks(call.peer));
       response = await (waits && connection !== null
         ? this.#runInOrder(method, call, connection)

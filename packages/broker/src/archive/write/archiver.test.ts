@@ -2,7 +2,7 @@ import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { randomBytes } from 'node:crypto';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { defaultsOf, nodeDisk, silentLogger as logger } from '@raftmq/base';
+import { defaultsOf, nodeDisk, schedulerOf, silentLogger as logger, systemClock } from '@raftmq/base';
 import { waitFor } from '@raftmq/base/testing';
 import {
   ArchiveStore,
@@ -16,7 +16,6 @@ import { type TopicConfig } from '../../messaging.js';
 import { CombinedLog } from '../../state/combined-log.js';
 import { TrimmedQueues } from '../../state/trimmed-queues.js';
 import { ServiceFixture, testMessage } from '../../testing/service-fixture.js';
-import { settle } from '../../testing/single-node.js';
 import { Archiver } from './archiver.js';
 import { selectRecords } from './select-records.js';
 
@@ -34,7 +33,8 @@ beforeEach(async () => {
   f = await ServiceFixture.start();
   const { clock, state, node, consumeQueues } = f;
   root = mkdtempSync(`${tmpdir()}/raftmq-archiver-`);
-  const common = { disk: nodeDisk, clock: Object.assign(clock, { pause: settle }), logger };
+  Object.assign(clock, { scheduler: schedulerOf(systemClock) });
+  const common = { disk: nodeDisk, clock, logger };
   log = await CommitLog.open({
     ...common,
     directory: `${root}/log`,

@@ -292,7 +292,8 @@ export class Liveness {
       const extents = this.#options.archive.extents(file.name);
       if (extents === null) return 0;
       for (const extent of extents) {
-        if (++count % 128 === 0) yield;
+        count++;
+        yield;
         const topic = this.#topics.get(extent.topic);
         const live =
           extent.queueId < 0

@@ -21,7 +21,7 @@ async function turnsOfReads(entryBytes: number): Promise<number[]> {
   const log = { entryAt, segmentsIn: () => [{ start: 0, end: LOG_BYTES, isActive: true }] };
   const clock = {
     monotonicMs: () => turns.length * READ_MS,
-    pause: () => setImmediate().then(() => void turn++),
+    setTimer: (_: number, fire: () => void) => void setImmediate(turn++).then(fire),
   };
   const options = { log, clock, settings: { archiveAfterMs: 1 } } as unknown as ArchiverOptions;
   const planner = new LogPlanner(options, { logVersion: 0 } as Liveness);

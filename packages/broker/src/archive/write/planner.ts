@@ -41,7 +41,6 @@ export interface FilePlan {
   readonly files: readonly ArchiveFileInfo[];
 }
 
-const FILES_PER_STEP = 128;
 const DROPPED_FILES_MAX = 256;
 const INPUT_FILES_MAX = 32;
 /** A job keeps its tables in memory, where they are five to six times as large as in the index part. */
@@ -102,7 +101,7 @@ export function* nextPlanMs(files: readonly FileFacts[], conditions: Conditions)
 /** Replaces dead neighbors with one empty file, which reads nothing. */
 function* planEmptying(files: readonly FileFacts[]): Steps<FilePlan | null> {
   for (let i = 0; i < files.length; i++) {
-    if (i % FILES_PER_STEP === 0) yield;
+    yield;
     const run = runFrom(files, i, INPUT_FILES_MAX, (one) => one.isUsable && isDead(one));
     if (run.length > 1 || run.some(({ usage }) => usage!.deadBytes > 0))
       return planOf('rewrite', run);
@@ -155,7 +154,7 @@ function* planMerge(files: readonly FileFacts[], conditions: Conditions): Steps<
     );
   });
   for (let from = 0; from < files.length; from++) {
-    if (from % FILES_PER_STEP === 0) yield;
+    yield;
     let totalBytes = 0;
     let largestBytes = 0;
     let count = 0;

@@ -31,7 +31,6 @@ interface KnownClient extends adminProto.KnownClient {
 }
 
 const COUNT_MAX = 20_000;
-const ITEMS_PER_STEP = 8;
 
 /** Lists clients with unacknowledged messages first, connected or not, then all other clients. */
 export function* listClients(
@@ -40,17 +39,16 @@ export function* listClients(
 ): Steps<{ readonly clients: readonly KnownClient[]; readonly more: boolean }> {
   const clients = new Map<string, KnownClient>();
   let more = false;
-  let scanned = 0;
   const add = (key: string, client: KnownClient): void => {
     if (clients.size < Math.min(query.countMax, COUNT_MAX)) clients.set(key, client);
     else more = true;
   };
   for (const { group, topic, state } of source.deliveries) {
-    if (++scanned % ITEMS_PER_STEP === 0) yield;
+    yield;
     if (!fits(query.group, group) || !fits(query.topic, topic)) continue;
     if (!source.shows.group(group) || !source.shows.topic(topic)) continue;
     for (const { clientId: holder, count, grantedAtMs } of state.holdings(source.nowMs)) {
-      if (++scanned % ITEMS_PER_STEP === 0) yield;
+      yield;
       if (count === 0) continue;
       const client = source.registry.leaseHolder(holder, group);
       // Tools match a remoting holder to its entry at another replica by the address.
@@ -67,7 +65,7 @@ export function* listClients(
     }
   }
   for (const client of source.registry.clients()) {
-    if (++scanned % ITEMS_PER_STEP === 0) yield;
+    yield;
     if (more) break;
     if (!fits(query.clientId, client.clientId) || !fits(query.group, client.group)) continue;
     const isMember = client.group !== '' && client.clientType !== clientType.PRODUCER;

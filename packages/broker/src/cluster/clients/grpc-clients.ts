@@ -85,7 +85,7 @@ export class GrpcClients {
     this.#scans = new PeriodicTask({
       clock,
       intervalMs: SWEEP_INTERVAL_MS,
-      run: () => new Slicer(clock).run(this.#scan()),
+      run: () => new Slicer(clock, 'clients').run(this.#scan()),
     });
     this.#scans.start();
   }

@@ -92,7 +92,6 @@ const OLD_BROKERS_MS = 65_000;
 const REGISTER_INTERVAL_MS = 30_000;
 /** A timeout closes the connection, and the NameServer then removes the replica. */
 const TIMEOUT_MS = 15_000;
-const TOPICS_PER_STEP = 256;
 const LOG_INTERVAL_MS = 30_000;
 /** A reason may quote the NameServer. */
 const REASON_LENGTH_MAX = 1_024;
@@ -298,7 +297,7 @@ function* encode(
   for (const { writers = [], ...topic } of topics) {
     const waits = writers.length > 0 && masters?.some((one) => writers.includes(one)) === false;
     if (!members.has(topic.name)) members.set(topic.name, waits ? null : memberOf(topic));
-    if (members.size % TOPICS_PER_STEP === 0) yield;
+    yield;
   }
   return members;
 }

@@ -1,5 +1,5 @@
-import { expect, test } from '@jest/globals';
-import { assert } from '@raftmq/base';
+import { afterEach, expect, jest, test } from '@jest/globals';
+import { assert, systemClock } from '@raftmq/base';
 import { loadService } from '@raftmq/rpc';
 import { decodeLong, peerMethods } from './long-messages.js';
 import { PEER_SERVICE } from './peer-calls.js';
@@ -16,11 +16,15 @@ function responseOf(length: number) {
   return { positions, term: 7 };
 }
 
+afterEach(() => void jest.restoreAllMocks());
+
 test.each([
   [0, 0],
   [3, 0],
   [5_000, 2],
 ])('%i items survive encoding and decoding, of which %i yield', async (length, yielding) => {
+  let nowMs = 0;
+  jest.spyOn(systemClock, 'monotonicMs').mockImplementation(() => (nowMs += 0.1));
   const response = responseOf(length);
   const [method] = peerMethods(PEER_SERVICE, { ListPullPositions: { unary: () => response } });
   assert(method?.kind === 'unary', 'the method is unary');

@@ -29,10 +29,8 @@ const ITEMS_PER_STEP = 64;
 const BYTES_PER_STEP = 4 * 1024;
 
 /** Copies a live view, and yields to the event loop if it is long. */
-export async function collect<T>(items: Iterable<T>): Promise<T[]> {
-  const all: T[] = [];
-  await new Slicer(systemClock).each(items, (item) => void all.push(item));
-  return all;
+export function collect<T>(items: Iterable<T>): Promise<T[]> {
+  return new Slicer(systemClock).map(items, (item) => item);
 }
 
 /** Like `protoMethods`, but the codecs of {@link LONG_METHODS} yield to the event loop. */

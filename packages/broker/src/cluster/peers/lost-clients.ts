@@ -37,7 +37,10 @@ export class LostClients {
 
   /** Handles the report of another replica. */
   take(members: readonly LostMember[]): Promise<void> {
-    return new Slicer(this.#options.clock).each(members, (member) => void this.#note(member));
+    return new Slicer(this.#options.clock, 'clients').each(
+      members,
+      (member) => void this.#note(member),
+    );
   }
 
   /** @returns false if the member has another connection here */

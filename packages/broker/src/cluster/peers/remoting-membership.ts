@@ -71,7 +71,7 @@ export class RemotingMembership {
     const joined = groups.filter((group) => before?.groups.has(group) !== true);
     const left = [...(before?.groups ?? [])].filter((group) => !after.has(group));
     const affected = [...new Set([...changed, ...joined, ...left])];
-    void new Slicer(this.#options.clock).each(affected, (group) => {
+    void new Slicer(this.#options.clock, 'clients').each(affected, (group) => {
       this.#update(group);
       this.#options.registry.remoting.rebalance(group);
     });

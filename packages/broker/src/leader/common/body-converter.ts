@@ -6,10 +6,17 @@
  * body would exceed the client's frame size. An uncompressed body above that size is compressed.
  */
 
-import { setImmediate as nextTurn } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { deflate, gzip } from 'node:zlib';
-import { errorText, LogRateLimiter, MqError, type Clock, type Logger } from '@raftmq/base';
+import {
+  errorText,
+  LogRateLimiter,
+  MqError,
+  Slicer,
+  type Clock,
+  type Logger,
+  type SchedulingClock,
+} from '@raftmq/base';
 import {
   compressionOf,
   consumeLimits,
@@ -38,8 +45,6 @@ const RESPONSE_BUDGET_BYTES = consumeLimits.receiveFrameSizeBytesMax;
 const RESPONSE_BYTES_MAX = largeMessageLimits.frameBytesMax - 1024 * 1024;
 /** A converted record that every client accepts. The margin is for the fields that a delivery adds. */
 const RECORD_BYTES_MAX = consumeLimits.receiveFrameSizeBytesMax - 8 * 1024;
-/** After decompressing this much, conversions pause for one turn of the event loop. */
-const TURN_BUDGET_BYTES = 1024 * 1024;
 const BY_FIRST_BYTE: Readonly<Record<number, Compression>> = { 0x1f: 'gzip', 0x78: 'zlib' };
 
 const compressors = { gzip: promisify(gzip), zlib: promisify(deflate) } as const;
@@ -82,14 +87,15 @@ export function readsAsStored(reader: BodyReader, record: Buffer): boolean {
 export class BodyConverter {
   readonly #probe: BodyProbe;
   readonly #clock: Pick<Clock, 'monotonicMs'>;
+  readonly #slicer: Slicer;
   readonly #logger: Logger;
   readonly #logLimiter = new LogRateLimiter(1_000);
   #last: Promise<unknown> = Promise.resolve();
-  #turnBytes = 0;
 
-  constructor(clock: Pick<Clock, 'monotonicMs'>, logger: Logger, probe: BodyProbe) {
+  constructor(clock: SchedulingClock, logger: Logger, probe: BodyProbe) {
     this.#probe = probe;
     this.#clock = clock;
+    this.#slicer = new Slicer(clock, 'deliveries');
     this.#logger = logger;
   }
 
@@ -135,10 +141,7 @@ export class BodyConverter {
     budget = { leftBytes: 0 },
   ): Promise<Body> {
     const work = async (): Promise<Body> => {
-      if (this.#turnBytes >= TURN_BUDGET_BYTES) {
-        await nextTurn();
-        this.#turnBytes = 0;
-      }
+      if (this.#slicer.isDue) await this.#slicer.pause();
       let costBytes = DECOMPRESSED_BYTES_MAX;
       try {
         const plain =
@@ -160,7 +163,6 @@ export class BodyConverter {
           `cannot convert the ${compression ?? 'uncompressed'} body: ${errorText(error)}`,
         );
       } finally {
-        this.#turnBytes += costBytes;
         budget.leftBytes -= costBytes;
       }
     };

@@ -206,7 +206,7 @@ export class ClientManagedOffsets {
    * @throws MqError HA_NOT_AVAILABLE
    */
   async commitFromSlave(offsets: readonly SlaveOffset[]): Promise<void> {
-    const slicer = new Slicer(this.#options.clock);
+    const slicer = new Slicer(this.#options.clock, 'deliveries');
     for (let at = 0; at === 0 || at < offsets.length; at += SLAVE_OFFSETS_PER_ENTRY) {
       if (slicer.isDue) await slicer.pause();
       await this.#commitTogether(offsets.slice(at, at + SLAVE_OFFSETS_PER_ENTRY));

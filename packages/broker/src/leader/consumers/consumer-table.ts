@@ -14,6 +14,7 @@
  */
 
 import {
+  eachInSteps,
   LogRateLimiter,
   MqError,
   PeriodicTask,
@@ -21,6 +22,7 @@ import {
   UserShares,
   type Clock,
   type ShareUser,
+  type Steps,
 } from '@raftmq/base';
 import { type GroupQueue } from '../../messaging.js';
 import { type TopicCursors } from './cursor.js';
@@ -40,9 +42,6 @@ export interface ConsumerTableOptions {
  */
 export const REFUSED_MEMBERS = '(refused members)';
 const LOCKS_MAX = 100_000;
-/** In units of visiting one cursor. */
-export const COST_PER_STEP = 512;
-const MEMBER_COST = 8;
 
 /** A client that shares the messages of a consumer group. Times are on the monotonic clock. */
 export interface Member {
@@ -106,8 +105,8 @@ export class ConsumerTable {
     limit: () => LOCKS_MAX,
     used: () => this.#locks,
   });
-  /** Removes what has expired in an entry. @returns the work, in units of visiting one cursor */
-  onSweep: (entry: TopicCursors) => number = () => 0;
+  /** Removes what has expired in an entry. */
+  onSweep: (entry: TopicCursors) => void = () => undefined;
   /** Called for a member that has left or expired, while its group still has a row. */
   onRemoved: (member: Member) => void = () => undefined;
   /** Called after {@link onRemoved} for a member that has not reconnected. */
@@ -131,7 +130,7 @@ export class ConsumerTable {
     this.#sweeps = new PeriodicTask({
       clock,
       intervalMs: () => (this.#groups.size > 0 ? SWEEP_INTERVAL_MS : Infinity),
-      run: () => new Slicer(clock).each(this.#sweep(), (cost) => cost),
+      run: () => new Slicer(clock).run(this.#sweep()),
     });
     this.#sweeps.start();
   }
@@ -352,24 +351,23 @@ export class ConsumerTable {
       this.#groups.delete(name);
   }
 
-  /** Removes what has expired. Yields the cost of each row that it has visited. */
-  *#sweep(): Iterable<number> {
+  /** Removes what has expired. */
+  *#sweep(): Steps<void> {
     const { clock } = this.#options;
     for (const [group, { members, cursors, locks }] of this.#groups) {
       for (const member of members.values()) {
-        const cost = MEMBER_COST * (this.isExpired(member) ? 2 + member.topics.size : 1);
         if (this.isExpired(member)) this.remove(member.clientId, group);
-        yield cost;
+        yield;
       }
-      for (const entry of cursors.values()) yield this.onSweep(entry);
+      yield* eachInSteps(cursors.values(), (entry) => this.onSweep(entry));
       for (const [topic, { queues }] of locks) {
         for (const [queueId, { ownedUntilMs, heldUntilMs }] of queues) {
           if (clock.monotonicMs() >= Math.max(ownedUntilMs, heldUntilMs))
             this.unlock({ group, topic, queueId });
-          yield 2;
+          yield;
         }
         if (queues.size === 0 && !this.isOrderly(group, topic)) locks.delete(topic);
-        yield 2;
+        yield;
       }
       this.#dropIfEmpty(group);
     }

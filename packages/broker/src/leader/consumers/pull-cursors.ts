@@ -18,7 +18,6 @@ import { type ResetOffsets } from '../../state/commands/offsets.js';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { OutcomeUnknown } from '../common/proposals.js';
 import { isBroadcasting, isPush } from './client-kind.js';
-import { COST_PER_STEP } from './consumer-table.js';
 import { CursorRecords, type CursorRecordsOptions } from './cursor-records.js';
 import { TopicCursors, type Cursor } from './cursor.js';
 import { type ResetAlong } from '../offsets/group-offsets.js';
@@ -36,10 +35,6 @@ export interface PullCursorsOptions extends CursorRecordsOptions {
 
 /** The limit on cursors. Further consumers are refused, because they could miss a reset. */
 const CURSORS_MAX = 200_000;
-/** The cost of loading a cursor, in units of visiting one. */
-const LOAD_COST = 8;
-/** The cost of loading or dropping an entry, in the same units. */
-const ENTRY_COST = 32;
 
 export class PullCursors {
   readonly userShares = new UserShares({
@@ -61,11 +56,7 @@ export class PullCursors {
   constructor(options: PullCursorsOptions) {
     this.#options = options;
     this.records = new CursorRecords(options);
-    options.consumerTable.onSweep = (entry) => {
-      const cost = ENTRY_COST + entry.size;
-      this.#sweep(entry);
-      return cost;
-    };
+    options.consumerTable.onSweep = (entry) => this.#sweep(entry);
   }
 
   /** Loads the records of the previous leader in steps. One that is needed sooner is loaded then. */
@@ -97,15 +88,12 @@ export class PullCursors {
   *uncommitted(): Iterable<(GroupQueue & { readonly offset: number }) | undefined> {
     const { tables, clock, consumerTable } = this.#options;
     yield* this.#loadAll();
-    let cost = 0;
     for (const entry of consumerTable.allCursors()) {
+      yield;
       const { group, topic } = entry;
       const hasOffsets = tables.groups.get(group)?.deliveries.has(topic) === true;
       // Every replica asks once per second, so the cursors of ordinary groups are not visited.
-      const commits = hasOffsets && !entry.mayBroadcast;
-      for (cost += commits ? 1 : 1 + entry.size; cost >= COST_PER_STEP; cost -= COST_PER_STEP)
-        yield;
-      if (commits) continue;
+      if (hasOffsets && !entry.mayBroadcast) continue;
       const isSubscribed = consumerTable.groups.get(group)?.filterCounts.has(topic) === true;
       if (!hasOffsets && clock.monotonicMs() < entry.awaitedUntilMs) {
         for (const queueId of tables.topics.get(topic)?.queues.keys() ?? [])
@@ -214,10 +202,9 @@ export class PullCursors {
       entry.startsAtFirst ||=
         entry.hasOmittedConsumers || entry.size > 0 || polling.has(entry.group);
     }
-    const saves = eachInSteps(entries, (entry) => {
+    void new Slicer(clock, 'deliveries').each(entries, (entry) => {
       if (consumerTable.cursors(entry.group, topic) === entry) this.records.save(entry);
     });
-    void new Slicer(clock, 'deliveries').run(saves);
   }
 
   groupDeleted(group: string): void {
@@ -325,10 +312,7 @@ export class PullCursors {
   *#loadAll(): Steps<void> {
     const loaded = this.#loaded;
     if (loaded === null) return;
-    yield* eachInSteps(
-      this.records.list(),
-      ([group, topic]) => ENTRY_COST + LOAD_COST * this.#load(group, topic),
-    );
+    yield* eachInSteps(this.records.list(), ([group, topic]) => this.#load(group, topic));
     if (this.#loaded === loaded) this.#loaded = null;
   }
 
@@ -338,12 +322,11 @@ export class PullCursors {
       for (const [group, topic] of this.records.list(name)) this.#load(group, topic);
   }
 
-  /** @returns the number of cursors that it has added */
-  #load(group: string, topic: string): number {
-    if (this.#loaded === null || this.#loaded.has(`${topic}/${group}`)) return 0;
+  #load(group: string, topic: string): void {
+    if (this.#loaded === null || this.#loaded.has(`${topic}/${group}`)) return;
     this.#loaded.add(`${topic}/${group}`);
     const entry = this.records.read(group, topic);
-    return entry === null ? 0 : this.#insert(entry).size;
+    if (entry !== null) this.#insert(entry);
   }
 
   /** Removes the expired cursors of an entry, and its record a day after its last change. */

@@ -44,8 +44,6 @@ import { type LeaderContext } from '../common/context.js';
 
 const COPIES_MAX = 4_096;
 const SIZE_BYTES_MAX = 8 * 1024 * 1024;
-/** More copies than this are checked and rewritten in slices. */
-const UNSLICED_COPIES_MAX = 128;
 const TEXT_BYTES_MAX = { name: 255, key: 2_048, note: 255 } as const;
 
 export interface RecordAppenderOptions extends Omit<LeaderContext, 'proposer'> {
@@ -82,8 +80,7 @@ export class RecordAppender {
     checkRequest(request);
     const { copies } = request;
     const check = (copy: adminProto.RecordCopy): void => checkCopy(copy, request.queues);
-    if (copies.length <= UNSLICED_COPIES_MAX) copies.forEach(check);
-    else await new Slicer(this.#options.clock).each(copies, check);
+    await new Slicer(this.#options.clock).each(copies, check);
     const cursor = this.#expectedCursor(request);
     if (cursor !== undefined || copies.length === 0) return this.#propose(request, cursor?.id ?? 0);
     // Copies name the id of their cursor, which is assigned when the cursor is created.
@@ -126,9 +123,8 @@ export class RecordAppender {
     const { topic, name, key: source, nextOffset, note, copies, queues, user = null } = request;
     const rewrite = ({ record, sourceOffset: offset }: adminProto.RecordCopy): Buffer =>
       copyStoredMessage(record, { topic, storeHost: storeHost(), origin: { cursorId, offset } });
-    const isSliced = copies.length > UNSLICED_COPIES_MAX;
-    const rewritten = isSliced ? await new Slicer(clock).map(copies, rewrite) : copies.map(rewrite);
-    if (isSliced) this.#expectedCursor(request);
+    const rewritten = await new Slicer(clock).map(copies, rewrite);
+    this.#expectedCursor(request);
     const row = tables.topics.get(topic)!;
     if (row.config.queues !== queues) throw topicChanged(topic);
     const count = copies.filter(({ dueMs }) => dueMs === 0).length;

@@ -1,4 +1,4 @@
-import { setImmediate } from 'node:timers/promises';
+import { Slicer, type SchedulingClock } from '@raftmq/base';
 import { deadLetterTopic } from '@raftmq/protocol';
 import { type adminProto } from '@raftmq/rpc';
 import { type Tables, type TopicRow } from '../../state/tables/tables.js';
@@ -10,10 +10,10 @@ interface DeadLetterCountsOptions {
   readonly consumeQueues: Pick<ReadableQueues, 'minOffset'>;
   readonly letters: Pick<DeadLetterResend, 'page'>;
   readonly storedAtMs: (topic: string, queueId: number, offset: number) => Promise<number>;
+  readonly clock: SchedulingClock;
 }
 
 const DEAD_LETTER_PREFIX = deadLetterTopic('');
-const TOPICS_PER_TURN = 256;
 /** The limits for one count by reason. */
 const COUNTED_MAX = { letters: 10_000, reasons: 256, sizeBytes: 32 * 1024 * 1024 } as const;
 const WAITING = { reason: '', originTopic: '', fromMs: 0, throughMs: 0, waitingOnly: true };
@@ -31,10 +31,10 @@ export class DeadLetterCounts {
   /** The consumer groups that have dead letters, among those that pass `mayRead`. */
   async groups(mayRead: (group: string) => boolean): Promise<adminProto.DeadLetterCount[]> {
     const counts: adminProto.DeadLetterCount[] = [];
-    let scanned = 0;
+    const slicer = new Slicer(this.#options.clock);
     for (const [topic, row] of this.#options.tables.topics) {
+      if (slicer.isDue) await slicer.pause();
       if (!topic.startsWith(DEAD_LETTER_PREFIX)) continue;
-      if (++scanned % TOPICS_PER_TURN === 0) await setImmediate();
       const group = topic.slice(DEAD_LETTER_PREFIX.length);
       const { first, end } = this.#range(row);
       if (first >= end || !mayRead(group)) continue;
@@ -51,7 +51,8 @@ export class DeadLetterCounts {
 
   /** @throws MqError CONSUMER_GROUP_NOT_FOUND */
   async reasons(group: string): Promise<Omit<adminProto.CountDeadLetterReasonsResponse, 'result'>> {
-    const { letters, tables } = this.#options;
+    const { letters, tables, clock } = this.#options;
+    const slicer = new Slicer(clock);
     const reasons = new Map<string, adminProto.DeadLetterReasonCount>();
     let counted = 0;
     let sizeBytes = 0;
@@ -70,7 +71,7 @@ export class DeadLetterCounts {
       counted += page.letters.length;
       offset = page.nextOffset;
       if (offset >= page.endOffset) break;
-      await setImmediate();
+      if (slicer.isDue) await slicer.pause();
     }
     const row = tables.topics.get(deadLetterTopic(group));
     const uncounted = row === undefined ? 0 : waitingFrom(row, offset, this.#range(row).end);

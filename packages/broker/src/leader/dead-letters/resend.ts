@@ -81,8 +81,6 @@ const BYTES_MAX = 8 * 1024 * 1024;
 
 /** The number of records read for one page, including those that are not selected. */
 const EXAMINED_MAX = 1_024;
-/** A page up to this size is read without a pause. */
-const UNSLICED_BYTES = 64 * 1024;
 
 const EVERY_LETTER: DeadLetterSelection = {
   reason: '',
@@ -141,7 +139,7 @@ export class DeadLetterResend {
     const slicer = new Slicer(this.#options.clock);
     for (let left = EXAMINED_MAX; left > 0; left--) {
       if (letters.length >= max || nextOffset >= endOffset || sizeBytes >= BYTES_MAX) break;
-      if (sizeBytes > UNSLICED_BYTES && slicer.isDue) await slicer.pause();
+      if (slicer.isDue) await slicer.pause();
       if (this.#topicOf(group) !== row) return { letters: [], nextOffset: 0, endOffset: 0 };
       const record = await this.#read(topic, nextOffset);
       if (record !== null) {

@@ -39,7 +39,8 @@ export interface LiteServiceOptions extends LeaderContext, LiteOffsetSource {
   readonly settings: MessagingSettings & LiteSettings;
 }
 
-const ITEMS_PER_STEP = 64;
+/** A change of up to this many names does not pause, so the client's next one cannot overtake it. */
+const FEW_NAMES_MAX = 64;
 /** The maximum number of lite topics of one parent that a scan expires. */
 const EXPIRE_BATCH = 1_000;
 /** The maximum number of lite topics times readers in one command. */
@@ -192,7 +193,7 @@ export class LiteService {
     const { tables } = this.#options;
     const groupStart = this.#groupStart(change);
     const starts: number[] = [];
-    const slicer = names.length > ITEMS_PER_STEP ? new Slicer(this.#options.clock) : null;
+    const slicer = names.length > FEW_NAMES_MAX ? new Slicer(this.#options.clock, 'clients') : null;
     for (const name of change.action === liteAction.COMPLETE_REMOVE ? [] : names) {
       if (slicer?.isDue === true) await slicer.pause();
       const lite = tables.lite.byName(topic, name);
@@ -238,7 +239,7 @@ export class LiteService {
     this.stop();
     this.#cancelScan = this.#options.clock.setTimer(LITE_SWEEP_INTERVAL_MS, () => {
       this.#schedule();
-      void new Slicer(this.#options.clock, 'deliveries').run(this.#scan());
+      void new Slicer(this.#options.clock).run(this.#scan());
     });
   }
 
@@ -251,13 +252,12 @@ export class LiteService {
 
   *#forgetSilent(): Steps<void> {
     const { tables, consumerTable, settings } = this.#options;
-    let scanned = 0;
     for (const clientId of tables.lite.clientIds()) {
       const silent = tables.lite
         .subscriptionsOf(clientId)
         .filter(({ group }) => consumerTable.silentMs(clientId, group) > settings.clientExpiryMs);
       for (const client of silent) this.#forget(client);
-      if (silent.length > 0 || ++scanned % ITEMS_PER_STEP === 0) yield;
+      yield;
     }
   }
 
@@ -279,10 +279,9 @@ export class LiteService {
   *#readers(topic: string, recorded: readonly TopicReader[]): Steps<[GroupRow[], Set<string>]> {
     const { lite, groups, metadata } = this.#options.tables;
     const subscribed = new Set<string>();
-    let scanned = 0;
     for (const { group } of lite.clientsOf(topic)) {
       subscribed.add(group);
-      if (++scanned % ITEMS_PER_STEP === 0) yield;
+      yield;
     }
     const declared = new Set(recorded.filter((one) => one.topic === topic).map((one) => one.group));
     const readers: GroupRow[] = [];
@@ -291,7 +290,7 @@ export class LiteService {
       const isDeclared = declared.has(name) && !group.deliveries.readsQueues(topic);
       if (isBound || isDeclared || subscribed.has(name) || group.deliveries.readsLiteTopics(topic))
         readers.push(group);
-      if (++scanned % ITEMS_PER_STEP === 0) yield;
+      yield;
     }
     return [readers, subscribed];
   }
@@ -325,10 +324,8 @@ export class LiteService {
     // A wildcard group keeps one lite topic, whose offset records that it reads the parent.
     const unrecorded = new Set(readers.filter(({ config }) => config.liteWildcard === true));
     const ids: number[] = [];
-    const topicsPerStep = Math.ceil(ITEMS_PER_STEP / Math.max(1, readers.length / 16));
-    let scanned = 0;
     for (const { id, queueId, lastMs, endOffset } of tables.lite.topicsOf(topic)) {
-      if (++scanned % topicsPerStep === 0) yield;
+      yield;
       if (lastMs >= beforeMs || tables.lite.subscribed(topic, id)) continue;
       const own = readers.filter((group) => this.#mayNeed(group, topic, id, subscribed));
       let isUnread = own.length === 0;

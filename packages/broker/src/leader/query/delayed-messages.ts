@@ -1,6 +1,5 @@
 import { type adminProto } from '@raftmq/rpc';
-import { setImmediate } from 'node:timers/promises';
-import { MqError } from '@raftmq/base';
+import { MqError, Slicer, type SchedulingClock } from '@raftmq/base';
 import { decodeStoredMessage, isGroupTopic, storedTopic } from '@raftmq/protocol';
 import { type TimerName } from '../../state/tables/timers-row.js';
 import { type RecordReader } from '../copies/record-reader.js';
@@ -15,20 +14,21 @@ interface DelayedQuery extends adminProto.ListDelayedMessagesRequest {
 const PAGE_MAX = 256;
 /** One read returns up to 1,024 timers or 4 MiB. */
 const READS_PER_CALL = 10;
-/** Decoding takes a few milliseconds if all of these bytes are properties. */
-const BYTES_PER_TURN = 64 * 1024;
 
 /** Lets operators list and recall the delayed messages that are not due yet. */
 export class DelayedMessages {
   readonly #reader: Pick<RecordReader, 'timers' | 'timersNamed'>;
   readonly #timers: Pick<TimerService, 'cancel'>;
+  readonly #clock: SchedulingClock;
 
   constructor(
     reader: Pick<RecordReader, 'timers' | 'timersNamed'>,
     timers: Pick<TimerService, 'cancel'>,
+    clock: SchedulingClock,
   ) {
     this.#reader = reader;
     this.#timers = timers;
+    this.#clock = clock;
   }
 
   /** One page, ordered by delivery time. `next` is null after the last page. */
@@ -38,16 +38,12 @@ export class DelayedMessages {
     const countMax = Math.min(query.countMax || PAGE_MAX, PAGE_MAX);
     const throughMs = query.throughMs || Infinity;
     const messages: adminProto.DelayedMessage[] = [];
+    const slicer = new Slicer(this.#clock);
     let next: TimerName | null = query.from;
     for (let reads = 0; reads < READS_PER_CALL && next !== null; reads++) {
-      if (reads > 0) await setImmediate();
       const page = await this.#reader.timers(next);
-      let turnBytes = 0;
       for (const { dueMs, id, record } of page.timers) {
-        if ((turnBytes += record.length) > BYTES_PER_TURN) {
-          turnBytes = 0;
-          await setImmediate();
-        }
+        if (slicer.isDue) await slicer.pause();
         if (dueMs > throughMs) return { messages, next: null };
         const message = matching(query, record);
         if (message === null) continue;

@@ -1,5 +1,4 @@
-import { setImmediate } from 'node:timers/promises';
-
+import { Slicer, type SchedulingClock } from '@raftmq/base';
 import {
   decodeStoredMessage,
   encodeOffsetMessageId,
@@ -64,10 +63,8 @@ export interface MessageSource {
   readonly tables: Pick<Tables, 'cold' | 'halves' | 'timers'>;
   readonly consumeQueues: Pick<ConsumeQueueStore, 'read'>;
   readonly log: CombinedLog;
+  readonly clock: SchedulingClock;
 }
-
-/** The messages of an entry whose ids are compared without yielding to the event loop. */
-const MESSAGES_PER_TURN = 2_048;
 
 /**
  * The message at exactly `position`; null if there is none or it was deleted.
@@ -112,11 +109,11 @@ export async function readById(
   const entry = await source.log.entryAt(position);
   if (entry === null) return readArchivedById(source, position, messageId);
   const found: FoundMessage[] = [];
-  let compared = 0;
+  const slicer = new Slicer(source.clock);
   for (const at of recordsOf(entry)) {
     const waits = entry.position === position && containsPendingMessage(entry.frame, at);
     if (!waits && (entry.position + at !== position || !isStoredMessage(entry.frame, at))) continue;
-    if (++compared % MESSAGES_PER_TURN === 0) await setImmediate();
+    if (slicer.isDue) await slicer.pause();
     // Compare first: finding the state of a delayed message reads the timers.
     if (storedMessageId(messageAt(entry.frame, at)) !== messageId) continue;
     const one = await foundIn(source, storedAt(entry, at));
@@ -135,10 +132,10 @@ async function readArchivedById(
   const message = await archive.recordAt(position);
   const range = { fromPosition: position, endPosition: position + 1 };
   const found: FoundMessage[] = [];
-  let compared = 0;
+  const slicer = new Slicer(source.clock);
   for await (const stored of message === null ? archive.commands(null, range) : [message]) {
     const { record } = stored;
-    if (++compared % MESSAGES_PER_TURN === 0) await setImmediate();
+    if (slicer.isDue) await slicer.pause();
     if (!isStoredMessage(record, 0) && !containsPendingMessage(record, 0)) continue;
     if (storedMessageId(messageAt(record, 0)) !== messageId) continue;
     const one = await foundIn(source, stored);
@@ -174,7 +171,7 @@ async function foundIn(source: MessageSource, stored: StoredRecord): Promise<Fou
   if (command.kind === 'put-timer') {
     const { dueMs, record } = command;
     const message = decodeStoredMessage(record);
-    const { done } = await timersOfCommand(source.tables, dueMs, record).next();
+    const { done } = await timersOfCommand(source, dueMs, record).next();
     return { ...found(message), state: done === true ? 'TIMER_OVER' : 'TIMER', dueMs };
   }
   if (command.kind !== 'put-half') return null;

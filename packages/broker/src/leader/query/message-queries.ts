@@ -173,13 +173,13 @@ export class MessageQueries {
       };
       for (const found of messages)
         if (found.state === 'TIMER')
-          await collect(timersOfCommand(source.tables, found.dueMs, recordOf(found)));
+          await collect(timersOfCommand(source, found.dueMs, recordOf(found)));
       // A complete search misses only the timers that are older than the log.
       const isComplete = nextPosition === null && missingBytes === 0;
       const storedThroughMs = (isComplete ? await this.#logStartMs() : null) ?? Infinity;
       const scan = (dueMs: number, throughMs: number): Promise<void> => {
         const range = { from: { dueMs, id: 0 }, throughMs, storedThroughMs };
-        return collect(scanTimers(source.tables, { topic, messageId, ...range }));
+        return collect(scanTimers(source, { topic, messageId, ...range }));
       };
       for (const dueMs of new Set(messages.map((found) => found.dueMs))) await scan(dueMs, dueMs);
       if (timers.size === 0 || !isComplete)

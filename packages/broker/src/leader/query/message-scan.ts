@@ -1,4 +1,3 @@
-import { setImmediate } from 'node:timers/promises';
 import { MqError, Slicer, type Clock } from '@raftmq/base';
 import { type QueueSlice, type MessageIndex } from '@raftmq/broker-store';
 import { type MessageFilter, passesFilter, type StoredHost } from '@raftmq/protocol';
@@ -86,8 +85,8 @@ type Passed = readonly [entry: Entry, record: Buffer | null];
 const BODY_SCAN_MAX = { durationMs: 1_000, skipped: 1_000 } as const;
 const SCAN_DEFAULT = 10_000;
 const SCAN_MAX = 100_000;
-/** The scan yields to the event loop after this many messages, bytes or queues. */
-const TURN = { messages: 128, sizeBytes: 1024 * 1024, queues: 16 } as const;
+/** The limits on the records that a scan reads together. */
+const BATCH = { messages: 128, sizeBytes: 1024 * 1024 } as const;
 const ENTRIES_PER_READ = 64;
 
 /** Walks the unexamined offsets `low` to `high` (exclusive) of one queue from either end. */
@@ -246,8 +245,8 @@ export async function scanMessages(
   const slicer = new Slicer(source.clock);
   while (unread.length === 0 && messages.length < countMax) {
     if (used.scanned >= scanMax || used.scanBytes >= settings.maxTraceScanBytes) break;
-    if (used.scanned > 0) await setImmediate();
-    const entries = merge.take(Math.min(TURN.messages, scanMax - used.scanned), TURN.sizeBytes);
+    if (slicer.isDue) await slicer.pause();
+    const entries = merge.take(Math.min(BATCH.messages, scanMax - used.scanned), BATCH.sizeBytes);
     if (entries.length === 0) break;
     const passed =
       filters.length > 0 || bodies || mayRead !== READS_ALL
@@ -316,8 +315,9 @@ async function openWalks(
     throw new MqError('BAD_REQUEST', `topic ${topic} has ${queues} queues, 0 to ${queues - 1}`);
   const ids = queueId === null ? Array.from({ length: queues }, (_, id) => id) : [queueId];
   const walks: QueueWalk[] = [];
+  const slicer = new Slicer(source.clock);
   for (const id of ids) {
-    if (walks.length > 0 && walks.length % TURN.queues === 0) await setImmediate();
+    if (slicer.isDue) await slicer.pause();
     walks.push(await openWalk(source, query, id));
   }
   if (start.kind !== 'newest' || newestFirst) return walks;

@@ -7,7 +7,7 @@
  * before their entry is sealed. A copy therefore never proves that a timer is absent.
  */
 
-import { setImmediate } from 'node:timers/promises';
+import { Slicer, type SchedulingClock } from '@raftmq/base';
 import {
   decodeOrigin,
   storedMessageId,
@@ -24,6 +24,11 @@ import {
 } from '../../state/tables/timers-row.js';
 
 type TimerTables = Pick<Tables, 'cold' | 'timers'>;
+
+interface TimerSource {
+  readonly tables: TimerTables;
+  readonly clock: SchedulingClock;
+}
 
 interface TimerScan {
   readonly topic: string;
@@ -45,27 +50,28 @@ const PAGE = { rowsMin: 64, rowsMax: 1_024, bytesMax: 4 * 1024 * 1024 } as const
  * the same topic, message id and due time, and may yield a timer twice.
  */
 export async function* timersOfCommand(
-  tables: TimerTables,
+  source: TimerSource,
   dueMs: number,
   record: Buffer,
 ): AsyncGenerator<TimerName> {
   const storedMs = storedStoreTimestampMs(record);
-  const { id, isExact } = await firstStoredAt(tables, dueMs, storedMs);
+  const { id, isExact } = await firstStoredAt(source.tables, dueMs, storedMs);
   const scan = { topic: storedTopic(record), messageId: storedMessageId(record), throughMs: dueMs };
-  yield* scanTimers(tables, { ...scan, from: { dueMs, id }, storedThroughMs: storedMs });
+  yield* scanTimers(source, { ...scan, from: { dueMs, id }, storedThroughMs: storedMs });
   if (!isExact || isCopy(record))
-    yield* scanTimers(tables, { ...scan, from: { dueMs, id: 0 }, storedThroughMs: Infinity });
+    yield* scanTimers(source, { ...scan, from: { dueMs, id: 0 }, storedThroughMs: Infinity });
 }
 
 /** Yields the pending timers that have the topic and the message id, in key order. */
 export async function* scanTimers(
-  { cold }: TimerTables,
+  { tables, clock }: TimerSource,
   scan: TimerScan,
 ): AsyncGenerator<TimerName> {
+  const slicer = new Slicer(clock);
   const end = timerKeyFrom(scan.throughMs + 1);
   let from = timerKey(scan.from.dueMs, scan.from.id);
   for (let count: number = PAGE.rowsMin; from < end; count = Math.min(2 * count, PAGE.rowsMax)) {
-    const rows = await cold.range(from, end, count, PAGE.bytesMax);
+    const rows = await tables.cold.range(from, end, count, PAGE.bytesMax);
     const last = rows.at(-1);
     if (last === undefined) return;
     for (const { key, value } of rows)
@@ -74,7 +80,7 @@ export async function* scanTimers(
     const { dueMs, id } = timerOfKey(last.key);
     const isPast = storedStoreTimestampMs(last.value) > scan.storedThroughMs && !isCopy(last.value);
     from = isPast ? timerKeyFrom(dueMs + 1) : timerKey(dueMs, id + 1);
-    await setImmediate();
+    if (slicer.isDue) await slicer.pause();
   }
 }
 

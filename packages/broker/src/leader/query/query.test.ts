@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
-import { isMqError, nodeDisk, silentLogger } from '@raftmq/base';
+import { isMqError, nodeDisk, silentLogger, systemClock } from '@raftmq/base';
 import { MessageIndex } from '@raftmq/broker-store';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -366,7 +366,15 @@ describe('among 3,000 delayed messages with one due time', () => {
       }
       for (const id of [500, 1_001, 1_500, 2_000, 2_500]) {
         const record = (await cold.get(timerKey(dueMs, id)))!;
-        expect((await timersOfCommand(state.tables, dueMs, record).next()).value).toEqual({
+        expect(
+          (
+            await timersOfCommand(
+              { tables: state.tables, clock: systemClock },
+              dueMs,
+              record,
+            ).next()
+          ).value,
+        ).toEqual({
           dueMs,
           id,
         });

@@ -52,7 +52,6 @@ type TopicChange = (topic: string) => readonly MetadataRecord[];
 
 /** Sends to a moving message group must wait for the fences, so few topics move at a time. */
 const TOPICS_MOVING_MAX = 64;
-const TOPICS_PER_STEP = 16;
 const REMAINS_MAX = 100;
 
 /**
@@ -244,14 +243,13 @@ export class GroupReassignment {
     const waiting: string[] = [];
     const awaited = new Set<string>();
     let inFlight = 0;
-    let scanned = 0;
     for (const { key } of tables.metadata.records('topic')) {
       const topic = key.slice('topic/'.length);
       const missing = placement.of(topic)?.awaited ?? [];
       if (change(topic).length > 0) waiting.push(topic);
       else if (missing.length > 0) inFlight++;
       for (const name of missing) awaited.add(name);
-      if (++scanned % TOPICS_PER_STEP === 0) yield;
+      yield;
     }
     return { waiting, inFlight, awaited: [...awaited].sort() };
   }

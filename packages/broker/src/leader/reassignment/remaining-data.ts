@@ -20,7 +20,6 @@ interface Store {
 
 const DEAD_LETTER_PREFIX = deadLetterTopic('');
 const LETTERS_PER_STEP = 1_000;
-const READERS_PER_STEP = 256;
 
 /**
  * Counts the data that would be lost if this broker group were removed now.
@@ -42,9 +41,9 @@ export function* countRemainingData(
   const readers = new Map<string, Set<string>>();
   const subscribers = yield* subscribersOf(store);
   for (const list of [remoteReaders, subscribers, yield* readersOf(tables)]) {
-    for (const [i, { topic, group }] of list.entries()) {
+    for (const { topic, group } of list) {
       readers.set(topic, (readers.get(topic) ?? new Set<string>()).add(group));
-      if ((i + 1) % READERS_PER_STEP === 0) yield;
+      yield;
     }
   }
   yield* addLiteTopics(store, readers, remains);

@@ -10,8 +10,6 @@ import { type LeaderContext } from '../common/context.js';
 const RECORDS_MAX = 256;
 /** The maximum number of leases in one record, and about that in one proposal. */
 const LEASES_MAX = 1_024;
-/** Rows and leases scanned before yielding to the event loop. */
-const ITEMS_PER_STEP = 64;
 
 export interface LeaseRenewerOptions extends LeaderContext {
   readonly consumerTable: Pick<ConsumerTable, 'silentMs'>;
@@ -98,11 +96,10 @@ export class LeaseRenewer {
     const departures = this.#departures;
     this.#departures = new Map();
     const divergedLeaseId = tables.divergences.list.at(-1)?.lastLeaseId ?? 0;
-    let scanned = 0;
     for (const row of tables.deliveries()) {
-      if (++scanned % ITEMS_PER_STEP === 0) yield;
+      yield;
       for (const lease of row.state.renewable()) {
-        if (++scanned % ITEMS_PER_STEP === 0) yield;
+        yield;
         const left = leftAfterGrant(departures.get(lease.clientId), row.group, lease);
         if (left || consumerTable.silentMs(lease.clientId, row.group) >= clientExpiryMs) {
           batch.add(row, lease.leaseId, consumeLimits.abandonedVisibleAfterMs, 'release');

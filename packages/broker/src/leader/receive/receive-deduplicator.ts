@@ -47,7 +47,6 @@ const RETURN_RETRY_MS = 1_000;
 
 /** Responses remembered per generation. Two generations are kept. */
 const RESPONSES_MAX = 32 * 1024;
-const LEASES_PER_STEP = 64;
 
 /**
  * Makes receive calls idempotent by remembering recent responses by attempt id.
@@ -94,11 +93,10 @@ export class ReceiveDeduplicator {
   }
 
   *#load(): Steps<void> {
-    let scanned = 0;
     for (const { group, topic, queueId, state } of this.#options.tables.deliveries()) {
-      if (++scanned % LEASES_PER_STEP === 0) yield;
+      yield;
       for (const { clientId, leaseId, attemptId } of state.renewable()) {
-        if (++scanned % LEASES_PER_STEP === 0) yield;
+        yield;
         const key = attemptKey({ attemptId, clientId, group, topic });
         if (key === null) continue;
         const place = { queueId, leaseId };

@@ -1,4 +1,4 @@
-import { eachInSteps, Slicer, type Steps, type SchedulingClock } from '@raftmq/base';
+import { Slicer, type Steps, type SchedulingClock } from '@raftmq/base';
 import { type RoleStatus } from '@raftmq/raft';
 import { type peerProto } from '@raftmq/rpc';
 import { RETURN_MS } from '../consumers/timings.js';
@@ -22,7 +22,6 @@ interface RemoteReadersOptions {
 }
 
 const GROUP_CALL_INTERVAL_MS = 5_000;
-const POSITIONS_PER_STEP = 512;
 
 /**
  * The consumers that disk retention waits for although the replicated state does not show them:
@@ -72,15 +71,12 @@ export class RemoteReaders {
 
   /** The response to `ListPullPositions`. */
   async ownPositions(): Promise<peerProto.ListPullPositionsResponse> {
-    const { cursors, role } = this.#options;
+    const { cursors, role, clock } = this.#options;
     const { term } = role();
     const leads = (): boolean => role().role === 'leader' && role().term === term;
     if (!leads()) return { term: 0, positions: [] };
     const positions: peerProto.PullPosition[] = [];
-    const steps = eachInSteps(cursors.uncommitted(), (one) =>
-      one === undefined ? POSITIONS_PER_STEP : void positions.push(one),
-    );
-    await new Slicer(this.#options.clock).run(steps);
+    await new Slicer(clock).each(cursors.uncommitted(), (one) => one && positions.push(one));
     // The end of the term has cleared the cursors, so the list would be incomplete.
     return leads() ? { term, positions } : { term: 0, positions: [] };
   }

@@ -31,6 +31,7 @@ function start(fileCount: number, logBytes = 0) {
       },
     },
     isLeader: () => world.isLeader,
+    clock: { monotonicMs: () => 0 },
   } as never);
   return { world, tiers };
 }

@@ -55,7 +55,6 @@ const INTERVAL_MS = 2_000;
 /** A topic is trimmed by age once in this fraction of its limit, and at least once an hour. */
 const AGE_STEP_FRACTION = 1 / 100;
 const AGE_STEP_MAX_MS = 3_600_000;
-const TOPICS_PER_STEP = 256;
 /** The trims that are proposed together, and so may be applied in one turn. */
 const BATCH_TOPICS_MAX = 32;
 const BATCH_QUEUES_MAX = 1_024;
@@ -200,9 +199,8 @@ export class TopicRetention {
     const policy = this.#options.agePolicy();
     const slicer = new Slicer(clock);
     const trims: Trim[] = [];
-    let scanned = 0;
     for (const topic of tables.topics.values()) {
-      if (++scanned % TOPICS_PER_STEP === 0 && slicer.isDue) await slicer.pause();
+      if (slicer.isDue) await slicer.pause();
       if (!leadership.serves) break;
       const checked = this.#checkedOf(topic);
       const cutoffMs = dueCutoffMs(checked, policy, isRequested);

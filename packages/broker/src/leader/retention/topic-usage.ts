@@ -75,10 +75,9 @@ export class UsageMeter {
     yield* eachInSteps(names, (name) => {
       const usage = usages.get(name);
       const total = totals.get(name);
-      if (usage === undefined || total?.epoch !== usage.topic.epoch) return 1;
+      if (usage === undefined || total?.epoch !== usage.topic.epoch) return;
       if (files.length > 1 && isDivided(usage, total)) divided.set(name, usage);
       else addTotal(usage, total, files[0]!.fromPosition);
-      return total.queues.size;
     });
     for (const file of divided.size > 0 ? files : [])
       yield* this.#addGroup(divided, { files: [file], totals: null });

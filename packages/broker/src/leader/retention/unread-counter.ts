@@ -5,9 +5,6 @@ import { type Tables, type TopicRow } from '../../state/tables/tables.js';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { countLiteMessages, liteOffsets } from '../lite/lite-counts.js';
 
-/** Lite topics times readers. */
-const OFFSETS_PER_STEP = 256;
-
 interface UnreadCounterOptions {
   readonly tables: Tables;
   readonly consumeQueues: ReadableQueues;
@@ -49,10 +46,8 @@ export class UnreadCounter {
       Math.max(topic.queues[id]?.startOffset ?? 0, tables.deletedUnread.countedEnd(topic, id)),
     );
     const starts = new Map<string, [LiteTopicRow, number][]>();
-    const topicsPerStep = Math.ceil(OFFSETS_PER_STEP / (1 + readers.length));
-    let scanned = 0;
     for (const lite of tables.lite.topicsOf(name)) {
-      if (scanned++ % topicsPerStep === 0) yield;
+      yield;
       const fromOffset = Math.max(lite.firstOffset, fromOffsets[lite.queueId] ?? 0);
       const endOffset = Math.min(lite.endOffset, endOffsets[lite.queueId] ?? 0);
       if (fromOffset >= endOffset) continue;

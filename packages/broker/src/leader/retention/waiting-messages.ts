@@ -4,8 +4,6 @@ import { type Tables } from '../../state/tables/tables.js';
 /** See {@link findWaiting}. */
 export type Waiting = ReadonlyMap<string, readonly (number | undefined)[]>;
 
-const ROWS_PER_STEP = 64;
-
 /**
  * By topic and queue id, the first message that is in flight, or whose redelivery was due at `sinceMs`
  * or later. Timers and half messages keep their own copies and do not count.
@@ -15,9 +13,8 @@ export function* findWaiting(
   sinceMs: number,
 ): Steps<Waiting> {
   const found = new Map<string, (number | undefined)[]>();
-  let scanned = 0;
   for (const { topic, queueId, isLite, state } of tables.deliveries()) {
-    if (++scanned % ROWS_PER_STEP === 0) yield;
+    yield;
     const offset = state.quiet ? null : state.firstWaiting(sinceMs);
     const id = isLite ? tables.lite.byId(topic, queueId)?.queueId : queueId;
     if (offset === null || id === undefined) continue;

@@ -126,6 +126,7 @@ test('a message of a large run is found while it is in flight, staged and stored
   node.hold = true;
   const results = [deduplicator.sendLarge(call, new Slicer(clock), () => undefined)];
   await settle();
+  await clock.advance(0);
   results.push(send([message('m7')]));
   node.seal();
   atOnce(state.stage(node.log.entries.at(-1)!));

@@ -14,7 +14,6 @@
  */
 
 import {
-  eachInSteps,
   isMqError,
   MqError,
   PeriodicTask,
@@ -43,8 +42,6 @@ export interface OverlapsOptions extends MemberViewOptions {
 }
 
 const RECORD_KIND = 'subscriptions';
-/** In units of one topic of a group. */
-const GROUP_COST = 8;
 
 /** The {@link Overlap} of each consumer group that has subscriptions. */
 export class Overlaps {
@@ -98,9 +95,7 @@ export class Overlaps {
     }
     for (const group of watch.subscribedGroups()) this.#unloaded.set(group, false);
     for (const group of watch.inconsistentGroupNames()) this.#unloaded.set(group, true);
-    const load = (group: string): number => GROUP_COST + this.#get(group)!.topics.size;
-    const steps = eachInSteps(this.#unloaded.keys(), load);
-    void new Slicer(this.#options.clock).run(steps);
+    void new Slicer(this.#options.clock).each(this.#unloaded.keys(), (group) => this.#get(group));
   }
 
   /** Loads the group first, if {@link start} has not reached it yet. */
@@ -327,12 +322,9 @@ export class Overlaps {
 
   /** Expires assumed filters, repeats failed writes, and ends overlaps. */
   #sweep(): Promise<void> {
-    const steps = eachInSteps(this.#groups, ([group, overlap]) => {
-      const { size } = overlap.topics;
-      this.#sweepGroup(group, overlap);
-      return GROUP_COST + size;
-    });
-    return new Slicer(this.#options.clock).run(steps);
+    return new Slicer(this.#options.clock).each(this.#groups, ([group, overlap]) =>
+      this.#sweepGroup(group, overlap),
+    );
   }
 
   #sweepGroup(group: string, overlap: Overlap): void {

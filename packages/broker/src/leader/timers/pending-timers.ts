@@ -1,4 +1,4 @@
-import { setImmediate } from 'node:timers/promises';
+import { Slicer, type SchedulingClock } from '@raftmq/base';
 import { storedQueueOffset, storedTopic } from '@raftmq/protocol';
 import { type Tables, type TopicRow } from '../../state/tables/tables.js';
 import {
@@ -29,10 +29,10 @@ export class PendingTimers {
   /** The uncounted timers that ended while the current page was read; null after the last page. */
   #ended: Set<number> | null = new Set();
 
-  constructor(tables: Pick<Tables, 'cold' | 'topics' | 'timers'>) {
+  constructor(tables: Pick<Tables, 'cold' | 'topics' | 'timers'>, clock: SchedulingClock) {
     this.#tables = tables;
     this.#lastStoredId = tables.timers.lastId;
-    this.loaded = this.#load().finally(() => (this.#ended = null));
+    this.loaded = this.#load(new Slicer(clock)).finally(() => (this.#ended = null));
   }
 
   countOf(topic: string): number {
@@ -63,7 +63,7 @@ export class PendingTimers {
     else this.#ended?.add(id);
   }
 
-  async #load(): Promise<void> {
+  async #load(slicer: Slicer): Promise<void> {
     const { cold } = this.#tables;
     for (let page = 0; page < PAGES_MAX; page++) {
       const rows = await cold.range(this.#unreadKey, END_KEY, PAGE.rowsMax, PAGE.bytesMax);
@@ -74,7 +74,7 @@ export class PendingTimers {
       }
       this.#unreadKey = `${rows.at(-1)!.key}\0`;
       this.#ended!.clear();
-      await setImmediate();
+      if (slicer.isDue) await slicer.pause();
     }
   }
 

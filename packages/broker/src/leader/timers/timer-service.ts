@@ -165,7 +165,8 @@ export class TimerService {
 
   /** The first call of a term reads the stored timers. Only the leader keeps the result current. */
   async pendingByTopic(): Promise<Pick<PendingTimers, 'countOf' | 'counts'>> {
-    const byTopic = (this.#byTopic ??= new PendingTimers(this.#options.tables));
+    const { tables, clock } = this.#options;
+    const byTopic = (this.#byTopic ??= new PendingTimers(tables, clock));
     await byTopic.loaded;
     return byTopic;
   }

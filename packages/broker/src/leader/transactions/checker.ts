@@ -48,8 +48,6 @@ export interface CheckerOptions extends Omit<LeaderContext, 'settings' | 'probe'
 const ACTIVE_MAX = 32;
 /** A large message counts once more for each 2 MiB. */
 const weightOf = (row: HalfRow): number => 1 + Math.floor(row.bodySizeBytes / (2 * 1024 * 1024));
-/** A check may need no I/O, so a backlog pauses after this many. */
-const CHECKS_PER_TURN = 128;
 /** The maximum number of checks recorded by one command. */
 const COUNTED_MAX = 1_000;
 /** The retry delay for transient conditions: no producer, a pending decision, a failed proposal. */
@@ -94,7 +92,9 @@ export class TransactionChecker {
   #scheduling: Steps<void> | null = null;
   /** The rows that have changed since {@link start}, until it has scheduled all others. */
   #scheduled: Set<HalfRow> | null = null;
-  #cancelPause: CancelTimer | null = null;
+  /** Null while no row is due. */
+  #slicer: Slicer | null = null;
+  #isPaused = false;
 
   constructor(options: CheckerOptions) {
     this.#options = options;
@@ -120,8 +120,7 @@ export class TransactionChecker {
   stop(): void {
     this.#scheduling?.return();
     this.#scheduled = null;
-    this.#cancelPause?.();
-    this.#cancelPause = null;
+    this.#slicer = null;
     this.#active = 0;
     this.#alarm.stop();
     this.#due = [];
@@ -160,23 +159,26 @@ export class TransactionChecker {
   }
 
   #pump(): void {
-    while (
-      this.#cancelPause === null &&
-      this.#active < ACTIVE_MAX &&
-      this.#nextDue < this.#due.length
-    ) {
+    while (!this.#isPaused && this.#active < ACTIVE_MAX && this.#nextDue < this.#due.length) {
+      // A check may need no I/O, so a backlog would otherwise block the event loop.
+      this.#slicer ??= new Slicer(this.#options.clock);
+      if (this.#slicer.isDue) return this.#pause(this.#slicer);
       const row = this.#due[this.#nextDue++]!;
       this.#active += weightOf(row);
-      if (this.#nextDue % CHECKS_PER_TURN === 0)
-        this.#cancelPause = this.#options.clock.setTimer(0, () => {
-          this.#cancelPause = null;
-          this.#pump();
-        });
       void this.#handle(row, this.#options.leadership.term);
     }
     if (this.#nextDue < this.#due.length) return;
     this.#due = [];
     this.#nextDue = 0;
+    this.#slicer = null;
+  }
+
+  #pause(slicer: Slicer): void {
+    this.#isPaused = true;
+    void slicer.pause().then(() => {
+      this.#isPaused = false;
+      this.#pump();
+    });
   }
 
   async #handle(row: HalfRow, term: CancelSignal): Promise<void> {

@@ -846,6 +846,9 @@ test('a new leader checks many waiting transactions once each, in several turns'
   await clock.advance(8_000);
   producers.producers = [{ clientId: 'p', nodeId: 0 }];
   let inFirstTurn = 0;
+  // Each check takes 0.01 ms.
+  const monotonicMs = clock.monotonicMs.bind(clock);
+  clock.monotonicMs = () => monotonicMs() + producers.checksSent.length / 100;
   const sendCheck = producers.sendCheck.bind(producers);
   producers.sendCheck = (...check) => {
     setImmediate(() => (inFirstTurn ||= producers.checksSent.length));

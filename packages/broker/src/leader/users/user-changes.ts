@@ -30,7 +30,6 @@ const ENTRIES_PER_USER_MAX = 4_000;
 const SOURCE_IPS_PER_USER_MAX = 16_000;
 const ENTRIES_MAX = 100_000;
 const WAITING_CHANGES_MAX = 1_000;
-const EDITS_PER_STEP = 8;
 /** The marker alone deletes a user. The sweep removes the records beyond this number. */
 const DELETED_AT_ONCE_MAX = 500;
 
@@ -266,14 +265,13 @@ export class UserChanges {
     const { store } = this.#options;
     const user = store.get(id.name);
     const byResource = new Map<string, PolicyEntry>();
-    let count = 0;
     for (const entry of entries) {
-      if (++count % EDITS_PER_STEP === 0) yield;
+      yield;
       byResource.set(`${entry.policy} ${entry.resource}`, entry);
     }
     const writes = new Map<string, Buffer>();
     for (const edit of edits) {
-      if (++count % EDITS_PER_STEP === 0) yield;
+      yield;
       const position = `${edit.policy} ${edit.resource}`;
       const before = byResource.get(position) ?? null;
       const after = edit.apply(before);

@@ -61,7 +61,6 @@ interface Learned {
 
 const UNREADABLE_ACCOUNT: Account = { type: 'Super', status: 'disable', createdAtMs: 0 };
 const NO_PASSWORD: StoredPassword = { changedAtMs: 0, ciphertexts: [] };
-const ENTRIES_PER_STEP = 4;
 
 /**
  * The users in the metadata table. They are decoded at the start and after each change, because
@@ -269,9 +268,9 @@ export class UserStore implements UserDirectory {
   *#decodeAhead(): Steps<void> {
     this.#isDecoding = true;
     for (const name of this.#stale) {
-      for (const [i, key] of this.keysOf(name).entries()) {
+      for (const key of this.keysOf(name)) {
         if (this.#entryKeys.has(key)) this.#entryOf(this.#table.row(key)!.record);
-        if (i % ENTRIES_PER_STEP === 0) yield;
+        yield;
       }
       this.#refresh(name);
     }

@@ -1,4 +1,4 @@
-import { eachInSteps, schedulerOf, Slicer, systemClock } from '@raftmq/base';
+import { schedulerOf, Slicer, systemClock } from '@raftmq/base';
 import { keyIdOf } from '@raftmq/auth';
 import { type MetadataRecord, type MetadataTable } from '../../state/tables/metadata-table.js';
 import { type ClusterMetadata } from '../metadata/cluster-metadata.js';
@@ -46,10 +46,9 @@ export async function sweepUsers(
       .sort((a, b) => a.version.counter - b.version.counter)
       .slice(0, RECORDS_PER_ENTRY);
   };
-  const steps = eachInSteps(store.markers, (key) => {
+  await new Slicer(systemClock).each(store.markers, (key) => {
     if (oldest.push(table.row(key)!.record) === 2 * RECORDS_PER_ENTRY) prune();
   });
-  await new Slicer(systemClock).run(steps);
   prune();
   await metadata.publish(oldest.map((record) => revised(record, null)));
 }

@@ -322,7 +322,7 @@ describe('a large ACL', () => {
   test('is not decoded in one turn by the sweep', async () => {
     const leader = new Leader('a');
     const other = new Leader('b');
-    await leader.create('app', 'first', entries(600));
+    await leader.create('app', 'first', entries(3_000));
     await other.merge(leader.records());
     const sweep = sweepUsers(other.store, other);
     expect(await Promise.race([sweep, setImmediate('paused')])).toBe('paused');
@@ -346,7 +346,7 @@ describe('a large ACL', () => {
     await leader.create('app');
     await other.merge(leader.records());
     await other.changes.update('app', { ...KEEP, type: 'Super' }, SUPER);
-    const change = leader.changes.changeAcl('app', () => entries(600).map(granting), SUPER);
+    const change = leader.changes.changeAcl('app', () => entries(3_000).map(granting), SUPER);
     await setImmediate();
     await leader.merge(other.records());
     await expect(change).rejects.toThrow('concurrent request');

@@ -1,5 +1,4 @@
-import { setImmediate } from 'node:timers/promises';
-import { isMqError, MqError, readUInt32 } from '@raftmq/base';
+import { isMqError, MqError, readUInt32, Slicer, systemClock } from '@raftmq/base';
 import { type CommitLog, type ConsumeQueueStore } from '@raftmq/broker-store';
 import { isStoredMessage, StoredView } from '@raftmq/protocol';
 import {
@@ -149,6 +148,7 @@ async function indexed(
   { fromPosition, endPosition }: DamagedRange,
 ): Promise<OffsetRange[]> {
   const found: OffsetRange[] = [];
+  const slicer = new Slicer(systemClock);
   for (const [topic, queueId] of [...consumeQueues.queues()]) {
     const row = state.tables.topics.get(topic)?.queues[queueId];
     if (row === undefined) continue;
@@ -165,7 +165,7 @@ async function indexed(
     const fromOffset = offsetAt(fromPosition);
     const endOffset = offsetAt(endPosition);
     if (fromOffset < endOffset) found.push({ topic, queueId, fromOffset, endOffset });
-    await setImmediate();
+    if (slicer.isDue) await slicer.pause();
   }
   return found;
 }
@@ -183,11 +183,12 @@ function readIntact(log: CommitLog, fromIndex: number, throughIndex: number): re
 }
 
 async function* intactEntries(log: CommitLog, fromIndex: number): AsyncGenerator<Entry> {
+  const slicer = new Slicer(systemClock);
   for (let index = fromIndex; index >= log.firstIndex && index <= log.lastIndex;) {
     const entries = readIntact(log, index, log.lastIndex);
     yield* entries;
     index += Math.max(1, entries.length);
-    await setImmediate();
+    if (slicer.isDue) await slicer.pause();
   }
 }
 

@@ -3,8 +3,6 @@ import { type ColdRow, type RowChanges, type StateStore } from '@raftmq/broker-s
 import { BinaryWriter } from '../common/binary.js';
 import { openRow, rowVersion } from '../common/row-format.js';
 
-const ROWS_PER_STEP = 512;
-
 /** The part of the store that holds cold rows. */
 export type ColdStore = Pick<StateStore, 'coldGet' | 'coldRange'>;
 
@@ -188,7 +186,7 @@ function* changesOf(rows: ReadonlyMap<string, Buffer | null>): Steps<RowChanges>
   for (const [key, value] of rows) {
     if (value === null) deletes.add(key);
     else puts.set(key, value);
-    if ((puts.size + deletes.size) % ROWS_PER_STEP === 0) yield;
+    yield;
   }
   return { puts, deletes };
 }

@@ -4,9 +4,6 @@ import { type DroppedRows } from '../common/row-format.js';
 import { isLarge, type SavedRow } from '../deliveries/group-deliveries.js';
 import { type GroupRow, type Row } from './table-rows.js';
 
-const ROWS_PER_STEP = 32;
-const KEYS_PER_STEP = 256;
-
 /** The rows that were changed or deleted since the last checkpoint. */
 export class UnsavedRows {
   readonly #changed = new RingQueue<Row>();
@@ -73,7 +70,7 @@ export class UnsavedRows {
     for (const row of this.#unencoded()) {
       this.#encode(row, false);
       if (--left <= 0) return;
-      if (left % ROWS_PER_STEP === 0 || isLarge(row)) yield;
+      yield;
     }
   }
 
@@ -128,10 +125,9 @@ function* complete(
     rows.puts.set(key, yield* steps);
     yield;
   }
-  let count = 0;
   for (const [i, { keys }] of bulks.entries()) {
     for (const key of keys) {
-      if (++count % KEYS_PER_STEP === 0) yield;
+      yield;
       if ((survivors.get(key) ?? 0) > i) continue;
       rows.puts.delete(key);
       rows.deletes.add(key);

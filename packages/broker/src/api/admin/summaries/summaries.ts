@@ -38,7 +38,6 @@ import { SharedResult } from './shared-result.js';
 import { SizeBudget, TopicSizeCache } from './topic-size-cache.js';
 import { SERIES_MAX } from '../../../leader/common/topic-counts.js';
 
-const NAMES_PER_STEP = 64;
 const OPEN_MESSAGES_MAX = 1_000;
 
 type TopicSummary = ProtoComplete<adminProto.TopicSummary> & {
@@ -300,25 +299,24 @@ export class Summaries {
 /** The applications' topics in the cluster, including those of other broker groups. */
 function* countTopics({ topics, metadata }: Tables): Steps<number> {
   let count = 0;
-  let seen = 0;
   const isOwn = (name: string): boolean => !isGroupTopic(name) && !isSystemTopic(name);
   for (const name of topics.keys()) {
     if (isOwn(name)) count++;
-    if (++seen % NAMES_PER_STEP === 0) yield;
+    yield;
   }
   for (const { key, value } of metadata.records('topic')) {
     const name = key.slice('topic/'.length);
     if (value !== null && !topics.has(name) && isOwn(name)) count++;
-    if (++seen % NAMES_PER_STEP === 0) yield;
+    yield;
   }
   return count;
 }
 
 function* selected<T>(rows: readonly T[], isSelected: (row: T) => boolean): Steps<T[]> {
   const found: T[] = [];
-  for (const [i, row] of rows.entries()) {
+  for (const row of rows) {
     if (isSelected(row)) found.push(row);
-    if (i % NAMES_PER_STEP === 0) yield;
+    yield;
   }
   return found;
 }

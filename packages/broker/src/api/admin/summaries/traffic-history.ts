@@ -25,7 +25,6 @@ import { rateOf, RECENT, type Traffic } from '../../common/traffic.js';
 import { groupBy, total } from './group-summary.js';
 import { ROWS_PER_KIND_MAX, SAMPLE_INTERVAL_MS, SampleTable } from './sample-table.js';
 
-const TOPICS_PER_STEP = 32;
 const PEER_TIMEOUT_MS = 2_000;
 /** Shortly after a multiple of the interval, this window starts at the previous one. */
 const WINDOW = { spanMs: SAMPLE_INTERVAL_MS + RECENT.stepMs, stepMs: RECENT.stepMs };
@@ -113,9 +112,8 @@ function* takeSample({
     groups.add(row);
     yield;
   }
-  let count = 0;
   for (const topic of progress.tables.topics.keys()) {
-    if (++count % TOPICS_PER_STEP === 0) yield;
+    yield;
     const meters = traffic.topic(topic);
     const lag = maxLags.get(topic) ?? 0;
     if (meters === undefined && lag === 0) continue;

@@ -1,5 +1,12 @@
-import { setImmediate } from 'node:timers/promises';
-import { atOnce, errorText, MqError, Slicer, type Clock, type Steps } from '@raftmq/base';
+import {
+  atOnce,
+  errorText,
+  MqError,
+  schedulerOf,
+  Slicer,
+  type Clock,
+  type Steps,
+} from '@raftmq/base';
 import { decodeInSteps, type ProtoMethod } from '@raftmq/rpc';
 
 /** A request up to this size has too few values to reach a limit. */
@@ -31,7 +38,7 @@ export async function decodeLargeRequest(
   valuesMax = VALUES_MAX,
 ): Promise<object> {
   // This turn has already assembled and authorized the request.
-  await setImmediate();
+  await schedulerOf(clock).wait('background');
   return new Slicer(clock).run(decoding(method, bytes, valuesMax));
 }
 
