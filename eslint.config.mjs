@@ -89,6 +89,26 @@ export default tseslint.config(
     },
   },
   {
+    // Work that yields on its own gets a share of the event loop that the scheduler cannot limit.
+    files: ['packages/{broker,broker-store,namesrv,protocol}/src/**/*.ts'],
+    // The forwarder collects the calls of one turn into a bundle.
+    ignores: [
+      '**/*.test.ts',
+      '**/testing/**',
+      'packages/broker/src/cluster/forwarding/forwarder.ts',
+    ],
+    rules: {
+      'no-restricted-syntax': [
+        'error',
+        ...RESTRICTED_SYNTAX,
+        {
+          selector: 'Identifier[name="setImmediate"]',
+          message: 'Run long work with a Slicer, or queue it with schedulerOf(clock).',
+        },
+      ],
+    },
+  },
+  {
     // Pure modules: their results depend only on their inputs, which include time and randomness.
     files: [
       'packages/raft/src/core/**/*.ts',
