@@ -2,12 +2,12 @@ import { expect, test } from '@jest/globals';
 import { Slicer } from '@raftmq/base';
 import { joinedText, longResponse } from './long-response.js';
 
-/** Each number costs 1 ms, and only the odd ones are listed. */
+/** Each number costs 0.25 ms, and only the odd ones are listed. */
 function setUp() {
   const turns = [0];
   const visits: string[] = [];
   const slicer = new Slicer({
-    monotonicMs: () => visits.length,
+    monotonicMs: () => visits.length / 4,
     setTimer(_, fire) {
       turns.push(0);
       setImmediate(fire);

@@ -2,7 +2,13 @@ import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { randomBytes } from 'node:crypto';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { defaultsOf, nodeDisk, schedulerOf, silentLogger as logger, systemClock } from '@raftmq/base';
+import {
+  defaultsOf,
+  nodeDisk,
+  schedulerOf,
+  silentLogger as logger,
+  systemClock,
+} from '@raftmq/base';
 import { waitFor } from '@raftmq/base/testing';
 import {
   ArchiveStore,

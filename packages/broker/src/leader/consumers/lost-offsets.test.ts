@@ -82,7 +82,9 @@ test('after a restart, the backlog of a broadcasting group is needed for two min
   await a.service.clientManagedOffsets.pull(requestAt(0, 'new'), BROADCASTING, null);
   await a.send('c');
   a = await a.successor();
-  expect([...a.service.cursors.uncommitted()].filter(Boolean)).toEqual([{ ...QUEUE, group: 'new', offset: 0 }]);
+  expect([...a.service.cursors.uncommitted()].filter(Boolean)).toEqual([
+    { ...QUEUE, group: 'new', offset: 0 },
+  ]);
   a.clock.nowMs += 120_000;
   expect([...a.service.cursors.uncommitted()].filter(Boolean)).toEqual([]);
 });
@@ -96,7 +98,9 @@ test('a refused write of the cursors is repeated', async () => {
   a.node.refuse = null;
   await a.clock.advance(1_500);
   a = await a.successor();
-  expect([...a.service.cursors.uncommitted()].filter(Boolean)).toEqual([{ ...QUEUE, group: 'new', offset: 0 }]);
+  expect([...a.service.cursors.uncommitted()].filter(Boolean)).toEqual([
+    { ...QUEUE, group: 'new', offset: 0 },
+  ]);
 });
 
 test('a group without an offset that starts at the end returns only to the divergence', async () => {
