@@ -148,7 +148,8 @@ function count(
   starts: Iterable<readonly [LiteTopicRow, number] | null>,
 ): Promise<LiteCount[]> {
   return stored.guarded(shareUserOf(caller), async () => {
-    const [steps, slicer] = [countLiteMessages(messaging.queues, starts), new Slicer(clock)];
+    const steps = countLiteMessages(messaging.queues, starts);
+    const slicer = new Slicer(clock);
     for (;;) {
       const step = steps.next();
       if (step.done === true) return step.value;
