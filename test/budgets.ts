@@ -8,6 +8,10 @@
 export const BUDGETS = {
   turnCpuMsMax: 100,
   regressionCpuRatioMax: 1.2,
+  mixedReadPercentMin: 90,
+  mixedGrpcReadRatioMin: 0.8,
+  mixedRateRatioMin: 0.5,
+  mixedWaitRatioMax: 2,
   grpcAccessControlCpuPercentMax: 10,
   remotingAccessControlCpuPercentMax: 20,
   scrubCpuPercentMax: 5,

@@ -2,6 +2,7 @@
 import { describe, expect, test } from '@jest/globals';
 import { signedRequest } from '@raftmq/rpc';
 import { bareHmac, overheadPercent } from '../bench/access-cost.js';
+import { findingsOf, type Figures } from '../bench/mixed/verdict.js';
 import { sendRequestOf } from '../bench/remoting-send.js';
 import { decide, outcomeOf, type Outcome, type Result } from '../bench/stalls/tries.js';
 
@@ -62,5 +63,70 @@ describe('access control', () => {
     const request = signedRequest(unsigned, credentials);
     const sign = bareHmac(credentials.secretKey, request);
     expect([sign(), sign()]).toEqual(Array(2).fill(request.fields!['Signature']));
+  });
+});
+
+describe('mixed load', () => {
+  const FAIR: Figures = {
+    sentPerSecond: 10_000,
+    remotingReadPerSecond: 10_000,
+    grpcReadPerSecond: 10_000,
+    archivedKibPerSecond: 2_000,
+    delayedMs: 100,
+    transactionMs: 100,
+    slowSendMs: 100,
+    newClientMs: 100,
+    adminMs: 100,
+  };
+  type Changes = Partial<Figures>;
+  const turnsOf = (changes: Changes[]): Figures[] => changes.map((one) => ({ ...FAIR, ...one }));
+  const failed = (base: Changes[], candidate: Changes[]): string[] =>
+    findingsOf(turnsOf(base), turnsOf(candidate))
+      .filter(({ holds }) => !holds)
+      .map(({ party }) => party);
+
+  test.each<[keyof Figures, number, number, string]>([
+    ['sentPerSecond', 5_000, 4_999, 'saturating producers'],
+    ['remotingReadPerSecond', 9_000, 8_999, 'remoting consumers'],
+    ['grpcReadPerSecond', 8_000, 7_999, 'gRPC consumers'],
+    ['archivedKibPerSecond', 1_000, 999, 'archiver'],
+    ['delayedMs', 200, 201, 'delayed messages'],
+    ['transactionMs', 200, 201, 'transactions'],
+    ['slowSendMs', 200, 201, 'slow producer'],
+    ['newClientMs', 200, 201, 'new clients'],
+    ['adminMs', 200, 201, 'admin call'],
+  ])('%s passes at %d, and fails at %d', (key, passing, failing, party) => {
+    expect(failed([{}], [{ [key]: passing }])).toEqual([]);
+    expect(failed([{}], [{ [key]: failing }])).toEqual([party]);
+  });
+
+  test('a base that starves remoting consumers does not excuse the candidate', () => {
+    const starved = { remotingReadPerSecond: 3_000 };
+    expect(failed([starved], [starved])).toEqual(['remoting consumers']);
+  });
+
+  test('gRPC consumers need either the share of the base, or the fixed share', () => {
+    expect(failed([{ grpcReadPerSecond: 5_000 }], [{ grpcReadPerSecond: 5_000 }])).toEqual([]);
+    expect(failed([{ grpcReadPerSecond: 15_000 }], [{ grpcReadPerSecond: 9_000 }])).toEqual([]);
+  });
+
+  test.each<[Changes, string[]]>([
+    [{ grpcReadPerSecond: 0 }, ['gRPC consumers']],
+    [{ archivedKibPerSecond: 0 }, ['archiver']],
+    [{ archivedKibPerSecond: NaN }, ['archiver']],
+    [{ newClientMs: Infinity }, ['new clients']],
+    [{ sentPerSecond: 0 }, ['saturating producers', 'remoting consumers', 'gRPC consumers']],
+  ])('%o fails, even if the base is no better', (nothing, parties) => {
+    expect(failed([nothing], [nothing])).toEqual(parties);
+  });
+
+  test('a party that got nothing from the base passes if it gets something', () => {
+    expect(failed([{ adminMs: Infinity, archivedKibPerSecond: 0 }], [{}])).toEqual([]);
+  });
+
+  test('one bad turn of three does not fail, and two do', () => {
+    const bad = { remotingReadPerSecond: 0, adminMs: Infinity };
+    expect(failed([{}], [{}, bad, {}])).toEqual([]);
+    expect(failed([{}], [bad, {}, bad])).toEqual(['remoting consumers', 'admin call']);
   });
 });

@@ -1,7 +1,8 @@
 /*
  * Compares the brokers' CPU time per message with that of the baseline, and exits with code 1
  * on a regression. Both clusters have three replicas, run at once, and get the same load from the
- * same client in alternating turns. Needs Linux, the Git history and 15 GB of disk.
+ * same client in alternating turns. The load `mixed` compares what each kind of client gets from a
+ * saturated broker instead: see `mixed/compare.ts`. Needs Linux, the Git history and 15 GB of disk.
  *
  *   npm run bench -- regression [--base REVISION|DIR] [--candidate DIR] [--loads NAME,…]
  *                               [--rounds 9] [--warm-up-rounds 4]
@@ -23,6 +24,7 @@ import { say } from '../say.js';
 import { verdict, type BenchResult } from '../soak/programs.js';
 import { runTool } from '../tools.js';
 import { BenchClient, recorded, sendsOf, type ReadMode, type Sends } from './load-client.js';
+import { compareMixed, MIXED_SETTINGS } from './mixed/compare.js';
 import { useOf } from './peers/processes.js';
 import { remotingSend, sendRequestOf } from './remoting-send.js';
 import { medianRatio, numberOf, selected, takeTurns } from './turns.js';
@@ -137,7 +139,7 @@ const { values } = parseArgs({
     'warm-up-rounds': { type: 'string', default: '4' },
   },
 });
-const loadNames = selected('--loads', values.loads, LOADS);
+const loadNames = selected('--loads', values.loads, { ...LOADS, mixed: null });
 const rounds = numberOf('--rounds', values.rounds, 1);
 const warmUpRounds = numberOf('--warm-up-rounds', values['warm-up-rounds'], 0);
 const maxRatio = BUDGETS.regressionCpuRatioMax;
@@ -176,10 +178,12 @@ function nameserverSettings(launcher: string): Settings {
   return help.includes('--allow-anonymous') ? { allowAnonymous: true } : {};
 }
 
-async function main(): Promise<void> {
-  const base = values.base ?? BASELINE_COMMIT;
-  say(`the base is ${base}`);
-  const checkouts = [existsSync(launcherOf(base)) ? base : buildCommit(base), values.candidate];
+/** Runs `work` on a new cluster of each checkout. */
+async function withClusters(
+  checkouts: readonly string[],
+  settings: Settings,
+  work: (clusters: readonly Cluster[]) => Promise<void>,
+): Promise<void> {
   const clusters: Cluster[] = [];
   try {
     for (const launcher of checkouts.map(launcherOf))
@@ -187,15 +191,31 @@ async function main(): Promise<void> {
         await startCluster({
           dev: true,
           launcher,
-          settings: electionSettings(launcher),
+          settings: { ...electionSettings(launcher), ...settings },
           nameserver: nameserverSettings(launcher),
           autoRestart: false,
         }),
       );
-    for (const name of loadNames) await compare(clusters, name);
+    await work(clusters);
   } finally {
     await Promise.all(clusters.map((cluster) => cluster.stop()));
   }
+}
+
+async function main(): Promise<void> {
+  const base = values.base ?? BASELINE_COMMIT;
+  say(`the base is ${base}`);
+  const checkouts = [existsSync(launcherOf(base)) ? base : buildCommit(base), values.candidate];
+  const cpuLoads = loadNames.filter((name) => name !== 'mixed');
+  if (cpuLoads.length > 0)
+    await withClusters(checkouts, {}, async (clusters) => {
+      for (const name of cpuLoads) await compare(clusters, name);
+    });
+  // On the same clusters, the archiver would work on the messages of the other loads.
+  if (loadNames.includes('mixed'))
+    await withClusters(checkouts, MIXED_SETTINGS, (clusters) =>
+      compareMixed(clusters, rounds, warmUpRounds),
+    );
 }
 
 void main();

@@ -6,8 +6,9 @@ const TIMEOUT_MS = 30_000;
 
 interface RemotingMessage {
   readonly topic: string;
-  /** Unique; it selects the message ID and the queue. */
+  /** Unique; it selects the message ID and the default queue. */
   readonly sequence: number;
+  readonly queueId?: number;
   readonly body: Buffer;
   /** In wire format, in addition to those that the client sets. */
   readonly properties?: string;
@@ -17,6 +18,7 @@ interface RemotingMessage {
 export function sendRequestOf({
   topic,
   sequence,
+  queueId = sequence % QUEUES,
   body,
   properties = '',
 }: RemotingMessage): FrameContent {
@@ -26,7 +28,7 @@ export function sendRequestOf({
     b: topic,
     c: 'TBW102',
     d: '4',
-    e: String(sequence % QUEUES),
+    e: String(queueId),
     f: '0',
     g: String(Date.now()),
     h: '0',

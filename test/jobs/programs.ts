@@ -224,7 +224,8 @@ const BENCH: Readonly<Record<string, Program>> = {
   regression: {
     source: 'bench/regression.ts',
     kind: 'check',
-    summary: 'CPU time per message of eight loads, compared with the baseline',
+    summary:
+      'CPU time per message, and the shares of a saturated broker, compared with the baseline',
   },
   scrub: {
     source: 'bench/scrub.ts',
