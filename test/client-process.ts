@@ -8,7 +8,13 @@ export class ClientProcess<Request extends object, Response> {
 
   /** @param file the compiled program */
   constructor(file: string) {
-    this.#child = fork(file, { serialization: 'advanced' });
+    // Fewer garbage collections, on one thread, leave more CPU time to the brokers.
+    const execArgv = [
+      '--min-semi-space-size=64',
+      '--max-semi-space-size=64',
+      '--single-threaded-gc',
+    ];
+    this.#child = fork(file, { execArgv, serialization: 'advanced' });
     this.#exited = new Promise((_, reject) =>
       this.#child.once('exit', (code, signal) =>
         reject(new Error(`${file} exited with ${code ?? signal}`)),

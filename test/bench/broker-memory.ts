@@ -1,4 +1,6 @@
-import { type Cluster } from '../harness/index.js';
+import { waitFor } from '@raftmq/base/testing';
+import { compiled } from '../checkout.js';
+import { type Cluster, type ClusterNode } from '../harness/index.js';
 
 const MIB = 1024 * 1024;
 
@@ -15,4 +17,22 @@ export async function brokerMemory(cluster: Cluster): Promise<string> {
     return `${id}: ${rss} (heap ${heap}, external ${mib('nodejs_external_memory_bytes')})`;
   });
   return (await Promise.all(texts)).join(', ');
+}
+
+/** The environment variables of nodes for {@link collectGarbage}. */
+export const COLLECT_ON_SIGNAL = {
+  NODE_OPTIONS: `${process.env['NODE_OPTIONS'] ?? ''} --require "${compiled('soak/collect-on-signal.ts')}"`,
+};
+
+/** Runs a full garbage collection in a node that has the variables of {@link COLLECT_ON_SIGNAL}. */
+export async function collectGarbage(cluster: Cluster, node: ClusterNode): Promise<void> {
+  const { pid } = node;
+  // A process that has never collected has no such series, but always one of the second name.
+  const series = /gc_duration_seconds_count.*"major"|process_start_time_seconds/;
+  const before = await cluster.metricSum(series, [node]);
+  process.kill(pid, 'SIGUSR2');
+  await waitFor(
+    async () => (await cluster.metricSum(series, [node])) > before,
+    `process ${pid} has collected its garbage`,
+  );
 }

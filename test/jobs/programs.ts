@@ -73,6 +73,23 @@ const SOAK: Readonly<Record<string, Program>> = {
     summary: 'back up and restore gigabytes of messages',
     jobArgs: '--gb 2',
   },
+  'many-clients': {
+    source: 'soak/many-clients/main.ts',
+    kind: 'check',
+    summary: '5,000 gRPC consumers connect and disconnect at once, with TLS and access control',
+  },
+  'many-clients-busy': {
+    source: 'soak/many-clients/main.ts',
+    kind: 'check',
+    summary: 'the same; its job has 500 consumers beside saturating producers',
+    jobArgs: '--consumers 500 --sends-in-flight 2048',
+  },
+  'many-clients-remoting': {
+    source: 'soak/many-clients/main.ts',
+    kind: 'check',
+    summary: 'the same; its job has remoting consumers',
+    jobArgs: '--protocol remoting',
+  },
   'mutated-frames': {
     source: 'soak/mutated-frames.ts',
     kind: 'check',

@@ -7,29 +7,17 @@
  * counted with a reason, no buffered bytes or long polls remain, and the heaps have hardly grown.
  * The heaps are garbage-collected before each measurement.
  */
-import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { createPrng, type Prng } from '@raftmq/base';
 import { waitFor } from '@raftmq/base/testing';
+import { COLLECT_ON_SIGNAL, collectGarbage } from '../bench/broker-memory.js';
 import { BUDGETS } from '../budgets.js';
-import { startCluster, type Cluster, type ClusterNode } from '../harness/index.js';
+import { startCluster, type Cluster } from '../harness/index.js';
 import { sendMutatedFrames } from '../integration/bad-input/mutated-frames.js';
 import { say } from '../say.js';
 
 const ROUNDS = 10;
 const SENDERS = 8;
-
-async function collectGarbage(cluster: Cluster, node: ClusterNode): Promise<void> {
-  const { pid } = node;
-  // A process that has never collected has no such series, but always one of the second name.
-  const series = /gc_duration_seconds_count.*"major"|process_start_time_seconds/;
-  const before = await cluster.metricSum(series, [node]);
-  process.kill(pid, 'SIGUSR2');
-  await waitFor(
-    async () => (await cluster.metricSum(series, [node])) > before,
-    `process ${pid} has collected its garbage`,
-  );
-}
 
 async function run(cluster: Cluster, frames: number, prng: Prng): Promise<boolean> {
   const { nodes } = cluster;
@@ -79,9 +67,7 @@ async function main(): Promise<void> {
       seed: { type: 'string', default: '1' },
     },
   });
-  process.env['NODE_OPTIONS'] =
-    `${process.env['NODE_OPTIONS'] ?? ''} --require "${join(__dirname, 'collect-on-signal.js')}"`;
-  const cluster = await startCluster({ dev: true });
+  const cluster = await startCluster({ dev: true, variables: COLLECT_ON_SIGNAL });
   let ok = false;
   try {
     ok = await run(cluster, Number(values.frames), createPrng(Number(values.seed)));
