@@ -71,7 +71,7 @@ describe('mixed load', () => {
     sentPerSecond: 10_000,
     remotingReadPerSecond: 10_000,
     grpcReadPerSecond: 10_000,
-    archivedKibPerSecond: 2_000,
+    archiveMs: 2_000,
     delayedMs: 100,
     transactionMs: 100,
     slowSendMs: 100,
@@ -89,7 +89,7 @@ describe('mixed load', () => {
     ['sentPerSecond', 5_000, 4_999, 'saturating producers'],
     ['remotingReadPerSecond', 9_000, 8_999, 'remoting consumers'],
     ['grpcReadPerSecond', 8_000, 7_999, 'gRPC consumers'],
-    ['archivedKibPerSecond', 1_000, 999, 'archiver'],
+    ['archiveMs', 4_000, 4_001, 'archiver'],
     ['delayedMs', 200, 201, 'delayed messages'],
     ['transactionMs', 200, 201, 'transactions'],
     ['slowSendMs', 200, 201, 'slow producer'],
@@ -112,8 +112,8 @@ describe('mixed load', () => {
 
   test.each<[Changes, string[]]>([
     [{ grpcReadPerSecond: 0 }, ['gRPC consumers']],
-    [{ archivedKibPerSecond: 0 }, ['archiver']],
-    [{ archivedKibPerSecond: NaN }, ['archiver']],
+    [{ archiveMs: Infinity }, ['archiver']],
+    [{ archiveMs: NaN }, ['archiver']],
     [{ newClientMs: Infinity }, ['new clients']],
     [{ sentPerSecond: 0 }, ['saturating producers', 'remoting consumers', 'gRPC consumers']],
   ])('%o fails, even if the base is no better', (nothing, parties) => {
@@ -121,7 +121,13 @@ describe('mixed load', () => {
   });
 
   test('a party that got nothing from the base passes if it gets something', () => {
-    expect(failed([{ adminMs: Infinity, archivedKibPerSecond: 0 }], [{}])).toEqual([]);
+    expect(failed([{ adminMs: Infinity, archiveMs: Infinity }], [{}])).toEqual([]);
+  });
+
+  test('the limit follows the worse quartile of the base, and not its worst turn', () => {
+    const base = [100, 900, 100, 150, 100].map((adminMs) => ({ adminMs }));
+    expect(failed(base, [{ adminMs: 300 }])).toEqual([]);
+    expect(failed(base, [{ adminMs: 301 }])).toEqual(['admin call']);
   });
 
   test('one bad turn of three does not fail, and two do', () => {

@@ -24,7 +24,8 @@ import { say } from '../say.js';
 import { verdict, type BenchResult } from '../soak/programs.js';
 import { runTool } from '../tools.js';
 import { BenchClient, recorded, sendsOf, type ReadMode, type Sends } from './load-client.js';
-import { compareMixed, MIXED_SETTINGS } from './mixed/compare.js';
+import { ARCHIVER_SETTINGS } from './mixed/archiver.js';
+import { compareMixed } from './mixed/compare.js';
 import { useOf } from './peers/processes.js';
 import { remotingSend, sendRequestOf } from './remoting-send.js';
 import { medianRatio, numberOf, selected, takeTurns } from './turns.js';
@@ -213,7 +214,7 @@ async function main(): Promise<void> {
     });
   // On the same clusters, the archiver would work on the messages of the other loads.
   if (loadNames.includes('mixed'))
-    await withClusters(checkouts, MIXED_SETTINGS, (clusters) =>
+    await withClusters(checkouts, ARCHIVER_SETTINGS, (clusters) =>
       compareMixed(clusters, rounds, warmUpRounds),
     );
 }

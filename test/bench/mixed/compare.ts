@@ -5,29 +5,25 @@
  *   producers.ts       2,048 remoting sends in flight, in their own process
  *   grpc-consumers.ts  a gRPC consumer group of the same topic, in its own process
  *   observers.ts       a remoting consumer group of that topic, and the parties that measure a wait
+ *   archiver.ts        an archive job
  *   verdict.ts         the limits
- *
- * The archiver is measured by the leader's metrics.
  */
 import { readdirSync } from 'node:fs';
 import { setPriority } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { ClientProcess } from '../../client-process.js';
-import { type Cluster, type ClusterNode, type Settings } from '../../harness/index.js';
+import { type Cluster } from '../../harness/index.js';
 import { say } from '../../say.js';
 import { verdict } from '../../soak/programs.js';
 import { cpuUsOf, takeTurns } from '../turns.js';
+import { archiveJobMs, prepareArchiveJob } from './archiver.js';
 import { consumeOverRemoting, delayedTopicOf, openProbes } from './observers.js';
 import { QUEUES, type Tally, type Turn } from './turn.js';
 import { findingsOf, type Figures } from './verdict.js';
 
-/** The archiver follows the producers as closely as it can. */
-export const MIXED_SETTINGS: Settings = { archiveAfterMs: 1_000 };
-
 const RAMP_MS = 2_000;
-/** Long enough for the archiver to complete a job. */
-const MEASURED_MS = 8_000;
+const MEASURED_MS = 6_000;
 /** Brokers are idle if they use less than this share of a core for `IDLE_MS`. */
 const IDLE_SHARE = 0.15;
 const IDLE_MS = 500;
@@ -49,29 +45,6 @@ async function becomeIdle(cluster: Cluster): Promise<void> {
   });
 }
 
-/**
- * The metrics count only completed jobs, and a job takes seconds under load. The bytes per second
- * of the turn would therefore depend on whether the last job ends just before or after it.
- *
- * @returns KiB per second of the jobs that end in the measured part of the turn; 0 if none does
- */
-async function archiverKibPerSecond(
-  cluster: Cluster,
-  leader: ClusterNode,
-  turn: Turn,
-): Promise<number> {
-  const totalsAt = async (atMs: number): Promise<[bytes: number, seconds: number]> => {
-    await pause(atMs - Date.now());
-    return Promise.all([
-      cluster.metricSum(/^raftmq_archive_written_bytes_total/, [leader]),
-      cluster.metricSum(/^raftmq_archive_job_seconds_total/, [leader]),
-    ]);
-  };
-  const [bytesBefore, secondsBefore] = await totalsAt(turn.fromMs);
-  const [bytes, seconds] = await totalsAt(turn.untilMs);
-  return seconds > secondsBefore ? (bytes - bytesBefore) / 1_024 / (seconds - secondsBefore) : 0;
-}
-
 /** @returns the function that runs one turn on this cluster */
 async function prepare(cluster: Cluster, clients: Clients): Promise<() => Promise<Result>> {
   const leader = await cluster.leader();
@@ -84,15 +57,16 @@ async function prepare(cluster: Cluster, clients: Clients): Promise<() => Promis
     const topic = `mixed-${turns++}`;
     await cluster.createTopic(topic, 'NORMAL', QUEUES);
     await cluster.createTopic(delayedTopicOf(topic), 'DELAY');
+    await prepareArchiveJob(cluster, `${topic}-archived`);
     const fromMs = Date.now() + RAMP_MS;
     const untilMs = fromMs + MEASURED_MS;
     const turn = { endpoints: cluster.endpoints, leader: leader.remoting, topic, fromMs, untilMs };
-    const [sent, grpc, remoting, waits, archivedKibPerSecond] = await Promise.all([
+    const [sent, grpc, remoting, waits, archiveMs] = await Promise.all([
       clients.producers.request(turn),
       clients.grpcConsumers.request(turn),
       consumeOverRemoting(turn),
       measureWaits(turn),
-      archiverKibPerSecond(cluster, leader, turn),
+      archiveJobMs(leader, turn),
     ]);
     await becomeIdle(cluster);
     const perSecond = (messages: number): number => (1_000 * messages) / MEASURED_MS;
@@ -101,13 +75,13 @@ async function prepare(cluster: Cluster, clients: Clients): Promise<() => Promis
       sentPerSecond: perSecond(sent.messages),
       remotingReadPerSecond: perSecond(remoting.messages),
       grpcReadPerSecond: perSecond(grpc.messages),
-      archivedKibPerSecond,
+      archiveMs,
       utilization: Math.max(sent.utilization, grpc.utilization, remoting.utilization),
     };
   };
 }
 
-/** @param clusters the base, then the candidate, both with {@link MIXED_SETTINGS} */
+/** @param clusters the base, then the candidate, both with `ARCHIVER_SETTINGS` */
 export async function compareMixed(
   clusters: readonly Cluster[],
   rounds: number,

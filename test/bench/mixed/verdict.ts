@@ -15,8 +15,8 @@ export interface Figures extends Waits {
   readonly sentPerSecond: number;
   readonly remotingReadPerSecond: number;
   readonly grpcReadPerSecond: number;
-  /** The speed of the archive jobs that ended under load; 0 if none did. */
-  readonly archivedKibPerSecond: number;
+  /** The duration of an archive job; Infinity if it did not end under load. */
+  readonly archiveMs: number;
 }
 
 interface Party {
@@ -25,7 +25,7 @@ interface Party {
   readonly figure: (figures: Figures) => number;
   /** The worst figure that passes, given that of the base. */
   readonly limit: (base: number) => number;
-  readonly unit: '/s' | ' KiB/s' | '%' | ' ms';
+  readonly unit: '/s' | '%' | ' ms';
   /** Reported next to a share. */
   readonly rate?: keyof Figures;
 }
@@ -49,7 +49,7 @@ const share = (name: string, rate: keyof Figures, limit: Party['limit']): Party 
   rate,
 });
 
-const wait = (name: string, key: keyof Waits): Party => ({
+const wait = (name: string, key: keyof Figures): Party => ({
   name,
   figure: (figures) => figures[key],
   limit: (baseMs) => mixedWaitRatioMax * baseMs,
@@ -67,12 +67,7 @@ const PARTIES: readonly Party[] = [
   share('gRPC consumers', 'grpcReadPerSecond', (base) =>
     Math.min(mixedReadPercentMin, mixedGrpcReadRatioMin * base),
   ),
-  {
-    name: 'archiver',
-    figure: ({ archivedKibPerSecond }) => archivedKibPerSecond,
-    limit: (base) => mixedRateRatioMin * base,
-    unit: ' KiB/s',
-  },
+  wait('archiver', 'archiveMs'),
   wait('delayed messages', 'delayedMs'),
   wait('transactions', 'transactionMs'),
   wait('slow producer', 'slowSendMs'),
@@ -86,8 +81,9 @@ export function middleOf(values: readonly number[]): number {
 }
 
 /**
- * Compares the medians over the turns of both builds. A party that gets nothing from the candidate
- * fails, whatever it gets from the base.
+ * Compares the median of the candidate's turns with the worse quartile of the base's turns, so that
+ * noise widens a relative limit. A party that gets nothing from the candidate fails, whatever it gets
+ * from the base.
  */
 export function findingsOf(base: readonly Figures[], candidate: readonly Figures[]): Finding[] {
   return PARTIES.map(({ name, figure, limit, unit, rate }) => {
@@ -99,10 +95,12 @@ export function findingsOf(base: readonly Figures[], candidate: readonly Figures
       return `${format(figureOf(turns))} of the sends (${perSecond.toFixed(0)}/s)`;
     };
     const got = figureOf(candidate);
-    const worst = limit(figureOf(base));
+    const isWait = unit === ' ms';
+    const worstFirst = base.map(figure).sort((a, b) => (isWait ? b - a : a - b));
+    const worst = limit(worstFirst[base.length >> 2]!);
     return {
       party: name,
-      holds: unit === ' ms' ? got < Infinity && got <= worst : got > 0 && got >= worst,
+      holds: isWait ? got < Infinity && got <= worst : got > 0 && got >= worst,
       text: `${describe(base)} in the base, ${describe(candidate)} in the candidate; the limit is ${format(worst)}`,
     };
   });
