@@ -51,17 +51,21 @@ export type SchedulingClock = Pick<Clock, 'monotonicMs' | 'setTimer' | 'schedule
 
 const simulatedSchedulers = new WeakMap<SchedulingClock, Scheduler>();
 
-/** The scheduler of a clock. A simulated clock gets a deterministic one, whose turns end with a timer of 0 ms. */
+/** A deterministic scheduler for a simulated clock. Its turns end with a timer of 0 ms. */
+export function simulatedScheduler(clock: SchedulingClock, stepsPerSlice?: number): Scheduler {
+  return new Scheduler({
+    monotonicMs: () => clock.monotonicMs(),
+    atTurnEnd: (run) => void clock.setTimer(0, run),
+    afterJob: (run) => void Promise.resolve().then(run),
+    stepsPerSlice,
+  });
+}
+
+/** The scheduler of a clock. One that has none gets a {@link simulatedScheduler}. */
 export function schedulerOf(clock: SchedulingClock): Scheduler {
   let scheduler = clock.scheduler ?? simulatedSchedulers.get(clock);
-  if (scheduler === undefined) {
-    scheduler = new Scheduler({
-      monotonicMs: () => clock.monotonicMs(),
-      atTurnEnd: (run) => void clock.setTimer(0, run),
-      afterJob: queueMicrotask,
-    });
-    simulatedSchedulers.set(clock, scheduler);
-  }
+  if (scheduler === undefined)
+    simulatedSchedulers.set(clock, (scheduler = simulatedScheduler(clock)));
   return scheduler;
 }
 

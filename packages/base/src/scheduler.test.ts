@@ -37,36 +37,41 @@ function arrive(workClass: WorkClass, costMs: number): void {
 const shareOf = (workClass: WorkClass): number =>
   scheduler.statistics(workClass).totalMs / loop.nowMs;
 
-test('busy classes get equal time, whatever the size and the number of their jobs', () => {
+test('busy classes get equal time, whatever their jobs, if each send costs Raft as much again', () => {
   const load = fc.record({
-    costMs: fc.integer({ min: 1, max: 128 }).map((parts) => (parts * SLICE_MS) / 16),
+    costMs: fc.integer({ min: 1, max: 128 }).map((parts) => (parts * SLICE_MS) / 32),
     count: fc.integer({ min: 1, max: 300 }),
   });
   const loads = fc.array(load, { minLength: 1, maxLength: WORK_CLASSES.length });
   const property = fc.property(loads, (all) => {
     reset();
     for (const [i, { costMs, count }] of all.entries()) saturate(WORK_CLASSES[i]!, costMs, count);
+    const sends = scheduler.statistics('sends');
     while (loop.nowMs < 2_000 * SLICE_MS) {
       const startMs = loop.nowMs;
       loop.endTurn();
       // Raft runs between two turns.
-      const longestMs = all.reduce((sum, { costMs }) => sum + SLICE_MS + costMs, 0);
+      const longestMs = all.reduce((sum, { costMs }) => sum + 8 * SLICE_MS + costMs, 0);
       expect(loop.nowMs - startMs).toBeLessThanOrEqual(longestMs);
     }
-    for (const i of all.keys()) expect(shareOf(WORK_CLASSES[i]!)).toBeCloseTo(1 / all.length, 1);
+    const costsMs = all.map((_, i) => scheduler.statistics(WORK_CLASSES[i]!).totalMs);
+    costsMs[0] = 2 * sends.totalMs;
+    expect(Math.min(...costsMs) / Math.max(...costsMs)).toBeGreaterThan(0.9);
   });
   fc.assert(property, { seed: 1, numRuns: 30 });
 });
 
-test('a queue gets a slice in each round beside work that never waits, also of its own class', () => {
+test('a queue is served beside work that never waits, also of its own class', () => {
   saturate('background', SLICE_MS);
   let served = 0;
   for (let turn = 0; turn < 100; turn++) {
     scheduler.queue('sends', () => served++);
     arrive('sends', 9 * SLICE_MS);
     loop.endTurn();
+    // The longest slice takes the background work eight turns.
+    expect(turn - served).toBeLessThan(8);
   }
-  expect([served, shareOf('background')]).toEqual([100, 0.1]);
+  expect(shareOf('background')).toBe(0.1);
 });
 
 test('work that shows only one item per turn, as new connections do, gets its whole share', () => {
@@ -75,7 +80,28 @@ test('work that shows only one item per turn, as new connections do, gets its wh
     arrive('clients', SLICE_MS / 16);
     loop.endTurn();
   }
-  expect(shareOf('clients')).toBeCloseTo(0.5, 1);
+  expect(shareOf('clients')).toBeCloseTo(2 / 3, 1);
+});
+
+test('a little work in each of many long turns does not make sends wait', () => {
+  saturate('sends', SLICE_MS);
+  for (let turn = 0; turn < 100; turn++) {
+    arrive('deliveries', SLICE_MS / 100);
+    scheduler.leave();
+    loop.nowMs += 5 * SLICE_MS;
+    loop.endTurn();
+  }
+  expect(scheduler.statistics('sends').jobsRun).toBe(100);
+});
+
+test('beside few sends, a backlog of deliveries takes one short slice in each turn', () => {
+  saturate('deliveries', SLICE_MS / 2, 100);
+  for (let turn = 0; turn < 100; turn++) {
+    if (turn % 2 === 0) arrive('sends', SLICE_MS / 8);
+    const startMs = loop.nowMs;
+    loop.endTurn();
+    expect(loop.nowMs - startMs).toBeLessThanOrEqual(SLICE_MS);
+  }
 });
 
 test('work runs at once while its class has time, and then in order', () => {
@@ -92,8 +118,8 @@ test('work runs at once while its class has time, and then in order', () => {
   expect(ran).toEqual([0, 1, 2, 3]);
   while (loop.endTurn());
   expect(ran).toEqual([0, 1, 2, 3, 4, 5]);
-  const { waits, waitingJobs, totalMs } = scheduler.statistics('clients');
-  expect([waits.max, waitingJobs, totalMs]).toEqual([SLICE_MS, 0, 3 * SLICE_MS]);
+  const { jobsRun, waitedMs, waitingJobs, totalMs } = scheduler.statistics('clients');
+  expect([jobsRun, waitedMs, waitingJobs, totalMs]).toEqual([4, 2 * SLICE_MS, 0, 3 * SLICE_MS]);
 });
 
 test('a job that works for another class uses up the time of both', () => {

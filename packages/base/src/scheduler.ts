@@ -6,8 +6,8 @@
  * A round ends when no class that has time left has work, so an unused slice costs the others nothing.
  * This is deficit round robin (Shreedhar and Varghese, SIGCOMM 1995), with time instead of bytes.
  *
- * Much of a send's cost comes later, when Raft replicates and applies it, and that work cannot wait.
- * So the slices of the other classes grow to the time that sends and Raft took in the last round.
+ * A send costs about as much again when Raft replicates and applies it, and that work cannot wait.
+ * So the slices of the other classes grow to twice the time that sends took in the last round.
  *
  * Invariants:
  * - The jobs of a class run in the order in which they were queued, never within the call that queues them.
@@ -16,7 +16,6 @@
  *   never wait in a queue, so they run in every turn.
  */
 
-import { Histogram } from './observability/histogram.js';
 import { RingQueue } from './ring-queue.js';
 
 /** In the order in which their queues are served. `clients` are those that connect or disconnect. */
@@ -36,13 +35,16 @@ export interface EventLoop {
   atTurnEnd(run: () => void): void;
   /** Calls `run` when the promise callbacks that a job has caused have run. */
   afterJob(run: () => void): void;
+  /** See {@link Scheduler.stepsPerSlice}. Default: 1,024. */
+  readonly stepsPerSlice?: number | undefined;
 }
 
 /** The counters of one class, for metrics. */
 export interface WorkStatistics {
   readonly totalMs: number;
-  /** How long each job has waited in the queue. */
-  readonly waits: Histogram;
+  /** The jobs that have run, and the total time that they have waited in the queue. */
+  readonly jobsRun: number;
+  readonly waitedMs: number;
   readonly waitingJobs: number;
 }
 
@@ -54,7 +56,8 @@ interface Job {
 /** The time and the queue of one class. */
 class Account implements WorkStatistics {
   readonly jobs = new RingQueue<Job>();
-  readonly waits = Histogram.ofLatency();
+  jobsRun = 0;
+  waitedMs = 0;
   totalMs = 0;
   sliceMs = SLICE_MS;
   /** The time of this round, and the part of it that jobs took. Both include an earlier overrun. */
@@ -88,6 +91,8 @@ class Account implements WorkStatistics {
 
 /** Get the one of a thread with `schedulerOf`. Long computations use it through `Slicer`. */
 export class Scheduler {
+  /** Time stands still on a simulated clock, so a `Slicer` also pauses after this many steps. */
+  readonly stepsPerSlice: number;
   readonly #loop: EventLoop;
   readonly #accounts: Readonly<Record<WorkClass, Account>> = {
     sends: new Account(),
@@ -103,12 +108,13 @@ export class Scheduler {
   #serving: Account | null = null;
   /** When the first class began to work in this turn. */
   #turnStartMs = Infinity;
-  /** The time of this round that sends took, or that counted for no class. */
-  #sendsMs = 0;
+  /** The time of this round that counted for no class. */
+  #unclassifiedMs = 0;
   #isTurnEndScheduled = false;
 
   constructor(loop: EventLoop) {
     this.#loop = loop;
+    this.stepsPerSlice = loop.stepsPerSlice ?? 1_024;
   }
 
   /** The class that was entered last in this turn. */
@@ -190,10 +196,11 @@ export class Scheduler {
     const nowMs = this.#loop.monotonicMs();
     const elapsedMs = nowMs - this.#sinceMs;
     this.#sinceMs = nowMs;
-    // The event loop can have been idle only while no end of a turn was scheduled.
-    const isSends = this.#current === null ? this.#isTurnEndScheduled : this.#current === 'sends';
-    if (isSends) this.#sendsMs += elapsedMs;
-    if (this.#current === null) return nowMs;
+    if (this.#current === null) {
+      // The event loop can have been idle only while no end of a turn was scheduled.
+      if (this.#isTurnEndScheduled) this.#unclassifiedMs += elapsedMs;
+      return nowMs;
+    }
     const account = this.#accounts[this.#current];
     account.totalMs += elapsedMs;
     account.spentMs += elapsedMs;
@@ -213,8 +220,10 @@ export class Scheduler {
 
   #beginRound(nowMs: number): void {
     const { sends } = this.#accounts;
-    const sliceMs = Math.min(Math.max(this.#sendsMs, SLICE_MS), SLICE_MS_MAX);
-    this.#sendsMs = 0;
+    const sliceMs = Math.min(Math.max(2 * sends.spentMs, SLICE_MS), SLICE_MS_MAX);
+    this.#unclassifiedMs = 0;
+    // Sends pay for an overrun through the longer slices of the others.
+    sends.jobsMs = 0;
     for (const account of this.#inOrder)
       account.beginRound(nowMs, account === sends ? SLICE_MS : sliceMs);
   }
@@ -234,6 +243,8 @@ export class Scheduler {
       continuesRound ||= account.hasTimeLeft && (account.isActive || account.dueJobs > 0);
       account.isActive = false;
     }
+    // Otherwise a little work in each of many long turns would keep the others waiting.
+    continuesRound &&= this.#unclassifiedMs < SLICE_MS;
     if (!hasJobs || !continuesRound) this.#beginRound(nowMs);
     if (hasJobs) this.#runNextJob();
     else this.#isTurnEndScheduled = false;
@@ -247,7 +258,8 @@ export class Scheduler {
     if (account === null) return this.#loop.atTurnEnd(this.#endTurn);
     const { run, queuedAtMs } = account.jobs.shift()!;
     account.dueJobs--;
-    account.waits.add(nowMs - queuedAtMs);
+    account.jobsRun++;
+    account.waitedMs += nowMs - queuedAtMs;
     try {
       run();
     } finally {

@@ -1,11 +1,8 @@
 import { schedulerOf, type SchedulingClock } from './clock.js';
-import { SLICE_MS, type WorkClass } from './scheduler.js';
+import { SLICE_MS, type Scheduler, type WorkClass } from './scheduler.js';
 
 /** Long work that yields after each item, so that a {@link Slicer} can pause it there. */
 export type Steps<T> = Generator<undefined, T>;
-
-/** Time stands still on a simulated clock, so a slice also ends after this many steps. */
-const STEPS_PER_SLICE = 1_024;
 
 /** Visits the items, one in each step. */
 export function* eachInSteps<T>(items: Iterable<T>, visit: (item: T) => unknown): Steps<void> {
@@ -29,6 +26,7 @@ export function atOnce<T>(steps: Steps<T>): T {
  */
 export class Slicer {
   readonly #clock: SchedulingClock;
+  readonly #scheduler: Scheduler;
   readonly #workClass: WorkClass;
   #endsAtMs: number;
   #steps = 0;
@@ -36,24 +34,25 @@ export class Slicer {
 
   constructor(clock: SchedulingClock, workClass: WorkClass = 'background') {
     this.#clock = clock;
+    this.#scheduler = schedulerOf(clock);
     this.#workClass = workClass;
     this.#endsAtMs = clock.monotonicMs() + SLICE_MS;
   }
 
   /** Whether the slice is used up, so that the caller should await {@link pause}. Counts as a step. */
   get isDue(): boolean {
-    return ++this.#steps > STEPS_PER_SLICE || this.#clock.monotonicMs() >= this.#endsAtMs;
+    return (
+      ++this.#steps > this.#scheduler.stepsPerSlice || this.#clock.monotonicMs() >= this.#endsAtMs
+    );
   }
 
   /** Waits for the next slice. Concurrent callers share it. */
   pause(): Promise<void> {
-    return (this.#pause ??= schedulerOf(this.#clock)
-      .wait(this.#workClass)
-      .then(() => {
-        this.#pause = null;
-        this.#steps = 0;
-        this.#endsAtMs = this.#clock.monotonicMs() + SLICE_MS;
-      }));
+    return (this.#pause ??= this.#scheduler.wait(this.#workClass).then(() => {
+      this.#pause = null;
+      this.#steps = 0;
+      this.#endsAtMs = this.#clock.monotonicMs() + SLICE_MS;
+    }));
   }
 
   async run<T>(steps: Steps<T>): Promise<T> {

@@ -1,5 +1,5 @@
 import { systemScheduler, WORK_CLASSES, type WorkStatistics } from '../scheduler.js';
-import { counter, gauge, histogram, samplesBy } from './metric-kinds.js';
+import { counter, gauge, samplesBy } from './metric-kinds.js';
 import { type ProbedMetric, type Sample } from './metrics.js';
 
 function byClass(read: (statistics: WorkStatistics) => number): () => Sample[] {
@@ -19,14 +19,16 @@ export function schedulerMetrics(): ProbedMetric[] {
       byClass(({ totalMs }) => totalMs / 1000),
       ['class'],
     ),
-    histogram(
-      'raftmq_scheduler_wait_seconds',
-      'How long a job has waited for the time of its class. Work that runs at once is not counted.',
-      () =>
-        WORK_CLASSES.map((workClass) => ({
-          labels: { class: workClass },
-          values: systemScheduler.statistics(workClass).waits,
-        })),
+    counter(
+      'raftmq_scheduler_jobs_total',
+      'Jobs that have waited for the time of their class. Work that runs at once is not counted.',
+      byClass(({ jobsRun }) => jobsRun),
+      ['class'],
+    ),
+    counter(
+      'raftmq_scheduler_wait_seconds_total',
+      'Time that those jobs have waited.',
+      byClass(({ waitedMs }) => waitedMs / 1000),
       ['class'],
     ),
     gauge(

@@ -47,7 +47,7 @@ test('reads grow while they are handled quickly, and shrink when they are not', 
     },
   }));
   const { ProtocolSniffer } = await import('./protocol-sniffer.js');
-  const costsMs = [0, 0, 0, 9, 9, 9, 0];
+  const costsMs = [0, 0, 0, 0, 9, 9, 9, 0];
   const sizesKib: number[] = [];
   let nowMs = 1_000;
   const now = jest.spyOn(performance, 'now').mockImplementation(() => nowMs);
@@ -66,7 +66,8 @@ test('reads grow while they are handled quickly, and shrink when they are not', 
   new ProtocolSniffer(new Socket(), Buffer.alloc(32 * 1024, 'PRI'), options);
   while (costsMs.length > 0) read();
   now.mockRestore();
-  expect(sizesKib).toEqual([8, 16, 32, 32, 16, 8, 8]);
+  // The first read detects the protocol.
+  expect(sizesKib).toEqual([8, 8, 16, 32, 32, 16, 8, 8]);
   socket.destroy();
 });
 

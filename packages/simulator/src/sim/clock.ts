@@ -1,9 +1,12 @@
-import { type CancelTimer, type Clock } from '@raftmq/base';
+import { type CancelTimer, type Clock, simulatedScheduler } from '@raftmq/base';
 import { type SimProcess } from './event-heap.js';
 import { type World } from './world.js';
 
 /** 2024-01-01T00:00:00Z: where the wall clocks of the simulation start. */
 export const WALL_START_MS = 1_704_067_200_000;
+
+/** A real process can be preempted anywhere in a long loop, so a simulated one pauses often. */
+const STEPS_PER_SLICE = 16;
 
 /** How a node's clocks differ from the world's. */
 export interface ClockSkew {
@@ -18,6 +21,7 @@ export interface ClockSkew {
  * code that compares values across processes fails.
  */
 export class SimClock implements Clock {
+  readonly scheduler = simulatedScheduler(this, STEPS_PER_SLICE);
   readonly #world: World;
   readonly #simProcess: SimProcess;
   readonly #skew: ClockSkew;

@@ -142,6 +142,8 @@ describe('a unary call', () => {
     expect(api.services.forwarder.inFlight).toBe(31);
     peers.responses.set('10.0.0.1:8081', () => Promise.resolve(ok));
     for (const respond of responders) respond(ok);
+    await settle();
+    await api.clock.advance(0);
     expect(new Set(await Promise.all(all))).toEqual(new Set([ok]));
     expect(api.services.forwarder.userShares.heldBy('a')).toBe(0);
   });

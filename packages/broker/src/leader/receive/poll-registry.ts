@@ -4,12 +4,12 @@ import {
   UserShares,
   type ShareUser,
   schedulerOf,
-  Slicer,
   type Scheduler,
 } from '@raftmq/base';
 import { type DueItem } from '../../state/common/due-queue.js';
 import { type ApplyEffects } from '../../state/tables/tables.js';
 import { Alarm } from '../common/alarm.js';
+import { responseMs } from '../common/delivery-cost.js';
 
 /** The prefix of a pull call's {@link Poll.filterKey}. */
 export const PULL_KEY = 'pull/';
@@ -286,10 +286,12 @@ export class PollRegistry {
   /** Removes the polls at once. Many get their responses over several turns. */
   #end(polls: readonly Poll[], respond: (poll: Poll) => void): void {
     for (const poll of polls) this.remove(poll);
-    void new Slicer(this.#clock, 'deliveries').each(polls, (poll) => {
-      // The timeout of a call that a retry has replaced would return the retry's leases.
-      if (poll.settled !== true) respond(poll);
-    });
+    for (const poll of polls)
+      this.#scheduler.run('deliveries', () => {
+        this.#scheduler.reserve('deliveries', responseMs(0));
+        // The timeout of a call that a retry has replaced would return the retry's leases.
+        if (poll.settled !== true) respond(poll);
+      });
   }
 
   /** Cancels all timers. Call {@link failAll} first. */
