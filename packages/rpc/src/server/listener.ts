@@ -1,5 +1,5 @@
 import { createServer, type AddressInfo, type Server, type Socket } from 'node:net';
-import { errorText, LogRateLimiter, MqError, type Logger, systemScheduler } from '@raftmq/base';
+import { errorText, LogRateLimiter, MqError, type Logger, systemScheduler, RingQueue } from '@raftmq/base';
 import { type ShareWatcher } from '../address-shares.js';
 import { BACKLOG, ConnectionResets } from './connection-resets.js';
 import { AddressRanges } from './address-ranges.js';
@@ -46,12 +46,17 @@ const LOG_INTERVAL_MS = 10_000;
 const UNREAD_GRACE_MS = 5_000;
 /** All plaintext connections share one read buffer, which holds hundreds of small calls. */
 const READ_BYTES = 64 * 1024;
+/** The first request of a connection takes about this long. It is read in the next turn. */
+const FIRST_READ_MS = 0.25;
 
 /**
  * Accepts connections and routes each by its first bytes: 0x16 starts a TLS record, `PRI` the
  * HTTP/2 preface, and 0x00 a remoting frame. A PROXY protocol header may precede them. HTTP/1
  * clients, and remoting clients where that protocol is not offered, get the wrong-port hint. Other
  * connections are closed without a response.
+ *
+ * In a burst, new connections wait unread, and their timeouts have not begun. So the work for those
+ * that have begun comes first, and none of them expires because the server was busy with later ones.
  */
 export class Listener {
   readonly probe: ListenerProbe = {
@@ -66,6 +71,8 @@ export class Listener {
   readonly #servers = new Map<number, Server>();
   readonly #buffer = Buffer.allocUnsafeSlow(READ_BYTES);
   readonly #sockets = new Set<Socket>();
+  /** The open connections that have not been started, oldest first. */
+  readonly #unstarted = new RingQueue<ProtocolSniffer>();
   readonly #perAddress = new Map<string, number>();
   readonly #logRateLimiter = new LogRateLimiter(LOG_INTERVAL_MS);
   readonly #proxyLogRateLimiter = new LogRateLimiter(LOG_INTERVAL_MS);
@@ -202,11 +209,24 @@ export class Listener {
     });
     const { socket } = sniffer;
     this.#sockets.add(socket);
-    unauthenticated?.add(socket);
     socket.on('close', () => this.#left(socket, address));
     // Never removed: a reset while the socket changes owners must not become an uncaught error.
     socket.on('error', () => undefined);
+    this.#unstarted.push(sniffer);
+    if (this.#unstarted.size === 1) systemScheduler.run('clients', this.#startConnections);
   }
+
+  /** One job at a time, which queues behind the handshakes and requests that the last one has caused. */
+  readonly #startConnections = (): void => {
+    do {
+      const sniffer = this.#unstarted.shift()!;
+      if (sniffer.socket.destroyed) continue;
+      this.#options.unauthenticated?.add(sniffer.socket);
+      sniffer.start();
+      systemScheduler.reserve('clients', FIRST_READ_MS);
+    } while (this.#unstarted.size > 0 && systemScheduler.hasTime('clients'));
+    if (this.#unstarted.size > 0) systemScheduler.queue('clients', this.#startConnections);
+  };
 
   #trustsProxy(address: string): boolean {
     if (this.#trustedProxies.has(address)) return true;
