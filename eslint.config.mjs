@@ -16,6 +16,9 @@ const RESTRICTED_SYNTAX = [
   },
 ];
 
+const PUBLIC_MUTABLE_FIELD =
+  'PropertyDefinition[readonly!=true][key.type="Identifier"]:not([accessibility=/private|protected/])';
+
 export default tseslint.config(
   {
     ignores: [
@@ -67,6 +70,26 @@ export default tseslint.config(
       '@typescript-eslint/no-unsafe-argument': 'off',
       '@typescript-eslint/no-unsafe-call': 'off',
       '@typescript-eslint/no-unsafe-return': 'off',
+    },
+  },
+  {
+    // Such a field does nothing until it is assigned, and a second assignment replaces the first.
+    files: ['packages/{broker,broker-store,namesrv,raft}/src/**/*.ts'],
+    ignores: ['**/*.test.ts', '**/testing/**'],
+    rules: {
+      'no-restricted-syntax': [
+        'error',
+        ...RESTRICTED_SYNTAX,
+        ...[
+          `${PUBLIC_MUTABLE_FIELD} > ArrowFunctionExpression.value`,
+          `${PUBLIC_MUTABLE_FIELD} > TSTypeAnnotation > TSFunctionType`,
+          `${PUBLIC_MUTABLE_FIELD} > TSTypeAnnotation > TSUnionType > TSFunctionType`,
+          'AssignmentExpression[left.computed=false][left.object.type!="ThisExpression"] > ArrowFunctionExpression',
+        ].map((selector) => ({
+          selector,
+          message: 'Pass the callback to the constructor, or use Listeners from @raftmq/base.',
+        })),
+      ],
     },
   },
   {

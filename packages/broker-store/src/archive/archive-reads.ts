@@ -1,4 +1,4 @@
-import { MqError, Slicer, type Clock, type Steps } from '@raftmq/base';
+import { Listeners, MqError, Slicer, type Clock, type Steps } from '@raftmq/base';
 import { isStoredMessage } from '@raftmq/protocol';
 import { type FindRange, type Found } from '../messageindex/message-index.js';
 import { type Term } from '../messageindex/term-collector.js';
@@ -15,6 +15,7 @@ import {
   type ArchivedQueue,
   type ArchivedRecord,
   type ArchiveExtent,
+  type ArchiveFileInfo,
   type ArchiveFiles,
   type ArchiveReader,
   type LiveTopic,
@@ -38,7 +39,7 @@ export class PartialRunError extends MqError {}
 /** The read side of the store. */
 export class ArchiveReads implements ArchiveReader {
   readRemote: ArchiveFiles['readRemote'] = null;
-  onRemoteDamage?: NonNullable<ArchiveFiles['onRemoteDamage']>;
+  readonly onRemoteDamage = new Listeners<[file: ArchiveFileInfo]>();
   protected readonly blocks: BlockReader;
   protected failedReads = 0;
   readonly #options: ArchiveReadsOptions;

@@ -157,7 +157,7 @@ export class BlockReader {
       return readRemote(info, 'data', at, sizeBytes);
     };
     return this.#readAhead(tables, blockNumber, read, this.#limits.readAheadBytes, () =>
-      this.#remote.onRemoteDamage?.(info),
+      this.#remote.onRemoteDamage.emit(info),
     );
   }
 

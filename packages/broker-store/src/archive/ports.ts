@@ -1,6 +1,6 @@
 /* The interfaces of the archive (`docs/internals/formats/archive.md`). */
 
-import { type Steps } from '@raftmq/base';
+import { type Listeners, type Steps } from '@raftmq/base';
 import { type Entry } from '@raftmq/raft';
 import { type FindRange, type Found } from '../messageindex/message-index.js';
 import { type Term } from '../messageindex/term-collector.js';
@@ -244,7 +244,7 @@ export interface ArchiveFiles extends ArchiveReader, Verifiable {
     | ((file: ArchiveFileInfo, part: ArchivePart, at: number, sizeBytes: number) => Promise<Buffer>)
     | null;
   /** Called when a block from {@link readRemote} has a wrong checksum. */
-  onRemoteDamage?: (file: ArchiveFileInfo) => void;
+  readonly onRemoteDamage: Listeners<[file: ArchiveFileInfo]>;
   close(): Promise<void>;
 }
 

@@ -6,7 +6,7 @@
  * Invariant: a file becomes the snapshot only after it was synced, read back and verified.
  */
 
-import { errorText, isMqError, MqError, type Disk, type Logger } from '@raftmq/base';
+import { errorText, isMqError, Listeners, MqError, type Disk, type Logger } from '@raftmq/base';
 import { type StateReader } from '@raftmq/raft';
 import { type PortableState, type Verifiable, type VerifiedSlice } from '../ports.js';
 import { ioFailure } from '../read-failure.js';
@@ -40,7 +40,7 @@ export class LocalSnapshot implements Verifiable {
   /** Orders the changes of the file, so that a late discard cannot remove its successor. */
   #changing: Promise<unknown> = Promise.resolve();
   /** Called when the file is found damaged or missing. */
-  onLost = (): void => undefined;
+  readonly onLost = new Listeners();
 
   private constructor(place: SnapshotPlace) {
     this.#place = place;
@@ -178,7 +178,7 @@ export class LocalSnapshot implements Verifiable {
       const fields = { file: this.#path, reason: errorText(error) };
       this.#place.logger.error(fields, 'local snapshot is damaged or missing');
       await this.#unlink(this.#path);
-      this.onLost();
+      this.onLost.emit();
       return null;
     }
   }

@@ -1,4 +1,4 @@
-import { errorText, type Logger, MqError, nearest } from '@raftmq/base';
+import { errorText, Listeners, type Logger, MqError, nearest } from '@raftmq/base';
 import { type adminProto } from '@raftmq/rpc';
 import { type MetadataTable } from '../state/tables/metadata-table.js';
 import { type BrokerSettings, brokerSettings } from './settings.js';
@@ -20,7 +20,7 @@ export class LiveSettings {
   /** Changed in place. */
   readonly current: BrokerSettings;
   /** Called after a value in `current` has changed. It runs during apply, and must not throw. */
-  onChanged = (): void => undefined;
+  readonly onChanged = new Listeners();
   readonly started: BrokerSettings;
   readonly #logger: Logger & { level?: string };
   /** The values of the records, by setting. */
@@ -141,7 +141,7 @@ export class LiveSettings {
     Object.assign(this.current, { [name]: value });
     if (name === 'logLevel' && this.#logger.level !== undefined)
       this.#logger.level = this.current.logLevel;
-    this.onChanged();
+    this.onChanged.emit();
   }
 
   #parse(name: string, text: string): BrokerSettings[Name] {

@@ -675,7 +675,7 @@ describe('ordered groups', () => {
 
 test('group changes are reported on followers too', async () => {
   const notified: string[] = [];
-  service.onGroups = (groups) => notified.push(...groups);
+  service.onGroups.add((groups) => notified.push(...groups));
   await service.metadata.putGroup({ name: 'g', fifo: false, maxAttempts: 3 });
   await settle();
   expect(notified).toEqual(['g']);

@@ -26,7 +26,14 @@
  */
 
 import { randomBytes } from 'node:crypto';
-import { defaultsOf, MqError, type Clock, type Logger, type UserShares } from '@raftmq/base';
+import {
+  defaultsOf,
+  Listeners,
+  MqError,
+  type Clock,
+  type Logger,
+  type UserShares,
+} from '@raftmq/base';
 import { type ArchiveReader, type ConsumeQueueStore } from '@raftmq/broker-store';
 import { UNKNOWN_HOST, type StoredHost } from '@raftmq/protocol';
 import { type RoleStatus } from '@raftmq/raft';
@@ -70,7 +77,7 @@ import { LeaseRenewer } from './receive/lease-renewer.js';
 import { topicAgePolicy, type AgePolicy } from './retention/age-policy.js';
 import { TopicRetention } from './retention/topic-retention.js';
 import { TrimmedQueues } from '../state/trimmed-queues.js';
-import { Overlaps } from './subscriptions/overlaps.js';
+import { Overlaps, type OverlapsOptions } from './subscriptions/overlaps.js';
 import { SubscriptionWatch } from './subscriptions/subscription-watch.js';
 import { Sends } from './send/sends.js';
 import { FenceManager } from './reassignment/fence-manager.js';
@@ -103,6 +110,14 @@ export interface MessagingServiceOptions {
   readonly isDiskCritical?: () => boolean;
   /** When left out, only the limits of topics apply. */
   readonly agePolicy?: () => AgePolicy;
+  /** See `TopicLimitOptions`; no limit when left out. */
+  readonly nameserverMaxTopics?: () => number;
+  /** See `TopicsAndGroups.routesUpdated`; resolves at once when left out. */
+  readonly routesUpdated?: () => Promise<void>;
+  /** See `TopicsAndGroupsOptions`; nothing is refused when left out. */
+  readonly metadataRefusal?: () => MqError | null;
+  /** See `OverlapsOptions`; every record is admitted when left out. */
+  readonly admitsRecord?: OverlapsOptions['admitsRecord'];
   /** The limit on members of consumer groups; none when left out. */
   readonly maxClients?: number;
   /** Defaults when left out. */
@@ -183,7 +198,7 @@ export class MessagingService implements StateListener {
   /** What runs during a term as the leader, in the order of its start. */
   readonly #termServices: readonly { start?(): void; stop?(): void }[];
   /** Called on every replica, in a microtask, after consumer groups were updated. */
-  onGroups: (groups: readonly string[]) => void = () => undefined;
+  readonly onGroups = new Listeners<[groups: readonly string[]]>();
 
   /** Registers the service as the state machine's listener. */
   constructor(options: MessagingServiceOptions) {
@@ -195,7 +210,11 @@ export class MessagingService implements StateListener {
     const leadership = this.#leadership;
     const storeHost = options.storeHost ?? ((): StoredHost => UNKNOWN_HOST);
     const offsets = (this.#offsets = new NextOffsets(tables));
-    const proposer = new RecordsProposer(options.proposer, offsets, tables);
+    const proposer = new RecordsProposer(options.proposer, offsets, tables, {
+      // The deferred commits share the command's entry, so this costs no sync.
+      beforeCommand: () => void this.groupOffsets.deferred.propose(),
+      afterCommand: (command, outcome) => this.retention.rewinds.proposed(command, outcome),
+    });
     this.outcomes = new ConsumerOutcomes(tables, clock);
     this.placement = new Placement(tables, clock);
     this.#liteShares = new LiteShares(tables.lite, settings);
@@ -204,6 +223,7 @@ export class MessagingService implements StateListener {
       clock,
       maxClients,
       expiryMs: settings.clientExpiryMs,
+      sweepCursors: (entry) => this.cursors.sweep(entry),
     });
     /** The dependencies that most services share. */
     const shared = {
@@ -232,10 +252,19 @@ export class MessagingService implements StateListener {
       groupExists: (group) => tables.groups.has(group),
     });
     this.subscriptions = subscriptions;
-    const cursors = (this.cursors = new PullCursors({ ...shared, polls }));
+    const cursors = (this.cursors = new PullCursors({
+      ...shared,
+      polls,
+      resetWithoutCommand: (command, outcome) => this.retention.rewinds.proposed(command, outcome),
+    }));
     this.format = new GroupFormat(shared);
     this.cluster = new ClusterMetadata(shared);
-    const names = (this.metadata = new TopicsAndGroups(shared));
+    const names = (this.metadata = new TopicsAndGroups({
+      ...shared,
+      nameserverMaxTopics: options.nameserverMaxTopics ?? (() => Infinity),
+      routesUpdated: options.routesUpdated ?? (() => Promise.resolve()),
+      metadataRefusal: options.metadataRefusal ?? (() => null),
+    }));
     const moving = { ...shared, names, cluster: this.cluster };
     this.moves = new GroupReassignment({ ...moving, cursors });
     this.fences = new FenceManager({
@@ -270,6 +299,7 @@ export class MessagingService implements StateListener {
     const overlaps = (this.overlaps = new Overlaps({
       ...copying,
       rebalance: (group) => division.notifyChange(group),
+      admitsRecord: options.admitsRecord ?? (() => true),
     }));
     this.recentSends = state.recentSends;
     const stored = {
@@ -458,7 +488,7 @@ export class MessagingService implements StateListener {
       this.polls.failAll(new MqError('TOPIC_NOT_FOUND', `topic ${topic} was deleted`), topic);
     }
     const { groupsChanged } = effects;
-    if (groupsChanged.length > 0) queueMicrotask(() => this.onGroups(groupsChanged));
+    if (groupsChanged.length > 0) queueMicrotask(() => this.onGroups.emit(groupsChanged));
     if (!this.#leadership.role.writable) return;
     const { timers, halves } = effects;
     if (timers !== null) this.timers.applied(timers);

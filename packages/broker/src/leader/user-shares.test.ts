@@ -163,13 +163,13 @@ test('lite topics and subscriptions count until they end', async () => {
 test("a receive waits while its user's write budget does not cover the record of its filter", async () => {
   await f.service.cluster.open('broker-a', true);
   await f.send('x');
-  f.service.overlaps.admitsRecord = (user) => user !== 'a';
+  f.admitsRecord = (user) => user !== 'a';
   const received = f.receive({ user: 'a' });
   expect(await Promise.race([received, f.clock.advance(1_000).then(settle)])).toBeUndefined();
   const record = f.state.tables.metadata.value('subscriptions/g/broker-a');
   const elsewhere = new Map(['T', 'U'].map((topic) => [topic, new Map([['TAG x', 1]])]));
   expect(Overlap.liveIn(record, elsewhere).map(({ key }) => key)).toEqual(['*', '*']);
-  f.service.overlaps.admitsRecord = () => true;
+  f.admitsRecord = () => true;
   await f.clock.advance(1_000);
   expect(await received).toHaveLength(1);
 });

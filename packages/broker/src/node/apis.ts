@@ -104,7 +104,7 @@ export function openApis(options: ApisOptions): ApiServices {
   const membership = new RemotingMembership({ ...common, registry, peers });
   registry.remoting.floatingAddress = settings.floatingAddress || null;
   registry.remoting.onClustering = (group, isSharing) => membership.changed(group, isSharing);
-  messaging.division.onChange = (group) => registry.remoting.notify(group);
+  messaging.division.onChange.add((group) => registry.remoting.notify(group));
   lifecycle.opened('remoting membership', () => membership.close());
   const probe = new ApiProbe(clock);
   const resets = new ResetNotifier({ ...common, remoting });

@@ -9,11 +9,11 @@ export interface MetadataSyncParts extends NodeContext {
   readonly tables: Tables;
   readonly api: ApiServices;
   readonly isRestored: boolean;
+  /** See `MetadataSyncOptions`. */
+  readonly afterSync: () => Promise<void>;
 }
 
-/**
- * Sets up metadata sync, and blocks creating topics and groups until this broker group has joined.
- */
+/** Sets up the metadata sync, through which topics and groups are also deleted. */
 export function openMetadataSync(parts: MetadataSyncParts): MetadataSync {
   const { settings, addresses, messaging, tables, api, lifecycle } = parts;
   const sync = new MetadataSync({
@@ -27,7 +27,6 @@ export function openMetadataSync(parts: MetadataSyncParts): MetadataSync {
     isEmpty: () => tables.topics.size + tables.groups.size === 0,
     replicas: () => addresses.forInternalRoutes(),
   });
-  messaging.metadata.holdBack = () => sync.refusal();
   messaging.metadata.deletions = sync.deletions;
   lifecycle.opened('shared topics and groups', () => sync.stop());
   return sync;

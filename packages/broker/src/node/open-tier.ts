@@ -58,7 +58,7 @@ export function openTier(parts: TierParts): S3Tier {
     ask: objectChecks(parts.peers),
   });
   archive.readRemote = remote.read;
-  archive.onRemoteDamage = (file): void => health.suspect(file, 'data');
+  archive.onRemoteDamage.add((file) => health.suspect(file, 'data'));
   const tier = new ArchiveTier({
     ...common,
     remote,

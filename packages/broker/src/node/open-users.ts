@@ -24,8 +24,11 @@ export interface UsersParts extends NodeContext {
   readonly metadataSync: MetadataSync;
 }
 
-/** Connects the user store to the authorizer, and its upkeep to the metadata sync. */
-export function openUsers(parts: UsersParts): Users {
+/**
+ * Connects the user store to the authorizer.
+ * @returns in `maintain`, what the leader must run after each round of the metadata sync
+ */
+export function openUsers(parts: UsersParts): { users: Users; maintain: () => Promise<void> } {
   const { settings, admin, authorizer, replica, messaging, metadataSync, logger } = parts;
   const { cluster: metadata } = messaging;
   const { secret } = authorizer;
@@ -71,7 +74,7 @@ export function openUsers(parts: UsersParts): Users {
   });
   const bootstrap =
     admin && new AdminBootstrap({ ...common, admin, changes, logger, show: parts.showPassword });
-  metadataSync.afterSync = async () => {
+  const maintain = async (): Promise<void> => {
     await publishLearned(store, metadata);
     await bootstrap?.run();
     if (!store.isReady) store.setReady();
@@ -81,5 +84,5 @@ export function openUsers(parts: UsersParts): Users {
     void sync.start();
     catchUp.task.start();
   }
-  return { store, changes, sync, catchUp };
+  return { users: { store, changes, sync, catchUp }, maintain };
 }

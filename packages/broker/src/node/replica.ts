@@ -86,6 +86,8 @@ export interface ReplicaOptions extends NodeContext {
   readonly changed: () => void;
   /** Closes everything and reopens the data: for a snapshot (R14), a repair (R39) or a failed read. */
   readonly reopen: (() => void) | undefined;
+  /** See `RaftDriverOptions`. */
+  readonly beforeTransfer: () => boolean;
   /** This replica's slave was promoted: discard the data and join again (R35). */
   readonly superseded: () => void;
   /** This replica was removed from its group, or replaced. */
@@ -247,7 +249,7 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
   const dataFormat = new DataFormat(nodeDisk, dataDir, identity);
   lifecycle.opened('format version', () => dataFormat.close());
   await dataFormat.raise(state.tables.shared.formatVersion);
-  state.onFormat = (version) => void dataFormat.raise(version).catch(onFatal);
+  state.onFormat.add((version) => void dataFormat.raise(version).catch(onFatal));
   consumeQueues.useJournal();
   const messageIndex = await MessageIndex.open({
     disk: nodeDisk,
@@ -292,10 +294,10 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
     (caller) => log.lastIndex > sharedBackupIndex(identity.incarnation, caller),
   );
   log.setHasReaders(false);
-  state.onRoute = () => {
+  state.onRoute.add(() => {
     log.setHasReaders(state.role.role === 'leader');
     options.changed();
-  };
+  });
   const stateSource = new SavedStateSource(stateStore, log, () => checkpoints.save());
   const snapshots = new SnapshotWriter({
     snapshot,
@@ -315,6 +317,7 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
   const driver = new RaftDriver({
     isHeld,
     acceptsLoss: acceptsLoss(settings),
+    beforeTransfer: options.beforeTransfer,
     onSuperseded: options.superseded,
     onPossibleLoss: faults.lossPossible,
     lacksCpu: () => diskLatency.isLoopSaturated && diskLatency.waitMs < HANGING_MS,

@@ -269,7 +269,7 @@ describe('the state machine', () => {
     const load = await Load.start(1);
     const { state } = load.leader;
     let notifications = 0;
-    state.onRoute = () => notifications++;
+    state.onRoute.add(() => notifications++);
     const config = { name: 'T', type: 'NORMAL' as const, queues: 1, permission: 6 };
     load.command({ kind: 'put-topic', topic: config, ifMissing: false });
     const version = state.appliedIndex;

@@ -19,6 +19,7 @@
 import {
   assert,
   atOnce,
+  Listeners,
   MqError,
   readInt32,
   readUInt32,
@@ -101,9 +102,9 @@ export class BrokerStateMachine implements StateMachine {
   role: RoleStatus = { role: 'follower', term: 0, leaderId: null, writable: false };
   #listener: StateListener | null = null;
   /** Called when the role, term, leader or topics change, which NameServers must learn. */
-  onRoute: () => void = () => undefined;
+  readonly onRoute = new Listeners();
   /** Called when an applied entry has set the format version. */
-  onFormat: (version: number) => void = () => undefined;
+  readonly onFormat = new Listeners<[version: number]>();
   #terms: AppliedTermSink | null = null;
   /** For the entry that is being applied. A staged entry has passed its terms already. */
   readonly #sinks: MessageSinks;
@@ -229,7 +230,7 @@ export class BrokerStateMachine implements StateMachine {
   roleChanged(status: RoleStatus): void {
     this.role = status;
     this.#listener?.roleChanged(status);
-    this.onRoute();
+    this.onRoute.emit();
   }
 
   applied(): void {
@@ -239,7 +240,7 @@ export class BrokerStateMachine implements StateMachine {
     if (isFull) this.#onUnsaved();
     if (this.#notifiedVersion === this.topicChanges.version) return;
     this.#notifiedVersion = this.topicChanges.version;
-    this.onRoute();
+    this.onRoute.emit();
   }
 
   /**
@@ -414,7 +415,8 @@ export class BrokerStateMachine implements StateMachine {
       const result = applyCommand(this.#context, command, this.#sinks.terms, entry.position);
       if (command.kind === 'put-timer' && typeof result === 'number') {
         this.#rememberTimer(command.record, result, { position: entry.position + at, sizeBytes });
-      } else if (command.kind === 'set-format') this.onFormat(this.tables.shared.formatVersion);
+      } else if (command.kind === 'set-format')
+        this.onFormat.emit(this.tables.shared.formatVersion);
       return result;
     }
     throw new MqError(

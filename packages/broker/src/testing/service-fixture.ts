@@ -1,4 +1,11 @@
-import { defaultsOf, FORMAT_VERSION_MAX, isMqError, silentLogger } from '@raftmq/base';
+import {
+  defaultsOf,
+  FORMAT_VERSION_MAX,
+  isMqError,
+  silentLogger,
+  type MqError,
+  type ShareUser,
+} from '@raftmq/base';
 import { type ArchiveReader } from '@raftmq/broker-store';
 import { ALL_MESSAGES, storedBody } from '@raftmq/protocol';
 import { type PublishMessage, type ReceiveRequest } from '../messaging.js';
@@ -53,6 +60,8 @@ export class ServiceFixture {
   agePolicy = (): AgePolicy => topicAgePolicy(this.clock);
   /** What a majority says when it is asked whether this replica still leads. */
   confirmLeading: () => Promise<unknown> = () => Promise.resolve();
+  metadataRefusal: () => MqError | null = () => null;
+  admitsRecord: (user: ShareUser) => boolean = () => true;
 
   private constructor(
     clock: ManualClock,
@@ -78,6 +87,8 @@ export class ServiceFixture {
       isDiskFull: () => this.isDiskFull,
       agePolicy: () => this.agePolicy(),
       confirmLeading: () => this.confirmLeading(),
+      metadataRefusal: () => this.metadataRefusal(),
+      admitsRecord: (user) => this.admitsRecord(user),
       randomBytes: (sizeBytes) => Buffer.alloc(sizeBytes, 7),
     });
   }

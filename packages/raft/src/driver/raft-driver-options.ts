@@ -41,6 +41,11 @@ export interface RaftDriverOptions {
   readonly onPossibleLoss?: () => void;
   /** Whether a lack of CPU time explains why the leader's writes end late (R28). Default: never. */
   readonly lacksCpu?: () => boolean;
+  /**
+   * Called before a leadership transfer begins, whatever its cause.
+   * @returns whether the next leader should have the proposals that are queued now
+   */
+  readonly beforeTransfer?: () => boolean;
   /** Without it, the history of leader changes begins at startup. */
   readonly leaderChangeStore?: LeaderChangeStore;
   /** Overrides for the driver's settings and, under `core`, for the algorithm's settings. */

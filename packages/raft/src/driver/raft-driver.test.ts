@@ -441,7 +441,7 @@ describe('RaftDriver: roles, reads and time', () => {
     const leader = await group.startAndElect();
     const target = group.members.find((member) => member !== leader)!;
     const proposals: TestProposal[] = [];
-    leader.driver.beforeTransfer = () => {
+    group.beforeTransfer = () => {
       proposals.push(new TestProposal());
       leader.driver.propose(proposals.at(-1)!);
       return true;

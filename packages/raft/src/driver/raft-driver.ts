@@ -89,11 +89,6 @@ type State = 'new' | 'running' | 'stopping' | 'stopped' | 'dead';
  * `status`.
  */
 export class RaftDriver {
-  /**
-   * Called before a leadership transfer begins, whatever its cause.
-   * @returns whether the next leader should have the proposals that are queued now
-   */
-  beforeTransfer: () => boolean = () => false;
   /** Counters, for metrics; see {@link RaftProbe}. */
   readonly probe: RaftProbe = createRaftProbe();
   /** While set, the leader's entries and heartbeats are dropped. Only for a slave. */
@@ -734,11 +729,11 @@ export class RaftDriver {
     this.#armTick(nowMs);
   };
 
-  /** The target catches up before it takes over, so it gets what {@link beforeTransfer} proposes. */
+  /** The target catches up before it takes over, so it gets what `beforeTransfer` proposes. */
   #startTransfer(target: NodeId | null): void {
     this.#guarded(() => {
       const nowMs = this.#clock.monotonicMs();
-      if (this.beforeTransfer())
+      if (this.#options.beforeTransfer?.() === true)
         while (this.#running() && this.#maySeal(nowMs, true)) this.#seal(nowMs);
     });
     this.#input({ kind: 'transfer', target });

@@ -191,7 +191,7 @@ describe('this replica', () => {
     const peerRegistry = await open({ mustExist: true });
     expect(peerRegistry.participates).toBe(false);
     let announced = 0;
-    peerRegistry.onAdmitted = () => void announced++;
+    peerRegistry.onAdmitted.add(() => void announced++);
     await peerRegistry.admitted(17);
     expect(announced).toBe(1);
     expect(peerRegistry.participates).toBe(true);

@@ -1,4 +1,4 @@
-import { crc32, MqError, type Disk, type FileOrigin, type Logger } from '@raftmq/base';
+import { crc32, Listeners, MqError, type Disk, type FileOrigin, type Logger } from '@raftmq/base';
 import { type NodeId } from '../core/types.js';
 import { type ReplicaStateStore } from '../ports.js';
 import {
@@ -73,7 +73,7 @@ export class PeerRegistry implements ReplicaStateStore {
   /** The latest save. Saves complete in order, so it covers all current state. */
   #saved: Promise<void> = Promise.resolve();
   /** Called when this replica is admitted, after `peerEpoch` has changed. */
-  onAdmitted: () => void = () => undefined;
+  readonly onAdmitted = new Listeners();
 
   private constructor(options: PeerRegistryOptions) {
     this.#options = options;
@@ -239,7 +239,7 @@ export class PeerRegistry implements ReplicaStateStore {
     this.#replicaState = 'takes-part';
     // Keep the value increasing: an index can repeat if a majority lost power (R23).
     this.#admittedAt = Math.max(index, this.#admittedAt + 1);
-    this.onAdmitted();
+    this.onAdmitted.emit();
     return this.#save();
   }
 

@@ -170,9 +170,9 @@ export class TcpTransport implements Transport {
       this.#port.take(socket),
     );
     this.#server.maxConnections = CONNECTIONS_MAX;
-    peerRegistry.onAdmitted = () => {
+    peerRegistry.onAdmitted.add(() => {
       for (const link of this.#links.values()) link.announce();
-    };
+    });
   }
 
   /** The listening port; valid only after listening has started. */

@@ -331,7 +331,7 @@ describe('the local snapshot', () => {
     const { machine } = await leader();
     const { disk, inbox } = machine;
     let losses = 0;
-    inbox.local.onLost = (): void => void losses++;
+    inbox.local.onLost.add(() => void losses++);
     await disk.drive(machine.writeSnapshot());
     await disk.drive(machine.flipBit(SNAPSHOT, 400_000));
     const first = await disk.drive(inbox.local.verify('', 100_000));
@@ -344,7 +344,7 @@ describe('the local snapshot', () => {
     const { machine } = await leader();
     const { disk, inbox } = machine;
     let losses = 0;
-    inbox.local.onLost = (): void => void losses++;
+    inbox.local.onLost.add(() => void losses++);
     await disk.drive(machine.writeSnapshot());
     await disk.drive(disk.unlink(SNAPSHOT));
     await disk.drive(machine.writeSnapshot());

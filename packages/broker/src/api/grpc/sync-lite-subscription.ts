@@ -71,14 +71,15 @@ export function syncLiteSubscription(services: ApiServices): RawMethod {
  */
 export function reportEvictions(services: ApiServices, lite: LiteTable): void {
   const { registry, messaging, clock, ownGroup } = services;
-  lite.onEvicted = (clientId, { topic, name }, atMs) =>
+  lite.onEvicted.add((clientId, { topic, name }, atMs) =>
     queueMicrotask(() => {
       // Every broker group of the topic evicts the client, and one command is enough.
       const owner = fifoBrokerGroup(name, messaging.metadata.owners(topic) ?? [ownGroup]);
       if (owner !== ownGroup || clock.wallMs() - atMs > EVICTION_AGE_MS_MAX) return;
       const command = { status: OK_STATUS, notifyUnsubscribeLiteCommand: { liteTopic: name } };
       registry.grpc.streamOf(clientId)?.send(telemetryCommandCodec().encode(command));
-    });
+    }),
+  );
 }
 
 function liteGroups(groups: readonly TopicGroup[], topic: string): readonly string[] {

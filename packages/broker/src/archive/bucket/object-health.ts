@@ -82,7 +82,7 @@ export class ObjectHealth {
   constructor(options: ObjectHealthOptions) {
     this.#options = options;
     this.#limits = { ...LIMITS, ...options.limits };
-    options.remote.onMissing = this.suspect;
+    options.remote.onMissing.add(this.suspect);
     this.#passes = new PeriodicTask({
       clock: options.clock,
       intervalMs: () => this.#nextPauseMs ?? this.#limits.retryMs,

@@ -1,6 +1,7 @@
 import {
   Cached,
   errorText,
+  Listeners,
   MqError,
   type CancelTimer,
   type Clock,
@@ -63,7 +64,7 @@ export class RemoteArchive {
   /** Why this replica cannot write to `archiveBucket`; undefined before the first check. */
   accessError: string | null | undefined;
   /** Called when the bucket responds that an object does not exist, or is too short. */
-  onMissing: (file: ArchiveFileInfo, part: ArchivePart) => void = () => undefined;
+  readonly onMissing = new Listeners<[file: ArchiveFileInfo, part: ArchivePart]>();
   readonly #options: RemoteArchiveOptions;
   readonly #limits: typeof LIMITS;
   readonly #calls: BucketCalls;
@@ -214,7 +215,7 @@ export class RemoteArchive {
       const bytes = await this.#get(this.#calls, path, at, sizeBytes);
       this.#failures.delete(path);
       this.#endOutage(bucketOf(file));
-      if (bytes === null) this.onMissing(file, part);
+      if (bytes === null) this.onMissing.emit(file, part);
       return bytes;
     } catch (error) {
       if (this.#failures.size === 0 && !this.#calls.isClosed)

@@ -240,7 +240,7 @@ export class Fetcher {
     const { archive, archiver, driver } = this.#context;
     const reason = `no intact copy of the block at offset ${damage[0]!.at}`;
     if (copies.silence !== '') return { reason: `${reason}; ${copies.silence}`, damage };
-    if (isInBucket(file)) archive.onRemoteDamage?.(file);
+    if (isInBucket(file)) archive.onRemoteDamage.emit(file);
     const problem = { reason, damage, readBytes: copies.readBytes };
     if (!driver.status().writable) return problem;
     const loss = await lossOf(this.#context, file, damage);

@@ -72,6 +72,7 @@ async function start(name: string, options: Partial<MetadataSyncOptions> = {}): 
     brokerGroup: name,
     role: () => service.role,
     metadata: service.cluster,
+    afterSync: () => Promise.resolve(),
     sweep: () => Promise.resolve(),
     isEmpty: () => topics.size + groups.size === 0,
     nameservers,
@@ -85,7 +86,7 @@ async function start(name: string, options: Partial<MetadataSyncOptions> = {}): 
     logger: silentLogger,
     ...options,
   });
-  service.metadata.holdBack = () => sync.refusal();
+  fixture.metadataRefusal = () => sync.refusal();
   service.metadata.deletions = sync.deletions;
   const member = { fixture, sync, responses: true };
   members.set(`${name}:1`, member);

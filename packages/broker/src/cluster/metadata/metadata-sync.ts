@@ -52,6 +52,8 @@ export interface MetadataSyncOptions {
   readonly format: Pick<GroupFormat, 'version' | 'raise'>;
   /** The setting `initialFormatVersion`. */
   readonly initialFormatVersion: number;
+  /** Runs on the leader after each round, once this broker group has joined. */
+  readonly afterSync: () => Promise<void>;
   /** Cleans up obsolete records; called in each round. */
   readonly sweep: () => Promise<void>;
   /** Whether this broker group has no topics and no consumer groups. */
@@ -114,8 +116,6 @@ export class MetadataSync {
   readonly #options: MetadataSyncOptions;
   readonly #logLimiter = new LogRateLimiter(LOG_INTERVAL_MS);
   readonly #rounds: PeriodicTask;
-  /** Runs on the leader after each round, once this broker group has joined. */
-  afterSync: () => Promise<void> = () => Promise.resolve();
   /** The last response of the NameServers. */
   #routes: readonly GroupRoute[] = [];
   #stopped = false;
@@ -141,7 +141,7 @@ export class MetadataSync {
       run: () => (role().writable ? this.#sync() : undefined),
       onError: (error) => logger.debug({ error: errorText(error) }, 'metadata sync failed'),
     });
-    metadata.onPublished = () => this.changed();
+    metadata.onPublished.add(() => this.changed());
   }
 
   start(): void {
@@ -234,7 +234,7 @@ export class MetadataSync {
     this.probe.silent = states.filter((state) => state === null).length;
     await metadata.follow();
     if (!metadata.table.joined) await this.#join(others, states, isComplete);
-    if (metadata.table.joined) await this.afterSync();
+    if (metadata.table.joined) await this.#options.afterSync();
     await this.#options.sweep();
   }
 

@@ -198,19 +198,25 @@ function recordSize(record: EncodedRecord): number {
   return 'message' in record ? record.message.sizeBytes : record.copy.length;
 }
 
+/** What a {@link RecordsProposer} calls around the proposal of a command. */
+interface CommandHooks {
+  /** Called before records with a command are proposed. What it proposes precedes them. */
+  beforeCommand(): void;
+  /** Called for each command once it is proposed. */
+  afterCommand(command: Command, outcome: Promise<unknown>): void;
+}
+
 /** Proposes records; resolves with one result per record once they are applied. */
 export class RecordsProposer {
-  /** Called before records with a command are proposed. What it proposes precedes them. */
-  beforeCommand: () => void = () => undefined;
-  /** Called for each command once it is proposed. */
-  afterCommand: (command: Command, outcome: Promise<unknown>) => void = () => undefined;
   /** The number of undecided put-topic commands, by topic. */
   readonly #puts = new Map<string, number>();
   readonly #proposer: Proposer;
   readonly #offsets: NextOffsets;
   readonly #tables: Tables;
+  readonly #hooks: CommandHooks | undefined;
 
-  constructor(proposer: Proposer, offsets: NextOffsets, tables: Tables) {
+  constructor(proposer: Proposer, offsets: NextOffsets, tables: Tables, hooks?: CommandHooks) {
+    this.#hooks = hooks;
     this.#tables = tables;
     this.#proposer = proposer;
     this.#offsets = offsets;
@@ -230,14 +236,14 @@ export class RecordsProposer {
       const refusal = 'command' in record ? commandRefusal(this.#tables, record.command) : null;
       if (refusal !== null) return Promise.reject(refusal);
     }
-    if (records.some((record) => 'command' in record)) this.beforeCommand();
+    if (records.some((record) => 'command' in record)) this.#hooks?.beforeCommand();
     const outcome = new Promise<readonly unknown[]>((resolve, reject) => {
       this.#proposer.propose(new RecordsProposal(records, this.#offsets, resolve, reject, late));
     });
     for (const record of records) {
       if (!('command' in record)) continue;
       if (record.command.kind === 'put-topic') this.#notePut(record.command.topic.name, outcome);
-      this.afterCommand(record.command, outcome);
+      this.#hooks?.afterCommand(record.command, outcome);
     }
     return outcome;
   }

@@ -15,6 +15,7 @@
 
 import {
   eachInSteps,
+  Listeners,
   LogRateLimiter,
   MqError,
   PeriodicTask,
@@ -34,6 +35,8 @@ export interface ConsumerTableOptions {
   readonly maxClients: number;
   /** A member that is silent for this long has left. */
   readonly expiryMs: number;
+  /** See `PullCursors.sweep`. */
+  readonly sweepCursors: (entry: TopicCursors) => void;
 }
 
 /**
@@ -105,14 +108,12 @@ export class ConsumerTable {
     limit: () => LOCKS_MAX,
     used: () => this.#locks,
   });
-  /** Removes what has expired in an entry. */
-  onSweep: (entry: TopicCursors) => void = () => undefined;
   /** Called for a member that has left or expired, while its group still has a row. */
-  onRemoved: (member: Member) => void = () => undefined;
+  readonly onRemoved = new Listeners<[member: Member]>();
   /** Called after {@link onRemoved} for a member that has not reconnected. */
-  onLost: (member: Member) => void = () => undefined;
+  readonly onLost = new Listeners<[member: Member]>();
   /** Called when a member's connections have closed, and when it has called again. */
-  onConnectionChanged: (member: Member) => void = () => undefined;
+  readonly onConnectionChanged = new Listeners<[member: Member]>();
   readonly #options: ConsumerTableOptions;
   readonly #groups = new Map<string, Group>();
   /** The groups of each client ID. */
@@ -218,7 +219,7 @@ export class ConsumerTable {
     const member = this.member(clientId, group);
     if (member === undefined) return;
     member.closed = { atMs: this.#options.clock.monotonicMs(), reconnectMs };
-    this.onConnectionChanged(member);
+    this.onConnectionChanged.emit(member);
   }
 
   /** Records that a member is alive, and adds it if it is new; null if it is refused. */
@@ -228,7 +229,7 @@ export class ConsumerTable {
     member.lastSeenMs = this.#options.clock.monotonicMs();
     if (member.closed === null) return member;
     member.closed = null;
-    this.onConnectionChanged(member);
+    this.onConnectionChanged.emit(member);
     return member;
   }
 
@@ -251,8 +252,8 @@ export class ConsumerTable {
     if (groups.delete(group) && groups.size === 0) this.#memberships.delete(clientId);
     if (clientId !== REFUSED_MEMBERS) this.#members--;
     this.memberShares.add(member.user, -1);
-    this.onRemoved(member);
-    if (member.closed !== null) this.onLost(member);
+    this.onRemoved.emit(member);
+    if (member.closed !== null) this.onLost.emit(member);
     this.#dropIfEmpty(group);
   }
 
@@ -359,7 +360,7 @@ export class ConsumerTable {
         if (this.isExpired(member)) this.remove(member.clientId, group);
         yield;
       }
-      yield* eachInSteps(cursors.values(), (entry) => this.onSweep(entry));
+      yield* eachInSteps(cursors.values(), this.#options.sweepCursors);
       for (const [topic, { queues }] of locks) {
         for (const [queueId, { ownedUntilMs, heldUntilMs }] of queues) {
           if (clock.monotonicMs() >= Math.max(ownedUntilMs, heldUntilMs))

@@ -31,6 +31,8 @@ export interface PullCursorsOptions extends CursorRecordsOptions {
     groupsOf(topic: string): string[];
     endPulls(topic: string, group: string): void;
   };
+  /** Called for a reset whose command is not proposed, because the group has no offsets. */
+  readonly resetWithoutCommand: (command: ResetOffsets, outcome: Promise<unknown>) => void;
 }
 
 /** The limit on cursors. Further consumers are refused, because they could miss a reset. */
@@ -56,7 +58,6 @@ export class PullCursors {
   constructor(options: PullCursorsOptions) {
     this.#options = options;
     this.records = new CursorRecords(options);
-    options.consumerTable.onSweep = (entry) => this.#sweep(entry);
   }
 
   /** Loads the records of the previous leader in steps. One that is needed sooner is loaded then. */
@@ -176,7 +177,7 @@ export class PullCursors {
     const proposal = proposer.propose(records, applied);
     proposal.then(applied, (error: unknown) => error instanceof OutcomeUnknown || settle());
     // Retention must learn of the reset even without its command.
-    if (hasNoOffsets) proposer.afterCommand(command, proposal);
+    if (hasNoOffsets) this.#options.resetWithoutCommand(command, proposal);
     const pulled = hasNoOffsets ? places.map(({ queueId }) => lowestPull(entry, queueId)) : null;
     const [result] = await proposal;
     if (isMqError(result)) throw result;
@@ -330,7 +331,7 @@ export class PullCursors {
   }
 
   /** Removes the expired cursors of an entry, and its record a day after its last change. */
-  #sweep(entry: TopicCursors): void {
+  sweep(entry: TopicCursors): void {
     const { clock } = this.#options;
     const nowMs = clock.monotonicMs();
     const isRecent = clock.wallMs() < entry.changedAtMs + ABSENT_MS;

@@ -134,9 +134,8 @@ export class RecordAppender {
     records.push({ command: { kind, topic, name, source, nextOffset, count, note } });
     const propose = (): Promise<readonly unknown[]> =>
       new Promise<readonly unknown[]>((resolve, reject) => {
-        const proposal = new GuardedProposal(records, offsets, resolve, reject);
-        proposal.isValid = () => offsets.isUnchanged(row, queues);
-        proposer.propose(proposal);
+        const isValid = (): boolean => offsets.isUnchanged(row, queues);
+        proposer.propose(new GuardedProposal(isValid, records, offsets, resolve, reject));
       });
     const lite =
       row.config.type === 'LITE' ? copies.map(({ record }) => storedLiteTopic(record) ?? '') : [];
@@ -188,10 +187,15 @@ export class RecordAppender {
 
 /** Writes no-op records instead of its own if it is no longer valid when its entry is sealed. */
 class GuardedProposal extends RecordsProposal {
-  isValid = (): boolean => true;
+  readonly #isValid: () => boolean;
+
+  constructor(isValid: () => boolean, ...proposal: ConstructorParameters<typeof RecordsProposal>) {
+    super(...proposal);
+    this.#isValid = isValid;
+  }
 
   override write(frame: Buffer, at: number, context: SealContext): number {
-    if (this.isValid()) return super.write(frame, at, context);
+    if (this.#isValid()) return super.write(frame, at, context);
     const end = at + this.sizeBytes;
     for (let left = this.recordCount; left > 1; left--)
       at = skipRecord(frame, at, COMMAND_HEADER_SIZE_BYTES);

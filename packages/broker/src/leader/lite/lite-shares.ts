@@ -37,10 +37,10 @@ export class LiteShares {
       (topic) => lite.subscriptionCount(topic),
     );
     this.userShares = [this.#topics.userShares, this.#subscriptions.userShares];
-    lite.onShrunk = (topic) => {
+    lite.onShrunk.add((topic) => {
       this.#topics.shrunk(topic);
       this.#subscriptions.shrunk(topic);
-    };
+    });
   }
 
   /**

@@ -8,7 +8,7 @@
  * Callers: the metadata exchange in cluster/, the admin API and leader/reassignment.
  */
 
-import { isMqError, MqError } from '@raftmq/base';
+import { isMqError, Listeners, MqError } from '@raftmq/base';
 import { groupOfGroupTopic } from '@raftmq/protocol';
 import { type GroupConfig, type TopicConfig } from '../../messaging.js';
 import { commandRefusal, type Command } from '../../state/commands/index.js';
@@ -39,7 +39,7 @@ const NAMES_PER_ENTRY = 200;
 export class ClusterMetadata {
   readonly #options: LeaderContext;
   /** Called when there are new records that other broker groups wait for. */
-  onPublished: () => void = () => undefined;
+  readonly onPublished = new Listeners();
 
   constructor(options: LeaderContext) {
     this.#options = options;
@@ -94,7 +94,7 @@ export class ClusterMetadata {
   async publish(records: readonly MetadataRecord[]): Promise<void> {
     if (records.length === 0) return;
     await this.merge(records, 0);
-    this.onPublished();
+    this.onPublished.emit();
   }
 
   /** A write barrier: resolves when all earlier proposals are applied. */

@@ -90,7 +90,7 @@ export class NameShares {
       tables.groups,
     );
     this.userShares = [this.#topics.shares, this.#groups.shares];
-    tables.onTopicPut = (name) => this.topicChanged(name);
+    tables.onTopicPut.add((name) => this.topicChanged(name));
   }
 
   /**

@@ -2,6 +2,11 @@ import { MqError } from '@raftmq/base';
 import { type LeaderContext } from '../common/context.js';
 import { addCount } from '../common/counts.js';
 
+export interface TopicLimitOptions extends LeaderContext {
+  /** The lowest `maxTopics` of the NameServers. */
+  readonly nameserverMaxTopics: () => number;
+}
+
 /** The rest of the limit is left for operators, and for the topics that the broker itself needs. */
 const ON_DEMAND_FRACTION = 0.9;
 
@@ -10,19 +15,18 @@ const ON_DEMAND_FRACTION = 0.9;
  * topics that the leader creates to keep a message, or that come from another broker group.
  */
 export class TopicLimit {
-  /** The lowest `maxTopics` of the NameServers. */
-  nameserverMax: () => number = () => Infinity;
-  readonly #options: LeaderContext;
+  readonly #options: TopicLimitOptions;
   /** New topics that have been proposed, with the number of their proposals in flight. */
   readonly #creating = new Map<string, number>();
 
-  constructor(options: LeaderContext) {
+  constructor(options: TopicLimitOptions) {
     this.#options = options;
   }
 
   /** The number of topics at which automatic creation stops. */
   get onDemandMax(): number {
-    const max = Math.min(this.#options.settings.maxTopics, this.nameserverMax());
+    const { settings, nameserverMaxTopics } = this.#options;
+    const max = Math.min(settings.maxTopics, nameserverMaxTopics());
     return Math.ceil(max * ON_DEMAND_FRACTION);
   }
 
@@ -56,8 +60,8 @@ export class TopicLimit {
   }
 
   #refusalReason(onDemand: boolean): string | null {
-    const { tables, settings } = this.#options;
-    const max = Math.min(settings.maxTopics, this.nameserverMax());
+    const { tables, settings, nameserverMaxTopics } = this.#options;
+    const max = Math.min(settings.maxTopics, nameserverMaxTopics());
     const allowed = onDemand ? this.onDemandMax : max;
     const count = tables.topics.size + this.#creating.size;
     if (count < allowed) return null;

@@ -18,16 +18,19 @@ import { type Placement } from '../placement/placement.js';
 import { initialLimits } from './retention-limits.js';
 import { type ClusterDeletions } from './cluster-deletions.js';
 import { groupGone, newGroup, recordsOf, topicsOfGroup } from './group-behavior.js';
-import { TopicLimit } from './topic-limit.js';
+import { TopicLimit, type TopicLimitOptions } from './topic-limit.js';
 import { NameShares } from './name-shares.js';
-import { type LeaderContext } from '../common/context.js';
 import { requireDeletable } from './migration-records.js';
 
 const TOMBSTONES_PER_ENTRY = 256;
 
-export interface TopicsAndGroupsOptions extends LeaderContext {
+export interface TopicsAndGroupsOptions extends TopicLimitOptions {
   readonly consumeQueues: Pick<ConsumeQueueStore, 'minOffset'>;
   readonly placement: Placement;
+  /** See {@link TopicsAndGroups.routesUpdated}. */
+  readonly routesUpdated: () => Promise<void>;
+  /** Returns an error while this broker group may not change its metadata. */
+  readonly metadataRefusal: () => MqError | null;
 }
 
 /** The limit on deleted consumer groups whose offsets are retained. */
@@ -37,13 +40,9 @@ const RETAINED_GROUPS_MAX = 10_000;
 export class TopicsAndGroups {
   readonly topicLimit: TopicLimit;
   readonly shares: NameShares;
-  /** Resolves when the NameServers' routes show the current topics. Never rejects. */
-  routesUpdated = (): Promise<void> => Promise.resolve();
   /** null until the metadata sync is set up. */
   deletions: ClusterDeletions | null = null;
   readonly #options: TopicsAndGroupsOptions;
-  /** Returns an error while this broker group may not change its metadata. */
-  holdBack: () => MqError | null = () => null;
   /** Cache of decoded topic records, keyed by their value, because every FIFO send needs one. */
   readonly #clusterTopics = new WeakMap<Buffer, ClusterTopic>();
 
@@ -212,6 +211,11 @@ export class TopicsAndGroups {
     if (!onDemand) await this.routesUpdated();
   }
 
+  /** Resolves when the NameServers' routes show the current topics. Never rejects. */
+  routesUpdated(): Promise<void> {
+    return this.#options.routesUpdated();
+  }
+
   async deleteTopic(name: string): Promise<void> {
     this.#requireWritable();
     if (this.topic(name) === null && this.clusterTopic(name) === null)
@@ -343,7 +347,7 @@ export class TopicsAndGroups {
 
   #requireWritable(): void {
     this.#options.leadership.requireLeader();
-    const refusal = this.holdBack();
+    const refusal = this.#options.metadataRefusal();
     if (refusal !== null) throw refusal;
   }
 }

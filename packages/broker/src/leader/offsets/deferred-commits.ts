@@ -28,8 +28,6 @@ export class DeferredCommits {
 
   constructor(options: LeaderContext) {
     this.#options = options;
-    // They share the command's entry, so this costs no sync.
-    options.proposer.beforeCommand = () => void this.propose();
   }
 
   /** Whether a commit that is added now can still be proposed by this leader. */

@@ -49,10 +49,10 @@ export class ConsumerCalls {
 
   constructor(options: ConsumerCallsOptions) {
     this.#options = options;
-    options.consumerTable.onLost = ({ clientId, group }) => {
+    options.consumerTable.onLost.add(({ clientId, group }) => {
       this.releaseClient(clientId, group);
       if (options.leadership.serves) options.division.notifyChange(group);
-    };
+    });
   }
 
   /** @returns [] if no message arrived in time */

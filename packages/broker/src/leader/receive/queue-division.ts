@@ -1,4 +1,4 @@
-import { sleep } from '@raftmq/base';
+import { Listeners, sleep } from '@raftmq/base';
 import { storedQueueOffset } from '@raftmq/protocol';
 import { type GroupQueue, type PullRequest, type PullResult } from '../../messaging.js';
 import { type Delivery } from '../../state/deliveries/rows.js';
@@ -48,7 +48,7 @@ export class QueueDivision {
   /** Contains only consumer groups with remoting consumers that divide queues among themselves. */
   readonly #groups = new Map<string, Map<string, TopicDivision>>();
   /** Called when the result of {@link receivers} may have changed. */
-  onChange: (group: string) => void = () => undefined;
+  readonly onChange = new Listeners<[group: string]>();
 
   constructor(options: QueueDivisionOptions) {
     this.#options = options;
@@ -192,7 +192,7 @@ export class QueueDivision {
   /** Makes the group's remoting members divide the queues again. */
   notifyChange(group: string): void {
     this.#options.probe.divisionsChanged++;
-    this.onChange(group);
+    this.onChange.emit(group);
   }
 
   /** Returns undefined if the group has no remoting consumers or the topic does not exist. */

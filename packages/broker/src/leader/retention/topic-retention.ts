@@ -72,7 +72,7 @@ export class TopicRetention {
   #running: Promise<void> = Promise.resolve();
 
   constructor(options: TopicRetentionOptions) {
-    const { tables, proposer, clock } = options;
+    const { tables, clock } = options;
     this.#options = options;
     this.unread = new UnreadCounter(options);
     this.rewinds = new Rewinds(tables);
@@ -82,7 +82,6 @@ export class TopicRetention {
       intervalMs: () => this.#intervalMs(),
       run: () => this.enforce(false),
     });
-    proposer.afterCommand = (command, outcome): void => this.rewinds.proposed(command, outcome);
     tables.metadata.watchKind('retention', (name) => {
       const topic = tables.topics.get(name);
       if (topic !== undefined) this.#checked.delete(topic);

@@ -157,7 +157,7 @@ export class MessageRun implements Proposal {
   number = 0;
   sizeBytes: number;
   recordCount: number;
-  storedByLeader?: () => void;
+  readonly storedByLeader?: () => void;
   readonly #options: MessageRunsOptions;
   readonly #open: OpenRuns;
   readonly #calls: CallRecords[];
@@ -201,9 +201,9 @@ export class MessageRun implements Proposal {
       this.#reject = reject;
     });
     if (options.proposer.acknowledgesEarly !== true) return;
-    const stored = new Promise<RunPlace>((resolve) => {
-      this.storedByLeader = () => resolve(this.#place!);
-    });
+    let resolveStored: (place: RunPlace) => void;
+    const stored = new Promise<RunPlace>((resolve) => (resolveStored = resolve));
+    this.storedByLeader = () => resolveStored(this.#place!);
     this.response = Promise.race([this.result, stored]);
   }
 

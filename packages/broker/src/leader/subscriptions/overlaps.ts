@@ -39,14 +39,14 @@ export interface OverlapsOptions extends MemberViewOptions {
   readonly cluster: { publish(records: readonly MetadataRecord[]): Promise<unknown> };
   /** Makes the group's remoting members divide the queues again. */
   readonly rebalance: (group: string) => void;
+  /** Charges a record to a user. While this is false, the group's polls wait. */
+  readonly admitsRecord: (user: ShareUser, sizeBytes: number, isForced?: boolean) => boolean;
 }
 
 const RECORD_KIND = 'subscriptions';
 
 /** The {@link Overlap} of each consumer group that has subscriptions. */
 export class Overlaps {
-  /** Charges a record to a user. While this is false, the group's polls wait. */
-  admitsRecord: (user: ShareUser, sizeBytes: number, isForced?: boolean) => boolean = () => true;
   readonly #options: OverlapsOptions;
   /** Only on the leader. */
   readonly #groups = new Map<string, Overlap>();
@@ -70,12 +70,12 @@ export class Overlaps {
       run: () => this.#sweep(),
     });
     this.#unreadRetries = new UnreadRetries(options);
-    options.watch.onChange = (group, differs, user) => {
+    options.watch.onChange.add((group, differs, user) => {
       if (options.leadership.serves) this.#update(group, differs);
       const overlap = this.#groups.get(group);
       if (overlap !== undefined) overlap.changedBy = user;
-    };
-    options.watch.onUnknownMember = (group) => this.#extendAssumed(group);
+    });
+    options.watch.onUnknownMember.add((group) => this.#extendAssumed(group));
     options.tables.metadata.watchKind(RECORD_KIND, (name) => {
       const group = name.split('/')[0]!;
       if (this.#groups.has(group)) this.#update(group);
@@ -370,7 +370,7 @@ export class Overlaps {
   }
 
   async #write(group: string): Promise<MqError | void> {
-    const { tables, cluster } = this.#options;
+    const { tables, cluster, admitsRecord } = this.#options;
     const key = this.#key(group);
     try {
       while (this.#mayWrite()) {
@@ -385,11 +385,11 @@ export class Overlaps {
           this.#unsaved.delete(group);
           return;
         }
-        if (!this.admitsRecord(overlap.changedBy, value?.length ?? 0)) {
+        if (!admitsRecord(overlap.changedBy, value?.length ?? 0)) {
           // Other broker groups and the next leader must not skip messages in the meantime.
           const provisional = overlap.encodeProvisional(saved);
           if (provisional !== null) {
-            this.admitsRecord(overlap.changedBy, provisional.length, true);
+            admitsRecord(overlap.changedBy, provisional.length, true);
             await cluster.publish([newRecord(tables.metadata, key, provisional)]);
           }
           await sleep(this.#options.clock, RECHECK_MS);

@@ -17,7 +17,12 @@ beforeEach(() => {
     ...silentLogger,
     warn: (fields: object) => warnings.push(fields as Record<string, unknown>),
   };
-  consumerTable = new ConsumerTable({ clock, maxClients: 5, expiryMs: 1_000 });
+  consumerTable = new ConsumerTable({
+    clock,
+    maxClients: 5,
+    expiryMs: 1_000,
+    sweepCursors: () => undefined,
+  });
   watch = new SubscriptionWatch({ clock, logger, consumerTable });
 });
 

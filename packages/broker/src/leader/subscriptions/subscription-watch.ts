@@ -1,5 +1,6 @@
 import {
   BoundedMap,
+  Listeners,
   MqError,
   type Clock,
   type Logger,
@@ -68,17 +69,17 @@ export class SubscriptionWatch {
   /** When members left, by `group/clientId`. */
   readonly #goneAtMs = new BoundedMap<string, number>(GONE_MAX);
   /** Called for a member that joins, leaves or changes. It may differ from another one. */
-  onChange: (group: string, differs: boolean, user: ShareUser) => void = () => undefined;
+  readonly onChange = new Listeners<[group: string, differs: boolean, user: ShareUser]>();
   /** Called for a heartbeat of a member whose filters are unknown. */
-  onUnknownMember: (group: string) => void = () => undefined;
+  readonly onUnknownMember = new Listeners<[group: string]>();
 
   constructor(options: SubscriptionWatchOptions) {
     this.#options = options;
     this.#table = options.consumerTable;
-    this.#table.onRemoved = (member) => this.#removed(member);
-    this.#table.onConnectionChanged = ({ group, topics, user }) => {
-      if (topics.size > 0) this.onChange(group, false, user);
-    };
+    this.#table.onRemoved.add((member) => this.#removed(member));
+    this.#table.onConnectionChanged.add(({ group, topics, user }) => {
+      if (topics.size > 0) this.onChange.emit(group, false, user);
+    });
   }
 
   /** Groups whose members disagree now. */
@@ -150,7 +151,7 @@ export class SubscriptionWatch {
     for (const [topic, filter] of topics) {
       if (member.topics.size < TOPICS_MAX) this.#setFilter(member, topic, filter);
     }
-    this.onChange(group, this.#compare(member, [...topics.keys()]), user);
+    this.onChange.emit(group, this.#compare(member, [...topics.keys()]), user);
   }
 
   /** Whether a member of the group was refused within the expiry time. */
@@ -183,7 +184,7 @@ export class SubscriptionWatch {
         `this member of group ${group} reads ${TOPICS_MAX} topics, which is the limit; read topic ${topic} with another group`,
       );
     this.#setFilter(member, topic, filter);
-    this.onChange(group, this.#compare(member, [topic]), user);
+    this.onChange.emit(group, this.#compare(member, [topic]), user);
   }
 
   /** Records the heartbeat of a member, which may be too busy to poll. */
@@ -191,7 +192,7 @@ export class SubscriptionWatch {
     const member = this.#table.seen(clientId, group, user);
     if (member !== null && (member.declared || member.topics.size > 0)) return;
     if (this.hasRefused(group)) this.#table.seen(REFUSED_MEMBERS, group);
-    this.onUnknownMember(group);
+    this.onUnknownMember.emit(group);
   }
 
   /** Removes a client that terminated. */
@@ -275,7 +276,7 @@ export class SubscriptionWatch {
       this.#setFilter(member, topic, before === undefined ? filter : ALL_MESSAGES.key);
       changed.push(topic);
     }
-    if (changed.length > 0) this.onChange(group, this.#compare(member, changed), user);
+    if (changed.length > 0) this.onChange.emit(group, this.#compare(member, changed), user);
   }
 
   /** @param filter null removes the topic */
@@ -346,7 +347,7 @@ export class SubscriptionWatch {
     if (topics.size === 0) return;
     this.#keepFilters(member);
     for (const topic of topics.keys()) this.#setFilter(member, topic, null);
-    this.onChange(group, false, user);
+    this.onChange.emit(group, false, user);
   }
 
   #keepFilters({ group, topics }: Member): void {

@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { silentLogger } from '@raftmq/base';
+import { Listeners, silentLogger } from '@raftmq/base';
 import { ManualClock } from '../../testing/single-node.js';
 import { SnapshotWriter, type SnapshotWriterOptions } from './snapshot-writer.js';
 
@@ -16,7 +16,7 @@ function start(stateBytes: number) {
   const snapshot = {
     index: 0,
     sizeBytes: 0,
-    onLost: (): void => undefined,
+    onLost: new Listeners(),
     reaches: (firstIndex: number) => snapshot.index + 1 >= firstIndex,
     checkPresence: async () => undefined,
     write: async () => {
@@ -78,7 +78,7 @@ test('a lost snapshot is written again at once', async () => {
   const { snapshot, state, world, clock, archive } = start(300 * MIB);
   await archive(5);
   snapshot.index = 0;
-  snapshot.onLost();
+  snapshot.onLost.emit();
   await clock.advance(1);
   expect([snapshot.index, world.repairs]).toEqual([state.tablesIndex, 1]);
 });

@@ -61,10 +61,10 @@ export class SnapshotWriter {
     const { clock } = options;
     this.#writtenAtMs = clock.monotonicMs();
     this.#checks = new PeriodicTask({ clock, intervalMs: CHECK_MS, run: () => this.#check() });
-    options.snapshot.onLost = (): void => {
+    options.snapshot.onLost.add(() => {
       this.#isLost = true;
       this.#checks.wake();
-    };
+    });
   }
 
   start(): void {

@@ -1,5 +1,6 @@
 import {
   errorText,
+  Listeners,
   MqError,
   type CancelTimer,
   type Clock,
@@ -43,7 +44,7 @@ export class DiskWatermark {
   freeBytes = 0;
   totalBytes = 0;
   /** Called after each check. */
-  onChecked = (): void => undefined;
+  readonly onChecked = new Listeners();
   readonly #options: DiskWatermarkOptions;
   #warning = false;
   #cancel: CancelTimer | null = null;
@@ -106,7 +107,7 @@ export class DiskWatermark {
     } catch (error) {
       logger.warn({ path, error: errorText(error) }, 'failed to read disk usage');
     }
-    if (!this.#closed) this.onChecked();
+    if (!this.#closed) this.onChecked.emit();
   }
 
   metrics(): ProbedMetric[] {

@@ -8,6 +8,7 @@
  * Callers: the state machine and state/commands/lite.ts; leader/lite and leader/receive read it.
  */
 
+import { Listeners } from '@raftmq/base';
 import { fifoQueueId } from '@raftmq/protocol';
 import { type DroppedRows } from '../common/row-format.js';
 import { LiteHashCache } from './lite-hash-cache.js';
@@ -54,9 +55,9 @@ interface LiteParent {
 /** All lite topics and their subscribers. */
 export class LiteTable {
   /** Called during apply, on every replica, when a client loses an exclusive subscription. */
-  onEvicted: ((clientId: string, lite: LiteTopicRow, atMs: number) => void) | null = null;
+  readonly onEvicted = new Listeners<[clientId: string, lite: LiteTopicRow, atMs: number]>();
   /** Called during apply, when a parent topic has lost lite topics or subscriptions. */
-  onShrunk: (topic: string) => void = () => undefined;
+  readonly onShrunk = new Listeners<[topic: string]>();
   /** {@link count} and {@link subscriptionCount} of all parent topics together. */
   readonly totals = { topics: 0, subscriptions: 0 };
   /** Not replicated: the leader fills it as it reads lite topics. */
@@ -219,7 +220,7 @@ export class LiteTable {
     this.#countSubscriptions(this.#parents.get(lite.topic)!, -1);
     leave(this.#parents.get(lite.topic)!, client, lite.id);
     this.#tracker.changed(client);
-    this.onEvicted?.(client.clientId, lite, nowMs);
+    this.onEvicted.emit(client.clientId, lite, nowMs);
   }
 
   /** Removes a client and its subscriptions. */
@@ -238,7 +239,7 @@ export class LiteTable {
     const parent = this.#parents.get(lite.topic);
     parent?.byName.delete(lite.name);
     if (parent?.byId.delete(lite.id) === true) this.totals.topics--;
-    this.onShrunk(lite.topic);
+    this.onShrunk.emit(lite.topic);
     for (const { ready } of parent?.wildcards ?? []) ready.delete(lite.id);
     this.#tracker.dropped(lite);
   }
@@ -253,7 +254,7 @@ export class LiteTable {
     this.#parents.delete(topic);
     this.totals.topics -= parent.byId.size;
     this.totals.subscriptions -= parent.subscriptions;
-    this.onShrunk(topic);
+    this.onShrunk.emit(topic);
     this.hashes.dropTopic(topic);
     this.#tracker.dropped(parent.row);
     for (const client of parent.clients.values()) this.#clientDropped(client);
@@ -303,7 +304,7 @@ export class LiteTable {
   #countSubscriptions(parent: LiteParent, change: number): void {
     parent.subscriptions += change;
     this.totals.subscriptions += change;
-    if (change < 0) this.onShrunk(parent.row.topic);
+    if (change < 0) this.onShrunk.emit(parent.row.topic);
   }
 
   #addClient(parent: LiteParent, client: LiteClientRow): void {

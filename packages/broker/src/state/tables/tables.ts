@@ -13,6 +13,7 @@ import {
   atOnce,
   eachInSteps,
   gauge,
+  Listeners,
   withLabels,
   type ProbedMetric,
   type Steps,
@@ -84,7 +85,7 @@ export type RowWatch = Map<string, SavedRow | null>;
 /** The replicated tables of a broker group. Code that changes a row must call {@link changed}. */
 export class Tables {
   /** Called during apply. */
-  onTopicPut: (name: string) => void = () => undefined;
+  readonly onTopicPut = new Listeners<[name: string]>();
   readonly topics = new Map<string, TopicRow>();
   /** Topics with queues that are being removed; see {@link queuesChanged}. */
   readonly shrunkTopics = new Set<TopicRow>();
@@ -228,7 +229,7 @@ export class Tables {
 
   putTopic(row: TopicRow): void {
     this.topics.set(row.config.name, row);
-    this.onTopicPut(row.config.name);
+    this.onTopicPut.emit(row.config.name);
     this.unsaved.cancelDeletion(row.key);
     this.changed(row);
   }

@@ -240,6 +240,8 @@ export class NarrowLink {
 
 /** A group of drivers on one fake clock; messages arrive at once unless a node is cut off or its link is narrow. */
 export class Group {
+  /** What every driver calls before it transfers leadership. */
+  beforeTransfer = (): boolean => false;
   archivedAt: 'here' | 'peers' | null = null;
   readonly members: Member[] = [];
   readonly cut = new Set<NodeId>();
@@ -409,6 +411,7 @@ export class Group {
       time: clock,
 
       random: createPrng(id + 1),
+      beforeTransfer: () => this.beforeTransfer(),
       logger: silentLogger,
       onFatal: (error) => fatals.push(error),
       logRepair: {

@@ -186,7 +186,7 @@ export class ReplicaArchive implements OpenedArchive {
     }));
     this.#bucketScrub = new BucketScrub({ ...shared, health });
     this.store.readRemote = this.#remote.read;
-    this.store.onRemoteDamage = (file): void => health.suspect(file, 'data');
+    this.store.onRemoteDamage.add((file) => health.suspect(file, 'data'));
   }
 
   start(): void {

@@ -212,6 +212,7 @@ export class BrokerApplication implements Application {
       logger: context.logger,
       settings: host.setup.messaging,
       timerSettings: host.setup.timers,
+      metadataRefusal: () => this.sync?.refusal() ?? null,
       brokerGroup: host.neighbors?.brokerGroup ?? 'sim',
       randomBytes,
     });
@@ -227,10 +228,9 @@ export class BrokerApplication implements Application {
     const sync = host.neighbors?.sync(this, context) ?? null;
     this.sync = sync;
     if (sync === null) return;
-    this.messaging.metadata.holdBack = () => sync.refusal();
     this.messaging.metadata.deletions = sync.deletions;
-    this.messaging.onGroups = () => sync.changed();
-    state.onRoute = () => sync.changed();
+    this.messaging.onGroups.add(() => sync.changed());
+    state.onRoute.add(() => sync.changed());
   }
 
   static async open(
@@ -343,9 +343,12 @@ export class BrokerApplication implements Application {
     return this.#parts.state.digest();
   }
 
+  beforeTransfer(): boolean {
+    return this.messaging.groupOffsets.deferred.propose();
+  }
+
   attach(proposer: Proposer): void {
     this.#proposer = proposer;
-    proposer.beforeTransfer = () => this.messaging.groupOffsets.deferred.propose();
     this.archive?.attach(this);
   }
 

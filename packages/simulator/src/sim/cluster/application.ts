@@ -36,7 +36,6 @@ export interface ApplicationContext {
 export interface Proposer {
   readonly hasProposals: boolean;
   readonly isTransferring: boolean;
-  beforeTransfer: () => boolean;
   propose(proposal: Proposal): void;
   extend(proposal: Proposal, moreBytes: number, moreRecords: number): boolean;
   readIndex(): Promise<number>;
@@ -53,6 +52,8 @@ export interface Application {
   readonly appliedIndex: number;
   /** The saved state, from which snapshots for other replicas are read. */
   readonly portableState: PortableState;
+  /** See `RaftDriverOptions`. */
+  beforeTransfer?(): boolean;
   /** Saves the state as it is now, as far as the log on disk allows. */
   save(): Promise<void>;
   /** Entries up to this index are not needed to restart after a power loss. */

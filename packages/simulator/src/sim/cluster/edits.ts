@@ -422,7 +422,7 @@ export const sourceMutations = {
   'deferred-commits-not-transferred': withRemoting(
     'a leader defers commits while it transfers leadership',
     [DEFERRED, '&& !this.#options.proposer.isTransferring', ''],
-    [DRIVER, 'this.beforeTransfer()', 'false'],
+    [DRIVER, 'this.#options.beforeTransfer?.()', 'false'],
   ),
   'other-queue-woken': withRemoting('only the first queue with new messages wakes its pulls', [
     'broker/src/leader/receive/poll-registry.ts',

@@ -576,6 +576,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
       ),
       hardState: mutation === 'vote-not-synced' ? new EarlyAckHardStateStore(hardState) : hardState,
       time: groupClock,
+      beforeTransfer: () => application.beforeTransfer?.() ?? false,
       ...(peerRegistry === null
         ? {}
         : { replicaState: this.nodeConfig.replicaState(peerRegistry) }),

@@ -82,6 +82,7 @@ export class GroupLinks {
       brokerGroup,
       role: () => messaging.role,
       metadata: messaging.cluster,
+      afterSync: () => Promise.resolve(),
       sweep: () => messaging.fences.sweep(),
       isEmpty: () => [...metadata.topics(), ...metadata.groups()].length === 0,
       nameservers: { cluster: async () => this.#routes() },
