@@ -131,7 +131,7 @@ export class ClientManagedOffsets {
     if (decision.action === 'refuse') throw unknownClient(request);
     if (decision.action === 'move') return this.#move(cursor, offset, decision);
     if (cursor.isStale) {
-      cursor.phase = 'adopted';
+      cursor.transition('adopt');
       cursor.fromOffset = offset;
       cursors.records.save(entry);
     }
@@ -399,10 +399,13 @@ export class ClientManagedOffsets {
     const { action } = this.#decide(visit, { type: 'commit', kind: client.kind, offset });
     if (commitsPosition(visit)) cursor.commitOffset = offset;
     if (hasNoEffect) return true;
-    if (action !== 'serve') this.#options.probe.staleCommits++;
-    else if (cursor.phase === 'adopted' && offset > cursor.fromOffset) cursor.phase = 'current';
-    if (action === 'serve') this.#noteHold(visit, offset);
-    return action === 'serve';
+    if (action !== 'serve') {
+      this.#options.probe.staleCommits++;
+      return false;
+    }
+    if (cursor.phase === 'adopted' && offset > cursor.fromOffset) cursor.transition('confirm');
+    this.#noteHold(visit, offset);
+    return true;
   }
 
   /** Records how long the message at the committed offset was held, if this commit passes it. */

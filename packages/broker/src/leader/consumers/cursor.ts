@@ -1,18 +1,37 @@
-import { BoundedMap, type ShareUser } from '@raftmq/base';
+import { assert, BoundedMap, type ShareUser } from '@raftmq/base';
 import { isBroadcasting, type ClientKind } from './client-kind.js';
 
 /** For each group and topic. A consumer that is evicted gets messages again after a failover. */
 const VERIFIED_CONSUMERS_MAX = 1_000;
 
+/**
+ * - `new`: the leader knows nothing about the consumer's offset. The cursor is not in the table.
+ * - `current`: the offset is valid.
+ * - `stale`: the offset predates a change. Pulls are moved and commits are refused.
+ * - `adopted`: the consumer pulls from the new position, but may still repeat an old commit.
+ */
+type Phase = 'new' | 'current' | 'stale' | 'adopted';
+
+/**
+ * - `add`: the cursor enters the table.
+ * - `invalidate`: the consumer may have missed a change.
+ * - `adopt`: it has pulled from its new position.
+ * - `confirm`: it has committed beyond that position.
+ */
+type CursorEvent = 'add' | 'invalidate' | 'adopt' | 'confirm';
+
+/** The phase after each event that a phase allows. Only a pull ends the phase `stale`. */
+const TRANSITIONS: Record<Phase, Partial<Record<CursorEvent, Phase>>> = {
+  new: { add: 'current', invalidate: 'stale' },
+  current: { invalidate: 'stale' },
+  stale: { adopt: 'adopted', invalidate: 'stale' },
+  adopted: { confirm: 'current', invalidate: 'stale' },
+};
+
 /** One consumer's position in one queue. Times are on the monotonic clock; -1 is "unknown". */
 export class Cursor {
-  /**
-   * - `new`: the leader knows nothing about the consumer's offset. The cursor is not in the table.
-   * - `current`: the offset is valid.
-   * - `stale`: the offset predates a change. Pulls are moved and commits are refused.
-   * - `adopted`: the consumer pulls from the new position, but may still repeat an old commit.
-   */
-  phase: 'new' | 'current' | 'stale' | 'adopted' = 'new';
+  /** Changed only by {@link transition}. */
+  phase: Phase = 'new';
   /** According to its last pull, or else to its heartbeat. */
   kind: ClientKind;
   /** Whether the cursor's key is a client id. Before a heartbeat, it is a connection id. */
@@ -56,8 +75,14 @@ export class Cursor {
     return this.pulledAtMs !== -Infinity || this.nextOffset >= 0;
   }
 
+  transition(event: CursorEvent): void {
+    const next = TRANSITIONS[this.phase][event];
+    assert(next !== undefined, 'the phase of a cursor allows the event');
+    this.phase = next;
+  }
+
   invalidate(): this {
-    this.phase = 'stale';
+    this.transition('invalidate');
     this.queriedOffset = -1;
     this.notifiedAtMs = -Infinity;
     return this;

@@ -131,7 +131,7 @@ export class PullCursors {
     if (!this.admits(entry, cursor.user)) throw this.#refuse(cursor.user);
     this.userShares.add(cursor.user, 1);
     this.#count++;
-    cursor.phase = 'current';
+    cursor.transition('add');
     entry.insert(queueId, name, cursor);
   }
 

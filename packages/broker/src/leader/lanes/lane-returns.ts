@@ -126,7 +126,7 @@ export class LaneReturns {
     const { group, topic, queueId } = rest;
     const isRetry = topic === retryTopic(group);
     const epoch = namesEpoch(tables.topics.get(topic)!, tables.groups.get(group)!);
-    const openedAt = isRetry ? 0 : lane.rules[0]!.fromPosition;
+    const openedAt = isRetry ? 0 : lane.openedAtPosition;
     const firstOffset = offsetAtPosition(consumeQueues, topic, queueId, openedAt);
     const fromOffset = Math.max(rest.fromOffset, firstOffset);
     const { records, offset } = await this.#read({ ...rest, fromOffset });

@@ -17,7 +17,7 @@
 import { errorText, isMqError, MqError, PeriodicTask } from '@raftmq/base';
 import { groupOfGroupTopic, retryTopic, storedQueueId, storedQueueOffset } from '@raftmq/protocol';
 import { topicsReadBy, type ChangeLane } from '../../state/commands/lanes.js';
-import { type LaneRow, type LaneRule } from '../../state/tables/lane-table.js';
+import { type LaneRow, type LaneRule, type LaneState } from '../../state/tables/lane-table.js';
 import { RECHECK_MS } from '../consumers/timings.js';
 import { type ClusterMetadata } from '../metadata/cluster-metadata.js';
 import {
@@ -39,7 +39,7 @@ export interface LaneStatus extends LaneRule {
   readonly name: string;
   readonly group: string;
   /** `opening` until the rule that the record has applies here. */
-  readonly state: 'opening' | LaneRow['state'];
+  readonly state: 'opening' | LaneState;
   /** While closing: the messages that are still to be examined. */
   readonly remaining: number;
   /** Why the last step failed; '' if it did not. */
@@ -143,9 +143,7 @@ export class Lanes {
     const wanted = this.#definitions.get(name);
     const { group } = wanted ?? lane!;
     const { where, percent } = wanted?.rule ?? lane!.rules[0]!;
-    const isClosed = lane === undefined || lane.state === 'closed';
-    let state: LaneStatus['state'] = isClosed ? 'closed' : 'closing';
-    if (wanted?.isOpen === true) state = isFollowed(lane, wanted) ? 'open' : 'opening';
+    const state = shownState(lane, wanted);
     const remaining = lane?.state === 'closing' ? this.#returns.remaining(lane) : 0;
     const problem = this.#problems.get(name) ?? '';
     return { name, group, where, percent, state, remaining, problem };
@@ -204,19 +202,23 @@ export class Lanes {
   async #step(name: string): Promise<boolean> {
     const { tables } = this.#options;
     const lane = tables.lanes.get(name);
-    const wanted = this.#definitions.get(name);
-    const isWanted = wanted?.isOpen === true;
-    if (lane?.state === 'open') {
-      if (!isWanted || wanted.group !== lane.group) return this.#change({ name, step: 'close' });
-      return isFollowed(lane, wanted) ? this.#addTopic(lane) : this.#putRule(name, wanted);
-    }
-    if (lane !== undefined) {
-      if (await this.#returns.step(lane)) return true;
-      // A member that still runs can commit an offset after the lane is closed.
-      if (lane.state === 'closing' || topicsReadBy(tables, name).length > 0)
+    const definition = this.#definitions.get(name);
+    const wanted = definition?.isOpen === true ? definition : null;
+    switch (lane?.state) {
+      case 'open':
+        if (wanted?.group !== lane.group) return this.#change({ name, step: 'close' });
+        return isFollowed(lane, wanted) ? this.#addTopic(lane) : this.#putRule(name, wanted);
+      case 'closing':
+        if (await this.#returns.step(lane)) return true;
         return this.#change({ name, step: 'finish' });
+      case 'closed':
+        if (await this.#returns.step(lane)) return true;
+        // A member that still runs can commit an offset after the lane is closed.
+        if (topicsReadBy(tables, name).length > 0) return this.#change({ name, step: 'finish' });
+        return wanted !== null && this.#putRule(name, wanted);
+      case undefined:
+        return wanted !== null && this.#putRule(name, wanted);
     }
-    return isWanted && this.#putRule(name, wanted);
   }
 
   async #putRule(name: string, wanted: LaneDefinition): Promise<true> {
@@ -257,6 +259,22 @@ export class Lanes {
 }
 
 type WithoutKind<Command> = Command extends unknown ? Omit<Command, 'kind'> : never;
+
+/**
+ * | The record     | The row                 | Shown   |
+ * |----------------|-------------------------|---------|
+ * | open           | has the record's rule   | open    |
+ * | open           | any other, or none      | opening |
+ * | closed or none | open or closing         | closing |
+ * | closed or none | closed, or none         | closed  |
+ */
+function shownState(
+  lane: LaneRow | undefined,
+  wanted: LaneDefinition | undefined,
+): LaneStatus['state'] {
+  if (wanted?.isOpen === true) return isFollowed(lane, wanted) ? 'open' : 'opening';
+  return lane === undefined || lane.state === 'closed' ? 'closed' : 'closing';
+}
 
 function isFollowed(lane: LaneRow | undefined, { group, rule }: LaneDefinition): boolean {
   const { where, percent } = lane?.rules.at(-1) ?? {};

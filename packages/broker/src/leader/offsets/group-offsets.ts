@@ -275,10 +275,9 @@ export class GroupOffsets {
     const epoch = this.#epoch(group, row);
     const lane = groupOfGroupTopic(topic) === group ? undefined : tables.lanes.get(group);
     if (lane !== undefined) {
-      const { fromPosition } = lane.rules[0]!;
       const places = Array.from({ length: row.readQueues }, (_, queueId) => ({
         queueId,
-        offset: offsetAtPosition(consumeQueues, topic, queueId, fromPosition),
+        offset: offsetAtPosition(consumeQueues, topic, queueId, lane.openedAtPosition),
       }));
       await proposer.command({ kind: 'open-queues', group, topic, epoch, places });
       return;

@@ -57,7 +57,7 @@ export function withinShare(filter: MessageFilter, share: LaneShare | null): Mes
     (rule === undefined ? HASH_COST_NS : sqlOf(rule).sql!.costNs(sizeBytes));
   const matches = (record: Buffer): boolean => has(record) && passesFilter(filter, record);
   return {
-    key: `${filter.key}\n${isLane ? 'in' : 'outside'} ${lane.name} ${lane.rules[0]!.fromPosition}`,
+    key: `${filter.key}\n${isLane ? 'in' : 'outside'} ${lane.name} ${lane.openedAtPosition}`,
     tags: null,
     tagHashes: filter.tagHashes,
     sql: { expression: '', matches, costNs },

@@ -6,6 +6,7 @@ import {
   readLaneRule,
   writeLaneRule,
   type LaneRule,
+  type LaneState,
 } from '../tables/lane-table.js';
 import { type Tables } from '../tables/tables.js';
 import { type ApplyContext, type CommandKind } from './command-kind.js';
@@ -27,6 +28,16 @@ export type ChangeLane = { readonly kind: 'change-lane'; readonly name: string }
   | { readonly step: 'topic'; readonly topic: string }
   | { readonly step: 'close' | 'finish' }
 );
+
+type LaterStep = Exclude<ChangeLane, { step: 'rule' }>;
+
+/** The state of a lane after each step that its state allows. For `rule`, see {@link putRule}. */
+const TRANSITIONS: Record<LaneState, Partial<Record<LaterStep['step'], LaneState>>> = {
+  open: { topic: 'open', close: 'closing' },
+  closing: { finish: 'closed' },
+  // A member that still runs can commit an offset, which must be deleted again.
+  closed: { finish: 'closed' },
+};
 
 export const changeLaneKind: CommandKind<ChangeLane> = {
   number: 46,
@@ -68,7 +79,8 @@ function putRule(
     return lane;
   }
   if (!groups.has(name) || !groups.has(group) || lanes.get(group) !== undefined) return undefined;
-  if (lanes.unfinished(name) ?? lanes.unfinished(group)) return undefined;
+  if (lanes.unfinished(name) !== undefined || lanes.unfinished(group) !== undefined)
+    return undefined;
   lane = new LaneRow(name, group);
   lane.rules.push({ fromPosition: position, ...rule });
   lanes.put(lane);
@@ -76,30 +88,37 @@ function putRule(
   return lane;
 }
 
-function advance(
-  { tables, position, index }: ApplyContext,
-  command: Exclude<ChangeLane, { step: 'rule' }>,
-): LaneRow | undefined {
+function advance(context: ApplyContext, command: LaterStep): LaneRow | undefined {
+  const { tables } = context;
   const lane = tables.lanes.get(command.name);
-  if (lane === undefined || (lane.state === 'open') === (command.step === 'finish'))
-    return undefined;
-  if (command.step === 'topic') {
-    if (tables.groups.get(lane.name)!.deliveries.has(command.topic))
-      lane.topics.set(command.topic, []);
-  } else if (command.step === 'close') {
-    lane.state = 'closing';
-    lane.closedAtIndex = index;
-    lane.rules.push({ fromPosition: position, ...NO_MESSAGES });
-    for (const name of lane.topics.keys())
-      lane.topics.set(
-        name,
-        Array.from(tables.topics.get(name)!.queues, (queue) => queue?.endOffset ?? 0),
-      );
-  } else {
-    lane.state = 'closed';
-    deleteLaneOffsets(tables, lane.name);
+  if (lane === undefined) return undefined;
+  const next = TRANSITIONS[lane.state][command.step];
+  if (next === undefined) return undefined;
+  lane.state = next;
+  switch (command.step) {
+    case 'topic':
+      if (tables.groups.get(lane.name)!.deliveries.has(command.topic))
+        lane.topics.set(command.topic, []);
+      break;
+    case 'close':
+      recordEnd(context, lane);
+      break;
+    case 'finish':
+      deleteLaneOffsets(tables, lane.name);
+      break;
   }
   return lane;
+}
+
+/** Records where the lane's messages end, in the log and in each queue. */
+function recordEnd({ tables, position, index }: ApplyContext, lane: LaneRow): void {
+  lane.closedAtIndex = index;
+  lane.rules.push({ fromPosition: position, ...NO_MESSAGES });
+  for (const name of lane.topics.keys()) {
+    const { queues } = tables.topics.get(name)!;
+    const endOffsets = Array.from(queues, (queue) => queue?.endOffset ?? 0);
+    lane.topics.set(name, endOffsets);
+  }
 }
 
 /** The topics in which a group has offsets, without its own retry and dead-letter topics. */

@@ -1,3 +1,4 @@
+import { assert } from '@raftmq/base';
 import { type BinaryReader, BinaryWriter } from '../common/binary.js';
 import { openRow, rowVersion } from '../common/row-format.js';
 import { type RowTracker } from './metadata-table.js';
@@ -15,6 +16,7 @@ export interface LaneRule {
 export const NO_MESSAGES: LaneRule = { where: '', percent: 0 };
 
 const LANE_STATES = ['open', 'closing', 'closed'] as const;
+export type LaneState = (typeof LANE_STATES)[number];
 
 export function writeLaneRule(writer: BinaryWriter, { where, percent }: LaneRule): void {
   writer.text(where);
@@ -32,7 +34,7 @@ export class LaneRow implements Row {
   readonly name: string;
   /** The consumer group whose messages it shares. */
   readonly group: string;
-  state: (typeof LANE_STATES)[number] = 'open';
+  state: LaneState = 'open';
   /** The index of the entry that began to close it; 0 while it is open. */
   closedAtIndex = 0;
   /** Each applies to the messages from its log position on. The first one opened the lane. */
@@ -47,6 +49,13 @@ export class LaneRow implements Row {
     this.key = `lane/${name}`;
     this.name = name;
     this.group = group;
+  }
+
+  /** The log position of the command that opened the lane. */
+  get openedAtPosition(): number {
+    const first = this.rules[0];
+    assert(first !== undefined, 'a lane has the rule that opened it');
+    return first.fromPosition;
   }
 
   encode(): Buffer {
@@ -142,7 +151,7 @@ export class LaneTable {
   }
 
   #index(): void {
-    const openedAt = (lane?: LaneRow): number => lane?.rules[0]!.fromPosition ?? -1;
+    const openedAt = (lane?: LaneRow): number => lane?.openedAtPosition ?? -1;
     this.#byGroup.clear();
     for (const lane of this.rows())
       if (openedAt(lane) > openedAt(this.of(lane.group))) this.#byGroup.set(lane.group, lane);
