@@ -7,12 +7,12 @@ import {
   type PositionRange,
   type SegmentRange,
 } from '@raftmq/broker-store';
-import { decide, type Deletion, type Item, type Reason, type Step } from './deletion.js';
+import { decide, type Deletion, type Item, type Reason } from './deletion.js';
 import { differences, overlapping } from './fetch/inventory.js';
 import { type SyncContext } from './fetch/options.js';
 import { type ReplacementCheck } from './fetch/replacement-check.js';
 import { majorityHas, type PeerGaps } from './file-quorum.js';
-import { type HoldingsReader } from './holdings.js';
+import { type HoldingsReader, type Step } from './holdings.js';
 import { secureEntries } from './log-copies.js';
 
 const CHECK_DISK = 'check the free space and the health of the disk';

@@ -7,11 +7,11 @@ import { SupersededFiles, type ArchiveFileInfo } from '@raftmq/broker-store';
 import { ArchiveTable } from '../state/tables/archive-table.js';
 import { ManualClock } from '../testing/single-node.js';
 import { ArchiveTier, type ArchiveTierOptions } from './bucket/archive-tier.js';
-import { decide, type Item, type Step } from './deletion.js';
+import { decide, type Item } from './deletion.js';
 import { lackedFiles } from './fetch/inventory.js';
 import { type SyncContext } from './fetch/options.js';
 import { ReturningFiles } from './fetch/returning-files.js';
-import { type Holdings } from './holdings.js';
+import { type Holdings, type Step } from './holdings.js';
 
 /*
  * Unless a row changes it, the log has the positions 0 to 1000 in segments of 100, and each entry has

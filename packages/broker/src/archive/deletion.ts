@@ -14,7 +14,7 @@ import {
 } from '@raftmq/broker-store';
 import { firstEndingAfter } from '../state/combined-log.js';
 import { hasData, isCovered, overlapping, overlaps } from './fetch/inventory.js';
-import { type Holdings } from './holdings.js';
+import { type Holdings, type Step } from './holdings.js';
 import { hasRequiredParts } from './write/repairs.js';
 
 export type Item =
@@ -27,18 +27,6 @@ export type Item =
 
 type ItemOf<Kind> = Extract<Item, { kind: Kind }>;
 type Damage = Holdings['log']['damage'][number];
-
-/**
- * What must succeed before a deletion. The local snapshot must have the `state` at an index, or be a
- * `snapshot` whose catalog covers a range. `entries` copies the intact log into files. `unindexed`
- * verifies what replaces a file whose range only its data part has.
- */
-export type Step =
-  | { action: 'save'; what: 'checkpoint' | 'state'; index: number }
-  | { action: 'save'; what: 'snapshot' | 'entries'; range: PositionRange }
-  | { action: 'verify'; what: 'majority' | 'files'; files: readonly ArchiveFileInfo[] }
-  | { action: 'verify'; what: 'object'; file: ArchiveFileInfo }
-  | { action: 'verify'; what: 'unindexed'; name: string };
 
 /** Why an item is kept: a step has failed, or a condition is not met. */
 export type Reason = Step['what'] | Need | 'unreplaced' | 'undecided' | 'foreign' | 'changed';
@@ -82,7 +70,8 @@ function decideSegment(held: Holdings, catalog: ArchiveCatalog, segment: Segment
     const decision =
       pending(held, { action: 'save', what: 'checkpoint', index }) ??
       pending(held, { action: 'verify', what: 'files', files });
-    if (decision?.action !== 'keep' || decision.reason !== 'files') return decision ?? DELETE;
+    const areFilesBad = decision?.action === 'keep' && decision.reason === 'files';
+    if (!areFilesBad) return decision ?? DELETE;
   }
   const { afterPosition, afterMs } = held.dedupWindow;
   if (mayWait && end > afterPosition && lastStoreTimestampMs > afterMs) return keep('dedup');
@@ -174,8 +163,47 @@ function pendingCopies(held: Holdings, catalog: ArchiveCatalog, range: PositionR
 
 /** The step if it is yet to be done, a reason to keep the item if it has failed, and otherwise null. */
 function pending({ steps }: Holdings, step: Step): Decision | null {
-  const done = steps.findLast((one) => JSON.stringify(one.step) === JSON.stringify(step));
-  if (done?.hasSucceeded === false) return keep(step.what);
+  const done = steps.findLast((one) => isSameStep(one.step, step));
+  if (done === undefined) return step;
+  if (!done.hasSucceeded) return keep(step.what);
   // A file can be damaged at any time, so no other step may follow its verification.
-  return done === undefined || (step.what === 'files' && done !== steps.at(-1)) ? step : null;
+  const isOutdated = step.what === 'files' && done !== steps.at(-1);
+  return isOutdated ? step : null;
+}
+
+/** Whether two steps do the same to the same data, so that the result of one holds for the other. */
+function isSameStep(a: Step, b: Step): boolean {
+  switch (a.what) {
+    case 'checkpoint':
+    case 'state':
+      return b.what === a.what && b.index === a.index;
+    case 'snapshot':
+    case 'entries':
+      return b.what === a.what && isSameRange(a.range, b.range);
+    case 'majority':
+    case 'files':
+      return b.what === a.what && areSameFiles(a.files, b.files);
+    case 'object':
+      return b.what === a.what && isSameFile(a.file, b.file);
+    case 'unindexed':
+      return b.what === a.what && b.name === a.name;
+  }
+}
+
+function isSameRange(a: PositionRange, b: PositionRange): boolean {
+  return a.fromPosition === b.fromPosition && a.endPosition === b.endPosition;
+}
+
+function areSameFiles(a: readonly ArchiveFileInfo[], b: readonly ArchiveFileInfo[]): boolean {
+  return a.length === b.length && a.every((file, i) => isSameFile(file, b[i]!));
+}
+
+/** A name is never reused, so only the copy in the bucket can differ between files of one name. */
+function isSameFile(a: ArchiveFileInfo, b: ArchiveFileInfo): boolean {
+  return (
+    a.name === b.name &&
+    a.location === b.location &&
+    isInBucket(a, 'data') === isInBucket(b, 'data') &&
+    isInBucket(a, 'index') === isInBucket(b, 'index')
+  );
 }

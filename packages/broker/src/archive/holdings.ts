@@ -1,7 +1,11 @@
 /* What a replica has, and who still needs it: the input of deletion.ts. */
 
 import { BoundedMap, errorText, LogRateLimiter, Slicer } from '@raftmq/base';
-import { type ArchiveCatalog } from '@raftmq/broker-store';
+import {
+  type ArchiveCatalog,
+  type ArchiveFileInfo,
+  type PositionRange,
+} from '@raftmq/broker-store';
 import { type PeerStatus } from '@raftmq/raft';
 import { lastCleanupPercent, spareLogPercent } from '../leader/retention/disk-levels.js';
 import { type ExpectedFiles } from './fetch/expected-files.js';
@@ -17,12 +21,24 @@ export interface HeldData {
   readonly fromIndex: number;
 }
 
+/**
+ * What must succeed before a deletion. The local snapshot must have the `state` at an index, or be a
+ * `snapshot` whose catalog covers a range. `entries` copies the intact log into files. `unindexed`
+ * verifies what replaces a file whose range only its data part has.
+ */
+export type Step =
+  | { action: 'save'; what: 'checkpoint' | 'state'; index: number }
+  | { action: 'save'; what: 'snapshot' | 'entries'; range: PositionRange }
+  | { action: 'verify'; what: 'majority' | 'files'; files: readonly ArchiveFileInfo[] }
+  | { action: 'verify'; what: 'object'; file: ArchiveFileInfo }
+  | { action: 'verify'; what: 'unindexed'; name: string };
+
 /** Valid until the next `await`. Reading it has no effect. */
 export interface Holdings extends Pick<SyncContext, 'log' | 'archive' | 'isInUse'> {
   /** A restart loads this catalog or a later one, or reaches it in the log. Null if none is durable. */
   readonly catalog: ArchiveCatalog | null;
   /** The steps that were taken for the item, in order. */
-  readonly steps: readonly { readonly step: object; readonly hasSucceeded: boolean }[];
+  readonly steps: readonly { readonly step: Step; readonly hasSucceeded: boolean }[];
   /** The applied catalog, which can be newer than `catalog`. */
   readonly table: SyncContext['state']['tables']['archive'];
   readonly appliedIndex: number;

@@ -4,7 +4,7 @@
  * the outcome in the cursor.
  */
 
-import { isMqError, MqError, Slicer, type ShareUser } from '@raftmq/base';
+import { assert, isMqError, MqError, Slicer, type ShareUser } from '@raftmq/base';
 import { retryTopic, TOOLS_GROUP } from '@raftmq/protocol';
 import {
   type GroupQueue,
@@ -64,6 +64,12 @@ interface Visit {
   readonly isYoung: boolean;
 }
 
+interface NamedCursor {
+  /** A client id, or a connection id. */
+  readonly name: string;
+  readonly cursor: Cursor;
+}
+
 export class ClientManagedOffsets {
   readonly #options: ClientManagedOffsetsOptions;
   readonly #startedAtMs: number;
@@ -100,8 +106,9 @@ export class ClientManagedOffsets {
     // gRPC members read a shared queue from its start, so the client must not skip to its end.
     const readsAll = entry.startsAtFirst || topic === retryTopic(group) || division.isMixed(queue);
     if (hasStart || readsAll) offset ??= consumeQueues.minOffset(topic, queueId);
-    if (cursor.isStale) offset = cursor.queriedOffset = moveOf(cursor, this.#stateOf(visit)).offset;
-    return offset;
+    if (!cursor.isStale) return offset;
+    cursor.queriedOffset = moveOf(cursor, this.#stateOf(visit)).offset;
+    return cursor.queriedOffset;
   }
 
   /**
@@ -282,37 +289,36 @@ export class ClientManagedOffsets {
     offset: number,
   ): { readonly name: string; readonly count: number; readonly heldMs: number } | null {
     const last = this.#lastUsed(queue, ({ kind }) => !isBroadcasting(kind));
-    if (last === undefined || last[1].nextOffset <= offset) return null;
-    const [name, { nextOffset, firstPulledAtMs }] = last;
+    if (last === undefined || last.cursor.nextOffset <= offset) return null;
+    const { nextOffset, firstPulledAtMs } = last.cursor;
     const heldMs = this.#options.clock.monotonicMs() - firstPulledAtMs;
-    return { name, count: nextOffset - offset, heldMs };
+    return { name: last.name, count: nextOffset - offset, heldMs };
   }
 
   /** The offset of the group's next pull; 0 if no consumer has pulled since the last change. */
   pulledOffset(queue: GroupQueue): number {
-    return this.#lastUsed(queue, ({ nextOffset }) => nextOffset >= 0)?.[1].nextOffset ?? 0;
+    return this.#lastUsed(queue, ({ nextOffset }) => nextOffset >= 0)?.cursor.nextOffset ?? 0;
   }
 
   #lastUsed(
     { group, topic, queueId }: GroupQueue,
     isWanted: (cursor: Cursor) => boolean,
-  ): readonly [name: string, cursor: Cursor] | undefined {
-    let last: readonly [string, Cursor] | undefined;
-    for (const one of this.#options.cursors.find(group, topic)?.queues.get(queueId) ?? [])
-      if (
-        !one[1].isStale &&
-        isWanted(one[1]) &&
-        one[1].usedAtMs > (last?.[1].usedAtMs ?? -Infinity)
-      )
-        last = one;
+  ): NamedCursor | undefined {
+    const byName = this.#options.cursors.find(group, topic)?.queues.get(queueId);
+    let last: NamedCursor | undefined;
+    for (const [name, cursor] of byName ?? []) {
+      if (cursor.isStale || !isWanted(cursor)) continue;
+      if (cursor.usedAtMs > (last?.cursor.usedAtMs ?? -Infinity)) last = { name, cursor };
+    }
     return last;
   }
 
   /** Whether only a deferred commit has reached the offset. */
   #isDeferred(queue: GroupQueue, offset: number): boolean {
     const { groupOffsets } = this.#options;
-    const replicated = groupOffsets.replicated(queue) ?? Infinity;
-    return replicated < offset && offset <= groupOffsets.committed(queue)!;
+    const replicated = groupOffsets.replicated(queue);
+    if (replicated === null || offset <= replicated) return false;
+    return offset <= (groupOffsets.committed(queue) ?? replicated);
   }
 
   #resetting({ group, topic }: GroupQueue): Promise<void> | null {
@@ -343,13 +349,14 @@ export class ClientManagedOffsets {
   #recognize(visit: Visit, offset: number): void {
     const { entry, queue, client } = visit;
     const byName = entry.queues.get(queue.queueId);
-    for (const [name, cursor] of byName ?? []) {
+    if (byName === undefined) return;
+    for (const [name, cursor] of byName) {
       if (!cursor.isStale || (cursor.hasClientId && client.clientId !== '')) continue;
       if (cursor.hasClientId && isBroadcasting(cursor.kind) && isPush(client.kind))
         throw unknownClient(queue);
       // Only the offset identifies it.
       if (cursor.nextOffset !== offset) continue;
-      this.#rename(byName!, name, client);
+      this.#rename(byName, name, client);
       cursor.usedAtMs = visit.cursor.usedAtMs;
       visit.cursor = cursor;
       return;
@@ -357,7 +364,8 @@ export class ClientManagedOffsets {
   }
 
   #rename(byName: Map<string, Cursor>, name: string, { clientId, connectionId }: PullClient): void {
-    const cursor = byName.get(name)!;
+    const cursor = byName.get(name);
+    assert(cursor !== undefined, 'a renamed cursor is in the table');
     byName.delete(name);
     const replaced = byName.get(clientId || connectionId);
     if (replaced !== undefined) this.#options.cursors.release(replaced);
@@ -381,9 +389,13 @@ export class ClientManagedOffsets {
     const hasPosition = request.type === 'pull' || commitsPosition(visit);
     if (cursor.phase === 'new' && hasPosition && (action !== 'refuse' || missed !== undefined))
       this.#add(visit);
-    const isLimited = action !== 'serve' && !cursor.isStale && this.#divergedAtMs() !== null;
-    if (missed === undefined ? isLimited : missed === 'divergence') probe.lostOffsets++;
-    if (missed === undefined) return decision;
+    if (missed === undefined) {
+      // Only a divergence limits the offset of a consumer that is not stale.
+      const isLimited = action !== 'serve' && !cursor.isStale && this.#divergedAtMs() !== null;
+      if (isLimited) probe.lostOffsets++;
+      return decision;
+    }
+    if (missed === 'divergence') probe.lostOffsets++;
     cursor.invalidate();
     // A consumer that has missed a reset must not extend the time in which others are suspected.
     if (missed === 'reset') cursors.records.save(entry);

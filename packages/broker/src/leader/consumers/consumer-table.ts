@@ -14,6 +14,7 @@
  */
 
 import {
+  assert,
   eachInSteps,
   Listeners,
   LogRateLimiter,
@@ -28,6 +29,7 @@ import {
 import { type GroupQueue } from '../../messaging.js';
 import { type TopicCursors } from './cursor.js';
 import { LOCK_HELD_MS, LOCK_OWNED_MS, SWEEP_INTERVAL_MS, WARNING_INTERVAL_MS } from './timings.js';
+import { getOrInsert } from '../common/maps.js';
 
 export interface ConsumerTableOptions {
   readonly clock: Clock;
@@ -156,9 +158,15 @@ export class ConsumerTable {
 
   /** The row of a group. The sweep removes it when it is empty. */
   open(name: string): Group {
-    let group = this.#groups.get(name);
-    if (group === undefined) this.#groups.set(name, (group = new Group()));
+    const group = getOrInsert(this.#groups, name, () => new Group());
     this.#sweeps.wake(SWEEP_INTERVAL_MS);
+    return group;
+  }
+
+  /** The row that has a member or an entry of cursors, also during {@link onRemoved}. */
+  groupOf(held: Member | TopicCursors): Group {
+    const group = this.#groups.get(held.group);
+    assert(group !== undefined, 'a group has a row while it has members or cursors');
     return group;
   }
 
@@ -247,9 +255,14 @@ export class ConsumerTable {
   remove(clientId: string, group: string): void {
     const member = this.member(clientId, group);
     if (member === undefined) return;
-    this.#groups.get(group)!.members.delete(clientId);
-    const groups = this.#memberships.get(clientId)!;
-    if (groups.delete(group) && groups.size === 0) this.#memberships.delete(clientId);
+    this.groupOf(member).members.delete(clientId);
+    const groups = this.#memberships.get(clientId);
+    assert(
+      groups?.has(group) === true,
+      'the groups of a client include each that has it as a member',
+    );
+    groups.delete(group);
+    if (groups.size === 0) this.#memberships.delete(clientId);
     if (clientId !== REFUSED_MEMBERS) this.#members--;
     this.memberShares.add(member.user, -1);
     this.onRemoved.emit(member);
@@ -301,8 +314,10 @@ export class ConsumerTable {
   lock(queue: GroupQueue, clientId: string, user: ShareUser = null, speed = 1): void {
     const nowMs = this.#options.clock.monotonicMs();
     const { locks } = this.open(queue.group);
-    if (!locks.has(queue.topic)) locks.set(queue.topic, { queues: new Map(), orderlyUntilMs: 0 });
-    const topic = locks.get(queue.topic)!;
+    const topic = getOrInsert(locks, queue.topic, (): TopicLocks => ({
+      queues: new Map(),
+      orderlyUntilMs: 0,
+    }));
     topic.orderlyUntilMs = nowMs + LOCK_HELD_MS;
     const before = topic.queues.get(queue.queueId);
     if (before !== undefined) this.#countLock(before, -1);
@@ -313,9 +328,10 @@ export class ConsumerTable {
   }
 
   unlock(queue: GroupQueue): void {
-    const lock = this.lockOf(queue);
-    if (lock === undefined) return;
-    this.#groups.get(queue.group)!.locks.get(queue.topic)!.queues.delete(queue.queueId);
+    const queues = this.#groups.get(queue.group)?.locks.get(queue.topic)?.queues;
+    const lock = queues?.get(queue.queueId);
+    if (queues === undefined || lock === undefined) return;
+    queues.delete(queue.queueId);
     this.#countLock(lock, -1);
   }
 
@@ -394,10 +410,7 @@ export class ConsumerTable {
       closed: null,
     };
     this.open(group).members.set(clientId, member);
-    this.#memberships.set(
-      clientId,
-      (this.#memberships.get(clientId) ?? new Set<string>()).add(group),
-    );
+    getOrInsert(this.#memberships, clientId, () => new Set<string>()).add(group);
     return member;
   }
 }

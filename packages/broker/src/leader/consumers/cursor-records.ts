@@ -12,6 +12,7 @@ import { type ConsumerTable } from './consumer-table.js';
 import { Cursor, TopicCursors, type PlacedCursor, type StoredCursors } from './cursor.js';
 import { IDLE_MS, RECHECK_MS, RETURN_MS } from './timings.js';
 import { type LeaderContext } from '../common/context.js';
+import { getOrInsert } from '../common/maps.js';
 
 export interface CursorRecordsOptions extends LeaderContext {
   readonly consumerTable: ConsumerTable;
@@ -95,7 +96,8 @@ export class CursorRecords {
       entry.saving = 'yes';
       // An entry that has left the table may only delete the record, unless another one owns it.
       const current = consumerTable.cursors(entry.group, entry.topic);
-      if (current !== entry && (current !== undefined || entry.changedAtMs !== -Infinity)) break;
+      const mayDelete = current === undefined && entry.changedAtMs === -Infinity;
+      if (current !== entry && !mayDelete) break;
       try {
         for (const command of this.command(entry)) await proposer.command(command);
       } catch (error) {
@@ -122,11 +124,12 @@ export class CursorRecords {
     const consumers = new Map<string, [Cursor, number][]>();
     for (const [cursor, queueId, name] of entry.all()) {
       if (!cursor.isStale && reset?.has(queueId) !== true) continue;
-      if (!consumers.has(name)) consumers.set(name, []);
-      consumers.get(name)!.push([cursor, queueId]);
+      getOrInsert(consumers, name, () => []).push([cursor, queueId]);
     }
-    const parts = [writer.finish(), this.#encodeVerified(entry)];
-    let sizeBytes = parts[0]!.length + parts[1]!.length + OMISSION.length;
+    const head = writer.finish();
+    const verified = this.#encodeVerified(entry);
+    const parts = [head, verified];
+    let sizeBytes = head.length + verified.length + OMISSION.length;
     for (const [name, cursors] of consumers) {
       const part = encodeConsumer(name, cursors);
       sizeBytes += part.length;
@@ -172,7 +175,7 @@ class EncodedCursors implements StoredCursors {
     this.#consumers = consumers;
     this.#key = key;
     this.usedAtMs = usedAtMs;
-    for (const cursors = this.all(); cursors.next().done !== true;) this.size++;
+    for (const _cursor of this.all()) this.size++;
   }
 
   *all(): Generator<PlacedCursor> {

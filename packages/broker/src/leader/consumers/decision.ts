@@ -72,11 +72,10 @@ export function decide(request: OffsetRequest, cursor: Cursor, queue: QueueState
   if (type === 'commit' && kind === 'tool' && !cursor.hasPulled && !hasOldPosition)
     return mayHaveReconnected(request, cursor, queue) ? REFUSE : SERVE;
   const missed = missedChange(request, cursor, queue);
-  if (missed !== null)
-    return {
-      ...decide(request, Object.assign(new Cursor(kind), cursor).invalidate(), queue),
-      missed,
-    };
+  if (missed !== null) {
+    const staleCopy = Object.assign(new Cursor(kind), cursor).invalidate();
+    return { ...decide(request, staleCopy, queue), missed };
+  }
   if (type === 'commit') return acceptsCommit(request, cursor, queue) ? SERVE : REFUSE;
   if (cursor.isStale) {
     const move = moveOf(cursor, queue);
@@ -183,7 +182,9 @@ function hasMoved(request: OffsetRequest, cursor: Cursor, target: number): boole
   // The application may seek after it was notified. A repeated offset means a lost response.
   if (offset !== target) return !isPush(kind) && cursor.isNotified && offset !== cursor.nextOffset;
   // A push consumer that has pulled up to the target may still hold the messages before it.
-  return !isPush(kind) || (commitOffset ?? (cursor.isNotified ? offset : 0)) === offset;
+  if (!isPush(kind)) return true;
+  const assumedCommitOffset = cursor.isNotified ? offset : 0;
+  return (commitOffset ?? assumedCommitOffset) === offset;
 }
 
 /** Whether a commit can result from messages that the consumer pulled at its present position. */

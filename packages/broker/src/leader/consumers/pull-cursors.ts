@@ -121,7 +121,8 @@ export class PullCursors {
   /** Whether {@link add} would succeed. If not, the entry notes that it lacks a consumer. */
   admits(entry: TopicCursors, user: ShareUser = null): boolean {
     if (this.#count < CURSORS_MAX && this.userShares.allows(user)) return true;
-    const nowMs = (this.#refusedAtMs = this.#options.clock.monotonicMs());
+    const nowMs = this.#options.clock.monotonicMs();
+    this.#refusedAtMs = nowMs;
     entry.untrackedUntilMs = Math.max(entry.untrackedUntilMs, nowMs + RETURN_MS);
     return false;
   }
@@ -175,7 +176,10 @@ export class PullCursors {
     };
     const records = [...commands.map((one) => ({ command: one })), ...more];
     const proposal = proposer.propose(records, applied);
-    proposal.then(applied, (error: unknown) => error instanceof OutcomeUnknown || settle());
+    proposal.then(applied, (error: unknown) => {
+      // With an unknown outcome, the wait ends when the entry is applied or the term ends.
+      if (!(error instanceof OutcomeUnknown)) settle();
+    });
     // Retention must learn of the reset even without its command.
     if (hasNoOffsets) this.#options.resetWithoutCommand(command, proposal);
     const pulled = hasNoOffsets ? places.map(({ queueId }) => lowestPull(entry, queueId)) : null;
@@ -363,7 +367,7 @@ export class PullCursors {
 
   #drop(entry: TopicCursors): void {
     for (const [cursor] of entry.all()) this.release(cursor);
-    this.#options.consumerTable.groups.get(entry.group)!.cursors.delete(entry.topic);
+    this.#options.consumerTable.groupOf(entry).cursors.delete(entry.topic);
     this.#expire(entry);
   }
 

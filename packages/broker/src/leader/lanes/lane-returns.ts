@@ -48,8 +48,9 @@ interface Rest extends GroupQueue {
 
 /**
  * Gives a consumer group what its lane has not consumed: messages and retries go to the group's retry
- * topic, and dead letters to its dead-letter topic, as does what the group does not subscribe to. Each entry holds the copies and the lane's
- * progress, so an interrupted close neither loses nor repeats a copy.
+ * topic, and dead letters to its dead-letter topic, as does what the group does not subscribe to.
+ * Each entry holds the copies and the lane's progress, so an interrupted close neither loses nor
+ * repeats a copy.
  */
 export class LaneReturns {
   readonly #options: LaneReturnsOptions;
@@ -89,27 +90,30 @@ export class LaneReturns {
   *#rests(lane: LaneRow): Iterable<Rest> {
     const { tables, consumeQueues } = this.#options;
     const group = lane.name;
-    const retries = tables.topics.get(retryTopic(group))?.queues ?? [];
     const topics = new Map<string, readonly number[]>();
-    const closedAt = lane.rules.at(-1)!.fromPosition;
-    for (const topic of lane.state === 'closing' ? topicsReadBy(tables, group) : []) {
-      const endAtClose = (_: unknown, queueId: number): number =>
-        offsetAtPosition(consumeQueues, topic, queueId, closedAt);
-      topics.set(
-        topic,
-        lane.topics.get(topic) ?? Array.from(tables.topics.get(topic)!.queues, endAtClose),
-      );
-    }
-    topics.set(
-      retryTopic(group),
-      Array.from(retries, (queue) => queue?.endOffset ?? 0),
-    );
+    if (lane.state === 'closing')
+      for (const topic of topicsReadBy(tables, group))
+        topics.set(topic, this.#endsAtClose(lane, topic));
+    const retryQueues = tables.topics.get(retryTopic(group))?.queues ?? [];
+    const retryEnds = Array.from(retryQueues, (queue) => queue?.endOffset ?? 0);
+    topics.set(retryTopic(group), retryEnds);
     for (const [topic, endOffsets] of topics)
       for (const [queueId, endOffset] of endOffsets.entries()) {
         const committed = tables.delivery(group, topic, queueId)?.state.committedOffset ?? 0;
         const fromOffset = Math.max(committed, consumeQueues.minOffset(topic, queueId));
         if (fromOffset < endOffset) yield { group, topic, queueId, fromOffset, endOffset };
       }
+  }
+
+  /** The end offset that each queue of a topic had when the lane began to close. */
+  #endsAtClose(lane: LaneRow, topic: string): readonly number[] {
+    const { tables, consumeQueues } = this.#options;
+    const recorded = lane.topics.get(topic);
+    if (recorded !== undefined) return recorded;
+    const closedAtPosition = lane.rules.at(-1)!.fromPosition;
+    return Array.from(tables.topics.get(topic)!.queues, (_, queueId) =>
+      offsetAtPosition(consumeQueues, topic, queueId, closedAtPosition),
+    );
   }
 
   #letters({ name: group }: LaneRow): Rest {
@@ -132,9 +136,8 @@ export class LaneReturns {
     const { records, offset } = await this.#read({ ...rest, fromOffset });
     const state = tables.delivery(group, topic, queueId)?.state;
     const left = records.filter((record) => state?.isConsumed(storedQueueOffset(record)) !== true);
-    const all = (isRetry ? left : this.#ownOf(lane, left)).flatMap(
-      (record) => this.#copy(lane, record) ?? [],
-    );
+    const owed = isRetry ? left : this.#ownOf(lane, left);
+    const all = owed.flatMap((record) => this.#copy(lane, record) ?? []);
     const command: Command = { kind: 'commit-offset', group, topic, queueId, epoch, offset };
     const returned = all.map((copy) => proposedCopy(copy));
     const targets = [...new Set(all.map(storedTopic))];

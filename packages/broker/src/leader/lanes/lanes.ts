@@ -14,7 +14,7 @@
  * Callers: the receiver and the puller, before every scan; the admin API.
  */
 
-import { errorText, isMqError, MqError, PeriodicTask } from '@raftmq/base';
+import { assert, errorText, isMqError, MqError, PeriodicTask } from '@raftmq/base';
 import { groupOfGroupTopic, retryTopic, storedQueueId, storedQueueOffset } from '@raftmq/protocol';
 import { topicsReadBy, type ChangeLane } from '../../state/commands/lanes.js';
 import { type LaneRow, type LaneRule, type LaneState } from '../../state/tables/lane-table.js';
@@ -29,6 +29,7 @@ import {
 } from '../metadata/lane-records.js';
 import { LaneReturns, type LaneReturnsOptions } from './lane-returns.js';
 import { belongsToLane, type LaneShare } from '../receive/lane-share.js';
+import { getOrInsert } from '../common/maps.js';
 
 export interface LanesOptions extends LaneReturnsOptions {
   readonly cluster: Pick<ClusterMetadata, 'put'>;
@@ -111,7 +112,7 @@ export class Lanes {
     if (lane === undefined) return null;
     if (lane.topics.has(topic)) return this.#shareOfGroup(lane, topic);
     if (lane.state !== 'open' || !this.#isDivided(lane, topic)) return null;
-    this.#awaited.set(lane, (this.#awaited.get(lane) ?? new Set<string>()).add(topic));
+    getOrInsert(this.#awaited, lane, () => new Set<string>()).add(topic);
     this.#task.wake(this.#problems.has(lane.name) ? RECHECK_MS : 0);
     return 'wait';
   }
@@ -141,8 +142,10 @@ export class Lanes {
   #status(name: string): LaneStatus {
     const lane = this.#options.tables.lanes.get(name);
     const wanted = this.#definitions.get(name);
-    const { group } = wanted ?? lane!;
-    const { where, percent } = wanted?.rule ?? lane!.rules[0]!;
+    const group = wanted?.group ?? lane?.group;
+    const rule = wanted?.rule ?? lane?.rules[0];
+    assert(group !== undefined && rule !== undefined, 'a listed lane has a record or a row');
+    const { where, percent } = rule;
     const state = shownState(lane, wanted);
     const remaining = lane?.state === 'closing' ? this.#returns.remaining(lane) : 0;
     const problem = this.#problems.get(name) ?? '';
@@ -172,7 +175,7 @@ export class Lanes {
       return Math.max(state?.committedOffset ?? 0, consumeQueues.minOffset(topic, queueId));
     };
     if (lane.topics.get(topic)!.every((endOffset, queueId) => endOffset <= skipsFrom(queueId))) {
-      this.#passed.set(lane, (this.#passed.get(lane) ?? new Set<string>()).add(topic));
+      getOrInsert(this.#passed, lane, () => new Set<string>()).add(topic);
       return null;
     }
     const has = (record: Buffer): boolean =>
@@ -191,8 +194,10 @@ export class Lanes {
         this.#problems.delete(name);
       } catch (error) {
         const problem = errorText(error);
-        if (!term.aborted && this.#problems.get(name) !== problem)
-          logger[isMqError(error) ? 'warn' : 'error']({ lane: name, problem }, 'lane is waiting');
+        if (!term.aborted && this.#problems.get(name) !== problem) {
+          const level = isMqError(error) ? 'warn' : 'error';
+          logger[level]({ lane: name, problem }, 'lane is waiting');
+        }
         this.#problems.set(name, problem);
       }
     }

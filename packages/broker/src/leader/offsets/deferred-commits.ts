@@ -64,7 +64,8 @@ export class DeferredCommits {
   async flush(row: DeliveryRow | undefined): Promise<void> {
     if (row === undefined) return;
     if (this.#waiting.has(row)) this.propose();
-    await Promise.all([...this.#proposed].flatMap(([one, done]) => (one.has(row) ? done : [])));
+    const proposals = [...this.#proposed].filter(([commits]) => commits.has(row));
+    await Promise.all(proposals.map(([, done]) => done));
   }
 
   /** Defers no further commit. Resolves when all have been applied, or have failed. */

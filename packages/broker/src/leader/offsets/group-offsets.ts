@@ -129,7 +129,8 @@ export class GroupOffsets {
     const offset = Math.max(wanted, this.#options.consumeQueues.minOffset(topic, queueId));
     if (offset >= (this.committed(queue) ?? Infinity)) return;
     // A close has moved the offset. Each commit of a member that still runs would repeat its copies.
-    if ((this.#options.tables.lanes.get(group)?.state ?? 'open') !== 'open') return;
+    const lane = this.#options.tables.lanes.get(group);
+    if (lane !== undefined && lane.state !== 'open') return;
     await this.#options.proposer.command({
       kind: 'reset-offsets',
       group,
@@ -286,11 +287,10 @@ export class GroupOffsets {
     const readsAll = topic === retryTopic(group) || cursors.find(group, topic)?.startsAtFirst;
     const beginsAtFirst =
       readsAll === true || consumeFrom === undefined || consumeFrom.kind === 'first';
-    const query: OffsetQuery = beginsAtFirst
-      ? { kind: 'beginning' }
-      : consumeFrom.kind === 'last'
-        ? this.#startOf(group, row)
-        : consumeFrom;
+    let query: OffsetQuery;
+    if (beginsAtFirst) query = { kind: 'beginning' };
+    else if (consumeFrom.kind === 'last') query = this.#startOf(group, row);
+    else query = consumeFrom;
     // A queue without a row is read from its first message, so one row is enough.
     const queues = beginsAtFirst && startsAtEnd === undefined ? 1 : row.readQueues;
     const places: QueuePlace[] = [];

@@ -38,6 +38,7 @@ import {
 } from './placement-records.js';
 import { StaleRouteGrace } from './stale-route-grace.js';
 import { isGone, TopicMoves } from './topic-moves.js';
+import { getOrInsert } from '../common/maps.js';
 
 /** The kinds of metadata records whose changes must be reported to {@link Placement.changed}. */
 export const PLACEMENT_RECORD_KINDS = [
@@ -114,8 +115,7 @@ export class Placement {
     if (moves !== null) return moves.placement.wanted;
     const value = this.#table.value(`topic/${topic}`);
     if (value === null) return null;
-    if (!this.#named.has(value)) this.#named.set(value, this.#owners(decodeClusterTopic(value)));
-    return this.#named.get(value)!;
+    return getOrInsert(this.#named, value, () => this.#owners(decodeClusterTopic(value)));
   }
 
   /** Without a move, lite topics leave a broker group as soon as it is not active. */

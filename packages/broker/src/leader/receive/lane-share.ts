@@ -10,6 +10,7 @@ import {
   type MessageFilter,
 } from '@raftmq/protocol';
 import { type LaneRow, type LaneRule } from '../../state/tables/lane-table.js';
+import { getOrInsert } from '../common/maps.js';
 
 /** The messages of a topic that belong to a lane, or those that belong to its consumer group. */
 export interface LaneShare {
@@ -43,8 +44,7 @@ function percentileOf(record: Buffer): number {
 }
 
 function sqlOf(rule: LaneRule): MessageFilter {
-  if (!filters.has(rule)) filters.set(rule, parseMessageFilter(filterType.SQL, rule.where));
-  return filters.get(rule)!;
+  return getOrInsert(filters, rule, () => parseMessageFilter(filterType.SQL, rule.where));
 }
 
 /** A filter for scans only: it cannot be rebuilt from its key. */

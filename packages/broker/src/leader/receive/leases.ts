@@ -54,7 +54,8 @@ export class Leases {
     const grants = await this.#propose(calls);
     let from = 0;
     return calls.map(({ call, plans }) => {
-      const own = grants.slice(from, (from += plans.length));
+      const own = grants.slice(from, from + plans.length);
+      from += plans.length;
       return this.#respondWith(call, plans, own);
     });
   }
@@ -113,7 +114,8 @@ export class Leases {
   #returnAll(calls: readonly LoadedCall[], grants: readonly DeliveryGrant[]): void {
     let from = 0;
     for (const { call, plans } of calls) {
-      this.#returnMessages(call, plans, grants.slice(from, (from += plans.length)));
+      this.#returnMessages(call, plans, grants.slice(from, from + plans.length));
+      from += plans.length;
       call.proposalSettled();
     }
   }

@@ -62,14 +62,15 @@ export class EarlyRetries {
     if (started === undefined)
       throw new MqError('BAD_REQUEST', 'the cursor is invalid; use that of the last response');
     const startedAtMs = Number(started);
-    const leases =
-      fromKey === undefined ? await this.#releaseLeases(group, startedAtMs, countMax) : 0;
-    const { count, nextKey } =
-      leases > 0
-        ? { count: leases, nextKey: undefined }
-        : await this.#releaseTimers(group, startedAtMs, countMax, fromKey ?? timerKeyFrom(0));
+    if (fromKey === undefined) {
+      const count = await this.#releaseLeases(group, startedAtMs, countMax);
+      probe.retriesReleased += count;
+      if (count > 0) return { count, cursor: started };
+    }
+    const firstKey = fromKey ?? timerKeyFrom(0);
+    const { count, nextKey } = await this.#releaseTimers(group, startedAtMs, countMax, firstKey);
     probe.retriesReleased += count;
-    return { count, cursor: nextKey === null ? '' : [started, nextKey].join(' ').trim() };
+    return { count, cursor: nextKey === null ? '' : `${started} ${nextKey}` };
   }
 
   async #releaseLeases(group: string, startedAtMs: number, countMax: number): Promise<number> {

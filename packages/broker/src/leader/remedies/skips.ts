@@ -77,22 +77,22 @@ export class Skips {
     const isPassed = (): boolean => (groupOffsets.committed(queue) ?? 0) > offset;
     const head = await this.head(queue);
     if (isPassed()) return [];
-    if (
-      head === null ||
-      storedQueueOffset(head) !== offset ||
-      ![storedMessageId(head), shownMessageId(head)].includes(id)
-    )
+    const isNamed =
+      head !== null &&
+      storedQueueOffset(head) === offset &&
+      (storedMessageId(head) === id || shownMessageId(head) === id);
+    if (!isNamed)
       throw new MqError(
         'PRECONDITION_FAILED',
         `message ${id} is not the one that blocks queue ${queueId} of topic ${topic}; "raftmq consumer skip ${group}" shows that one`,
       );
     const target = { kind: 'offset', offset: offset + 1 } as const;
     // Another skip or a commit may pass the message while the reset waits for its turn.
-    const moved = await groupOffsets.reset(group, topic, queueId, target, false, () =>
-      isPassed() || groupOffsets.queueRow(topic, queueId) !== row
-        ? null
-        : this.#letter(queue, head),
-    );
+    const letter = (): ProposedRecord[] | null => {
+      if (isPassed() || groupOffsets.queueRow(topic, queueId) !== row) return null;
+      return this.#letter(queue, head);
+    };
+    const moved = await groupOffsets.reset(group, topic, queueId, target, false, letter);
     probe.deadLetters.add(topic, group, moved.length);
     return moved;
   }

@@ -5,6 +5,7 @@ import { recordedReaders } from '../subscriptions/overlap.js';
 import { type GroupQueue } from '../../messaging.js';
 import { type GroupRow, type Tables, type TopicRow } from '../../state/tables/tables.js';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';
+import { getOrInsert } from '../common/maps.js';
 
 /** How far the messages of a topic are consumed. */
 export interface RetainedTopic {
@@ -38,8 +39,7 @@ export function* findRetained(
     yield;
     if (one === undefined) continue;
     const { topic, queueId, offset, group } = one;
-    if (!pulled.has(topic)) pulled.set(topic, []);
-    pulled.get(topic)!.push([queueId, offset, group]);
+    getOrInsert(pulled, topic, () => []).push([queueId, offset, group]);
     pullers.add(`${topic}/${group}`);
   }
   const readers = yield* readersByTopic(tables);
@@ -48,8 +48,7 @@ export function* findRetained(
     const row = tables.groups.get(group);
     if (row === undefined || row.deliveries.has(topic)) continue;
     if (pullers.has(`${topic}/${group}`)) continue;
-    if (!readers.has(topic)) readers.set(topic, []);
-    readers.get(topic)!.push(row);
+    getOrInsert(readers, topic, () => []).push(row);
   }
   const found: RetainedTopic[] = [];
   for (const [name, topic] of tables.topics) {
@@ -91,8 +90,7 @@ function* readersByTopic({ groups }: Tables): Steps<Map<string, GroupRow[]>> {
   const readers = new Map<string, GroupRow[]>();
   for (const group of groups.values()) {
     for (const [topic] of group.deliveries.topics()) {
-      if (!readers.has(topic)) readers.set(topic, []);
-      readers.get(topic)!.push(group);
+      getOrInsert(readers, topic, () => []).push(group);
     }
     yield;
   }

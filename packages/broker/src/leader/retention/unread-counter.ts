@@ -4,6 +4,7 @@ import { type LiteTopicRow } from '../../state/lite/lite-rows.js';
 import { type Tables, type TopicRow } from '../../state/tables/tables.js';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { countLiteMessages, liteOffsets } from '../lite/lite-counts.js';
+import { getOrInsert } from '../common/maps.js';
 
 interface UnreadCounterOptions {
   readonly tables: Tables;
@@ -53,8 +54,7 @@ export class UnreadCounter {
       if (fromOffset >= endOffset) continue;
       for (const [group, offset] of liteOffsets(lite, readers)) {
         if (offset >= endOffset) continue;
-        if (!starts.has(group)) starts.set(group, []);
-        starts.get(group)!.push([lite, Math.max(offset, fromOffset)]);
+        getOrInsert(starts, group, () => []).push([lite, Math.max(offset, fromOffset)]);
       }
     }
     const counts = [];

@@ -120,7 +120,8 @@ export class Sends {
     const { leadership, tables } = this.#options;
     if (!leadership.serves) throw notLeading();
     const topic = tables.topics.get(name);
-    if (user !== null && topic?.config.type === 'LITE' && !messages.some(mayWait)) {
+    if (topic === undefined) throw topicNotFound(name);
+    if (user !== null && topic.config.type === 'LITE' && !messages.some(mayWait)) {
       const names = messages.map(({ liteTopic }) => liteTopic ?? '');
       const store = (): Promise<SendResult> => this.send(name, messages, clientId, slicer);
       const { liteShares } = this.#options;
@@ -128,20 +129,20 @@ export class Sends {
       return liteShares.admit(user, name, missing ?? names, 0, store);
     }
     const sender = nameSalt(clientId) >>> 0;
-    const path = sendPathOf(name, topic?.config, messages);
+    const path = sendPathOf(name, topic.config, messages);
     const isSliced = slicer !== undefined && path !== 'transaction';
     // A large send for one queue is checked in `#storeLarge`.
-    if (!isSliced) this.#checkPlacement(topic!, messages);
+    if (!isSliced) this.#checkPlacement(topic, messages);
     else if (path === 'parts')
-      await slicer.each(messages, (one) => this.#checkPlacement(topic!, [one]));
+      await slicer.each(messages, (one) => this.#checkPlacement(topic, [one]));
     let result: SendResult;
-    if (isSliced) result = await this.#storeLarge(topic!, messages, sender, path, slicer, user);
-    else if (path === 'one queue') result = await this.#store(topic!, messages, sender);
+    if (isSliced) result = await this.#storeLarge(topic, messages, sender, path, slicer, user);
+    else if (path === 'one queue') result = await this.#store(topic, messages, sender);
     else if (path === 'transaction')
-      result = await this.#storeHalves(topic!, messages, clientId, user, slicer);
+      result = await this.#storeHalves(topic, messages, clientId, user, slicer);
     else
       result = await sendInParts(messages, (part, timed) =>
-        timed ? this.#storeTimed(name, part, sender, user) : this.#store(topic!, part, sender),
+        timed ? this.#storeTimed(name, part, sender, user) : this.#store(topic, part, sender),
       );
     return afterSlave(this.#options, result) ?? result;
   }
@@ -330,10 +331,9 @@ const STORED: SendOutcome = { offset: 0, recallHandle: '', isNew: true, error: n
  */
 function sendPathOf(
   name: string,
-  topic: TopicConfig | undefined,
+  topic: TopicConfig,
   messages: readonly SentMessage[],
 ): 'one queue' | 'parts' | 'transaction' {
-  if (topic === undefined) throw topicNotFound(name);
   const first = messages[0]!;
   if (first.fitsAnyTopic !== true) validateSendTopic(name, messages, topic.type);
   if ((topic.permission & WRITABLE) === 0) throw notAllowed(name, 'writable');

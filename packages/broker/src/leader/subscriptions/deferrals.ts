@@ -64,13 +64,13 @@ export async function storeCopies(
     const isExhausted = leases > 0 && attempts >= maxAttempts;
     const reason = deadLetterReason[isExhausted ? 'ATTEMPTS_USED_UP' : 'SUBSCRIPTIONS_DIFFER'];
     const cause = { reason, attempts };
-    if (
-      !isExhausted &&
-      sinceMs !== 'expired' &&
-      (storedTopic(record) === topic || waiting++ < settings.maxOpenMessages)
-    )
+    // A message that moves within the retry topic is counted already.
+    const isCounted = storedTopic(record) === topic;
+    const hasCapacity = isCounted || waiting < settings.maxOpenMessages;
+    if (!isExhausted && sinceMs !== 'expired' && hasCapacity) {
+      if (!isCounted) waiting++;
       deferred.push(copies.retry(record, group, origin, attempts, Math.floor(sinceMs)));
-    else letters.push(copies.deadLetter(record, group, origin, cause, attempts));
+    } else letters.push(copies.deadLetter(record, group, origin, cause, attempts));
   }
   if (deferred.length > 0) {
     const firstOffset = await append(options, group, groupEpoch, topic, deferred);
@@ -104,17 +104,27 @@ async function append(
     await proposer.command(groupTopicCreation(name));
   }
   let firstOffset = Infinity;
-  for (let from = 0; from < records.length;) {
-    let sizeBytes = 0;
-    const batch = records
-      .slice(from)
-      .filter(({ length }, i) => (sizeBytes += length) <= PROPOSAL_BYTES_MAX || i === 0);
+  for (const batch of batchesOf(records)) {
     requireGroup();
     for (const result of await proposer.propose(batch.map((record) => proposedCopy(record)))) {
       if (isMqError(result)) throw result;
       firstOffset = Math.min(firstOffset, result as number);
     }
-    from += batch.length;
   }
   return firstOffset;
+}
+
+function* batchesOf(records: readonly Buffer[]): Iterable<Buffer[]> {
+  let batch: Buffer[] = [];
+  let sizeBytes = 0;
+  for (const record of records) {
+    if (batch.length > 0 && sizeBytes + record.length > PROPOSAL_BYTES_MAX) {
+      yield batch;
+      batch = [];
+      sizeBytes = 0;
+    }
+    batch.push(record);
+    sizeBytes += record.length;
+  }
+  if (batch.length > 0) yield batch;
 }

@@ -157,8 +157,7 @@ export class MemberView {
   ): number | 'own' | 'none' {
     const { overlap, reader, retryFilters } = this.#parts;
     const topic = this.#topicOf(record);
-    const key = retryFilters?.get(topic);
-    const own = retryFilters === null ? reader.filter : key === undefined ? null : filterOfKey(key);
+    const own = this.#ownFilter(topic);
     if (own !== null && passesFilter(own, record)) return 'own';
     const storedAtMs = this.#waitsSinceMs(record);
     let untilMs = -1;
@@ -176,6 +175,14 @@ export class MemberView {
     if (untilMs >= 0) return untilMs;
     // A retry that no member selects goes to any member.
     return retryFilters === null ? 'none' : 'own';
+  }
+
+  /** The reader's filter for the messages of a topic; null if it does not subscribe to the topic. */
+  #ownFilter(topic: string): MessageFilter | null {
+    const { reader, retryFilters } = this.#parts;
+    if (retryFilters === null) return reader.filter;
+    const key = retryFilters.get(topic);
+    return key === undefined ? null : filterOfKey(key);
   }
 
   /** Since when all members that select a message are disconnected; otherwise Infinity. */
@@ -225,11 +232,8 @@ export class MemberView {
   ): Promise<{ readonly searchedOffset: number; readonly isFound: boolean }> {
     const { consumeQueues, log } = this.#options;
     let searchedOffset = fromOffset;
-    for (
-      let count = 0, readBytes = 0;
-      count < SEARCH_MAX && readBytes < SEARCH_BYTES_MAX;
-      count++
-    ) {
+    let readBytes = 0;
+    for (let count = 0; count < SEARCH_MAX && readBytes < SEARCH_BYTES_MAX; count++) {
       const slice = consumeQueues.read(this.#parts.reader.topic, queueId, searchedOffset, 1);
       if (slice.count === 0) break;
       const position = slice.positions[0]!;

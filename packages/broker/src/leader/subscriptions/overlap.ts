@@ -12,6 +12,7 @@ import { VALUE_BYTES_MAX } from '../../state/tables/metadata-table.js';
 import { type Tables } from '../../state/tables/tables.js';
 import { RECONNECT_MARGIN_MS, SWEEP_INTERVAL_MS, WAIT_MS_MAX } from '../consumers/timings.js';
 import { type FilterCounts } from './subscription-watch.js';
+import { getOrInsert } from '../common/maps.js';
 
 /** The limit on filters per topic. A further filter counts as `*`, which skips nothing. */
 const FILTERS_MAX = 32;
@@ -83,12 +84,14 @@ export class Overlap {
     if (mayLackTopics(value)) overlap.#incompleteUntilMs = assumedUntilMs;
     for (const { topic, key, sinceMs, endedAtMs, isBlocking } of entriesOf(value)) {
       const filter = value[0] === recordState.TRUNCATED ? ALL_MESSAGES : lazyFilter(key);
-      const times = {
+      overlap.#filters(topic).set(filter.key, {
+        topic,
+        filter,
         sinceMs,
         endedAtMs,
         assumedUntilMs: endedAtMs < Infinity ? 0 : assumedUntilMs,
-      };
-      overlap.#filters(topic).set(filter.key, { topic, filter, ...times, isBlocking });
+        isBlocking,
+      });
     }
     return overlap;
   }
@@ -139,9 +142,12 @@ export class Overlap {
     nowMs: number,
     isDisconnected: (topic: string, key: string) => boolean = () => false,
   ): void {
-    for (const topic of nowMs < this.#incompleteUntilMs ? counts.keys() : [])
-      if (!this.topics.has(topic))
+    if (nowMs < this.#incompleteUntilMs) {
+      for (const topic of counts.keys()) {
+        if (this.topics.has(topic)) continue;
         this.#add(topic, ALL_MESSAGES.key, nowMs).assumedUntilMs = this.#incompleteUntilMs;
+      }
+    }
     const here = new Set(this.subscriptions().filter((one) => nowMs < one.assumedUntilMs));
     for (const [topic, keys] of counts)
       for (const key of keys.keys()) here.add(this.#add(topic, key, nowMs));
@@ -208,30 +214,34 @@ export class Overlap {
 
   #encodeTruncated(digest: (keys: string[]) => string): Buffer {
     let freeBytes = VALUE_BYTES_MAX - 1;
-    const parts = [...this.topics.keys()]
-      .map((topic) => {
-        const all = this.subscriptions(topic);
-        const own = all.filter((one) => isLive(one) && one.isRemote !== true);
-        const key = digest(own.map(({ filter }) => filter.key));
-        return encodeEntry({ ...all[0]!, key, endedAtMs: Infinity, isBlocking: false });
-      })
-      .filter((part) => (freeBytes -= part.length) >= 0);
+    const parts: Buffer[] = [];
+    for (const topic of this.topics.keys()) {
+      const all = this.subscriptions(topic);
+      const own = all.filter((one) => isLive(one) && one.isRemote !== true);
+      const key = digest(own.map(({ filter }) => filter.key));
+      const part = encodeEntry({ ...all[0]!, key, endedAtMs: Infinity, isBlocking: false });
+      freeBytes -= part.length;
+      if (freeBytes < 0) break;
+      parts.push(part);
+    }
     return Buffer.concat([Buffer.of(recordState.TRUNCATED), ...parts]);
   }
 
   #add(topic: string, wanted: string, sinceMs: number): Subscription {
     const filters = this.#filters(topic);
     const key = filters.has(wanted) || filters.size < FILTERS_MAX ? wanted : ALL_MESSAGES.key;
-    if (!filters.has(key)) {
-      const times = { sinceMs, endedAtMs: Infinity, assumedUntilMs: 0 };
-      filters.set(key, { topic, filter: lazyFilter(key), ...times, isBlocking: false });
-    }
-    return filters.get(key)!;
+    return getOrInsert(filters, key, () => ({
+      topic,
+      filter: lazyFilter(key),
+      sinceMs,
+      endedAtMs: Infinity,
+      assumedUntilMs: 0,
+      isBlocking: false,
+    }));
   }
 
   #filters(topic: string): Map<string, Subscription> {
-    if (!this.topics.has(topic)) this.topics.set(topic, new Map());
-    return this.topics.get(topic)!;
+    return getOrInsert(this.topics, topic, () => new Map<string, Subscription>());
   }
 }
 

@@ -23,7 +23,7 @@ import {
   type ShareUser,
 } from '@raftmq/base';
 import { ALL_MESSAGES, isGroupTopic, retryTopic, type MessageFilter } from '@raftmq/protocol';
-import { type PullRequest } from '../../messaging.js';
+import { type PullMember, type PullRequest } from '../../messaging.js';
 import { type MetadataRecord } from '../../state/tables/metadata-table.js';
 import { type ConsumerTable } from '../consumers/consumer-table.js';
 import { newRecord } from '../placement/placement-records.js';
@@ -169,7 +169,7 @@ export class Overlaps {
     const { group, topic, filter, member } = request;
     if (member === undefined) return null;
     const { watch, consumerTable, leadership } = this.#options;
-    const { clientId, isPush, isFilterAssumed, isOrderly } = member;
+    const { clientId, isPush, isFilterAssumed } = member;
     const refusal = consumerTable.refusal(clientId, group, request.user);
     if (refusal !== null) return refusal;
     if (isPush || topic === retryTopic(group)) this.#unreadRetries.forget(group);
@@ -180,14 +180,14 @@ export class Overlaps {
     if (overlap?.isActive !== true) return null;
     // The application chooses the filter of each pull, and the offset too.
     if (!isPush && overlap.topics.get(topic)?.has(filter.key) !== true) return null;
-    if (topic === retryTopic(group) ? watch.ofMember(clientId, group).size === 0 : isFilterAssumed)
+    const isRetry = topic === retryTopic(group);
+    const isFilterUnknown = isRetry ? watch.ofMember(clientId, group).size === 0 : isFilterAssumed;
+    if (isFilterUnknown)
       return new MqError(
         'PRECONDITION_FAILED',
         `the members of group ${group} subscribe differently, and the subscription of this client is not known yet; retry after the next heartbeat`,
       );
-    // A pull consumer does not read the retry topic.
-    const mode = isOrderly === true || !isPush ? 'yield' : isOrderly === false ? 'defer' : 'stop';
-    return this.#view(overlap, { group, topic, filter, clientId }, mode);
+    return this.#view(overlap, { group, topic, filter, clientId }, modeOf(member));
   }
 
   /**
@@ -230,17 +230,27 @@ export class Overlaps {
   #find({ group, topic, filter }: Omit<Reader, 'clientId'>, clientId: string): Overlap | null {
     const known = this.#known(group);
     if (known === null || known.isActive) return known;
-    const { watch, leadership } = this.#options;
+    if (!this.#differs(known, { group, topic, filter }, clientId)) return null;
+    known.activate(this.#nowMs());
+    if (this.#options.leadership.serves) this.#save(group);
+    return known;
+  }
+
+  /** Whether a reader shows that the members differ, although their subscriptions seem to agree. */
+  #differs(
+    known: Overlap,
+    { group, topic, filter }: Omit<Reader, 'clientId'>,
+    clientId: string,
+  ): boolean {
+    const { watch } = this.#options;
     const filters = known.topics.get(topic);
     // For example, a long poll that its client started before it changed its filter.
-    if (filters === undefined ? !isGroupTopic(topic) : filters.has(filter.key)) return null;
-    if (filters === undefined) {
-      const all = watch.isDeclared(clientId, group) ? known.topics : watch.filterCounts(group);
-      if ((watch.ofMember(clientId, group).size || Infinity) >= all.size) return null;
-    }
-    known.activate(this.#nowMs());
-    if (leadership.serves) this.#save(group);
-    return known;
+    if (filters !== undefined) return !filters.has(filter.key);
+    if (!isGroupTopic(topic)) return false;
+    // The retry topic has messages of all topics, and this member may read only some of them.
+    const all = watch.isDeclared(clientId, group) ? known.topics : watch.filterCounts(group);
+    const ownCount = watch.ofMember(clientId, group).size;
+    return ownCount > 0 && ownCount < all.size;
   }
 
   #known(group: string): Overlap | null {
@@ -428,6 +438,13 @@ export class Overlaps {
   #nowMs(): number {
     return Math.max(this.#options.clock.wallMs(), this.#options.tables.appliedAtMs);
   }
+}
+
+/** What a pulling member does with a message that only another member selects. */
+function modeOf({ isPush, isOrderly }: PullMember): MemberView['mode'] {
+  // A pull consumer does not read the retry topic.
+  if (!isPush || isOrderly === true) return 'yield';
+  return isOrderly === false ? 'defer' : 'stop';
 }
 
 /** Whether `own` is known to select every message that `other` selects. */

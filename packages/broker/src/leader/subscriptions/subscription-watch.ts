@@ -1,4 +1,5 @@
 import {
+  assert,
   BoundedMap,
   Listeners,
   MqError,
@@ -12,6 +13,8 @@ import {
 import { ALL_MESSAGES, isGroupTopic } from '@raftmq/protocol';
 import { REFUSED_MEMBERS, type ConsumerTable, type Member } from '../consumers/consumer-table.js';
 import { SILENT_MS } from '../consumers/timings.js';
+import { addCount } from '../common/counts.js';
+import { getOrInsert } from '../common/maps.js';
 
 /** One way in which members of a group subscribe to a topic. */
 interface SubscriptionChoice {
@@ -117,9 +120,12 @@ export class SubscriptionWatch {
   /** Whether a filter has members, and the connections of all of them have closed. */
   isDisconnected(group: string, topic: string, key: string): boolean {
     let left = this.filterCounts(group).get(topic)?.get(key) ?? 0;
-    for (const { topics, closed } of left === 0 ? [] : this.#members(group)) {
+    if (left === 0) return false;
+    for (const { topics, closed } of this.#members(group)) {
       if (topics.get(topic) !== key) continue;
-      if (closed === null || --left === 0) return closed !== null;
+      if (closed === null) return false;
+      left--;
+      if (left === 0) return true;
     }
     return false;
   }
@@ -173,7 +179,8 @@ export class SubscriptionWatch {
   ): void {
     const member = this.#table.seen(clientId, group, user);
     if (member === null) {
-      const refusal = this.#table.refusal(clientId, group, user)!;
+      const refusal = this.#table.refusal(clientId, group, user);
+      assert(refusal !== null, 'a member that was not added has a refusal');
       this.#refused(group, new Map([[topic, filter]]), user);
       throw refusal;
     }
@@ -267,7 +274,8 @@ export class SubscriptionWatch {
       const isFull = this.#table.placeholders >= PLACEHOLDERS_MAX;
       if (isFull && this.#options.groupExists?.(group) !== true) return;
     }
-    const member = this.#table.seen(REFUSED_MEMBERS, group)!;
+    const member = this.#table.seen(REFUSED_MEMBERS, group);
+    assert(member !== null, 'no limit refuses the placeholder of refused members');
     const changed: string[] = [];
     for (const [topic, filter] of topics) {
       const before = member.topics.get(topic);
@@ -280,17 +288,19 @@ export class SubscriptionWatch {
   }
 
   /** @param filter null removes the topic */
-  #setFilter({ group, topics }: Member, topic: string, filter: string | null): void {
-    const counts = this.#table.groups.get(group)!.filterCounts;
+  #setFilter(member: Member, topic: string, filter: string | null): void {
+    const counts = this.#table.groupOf(member).filterCounts;
     const filters = counts.get(topic) ?? new Map<string, number>();
-    const before = topics.get(topic);
-    if (filter === null) topics.delete(topic);
+    const before = member.topics.get(topic);
+    if (filter === null) member.topics.delete(topic);
     else {
-      topics.set(topic, filter);
-      filters.set(filter, (filters.get(filter) ?? 0) + 1);
+      member.topics.set(topic, filter);
+      addCount(filters, filter, 1);
     }
-    if (before !== undefined && filters.set(before, filters.get(before)! - 1).get(before) === 0)
-      filters.delete(before);
+    if (before !== undefined) {
+      assert(filters.has(before), 'the filter of a member is counted in its group');
+      addCount(filters, before, -1);
+    }
     if (filters.size === 0) counts.delete(topic);
     else counts.set(topic, filters);
   }
@@ -307,11 +317,7 @@ export class SubscriptionWatch {
         continue;
       }
       if (++asked > ASKED_MAX) break;
-      const topic =
-        topics.find((name) => disagree(member, other, name)) ??
-        (member.declared
-          ? [...other.topics.keys()].find((n) => disagree(member, other, n))
-          : undefined);
+      const topic = disputedTopic(member, other, topics);
       if (topic === undefined) continue;
       this.mismatches++;
       this.#inconsistent.add(member.group);
@@ -323,7 +329,7 @@ export class SubscriptionWatch {
 
   #warn(topic: string, member: Member, other: Member): void {
     const { group } = member;
-    const { warnings } = this.#table.groups.get(group)!;
+    const { warnings } = this.#table.groupOf(member);
     const suppressed = warnings.pass(this.#options.clock.monotonicMs());
     if (suppressed === null) return;
     this.#options.logger.warn(
@@ -343,7 +349,7 @@ export class SubscriptionWatch {
 
   #removed(member: Member): void {
     const { group, topics, user } = member;
-    if (this.#table.groups.get(group)!.members.size === 0) this.#inconsistent.delete(group);
+    if (this.#table.groupOf(member).members.size === 0) this.#inconsistent.delete(group);
     if (topics.size === 0) return;
     this.#keepFilters(member);
     for (const topic of topics.keys()) this.#setFilter(member, topic, null);
@@ -367,6 +373,18 @@ function shown(filter: string | undefined): string {
   return filter.length > FILTER_LOGGED_MAX ? `${filter.slice(0, FILTER_LOGGED_MAX)}…` : filter;
 }
 
+/** The first of `topics` about which two members disagree, or else one that only `other` reads. */
+function disputedTopic(
+  member: Member,
+  other: Member,
+  topics: readonly string[],
+): string | undefined {
+  const isDisputed = (topic: string): boolean => disagree(member, other, topic);
+  const topic = topics.find(isDisputed);
+  if (topic !== undefined || !member.declared) return topic;
+  return [...other.topics.keys()].find(isDisputed);
+}
+
 /** Whether both members' subscriptions to the topic are known and differ. */
 function disagree(a: Member, b: Member, topic: string): boolean {
   const filterA = choiceOf(a, topic);
@@ -384,9 +402,7 @@ function choicesOf(members: readonly Member[], topic: string): SubscriptionChoic
   for (const member of members) {
     const filter = choiceOf(member, topic);
     if (filter === undefined) continue;
-    const ids = clients.get(filter);
-    if (ids === undefined) clients.set(filter, [member.clientId]);
-    else ids.push(member.clientId);
+    getOrInsert(clients, filter, () => []).push(member.clientId);
   }
   return [...clients]
     .map(([filter, ids]) => ({
