@@ -27,6 +27,7 @@
 
 import { randomBytes } from 'node:crypto';
 import {
+  assert,
   defaultsOf,
   Listeners,
   MqError,
@@ -213,7 +214,10 @@ export class MessagingService implements StateListener {
     const proposer = new RecordsProposer(options.proposer, offsets, tables, {
       // The deferred commits share the command's entry, so this costs no sync.
       beforeCommand: () => void this.groupOffsets.deferred.propose(),
-      afterCommand: (command, outcome) => this.retention.rewinds.proposed(command, outcome),
+      afterCommand: (command, outcome) => {
+        assert(!this.groupOffsets.deferred.hasWaiting, 'no command overtakes a deferred commit');
+        this.retention.rewinds.proposed(command, outcome);
+      },
     });
     this.outcomes = new ConsumerOutcomes(tables, clock);
     this.placement = new Placement(tables, clock);

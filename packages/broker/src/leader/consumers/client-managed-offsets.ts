@@ -137,6 +137,7 @@ export class ClientManagedOffsets {
     if (isBroadcasting(client.kind) && entry.changedAtMs === -Infinity) cursors.renew(entry);
     if (decision.action === 'refuse') throw unknownClient(request);
     if (decision.action === 'move') return this.#move(cursor, offset, decision);
+    assert(cursor.phase !== 'new', 'a consumer that is served has a cursor for a later change');
     if (cursor.isStale) {
       cursor.transition('adopt');
       cursor.fromOffset = offset;
@@ -383,9 +384,11 @@ export class ClientManagedOffsets {
   #decide(visit: Visit, request: OffsetRequest): Decision {
     const { cursors, probe } = this.#options;
     const { entry, cursor } = visit;
+    assert(entry.resetting === null, 'no offset is judged while a reset is in flight');
     const state = this.#stateOf(visit, request.type === 'commit');
     const decision = decide(request, cursor, state);
     const { action, missed } = decision;
+    if (decision.action === 'move') assertSkipsNothing(decision, request, state);
     const hasPosition = request.type === 'pull' || commitsPosition(visit);
     if (cursor.phase === 'new' && hasPosition && (action !== 'refuse' || missed !== undefined))
       this.#add(visit);
@@ -564,6 +567,13 @@ export class ClientManagedOffsets {
       if (!isMqError(error)) this.#options.logger.error({ error: String(error) }, 'commit failed');
     });
   }
+}
+
+/** A move goes back, or else at most to an offset that the group has reached or was given. */
+function assertSkipsNothing({ offset }: Move, request: OffsetRequest, queue: QueueState): void {
+  const resetOffset = queue.changes.find(({ kind }) => kind === 'reset')?.safeOffset ?? 0;
+  const passedOffset = Math.max(queue.minOffset, queue.committedOffset ?? 0, resetOffset);
+  assert(offset <= passedOffset || offset < request.offset, 'a move skips no message');
 }
 
 /** Whether a client's commits tell where it consumes, as those of a running remoting consumer do. */

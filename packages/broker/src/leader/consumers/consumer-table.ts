@@ -359,13 +359,16 @@ export class ConsumerTable {
 
   #countLock({ user }: QueueLock, amount: 1 | -1): void {
     this.#locks += amount;
+    assert(this.#locks >= 0, 'a queue lock is released once');
     this.lockShares.add(user, amount);
   }
 
   #dropIfEmpty(name: string): void {
     const group = this.#groups.get(name);
-    if (group && group.members.size + group.cursors.size + group.locks.size === 0)
-      this.#groups.delete(name);
+    if (group === undefined) return;
+    if (group.members.size + group.cursors.size + group.locks.size > 0) return;
+    assert(group.filterCounts.size === 0, 'a group without members has no filters');
+    this.#groups.delete(name);
   }
 
   /** Removes what has expired. */

@@ -4,6 +4,7 @@
  */
 
 import {
+  assert,
   eachInSteps,
   isMqError,
   MqError,
@@ -130,6 +131,7 @@ export class PullCursors {
   /** @throws MqError TOO_MANY_REQUESTS at the limit on cursors, or at the user's share */
   add(entry: TopicCursors, queueId: number, name: string, cursor: Cursor): void {
     if (!this.admits(entry, cursor.user)) throw this.#refuse(cursor.user);
+    assert(entry.queues.get(queueId)?.has(name) !== true, 'a consumer has one cursor per queue');
     this.userShares.add(cursor.user, 1);
     this.#count++;
     cursor.transition('add');
@@ -140,6 +142,7 @@ export class PullCursors {
   release(cursor: Cursor): void {
     this.userShares.add(cursor.user, -1);
     this.#count--;
+    assert(this.#count >= 0, 'a cursor is released once');
   }
 
   /**
@@ -273,6 +276,7 @@ export class PullCursors {
 
   /** @returns the function that ends the wait */
   #beginReset(entry: TopicCursors): () => void {
+    assert(entry.resetting === null, 'a group has at most one reset in flight per topic');
     let settle!: () => void;
     entry.resetting = new Promise((resolve) => {
       settle = (): void => {

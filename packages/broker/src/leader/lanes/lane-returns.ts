@@ -1,4 +1,4 @@
-import { isMqError, MqError } from '@raftmq/base';
+import { assert, isMqError, MqError } from '@raftmq/base';
 import {
   ALL_MESSAGES,
   copyStoredMessage,
@@ -76,6 +76,7 @@ export class LaneReturns {
    * @throws MqError if it cannot continue now
    */
   async step(lane: LaneRow): Promise<boolean> {
+    assert(lane.state !== 'open', 'an open lane keeps its messages');
     if (!this.#options.tables.groups.has(lane.group)) return false;
     if (this.#open.get(lane.name) !== undefined)
       throw new MqError('REQUEST_TIMEOUT', 'the last copies are not committed yet');
@@ -129,11 +130,20 @@ export class LaneReturns {
     const { tables, consumeQueues, groupOffsets, endPolls } = this.#options;
     const { group, topic, queueId } = rest;
     const isRetry = topic === retryTopic(group);
-    const epoch = namesEpoch(tables.topics.get(topic)!, tables.groups.get(group)!);
+    const topicRow = tables.topics.get(topic);
+    const groupRow = tables.groups.get(group);
+    assert(topicRow !== undefined, 'a lane has unread messages only in a topic that exists');
+    assert(groupRow !== undefined, 'a lane ends with its consumer group');
+    const epoch = namesEpoch(topicRow, groupRow);
     const openedAt = isRetry ? 0 : lane.openedAtPosition;
     const firstOffset = offsetAtPosition(consumeQueues, topic, queueId, openedAt);
     const fromOffset = Math.max(rest.fromOffset, firstOffset);
     const { records, offset } = await this.#read({ ...rest, fromOffset });
+    const last = records.at(-1);
+    assert(
+      last === undefined || storedQueueOffset(last) < offset,
+      "a lane's offset passes each message that its entry copies",
+    );
     const state = tables.delivery(group, topic, queueId)?.state;
     const left = records.filter((record) => state?.isConsumed(storedQueueOffset(record)) !== true);
     const owed = isRetry ? left : this.#ownOf(lane, left);
@@ -196,7 +206,8 @@ export class LaneReturns {
 
   async #returnLetters(lane: LaneRow, letters: Rest): Promise<true> {
     const { topic, fromOffset } = letters;
-    const row = this.#options.tables.topics.get(topic)!;
+    const row = this.#options.tables.topics.get(topic);
+    assert(row !== undefined, 'a lane has dead letters only in a topic that exists');
     const { records, offset: endOffset } = await this.#read(letters);
     const toTopic = deadLetterTopic(lane.group);
     const topicEpoch = row.epoch;
@@ -242,6 +253,7 @@ export class LaneReturns {
         'DISK_FULL',
         'the disk has no space for the messages of the lane; free some, and the close continues',
       );
+    assert(this.#open.get(lane.name) === undefined, 'a lane has at most one undecided return');
     const creations = topics.map((name) => ({ command: groupTopicCreation(name) }));
     const outcome = proposer.propose(copies > 0 ? [...creations, ...records] : records);
     this.#open.add([[lane.name, true]], outcome);

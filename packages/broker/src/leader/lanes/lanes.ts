@@ -174,7 +174,12 @@ export class Lanes {
       if ((state?.epoch ?? 0) > lane.closedAtIndex) return Infinity;
       return Math.max(state?.committedOffset ?? 0, consumeQueues.minOffset(topic, queueId));
     };
-    if (lane.topics.get(topic)!.every((endOffset, queueId) => endOffset <= skipsFrom(queueId))) {
+    const endOffsets = lane.topics.get(topic);
+    assert(
+      endOffsets !== undefined,
+      "a group passes its lane's messages only in the lane's topics",
+    );
+    if (endOffsets.every((endOffset, queueId) => endOffset <= skipsFrom(queueId))) {
       getOrInsert(this.#passed, lane, () => new Set<string>()).add(topic);
       return null;
     }

@@ -2,11 +2,12 @@
  * The offset commits that no client waits for. A push consumer adds one to every pull, so each would
  * cost a log entry and a sync. The leader keeps the highest of each queue, and proposes them together.
  *
- * Invariant: a deferred commit precedes, in the log, every command that is proposed after it was
- * accepted. It is proposed within `DEFER_MS`, and before a leadership transfer begins (G11).
+ * Invariant: a deferred commit precedes, in the log, every command that the leader's
+ * `RecordsProposer` proposes after it was accepted. It is proposed within `DEFER_MS`, and before a
+ * leadership transfer begins (G11).
  */
 
-import { type CancelTimer } from '@raftmq/base';
+import { assert, type CancelTimer } from '@raftmq/base';
 import { type CommitOffset } from '../../state/commands/offsets.js';
 import { type DeliveryRow } from '../../state/deliveries/group-deliveries.js';
 import { type LeaderContext } from '../common/context.js';
@@ -35,6 +36,11 @@ export class DeferredCommits {
     return !this.#isClosed && !this.#options.proposer.isTransferring;
   }
 
+  /** Whether a commit is accepted and not yet proposed. */
+  get hasWaiting(): boolean {
+    return this.#waiting.size > 0;
+  }
+
   /** The highest offset of a queue that is accepted and not yet applied; -1 if there is none. */
   offsetOf(row: DeliveryRow): number {
     let offset = this.#waiting.get(row)?.offset ?? -1;
@@ -45,6 +51,8 @@ export class DeferredCommits {
 
   /** @param command is beyond {@link offsetOf} */
   add(row: DeliveryRow, command: CommitOffset): void {
+    assert(this.isOpen, 'no commit is deferred once a transfer or a stop has begun');
+    assert(command.offset > this.offsetOf(row), 'a deferred commit moves its offset forward');
     this.#waiting.set(row, command);
     if (this.#waiting.size >= COMMITS_MAX) this.propose();
     else this.#cancelTimer ??= this.#options.clock.setTimer(DEFER_MS, () => void this.propose());

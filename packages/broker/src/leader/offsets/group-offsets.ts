@@ -8,7 +8,7 @@
  * Callers: receive/consumer-calls.ts and, for remoting consumers, client-managed-offsets.ts.
  */
 
-import { MqError } from '@raftmq/base';
+import { assert, MqError } from '@raftmq/base';
 import { type CommitLogReader } from '@raftmq/broker-store';
 import { groupOfGroupTopic, retryTopic, topicNotFound } from '@raftmq/protocol';
 import {
@@ -28,7 +28,7 @@ import { decodeStart, encodeStart, startKey } from '../../state/tables/config-co
 import { namesEpoch } from '../../state/deliveries/group-deliveries.js';
 import { offsetAtPosition } from '../../state/search.js';
 import { type MetadataRecord } from '../../state/tables/metadata-table.js';
-import { type TopicRow } from '../../state/tables/tables.js';
+import { type GroupRow, type TopicRow } from '../../state/tables/tables.js';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { type ProposedRecord } from '../common/proposals.js';
 import { groupGone } from '../metadata/group-behavior.js';
@@ -110,10 +110,11 @@ export class GroupOffsets {
     });
     if (mayJoin) this.#commits.set(key, { offset, result });
     try {
-      const committed = await result;
+      const committed = (await result) as number;
+      assert(committed >= offset, 'an applied commit has reached its offset');
       probe.offsetUpdates++;
       outcomes.countCommitted(group, offset - fromOffset);
-      return committed as number;
+      return committed;
     } finally {
       if (this.#commits.get(key)?.result === result) this.#commits.delete(key);
     }
@@ -185,7 +186,7 @@ export class GroupOffsets {
     if (refusal !== null) throw refusal;
     const row = this.queueRow(topic, queueId ?? 0);
     const epoch = this.#epoch(group, row);
-    const { deliveries } = tables.groups.get(group)!;
+    const { deliveries } = this.#groupRow(group);
     if (row.config.type === 'LITE' && !deliveries.readsQueues(topic)) {
       // Other broker groups may own all the lite topics, so that no group has an offset here.
       if (row.queues.every((queue) => (queue?.endOffset ?? 0) === 0)) return [];
@@ -213,12 +214,12 @@ export class GroupOffsets {
     const command = { kind: 'reset-offsets', group, topic, epoch, places } as const;
     const placed = await cursors.reset(command, along);
     probe.offsetResets++;
-    return placed.map(({ queueId: id, before }) => ({
-      queueId: id,
-      before,
+    return placed.map(({ queueId: id, before }) => {
+      const offset = after.get(id);
+      assert(offset !== undefined, 'a reset moves only the queues that it names');
       // A trim can precede the reset in the log.
-      after: Math.max(after.get(id)!, row.queues[id]?.startOffset ?? 0),
-    }));
+      return { queueId: id, before, after: Math.max(offset, row.queues[id]?.startOffset ?? 0) };
+    });
   }
 
   /**
@@ -283,7 +284,7 @@ export class GroupOffsets {
       await proposer.command({ kind: 'open-queues', group, topic, epoch, places });
       return;
     }
-    const { consumeFrom } = tables.groups.get(group)!.config;
+    const { consumeFrom } = this.#groupRow(group).config;
     const readsAll = topic === retryTopic(group) || cursors.find(group, topic)?.startsAtFirst;
     const beginsAtFirst =
       readsAll === true || consumeFrom === undefined || consumeFrom.kind === 'first';
@@ -372,9 +373,14 @@ export class GroupOffsets {
 
   /** @throws MqError CONSUMER_GROUP_NOT_FOUND */
   #epoch(group: string, topic: TopicRow): number {
+    return namesEpoch(topic, this.#groupRow(group));
+  }
+
+  /** @throws MqError CONSUMER_GROUP_NOT_FOUND */
+  #groupRow(group: string): GroupRow {
     const row = this.#options.tables.groups.get(group);
     if (row === undefined) throw groupGone(group);
-    return namesEpoch(topic, row);
+    return row;
   }
 
   async #resolve(topic: string, queueId: number, target: ResetTarget): Promise<number> {

@@ -7,7 +7,7 @@
  * sealed or rejected.
  */
 
-import { type MqError, varintSizeBytes } from '@raftmq/base';
+import { assert, type MqError, varintSizeBytes } from '@raftmq/base';
 import { type Proposal, type RejectReason, type SealContext } from '@raftmq/raft';
 import { encodeCommand, type LeasedOffset } from '../../state/commands/index.js';
 import { type DeliveryOutcome } from '../../state/deliveries/delivery.js';
@@ -113,6 +113,7 @@ class AckBatch implements Proposal {
 
   /** @returns by how many bytes the encoded commands grow; see `ackKind` for their layout */
   #add(group: string, acks: readonly Ack[]): number {
+    assert(this.#isOpen, 'a proposal does not change after it was sealed or rejected');
     const commands = this.#commands;
     let sizeBytes = 0;
     for (const ack of acks) {

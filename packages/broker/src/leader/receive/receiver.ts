@@ -13,7 +13,7 @@
  * Callers: the messaging service, through consumer-calls.ts and receipt-calls.ts.
  */
 
-import { isMqError, MqError, schedulerOf } from '@raftmq/base';
+import { assert, isMqError, MqError, schedulerOf } from '@raftmq/base';
 import { ReadFailure } from '@raftmq/broker-store';
 import { storedQueueOffset } from '@raftmq/protocol';
 import { type QueueReader } from '../../state/lite/delivery-queues.js';
@@ -208,6 +208,10 @@ export class Receiver implements ReceiveServer {
     call.inFlight++;
     const scheduler = schedulerOf(this.#options.clock);
     for (const { lock, shareable, selection } of plans) {
+      assert(
+        !lock.locked || lock.open?.calls === calls,
+        'a queue has at most one delivery in flight per group',
+      );
       lock.locked = true;
       scheduler.reserve('deliveries', responseMs(selection.sizeBytes));
       const { fresh, retries, dropped, exhausted, unread, endOffset } = selection;

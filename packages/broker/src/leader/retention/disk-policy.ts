@@ -8,7 +8,7 @@
  * - Trimmed messages count as freed, although the archive frees their space later.
  */
 
-import { type Steps } from '@raftmq/base';
+import { assert, type Steps } from '@raftmq/base';
 import {
   backlogPercent,
   capacityBytes,
@@ -84,7 +84,7 @@ export function* planRetention(facts: RetentionFacts): Steps<RetentionPlan> {
   const excess = knowsReaders
     ? excessOf(disks, localBytes, (one) => trimPercent(one, hasBucket))
     : forced;
-  return {
+  const plan: RetentionPlan = {
     holders,
     refused: deletesAll ? [] : holders.filter((one) => isRefusable(one, held!.space)),
     segment: deletesAll ? segmentToEmpty(facts) : null,
@@ -95,6 +95,13 @@ export function* planRetention(facts: RetentionFacts): Steps<RetentionPlan> {
     unconsumed: lost && { topics: holders, sizeBytes: lost.sizeBytes },
     oversize: yield* oversizeOf(facts),
   };
+  const trimsUnconsumed = plan.unconsumed !== null || plan.segment !== null;
+  assert(deletesAll || !trimsUnconsumed, 'only diskRetention=all trims unconsumed messages');
+  assert(
+    knowsReaders || deletesAll || plan.consumed.length === 0,
+    'no message counts as consumed while consumers are unknown',
+  );
+  return plan;
 }
 
 /** A trim also deletes all older messages, so this is the last resort. */

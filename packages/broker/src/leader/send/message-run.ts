@@ -220,6 +220,7 @@ export class MessageRun implements Proposal {
     const moreBytes = records.sizeBytes + headBytes - this.#headSizeBytes(this.messageCount);
     const moreRecords = count + Math.sign(headBytes) - this.recordCount;
     if (this.#options.proposer.extend?.(this, moreBytes, moreRecords) !== true) return false;
+    assert(this.#place === null, 'no call joins a run that is sealed');
     this.#calls.push(records);
     this.messageCount = count;
     this.sizeBytes += moreBytes;
@@ -298,7 +299,8 @@ export class MessageRun implements Proposal {
   committed(results: readonly unknown[], from: number): void {
     const result = results[from + this.recordCount - this.messageCount];
     if (isMqError(result)) return this.#reject(result);
-    const place = this.#place!;
+    const place = this.#place;
+    assert(place !== null, 'a run is sealed before it is committed');
     assert(result === place.firstQueueOffset, 'a message is applied at its sealed offset');
     this.#resolve(place);
   }

@@ -1,4 +1,4 @@
-import { isMqError } from '@raftmq/base';
+import { assert, isMqError } from '@raftmq/base';
 import {
   deadLetterReason,
   deadLetterTopic,
@@ -72,6 +72,7 @@ export async function storeCopies(
       deferred.push(copies.retry(record, group, origin, attempts, Math.floor(sinceMs)));
     } else letters.push(copies.deadLetter(record, group, origin, cause, attempts));
   }
+  assert(deferred.length + letters.length === messages.length, 'each passed message has one copy');
   if (deferred.length > 0) {
     const firstOffset = await append(options, group, groupEpoch, topic, deferred);
     probe.messagesDeferred += deferred.length;

@@ -1,3 +1,4 @@
+import { assert } from '@raftmq/base';
 import { type CommitLogReader } from '@raftmq/broker-store';
 import {
   ALL_MESSAGES,
@@ -125,6 +126,13 @@ export class MemberView {
       if (sinceMs === 'stop') {
         endOffset = offset;
         break;
+      }
+      if (sinceMs !== 'expired') {
+        assert(!isLite, 'a lite topic makes no copy in the retry topic');
+        assert(
+          this.mode === 'defer' || isLeased,
+          'an ordered queue makes no copy in the retry topic',
+        );
       }
       passed.push({ record, sinceMs, attempts: state?.history(offset)?.attempts ?? 0 });
     }

@@ -10,7 +10,7 @@
  * state/commands/timers.ts.
  */
 
-import { errorText, MqError, type CancelTimer, type ShareUser } from '@raftmq/base';
+import { assert, errorText, MqError, type CancelTimer, type ShareUser } from '@raftmq/base';
 import { ReadFailure } from '@raftmq/broker-store';
 import {
   deliveryDelayMs,
@@ -404,7 +404,10 @@ export class TimerService {
     const dropped = timers.length - messages.length;
     const sizeBytes = timers.reduce((sum, { record }) => sum + record.length, 0);
     const batch: FiringBatch = { timers, sizeBytes, left: timers.length };
-    for (const { id } of timers) this.#firing.set(id, batch);
+    for (const { id } of timers) {
+      assert(!this.#firing.has(id), 'a timer is in at most one undecided entry');
+      this.#firing.set(id, batch);
+    }
     this.#firingBytes += sizeBytes;
     const { term } = this.#options.leadership;
     const outcome = {
