@@ -103,7 +103,7 @@ export function openApis(options: ApisOptions): ApiServices {
   const remoting = new RemotingFinder(registry.remoting, peers);
   const membership = new RemotingMembership({ ...common, registry, peers });
   registry.remoting.floatingAddress = settings.floatingAddress || null;
-  registry.remoting.onClustering = (group, isSharing) => membership.changed(group, isSharing);
+  registry.remoting.onClustering.add((group, isSharing) => membership.changed(group, isSharing));
   messaging.division.onChange.add((group) => registry.remoting.notify(group));
   lifecycle.opened('remoting membership', () => membership.close());
   const probe = new ApiProbe(clock);

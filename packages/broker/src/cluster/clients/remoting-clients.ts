@@ -1,5 +1,5 @@
 import { onGroup, onTopic, type Caller, type Permission, shareUserOf } from '@raftmq/auth';
-import { MqError, UserShares, type ShareUser, type Clock, Slicer } from '@raftmq/base';
+import { Listeners, MqError, UserShares, type ShareUser, type Clock, Slicer } from '@raftmq/base';
 import { clientType, remotingSdk, requestCode, retryTopic } from '@raftmq/protocol';
 import { type RemotingConnection, type peerProto } from '@raftmq/rpc';
 import { RECONNECT_MARGIN_MS } from '../../leader/consumers/timings.js';
@@ -115,7 +115,7 @@ export class RemotingClients {
   /** See the setting. */
   floatingAddress: string | null = null;
   /** Reports whether a group has local members in CLUSTERING mode. May repeat the same value. */
-  onClustering: (group: string, isSharing: boolean) => void = () => undefined;
+  readonly onClustering = new Listeners<[group: string, isSharing: boolean]>();
 
   /** @param lost called when a connection has stopped being a member of a group */
   constructor(
@@ -311,7 +311,7 @@ export class RemotingClients {
 
   /** Makes the group's local members rebalance, and reports that to {@link onClustering}. */
   notify(consumerGroup: string): void {
-    this.onClustering(consumerGroup, this.rebalance(consumerGroup));
+    this.onClustering.emit(consumerGroup, this.rebalance(consumerGroup));
   }
 
   /**
