@@ -14,7 +14,9 @@
  */
 
 import {
+  assert,
   eachInSteps,
+  Listeners,
   LogRateLimiter,
   MqError,
   PeriodicTask,
@@ -27,6 +29,7 @@ import {
 import { type GroupQueue } from '../../messaging.js';
 import { type TopicCursors } from './cursor.js';
 import { LOCK_HELD_MS, LOCK_OWNED_MS, SWEEP_INTERVAL_MS, WARNING_INTERVAL_MS } from './timings.js';
+import { getOrInsert } from '../common/maps.js';
 
 export interface ConsumerTableOptions {
   readonly clock: Clock;
@@ -34,6 +37,8 @@ export interface ConsumerTableOptions {
   readonly maxClients: number;
   /** A member that is silent for this long has left. */
   readonly expiryMs: number;
+  /** See `PullCursors.sweep`. */
+  readonly sweepCursors: (entry: TopicCursors) => void;
 }
 
 /**
@@ -105,14 +110,12 @@ export class ConsumerTable {
     limit: () => LOCKS_MAX,
     used: () => this.#locks,
   });
-  /** Removes what has expired in an entry. */
-  onSweep: (entry: TopicCursors) => void = () => undefined;
   /** Called for a member that has left or expired, while its group still has a row. */
-  onRemoved: (member: Member) => void = () => undefined;
+  readonly onRemoved = new Listeners<[member: Member]>();
   /** Called after {@link onRemoved} for a member that has not reconnected. */
-  onLost: (member: Member) => void = () => undefined;
+  readonly onLost = new Listeners<[member: Member]>();
   /** Called when a member's connections have closed, and when it has called again. */
-  onConnectionChanged: (member: Member) => void = () => undefined;
+  readonly onConnectionChanged = new Listeners<[member: Member]>();
   readonly #options: ConsumerTableOptions;
   readonly #groups = new Map<string, Group>();
   /** The groups of each client ID. */
@@ -155,9 +158,15 @@ export class ConsumerTable {
 
   /** The row of a group. The sweep removes it when it is empty. */
   open(name: string): Group {
-    let group = this.#groups.get(name);
-    if (group === undefined) this.#groups.set(name, (group = new Group()));
+    const group = getOrInsert(this.#groups, name, () => new Group());
     this.#sweeps.wake(SWEEP_INTERVAL_MS);
+    return group;
+  }
+
+  /** The row that has a member or an entry of cursors, also during {@link onRemoved}. */
+  groupOf(held: Member | TopicCursors): Group {
+    const group = this.#groups.get(held.group);
+    assert(group !== undefined, 'a group has a row while it has members or cursors');
     return group;
   }
 
@@ -218,7 +227,7 @@ export class ConsumerTable {
     const member = this.member(clientId, group);
     if (member === undefined) return;
     member.closed = { atMs: this.#options.clock.monotonicMs(), reconnectMs };
-    this.onConnectionChanged(member);
+    this.onConnectionChanged.emit(member);
   }
 
   /** Records that a member is alive, and adds it if it is new; null if it is refused. */
@@ -228,7 +237,7 @@ export class ConsumerTable {
     member.lastSeenMs = this.#options.clock.monotonicMs();
     if (member.closed === null) return member;
     member.closed = null;
-    this.onConnectionChanged(member);
+    this.onConnectionChanged.emit(member);
     return member;
   }
 
@@ -246,13 +255,18 @@ export class ConsumerTable {
   remove(clientId: string, group: string): void {
     const member = this.member(clientId, group);
     if (member === undefined) return;
-    this.#groups.get(group)!.members.delete(clientId);
-    const groups = this.#memberships.get(clientId)!;
-    if (groups.delete(group) && groups.size === 0) this.#memberships.delete(clientId);
+    this.groupOf(member).members.delete(clientId);
+    const groups = this.#memberships.get(clientId);
+    assert(
+      groups?.has(group) === true,
+      'the groups of a client include each that has it as a member',
+    );
+    groups.delete(group);
+    if (groups.size === 0) this.#memberships.delete(clientId);
     if (clientId !== REFUSED_MEMBERS) this.#members--;
     this.memberShares.add(member.user, -1);
-    this.onRemoved(member);
-    if (member.closed !== null) this.onLost(member);
+    this.onRemoved.emit(member);
+    if (member.closed !== null) this.onLost.emit(member);
     this.#dropIfEmpty(group);
   }
 
@@ -300,8 +314,10 @@ export class ConsumerTable {
   lock(queue: GroupQueue, clientId: string, user: ShareUser = null, speed = 1): void {
     const nowMs = this.#options.clock.monotonicMs();
     const { locks } = this.open(queue.group);
-    if (!locks.has(queue.topic)) locks.set(queue.topic, { queues: new Map(), orderlyUntilMs: 0 });
-    const topic = locks.get(queue.topic)!;
+    const topic = getOrInsert(locks, queue.topic, (): TopicLocks => ({
+      queues: new Map(),
+      orderlyUntilMs: 0,
+    }));
     topic.orderlyUntilMs = nowMs + LOCK_HELD_MS;
     const before = topic.queues.get(queue.queueId);
     if (before !== undefined) this.#countLock(before, -1);
@@ -312,9 +328,10 @@ export class ConsumerTable {
   }
 
   unlock(queue: GroupQueue): void {
-    const lock = this.lockOf(queue);
-    if (lock === undefined) return;
-    this.#groups.get(queue.group)!.locks.get(queue.topic)!.queues.delete(queue.queueId);
+    const queues = this.#groups.get(queue.group)?.locks.get(queue.topic)?.queues;
+    const lock = queues?.get(queue.queueId);
+    if (queues === undefined || lock === undefined) return;
+    queues.delete(queue.queueId);
     this.#countLock(lock, -1);
   }
 
@@ -342,13 +359,16 @@ export class ConsumerTable {
 
   #countLock({ user }: QueueLock, amount: 1 | -1): void {
     this.#locks += amount;
+    assert(this.#locks >= 0, 'a queue lock is released once');
     this.lockShares.add(user, amount);
   }
 
   #dropIfEmpty(name: string): void {
     const group = this.#groups.get(name);
-    if (group && group.members.size + group.cursors.size + group.locks.size === 0)
-      this.#groups.delete(name);
+    if (group === undefined) return;
+    if (group.members.size + group.cursors.size + group.locks.size > 0) return;
+    assert(group.filterCounts.size === 0, 'a group without members has no filters');
+    this.#groups.delete(name);
   }
 
   /** Removes what has expired. */
@@ -359,7 +379,7 @@ export class ConsumerTable {
         if (this.isExpired(member)) this.remove(member.clientId, group);
         yield;
       }
-      yield* eachInSteps(cursors.values(), (entry) => this.onSweep(entry));
+      yield* eachInSteps(cursors.values(), this.#options.sweepCursors);
       for (const [topic, { queues }] of locks) {
         for (const [queueId, { ownedUntilMs, heldUntilMs }] of queues) {
           if (clock.monotonicMs() >= Math.max(ownedUntilMs, heldUntilMs))
@@ -393,10 +413,7 @@ export class ConsumerTable {
       closed: null,
     };
     this.open(group).members.set(clientId, member);
-    this.#memberships.set(
-      clientId,
-      (this.#memberships.get(clientId) ?? new Set<string>()).add(group),
-    );
+    getOrInsert(this.#memberships, clientId, () => new Set<string>()).add(group);
     return member;
   }
 }

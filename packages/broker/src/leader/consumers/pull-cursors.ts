@@ -4,6 +4,7 @@
  */
 
 import {
+  assert,
   eachInSteps,
   isMqError,
   MqError,
@@ -31,6 +32,8 @@ export interface PullCursorsOptions extends CursorRecordsOptions {
     groupsOf(topic: string): string[];
     endPulls(topic: string, group: string): void;
   };
+  /** Called for a reset whose command is not proposed, because the group has no offsets. */
+  readonly resetWithoutCommand: (command: ResetOffsets, outcome: Promise<unknown>) => void;
 }
 
 /** The limit on cursors. Further consumers are refused, because they could miss a reset. */
@@ -56,7 +59,6 @@ export class PullCursors {
   constructor(options: PullCursorsOptions) {
     this.#options = options;
     this.records = new CursorRecords(options);
-    options.consumerTable.onSweep = (entry) => this.#sweep(entry);
   }
 
   /** Loads the records of the previous leader in steps. One that is needed sooner is loaded then. */
@@ -120,7 +122,8 @@ export class PullCursors {
   /** Whether {@link add} would succeed. If not, the entry notes that it lacks a consumer. */
   admits(entry: TopicCursors, user: ShareUser = null): boolean {
     if (this.#count < CURSORS_MAX && this.userShares.allows(user)) return true;
-    const nowMs = (this.#refusedAtMs = this.#options.clock.monotonicMs());
+    const nowMs = this.#options.clock.monotonicMs();
+    this.#refusedAtMs = nowMs;
     entry.untrackedUntilMs = Math.max(entry.untrackedUntilMs, nowMs + RETURN_MS);
     return false;
   }
@@ -128,9 +131,10 @@ export class PullCursors {
   /** @throws MqError TOO_MANY_REQUESTS at the limit on cursors, or at the user's share */
   add(entry: TopicCursors, queueId: number, name: string, cursor: Cursor): void {
     if (!this.admits(entry, cursor.user)) throw this.#refuse(cursor.user);
+    assert(entry.queues.get(queueId)?.has(name) !== true, 'a consumer has one cursor per queue');
     this.userShares.add(cursor.user, 1);
     this.#count++;
-    cursor.phase = 'current';
+    cursor.transition('add');
     entry.insert(queueId, name, cursor);
   }
 
@@ -138,6 +142,7 @@ export class PullCursors {
   release(cursor: Cursor): void {
     this.userShares.add(cursor.user, -1);
     this.#count--;
+    assert(this.#count >= 0, 'a cursor is released once');
   }
 
   /**
@@ -174,9 +179,12 @@ export class PullCursors {
     };
     const records = [...commands.map((one) => ({ command: one })), ...more];
     const proposal = proposer.propose(records, applied);
-    proposal.then(applied, (error: unknown) => error instanceof OutcomeUnknown || settle());
+    proposal.then(applied, (error: unknown) => {
+      // With an unknown outcome, the wait ends when the entry is applied or the term ends.
+      if (!(error instanceof OutcomeUnknown)) settle();
+    });
     // Retention must learn of the reset even without its command.
-    if (hasNoOffsets) proposer.afterCommand(command, proposal);
+    if (hasNoOffsets) this.#options.resetWithoutCommand(command, proposal);
     const pulled = hasNoOffsets ? places.map(({ queueId }) => lowestPull(entry, queueId)) : null;
     const [result] = await proposal;
     if (isMqError(result)) throw result;
@@ -268,6 +276,7 @@ export class PullCursors {
 
   /** @returns the function that ends the wait */
   #beginReset(entry: TopicCursors): () => void {
+    assert(entry.resetting === null, 'a group has at most one reset in flight per topic');
     let settle!: () => void;
     entry.resetting = new Promise((resolve) => {
       settle = (): void => {
@@ -330,7 +339,7 @@ export class PullCursors {
   }
 
   /** Removes the expired cursors of an entry, and its record a day after its last change. */
-  #sweep(entry: TopicCursors): void {
+  sweep(entry: TopicCursors): void {
     const { clock } = this.#options;
     const nowMs = clock.monotonicMs();
     const isRecent = clock.wallMs() < entry.changedAtMs + ABSENT_MS;
@@ -362,7 +371,7 @@ export class PullCursors {
 
   #drop(entry: TopicCursors): void {
     for (const [cursor] of entry.all()) this.release(cursor);
-    this.#options.consumerTable.groups.get(entry.group)!.cursors.delete(entry.topic);
+    this.#options.consumerTable.groupOf(entry).cursors.delete(entry.topic);
     this.#expire(entry);
   }
 

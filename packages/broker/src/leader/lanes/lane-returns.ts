@@ -1,4 +1,4 @@
-import { isMqError, MqError } from '@raftmq/base';
+import { assert, isMqError, MqError } from '@raftmq/base';
 import {
   ALL_MESSAGES,
   copyStoredMessage,
@@ -48,8 +48,9 @@ interface Rest extends GroupQueue {
 
 /**
  * Gives a consumer group what its lane has not consumed: messages and retries go to the group's retry
- * topic, and dead letters to its dead-letter topic, as does what the group does not subscribe to. Each entry holds the copies and the lane's
- * progress, so an interrupted close neither loses nor repeats a copy.
+ * topic, and dead letters to its dead-letter topic, as does what the group does not subscribe to.
+ * Each entry holds the copies and the lane's progress, so an interrupted close neither loses nor
+ * repeats a copy.
  */
 export class LaneReturns {
   readonly #options: LaneReturnsOptions;
@@ -75,6 +76,7 @@ export class LaneReturns {
    * @throws MqError if it cannot continue now
    */
   async step(lane: LaneRow): Promise<boolean> {
+    assert(lane.state !== 'open', 'an open lane keeps its messages');
     if (!this.#options.tables.groups.has(lane.group)) return false;
     if (this.#open.get(lane.name) !== undefined)
       throw new MqError('REQUEST_TIMEOUT', 'the last copies are not committed yet');
@@ -89,27 +91,30 @@ export class LaneReturns {
   *#rests(lane: LaneRow): Iterable<Rest> {
     const { tables, consumeQueues } = this.#options;
     const group = lane.name;
-    const retries = tables.topics.get(retryTopic(group))?.queues ?? [];
     const topics = new Map<string, readonly number[]>();
-    const closedAt = lane.rules.at(-1)!.fromPosition;
-    for (const topic of lane.state === 'closing' ? topicsReadBy(tables, group) : []) {
-      const endAtClose = (_: unknown, queueId: number): number =>
-        offsetAtPosition(consumeQueues, topic, queueId, closedAt);
-      topics.set(
-        topic,
-        lane.topics.get(topic) ?? Array.from(tables.topics.get(topic)!.queues, endAtClose),
-      );
-    }
-    topics.set(
-      retryTopic(group),
-      Array.from(retries, (queue) => queue?.endOffset ?? 0),
-    );
+    if (lane.state === 'closing')
+      for (const topic of topicsReadBy(tables, group))
+        topics.set(topic, this.#endsAtClose(lane, topic));
+    const retryQueues = tables.topics.get(retryTopic(group))?.queues ?? [];
+    const retryEnds = Array.from(retryQueues, (queue) => queue?.endOffset ?? 0);
+    topics.set(retryTopic(group), retryEnds);
     for (const [topic, endOffsets] of topics)
       for (const [queueId, endOffset] of endOffsets.entries()) {
         const committed = tables.delivery(group, topic, queueId)?.state.committedOffset ?? 0;
         const fromOffset = Math.max(committed, consumeQueues.minOffset(topic, queueId));
         if (fromOffset < endOffset) yield { group, topic, queueId, fromOffset, endOffset };
       }
+  }
+
+  /** The end offset that each queue of a topic had when the lane began to close. */
+  #endsAtClose(lane: LaneRow, topic: string): readonly number[] {
+    const { tables, consumeQueues } = this.#options;
+    const recorded = lane.topics.get(topic);
+    if (recorded !== undefined) return recorded;
+    const closedAtPosition = lane.rules.at(-1)!.fromPosition;
+    return Array.from(tables.topics.get(topic)!.queues, (_, queueId) =>
+      offsetAtPosition(consumeQueues, topic, queueId, closedAtPosition),
+    );
   }
 
   #letters({ name: group }: LaneRow): Rest {
@@ -125,16 +130,24 @@ export class LaneReturns {
     const { tables, consumeQueues, groupOffsets, endPolls } = this.#options;
     const { group, topic, queueId } = rest;
     const isRetry = topic === retryTopic(group);
-    const epoch = namesEpoch(tables.topics.get(topic)!, tables.groups.get(group)!);
-    const openedAt = isRetry ? 0 : lane.rules[0]!.fromPosition;
+    const topicRow = tables.topics.get(topic);
+    const groupRow = tables.groups.get(group);
+    assert(topicRow !== undefined, 'a lane has unread messages only in a topic that exists');
+    assert(groupRow !== undefined, 'a lane ends with its consumer group');
+    const epoch = namesEpoch(topicRow, groupRow);
+    const openedAt = isRetry ? 0 : lane.openedAtPosition;
     const firstOffset = offsetAtPosition(consumeQueues, topic, queueId, openedAt);
     const fromOffset = Math.max(rest.fromOffset, firstOffset);
     const { records, offset } = await this.#read({ ...rest, fromOffset });
+    const last = records.at(-1);
+    assert(
+      last === undefined || storedQueueOffset(last) < offset,
+      "a lane's offset passes each message that its entry copies",
+    );
     const state = tables.delivery(group, topic, queueId)?.state;
     const left = records.filter((record) => state?.isConsumed(storedQueueOffset(record)) !== true);
-    const all = (isRetry ? left : this.#ownOf(lane, left)).flatMap(
-      (record) => this.#copy(lane, record) ?? [],
-    );
+    const owed = isRetry ? left : this.#ownOf(lane, left);
+    const all = owed.flatMap((record) => this.#copy(lane, record) ?? []);
     const command: Command = { kind: 'commit-offset', group, topic, queueId, epoch, offset };
     const returned = all.map((copy) => proposedCopy(copy));
     const targets = [...new Set(all.map(storedTopic))];
@@ -193,7 +206,8 @@ export class LaneReturns {
 
   async #returnLetters(lane: LaneRow, letters: Rest): Promise<true> {
     const { topic, fromOffset } = letters;
-    const row = this.#options.tables.topics.get(topic)!;
+    const row = this.#options.tables.topics.get(topic);
+    assert(row !== undefined, 'a lane has dead letters only in a topic that exists');
     const { records, offset: endOffset } = await this.#read(letters);
     const toTopic = deadLetterTopic(lane.group);
     const topicEpoch = row.epoch;
@@ -239,6 +253,7 @@ export class LaneReturns {
         'DISK_FULL',
         'the disk has no space for the messages of the lane; free some, and the close continues',
       );
+    assert(this.#open.get(lane.name) === undefined, 'a lane has at most one undecided return');
     const creations = topics.map((name) => ({ command: groupTopicCreation(name) }));
     const outcome = proposer.propose(copies > 0 ? [...creations, ...records] : records);
     this.#open.add([[lane.name, true]], outcome);

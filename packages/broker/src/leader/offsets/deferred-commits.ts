@@ -2,11 +2,12 @@
  * The offset commits that no client waits for. A push consumer adds one to every pull, so each would
  * cost a log entry and a sync. The leader keeps the highest of each queue, and proposes them together.
  *
- * Invariant: a deferred commit precedes, in the log, every command that is proposed after it was
- * accepted. It is proposed within `DEFER_MS`, and before a leadership transfer begins (G11).
+ * Invariant: a deferred commit precedes, in the log, every command that the leader's
+ * `RecordsProposer` proposes after it was accepted. It is proposed within `DEFER_MS`, and before a
+ * leadership transfer begins (G11).
  */
 
-import { type CancelTimer } from '@raftmq/base';
+import { assert, type CancelTimer } from '@raftmq/base';
 import { type CommitOffset } from '../../state/commands/offsets.js';
 import { type DeliveryRow } from '../../state/deliveries/group-deliveries.js';
 import { type LeaderContext } from '../common/context.js';
@@ -28,13 +29,16 @@ export class DeferredCommits {
 
   constructor(options: LeaderContext) {
     this.#options = options;
-    // They share the command's entry, so this costs no sync.
-    options.proposer.beforeCommand = () => void this.propose();
   }
 
   /** Whether a commit that is added now can still be proposed by this leader. */
   get isOpen(): boolean {
     return !this.#isClosed && !this.#options.proposer.isTransferring;
+  }
+
+  /** Whether a commit is accepted and not yet proposed. */
+  get hasWaiting(): boolean {
+    return this.#waiting.size > 0;
   }
 
   /** The highest offset of a queue that is accepted and not yet applied; -1 if there is none. */
@@ -47,6 +51,8 @@ export class DeferredCommits {
 
   /** @param command is beyond {@link offsetOf} */
   add(row: DeliveryRow, command: CommitOffset): void {
+    assert(this.isOpen, 'no commit is deferred once a transfer or a stop has begun');
+    assert(command.offset > this.offsetOf(row), 'a deferred commit moves its offset forward');
     this.#waiting.set(row, command);
     if (this.#waiting.size >= COMMITS_MAX) this.propose();
     else this.#cancelTimer ??= this.#options.clock.setTimer(DEFER_MS, () => void this.propose());
@@ -66,7 +72,8 @@ export class DeferredCommits {
   async flush(row: DeliveryRow | undefined): Promise<void> {
     if (row === undefined) return;
     if (this.#waiting.has(row)) this.propose();
-    await Promise.all([...this.#proposed].flatMap(([one, done]) => (one.has(row) ? done : [])));
+    const proposals = [...this.#proposed].filter(([commits]) => commits.has(row));
+    await Promise.all(proposals.map(([, done]) => done));
   }
 
   /** Defers no further commit. Resolves when all have been applied, or have failed. */
