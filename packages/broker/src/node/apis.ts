@@ -44,6 +44,8 @@ export interface ApisOptions {
   readonly lifecycle: Lifecycle;
   readonly draining: () => boolean;
   readonly isConnected: ApiServices['isConnected'];
+  /** See `RaftDriver.commitStalledMs`. */
+  readonly commitStalledMs: () => number;
   /** Default: network connections. The simulator passes its own. */
   readonly channels?: Pick<PeerChannels, 'to' | 'close' | 'carriesBundles'>;
 }
@@ -126,7 +128,7 @@ export function openApis(options: ApisOptions): ApiServices {
     probe,
     disk,
     memory,
-    overload: new Overload({ ...common, memory }),
+    overload: new Overload({ ...common, memory, commitStalledMs: options.commitStalledMs }),
     leaderWatch: watch,
     producers: new ProducerFinder(registry.grpc, remoting, peers),
     members: new MemberFinder(registry, clientCommands, remoting, peers),

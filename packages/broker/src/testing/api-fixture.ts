@@ -98,6 +98,7 @@ export class ApiFixture {
       },
       messaging: this.messaging,
       channels: { to: channel, close: () => undefined, carriesBundles },
+      commitStalledMs: () => 0,
       disk: this.disk,
       memory: {
         enter: (sizeBytes) => {

@@ -47,6 +47,7 @@ import {
   type Transport,
 } from '../ports.js';
 import { Applier } from './applier.js';
+import { CommitWatch } from './commit-watch.js';
 import { DiskWork } from './disk-work.js';
 import { EarlyAcks } from './early-acks.js';
 import { InstallSnapshot } from './install-snapshot.js';
@@ -107,6 +108,7 @@ export class RaftDriver {
   readonly #scheduler: Scheduler;
   readonly #queue: ProposalQueue;
   readonly #waiting = new WaitingEntries();
+  readonly #commits = new CommitWatch();
   readonly #early: EarlyAcks | null;
   readonly #slaveAcks: SlaveAcks;
   readonly #reads: ReadRequests;
@@ -401,6 +403,14 @@ export class RaftDriver {
     return this.#queue.size > 0 || this.#waiting.size > 0;
   }
 
+  /**
+   * For how long the group has committed nothing although it has no leader, or proposals wait; 0 if
+   * neither is so. A follower sees only the proposals that have reached its log.
+   */
+  get commitStalledMs(): number {
+    return this.#commits.stalledMs(this.#clock.monotonicMs());
+  }
+
   /** Whether this leader is transferring leadership, during which it seals no proposal. */
   get isTransferring(): boolean {
     return (this.#core?.transferTarget ?? null) !== null;
@@ -639,6 +649,7 @@ export class RaftDriver {
     this.#apply();
     this.#early?.stepped(core);
     this.#slaveAcks.stepped(core, nowMs);
+    this.#commits.stepped(core, this.#queue.size > 0, nowMs);
     this.#installSnapshot?.stepped(core, effects);
     if (reads.length > 0) this.#reads.applied(this.#applier.appliedIndex);
   }

@@ -1,6 +1,6 @@
 import { beforeEach, expect, test } from '@jest/globals';
 import { MqError, silentLogger } from '@raftmq/base';
-import { Overload, SEND_TIMEOUT_MS, type Send } from './overload.js';
+import { Overload, SEND_TIMEOUT_MS, type Send, type SendOutcome } from './overload.js';
 
 const STEP_MS = 10;
 const SIZE_BYTES = 4096;
@@ -16,9 +16,11 @@ let queue: { send: Send; sentAtMs: number }[];
 /** Whether the connection of the last send is not read. */
 let isHeld: () => boolean;
 let clients: number;
+let commitStalledMs: number;
 
 beforeEach(() => {
   [nowMs, lacksMemory, memoryRefusals, queue, clients] = [100_000, false, 0, [], 0];
+  commitStalledMs = 0;
   const memory = {
     sendBytesMax: 2 ** 30,
     enter() {
@@ -32,7 +34,8 @@ beforeEach(() => {
   overload = new Overload({
     ownGroup: 'broker-a',
     memory,
-    settings: { remotingSendTimeoutMs: SEND_TIMEOUT_MS },
+    commitStalledMs: () => commitStalledMs,
+    settings: { remotingSendTimeoutMs: SEND_TIMEOUT_MS, slaveTimeoutMs: 3_000 },
     clock: { monotonicMs: () => nowMs },
     logger: silentLogger,
   });
@@ -94,16 +97,16 @@ function burst(count: number, timeoutMs: number): () => number {
   };
 }
 
-/** A send to another broker group that never responds. */
-function forwardForever(): Promise<unknown> {
+/** A send to another broker group, which responds at once with `outcome`, or else never. */
+function forward(outcome?: SendOutcome): Promise<unknown> {
   const send = sendOf();
   overload.enter(send);
   const part = { brokerGroup: 'broker-b', sizeBytes: SIZE_BYTES };
   return overload.forward(
     send,
     part,
-    () => new Promise(() => undefined),
-    () => 'stored',
+    () => new Promise<SendOutcome>((resolve) => outcome && resolve(outcome)),
+    (response) => response,
   );
 }
 
@@ -167,12 +170,12 @@ test('one-way sends are never refused, and wait while memory is short', () => {
 });
 
 test('a broker group that is down takes a bounded share, and no send to this one is refused', async () => {
-  for (let i = 0; i < SHARE; i++) void forwardForever();
+  for (let i = 0; i < SHARE; i++) void forward();
   expect(isHeld()).toBe(true);
   const stalled = isHeld;
   expect(run(10_000, 5, () => offer(4)).refused).toBe(0);
   expect([stalled(), isHeld()]).toEqual([false, false]);
-  await expect(forwardForever()).rejects.toMatchObject({
+  await expect(forward()).rejects.toMatchObject({
     code: 'HA_NOT_AVAILABLE',
     message: expect.stringContaining('broker group broker-b is not storing messages'),
   });
@@ -180,9 +183,42 @@ test('a broker group that is down takes a bounded share, and no send to this one
 
 test('without a leader, sends beyond the share are refused as an outage, not as an overload', () => {
   expect(offer(SHARE)).toBe(0);
-  nowMs += SEND_TIMEOUT_MS;
+  commitStalledMs = 500;
+  expect([offer(1), isHeld()]).toEqual([0, true]);
+  commitStalledMs = SEND_TIMEOUT_MS;
+  expect(isHeld()).toBe(false);
   expect(() => offer(1)).toThrow('broker group broker-a is not storing messages');
   expect(overload.hasRefused(1_000)).toBe(false);
+});
+
+test('an outage pauses a one-way producer only while sends wait', () => {
+  offer(1, { timeoutMs: Infinity });
+  commitStalledMs = SEND_TIMEOUT_MS;
+  expect(isHeld()).toBe(true);
+  overload.leave(queue.pop()!.send, 'failed');
+  expect(isHeld()).toBe(false);
+});
+
+test('sends that wait only for a slave are neither an outage nor an overload', () => {
+  run(2_000, 10, () => offer(10));
+  const step = (): number => {
+    while (nowMs - (queue[0]?.sentAtMs ?? nowMs) >= 3_000)
+      overload.leave(queue.shift()!.send, 'slave-timeout');
+    const refused = offer(9) + offer(1, { timeoutMs: Infinity });
+    expect(isHeld()).toBe(false);
+    return refused;
+  };
+  expect(run(15_000, 0, step).refused).toBe(0);
+});
+
+test('another broker group whose master waits for its slave is not down', async () => {
+  for (let i = 0; i < SHARE - 1; i++) void forward();
+  await forward('slave-timeout');
+  void forward();
+  nowMs += 3_000;
+  await expect(forward('slave-timeout')).resolves.toBe('slave-timeout');
+  nowMs += 6_000;
+  await expect(forward('stored')).rejects.toMatchObject({ code: 'HA_NOT_AVAILABLE' });
 });
 
 test('a burst is accepted if it fits into the timeout of its client', () => {

@@ -5,7 +5,8 @@
  * - A lasting overload. Otherwise the broker would spend its time on sends whose clients have given
  *   up. Then a short limit on the wait applies until the refusals stop: a queue that is always full
  *   adds no throughput (Maurer, "Fail at Scale", ACM Queue 13(8), 2015).
- * - The destination stores nothing, and its share is full.
+ * - The destination is down, and its share is full. Raft tells that for the own broker group. For
+ *   another one, it is inferred from the responses.
  *
  * The wait of a send is how long it has waited to be read, plus how long the sends in flight take
  * at the recent rate (Little's law). Each broker group measures only the sends that it stores.
@@ -89,15 +90,20 @@ export interface Send {
 }
 
 /**
- * How an admitted send ended. `overloaded`: it was forwarded, and the leader is overloaded.
- * `failed` says nothing about the capacity.
+ * How an admitted send ended.
+ * - `stored`: also by a master that has no slave.
+ * - `slave-timeout`: stored, but the response waited for a slave, so its time says nothing about the capacity.
+ * - `overloaded`: it was forwarded, and the leader is overloaded.
+ * - `failed`: anything else.
  */
-export type SendOutcome = 'stored' | 'failed' | 'overloaded';
+export type SendOutcome = 'stored' | 'slave-timeout' | 'overloaded' | 'failed';
 
 export interface OverloadOptions {
   readonly ownGroup: string;
   readonly memory: RequestMemory;
-  readonly settings: { readonly remotingSendTimeoutMs: number };
+  /** See `RaftDriver.commitStalledMs`. */
+  readonly commitStalledMs: () => number;
+  readonly settings: { readonly remotingSendTimeoutMs: number; readonly slaveTimeoutMs: number };
   readonly clock: Pick<Clock, 'monotonicMs'>;
   readonly logger: Logger;
 }
@@ -176,7 +182,7 @@ export class Overload {
     connection?.waitWhile?.(isOneWay ? this.#holdsOneWay : this.#holdsSends);
     if (isOneWay) this.#memory.reserve(sizeBytes, user);
     else {
-      if (this.#isFull(this.#own) && this.#isDown(this.#own))
+      if (this.#isFull(this.#own) && this.#isOwnDown)
         throw this.#refuseAsDown(this.#options.ownGroup, this.#own);
       if (this.#refusesWait(send, nowMs)) throw this.#refusal;
       try {
@@ -206,14 +212,17 @@ export class Overload {
     send.isForOtherGroup = true;
     const to = this.#others.get(brokerGroup) ?? new Destination();
     const isOneWay = send.timeoutMs === Infinity;
-    if (!isOneWay && this.#isFull(this.#allOthers) && this.#isDown(to))
+    if (!isOneWay && this.#isFull(this.#allOthers) && this.#seemsDown(to))
       throw this.#refuseAsDown(brokerGroup, to);
     this.#others.set(brokerGroup, to);
     for (const one of [to, this.#allOthers]) one.add(1, sizeBytes, nowMs);
-    send.connection?.waitWhile?.(() => this.#isFull(to) && (isOneWay || !this.#isDown(to)));
+    send.connection?.waitWhile?.(() => this.#isFull(to) && (isOneWay || !this.#seemsDown(to)));
     try {
       const response = await run();
-      if (outcomeOf(response) !== 'failed') to.progressAtMs = this.#clock.monotonicMs();
+      const outcome = outcomeOf(response);
+      // A master that waits for its slave stores the next sends long before it responds to them.
+      const delayMs = outcome === 'slave-timeout' ? this.#options.settings.slaveTimeoutMs : 0;
+      if (outcome !== 'failed') to.progressAtMs = this.#clock.monotonicMs() + delayMs;
       return response;
     } finally {
       for (const one of [to, this.#allOthers]) one.add(-1, -sizeBytes, nowMs);
@@ -263,7 +272,7 @@ export class Overload {
     const own = this.#own;
     const nowMs = this.#clock.monotonicMs();
     this.#add(-1, -sizeBytes, user, nowMs);
-    if (outcome === 'failed') return;
+    if (outcome === 'failed' || outcome === 'slave-timeout') return;
     if (!this.#isFew && nowMs - own.progressAtMs > STALL_MS) this.#queuedSinceMs = nowMs;
     own.progressAtMs = nowMs;
     if (outcome === 'overloaded') this.#limitedAtMs = nowMs;
@@ -299,16 +308,14 @@ export class Overload {
 
   /** In an overload, sends are read so that they can be refused. */
   readonly #holdsSends = (): boolean =>
-    this.#isFull(this.#own) &&
-    !this.#isDown(this.#own) &&
-    !this.#hasLimited(this.#clock.monotonicMs());
+    this.#isFull(this.#own) && !this.#isOwnDown && !this.#hasLimited(this.#clock.monotonicMs());
 
   /**
    * In an overload, one-way sends must not take the place of those that are refused. In an outage,
    * they would expire.
    */
   readonly #holdsOneWay = (): boolean => {
-    if (this.#isFull(this.#own) || this.#isDown(this.#own) || this.#memory.lacks(0)) return true;
+    if (this.#isFull(this.#own) || this.#isOwnDown || this.#memory.lacks(0)) return true;
     const nowMs = this.#clock.monotonicMs();
     return this.#hasLimited(nowMs) && this.#queueMs(nowMs) > EARLY_WAIT_MS;
   };
@@ -317,8 +324,14 @@ export class Overload {
     return sends >= SHARE.sends || sizeBytes >= SHARE.fraction * this.#memory.sendBytesMax;
   }
 
-  /** Whether sends have waited for so long without progress that further ones would be late too. */
-  #isDown({ sends, progressAtMs }: Destination): boolean {
+  /** Whether sends wait, and Raft has been unable to commit for so long that further ones would be late. */
+  get #isOwnDown(): boolean {
+    const { commitStalledMs, settings } = this.#options;
+    return this.#own.sends > 0 && commitStalledMs() > lateMs(settings.remotingSendTimeoutMs);
+  }
+
+  /** The same for another broker group, of which only the responses are known. */
+  #seemsDown({ sends, progressAtMs }: Destination): boolean {
     const stalledMs = this.#clock.monotonicMs() - progressAtMs;
     return sends > 0 && stalledMs > lateMs(this.#options.settings.remotingSendTimeoutMs);
   }

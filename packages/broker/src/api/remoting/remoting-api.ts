@@ -401,9 +401,10 @@ export class RemotingApi {
   }
 }
 
-function outcomeOf(response: FrameContent): SendOutcome {
-  if (response.code === responseCode.SUCCESS) return 'stored';
-  return response.remark === OVERLOAD_TEXT ? 'overloaded' : 'failed';
+function outcomeOf({ code, remark }: FrameContent): SendOutcome {
+  if (code === responseCode.SUCCESS || code === responseCode.SLAVE_NOT_AVAILABLE) return 'stored';
+  if (code === responseCode.FLUSH_SLAVE_TIMEOUT) return 'slave-timeout';
+  return remark === OVERLOAD_TEXT ? 'overloaded' : 'failed';
 }
 
 function wholeFrame(bytes: Buffer, headerBytesMax?: number): Frame {

@@ -534,8 +534,7 @@ export class Forwarder {
 
   #isRefusal(call: ApiCall, response: Buffer, group: string): boolean {
     if (peekStatusCode(response) !== errorTable.HA_NOT_AVAILABLE.status) return false;
-    // The protocol has the same status for a send that a master has stored without its slave.
-    if (response.includes(SLAVE_FAILURE_TEXTS.SLAVE_NOT_AVAILABLE)) return false;
+    if (isStoredWithoutSlave(response)) return false;
     if (response.includes(USERS_DIFFER.message)) this.#disputed.add(call);
     this.#options.directory.suspect(group);
     return true;
@@ -647,6 +646,11 @@ function notLeader(group: string): MqError {
 /** Whether the error guarantees that nothing happened, so that another leader can be tried. */
 export function isNotAvailable(error: unknown): boolean {
   return isMqError(error) && error.code === 'HA_NOT_AVAILABLE';
+}
+
+/** Tells a send that a master has stored from the other gRPC responses with HA_NOT_AVAILABLE. */
+export function isStoredWithoutSlave(response: Buffer): boolean {
+  return response.includes(SLAVE_FAILURE_TEXTS.SLAVE_NOT_AVAILABLE);
 }
 
 function notify(listener: CallListener, response: Promise<Buffer>): void {

@@ -74,10 +74,12 @@ export function openRemotingServer(site: RemotingSite, parts: RemotingParts): Re
   };
   // The port of a replica's address is its node id.
   const replicas = () => site.nodes().map(({ id }) => ({ nodeId: id, host: 'replica', port: id }));
+  const driver = () => site.nodes().find(({ id }) => id === nodeId)!.driver!;
   const apis = openApis({
     settings,
     secret: null,
     isConnected: () => true,
+    commitStalledMs: () => driver().commitStalledMs,
     addresses: { networkOf: () => 'advertised', forRoutes: replicas, forPeers: replicas },
     messaging,
     disk: { refusal: null, refusedTopics: new Map(), usedPercent: 0, freeBytes: 0, totalBytes: 0 },
@@ -115,7 +117,6 @@ export function openRemotingServer(site: RemotingSite, parts: RemotingParts): Re
     const reconnectMs = Math.ceil((member.reconnectMs * secondMs) / 1_000);
     addLost(isSteady ? member : { ...member, reconnectMs });
   };
-  const driver = () => site.nodes().find(({ id }) => id === nodeId)!.driver!;
   const audit = new LeaderAudit(world, parts, driver);
   const api = new RemotingApi({
     ...apis,
