@@ -1,7 +1,7 @@
 import { Writable } from 'node:stream';
 import { setImmediate } from 'node:timers/promises';
 import { type Socket } from 'node:net';
-import { expect, test } from '@jest/globals';
+import { expect, jest, test } from '@jest/globals';
 import { ByteBudget } from '../http2/message-memory.js';
 import {
   RemotingConnection,
@@ -16,14 +16,19 @@ const request = (opaque: number, flag = 0): Buffer =>
   encodeFrame(content, { opaque, flag, compact: true });
 
 /** A connection, the frames that it wrote, and why it ended. */
-function open(handler: RemotingHandler, reads = true, pendingBytesMax = 1_000) {
+function open(handler: RemotingHandler, peerReads = true, pendingBytesMax = 1_000) {
   const written: Frame[] = [];
   const ends: CloseReason[] = [];
   const socket = new Writable({
     write(bytes: Buffer, _, done) {
       written.push(decodeFrame(bytes)!);
-      if (reads) done();
+      if (peerReads) done();
     },
+  });
+  const reads = { isPaused: false };
+  Object.assign(socket, {
+    pause: () => (reads.isPaused = true),
+    resume: () => (reads.isPaused = false),
   });
   const limits = {
     callsPerConnectionMax: 2,
@@ -42,6 +47,7 @@ function open(handler: RemotingHandler, reads = true, pendingBytesMax = 1_000) {
   return {
     connection: new RemotingConnection(socket as Socket, 'peer:1', host),
     written,
+    reads,
     ends,
     host,
   };
@@ -110,6 +116,36 @@ test('a request beyond the limit gets an error response', async () => {
   for (const opaque of [1, 2, 3]) connection.received(request(opaque));
   await setImmediate();
   expect(written).toMatchObject([{ code: 2, opaque: 3 }]);
+});
+
+test('a one-way request beyond the limit is handled, and pauses its connection', async () => {
+  const ends: (() => void)[] = [];
+  const { connection, reads } = open(
+    (frame) => new Promise((resolve) => ends.push(() => resolve(frame))),
+  );
+  for (const opaque of [1, 2, 3]) connection.received(request(opaque, frameFlag.ONE_WAY));
+  expect([ends.length, reads.isPaused]).toEqual([3, true]);
+  for (const isPaused of [true, false]) {
+    ends.shift()!();
+    await setImmediate();
+    expect(reads.isPaused).toBe(isPaused);
+  }
+});
+
+test('a held connection is not resumed by the end of another pause, and is not idle', () => {
+  jest.useFakeTimers();
+  try {
+    const { connection, reads, ends } = open((frame) => Promise.resolve(frame));
+    const release = connection.hold();
+    connection.pauseReads(false);
+    jest.advanceTimersByTime(200_000);
+    expect([reads.isPaused, ends]).toEqual([true, []]);
+    release();
+    jest.advanceTimersByTime(60_000);
+    expect([reads.isPaused, ends]).toEqual([false, ['idle']]);
+  } finally {
+    jest.useRealTimers();
+  }
 });
 
 test.each([
