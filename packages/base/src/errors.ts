@@ -263,15 +263,18 @@ export class MqError extends Error {
   readonly code: ErrorCode;
   /** What a server tells its clients, if `message` is only for its operator. */
   declare readonly clientMessage?: string;
+  /** Set for a TOO_MANY_REQUESTS from a rate or a limit on requests in flight, which soon passes. */
+  declare readonly isTransient?: true;
 
   constructor(
     code: ErrorCode,
     message?: string,
-    options?: ErrorOptions & { clientMessage?: string },
+    options?: ErrorOptions & { clientMessage?: string; isTransient?: boolean },
   ) {
     super(message ?? errorTable[code].summary, options);
     this.code = code;
     if (options?.clientMessage !== undefined) this.clientMessage = options.clientMessage;
+    if (options?.isTransient === true) this.isTransient = true;
   }
 
   get status(): number {

@@ -95,6 +95,7 @@ export function rpcErrorToMqError(error: RpcError): MqError {
   const clientMessage = `${errorTable[code].summary}; try again`;
   return new MqError(code, error.message, {
     cause: error,
+    isTransient: code === 'TOO_MANY_REQUESTS',
     ...(isOfConnection && { clientMessage }),
   });
 }

@@ -28,6 +28,8 @@ export interface SharedTable {
   readonly used?: () => number;
   /** The least that is reserved, and that is left to other users, if the fractions round to 0. */
   readonly minSpare?: number;
+  /** Whether it counts requests in flight; see `MqError.isTransient`. Default: false. */
+  readonly isTransient?: boolean;
   /** Removes expired entries before a report, if the table does so only on demand. */
   readonly expire?: () => void;
 }
@@ -77,10 +79,11 @@ export class UserShares {
     const held = this.heldBy(user);
     const share = this.#share(held);
     this.refused++;
-    const { unit, limit, remedy } = this.table;
+    const { unit, limit, remedy, isTransient = false } = this.table;
     return new MqError(
       'TOO_MANY_REQUESTS',
       `share exceeded: user ${user} has ${held} ${unit} and needs ${amount} more, but its share of the limit of ${limit()} is now ${share}; ${remedy}`,
+      { isTransient },
     );
   }
 

@@ -24,6 +24,7 @@ import { ClientRegistry } from '../cluster/clients/client-registry.js';
 import { RemotingFinder } from '../cluster/peers/remoting-finder.js';
 import { RemotingMembership } from '../cluster/peers/remoting-membership.js';
 import { LargeSends } from '../api/common/large-sends.js';
+import { OneWaySends } from '../api/common/one-way-sends.js';
 import { Overload } from '../api/common/overload.js';
 import { type MessagingService } from '../leader/messaging-service.js';
 import { BodyConverter } from '../leader/common/body-converter.js';
@@ -129,6 +130,7 @@ export function openApis(options: ApisOptions): ApiServices {
     disk,
     memory,
     overload: new Overload({ ...common, memory, commitStalledMs: options.commitStalledMs }),
+    oneWaySends: new OneWaySends({ ...common, memory }),
     leaderWatch: watch,
     producers: new ProducerFinder(registry.grpc, remoting, peers),
     members: new MemberFinder(registry, clientCommands, remoting, peers),

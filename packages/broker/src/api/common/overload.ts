@@ -13,7 +13,7 @@
  *
  * Invariants:
  * - Only authorized sends count, for the user that was authenticated.
- * - A one-way send is never refused, because its client would not notice.
+ * - A one-way send is never refused here. `one-way-sends.ts` repeats one that fails elsewhere.
  */
 
 import {
@@ -312,7 +312,7 @@ export class Overload {
 
   /**
    * In an overload, one-way sends must not take the place of those that are refused. In an outage,
-   * they would expire.
+   * they would only be repeated.
    */
   readonly #holdsOneWay = (): boolean => {
     if (this.#isFull(this.#own) || this.#isOwnDown || this.#memory.lacks(0)) return true;

@@ -47,6 +47,7 @@ import { type UserSync } from '../../cluster/metadata/user-sync.js';
 import { type UserChanges } from '../../leader/users/user-changes.js';
 import { type UserStore } from '../../leader/users/user-store.js';
 import { type LargeSends } from './large-sends.js';
+import { type OneWaySends } from './one-way-sends.js';
 import { type Overload, type RequestMemory } from './overload.js';
 
 /** The dependencies of the request handlers. */
@@ -93,6 +94,7 @@ export interface ApiServices {
   };
   readonly memory: RequestMemory;
   readonly overload: Overload;
+  readonly oneWaySends: OneWaySends;
 }
 
 /** The users of a running replica. */

@@ -41,12 +41,14 @@ export class QuotaExceeded extends MqError {
 
   constructor({ kind, name, limits, own }: Tenant, limit: QuotaLimit) {
     const subject = name === '' ? 'anonymous clients' : `${kind} ${name}`;
-    const advice = limit.endsWith('PerSecond')
+    const isRate = limit.endsWith('PerSecond');
+    const advice = isRate
       ? 'slow down and try again'
       : `${limit === 'connections' ? 'close' : 'delete'} some`;
     super(
       'TOO_MANY_REQUESTS',
       `quota exceeded: the limit for ${subject} is ${limits[limit]} ${UNITS[limit]}; ${advice}, or raise the limit with "raftmq quota set"`,
+      { isTransient: isRate },
     );
     this.kind = kind;
     this.resource = `Quota:${kind}/${name}`;

@@ -45,6 +45,7 @@ export class WriteBudget {
       unit: 'write requests in flight',
       remedy: 'send fewer requests at once',
       limit: () => maxQueuedProposals,
+      isTransient: true,
     });
   }
 

@@ -24,6 +24,7 @@ import {
   REQUEST_HEADERS,
   responseCode,
   failureResponse,
+  SUCCESS,
   requestCode,
   statusCode,
   statusOf,
@@ -50,6 +51,7 @@ import { isNotAvailable } from '../../cluster/forwarding/forwarder.js';
 import { PEER_SERVICE } from '../../cluster/peers/peer-calls.js';
 import { countCall, countRefusedEarly, countResponse } from '../common/api-probe.js';
 import { reportFailure } from '../common/services.js';
+import { type AttemptOutcome } from '../common/one-way-sends.js';
 import { OVERLOAD_TEXT, type Send, type SendOutcome } from '../common/overload.js';
 import { QuotaExceeded } from '../quota/tenants.js';
 import { type Call, type Method, type Methods, type RemotingServices, type RunAt } from './call.js';
@@ -89,6 +91,8 @@ const TIMEOUT_MS = 28_000;
 const SMALL_BYTES_MAX = 8 * 1024;
 /** Carries the id of the client's connection in a forwarded request. */
 const CONNECTION_FIELD = 'raftmqConnection';
+/** Marks the failure of a one-way send that can pass soon, also in the response of a leader. */
+const TRANSIENT_FIELD = 'raftmqTransient';
 const FORWARD_FRAME_PATH = `/${PEER_SERVICE}/ForwardFrame`;
 
 /** The requests of SDKs that write every time, and those whose repetition writes nothing. */
@@ -138,7 +142,9 @@ export class RemotingApi {
     const { peer, id: connectionId } = connection;
     const fields = new Values(request.fields);
     const call = { request, fields, peer, caller, connectionId, signal, deadlineMs, send: null };
-    return this.#respond(call, connection);
+    return this.#isOneWaySend(request)
+      ? this.#storeOneWay(call, connection)
+      : this.#respond(call, connection);
   };
 
   /** The methods of `raftmq.peer.v1.Peer` that concern remoting clients. */
@@ -174,8 +180,36 @@ export class RemotingApi {
     };
   }
 
-  /** @param connection null if another replica forwarded the request */
-  async #respond(call: Call, connection: RemotingConnection | null): Promise<FrameContent> {
+  #isOneWaySend({ code, flag }: Frame): boolean {
+    return (flag & frameFlag.ONE_WAY) !== 0 && 'isSend' in (this.#known.get(code)?.method ?? {});
+  }
+
+  /** @returns a response that nobody reads */
+  async #storeOneWay(first: Call, connection: RemotingConnection): Promise<FrameContent> {
+    const { oneWaySends, clock } = this.#services;
+    const attempt = async (hasWaited: boolean): Promise<AttemptOutcome> => {
+      const deadlineMs = clock.wallMs() + TIMEOUT_MS;
+      const call: Call = hasWaited ? { ...first, deadlineMs, send: null } : first;
+      const response = await this.#respond(call, connection, hasWaited);
+      if (response.fields?.[TRANSIENT_FIELD] === undefined)
+        return ['stored', 'slave-timeout'].includes(outcomeOf(response)) ? 'stored' : 'failed';
+      const isBusy = response.code === responseCode.SYSTEM_BUSY;
+      return !isBusy && call.send?.isForOtherGroup === true ? 'retry-alone' : 'retry';
+    };
+    const { sizeBytes } = first.request;
+    await oneWaySends.store({ connection, sizeBytes, user: shareUserOf(first.caller), attempt });
+    return SUCCESS;
+  }
+
+  /**
+   * @param connection null if another replica forwarded the request
+   * @param hasWaited whether the users may have changed since the request was authorized
+   */
+  async #respond(
+    call: Call,
+    connection: RemotingConnection | null,
+    hasWaited = false,
+  ): Promise<FrameContent> {
     const services = this.#services;
     const { clock, probe } = services;
     const { code, sizeBytes } = call.request;
@@ -196,6 +230,7 @@ export class RemotingApi {
     let isCounted = false;
     let response: FrameContent;
     try {
+      if (hasWaited) call.caller.reauthorize();
       for (const refusal of refusals) checkRefusal(refusal, call.request.fields[refusal.name]);
       if (user !== null && known.isWrite) {
         services.quotas.writes.inFlight.take(user);
@@ -222,6 +257,8 @@ export class RemotingApi {
       response = failureResponse(failure);
       if (failure instanceof QuotaExceeded && failure.limit.startsWith('consume'))
         response = { ...response, code: responseCode.FLOW_CONTROL };
+      if (this.#isOneWaySend(call.request) && isTransient(failure))
+        response = { ...response, fields: { [TRANSIENT_FIELD]: 'true' } };
     } finally {
       if (isCounted) services.quotas.writes.inFlight.add(user, -1);
       if (hasCapacity) services.memory.leave(sizeBytes, user);
@@ -231,7 +268,8 @@ export class RemotingApi {
     const counts = probe.method(name);
     countCall(counts, status, tookMs);
     countResponse(counts, response.code, tookMs);
-    if (response.code !== responseCode.SYSTEM_BUSY) return response;
+    const isRepeated = response.fields?.[TRANSIENT_FIELD] !== undefined;
+    if (response.code !== responseCode.SYSTEM_BUSY || isRepeated) return response;
     return services.quotas.slowDown(call.caller, sizeBytes, response);
   }
 
@@ -349,7 +387,6 @@ export class RemotingApi {
         ...apiCall(context, clock, TIMEOUT_MS),
         isBusy: isSend ? this.#isBusy : undefined,
         isPoll: isPoll(request),
-        isOneWay: isSend && (request.flag & frameFlag.ONE_WAY) !== 0,
       },
       wrap(request),
       brokerGroup,
@@ -399,6 +436,11 @@ export class RemotingApi {
     }
     throw new RpcError('UNAVAILABLE', 'this replica is not the leader of that broker group');
   }
+}
+
+/** After a timeout, the send may have been stored. Its repetition is then deduplicated. */
+function isTransient(error: MqError): boolean {
+  return error.isTransient === true || isNotAvailable(error) || error.code === 'REQUEST_TIMEOUT';
 }
 
 function outcomeOf({ code, remark }: FrameContent): SendOutcome {

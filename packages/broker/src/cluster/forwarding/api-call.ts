@@ -23,8 +23,8 @@ export interface ApiCall {
   readonly clientVersion: string;
   /** From x-mq-namespace; '' when absent. */
   readonly namespace: string;
-  /** The response deadline in Unix milliseconds, capped by the broker. Each attempt of a one-way send has its own. */
-  deadlineMs: number;
+  /** The response deadline in Unix milliseconds, capped by the broker. */
+  readonly deadlineMs: number;
   /** When the call reached the first replica, on this replica's monotonic clock. */
   readonly receivedAtMs: number;
   /** Whether the leader may hold this unary call until messages arrive. */
@@ -38,8 +38,6 @@ export interface ApiCall {
   readonly context: CallContext;
   /** The wire number of the client's type, if the leader needs it and this replica knows it. */
   readonly clientType?: number;
-  /** Its client cannot try again, so it waits until this broker group has a leader. */
-  readonly isOneWay?: boolean;
   /** Recognizes a refusal at a limit, in a response that has no gRPC status. */
   readonly isBusy?: ((response: Buffer) => boolean) | undefined;
 }

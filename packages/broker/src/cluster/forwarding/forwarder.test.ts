@@ -296,18 +296,6 @@ describe('a unary call', () => {
     await expect(fast).rejects.toThrow(lost);
   });
 
-  it('waits past its deadline for a leader if it is a one-way send', async () => {
-    await make();
-    api.follow(null);
-    const outcome = unary({ ...call(), isOneWay: true }).catch(String);
-    await api.clock.advance(70_000);
-    peers.responses.set('10.0.0.1:8081', () => Promise.resolve(ok));
-    api.follow(1);
-    await api.clock.advance(100);
-    expect(await outcome).toBe(ok);
-    expect(peers.calls[0]!.settings.deadlineMs).toBeGreaterThan(api.clock.wallMs());
-  });
-
   it('reports an unknown outcome when a leader took the call and no leader responded', async () => {
     await make({ forwardHoldMs: 300 });
     api.follow(1);

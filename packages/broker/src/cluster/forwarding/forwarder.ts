@@ -80,8 +80,6 @@ const DEADLINE_MARGIN_MS = 50;
 const RETRY_PAUSE_MS = 50;
 const QUICK_PAUSE_MS = 10;
 const QUICK_RETRIES = 5;
-/** A one-way send has no deadline, but each attempt to forward it needs one. */
-const ONE_WAY_ATTEMPT_MS = 30_000;
 /** How long a deposed leader may still respond; what it has committed remains valid. */
 const OLD_LEADER_GRACE_MS = 250;
 /** A dead machine sends no error, and other broker groups do not announce a new leader to us. */
@@ -116,6 +114,7 @@ export class Forwarder {
     remedy: 'send fewer requests at once, or use fewer polling threads',
     limit: () => this.#options.settings.maxInflightForwards,
     used: () => this.inFlight,
+    isTransient: true,
   });
   readonly #options: ForwarderOptions;
   readonly #inFlight = new Set<InFlight>();
@@ -310,20 +309,16 @@ export class Forwarder {
       throw new MqError(
         'TOO_MANY_REQUESTS',
         `${settings.maxInflightForwards} requests are already waiting for a leader or for another replica; try again later`,
+        { isTransient: true },
       );
     }
     const leftMs = Math.max(0, call.deadlineMs - clock.wallMs() - DEADLINE_MARGIN_MS);
     const startMs = clock.monotonicMs();
-    const holdMs = call.isOneWay === true ? Infinity : settings.forwardHoldMs;
-    // Another broker group may be gone for good, and its sends would then keep their share forever.
-    const isEndless = call.isOneWay === true && held.group === this.#options.ownGroup;
-    const endMs = Math.min((failed?.atMs ?? startMs) + holdMs, startMs + leftMs);
-    const untilMs = isEndless ? Infinity : endMs;
+    const untilMs = Math.min((failed?.atMs ?? startMs) + settings.forwardHoldMs, startMs + leftMs);
     for (let attempt = 0; ; attempt++) {
       if (attempt > 0) this.counts.retries++;
       const turn = held.isPoll === true ? this.#turnOfPoll(held.group) : null;
       if (turn !== null) await turn;
-      if (isEndless) call.deadlineMs = clock.wallMs() + ONE_WAY_ATTEMPT_MS;
       const failedAttempt = attempt === 0 ? failed : undefined;
       const { term, leaderId } = failedAttempt?.role ?? messaging.role;
       const hasWaited = attempt > 0 || turn !== null;

@@ -68,6 +68,7 @@ export function rejectionError(reason: RejectReason, sealedIndex: number): MqErr
       return new MqError(
         'TOO_MANY_REQUESTS',
         'too many writes are pending; reduce the request rate and try again',
+        { isTransient: true },
       );
     case 'not-leader':
     case 'lost':
