@@ -271,7 +271,7 @@ test('keeps a segment until a majority of the voters or the bucket has its files
 
 test.each([
   ['lost its disk', { recovery: 'lost-disk' }],
-  ['is a learner', { members: [{ id: 0, voter: false }] }],
+  ['is a slave', { members: [{ id: 0, voter: false }], slaveId: 0 }],
 ])('a replica that %s copies the log before the files', async (_, change) => {
   const { log, status, list, after } = start();
   log.firstPosition = 200;
@@ -279,6 +279,19 @@ test.each([
   list(fileOf('a', 0, 100));
   expect(await after()).toBe('200');
   log.lastIndex++;
+  expect(await after()).toBe('200 a');
+});
+
+test.each([
+  ['only itself', [{ id: 0, voter: true }]],
+  ['only the others', [1, 2].map((id) => ({ id, voter: true }))],
+  ['it as a learner', [0, 1, 2].map((id) => ({ id, voter: id > 0 }))],
+])('a new replica whose log names %s fetches files while it catches up', async (_, members) => {
+  const { log, status, list, after } = start();
+  log.firstPosition = 200;
+  Object.assign(status, { members, recovery: 'lost-disk' });
+  Object.assign(status, { leaderId: 1, writable: false, leaderCommitIndex: 1_001 });
+  list(fileOf('a', 0, 100));
   expect(await after()).toBe('200 a');
 });
 

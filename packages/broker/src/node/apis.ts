@@ -36,7 +36,7 @@ export interface ApisOptions {
   readonly tls?: TlsDialer | null;
   /** Records the refusals of quotas. Default: they are only counted. */
   readonly audit?: AuditLog;
-  readonly addresses: Pick<GroupAddresses, 'forRoutes' | 'forPeers' | 'networkOf'>;
+  readonly addresses: Pick<GroupAddresses, 'forRoutes' | 'forPeers' | 'ofPeer' | 'networkOf'>;
   readonly messaging: MessagingService;
   readonly disk: ApiServices['disk'];
   readonly memory: ApiServices['memory'];
@@ -101,6 +101,7 @@ export function openApis(options: ApisOptions): ApiServices {
     ...common,
     nodeId: settings.nodeId,
     replicas: () => addresses.forPeers(),
+    addressOf: (nodeId) => addresses.ofPeer(nodeId),
   });
   const lostClients: LostClients = new LostClients({ ...common, registry, peers });
   const remoting = new RemotingFinder(registry.remoting, peers);

@@ -466,7 +466,7 @@ function openTransport(
       peers.map((peer) => [peer.nodeId, formatHostPort(peer.raftHost, peer.raftPort)]),
     ),
     versions: () => ({ min: dataFormat.version, max: FORMAT_VERSION_MAX }),
-    clientAddress: () => addresses.advertised,
+    clientAddress: () => addresses.introduction,
     guard: {
       sign: (words) => authorizer.secret?.sign(words, null) ?? '',
       refusalOf: (address, signature, words) =>

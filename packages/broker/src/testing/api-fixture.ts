@@ -94,6 +94,7 @@ export class ApiFixture {
       addresses: {
         forRoutes: () => replicas,
         forPeers: () => replicas,
+        ofPeer: (id) => replicas.find(({ nodeId }) => nodeId === id) ?? null,
         networkOf: () => 'advertised',
       },
       messaging: this.messaging,

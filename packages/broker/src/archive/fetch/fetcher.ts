@@ -136,20 +136,26 @@ export class Fetcher {
     for (const { running } of this.#queues) await running;
   }
 
-  /** Until this replica votes, the group tolerates one failure less, so the log has priority. */
-  #needsLogToVote(): boolean {
-    const { driver, log } = this.#context;
-    const { id, members, recovery, leaderId, leaderCommitIndex } = driver.status();
-    const votes = recovery !== 'lost-disk' && members.some((one) => one.id === id && one.voter);
-    return !votes && leaderId !== null && log.lastIndex < leaderCommitIndex;
+  get #isBehind(): boolean {
+    const { leaderId, leaderCommitIndex } = this.#context.driver.status();
+    return leaderId !== null && this.#context.log.lastIndex < leaderCommitIndex;
+  }
+
+  /**
+   * While a slave or a voter that has lost its disk is behind, the group tolerates one failure less.
+   * That is not so for a replica that is being added, which does not find itself among the voters.
+   */
+  get #hasLogPriority(): boolean {
+    const { id, members, recovery, slaveId } = this.#context.driver.status();
+    const isVoter = members.length > 1 && members.some((one) => one.id === id && one.voter);
+    return (id === slaveId || (isVoter && recovery === 'lost-disk')) && this.#isBehind;
   }
 
   async #drain(queue: FetchQueue): Promise<void> {
     const { clock } = this.#context;
     for (let next = queue.waiting.pop(); next !== undefined; next = queue.waiting.pop()) {
       const { file } = next;
-      if (queue.isRebuild && !this.#context.isExpected(file.name) && this.#needsLogToVote())
-        continue;
+      if (queue.isRebuild && !this.#context.isExpected(file.name) && this.#hasLogPriority) continue;
       const isDue = (this.#failures.get(file)?.retryAtMs ?? -Infinity) <= clock.monotonicMs();
       if (!isDue || !this.#isWanted(next) || this.isFetching(file.name)) continue;
       queue.current = next;
@@ -238,10 +244,10 @@ export class Fetcher {
     copies: PartCopies,
   ): Promise<Problem> {
     const { archive, archiver, driver } = this.#context;
-    const reason = `no intact copy of the block at offset ${damage[0]!.at}`;
-    if (copies.silence !== '') return { reason: `${reason}; ${copies.silence}`, damage };
+    const block = `the block at offset ${damage[0]!.at}`;
+    if (copies.silence !== '') return { reason: `cannot get ${block}; ${copies.silence}`, damage };
     if (isInBucket(file)) archive.onRemoteDamage?.(file);
-    const problem = { reason, damage, readBytes: copies.readBytes };
+    const problem = { reason: `no intact copy of ${block}`, damage, readBytes: copies.readBytes };
     if (!driver.status().writable) return problem;
     const loss = await lossOf(this.#context, file, damage);
     const inputs = loss === null ? [] : await peerInputsOf(this.#context, file);
@@ -305,7 +311,7 @@ export class Fetcher {
 
   #noteFailure({ file, part }: Fetch, problem: Problem): void {
     const { reason, damage = [], readBytes = 0 } = problem;
-    const { clock, limits, logger } = this.#context;
+    const { clock, driver, limits, logger } = this.#context;
     const nowMs = clock.monotonicMs();
     const last = this.#failures.get(file);
     const delayMs = Math.min(limits.retryMaxMs, 2 * (last?.delayMs ?? FAILURE_PAUSE_MS));
@@ -313,8 +319,11 @@ export class Fetcher {
     const readMs = Math.min(damagedBytes, readBytes) / RETRY_BYTES_PER_MS;
     this.#failures.set(file, { ...problem, delayMs, retryAtMs: nowMs + Math.max(delayMs, readMs) });
     this.failedFetches++;
-    // A follower that catches up asks for files that the leader has replaced already.
-    if (delayMs === limits.retryMaxMs && this.#logLimiter.pass(nowMs) !== null)
+    // A follower that catches up asks for files that the leader has replaced already. For a new
+    // replica, that lasts as long as it copies the log.
+    const isNew = driver.status().recovery === 'lost-disk' && !this.#context.isExpected(file.name);
+    const mayBeReplaced = isNew && this.#isBehind && problem.readBytes !== undefined;
+    if (delayMs === limits.retryMaxMs && !mayBeReplaced && this.#logLimiter.pass(nowMs) !== null)
       logger.warn({ file: file.name, part, reason }, 'archive file cannot be fetched; retrying');
   }
 

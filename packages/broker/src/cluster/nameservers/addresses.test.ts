@@ -86,6 +86,37 @@ test('a pair logs its internal addresses, and advertises the others', () => {
   expect([addresses.advertised, shown(addresses)[0]]).toEqual(['10.0.0.1:8081', '10.0.0.1:8081']);
 });
 
+test('a replica whose log is outdated calls its peers at the addresses that they name', () => {
+  const { introduction } = addressesOf({ peers, nodeId: '1', advertisedHost: 'nat' });
+  const added = addressesOf({ nodeId: '3' });
+  expect(added.ofPeer(1)).toBeNull();
+  added.learn(1, introduction);
+  expect(added.ofPeer(1)).toEqual({ nodeId: 1, host: 'b', port: 20 });
+  const before = { id: 1, address: 'old:1@old:20', voter: true };
+  added.follow([before]);
+  expect(added.ofPeer(1)!.host).toBe('b');
+  added.follow([before, { id: 3, address: 'd:1@d:40', voter: false }]);
+  expect(added.ofPeer(1)!.host).toBe('old');
+});
+
+test.each([
+  { peers },
+  { peers, advertisedHost: 'nat' },
+  { peers: '0@a:1@auto;1@b:1@auto;2@c:1@auto' },
+  {},
+])(
+  'a release that reads only two parts of the introduction learns what it did before: %j',
+  (flags) => {
+    const { introduction, advertised } = addressesOf(flags);
+    const learned = (text: string): unknown => {
+      const other = addressesOf({ peers: '0@a:1@auto;1@b:1@auto;2@c:1@auto', nodeId: '1' });
+      other.learn(0, text);
+      return [other.forClients(), other.forPeers()];
+    };
+    expect(learned(introduction.split('@', 2).join('@'))).toEqual(learned(advertised));
+  },
+);
+
 test('with auto in peers, a mapped port does not reach the other replicas', () => {
   const auto = '0@a:1@auto;1@b:1@auto;2@c:1@auto';
   const other = addressesOf({ peers: auto, nodeId: '1' });

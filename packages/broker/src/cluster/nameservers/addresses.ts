@@ -36,6 +36,8 @@ export class GroupAddresses {
   readonly #advertised = new Map<number, ReplicaAddress>();
   /** The internal ports that peers have named, for entries of `peers` with `auto`. */
   readonly #internalPorts = new Map<number, number>();
+  /** The internal addresses that peers have named in their {@link introduction}. */
+  readonly #introduced = new Map<number, ReplicaAddress>();
   /** The hosts of this replica by its own settings. */
   #advertisedHost: string;
   readonly #internalHost: string;
@@ -192,6 +194,17 @@ export class GroupAddresses {
     return isKnown || port === this.#internalPort ? address : `${address}@${this.#internalPort}`;
   }
 
+  /**
+   * For the handshake with other replicas: `ADVERTISED@INTERNAL_PORT@INTERNAL`. The first two parts
+   * are those of {@link advertised}, and are empty if it is.
+   */
+  get introduction(): string {
+    const [address = '', internalPort = tryParseHostPort(address)?.port ?? ''] =
+      this.advertised.split('@');
+    const { host, port } = this.internal;
+    return `${address}@${internalPort}@${formatHostPort(host, port)}`;
+  }
+
   /** The dedicated port for remoting clients; null = they share the gRPC port. */
   get remotingPort(): number | null {
     const { remotingPort, grpcPort, advertisedPort } = this.#settings;
@@ -244,9 +257,11 @@ export class GroupAddresses {
     return parseStoredHost(address);
   }
 
-  /** Records what a peer has sent as its {@link advertised}. */
+  /** Records what a peer has sent as its {@link advertised} or its {@link introduction}. */
   learn(nodeId: number, advertised: string): void {
-    const [address = '', internalPort] = advertised.split('@');
+    const [address = '', internalPort, internalAddress = ''] = advertised.split('@');
+    const internal = tryParseHostPort(internalAddress);
+    if (internal !== null) this.#introduced.set(nodeId, { nodeId, ...internal });
     const place = tryParseHostPort(address);
     this.#advertised.delete(nodeId);
     this.#internalPorts.delete(nodeId);
@@ -289,6 +304,17 @@ export class GroupAddresses {
       const port = listedGrpcPort(peer) ?? this.#internalPorts.get(nodeId) ?? grpcPort;
       return { nodeId, host, port };
     });
+  }
+
+  /**
+   * The internal address of one replica; null if it is unknown. A new replica gets the present
+   * members only with the end of the log, so until then it relies on what its peers say.
+   */
+  ofPeer(nodeId: number): ReplicaAddress | null {
+    const listed = this.forPeers().find((peer) => peer.nodeId === nodeId);
+    const introduced = this.#introduced.get(nodeId);
+    const isListedItself = lineOf(this.#peers, this.#settings.nodeId) !== undefined;
+    return (isListedItself ? (listed ?? introduced) : (introduced ?? listed)) ?? null;
   }
 
   /** Whether a tool that has connected to this `host:port` is inside the cluster's network. */

@@ -34,6 +34,8 @@ export interface PeerCallsOptions {
   readonly nodeId: number;
   /** All replicas of the group. */
   readonly replicas: () => readonly ReplicaAddress[];
+  /** See `GroupAddresses.ofPeer`. */
+  readonly addressOf: (nodeId: number) => ReplicaAddress | null;
   readonly channel: (address: string) => RpcChannel;
   readonly logger: Logger;
 }
@@ -58,8 +60,8 @@ export class PeerCalls {
     request: ProtoComplete<peerProto.Peer[M]['request']>,
     timeoutMs: number,
   ): Promise<PeerResponse<M> | null> {
-    const replica = this.#options.replicas().find((other) => other.nodeId === nodeId);
-    return replica === undefined ? null : this.askAt(replica, method, request, timeoutMs);
+    const replica = this.#options.addressOf(nodeId);
+    return replica === null ? null : this.askAt(replica, method, request, timeoutMs);
   }
 
   /** Like {@link ask}, for a replica of any broker group. */

@@ -80,7 +80,12 @@ export function openRemotingServer(site: RemotingSite, parts: RemotingParts): Re
     secret: null,
     isConnected: () => true,
     commitStalledMs: () => driver().commitStalledMs,
-    addresses: { networkOf: () => 'advertised', forRoutes: replicas, forPeers: replicas },
+    addresses: {
+      networkOf: () => 'advertised',
+      forRoutes: replicas,
+      forPeers: replicas,
+      ofPeer: (id) => replicas().find((one) => one.nodeId === id) ?? null,
+    },
     messaging,
     disk: { refusal: null, refusedTopics: new Map(), usedPercent: 0, freeBytes: 0, totalBytes: 0 },
     memory: {
