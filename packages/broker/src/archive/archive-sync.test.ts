@@ -295,6 +295,17 @@ test.each([
   expect(await after()).toBe('200 a');
 });
 
+test('tells what another replica lacks, and that it is unknown for a silent one', async () => {
+  const { archive, sync, gaps, list } = start();
+  list(archive.add(fileOf('a', 0, 100)));
+  list(archive.add(fileOf('b', 100, 200, 's3://bucket/b')));
+  list(archive.add(fileOf('c', 200, 300)));
+  gaps.set(1, [fileOf('', 0, 200)]);
+  gaps.delete(2);
+  expect(await sync.copies.lackedAt(1)).toEqual({ files: 2, sizeBytes: 3 * CONTENT.length });
+  expect(await sync.copies.lackedAt(2)).toBeNull();
+});
+
 test('confirms only the files that it has, and that its durable catalog lists', async () => {
   const { archive, world, sync, list, after } = start();
   const starts = () => after().then(() => sync.gaps(true).map((gap) => gap.fromPosition));

@@ -60,6 +60,19 @@ export class ArchiveCopies {
     };
   }
 
+  /**
+   * What a replica has yet to fetch of the files that this one lists.
+   * @returns null if it does not respond
+   */
+  async lackedAt(nodeId: NodeId): Promise<{ files: number; sizeBytes: number } | null> {
+    const { files, silent } = await this.unreadableAt([nodeId]);
+    if (silent.length > 0) return null;
+    let sizeBytes = 0;
+    for (const file of files)
+      sizeBytes += file.index.sizeBytes + (isInBucket(file) ? 0 : file.data.sizeBytes);
+    return { files: files.length, sizeBytes };
+  }
+
   /** The files that neither the bucket nor a responding member other than `nodeId` can provide. */
   async lostWithout(nodeId: NodeId | null): Promise<Unreadable> {
     const { id: ownId, members } = this.#context.driver.status();

@@ -2,19 +2,24 @@ import { type ReplicaProgress } from '@raftmq/client';
 import { type Command, JSON_OPTION, printChange } from '../command.js';
 import { confirm, YES_OPTION } from '../confirm.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
-import { type Output } from '../output.js';
+import { counted, sizeText, type Output } from '../output.js';
 
 const NOTE_INTERVAL_MS = 2_000;
 const TIMEOUT_MS_MAX = 3_600_000;
 const DONE = { add: 'added', remove: 'removed', replace: 'replaced' } as const;
+const ARCHIVE_NOTE =
+  'The command does not wait for archive files. It says how many the replica still lacks; run it again to check.';
 const FORM =
   'REPLICA has the format of an entry of the peers setting: id@raftHost:raftPort@grpcHost:grpcPort.';
+
+type LackedArchive = NonNullable<ReplicaProgress['lackedArchive']>;
 
 /** `raftmq raft add`. */
 export const raftAddCommand = changeCommand('add', {
   positionals: ['BROKER_GROUP', 'REPLICA', '[REPLICA]'],
   notes: [
     'First start each new replica with an empty data directory, a node ID that the broker group has never used, and --join true. It becomes a voter once it has caught up.',
+    ARCHIVE_NOTE,
     FORM,
   ],
 });
@@ -32,6 +37,7 @@ export const raftReplaceCommand = changeCommand('replace', {
   positionals: ['BROKER_GROUP', 'REPLICA'],
   notes: [
     'First start the new replica with an empty data directory, the node ID of the lost replica, and --join true.',
+    ARCHIVE_NOTE,
     FORM,
   ],
 });
@@ -60,27 +66,37 @@ function changeCommand(
     },
     run: async ({ positionals: [group = '', ...replicas], options, output }) => {
       const timeoutMs = options.durationMs('timeout', 100, TIMEOUT_MS_MAX);
-      const onProgress = progressNotes(output);
       const allowMessageLoss = kind !== 'add' && options.flag('allow-message-loss');
       const ids = replicas.map(idOf).join(' and ');
       if (allowMessageLoss)
         await confirm({ options, output }, `${kind} replica ${ids} of ${group}`, () => [
           'the messages of which no other replica has a copy. Without --allow-message-loss, the command names their archive files',
         ]);
-      const voters = await withAdmin(options, (admin) =>
-        admin.replicas[kind]({
-          brokerGroup: group,
-          replicas,
-          timeoutMs,
-          onProgress,
-          allowMessageLoss,
-        }),
-      );
+      const printProgress = progressNotes(output);
+      /** By node ID; null if it is unknown. */
+      const lackedArchive: Record<string, LackedArchive | null> = {};
+      const record = (replica: string, progress: ReplicaProgress): void => {
+        if (kind !== 'remove') lackedArchive[idOf(replica)] = progress.lackedArchive ?? null;
+      };
+      const voters = await withAdmin(options, async (admin) => {
+        const change = { brokerGroup: group, replicas, timeoutMs, allowMessageLoss };
+        const onProgress = (replica: string, progress: ReplicaProgress): void => {
+          record(replica, progress);
+          printProgress(replica, progress);
+        };
+        const voters = await admin.replicas[kind]({ ...change, onProgress });
+        // The first replica has fetched more while the second one caught up.
+        if (kind === 'add' && replicas.length > 1)
+          await admin.replicas.add({ ...change, onProgress: record });
+        return voters;
+      });
       printChange(
         { options, output },
         `${DONE[kind]} ${ids}: the replicas of ${group} are ${voters.join(', ')}`,
-        { group, voters },
+        { group, voters, ...(kind !== 'remove' && { lackedArchive }) },
       );
+      for (const [id, lacked] of Object.entries(lackedArchive))
+        output.note(archiveSummary(id, lacked));
       if (voters.length % 2 === 0)
         output.note(
           `${voters.length} replicas survive no more failures than ${voters.length - 1}: add or remove one more`,
@@ -97,10 +113,23 @@ function idOf(replica: string): string {
   return replica.split('@')[0]!;
 }
 
+function lackText({ files, sizeBytes }: LackedArchive): string {
+  if (files === 0) return 'lacks no archive file';
+  return `still lacks ${counted(files, 'archive file')} (${sizeText(sizeBytes)})`;
+}
+
+function archiveSummary(id: string, lacked: LackedArchive | null): string {
+  const advice = 'Keep the other replicas running, and run this command again to check.';
+  if (lacked === null)
+    return `it is unknown whether replica ${id} has all archive files. ${advice}`;
+  const state = `replica ${id} ${lackText(lacked)}`;
+  return lacked.files === 0 ? state : `${state}, which it fetches in the background. ${advice}`;
+}
+
 /** Prints a line for each stage, and repeats it every few seconds while the stage lasts. */
 function progressNotes(output: Output): (replica: string, progress: ReplicaProgress) => void {
   let last = { what: '', atMs: 0 };
-  return (replica, { stage, entriesBehind, warning }) => {
+  return (replica, { stage, entriesBehind, lackedArchive, warning }) => {
     if (warning !== undefined) output.note(`warning: ${warning}`);
     const now = { what: `${replica} ${stage}`, atMs: performance.now() };
     if (now.what === last.what && now.atMs - last.atMs < NOTE_INTERVAL_MS) return;
@@ -111,8 +140,9 @@ function progressNotes(output: Output): (replica: string, progress: ReplicaProgr
       installing: 'installing a snapshot from the leader',
       learning: `catching up, ${entriesBehind} entries behind`,
       committing: 'committing the membership change',
-      done: 'done',
+      done: 'the membership is changed',
     };
-    output.note(`replica ${idOf(replica)}: ${lines[stage]}`);
+    const archive = lackedArchive && stage !== 'done' ? `; ${lackText(lackedArchive)}` : '';
+    output.note(`replica ${idOf(replica)}: ${lines[stage]}${archive}`);
   };
 }

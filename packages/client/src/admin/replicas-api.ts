@@ -37,6 +37,16 @@ export interface ReplicaProgress {
   readonly entriesBehind: number;
   /** The node IDs of the voters. */
   readonly voters: readonly number[];
+  /**
+   * The archive files that an added or replacing replica has yet to
+   * fetch, which it continues after `done`. Absent if that is unknown.
+   */
+  readonly lackedArchive?: {
+    /** The number of files. */
+    readonly files: number;
+    /** Their size in bytes, without the data that stays in S3. */
+    readonly sizeBytes: number;
+  };
   /** Reported once, if a removed replica that does not respond may have the only copy of messages. */
   readonly warning?: string;
 }
@@ -133,7 +143,8 @@ export class ReplicasApi {
   }
 
   /**
-   * Adds replicas to a running broker group and waits until they vote. The call is idempotent.
+   * Adds replicas to a running broker group and waits until they vote. They may then still lack
+   * archive files: see {@link ReplicaProgress.lackedArchive}. The call is idempotent.
    * @returns the node IDs of the voters after the change
    * @throws MqError `BAD_REQUEST` or `PRECONDITION_FAILED` if the change of a replica was rejected,
    * or `REQUEST_TIMEOUT` if it stalled. A stalled change may still take effect.
@@ -400,17 +411,14 @@ export class ReplicasApi {
     request: AdminRequest<'ChangeReplicas'>,
   ): Promise<ReplicaProgress> {
     try {
-      const { result, stage, entriesBehind, voters, warning } = await this.#calls.unary(
-        addresses,
-        'ChangeReplicas',
-        request,
-        CHANGE_TIMEOUT_MS,
-      );
+      const { result, stage, entriesBehind, voters, warning, lackedArchive } =
+        await this.#calls.unary(addresses, 'ChangeReplicas', request, CHANGE_TIMEOUT_MS);
       checkResult(result);
       return {
         stage: stage as ReplicaProgress['stage'],
         entriesBehind,
         voters,
+        ...(lackedArchive && { lackedArchive }),
         ...(warning !== '' && { warning }),
       };
     } catch (error) {

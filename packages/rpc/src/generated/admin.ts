@@ -188,6 +188,7 @@ export declare namespace adminProto {
     /** While learning. */ readonly entriesBehind: number;
     readonly voters: readonly number[];
     /** In the response that starts the change: a risk that the operator must know of. Otherwise empty. */ readonly warning: string;
+    /** For an added or replacing replica. Absent if that is unknown. */ readonly lackedArchive: LackedArchive | null;
   }
   interface CheckAccessRequest {
     readonly user: string;
@@ -565,6 +566,11 @@ export declare namespace adminProto {
     readonly topics: readonly ClientTopic[];
     /** "grpc" or "remoting"; empty if unknown. A remoting client has one entry per consumer or producer group. */ readonly protocol: string;
     /** The user that the client authenticated as; empty if there is none, or it is unknown. */ readonly user: string;
+  }
+  /** The leader's archive files whose messages a replica cannot read yet. */
+  interface LackedArchive {
+    readonly files: number;
+    /** Without the data that stays in S3. */ readonly sizeBytes: number;
   }
   interface Lane {
     readonly name: string;

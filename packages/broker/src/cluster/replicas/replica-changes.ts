@@ -33,6 +33,7 @@ interface ChangeProgress {
   readonly entriesBehind: number;
   readonly voters: readonly number[];
   readonly warning: string;
+  readonly lackedArchive: adminProto.LackedArchive | null;
 }
 
 export interface ReplicaChangesOptions {
@@ -44,6 +45,7 @@ export interface ReplicaChangesOptions {
   /** See `ArchiveCopies`. */
   readonly copies: {
     checkRemoval(nodeId: number, allowsMessageLoss: boolean): Promise<string>;
+    lackedAt(nodeId: number): Promise<adminProto.LackedArchive | null>;
     successor(): Promise<number | null>;
   };
   readonly addresses: GroupAddresses;
@@ -118,7 +120,7 @@ export class ReplicaChanges {
       );
     if (slaveId !== null && member === undefined && !peersConnected.includes(slaveId))
       throw refused(`slave ${slaveId} is down and has to become a voter too: start or remove it`);
-    if (member?.address === address) return this.#progressOf(id);
+    if (member?.address === address) return this.#progressWithArchive(id);
     if (settings.forgetPeers)
       throw refused(
         `replica ${settings.nodeId} runs with forgetPeers, and would forget the new replica at its next start; restart it without forgetPeers first`,
@@ -193,6 +195,12 @@ export class ReplicaChanges {
       throw refused(`the broker at ${address} has already formed its own broker group: ${advice}`);
   }
 
+  async #progressWithArchive(id: number): Promise<ChangeProgress> {
+    const progress = this.#progressOf(id);
+    if (progress.stage === 'waiting' || progress.stage === 'connecting') return progress;
+    return { ...progress, lackedArchive: await this.#options.copies.lackedAt(id) };
+  }
+
   #progressOf(id: number): ChangeProgress {
     const { driver, addresses, clock } = this.#options;
     const status = driver.status();
@@ -212,7 +220,13 @@ export class ReplicaChanges {
   }
 
   #progress(stage: Stage, entriesBehind = 0): ChangeProgress {
-    return { stage, entriesBehind, voters: this.#options.addresses.voters, warning: '' };
+    return {
+      stage,
+      entriesBehind,
+      voters: this.#options.addresses.voters,
+      warning: '',
+      lackedArchive: null,
+    };
   }
 
   #refusal(refusal: Exclude<ChangeRefusal, 'not-ready'>, id: number): MqError {
