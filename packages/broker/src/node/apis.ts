@@ -24,6 +24,7 @@ import { ClientRegistry } from '../cluster/clients/client-registry.js';
 import { RemotingFinder } from '../cluster/peers/remoting-finder.js';
 import { RemotingMembership } from '../cluster/peers/remoting-membership.js';
 import { LargeSends } from '../api/common/large-sends.js';
+import { OneWaySends } from '../api/common/one-way-sends.js';
 import { Overload } from '../api/common/overload.js';
 import { type MessagingService } from '../leader/messaging-service.js';
 import { BodyConverter } from '../leader/common/body-converter.js';
@@ -35,7 +36,7 @@ export interface ApisOptions {
   readonly tls?: TlsDialer | null;
   /** Records the refusals of quotas. Default: they are only counted. */
   readonly audit?: AuditLog;
-  readonly addresses: Pick<GroupAddresses, 'forRoutes' | 'forPeers' | 'networkOf'>;
+  readonly addresses: Pick<GroupAddresses, 'forRoutes' | 'forPeers' | 'ofPeer' | 'networkOf'>;
   readonly messaging: MessagingService;
   readonly disk: ApiServices['disk'];
   readonly memory: ApiServices['memory'];
@@ -44,6 +45,8 @@ export interface ApisOptions {
   readonly lifecycle: Lifecycle;
   readonly draining: () => boolean;
   readonly isConnected: ApiServices['isConnected'];
+  /** See `RaftDriver.commitStalledMs`. */
+  readonly commitStalledMs: () => number;
   /** Default: network connections. The simulator passes its own. */
   readonly channels?: Pick<PeerChannels, 'to' | 'close' | 'carriesBundles'>;
 }
@@ -98,6 +101,7 @@ export function openApis(options: ApisOptions): ApiServices {
     ...common,
     nodeId: settings.nodeId,
     replicas: () => addresses.forPeers(),
+    addressOf: (nodeId) => addresses.ofPeer(nodeId),
   });
   const lostClients: LostClients = new LostClients({ ...common, registry, peers });
   const remoting = new RemotingFinder(registry.remoting, peers);
@@ -126,7 +130,8 @@ export function openApis(options: ApisOptions): ApiServices {
     probe,
     disk,
     memory,
-    overload: new Overload({ ...common, memory }),
+    overload: new Overload({ ...common, memory, commitStalledMs: options.commitStalledMs }),
+    oneWaySends: new OneWaySends({ ...common, memory }),
     leaderWatch: watch,
     producers: new ProducerFinder(registry.grpc, remoting, peers),
     members: new MemberFinder(registry, clientCommands, remoting, peers),

@@ -94,10 +94,12 @@ export class ApiFixture {
       addresses: {
         forRoutes: () => replicas,
         forPeers: () => replicas,
+        ofPeer: (id) => replicas.find(({ nodeId }) => nodeId === id) ?? null,
         networkOf: () => 'advertised',
       },
       messaging: this.messaging,
       channels: { to: channel, close: () => undefined, carriesBundles },
+      commitStalledMs: () => 0,
       disk: this.disk,
       memory: {
         enter: (sizeBytes) => {

@@ -74,11 +74,18 @@ export function openRemotingServer(site: RemotingSite, parts: RemotingParts): Re
   };
   // The port of a replica's address is its node id.
   const replicas = () => site.nodes().map(({ id }) => ({ nodeId: id, host: 'replica', port: id }));
+  const driver = () => site.nodes().find(({ id }) => id === nodeId)!.driver!;
   const apis = openApis({
     settings,
     secret: null,
     isConnected: () => true,
-    addresses: { networkOf: () => 'advertised', forRoutes: replicas, forPeers: replicas },
+    commitStalledMs: () => driver().commitStalledMs,
+    addresses: {
+      networkOf: () => 'advertised',
+      forRoutes: replicas,
+      forPeers: replicas,
+      ofPeer: (id) => replicas().find((one) => one.nodeId === id) ?? null,
+    },
     messaging,
     disk: { refusal: null, refusedTopics: new Map(), usedPercent: 0, freeBytes: 0, totalBytes: 0 },
     memory: {
@@ -115,7 +122,6 @@ export function openRemotingServer(site: RemotingSite, parts: RemotingParts): Re
     const reconnectMs = Math.ceil((member.reconnectMs * secondMs) / 1_000);
     addLost(isSteady ? member : { ...member, reconnectMs });
   };
-  const driver = () => site.nodes().find(({ id }) => id === nodeId)!.driver!;
   const audit = new LeaderAudit(world, parts, driver);
   const api = new RemotingApi({
     ...apis,
