@@ -11,7 +11,7 @@ import * as tags from '../generated/tags.js';
 import { type Resource } from '../model/message.js';
 import { NO_RESOURCE, readResource } from './shared.js';
 import { NO_STATUS, type Status } from './status.js';
-import { WireReader } from './wire.js';
+import { WireReader, WireWriter } from './wire.js';
 
 type Messages = routeProto.Messages;
 
@@ -133,7 +133,38 @@ export function encodeQueryAssignmentRequest({ topic, group, endpoints }: RouteR
 
 /** Encodes a QueryRouteResponse; queues keep their order. */
 export function encodeQueryRouteResponse({ status, queues }: RouteResponse): Buffer {
-  return encode('QueryRouteResponse', { status, messageQueues: queues.map(queueMessage) });
+  // Every new client asks for its routes, and the generic codec takes 10 µs per queue. The queues of
+  // a broker differ only in two numbers, so the other fields are encoded once.
+  const codec = loadMessage<Partial<routeProto.MessageQueue>>('apache.rocketmq.v2.MessageQueue');
+  const writer = new WireWriter(1_024);
+  let shared: { queue: RouteQueue; before: Buffer; after: Buffer } | null = null;
+  for (const queue of queues.toReversed()) {
+    if (shared === null || !differsOnlyInNumbers(queue, shared.queue)) {
+      const { topic, broker, acceptMessageTypes } = queueMessage(queue);
+      const after = codec.encode({ broker, acceptMessageTypes });
+      shared = { queue, before: codec.encode({ topic }), after };
+    }
+    const mark = writer.size;
+    writer.raw(shared.after, 0, shared.after.length);
+    writer.presentInt(tags.MessageQueue.permission, queue.permission);
+    writer.presentInt(tags.MessageQueue.id, queue.queueId);
+    writer.raw(shared.before, 0, shared.before.length);
+    writer.message(tags.QueryRouteResponse.messageQueues, mark);
+  }
+  return Buffer.concat([
+    encode('QueryRouteResponse', { status, messageQueues: [] }),
+    writer.finish(),
+  ]);
+}
+
+function differsOnlyInNumbers(a: RouteQueue, b: RouteQueue): boolean {
+  return (
+    a.topic === b.topic &&
+    a.brokerName === b.brokerName &&
+    a.brokerId === b.brokerId &&
+    a.endpoints === b.endpoints &&
+    a.acceptMessageTypes === b.acceptMessageTypes
+  );
 }
 
 /** Encodes a QueryAssignmentResponse; queues keep their order. */
