@@ -257,7 +257,7 @@ export class Servers {
   #peerMethods(admin: AdminServices, remoting: RemotingApi): RawMethod[] {
     const { services, replica, users, retention, pairChanges, metadataSync } = this.#parts;
     return [
-      ...peerMethods(PEER_SERVICE, {
+      ...peerMethods(services.clock, PEER_SERVICE, {
         ...peerHandlers(services),
         ...formatHandlers(() => replica.dataFormat.version),
         ...remoting.peerHandlers(),

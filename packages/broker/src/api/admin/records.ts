@@ -14,14 +14,14 @@ export const RECORD_OPERATIONS = operations({
   DescribeQueues: {
     permission: ({ topic }) => [onTopic(topic, 'Get'), onGroup('', 'Get')],
     audit: null,
-    handle: async ({ messaging }, { topic, withOffsets, withPullers, confirmed }) => {
+    handle: async ({ messaging, clock }, { topic, withOffsets, withPullers, confirmed }) => {
       const { snapshots, appender } = messaging.records;
       if (withPullers && topic === '')
         throw new MqError('BAD_REQUEST', 'with_pullers needs a topic');
       let topics = await snapshots.topics(topic, withOffsets, withPullers);
       if (confirmed) {
         // Read first: the confirmation does not cover a later append.
-        topics = await collect(topics);
+        topics = await collect(clock, topics);
         await appender.confirm();
       }
       return {

@@ -9,7 +9,8 @@ export function peerHandlers({
   registry,
   clientCommands,
   lostClients,
-}: Pick<ApiServices, 'registry' | 'clientCommands'> & {
+  clock,
+}: Pick<ApiServices, 'registry' | 'clientCommands' | 'clock'> & {
   readonly lostClients: Pick<ApiServices['lostClients'], 'take'>;
 }): UnaryHandlers<peerProto.Peer> {
   return {
@@ -24,7 +25,7 @@ export function peerHandlers({
       }),
     },
     ListMembers: {
-      unary: async ({ group }) => ({ members: await collect(registry.members(group)) }),
+      unary: async ({ group }) => ({ members: await collect(clock, registry.members(group)) }),
     },
     AskClient: {
       unary: async (question) => {

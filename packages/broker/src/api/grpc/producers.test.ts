@@ -62,6 +62,7 @@ describe('producers available for transaction checks', () => {
   test('are asked through the replica that holds their stream', () => {
     const stream = producer('a', 'orders');
     const { FindProducers, SendClientCommand } = peerHandlers({
+      clock,
       registry,
       clientCommands: new ClientCommands(registry.grpc, clock),
       lostClients: { take: () => Promise.resolve() },

@@ -156,7 +156,10 @@ export class RemotingApi {
       },
       FindRemotingClients: {
         unary: async (search) => ({
-          clients: await collect(registry.remoting.search(search as ClientSearch)),
+          clients: await collect(
+            this.#services.clock,
+            registry.remoting.search(search as ClientSearch),
+          ),
         }),
       },
       AskRemotingClient: {

@@ -26,18 +26,22 @@ test.each([
   let nowMs = 0;
   jest.spyOn(systemClock, 'monotonicMs').mockImplementation(() => (nowMs += 0.1));
   const response = responseOf(length);
-  const [method] = peerMethods(PEER_SERVICE, { ListPullPositions: { unary: () => response } });
+  const [method] = peerMethods(systemClock, PEER_SERVICE, {
+    ListPullPositions: { unary: () => response },
+  });
   assert(method?.kind === 'unary', 'the method is unary');
   let turns = 0;
   setImmediate(() => turns++);
   const bytes = await method.handler(Buffer.alloc(0), {} as never);
   const turnsOfEncoding = turns;
   setImmediate(() => turns++);
-  const decoded = await decodeLong(codec, bytes);
+  const decoded = await decodeLong(systemClock, codec, bytes);
   expect([turnsOfEncoding, turns]).toEqual([yielding / 2, yielding]);
   expect([decoded, codec.decode(bytes)]).toEqual([response, response]);
 });
 
 test('a truncated message is refused', async () => {
-  await expect(decodeLong(codec, codec.encode(responseOf(500)).subarray(0, -1))).rejects.toThrow();
+  await expect(
+    decodeLong(systemClock, codec, codec.encode(responseOf(500)).subarray(0, -1)),
+  ).rejects.toThrow();
 });

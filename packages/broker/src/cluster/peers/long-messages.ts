@@ -2,7 +2,7 @@
  * Encodes and decodes the peer messages with long lists in parts. Protobuf reads concatenated
  * messages as one, with their lists joined, so the bytes are those that every version reads.
  */
-import { errorText, Slicer, systemClock, type Steps } from '@raftmq/base';
+import { errorText, Slicer, type Steps, type SchedulingClock } from '@raftmq/base';
 import {
   decodeInParts,
   loadService,
@@ -29,12 +29,16 @@ const ITEMS_PER_STEP = 64;
 const BYTES_PER_STEP = 4 * 1024;
 
 /** Copies a live view, and yields to the event loop if it is long. */
-export function collect<T>(items: Iterable<T>): Promise<T[]> {
-  return new Slicer(systemClock).map(items, (item) => item);
+export function collect<T>(clock: SchedulingClock, items: Iterable<T>): Promise<T[]> {
+  return new Slicer(clock).map(items, (item) => item);
 }
 
 /** Like `protoMethods`, but the codecs of {@link LONG_METHODS} yield to the event loop. */
-export function peerMethods(service: string, handlers: ProtoHandlers): RawMethod[] {
+export function peerMethods(
+  clock: SchedulingClock,
+  service: string,
+  handlers: ProtoHandlers,
+): RawMethod[] {
   return Object.entries(handlers).flatMap(([name, handler]): RawMethod | RawMethod[] => {
     if (!LONG_METHODS.has(name) || !('unary' in handler))
       return protoMethods(service, { [name]: handler });
@@ -43,10 +47,10 @@ export function peerMethods(service: string, handlers: ProtoHandlers): RawMethod
       kind: 'unary',
       path,
       handler: async (bytes, context) => {
-        const message = await decodeLong(request, bytes).catch((error: unknown) => {
+        const message = await decodeLong(clock, request, bytes).catch((error: unknown) => {
           throw new RpcError('INVALID_ARGUMENT', `cannot decode the message: ${errorText(error)}`);
         });
-        return new Slicer(systemClock).run(
+        return new Slicer(clock).run(
           encodeSteps(response, await handler.unary(message as never, context)),
         );
       },
@@ -55,8 +59,12 @@ export function peerMethods(service: string, handlers: ProtoHandlers): RawMethod
 }
 
 /** Decodes a message of {@link LONG_METHODS}. Rejects with the codec's error if it is malformed. */
-export function decodeLong(codec: MessageCodec<object>, bytes: Buffer): Promise<object> {
-  return new Slicer(systemClock).run(decodeInParts(codec, bytes));
+export function decodeLong(
+  clock: SchedulingClock,
+  codec: MessageCodec<object>,
+  bytes: Buffer,
+): Promise<object> {
+  return new Slicer(clock).run(decodeInParts(codec, bytes));
 }
 
 function* encodeSteps(codec: MessageCodec<object>, message: object): Steps<Buffer> {

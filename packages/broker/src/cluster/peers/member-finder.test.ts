@@ -28,6 +28,7 @@ beforeEach(() => {
   const [own, other] = registries as [ClientRegistry, ClientRegistry];
   remoteCommands = new ClientCommands(other.grpc, clock);
   const handlers = peerHandlers({
+    clock,
     registry: other,
     clientCommands: remoteCommands,
     lostClients: { take: () => Promise.resolve() },

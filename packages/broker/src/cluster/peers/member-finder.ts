@@ -47,7 +47,7 @@ export class MemberFinder {
   /** The connected members of a group, each once. Replicas that do not respond are skipped. */
   async find(group: string): Promise<readonly ReachableMember[]> {
     const others = await this.#peers.askOthers('ListMembers', { group }, ROUND_TRIP_MS);
-    const own = { members: await collect(this.#registry.members(group)) };
+    const own = { members: await collect(this.#peers.clock, this.#registry.members(group)) };
     const found = new Map<string, ReachableMember>();
     // A client may be registered at several replicas; this one is preferred.
     for (const { nodeId, response } of [...others, { nodeId: this.#peers.nodeId, response: own }])

@@ -1,3 +1,4 @@
+import { systemClock } from '@raftmq/base';
 import { expect, test } from '@jest/globals';
 import { type GroupMember } from '../clients/connected-client.js';
 import { MemberList } from './member-list.js';
@@ -31,7 +32,7 @@ test.each([
   const askOthers = async () => [{ nodeId: 1, response: { members } }];
   const list = new MemberList({
     registry: { members: () => own },
-    peers: { askOthers },
+    peers: { clock: systemClock, askOthers },
     isLeader: () => true,
     isAddressShared: () => isAddressShared,
   });

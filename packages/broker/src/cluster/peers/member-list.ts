@@ -1,4 +1,4 @@
-import { gauge, Slicer, systemClock, type ProbedMetric } from '@raftmq/base';
+import { gauge, Slicer, type ProbedMetric } from '@raftmq/base';
 import { type ClientRegistry } from '../clients/client-registry.js';
 import { type GroupMember } from '../clients/connected-client.js';
 import { collect } from './long-messages.js';
@@ -15,7 +15,7 @@ export interface GroupMembers {
 
 interface MemberListOptions {
   readonly registry: Pick<ClientRegistry, 'members'>;
-  readonly peers: Pick<PeerCalls, 'askOthers'>;
+  readonly peers: Pick<PeerCalls, 'askOthers' | 'clock'>;
   readonly isLeader: () => boolean;
   /** Whether routes name one address for all replicas. */
   readonly isAddressShared: () => boolean;
@@ -39,7 +39,7 @@ export class MemberList {
     const others = asksOthers
       ? await peers.askOthers('ListMembers', { group: '' }, ROUND_TRIP_MS)
       : [];
-    const own = await collect(registry.members());
+    const own = await collect(peers.clock, registry.members());
     const groups = new Map<string, GroupMembers>();
     // A client has one connection per address, and so only one if the replicas share theirs.
     const connections = new Map<string, GroupMember>();
@@ -56,7 +56,7 @@ export class MemberList {
     };
     for (const members of [own, ...others.map(({ response }) => response.members)]) {
       if (!isAddressShared()) connections.clear();
-      await new Slicer(systemClock).each(members, add);
+      await new Slicer(peers.clock).each(members, add);
     }
     return groups;
   }

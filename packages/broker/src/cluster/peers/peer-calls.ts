@@ -6,7 +6,7 @@
  * Calls are best effort: an unreachable replica yields null and never fails the caller.
  */
 
-import { errorText, formatHostPort, type Logger } from '@raftmq/base';
+import { errorText, formatHostPort, type Logger, type SchedulingClock } from '@raftmq/base';
 import { type ClusterSecret } from '@raftmq/auth';
 import {
   type adminProto,
@@ -37,16 +37,19 @@ export interface PeerCallsOptions {
   /** See `GroupAddresses.ofPeer`. */
   readonly addressOf: (nodeId: number) => ReplicaAddress | null;
   readonly channel: (address: string) => RpcChannel;
+  readonly clock: SchedulingClock;
   readonly logger: Logger;
 }
 
 /** Calls the other replicas of the broker group. */
 export class PeerCalls {
   readonly nodeId: number;
+  readonly clock: SchedulingClock;
   readonly #options: PeerCallsOptions;
 
   constructor(options: PeerCallsOptions) {
     this.nodeId = options.nodeId;
+    this.clock = options.clock;
     this.#options = options;
   }
 
@@ -81,7 +84,9 @@ export class PeerCalls {
         {
           deadlineMs: Date.now() + timeoutMs,
         },
-        LONG_METHODS.has(method) ? decodeLong : undefined,
+        LONG_METHODS.has(method)
+          ? (codec, bytes) => decodeLong(this.clock, codec, bytes)
+          : undefined,
       );
     } catch (error) {
       logger.debug({ replica: nodeId, method, error: errorText(error) }, 'peer call failed');
