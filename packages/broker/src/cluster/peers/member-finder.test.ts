@@ -36,6 +36,7 @@ beforeEach(() => {
   const ask = async (nodeId: number, method: string, request: object) =>
     nodeId === 1 ? handlers[method]!.unary(request) : null;
   const peers = {
+    clock,
     nodeId: 0,
     ask,
     askOthers: async (method: string, request: object) => [
