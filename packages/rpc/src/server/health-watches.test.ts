@@ -1,9 +1,9 @@
 import { expect, test } from '@jest/globals';
-import { systemClock } from '@raftmq/base';
+import { systemClock, systemScheduler } from '@raftmq/base';
 import { type StreamListener } from '../call.js';
 import { Health } from './health.js';
 
-test('one address has a share of the Watch calls, and a change reaches them over several turns', () => {
+test('one address has a share of the Watch calls, and a change reaches them over several turns', async () => {
   let isReady = true;
   let writes = 0;
   let failures = 0;
@@ -12,7 +12,11 @@ test('one address has a share of the Watch calls, and a change reaches them over
   const { handlers } = new Health({
     ready: () => isReady,
     serviceName: 'a.Service',
-    clock: { ...systemClock, setTimer: (_, fire) => ((poll = fire), () => undefined) },
+    clock: {
+      ...systemClock,
+      monotonicMs: () => 0,
+      setTimer: (_, fire) => ((poll = fire), () => undefined),
+    },
     onShareReached: (_, address) => void named.push(address),
   });
   const listeners: StreamListener<object>[] = [];
@@ -33,7 +37,7 @@ test('one address has a share of the Watch calls, and a change reaches them over
 
   [isReady, writes] = [false, 0];
   poll();
-  expect(writes).toBe(256);
-  for (let turn = 0; turn < 30; turn++) poll();
+  expect(writes).toBe(systemScheduler.stepsPerSlice);
+  for (let turn = 0; turn < 30; turn++) await systemScheduler.wait('clients');
   expect(writes).toBe(7_501);
 });
