@@ -84,6 +84,7 @@ import { Sends } from './send/sends.js';
 import { FenceManager } from './reassignment/fence-manager.js';
 import { GroupReassignment } from './reassignment/group-reassignment.js';
 import { Placement, PLACEMENT_RECORD_KINDS } from './placement/placement.js';
+import { type ClusterDeletions } from './metadata/cluster-deletions.js';
 import { ClusterMetadata } from './metadata/cluster-metadata.js';
 import { GroupFormat } from './metadata/group-format.js';
 import { TopicsAndGroups } from './metadata/topics-and-groups.js';
@@ -117,6 +118,8 @@ export interface MessagingServiceOptions {
   readonly routesUpdated?: () => Promise<void>;
   /** See `TopicsAndGroupsOptions`; nothing is refused when left out. */
   readonly metadataRefusal?: () => MqError | null;
+  /** See `TopicsAndGroupsOptions`; a deletion concerns only this broker group when left out. */
+  readonly clusterDeletions?: () => ClusterDeletions | null;
   /** See `OverlapsOptions`; every record is admitted when left out. */
   readonly admitsRecord?: OverlapsOptions['admitsRecord'];
   /** The limit on members of consumer groups; none when left out. */
@@ -268,6 +271,7 @@ export class MessagingService implements StateListener {
       nameserverMaxTopics: options.nameserverMaxTopics ?? (() => Infinity),
       routesUpdated: options.routesUpdated ?? (() => Promise.resolve()),
       metadataRefusal: options.metadataRefusal ?? (() => null),
+      clusterDeletions: options.clusterDeletions ?? (() => null),
     }));
     const moving = { ...shared, names, cluster: this.cluster };
     this.moves = new GroupReassignment({ ...moving, cursors });

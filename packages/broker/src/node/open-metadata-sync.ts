@@ -27,7 +27,6 @@ export function openMetadataSync(parts: MetadataSyncParts): MetadataSync {
     isEmpty: () => tables.topics.size + tables.groups.size === 0,
     replicas: () => addresses.forInternalRoutes(),
   });
-  messaging.metadata.deletions = sync.deletions;
   lifecycle.opened('shared topics and groups', () => sync.stop());
   return sync;
 }

@@ -22,6 +22,7 @@ import {
 import { type BrokerStateMachine } from '../state/state-machine.js';
 import { topicAgePolicy, type AgePolicy } from '../leader/retention/age-policy.js';
 import { MessagingService } from '../leader/messaging-service.js';
+import { type ClusterDeletions } from '../leader/metadata/cluster-deletions.js';
 import { messagingServiceSettings, type MessagingServiceSettings } from '../leader/settings.js';
 
 /*
@@ -61,6 +62,7 @@ export class ServiceFixture {
   /** What a majority says when it is asked whether this replica still leads. */
   confirmLeading: () => Promise<unknown> = () => Promise.resolve();
   metadataRefusal: () => MqError | null = () => null;
+  clusterDeletions: ClusterDeletions | null = null;
   admitsRecord: (user: ShareUser) => boolean = () => true;
 
   private constructor(
@@ -88,6 +90,7 @@ export class ServiceFixture {
       agePolicy: () => this.agePolicy(),
       confirmLeading: () => this.confirmLeading(),
       metadataRefusal: () => this.metadataRefusal(),
+      clusterDeletions: () => this.clusterDeletions,
       admitsRecord: (user) => this.admitsRecord(user),
       randomBytes: (sizeBytes) => Buffer.alloc(sizeBytes, 7),
     });

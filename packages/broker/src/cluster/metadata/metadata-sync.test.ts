@@ -87,7 +87,7 @@ async function start(name: string, options: Partial<MetadataSyncOptions> = {}): 
     ...options,
   });
   fixture.metadataRefusal = () => sync.refusal();
-  service.metadata.deletions = sync.deletions;
+  fixture.clusterDeletions = sync.deletions;
   const member = { fixture, sync, responses: true };
   members.set(`${name}:1`, member);
   if (!registered.includes(name)) registered.push(name);

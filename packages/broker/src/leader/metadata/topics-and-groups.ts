@@ -31,6 +31,8 @@ export interface TopicsAndGroupsOptions extends TopicLimitOptions {
   readonly routesUpdated: () => Promise<void>;
   /** Returns an error while this broker group may not change its metadata. */
   readonly metadataRefusal: () => MqError | null;
+  /** Returns null until the metadata sync is set up. */
+  readonly clusterDeletions: () => ClusterDeletions | null;
 }
 
 /** The limit on deleted consumer groups whose offsets are retained. */
@@ -40,8 +42,6 @@ const RETAINED_GROUPS_MAX = 10_000;
 export class TopicsAndGroups {
   readonly topicLimit: TopicLimit;
   readonly shares: NameShares;
-  /** null until the metadata sync is set up. */
-  deletions: ClusterDeletions | null = null;
   readonly #options: TopicsAndGroupsOptions;
   /** Cache of decoded topic records, keyed by their value, because every FIFO send needs one. */
   readonly #clusterTopics = new WeakMap<Buffer, ClusterTopic>();
@@ -176,8 +176,9 @@ export class TopicsAndGroups {
     this.#requireWritable();
     const { here = false, onDemand = false } = scope;
     const record = tables.metadata.row(`topic/${topic.name}`)?.record;
-    if (!onDemand && record?.value === null && this.deletions?.isNeeded === true)
-      await this.deletions.requireComplete(topic.name, record);
+    const deletions = this.#options.clusterDeletions();
+    if (!onDemand && record?.value === null && deletions?.isNeeded === true)
+      await deletions.requireComplete(topic.name, record);
     if (!onDemand) this.#checkTypeChange(topic);
     const known = onDemand ? this.clusterTopic(topic.name) : null;
     const shrinks = !onDemand && topic.queues < (this.topic(topic.name)?.queues ?? 0);
@@ -333,7 +334,8 @@ export class TopicsAndGroups {
     const refusal =
       kind === 'group' ? laneRefusal(tables, name, `delete consumer group ${name}`) : null;
     if (refusal !== null) throw refusal;
-    if (this.deletions?.isNeeded === true) return this.deletions.delete(kind, name, retainOffsets);
+    const deletions = this.#options.clusterDeletions();
+    if (deletions?.isNeeded === true) return deletions.delete(kind, name, retainOffsets);
     const topics = kind === 'topic' ? [name] : retainOffsets ? [] : topicsOfGroup(name);
     const commands = topics.map((topic): Command => ({ kind: 'delete-topic', name: topic }));
     if (kind === 'group') commands.unshift({ kind: 'delete-group', name, retainOffsets });

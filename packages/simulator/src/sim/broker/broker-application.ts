@@ -213,6 +213,7 @@ export class BrokerApplication implements Application {
       settings: host.setup.messaging,
       timerSettings: host.setup.timers,
       metadataRefusal: () => this.sync?.refusal() ?? null,
+      clusterDeletions: () => this.sync?.deletions ?? null,
       brokerGroup: host.neighbors?.brokerGroup ?? 'sim',
       randomBytes,
     });
@@ -228,7 +229,6 @@ export class BrokerApplication implements Application {
     const sync = host.neighbors?.sync(this, context) ?? null;
     this.sync = sync;
     if (sync === null) return;
-    this.messaging.metadata.deletions = sync.deletions;
     this.messaging.onGroups.add(() => sync.changed());
     state.onRoute.add(() => sync.changed());
   }
