@@ -10,7 +10,7 @@
  */
 
 import { type adminProto } from '@raftmq/rpc';
-import { MqError, readInt64, Slicer, type ShareUser } from '@raftmq/base';
+import { assert, MqError, readInt64, Slicer, type ShareUser } from '@raftmq/base';
 import {
   checkStoredMessage,
   COPY_CURSOR_ID_MAX,
@@ -145,6 +145,7 @@ export class RecordAppender {
     this.#open.add([[openKey(request), outcome]], outcome);
     const cursor = (await outcome).at(-1) as CursorRow | null;
     if (cursor === null) throw topicChanged(topic);
+    assert(cursor.version > request.version, 'an applied append cannot be repeated');
     await requireSlave(proposer, 'copy');
     return cursor;
   }

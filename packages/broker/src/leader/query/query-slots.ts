@@ -1,4 +1,4 @@
-import { MqError, UserShares, type ShareUser } from '@raftmq/base';
+import { assert, MqError, UserShares, type ShareUser } from '@raftmq/base';
 
 /** Limits one kind of running queries to `maxQueries`, and each user to a share of that. */
 export class QuerySlots {
@@ -33,6 +33,7 @@ export class QuerySlots {
 
   release(user: ShareUser): void {
     this.#running--;
+    assert(this.#running >= 0, 'a query releases its slot once');
     this.shares.add(user, -1);
   }
 }

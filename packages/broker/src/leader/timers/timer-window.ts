@@ -139,6 +139,7 @@ export class TimerWindow {
   /** Releases a claimed timer that may still be pending. Does nothing if the timer has ended. */
   release(timer: WaitingTimer): void {
     if (this.#known.get(timer.id) !== timer) return;
+    assert(timer.heapIndex < 0, 'only a claimed timer is released');
     if (timer.record !== EMPTY && isBefore(timer, this.#end)) this.#heap.push(timer);
     else this.#forget(timer);
   }

@@ -1,4 +1,4 @@
-import { MqError } from '@raftmq/base';
+import { assert, MqError } from '@raftmq/base';
 import {
   encodeReason,
   storedProperty,
@@ -94,14 +94,19 @@ export class Decisions {
   }
 
   async #propose(row: HalfRow, commit: boolean, source: number): Promise<number> {
-    const { proposer, probe, clock } = this.#options;
+    const { proposer, probe, clock, tables } = this.#options;
     const { number } = row;
+    const topicBefore = tables.topics.get(row.topic);
     const records: ProposedRecord[] = [];
     if (commit) records.push(await this.#message(row));
     records.push({ command: { kind: 'end-transaction', number, commit, source } });
     const results = await proposer.propose(records);
-    if ((results.at(-1) as EndTransactionResult) === 'gone')
+    if ((results.at(-1) as EndTransactionResult) === 'gone') {
+      const topic = tables.topics.get(row.topic);
+      const wasDeleted = topic === undefined || topic !== topicBefore;
+      assert(wasDeleted, 'only the deletion of its topic ends a transaction before its decision');
       throw unknownTransaction(row.transactionId);
+    }
     if (source === transactionSource.SERVER_CHECK) probe.decidedByCheck++;
     const waits = (commit ? probe.committed : probe.rolledBack).add(row.topic, '', 1);
     waits?.add(Math.max(0, clock.wallMs() - row.storedAtMs) / 1_000);
