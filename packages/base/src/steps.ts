@@ -63,12 +63,10 @@ export class Slicer {
     }
   }
 
-  async each<T>(items: Iterable<T>, visit: (item: T, i: number) => unknown): Promise<void> {
+  /** Takes each item only after the pause before it, so the items may be a collection that changes. */
+  each<T>(items: Iterable<T>, visit: (item: T, i: number) => unknown): Promise<void> {
     let i = 0;
-    for (const item of items) {
-      if (this.isDue) await this.pause();
-      visit(item, i++);
-    }
+    return this.run(eachInSteps(items, (item) => visit(item, i++)));
   }
 
   async map<T, R>(items: Iterable<T>, convert: (item: T, i: number) => R): Promise<R[]> {
