@@ -115,6 +115,12 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} is overloaded, and refuses sends'
           description: More sends arrive than the broker can store in time. Reduce the send rate, give the leader more CPU or a faster disk, or add a broker group.
+      - alert: RaftmqOneWaySendsDropped
+        expr: increase(raftmq_one_way_dropped_total[10m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} has dropped one-way sends, and their producers got no error'
+          description: The messages were invalid, or the disk or a limit was full. Run "raftmq doctor", and send one such message synchronously to see its error.
       - alert: RaftmqFloatingAddress
         expr: max by (broker_group) (raftmq_floating_address_routed) == 0
         for: 1m
