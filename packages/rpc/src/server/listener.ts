@@ -1,5 +1,12 @@
 import { createServer, type AddressInfo, type Server, type Socket } from 'node:net';
-import { errorText, LogRateLimiter, MqError, type Logger, systemScheduler, RingQueue } from '@raftmq/base';
+import {
+  errorText,
+  LogRateLimiter,
+  MqError,
+  type Logger,
+  systemScheduler,
+  RingQueue,
+} from '@raftmq/base';
 import { type ShareWatcher } from '../address-shares.js';
 import { BACKLOG, ConnectionResets } from './connection-resets.js';
 import { AddressRanges } from './address-ranges.js';

@@ -75,17 +75,30 @@ test('a send that fails for good delays nothing', async () => {
 
 test('sends for another broker group pause their connection only when they are many', async () => {
   outcomeOf = (n) => (n < 0 ? 'stored' : 'retry-alone');
-  await offer(numbers(100));
+  await offer(numbers(50));
   await clock.advance(1_000);
   await offer([-1]);
   expect([stored, connection.holds]).toEqual([[-1], 0]);
-  await offer(numbers(300));
+  await offer(numbers(350));
   await clock.advance(1_000);
   expect(connection.holds).toBe(1);
 
   outcomeOf = () => 'stored';
   await clock.advance(200);
   expect([stored.length, connection.holds, metric('dropped')]).toEqual([401, 0, 0]);
+});
+
+test('many sends for a dead broker group cost little, and pause no other connection', async () => {
+  outcomeOf = (n) => (n < 0 ? 'stored' : 'retry-alone');
+  await offer(numbers(500));
+  const other = new Connection();
+  await offer([500], { connection: other });
+  attempts = 0;
+  await clock.advance(1_000);
+  expect([connection.holds, other.holds]).toEqual([1, 0]);
+  expect(attempts).toBeLessThanOrEqual(20);
+  await offer([-1], { connection: other });
+  expect(stored).toEqual([-1]);
 });
 
 test('ever new connections fill a bounded memory, and leave some to other users', async () => {

@@ -3,7 +3,8 @@
  * the connection does that for it, whichever limit or broker has refused the send (ADR 0085).
  *
  * Invariants:
- * - While sends of a connection are in its backlog, the connection is not read.
+ * - While refused sends of a connection wait, the connection is not read. Sends for an unavailable
+ *   broker group pause it only when they are many, and never pause another connection.
  * - A send with a transient failure is dropped only at shutdown, or if it cannot be kept in memory.
  *   Its connection is paused well before that, so this takes many connections.
  */
@@ -25,6 +26,8 @@ const RETRY_PAUSE_MS = 100;
 const BATCH_MAX = 256;
 /** About what a waiting send takes besides its request. */
 const OVERHEAD_BYTES = 2 * 1024;
+/** The part of the memory at which a connection's sends for unavailable broker groups pause it. */
+const CONNECTION_SHARE = 1 / 16;
 
 /**
  * How an attempt ended.
@@ -49,6 +52,18 @@ interface WaitingSend {
   readonly resolve: () => void;
 }
 
+type Retry = Extract<AttemptOutcome, 'retry' | 'retry-alone'>;
+
+/** The waiting sends of one connection whose last attempts had the same outcome. */
+interface Backlog {
+  /** Oldest first, without those that are being tried. */
+  readonly sends: WaitingSend[];
+  /** Including those that are being tried. */
+  sizeBytes: number;
+  /** Set while it pauses its connection. */
+  release: (() => void) | null;
+}
+
 export interface OneWaySendsOptions {
   readonly memory: Pick<RequestMemory, 'sendBytesMax' | 'lacks'>;
   readonly draining: () => boolean;
@@ -66,8 +81,10 @@ export class OneWaySends {
     used: () => this.#waitingBytes,
   });
   readonly #options: OneWaySendsOptions;
-  /** Oldest first. */
-  readonly #backlogs = new Map<Connection, WaitingSend[]>();
+  readonly #backlogs: Readonly<Record<Retry, Map<Connection, Backlog>>> = {
+    retry: new Map(),
+    'retry-alone': new Map(),
+  };
   #waiting = 0;
   #waitingBytes = 0;
   #dropped = 0;
@@ -80,7 +97,7 @@ export class OneWaySends {
   async store(send: OneWaySend): Promise<void> {
     const { connection } = send;
     let outcome: AttemptOutcome = 'retry';
-    if (!this.#backlogs.has(connection)) {
+    if (!this.#backlogs.retry.has(connection)) {
       // The send is admitted beyond the memory for sends, so no further one may follow it.
       const release = this.#options.memory.lacks(send.sizeBytes) ? connection.hold() : null;
       outcome = await send.attempt(false);
@@ -134,44 +151,42 @@ export class OneWaySends {
       this.#dropped++;
       return waiting.resolve();
     }
-    // The rest of the memory is for the sends that are still in their first attempt.
-    const hasMuchSpace = this.#waitingBytes < memory.sendBytesMax / 4;
-    if (outcome === 'retry-alone' && hasMuchSpace) {
-      void this.#retryAlone(waiting);
-      return;
-    }
-    const { connection } = waiting.send;
-    const backlog = this.#backlogs.get(connection);
-    if (backlog === undefined) void this.#workOff(connection, [waiting]);
-    else backlog.push(waiting);
-  }
-
-  async #retryAlone(waiting: WaitingSend): Promise<void> {
-    await sleep(this.#options.clock, RETRY_PAUSE_MS);
-    this.#continue(waiting, await waiting.send.attempt(true));
+    const { connection, sizeBytes } = waiting.send;
+    const known = this.#backlogs[outcome].get(connection);
+    const backlog = known ?? { sends: [], sizeBytes: 0, release: null };
+    backlog.sends.push(waiting);
+    backlog.sizeBytes += sizeBytes + OVERHEAD_BYTES;
+    if (outcome === 'retry' || backlog.sizeBytes >= CONNECTION_SHARE * memory.sendBytesMax)
+      backlog.release ??= connection.hold();
+    if (known === undefined) void this.#workOff(outcome, connection, backlog);
   }
 
   /** Tries one send after each pause, and twice as many after each batch without a refusal. */
-  async #workOff(connection: Connection, backlog: WaitingSend[]): Promise<void> {
+  async #workOff(kind: Retry, connection: Connection, backlog: Backlog): Promise<void> {
     const { clock, draining } = this.#options;
-    const release = connection.hold();
-    this.#backlogs.set(connection, backlog);
-    for (let count = 0; backlog.length > 0;) {
+    const { sends } = backlog;
+    this.#backlogs[kind].set(connection, backlog);
+    for (let count = 0; sends.length > 0;) {
       if (count === 0) await sleep(clock, RETRY_PAUSE_MS);
-      const batch = backlog.splice(0, Math.max(1, count));
+      const batch = sends.splice(0, Math.max(1, count));
       const outcomes = await Promise.all(batch.map(({ send }) => send.attempt(true)));
       const refused: WaitingSend[] = [];
       for (const [i, waiting] of batch.entries()) {
-        if (outcomes[i] === 'retry' && !draining()) refused.push(waiting);
-        else this.#continue(waiting, outcomes[i]!);
+        if (outcomes[i] === kind && !draining()) refused.push(waiting);
+        else {
+          backlog.sizeBytes -= waiting.send.sizeBytes + OVERHEAD_BYTES;
+          this.#continue(waiting, outcomes[i]!);
+        }
       }
-      backlog.unshift(...refused);
-      const hasPassed = refused.length === 0 && !outcomes.includes('retry-alone');
+      // One broker group can recover before another, so their sends take turns.
+      if (kind === 'retry') sends.unshift(...refused);
+      else sends.push(...refused);
+      const hasPassed = refused.length === 0;
       count = hasPassed
         ? Math.min(2 * batch.length, BATCH_MAX)
         : outcomes.filter((outcome) => outcome === 'stored').length;
     }
-    this.#backlogs.delete(connection);
-    release();
+    this.#backlogs[kind].delete(connection);
+    backlog.release?.();
   }
 }
