@@ -160,6 +160,11 @@ export class Receiver implements ReceiveServer {
   }
 
   #attempt(call: ReceiveCall): number | null {
+    // After a burst of disconnects, the call can be woken before it is told. A lease would cost an attempt.
+    if (call.request.signal.aborted) {
+      call.handleEvent();
+      return null;
+    }
     const { tables } = this.#options;
     const topic = tables.topics.get(call.topic);
     const group = tables.groups.get(call.group);

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
-import { createPrng } from '@raftmq/base';
+import { createPrng, Cancellation } from '@raftmq/base';
 import { settle } from '../../testing/single-node.js';
 import { type SeenMessage, ServiceFixture, testMessage } from '../../testing/service-fixture.js';
 
@@ -76,6 +76,15 @@ test('a call canceled before the proposal does not change the messages of other 
   expect([await first, bodies([await second])]).toEqual([[], numbers(4, 8)]);
   await settle();
   expect(bodies([await fixture.receive()])).toEqual(numbers(0, 4));
+});
+
+test('a waiting call whose connection has ended takes no message, even before it is told', async () => {
+  const signal = new Cancellation();
+  const gone = fixture.receive({ pollingMs: 5_000, signal });
+  await settle();
+  signal.aborted = true;
+  await fixture.send('0');
+  expect([await gone, bodies([await fixture.receive()])]).toEqual([[], ['0']]);
 });
 
 test('a refused proposal leases no messages', async () => {
