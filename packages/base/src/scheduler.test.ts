@@ -47,13 +47,15 @@ test('busy classes get equal time, whatever their jobs, if each send costs Raft 
     reset();
     for (const [i, { costMs, count }] of all.entries()) saturate(WORK_CLASSES[i]!, costMs, count);
     const sends = scheduler.statistics('sends');
+    let turnMs = 0;
     while (loop.nowMs < 2_000 * SLICE_MS) {
       const startMs = loop.nowMs;
       loop.endTurn();
-      // Raft runs between two turns.
-      const longestMs = all.reduce((sum, { costMs }) => sum + 8 * SLICE_MS + costMs, 0);
-      expect(loop.nowMs - startMs).toBeLessThanOrEqual(longestMs);
+      turnMs = Math.max(turnMs, loop.nowMs - startMs);
     }
+    // Raft runs between two turns.
+    const longestMs = all.reduce((sum, { costMs }) => sum + 8 * SLICE_MS + costMs, 0);
+    expect(turnMs).toBeLessThanOrEqual(longestMs);
     const costsMs = all.map((_, i) => scheduler.statistics(WORK_CLASSES[i]!).totalMs);
     costsMs[0] = 2 * sends.totalMs;
     expect(Math.min(...costsMs) / Math.max(...costsMs)).toBeGreaterThan(0.9);
@@ -102,6 +104,20 @@ test('beside few sends, a backlog of deliveries takes one short slice in each tu
     loop.endTurn();
     expect(loop.nowMs - startMs).toBeLessThanOrEqual(SLICE_MS);
   }
+});
+
+test('sends get short slices for a while after a client was behind, and then long ones again', () => {
+  saturate('sends', SLICE_MS / 8, 100);
+  const turnMs = (): number => {
+    const startMs = loop.nowMs;
+    loop.endTurn();
+    return loop.nowMs - startMs;
+  };
+  expect(turnMs()).toBe(4 * SLICE_MS);
+  scheduler.shortenRounds();
+  expect(turnMs()).toBe(SLICE_MS / 4);
+  while (loop.nowMs < 200) loop.endTurn();
+  expect(turnMs()).toBe(4 * SLICE_MS);
 });
 
 test('work runs at once while its class has time, and then in order', () => {
@@ -153,7 +169,7 @@ test('replication and idle time count for no class', () => {
 });
 
 test('a stall of the process during a job costs its class only a few rounds', () => {
-  saturate('sends', SLICE_MS);
+  saturate('background', SLICE_MS);
   let ranAtMs = 0;
   scheduler.queue('deliveries', () => (loop.nowMs += 60_000));
   scheduler.queue('deliveries', () => (ranAtMs = loop.nowMs));
@@ -162,12 +178,15 @@ test('a stall of the process during a job costs its class only a few rounds', ()
 });
 
 test('a class is behind for as long as each round begins with its jobs waiting', () => {
-  for (let i = 0; i < 10; i++) scheduler.queue('sends', () => (loop.nowMs += SLICE_MS));
+  for (let i = 0; i < 10; i++) scheduler.queue('deliveries', () => (loop.nowMs += SLICE_MS));
   // The first slice belongs to the round in which the jobs came.
   for (let turn = 0; turn < 5; turn++) loop.endTurn();
-  expect([scheduler.behindMs('sends'), scheduler.behindMs('clients')]).toEqual([4 * SLICE_MS, 0]);
+  expect([scheduler.behindMs('deliveries'), scheduler.behindMs('clients')]).toEqual([
+    4 * SLICE_MS,
+    0,
+  ]);
   while (loop.endTurn());
-  expect(scheduler.behindMs('sends')).toBe(0);
+  expect(scheduler.behindMs('deliveries')).toBe(0);
 });
 
 test('a job that throws does not stop the others', () => {

@@ -22,8 +22,12 @@ import { RingQueue } from './ring-queue.js';
 export const WORK_CLASSES = ['sends', 'deliveries', 'clients', 'background'] as const;
 export type WorkClass = (typeof WORK_CLASSES)[number];
 
-/** The shortest slice. A send needs several turns, and waits for the others in each. */
+/** The slice of the classes other than sends, while sends are few. A send needs several turns, and waits for the others in each. */
 export const SLICE_MS = 1;
+/** Sends usually get a long one, because those of a round share a log entry and its deliveries. */
+const SENDS_SLICE_MS = { usual: 4 * SLICE_MS, short: SLICE_MS / 4 };
+/** See {@link Scheduler.shortenRounds}. It covers the round trip of a busy client. */
+const SHORT_ROUNDS_MS = 100;
 /** The longest slice, and the most that jobs pay back for overrunning one: a stall must not count. */
 const SLICE_MS_MAX = 8 * SLICE_MS;
 
@@ -110,10 +114,12 @@ export class Scheduler {
   #turnStartMs = Infinity;
   /** The time of this round that counted for no class. */
   #unclassifiedMs = 0;
+  #shortUntilMs = -Infinity;
   #isTurnEndScheduled = false;
 
   constructor(loop: EventLoop) {
     this.#loop = loop;
+    this.#accounts.sends.sliceMs = SENDS_SLICE_MS.usual;
     this.stepsPerSlice = loop.stepsPerSlice ?? 1_024;
   }
 
@@ -125,6 +131,21 @@ export class Scheduler {
   /** The time since the first class began to work in this turn; 0 while a job runs. */
   get turnMs(): number {
     return Math.max(0, this.#loop.monotonicMs() - this.#turnStartMs);
+  }
+
+  /** The slice that sends get in a round that begins now. */
+  get sendsSliceMs(): number {
+    return this.#loop.monotonicMs() < this.#shortUntilMs
+      ? SENDS_SLICE_MS.short
+      : SENDS_SLICE_MS.usual;
+  }
+
+  /**
+   * Gives sends a short slice for a while. Call it for a client that is behind and gets a fixed
+   * amount for each request: it cannot use more time, but it catches up with more round trips.
+   */
+  shortenRounds(): void {
+    this.#shortUntilMs = this.#loop.monotonicMs() + SHORT_ROUNDS_MS;
   }
 
   /** Counts the time from now on for a class, until another one is entered or the turn ends. */
@@ -222,10 +243,8 @@ export class Scheduler {
     const { sends } = this.#accounts;
     const sliceMs = Math.min(Math.max(2 * sends.spentMs, SLICE_MS), SLICE_MS_MAX);
     this.#unclassifiedMs = 0;
-    // Sends pay for an overrun through the longer slices of the others.
-    sends.jobsMs = 0;
     for (const account of this.#inOrder)
-      account.beginRound(nowMs, account === sends ? SLICE_MS : sliceMs);
+      account.beginRound(nowMs, account === sends ? this.sendsSliceMs : sliceMs);
   }
 
   readonly #endTurn = (): void => {

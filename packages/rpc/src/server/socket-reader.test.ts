@@ -1,9 +1,10 @@
 import { Socket } from 'node:net';
 import { setImmediate } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
-import { SLICE_MS, systemScheduler, type WorkClass } from '@raftmq/base';
+import { systemScheduler, type WorkClass } from '@raftmq/base';
 import { readSecured, SocketReader } from './socket-reader.js';
 
+const SLICE_MS = systemScheduler.sendsSliceMs;
 const FULL = Buffer.alloc(64 * 1024);
 let nowMs = 0;
 

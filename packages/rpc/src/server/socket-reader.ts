@@ -13,7 +13,7 @@
  */
 
 import { type Socket } from 'node:net';
-import { SLICE_MS, systemScheduler as scheduler, type WorkClass } from '@raftmq/base';
+import { systemScheduler as scheduler, type WorkClass } from '@raftmq/base';
 import { resumeUnlessPaused } from '../paused-reads.js';
 import { readQueueOf, type ReadQueue } from '../read-ahead.js';
 
@@ -124,7 +124,7 @@ export class SocketReader {
     scheduler.queue(workClass, () => {
       this.#isResumeQueued = false;
       // The socket is read in the next turn, however long that already is.
-      scheduler.reserve(workClass, Math.min(this.lastReadMs, SLICE_MS));
+      scheduler.reserve(workClass, this.lastReadMs);
       resumeUnlessPaused(this.#socket);
     });
   }

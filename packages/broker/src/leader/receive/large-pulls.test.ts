@@ -32,3 +32,15 @@ test('large pulls wait for later turns once that time is used up, and fail if th
   schedulerOf(fixture.clock).reserve('deliveries', 0.99 * SLICE_MS);
   expect(await pullBeforeEndOfTerm()).toEqual(['OK', 'HA_NOT_AVAILABLE', 'HA_NOT_AVAILABLE']);
 });
+
+test('a consumer that is several pulls behind shortens the slices of sends; one that keeps up does not', async () => {
+  const scheduler = schedulerOf(fixture.clock);
+  const usualMs = scheduler.sendsSliceMs;
+  await fixture.send('1', '2', '3', '4');
+  const queue = { group: 'g', topic: 'T', queueId: 0, batchSize: 1, pollingMs: 0 };
+  const request = { ...queue, filter: ALL_MESSAGES, signal: new AbortController().signal };
+  await fixture.service.consumers.pull({ ...request, offset: 2 });
+  expect(scheduler.sendsSliceMs).toBe(usualMs);
+  await fixture.service.consumers.pull({ ...request, offset: 1 });
+  expect(scheduler.sendsSliceMs).toBeLessThan(usualMs);
+});
