@@ -148,6 +148,20 @@ describe('a unary call', () => {
     expect(api.services.forwarder.userShares.heldBy('a')).toBe(0);
   });
 
+  it('that is a long poll goes to the new leader, however long it has waited at the old one', async () => {
+    await make({ forwardHoldMs: 100 });
+    api.follow(1);
+    let fail!: (error: Error) => void;
+    peers.responses.set('10.0.0.1:8081', () => new Promise((_, reject) => (fail = reject)));
+    const result = unary({ ...call(), isPoll: true }).catch(String);
+    await api.clock.advance(200);
+    peers.responses.set('10.0.0.1:8081', () => Promise.resolve(ok));
+    fail(new RpcError('UNAVAILABLE', 'not the leader'));
+    await settle();
+    await api.clock.advance(100);
+    expect(await result).toBe(ok);
+  });
+
   it('is handled locally by a writable leader', async () => {
     await make();
     expect(await unary(call(), () => Promise.resolve(ok))).toBe(ok);

@@ -314,7 +314,9 @@ export class Forwarder {
     }
     const leftMs = Math.max(0, call.deadlineMs - clock.wallMs() - DEADLINE_MARGIN_MS);
     const startMs = clock.monotonicMs();
-    const untilMs = Math.min((failed?.atMs ?? startMs) + settings.forwardHoldMs, startMs + leftMs);
+    const holdFrom = (atMs: number): number =>
+      Math.min(atMs + settings.forwardHoldMs, startMs + leftMs);
+    let untilMs = holdFrom(failed?.atMs ?? startMs);
     for (let attempt = 0; ; attempt++) {
       if (attempt > 0) this.counts.retries++;
       const turn = held.isPoll === true ? this.#turnOfPoll(held.group) : null;
@@ -326,6 +328,8 @@ export class Forwarder {
       const result = mayTry ? await this.#try(held) : null;
       if (result !== null) return result;
       const nowMs = clock.monotonicMs();
+      // A long poll has waited for messages until now, and not for a leader.
+      if (attempt === 0 && held.isPoll === true) untilMs = holdFrom(nowMs);
       if (nowMs >= untilMs || this.#draining || hasMoved?.() === true) throw this.#giveUp(held);
       if (attempt === 0) this.counts.held++;
       // The leader already changed during the attempt: retry without waiting.
@@ -584,7 +588,8 @@ export class Forwarder {
       } else if (entry.abortAtMs === null) {
         entry.abortAtMs = nowMs + OLD_LEADER_GRACE_MS;
       } else if (nowMs >= entry.abortAtMs) {
-        entry.cancellation.abort();
+        entry.abortAtMs = Infinity;
+        schedulerOf(this.#options.clock).queue('deliveries', () => entry.cancellation.abort());
       }
     }
     if (this.#inFlight.size > 0) {
