@@ -120,6 +120,16 @@ test('sends get short slices for a while after a client was behind, and then lon
   expect(turnMs()).toBe(4 * SLICE_MS);
 });
 
+test('jobs do not add to a turn that is already long, unless the next one is long too', () => {
+  saturate('background', SLICE_MS);
+  const jobsRun = [1, 2, 3, 4].map(() => {
+    arrive('clients', 50);
+    loop.endTurn();
+    return scheduler.statistics('background').jobsRun;
+  });
+  expect(jobsRun).toEqual([0, 1, 1, 2]);
+});
+
 test('work runs at once while its class has time, and then in order', () => {
   const ran: number[] = [];
   const run = (i: number): void =>

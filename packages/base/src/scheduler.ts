@@ -31,6 +31,9 @@ const SHORT_ROUNDS_MS = 100;
 /** The longest slice, and the most that jobs pay back for overrunning one: a stall must not count. */
 const SLICE_MS_MAX = 8 * SLICE_MS;
 
+/** After a turn of this length, the jobs wait for one more poll, in which Raft reads its messages. */
+const LONG_TURN_MS = 2 * SLICE_MS_MAX;
+
 /** What a scheduler needs from a real or simulated event loop. */
 export interface EventLoop {
   /** Milliseconds since some fixed point. */
@@ -114,6 +117,7 @@ export class Scheduler {
   #turnStartMs = Infinity;
   /** The time of this round that counted for no class. */
   #unclassifiedMs = 0;
+  #hasPolledAgain = false;
   #shortUntilMs = -Infinity;
   #isTurnEndScheduled = false;
 
@@ -249,8 +253,11 @@ export class Scheduler {
 
   readonly #endTurn = (): void => {
     const nowMs = this.#count();
+    const isLong = Math.max(nowMs - this.#turnStartMs, this.#unclassifiedMs) > LONG_TURN_MS;
     this.#current = null;
     this.#turnStartMs = Infinity;
+    this.#hasPolledAgain = isLong && !this.#hasPolledAgain;
+    if (this.#hasPolledAgain) return this.#loop.atTurnEnd(this.#endTurn);
     // A class that has just worked may have more work that only the next turn shows. Node.js accepts
     // one connection per turn, for example.
     let continuesRound = false;
