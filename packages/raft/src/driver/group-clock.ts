@@ -7,7 +7,10 @@ import {
   counter,
   gauge,
   withLabels,
-  type ProbedMetric, schedulerOf, type Scheduler } from '@raftmq/base';
+  type ProbedMetric,
+  schedulerOf,
+  type Scheduler,
+} from '@raftmq/base';
 
 /**
  * The maximum rate at which group time slews toward the leader's wall clock. It is enough to follow
