@@ -22,9 +22,9 @@ import { RingQueue } from './ring-queue.js';
 export const WORK_CLASSES = ['sends', 'deliveries', 'clients', 'background'] as const;
 export type WorkClass = (typeof WORK_CLASSES)[number];
 
-/** The slice of the classes other than sends, while sends are few. A send needs several turns, and waits for the others in each. */
+/** The minimum slice of the classes other than sends. It is short, because a send waits for several. */
 export const SLICE_MS = 1;
-/** Sends usually get a long one, because those of a round share a log entry and its deliveries. */
+/** The slice of sends. It is usually long, because the sends of a round share a log entry and its deliveries. */
 const SENDS_SLICE_MS = { usual: 4 * SLICE_MS, short: SLICE_MS / 4 };
 /** See {@link Scheduler.shortenRounds}. It covers the round trip of a busy client. */
 const SHORT_ROUNDS_MS = 100;
@@ -98,7 +98,7 @@ class Account implements WorkStatistics {
 
 /** Get the one of a thread with `schedulerOf`. Long computations use it through `Slicer`. */
 export class Scheduler {
-  /** Time stands still on a simulated clock, so a `Slicer` also pauses after this many steps. */
+  /** A simulated clock does not advance, so a `Slicer` also pauses after this many steps. */
   readonly stepsPerSlice: number;
   readonly #loop: EventLoop;
   readonly #accounts: Readonly<Record<WorkClass, Account>> = {
@@ -117,6 +117,7 @@ export class Scheduler {
   #turnStartMs = Infinity;
   /** The time of this round that counted for no class. */
   #unclassifiedMs = 0;
+  /** Whether the last turn ran no jobs because it was long. That never happens twice in a row. */
   #hasPolledAgain = false;
   #shortUntilMs = -Infinity;
   #isTurnEndScheduled = false;

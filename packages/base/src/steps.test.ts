@@ -5,7 +5,7 @@ import { SteppedLoop } from './testing/stepped-loop.js';
 
 test.each([
   ['its time is used up', SLICE_MS / 4, 4],
-  ['it has taken 1,024 steps on a clock that stands still', 0, 1_024],
+  ['it has taken 1,024 steps on a paused clock', 0, 1_024],
 ])('a slice ends when %s, and the next one is a job of its class', async (_, costMs, count) => {
   const loop = new SteppedLoop();
   const { scheduler } = loop;

@@ -6,7 +6,7 @@ import { settle } from '../testing/single-node.js';
 import { Cursor, TopicCursors } from './consumers/cursor.js';
 import { Overlap } from './subscriptions/overlap.js';
 
-/** More than the steps of one slice on a clock that stands still. */
+/** More than the steps of one slice on a paused clock. */
 const GROUPS = Array.from({ length: 1_500 }, (_, i) => `g-${i}`);
 const LAST = GROUPS.at(-1)!;
 const CLIENT = { clientId: 'a', connectionId: 'host:1', kind: 'broadcasting-push' } as const;
