@@ -18,6 +18,11 @@ export function run(command, args, options = {}) {
   if (result.status !== 0) process.exit(result.status ?? 1);
 }
 
+/** Like {@link run}, for npm. It needs a shell, because it is a batch file on Windows. */
+export function runNpm(args, options = {}) {
+  run(`npm ${args.map((word) => `"${word}"`).join(' ')}`, [], { ...options, shell: true });
+}
+
 /**
  * Runs a Node.js program, with its output on standard error. It is killed when this process exits.
  * @param options.inBackground gives it the lowest CPU priority
@@ -38,7 +43,7 @@ export function ensureInstalled(folder = root) {
   const missing = !existsSync(stamp) || statSync(stamp).mtimeMs < statSync(lock).mtimeMs;
   if (!missing) return;
   console.error('Installing dependencies (npm ci) ...');
-  run('npm', ['ci', '--no-audit', '--no-fund', '--loglevel=error'], { cwd: folder });
+  runNpm(['ci', '--no-audit', '--no-fund', '--loglevel=error'], { cwd: folder });
 }
 
 /** Type-checks and compiles all packages incrementally, then bundles the programs. */
