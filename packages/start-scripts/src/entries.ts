@@ -23,12 +23,25 @@ export function refuseAll(problems: readonly string[]): void {
   if (problems.length > 0) throw invalid(problems.join('\n'));
 }
 
+/** Reads UTF-8, or the UTF-16 that Windows PowerShell writes. Drops a byte order mark. */
 function readText(path: string): string {
+  let bytes: Buffer;
   try {
-    return readFileSync(path, 'utf8');
+    bytes = readFileSync(path);
   } catch (error) {
     throw invalid(`cannot read the config file ${path}: ${errorText(error)}`);
   }
+  const isUtf16 = bytes[0] === 0xff && bytes[1] === 0xfe;
+  return bytes.toString(isUtf16 ? 'utf16le' : 'utf8').replace(/^\ufeff/, '');
+}
+
+const PATH_KEY = /^\s*([\w.]*(?:path|dir|file|home)[\w.]*)[\s=:]/i;
+
+/** Why the path in a line would not be read as its author meant it; null if it would. */
+function pathProblem(line: string): string | null {
+  if (line.includes('\ufffd')) return 'is not valid UTF-8: save the file as UTF-8';
+  if (!line.replace(/\\([\\:= #!]|u[\da-fA-F]{4})/g, '').includes('\\')) return null;
+  return 'has a single backslash, which is an escape character in this file: write the path with slashes (D:/rocketmq/store) or with doubled backslashes';
 }
 
 /**
@@ -38,7 +51,15 @@ function readText(path: string): string {
  * @throws MqError CONFIG_INVALID
  */
 export function propertiesIn(path: string): Entry[] {
-  return new Properties(readText(path)).getProperties().map((node) => ({
+  const text = readText(path);
+  refuseAll(
+    text.split('\n').flatMap((line, index) => {
+      const key = PATH_KEY.exec(line)?.[1];
+      const problem = key === undefined ? null : pathProblem(line);
+      return problem === null ? [] : `${key} (${path}:${index + 1}) ${problem}`;
+    }),
+  );
+  return new Properties(text).getProperties().map((node) => ({
     key: node.key,
     value: node.value.trim(),
     from: `${path}:${node.startingLineNumber}`,
