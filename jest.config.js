@@ -11,10 +11,17 @@ const swc = [
     sourceMaps: true,
   },
 ];
+/** Our packages are loaded from their sources, without the links in node_modules. */
+const packageSources = require('./package.json').workspaces.flatMap((folder) => {
+  const { name, exports } = require(`./${folder}/package.json`);
+  return Object.entries(exports ?? {})
+    .filter(([, { source }]) => source !== undefined)
+    .map(([entry, { source }]) => [`^${name}${entry.slice(1)}$`, `<rootDir>/${folder}/${source}`]);
+});
 const common = {
   testEnvironment: '<rootDir>/test/jest/environment.js',
   injectGlobals: false,
-  moduleNameMapper: { '^(\\.{1,2}/.*)\\.js$': '$1' },
+  moduleNameMapper: { '^(\\.{1,2}/.*)\\.js$': '$1', ...Object.fromEntries(packageSources) },
   // p-map is an ES module, which Node.js can require and Jest cannot.
   transform: { '\\.ts$|/p-map/index\\.js$': swc },
   transformIgnorePatterns: ['/node_modules/(?!p-map/)'],

@@ -5,6 +5,7 @@
 // With Jest arguments, such as a path or `-t NAME`, only the matching tests run.
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
+import { reasonNotToRun } from '../test/jest/not-run.js';
 import { build, checkNode, ensureInstalled, root, runNode, verify } from './run.mjs';
 
 /** The suites that need only Node.js. */
@@ -92,13 +93,22 @@ async function runJest(name, run, jestArgs) {
   // Jest reports the tests that `-t` leaves out as skipped.
   if (jestArgs.some((arg) => /^(-t|--testNamePattern)/.test(arg)))
     return { passed, failed, skipped: 0 };
-  const skipped = report.testResults
-    .flatMap((file) => file.assertionResults)
-    .filter((test) => !['passed', 'failed'].includes(test.status));
+  const skipped = [];
+  let notRun = 0;
+  for (const file of report.testResults)
+    for (const test of file.assertionResults) {
+      if (['passed', 'failed'].includes(test.status)) continue;
+      const reason = reasonNotToRun(file.name, test.fullName);
+      if (reason === null) skipped.push(test);
+      else {
+        notRun++;
+        console.error(`Not run (${reason}): ${test.fullName}`);
+      }
+    }
   for (const test of skipped) console.error(`Skipped: ${test.fullName}`);
-  if (maySkip && !process.env.CI) return { passed, failed, skipped: skipped.length };
+  if (maySkip && !process.env.CI) return { passed, failed, skipped: skipped.length, notRun };
   if (skipped.length > 0) console.error('Skipped tests count as failed in this run.');
-  return { passed, failed: failed + skipped.length, skipped: 0 };
+  return { passed, failed: failed + skipped.length, notRun };
 }
 
 const jestArgs = process.argv.slice(2);
@@ -124,7 +134,7 @@ if (process.env.RAFTMQ_TEST_BUILT !== '1') {
   build('--test-workers');
 }
 
-const totals = { passed: 0, failed: 0, skipped: 0 };
+const totals = { passed: 0, failed: 0, skipped: 0, notRun: 0 };
 const add = (counts) => Object.entries(counts).forEach(([key, count]) => (totals[key] += count));
 const background = names.includes('change')
   ? [
@@ -138,8 +148,11 @@ const background = names.includes('change')
   : [];
 for (const name of names) add(await runJest(name, RUNS[name], jestArgs));
 await Promise.all(background);
-const { passed, failed, skipped } = totals;
+const { passed, failed, skipped, notRun } = totals;
 if (failedNames.length > 0) console.error(['Failed:', ...failedNames].join('\n  '));
 if (passed + failed === 0) console.error('No test ran.');
-console.log(`${passed} passed, ${failed} failed${skipped > 0 ? `, ${skipped} skipped` : ''}`);
+const counts = [`${passed} passed`, `${failed} failed`];
+if (skipped > 0) counts.push(`${skipped} skipped`);
+if (notRun > 0) counts.push(`${notRun} not run on this system`);
+console.log(counts.join(', '));
 process.exit(failed === 0 && passed > 0 ? 0 : 1);

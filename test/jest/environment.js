@@ -2,6 +2,7 @@ const { constants, createContext } = require('node:vm');
 const { LegacyFakeTimers, ModernFakeTimers } = require('@jest/fake-timers');
 const { ModuleMocker } = require('jest-mock');
 const { installCommonGlobals } = require('jest-util');
+const { reasonNotToRun } = require('./not-run.js');
 const { disableAsyncStorages, reuseCompiledModules } = require('./reuse.js');
 
 /**
@@ -9,7 +10,8 @@ const { disableAsyncStorages, reuseCompiledModules } = require('./reuse.js');
  * object. Jest's is a proxy, which makes each use of `Math` or `Buffer` a call into the runtime.
  */
 module.exports = class Environment {
-  constructor({ globalConfig, projectConfig: config }) {
+  constructor({ globalConfig, projectConfig: config }, { testPath }) {
+    this.testPath = testPath;
     // Coverage needs the offsets and the counters of a module that is compiled on its own.
     if (!globalConfig.collectCoverage) reuseCompiledModules();
     const global = createContext(constants.DONT_CONTEXTIFY);
@@ -18,6 +20,8 @@ module.exports = class Environment {
     // Node.js creates its buffers with the classes of the main context.
     Object.assign(global, { global, ArrayBuffer, Uint8Array });
     installCommonGlobals(global, config.globals, 'off');
+    // For `jest.replaceProperty`. Each test file has its own copy of `process`.
+    Object.defineProperty(global.process, 'platform', { writable: true });
     this.global = global;
     this.moduleMocker = new ModuleMocker(global);
     this.fakeTimers = new LegacyFakeTimers({ config, global, moduleMocker: this.moduleMocker });
@@ -25,6 +29,12 @@ module.exports = class Environment {
   }
 
   async setup() {}
+
+  /** Skips the tests that cannot run on this system. */
+  handleTestEvent({ name, test }) {
+    if (name === 'test_start' && reasonNotToRun(this.testPath, fullNameOf(test)) !== null)
+      test.mode = 'skip';
+  }
 
   async teardown() {
     this.fakeTimersModern.dispose();
@@ -52,4 +62,9 @@ function inherit(global, name) {
       get: () => set(globalThis[name]),
       set,
     });
+}
+
+/** The names of a test's `describe` blocks and its own, as in Jest's reports. */
+function fullNameOf({ name, parent }) {
+  return parent.parent === undefined ? name : `${fullNameOf(parent)} ${name}`;
 }
