@@ -181,12 +181,13 @@ export class ClusterNode {
     return this;
   }
 
-  /** Stops the node until the next {@link start}. An in-process node always stops gracefully. */
-  async stop(signal: NodeJS.Signals = 'SIGTERM'): Promise<void> {
+  /** Stops the node until the next {@link start}: gracefully, unless a process gets a signal. */
+  async stop(signal?: NodeJS.Signals): Promise<void> {
     this.#staysDown = true;
     clearTimeout(this.#restartTimer);
     if (this.#process !== null) {
-      this.signal(signal);
+      if (signal === undefined) this.#process.requestStop();
+      else this.signal(signal);
       await this.exited();
     }
     await this.#reopening;

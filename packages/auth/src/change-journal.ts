@@ -1,4 +1,5 @@
-import { appendFileSync, mkdirSync, readFileSync, renameSync } from 'node:fs';
+import { replaceFileSync } from '@raftmq/base';
+import { appendFileSync, mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type AuditEvent } from './audit-event.js';
 
@@ -44,7 +45,7 @@ export class ChangeJournal {
     mkdirSync(this.#directory, { recursive: true, mode: 0o700 });
     if (this.#lines >= this.#eventsMax) {
       this.#lines = 0;
-      renameSync(this.#current, this.#previous);
+      replaceFileSync(this.#current, this.#previous);
     }
     const line = JSON.stringify({ format: FORMAT_VERSION, ...event });
     const start = this.#isComplete ? '' : '\n';

@@ -7,8 +7,8 @@ import {
   timingSafeEqual,
   type KeyObject,
 } from 'node:crypto';
-import { readFileSync, statSync } from 'node:fs';
-import { errorText, MqError } from '@raftmq/base';
+import { readFileSync } from 'node:fs';
+import { errorText, MqError, isWorldReadable } from '@raftmq/base';
 import { type CallSigner } from '@raftmq/rpc';
 
 /** Header with the number of times that a request has been forwarded between replicas. */
@@ -83,7 +83,7 @@ export class ClusterSecret {
     let secrets: readonly string[];
     try {
       secrets = readFileSync(file, 'utf8').match(/\S+/g) ?? [];
-      this.isWorldReadable = process.platform !== 'win32' && (statSync(file).mode & 0o004) !== 0;
+      this.isWorldReadable = isWorldReadable(file);
     } catch (error) {
       throw wrong(errorText(error));
     }

@@ -91,7 +91,7 @@ test('no ACL makes a Super user, and none restricts one', () => {
 
 test("a refusal starts with RocketMQ's text, and says what is missing", () => {
   expect(evaluate(ann(''), SEND, ORIGIN).text).toBe(
-    "User:ann has no permission to access Topic:acl-t from 127.0.0.1, no matched policies. The request needs Pub; to grant it, run: raftmq acl grant ann --resource 'Topic:acl-t' --actions Pub",
+    'User:ann has no permission to access Topic:acl-t from 127.0.0.1, no matched policies. The request needs Pub; to grant it, run: raftmq acl grant ann --resource "Topic:acl-t" --actions Pub',
   );
   expect(evaluate(ann('', 'Deny Topic:acl*'), SEND, ORIGIN).text).toBe(
     'User:ann has no permission to access Topic:acl-t from 127.0.0.1, the decision is deny. The Default entry for Topic:acl* denies All, and the request needs Pub.',

@@ -185,7 +185,7 @@ export function evaluate(user: Subject, permission: Permission, origin: RequestO
   const actions = permission.actions.join(' or ');
   if (rule === null) {
     const scope = permission.isAnyOne ? ` on at least one ${permission.kind.toLowerCase()}` : '';
-    const grant = `raftmq acl grant ${user.name} --resource '${resource}' --actions ${permission.actions[0]}`;
+    const grant = `raftmq acl grant ${user.name} --resource "${resource}" --actions ${permission.actions[0]}`;
     // Clients choose the names, and operators paste the command into a shell.
     const isPlain = /^[\w.@%|:*-]+$/.test(resource) && /^\w[\w.@%:-]*$/.test(user.name);
     const remedy = isPlain && scope === '' ? `; to grant it, run: ${grant}` : '.';

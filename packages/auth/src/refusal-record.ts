@@ -1,3 +1,4 @@
+import { shellWord } from '@raftmq/base';
 import { type RefusedRequest } from './audit-log.js';
 import { type AuthRequest } from './auth-requests.js';
 import { resourceOf } from './evaluate.js';
@@ -16,11 +17,6 @@ export function refusedRequest(
   const action = permission === null ? '' : (permission.actions[0] ?? 'Super');
   const remedy = (): string => remedyOf(reason, user, resource, action) ?? error.message;
   return { user, isKnownUser, reason, resource, action, isEnforced, error, remedy };
-}
-
-/** Clients choose the names, and operators paste the commands into a shell. */
-function shellWord(text: string): string {
-  return /^\w[\w.:@%-]*$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 }
 
 function remedyOf(

@@ -1,5 +1,4 @@
-import { uptime } from 'node:os';
-import { Scheduler, systemScheduler } from './scheduler.js';
+import { Scheduler } from './scheduler.js';
 
 /** Cancels a timer; calling it again, or after the timer fired, does nothing. */
 export type CancelTimer = () => void;
@@ -25,26 +24,6 @@ export interface Clock {
   /** Divides the time of the event loop that this clock belongs to. See {@link schedulerOf}. */
   readonly scheduler?: Scheduler;
 }
-
-/** The clock of this machine. */
-export const systemClock: Clock = {
-  monotonicMs: () => performance.now(),
-  wallMs: () => Date.now(),
-  ...(process.platform === 'linux' ? { sleptMs: () => uptime() * 1_000 - performance.now() } : {}),
-  resourceUsage: () => process.resourceUsage(),
-  scheduler: systemScheduler,
-  setTimer(delayMs, fire) {
-    // Node.js polls no sockets while a timer is due, so work that yields through very short timers
-    // would starve I/O.
-    let immediate: NodeJS.Immediate | undefined;
-    const timer = setTimeout(delayMs > 1 ? fire : () => (immediate = setImmediate(fire)), delayMs);
-    timer.unref();
-    return () => {
-      clearTimeout(timer);
-      clearImmediate(immediate);
-    };
-  },
-};
 
 /** The part of a clock that work needs to share the event loop. */
 export type SchedulingClock = Pick<Clock, 'monotonicMs' | 'setTimer' | 'scheduler'>;

@@ -1,4 +1,3 @@
-import { systemClock } from './clock.js';
 import { clientMessageOf, type MqError } from './errors.js';
 import { LogRateLimiter } from './log-rate-limiter.js';
 import { type Logger } from './logger.js';
@@ -8,7 +7,7 @@ const logLimiter = new LogRateLimiter(10_000);
 /** Logs the message of a failed request if the client gets another one, at a limited rate. */
 export function logWithheldMessage(logger: Logger, method: string, error: MqError): void {
   if (clientMessageOf(error) === error.message) return;
-  const suppressed = logLimiter.pass(systemClock.monotonicMs());
+  const suppressed = logLimiter.pass(performance.now());
   if (suppressed !== null)
     logger.warn({ method, error: error.message, suppressed }, 'request failed');
 }

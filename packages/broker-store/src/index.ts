@@ -77,7 +77,6 @@ export {
   type JournalLimits,
 } from './consumequeue/consume-queue-store.js';
 export { QUEUE_ENTRY_SIZE_BYTES, writeQueueEntry } from './consumequeue/entry-layout.js';
-export { lockDataDirectory } from './directory-lock.js';
 export {
   sharedBackupIndex,
   createIdentity,

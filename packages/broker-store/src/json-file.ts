@@ -1,5 +1,5 @@
-import { renameSync, writeFileSync } from 'node:fs';
-import { crc32, errorText, type Disk, type Logger } from '@raftmq/base';
+import { writeFileSync } from 'node:fs';
+import { crc32, errorText, type Disk, type Logger, replaceFileSync } from '@raftmq/base';
 import { readText, writeText } from './text-files.js';
 
 const FORMAT_VERSION = 1;
@@ -62,7 +62,7 @@ export class JsonFile<T> {
     if (this.#unsavedText !== null) this.#unsavedText = text;
     try {
       writeFileSync(`${this.path}.last`, text, { mode: 0o600 });
-      renameSync(`${this.path}.last`, this.path);
+      replaceFileSync(`${this.path}.last`, this.path);
     } catch (error) {
       this.#failed(error);
     }

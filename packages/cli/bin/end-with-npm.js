@@ -3,18 +3,32 @@ const { readFileSync } = require('node:fs');
 
 const POLL_INTERVAL_MS = 250;
 
+/** Starts a graceful shutdown (see `stopSignal`), or exits if the program has nothing to stop. */
+function requestStop() {
+  if (!process.emit('raftmq:stop')) process.exit(143);
+}
+
 /**
- * Sends SIGTERM to this process when the npm or npx that started it exits. They forward signals
+ * Stops this process when the npm or npx that started it exits. They forward signals
  * only to a shell, which dies and would leave a cluster running and holding its ports.
  */
 function endWithNpm() {
   const before = starters();
   const timer = setInterval(() => {
-    if (starters() === before) return;
+    if (starters() === before && exists(process.ppid)) return;
     clearInterval(timer);
-    process.kill(process.pid, 'SIGTERM');
+    requestStop();
   }, POLL_INTERVAL_MS);
   timer.unref();
+}
+
+/** On Windows, a process keeps the ID of a parent that has exited. */
+function exists(pid) {
+  try {
+    return process.kill(pid, 0);
+  } catch (error) {
+    return error.code !== 'ESRCH';
+  }
 }
 
 /**
@@ -33,4 +47,4 @@ function starters() {
   return name.endsWith('sh') ? `${parent} ${above}` : `${parent}`;
 }
 
-module.exports = { endWithNpm };
+module.exports = { endWithNpm, requestStop };

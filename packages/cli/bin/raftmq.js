@@ -5,7 +5,7 @@
 // and report a missing build, before anything is built.
 const { existsSync } = require('node:fs');
 const { basename, resolve } = require('node:path');
-const { endWithNpm } = require('./end-with-npm.js');
+const { endWithNpm, requestStop } = require('./end-with-npm.js');
 
 const pathOf = (bundle) => resolve(__dirname, `../bundle/${bundle}.js`);
 
@@ -36,10 +36,10 @@ function route(argv) {
   return ['main', argv];
 }
 
-// A node of `raftmq dev` stops when its parent exits for any reason, which closes the stdin pipe.
+// A node of `raftmq dev` stops when its parent closes the stdin pipe, or exits for any reason.
 if (process.env.RAFTMQ_STOP_WITH_PARENT === '1') {
   process.stdin.on('error', () => undefined);
-  process.stdin.on('close', () => process.kill(process.pid, 'SIGTERM'));
+  process.stdin.on('close', requestStop);
   process.stdin.resume();
   process.stdin.unref?.();
   // Child processes must not inherit the variable.

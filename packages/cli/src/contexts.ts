@@ -2,9 +2,9 @@
  * The file of named contexts. A context is a saved set of connection flags for one cluster.
  * `connection.ts` applies contexts, and `commands/context.ts` edits them.
  */
-import { mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { errorText } from '@raftmq/base';
+import { errorText, replaceFileSync } from '@raftmq/base';
 import { UsageError, type Variables } from './command.js';
 
 const NAME_PATTERN = /^\w[\w.-]{0,63}$/;
@@ -74,7 +74,7 @@ export function writeContexts(variables: Variables, { current, byName }: Context
   const text = JSON.stringify({ current, contexts: Object.fromEntries(byName) }, null, 2);
   const temporary = `${path}.${process.pid}.tmp`;
   writeFileSync(temporary, `${text}\n`, { mode: 0o600, flush: true });
-  renameSync(temporary, path);
+  replaceFileSync(temporary, path);
 }
 
 /** @throws UsageError unless a context can have this name */

@@ -1,3 +1,4 @@
+import { PLATFORM_NAME } from '@raftmq/base';
 import { hostname } from 'node:os';
 import {
   durationMessage,
@@ -175,7 +176,7 @@ export function wireSettingsOf(
     userAgent: {
       language: NODE_JS,
       version: CLIENT_VERSION,
-      platform: `${process.platform} node ${process.versions.node}`,
+      platform: `${PLATFORM_NAME} node ${process.versions.node}`,
       hostname: hostname(),
     },
   };

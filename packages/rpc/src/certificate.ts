@@ -1,9 +1,9 @@
 import type * as X509 from '@peculiar/x509';
 import { createPrivateKey, KeyObject, webcrypto, X509Certificate } from 'node:crypto';
-import { chmod, mkdir, readFile, rename, writeFile } from 'node:fs/promises';
+import { chmod, mkdir, readFile, writeFile } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
-import { errorText, MqError } from '@raftmq/base';
+import { errorText, MqError, nodeDisk } from '@raftmq/base';
 
 /**
  * The source of a server's certificate: the operator's files, or a directory for a self-signed
@@ -88,7 +88,7 @@ async function writeWhole(path: string, bytes: Buffer): Promise<void> {
   const temporary = `${path}.${process.pid}.tmp`;
   await writeFile(temporary, bytes, { mode: 0o600, flush: true });
   await chmod(temporary, 0o600);
-  await rename(temporary, path);
+  await nodeDisk.rename(temporary, path);
 }
 
 /**

@@ -1,6 +1,6 @@
-import { appendFileSync, mkdirSync, renameSync, statSync } from 'node:fs';
+import { appendFileSync, mkdirSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { errorText } from '@raftmq/base';
+import { errorText, replaceFileSync } from '@raftmq/base';
 
 const MAX_LOG_BYTES = 64 * 1024 * 1024;
 
@@ -20,7 +20,7 @@ export function logFile(
     try {
       const stats = statSync(path, { throwIfNoEntry: false });
       if (stats === undefined) mkdirSync(dirname(path), { recursive: true });
-      else if (stats.size >= maxBytes) renameSync(path, `${path}.1`);
+      else if (stats.size >= maxBytes) replaceFileSync(path, `${path}.1`);
       appendFileSync(path, text);
     } catch (error) {
       if (!hasWarned)

@@ -167,7 +167,7 @@ const CHECKS: Record<string, () => Promise<void>> = {
     assert.equal((await plan('--accept', `nameserver:${gone}`)).code, 0);
     await configure('namesrvAddr', `${old.namesrvAddr};${alias}`);
     const { code, stdout } = await plan('--accept', `nameserver:${alias}`);
-    assert.deepEqual([code, stdout.includes(`--from '${old.namesrvAddr};${alias}'`)], [1, true]);
+    assert.deepEqual([code, stdout.includes(`--from "${old.namesrvAddr};${alias}"`)], [1, true]);
     await configure('namesrvAddr', old.namesrvAddr);
   },
 

@@ -87,7 +87,7 @@ describe('sending', () => {
     expect(refusals.find(({ reason }) => reason === 'quota')).toMatchObject({
       user: 'a',
       count: 6,
-      remedy: "raftmq quota set user 'a' --send-bytes LIMIT",
+      remedy: 'raftmq quota set user a --send-bytes LIMIT',
     });
 
     await setQuota('user a --send-bytes unset');

@@ -1,24 +1,24 @@
 import * as fs from 'node:fs';
 import { dirname } from 'node:path';
+import { promisify } from 'node:util';
 import type { Disk, DiskFile, DiskUsage, FileOrigin } from './disk.js';
-import { missingDirectories } from './make-directories.js';
+import { retryWhileInUse, retryWhileInUseSync, syncDirectory } from '../os/files.js';
+import { missingDirectories } from '../os/make-directories.js';
 
 const FILE_MODE = 0o600;
 const DIRECTORY_MODE = 0o700;
+
+const openFile = promisify(fs.open);
 
 /** The real disk, over node:fs. */
 export const nodeDisk: Disk = {
   async open(path, { create }) {
     const flags = fs.constants.O_RDWR | (create ? fs.constants.O_CREAT : 0);
-    const fd = await new Promise<number>((resolve, reject) => {
-      fs.open(path, flags, FILE_MODE, (error, opened) =>
-        error === null ? resolve(opened) : reject(error),
-      );
-    });
+    const fd = await retryWhileInUse(() => openFile(path, flags, FILE_MODE));
     return new NodeDiskFile(path, fd, fs.fstatSync(fd).size);
   },
   openSync(path) {
-    const fd = fs.openSync(path, fs.constants.O_RDWR);
+    const fd = retryWhileInUseSync(() => fs.openSync(path, fs.constants.O_RDWR));
     return new NodeDiskFile(path, fd, fs.fstatSync(fd).size);
   },
   async list(directory) {
@@ -38,20 +38,14 @@ export const nodeDisk: Disk = {
         if (!fs.existsSync(created)) throw error;
       });
       // A new directory is durable only after its parent is synced.
-      await nodeDisk.syncDirectory(dirname(created));
+      await syncDirectory(dirname(created));
     }
   },
-  rename: (from, to) => fs.promises.rename(from, to),
-  unlink: (path) => fs.promises.unlink(path),
-  removeDirectory: (path) => fs.promises.rm(path, { recursive: true, force: true }),
-  async syncDirectory(directory) {
-    const handle = await fs.promises.open(directory, 'r');
-    try {
-      await handle.sync();
-    } finally {
-      await handle.close();
-    }
-  },
+  rename: (from, to) => retryWhileInUse(() => fs.promises.rename(from, to)),
+  unlink: (path) => retryWhileInUse(() => fs.promises.unlink(path)),
+  removeDirectory: (path) =>
+    retryWhileInUse(() => fs.promises.rm(path, { recursive: true, force: true })),
+  syncDirectory,
   async origin(path): Promise<FileOrigin> {
     const { ino, birthtimeMs, ctimeMs } = await fs.promises.stat(path);
     // Where creation times are not supported, Node.js reports the change time instead.

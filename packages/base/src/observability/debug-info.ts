@@ -1,6 +1,7 @@
 import { availableParallelism, totalmem } from 'node:os';
-import { systemClock } from '../clock.js';
 import { recentLogLines } from '../logger.js';
+import { PLATFORM_NAME } from '../os/system.js';
+import { systemClock } from '../os/system-clock.js';
 import { Slicer } from '../steps.js';
 import { VERSION } from '../version.js';
 import { type MetricsRegistry } from './metrics.js';
@@ -27,7 +28,7 @@ export async function debugInfo(settings: object, registry: MetricsRegistry): Pr
   const facts = {
     version: VERSION,
     node: process.versions.node,
-    platform: `${process.platform} ${process.arch}`,
+    platform: `${PLATFORM_NAME} ${process.arch}`,
     cpus: availableParallelism(),
     machineMemoryBytes: totalmem(),
     memory: process.memoryUsage(),

@@ -1,6 +1,6 @@
 import { collectDefaultMetrics, Registry } from 'prom-client';
 import { assert } from '../assert.js';
-import { systemClock } from '../clock.js';
+import { systemClock } from '../os/system-clock.js';
 import { Slicer } from '../steps.js';
 import { type Histogram } from './histogram.js';
 

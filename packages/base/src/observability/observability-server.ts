@@ -5,6 +5,7 @@
  * Components keep plain counters, which metrics.ts reads only during a scrape. Metrics therefore
  * add no allocation to the message path.
  */
+import { listen } from '../os/sockets.js';
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { type AddressInfo, type Socket } from 'node:net';
 import { errorText, MqError } from '../errors.js';
@@ -149,23 +150,16 @@ export class ObservabilityServer {
     }
   }
 
-  #listen(port: number): Promise<void> {
+  async #listen(port: number): Promise<void> {
     const { host, logger } = this.#options;
-    return new Promise((resolve, reject) => {
-      const failed = (error: Error): void => {
-        const what = `cannot listen on ${host}:${port} for metrics: ${errorText(error)}`;
-        reject(new MqError('CONFIG_INVALID', `${what}; choose another port`, { cause: error }));
-      };
-      this.#server.once('error', failed);
-      this.#server.listen(port, host, () => {
-        this.#server.removeListener('error', failed);
-        this.#port = (this.#server.address() as AddressInfo).port;
-        this.#server.on('error', (error) =>
-          logger.warn({ error: errorText(error) }, 'metrics listener failed'),
-        );
-        resolve();
-      });
+    await listen(this.#server, { host, port }).catch((error: unknown) => {
+      const what = `cannot listen on ${host}:${port} for metrics: ${errorText(error)}`;
+      throw new MqError('CONFIG_INVALID', `${what}; choose another port`, { cause: error });
     });
+    this.#port = (this.#server.address() as AddressInfo).port;
+    this.#server.on('error', (error) =>
+      logger.warn({ error: errorText(error) }, 'metrics listener failed'),
+    );
   }
 
   /** Closes the port and every connection. */

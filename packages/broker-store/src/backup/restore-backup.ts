@@ -1,4 +1,11 @@
-import { errorText, MqError, type Disk, type DiskFile, type Logger } from '@raftmq/base';
+import {
+  errorText,
+  MqError,
+  type Disk,
+  type DiskFile,
+  type Logger,
+  lockDataDirectory,
+} from '@raftmq/base';
 import {
   FileHardStateStore,
   readEntry,
@@ -14,7 +21,6 @@ import {
   segmentFileName,
   type SegmentOrigin,
 } from '../commitlog/segment-head.js';
-import { lockDataDirectory } from '../directory-lock.js';
 import { withLocations } from './archive-copies.js';
 import { type BackupStore } from './backup-store.js';
 import { type BackupSegment } from './check-backup.js';

@@ -117,10 +117,10 @@ export const nodeSettings = {
   }),
   ...subject('Recovery', {
     bootIdFile: text({
-      default: '/proc/sys/kernel/random/boot_id',
+      default: '',
       advanced: true,
       doc:
-        'File with the boot id of the machine. With ASYNC_FLUSH, a replica that was not stopped cleanly and ' +
+        'File with the boot id of the machine; empty = ask the operating system. With ASYNC_FLUSH, a replica that was not stopped cleanly and ' +
         'finds a new boot id may have lost acknowledged entries, and catches up before its vote counts.',
     }),
     trustLogAfterPowerLoss: flag({

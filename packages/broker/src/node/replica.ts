@@ -1,9 +1,7 @@
 import { randomBytes } from 'node:crypto';
-import { rmSync, writeFileSync } from 'node:fs';
-import { readFile } from 'node:fs/promises';
+import { writeFileSync } from 'node:fs';
 import {
   createPrng,
-  errorText,
   FORMAT_VERSION_MAX,
   formatHostPort,
   isMqError,
@@ -11,7 +9,9 @@ import {
   nodeDisk,
   systemClock,
   type Disk,
-  type Logger,
+  lockDataDirectory,
+  readBootId,
+  removeSync,
 } from '@raftmq/base';
 import {
   ArchiveStore,
@@ -25,7 +25,6 @@ import {
   InstallInbox,
   type KvStateStore,
   type LocalSnapshot,
-  lockDataDirectory,
   MessageIndex,
   readRestoredBackupId,
   readIdentity,
@@ -151,7 +150,7 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
     await given.nameGuard.checkFounder();
   const faults = new StorageFaults({
     file: await FaultFile.open(dataDir, logger),
-    deleteFile: (path) => rmSync(path, { force: true }),
+    deleteFile: removeSync,
     clock,
     logger,
     onFatal: (error) => {
@@ -483,27 +482,4 @@ function openTransport(
     logger,
     clock,
   });
-}
-
-/** Longer ids are truncated; they only have to differ. */
-const BOOT_ID_CHARACTERS_MAX = 64;
-
-/**
- * Reads the machine's boot id, which Linux generates at each boot.
- * @param path `/proc/sys/kernel/random/boot_id`, or a substitute
- * @returns null if there is none; any unclean stop is then treated as a power loss (R23)
- */
-export async function readBootId(path: string, logger: Logger): Promise<string | null> {
-  let text: string;
-  try {
-    text = await readFile(path, 'latin1');
-  } catch (error) {
-    logger.warn(
-      { path, error: errorText(error) },
-      'no boot id: a process that is killed cannot be distinguished from a power loss',
-    );
-    return null;
-  }
-  const id = text.replace(/[^\w-]/g, '').slice(0, BOOT_ID_CHARACTERS_MAX);
-  return id === '' ? null : id;
 }

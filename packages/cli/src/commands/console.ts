@@ -1,11 +1,10 @@
 import { createRequire } from 'node:module';
 import { resolve } from 'node:path';
-import { createLogger, keepHeapSmall } from '@raftmq/base';
+import { createLogger, keepHeapSmall, lowerPriority } from '@raftmq/base';
 import type * as Console from '@raftmq/console';
 import { aborted, type Command, type CommandContext, UsageError } from '../command.js';
 import { checkConnection } from '../connection-check.js';
 import { addressesOf, ADMIN_OPTIONS, tlsOf } from '../connection.js';
-import { lowerPriority } from '../lower-priority.js';
 
 /** The server is a bundle of its own, so that the other commands do not load it. */
 const BUNDLES = resolve(__dirname, '../bundle');

@@ -1,9 +1,16 @@
 import { spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { errorText, makeDirectories } from '@raftmq/base';
+import {
+  errorText,
+  makeDirectories,
+  nodeDisk,
+  shellWord,
+  STOP_WITH_PARENT,
+  stopChild,
+} from '@raftmq/base';
 import { aborted, type Command, type CommandContext, type Variables } from '../command.js';
 import { type FirstAdmin, firstAdmin } from '../dev/first-admin.js';
 import { type ClusterPlan, type DevOptions, planCluster, secretFileIn } from '../dev/plan.js';
@@ -110,7 +117,7 @@ async function runDev(context: CommandContext): Promise<number> {
     keep = true;
     return EXIT_FAILED;
   } finally {
-    if (!keep) rmSync(dataDir, { recursive: true, force: true });
+    if (!keep) await nodeDisk.removeDirectory(dataDir);
   }
 }
 
@@ -201,9 +208,9 @@ function runAgainst(
   const endpoints = plan.brokers.map((broker) => broker.grpc).join(';');
   const child = spawn(process.execPath, [LAUNCHER, command, '--endpoints', endpoints], {
     stdio: ['pipe', 'inherit', 'inherit'],
-    env: { ...variables, RAFTMQ_STOP_WITH_PARENT: '1' },
+    env: { ...variables, ...STOP_WITH_PARENT },
   });
-  const stop = (): void => void child.kill('SIGTERM');
+  const stop = (): void => stopChild(child);
   signal.addEventListener('abort', stop, { once: true });
   return new Promise((done, reject) => {
     child.once('error', reject);
@@ -239,8 +246,8 @@ function summary(
     '',
     ...(admin === null ? [] : [...admin.introduce(), '']),
     'Send and receive a first message:',
-    `  ${raftmq} quickstart producer --endpoints '${endpoints}' --count 1`,
-    `  ${raftmq} quickstart consumer --endpoints '${endpoints}' --count 1`,
+    `  ${raftmq} quickstart producer --endpoints ${shellWord(endpoints)} --count 1`,
+    `  ${raftmq} quickstart consumer --endpoints ${shellWord(endpoints)} --count 1`,
     'Or use the official SDK (npm install rocketmq-client-nodejs), in a .mjs file:',
     `  import { Producer } from 'rocketmq-client-nodejs';`,
     ...(admin === null

@@ -1,6 +1,6 @@
 import { existsSync, rmSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
-import { VERSION } from '@raftmq/base';
+import { VERSION, shellWord } from '@raftmq/base';
 import {
   type Command,
   type CommandContext,
@@ -123,7 +123,7 @@ export const initCommand: Command = {
       commands: [
         ...deployCommands(directory, layout, []),
         `raftmq quickstart --context ${name}`,
-        `cat ${quoted(join(directory.path, 'admin-password'))}`,
+        `cat ${shellWord(join(directory.path, 'admin-password'))}`,
       ],
       afterward: `Then log in as admin at https://${serviceAddresses(layout, 'console')[0]}`,
     });
@@ -173,7 +173,7 @@ export const initAddCommand: Command = {
       });
     const { joins } = hosts[0]!;
     const change = joins
-      ? `raft add ${brokerGroup} ${hosts.map(peerOf).map(quoted).join(' ')}`
+      ? `raft add ${brokerGroup} ${hosts.map(peerOf).map(shellWord).join(' ')}`
       : `cluster join ${brokerGroup}`;
     return report(context, hosts, expiresAt, {
       facts,
@@ -260,13 +260,9 @@ function floatingFacts(layout: Layout, host: Host): string[] {
   ];
 }
 
-function quoted(word: string): string {
-  return /^[\w@:./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
-}
-
 /** The command that deploys the files of all hosts. */
 export function deployScript({ path }: ClusterDirectory): string {
-  return `sh ${quoted(join(path, 'deploy.sh'))}`;
+  return `sh ${shellWord(join(path, 'deploy.sh'))}`;
 }
 
 function deployCommands(
@@ -276,7 +272,7 @@ function deployCommands(
 ): string[] {
   const file = image === null ? `raftmq-cli-${VERSION.split('+')[0]}.tgz` : 'raftmq-image.tar';
   return [
-    ...(image === null ? [] : [`docker save --output ${file} ${quoted(image)}`]),
+    ...(image === null ? [] : [`docker save --output ${file} ${shellWord(image)}`]),
     [deployScript(directory), file, ...hosts.map(({ address }) => address)].join(' '),
   ];
 }

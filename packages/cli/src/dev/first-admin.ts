@@ -1,6 +1,7 @@
 import { existsSync, writeFileSync } from 'node:fs';
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
+import { setVariablesLines } from '@raftmq/base';
 import { type Variables } from '../command.js';
 
 /** The first admin of `raftmq dev --secure`. */
@@ -27,7 +28,9 @@ export function firstAdmin(dataDir: string, variables: Variables): FirstAdmin {
     if (generated !== null)
       return [
         'Authentication is required. The password of the first admin is shown only this once:',
-        `  export RAFTMQ_USER=${user} RAFTMQ_PASSWORD=${generated}`,
+        ...setVariablesLines({ RAFTMQ_USER: user, RAFTMQ_PASSWORD: generated }).map(
+          (line) => `  ${line}`,
+        ),
       ];
     return [
       isGiven

@@ -2,7 +2,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { closeSync, fstatSync, mkdirSync, openSync, readSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { dirname } from 'node:path';
-import { assert } from '@raftmq/base';
+import { assert, STOP_WITH_PARENT, stopChild } from '@raftmq/base';
 import { type NodePlan, type ProcessPlan } from './plan.js';
 
 /** Why a node process ended. */
@@ -78,7 +78,7 @@ export class NodeProcess<Plan extends ProcessPlan = NodePlan> {
           // A local cluster stops without waiting for remoting clients.
           RAFTMQ_MAX_DRAIN_MS: '0',
           ...this.#variables,
-          RAFTMQ_STOP_WITH_PARENT: '1',
+          ...STOP_WITH_PARENT,
           // This variable configures `raftmq dev`, which runs one process per replica.
           RAFTMQ_GROUPS: undefined,
         },
@@ -103,6 +103,11 @@ export class NodeProcess<Plan extends ProcessPlan = NodePlan> {
     }
   }
 
+  /** Starts a graceful shutdown, if the process is running. */
+  requestStop(): void {
+    if (this.#child !== null) stopChild(this.#child);
+  }
+
   /** Asks the process to stop, kills it after `deadlineMs`; resolves when it is gone. */
   async stop(deadlineMs: number): Promise<'clean' | 'killed'> {
     const child = this.#child;
@@ -112,7 +117,7 @@ export class NodeProcess<Plan extends ProcessPlan = NodePlan> {
       killed = true;
       child.kill('SIGKILL');
     }, deadlineMs);
-    child.kill('SIGTERM');
+    this.requestStop();
     await this.#exited;
     clearTimeout(timer);
     return killed ? 'killed' : 'clean';

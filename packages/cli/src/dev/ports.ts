@@ -1,5 +1,6 @@
+import { once } from 'node:events';
 import { createServer } from 'node:net';
-import { MqError } from '@raftmq/base';
+import { MqError, listen } from '@raftmq/base';
 import { brokerDefaults } from '@raftmq/protocol';
 
 /** The ports of one broker of a development cluster. */
@@ -111,12 +112,14 @@ function withVipPort(remoting: number): number[] {
 }
 
 /** Whether `port` of the loopback address can be listened on now. */
-export function loopbackPortIsFree(port: number): Promise<boolean> {
-  return new Promise((resolve) => {
-    const server = createServer();
-    server.once('error', () => resolve(false));
-    server.listen({ port, host: '127.0.0.1', exclusive: true }, () => {
-      server.close(() => resolve(true));
-    });
-  });
+export async function loopbackPortIsFree(port: number): Promise<boolean> {
+  // A client that connects meanwhile must not delay the close.
+  const server = createServer((socket) => socket.destroy());
+  try {
+    await listen(server, { host: '127.0.0.1', port });
+  } catch {
+    return false;
+  }
+  await once(server.close(), 'close');
+  return true;
 }

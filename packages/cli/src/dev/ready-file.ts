@@ -1,4 +1,5 @@
-import { mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { replaceFileSync } from '@raftmq/base';
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { type NodeProcess } from './node-process.js';
 import { type ConsolePlan } from './plan.js';
@@ -39,5 +40,5 @@ export function clearReadyFile(path: string): void {
 export function writeAtomically(path: string, text: string): void {
   const temporary = `${path}.${process.pid}.tmp`;
   writeFileSync(temporary, text);
-  renameSync(temporary, path);
+  replaceFileSync(temporary, path);
 }

@@ -5,9 +5,9 @@
  * contents are computed. The keys and secrets of a host in `cluster.json` are never replaced.
  */
 import { randomBytes } from 'node:crypto';
-import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { errorText } from '@raftmq/base';
+import { errorText, replaceFileSync } from '@raftmq/base';
 import { UsageError } from '../command.js';
 import { createAuthority, createKey, Issuer } from './certificates.js';
 import { clientFiles } from './client-files.js';
@@ -198,7 +198,7 @@ export class ClusterDirectory {
       const mode = name.endsWith('.crt') ? 0o644 : 0o600;
       mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
       writeFileSync(written, text, { mode, flag: 'wx', flush: true });
-      if (how === 'replace') renameSync(written, path);
+      if (how === 'replace') replaceFileSync(written, path);
     }
   }
 }

@@ -1,6 +1,6 @@
-import { mkdir, readFile, rename, writeFile } from 'node:fs/promises';
+import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { MqError } from '@raftmq/base';
+import { MqError, nodeDisk } from '@raftmq/base';
 
 /** The local offset store of a broadcasting consumer: the first unconsumed offset of each queue. */
 export interface ProgressStore {
@@ -67,7 +67,7 @@ export class FileProgress implements ProgressStore {
     await mkdir(dirname(this.#path), { recursive: true });
     const draft = `${this.#path}.new`;
     await writeFile(draft, text + '\n');
-    await rename(draft, this.#path);
+    await nodeDisk.rename(draft, this.#path);
   }
 
   #invalid(what: string, cause?: unknown): MqError {

@@ -8,7 +8,7 @@
 import { readFileSync } from 'node:fs';
 import { type Server as HttpsServer } from 'node:https';
 import { type AddressInfo } from 'node:net';
-import { errorText, formatHostPort, MqError, silentLogger } from '@raftmq/base';
+import { errorText, formatHostPort, MqError, silentLogger, requireUnusedPort } from '@raftmq/base';
 import { fastify, type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify';
 import { routes } from '../api/index.js';
 import { HttpError, responseFor } from '../errors.js';
@@ -68,6 +68,7 @@ export async function startConsole(given: ConsoleOptions): Promise<RunningConsol
       const identity = await authenticator.callers.anonymous.identify().catch(() => null);
       if (identity !== null && identity.mode !== 'enforce') throw new Error(loopbackOnly(identity));
     }
+    await requireUnusedPort({ host, port: options.port });
     await app.listen({ host, port: options.port });
   } catch (error) {
     await stop();

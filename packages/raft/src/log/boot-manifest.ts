@@ -1,4 +1,4 @@
-import { assert, errorText, type Disk, type Logger } from '@raftmq/base';
+import { assert, errorText, type Disk, type Logger, isSameBoot } from '@raftmq/base';
 import { type EntryId } from '../core/entry.js';
 import { type LogVerificationStore } from '../ports.js';
 import { TwoSlotFile, type TwoSlotFormat } from './two-slot-file.js';
@@ -249,7 +249,7 @@ function classifyLastRun(
   if (!last.unsynced) return last.clean ? 'clean' : 'synced';
   if (diskFailed) return 'disk-failed';
   if (last.clean) return 'clean';
-  return last.bootId !== '' && last.bootId === bootId ? 'same-boot' : 'power-loss';
+  return isSameBoot(last.bootId, bootId ?? '') ? 'same-boot' : 'power-loss';
 }
 
 function encode({ clean, unsynced, logUnverified, bootId, lagMs }: Run): Buffer {

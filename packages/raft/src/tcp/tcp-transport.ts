@@ -24,6 +24,7 @@ import {
   type Clock,
   type Logger,
   type PortTls,
+  listen,
 } from '@raftmq/base';
 import { ENTRY_SIZE_BYTES_MAX } from '../core/entry.js';
 import { type NodeId, type PeerMessage } from '../core/types.js';
@@ -248,27 +249,16 @@ export class TcpTransport implements Transport {
     await new Promise<void>((resolve) => this.#server.close(() => resolve()));
   }
 
-  #listen(): Promise<void> {
+  async #listen(): Promise<void> {
     const { host, port } = this.#options;
-    return new Promise((resolve, reject) => {
-      const refused = (error: Error): void => {
-        const reason = `the raft port ${host}:${port} cannot be opened: ${errorText(error)}`;
-        reject(new MqError('CONFIG_INVALID', reason, { cause: error }));
-      };
-      this.#server.once('error', refused);
-      this.#server.listen({ host, port }, () => {
-        this.#server.off('error', refused);
-        // Later errors are failed accepts, such as from a lack of file descriptors; the peer
-        // redials.
-        this.#server.on('error', (error) =>
-          this.#options.logger.warn(
-            { reason: errorText(error) },
-            'failed to accept a raft connection',
-          ),
-        );
-        resolve();
-      });
+    await listen(this.#server, { host, port }).catch((error: unknown) => {
+      const reason = `the raft port ${host}:${port} cannot be opened: ${errorText(error)}`;
+      throw new MqError('CONFIG_INVALID', reason, { cause: error });
     });
+    // Later errors are failed accepts, such as from a lack of file descriptors; the peer redials.
+    this.#server.on('error', (error) =>
+      this.#options.logger.warn({ reason: errorText(error) }, 'failed to accept a raft connection'),
+    );
   }
 
   #recordClaim({ from, claim }: Hello): void {

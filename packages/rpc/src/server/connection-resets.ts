@@ -2,14 +2,13 @@
  * Tells remoting clients at once that their connection is dead, with a TCP reset (ADR 0092). A
  * consumer with pending pulls writes almost nothing, so it would otherwise wait for 30 s.
  *
- * Node.js can neither set SO_LINGER nor connect from a port on which it listens. This file has both
- * workarounds. If one fails, the server still serves.
+ * Node.js can neither set SO_LINGER nor connect from a port on which it listens. `resetOnClose`
+ * and this file have the workarounds. If one fails, the server still serves.
  */
 
-import { spawn } from 'node:child_process';
 import { connect, type Server, type Socket } from 'node:net';
 import { setImmediate } from 'node:timers/promises';
-import { errorText, type Logger } from '@raftmq/base';
+import { errorText, type Logger, resetOnClose } from '@raftmq/base';
 
 /** A connection by its two ends. The server's IP address is known from the context. */
 export interface TcpConnection {
@@ -29,18 +28,11 @@ export interface ListeningPorts {
 }
 
 /**
- * `resetAndDestroy` sets SO_LINGER to 0, and closes only the child's copy of the descriptor. The
- * option stays on the socket, and accepted sockets inherit it from their listener.
- */
-const SET_LINGER = `for (let fd = 3; fd < Number(process.argv[1]); fd++)
-  new (require('node:net').Socket)({ fd, readable: false }).on('error', () => {}).resetAndDestroy()`;
-/**
  * The connections that the kernel keeps for a listener until it accepts them; Linux allows at most
  * `net.core.somaxconn`. After a failover, all clients come at once, and one that finds the backlog
  * full tries again only after 1, 3, 7 and 15 s.
  */
 export const BACKLOG = 16_384;
-const CHILD_TIMEOUT_MS = 30_000;
 /** Sockets for one child process, and connects for one closing of a listener. */
 const BATCH = 512;
 /** Long enough for one retransmission of the SYN. */
@@ -167,11 +159,11 @@ export class ConnectionResets {
   /** Sets the option on the listeners, and then on the sockets that were accepted without it. */
   async #setLinger(): Promise<void> {
     const { servers, sockets } = this.#listener;
-    await setLinger(this.#ports.flatMap((port) => servers.get(port) ?? []));
+    await resetOnClose(this.#ports.flatMap((port) => servers.get(port) ?? []));
     await this.#emptyBacklogs();
     const accepted = [...sockets].filter((socket) => this.covers(socket));
     for (let at = 0; at < accepted.length; at += BATCH)
-      await setLinger(accepted.slice(at, at + BATCH));
+      await resetOnClose(accepted.slice(at, at + BATCH));
   }
 
   /**
@@ -190,26 +182,6 @@ export class ConnectionResets {
     }
     for (const server of servers) server.off('connection', accepted);
   }
-}
-
-/** @throws if the child process cannot start, or fails */
-async function setLinger(owners: readonly (Server | Socket)[]): Promise<void> {
-  // A closed socket has no handle.
-  const descriptors = owners.flatMap(
-    (one) => (one as { _handle?: { fd: number } | null })._handle?.fd ?? [],
-  );
-  if (descriptors.length === 0) return;
-  const child = spawn(process.execPath, ['--eval', SET_LINGER, String(3 + descriptors.length)], {
-    // The first three would be made blocking.
-    stdio: ['ignore', 'ignore', 'ignore', ...descriptors],
-    // NODE_OPTIONS could load an agent or open a debugger's port.
-    env: {},
-    timeout: CHILD_TIMEOUT_MS,
-  });
-  const end = await new Promise((resolve, reject) => {
-    child.on('error', reject).on('exit', (code, signal) => resolve(code ?? signal));
-  });
-  if (end !== 0) throw new Error(`the child process that sets SO_LINGER ended with ${String(end)}`);
 }
 
 /** A listener on `::` shows an IPv4 address with a prefix. */

@@ -6,6 +6,7 @@ import {
   type Logger,
   systemScheduler,
   RingQueue,
+  listen,
 } from '@raftmq/base';
 import { type ShareWatcher } from '../address-shares.js';
 import { BACKLOG, ConnectionResets } from './connection-resets.js';
@@ -121,7 +122,7 @@ export class Listener {
    * @returns the port number
    * @throws as {@link listen}
    */
-  listenAt(port: number): Promise<number> {
+  async listenAt(port: number): Promise<number> {
     const { host } = this.#options;
     const server = createServer({
       noDelay: true,
@@ -130,30 +131,19 @@ export class Listener {
       pauseOnConnect: true,
     });
     server.on('connection', (accepted) => this.#arrived(accepted));
-    return new Promise((resolve, reject) => {
-      const failed = (error: Error): void => {
-        const hint = 'choose another port or stop the process that uses it';
-        reject(
-          new MqError(
-            'CONFIG_INVALID',
-            `cannot listen on ${host}:${port}: ${errorText(error)}; ${hint}`,
-            { cause: error },
-          ),
-        );
-      };
-      server.once('error', failed);
-      server.listen({ host, port, backlog: BACKLOG }, () => {
-        server.removeListener('error', failed);
-        // Running out of file descriptors must not end the process or its open connections.
-        server.on('error', (error) =>
-          this.#log('cannot accept connections', { error: errorText(error) }),
-        );
-        const { port: open } = server.address() as AddressInfo;
-        this.#servers.set(open, server);
-        if (!this.#isAccepting) server.close();
-        resolve(open);
-      });
+    await listen(server, { host, port, backlog: BACKLOG }).catch((error: unknown) => {
+      const hint = 'choose another port or stop the process that uses it';
+      const message = `cannot listen on ${host}:${port}: ${errorText(error)}; ${hint}`;
+      throw new MqError('CONFIG_INVALID', message, { cause: error });
     });
+    // Running out of file descriptors must not end the process or its open connections.
+    server.on('error', (error) =>
+      this.#log('cannot accept connections', { error: errorText(error) }),
+    );
+    const { port: open } = server.address() as AddressInfo;
+    this.#servers.set(open, server);
+    if (!this.#isAccepting) server.close();
+    return open;
   }
 
   /** Takes over a connection that was accepted elsewhere. The socket must be paused and unread. */

@@ -1,5 +1,4 @@
-import { readFileSync } from 'node:fs';
-import { type Logger } from '@raftmq/base';
+import { type Logger, openFilesLimit } from '@raftmq/base';
 
 /** Descriptors reserved for files and outgoing connections; at most half of the limit. */
 const RESERVED_MAX = 2_048;
@@ -17,15 +16,4 @@ export function connectionsWithinFileLimit(wanted: number, logger: Logger): numb
     'maxConnections reduced to fit the limit of open files; raise "ulimit -n" to allow more',
   );
   return maxConnections;
-}
-
-/** The limit of open files on Linux; Infinity on other systems. */
-function openFilesLimit(): number {
-  try {
-    return Number(
-      /^Max open files +(\d+)/m.exec(readFileSync('/proc/self/limits', 'latin1'))?.[1] ?? Infinity,
-    );
-  } catch {
-    return Infinity;
-  }
 }

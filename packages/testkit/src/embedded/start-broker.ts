@@ -3,10 +3,10 @@
  * and a clock that the test can advance. It listens on loopback by default. Callers: application
  * tests.
  */
-import { mkdtemp, rm } from 'node:fs/promises';
+import { mkdtemp } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { loadConfig, silentLogger } from '@raftmq/base';
+import { loadConfig, silentLogger, nodeDisk } from '@raftmq/base';
 import { Broker, brokerSettings } from '@raftmq/broker';
 import { AdminClient, type TopicInfo } from '@raftmq/client';
 import { AdjustableClock } from './adjustable-clock.js';
@@ -85,7 +85,7 @@ export async function startBroker(options: TestBrokerOptions = {}): Promise<Test
     turnForward: (ms) => clock.turnForward(ms),
     stop: async () => {
       await broker.stop();
-      await rm(dataDir, { recursive: true, force: true });
+      await nodeDisk.removeDirectory(dataDir);
     },
   };
 }

@@ -1,4 +1,4 @@
-import { errorText, MqError, type Clock, type Logger } from '@raftmq/base';
+import { errorText, MqError, type Clock, type Logger, shellWord } from '@raftmq/base';
 import {
   DEFAULT_QUOTA,
   QUOTA_FLAGS,
@@ -54,7 +54,7 @@ export class QuotaExceeded extends MqError {
     this.resource = `Quota:${kind}/${name}`;
     this.quota = own[limit] === undefined ? DEFAULT_QUOTA : name;
     this.limit = limit;
-    const target = name === '' || name === OTHERS ? '--default' : `'${name}'`;
+    const target = name === '' || name === OTHERS ? '--default' : shellWord(name);
     this.remedy = `raftmq quota set ${kind} ${target} --${QUOTA_FLAGS[limit]} LIMIT`;
   }
 }

@@ -6,11 +6,9 @@
  * The reports of other replicas are not authenticated. They never cause the deletion of a replica's
  * data, and the Raft handshake still decides whether the replica may vote.
  */
-import { rename, rm } from 'node:fs/promises';
 import { setTimeout as pause } from 'node:timers/promises';
-import { LogRateLimiter, MqError, nodeDisk, type Logger } from '@raftmq/base';
+import { LogRateLimiter, MqError, nodeDisk, type Logger, lockDataDirectory } from '@raftmq/base';
 import {
-  lockDataDirectory,
   readIdentity,
   requireSupportedData,
   readRestoredBackupId,
@@ -143,7 +141,7 @@ async function recover(
         return { stored, survivor: group };
       const movedTo = `${settings.dataDir}.${stored.nodeId}`;
       logger.warn({ movedTo }, 'the broker group continues without the data of this replica');
-      await rename(settings.dataDir, movedTo);
+      await nodeDisk.rename(settings.dataDir, movedTo);
       return { stored: null, survivor: group };
     }
     if (limiter.pass(performance.now()) !== null)
@@ -165,9 +163,9 @@ async function findGroup(settings: BrokerSettings): Promise<MembershipReport | u
 /** Empties a directory. One rename makes it empty, so a crash leaves no partial replica. */
 async function clear(dataDir: string): Promise<void> {
   const deleted = `${dataDir}.deleted`;
-  await rm(deleted, { recursive: true, force: true });
-  await rename(dataDir, deleted);
-  await rm(deleted, { recursive: true });
+  await nodeDisk.removeDirectory(deleted);
+  await nodeDisk.rename(dataDir, deleted);
+  await nodeDisk.removeDirectory(deleted);
 }
 
 function invalid(reason: string): MqError {

@@ -1,6 +1,6 @@
 import { beforeEach, expect, jest, test } from '@jest/globals';
-import { silentLogger } from '@raftmq/base';
-import { MemoryWatermark, unreclaimableBytes } from './memory-watermark.js';
+import { silentLogger, unreclaimableBytes } from '@raftmq/base';
+import { MemoryWatermark } from './memory-watermark.js';
 import { ManualClock } from '../../testing/single-node.js';
 
 const MIB = 1024 * 1024;

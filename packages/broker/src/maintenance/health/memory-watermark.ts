@@ -1,4 +1,3 @@
-import { readFileSync } from 'node:fs';
 import {
   type Clock,
   type Logger,
@@ -39,21 +38,6 @@ const COLLECT_INTERVAL_MS = 1_000;
 /** Rejections closer together than this are logged as one episode. */
 const QUIET_MS = 10_000;
 const MIB = 1024 * 1024;
-
-/**
- * The memory of this process that a container's limit counts and the kernel cannot reclaim. The
- * resident size also has some 50 MiB of mapped program files, which are page cache.
- */
-export function unreclaimableBytes(): number {
-  try {
-    const status = readFileSync('/proc/self/status', 'latin1');
-    const sizesKib = [...status.matchAll(/^Rss(?:Anon|Shmem):\s*(\d+)/gm)].map(([, kib]) => +kib!);
-    if (sizesKib.length > 0) return 1024 * sizesKib.reduce((total, kib) => total + kib);
-  } catch {
-    // Not Linux, or no file descriptor is free.
-  }
-  return process.memoryUsage.rss();
-}
 
 export interface MemoryWatermarkOptions {
   readonly limitBytes: number;

@@ -1,7 +1,6 @@
-import { VERSION } from '@raftmq/base';
+import { VERSION, unreclaimableBytes } from '@raftmq/base';
 import { type adminProto } from '@raftmq/rpc';
 import { type DiskWatermark } from './disk-watermark.js';
-import { unreclaimableBytes } from './memory-watermark.js';
 
 interface NodeFactsSource {
   readonly disk: Pick<DiskWatermark, 'freeBytes' | 'totalBytes'>;

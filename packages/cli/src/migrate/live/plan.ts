@@ -1,6 +1,6 @@
 /* What `migrate plan` reports, and what keeps `join` and `switch` from starting. */
 import pMap from 'p-map';
-import { errorText, formatHostPort, isMqError, tryParseHostPort } from '@raftmq/base';
+import { errorText, formatHostPort, isMqError, tryParseHostPort, shellWord } from '@raftmq/base';
 import {
   isSettled,
   type MigrationOrder,
@@ -203,10 +203,11 @@ export async function nameserverObstacles(
       );
   }
   const others = [...users].filter(([address]) => !given.includes(address));
-  const from = `--from '${union(
+  const all = union(
     given,
     others.map(([address]) => address),
-  ).join(';')}'`;
+  );
+  const from = `--from ${shellWord(all.join(';'))}`;
   for (const [address, user] of others) {
     const responds = await brokersAt(oldClient, address).then(
       () => true,

@@ -18,7 +18,7 @@ export const CHINESE_DESCRIPTIONS: Readonly<Record<string, string>> = {
   zone: 'machineName 所在的可用区。在机器保持均衡的前提下，Leader 会分散到各可用区。',
   leaderBalanceIntervalMs: '检查是否应将 Leader 转移到 Leader 较少的机器的平均间隔。0 表示不检查。',
   bootIdFile:
-    '保存机器启动 ID 的文件。使用 ASYNC_FLUSH 时，未正常停止且发现启动 ID 变化的副本须先追平日志，其投票才有效。',
+    '保存机器启动 ID 的文件，留空则从操作系统获取。使用 ASYNC_FLUSH 时，未正常停止且发现启动 ID 变化的副本须先追平日志，其投票才有效。',
   trustLogAfterPowerLoss:
     '使用 ASYNC_FLUSH 的组断电并永久丢失一个副本后，用此项启动其余副本一次，以选出 Leader。仅存于丢失副本的日志会丢失。',
   joinAlone:

@@ -19,3 +19,14 @@ test('the first signal requests a shutdown, an immediate repeat is ignored, and 
   program.emit('SIGINT');
   expect(exit).toHaveBeenCalledWith(1);
 });
+
+test('a request of the parent process never counts as a second signal', async () => {
+  const exit = jest.fn();
+  const program = Object.assign(new EventEmitter(), { exit });
+  const stopRequested = stopSignal(program as unknown as NodeJS.Process);
+  program.emit('SIGINT');
+  jest.advanceTimersByTime(1_000);
+  program.emit('raftmq:stop');
+  expect(await stopRequested).toBe('SIGINT');
+  expect(exit).not.toHaveBeenCalled();
+});

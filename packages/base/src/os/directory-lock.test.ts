@@ -1,5 +1,5 @@
 import { spawn, type ChildProcessByStdio } from 'node:child_process';
-import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync, readdirSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type Readable } from 'node:stream';
@@ -28,7 +28,8 @@ describe('lockDataDirectory', () => {
       message: expect.stringContaining(`process ${process.pid}`),
     });
     await lock.release();
-    expect(existsSync(join(directory, 'lock.sock'))).toBe(false);
+    await lock.release();
+    expect(readdirSync(directory)).toEqual([]);
     await (await lockDataDirectory(directory)).release();
   });
 
@@ -75,10 +76,9 @@ describe('lockDataDirectory', () => {
     await (await lockDataDirectory(deep)).release();
   });
 
-  it('replaces a lock file that is not a socket, and can be released twice', async () => {
+  it('replaces a lock file that is not a socket', async () => {
     writeFileSync(join(directory, 'lock.sock'), 'x');
     const lock = await lockDataDirectory(directory);
-    await lock.release();
     await lock.release();
     expect(existsSync(join(directory, 'lock.sock'))).toBe(false);
   });
