@@ -23,7 +23,7 @@ const common = {
   injectGlobals: false,
   moduleNameMapper: { '^(\\.{1,2}/.*)\\.js$': '$1', ...Object.fromEntries(packageSources) },
   // p-map is an ES module, which Node.js can require and Jest cannot.
-  transform: { '\\.ts$|/p-map/index\\.js$': swc },
+  transform: { '\\.ts$|p-map.index\\.js$': swc },
   transformIgnorePatterns: ['/node_modules/(?!p-map/)'],
   modulePathIgnorePatterns: [
     '<rootDir>/.build/',

@@ -1,5 +1,5 @@
 import { readdirSync, readFileSync } from 'node:fs';
-import { dirname, join, posix } from 'node:path';
+import { dirname, join, posix, sep } from 'node:path';
 
 /* The architecture tests' view of the code: every file with its imports and exports. */
 
@@ -78,6 +78,13 @@ function read(path: string): Source {
   return { path, owner, text, imports, exports };
 }
 
+/** The files and folders below a directory, with slashes on every system. */
+export function filesBelow(directory: string): string[] {
+  return readdirSync(directory, { recursive: true, encoding: 'utf8' }).map((name) =>
+    name.replaceAll(sep, '/'),
+  );
+}
+
 /** All TypeScript of the packages, `chaos/`, `scripts/` and `test/`. */
 export const sources: readonly Source[] = [
   ...packageNames.map((name) => posix.join('packages', name, 'src')),
@@ -85,7 +92,7 @@ export const sources: readonly Source[] = [
   'scripts',
   'test',
 ].flatMap((folder) =>
-  readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' })
+  filesBelow(join(root, folder))
     .filter((name) => name.endsWith('.ts') && !name.endsWith('.d.ts'))
     .map((name) => read(posix.join(folder, name))),
 );
