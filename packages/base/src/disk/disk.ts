@@ -8,6 +8,12 @@
  * Paths use `/`. A write resolves when the bytes are in the page cache. Only `sync` makes them
  * durable, and only for writes completed before the call. After a failed `write` or `sync`, the
  * file must not be used again: the kernel may have dropped the dirty pages (R25).
+ *
+ * Callers follow the rules of Windows on every system, and the simulated disks enforce them:
+ * - The target of a rename is not open, and is not opened during the rename. The source may be open.
+ * - An open file may be deleted, but its name is not used again until the file is closed.
+ * - A directory is renamed or removed only while no file in it is open.
+ * - A name has none of `<>:"|?*`, and differs from other names in more than case.
  */
 export interface Disk {
   /** Opens for reading and writing. Without `create`, a missing file rejects with code ENOENT. */

@@ -3,3 +3,4 @@
 export { waitFor } from './wait-for.js';
 export { TestCa } from './test-ca.js';
 export { OverwrittenPages } from './overwritten-pages.js';
+export { withFileRules } from './file-rules.js';
