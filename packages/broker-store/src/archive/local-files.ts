@@ -190,8 +190,10 @@ export class LocalFiles {
       if (!isSamePart(writer, file[part]))
         throw unavailable(`the received copy of ${path} has a wrong size or checksum`);
       await writer.finish();
+      // A job may read the damaged part for minutes. Other changes must not wait for it.
+      await this.handles.afterReaders(path);
       await this.#change(async () => {
-        await writer.rename();
+        await this.handles.replace(path, () => writer.rename());
         try {
           await this.#unlink(path + DAMAGED_SUFFIX);
           await disk.syncDirectory(directory);

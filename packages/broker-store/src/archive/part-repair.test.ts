@@ -1,7 +1,8 @@
 import { randomBytes } from 'node:crypto';
-import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { nodeDisk, type Disk } from '@raftmq/base';
+import { waitFor } from '@raftmq/base/testing';
 import { DATA_HEADER_BYTES } from './data-format.js';
 import { readDataPart } from './data-reader.js';
 import { MissingBlock } from './part-repair.js';
@@ -65,6 +66,22 @@ test('assembles a data part from copies that are each damaged, short or of anoth
   await f.store.repair.assemble(file, 'data', [...(await localCopies()), ...copies]);
   expect(readFileSync(f.path(file, 'data')).equals(intact)).toBe(true);
   expect(f.store.holds(file.name, 'data')).toBe(true);
+});
+
+test('replaces a part after the job that reads it, and serves its intact blocks until then', async () => {
+  damageLocally(await damaged(intact, [1]));
+  const { repair } = f.store;
+  let repairing!: Promise<void>;
+  await repair.postponeDuring([file], async () => {
+    repairing = repair.assemble(file, 'data', [copyOf(intact)]);
+    const temporary = `${f.path(file, 'data')}.tmp`;
+    await waitFor(() => statSync(temporary, { throwIfNoEntry: false })?.size === intact.length);
+    await f.store.add(await f.write({ fromPosition: file.fromPosition }));
+    expect((await f.store.recordAt(records[0]!.position))?.record).toEqual(records[0]!.record);
+    expect(f.store.holds(file.name, 'data')).toBe(false);
+  });
+  await repairing;
+  expect(await readable()).toEqual([0, 1, 2, 3]);
 });
 
 test('reads a later copy only where the earlier ones fail', async () => {

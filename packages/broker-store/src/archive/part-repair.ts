@@ -7,7 +7,7 @@ import { encodeDataHeader, fileIdOf, type DataBlock } from './data-format.js';
 import { combineCopies, type DataDamage, type ReadCopy } from './data-reader.js';
 import { type LocalFiles } from './local-files.js';
 import { lostRecords, type LostRecords } from './lost-records.js';
-import { openIfReadable, partPath, PartWriter, TEMPORARY_SUFFIX } from './part.js';
+import { openIfReadable, partPath, PARTS, PartWriter, TEMPORARY_SUFFIX } from './part.js';
 import { type ArchiveFileInfo, type ArchivePart, type PeerInput } from './ports.js';
 import { writeIndexOf } from './rebuild-index.js';
 import { FILE_NAME } from './file-info.js';
@@ -67,8 +67,20 @@ export class PartRepair {
       ...names.filter((one) => isCopy.test(one)).map((one) => `${setAside}/${one}`),
       ...superseded.map((kept) => partPath(`${kept}/archive`, name, part)),
     ])
-      if (await disk.exists(path)) copies.push(copyAt(disk, path));
+      if (await disk.exists(path))
+        copies.push((at, sizeBytes) =>
+          this.#local.handles.whileReading([path], () => readCopy(disk, path, at, sizeBytes)),
+        );
     return copies;
+  }
+
+  /** Runs a job, which opens its input files itself. Their repair waits until it has ended. */
+  postponeDuring<T>(inputs: readonly ArchiveFileInfo[], job: () => Promise<T>): Promise<T> {
+    const { directory } = this.#options;
+    const paths = inputs.flatMap(({ name }) =>
+      PARTS.map((part) => partPath(directory, name, part)),
+    );
+    return this.#local.handles.whileReading(paths, job);
   }
 
   /**
@@ -195,11 +207,9 @@ function headerOf(file: ArchiveFileInfo): Buffer {
 }
 
 /** Reads a file that may be missing or have media errors. */
-function copyAt(disk: Disk, path: string): ReadCopy {
-  return async (at, sizeBytes) => {
-    const file = await openIfReadable(disk, path);
-    return file === null
-      ? Buffer.alloc(0)
-      : readOrZeros(file, at, sizeBytes).finally(() => file.close());
-  };
+async function readCopy(disk: Disk, path: string, at: number, sizeBytes: number): Promise<Buffer> {
+  const file = await openIfReadable(disk, path);
+  return file === null
+    ? Buffer.alloc(0)
+    : readOrZeros(file, at, sizeBytes).finally(() => file.close());
 }

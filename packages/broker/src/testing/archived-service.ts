@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { nodeDisk, silentLogger, systemClock } from '@raftmq/base';
+import { withFileRules } from '@raftmq/base/testing';
 import { ArchiveStore, writeArchiveFile, type ArchiveFileInfo } from '@raftmq/broker-store';
 import { selectRecords } from '../archive/write/select-records.js';
 import { ServiceFixture } from './service-fixture.js';
@@ -21,7 +22,7 @@ export class ArchivedService {
 
   async start(): Promise<this> {
     this.store = await ArchiveStore.open({
-      disk: nodeDisk,
+      disk: withFileRules(nodeDisk),
       directory: join(this.#directory, 'archive'),
       catalog: () => this.f?.state.tables.archive.catalog ?? { startPosition: 0, endPosition: 0 },
       clock: systemClock,

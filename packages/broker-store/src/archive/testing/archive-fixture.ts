@@ -1,6 +1,7 @@
 import { appendFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { nodeDisk, silentLogger, systemClock, type Disk } from '@raftmq/base';
+import { withFileRules } from '@raftmq/base/testing';
 import {
   isStoredMessage,
   prepareStoredMessage,
@@ -76,12 +77,12 @@ export class ArchiveFixture {
   async open(options: Partial<ArchiveStoreOptions> = {}): Promise<ArchiveStore> {
     await this.store?.close();
     return (this.store = await ArchiveStore.open({
-      disk: nodeDisk,
       directory: this.directory,
       catalog: () => this.catalog,
       clock: systemClock,
       logger: silentLogger,
       ...options,
+      disk: withFileRules(options.disk ?? nodeDisk),
     }));
   }
 

@@ -176,7 +176,7 @@ export class Jobs {
     const { archive, runJob, clock } = this.#options;
     this.#inUse.add(job.name);
     try {
-      const output = await runJob(job);
+      const output = await archive.repair.postponeDuring(job.files, () => runJob(job));
       const { endPosition } = job.maxTableBytes === undefined ? job : output;
       await archive.add(output);
       await new Slicer(clock).run(checkOutput(this.#options, { ...job, endPosition }, output));
