@@ -33,6 +33,28 @@ describe('truncating the tail', () => {
     await log.close();
   });
 
+  it('waits for a read of a removed segment, whose name the new entries need', async () => {
+    const log = await fixture.open({}, disk);
+    const old = makeEntries({ count: 8, payloadBytes: 12_000 });
+    await log.append(old);
+    const releaseReads = disk.holdReads();
+    const reading = log.verify(old[6]!.position, 1);
+    disk.notes.length = 0;
+    const next = makeEntriesBehind(old[1]!, { count: 6, term: 2, payloadBytes: 12_000 });
+    const appending = log.append(next);
+    await waitFor(() => disk.notes.includes('sync 0'));
+    // A whole append to another log takes more disk operations than the deletion would.
+    const other = new LogFixture();
+    const otherLog = await other.open();
+    await otherLog.append(old).finally(() => otherLog.close());
+    other.remove();
+    expect(disk.notes).not.toContain(`unlink ${old[5]!.position}`);
+    releaseReads();
+    await Promise.all([reading, appending]);
+    expect(frames(readAll(log))).toEqual(frames([...old.slice(0, 2), ...next]));
+    await log.close();
+  });
+
   it('removes later segments newest first, each durable before the next', async () => {
     const log = await fixture.open({}, disk);
     const old = makeEntries({ count: 15, payloadBytes: 12_000 });

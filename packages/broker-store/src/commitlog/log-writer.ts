@@ -422,7 +422,7 @@ export class LogWriter {
   async #removeFiles(segment: Segment): Promise<void> {
     const { disk, directory } = this.#options;
     await segment.releaseSidecar();
-    await segment.close();
+    await segment.closeAfterReads();
     if (await disk.exists(sidecarPath(segment.path))) await disk.unlink(sidecarPath(segment.path));
     await unlinkIfPresent(disk, segment.path);
     await disk.syncDirectory(directory);

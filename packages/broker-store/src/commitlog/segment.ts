@@ -42,6 +42,7 @@ export class Segment implements SegmentOrigin {
   /** Resolves when a pending sidecar write has succeeded or failed. Never rejects. */
   sidecarWork: Promise<void> = Promise.resolve();
   #readers = 0;
+  #onClosed: (() => void) | undefined;
   #isClosed = false;
   /** Earlier files that reads in flight may still use. */
   readonly #replaced: DiskFile[] = [];
@@ -186,6 +187,13 @@ export class Segment implements SegmentOrigin {
     await this.#closeUnused();
   }
 
+  /** Like {@link close}, but also waits for the reads in flight, so that the name can be reused. */
+  async closeAfterReads(): Promise<void> {
+    const closed = new Promise<void>((resolve) => (this.#onClosed = resolve));
+    await this.close();
+    if (this.file !== null) await closed;
+  }
+
   async #closeUnused(): Promise<void> {
     if (this.#readers > 0) return;
     const files = this.#replaced.splice(0);
@@ -193,6 +201,10 @@ export class Segment implements SegmentOrigin {
       files.push(this.file);
       this.file = null;
     }
-    for (const file of files) await file.close();
+    try {
+      for (const file of files) await file.close();
+    } finally {
+      if (this.file === null) this.#onClosed?.();
+    }
   }
 }

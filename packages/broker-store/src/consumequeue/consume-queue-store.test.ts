@@ -1,5 +1,6 @@
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { atOnce, createPrng, nodeDisk } from '@raftmq/base';
+import { withFileRules } from '@raftmq/base/testing';
 import {
   appendFileSync,
   cpSync,
@@ -26,7 +27,12 @@ beforeEach(() => {
 afterEach(() => rmSync(directory, { recursive: true, force: true }));
 
 const open = (entriesPerFile = 8, openFilesMax = 2): Promise<FileConsumeQueueStore> =>
-  FileConsumeQueueStore.open({ disk: nodeDisk, directory, entriesPerFile, openFilesMax });
+  FileConsumeQueueStore.open({
+    disk: withFileRules(nodeDisk),
+    directory,
+    entriesPerFile,
+    openFilesMax,
+  });
 
 test('a queue whose messages are all deleted keeps its offset across restarts', async () => {
   for (const offset of [1, 8, 9, 20]) {
@@ -293,7 +299,7 @@ describe('the journal', () => {
     options: Partial<FileConsumeQueueStoreOptions> = {},
   ): Promise<FileConsumeQueueStore> {
     const store = await FileConsumeQueueStore.open({
-      disk: nodeDisk,
+      disk: withFileRules(nodeDisk),
       directory,
       entriesPerFile: 8,
       journalLimits: { queueEntries: 10 },

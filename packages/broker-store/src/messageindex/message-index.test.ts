@@ -1,10 +1,11 @@
-import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
+import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { crc32, createPrng, nodeDisk, silentLogger, type Disk } from '@raftmq/base';
 import {
   mkdtempSync,
   readdirSync,
   readFileSync,
   rmSync,
+  statSync,
   truncateSync,
   writeFileSync,
 } from 'node:fs';
@@ -12,6 +13,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { waitFor } from '@raftmq/base/testing';
 import { LogFixture } from '../commitlog/testing/log-fixture.js';
+import { RecordingDisk } from '../commitlog/testing/recording-disk.js';
 import { MessageIndex } from './message-index.js';
 import { keyTerm, messageIdTerm, queueRangeTerm, type Term } from './term-collector.js';
 import { fastClock, IndexedLog, type EntryPlan } from './testing/indexed-log.js';
@@ -240,6 +242,31 @@ describe('MessageIndex', () => {
     const again = await log.open(directory, log.lastIndex, small);
     expect(again.missingBytes).toBe(0);
     await again.close();
+  });
+
+  test('rebuilds a damaged file only after its last reader has closed it', async () => {
+    const first = await log.open(directory, 0);
+    fill(first, 20);
+    await first.close();
+    const disk = new RecordingDisk();
+    const index = await log.open(directory, log.lastIndex, {}, disk);
+    const releaseReads = disk.holdReads();
+    const reading = index.verify('', 1);
+    await waitFor(() => disk.heldReads > 0);
+    disk.holdReads()();
+    disk.unreadableOffset = statSync(join(directory, readdirSync(directory)[0]!)).size - 1;
+    const timers = jest.spyOn(fastClock, 'setTimer');
+    expect((await index.verify('', 1)).damaged).toBe(1);
+    disk.unreadableOffset = -1;
+    // The background work pauses, whether it waits for the reader or has failed.
+    await waitFor(() => timers.mock.calls.some(([delayMs]) => delayMs >= 1_000));
+    timers.mockRestore();
+    releaseReads();
+    await reading;
+    await index.idle();
+    expect([index.counters.failures, index.missingBytes]).toEqual([0, 0]);
+    await expectAll(index);
+    await index.close();
   });
 
   test('does not block applying when its files cannot be written, and catches up later', async () => {

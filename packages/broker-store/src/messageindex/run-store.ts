@@ -273,10 +273,12 @@ export class RunStore {
     if (removable >= 0) {
       const [run] = this.#pendingDeletion.splice(removable, 1);
       await this.#cache.drop(run!);
-      // A corrupted file may have been rebuilt under the same name in the meantime.
-      const replaced = this.#runs.some((other) => other.path === run!.path);
-      if (!replaced && (await this.#options.disk.exists(run!.path)))
-        await this.#options.disk.unlink(run!.path);
+      if (await this.#options.disk.exists(run!.path)) await this.#options.disk.unlink(run!.path);
+      return true;
+    }
+    if (this.#pendingDeletion.length > 0) {
+      // A rebuilt file may get the name of one that is still open. Its last reader ends the pause.
+      await this.#pause(RETRY_AFTER_MS);
       return true;
     }
     const group = mergeCandidates(this.#runs);

@@ -9,6 +9,7 @@ import {
   type Disk,
   type MqError,
 } from '@raftmq/base';
+import { withFileRules } from '@raftmq/base/testing';
 import { type Entry } from '@raftmq/raft';
 import { type LogBase } from '../../ports.js';
 import { CommitLog, type CommitLogOptions } from '../commit-log.js';
@@ -65,7 +66,7 @@ export class LogFixture {
 
   #options(flags: Readonly<Record<string, string>> = {}, disk: Disk = nodeDisk): CommitLogOptions {
     return {
-      disk,
+      disk: withFileRules(disk),
       directory: this.directory,
       config: loadConfig(commitLogSettings, { flags: { segmentSizeBytes: '65536', ...flags } }),
       logger: silentLogger,

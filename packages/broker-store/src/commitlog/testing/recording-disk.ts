@@ -1,5 +1,6 @@
 import { basename } from 'node:path';
 import { nodeDisk, type Disk, type DiskFile } from '@raftmq/base';
+import { withFileRules } from '@raftmq/base/testing';
 
 /**
  * The real disk with every change noted in order, as `write name`, `sync name`, `truncate name`, `unlink name`. A call
@@ -15,7 +16,10 @@ export class RecordingDisk implements Disk {
   onReadSync: () => void = () => undefined;
   /** A read that includes this byte of any file fails with EIO; -1 for none. */
   unreadableOffset = -1;
+  heldReads = 0;
+  readonly #disk = withFileRules(nodeDisk);
   #gate: Promise<void> | null = null;
+  #readGate: Promise<void> | null = null;
   #openGate: () => void = () => undefined;
 
   /** From now on syncs of files wait. */
@@ -25,38 +29,45 @@ export class RecordingDisk implements Disk {
     });
   }
 
+  /** Asynchronous reads wait until the returned function is called. */
+  holdReads(): () => void {
+    let release!: () => void;
+    this.#readGate = new Promise((resolve) => (release = resolve));
+    return release;
+  }
+
   releaseSyncs(): void {
     this.#gate = null;
     this.#openGate();
   }
 
-  readonly list = (directory: string): Promise<string[]> => nodeDisk.list(directory);
-  readonly exists = (path: string): Promise<boolean> => nodeDisk.exists(path);
-  readonly makeDirectory = (path: string): Promise<void> => nodeDisk.makeDirectory(path);
-  readonly removeDirectory = (path: string): Promise<void> => nodeDisk.removeDirectory(path);
-  readonly origin: Disk['origin'] = (path) => nodeDisk.origin(path);
-  readonly usage: Disk['usage'] = (path) => nodeDisk.usage(path);
-  readonly openSync = (path: string): DiskFile => this.#wrap(nodeDisk.openSync(path));
+  readonly list = (directory: string): Promise<string[]> => this.#disk.list(directory);
+  readonly exists = (path: string): Promise<boolean> => this.#disk.exists(path);
+  readonly makeDirectory = (path: string): Promise<void> => this.#disk.makeDirectory(path);
+  readonly removeDirectory = (path: string): Promise<void> => this.#disk.removeDirectory(path);
+  readonly origin: Disk['origin'] = (path) => this.#disk.origin(path);
+  readonly usage: Disk['usage'] = (path) => this.#disk.usage(path);
+  readonly openSync = (path: string): DiskFile => this.#wrap(this.#disk.openSync(path));
 
   async open(path: string, options: { readonly create: boolean }): Promise<DiskFile> {
-    const existed = await nodeDisk.exists(path);
+    const existed = await this.#disk.exists(path);
     if (!existed && options.create) this.#note('create', path);
-    return this.#wrap(await nodeDisk.open(path, options));
+    return this.#wrap(await this.#disk.open(path, options));
   }
 
   async rename(from: string, to: string): Promise<void> {
     this.#note('rename', to);
-    await nodeDisk.rename(from, to);
+    await this.#disk.rename(from, to);
   }
 
   async unlink(path: string): Promise<void> {
     this.#note('unlink', path);
-    await nodeDisk.unlink(path);
+    await this.#disk.unlink(path);
   }
 
   async syncDirectory(directory: string): Promise<void> {
     this.#note('syncdir', directory);
-    await nodeDisk.syncDirectory(directory);
+    await this.#disk.syncDirectory(directory);
   }
 
   #note(what: string, path: string): void {
@@ -81,6 +92,10 @@ export class RecordingDisk implements Disk {
       sizeBytes: () => file.sizeBytes(),
       read: async (position, lengthBytes, scratch) => {
         this.#checkReadable(position, lengthBytes);
+        if (this.#readGate !== null) {
+          this.heldReads++;
+          await this.#readGate;
+        }
         return file.read(position, lengthBytes, scratch);
       },
       readSync: (position, lengthBytes, scratch) => {

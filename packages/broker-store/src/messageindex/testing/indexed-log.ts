@@ -1,4 +1,5 @@
 import { silentLogger, type CancelTimer, type Clock, type Disk, nodeDisk } from '@raftmq/base';
+import { withFileRules } from '@raftmq/base/testing';
 import {
   prepareStoredMessage,
   StoredView,
@@ -150,7 +151,7 @@ export class IndexedLog implements IndexLog {
     reports: Pick<MessageIndexOptions, 'onReadFailure' | 'onFatal'> = {},
   ): Promise<MessageIndex> {
     return MessageIndex.open({
-      disk,
+      disk: withFileRules(disk),
       directory,
       log: this,
       appliedIndex,
