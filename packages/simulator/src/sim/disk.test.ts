@@ -41,6 +41,13 @@ function crash({ disk }: Machine): void {
 }
 
 describe('Disk: the simulated one', () => {
+  it('ends the run at a call that Windows would refuse, even if the caller ignores it', async () => {
+    const { world, attached } = machine(1);
+    for (const path of ['/d/old', '/d/new']) await attached.open(path, { create: true });
+    await attached.rename('/d/new', '/d/old').catch(() => undefined);
+    await expect(world.run(() => true)).rejects.toMatchObject({ invariant: 'file-rules' });
+  });
+
   for (const { name, run } of diskCases) {
     it.each([1, 2, 3, 4, 5])(`${name}, seed %i`, async (seed) => {
       const host = machine(seed);

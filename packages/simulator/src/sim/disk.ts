@@ -1,4 +1,5 @@
 import { type Disk, type DiskFile, type DiskUsage, type FileOrigin, type Prng } from '@raftmq/base';
+import { withFileRules } from '@raftmq/base/testing';
 import { type SimProcess } from './event-heap.js';
 import { SimDirectory } from './sim-directory.js';
 import { SimInode } from './sim-inode.js';
@@ -181,9 +182,11 @@ export class SimDisk {
     return this.#directory.inode(path)?.read(offset, bytes.length).equals(bytes) ?? false;
   }
 
-  /** The disk as one process sees it. */
+  /** The disk as one process sees it. A call that Windows would refuse ends the run. */
   attach(simProcess: SimProcess): Disk {
-    return new AttachedDisk(this, simProcess);
+    return withFileRules(new AttachedDisk(this, simProcess), ({ message }) => {
+      if (simProcess.alive) this.#world.report('file-rules', message);
+    });
   }
 
   /** @internal */

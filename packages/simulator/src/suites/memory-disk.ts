@@ -4,6 +4,7 @@
  * order of operations and what survives a power loss.
  */
 import { type Disk, type DiskFile, type DiskUsage, type FileOrigin, type Prng } from '@raftmq/base';
+import { withFileRules } from '@raftmq/base/testing';
 import { SimDirectory } from '../sim/sim-directory.js';
 import { SimInode } from '../sim/sim-inode.js';
 
@@ -26,6 +27,8 @@ export class MemoryDisk implements Disk {
   readonly #random: Prng;
   readonly #directory = new SimDirectory();
   #waiting: Waiting[] = [];
+  /** The view of the current process. */
+  #process = this.#newProcess();
   /** Operations so far, by label; for tests that look at the order. */
   readonly done: string[] = [];
   /** The operation with this label fails once. */
@@ -86,6 +89,7 @@ export class MemoryDisk implements Disk {
     await new Promise((resolve) => setImmediate(resolve));
     for (const { effect } of this.#waiting) if (this.#random.withProbability(0.5)) effect();
     this.#waiting = [];
+    this.#process = this.#newProcess();
     if (!power) {
       // Now and then memory is short before the next process reads.
       if (this.failedSyncs > 0 && this.#random.withProbability(0.3))
@@ -106,13 +110,52 @@ export class MemoryDisk implements Disk {
     inode.sync(before + 1);
   }
 
-  async open(path: string, { create }: { readonly create: boolean }): Promise<DiskFile> {
-    if (create && this.#directory.inode(path) === null)
-      this.#directory.create(path, new SimInode());
-    return this.openSync(path);
+  open(path: string, options: { readonly create: boolean }): Promise<DiskFile> {
+    return this.#process.open(path, options);
   }
 
   openSync(path: string): DiskFile {
+    return this.#process.openSync(path);
+  }
+
+  rename(from: string, to: string): Promise<void> {
+    return this.#process.rename(from, to);
+  }
+
+  unlink(path: string): Promise<void> {
+    return this.#process.unlink(path);
+  }
+
+  removeDirectory(path: string): Promise<void> {
+    return this.#process.removeDirectory(path);
+  }
+
+  #newProcess(): Disk {
+    const unlessMissing = (path: string, label: string, effect: () => void): Promise<void> =>
+      this.#directory.inode(path) === null
+        ? Promise.reject(missing(path))
+        : this.#wait(`${label} ${path}`, effect);
+    return withFileRules({
+      open: async (path, { create }) => {
+        if (create && this.#directory.inode(path) === null)
+          this.#directory.create(path, new SimInode());
+        return this.#openFile(path);
+      },
+      openSync: (path) => this.#openFile(path),
+      rename: (from, to) => unlessMissing(from, 'rename', () => this.#directory.rename(from, to)),
+      unlink: (path) => unlessMissing(path, 'unlink', () => this.#directory.unlink(path)),
+      removeDirectory: (path) =>
+        this.#wait(`remove ${path}`, () => this.#directory.removeUnder(path)),
+      list: (directory) => this.list(directory),
+      exists: (path) => this.exists(path),
+      makeDirectory: (path) => this.makeDirectory(path),
+      syncDirectory: (directory) => this.syncDirectory(directory),
+      origin: (path) => this.origin(path),
+      usage: (path) => this.usage(path),
+    });
+  }
+
+  #openFile(path: string): DiskFile {
     const inode = this.#directory.inode(path);
     if (inode === null) throw missing(path);
     return {
@@ -146,20 +189,6 @@ export class MemoryDisk implements Disk {
   }
 
   async makeDirectory(_path: string): Promise<void> {}
-
-  rename(from: string, to: string): Promise<void> {
-    if (this.#directory.inode(from) === null) return Promise.reject(missing(from));
-    return this.#wait(`rename ${from}`, () => this.#directory.rename(from, to));
-  }
-
-  unlink(path: string): Promise<void> {
-    if (this.#directory.inode(path) === null) return Promise.reject(missing(path));
-    return this.#wait(`unlink ${path}`, () => this.#directory.unlink(path));
-  }
-
-  removeDirectory(path: string): Promise<void> {
-    return this.#wait(`remove ${path}`, () => this.#directory.removeUnder(path));
-  }
 
   syncDirectory(directory: string): Promise<void> {
     const mark = this.#directory.mark(directory);
