@@ -1,5 +1,5 @@
 import { replaceFileSync } from '@raftmq/base';
-import { appendFileSync, mkdirSync, readFileSync } from 'node:fs';
+import { appendFileSync, existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type AuditEvent } from './audit-event.js';
 
@@ -40,13 +40,23 @@ export class ChangeJournal {
     });
   }
 
-  /** @throws Error if the file cannot be written */
+  /** @throws Error if the file cannot be written, or cannot be rotated; the latter keeps the event */
   append(event: AuditEvent): void {
     mkdirSync(this.#directory, { recursive: true, mode: 0o700 });
-    if (this.#lines >= this.#eventsMax) {
-      this.#lines = 0;
-      replaceFileSync(this.#current, this.#previous);
+    try {
+      if (this.#lines >= this.#eventsMax) this.#rotate();
+    } finally {
+      this.#write(event);
     }
+  }
+
+  /** Windows refuses while another program has a file open. The next event then tries again. */
+  #rotate(): void {
+    if (existsSync(this.#current)) replaceFileSync(this.#current, this.#previous);
+    this.#lines = 0;
+  }
+
+  #write(event: AuditEvent): void {
     const line = JSON.stringify({ format: FORMAT_VERSION, ...event });
     const start = this.#isComplete ? '' : '\n';
     this.#isComplete = false;

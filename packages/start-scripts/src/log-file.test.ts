@@ -1,4 +1,4 @@
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from '@jest/globals';
@@ -13,5 +13,17 @@ test('a log file keeps one full predecessor, and a failure is reported once', ()
   expect([`${path}.1`, path].map((one) => readFileSync(one, 'utf8'))).toEqual(['cd', 'e']);
   [...'ab'].forEach(logFile(join(path, 'below-a-file.log'), warn));
   expect(warnings).toEqual([expect.stringContaining('only on stderr')]);
+  rmSync(directory, { recursive: true });
+});
+
+test('a log file that cannot be rotated loses no line, and is rotated later', () => {
+  const directory = mkdtempSync(join(tmpdir(), 'raftmq-log-'));
+  const path = join(directory, 'broker.log');
+  const append = logFile(path, () => undefined, 2);
+  mkdirSync(`${path}.1`);
+  [...'abc'].forEach(append);
+  rmSync(`${path}.1`, { recursive: true });
+  [...'de'].forEach(append);
+  expect([`${path}.1`, path].map((one) => readFileSync(one, 'utf8'))).toEqual(['abcd', 'e']);
   rmSync(directory, { recursive: true });
 });

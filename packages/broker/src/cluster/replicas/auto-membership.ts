@@ -100,17 +100,18 @@ async function readStored({ settings, logger }: AutoMembershipOptions): Promise<
     if (positionOf(nodeId) !== settings.nodeId)
       throw invalid(`${dataDir} belongs to position ${positionOf(nodeId)}; correct nodeId`);
     const files = { disk: nodeDisk, directory: `${dataDir}/raft`, logger, mustExist: true };
-    if (await isDismissed(files)) {
-      logger.warn({ removedId: nodeId }, 'deleting the data of a removed replica');
-      await clear(dataDir);
-      return null;
+    if (!(await isDismissed(files))) {
+      const votes = new FileHardStateStore(files);
+      const { term } = await votes.load().finally(() => votes.close());
+      return { nodeId, term };
     }
-    const votes = new FileHardStateStore(files);
-    const { term } = await votes.load().finally(() => votes.close());
-    return { nodeId, term };
+    logger.warn({ removedId: nodeId }, 'deleting the data of a removed replica');
   } finally {
     await lock.release();
   }
+  // The lock may be an open file, with which Windows cannot rename the directory.
+  await clear(dataDir);
+  return null;
 }
 
 /**
