@@ -1,4 +1,4 @@
-import { existsSync, mkdirSync } from 'node:fs';
+import { existsSync, mkdirSync, statSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 
 /**
@@ -15,10 +15,17 @@ export function makeDirectories(path: string, mode = 0o777): void {
   }
 }
 
-/** The missing directories of a path, outermost first, as absolute paths. */
+/**
+ * The missing directories of a path, outermost first, as absolute paths.
+ * @throws ENOTDIR if a part of the path is a file, for which Windows would report ENOENT
+ */
 export function missingDirectories(path: string): readonly string[] {
   const missing: string[] = [];
-  for (let at = resolve(path); !existsSync(at) && at !== dirname(at); at = dirname(at))
-    missing.unshift(at);
+  let at = resolve(path);
+  for (; !existsSync(at) && at !== dirname(at); at = dirname(at)) missing.unshift(at);
+  if (missing.length > 0 && statSync(at).isFile())
+    throw Object.assign(new Error(`ENOTDIR: not a directory, mkdir '${path}'`), {
+      code: 'ENOTDIR',
+    });
   return missing;
 }
