@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals';
 import { existsSync, readFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, sep } from 'node:path';
 import { tierOf } from './tiers.js';
 
 /* The files and test titles that the pages in docs/internals link to exist. */
@@ -20,7 +20,9 @@ const links = (text: string): { name: string; path: string }[] =>
 
 function isMissing({ name, path }: { name: string; path: string }): boolean {
   if (!existsSync(path)) return true;
-  return !path.endsWith(`/${name}`) && !readFileSync(path, 'utf8').includes(name);
+  return (
+    !path.replaceAll(sep, '/').endsWith(`/${name}`) && !readFileSync(path, 'utf8').includes(name)
+  );
 }
 
 test('every rule is on the page once', () => {

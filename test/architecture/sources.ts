@@ -1,5 +1,6 @@
 import { readdirSync, readFileSync } from 'node:fs';
-import { dirname, join, posix, sep } from 'node:path';
+import { dirname, join, posix } from 'node:path';
+import { filesBelow } from '@raftmq/base/testing';
 
 /* The architecture tests' view of the code: every file with its imports and exports. */
 
@@ -76,13 +77,6 @@ function read(path: string): Source {
   }
   const owner = /^packages\/([^/]+)/.exec(path)?.[1] ?? '';
   return { path, owner, text, imports, exports };
-}
-
-/** The files and folders below a directory, with slashes on every system. */
-export function filesBelow(directory: string): string[] {
-  return readdirSync(directory, { recursive: true, encoding: 'utf8' }).map((name) =>
-    name.replaceAll(sep, '/'),
-  );
 }
 
 /** All TypeScript of the packages, `chaos/`, `scripts/` and `test/`. */

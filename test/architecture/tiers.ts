@@ -91,11 +91,14 @@ function usedByScript(from: string, code: string): (path: string) => boolean {
   };
 }
 
-/** Returns a predicate for the files in the same folder that a Java, Python or Rust file uses. */
+/** Returns a predicate for the files in the same folder that a Java, Python, Rust or shell file uses. */
 function usedByOther(from: string, code: string): (path: string) => boolean {
   const names = from.endsWith('.java')
     ? captures(code, /\b([A-Z]\w+)/g)
-    : captures(code, /^(?:import|from|(?:pub )?mod) (\w+)/gm);
+    : captures(
+        code,
+        from.endsWith('.sh') ? /\/([\w-]+)\.\w+/g : /^(?:import|from|(?:pub )?mod) (\w+)/gm,
+      );
   const stems = new Set(names.map((name) => posix.join(posix.dirname(from), name)));
   return (path) => stems.has(withoutExtension(path));
 }

@@ -46,7 +46,7 @@ test('a second promotion keeps the data of the first', async () => {
     await markSuperseded(nodeDisk, data, 3);
     await setAside();
   }
-  const kept = ['superseded', 'superseded.2'].map((name) => join(data, name));
+  const kept = ['superseded', 'superseded.2'].map((name) => `${data}/${name}`);
   expect(await supersededDirectories(nodeDisk, data)).toEqual(kept);
   expect(namesIn('superseded', 'commitlog')).toEqual(['0']);
 });

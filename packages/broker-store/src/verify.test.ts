@@ -55,7 +55,7 @@ describe('the ConsumeQueues', () => {
   let store: FileConsumeQueueStore;
   let damagedFiles: string[];
   const fileOf = (topic: string, queueId: number, start: number): string =>
-    join(directory, topicDirectory(topic), `${queueId}`, `${start}`.padStart(20, '0'));
+    `${directory}/${topicDirectory(topic)}/${queueId}/${String(start).padStart(20, '0')}`;
 
   beforeEach(async () => {
     damagedFiles = [];

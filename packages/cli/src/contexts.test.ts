@@ -121,7 +121,7 @@ test('a malformed file is only a warning if NAMESRV_ADDR names the cluster', () 
   expect(disabledContextWarnings(variables)).toEqual([expect.stringContaining('is malformed')]);
 });
 
-test('the commands edit a private file and never print a password', async () => {
+test('the commands edit the file and never print a password', async () => {
   const output = new MemoryOutput();
   const variables = { HOME, RAFTMQ_ENDPOINTS: 'not-saved:1' };
   const run = (line: string): Promise<number> =>
@@ -138,7 +138,14 @@ test('the commands edit a private file and never print a password', async () => 
   expect(readContexts(variables).current).toBeNull();
 
   const path = contextsPath(variables)!;
-  expect(statSync(path).mode & 0o077).toBe(0);
   writeFileSync(path, readFileSync(path, 'utf8').replace('"saved"', 'saved'));
-  expect(() => readContexts(variables)).toThrow(/^\S+ is malformed; correct or delete the file$/);
+  expect(() => readContexts(variables)).toThrow(
+    /^[^\n"]+ is malformed; correct or delete the file$/,
+  );
+});
+
+test('only its owner can read the file', () => {
+  const variables = { HOME: join(HOME, 'private') };
+  writeContexts(variables, { current: null, byName: new Map() });
+  expect(statSync(contextsPath(variables)!).mode & 0o077).toBe(0);
 });

@@ -1,5 +1,7 @@
 import { once } from 'node:events';
+import { request, type IncomingMessage } from 'node:http';
 import { connect, type Socket } from 'node:net';
+import { text } from 'node:stream/consumers';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { silentLogger } from '../logger.js';
 import { waitFor } from '../testing/index.js';
@@ -49,9 +51,10 @@ beforeEach(async () => {
 
 afterEach(() => server.close());
 
-async function ask(path: string, method = 'GET'): Promise<[number, string]> {
-  const response = await fetch(`http://127.0.0.1:${server.port}${path}`, { method });
-  return [response.status, await response.text()];
+async function ask(path: string, method = 'GET', port = server.port): Promise<[number, string]> {
+  const call = request({ host: '127.0.0.1', port, path, method, agent: false }).end();
+  const [response] = (await once(call, 'response')) as [IncomingMessage];
+  return [response.statusCode!, await text(response)];
 }
 
 test('exposes a histogram in the Prometheus format', async () => {
@@ -151,8 +154,7 @@ test('forwards connections that are not HTTP/1 without consuming their bytes', a
     expect([seen.pop(), response.toString()]).toEqual([hello, 'another way']);
     socket.destroy();
   }
-  const response = await fetch(`http://127.0.0.1:${shared.port}/livez`);
-  expect(response.status).toBe(200);
+  expect((await ask('/livez', 'GET', shared.port))[0]).toBe(200);
   await shared.close();
 });
 
@@ -165,8 +167,7 @@ test('idle connections are closed, oldest first, so that health checks get throu
     if (i % 2 === 1) socket.write('GET /livez HTTP/1.1\r\n');
     sockets.push(socket.resume());
   }
-  for (const path of ['livez', 'readyz'])
-    expect((await fetch(`http://127.0.0.1:${server.port}/${path}`)).status).toBe(200);
+  for (const path of ['livez', 'readyz']) expect((await ask(`/${path}`))[0]).toBe(200);
   await waitFor(() => sockets[0]!.closed && sockets[1]!.closed, 'the oldest are closed');
   expect(sockets.at(-1)!.closed).toBe(false);
   expect(server.metrics()[0]!.read()).toBeGreaterThanOrEqual(5);

@@ -19,6 +19,7 @@ import {
   silentLogger,
   systemClock,
 } from '@raftmq/base';
+import { filesBelow } from '@raftmq/base/testing';
 import { FileHardStateStore, type Entry } from '@raftmq/raft';
 import { validMarks } from '../commitlog/segment-head.js';
 import { commitLogSettings } from '../commitlog/settings.js';
@@ -154,10 +155,7 @@ const backup = (
 const expire = (keep: number, keepForMs = 0, at = store): Promise<readonly string[]> =>
   expireGenerations(at, directory, { keep, keepForMs }, nowMs);
 
-const files = (): string[] =>
-  readdirSync(directory, { recursive: true, encoding: 'utf8' })
-    .filter((name) => name !== 'commitlog')
-    .sort();
+const files = (): string[] => filesBelow(directory).filter((name) => name !== 'commitlog');
 
 async function newest(): Promise<BackupManifest | null> {
   const generation = (await listGenerations(store, directory)).at(-1);

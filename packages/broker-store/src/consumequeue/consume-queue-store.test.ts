@@ -291,9 +291,9 @@ describe('FileConsumeQueueStore', () => {
 });
 
 describe('the journal', () => {
-  const journalPath = (): string => join(directory, 'journal');
+  const journalPath = (): string => `${directory}/journal`;
   const filePath = (topic: string, start: number): string =>
-    join(directory, topicDirectory(topic), '0', String(start).padStart(20, '0'));
+    `${directory}/${topicDirectory(topic)}/0/${String(start).padStart(20, '0')}`;
 
   async function openJournaled(
     options: Partial<FileConsumeQueueStoreOptions> = {},

@@ -49,10 +49,7 @@ test.each(Object.keys(operations))(
     const first = await openRocksDb(path);
     await writeTable(first);
     await first.close();
-    const table = join(
-      path,
-      readdirSync(path).find((name) => name.endsWith('.sst'))!,
-    );
+    const table = `${path}/${readdirSync(path).find((name) => name.endsWith('.sst'))!}`;
     const bytes = readFileSync(table);
     bytes[100]! ^= 1;
     writeFileSync(table, bytes);
@@ -82,7 +79,8 @@ test.each([0, 1])(
       await writeTable(engine);
     }
     await engine.write({ puts: [{ key: KEY, value: KEY }], deletes: [] });
-    cpSync(live, killed, { recursive: true });
+    // Windows lets no one read the lock file of an open database.
+    cpSync(live, killed, { recursive: true, filter: (file) => !file.endsWith('LOCK') });
     await engine.close();
     writeFileSync(join(killed, name), manifests[tables]!);
     await expect(openRocksDb(killed)).rejects.toThrow('writes before batch 3 are missing');
@@ -121,13 +119,16 @@ test('a burst of 24 MiB becomes one table, so it starts no compaction', async ()
   expect(tables()).toHaveLength(1);
 });
 
-test("RocksDB's diagnostic logs take bounded space", async () => {
+test("RocksDB's diagnostic logs of earlier starts are deleted", async () => {
   path = mkdtempSync(join(tmpdir(), 'raftmq-rocksdb-'));
-  for (let i = 0; i < 3; i++) await (await openRocksDb(path)).close();
+  for (let i = 0; i < 4; i++) await (await openRocksDb(path)).close();
+  expect(readdirSync(path).filter((name) => name.startsWith('LOG'))).toHaveLength(2);
+});
+
+test("RocksDB's current diagnostic log takes bounded space", async () => {
+  path = mkdtempSync(join(tmpdir(), 'raftmq-rocksdb-'));
   const intervals = jest.spyOn(globalThis, 'setInterval');
   const engine = await openRocksDb(path);
-  expect(readdirSync(path).filter((name) => name.startsWith('LOG'))).toHaveLength(2);
-
   const log = join(path, 'LOG');
   appendFileSync(log, randomBytes(2_000_000));
   intervals.mock.lastCall![0]();

@@ -1,3 +1,4 @@
+import { join } from 'node:path';
 import { describe, expect, test } from '@jest/globals';
 import { planCluster, type DevOptions } from './plan.js';
 import { loopbackPortIsFree, PortAllocator } from './ports.js';
@@ -34,8 +35,8 @@ describe('planCluster', () => {
       grpc: '127.0.0.1:8085',
       remoting: '127.0.0.1:10951',
       metrics: '127.0.0.1:5561',
-      dataDir: '/data/broker-b-1',
-      logFile: '/data/logs/broker-b-1.log',
+      dataDir: join('/data', 'broker-b-1'),
+      logFile: join('/data', 'logs', 'broker-b-1.log'),
     });
     expect(namesrv.metrics).toBe('127.0.0.1:5563');
     const args = brokers[4]!.args;

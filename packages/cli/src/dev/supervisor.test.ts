@@ -22,7 +22,7 @@ if (existsSync(failure)) {
   console.error('fake failure: no such thing');
   process.exit(Number(readFileSync(failure, 'utf8')));
 }
-process.on('SIGTERM', () => {
+process.stdin.resume().on('close', () => {
   if (existsSync(join(directory, 'stubborn'))) return;
   writeFileSync(join(directory, 'stopped'), '');
   process.exit(0);
@@ -30,7 +30,6 @@ process.on('SIGTERM', () => {
 const { MALLOC_ARENA_MAX: arenas, MALLOC_MMAP_THRESHOLD_: mapped, MALLOC_TRIM_THRESHOLD_: kept } = process.env;
 writeFileSync(join(directory, 'malloc'), [arenas, mapped, kept].join(' '));
 writeFileSync(join(directory, 'up'), String(process.pid));
-process.stdin.on('close', () => process.exit(0)).resume();
 setTimeout(() => process.exit(4), 60_000);
 `;
 
@@ -150,7 +149,8 @@ describe('Supervisor', () => {
     await waitFor(
       () => readFileSync(join(directory, 'broker-a-0', 'up'), 'utf8') === String(after),
     );
-    expect(notes.some((note) => note.includes('SIGKILL'))).toBe(true);
+    // Windows reports a kill as an exit code.
+    expect(notes.join('\n')).toMatch(/ended: (SIGKILL|exit code 1);/);
   });
 
   test('leaves a killed node down if restarts are off', async () => {

@@ -348,13 +348,15 @@ describe('a copy of the data directory', () => {
   });
 
   test('is detected by file creation times if the inodes are equal', async () => {
-    await told(await open(), all);
-    await (await open({ mustExist: true })).close();
-    const origin: Disk['origin'] = async (path) => ({
-      ...(await nodeDisk.origin(path)),
-      createdAtMs: 5,
+    const createdAt = (createdAtMs: number): Disk => ({
+      ...nodeDisk,
+      origin: async (path) => ({ ...(await nodeDisk.origin(path)), createdAtMs }),
     });
-    const elsewhere = await open({ mustExist: true, disk: { ...nodeDisk, origin } });
+    await told(await open({ disk: createdAt(4) }), all);
+    const here = await open({ mustExist: true, disk: createdAt(4) });
+    expect(here.participates).toBe(true);
+    await here.close();
+    const elsewhere = await open({ mustExist: true, disk: createdAt(5) });
     expect(elsewhere.participates).toBe(false);
     await elsewhere.close();
   });

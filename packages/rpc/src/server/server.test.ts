@@ -68,6 +68,11 @@ describe('one port', () => {
       expect(response.equals(body)).toBe(true);
     }
     expect(server.connections).toBe(2);
+  });
+
+  test('stores its generated key in a file that only its owner can read', async () => {
+    const { channel } = await start(echo);
+    await channel({ tls: true }).unary('/t.T/Echo', Buffer.alloc(1), soon());
     expect(statSync(join(directory, 'tls', 'server-key.pem')).mode & 0o777).toBe(0o600);
   });
 

@@ -83,7 +83,7 @@ export class LogFixture {
 
   /** Path of the segment that starts at `start`. */
   segment(start: number): string {
-    return join(this.directory, String(start).padStart(20, '0'));
+    return `${this.directory}/${String(start).padStart(20, '0')}`;
   }
 
   remove(): void {
