@@ -23,6 +23,7 @@ export async function bundleWeb() {
     minify: true,
     charset: 'utf8',
     format: 'esm',
+    conditions: ['source'],
     target: 'es2022',
     loader: { '.svg': 'dataurl' },
     logLevel: 'warning',
