@@ -8,7 +8,13 @@
 import { errorText, isMqError, nearest, stopSignal, unknownVariables, VERSION } from '@raftmq/base';
 import { type CommandSpec, COMPLETE } from '@raftmq/base/arguments';
 import { type AdminClient } from '@raftmq/client';
-import { type Command, parseCommandLine, type ParsedOptions, UsageError } from './command.js';
+import {
+  aborted,
+  type Command,
+  parseCommandLine,
+  type ParsedOptions,
+  UsageError,
+} from './command.js';
 import { COMMANDS, FAMILIES, OVERVIEW, TOP_COMMANDS } from './commands/catalog.js';
 import { type Output, processOutput } from './output.js';
 import { explainLostQuorum } from './lost-quorum.js';
@@ -56,6 +62,12 @@ export async function main(
   argv: readonly string[],
   environment: MainEnvironment = processEnvironment(),
 ): Promise<number> {
+  const code = await run(argv, environment);
+  await Promise.race([environment.output.flush?.(), aborted(environment.signal)]);
+  return code;
+}
+
+async function run(argv: readonly string[], environment: MainEnvironment): Promise<number> {
   const { output } = environment;
   let name = '';
   let options: ParsedOptions | null = null;

@@ -11,6 +11,8 @@ export interface Output {
   note(line: string): void;
   /** Reads a reply at the terminal; '' if the input ends. Absent without a terminal. */
   readonly ask?: ((question: string) => Promise<string>) | undefined;
+  /** Resolves when all lines have been written. An exit would discard what a pipe has not taken. */
+  readonly flush?: () => Promise<unknown>;
   /** The reader of stdout has closed it. */
   readonly isUnread?: boolean;
   /** The result is incomplete, so the command cannot exit with code 0. */
@@ -35,6 +37,12 @@ export function processOutput(): Output {
     },
     data: (line) => void process.stdout.write(harmless(line) + '\n'),
     note: (line) => void process.stderr.write(harmless(line) + '\n'),
+    flush: () =>
+      Promise.all(
+        [process.stdout, process.stderr].map(
+          (stream) => new Promise((resolve) => stream.write('', resolve)),
+        ),
+      ),
     ask: isatty(0) ? askAtTerminal : undefined,
   };
 }
