@@ -15,7 +15,6 @@ import {
 import { type GroupClock } from './group-clock.js';
 import { type InstallSnapshotParts } from './install-snapshot.js';
 import { type LogRepairParts, type RepairStatus } from './log-repair.js';
-import { type Scheduler } from './scheduler.js';
 import { type RaftDriverConfig } from './settings.js';
 import { type LeaderChangeStore } from './leader-history.js';
 
@@ -75,8 +74,8 @@ export interface RaftDriverOptions {
    * then sends nothing more to peers or proposers.
    */
   readonly onFatal: (error: unknown) => void;
-  /** Default: the Node.js event loop. */
-  readonly scheduler?: Scheduler;
+  /** Calls `run` once, after the events that are already due. Default: `setImmediate`. */
+  readonly atTurnEnd?: (run: () => void) => void;
 }
 
 /** The status of one replica, for tools and metrics. */

@@ -60,7 +60,6 @@ import { type RaftDriverOptions, type RaftStatus } from './raft-driver-options.j
 import { ReadRequests } from './read-requests.js';
 import { Recovery } from './recovery.js';
 import { nextVoter, Resignation, SlowDiskResignation } from './resignation.js';
-import { loopScheduler, type Scheduler } from './scheduler.js';
 import {
   isPairRole,
   raftDriverConfig,
@@ -100,7 +99,7 @@ export class RaftDriver {
   readonly #log: LogStorage;
   readonly #clock: Clock;
   readonly #transport: Transport;
-  readonly #scheduler: Scheduler;
+  readonly #atTurnEnd: (run: () => void) => void;
   readonly #queue: ProposalQueue;
   readonly #waiting = new WaitingEntries();
   readonly #commits = new CommitWatch();
@@ -145,7 +144,7 @@ export class RaftDriver {
     this.#log = log;
     this.#clock = clock;
     this.#transport = options.transport;
-    this.#scheduler = options.scheduler ?? loopScheduler;
+    this.#atTurnEnd = options.atTurnEnd ?? ((run) => void setImmediate(run));
     this.#queue = new ProposalQueue(config);
     this.#early = config.brokerRole === 'ASYNC' ? new EarlyAcks(options, config, probe) : null;
     this.#slaveAcks = new SlaveAcks(options, config, probe);
@@ -701,7 +700,7 @@ export class RaftDriver {
     if (!this.#role.writable) this.#publishRole(this.#core!);
     if (!done) {
       this.#applyScheduled = true;
-      this.#scheduler.defer(() => {
+      this.#atTurnEnd(() => {
         this.#applyScheduled = false;
         this.#guarded(() => this.#apply());
       });
@@ -723,7 +722,7 @@ export class RaftDriver {
     if (this.#turnEndScheduled || !this.#takesPart()) return;
     if (this.#queue.size === 0 && !this.#reads.gathering) return;
     this.#turnEndScheduled = true;
-    this.#scheduler.defer(this.#turnEnd);
+    this.#atTurnEnd(this.#turnEnd);
   }
 
   readonly #turnEnd = (): void => {

@@ -420,7 +420,7 @@ export class Group {
         reopen: () => requests.push('reopen'),
         archivedAt: () => this.archivedAt,
       },
-      scheduler: { defer: (run) => void this.#deferred.push(run) },
+      atTurnEnd: (run) => void this.#deferred.push(run),
     });
     return {
       driver,

@@ -607,7 +607,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
       random: this.#random.fork(`election ${world.nowMs}`),
       logger,
       onFatal: (error) => this.#failed('no-crash', error),
-      scheduler: { defer: (run) => void world.schedule(0, simProcess, 'turn end', run) },
+      atTurnEnd: (run) => void world.schedule(0, simProcess, 'turn end', run),
     });
     this.#driver = driver;
     application.attach(driver);
