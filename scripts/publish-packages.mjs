@@ -1,6 +1,7 @@
 // node scripts/publish-packages.mjs DIRECTORY [ARGS]: publishes the npm packages in DIRECTORY, with
 // these arguments for `npm publish`. It can be repeated after an interruption: it skips each package
 // that the registry already has with the same bytes, and publishes none if one has other bytes.
+// A package follows its dependencies, so each published package can be installed at any time.
 import { execFileSync, spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync } from 'node:fs';
@@ -22,10 +23,23 @@ function publishedIntegrity(spec) {
   return undefined;
 }
 
-function isPublished(file) {
-  const { name, version } = JSON.parse(
-    execFileSync('tar', ['-xzOf', file, 'package/package.json']),
-  );
+function readPackage(file) {
+  return { ...JSON.parse(execFileSync('tar', ['-xzOf', file, 'package/package.json'])), file };
+}
+
+function inDependencyOrder(packages) {
+  const seen = new Set();
+  const withDependencies = (one) => {
+    if (seen.has(one)) return [];
+    seen.add(one);
+    const needed = { ...one.dependencies, ...one.optionalDependencies, ...one.peerDependencies };
+    const before = packages.filter(({ name }) => Object.hasOwn(needed, name));
+    return [...before.flatMap(withDependencies), one];
+  };
+  return packages.flatMap(withDependencies);
+}
+
+function isPublished({ name, version, file }) {
   const integrity = publishedIntegrity(`${name}@${version}`);
   if (integrity === undefined) return false;
   if (integrity !== `sha512-${createHash('sha512').update(readFileSync(file)).digest('base64')}`)
@@ -43,4 +57,5 @@ const files = readdirSync(directory)
   .filter((name) => name.endsWith('.tgz'))
   .map((name) => resolve(directory, name));
 if (files.length === 0) fail(`${directory} has no npm package; run "npm run pack" first`);
-for (const file of files.filter((one) => !isPublished(one))) run('npm', ['publish', file, ...args]);
+const missing = inDependencyOrder(files.map(readPackage)).filter((one) => !isPublished(one));
+for (const { file } of missing) run('npm', ['publish', file, ...args]);

@@ -10,14 +10,14 @@ import { CHECKOUT } from '../../checkout.js';
 import { onCleanup, runNode, temporaryDirectory } from '../../harness/index.js';
 import { runTool } from '../../tools.js';
 
-function pack(cwd: string, name: string, description = ''): void {
+function pack(cwd: string, name: string, fields: object = {}): void {
   mkdirSync(join(cwd, 'package'), { recursive: true });
-  const manifest = JSON.stringify({ name, version: '1.0.0', description });
+  const manifest = JSON.stringify({ name, version: '1.0.0', ...fields });
   writeFileSync(join(cwd, 'package', 'package.json'), manifest);
   runTool('tar', ['-czf', `${name}.tgz`, 'package'], { cwd });
 }
 
-test('a second run publishes only what is missing, and nothing if a published package differs', async () => {
+test('dependencies go first; a second run publishes only what is missing, and nothing if a published package differs', async () => {
   const published = new Map<string, unknown>();
   const uploads: string[] = [];
   let refused = '/b';
@@ -49,18 +49,20 @@ test('a second run publishes only what is missing, and nothing if a published pa
   const publish = () =>
     runNode([script, directory, `--registry=http:${address}`], undefined, variables);
 
-  for (const name of ['a', 'b']) pack(directory, name);
+  pack(directory, 'a', { dependencies: { z: '1.0.0', other: '1.0.0' } });
+  pack(directory, 'b', { dependencies: { z: '1.0.0' } });
+  pack(directory, 'z');
   expect(await publish()).toMatchObject({ code: 1 });
   refused = '';
   expect(await publish()).toMatchObject({
     code: 0,
     stdout: expect.stringContaining('a@1.0.0 is already published'),
   });
-  pack(directory, 'b', 'changed');
+  pack(directory, 'b', { description: 'changed' });
   pack(directory, 'c');
   expect(await publish()).toMatchObject({
     code: 1,
     stderr: expect.stringContaining('b@1.0.0 is already published, and differs'),
   });
-  expect(uploads).toEqual(['/a', '/b', '/b']);
+  expect(uploads).toEqual(['/z', '/a', '/b', '/b']);
 });
