@@ -15,7 +15,7 @@ import {
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
-import { build, root, run } from './run.mjs';
+import { build, root, runNpm } from './run.mjs';
 
 const { values: options } = parseArgs({
   options: { 'as-built': { type: 'boolean' }, only: { type: 'string' }, out: { type: 'string' } },
@@ -60,5 +60,5 @@ if (!options['as-built']) {
 if (options.out === undefined) rmSync(target, { recursive: true, force: true });
 mkdirSync(target, { recursive: true });
 const staged = names.map(stage).filter((directory) => directory !== null);
-run('npm', ['pack', '--silent', '--pack-destination', target, ...staged]);
+runNpm(['pack', '--silent', '--pack-destination', target, ...staged]);
 rmSync(staging, { recursive: true });

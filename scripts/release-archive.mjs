@@ -1,51 +1,50 @@
-// node scripts/release-archive.mjs DIRECTORY [x64|arm64]: writes a release archive from the existing
-// build output, and prints its path. It is for this platform, or for Linux on the given architecture.
+// node scripts/release-archive.mjs DIRECTORY [PLATFORM]: writes a release archive from the existing
+// build output, and prints its path. It is for this machine, or for one of `PLATFORMS`.
 // The archive is the CLI package together with its dependencies in the versions of package-lock.json,
 // so it runs without npm and without a network.
 import { execSync } from 'node:child_process';
 import {
   cpSync,
-  createWriteStream,
   mkdirSync,
   mkdtempSync,
   readdirSync,
   readFileSync,
   rmSync,
   statSync,
+  writeFileSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join, relative, resolve, sep } from 'node:path';
-import { pipeline } from 'node:stream/promises';
-import { createGzip } from 'node:zlib';
-import tar from 'tar-stream';
+import { PLATFORMS, tarGzOf, zipOf } from './archive-formats.mjs';
 import { packageVersion } from './build-version.mjs';
 import { root } from './run.mjs';
 
-const [directory = '.', arch] = process.argv.slice(2);
-if (![undefined, 'x64', 'arm64'].includes(arch)) {
-  console.error(`unknown architecture "${arch}": give x64 or arm64`);
+const [directory = '.', wanted] = process.argv.slice(2);
+if (wanted !== undefined && !Object.hasOwn(PLATFORMS, wanted)) {
+  console.error(`unknown platform "${wanted}": give one of ${Object.keys(PLATFORMS).join(', ')}`);
   process.exit(2);
 }
-const ownPlatform = `${process.platform}-${process.arch}`;
-const platform = arch === undefined ? ownPlatform : `linux-${arch}`;
+const ownTarget = `${process.platform}-${process.arch}`;
+const target = PLATFORMS[wanted] ?? ownTarget;
+const platform = Object.keys(PLATFORMS).find((one) => PLATFORMS[one] === target) ?? target;
+const [os, cpu] = target.split('-');
 const top = `raftmq-${packageVersion}`;
 const cli = join(root, 'packages', 'cli');
 const manifest = JSON.parse(readFileSync(join(cli, 'package.json'), 'utf8'));
 const included = manifest.files.filter((file) => !file.startsWith('!'));
-const pack = tar.pack();
+const files = [];
 const CLI_ONLY = '--workspace @raftmq/cli --omit dev';
 
 /** The RocksDB binding has binaries for 13 platforms, each also for the Bare runtime. */
 const isForeignBinary = (path) =>
-  path.endsWith('.bare') ||
-  (basename(dirname(path)) === 'prebuilds' && basename(path) !== platform);
+  path.endsWith('.bare') || (basename(dirname(path)) === 'prebuilds' && basename(path) !== target);
 
 /** Adds a file or a directory as `name`. Modes depend neither on the umask nor on the owner. */
 function add(path, name) {
   if (isForeignBinary(path) || manifest.files.includes(`!${name}`)) return;
   const stats = statSync(path);
-  const header = { name: `${top}/${name}`, mode: stats.mode & 0o100 ? 0o755 : 0o644 };
-  if (stats.isFile()) pack.entry(header, readFileSync(path));
+  const mode = stats.mode & 0o100 ? 0o755 : 0o644;
+  if (stats.isFile()) files.push({ name: `${top}/${name}`, mode, bytes: readFileSync(path) });
   else
     for (const child of readdirSync(path).sort())
       if (child !== 'node_modules') add(join(path, child), `${name}/${child}`);
@@ -60,9 +59,9 @@ function installForeign() {
   );
   for (const file of ['package.json', 'package-lock.json', ...workspaces])
     cpSync(join(root, file), join(cwd, file));
-  const target = `--os linux --cpu ${arch} --libc glibc`;
+  const system = `--os ${os} --cpu ${cpu}${os === 'linux' ? ' --libc glibc' : ''}`;
   const quiet = '--ignore-scripts --no-audit --no-fund --prefer-offline --loglevel=error';
-  execSync(`npm ci ${CLI_ONLY} ${target} ${quiet}`, { cwd });
+  execSync(`npm ci ${CLI_ONLY} ${system} ${quiet}`, { cwd });
   return cwd;
 }
 
@@ -78,16 +77,16 @@ function dependencies(cwd) {
 const shared = ['LICENSE', 'NOTICE', 'proto'];
 for (const file of new Set([...shared, 'README.md', ...included]))
   add(join(shared.includes(file) ? root : cli, file), file);
-const installed = platform === ownPlatform ? root : installForeign();
+const installed = target === ownTarget ? root : installForeign();
 for (const path of dependencies(installed))
   add(join(installed, path), path.slice(path.indexOf('node_modules')));
 // Without this file, a package.json in a parent directory could declare the programs ES modules.
 const { name, version, license, engines } = manifest;
 const own = JSON.stringify({ name, version, license, engines, private: true }, null, 2);
-pack.entry({ name: `${top}/package.json` }, `${own}\n`);
-pack.finalize();
+files.push({ name: `${top}/package.json`, mode: 0o644, bytes: Buffer.from(`${own}\n`) });
 
-const archive = resolve(directory, `${top}-${platform}.tar.gz`);
+const [extension, encode] = os === 'win32' ? ['zip', zipOf] : ['tar.gz', tarGzOf];
+const archive = resolve(directory, `${top}-${platform}.${extension}`);
 mkdirSync(dirname(archive), { recursive: true });
-await pipeline(pack, createGzip(), createWriteStream(archive));
+writeFileSync(archive, await encode(files));
 console.log(archive);

@@ -1,4 +1,4 @@
-// npm run release: writes the packages, the Linux archives for x64 and arm64, the chart, the image, a
+// npm run release: writes the packages, an archive for each platform, the chart, the image, a
 // software bill of materials and the checksums to .build/release. It publishes nothing, and skips the
 // chart and the image if their tools are missing.
 //
@@ -9,12 +9,13 @@ import { spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { cpSync, createReadStream, openSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { PLATFORMS } from './archive-formats.mjs';
 import { buildVersion, packageVersion } from './build-version.mjs';
-import { root, run } from './run.mjs';
+import { root, run, runNpm } from './run.mjs';
 
 const packages = join(root, '.build', 'packages');
 const target = join(root, '.build', 'release');
-/** Node.js's name of each architecture, and Docker's. */
+/** Node.js's name of each architecture of the image, and Docker's. */
 const ARCHITECTURES = { x64: 'amd64', arm64: 'arm64' };
 const options = process.argv.slice(2);
 const missing = [];
@@ -26,12 +27,12 @@ run(process.execPath, [
 ]);
 rmSync(target, { recursive: true, force: true });
 cpSync(packages, target, { recursive: true });
-for (const arch of Object.keys(ARCHITECTURES))
-  run(process.execPath, [join(root, 'scripts', 'release-archive.mjs'), target, arch]);
+for (const platform of Object.keys(PLATFORMS))
+  run(process.execPath, [join(root, 'scripts', 'release-archive.mjs'), target, platform]);
 
 // The bundles contain development dependencies, such as those of the console, so none is omitted.
 const sbom = openSync(join(target, `raftmq-${packageVersion}.cdx.json`), 'w');
-run('npm', ['sbom', '--sbom-format', 'cyclonedx', '--package-lock-only'], {
+runNpm(['sbom', '--sbom-format', 'cyclonedx', '--package-lock-only'], {
   stdio: ['ignore', sbom, 'inherit'],
 });
 

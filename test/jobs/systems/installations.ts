@@ -4,11 +4,15 @@ import { join } from 'node:path';
 import { temporaryDirectory } from '../../harness/index.js';
 import { runTool } from '../../tools.js';
 
+/** Writes the release archive of a platform, such as `windows-x64`, and returns its path. */
+export function buildArchive(directory: string, platform: string): string {
+  return runTool(process.execPath, ['scripts/release-archive.mjs', directory, platform]).trim();
+}
+
 /** Unpacks the release archive for Linux, and returns its directory. */
 export function installArchive(arch: 'x64' | 'arm64'): string {
   const cwd = temporaryDirectory();
-  const archive = runTool(process.execPath, ['scripts/release-archive.mjs', cwd, arch]).trim();
-  runTool('tar', ['-xzf', archive, '--strip-components=1'], { cwd });
+  runTool('tar', ['-xzf', buildArchive(cwd, `linux-${arch}`), '--strip-components=1'], { cwd });
   return cwd;
 }
 
