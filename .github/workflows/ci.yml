@@ -28,6 +28,25 @@ jobs:
       - run: npm test
       - run: npm test -- integration
 
+  # The two commands of the README, on the systems that developers use.
+  desktop:
+    name: npm start and npm test (${{ matrix.runner }})
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 30
+    strategy:
+      fail-fast: false
+      matrix:
+        runner: [windows-2025, macos-15]
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 22
+          cache: npm
+      # PowerShell would drop an unquoted separator.
+      - run: npm start '--' --once
+      - run: npm test
+
   slow:
     runs-on: ubuntu-24.04
     timeout-minutes: 30

@@ -75,8 +75,35 @@ jobs:
           docker load --input "release/raftmq-image-${GITHUB_REF_NAME#v}-linux-$ARCH.tar"
           docker run --rm "raftmq:${GITHUB_REF_NAME#v}" dev --quickstart --once
 
+  try-desktop:
+    needs: build
+    strategy:
+      matrix:
+        runner: [windows-2025, macos-15]
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 15
+    steps:
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 24
+      - uses: actions/download-artifact@v5
+        with:
+          name: release
+      - name: Run the quickstart from the archive for macOS
+        if: runner.os == 'macOS'
+        run: |
+          tar -xzf "release/raftmq-${GITHUB_REF_NAME#v}-macos-arm64.tar.gz"
+          "raftmq-${GITHUB_REF_NAME#v}/bin/raftmq" dev --quickstart --once
+      - name: Run the quickstart from the archive for Windows
+        if: runner.os == 'Windows'
+        shell: pwsh
+        run: |
+          $name = "raftmq-$($env:GITHUB_REF_NAME.Substring(1))"
+          Expand-Archive "release\$name-windows-x64.zip" -DestinationPath .
+          & ".\$name\bin\raftmq.cmd" dev --quickstart --once
+
   publish:
-    needs: [test, checks, try]
+    needs: [test, checks, try, try-desktop]
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     permissions:

@@ -42,6 +42,7 @@ test('a release needs the first three tiers, and a trial of its files', () => {
     { uses: './.github/workflows/ci.yml' },
     { uses: './.github/workflows/jobs.yml', with: { tier: 'release' } },
     expect.objectContaining({ needs: 'build' }),
+    expect.objectContaining({ needs: 'build' }),
   ]);
 });
 
