@@ -42,6 +42,7 @@ const TOOLS = {
   maven: apt('mvn --version', 'maven'),
   mkfs: apt('/sbin/mkfs.ext4 -V', 'e2fsprogs'),
   micromamba: { probe: 'micromamba --version', install: 'conda install -c conda-forge micromamba' },
+  mingw: apt('x86_64-w64-mingw32-ld --version', 'binutils-mingw-w64-x86-64'),
   minio: { probe: 'minio --version', install: 'micromamba install -c conda-forge minio-server' },
   namespaces: {
     probe: 'unshare --map-root-user --net --pid --mount-proc --kill-child ip link set lo up',
@@ -56,6 +57,8 @@ const TOOLS = {
     probe: 'unshare --cgroup --mount --net systemd-analyze --version',
     install: 'sudo apt-get install systemd, and run the test as root',
   },
+  unzip: apt('unzip -v', 'unzip'),
+  wine: apt('wine --version', 'wine wine64'),
 } satisfies Record<string, ToolSpec>;
 
 export type Tool = keyof typeof TOOLS;

@@ -48,7 +48,7 @@ const sections = [
   section(
     'Internals',
     'internals',
-    `index code-map message-path event-loop archiver raft-rules testing verification measurements simulator chaos bad-input formats/index
+    `index code-map message-path event-loop archiver raft-rules testing verification measurements simulator chaos wine bad-input formats/index
      adr/index`,
     true,
   ),

@@ -18,6 +18,7 @@ const RELEASE = [
   'native-libraries',
   'older-linux',
   'arm64',
+  'windows',
   'upgrade',
   'install',
   'testcontainers',
