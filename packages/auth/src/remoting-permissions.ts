@@ -1,5 +1,5 @@
 import { type Frame } from '@raftmq/rpc';
-import { type requestCode, sentTopic, Values, heartbeatBody, lockBody } from '@raftmq/protocol';
+import { type requestCode, sentTopic, Values, heartbeatBody, lockBody, parsePopReceipt } from '@raftmq/protocol';
 import {
   NO_PERMISSIONS,
   onCluster,
@@ -32,6 +32,11 @@ const groupAndTopic =
 
 const send: RemotingPermissions = (request) => [onTopic(sentTopic(request), 'Pub')];
 const consume = groupAndTopic('Sub');
+/** A receipt is valid only for the topic that it names. */
+const settle: RemotingPermissions = (request) => [
+  onGroup(field(request, 'consumerGroup'), 'Sub'),
+  onTopic(parsePopReceipt(field(request, 'extraInfo')).topic ?? field(request, 'topic'), 'Sub'),
+];
 const read = topic('Sub', 'Get');
 
 /** The permissions to consume as a group from the topics listed in `listName`. */
@@ -83,8 +88,8 @@ export const REMOTING_PERMISSIONS: Readonly<Record<keyof typeof requestCode, Rem
     PULL_MESSAGE: consume,
     LITE_PULL_MESSAGE: consume,
     POP_MESSAGE: consume,
-    ACK_MESSAGE: consume,
-    CHANGE_MESSAGE_INVISIBLETIME: consume,
+    ACK_MESSAGE: settle,
+    CHANGE_MESSAGE_INVISIBLETIME: settle,
     QUERY_ASSIGNMENT: ({ body }) => {
       const values = Values.ofJson(body);
       return [

@@ -136,6 +136,15 @@ export const remotingSdk = {
    */
   queriesOffsetsWhenAsked: ({ version }: { readonly version: number }): boolean =>
     version >= V5_1_1,
+  /** The constants of the Java push consumer in POP mode. */
+  pop: {
+    /** The `pollTime` of all its requests. */
+    pollingMs: 15_000,
+    /** Its limit if `maxReconsumeTimes` is -1, the default. */
+    defaultRetriesMax: 16,
+    /** It acknowledges a failed message that is at its limit, and was born longer ago than this. */
+    givesUpAtAgeMs: 4 * 3_600_000,
+  },
   /** Leaves the field `_UNIQUE_KEY_QUERY` out of the signature. */
   leavesQueryFlagUnsigned: (version: number): boolean => version <= V4_9_3,
 } as const;

@@ -6,10 +6,10 @@ import {
   fieldsResponse,
   isGroupTopic,
   jsonResponse,
+  parsePopReceipt,
+  popReceiptProperty,
   recordOfDelivery,
-  storedPhysicalOffset,
-  storedQueueId,
-  storedQueueOffset,
+  storedBornTimestampMs,
   SUCCESS,
   Values,
   consumerRecord,
@@ -31,17 +31,12 @@ import {
   identify,
 } from './call.js';
 import { memberIds } from './clients.js';
+import { retryLimitFields, retryLimitOf, shownRetries } from './pop-retry-limit.js';
 import { consumerFilter, deliver, pollingMs } from './pull.js';
 import { RECENT_LOG_BYTES } from './start-position.js';
 import { abandonDelivery, readableDeliveries } from '../common/readable-bodies.js';
 import { permittedDeliveries, retryAccessOf } from '../common/retry-permissions.js';
 
-/**
- * Positions in POP_CK. Clients parse 8 fields, and Apache's proxy reads a ninth as the CommitLog
- * position. The receipt handle follows them. After a change of the invisible duration, Java clients
- * build a new POP_CK without it, from the response's `reviveQid`.
- */
-const checkpointField = { REVIVE_QID: 3, QUEUE_ID: 6, OFFSET: 7, HANDLE: 9 } as const;
 /** The `initMode` of a consumer that does not start at the first offset. */
 const INIT_AT_END = 1;
 
@@ -50,35 +45,36 @@ export const popMethods: Methods = {
   QUERY_ASSIGNMENT: { atLeader: assignment },
   POP_MESSAGE: {
     admit: admitConsumer,
-    before(services, call) {
+    before(services, call, connection) {
       noteReader(services, call);
       identify(services, call);
+      return retryLimitFields(services, call, connection);
     },
     atLeader: pop,
   },
   ACK_MESSAGE: {
     async atLeader(services, { fields }) {
-      const { receipts } = services.messaging;
-      const targets = [targetOf(services, fields)];
-      const [error] = await receipts.ack(fields.group(), fields.topic(), targets);
+      const { group, topic, target } = deliveryOf(services, fields);
+      const [error] = await services.messaging.receipts.ack(group, topic, [target]);
       if (error) throw error;
       return SUCCESS;
     },
   },
-  CHANGE_MESSAGE_INVISIBLETIME: {
-    async atLeader(services, { fields }) {
-      const { receipts } = services.messaging;
-      const group = fields.group();
-      const topic = fields.topic();
-      const invisibleTime = fields.between('invisibleTime', 0, consumeLimits.invisibleMsMax);
-      const target = targetOf(services, fields);
-      // Afterward, the message may already belong to another consumer.
-      const reviveQid = receipts.shortHandle(group, topic, target);
-      await receipts.changeInvisible(group, topic, target, invisibleTime, fields.flag('suspend'));
-      return fieldsResponse({ popTime: services.clock.wallMs(), invisibleTime, reviveQid });
-    },
-  },
+  CHANGE_MESSAGE_INVISIBLETIME: { atLeader: changeInvisible },
 };
+
+/** A push consumer sends this request only for a message for which its listener has failed. */
+async function changeInvisible(services: RemotingServices, { fields }: Call): Promise<FrameContent> {
+  const { receipts } = services.messaging;
+  const invisibleTime = fields.between('invisibleTime', 0, consumeLimits.invisibleMsMax);
+  const { group, topic, target, isLastAttempt } = deliveryOf(services, fields);
+  const suspend = fields.flag('suspend');
+  // Afterward, the message may already belong to another consumer.
+  const reviveQid = receipts.shortHandle(group, topic, target);
+  if (isLastAttempt && !suspend) await receipts.forwardToDeadLetterQueue(group, topic, target);
+  else await receipts.changeInvisible(group, topic, target, invisibleTime, suspend);
+  return fieldsResponse({ popTime: services.clock.wallMs(), invisibleTime, reviveQid });
+}
 
 async function assignment(
   services: RemotingServices,
@@ -154,6 +150,7 @@ async function pop(services: RemotingServices, call: Call): Promise<FrameContent
       'PRECONDITION_FAILED',
       `group ${group} is not a FIFO group; configure it with --fifo`,
     );
+  const retryLimit = retryLimitOf(fields);
   const requested = {
     user: shareUserOf(call.caller),
     group,
@@ -192,22 +189,18 @@ async function pop(services: RemotingServices, call: Call): Promise<FrameContent
     remotingReader(call.request),
   );
   const popTime = services.clock.wallMs();
+  const common = {
+    brokerGroup: services.ownGroup,
+    topic,
+    popTimeMs: popTime,
+    invisibleMs: invisibleTime,
+  };
   const records = messages.flatMap(({ record, receiptHandle, deliveryAttempt }) => {
-    const offset = storedQueueOffset(record);
-    const words = [
-      offset,
-      popTime,
-      invisibleTime,
-      0,
-      0,
-      services.ownGroup,
-      storedQueueId(record),
-      offset,
-      storedPhysicalOffset(record),
-      receiptHandle,
-    ];
-    const checkpoint = `POP_CK\x01${words.join(' ')}\x02`;
-    const delivery = recordOfDelivery(record, checkpoint, deliveryAttempt - 1);
+    const retries = deliveryAttempt - 1;
+    const isLastAttempt = retryLimit !== null && retries >= retryLimit;
+    const receipt = popReceiptProperty(common, record, receiptHandle, isLastAttempt);
+    const ageMs = popTime + invisibleTime - storedBornTimestampMs(record);
+    const delivery = recordOfDelivery(record, receipt, shownRetries(retries, retryLimit, ageMs));
     if (delivery !== null) return consumerRecord(delivery);
     const cause = { reason: 'no space for POP_CK', attempts: deliveryAttempt };
     abandonDelivery(services, { group, topic }, receiptHandle, cause);
@@ -227,12 +220,20 @@ async function pop(services: RemotingServices, call: Call): Promise<FrameContent
     : { body, ...response };
 }
 
-function targetOf({ messaging }: RemotingServices, fields: Values): AckTarget {
-  const words = fields.text('extraInfo').split(' ');
-  const { REVIVE_QID, QUEUE_ID, OFFSET, HANDLE } = checkpointField;
-  const queue = { group: fields.group(), topic: fields.topic(), queueId: Number(words[QUEUE_ID]) };
+/**
+ * The delivery that a request refers to. The request's own `topic` is that of the message object
+ * after the listener, which may lack the namespace or be another topic.
+ */
+function deliveryOf(
+  { messaging }: RemotingServices,
+  fields: Values,
+): { group: string; topic: string; target: AckTarget; isLastAttempt: boolean } {
+  const receipt = parsePopReceipt(fields.text('extraInfo'));
+  const group = fields.group();
+  const topic = receipt.topic ?? fields.topic();
+  const { queueId, offset, shortHandle, isLastAttempt } = receipt;
   const receiptHandle =
-    words[HANDLE] ??
-    messaging.receipts.fullHandle(queue, Number(words[OFFSET]), Number(words[REVIVE_QID]));
-  return { messageId: '', receiptHandle };
+    receipt.receiptHandle ??
+    messaging.receipts.fullHandle({ group, topic, queueId }, offset, shortHandle);
+  return { group, topic, target: { messageId: '', receiptHandle }, isLastAttempt };
 }

@@ -1,5 +1,5 @@
 import { MqError, type Clock } from '@raftmq/base';
-import { requestCode, responseCode, Values } from '@raftmq/protocol';
+import { remotingSdk, requestCode, responseCode, Values } from '@raftmq/protocol';
 import { type Frame, type RemotingConnection } from '@raftmq/rpc';
 import { type Subscription } from '../../cluster/clients/remoting-clients.js';
 import { REQUEST_TIMEOUT_MS, ROUND_TRIP_MS } from '../../leader/consumers/timings.js';
@@ -8,6 +8,8 @@ import { REQUEST_TIMEOUT_MS, ROUND_TRIP_MS } from '../../leader/consumers/timing
 interface RunningInfo {
   /** The client has responded that it runs no consumer of the group. */
   readonly isAbsent: boolean;
+  /** The `maxReconsumeTimes` of a push consumer; null if it is not reported. */
+  readonly retriesMax: number | null;
   readonly subscriptions: readonly Subscription[];
   readonly consumeFromWhere: string;
   readonly consumeType: string;
@@ -41,10 +43,16 @@ export function queryRunningInfo(
   if (!queries.has(connection)) queries.set(connection, new Map());
   const recent = queries.get(connection)!;
   if (!recent.has(group)) {
-    recent.set(group, query(connection, group));
+    recent.set(group, askRunningInfo(connection, group));
     clock.setTimer(ROUND_TRIP_MS, () => recent.delete(group));
   }
   return recent.get(group)!;
+}
+
+function retriesMaxOf(properties: Values): number | null {
+  const text = properties.raw('maxReconsumeTimes');
+  if (typeof text !== 'string' || !/^-?\d{1,10}$/.test(text)) return null;
+  return text === '-1' ? remotingSdk.pop.defaultRetriesMax : Math.max(-0x7fff_ffff, Number(text));
 }
 
 /** The error for a pull whose filter is unknown. Clients repeat the pull after a few seconds. */
@@ -55,7 +63,8 @@ export function unknownSubscription(group: string): MqError {
   );
 }
 
-async function query(connection: RemotingConnection, consumerGroup: string): Promise<RunningInfo> {
+/** Like {@link queryRunningInfo}, but never returns an earlier response. */
+export async function askRunningInfo(connection: RemotingConnection, consumerGroup: string): Promise<RunningInfo> {
   const fields = { consumerGroup, clientId: connection.peer };
   const request = { code: requestCode.GET_CONSUMER_RUNNING_INFO, fields };
   const response = await connection.invoke(request, REQUEST_TIMEOUT_MS);
@@ -64,6 +73,7 @@ async function query(connection: RemotingConnection, consumerGroup: string): Pro
   const properties = new Values(info.raw('properties') ?? {});
   return {
     isAbsent: response !== null && deniesConsumer(response),
+    retriesMax: retriesMaxOf(properties),
     subscriptions: info.objects('subscriptionSet').map(parseSubscription),
     consumeFromWhere: properties.label('consumeFromWhere', ''),
     consumeType: properties.label('PROP_CONSUME_TYPE', ''),
