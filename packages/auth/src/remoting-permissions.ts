@@ -1,5 +1,5 @@
 import { type Frame } from '@raftmq/rpc';
-import { type requestCode, sentTopic, Values, heartbeatBody, lockBody, parsePopReceipt } from '@raftmq/protocol';
+import { type requestCode, sentTopic, Values, heartbeatBody, isPopRetryTopic, lockBody, parsePopReceipt, subscriptionsOf } from '@raftmq/protocol';
 import {
   NO_PERMISSIONS,
   onCluster,
@@ -39,14 +39,16 @@ const settle: RemotingPermissions = (request) => [
 ];
 const read = topic('Sub', 'Get');
 
-/** The permissions to consume as a group from the topics listed in `listName`. */
-function member(values: Values, groupName: string, listName: string): Permission[] {
-  const topics = new Set(values.objects(listName).map((one) => one.text('topic')));
-  const group = onGroup(values.text(groupName), 'Sub');
-  return [group, ...Array.from(topics, (name) => onTopic(name, 'Sub'))];
+/** The permissions to consume as a group from the topics of these subscriptions or queues. */
+function member(group: string, sources: readonly Values[]): Permission[] {
+  const topics = new Set(sources.map((one) => one.text('topic')));
+  return [onGroup(group, 'Sub'), ...Array.from(topics, (name) => onTopic(name, 'Sub'))];
 }
 
-const lock: RemotingPermissions = ({ body }) => member(lockBody(body), 'consumerGroup', 'mqSet');
+const lock: RemotingPermissions = ({ body }) => {
+  const values = lockBody(body);
+  return member(values.text('consumerGroup'), values.objects('mqSet'));
+};
 
 /** One permission for each object of a list in the body. */
 const listed =
@@ -78,7 +80,7 @@ export const REMOTING_PERMISSIONS: Readonly<Record<keyof typeof requestCode, Rem
     HEART_BEAT: ({ body }) =>
       heartbeatBody(body)
         .objects('consumerDataSet')
-        .flatMap((one) => member(one, 'groupName', 'subscriptionDataSet')),
+        .flatMap((one) => member(one.text('groupName'), subscriptionsOf(one))),
     UNREGISTER_CLIENT: (request) =>
       field(request, 'consumerGroup') === '' ? [] : group('consumerGroup', 'Sub')(request),
     CHECK_CLIENT_CONFIG: NO_PERMISSIONS,
@@ -92,10 +94,8 @@ export const REMOTING_PERMISSIONS: Readonly<Record<keyof typeof requestCode, Rem
     CHANGE_MESSAGE_INVISIBLETIME: settle,
     QUERY_ASSIGNMENT: ({ body }) => {
       const values = Values.ofJson(body);
-      return [
-        onGroup(values.text('consumerGroup', ''), 'Sub'),
-        onTopic(values.text('topic'), 'Sub'),
-      ];
+      const name = values.text('consumerGroup', '');
+      return member(name, isPopRetryTopic(name, values.text('topic')) ? [] : [values]);
     },
     // The handler also checks the topic of the message.
     CONSUMER_SEND_MSG_BACK: group('group', 'Sub'),

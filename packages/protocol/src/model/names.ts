@@ -151,6 +151,16 @@ export function retryTopic(group: string): string {
   return RETRY_TOPIC_PREFIX + group;
 }
 
+/**
+ * Whether a group means its own POP retry topic, `%RETRY%group_topic`, by this name. With
+ * server-side rebalancing, the Java client subscribes to it by itself, and never unsubscribes in PULL
+ * mode. It is always empty, because POP retries stay in their queue. For any other group, the same
+ * name is the retry topic of the group `group_topic`.
+ */
+export function isPopRetryTopic(group: string, topic: string): boolean {
+  return topic.startsWith(RETRY_TOPIC_PREFIX) && topic.startsWith(`${retryTopic(group)}_`);
+}
+
 /** The dead-letter topic of a group, both as full names: `%DLQ%group` or `%DLQ%namespace%group`. */
 export function deadLetterTopic(group: string): string {
   return DLQ_TOPIC_PREFIX + group;

@@ -2,6 +2,7 @@
 
 import { MqError } from '@raftmq/base';
 import { clientLimits } from '../model/limits.js';
+import { isPopRetryTopic } from '../model/names.js';
 import { Values } from './values.js';
 
 /** The body of HEART_BEAT. @throws MqError BAD_REQUEST if it is malformed or exceeds a limit */
@@ -16,6 +17,14 @@ export function heartbeatBody(bytes: Buffer): Values {
     subscriptions += lengthOf(one, 'subscriptionDataSet');
   check(subscriptions, 'subscriptions', heartbeatSubscriptionsMax, remedy);
   return body;
+}
+
+/** The subscriptions of one consumer of a heartbeat, without its POP retry topics. */
+export function subscriptionsOf(consumer: Values): Values[] {
+  const group = consumer.text('groupName');
+  return consumer
+    .objects('subscriptionDataSet')
+    .filter((one) => !isPopRetryTopic(group, one.text('topic')));
 }
 
 /** The body of LOCK_BATCH_MQ or UNLOCK_BATCH_MQ. Throws like {@link heartbeatBody}. */

@@ -3,6 +3,7 @@ import { MqError, type Slicer } from '@raftmq/base';
 import {
   checkGroupName,
   groupOfGroupTopic,
+  isPopRetryTopic,
   remotingSdk,
   type requestCode,
   retryTopic,
@@ -188,10 +189,18 @@ export function noteReader(_: RemotingServices, { request }: Call): void {
 }
 
 /**
- * Rejects a request for another broker group, where offsets and log positions differ.
- * @throws MqError BAD_REQUEST
+ * Rejects a request for a queue that is not stored here: one of another broker group, where offsets
+ * and log positions differ, or one of the caller's POP retry topic.
+ * @throws MqError BAD_REQUEST; TOPIC_NOT_FOUND
  */
 export function requireOwnQueue({ ownGroup }: RemotingServices, { fields }: Call): void {
+  const group = fields.text('consumerGroup', '');
+  const topic = fields.text('topic', '');
+  if (isPopRetryTopic(group, topic))
+    throw new MqError(
+      'TOPIC_NOT_FOUND',
+      `for consumer group ${group}, ${topic} is a POP retry topic, which has no queues; to read the retries of group ${groupOfGroupTopic(topic)}, use a group with another name`,
+    );
   const named = fields.text('bname', '');
   if (named === '' || named === ownGroup) return;
   throw new MqError(

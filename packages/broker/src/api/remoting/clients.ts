@@ -15,6 +15,7 @@ import {
   TOOLS_GROUP,
   heartbeatBody,
   lockBody,
+  subscriptionsOf,
   type Values,
 } from '@raftmq/protocol';
 import { type FrameContent, type RemotingConnection } from '@raftmq/rpc';
@@ -248,7 +249,7 @@ function membershipOf(consumer: Values): Membership {
       'CONSUME_FROM_FIRST_OFFSET',
       'CONSUME_FROM_TIMESTAMP',
     ]),
-    subscriptions: consumer.objects('subscriptionDataSet').map(parseSubscription),
+    subscriptions: subscriptionsOf(consumer).map(parseSubscription),
   };
 }
 

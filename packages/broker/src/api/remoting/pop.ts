@@ -5,6 +5,7 @@ import {
   consumeLimits,
   fieldsResponse,
   isGroupTopic,
+  isPopRetryTopic,
   jsonResponse,
   parsePopReceipt,
   popReceiptProperty,
@@ -82,9 +83,11 @@ async function assignment(
 ): Promise<FrameContent> {
   const { directory, settings, messaging } = services;
   const body = Values.ofJson(request.body);
-  const topic = body.topic();
   // Only the old brokers know the queues of both sides. The client asks a random broker each time.
   if (needsOldBrokers(messaging.cluster.table)) return jsonResponse({});
+  if (isPopRetryTopic(body.group(), body.text('topic')))
+    return jsonResponse({ messageQueueAssignments: [] });
+  const topic = body.topic();
   const isShared = body.text('messageModel', '') !== 'BROADCASTING';
   const chosen = chosenMode(messaging.cluster.table, body.group(), topic);
   const mode =
