@@ -9,6 +9,7 @@ import { afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { FORMAT_VERSION_MAX } from '@raftmq/base';
 import { waitFor } from '@raftmq/base/testing';
 import { AdminClient, type MessageView, type SimpleConsumer } from '@raftmq/client';
+import { messagesIn } from '@raftmq/protocol';
 import { BASELINES, buildCommit, launcherOf, nextFormatLauncher } from '../baseline.js';
 import { CHECKOUT } from '../checkout.js';
 import { archiveLog } from '../harness/archive-log.js';
@@ -23,12 +24,14 @@ import {
   type Cluster,
   type ClusterNode,
 } from '../harness/index.js';
+import { pullFields } from '../harness/remoting-client.js';
 import { say } from '../say.js';
 import { TEST_SEED } from '../seed.js';
 import { runTool } from '../tools.js';
 
 const TOPICS = { plain: 'NORMAL', later: 'DELAY', open: 'TRANSACTION', held: 'NORMAL' } as const;
 const DELAY_MS = 10_000;
+const HOUR_MS = 3_600_000;
 const PAUSE_MS = 40;
 const NEXT = FORMAT_VERSION_MAX + 1;
 
@@ -329,6 +332,46 @@ fromEach(
     await restartAll([tooNew!], next);
   },
 );
+
+test('recall handles and POP receipts work after an upgrade, and after going back', async () => {
+  const old = launchers.get(BASELINES[1]!.commit)!;
+  const [node] = await createGroup('broker-a', 1);
+  await restartAll([node!], old);
+  await cluster.createTopic('later', 'DELAY');
+  await cluster.createTopic('popped');
+  const queue = { ...pullFields('popped'), invisibleTime: HOUR_MS, pollTime: 20_000 };
+  /** @returns presents the new handles to the running build */
+  const issue = async (): Promise<() => Promise<void>> => {
+    const client = cluster.remoting();
+    const producer = await cluster.producer();
+    const ofGrpc = await producer.send({ topic: 'later', body: 'x', delayMs: HOUR_MS });
+    await producer.close();
+    const { fields } = await client.send('later', 'x', { TIMER_DELAY_MS: HOUR_MS });
+    await client.send('popped', 'x');
+    const [popped] = messagesIn(await client.ok('POP_MESSAGE', queue));
+    return async () => {
+      const client = cluster.remoting();
+      await (await cluster.producer()).recall('later', ofGrpc.recallHandle);
+      await client.ok('RECALL_MESSAGE', { topic: 'later', recallHandle: fields['recallHandle']! });
+      const receipt = { ...queue, extraInfo: popped!.properties.get('POP_CK')! };
+      await client.ok('CHANGE_MESSAGE_INVISIBLETIME', receipt);
+      await client.ok('ACK_MESSAGE', receipt);
+    };
+  };
+  const beforeFinalizing = await issue();
+  const afterFinalizing = await issue();
+  await restartAll([node!], next);
+  await beforeFinalizing();
+  const afterGoingBack = await issue();
+  await restartAll([node!], old);
+  await afterGoingBack();
+  await restartAll([node!], next);
+  await cluster.admin.cluster.finalizeUpgrade();
+  await afterFinalizing();
+  expect(await node!.metric('raftmq_timers_pending')).toBe(0);
+  const { fields } = await cluster.remoting().ok('QUERY_CONSUMER_OFFSET', queue);
+  expect(fields['offset']).toBe('3');
+});
 
 /** Leaves the group `NAME-steps` with a blocked queue, and `NAME-mails` with a retry in two hours. */
 async function leaveFailures(target: Cluster, name: string): Promise<void> {

@@ -372,6 +372,7 @@ describe('messages across the two protocols', () => {
     });
     expect((await client.ok('RECALL_MESSAGE', { ...fields, topic: 'late' })).fields).toEqual({
       msgId: 'gone',
+      MSG_REGION: 'DefaultRegion',
     });
     await client.send('late', 'a', { DELAY: 1 }, { e: 3 });
     const [got] = await receive('late', 1);

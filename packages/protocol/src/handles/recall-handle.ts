@@ -2,7 +2,9 @@ import { createHmac, timingSafeEqual } from 'node:crypto';
 import { assert } from '@raftmq/base';
 
 /**
- * A recall handle is the base64url text of these big-endian bytes (docs/internals/formats/recall-handle.md).
+ * A recall handle is the base64url text of the words `v1 TOPIC BROKER_GROUP DUE_MS MESSAGE_ID TOKEN`
+ * (docs/internals/formats/recall-handle.md). The first five are RocketMQ's format, which the Java
+ * remoting client parses. The token is the base64url text of these big-endian bytes.
  *
  *   size field
  *      1 format version (1)
@@ -18,8 +20,9 @@ const VERSION = 1;
 const TAG_SIZE_BYTES = 16;
 const FIXED_SIZE_BYTES = 1 + 1 + 8 + 8 + 1 + TAG_SIZE_BYTES;
 const TEXT_SIZE_BYTES_MAX = 255;
-/** A longer text is not a handle. */
-const HANDLE_LENGTH_MAX = Math.ceil(((FIXED_SIZE_BYTES + 2 * TEXT_SIZE_BYTES_MAX) * 4) / 3);
+/** A longer text is not a handle: the topic, the broker group and the message id have 255 bytes at most. */
+const HANDLE_LENGTH_MAX = 2_560;
+const FIRST_WORD = 'v1';
 
 /** The content of a verified handle. */
 export interface RecallHandle {
@@ -70,7 +73,7 @@ export class RecallHandles {
     bytes[at++] = idSizeBytes;
     at += bytes.write(timer.messageId, at);
     this.#tag(bytes.subarray(0, at), topic).copy(bytes, at);
-    return bytes.toString('base64url');
+    return this.#wrap(topic, `${timer.dueMs} ${timer.messageId}`, bytes.toString('base64url'));
   }
 
   /**
@@ -79,7 +82,7 @@ export class RecallHandles {
    * @returns null for anything that this broker group did not make for this topic
    */
   parse(text: string, topic: string): RecallHandle | null {
-    const bytes = decode(text);
+    const bytes = tokenOf(text);
     const claimed = bytes === null ? null : read(bytes);
     if (bytes === null || claimed === null) return null;
     const tagAt = bytes.length - TAG_SIZE_BYTES;
@@ -87,7 +90,18 @@ export class RecallHandles {
     if (!timingSafeEqual(tag, bytes.subarray(tagAt))) return null;
     if (!bytes.subarray(2, 2 + bytes[1]!).equals(this.#brokerGroup)) return null;
     const { dueMs, timerId, messageId } = claimed;
-    return { dueMs, timerId, messageId };
+    const token = bytes.toString('base64url');
+    const isIssued =
+      text === this.#wrap(topic, `${dueMs} ${messageId}`, token) ||
+      // RaftMQ 0.1.0 issued these two forms, over gRPC and over remoting.
+      text === token ||
+      text === this.#wrap(topic, '0', token);
+    return isIssued ? { dueMs, timerId, messageId } : null;
+  }
+
+  #wrap(topic: string, details: string, token: string): string {
+    const words = `${FIRST_WORD} ${topic} ${this.#brokerGroup.toString()} ${details} ${token}`;
+    return Buffer.from(words).toString('base64url');
   }
 
   /** Topic names have no NUL, so the parts cannot run into each other. */
@@ -107,8 +121,20 @@ export class RecallHandles {
  * @returns null when the text has not the shape of a handle
  */
 export function peekRecallHandle(text: string): ClaimedRecall | null {
-  const bytes = decode(text);
+  const bytes = tokenOf(text);
   return bytes === null ? null : read(bytes);
+}
+
+/** A handle in the only form that RaftMQ 0.1.0 accepts over gRPC; '' for ''. */
+export function recallToken(handle: string): string {
+  return tokenOf(handle)?.toString('base64url') ?? '';
+}
+
+/** The bytes of a handle's last word, or of a handle that is only a token. */
+function tokenOf(text: string): Buffer | null {
+  const bytes = decode(text);
+  if (bytes === null || bytes[0] === VERSION) return bytes;
+  return decode(bytes.toString('utf8', bytes.lastIndexOf(' ') + 1));
 }
 
 function decode(text: string): Buffer | null {

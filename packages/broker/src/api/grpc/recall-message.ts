@@ -28,7 +28,9 @@ export function recallMessage(services: ApiServices): RawMethod {
       const { messaging } = services;
       const config = messaging.metadata.topic(topic);
       if (config === null) throw topicNotFound(topic);
-      if (!topicAccepts(config.type, messageType.DELAY)) {
+      // A remoting producer can send a delayed message to a topic of any type.
+      const isHandle = peekRecallHandle(request.recallHandle) !== null;
+      if (!isHandle && !topicAccepts(config.type, messageType.DELAY)) {
         throw new MqError(
           'MESSAGE_PROPERTY_CONFLICT_WITH_TYPE',
           `topic "${topic}" takes ${config.type} messages, none of which can be recalled; only messages with a delivery time can`,

@@ -1,5 +1,5 @@
 import { shareUserOf } from '@raftmq/auth';
-import { MqError, Slicer } from '@raftmq/base';
+import { FORMAT_VERSION_MAX, MqError, Slicer } from '@raftmq/base';
 import {
   commonStatus,
   countSentMessages,
@@ -21,6 +21,7 @@ import {
   type Status,
   grpcSdk,
   messageType,
+  recallToken,
 } from '@raftmq/protocol';
 import { type RawMethod } from '@raftmq/rpc';
 import { SLAVE_FAILURE_TEXTS, type SendResult, type SlaveFailure } from '../../messaging.js';
@@ -200,6 +201,9 @@ function slaveStatus(failure: SlaveFailure): Status {
   return { code: statusCode[name], message: SLAVE_FAILURE_TEXTS[failure] };
 }
 
+/** From this version on, every replica accepts a recall handle in RocketMQ's format over gRPC. */
+const SHARED_HANDLES_FORMAT_VERSION = Math.min(11, FORMAT_VERSION_MAX);
+
 function hasOwner(message: DecodedMessage): boolean {
   return placementKeyOf(message) !== null;
 }
@@ -218,8 +222,10 @@ function encodeOutcomes(
   const stored = result.slaveFailure === undefined ? OK_STATUS : slaveStatus(result.slaveFailure);
   for (const error of new Set(outcomes.map((outcome) => outcome.error)))
     if (error !== null) reportFailure(services, 'SendMessage', error);
+  const mayDowngrade = services.messaging.format.version < SHARED_HANDLES_FORMAT_VERSION;
   const entries = messages.map(({ messageId }, i) => {
-    const { offset, recallHandle, error, transactionId = messageId } = outcomes[i]!;
+    const { offset, recallHandle: handle, error, transactionId = messageId } = outcomes[i]!;
+    const recallHandle = mayDowngrade ? recallToken(handle) : handle;
     const status = error === null ? stored : statusOf(error, language);
     return { status, messageId, transactionId, offset, recallHandle };
   });

@@ -19,6 +19,7 @@ import {
   isGroupTopic,
   messageType,
   parseProperties,
+  peekRecallHandle,
   propertyName,
   requestCode,
   scanBatch,
@@ -45,6 +46,7 @@ import {
   type Method,
   type Methods,
   type RemotingServices,
+  type RunAt,
 } from './call.js';
 import {
   cancelTimer,
@@ -82,7 +84,7 @@ export const sendMethods: Methods = {
   SEND_REPLY_MESSAGE: { admit, here: reply },
   SEND_REPLY_MESSAGE_V2: { admit, here: reply },
   END_TRANSACTION: { atLeader: endTransaction },
-  RECALL_MESSAGE: { atLeader: recall },
+  RECALL_MESSAGE: { route: routeRecall, atLeader: recall },
 };
 
 function admit({ quotas, ownGroup }: RemotingServices, { request, caller }: Call): void {
@@ -320,7 +322,6 @@ function sendResponse(
   result: SendResult,
   msgId = offsetIds(services, topic, result, 0, messages.length),
 ): FrameContent {
-  const { ownGroup } = services;
   const { queueId, firstQueueOffset, outcomes, slaveFailure } = result;
   const first = messages[0]!;
   const outcome = outcomes?.[0];
@@ -333,19 +334,28 @@ function sendResponse(
     TRACE_ON: 'true',
   };
   if (outcome !== undefined && outcome.recallHandle !== '')
-    fields['recallHandle'] = Buffer.from(
-      `v1 ${topic} ${ownGroup} 0 ${outcome.recallHandle}`,
-    ).toString('base64url');
+    fields['recallHandle'] = outcome.recallHandle;
   return { code: responseCode[slaveFailure ?? 'SUCCESS'], fields };
 }
 
-/** Clients parse the broker name from a recall handle, so ours is wrapped in RocketMQ's format. */
+/** A client that has no address for the handle's broker group sends the recall to another one. */
+function routeRecall(
+  { directory, ownGroup }: RemotingServices,
+  call: Call,
+  runAt: RunAt,
+): Promise<FrameContent> | null {
+  const named = peekRecallHandle(call.fields.text('recallHandle'))?.brokerGroup ?? ownGroup;
+  if (named === ownGroup) return null;
+  // The lookup makes the topic's broker groups known. This one refuses the handle of an unknown one.
+  return directory
+    .groupsOf(call.fields.topic())
+    .then(() => runAt(directory.knows(named) ? named : ownGroup, call));
+}
+
 async function recall({ messaging }: RemotingServices, { fields }: Call): Promise<FrameContent> {
-  const handle = Buffer.from(fields.text('recallHandle'), 'base64url')
-    .toString()
-    .split(' ')
-    .at(-1)!;
-  return fieldsResponse({ msgId: await messaging.timers.recall(fields.topic(), handle) });
+  const msgId = await messaging.timers.recall(fields.topic(), fields.text('recallHandle'));
+  // Without the region, the Java client writes no trace record.
+  return fieldsResponse({ msgId, MSG_REGION: REGION });
 }
 
 async function endTransaction(
