@@ -1,5 +1,14 @@
 import { type Frame } from '@raftmq/rpc';
-import { type requestCode, sentTopic, Values, heartbeatBody, isPopRetryTopic, lockBody, parsePopReceipt, subscriptionsOf } from '@raftmq/protocol';
+import {
+  type requestCode,
+  sentTopic,
+  Values,
+  heartbeatBody,
+  isPopRetryTopic,
+  lockBody,
+  parsePopReceipt,
+  subscriptionsOf,
+} from '@raftmq/protocol';
 import {
   NO_PERMISSIONS,
   onCluster,

@@ -1,10 +1,6 @@
 /* The property POP_CK of a popped message, which its consumer returns as `extraInfo`. */
 
-import {
-  storedPhysicalOffset,
-  storedQueueId,
-  storedQueueOffset,
-} from '../stored/stored-fields.js';
+import { storedPhysicalOffset, storedQueueId, storedQueueOffset } from '../stored/stored-fields.js';
 
 /**
  * Positions in POP_CK. Clients parse 8 fields, and Apache's proxy reads a ninth as the CommitLog

@@ -65,7 +65,10 @@ export const popMethods: Methods = {
 };
 
 /** A push consumer sends this request only for a message for which its listener has failed. */
-async function changeInvisible(services: RemotingServices, { fields }: Call): Promise<FrameContent> {
+async function changeInvisible(
+  services: RemotingServices,
+  { fields }: Call,
+): Promise<FrameContent> {
   const { receipts } = services.messaging;
   const invisibleTime = fields.between('invisibleTime', 0, consumeLimits.invisibleMsMax);
   const { group, topic, target, isLastAttempt } = deliveryOf(services, fields);

@@ -64,7 +64,10 @@ export function unknownSubscription(group: string): MqError {
 }
 
 /** Like {@link queryRunningInfo}, but never returns an earlier response. */
-export async function askRunningInfo(connection: RemotingConnection, consumerGroup: string): Promise<RunningInfo> {
+export async function askRunningInfo(
+  connection: RemotingConnection,
+  consumerGroup: string,
+): Promise<RunningInfo> {
   const fields = { consumerGroup, clientId: connection.peer };
   const request = { code: requestCode.GET_CONSUMER_RUNNING_INFO, fields };
   const response = await connection.invoke(request, REQUEST_TIMEOUT_MS);

@@ -1,0 +1,204 @@
+/* POP and server-side rebalancing with access control. compat/consume-modes.test.ts has the real client. */
+
+import { beforeAll, describe, expect, test } from '@jest/globals';
+import { waitFor } from '@raftmq/base/testing';
+import { messagesIn, responseCode, SUCCESS, type StoredMessage } from '@raftmq/protocol';
+import { credentialsOf, startCluster, type Cluster } from '../../harness/index.js';
+import { heartbeatOf, pullFields } from '../../harness/remoting-client.js';
+
+const HOUR_MS = 3_600_000;
+const MAX_ATTEMPTS = 5;
+
+let cluster: Cluster;
+
+beforeAll(async () => {
+  const acl = ['Topic:pop*', 'Group:pop*', 'Topic:paid', 'Group:billing'].map((resource) => ({
+    resource,
+    actions: ['Sub' as const],
+  }));
+  cluster = await startCluster({ replicas: 3, secure: true, users: [{ name: 'app', acl }] });
+  await cluster.waitForLogin('app');
+});
+
+const connect = async () => cluster.remoting(await cluster.follower(), credentialsOf('app'));
+
+/**
+ * A Java push consumer at a follower, and one message for it. Its group has the name of the topic.
+ * @param limit its `maxReconsumeTimes`; null if it does not report one
+ */
+async function popConsumer(topic: string, limit: number | null, ageMs = 0) {
+  await cluster.createTopic(topic);
+  const group = { name: topic, fifo: false, maxAttempts: MAX_ATTEMPTS };
+  await cluster.admin.consumerGroups.create(group);
+  await cluster.remoting().send(topic, 'a', {}, { g: Date.now() - ageMs });
+  const client = await connect();
+  const report = (maxReconsumeTimes: number): void => {
+    const info = { properties: { maxReconsumeTimes: String(maxReconsumeTimes) } };
+    client.respond = () => ({ ...SUCCESS, body: Buffer.from(JSON.stringify(info)) });
+  };
+  if (limit !== null) report(limit);
+  const fields = { ...pullFields(topic), queueId: -1, pollTime: 15_000 };
+  const settle = (message: StoredMessage, more: object) => ({
+    ...fields,
+    extraInfo: message.properties.get('POP_CK')!,
+    ...more,
+  });
+  return {
+    client,
+    report,
+    pop: async (invisibleTime = 60_000, more = {}) =>
+      messagesIn(await client.ok('POP_MESSAGE', { ...fields, invisibleTime, ...more }))[0]!,
+    ack: (message: StoredMessage, more = {}) => client.call('ACK_MESSAGE', settle(message, more)),
+    fail: (message: StoredMessage, more = {}) =>
+      client.ok('CHANGE_MESSAGE_INVISIBLETIME', settle(message, { invisibleTime: 1, ...more })),
+  };
+}
+
+const deadLetters = async (consumerGroup: string) =>
+  (await cluster.admin.deadLetters.page({ consumerGroup })).letters;
+
+const committed = async (topic: string): Promise<string | undefined> =>
+  (await cluster.remoting().ok('QUERY_CONSUMER_OFFSET', pullFields(topic))).fields['offset'];
+
+describe("the client's retry limit", () => {
+  test.each([
+    { limit: 0, hours: 0, counts: [0] },
+    { limit: 2, hours: 0, counts: [0, 1, 2] },
+    { limit: 2, hours: 3, counts: [0, 1, 2] },
+    // At its limit, the client would acknowledge the failure of such an old message.
+    { limit: 2, hours: 4, counts: [0, 1, 1] },
+    { limit: 0, hours: 4, counts: [-1] },
+  ])(
+    'of $limit makes a message of $hours hours a dead letter after the counts $counts',
+    async ({ limit, hours, counts }) => {
+      const topic = `pop-limit-${limit}-${hours}`;
+      const { pop, fail } = await popConsumer(topic, limit, hours * HOUR_MS);
+      for (const count of counts) {
+        expect(await deadLetters(topic)).toEqual([]);
+        const message = await pop();
+        expect(message.reconsumeTimes).toBe(count);
+        await fail(message);
+      }
+      expect(await deadLetters(topic)).toMatchObject([{ attempts: counts.length }]);
+      expect(await committed(topic)).toBe('1');
+    },
+  );
+
+  test('does not end the deliveries that only waited in the client', async () => {
+    const { pop, ack } = await popConsumer('pop-waited', 0);
+    const messages = [await pop(1), await pop(1), await pop()];
+    expect(messages.map(({ reconsumeTimes }) => reconsumeTimes)).toEqual([0, 0, 0]);
+    await ack(messages[2]!);
+    expect([await committed('pop-waited'), await deadLetters('pop-waited')]).toEqual(['1', []]);
+  });
+
+  test.each([
+    { name: 'unknown', limit: null, counts: [0, 0, 0, 0, 0] },
+    { name: 'the default', limit: -1, counts: [0, 1, 2, 3, 4] },
+  ])("that is $name leaves the end to the group's limit", async ({ limit, counts }) => {
+    const topic = `pop-group-${limit}`;
+    const { pop, fail } = await popConsumer(topic, limit);
+    for (const count of counts) {
+      const message = await pop();
+      expect(message.reconsumeTimes).toBe(count);
+      await fail(message);
+    }
+    await waitFor(async () => {
+      await pop(1, { pollTime: 0 }).catch(() => undefined);
+      return (await deadLetters(topic)).length === 1;
+    }, 'a dead letter');
+  });
+
+  test('is asked for once, and again after each heartbeat', async () => {
+    const { client, report, pop } = await popConsumer('pop-asked', 3);
+    await pop(1);
+    expect([(await pop(1)).reconsumeTimes, client.asked.length]).toEqual([1, 1]);
+    report(0);
+    await client.ok('HEART_BEAT', {}, heartbeatOf('asked', 'pop-asked'));
+    expect((await pop(1, { pollTime: 20_000 })).reconsumeTimes).toBe(0);
+  });
+
+  test("does not apply to the gRPC consumers behind Apache's proxy", async () => {
+    const { client, pop } = await popConsumer('pop-proxy', null, 5 * HOUR_MS);
+    await pop(1, { pollTime: 20_000 });
+    expect((await pop(1, { pollTime: 20_000 })).reconsumeTimes).toBe(1);
+    expect(client.asked).toEqual([]);
+  });
+});
+
+describe('a receipt', () => {
+  test('identifies its message, whatever topic the request names', async () => {
+    const { pop, fail, ack } = await popConsumer('pop-renamed', 2);
+    const other = { topic: 'not permitted' };
+    await fail(await pop(), other);
+    expect((await ack(await pop(), other)).code).toBe(responseCode.SUCCESS);
+    expect(await committed('pop-renamed')).toBe('1');
+  });
+
+  test('needs the permission on its own topic, and is valid for no other', async () => {
+    const { pop, ack } = await popConsumer('pop-forged', 2);
+    const message = await pop();
+    const naming = (topic: string) => ({
+      extraInfo: message.properties.get('POP_CK')!.replace('@pop-forged', `@${topic}`),
+    });
+    expect((await ack(message, naming('secret'))).remark).toContain('Topic:secret');
+    expect((await ack(message, naming('paid'))).remark).toContain('was not issued');
+    expect(await committed('pop-forged')).toBe('0');
+  });
+
+  test.each(['', ' 4711'])('of RaftMQ 0.1.0, followed by %j, names no topic', async (suffix) => {
+    const topic = `pop-old${suffix.trim()}`;
+    const { pop, ack } = await popConsumer(topic, 2);
+    const message = await pop();
+    const extraInfo = message.properties.get('POP_CK')!.split(' ', 10).join(' ') + suffix;
+    await ack(message, { extraInfo });
+    expect(await committed(topic)).toBe('1');
+  });
+});
+
+describe('the POP retry topic of a group', () => {
+  const topic = '%RETRY%billing_paid';
+  const query = { consumerGroup: 'billing', clientId: 'c', messageModel: 'CLUSTERING', topic };
+  const heartbeat = (...topics: string[]) => ({
+    clientID: 'c',
+    consumerDataSet: [
+      { groupName: 'billing', subscriptionDataSet: topics.map((name) => ({ topic: name })) },
+    ],
+  });
+
+  beforeAll(async () => {
+    await cluster.createTopic('paid');
+    await cluster.remoting().ok('GET_MAX_OFFSET', { topic, queueId: 0 });
+  });
+
+  test('needs no permission, and has no queues', async () => {
+    const client = await connect();
+    // The client keeps this subscription after it has unsubscribed from the topic.
+    await client.ok('HEART_BEAT', {}, heartbeat(topic));
+    await client.ok('HEART_BEAT', {}, heartbeat('paid', topic));
+    expect(await client.json('QUERY_ASSIGNMENT', {}, query)).toEqual({
+      messageQueueAssignments: [],
+    });
+    const listed = await cluster.run('client', 'list', '--json');
+    expect(listed).toContain('"paid"');
+    expect(listed).not.toContain(topic);
+  });
+
+  test('is not the retry topic of the group whose name it spells', async () => {
+    const pull = (consumerGroup: string) =>
+      cluster.remoting().call('PULL_MESSAGE', { ...pullFields(topic), consumerGroup });
+    expect((await pull('billing')).remark).toContain('use a group with another name');
+    expect((await pull('billing_paid')).code).toBe(responseCode.PULL_NOT_FOUND);
+    expect((await pull('support')).code).toBe(responseCode.PULL_NOT_FOUND);
+  });
+
+  test("does not open another group's retry topic", async () => {
+    const client = await connect();
+    const other = '%RETRY%billing2_paid';
+    for (const response of [
+      await client.call('HEART_BEAT', {}, heartbeat('paid', other)),
+      await client.call('QUERY_ASSIGNMENT', {}, { ...query, topic: other }),
+    ])
+      expect(response.remark).toContain('Group:billing2_paid');
+  });
+});
