@@ -76,3 +76,4 @@ export { PEER_SERVICE } from './cluster/peers/peer-calls.js';
 export { MessageQueries } from './leader/query/message-queries.js';
 export { INTERNAL_CALLER } from '@raftmq/auth';
 export { RocketMqLink } from './cluster/nameservers/rocketmq-link.js';
+export { modeRecord } from './leader/metadata/request-modes.js';

@@ -74,6 +74,8 @@ export class BrokerChecker {
   receivedCount = 0;
   /** The part of `receivedCount` that remoting consumers pulled. */
   remotingReceivedCount = 0;
+  /** The part of `receivedCount` that remoting consumers popped. */
+  poppedCount = 0;
   /** Times that a member began to select fewer messages than another member of its group. */
   overlapCount = 0;
   ackedCount = 0;

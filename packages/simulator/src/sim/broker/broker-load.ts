@@ -20,6 +20,7 @@ import { BrokerChecker } from '../../model/broker-checker.js';
 import { countDeferrals, wasDeferred } from './changing-subscriptions.js';
 import { ClientNetwork, type BrokerNode } from './client-network.js';
 import { type ClientTools, type SimClient } from './clients.js';
+import { ModeOperator } from './consume-modes.js';
 import { Consumer } from './consumer.js';
 import { checkQueues } from './final-checks.js';
 import { LaneOperator } from './lane-operator.js';
@@ -68,6 +69,7 @@ export class BrokerLoad implements Load<BrokerApplication> {
   #nodes: readonly BrokerNode[] = [];
   #administrator: Administrator | null = null;
   #laneOperator: LaneOperator | null = null;
+  #modeOperator: ModeOperator | null = null;
   #producers: readonly Producer[] = [];
   #consumers: readonly Consumer[] = [];
   #remotingProducers: readonly RemotingProducer[] = [];
@@ -122,6 +124,7 @@ export class BrokerLoad implements Load<BrokerApplication> {
       reads: receivedCount,
       remotingAcked: sends.remotingAckedCount,
       remotingReads: remotingReceivedCount,
+      pops: this.watch.poppedCount,
       overlaps: this.watch.overlapCount,
       deferrals: countDeferrals(this.watch.oracle, this.#scenario.groups),
       lanes: this.watch.oracle.lanes.counts,
@@ -206,6 +209,8 @@ export class BrokerLoad implements Load<BrokerApplication> {
     }
     for (const client of this.#clients()) client.start();
     this.#laneOperator?.start();
+    if (this.#scenario.remoting?.switchEveryMs !== undefined)
+      (this.#modeOperator = new ModeOperator('mode operator', tools)).start();
     if (this.#hasReadFaults) this.#failNextRead(this.#random.fork('read faults'));
   }
 
@@ -235,6 +240,7 @@ export class BrokerLoad implements Load<BrokerApplication> {
     for (const producer of this.#allProducers()) producer.finish();
     this.#administrator!.finish();
     this.#laneOperator?.finish();
+    this.#modeOperator?.stop();
     for (const consumer of this.#allConsumers()) consumer.finish();
   }
 

@@ -31,6 +31,8 @@ export interface SimGroup {
     readonly orderly: boolean;
     /** The members' `maxReconsumeTimes`. */
     readonly retriesMax: number;
+    /** The fraction of the members' runs that have `clientRebalance=false`. Absent = none. */
+    readonly serverSideFraction?: number;
   };
 }
 
@@ -52,6 +54,10 @@ interface RemotingScenario {
   readonly cutsOffOrderly: boolean;
   /** The fraction of messages for which a listener always fails. */
   readonly poisonFraction: number;
+  /** The clocks of remoting producers are behind by this, so that their messages look old. Absent = 0. */
+  readonly bornAgoMs?: number;
+  /** Mean time between two switches of a group's consume mode. Absent = no mode is ever set. */
+  readonly switchEveryMs?: number;
 }
 
 /** Everything one seed decides about a broker group and its clients. */

@@ -55,16 +55,11 @@ export class RemotingListener {
     if (mayBeCutOff && this.#random.withProbability(0.3))
       session.cutOff((20 + this.#random.next() * 60) * secondMs);
     if (session.isCutOff) await session.sleep((15 + this.#random.next() * 15) * secondMs);
-    else if (!this.wellBehaved) {
-      const isStuck = this.#random.withProbability(0.02);
-      await session.sleep(
-        this.#random.next() * (isStuck ? scenario.unitMs * 8 : scenario.remoting!.listenerMs),
-      );
-    }
+    else if (!this.wellBehaved) await this.#work(session);
     if (lock !== null) watch.listeners.locks.listenerEnds(lock);
     // An orderly consumer retries locally, and sends a message back only when it gives up.
     const isDone =
-      this.#succeeds(logged) ||
+      this.#succeeds(logged.messageId) ||
       ((!orderly || message.retries >= retriesMax) && (await this.#sendBack(session, message)));
     if (isDone) watch.listeners.finished(config.name, logged);
     else if (++message.retries > retriesMax + FAST_SEND_BACKS)
@@ -72,7 +67,19 @@ export class RemotingListener {
     return isDone;
   }
 
-  #succeeds({ messageId }: LoggedMessage): boolean {
+  /** Calls only the listener. @returns whether it succeeds */
+  async call(session: RemotingSession, messageId: string): Promise<boolean> {
+    if (!this.wellBehaved) await this.#work(session);
+    return this.#succeeds(messageId);
+  }
+
+  #work(session: RemotingSession): Promise<void> {
+    const { unitMs, remoting } = this.#tools.scenario;
+    const isStuck = this.#random.withProbability(0.02);
+    return session.sleep(this.#random.next() * (isStuck ? unitMs * 8 : remoting!.listenerMs));
+  }
+
+  #succeeds(messageId: string): boolean {
     const { remoting, nackProbability } = this.#tools.scenario;
     if (crc32(Buffer.from(messageId)) % 100 < remoting!.poisonFraction * 100) return false;
     return this.wellBehaved || !this.#random.withProbability(nackProbability);

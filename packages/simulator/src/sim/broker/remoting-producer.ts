@@ -75,6 +75,11 @@ export class RemotingProducer extends SimClient {
     this.stop();
   }
 
+  /** By the producer's own clock. */
+  get #nowMs(): number {
+    return this.tools.world.nowMs - (this.tools.scenario.remoting!.bornAgoMs ?? 0);
+  }
+
   protected override async run(): Promise<void> {
     const { scenario } = this.tools;
     await this.session.start();
@@ -113,13 +118,13 @@ export class RemotingProducer extends SimClient {
   }
 
   async #sendTimed(topic: string): Promise<void> {
-    const { watch, scenario, world } = this.tools;
+    const { watch, scenario } = this.tools;
     const delayMs = Math.ceil(this.random.next() * scenario.delayMaxMs);
     const part = this.#message();
     const [name, value] = this.random.pick([
       [propertyName.DELAY_LEVEL, this.random.integer(1, 5)],
       [propertyName.TIMER_DELAY_MS, delayMs],
-      [propertyName.TIMER_DELIVER_MS, Math.floor(WALL_START_MS + world.nowMs) + delayMs],
+      [propertyName.TIMER_DELIVER_MS, Math.floor(WALL_START_MS + this.#nowMs) + delayMs],
     ] as const);
     part.properties.set(name, String(value));
     await this.#sendWithRetries(topic, [part], 0, (ids) => watch.sentTimed(topic, ids));
@@ -177,10 +182,10 @@ export class RemotingProducer extends SimClient {
       chosen: { readonly queueId: number; readonly atIndex: number },
     ) => void,
   ): Promise<Frame | null> {
-    const { watch, world } = this.tools;
+    const { watch } = this.tools;
     const ids = parts.map(idOf);
     const queueId = this.random.integer(0, this.session.queues(topic, 'write') - 1);
-    const request = sendRequest({ topic, queueId, sysFlag: flags }, parts, world.nowMs);
+    const request = sendRequest({ topic, queueId, sysFlag: flags }, parts, this.#nowMs);
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
       const before = watch.sends.attempt(topic, ids, 'remoting');
       const chosen = { queueId, atIndex: this.visibleIndex };

@@ -13,6 +13,7 @@ import { noteRead } from './changing-subscriptions.js';
 import { visibleIndex, type ClientTools } from './clients.js';
 import { type PulledMessage, type RemotingListener } from './remoting-listener.js';
 import { RemotingSession, requestOf } from './remoting-session.js';
+import { ServerSideMember } from './server-side-member.js';
 
 interface Queue {
   readonly topic: string;
@@ -50,6 +51,8 @@ export class RemotingPushConsumer {
   readonly #random: Prng;
   readonly #group: SimGroup;
   readonly #listener: RemotingListener;
+  /** Null with client rebalancing. */
+  readonly #serverSide: ServerSideMember | null;
   readonly #orderly: boolean;
   readonly #secondMs: number;
   readonly #topics: readonly string[];
@@ -68,7 +71,13 @@ export class RemotingPushConsumer {
     this.#listener = listener;
     this.#orderly = group.remoting!.orderly;
     this.#secondMs = tools.scenario.remoting!.secondMs;
-    this.#topics = [group.topic, retryTopic(group.config.name)];
+    const modes = this.#random.fork('modes');
+    this.#serverSide = modes.withProbability(group.remoting!.serverSideFraction ?? 0)
+      ? new ServerSideMember(tools, modes, group, listener)
+      : null;
+    this.#topics = [group.topic, retryTopic(group.config.name)].concat(
+      this.#serverSide?.popRetryTopic ?? [],
+    );
     const consumer = {
       groupName: group.config.name,
       consumeType: 'CONSUME_PASSIVELY',
@@ -80,7 +89,10 @@ export class RemotingPushConsumer {
     this.session = new RemotingSession(clientId, tools, {
       topics: [group.topic],
       heartbeat: { consumerDataSet: [consumer] },
-      runningInfo: { subscriptionSet: consumer.subscriptionDataSet },
+      runningInfo: {
+        subscriptionSet: consumer.subscriptionDataSet,
+        properties: this.#serverSide?.properties,
+      },
       onRequest: (request) => {
         if (request.code === requestCode.NOTIFY_CONSUMER_IDS_CHANGED) this.#rebalanceNow();
         if (request.code === requestCode.RESET_CONSUMER_CLIENT_OFFSET)
@@ -138,6 +150,10 @@ export class RemotingPushConsumer {
   async #rebalanceTopic(topic: string): Promise<void> {
     const { session } = this;
     const consumerGroup = this.#group.config.name;
+    if (this.#serverSide !== null) {
+      const assigned = await this.#serverSide.assign(session, topic);
+      return assigned === null ? undefined : this.#own(topic, assigned);
+    }
     const response = await session.request(
       requestOf('GET_CONSUMER_LIST_BY_GROUP', { consumerGroup }),
     );
@@ -145,6 +161,10 @@ export class RemotingPushConsumer {
     const { consumerIdList } = JSON.parse(response.body.toString()) as { consumerIdList: string[] };
     const member = consumerIdList.sort().indexOf(session.clientId);
     const allocated = evenAllocation(session.queues(topic, 'read'), consumerIdList.length, member);
+    await this.#own(topic, allocated);
+  }
+
+  async #own(topic: string, allocated: readonly number[]): Promise<void> {
     for (const queue of [...this.#owned.values()])
       if (queue.topic === topic && (queue.dropped || !allocated.includes(queue.queueId)))
         this.#release(queue);

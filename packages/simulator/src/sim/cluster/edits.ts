@@ -30,6 +30,9 @@ const PULLS = 'broker/src/leader/consumers/client-managed-offsets.ts';
 const DEFERRED = 'broker/src/leader/offsets/deferred-commits.ts';
 const lanes = (name: string): string => `broker/src/leader/lanes/${name}.ts`;
 const LANE_RETURNS = lanes('lane-returns');
+const inModes = inWorkload('modes');
+const POP = 'broker/src/api/remoting/pop.ts';
+const POP_LIMIT = 'broker/src/api/remoting/pop-retry-limit.ts';
 const inArchive = inWorkload('archive');
 const archive = (name: string): string => `broker-store/src/archive/${name}.ts`;
 const retention = (name: string): string => `broker/src/leader/retention/${name}.ts`;
@@ -446,6 +449,36 @@ export const sourceMutations = {
     'a promoted slave accepts offsets from the lost history',
     [PULLS, '#divergedAtMs() {', '#divergedAtMs() { return null;'],
   ),
+  'pop-count-uncapped': inModes("a POP delivery shows a count above its client's limit", [
+    POP_LIMIT,
+    'Math.min(retries,',
+    '((count, cap) => (isOld ? Math.min(count, cap) : count))(retries,',
+  ]),
+  'pop-age-ignored': inModes("an old POP delivery shows the count of its client's limit", [
+    POP_LIMIT,
+    'isOld ? 1 : 0',
+    '0',
+  ]),
+  'pop-limit-assumed': inModes('a POP client that reports no limit is taken to have the default', [
+    POP_LIMIT,
+    '?? 0)',
+    '?? 16)',
+  ]),
+  'pop-limit-ignored': inModes("a failure at a POP client's limit is retried", [
+    POP,
+    'if (isLastAttempt &&',
+    'if (false &&',
+  ]),
+  'pop-topic-trusted': inModes('a POP receipt is checked against the topic of the request', [
+    POP,
+    'receipt.topic ??',
+    '',
+  ]),
+  'pop-retry-topic-shared': inModes("a POP retry topic is taken for another group's retry topic", [
+    'protocol/src/model/names.ts',
+    'return topic.startsWith(RETRY_TOPIC_PREFIX) &&',
+    'return false &&',
+  ]),
   'recall-not-stored': inBroker('a recall succeeds without an entry in the log', [
     'broker/src/leader/timers/recalls.ts',
     'await records.command({ kind: "recall-timer", dueMs: name.dueMs, id: name.id });',

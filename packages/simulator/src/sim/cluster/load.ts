@@ -15,6 +15,8 @@ export interface LoadCounts {
   readonly remotingReads?: number;
   /** Times that a member began to select fewer messages than another member of its group. */
   readonly overlaps?: number;
+  /** Messages that remoting consumers popped. */
+  readonly pops?: number;
   /** Copies in retry topics that waited for another member. */
   readonly deferrals?: number;
   readonly lanes?: LaneCounts;

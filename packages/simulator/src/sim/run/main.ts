@@ -23,6 +23,7 @@ const WORKLOADS: readonly WorkloadName[] = [
   'subscriptions',
   'deployments',
   'archive',
+  'modes',
 ];
 
 const COMMAND = {
@@ -37,7 +38,7 @@ const COMMAND = {
         'broker groups), replicas (membership changes), pairs (master-slave pairs and follower ' +
         'reads), disks (damaged and slow disks), subscriptions (members that change their filters), ' +
         'deployments (such members on pairs and on two broker groups), archive (archive files ' +
-        'and the S3 tier), or all',
+        'and the S3 tier), modes (client rebalancing, server-side PULL and POP), or all',
       default: 'all',
       choices: [...WORKLOADS, 'all'],
     },
@@ -100,6 +101,7 @@ interface Totals {
   remotingDeliveries: number;
   installs: number;
   replicaChanges: number;
+  pops: number;
   overlaps: number;
   deferrals: number;
   promotions: number;
@@ -140,6 +142,7 @@ export async function main(argv: readonly string[]): Promise<number> {
     remotingDeliveries: 0,
     installs: 0,
     replicaChanges: 0,
+    pops: 0,
     overlaps: 0,
     deferrals: 0,
     promotions: 0,
@@ -252,6 +255,7 @@ function add(totals: Totals, result: RunResult): void {
   totals.remotingDeliveries += result.remotingDeliveries;
   totals.replicaChanges += result.replicaChanges;
   totals.installs += result.installs;
+  totals.pops += result.pops;
   totals.overlaps += result.overlaps;
   totals.deferrals += result.deferrals;
   totals.promotions += result.promotions;
@@ -286,6 +290,7 @@ function summary(
       remotingDeliveries: totals.remotingDeliveries,
       statesTakenOver: totals.installs,
       replicaChanges: totals.replicaChanges,
+      pops: totals.pops,
       overlaps: totals.overlaps,
       deferrals: totals.deferrals,
       promotions: totals.promotions,
@@ -299,7 +304,7 @@ function summary(
     `${(totals.virtualMs / 1000).toFixed(0)} virtual seconds, ${totals.steps} events, ${totals.faults} faults, ` +
     `${totals.entries} entries committed, ${totals.acked} values acknowledged, ${totals.reads} reads, ` +
     `${totals.remotingSends} remoting sends, ${totals.remotingDeliveries} remoting deliveries, ${totals.installs} snapshots installed, ${totals.replicaChanges} membership changes, ` +
-    `${totals.overlaps} overlaps, ${totals.deferrals} deferrals, ${totals.promotions} promotions, ${totals.lanes.closed} lanes closed; ` +
+    `${totals.pops} popped, ${totals.overlaps} overlaps, ${totals.deferrals} deferrals, ${totals.promotions} promotions, ${totals.lanes.closed} lanes closed; ` +
     (failed === null
       ? 'all invariants held'
       : `seed ${failed.seed} violated ${failed.failure!.invariant}`)

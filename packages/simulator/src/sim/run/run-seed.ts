@@ -20,6 +20,7 @@ import {
   withChangingSubscriptions,
   withOnlyDeployments,
 } from '../broker/changing-subscriptions.js';
+import { withConsumeModes } from '../broker/consume-modes.js';
 import { withLane } from '../broker/lane-operator.js';
 import { withFollowerReads, withRemoting } from '../broker/remoting-scenario.js';
 import { withBias, withDamagedTail, withLogDamage } from '../cluster/scenario-bias.js';
@@ -42,7 +43,8 @@ import { type Violation, World } from '../world.js';
  * in every seed, under the `raft`, `broker` and `pairs` workloads. `subscriptions`: the broker with
  * members that change their filters, as in a fifth of the `broker` seeds without `remoting`.
  * `deployments`: only such members, on a pair, on two broker groups, or on two pairs. `archive`: the
- * broker with archive files and a bucket, on three replicas, a pair or a single broker.
+ * broker with archive files and a bucket, on three replicas, a pair or a single broker. `modes`: the
+ * broker with remoting groups in all three consume modes, and switches between them.
  */
 export type WorkloadName =
   | 'raft'
@@ -53,7 +55,8 @@ export type WorkloadName =
   | 'disks'
   | 'subscriptions'
   | 'deployments'
-  | 'archive';
+  | 'archive'
+  | 'modes';
 
 export interface RunOptions {
   readonly seed: number;
@@ -91,6 +94,7 @@ export interface RunResult {
   readonly remotingSends: number;
   readonly remotingDeliveries: number;
   /** See {@link LoadCounts}. */
+  readonly pops: number;
   readonly overlaps: number;
   readonly deferrals: number;
   readonly lanes: LaneCounts;
@@ -136,6 +140,7 @@ const runners: Readonly<
   broker: runBroker,
   subscriptions: runBroker,
   archive: runBroker,
+  modes: runBroker,
   groups: runGroups,
   deployments: (options, world) => (options.seed % 2 === 0 ? runBroker : runGroups)(options, world),
   replicas: (options, world) => (options.seed % 4 === 3 ? runBroker : runRaft)(options, world),
@@ -159,6 +164,8 @@ function brokerScenario({ seed, workload, remoting }: RunOptions, random: Prng):
   const scenario = workload === 'broker' && seed % 20 === 10 ? withSharedRuns(drawn) : drawn;
   if (workload === 'pairs') return withFollowerReads(scenario, random.fork('remoting scenario'));
   if (workload === 'archive') return withArchive(scenario, random.fork('archive scenario'));
+  if (workload === 'modes')
+    return withConsumeModes(withRemoting(scenario, random.fork('remoting')), random.fork('modes'));
   const changes = random.fork('changing subscriptions');
   const mayChange = workload === 'broker' && remoting === undefined;
   const isDeployment = workload === 'deployments';
@@ -277,6 +284,7 @@ async function run(
     remoting,
     remotingSends: sum(({ load }) => load.counts.remotingAcked ?? 0),
     remotingDeliveries: sum(({ load }) => load.counts.remotingReads ?? 0),
+    pops: sum(({ load }) => load.counts.pops ?? 0),
     overlaps: sum(({ load }) => load.counts.overlaps ?? 0),
     deferrals: sum(({ load }) => load.counts.deferrals ?? 0),
     lanes: clusters[0]!.load.counts.lanes ?? NO_LANES,
