@@ -91,7 +91,8 @@ import { peerMethods } from '../cluster/peers/long-messages.js';
 import { ConnectionShares } from '../api/quota/connection-shares.js';
 import { rocketMqMetrics } from '../api/admin/rocketmq-metrics.js';
 import { type NodeContext } from './context.js';
-import { canConnect } from '../cluster/floating-address/can-connect.js';
+import { Isolation } from '../cluster/peers/isolation.js';
+import { probePort } from '../cluster/peers/probe-port.js';
 import { FloatingAddress } from '../cluster/floating-address/floating-address.js';
 import { OwnSettings } from '../cluster/nameservers/own-settings.js';
 import { drainFindings, drainNotices } from '../api/common/drain.js';
@@ -138,6 +139,7 @@ export class Servers {
   readonly readiness: Readiness;
   readonly stopCheck: StopCheck;
   readonly floating: FloatingAddress;
+  readonly #isolation: Isolation;
   readonly #orderlyLocks: OrderlyLocks;
   readonly #ownSettings: OwnSettings;
   readonly #parts: ServedParts;
@@ -150,11 +152,21 @@ export class Servers {
     this.#parts = parts;
     this.#orderlyLocks = new OrderlyLocks({ ...parts, peers: parts.services.peers });
     this.#ownSettings = new OwnSettings({ ...parts.services, ...parts });
+    this.#isolation = new Isolation({
+      ...parts,
+      hasLeader: () => parts.messaging.role.leaderId !== null,
+      probePort,
+      clients: {
+        turnAway: () => this.#server.turnAway(MESSAGING_SERVICE),
+        admitAll: () => this.#server.admitAll(),
+      },
+    });
     this.floating = new FloatingAddress({
       ...parts,
       peers: parts.services.peers,
       resets: () => this.#server.resets,
-      canConnect,
+      probePort,
+      isIsolated: () => this.#isolation.isIsolated,
       onRouteChanged: () => parts.registration()?.changed(),
     });
     this.readiness = this.#readiness();
@@ -247,6 +259,8 @@ export class Servers {
         remotingPort ?? server.port,
         ...(vipPort === null ? [] : [vipPort]),
       ]);
+    this.#isolation.start();
+    lifecycle.opened('isolation check', () => this.#isolation.stop());
     this.floating.start();
     lifecycle.opened('floating address', () => this.floating.stop());
     lifecycle.opened('health checks', () => health.close());
@@ -334,6 +348,7 @@ export class Servers {
       raft: () => driver.status(),
       isVoter: () => addresses.serves(settings.nodeId),
       isPaired: () => isPairRole(settings.brokerRole),
+      isIsolated: () => this.#isolation.isIsolated,
       pairObstacle: this.#parts.pairObstacle,
       missing: () => {
         const { peersConnected } = driver.status();
@@ -373,6 +388,7 @@ export class Servers {
       this.#server,
       this.readiness,
       this.stopCheck,
+      this.#isolation,
       this.floating,
       services.registry,
       services.memberList,

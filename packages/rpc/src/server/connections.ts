@@ -82,6 +82,12 @@ export class Connections implements ServerHost {
     this.#clock.due(atMs);
   }
 
+  /** The connections whose last call was to this service. */
+  callersOf(serviceName: string): ServerConnection[] {
+    const prefix = `/${serviceName}/`;
+    return [...this.#open].filter(({ lastPath }) => lastPath.startsWith(prefix));
+  }
+
   /** Sends GOAWAY to all clients. */
   drain(): void {
     this.#draining = true;

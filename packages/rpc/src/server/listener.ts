@@ -74,6 +74,8 @@ export class Listener {
     proxyHeadersIgnored: 0,
   };
   readonly resets: ConnectionResets;
+  /** By port, the IP addresses whose new connections are closed at once. */
+  readonly turnedAway = new Map<number, Set<string>>();
   readonly #options: ListenerOptions;
   /** By port. */
   readonly #servers = new Map<number, Server>();
@@ -178,6 +180,10 @@ export class Listener {
   #arrived(accepted: Socket): void {
     systemScheduler.enter('clients');
     const address = accepted.remoteAddress ?? '';
+    if (this.turnedAway.get(accepted.localPort ?? 0)?.has(address) === true) {
+      accepted.destroy();
+      return;
+    }
     const here = this.#perAddress.get(address) ?? 0;
     const { maxConnections, connectionsPerAddressMax, unauthenticated } = this.#options;
     const isAddressFull = here >= connectionsPerAddressMax;

@@ -76,6 +76,26 @@ describe('one port', () => {
     expect(statSync(join(directory, 'tls', 'server-key.pem')).mode & 0o777).toBe(0o600);
   });
 
+  test('turns away the hosts that call one service, and keeps other connections', async () => {
+    const { server, channel } = await start((one) => {
+      echo(one);
+      one.register({ kind: 'unary', path: '/t.Tool/Echo', handler: (request) => request });
+    });
+    const client = channel();
+    const tool = channel();
+    const body = Buffer.from('x');
+    await client.unary('/t.T/Echo', body, soon());
+    await tool.unary('/t.Tool/Echo', body, soon());
+    server.turnAway('t.T');
+    for (const refused of [client, channel()])
+      await expect(refused.unary('/t.T/Echo', body, soon())).rejects.toMatchObject({
+        status: 'UNAVAILABLE',
+      });
+    await tool.unary('/t.Tool/Echo', body, soon());
+    server.admitAll();
+    await channel().unary('/t.T/Echo', body, soon());
+  });
+
   test('keeps its self-signed certificate over a restart', async () => {
     const first = await start(echo);
     const path = join(directory, 'tls', 'server-cert.pem');

@@ -295,6 +295,24 @@ export class RpcServer {
     await this.#listener.listenAt(port);
   }
 
+  /**
+   * Closes the connections that call a gRPC service, and refuses new ones from their hosts at the same
+   * port until {@link admitAll}. A gRPC client tries its next address only if it cannot connect.
+   */
+  turnAway(serviceName: string): void {
+    const { turnedAway } = this.#listener;
+    for (const connection of this.#connections.callersOf(serviceName)) {
+      const { localPort, remoteAddress } = connection;
+      turnedAway.set(localPort, (turnedAway.get(localPort) ?? new Set()).add(remoteAddress));
+      connection.destroy();
+    }
+  }
+
+  /** Ends the refusals of {@link turnAway}. */
+  admitAll(): void {
+    this.#listener.turnedAway.clear();
+  }
+
   /** Serves a paused, unread socket that was accepted on another port. Does not need `start`. */
   take(socket: Socket): void {
     this.#listener.take(socket);

@@ -19,9 +19,10 @@ let own: { holds: boolean; isDraining: boolean; isRouted: boolean; connections: 
 let sent: peerProto.NoteHolderRequest[];
 let reset: number[];
 let isReachable: boolean;
+let isIsolated: boolean;
 
 beforeEach(() => {
-  [clock, sent, reset, isReachable] = [new ManualClock(), [], [], true];
+  [clock, sent, reset, isReachable, isIsolated] = [new ManualClock(), [], [], true, false];
   own = { holds: false, isDraining: false, isRouted: false, connections: [] };
   jest
     .spyOn(os, 'networkInterfaces')
@@ -39,7 +40,8 @@ beforeEach(() => {
         return [{ nodeId: 1, response: { hasReached: isReachable } }] as never;
       },
     },
-    canConnect: async () => isReachable,
+    probePort: async () => (isReachable ? 'open' : 'unreachable'),
+    isIsolated: () => isIsolated,
     resets: () => ({
       failure: '',
       attempts: 0,
@@ -168,4 +170,30 @@ test('a holder reports a new connection soon, and closes its connections when it
     { holds: false, connections: [connection(1)] },
     [],
   ]);
+});
+
+test('an isolated holder closes its connections while it still has the address', async () => {
+  own.holds = true;
+  own.connections = [connection(1)];
+  await pass(2);
+  expect(own.connections).toHaveLength(1);
+  isIsolated = true;
+  await clock.advance(100);
+  expect(own.connections).toEqual([]);
+});
+
+test('an isolated replica keeps the address in its routes, but does not add it', async () => {
+  isIsolated = true;
+  await pass(15);
+  expect(own.isRouted).toBe(false);
+  isIsolated = false;
+  await pass(2, 1);
+  isIsolated = true;
+  await pass(60);
+  expect(own.isRouted).toBe(true);
+  isIsolated = false;
+  await pass(5);
+  expect(own.isRouted).toBe(true);
+  await pass(6);
+  expect(own.isRouted).toBe(false);
 });

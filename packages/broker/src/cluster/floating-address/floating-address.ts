@@ -26,6 +26,7 @@ import {
 import { type BrokerSettings } from '../../config/settings.js';
 import { type GroupAddresses } from '../nameservers/addresses.js';
 import { type PeerCalls } from '../peers/peer-calls.js';
+import { type PortState } from '../peers/probe-port.js';
 import { Holders, MOVE_MS, NOTE_INTERVAL_MS } from './holders.js';
 
 const CHECK_INTERVAL_MS = 100;
@@ -41,7 +42,9 @@ export interface FloatingAddressOptions {
     ConnectionResets,
     'connectionsAt' | 'closeAt' | 'resetHalfOpen' | 'failure' | 'attempts'
   >;
-  readonly canConnect: (address: HostPort, timeoutMs: number) => Promise<boolean>;
+  readonly probePort: (address: HostPort, timeoutMs: number) => Promise<PortState>;
+  /** See `Isolation`. */
+  readonly isIsolated: () => boolean;
   /** Whether this replica is about to stop. */
   readonly draining: () => boolean;
   /** Routes must now name the address, or no longer. */
@@ -101,7 +104,7 @@ export class FloatingAddress {
     const unary = async (
       note: peerProto.NoteHolderRequest,
     ): Promise<peerProto.NoteHolderResponse> => {
-      const { settings, addresses, clock, canConnect } = this.#options;
+      const { settings, addresses, clock, probePort } = this.#options;
       const isPeer =
         note.nodeId !== settings.nodeId &&
         addresses.peers.some(({ nodeId }) => nodeId === note.nodeId);
@@ -113,7 +116,7 @@ export class FloatingAddress {
       if (this.#holds || !note.holds) return { hasReached: false };
       // The replicas of a broker group with a floating address have the same ports.
       const address = { host: note.address, port: addresses.own.port };
-      const hasReached = await canConnect(address, NOTE_INTERVAL_MS / 2);
+      const hasReached = (await probePort(address, NOTE_INTERVAL_MS / 2)) === 'open';
       if (hasReached) this.#holders.reached(clock.monotonicMs());
       return { hasReached };
     };
@@ -192,7 +195,7 @@ export class FloatingAddress {
   }
 
   #check(): void {
-    const { settings, addresses, clock, logger, resets, draining } = this.#options;
+    const { settings, addresses, clock, logger, resets, draining, isIsolated } = this.#options;
     const { floatingAddress: address, nodeId } = settings;
     const nowMs = clock.monotonicMs();
     const holds = Object.values(networkInterfaces()).some((all) =>
@@ -215,6 +218,12 @@ export class FloatingAddress {
     }
     this.#holders.note({ nodeId, holds, isLeaving: draining(), connections: [] }, nowMs);
     if (holds && addresses.peers.length <= 1) this.#holders.reached(nowMs);
+    if (isIsolated()) {
+      // Without the address, this host could no longer send the resets.
+      if (holds) resets().closeAt(address);
+      // The NameServer on this side must keep sending clients to the holder on the other side.
+      if (this.#isRouted) this.#holders.assumeHeld(nowMs);
+    }
     const isRouted = this.#holders.isRouted(nowMs);
     if (isRouted === this.#isRouted) return;
     this.#isRouted = isRouted;

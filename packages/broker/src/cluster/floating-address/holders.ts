@@ -36,6 +36,11 @@ export class Holders {
     this.#reachedAtMs = nowMs;
   }
 
+  /** This replica cannot observe the address, and assumes that it works. */
+  assumeHeld(nowMs: number): void {
+    this.#singleAtMs = this.#reachedAtMs = nowMs;
+  }
+
   /** Whether the address has one holder, which no other replica has reached for longer than a move takes. */
   isUnreachable(nowMs: number): boolean {
     const sinceMs = Math.max(this.#reachedAtMs, this.#heldSinceMs);

@@ -88,6 +88,8 @@ export function* findings(vitals: Vitals): Iterable<HealthFinding> {
   for (const { reason, detail } of vitals.unready) {
     // The findings about the log and the archive say what is missing.
     if (reason === 'incomplete') continue;
+    // It comes with `no-leader`, which has the remedy.
+    if (reason === 'isolated') continue;
     // The usual remedies are for elections. `master-down` and `pair-blocked` describe a pair.
     if (
       hasPairFinding &&

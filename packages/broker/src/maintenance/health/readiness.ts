@@ -17,6 +17,8 @@ export interface ReadinessSource {
   readonly isVoter: () => boolean;
   /** Whether `brokerRole` is that of a master or slave. Default: false. */
   readonly isPaired?: () => boolean;
+  /** See `Isolation`. Default: false. */
+  readonly isIsolated?: () => boolean;
   /** See `PairSupervisor.obstacle`. */
   readonly pairObstacle?: () => string | null;
   /** Replicas of the group that this one is not connected to. */
@@ -37,6 +39,7 @@ export interface UnreadyReason {
   readonly reason:
     | 'joining'
     | 'no-leader'
+    | 'isolated'
     | 'learning'
     | 'recovering'
     | 'installing'
@@ -85,6 +88,8 @@ export class Readiness {
     const led = status.role === 'leader' ? status.writable : status.leaderId !== null;
     if (!led) {
       reasons.push({ reason: 'no-leader', ...this.#withoutLeader(status) });
+      if (this.#source.isIsolated?.() === true)
+        reasons.push({ reason: 'isolated', detail: 'a majority of the hosts is unreachable' });
     } else if (startLag === 0 && leaderIndex > 0) {
       this.#caughtUp = true;
     }
