@@ -216,7 +216,14 @@ function routeOf(table: RouteTable, name: string, nowMs: number, network: Networ
   const lacking = groups.filter(
     ({ brokerGroup }) => !routes.some((route) => route.brokerGroup === brokerGroup),
   );
-  return [...routes, ...lacking.map((route) => ({ ...route, topic }))];
+  // A send through one of these routes creates a topic, and stores a message in it.
+  const isStored = name === TEMPLATE_TOPIC || name === TRACE_TOPIC;
+  const readOnly = { ...topic, permission: READ_WRITE & ~WRITABLE };
+  const shown = lacking.map((route) => ({
+    ...route,
+    topic: isStored && table.isDrained(route) ? readOnly : topic,
+  }));
+  return [...routes, ...shown];
 }
 
 function routeResponse(

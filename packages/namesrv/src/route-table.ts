@@ -244,6 +244,13 @@ export class RouteTable {
     return this.#groups.get(`${cluster}\n${brokerGroup}`)?.isWiped ?? false;
   }
 
+  /** Whether a broker group reports that it is drained. The leader decides, if there is one. */
+  isDrained({ cluster, brokerGroup, leaderId }: GroupRoute): boolean {
+    const replicas = this.#groups.get(`${cluster}\n${brokerGroup}`)?.replicas;
+    const replica = replicas?.get(leaderId) ?? replicas?.values().next().value;
+    return replica?.registration.isDrained === true;
+  }
+
   #sorted(): GroupRecord[] {
     return [...this.#groups.entries()]
       .sort(([a], [b]) => (a < b ? -1 : 1))

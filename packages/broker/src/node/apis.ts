@@ -6,6 +6,7 @@ import { type RoleStatus } from '@raftmq/raft';
 import { isAddressShared, type GroupAddresses } from '../cluster/nameservers/addresses.js';
 import { Forwarder } from '../cluster/forwarding/forwarder.js';
 import { GroupDirectory } from '../cluster/nameservers/group-directory.js';
+import { GroupLiveness, type GroupLivenessOptions } from '../cluster/nameservers/group-liveness.js';
 import { FilterReports } from '../cluster/peers/filter-reports.js';
 import { LeaderWatch } from '../cluster/forwarding/leader-watch.js';
 import { LostClients } from '../cluster/peers/lost-clients.js';
@@ -47,6 +48,8 @@ export interface ApisOptions {
   readonly isConnected: ApiServices['isConnected'];
   /** See `RaftDriver.commitStalledMs`. */
   readonly commitStalledMs: () => number;
+  /** The simulator has none. */
+  readonly probePort?: GroupLivenessOptions['probePort'];
   /** Default: network connections. The simulator passes its own. */
   readonly channels?: Pick<PeerChannels, 'to' | 'close' | 'carriesBundles'>;
 }
@@ -122,6 +125,7 @@ export function openApis(options: ApisOptions): ApiServices {
     peers,
     forwarder,
     directory,
+    liveness: new GroupLiveness({ ...common, directory, probePort: options.probePort }),
     remoting,
     clientCommands,
     lostClients,

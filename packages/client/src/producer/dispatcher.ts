@@ -1,6 +1,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { MqError } from '@raftmq/base';
 import {
+  decodeReason,
   decodeSendMessageResponse,
   encodeSendMessageRequest,
   fifoBrokerGroup,
@@ -231,12 +232,13 @@ function receiptOf(
 ): SendOutcome {
   if (!isOk(entry.status)) return statusToError(entry.status);
   const messageId = entry.messageId === '' || offsetUnknown ? message.messageId : entry.messageId;
+  const { reason, detail } = decodeReason(entry.status);
   return {
     messageId,
     transactionId: entry.transactionId === '' ? messageId : entry.transactionId,
     topic,
     queueOffset: offsetUnknown || entry.recallHandle !== '' ? -1 : entry.offset,
-    brokerName,
+    brokerName: reason === 'stored-elsewhere' ? detail : brokerName,
     recallHandle: entry.recallHandle,
   };
 }

@@ -52,7 +52,7 @@ export interface SendReceipt {
   readonly topic: string;
   /** The offset in the queue; -1 for a delayed message or if the server does not report it. */
   readonly queueOffset: number;
-  /** The broker group that the message was sent to. */
+  /** The broker group that has stored the message. */
   readonly brokerName: string;
   /** The handle for `Producer.recall`; empty unless the message is delayed. */
   readonly recallHandle: string;

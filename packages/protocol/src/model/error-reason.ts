@@ -17,6 +17,8 @@ const PREFIXES = {
   'users-differ': 'a change of this user has not reached all brokers yet;',
   /** The offset is in a part of the queue that was lost and written again. */
   'lost-offset': 'lost history:',
+  /** With OK: the broker has forwarded the message. The detail is the broker group that stored it. */
+  'stored-elsewhere': 'stored by broker group',
 } as const;
 
 type ErrorReason = keyof typeof PREFIXES;

@@ -39,6 +39,8 @@ export interface BrokerRegistration {
   readonly internalRemotingAddress?: string;
   /** `host:port` for remoting clients at the floating address; '' or absent unless one replica holds it. */
   readonly floatingAddress?: string;
+  /** The broker group is drained or being decommissioned; absent = it is not. */
+  readonly isDrained?: boolean;
   readonly term: number;
   /** -1 = none known. */
   readonly leaderId: number;

@@ -71,6 +71,15 @@ export const grpcSdk = {
   needsSchemeInHost: only('NODE_JS'),
   /** Joins them too, and with TLS its gRPC core expects that whole text in the certificate. */
   verifiesJoinedAddresses: only('CPP', 'PYTHON'),
+  /**
+   * Connects for up to 5 s under a lock that all its calls need, and again after each failure. One
+   * broker of its route without a reachable address therefore stalls its calls to all others.
+   */
+  stallsOnUnreachableBroker: only('GO'),
+  /** Tells the application which broker group has stored a message. */
+  reportsBrokerGroup: only('RAFTMQ'),
+  /** Sends a message group to one broker of its route only, and respects the queues' permissions. */
+  pinsMessageGroups: only('JAVA', 'PYTHON', 'NODE_JS'),
 
   /** Misses Settings that arrive before its last route, so they must be repeated. */
   missesEarlySettings: only('NODE_JS'),

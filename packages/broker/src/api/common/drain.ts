@@ -1,7 +1,8 @@
 /*
- * A drained broker group has no writable queues in routes, so that producers use the others. It
- * still delivers messages, and stores those that an outdated route brings. It also keeps its
- * message groups and lite topics, because another owner would reorder their messages.
+ * A drained broker group has no writable queues in routes, so that producers use the others. Routes
+ * are only a hint, so it also forwards gRPC sends, and refuses remoting sends once their routes are
+ * outdated (ADR 0098). It still delivers messages, and keeps its message groups and lite topics,
+ * because another owner would reorder their messages.
  */
 
 import { MqError } from '@raftmq/base';
@@ -77,6 +78,14 @@ export function drainRecord(
       `draining a broker group needs format version ${FORMAT_VERSION}, and the cluster has ${format.version}; upgrade all brokers, then run "raftmq cluster upgrade finalize"`,
     );
   return [drainedKey(table.brokerGroup), Buffer.of(Number(isDrained))];
+}
+
+/** The error for a send that a drained broker group neither stores nor forwards. */
+export function drainRefusal(brokerGroup: string, reason: string): MqError {
+  return new MqError(
+    'FORBIDDEN',
+    `broker group ${brokerGroup} is drained, and ${reason}; to end the drain, run "raftmq cluster resume ${brokerGroup}"`,
+  );
 }
 
 /** `3 topics: a, b, c`, with at most ten names. */

@@ -28,6 +28,7 @@ import { type ResetNotifier } from './reset-notifier.js';
 import { type BrokerSettings } from '../../config/settings.js';
 import { type Forwarder } from '../../cluster/forwarding/forwarder.js';
 import { type GroupDirectory } from '../../cluster/nameservers/group-directory.js';
+import { type GroupLiveness } from '../../cluster/nameservers/group-liveness.js';
 import { type TopicSpread } from '../../cluster/nameservers/topic-spread.js';
 import { type LostClients } from '../../cluster/peers/lost-clients.js';
 import { type MemberFinder } from '../../cluster/peers/member-finder.js';
@@ -59,6 +60,7 @@ export interface ApiServices {
   readonly largeSends: LargeSends;
   readonly forwarder: Forwarder;
   readonly directory: GroupDirectory;
+  readonly liveness: GroupLiveness;
   readonly addresses: Pick<GroupAddresses, 'networkOf'>;
   /** Whether a replica of this broker group is this one, or is connected to it. */
   readonly isConnected: (nodeId: number) => boolean;

@@ -72,7 +72,10 @@ async function ackEntries(services: ApiServices, call: ApiCall, bytes: Buffer): 
   const byBroker = await byGroup(services, entries, topicName);
   if (byBroker.size === 1) {
     const [brokerGroup] = byBroker.keys();
-    return services.forwarder.bundled(call, bytes, brokerGroup!, () => atLeader(entries));
+    // A consumer must not wait for a broker group that is down while others have messages for it.
+    const isDown =
+      brokerGroup === services.ownGroup ? undefined : () => services.liveness.isDown(brokerGroup!);
+    return services.forwarder.bundled(call, bytes, brokerGroup!, () => atLeader(entries), isDown);
   }
   // The handles belong to several broker groups: split the request, then merge the responses.
   const outcomes = new Map<AckEntry, Status>();

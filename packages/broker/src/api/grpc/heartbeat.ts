@@ -10,6 +10,7 @@ import { type RawMethod } from '@raftmq/rpc';
 import { FORWARD_HOPS_MAX, type ApiCall } from '../../cluster/forwarding/api-call.js';
 import { watchRenewals } from '../common/object-permissions.js';
 import { unaryMethod } from './pipeline.js';
+import { relayCall } from './relay.js';
 import { groupOf, type ApiServices } from '../common/services.js';
 
 /**
@@ -36,6 +37,7 @@ export function heartbeat(
     const memberOf = consumer ? services.registry.grpc.describe(call.clientId)!.group : null;
     if (memberOf !== null) services.subscriptions.seen(call.clientId, memberOf, user);
     if (consumer) notifyLeader(services, call, request);
+    void relayCall(services, call, request);
     pushSettings(call.clientId);
     return encodeStatusResponse(OK_STATUS);
   });

@@ -11,6 +11,7 @@ import { type RawMethod } from '@raftmq/rpc';
 import { foreignClientId } from '../../cluster/clients/client-owners.js';
 import { FORWARD_HOPS_MAX } from '../../cluster/forwarding/api-call.js';
 import { unaryMethod } from './pipeline.js';
+import { relayCall } from './relay.js';
 import { groupOf, type ApiServices } from '../common/services.js';
 
 /** NotifyClientTermination: unregisters a client. Its auto-renewed messages reappear after 1 s. */
@@ -33,6 +34,7 @@ export function notifyClientTermination(services: ApiServices): RawMethod {
       return encodeStatusResponse(OK_STATUS);
     };
     await leave();
+    void relayCall(services, call, request);
     if (!services.messaging.role.writable && call.hops < FORWARD_HOPS_MAX) {
       // If the leader is unreachable, it expires the client later.
       const response = await services.forwarder

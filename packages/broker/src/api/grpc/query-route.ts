@@ -10,7 +10,13 @@ import { type RawMethod } from '@raftmq/rpc';
 import { type TopicGroup } from '../../cluster/nameservers/group-directory.js';
 import { createOnDemand } from '../common/find-topic.js';
 import { unaryMethod } from './pipeline.js';
-import { addressFormOf, reachableFrom, routeQueues } from './route-entries.js';
+import {
+  addressFormOf,
+  routeQueues,
+  shownGroups,
+  withoutUnreachable,
+  withSharedWrites,
+} from './route-entries.js';
 import { topicOf, type ApiServices } from '../common/services.js';
 
 /**
@@ -23,8 +29,9 @@ export function queryRoute(services: ApiServices): RawMethod {
     const name = topicOf(topic, call);
     const respond = async (groups: readonly TopicGroup[]): Promise<Buffer> => {
       const endpoints = decodeRouteEndpoints('QueryRouteRequest', request);
-      const shown = await reachableFrom(services, endpoints, groups);
-      const queues = routeQueues(topic, shown, addressFormOf(call));
+      const reachable = await withoutUnreachable(services, groups);
+      const shown = await shownGroups(services, call, endpoints, reachable);
+      const queues = routeQueues(topic, withSharedWrites(call, shown), addressFormOf(call));
       return encodeQueryRouteResponse({ status: OK_STATUS, queues });
     };
     const groups = await services.directory.groupsOf(name);

@@ -67,14 +67,16 @@ export function receiveMessage(services: ApiServices): RawMethod {
       call = withClientType(services, call, checked.topic);
       services.registry.owners.claim(call.clientId, call.caller);
       services.quotas.admitConnection(call.caller, checked.topic);
-      const group = await targetGroup(services, request, checked.topic);
-      const others = await otherGroups(services, call, checked, group);
+      const target = await targetGroup(services, request, checked.topic);
+      const others = await otherGroups(services, call, checked, target);
       if (others.length === 0)
-        return receiveFrom(services, call, request, checked, bytes, group, writer);
-      const { clock } = services;
+        return receiveFrom(services, call, request, checked, bytes, target, writer);
+      const { clock, liveness } = services;
+      const live = [target, ...others].filter((one) => !liveness.isDown(one));
+      const group = live[0] ?? target;
       const timeLeftMs = (): number => timeToWaitMs(services, call);
       const code = await pollBrokerGroups(
-        [group, ...others],
+        [group, ...live.slice(1)],
         { clock, waitMs: Math.min(checked.pollingMs, timeLeftMs()), timeLeftMs },
         writer,
         (at, pollingMs, response) => {
@@ -82,7 +84,9 @@ export function receiveMessage(services: ApiServices): RawMethod {
           const deadlineMs = clock.wallMs() + pollingMs + OTHER_GROUP_TIMEOUT_MS;
           const own = at === group ? call : { ...call, deadlineMs };
           const encoded = encodeReceiveMessageRequest(part);
-          return receiveFrom(services, own, part, { ...checked, pollingMs }, encoded, at, response);
+          const isDown = (): boolean => live.length > 1 && liveness.isDown(at);
+          const one = { ...checked, pollingMs };
+          return receiveFrom(services, own, part, one, encoded, at, response, isDown);
         },
       );
       if (code !== null) return code;
@@ -96,6 +100,7 @@ export function receiveMessage(services: ApiServices): RawMethod {
 /**
  * Receives from one broker group, locally or by forwarding. Not `async`: tens of thousands of long
  * polls may wait here, and a suspended function would retain about 500 bytes for each.
+ * @param isDown ends the wait for a leader, because another broker group can serve the client
  */
 function receiveFrom(
   services: ApiServices,
@@ -105,6 +110,7 @@ function receiveFrom(
   bytes: Buffer,
   group: string,
   writer: StreamWriter<Buffer>,
+  isDown?: () => boolean,
 ): Promise<number> {
   const returns = new UndeliveredReturns(services, call, request, group);
   const passing = new ForwardingWriter(writer);
@@ -122,15 +128,15 @@ function receiveFrom(
       code = await deliver(services, call, request, checked, messages, writer, returns);
     });
   };
-  return services.forwarder.stream(call, bytes, group, passing, here).then(
+  return services.forwarder.stream(call, bytes, group, passing, here, isDown).then(
     () => {
       if (passing.handles.length > 0) returns.settle(passing.handles, passing.sent, writer);
       return code;
     },
     (error: unknown) => {
       // If the outcome is unknown, an empty response would hide a possible delivery.
-      if (!services.draining() || !isNotAvailable(error)) throw error;
-      // Shutting down: after an empty response the client polls again, on a new connection.
+      if (!isNotAvailable(error) || !(services.draining() || isDown?.() === true)) throw error;
+      // After an empty response the client polls again: on a new connection, or another broker group.
       writeFailure(writer, NO_MESSAGE, services.clock.wallMs());
       return NO_MESSAGE.code;
     },

@@ -11,7 +11,7 @@ import {
 } from '@raftmq/protocol';
 import { READABLE, WRITABLE, type ReplicaAddress } from '../../messaging.js';
 import { usesTls, type ApiCall } from '../../cluster/forwarding/api-call.js';
-import { type TopicGroup } from '../../cluster/nameservers/group-directory.js';
+import { type GroupReplicas, type TopicGroup } from '../../cluster/nameservers/group-directory.js';
 import { routeAddressOf } from '../../config/node-settings.js';
 import { type ApiServices } from '../common/services.js';
 
@@ -50,7 +50,7 @@ export function addressFormOf(call: ApiCall): AddressForm {
  * mistakes for a host name. With the scheme before the first host, grpc-js reads a list and fails
  * over between the addresses.
  */
-export function groupBrokers(group: TopicGroup, form: AddressForm): readonly ShownBroker[] {
+export function groupBrokers(group: GroupReplicas, form: AddressForm): readonly ShownBroker[] {
   const replicas = leaderFirst(group);
   const schemeInHost = form === 'scheme-in-host';
   const families = [
@@ -73,14 +73,95 @@ export function groupBrokers(group: TopicGroup, form: AddressForm): readonly Sho
 }
 
 /**
- * The broker groups at the addresses that a client can reach, judging by those that it was
- * configured with (ADR 0083).
+ * Whether this client's routes name every broker of the cluster for each broker group, so that no
+ * broker group's failure leaves one without a reachable address (ADR 0098). The client then has a
+ * single connection, and its broker places its messages and relays its other calls.
  */
-export async function reachableFrom(
+export function usesAnyBroker(services: ApiServices, call: ApiCall): boolean {
+  if (call.hops > 0 || !grpcSdk.stallsOnUnreachableBroker(call)) return false;
+  const { messaging, settings, ownGroup, directory } = services;
+  if (messaging.metadata.memberGroups().length < 2) return false;
+  const shared = routeAddressOf(settings.routeAddress, 'gRPC', ownGroup);
+  return fitsOneList(shared === null ? directory.ownReplicas : [shared]);
+}
+
+/** The broker groups of a topic, each at the addresses through which this client should use it. */
+export async function shownGroups(
   services: ApiServices,
+  call: ApiCall,
   endpoints: readonly HostPort[],
   groups: readonly TopicGroup[],
 ): Promise<readonly TopicGroup[]> {
+  const shown = await reachableFrom(services, endpoints, groups);
+  if (!grpcSdk.stallsOnUnreachableBroker(call)) return shown;
+  const rest = await reachableFrom(services, endpoints, services.directory.groupsBesides(groups));
+  const replicas = joinedReplicas([...shown, ...rest]);
+  if (shown.length + rest.length < 2 || !fitsOneList(replicas)) return shown;
+  return shown.map((group) => ({ ...group, leaderId: null, replicas }));
+}
+
+/**
+ * Omits the broker groups that accept no connections, unless that is all of them. The Java SDK does not
+ * start while a broker of its route is down.
+ */
+export async function withoutUnreachable(
+  { liveness }: ApiServices,
+  groups: readonly TopicGroup[],
+): Promise<readonly TopicGroup[]> {
+  if (groups.length < 2) return groups;
+  const reached = await Promise.all(groups.map(({ group }) => liveness.isReachable(group)));
+  return reached.includes(true) ? groups.filter((_, i) => reached[i]) : groups;
+}
+
+/**
+ * Brokers place message groups, so the broker to which an SDK pins one need not be its owner. Such an
+ * SDK therefore writes through the addresses of all broker groups, and reads at each group's own.
+ */
+export function withSharedWrites(
+  call: ApiCall,
+  groups: readonly TopicGroup[],
+): readonly TopicGroup[] {
+  if (groups.length < 2 || !grpcSdk.pinsMessageGroups(call)) return groups;
+  const isPinned = groups.every(({ topic }) => topic.type === 'FIFO');
+  const replicas = joinedReplicas(groups);
+  if (!isPinned || addressFormOf(call) === 'separate' || !fitsOneList(replicas)) return groups;
+  return groups.flatMap((group) => {
+    const only = (bit: number): TopicGroup[] =>
+      group.topic.permission & bit
+        ? [{ ...group, topic: { ...group.topic, permission: bit } }]
+        : [];
+    const writes = only(WRITABLE).map((one) => ({
+      ...one,
+      readQueues: one.topic.queues,
+      leaderId: null,
+      // An SDK that tries the addresses in order spreads its sends as before.
+      replicas: [...leaderFirst(group), ...replicas],
+    }));
+    return writes.length === 0 ? group : [...only(READABLE), ...writes];
+  });
+}
+
+/** The replicas of several broker groups, in the same order at every broker. */
+function joinedReplicas(groups: readonly GroupReplicas[]): readonly ReplicaAddress[] {
+  return groups
+    .toSorted((a, b) => (a.group < b.group ? -1 : 1))
+    .flatMap(({ replicas }) => replicas);
+}
+
+/** Whether one broker of a route can have all these addresses. */
+function fitsOneList(replicas: readonly HostPort[]): boolean {
+  return [isIPv4, isIPv6].some((isOwn) => replicas.every(({ host }) => isOwn(host)));
+}
+
+/**
+ * The broker groups at the addresses that a client can reach, judging by those that it was
+ * configured with (ADR 0083).
+ */
+async function reachableFrom<G extends GroupReplicas>(
+  services: ApiServices,
+  endpoints: readonly HostPort[],
+  groups: readonly G[],
+): Promise<readonly G[]> {
   const { settings, addresses, directory, messaging, ownGroup } = services;
   if (routeAddressOf(settings.routeAddress, 'gRPC', ownGroup) !== null)
     return atRouteAddress(groups, settings.routeAddress);
@@ -102,7 +183,10 @@ export async function reachableFrom(
  * Each host name is a broker of its own, and the Java SDK does not start while a broker of its route
  * is down. The NameServers already omit the stopped replicas of the other broker groups.
  */
-function withoutLostNames({ ownGroup, isConnected }: ApiServices, group: TopicGroup): TopicGroup {
+function withoutLostNames<G extends GroupReplicas>(
+  { ownGroup, isConnected }: ApiServices,
+  group: G,
+): G {
   if (group.group !== ownGroup || group.replicas.every(({ host }) => isIP(host) !== 0))
     return group;
   const replicas = group.replicas.filter(({ nodeId }) => isConnected(nodeId));
@@ -110,10 +194,10 @@ function withoutLostNames({ ownGroup, isConnected }: ApiServices, group: TopicGr
 }
 
 /** Replaces each broker group's replicas with its `routeAddress`, which must have an item for gRPC. */
-export function atRouteAddress(
-  groups: readonly TopicGroup[],
+export function atRouteAddress<G extends GroupReplicas>(
+  groups: readonly G[],
   routeAddress: readonly string[],
-): readonly TopicGroup[] {
+): readonly G[] {
   return groups.map((group) => ({
     ...group,
     replicas: [{ nodeId: MASTER_ID, ...routeAddressOf(routeAddress, 'gRPC', group.group)! }],
@@ -140,7 +224,7 @@ function addresses(
 }
 
 /** Each address once. */
-function leaderFirst(group: TopicGroup): readonly ReplicaAddress[] {
+function leaderFirst(group: GroupReplicas): readonly ReplicaAddress[] {
   const leader = group.replicas.find((replica) => replica.nodeId === group.leaderId);
   const all = leader === undefined ? group.replicas : [leader, ...group.replicas];
   return all.filter(

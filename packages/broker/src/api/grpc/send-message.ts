@@ -1,5 +1,5 @@
 import { shareUserOf } from '@raftmq/auth';
-import { FORMAT_VERSION_MAX, MqError, Slicer } from '@raftmq/base';
+import { FORMAT_VERSION_MAX, isMqError, MqError, Slicer } from '@raftmq/base';
 import {
   commonStatus,
   countSentMessages,
@@ -8,6 +8,7 @@ import {
   encodeSendMessageResponse,
   encodeSendOkResponse,
   OK_STATUS,
+  peekStatusCode,
   protocolLimits,
   readPlainSend,
   resolveTopic,
@@ -31,7 +32,14 @@ import { FIELDS_BYTES_MAX, isLargeSend, UNCOUNTED_BYTES_MAX } from '../common/la
 import { ownersOf, placementKeyOf } from '../common/message-owners.js';
 import { admitSend, checkDiskSpace, countStored, bodyBytesMax } from '../common/send-admission.js';
 import { replyingMethod, type Reply } from './pipeline.js';
-import { isMisrouted, leaderMayHave, otherWritable, splitSend } from './send-placement.js';
+import {
+  isMisrouted,
+  keepsSends,
+  leaderMayHave,
+  placeSend,
+  splitSend,
+  withBrokerGroup,
+} from './send-placement.js';
 import { reportFailure, type ApiServices } from '../common/services.js';
 
 /** How often one request is redirected to another broker group during a reassignment. */
@@ -40,7 +48,6 @@ const MOVES_MAX = 3;
 /** SendMessage: stores a request's messages and responds when a majority of replicas has them. */
 export function sendMessage(services: ApiServices): RawMethod {
   const limits = { ...protocolLimits, delayMsMax: services.settings.maxTimerDelayMs };
-  let turn = 0;
   const isInactive = (): boolean =>
     services.messaging.metadata.brokerGroupState(services.ownGroup) !== 'active';
   const handle = async (
@@ -81,17 +88,21 @@ export function sendMessage(services: ApiServices): RawMethod {
       );
     const { metadata } = services.messaging;
     const isHere = (): boolean => metadata.topic(topic) !== null || leaderMayHave(services, topic);
-    const storesLocally = owners === null && isHere() && (call.hops > 0 || !isInactive());
-    const group =
-      owners?.[0] ??
-      (storesLocally ? services.ownGroup : await otherWritable(services, topic, turn++));
+    const storesLocally =
+      owners === null && isHere() && (call.hops > 0 || keepsSends(services, call));
+    const isPlaced = owners === null && !storesLocally;
+    const [group = services.ownGroup, alternative] = isPlaced
+      ? await placeSend(services, topic, send.messages[0]!.messageId)
+      : (owners ?? []);
     if (services.quotas.isActive && !isAdmitted) {
       const sizeBytes = send.messages.reduce((total, { body }) => total + body.length, 0);
       services.quotas.admitSend(call.caller, topic, group, send.messages.length, sizeBytes);
     }
     const hasMoved = (): boolean =>
       moves < MOVES_MAX &&
-      ((storesLocally && !isHere()) || isMisrouted(metadata, topic, send.messages, group));
+      ((storesLocally && !isHere()) ||
+        (isPlaced && services.liveness.isDown(group)) ||
+        isMisrouted(metadata, topic, send.messages, group));
     const store = async (): Promise<Buffer> => {
       const { messages } = send;
       const creation = admitSend(
@@ -117,12 +128,23 @@ export function sendMessage(services: ApiServices): RawMethod {
     };
     const run = (): Promise<Buffer> =>
       services.forwarder.bundled(call, request, group, store, hasMoved);
+    // The client cannot avoid a full or overloaded broker group that it has not chosen.
+    const next = isPlaced && call.hops === 0 ? alternative : undefined;
     try {
-      return await (group === services.ownGroup ? run() : reply.forwardSend(group, request, run));
+      const response =
+        group === services.ownGroup
+          ? await run()
+          : withBrokerGroup(call, await reply.forwardSend(group, request, run), group);
+      if (next === undefined || peekStatusCode(response) !== statusCode.TOO_MANY_REQUESTS)
+        return response;
     } catch (error) {
-      if (!isNotAvailable(error) || call.hops > 0 || !hasMoved()) throw error;
-      return handle(reply, request, null, moves + 1);
+      const isRefused = isMqError(error) && error.status === statusCode.TOO_MANY_REQUESTS;
+      if (next === undefined || !isRefused) {
+        if (!isNotAvailable(error) || call.hops > 0 || !hasMoved()) throw error;
+        return handle(reply, request, null, moves + 1);
+      }
     }
+    return handle(reply, request, next, moves);
   };
   /** The fast path, for a request that is already validated. */
   const handlePlain = (reply: Reply, send: PlainGrpcSend): void => {
@@ -130,7 +152,8 @@ export function sendMessage(services: ApiServices): RawMethod {
     const { call, request } = reply;
     const { count, bodiesSizeBytes } = send;
     const topic = resolveTopic(send.topic, call.namespace);
-    if (messaging.metadata.topic(topic) === null || isInactive())
+    const isKept = call.hops > 0 ? !isInactive() : keepsSends(services, call);
+    if (messaging.metadata.topic(topic) === null || !isKept)
       return reply.follow(handle(reply, request, null));
     if (quotas.isActive) quotas.admitSend(call.caller, topic, ownGroup, count, bodiesSizeBytes);
     const general = (): Promise<Buffer> => handle(reply, request, null, 0, true);

@@ -2,18 +2,24 @@ import { type Slicer } from '@raftmq/base';
 import {
   commonStatus,
   decodeSendMessageResponse,
+  encodeReason,
   encodeSendMessageResponse,
   fifoBrokerGroup,
+  grpcSdk,
+  isGroupTopic,
   partOfSendRequest,
   type SendResultEntry,
+  statusCode,
   statusOf,
 } from '@raftmq/protocol';
 import { type ApiCall } from '../../cluster/forwarding/api-call.js';
 import { WRITABLE } from '../../messaging.js';
 import { type TopicsAndGroups } from '../../leader/metadata/topics-and-groups.js';
+import { drainRefusal } from '../common/drain.js';
 import { groupWithTopic } from '../common/find-topic.js';
 import { placementKeyOf, type PlacedMessage } from '../common/message-owners.js';
 import { reportFailure, type ApiServices } from '../common/services.js';
+import { usesAnyBroker } from './route-entries.js';
 
 /**
  * Whether this follower may lack a topic only because it lags. Its leader must then get the send:
@@ -24,21 +30,54 @@ export function leaderMayHave({ messaging, ownGroup }: ApiServices, topic: strin
   return messaging.metadata.clusterTopic(topic)?.brokerGroups?.includes(ownGroup) ?? true;
 }
 
+/** Whether this broker group stores the client's messages that any broker group may store. */
+export function keepsSends(services: ApiServices, call: ApiCall): boolean {
+  const { metadata } = services.messaging;
+  const { ownGroup } = services;
+  if (metadata.brokerGroupState(ownGroup) !== 'active' || metadata.isDrained(ownGroup))
+    return false;
+  return !usesAnyBroker(services, call);
+}
+
 /**
- * The broker group for messages without a message group, when this one lacks the topic or is being
- * decommissioned.
+ * The broker groups for messages that any of them may store, in the order in which to try them. The
+ * message id selects the first, so that a retry through any broker is deduplicated there.
+ * @returns at least one
+ * @throws MqError FORBIDDEN if a drain has left the topic without a writable broker group
  */
-export async function otherWritable(
+export async function placeSend(
   services: ApiServices,
   topic: string,
-  turn: number,
-): Promise<string> {
-  const groups = await services.directory.groupsOf(topic);
-  const writable = groups.filter(({ topic: { permission } }) => (permission & WRITABLE) !== 0);
-  const isDecommissioning =
-    services.messaging.metadata.brokerGroupState(services.ownGroup) !== 'active';
-  const chosen = writable[isDecommissioning ? turn % writable.length : 0];
-  return chosen?.group ?? groupWithTopic(services, topic, () => true);
+  messageId: string,
+): Promise<readonly string[]> {
+  const { directory, liveness, messaging } = services;
+  const groups = await directory.groupsOf(topic);
+  const writable = groups.flatMap((one) => (one.topic.permission & WRITABLE ? one.group : []));
+  const live = writable.filter((group) => !liveness.isDown(group));
+  const names = live.length > 0 ? live : writable;
+  if (names.length > 0) {
+    const first = fifoBrokerGroup(messageId, names);
+    return [first, ...names.filter((name) => name !== first)];
+  }
+  const drained = groups.find(({ group }) => messaging.metadata.isDrained(group));
+  if (drained === undefined || isGroupTopic(topic))
+    return [await groupWithTopic(services, topic, () => true)];
+  // The cached route may predate a resume.
+  for (const { group } of groups) directory.suspect(group);
+  throw drainRefusal(drained.group, `no other one takes the messages of topic ${topic}`);
+}
+
+/** Names the broker group in the response to a send that was forwarded to it, if the client reads that. */
+export function withBrokerGroup(call: ApiCall, response: Buffer, group: string): Buffer {
+  if (!grpcSdk.reportsBrokerGroup(call)) return response;
+  const { status, entries } = decodeSendMessageResponse(response);
+  const stored = { code: statusCode.OK, message: encodeReason('stored-elsewhere', group) };
+  return encodeSendMessageResponse({
+    status,
+    entries: entries.map((one) =>
+      one.status.code === stored.code ? { ...one, status: stored } : one,
+    ),
+  });
 }
 
 /** Whether, as far as this replica knows, some of the messages belong to another broker group. */

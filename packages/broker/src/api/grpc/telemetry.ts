@@ -16,6 +16,8 @@ import {
 import { RpcError, type RawMethod, type RpcStream } from '@raftmq/rpc';
 import { apiCall, requireClientId, type ApiCall } from '../../cluster/forwarding/api-call.js';
 import { methodPath } from './pipeline.js';
+import { TelemetryRelay } from './relay.js';
+import { usesAnyBroker } from './route-entries.js';
 import {
   groupBehavior,
   groupOf,
@@ -155,6 +157,7 @@ class TelemetrySession implements ClientStream {
   #settingsInWindow = 0;
   /** The number of Settings that wait for their registration. */
   #unregistered = 0;
+  #relay: TelemetryRelay | null = null;
 
   constructor(services: ApiServices, call: ApiCall, stream: RpcStream<Buffer, Buffer>) {
     this.#services = services;
@@ -253,6 +256,7 @@ class TelemetrySession implements ClientStream {
   closed(): void {
     for (const cancel of this.#cancelRepeats) cancel();
     this.#cancelRepeats = [];
+    this.#relay?.close();
     this.#services.clientCommands.failed(this.#call.clientId, this);
     this.#services.registry.grpc.detach(this.#call.clientId, this);
     this.#attached = false;
@@ -281,7 +285,18 @@ class TelemetrySession implements ClientStream {
       bytes.length > SMALL_COMMAND_BYTES_MAX || this.#unregistered > 0
         ? this.#registerInSlices(settings)
         : this.#register(atOnce(describe(settings, this.#call)));
-    this.inOrder(() => this.#respond(settings), registered);
+    this.inOrder(() => {
+      this.#respond(settings);
+      this.#relaySettings(bytes);
+    }, registered);
+  }
+
+  #relaySettings(settings: Buffer): void {
+    const services = this.#services;
+    if (!usesAnyBroker(services, this.#call)) return;
+    this.#relay ??= new TelemetryRelay(services, this.#call, (command) => void this.send(command));
+    const topics = services.registry.grpc.describe(this.#call.clientId)?.topics ?? [];
+    this.#relay.declare(Buffer.from(settings), topics);
   }
 
   /** Large Settings, and those that follow them, are registered in the order of their arrival. */

@@ -38,6 +38,8 @@ import { requestKey } from '../../cluster/clients/remoting-clients.js';
 import { producerGroupOf } from '../../leader/transactions/producers.js';
 import { type SendResult, type SentMessage } from '../../messaging.js';
 import { messageIdOf } from '../../state/tables/transaction-ids.js';
+import { ignoresDrain } from '../../leader/placement/placement-records.js';
+import { drainRefusal } from '../common/drain.js';
 import { admitSend, countStored, bodyBytesMax } from '../common/send-admission.js';
 import {
   createSystemTopic,
@@ -130,7 +132,7 @@ function store(services: RemotingServices, call: Call): Promise<FrameContent> {
   );
   const isRefused =
     disk.refusal !== null || (disk.refusedTopics.size > 0 && disk.refusedTopics.has(topic));
-  if (plain === null || isRefused || isGroupTopic(topic))
+  if (plain === null || isRefused || isGroupTopic(topic) || messaging.placement.enforcesDrain)
     return storeMessages(services, call, header);
   return new Promise((resolve, failed) => {
     const stored = (result: SendResult): void => {
@@ -205,6 +207,7 @@ async function storeMessages(
           Math.max(1, Math.min(header.queues, TEMPLATE_QUEUES)),
         );
   if (creation !== null) await creation;
+  if (messaging.placement.enforcesDrain) checkDrain(services, call, header);
   const result = await messaging.sends.send(
     topic,
     messages,
@@ -217,6 +220,22 @@ async function storeMessages(
   const ids = slicer && (await slicer.run(offsetIdSteps(services, topic, result, messages.length)));
   if (slicer?.isDue === true) await slicer.pause();
   return sendResponse(services, topic, messages, result, ids);
+}
+
+/**
+ * A remoting send is not forwarded, because its result names the broker group that the client chose.
+ * @throws MqError FORBIDDEN, after which a client tries another broker group
+ */
+function checkDrain(
+  { messaging, ownGroup }: RemotingServices,
+  { request }: Call,
+  { topic }: SendHeader,
+): void {
+  // A one-way message that is refused is lost.
+  if (isGroupTopic(topic) || (request.flag & frameFlag.ONE_WAY) !== 0) return;
+  const config = messaging.metadata.topic(topic);
+  if (config === null || ignoresDrain(config)) return;
+  throw drainRefusal(ownGroup, 'this client has an outdated route or has chosen its queue');
 }
 
 function checkChunk(header: SendHeader, parts: readonly SendPart[]): void {

@@ -232,6 +232,7 @@ export class Forwarder {
   /**
    * Executes a server-streaming call.
    * @param local writes to `writer`; may reject with HA_NOT_AVAILABLE only before its first write
+   * @param hasMoved see {@link unary}
    */
   stream(
     call: ApiCall,
@@ -239,11 +240,12 @@ export class Forwarder {
     group: string,
     writer: StreamWriter<Buffer>,
     local: () => Promise<void>,
+    hasMoved?: () => boolean,
   ): Promise<void> {
-    if (!this.#leads(group)) return this.#holdStream(call, request, group, writer, local);
+    if (!this.#leads(group)) return this.#holdStream(call, request, group, writer, local, hasMoved);
     return local().catch((error: unknown) => {
       if (!isNotAvailable(error)) throw error;
-      return this.#holdStream(call, request, group, writer, local);
+      return this.#holdStream(call, request, group, writer, local, hasMoved);
     });
   }
 
@@ -253,11 +255,13 @@ export class Forwarder {
     group: string,
     writer: StreamWriter<Buffer>,
     local: () => Promise<void>,
+    hasMoved: (() => boolean) | undefined,
   ): Promise<void> {
     if (this.#draining) throw this.#noLeader(group);
     await this.#hold({
       call,
       group,
+      hasMoved,
       isPoll: true,
       local: async () => (await local(), true),
       remote: async (address) =>
@@ -669,7 +673,12 @@ async function orNull<T>(promise: Promise<T>): Promise<T | null> {
   }
 }
 
-function forwardedHeaders(call: ApiCall, group: string, nowMs: number): Record<string, string> {
+/** The headers of a client's call that is forwarded to `group`. */
+export function forwardedHeaders(
+  call: ApiCall,
+  group: string,
+  nowMs: number,
+): Record<string, string> {
   const headers = identityHeaders(call, group);
   for (const [name, value] of Object.entries(call.context.headers())) {
     if (name.startsWith('x-mq-')) headers[name] = value;

@@ -91,6 +91,8 @@ export function brokerRegistration(source: RegistrationSource): Registration {
     internalAddress: unless(grpcAddress, formatHostPort(internal.host, internal.port)),
     internalRemotingAddress: unless(remotingAddress, addresses.remotingAddress(internal)),
     floatingAddress: floating === null ? '' : formatHostPort(floating.host, floating.port),
+    isDrained:
+      metadata.isDrained(brokerGroup) || metadata.brokerGroupState(brokerGroup) !== 'active',
     metricsAddress: formatHostPort(internal.host, source.metricsPort),
     raftAddress: addresses.raft(nodeId),
     pairRole: addresses.pairRole,

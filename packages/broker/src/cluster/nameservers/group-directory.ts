@@ -20,13 +20,17 @@ import { type TopicsAndGroups } from '../../leader/metadata/topics-and-groups.js
 import { isAmong } from './addresses.js';
 import { HostNames } from './host-names.js';
 
-/** A broker group's part in the route of one topic. */
-export interface TopicGroup {
+/** A broker group and its replicas. */
+export interface GroupReplicas {
   readonly group: string;
   /** The leader, or the last one known. */
   readonly leaderId: number | null;
   /** At their advertised addresses; ascending by id, at least one. */
   readonly replicas: readonly ReplicaAddress[];
+}
+
+/** A broker group's part in the route of one topic. */
+export interface TopicGroup extends GroupReplicas {
   readonly topic: TopicConfig;
   /** See `TopicsAndGroups.readQueues`. */
   readonly readQueues: number;
@@ -126,8 +130,33 @@ export class GroupDirectory {
   leaderAddress(group: string): string | null {
     if (group === this.#options.ownGroup)
       return addressOf(this.#options.ownPeers(), this.#ownLeaderId());
-    const other = this.#others.get(group);
-    return addressOf(this.#addresses.get(group)?.internal ?? [], other?.leaderId ?? null);
+    return addressOf(this.peersOf(group), this.#others.get(group)?.leaderId ?? null);
+  }
+
+  /** The replicas of this broker group, at their advertised addresses. */
+  get ownReplicas(): readonly ReplicaAddress[] {
+    return this.#options.ownReplicas();
+  }
+
+  /** The replicas of another broker group as last seen, at their internal addresses. */
+  peersOf(group: string): readonly ReplicaAddress[] {
+    return this.#addresses.get(group)?.internal ?? [];
+  }
+
+  /** The other broker groups of the cluster that this replica has seen in a route. */
+  routedGroups(): readonly string[] {
+    return this.#options.metadata.memberGroups().filter((name) => this.#others.has(name));
+  }
+
+  /** The broker groups of the cluster that are not among `groups`, with their advertised addresses. */
+  groupsBesides(groups: readonly GroupReplicas[]): readonly GroupReplicas[] {
+    const { metadata, ownGroup } = this.#options;
+    return metadata.memberGroups().flatMap((group) => {
+      const replicas =
+        group === ownGroup ? this.ownReplicas : this.#addresses.get(group)?.advertised;
+      const isListed = groups.some((one) => one.group === group);
+      return isListed || !replicas?.length ? [] : { group, leaderId: null, replicas };
+    });
   }
 
   /**
@@ -161,12 +190,12 @@ export class GroupDirectory {
   }
 
   /** A result of {@link groupsOf} for a client inside the cluster's network. */
-  atInternalAddresses(group: TopicGroup): TopicGroup {
+  atInternalAddresses<G extends GroupReplicas>(group: G): G {
     const { ownGroup, ownPeers } = this.#options;
     if (group.group === ownGroup)
       return { ...group, replicas: withAddressesOf(ownPeers(), group.replicas) };
     // A cached route can list a replica that has since stopped, and has no internal address here.
-    const replicas = this.#addresses.get(group.group)?.internal ?? [];
+    const replicas = this.peersOf(group.group);
     return replicas.length === 0 ? group : { ...group, replicas };
   }
 

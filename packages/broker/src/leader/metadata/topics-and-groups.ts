@@ -116,6 +116,11 @@ export class TopicsAndGroups {
     return this.#options.placement.isDrained(brokerGroup);
   }
 
+  /** See `Placement.memberGroups`. */
+  memberGroups(): readonly string[] {
+    return this.#options.placement.memberGroups;
+  }
+
   /** See `Placement.routePermission`. */
   routePermission(topic: TopicConfig, brokerGroup: string): number {
     return this.#options.placement.routePermission(topic, brokerGroup);

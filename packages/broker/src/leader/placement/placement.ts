@@ -36,7 +36,7 @@ import {
   isDrainedIn,
   PLACEMENT_KIND,
 } from './placement-records.js';
-import { StaleRouteGrace } from './stale-route-grace.js';
+import { GRACE_MS, StaleRouteGrace } from './stale-route-grace.js';
 import { isGone, TopicMoves } from './topic-moves.js';
 import { getOrInsert } from '../common/maps.js';
 
@@ -46,6 +46,7 @@ export const PLACEMENT_RECORD_KINDS = [
   'group',
   'broker',
   'broker-state',
+  'drained',
   PLACEMENT_KIND,
   'fences',
   'finished',
@@ -71,9 +72,16 @@ export class Placement {
   /** Cache of the broker groups listed in a topic record, keyed by the record's value. */
   #named = new WeakMap<Buffer, readonly string[] | null>();
   #brokerGroupState: BrokerGroupState | null = null;
+  #isDrained: boolean | null = null;
+  #memberGroups: readonly string[] | null = null;
+  readonly #clock: Clock;
+  /** When this replica started, or last saw its broker group drained or resumed. */
+  #drainChangedAtMs: number;
 
   constructor(tables: Tables, clock: Clock) {
     this.staleRouteGrace = new StaleRouteGrace(clock);
+    this.#clock = clock;
+    this.#drainChangedAtMs = clock.monotonicMs();
     this.#tables = tables;
     this.#table = tables.metadata;
   }
@@ -83,7 +91,9 @@ export class Placement {
    * @param name the first segment of the record's key after the kind
    */
   changed(kind: string, name: string): void {
-    this.#brokerGroupState = null;
+    this.#brokerGroupState = this.#isDrained = this.#memberGroups = null;
+    if (kind === 'drained' && name === this.#table.brokerGroup)
+      this.#drainChangedAtMs = this.#clock.monotonicMs();
     if (kind === 'broker' || kind === 'broker-state') this.#named = new WeakMap();
     if (kind === 'broker' || kind === 'broker-state' || kind === 'group') this.#moves.clear();
     else this.#moves.delete(name);
@@ -133,7 +143,14 @@ export class Placement {
   }
 
   isDrained(brokerGroup: string): boolean {
-    return isDrainedIn(this.#table, brokerGroup);
+    if (brokerGroup !== this.#table.brokerGroup) return isDrainedIn(this.#table, brokerGroup);
+    return (this.#isDrained ??= isDrainedIn(this.#table, brokerGroup));
+  }
+
+  /** Whether this broker group has been drained for so long that remoting clients have new routes. */
+  get enforcesDrain(): boolean {
+    if (!this.isDrained(this.#table.brokerGroup)) return false;
+    return this.#clock.monotonicMs() - this.#drainChangedAtMs >= GRACE_MS;
   }
 
   /** The permission of a topic's queues at a broker group, as routes show it. */
@@ -153,6 +170,13 @@ export class Placement {
   get brokerGroups(): readonly string[] {
     const records = [...this.#table.records('broker')].filter(({ value }) => value !== null);
     return records.map(({ key }) => key.slice('broker/'.length)).sort();
+  }
+
+  /** Like {@link brokerGroups}, without those that have left. Cached. */
+  get memberGroups(): readonly string[] {
+    return (this.#memberGroups ??= this.brokerGroups.filter(
+      (name) => this.brokerGroupState(name) !== 'left',
+    ));
   }
 
   /** Whether this broker group accepts a message that has no message group. */

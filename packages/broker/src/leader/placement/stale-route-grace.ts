@@ -2,7 +2,7 @@ import { type Clock } from '@raftmq/base';
 import { type BrokerGroupState, type SentMessage } from '../../messaging.js';
 
 /** Remoting clients refresh their routes every 30 s. */
-const GRACE_MS = 35_000;
+export const GRACE_MS = 35_000;
 
 /**
  * The grace period for producers with stale routes when a broker group is decommissioned.
