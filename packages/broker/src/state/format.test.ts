@@ -45,6 +45,23 @@ test('the version never falls, and survives a restart', async () => {
   expect(reloaded(f.state.tables).shared.formatVersion).toBe(FORMAT_VERSION_MAX);
 });
 
+test('a topic stores its creation time from version 11 on, and an older topic that of the upgrade', async () => {
+  const f = await startAtOldestFormat();
+  const times = (): unknown[] =>
+    [...reloaded(f.state.tables).topics.values()].map(({ createdAtMs }) => createdAtMs);
+  await f.service.format.raise(10);
+  expect(times()).toEqual([null]);
+  await f.clock.advance(1_000);
+  const upgradedAtMs = f.clock.wallMs();
+  await f.service.format.raise(11);
+  await f.clock.advance(1_000);
+  await f.service.metadata.putTopic({ name: 'U', type: 'FIFO', queues: 1, permission: 6 });
+  await f.clock.advance(1_000);
+  await f.service.metadata.putTopic({ name: 'U', type: 'FIFO', queues: 2, permission: 6 });
+  await f.service.format.raise(FORMAT_VERSION_MAX);
+  expect(times()).toEqual([upgradedAtMs, upgradedAtMs + 1_000]);
+});
+
 test('a state of a newer format is refused before any other row is read', () => {
   const rows = new Map([
     ['topic/T', Buffer.from('unreadable')],

@@ -13,6 +13,7 @@ const GROUP = { name: 'g', fifo: false, maxAttempts: 3 };
 const PUSH: PullClient = { clientId: 'a', connectionId: 'host:1', kind: 'clustering-push' };
 const BROADCASTING: PullClient = { ...PUSH, kind: 'broadcasting-push' };
 const LITE_PULL: PullClient = { ...PUSH, kind: 'clustering-pull' };
+const DAY_MS = 24 * 3_600_000;
 const SEND = { idleMs: 0, isSent: true };
 
 let a: ServiceFixture;
@@ -78,26 +79,42 @@ test('a leader that never saw a consumer still corrects it in a recreated topic'
 });
 
 describe('a recreated topic whose first messages are deleted', () => {
-  beforeEach(async () => {
+  async function recreateAndPurge(): Promise<void> {
     await recreate('w', 'x');
     await a.service.retention.purge('T', Infinity, false);
-  });
+  }
 
   async function commitAhead(): Promise<number | null> {
     await a.send('y', 'z');
     await a.service.consumers.updateOffset(QUEUE, 3);
-    await failOver();
+    a = await a.successor();
     await a.service.clientManagedOffsets.commit(QUEUE, 4, PUSH);
     return a.service.consumers.committedOffset(QUEUE);
   }
 
   test('still refuses the commit of an unknown consumer that is ahead of its group', async () => {
+    await recreateAndPurge();
     expect(await commitAhead()).toBe(3);
   });
 
-  test('accepts that commit a day later', async () => {
-    await a.clock.advance(24 * 3_600_000);
+  test('accepts that commit a day later, also after a restart', async () => {
+    await recreateAndPurge();
+    await a.clock.advance(DAY_MS);
     expect(await commitAhead()).toBe(4);
+  });
+
+  test.each([
+    ['refuses it until the upgrade', false, DAY_MS, 3],
+    ['refuses it just after the upgrade', true, 0, 3],
+    ['accepts it a day after the upgrade', true, DAY_MS, 4],
+  ])('without a creation time, %s', async (_, isUpgraded, waitMs, committed) => {
+    a = await brokerGroup('broker-a', { initialFormatVersion: 10 });
+    await a.service.metadata.putTopic(TOPIC);
+    await a.service.metadata.putGroup(GROUP);
+    await recreateAndPurge();
+    if (isUpgraded) await a.service.format.raise(11);
+    await a.clock.advance(waitMs);
+    expect(await commitAhead()).toBe(committed);
   });
 });
 

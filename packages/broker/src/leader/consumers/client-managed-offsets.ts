@@ -60,8 +60,6 @@ interface Visit {
   readonly queue: GroupQueue;
   readonly client: PullClient;
   cursor: Cursor;
-  /** Whether a recreated queue may be younger than `ABSENT_MS`. Only a new cursor needs to know. */
-  readonly isYoung: boolean;
 }
 
 interface NamedCursor {
@@ -72,11 +70,9 @@ interface NamedCursor {
 
 export class ClientManagedOffsets {
   readonly #options: ClientManagedOffsetsOptions;
-  readonly #startedAtMs: number;
 
   constructor(options: ClientManagedOffsetsOptions) {
     this.#options = options;
-    this.#startedAtMs = options.clock.wallMs();
   }
 
   /**
@@ -124,9 +120,8 @@ export class ClientManagedOffsets {
     const { consumers, cursors, groupOffsets, clock } = this.#options;
     const { group, offset } = request;
     if (group === TOOLS_GROUP) return prepare(await consumers.pull(request));
-    const isYoung = this.#needsAge(request, client) ? await this.#isYoung(request) : true;
     while (this.#resetting(request)) await this.#resetting(request);
-    const visit = this.#visit(request, client, isYoung);
+    const visit = this.#visit(request, client);
     if (visit.cursor.phase === 'new') this.#recognize(visit, offset);
     const { entry, cursor } = visit;
     cursor.kind = client.kind;
@@ -175,13 +170,12 @@ export class ClientManagedOffsets {
   ): Promise<boolean> {
     const { groupOffsets, consumers, division } = this.#options;
     if (groupOffsets.isClosedLane(queue.group, queue.topic)) return true;
-    const isYoung = this.#needsAge(queue, client) ? await this.#isYoung(queue) : true;
     for (;;) {
       if (this.#resetting(queue)) await this.#resetting(queue);
       else if (isAwaited && this.#isDeferred(queue, offset)) await groupOffsets.flush(queue);
       else break;
     }
-    const visit = this.#visit(queue, client, isYoung);
+    const visit = this.#visit(queue, client);
     const committed = groupOffsets.committed(queue);
     if (!this.#admitsCommit(visit, offset, committed === offset)) return false;
     if (committed === null || committed < offset) {
@@ -267,7 +261,7 @@ export class ClientManagedOffsets {
       if (cursor?.isStale !== true || queueId >= readQueues) continue;
       if (nowMs < cursor.pulledAtMs + idleMs) continue;
       const queue = { group, topic, queueId };
-      const visit = { entry, queue, cursor, client: TOOL, isYoung: true };
+      const visit = { entry, queue, cursor, client: TOOL };
       const { offset } = moveOf(cursor, this.#stateOf(visit));
       const hasQueue = isBroadcasting(cursor.kind) || nowMs < cursor.usedAtMs + SILENT_MS;
       const hasIgnored =
@@ -330,7 +324,7 @@ export class ClientManagedOffsets {
    * Finds the client's cursor, or makes a new one.
    * @throws MqError HA_NOT_AVAILABLE, and as `GroupOffsets.queueRow`
    */
-  #visit(queue: GroupQueue, client: PullClient, isYoung = true): Visit {
+  #visit(queue: GroupQueue, client: PullClient): Visit {
     const { leadership, groupOffsets, cursors, clock } = this.#options;
     const { clientId, connectionId, kind } = client;
     leadership.requireLeader();
@@ -343,7 +337,7 @@ export class ClientManagedOffsets {
     if (!isAnonymous(kind) && (isAnonymous(cursor.kind) || cursor.pulledAtMs === -Infinity))
       cursor.kind = kind;
     cursor.usedAtMs = clock.monotonicMs();
-    return { entry, queue, client, cursor, isYoung };
+    return { entry, queue, client, cursor };
   }
 
   /** Looks for the stale cursor of a consumer that has reconnected without a client id. */
@@ -461,7 +455,7 @@ export class ClientManagedOffsets {
       cursors.verified(queue, client.clientId, divergedAtMs);
   }
 
-  #stateOf({ entry, queue, client, cursor, isYoung }: Visit, isCommit = false): QueueState {
+  #stateOf({ entry, queue, client, cursor }: Visit, isCommit = false): QueueState {
     const { consumeQueues, groupOffsets } = this.#options;
     const { topic, queueId } = queue;
     const resetOffset = entry.resetOffsets.get(queueId);
@@ -469,7 +463,7 @@ export class ClientManagedOffsets {
     if (resetOffset !== undefined)
       changes.push({ kind: 'reset', safeOffset: resetOffset, isRecent: true });
     if (cursor.phase === 'new' && this.#isRecreated(topic))
-      changes.push({ kind: 'recreation', safeOffset: 0, isRecent: isYoung });
+      changes.push({ kind: 'recreation', safeOffset: 0, isRecent: this.#isNewTo(queue) });
     if (this.#divergedAtMs() !== null) {
       const endOffset = (): number => this.#endAtDivergence(entry, queueId, client.clientId);
       changes.push({
@@ -508,25 +502,13 @@ export class ClientManagedOffsets {
     );
   }
 
-  #needsAge(
-    { group, topic, queueId }: GroupQueue,
-    { clientId, connectionId, kind }: PullClient,
-  ): boolean {
-    if (kind === 'tool' || kind === 'grpc-pull') return false;
-    const byName = this.#options.cursors.find(group, topic)?.queues.get(queueId);
-    return byName?.has(clientId || connectionId) !== true && this.#isRecreated(topic);
-  }
-
-  /**
-   * A topic does not store its creation time. It is old only with evidence: this replica has had it
-   * for long enough, or the queue has an old message. Deleted messages may have had any age.
-   */
-  async #isYoung({ topic, queueId }: GroupQueue): Promise<boolean> {
-    const { groupOffsets, consumeQueues, tables, clock } = this.#options;
-    const timestampMs = clock.wallMs() - ABSENT_MS;
-    if ((tables.topics.get(topic)?.createdAtMs ?? this.#startedAtMs) <= timestampMs) return false;
-    const offset = await groupOffsets.query(topic, queueId, { kind: 'timestamp', timestampMs });
-    return offset <= consumeQueues.minOffset(topic, queueId);
+  /** Whether the topic was created within `ABSENT_MS`, and after its group may have had consumers. */
+  #isNewTo({ group, topic, queueId }: GroupQueue): boolean {
+    const { groupOffsets, tables, clock } = this.#options;
+    const { createdAtMs, epoch } = groupOffsets.queueRow(topic, queueId);
+    if (createdAtMs !== null && clock.wallMs() >= createdAtMs + ABSENT_MS) return false;
+    const isOlderGroup = (tables.groups.get(group)?.epoch ?? Infinity) <= epoch;
+    return isOlderGroup || tables.metadata.lastDeletion(`group/${group}`) !== null;
   }
 
   /** The time of the last divergence; null if consumers can no longer have missed one. */

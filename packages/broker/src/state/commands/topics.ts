@@ -1,6 +1,7 @@
 import { MqError } from '@raftmq/base';
 import { type TopicConfig } from '../../messaging.js';
 import { readTopic, writeTopic } from '../tables/config-codec.js';
+import { CREATION_TIME_VERSION } from '../tables/table-rows.js';
 import { TopicRow } from '../tables/tables.js';
 import { type ApplyContext, type CommandKind } from './command-kind.js';
 import {
@@ -81,7 +82,7 @@ function putTopic(context: ApplyContext, command: PutTopic): MqError | null {
   };
   if (row === undefined) {
     const created = new TopicRow(command.topic, index);
-    created.createdAtMs = tables.appliedAtMs;
+    if (tables.shared.formatVersion >= CREATION_TIME_VERSION) created.createdAtMs = context.nowMs;
     tables.putTopic(created);
     note(command.topic);
     context.topicChanged(name, false);

@@ -81,6 +81,9 @@ export class QueueRow implements Row {
   }
 }
 
+/** The first format version in which a topic stores its creation time. */
+export const CREATION_TIME_VERSION = 11;
+
 /** A topic with its queues. */
 export class TopicRow implements Row {
   readonly key: string;
@@ -88,7 +91,10 @@ export class TopicRow implements Row {
   config: TopicConfig;
   /** The index of the entry that created the topic. It distinguishes recreated topics. */
   readonly epoch: number;
-  /** The store timestamp of that entry. It is not stored: null if the row was loaded. */
+  /**
+   * The store timestamp of that entry. Null until the broker group has
+   * {@link CREATION_TIME_VERSION}; the topics that exist then get the time of that upgrade.
+   */
   createdAtMs: number | null = null;
   /** By queue id; holes for queues without a message. */
   readonly queues: (QueueRow | undefined)[] = [];
@@ -145,9 +151,11 @@ export class TopicRow implements Row {
     writer.varint(this.epoch);
     writeTopic(writer, this.config);
     this.resolved.write(writer);
-    const hasDiscarded = this.discarded.rangeCount > 0;
-    this.queueChanges.write(writer, hasDiscarded);
-    if (hasDiscarded) this.discarded.write(writer);
+    // The last parts are optional, and each needs those before it.
+    const writesDiscarded = this.discarded.rangeCount > 0 || this.createdAtMs !== null;
+    this.queueChanges.write(writer, writesDiscarded);
+    if (writesDiscarded) this.discarded.write(writer);
+    if (this.createdAtMs !== null) writer.varint(this.createdAtMs);
     return writer.finish();
   }
 }

@@ -466,6 +466,7 @@ export class Tables {
       topic.resolved.read(reader);
       topic.queueChanges.read(reader);
       if (reader.remainingBytes > 0) topic.discarded.read(reader);
+      if (reader.remainingBytes > 0) topic.createdAtMs = reader.varint();
       if (topic.config.name !== name) reader.fail('belongs to another topic');
       reader.finish();
       this.topics.set(name, topic);
