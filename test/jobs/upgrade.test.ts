@@ -235,6 +235,51 @@ fromEach(
 );
 
 fromEach(
+  '$name: a topic that the old build recreated refuses an old commit, before and after finalizing',
+  async ({ commit }) => {
+    const group = await createGroup('broker-a', 3);
+    await restartAll(group, launchers.get(commit)!);
+    const { admin } = cluster;
+    const create = (name: string): Promise<unknown> =>
+      cluster.eventually(`topic ${name} exists`, () =>
+        admin.topics
+          .createOrUpdate({ name, type: 'NORMAL', queues: 1, permission: 6 })
+          .then(() => true),
+      );
+    await create('again');
+    await admin.consumerGroups.create({ name: 'g', fifo: false, maxAttempts: 3 });
+    await admin.topics.delete('again');
+    await create('again');
+    await (await cluster.producer()).send({ topic: 'again', body: 'x' });
+    const queue = { bname: 'broker-a', consumerGroup: 'g', topic: 'again', queueId: 0 };
+    const expectRefused = async (): Promise<void> => {
+      await cluster.converged(group);
+      for (const node of group) {
+        const tool = cluster.remoting(node);
+        const { remark } = await tool.call('UPDATE_CONSUMER_OFFSET', { ...queue, commitOffset: 1 });
+        expect(remark).toContain('the commit is ignored');
+      }
+    };
+
+    // The followers of the old build forward the commit, and must compute the same row for a new topic.
+    await restartAll(group.slice(0, 1), next);
+    await cluster.converged(group);
+    await admin.brokerGroups.transferLeadership('broker-a', { to: group[0]!.id });
+    await create('mixed');
+    await expectRefused();
+
+    await restartAll(group.slice(1), next);
+    await cluster.converged(group);
+    await admin.cluster.finalizeUpgrade();
+    await restartAll(group.slice(0, 1), next);
+    await expectRefused();
+    const tool = cluster.remoting();
+    await tool.call('QUERY_CONSUMER_OFFSET', queue);
+    await tool.ok('UPDATE_CONSUMER_OFFSET', { ...queue, commitOffset: 1 });
+  },
+);
+
+fromEach(
   '$name: several broker groups are finalized together, also after an interruption',
   async ({ commit, formatVersion }) => {
     const old = launchers.get(commit)!;

@@ -3,8 +3,8 @@ import org.apache.rocketmq.tools.admin.DefaultMQAdminExt;
 
 /**
  * Runs the mqadmin commands whose output cannot be compared with that of RocketMQ's default setup:
- * those for lite and static topics, and those that do not apply to RaftMQ. mqadmin.test.ts prepares
- * the lite topics. The argument is the client id of their consumer.
+ * those for lite and static topics, resets in a row, and those that do not apply to RaftMQ.
+ * mqadmin.test.ts prepares the lite topics. The argument is the client id of their consumer.
  */
 public class OwnTools {
   public static void main(String[] args) {
@@ -33,6 +33,20 @@ public class OwnTools {
     expect("updateStaticTopic -t fixed -qn 4" + c, "^(?!.*Exception)");
     expect("topicRoute -t fixed", "\"writeQueueNums\":4");
     expect("queryMsgByKey -t fixed -k A -p T", "CODE: 208");
+
+    // Each of these resets follows another one, after which the broker trusts no unknown client.
+    String queue = " -g replay -t fixed -q 0" + b, progress = "consumerProgress -g replay -t fixed";
+    for (int i = 0; i < 3; i++) expect("sendMessage -t fixed -p hello -b broker-a -i 0", "SEND_OK");
+    for (String group : List.of("replay", "copy")) expect("updateSubGroup -g " + group + c, "success");
+    expect("resetOffsetByTime -g replay -t fixed -s 0", "broker-a +0 +0");
+    expect("resetOffsetByTime -s 0 -o 2" + queue, "offset to 2");
+    expect(progress, "fixed +broker-a +0 +3 +2 ");
+    expect("resetOffsetByTime -s 0 -o 1" + queue, "offset to 1");
+    expect(progress, "fixed +broker-a +0 +3 +1 ");
+    expect("resetOffsetByTime -s now" + queue, "offset to 3");
+    expect(progress, "fixed +broker-a +0 +3 +3 ");
+    expect("resetOffsetByTime -g copy -t fixed -s 0", "broker-a +0 +0");
+    expect("cloneGroupOffset -s replay -d copy -t fixed", "CODE: 1 .*raftmq consumer reset --group copy .* --to 3");
 
     String controller = " -a " + master;
     refused("getControllerMetaData -a " + namesrv, "no controller.*raftmq raft status");

@@ -10,7 +10,7 @@ import {
   responseCode,
   type StoredMessage,
 } from '@raftmq/protocol';
-import { encodeFrame, type Frame, type FrameContent } from '@raftmq/rpc';
+import { encodeFrame, type Frame } from '@raftmq/rpc';
 import { startCluster, type Cluster } from '../../harness/index.js';
 import {
   type TestRemotingClient,
@@ -214,9 +214,11 @@ describe('consumers', () => {
       topic: 'back',
       target: { kind: 'beginning' },
     });
-    expect(
-      await client.call('UPDATE_CONSUMER_OFFSET', { ...pullFields('back'), commitOffset: 3 }),
-    ).toMatchObject({ code: 1, remark: expect.stringContaining('the commit is ignored') });
+    const stale = { ...pullFields('back'), bname: 'broker-a', commitOffset: 3 };
+    expect(await client.call('UPDATE_CONSUMER_OFFSET', stale)).toMatchObject({
+      code: 1,
+      remark: expect.stringContaining('the commit is ignored'),
+    });
     expect(await committed('back')).toBe('0');
     expect(
       await client.call('PULL_MESSAGE', { ...pullFields('back'), queueOffset: 3 }),
@@ -225,46 +227,42 @@ describe('consumers', () => {
     expect(await committed('back')).toBe('1');
   });
 
-  describe('a commit without a heartbeat, at a leader that never knew the position of its sender', () => {
-    const running = (PROP_CONSUME_TYPE: string): FrameContent => ({
-      code: responseCode.SUCCESS,
-      body: Buffer.from(JSON.stringify({ properties: { PROP_CONSUME_TYPE } })),
-    });
-    const failure = (remark: string): FrameContent => ({ code: responseCode.SYSTEM_ERROR, remark });
-    const ABSENT = failure('The Consumer Group <any> not exist in this consumer');
+  describe('a commit on a new connection, just after a reset', () => {
     const target = { kind: 'beginning' } as const;
 
-    async function commitAs(name: string, response: FrameContent): Promise<number> {
-      const sender = cluster.remoting(await cluster.follower());
-      sender.respond = () => response;
-      const fields = { ...pullFields(name), commitOffset: 2 };
-      return (await sender.call('UPDATE_CONSUMER_OFFSET', fields)).code;
-    }
-
-    async function prepare(name: string): Promise<void> {
+    async function afterReset(name: string): Promise<TestRemotingClient> {
       await client.ok('SEND_BATCH_MESSAGE', sendFields(name), batchOf(['a', 'b', 'c']));
       await commit(name, 1);
+      await admin.consumerGroups.resetOffsets({ consumerGroup: name, topic: name, target });
+      return cluster.remoting(await cluster.follower());
     }
 
-    test.each([
-      ['push', running('CONSUME_PASSIVELY')],
-      ['pull', running('CONSUME_ACTIVELY')],
-      ['failing', failure('java.lang.NullPointerException')],
-    ])('of a %s consumer applies, but does not undo a reset', async (kind, response) => {
-      const name = `silent-${kind}`;
-      await prepare(name);
-      expect([await commitAs(name, response), await committed(name)]).toEqual([0, '2']);
-      const other = `${name}-reset`;
-      await prepare(other);
-      await admin.consumerGroups.resetOffsets({ consumerGroup: other, topic: other, target });
-      expect([await commitAs(other, response), await committed(other)]).toEqual([1, '0']);
+    test('is refused without a question to the client, and names a command that works', async () => {
+      const sender = await afterReset('unknown');
+      const fields = { ...pullFields('unknown'), bname: 'broker-a', commitOffset: 2 };
+      const { code, remark } = await sender.call('UPDATE_CONSUMER_OFFSET', fields);
+      expect([code, await committed('unknown'), sender.asked]).toEqual([1, '0', []]);
+      await cluster.run(.../"raftmq (.*)"/.exec(remark!)![1]!.split(' '), '--yes');
+      expect(await committed('unknown')).toBe('2');
     });
 
-    test('of a tool applies also after a reset', async () => {
-      const name = 'silent-tool';
-      await prepare(name);
-      await admin.consumerGroups.resetOffsets({ consumerGroup: name, topic: name, target });
-      expect([await commitAs(name, ABSENT), await committed(name)]).toEqual([0, '2']);
+    test('applies once the client has read the offset', async () => {
+      const sender = await afterReset('informed');
+      const fields = { ...pullFields('informed'), bname: 'broker-a', commitOffset: 2 };
+      await sender.ok('QUERY_CONSUMER_OFFSET', pullFields('informed'));
+      await sender.ok('UPDATE_CONSUMER_OFFSET', fields);
+      expect(await committed('informed')).toBe('2');
+    });
+
+    test('of "mqadmin resetOffsetByTime -q" has no effect, and lets its reset follow', async () => {
+      const sender = await afterReset('queue');
+      const queue = { topic: 'queue', queueId: 0 };
+      const fields = { ...queue, consumerGroup: 'queue', commitOffset: 2 };
+      await sender.ok('UPDATE_CONSUMER_OFFSET', fields);
+      expect(await committed('queue')).toBe('0');
+      const reset = { ...queue, group: 'queue', timestamp: 0, offset: 2 };
+      await sender.ok('INVOKE_BROKER_TO_RESET_OFFSET', reset);
+      expect(await committed('queue')).toBe('2');
     });
   });
 

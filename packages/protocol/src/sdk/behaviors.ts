@@ -126,7 +126,13 @@ export const grpcSdk = {
 /** The version codes of RocketMQ releases in remoting frames. */
 const V4_9_3 = 399;
 const V4_9_4 = 401;
+const V5_1_0 = 433;
 const V5_1_1 = 435;
+
+interface RemotingRequest extends Client {
+  readonly version: number;
+  readonly fields: Readonly<Record<string, string | undefined>>;
+}
 
 /** The behaviors of the remoting clients. */
 export const remotingSdk = {
@@ -154,6 +160,12 @@ export const remotingSdk = {
     /** It acknowledges a failed message that is at its limit, and was born longer ago than this. */
     givesUpAtAgeMs: 4 * 3_600_000,
   },
+  /**
+   * Whether a commit is from `resetOffsetByQueueId` (`mqadmin resetOffsetByTime -q`), which sends a
+   * reset to the same offset next. Every other commit of these releases names its broker group.
+   */
+  resetsAfterCommit: ({ language, version, fields }: RemotingRequest): boolean =>
+    language === 'JAVA' && version >= V5_1_0 && fields['bname'] === undefined,
   /** Leaves the field `_UNIQUE_KEY_QUERY` out of the signature. */
   leavesQueryFlagUnsigned: (version: number): boolean => version <= V4_9_3,
 } as const;

@@ -4,7 +4,7 @@ import { encodeFrame, type FrameContent } from '@raftmq/rpc';
 import { type ReachableClient, type RemotingFinder } from '../../cluster/peers/remoting-finder.js';
 import { type MessagingService } from '../../leader/messaging-service.js';
 import { type ConsumerCalls } from '../../leader/receive/consumer-calls.js';
-import { type ResetQueue } from '../../messaging.js';
+import { type GroupQueue, type ResetQueue } from '../../messaging.js';
 import {
   REBALANCE_AFTER_MS,
   REQUEST_TIMEOUT_MS,
@@ -24,6 +24,15 @@ export interface ResetOutcome {
   readonly queues: readonly ResetQueue[];
   /** The connected members that do not have their new position yet. */
   readonly unreachedClients: readonly string[];
+}
+
+/** The command that sets an offset whose commit was refused. */
+export function resetCommand(
+  brokerGroup: string,
+  { group, topic, queueId }: GroupQueue,
+  offset: number,
+): string {
+  return `raftmq consumer reset --group ${group} --topic ${topic} --broker-group ${brokerGroup} --queue ${queueId} --to ${offset}`;
 }
 
 const UNSENT = { idleMs: 0, isSent: false };

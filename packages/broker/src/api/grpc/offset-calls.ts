@@ -15,6 +15,7 @@ import { type RawMethod } from '@raftmq/rpc';
 import { type GroupQueue, type OffsetQuery } from '../../messaging.js';
 import { requireTopic, groupOfQueue } from './consume-target.js';
 import { unaryMethod } from './pipeline.js';
+import { resetCommand } from '../common/reset-notifier.js';
 import { groupOf, topicOf, type ApiServices } from '../common/services.js';
 
 /**
@@ -32,8 +33,10 @@ export function updateOffset(services: ApiServices): RawMethod {
       requireTopic(services, topic);
       if (services.quotas.isActive) await services.quotas.admitGroupOnDemand(call.caller, group);
       const queue = { group, topic, queueId };
-      if (!services.messaging.clientManagedOffsets.admitsCommit(queue, offset, call.clientId))
-        throw lostOffset(queue, offset, 'pull again, and commit the next_offset of that pull');
+      if (!services.messaging.clientManagedOffsets.admitsCommit(queue, offset, call.clientId)) {
+        const advice = `pull again and commit the next_offset of that pull, or set the offset with "${resetCommand(services.ownGroup, queue, offset)}"`;
+        throw lostOffset(queue, offset, advice);
+      }
       const user = shareUserOf(call.caller);
       services.quotas.writes.admit(user);
       const committed = await services.messaging.consumers.updateOffset(queue, offset, user);

@@ -1,5 +1,5 @@
 import { shareUserOf } from '@raftmq/auth';
-import { FORMAT_VERSION_MAX, isMqError, MqError, Slicer } from '@raftmq/base';
+import { isMqError, MqError, Slicer } from '@raftmq/base';
 import {
   commonStatus,
   countSentMessages,
@@ -225,7 +225,7 @@ function slaveStatus(failure: SlaveFailure): Status {
 }
 
 /** From this version on, every replica accepts a recall handle in RocketMQ's format over gRPC. */
-const SHARED_HANDLES_FORMAT_VERSION = Math.min(11, FORMAT_VERSION_MAX);
+const SHARED_HANDLES_FORMAT_VERSION = 11;
 
 function hasOwner(message: DecodedMessage): boolean {
   return placementKeyOf(message) !== null;

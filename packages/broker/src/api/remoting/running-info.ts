@@ -1,18 +1,15 @@
 import { MqError, type Clock } from '@raftmq/base';
-import { remotingSdk, requestCode, responseCode, Values } from '@raftmq/protocol';
-import { type Frame, type RemotingConnection } from '@raftmq/rpc';
+import { remotingSdk, requestCode, Values } from '@raftmq/protocol';
+import { type RemotingConnection } from '@raftmq/rpc';
 import { type Subscription } from '../../cluster/clients/remoting-clients.js';
 import { REQUEST_TIMEOUT_MS, ROUND_TRIP_MS } from '../../leader/consumers/timings.js';
 
 /** What a consumer reports about itself. The texts and lists are empty if it does not respond. */
 interface RunningInfo {
-  /** The client has responded that it runs no consumer of the group. */
-  readonly isAbsent: boolean;
   /** The `maxReconsumeTimes` of a push consumer; null if it is not reported. */
   readonly retriesMax: number | null;
   readonly subscriptions: readonly Subscription[];
   readonly consumeFromWhere: string;
-  readonly consumeType: string;
 }
 
 /** fastjson writes a `MessageQueue` object as a key, which is not valid JSON. */
@@ -75,15 +72,8 @@ export async function askRunningInfo(
   const info = Values.ofJson(Buffer.from(json || '{}'));
   const properties = new Values(info.raw('properties') ?? {});
   return {
-    isAbsent: response !== null && deniesConsumer(response),
     retriesMax: retriesMaxOf(properties),
     subscriptions: info.objects('subscriptionSet').map(parseSubscription),
     consumeFromWhere: properties.label('consumeFromWhere', ''),
-    consumeType: properties.label('PROP_CONSUME_TYPE', ''),
   };
-}
-
-/** A Java client reports a missing consumer and a failure with the same code. */
-function deniesConsumer({ code, remark, body }: Frame): boolean {
-  return code === responseCode.SYSTEM_ERROR ? /not exist in/.test(remark ?? '') : body.length === 0;
 }

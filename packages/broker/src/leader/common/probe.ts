@@ -62,7 +62,7 @@ const COUNTERS = {
   ],
   staleCommits: [
     'raftmq_stale_commits_total',
-    'Remoting offset commits that were ignored after an offset reset, a purge or a topic deletion.',
+    'Offset commits that were ignored after an offset reset, a purge, a topic deletion or a loss of log entries.',
   ],
   lostOffsets: [
     'raftmq_lost_offsets_total',

@@ -13,6 +13,7 @@ const GROUP = { name: 'g', fifo: false, maxAttempts: 3 };
 const PUSH: PullClient = { clientId: 'a', connectionId: 'host:1', kind: 'clustering-push' };
 const BROADCASTING: PullClient = { ...PUSH, kind: 'broadcasting-push' };
 const LITE_PULL: PullClient = { ...PUSH, kind: 'clustering-pull' };
+const TOOL: PullClient = { clientId: '', connectionId: 'tool:1', kind: 'tool' };
 const DAY_MS = 24 * 3_600_000;
 const SEND = { idleMs: 0, isSent: true };
 
@@ -272,18 +273,68 @@ test.each([-5, Number.MAX_SAFE_INTEGER])('a reset follows a pull at offset %d', 
   expect(await pull(LITE_PULL, 0)).toBe('moved to 1');
 });
 
-test('a tool sets offsets over one connection before and after each kind of change', async () => {
-  const tool: PullClient = { ...PUSH, clientId: '', kind: 'tool' };
-  const set = async (offset: number): Promise<number | null> => {
-    await a.service.clientManagedOffsets.commit(QUEUE, offset, tool, () => Promise.resolve(true));
-    return a.service.clientManagedOffsets.start(QUEUE, tool);
-  };
-  await a.send('a', 'b', 'c');
-  expect(await set(1)).toBe(1);
-  await reset('beginning');
-  expect(await set(2)).toBe(2);
-  await recreate('d', 'e', 'f');
-  expect(await set(2)).toBe(2);
+describe.each([
+  ['a reset', () => reset('beginning')],
+  ['a recreation', () => recreate('d', 'e', 'f')],
+])('after %s', (_, change) => {
+  const setByTool = (offset: number, queue = QUEUE): Promise<boolean> =>
+    a.service.clientManagedOffsets.commit(queue, offset, TOOL, () => Promise.resolve(true));
+  const commitOverGrpc = (offset: number): boolean =>
+    a.service.clientManagedOffsets.admitsCommit(QUEUE, offset, 'c');
+
+  beforeEach(() => a.send('a', 'b', 'c'));
+
+  test('a tool commits once it has read the offset again', async () => {
+    await a.service.clientManagedOffsets.start(QUEUE, TOOL);
+    expect(await setByTool(1)).toBe(true);
+    await change();
+    expect(await setByTool(2)).toBe(false);
+    expect(await a.service.clientManagedOffsets.start(QUEUE, TOOL)).toBe(0);
+    expect([await setByTool(2), await setByTool(1)]).toEqual([true, true]);
+    expect(await a.service.consumers.committedOffset(QUEUE)).toBe(1);
+  });
+
+  test('an unknown client cannot commit for a day, also at the next leader', async () => {
+    await change();
+    await failOver();
+    await a.clock.advance(DAY_MS - 60_000);
+    expect([await setByTool(2), commitOverGrpc(2)]).toEqual([false, false]);
+    // A consumer that keeps running does not extend that time.
+    await pull(PUSH, 0);
+    await a.clock.advance(120_000);
+    await pull(PUSH, 0);
+    expect([commitOverGrpc(2), await setByTool(2)]).toEqual([true, true]);
+  });
+
+  test('a new consumer restores its checkpoint and commits, even if a commit came first', async () => {
+    await change();
+    expect([await setByTool(2), commitOverGrpc(2)]).toEqual([false, false]);
+    expect(await pull(TOOL, 2)).toHaveLength(1);
+    expect(await pull({ clientId: 'c', connectionId: '', kind: 'grpc-pull' }, 2)).toHaveLength(1);
+    expect([commitOverGrpc(3), await setByTool(3)]).toEqual([true, true]);
+  });
+
+  test('a tool commits at once for a group that did not exist', async () => {
+    await change();
+    const queue = { ...QUEUE, group: 'clone' };
+    expect([await setByTool(1, queue), await setByTool(2, queue)]).toEqual([true, true]);
+  });
+
+  test('a commit that a consumer left at a slave is dropped', async () => {
+    await change();
+    const baseOffset = (await a.service.consumers.committedOffset(QUEUE)) ?? -1;
+    const topicEpoch = a.state.tables.topics.get('T')!.epoch;
+    const left = { ...QUEUE, offset: 2, baseOffset, topicEpoch };
+    await a.service.clientManagedOffsets.commitFromSlave([left]);
+    expect((await a.service.consumers.committedOffset(QUEUE)) ?? -1).toBe(baseOffset);
+  });
+});
+
+test('an unknown client cannot commit in a recreated topic whose group was recreated too', async () => {
+  await recreate('x', 'y');
+  await a.service.metadata.deleteGroup('g');
+  await a.service.metadata.putGroup(GROUP);
+  expect(await a.service.clientManagedOffsets.commit(QUEUE, 2, TOOL)).toBe(false);
 });
 
 test('a connector that never pulls commits again once it has read the offset', async () => {

@@ -31,7 +31,7 @@ import {
   type QueueState,
 } from './decision.js';
 import { type PullCursors } from './pull-cursors.js';
-import { ABSENT_MS, NOTIFY_AGAIN_MS, RETURN_MS, SILENT_MS } from './timings.js';
+import { ABSENT_MS, NOTIFY_AGAIN_MS, SILENT_MS } from './timings.js';
 import { type LeaderContext } from '../common/context.js';
 import { offsetAtPosition } from '../../state/search.js';
 
@@ -52,7 +52,6 @@ export interface ClientManagedOffsetsOptions extends LeaderContext {
 }
 
 const SLAVE_OFFSETS_PER_ENTRY = 250;
-const TOOL: PullClient = { clientId: '', connectionId: '', kind: 'tool' };
 
 /** One request's view of the table. It is valid until the request waits. */
 interface Visit {
@@ -102,9 +101,9 @@ export class ClientManagedOffsets {
     // gRPC members read a shared queue from its start, so the client must not skip to its end.
     const readsAll = entry.startsAtFirst || topic === retryTopic(group) || division.isMixed(queue);
     if (hasStart || readsAll) offset ??= consumeQueues.minOffset(topic, queueId);
-    if (!cursor.isStale) return offset;
-    cursor.queriedOffset = moveOf(cursor, this.#stateOf(visit)).offset;
-    return cursor.queriedOffset;
+    if (cursor.isStale) offset = moveOf(cursor, this.#stateOf(visit)).offset;
+    cursor.queriedOffset = offset ?? 0;
+    return offset;
   }
 
   /**
@@ -156,6 +155,7 @@ export class ClientManagedOffsets {
 
   /**
    * Commits an offset, unless it is stale. Committing the current offset writes no log entry.
+   * @param client null if the caller has checked that the offset is not stale
    * @param mayGoBack called if the committed offset is higher; true resets it to `offset`
    * @param isAwaited whether the client waits for the result. Otherwise the commit may be deferred.
    * @returns false if the commit is stale and was ignored
@@ -164,7 +164,7 @@ export class ClientManagedOffsets {
   async commit(
     queue: GroupQueue,
     offset: number,
-    client = TOOL,
+    client: PullClient | null = null,
     mayGoBack?: () => Promise<boolean>,
     isAwaited = true,
   ): Promise<boolean> {
@@ -175,16 +175,16 @@ export class ClientManagedOffsets {
       else if (isAwaited && this.#isDeferred(queue, offset)) await groupOffsets.flush(queue);
       else break;
     }
-    const visit = this.#visit(queue, client);
+    const visit = client === null ? null : this.#visit(queue, client);
     const committed = groupOffsets.committed(queue);
-    if (!this.#admitsCommit(visit, offset, committed === offset)) return false;
+    if (visit !== null && !this.#admitsCommit(visit, offset, committed === offset)) return false;
     if (committed === null || committed < offset) {
       // A member that receives by lease would get the consumed messages again.
       const isDeferred =
         !isAwaited && !division.isMixed(queue) && groupOffsets.defer(queue, offset);
-      if (!isDeferred) await consumers.updateOffset(queue, offset, client.user);
+      if (!isDeferred) await consumers.updateOffset(queue, offset, client?.user);
     } else if (committed > offset && (await mayGoBack?.()) === true) {
-      const isStale = visit.cursor.isStale && commitsPosition(visit);
+      const isStale = visit !== null && visit.cursor.isStale && commitsPosition(visit);
       if (groupOffsets.committed(queue) === committed && !isStale && !this.#resetting(queue))
         await groupOffsets.goBack(queue, offset);
     }
@@ -222,8 +222,9 @@ export class ClientManagedOffsets {
       const { epoch } = groupOffsets.queueRow(queue.topic, queue.queueId);
       if (topicEpoch !== epoch) return;
       if ((groupOffsets.committed(queue) ?? -1) !== baseOffset) return;
-      // The consumer may not have learned of a reset.
+      // The consumer may not have learned of a reset or a recreation.
       if (cursors.find(queue.group, queue.topic)?.resetOffsets.has(queue.queueId)) return;
+      if (this.#isRecreated(queue.topic) && this.#isNewTo(queue)) return;
       await this.commit(queue, offset);
     });
     // A commit fails if its topic or group was deleted.
@@ -261,7 +262,8 @@ export class ClientManagedOffsets {
       if (cursor?.isStale !== true || queueId >= readQueues) continue;
       if (nowMs < cursor.pulledAtMs + idleMs) continue;
       const queue = { group, topic, queueId };
-      const visit = { entry, queue, cursor, client: TOOL };
+      const client = { clientId, connectionId, kind: cursor.kind };
+      const visit = { entry, queue, cursor, client };
       const { offset } = moveOf(cursor, this.#stateOf(visit));
       const hasQueue = isBroadcasting(cursor.kind) || nowMs < cursor.usedAtMs + SILENT_MS;
       const hasIgnored =
@@ -379,7 +381,7 @@ export class ClientManagedOffsets {
     const { cursors, probe } = this.#options;
     const { entry, cursor } = visit;
     assert(entry.resetting === null, 'no offset is judged while a reset is in flight');
-    const state = this.#stateOf(visit, request.type === 'commit');
+    const state = this.#stateOf(visit);
     const decision = decide(request, cursor, state);
     const { action, missed } = decision;
     if (decision.action === 'move') assertSkipsNothing(decision, request, state);
@@ -455,7 +457,7 @@ export class ClientManagedOffsets {
       cursors.verified(queue, client.clientId, divergedAtMs);
   }
 
-  #stateOf({ entry, queue, client, cursor }: Visit, isCommit = false): QueueState {
+  #stateOf({ entry, queue, client, cursor }: Visit): QueueState {
     const { consumeQueues, groupOffsets } = this.#options;
     const { topic, queueId } = queue;
     const resetOffset = entry.resetOffsets.get(queueId);
@@ -482,17 +484,7 @@ export class ClientManagedOffsets {
       committedOffset: groupOffsets.committed(queue),
       changes,
       omittedOffset: entry.hasOmittedConsumers ? movedTo : Infinity,
-      staleOffset: client.kind === 'tool' && isCommit ? this.#staleOffset(entry, queueId) : -1,
     };
-  }
-
-  #staleOffset({ queues, awaitedUntilMs }: TopicCursors, queueId: number): number {
-    const nowMs = this.#options.clock.monotonicMs();
-    let offset = -1;
-    for (const { isStale, usedAtMs, nextOffset } of queues.get(queueId)?.values() ?? [])
-      if (isStale && nowMs < Math.max(usedAtMs + RETURN_MS, awaitedUntilMs))
-        offset = Math.max(offset, nextOffset);
-    return offset;
   }
 
   #isRecreated(topic: string): boolean {

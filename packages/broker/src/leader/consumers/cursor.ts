@@ -46,7 +46,7 @@ export class Cursor {
   reachedOffset = -1;
   /** The last offset that the consumer tried to commit. */
   commitOffset = -1;
-  /** While stale: the last response to a query for the consumer offset. */
+  /** The last response to a query for the consumer offset since the last change; 0 for "none". */
   queriedOffset = -1;
   /** While adopted: the lowest offset that was pulled. */
   fromOffset = -1;

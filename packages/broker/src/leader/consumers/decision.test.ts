@@ -16,7 +16,7 @@ const CHANGES = {
 
 const CURSORS = {
   new: {},
-  started: { phase: 'current', hasStartedHere: true },
+  started: { phase: 'current', hasStartedHere: true, queriedOffset: 20 },
   'at 50': { phase: 'current', nextOffset: 50, reachedOffset: 50 },
   stale: { phase: 'stale', nextOffset: 50, commitOffset: 45 },
   notified: { phase: 'stale', nextOffset: 50, commitOffset: 45, notifiedAtMs: 0 },
@@ -37,7 +37,6 @@ function outcome(type: OffsetRequest['type'], row: Row, queue = {}): string {
       maxOffset: 100,
       committedOffset: 20,
       omittedOffset: Infinity,
-      staleOffset: -1,
       changes: CHANGES[change],
       ...queue,
     },
@@ -87,7 +86,7 @@ describe('a pull', () => {
     ['grpc-pull',         'reset to 10',      'stale',     50,  'move to 20'],
     ['grpc-pull',         'divergence at 40', 'new',       50,  'move to 40'],
     ['tool',              'reset to 10',      'new',       50,  'serve'],
-    ['unknown',           'reset to 10',      'new',       50,  'serve'],
+    ['unknown',           'reset to 10',      'new',       50,  'move to 20, missed the reset'],
     ['unknown',           'divergence at 40', 'new',       30,  'move to 20, missed the divergence'],
   ])('by %s, with change %s and cursor %s, at %d: %s', (...row) => {
     expect(outcome('pull', row)).toBe(row[4]);
@@ -133,13 +132,23 @@ test.each<Row>([
   ['clustering-pull', 'reset to 10',      'notified',          45, 'refuse'],
   ['clustering-pull', 'reset to 10',      'notified',          50, 'refuse'],
   ['clustering-pull', 'divergence at 40', 'queried',           60, 'serve'],
-  ['grpc-pull',       'reset to 10',      'new',               50, 'serve'],
+  ['grpc-pull',       'reset to 10',      'new',               50, 'refuse'],
+  ['grpc-pull',       'reset to 10',      'at 50',             50, 'serve'],
   ['grpc-pull',       'reset to 10',      'notified',          47, 'refuse'],
-  ['grpc-pull',       'divergence at 40', 'new',               40, 'serve'],
-  ['grpc-pull',       'divergence at 40', 'new',               41, 'refuse'],
+  ['grpc-pull',       'divergence at 40', 'new',               40, 'refuse'],
+  ['grpc-pull',       'divergence at 40', 'at 50',             50, 'serve'],
   ['unknown',         'reset to 10',      'new',               50, 'refuse, missed the reset'],
-  ['tool',            'divergence at 40', 'new',               90, 'serve'],
-  ['tool',            'reset to 10',      'queried',           45, 'serve'],
+  ['tool',            'none',             'new',               90, 'serve'],
+  ['tool',            'old recreation',   'new',               90, 'serve'],
+  ['tool',            'reset to 10',      'new',               90, 'refuse'],
+  ['tool',            'reset to 10',      'new',               5,  'refuse'],
+  ['tool',            'recreation',       'new',               90, 'refuse'],
+  ['tool',            'divergence at 40', 'new',               90, 'refuse'],
+  ['tool',            'reset to 10',      'started',           90, 'serve'],
+  ['tool',            'recreation',       'started',           90, 'serve'],
+  ['tool',            'divergence at 40', 'started',           90, 'serve'],
+  ['tool',            'reset to 10',      'queried',           46, 'serve'],
+  ['tool',            'reset to 10',      'queried',           45, 'refuse'],
   ['tool',            'reset to 10',      'stale',             45, 'refuse'],
   ['tool',            'recreation',       'refused',           45, 'refuse'],
   ['tool',            'recreation',       'refused',           46, 'refuse'],
@@ -173,17 +182,3 @@ test.each<[string, boolean, boolean, ClientKind]>([
 ])('model "%s", automatic %s, commits %s: %s', (model, isAutomatic, commits, kind) => {
   expect(classify(model, isAutomatic, commits)).toBe(kind);
 });
-
-test.each<[keyof typeof CURSORS, number, string]>([
-  ['new', 21, 'refuse'],
-  ['new', 50, 'refuse'],
-  ['new', 51, 'serve'],
-  ['new', 5, 'serve'],
-  ['started', 30, 'serve'],
-])(
-  'while a stale consumer has pulled up to 50, a commit without a heartbeat, with cursor %s, of %d: %s',
-  (cursor, offset, decision) =>
-    expect(
-      outcome('commit', ['tool', 'reset to 20', cursor, offset, ''], { staleOffset: 50 }),
-    ).toBe(decision),
-);

@@ -1,9 +1,12 @@
 /*
  * Decides whether the offset in a pull or a commit is still valid. The protocols have no epoch, so an
- * offset from before a change looks like any other. See ADR 0081. This file is pure.
+ * offset from before a change looks like any other. See ADRs 0081 and 0100. This file is pure.
  *
- * Invariant: a consumer that may have missed a change gets no message and commits nothing beyond a
- * safe offset until it has pulled from there. A wrong guess repeats messages and skips none.
+ * Invariants:
+ * - A consumer that may have missed a change gets no message and commits nothing beyond a safe offset
+ *   until it has pulled from there. A wrong guess repeats messages and skips none.
+ * - After a recent change, no client commits until this leader has served its pull or, if it never
+ *   pulls, has told it the group's offset.
  */
 
 import { isBroadcasting, isPush, type ClientKind } from './client-kind.js';
@@ -38,8 +41,6 @@ export interface QueueState {
   readonly changes: readonly Change[];
   /** Stale consumers without a cursor may pull beyond this offset; Infinity if there are none. */
   readonly omittedOffset: number;
-  /** Stale consumers that may still be running have pulled up to this offset; -1 if there are none. */
-  readonly staleOffset: number;
 }
 
 export interface Move {
@@ -66,11 +67,6 @@ export function invalidates(kind: Change['kind'], safeOffset: number, cursor: Cu
 /** Serves a request, moves its consumer to another offset, or refuses it. */
 export function decide(request: OffsetRequest, cursor: Cursor, queue: QueueState): Decision {
   const { type, kind, offset } = request;
-  // A tool has no position: each of its commits is a new decision. A consumer whose client cannot be
-  // asked what it runs may look like one, but has usually committed on the same connection before.
-  const hasOldPosition = cursor.isStale && cursor.commitOffset >= 0 && cursor.queriedOffset < 0;
-  if (type === 'commit' && kind === 'tool' && !cursor.hasPulled && !hasOldPosition)
-    return mayHaveReconnected(request, cursor, queue) ? REFUSE : SERVE;
   const missed = missedChange(request, cursor, queue);
   if (missed !== null) {
     const staleCopy = Object.assign(new Cursor(kind), cursor).invalidate();
@@ -98,12 +94,6 @@ export function moveOf({ kind, isNotified }: Cursor, queue: QueueState): Move {
   return { action: 'move', offset, keepsCache: isBroadcasting(kind) && isNotified };
 }
 
-/** Whether the first request on a connection may be the commit of a stale consumer. */
-function mayHaveReconnected({ offset }: OffsetRequest, cursor: Cursor, queue: QueueState): boolean {
-  const movesForward = offset > (queue.committedOffset ?? 0);
-  return cursor.phase === 'new' && movesForward && offset <= queue.staleOffset;
-}
-
 /** The change that a consumer may have missed, although no change has made its cursor stale. */
 function missedChange(
   request: OffsetRequest,
@@ -116,7 +106,6 @@ function missedChange(
     const isOmitted = type === 'pull' && offset > queue.omittedOffset;
     if (isOmitted || queue.changes.some((change) => mayPredate(request, change, queue)))
       return changeOf(queue, 'reset')?.kind ?? 'recreation';
-    if (awaitsFirstPull(request, cursor, queue)) return null;
   }
   // A member that pulls here is corrected by its pulls. Its late commits are only refused.
   if (type === 'commit' && cursor.reachedOffset >= 0) return null;
@@ -139,19 +128,13 @@ function mayPredate(request: OffsetRequest, change: Change, queue: QueueState): 
   return committedOffset === (change.kind === 'reset' ? change.safeOffset : null);
 }
 
-/** After a change, a consumer may pull far ahead of a harmless commit, so its first pull decides. */
-function awaitsFirstPull(request: OffsetRequest, { phase }: Cursor, queue: QueueState): boolean {
-  if (request.type !== 'commit' || phase !== 'new' || !repeatsCommits(request, queue)) return false;
-  return queue.changes.some(({ kind, isRecent }) => kind !== 'divergence' && isRecent);
-}
-
 /** The highest offset that cannot be from a lost history; Infinity without a divergence. */
 function limitAfterDivergence(request: OffsetRequest, cursor: Cursor, queue: QueueState): number {
   const { type, kind, offset } = request;
   const divergence = changeOf(queue, 'divergence');
   const hasReached = cursor.reachedOffset >= 0;
   const maySeek = type === 'pull' && !isPush(kind) && hasReached;
-  if (divergence === undefined || maySeek || isConnector(request, cursor)) return Infinity;
+  if (divergence === undefined || maySeek || hasReadOffset(request, cursor)) return Infinity;
   const committed = isBroadcasting(kind) ? null : queue.committedOffset;
   const known = Math.max(cursor.reachedOffset, committed ?? 0, queue.minOffset);
   if (offset <= known || hasReached || returnsToGroup(request, cursor, queue)) return known;
@@ -172,7 +155,7 @@ function repeatsCommits({ type, kind }: OffsetRequest, queue: QueueState): boole
   if (type === 'commit') return kind !== 'tool' && kind !== 'grpc-pull';
   if (kind !== 'unknown') return kind === 'clustering-push';
   // A push consumer adds no commit to its pulls while its route still names this replica as a slave.
-  return queue.committedOffset !== null && changeOf(queue, 'divergence') !== undefined;
+  return queue.committedOffset !== null;
 }
 
 /** Whether a consumer with a stale cursor now pulls from its new position. */
@@ -190,18 +173,19 @@ function hasMoved(request: OffsetRequest, cursor: Cursor, target: number): boole
 /** Whether a commit can result from messages that the consumer pulled at its present position. */
 function acceptsCommit(request: OffsetRequest, cursor: Cursor, queue: QueueState): boolean {
   const { kind, offset } = request;
-  if (awaitsFirstPull(request, cursor, queue)) return false;
+  // A tool and a consumer that has reconnected send the same commit, so neither is trusted.
+  if (cursor.phase === 'new') return !queue.changes.some(({ isRecent }) => isRecent);
   if (offset > limitAfterDivergence(request, cursor, queue)) return false;
   if (cursor.phase === 'adopted') return offset >= cursor.fromOffset && offset <= cursor.nextOffset;
   if (!cursor.isStale) return true;
   // An application may set an offset in response to the notification. Over gRPC, it must pull first.
   const maySet = cursor.isNotified && !isPush(cursor.kind) && kind !== 'grpc-pull';
   const isNew = offset !== cursor.commitOffset && offset !== cursor.nextOffset;
-  return isNew && (maySet || isConnector(request, cursor));
+  return isNew && (maySet || hasReadOffset(request, cursor));
 }
 
-/** A connector only commits, and has learned of a change because it read the offset. */
-function isConnector({ type }: OffsetRequest, cursor: Cursor): boolean {
+/** A tool or a connector only commits, and has learned of a change because it read the offset. */
+function hasReadOffset({ type }: OffsetRequest, cursor: Cursor): boolean {
   const wasSentPosition = cursor.isNotified && isPush(cursor.kind);
   return type === 'commit' && cursor.queriedOffset >= 0 && !cursor.hasPulled && !wasSentPosition;
 }

@@ -111,13 +111,16 @@ test('a group without an offset that starts at the end returns only to the diver
   expect(await a.service.clientManagedOffsets.commit(QUEUE, 5, PUSH)).toBe(true);
 });
 
-test('a connector commits again once it has read the offset, and a tool at any time', async () => {
+test('a connector or a tool commits again once it has read the offset', async () => {
   await diverge();
   const { clientManagedOffsets } = a.service;
   expect(await clientManagedOffsets.commit(QUEUE, 3, PUSH)).toBe(false);
   expect(await clientManagedOffsets.start(QUEUE, PUSH)).toBe(0);
   expect(await clientManagedOffsets.commit(QUEUE, 4, PUSH)).toBe(true);
-  expect(await clientManagedOffsets.commit(QUEUE, 5, { ...UNKNOWN, kind: 'tool' })).toBe(true);
+  const tool: PullClient = { clientId: '', connectionId: 'host:2', kind: 'tool' };
+  expect(await clientManagedOffsets.commit(QUEUE, 5, tool)).toBe(false);
+  expect(await clientManagedOffsets.start(QUEUE, tool)).toBe(4);
+  expect(await clientManagedOffsets.commit(QUEUE, 5, tool)).toBe(true);
 });
 
 test('a promoted slave keeps only commits of messages that it has served itself', async () => {

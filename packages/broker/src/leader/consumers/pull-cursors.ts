@@ -381,6 +381,7 @@ export class PullCursors {
     entry.startsAtFirst = false;
     entry.hasOmittedConsumers = false;
     entry.verified.clear();
+    entry.resetOffsets.clear();
     this.records.save(entry);
   }
 }

@@ -300,7 +300,8 @@ export class RemotingPushConsumer {
   #commit(key: string): void {
     const known = this.#offsets.get(key);
     if (known === undefined) return;
-    const fields = { ...this.#fields(known), commitOffset: known.offset };
+    const bname = this.#tools.brokerGroup;
+    const fields = { ...this.#fields(known), bname, commitOffset: known.offset };
     // Other kinds of consumers wait for the response.
     const options = this.#random.withProbability(0.2) ? {} : ({ oneWay: true } as const);
     void this.session.request(requestOf('UPDATE_CONSUMER_OFFSET', fields), options);
