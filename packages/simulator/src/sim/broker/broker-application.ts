@@ -301,6 +301,10 @@ export class BrokerApplication implements Application {
     return this.#parts.state.tablesIndex;
   }
 
+  get tables(): BrokerStateMachine['tables'] {
+    return this.#parts.state.tables;
+  }
+
   get archive(): OpenedArchive | null {
     return this.#parts.archive;
   }

@@ -29,6 +29,7 @@ import { producerStreams } from './producer-streams.js';
 import { FailingReads } from './failing-reads.js';
 import { RemotingConsumer } from './remoting-consumer.js';
 import { RemotingProducer } from './remoting-producer.js';
+import { UnknownClients } from './unknown-clients.js';
 import { openRemotingServer } from './remoting-server.js';
 import { type Entry } from '@raftmq/raft';
 
@@ -70,6 +71,7 @@ export class BrokerLoad implements Load<BrokerApplication> {
   #administrator: Administrator | null = null;
   #laneOperator: LaneOperator | null = null;
   #modeOperator: ModeOperator | null = null;
+  #unknownClients: UnknownClients | null = null;
   #producers: readonly Producer[] = [];
   #consumers: readonly Consumer[] = [];
   #remotingProducers: readonly RemotingProducer[] = [];
@@ -211,6 +213,9 @@ export class BrokerLoad implements Load<BrokerApplication> {
     this.#laneOperator?.start();
     if (this.#scenario.remoting?.switchEveryMs !== undefined)
       (this.#modeOperator = new ModeOperator('mode operator', tools)).start();
+    if (this.#scenario.remoting?.hasUnknownClients === true)
+      this.#unknownClients = new UnknownClients(tools);
+    this.#unknownClients?.start();
     if (this.#hasReadFaults) this.#failNextRead(this.#random.fork('read faults'));
   }
 
@@ -241,6 +246,7 @@ export class BrokerLoad implements Load<BrokerApplication> {
     this.#administrator!.finish();
     this.#laneOperator?.finish();
     this.#modeOperator?.stop();
+    this.#unknownClients?.stop();
     for (const consumer of this.#allConsumers()) consumer.finish();
   }
 
@@ -289,6 +295,7 @@ export class BrokerLoad implements Load<BrokerApplication> {
     const idle = (): boolean =>
       this.#administrator!.ended &&
       this.#laneOperator?.ended !== false &&
+      this.#unknownClients?.ended !== false &&
       this.#allConsumers().every((consumer) => consumer.ended) &&
       this.#network.running(this.#nodes).length === 0;
     await within(idle);

@@ -41,6 +41,8 @@ interface RemotingScenario {
   /** The simulated length of one second in the Java client's timers and the broker's locks. */
   readonly secondMs: number;
   readonly producers: number;
+  /** See `UnknownClients`. */
+  readonly hasUnknownClients: boolean;
   /** Set if `slaveReadEnable` is on. */
   readonly slaveReadLagBytes?: number;
   readonly routePollMs: number;

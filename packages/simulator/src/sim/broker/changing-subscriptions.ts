@@ -82,7 +82,8 @@ export function withOnlyDeployments(
     clientTimeoutMs: Math.min(scenario.clientTimeoutMs, unitMs * 3),
     delayMaxMs: unitMs,
     digestEvery: 200,
-    remoting: { ...scenario.remoting!, producers: 1 },
+    // The groups of unknown clients never consume, so a decommission would not end.
+    remoting: { ...scenario.remoting!, producers: 1, hasUnknownClients: false },
   };
 }
 

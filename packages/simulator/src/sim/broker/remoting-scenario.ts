@@ -68,6 +68,7 @@ export function withRemoting(scenario: BrokerScenario, random: Prng): BrokerScen
       cachedMessagesMax: random.pick([2, 1_000]),
       listenerMs: unitMs * random.pick([0, 0.05, 0.4]),
       cutsOffOrderly,
+      hasUnknownClients: random.fork('unknown clients').withProbability(0.3),
       poisonFraction: random.pick([0, 0.1, 0.3]),
     },
   };

@@ -27,6 +27,7 @@ const withRemoting = (what: string, ...edits: Edit[]) =>
 const FAULTS = 'broker/src/maintenance/damage/storage-faults.ts';
 const RECOVERY = 'broker/src/state/recovery.ts';
 const PULLS = 'broker/src/leader/consumers/client-managed-offsets.ts';
+const DECISION = 'broker/src/leader/consumers/decision.ts';
 const DEFERRED = 'broker/src/leader/offsets/deferred-commits.ts';
 const lanes = (name: string): string => `broker/src/leader/lanes/${name}.ts`;
 const LANE_RETURNS = lanes('lane-returns');
@@ -408,6 +409,40 @@ export const sourceMutations = {
     ['broker/src/leader/messaging-service.ts', 'this.cursors.topicDeleted(topic);', ''],
     [PULLS, '#isRecreated(topic) {', '#isRecreated() { return false;'],
   ),
+  'unknown-commits-trusted': withRemoting('the commit of an unknown client undoes a reset', [
+    DECISION,
+    'return !queue.changes.some(...);',
+    'return true;',
+  ]),
+  'unknown-push-trusted': withRemoting('a push consumer without a heartbeat ignores a reset', [
+    DECISION,
+    'return queue.committedOffset !== null;',
+    'return false;',
+  ]),
+  'unknown-pulls-moved': withRemoting('after a reset, a new consumer loses its checkpoint', [
+    DECISION,
+    'if (!repeatsCommits(request, queue)) return false;',
+    'if (type === "commit" && !repeatsCommits(request, queue)) return false;',
+  ]),
+  'offset-read-ignored': withRemoting('a tool cannot commit although it has read the offset', [
+    PULLS,
+    'if (cursor.phase === "new" && cursors.admits(...)) this.#add(visit);',
+    '',
+  ]),
+  'new-group-suspected': withRemoting(
+    'a tool cannot commit for a group that is newer than its recreated topic',
+    [PULLS, 'const isOlderGroup = ...;', 'const isOlderGroup = true;'],
+  ),
+  'queue-reset-refused': withRemoting('mqadmin cannot reset one queue after another reset', [
+    'protocol/src/sdk/behaviors.ts',
+    'version >= V5_1_0',
+    'false',
+  ]),
+  'creation-time-not-loaded': withRemoting('a restart loses the creation times of topics', [
+    'broker/src/state/tables/tables.ts',
+    'topic.createdAtMs = reader.varint();',
+    'reader.varint();',
+  ]),
   'pulls-unordered': withRemoting(
     'an orderly remoting consumer reads a new queue before it has finished the old queues',
     [PULLS, 'if (isBroadcasting(kind)) return false;', 'return false;'],
