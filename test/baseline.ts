@@ -17,7 +17,7 @@ export const BASELINES: readonly [Baseline, ...Baseline[]] = [
   // Never released. It responds `damaged` also from an unverified log, so a broker group that mixes
   // it with a later build must not have damaged logs.
   { name: 'the oldest format', commit: '41337cae', formatVersion: 8 },
-  { name: 'RaftMQ 0.1.0', commit: 'b318f822', formatVersion: 10 },
+  { name: 'the first release candidate', commit: 'b318f822', formatVersion: 10 },
 ];
 
 /** The latest baseline, with which benchmarks compare. */

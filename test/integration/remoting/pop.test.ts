@@ -146,14 +146,17 @@ describe('a receipt', () => {
     expect(await committed('pop-forged')).toBe('0');
   });
 
-  test.each(['', ' 4711'])('of RaftMQ 0.1.0, followed by %j, names no topic', async (suffix) => {
-    const topic = `pop-old${suffix.trim()}`;
-    const { pop, ack } = await popConsumer(topic, 2);
-    const message = await pop();
-    const extraInfo = message.properties.get('POP_CK')!.split(' ', 10).join(' ') + suffix;
-    await ack(message, { extraInfo });
-    expect(await committed(topic)).toBe('1');
-  });
+  test.each(['', ' 4711'])(
+    'of an earlier build, followed by %j, names no topic',
+    async (suffix) => {
+      const topic = `pop-old${suffix.trim()}`;
+      const { pop, ack } = await popConsumer(topic, 2);
+      const message = await pop();
+      const extraInfo = message.properties.get('POP_CK')!.split(' ', 10).join(' ') + suffix;
+      await ack(message, { extraInfo });
+      expect(await committed(topic)).toBe('1');
+    },
+  );
 });
 
 describe('the POP retry topic of a group', () => {

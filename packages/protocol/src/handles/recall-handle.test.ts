@@ -27,7 +27,7 @@ test.each([
     'remoting',
     'djEgVCBicm9rZXItw6QgMCBBUWxpY205clpYSXR3NlFBQUFHTHotVm9ld0FBQVFBQUFBQUJCekF4UVVKRHc2bU5RenY3T2RRckQydkJNc29OYnNGTw',
   ],
-])('a handle that RaftMQ 0.1.0 issued over %s is still valid', (_, text) => {
+])('a handle that an earlier build issued over %s is still valid', (_, text) => {
   expect(handles.parse(text, 'T')).toEqual(timer);
   expect(peekRecallHandle(text)).toEqual({ brokerGroup: 'broker-ä', ...timer });
   expect(handles.parse(text, 'U')).toBeNull();

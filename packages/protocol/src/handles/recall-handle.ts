@@ -93,7 +93,7 @@ export class RecallHandles {
     const token = bytes.toString('base64url');
     const isIssued =
       text === this.#wrap(topic, `${dueMs} ${messageId}`, token) ||
-      // RaftMQ 0.1.0 issued these two forms, over gRPC and over remoting.
+      // Before format version 11, gRPC and remoting issued these two forms.
       text === token ||
       text === this.#wrap(topic, '0', token);
     return isIssued ? { dueMs, timerId, messageId } : null;
@@ -125,7 +125,7 @@ export function peekRecallHandle(text: string): ClaimedRecall | null {
   return bytes === null ? null : read(bytes);
 }
 
-/** A handle in the only form that RaftMQ 0.1.0 accepts over gRPC; '' for ''. */
+/** A handle in the only form that builds before format version 11 accept over gRPC; '' for ''. */
 export function recallToken(handle: string): string {
   return tokenOf(handle)?.toString('base64url') ?? '';
 }

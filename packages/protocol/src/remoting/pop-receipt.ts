@@ -28,7 +28,7 @@ interface PopReceipt {
   readonly receiptHandle: string | null;
   /** Stands for a missing `receiptHandle`. */
   readonly shortHandle: number;
-  /** The topic that was popped; null without a `receiptHandle`, or if RaftMQ 0.1.0 issued it. */
+  /** The topic that was popped; null without a `receiptHandle`, or from an earlier build. */
   readonly topic: string | null;
   /** The consumer allows no further retry of the message. */
   readonly isLastAttempt: boolean;
