@@ -16,6 +16,8 @@ test.each([
   ["it's", '"it\'s"'],
   ['@a,b', '"@a,b"'],
   ['', '""'],
+  ['%DLQ%billing', '%DLQ%billing'],
+  ['a || b', '"a || b"'],
 ])('%s is written as %s on every system', (text, word) => {
   expect([quoteWord(text, false), quoteWord(text, true)]).toEqual([word, word]);
 });
@@ -24,13 +26,27 @@ test.each([
   ['{"a":1}', `'{"a":1}'`, '"{""a"":1}"'],
   ['C:\\Raft MQ\\', "'C:\\Raft MQ\\'", '"C:\\Raft MQ\\\\"'],
   ['$HOME', "'$HOME'", 'VALUE'],
+  ['%PATH%', '%PATH%', 'VALUE'],
+  ['50%', '50%', 'VALUE'],
+  ['a&b', '"a&b"', 'VALUE'],
+  ['"a" & b', `'"a" & b'`, 'VALUE'],
   ['a\nb', "$'a\\nb'", 'VALUE'],
 ])('%j differs between the systems', (text, unix, windows) => {
   expect([quoteWord(text, false), quoteWord(text, true)]).toEqual([unix, windows]);
 });
 
 test('the shell of this system passes each word on unchanged', () => {
-  const words = ['a:1;b:2', 'a || b', 'a&b', '*', '订单', '{"a":"b c"}', 'C:\\Raft MQ\\', 'x'];
+  const words = [
+    'a:1;b:2',
+    'a || b',
+    'a & b',
+    '%DLQ%a',
+    '*',
+    '订单',
+    '{"a":"b c"}',
+    'C:\\Raft MQ\\',
+    'x',
+  ];
   const program = join(directory, 'print arguments.js');
   writeFileSync(program, 'console.log(JSON.stringify(process.argv.slice(2)))');
   const line = [process.execPath, program, ...words].map(shellWord).join(' ');

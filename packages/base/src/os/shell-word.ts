@@ -9,20 +9,25 @@ const SPECIAL_IN_POWERSHELL = /[$`\u201c-\u201e]/;
  * Quotes an argument for a shell. The text may come from a client, so no text becomes a command.
  * Most words get a form that works in `sh`, `cmd.exe` and PowerShell alike.
  *
- * @returns on Windows, the placeholder `VALUE` for a text that its two shells would read differently
+ * @returns on Windows, the placeholder `VALUE` for a text that cannot be quoted for both shells
  */
 export function quoteWord(text: string, isWindows: boolean): string {
+  if (isWindows && !isSafeOnWindows(text)) return 'VALUE';
   if (/^[\w%+./:-][\w%+./:=@-]*$/.test(text)) return text;
+  // Backslashes are special on Windows only before a quote.
+  if (isWindows) return `"${text.replace(/(\\*)("|$)/g, '$1$1$2$2')}"`;
   const hasControl = text.search(CONTROL) >= 0;
-  const isLiteral = !hasControl && !SPECIAL_IN_POWERSHELL.test(text);
-  if (isWindows) {
-    // Backslashes are special only before a quote.
-    const inner = text.replace(/(\\*)("|$)/g, '$1$1$2$2');
-    return isLiteral ? `"${inner}"` : 'VALUE';
-  }
-  if (isLiteral && !/["\\!]/.test(text)) return `"${text}"`;
+  if (!hasControl && !SPECIAL_IN_POWERSHELL.test(text) && !/["\\!]/.test(text)) return `"${text}"`;
   if (!hasControl) return `'${text.replaceAll("'", `'\\''`)}'`;
   return `$'${text.replace(/[\\']/g, escaped).replace(CONTROL, escaped)}'`;
+}
+
+function isSafeOnWindows(text: string): boolean {
+  if (text.search(CONTROL) >= 0 || SPECIAL_IN_POWERSHELL.test(text)) return false;
+  // `cmd.exe` expands variables also within quotes, and across words. These two are not defined.
+  if (text.includes('%')) return /^(\w+:)?%(RETRY|DLQ)%[\w-]*$/.test(text);
+  // PowerShell passes a word to a batch file in quotes only if it has a space, and escapes none.
+  return !/[&|<>^]/.test(text) || (text.includes(' ') && !text.includes('"'));
 }
 
 function escaped(character: string): string {
