@@ -25,8 +25,8 @@ const EXCLUSIONS = [
     tests: [['server/open-files.test.ts', 'the limit on open files']],
   },
   {
-    reason: 'needs Linux or macOS, where a child process can set SO_LINGER',
-    applies: () => isWindows,
+    reason: 'needs Linux, where a child process can set SO_LINGER',
+    applies: () => process.platform !== 'linux',
     tests: [['server/connection-resets.test.ts', 'waited in its backlog']],
   },
   {

@@ -67,8 +67,8 @@ async function acceptsConnections(host: string, port: number): Promise<boolean> 
 
 /**
  * Makes the kernel reset the connections of these sockets and listeners when they close, also when
- * this process is killed. Node.js cannot set SO_LINGER, so a child process does. Windows cannot pass
- * sockets that way, and resets the connections of a killed process by itself.
+ * this process is killed. Node.js cannot set SO_LINGER, so a child process does. Only on Linux: on
+ * macOS, libuv would make the passed sockets blocking, and Windows cannot pass them.
  * @throws if the child process cannot start, or fails
  */
 export async function resetOnClose(owners: readonly (Server | Socket)[]): Promise<void> {
@@ -76,7 +76,7 @@ export async function resetOnClose(owners: readonly (Server | Socket)[]): Promis
   const descriptors = owners.flatMap(
     (one) => (one as { _handle?: { fd: number } | null })._handle?.fd ?? [],
   );
-  if (descriptors.length === 0 || operatingSystem() === 'windows') return;
+  if (descriptors.length === 0 || operatingSystem() !== 'linux') return;
   const child = spawn(process.execPath, ['--eval', SET_LINGER, String(3 + descriptors.length)], {
     // The first three would be made blocking.
     stdio: ['ignore', 'ignore', 'ignore', ...descriptors],
