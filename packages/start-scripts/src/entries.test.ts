@@ -19,6 +19,7 @@ test.each([
   '.\\data',
   '\\\\server\\share',
   'D:\\\\store\\',
+  'D:\\',
 ])('the path %s is refused, with its line and the remedy', (path) => {
   expect(() => read(`brokerName=a\r\nstorePathRootDir=${path}\r\nbrokerId=0\r\n`)).toThrow(
     /storePathRootDir \(.*broker\.conf:2\) has a single backslash.*D:\/rocketmq\/store/,
@@ -26,6 +27,7 @@ test.each([
 });
 
 test.each([
+  ['/data/\\\r\n  store', '/data/store'],
   ['D:/Raft MQ/消息', 'D:/Raft MQ/消息'],
   ['D:\\\\rocketmq\\\\store', 'D:\\rocketmq\\store'],
   ['D\\:\\\\\\u6d88\\u606f', 'D:\\消息'],

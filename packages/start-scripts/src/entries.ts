@@ -40,7 +40,9 @@ const PATH_KEY = /^\s*([\w.]*(?:path|dir|file|home)[\w.]*)[\s=:]/i;
 /** Why the path in a line would not be read as its author meant it; null if it would. */
 function pathProblem(line: string): string | null {
   if (line.includes('\ufffd')) return 'is not valid UTF-8: save the file as UTF-8';
-  if (!line.replace(/\\([\\:= #!]|u[\da-fA-F]{4})/g, '').includes('\\')) return null;
+  // A last backslash continues the line, unless it ends a Windows path.
+  const text = /[=\s][A-Za-z]:|\\./.test(line.trimEnd()) ? line : line.trimEnd().replace(/\\$/, '');
+  if (!text.replace(/\\([\\:= #!]|u[\da-fA-F]{4})/g, '').includes('\\')) return null;
   return 'has a single backslash, which is an escape character in this file: write the path with slashes (D:/rocketmq/store) or with doubled backslashes';
 }
 
