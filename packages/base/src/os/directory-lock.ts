@@ -107,8 +107,10 @@ async function lockWithFile(
     if (fs.fstatSync(fd).nlink === 0) throw locked(dataDirectory, holderName(''));
     onRelease(() => removeSync(path));
   }
-  onRelease(() => removeSync(pidFile));
-  // A broker must start on a full disk; only the error of a second one needs this file.
+  // Only the error of a second process needs this file, so its failures are ignored.
+  onRelease(() =>
+    retryWhileInUse(() => fs.promises.unlink(pidFile), QUERY_TIMEOUT_MS).catch(() => undefined),
+  );
   await fs.promises.writeFile(pidFile, String(process.pid), { mode: 0o600 }).catch(() => undefined);
 }
 

@@ -14,7 +14,7 @@ import { readFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import type * as RocksDbNative from 'rocksdb-native';
 import { type RocksDb } from 'rocksdb-native';
-import { MqError, errorText, nodeDisk, readInt64, writeInt64 } from '@raftmq/base';
+import { MqError, errorText, nodeDisk, readInt64, writeInt64, retryWhileInUse } from '@raftmq/base';
 import { type KvBatch, type KvEngine, type KvPair, type KvSnapshot } from '../ports.js';
 import { isProcessError, ReadFailure, type OnReadFailure } from '../read-failure.js';
 import { limitInfoLog } from './info-log.js';
@@ -86,7 +86,7 @@ export async function openRocksDb(path: string, options: RocksDbOptions = {}): P
   const RocksDB = loadLibrary();
   const usage = await nodeDisk.usage(dirname(path)).catch(() => null);
   const diskBytes = usage?.totalBytes || Infinity;
-  const db = new RocksDB(path, {
+  const settings = {
     writeBufferSize: Math.min(
       options.writeBufferBytes ?? WRITE_BUFFER_MAX_BYTES,
       Math.ceil(diskBytes * WRITE_BUFFER_DISK_FRACTION),
@@ -96,14 +96,21 @@ export async function openRocksDb(path: string, options: RocksDbOptions = {}): P
     maxOpenFiles: OPEN_FILES_MAX,
     tableCacheIndexAndFilterBlocks: false,
     blockCache: false,
+  };
+  const db = await retryWhileInUse(async () => {
+    const opening = new RocksDB(path, settings);
+    await opening.ready().catch((error: unknown) => {
+      const reason = errorText(error);
+      if (DAMAGED.test(reason)) throw reported(reason);
+      // RocksDB gives no error code, and Windows translates the text, so any file may be in use.
+      throw Object.assign(new Error(reason), { code: 'EBUSY' });
+    });
+    return opening;
+  }).catch((error: unknown) => {
+    if (error instanceof ReadFailure) throw error;
+    const message = `RocksDB cannot open ${path}: ${errorText(error)}`;
+    throw new MqError('DISK_FAILED', message, { cause: error });
   });
-  try {
-    await db.ready();
-  } catch (error) {
-    const reason = errorText(error);
-    if (DAMAGED.test(reason)) throw reported(reason);
-    throw new MqError('DISK_FAILED', `RocksDB cannot open ${path}: ${reason}`, { cause: error });
-  }
   const engine = new RocksDbEngine(db, path, onReadFailure, await limitInfoLog(path));
   try {
     await engine.checkBatches();
