@@ -1,4 +1,4 @@
-import { replaceFileSync } from '@raftmq/base';
+import { nodeDisk, removeSync } from '@raftmq/base';
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { type NodeProcess } from './node-process.js';
@@ -37,8 +37,8 @@ export function clearReadyFile(path: string): void {
 }
 
 /** Replaces `path` in one step: a reader sees the old text or the new one, never a part. */
-export function writeAtomically(path: string, text: string): void {
+export async function writeAtomically(path: string, text: string): Promise<void> {
   const temporary = `${path}.${process.pid}.tmp`;
   writeFileSync(temporary, text);
-  replaceFileSync(temporary, path);
+  await nodeDisk.rename(temporary, path).finally(() => removeSync(temporary));
 }

@@ -87,6 +87,7 @@ export class Supervisor {
   readonly #restarts = new Map<Process, NodeJS.Timeout>();
   readonly #failures = new Map<Process, number>();
   #state: 'idle' | 'starting' | 'serving' | 'stopping' = 'idle';
+  #readyFileWrite = Promise.resolve();
   #startFailure: ClusterStartError | null = null;
 
   constructor(options: SupervisorOptions) {
@@ -131,7 +132,7 @@ export class Supervisor {
         await this.#awaitConsole(signal);
         if (this.#startFailure !== null) throw this.#startFailure as ClusterStartError;
         this.#state = 'serving';
-        this.#writeReadyFile();
+        await this.#writeReadyFile();
         return;
       }
       const nowMs = performance.now();
@@ -222,23 +223,22 @@ export class Supervisor {
       setTimeout(() => {
         this.#restarts.delete(node);
         node.start();
-        try {
-          this.#writeReadyFile();
-        } catch (error) {
+        this.#writeReadyFile().catch((error: unknown) => {
           // For example, the disk is full. Keep the cluster running anyway.
           this.#options.output.note(`cannot write the ready file: ${errorText(error)}`);
-        }
+        });
         this.#options.output.note(`${node.plan.name} started again, pid ${node.pid}`);
       }, delayMs),
     );
   }
 
-  #writeReadyFile(): void {
-    if (this.#options.readyFile === '') return;
-    writeAtomically(
-      this.#options.readyFile,
-      readyFileText(this.#namesrv, this.#brokers, this.#console),
-    );
+  /** Writes run in sequence, because one can wait for a reader of the file on Windows. */
+  #writeReadyFile(): Promise<void> {
+    const { readyFile } = this.#options;
+    if (readyFile === '') return Promise.resolve();
+    const write = (): Promise<void> =>
+      writeAtomically(readyFile, readyFileText(this.#namesrv, this.#brokers, this.#console));
+    return (this.#readyFileWrite = this.#readyFileWrite.then(write, write));
   }
 
   #tail(node: Process): string {
