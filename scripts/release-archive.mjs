@@ -39,13 +39,14 @@ const CLI_ONLY = '--workspace @raftmq/cli --omit dev';
 const isForeignBinary = (path) =>
   path.endsWith('.bare') || (basename(dirname(path)) === 'prebuilds' && basename(path) !== target);
 
-/** Adds a file or a directory as `name`. Modes depend neither on the umask nor on the owner. */
+/** Adds a file or a directory as `name`. A script is executable, also if Windows builds the archive. */
 function add(path, name) {
   if (isForeignBinary(path) || manifest.files.includes(`!${name}`)) return;
-  const stats = statSync(path);
-  const mode = stats.mode & 0o100 ? 0o755 : 0o644;
-  if (stats.isFile()) files.push({ name: `${top}/${name}`, mode, bytes: readFileSync(path) });
-  else
+  if (statSync(path).isFile()) {
+    const bytes = readFileSync(path);
+    const mode = bytes.toString('latin1', 0, 2) === '#!' ? 0o755 : 0o644;
+    files.push({ name: `${top}/${name}`, mode, bytes });
+  } else
     for (const child of readdirSync(path).sort())
       if (child !== 'node_modules') add(join(path, child), `${name}/${child}`);
 }
