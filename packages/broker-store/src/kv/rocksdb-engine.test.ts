@@ -12,7 +12,7 @@ import { stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, expect, jest, test } from '@jest/globals';
-import { nodeDisk } from '@raftmq/base';
+import { nodeDisk, systemClock, within } from '@raftmq/base';
 import { type KvEngine } from '../ports.js';
 import { openRocksDb } from './rocksdb-engine.js';
 
@@ -150,4 +150,18 @@ test('on a small disk, the write-ahead log preallocates less than 1% of it', asy
   const { blocks } = await stat(join(path, name));
   await engine.close();
   expect(blocks * 512).toBeLessThan(5e6);
+});
+
+test('on Windows, a database is opened as soon as its files are free', async () => {
+  path = mkdtempSync(join(tmpdir(), 'raftmq-rocksdb-'));
+  const holder = await openRocksDb(path);
+  const platform = jest.replaceProperty(process, 'platform', 'win32');
+  try {
+    const opening = openRocksDb(path);
+    expect(await within(systemClock, 300, opening)).toBeNull();
+    await holder.close();
+    await (await opening).close();
+  } finally {
+    platform.restore();
+  }
 });
