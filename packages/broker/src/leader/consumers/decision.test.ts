@@ -86,7 +86,8 @@ describe('a pull', () => {
     ['grpc-pull',         'reset to 10',      'stale',     50,  'move to 20'],
     ['grpc-pull',         'divergence at 40', 'new',       50,  'move to 40'],
     ['tool',              'reset to 10',      'new',       50,  'serve'],
-    ['unknown',           'reset to 10',      'new',       50,  'move to 20, missed the reset'],
+    ['unknown',           'reset to 10',      'new',       50,  'refuse'],
+    ['unknown',           'old recreation',   'new',       50,  'serve'],
     ['unknown',           'divergence at 40', 'new',       30,  'move to 20, missed the divergence'],
   ])('by %s, with change %s and cursor %s, at %d: %s', (...row) => {
     expect(outcome('pull', row)).toBe(row[4]);

@@ -69,6 +69,8 @@ export function decide(request: OffsetRequest, cursor: Cursor, queue: QueueState
   const { type, kind, offset } = request;
   const missed = missedChange(request, cursor, queue);
   if (missed !== null) {
+    // Its heartbeat may show a broadcasting consumer, which is always ahead of its group.
+    if (type === 'pull' && kind === 'unknown' && missed !== 'divergence') return REFUSE;
     const staleCopy = Object.assign(new Cursor(kind), cursor).invalidate();
     return { ...decide(request, staleCopy, queue), missed };
   }
@@ -155,7 +157,8 @@ function repeatsCommits({ type, kind }: OffsetRequest, queue: QueueState): boole
   if (type === 'commit') return kind !== 'tool' && kind !== 'grpc-pull';
   if (kind !== 'unknown') return kind === 'clustering-push';
   // A push consumer adds no commit to its pulls while its route still names this replica as a slave.
-  return queue.committedOffset !== null;
+  const isChanged = queue.changes.some(({ kind, isRecent }) => isRecent || kind === 'divergence');
+  return queue.committedOffset !== null && isChanged;
 }
 
 /** Whether a consumer with a stale cursor now pulls from its new position. */

@@ -416,7 +416,7 @@ export const sourceMutations = {
   ]),
   'unknown-push-trusted': withRemoting('a push consumer without a heartbeat ignores a reset', [
     DECISION,
-    'return queue.committedOffset !== null;',
+    'return queue.committedOffset !== null && isChanged;',
     'return false;',
   ]),
   'unknown-pulls-moved': withRemoting('after a reset, a new consumer loses its checkpoint', [
