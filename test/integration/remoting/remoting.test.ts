@@ -1,7 +1,9 @@
 import { waitFor } from '@raftmq/base/testing';
+import { once } from 'node:events';
+import { connect } from 'node:net';
 import { deflateSync } from 'node:zlib';
 import { beforeAll, describe, expect, test } from '@jest/globals';
-import { createPrng } from '@raftmq/base';
+import { createPrng, parseHostPort } from '@raftmq/base';
 import { type AdminClient, type Producer, type MessageView } from '@raftmq/client';
 import {
   decodeOffsetMessageId,
@@ -244,6 +246,17 @@ describe('consumers', () => {
       expect([code, await committed('unknown'), sender.asked]).toEqual([1, '0', []]);
       await cluster.run(.../"raftmq (.*)"/.exec(remark!)![1]!.split(' '), '--yes');
       expect(await committed('unknown')).toBe('2');
+    });
+
+    test('of another language is refused too, although forwarding makes it look like Java', async () => {
+      await afterReset('go');
+      const fields = { topic: 'go', queueId: 0, consumerGroup: 'go', commitOffset: 2 };
+      const frame = encodeFrame(remotingRequest('UPDATE_CONSUMER_OFFSET', fields));
+      frame.write('"GO"  ', frame.indexOf('"JAVA"'));
+      const raw = connect(parseHostPort((await cluster.follower()).remoting));
+      raw.write(frame);
+      const [response] = await once(raw, 'data').finally(() => raw.destroy());
+      expect(String(response)).toContain('the commit is ignored');
     });
 
     test('applies once the client has read the offset', async () => {
