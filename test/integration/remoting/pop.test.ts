@@ -54,6 +54,24 @@ async function popConsumer(topic: string, limit: number | null, ageMs = 0) {
   };
 }
 
+test.each([
+  { limit: '0', batchSize: '32', polled: 1 },
+  { limit: undefined, batchSize: undefined, polled: 1 },
+  { limit: '0', batchSize: '1', polled: 3 },
+  { limit: '1', batchSize: '32', polled: 3 },
+])(
+  'a poll with the limit $limit and batches of $batchSize returns $polled of three messages',
+  async ({ limit, batchSize, polled }) => {
+    const topic = `pop-batch-${limit}-${batchSize}`;
+    const { client } = await popConsumer(topic, null);
+    for (const body of ['b', 'c']) await cluster.remoting().send(topic, body);
+    const properties = { maxReconsumeTimes: limit, consumeMessageBatchMaxSize: batchSize };
+    client.respond = () => ({ ...SUCCESS, body: Buffer.from(JSON.stringify({ properties })) });
+    const fields = { ...pullFields(topic), queueId: -1, pollTime: 15_000, invisibleTime: 60_000 };
+    expect(messagesIn(await client.ok('POP_MESSAGE', fields))).toHaveLength(polled);
+  },
+);
+
 const deadLetters = async (consumerGroup: string) =>
   (await cluster.admin.deadLetters.page({ consumerGroup })).letters;
 

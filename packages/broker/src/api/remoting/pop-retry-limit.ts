@@ -27,9 +27,9 @@ const GROUPS_MAX = 1_024;
 const AGE_MARGIN_MS = 60_000;
 
 /** Each heartbeat replaces the membership, so the client is then asked again. */
-const ofMembers = new WeakMap<Membership, Promise<RetryLimit>>();
+const ofMembers = new WeakMap<Membership, Promise<Frame['fields']>>();
 /** By connection and consumer group, until the client's next heartbeat. */
-const ofOthers = new WeakMap<RemotingConnection, Map<string, Promise<RetryLimit>>>();
+const ofOthers = new WeakMap<RemotingConnection, Map<string, Promise<Frame['fields']>>>();
 
 /** A `before` step: the fields that {@link retryLimitOf} reads. */
 export function retryLimitFields(
@@ -42,20 +42,27 @@ export function retryLimitFields(
   // A push consumer that has reconnected, or is behind Apache's proxy, has no membership.
   if (membership === undefined && fields.integer('pollTime', 0) !== remotingSdk.pop.pollingMs)
     return { [LIMIT_FIELD]: NO_LIMIT };
-  return reportedLimit(connection, group, membership).then((limit) => ({
-    [LIMIT_FIELD]: String(limit ?? ''),
-  }));
+  return reportedFields(connection, group, membership);
 }
 
-function reportedLimit(
+/**
+ * At the limit 0, the client can throw while it reports a failure. It then counts the rest of the
+ * listener's batch as in flight forever, and stops polling. A batch of one has no rest.
+ */
+function fieldsOf(limit: RetryLimit, consumesSingly: boolean): Frame['fields'] {
+  const mayStall = (limit ?? 0) <= 0 && !consumesSingly;
+  return { [LIMIT_FIELD]: String(limit ?? ''), ...(mayStall ? { maxMsgNums: '1' } : {}) };
+}
+
+function reportedFields(
   connection: RemotingConnection,
   group: string,
   membership: Membership | undefined,
-): Promise<RetryLimit> {
-  const ask = (): Promise<RetryLimit> =>
+): Promise<Frame['fields']> {
+  const ask = (): Promise<Frame['fields']> =>
     askRunningInfo(connection, group).then(
-      ({ retriesMax }) => retriesMax,
-      () => null,
+      ({ retriesMax, consumesSingly }) => fieldsOf(retriesMax, consumesSingly),
+      () => fieldsOf(null, false),
     );
   if (membership !== undefined) {
     ofOthers.get(connection)?.delete(group);

@@ -8,6 +8,8 @@ import { REQUEST_TIMEOUT_MS, ROUND_TRIP_MS } from '../../leader/consumers/timing
 interface RunningInfo {
   /** The `maxReconsumeTimes` of a push consumer; null if it is not reported. */
   readonly retriesMax: number | null;
+  /** Whether the listener of a push consumer is known to take one message at a time. */
+  readonly consumesSingly: boolean;
   readonly subscriptions: readonly Subscription[];
   readonly consumeFromWhere: string;
 }
@@ -73,6 +75,7 @@ export async function askRunningInfo(
   const properties = new Values(info.raw('properties') ?? {});
   return {
     retriesMax: retriesMaxOf(properties),
+    consumesSingly: properties.raw('consumeMessageBatchMaxSize') === '1',
     subscriptions: info.objects('subscriptionSet').map(parseSubscription),
     consumeFromWhere: properties.label('consumeFromWhere', ''),
   };

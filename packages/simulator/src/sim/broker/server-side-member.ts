@@ -54,7 +54,7 @@ export class ServerSideMember {
   /** The client subscribes to this topic by itself. */
   readonly popRetryTopic: string;
   /** The `properties` of its running info. Some clients do not report their limit. */
-  readonly properties: { readonly maxReconsumeTimes?: string };
+  readonly properties: Readonly<Record<string, string>>;
   readonly #tools: ClientTools;
   readonly #random: Prng;
   readonly #group: SimGroup;
@@ -70,7 +70,8 @@ export class ServerSideMember {
     this.#invisibleMs = Math.ceil(tools.scenario.remoting!.secondMs * random.pick([5, 15, 30]));
     this.popRetryTopic = `${retryTopic(group.config.name)}_${group.topic}`;
     const maxReconsumeTimes = String(group.remoting!.retriesMax);
-    this.properties = random.withProbability(0.8) ? { maxReconsumeTimes } : {};
+    const reported = { maxReconsumeTimes, consumeMessageBatchMaxSize: '1' };
+    this.properties = random.withProbability(0.8) ? reported : {};
   }
 
   /**
