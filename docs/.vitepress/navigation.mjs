@@ -34,7 +34,7 @@ const sections = [
   section(
     'Reference',
     'reference',
-    `cli settings rocketmq-keys metrics errors permissions client-api/index admin-api http-api compatibility remoting consume-modes
+    `cli settings rocketmq-keys metrics errors permissions client-api/index admin-api http-api compatibility client-events remoting consume-modes
     mqadmin admin-fields fields guarantee-conditions message-rules message-properties filter-rules retention repair pairs quota-rules
     threats diagnosis helm-chart migration-rules migrate-copy benchmark-method limitations limits glossary`,
     true,

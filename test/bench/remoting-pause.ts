@@ -182,7 +182,7 @@ async function rocketMq(name: string): Promise<Setup> {
 
 const SETUPS: Readonly<Record<string, (name: string) => Promise<Setup>>> = {
   floating: (name) =>
-    raftMq(new Installation(name, '--floating-address', `${FLOATING_ADDRESS}/24`)),
+    raftMq(new Installation(name, ['--floating-address', `${FLOATING_ADDRESS}/24`])),
   haproxy: behindHaproxy,
   plain: (name) => raftMq(new Installation(name)),
   rocketmq: rocketMq,

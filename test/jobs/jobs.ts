@@ -32,6 +32,7 @@ const RELEASE = [
   'soak-overload-follower',
   'soak-small-memory',
   'bench-regression',
+  'soak-client-events',
   'chaos',
   'live-migration',
   'soak-kubernetes',

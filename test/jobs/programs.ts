@@ -26,6 +26,13 @@ const SOAK: Readonly<Record<string, Program>> = {
     kind: 'check',
     summary: 'add a broker group and decommission another under load',
   },
+  'client-events': {
+    source: 'soak/client-events/main.ts',
+    kind: 'check',
+    summary: 'all official clients, with default settings, through faults and operations',
+    tools: ['jdk', 'maven', 'go', 'python', 'keepalived', 'namespaces'],
+    needsRoot: true,
+  },
   compose: {
     source: 'soak/compose.ts',
     kind: 'check',
@@ -128,13 +135,6 @@ const SOAK: Readonly<Record<string, Program>> = {
     summary: 'the same; its job sends from the Java remoting client',
     jobArgs: '--seconds 120 --client java-remoting',
     tools: ['jdk', 'maven'],
-    needsRoot: true,
-  },
-  'floating-address': {
-    source: 'soak/floating-address.ts',
-    kind: 'check',
-    summary: 'remoting clients through five faults of the holder of a floating address',
-    tools: ['jdk', 'maven', 'go', 'keepalived', 'namespaces'],
     needsRoot: true,
   },
   'published-ports': {

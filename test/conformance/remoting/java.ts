@@ -100,7 +100,7 @@ export function remotingClassPath(version: ClientVersion): string {
     mavenArgs: [`-Drocketmq.version=${version}`],
     // The other programs use APIs of release 5.
     ...(version === '4.9.8'
-      ? { classes: ['Run', 'Version4', 'Crossed', 'Access', 'Outcomes', 'Live'] }
+      ? { classes: ['Run', 'Version4', 'Crossed', 'Access', 'Outcomes', 'Live', 'Application'] }
       : {}),
   });
 }

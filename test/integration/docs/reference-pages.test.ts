@@ -17,6 +17,7 @@ import { rocketMqKeysPage } from '../../../scripts/reference/rocketmq-keys-page.
 import { settingsPage } from '../../../scripts/reference/settings-page.js';
 import { BENCHMARK_FILES } from '../../bench/peers/report.js';
 import { startCluster } from '../../harness/index.js';
+import { clientEventsPage } from '../../soak/client-events/page.js';
 
 test.each<[string, () => string | Promise<string>]>([
   ['docs/reference/cli.md', cliPage],
@@ -28,6 +29,7 @@ test.each<[string, () => string | Promise<string>]>([
   ['docs/reference/admin-api.md', adminApiPage],
   ['docs/reference/http-api.md', httpApiPage],
   ['packages/console/openapi.json', openApiDocument],
+  ['docs/reference/client-events.md', clientEventsPage],
   ...BENCHMARK_FILES,
 ])('%s is up to date (to update it: npm run docs:generate)', async (path, generate) => {
   const expected = await generate();

@@ -1,5 +1,5 @@
 /*
- * A floating address that never moves, and the resets of a killed broker. `test/soak/floating-address.ts`
+ * A floating address that never moves, and the resets of a killed broker. `test/soak/client-events`
  * has keepalived and real networks.
  */
 import { once } from 'node:events';

@@ -21,8 +21,6 @@ export interface FlowOptions {
   readonly staggerMs?: number;
   /** The time between the starts of two sends of a producer. Default: 100. */
   readonly sendIntervalMs?: number;
-  /** Runs in place of `Flow.java`, and gets the topics as arguments. */
-  readonly program?: string;
 }
 
 /** What the clients of `Flow.java` have printed. */
@@ -107,12 +105,11 @@ export class Flow extends FlowLog {
     machine: Machine,
     variables: NodeJS.ProcessEnv,
     topics: readonly string[],
-    { staggerMs = 0, sendIntervalMs = 100, program }: FlowOptions = {},
+    { staggerMs = 0, sendIntervalMs = 100 }: FlowOptions = {},
   ) {
     const java = ['java', '-Xmx384m', ...QUICK_JVM, `-Duser.home=${SCRATCH}/${machine.name}`];
     const times = [staggerMs, sendIntervalMs].map((ms) => String(Math.round(ms)));
-    const command =
-      program === undefined ? [...java, '-cp', flowClassPath(), 'Flow', ...times] : [program];
+    const command = [...java, '-cp', flowClassPath(), 'Flow', ...times];
     const started = machine.start([...command, ...topics], variables);
     super(started.lines);
     this.#process = started;

@@ -1,23 +1,30 @@
-/* Three machines that run what `raftmq init` writes for them: a broker, a NameServer, and keepalived. */
-import { execFileSync } from 'node:child_process';
+/* Machines that run what `raftmq init` writes for them: a broker, a NameServer, and keepalived. */
+import { execFile, execFileSync } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdtempSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { AdminClient, type RaftGroupStatus } from '@raftmq/client';
+import { promisify } from 'node:util';
+import { AdminClient } from '@raftmq/client';
 import { RAFTMQ } from '../programs.js';
 import { Machine, SCRATCH, until, type Process } from './machines.js';
 
 export const FLOATING_ADDRESS = '10.0.0.200';
+
+const COMMAND_ENV = { ...process.env, XDG_CONFIG_HOME: SCRATCH };
 
 type Service = 'namesrv' | 'broker' | 'keepalived';
 
 /** A machine with its services. */
 export class Host {
   readonly machine: Machine;
+  readonly brokerGroup: string;
   readonly running: Partial<Record<Service, Process>> = {};
   readonly #files: string;
+  readonly #launcher: string;
 
-  constructor(machine: Machine, directory: string) {
+  constructor(machine: Machine, brokerGroup: string, directory: string, launcher: string) {
     this.machine = machine;
+    this.brokerGroup = brokerGroup;
+    this.#launcher = launcher;
     this.#files = `${directory}/hosts/${machine.address}`;
     for (const name of readdirSync(this.#files).filter((one) => /\.(yaml|conf)$/.test(one))) {
       const text = readFileSync(`${this.#files}/${name}`, 'utf8')
@@ -36,12 +43,13 @@ export class Host {
   boot(variables: NodeJS.ProcessEnv = {}): void {
     const server = (name: string): string[] => [
       process.execPath,
-      RAFTMQ,
+      this.#launcher,
       name,
       '--config',
       `${this.#files}/${name}.yaml`,
     ];
-    this.running.namesrv ??= this.machine.start(server('namesrv'));
+    if (existsSync(`${this.#files}/namesrv.yaml`))
+      this.running.namesrv ??= this.machine.start(server('namesrv'));
     this.running.broker ??= this.machine.start(server('broker'), variables);
     const config = `${this.#files}/keepalived.conf`;
     if (!existsSync(config) || this.running.keepalived !== undefined) return;
@@ -84,24 +92,26 @@ export class Host {
 
 /** A cluster with TLS and access control. */
 export class Installation {
-  readonly hosts: readonly Host[];
+  /** The first three have `broker-a` and the NameServers. */
+  hosts: readonly Host[];
   readonly admin: AdminClient;
   /** For `Flow`. */
   readonly clientVariables: NodeJS.ProcessEnv;
+  readonly #directory: string;
+  readonly #launcher: string;
 
-  /** @param flags for `raftmq init` */
-  constructor(name: string, ...flags: string[]) {
+  /**
+   * @param flags for `raftmq init`
+   * @param launcher the `raftmq` command of the build to install
+   */
+  constructor(name: string, flags: readonly string[] = [], launcher = RAFTMQ) {
     const machines = [0, 1, 2].map((id) => new Machine(`${name}-${id}`));
-    const directory = `${SCRATCH}/${name}`;
+    const directory = (this.#directory = `${SCRATCH}/${name}`);
+    this.#launcher = launcher;
     const hosts = machines.map(({ address }) => address);
-    execFileSync(
-      process.execPath,
-      [RAFTMQ, 'init', '--hosts', hosts.join(), '--dir', directory, ...flags],
-      {
-        env: { ...process.env, XDG_CONFIG_HOME: SCRATCH },
-      },
-    );
-    this.hosts = machines.map((machine) => new Host(machine, directory));
+    const args = [launcher, 'init', '--hosts', hosts.join(), '--dir', directory, ...flags];
+    execFileSync(process.execPath, args, { env: COMMAND_ENV });
+    this.hosts = machines.map((machine) => new Host(machine, 'broker-a', directory, launcher));
     const namesrv = hosts.map((host) => `${host}:9876`).join(';');
     const secretKey = readFileSync(`${directory}/admin-password`, 'utf8').trim();
     const tls = { rootCertificatesFile: `${directory}/ca.crt` };
@@ -117,6 +127,41 @@ export class Installation {
     };
   }
 
+  /** Runs `raftmq` as the administrator of the newest installation. @returns its output */
+  async run(...args: string[]): Promise<string> {
+    const words = [this.#launcher, ...args];
+    return (await promisify(execFile)(process.execPath, words, { env: COMMAND_ENV })).stdout;
+  }
+
+  /** Installs a further broker group on new machines. {@link boot} starts it. */
+  async addBrokerGroup(name: string, replicas: number, ...flags: string[]): Promise<void> {
+    const machines = Array.from({ length: replicas }, (_, id) => new Machine(`${name}-${id}`));
+    const hosts = ['--hosts', machines.map(({ address }) => address).join()];
+    await this.run(
+      'init',
+      'add',
+      ...hosts,
+      '--broker-group',
+      name,
+      '--dir',
+      this.#directory,
+      ...flags,
+    );
+    const added = machines.map((one) => new Host(one, name, this.#directory, this.#launcher));
+    this.hosts = [...this.hosts, ...added];
+  }
+
+  /** Powers off the hosts of a broker group for good. */
+  async removeBrokerGroup(name: string): Promise<void> {
+    await Promise.all(this.hostsOf(name).map((host) => host.powerOff()));
+    this.hosts = this.hosts.filter(({ brokerGroup }) => brokerGroup !== name);
+  }
+
+  /** The hosts of a broker group, by node ID. */
+  hostsOf(name: string): Host[] {
+    return this.hosts.filter(({ brokerGroup }) => brokerGroup === name);
+  }
+
   /** Starts what does not run, and waits until `raftmq doctor` finds all replicas ready. */
   async boot(variables: NodeJS.ProcessEnv = {}): Promise<void> {
     for (const host of this.hosts) host.boot(variables);
@@ -125,31 +170,20 @@ export class Installation {
       const isStarting = findings.some(
         ({ code, failing }) => failing || /catching-up|recovering|behind/.test(code),
       );
-      return nodes.filter(({ up }) => up).length === 3 && !isStarting;
+      return nodes.filter(({ up }) => up).length === this.hosts.length && !isStarting;
     }, 'the cluster serves requests');
   }
 
-  /** The end of each running service's log. */
-  logs(): string {
-    return this.hosts
-      .flatMap(({ machine, running }) =>
-        Object.entries(running).map(([name, { lines }]) =>
-          [`== ${machine.name} ${name}`, ...lines.slice(-25)].join('\n'),
-        ),
-      )
-      .join('\n');
-  }
-
   /** Makes the holder of the floating address the leader, if there is one. @returns the leader */
-  leader(): Promise<Host> {
+  leader(name = 'broker-a'): Promise<Host> {
+    const hosts = this.hostsOf(name);
     return until(async () => {
-      const [{ leader, replicas }] = (await this.admin.cluster.raftStatus({ digest: false })) as [
-        RaftGroupStatus,
-      ];
+      const groups = await this.admin.cluster.raftStatus({ digest: false });
+      const { leader, replicas } = groups.find(({ group }) => group === name)!;
       const to = replicas.find(({ heldAddress }) => heldAddress !== undefined)?.id;
-      if (to === undefined && this.hosts[0]!.running.keepalived !== undefined) return false;
-      if ((to ?? leader) === leader) return this.hosts[leader] ?? false;
-      await this.admin.brokerGroups.transferLeadership('broker-a', { to: to! });
+      if (to === undefined && hosts[0]!.running.keepalived !== undefined) return false;
+      if ((to ?? leader) === leader) return hosts[leader] ?? false;
+      await this.admin.brokerGroups.transferLeadership(name, { to: to! });
       return false;
     }, 'the holder of the floating address leads');
   }

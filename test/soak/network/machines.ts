@@ -68,6 +68,7 @@ export class Machine {
   readonly name: string;
   readonly address: string;
   readonly #number = ++Machine.#lastNumber;
+  #logFile: string | undefined;
 
   /** @param isConnected false = it has only a loopback interface */
   constructor(name: string, isConnected = true) {
@@ -84,6 +85,11 @@ export class Machine {
   /** Makes a further name resolve to its address. */
   alias(name: string): void {
     appendFileSync(HOSTS_FILE, `${this.address} ${name}\n`);
+  }
+
+  /** Appends the further output of its processes to a file. */
+  logTo(file: string): void {
+    this.#logFile = file;
   }
 
   get #mac(): string {
@@ -119,7 +125,10 @@ export class Machine {
     });
     const lines: string[] = [];
     for (const input of [child.stdout!, child.stderr!])
-      createInterface({ input }).on('line', (line) => lines.push(line));
+      createInterface({ input }).on('line', (line) => {
+        lines.push(line);
+        if (this.#logFile !== undefined) appendFileSync(this.#logFile, `${line}\n`);
+      });
     return { child, lines };
   }
 }

@@ -1,0 +1,191 @@
+/*
+ * An application: one process with several producers and consumers of one client. The process only
+ * calls the client. Pacing, retries and the ledger are here, so that they are the same for all clients.
+ *
+ * The process gets `NAMESRV_ADDR`, `ENDPOINTS` (a list), `ENDPOINTS_NAME` (one host name with the same
+ * addresses), `ACCESS_KEY` and `SECRET_KEY`. It runs each line of its input concurrently, and exits at
+ * the end of the input:
+ *
+ *   CALL producer TOPIC KIND            starts the producer of a topic
+ *   CALL consumer GROUP MODE TOPIC...   starts a consumer
+ *   CALL send TOPIC KIND BODY KEY       sends a message; a delayed one is due in 5 s
+ *   CALL password PASSWORD              signs all further requests with this password
+ *
+ * It prints `ok CALL` or `failed CALL TEXT` for each, `received GROUP BODY` for each delivery, and
+ * `error GROUP TEXT` if another call of a consumer fails.
+ */
+import { once } from 'node:events';
+import { createWriteStream, mkdirSync, type WriteStream } from 'node:fs';
+import { createInterface } from 'node:readline';
+import { setTimeout as pause } from 'node:timers/promises';
+import { type AdminClient } from '@raftmq/client';
+import { type Machine, type Process } from '../network/machines.js';
+import { KINDS, MODES, type Client, type Kind, type Mode } from './client.js';
+import { Ledger, type Stream } from './ledger.js';
+
+/** On each broker group. With more, the few messages would show the pause of a queue less precisely. */
+export const QUEUES = 1;
+const RETRY_MS = 200;
+/** A broadcasting consumer starts at the end of each queue, which it looks up after its start. */
+const BROADCASTING_START_MS = 3_000;
+
+/** Producers and consumers that start and stop together. */
+export interface Service {
+  /** Distinguishes its topics and consumer groups from those of other services. */
+  readonly name: string;
+  /** The start of the names of its producers and consumers in the figures. */
+  readonly label: string;
+  readonly kinds: readonly Kind[];
+  readonly modes: readonly Mode[];
+}
+
+export class Application {
+  readonly client: Client;
+  readonly ledger = new Ledger();
+  /** The topics that it has sent to, and their kinds. */
+  readonly topics = new Map<string, Kind>();
+  /** The commands and the output, with their times. */
+  readonly #log: WriteStream;
+  readonly #machine: Machine;
+  readonly #home: string;
+  #variables: NodeJS.ProcessEnv;
+  #process: Process;
+  #isRestarting = false;
+  /** The commands that have started a producer or a consumer. */
+  readonly #starts: string[] = [];
+  /** Each gets whether its call has succeeded. */
+  readonly #calls = new Map<string, (isOk: boolean) => void>();
+  #lastCall = 0;
+
+  constructor(client: Client, machine: Machine, home: string, variables: NodeJS.ProcessEnv) {
+    this.client = client;
+    this.#machine = machine;
+    this.#home = home;
+    this.#variables = { ...variables, HOME: home };
+    mkdirSync(home, { recursive: true });
+    this.#log = createWriteStream(`${home}.log`);
+    this.#process = this.#spawn();
+  }
+
+  /** Creates the topics and consumer groups of a service. */
+  async create(service: Service, admin: AdminClient): Promise<void> {
+    for (const kind of service.kinds) {
+      const topic = { name: this.#nameOf(service, kind), type: KINDS[kind].topicType };
+      await admin.topics.create({ ...topic, queues: QUEUES, permission: 6 });
+    }
+    for (const mode of new Set(service.modes)) {
+      const name = this.#nameOf(service, mode);
+      await admin.consumerGroups.create({ name, fifo: mode === 'fifo', maxAttempts: 17 });
+    }
+  }
+
+  /**
+   * Starts the producers and consumers of a service at once. The time of each start is a part of the
+   * pause of the first message.
+   * @param signal ends the sends
+   */
+  start(service: Service, signal: AbortSignal): void {
+    for (const mode of new Set(service.modes)) void this.#consume(service, mode);
+    for (const kind of service.kinds) this.#produce(service, kind, signal);
+  }
+
+  /** Stops the process if its client cannot take a new password. Its sends wait. */
+  async beforePasswordChange(): Promise<void> {
+    if (!this.client.restartsForPassword) return;
+    this.#isRestarting = true;
+    while (this.#calls.size > 0) await pause(10);
+    this.#process.child.stdin!.end();
+    await once(this.#process.child, 'close');
+  }
+
+  async afterPasswordChange(password: string): Promise<void> {
+    if (!this.client.restartsForPassword) return this.#persist(`password ${password}`);
+    this.#variables = { ...this.#variables, SECRET_KEY: password };
+    this.#process = this.#spawn();
+    const start = async (command: string): Promise<void> => {
+      while (!(await this.#call(command))) await pause(RETRY_MS);
+    };
+    await Promise.all(this.#starts.map(start));
+    this.#isRestarting = false;
+  }
+
+  #nameOf({ name }: Service, part: Kind | Mode): string {
+    return `${this.client.name}-${name}-${part}`;
+  }
+
+  async #consume(service: Service, mode: Mode): Promise<void> {
+    const group = this.#nameOf(service, mode);
+    const kinds = MODES[mode].filter((kind) => service.kinds.includes(kind));
+    const topics = kinds.map((kind) => this.#nameOf(service, kind));
+    const fromMs = mode === 'broadcasting' ? Date.now() + BROADCASTING_START_MS : 0;
+    for (const [i, kind] of kinds.entries())
+      this.ledger.subscribe(
+        group,
+        topics[i]!,
+        `${service.label}${mode} consumer (${kind})`,
+        fromMs,
+      );
+    for (const member of service.modes)
+      if (member === mode) await this.#start(`consumer ${group} ${mode} ${topics.join(' ')}`);
+  }
+
+  #produce(service: Service, kind: Kind, signal: AbortSignal): void {
+    const { keys, intervalMs, delayMs } = KINDS[kind];
+    const topic = this.#nameOf(service, kind);
+    const role = `${service.label}producer (${kind})`;
+    const stream: Stream = { topic, role, isOrdered: kind === 'ordered', delayMs };
+    const started = this.#start(`producer ${topic} ${kind}`);
+    const sendAll = async (key: number): Promise<void> => {
+      await pause((key * intervalMs) / keys);
+      while (!signal.aborted) {
+        const interval = pause(intervalMs);
+        const body = this.ledger.begin(stream, key, Date.now());
+        await started;
+        await this.#persist(`send ${topic} ${kind} ${body} ${key}`);
+        this.ledger.acknowledge(body, Date.now());
+        this.topics.set(topic, kind);
+        await interval;
+      }
+    };
+    for (let key = 0; key < keys; key++) void sendAll(key);
+  }
+
+  async #start(command: string): Promise<void> {
+    await this.#persist(command);
+    this.#starts.push(command);
+  }
+
+  /** Repeats a command until it succeeds. */
+  async #persist(command: string): Promise<void> {
+    while (this.#isRestarting || !(await this.#call(command))) await pause(RETRY_MS);
+  }
+
+  #call(command: string): Promise<boolean> {
+    const call = String(++this.#lastCall);
+    this.#log.write(`${new Date().toISOString()} > ${call} ${command}\n`);
+    this.#process.child.stdin!.write(`${call} ${command}\n`);
+    return new Promise((resolve) => this.#calls.set(call, resolve));
+  }
+
+  #spawn(): Process {
+    const started = this.#machine.start(this.client.command(this.#home), this.#variables);
+    const { child, lines } = started;
+    for (const input of [child.stdout!, child.stderr!])
+      createInterface({ input }).on('line', (line) => this.#read(line));
+    child.on('close', (code) => {
+      if (code === 0 && child.stdin!.writableEnded) return;
+      throw new Error(`${this.client.name} has exited:\n${lines.slice(-40).join('\n')}`);
+    });
+    return started;
+  }
+
+  #read(line: string): void {
+    this.#log.write(`${new Date().toISOString()} ${line}\n`);
+    const [word, name = '', body = ''] = line.split(' ');
+    if (word === 'received') this.ledger.receive(name, body, Date.now());
+    if (word === 'failed' || word === 'error') this.ledger.fail(Date.now());
+    if (word !== 'ok' && word !== 'failed') return;
+    this.#calls.get(name)?.(word === 'ok');
+    this.#calls.delete(name);
+  }
+}

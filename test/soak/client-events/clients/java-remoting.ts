@@ -1,0 +1,21 @@
+import { remotingClassPath } from '../../../conformance/remoting/java.js';
+import { COMMON_KINDS, javaProgram, type Client } from '../client.js';
+
+export const javaRemoting4: Client = {
+  name: 'java-4',
+  title: 'Java remoting 4.9',
+  release: '`rocketmq-client` 4.9.8',
+  kinds: [...COMMON_KINDS, 'checked'],
+  modes: ['push', 'orderly', 'orderly', 'lite-pull', 'broadcasting'],
+  selectsQueues: true,
+  ...javaProgram(() => remotingClassPath('4.9.8')),
+};
+
+export const javaRemoting5: Client = {
+  ...javaRemoting4,
+  name: 'java-5',
+  title: 'Java remoting 5.5',
+  release: '`rocketmq-client` 5.5.0',
+  modes: [...javaRemoting4.modes, 'pop'],
+  ...javaProgram(() => remotingClassPath('5.5.0')),
+};

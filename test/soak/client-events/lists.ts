@@ -1,0 +1,51 @@
+/* The columns and the rows of the table. To add one, write its file, and list it here. */
+import { type Client } from './client.js';
+import { goRemoting } from './clients/go-remoting.js';
+import { goGrpc } from './clients/go-sdk.js';
+import { javaRemoting4, javaRemoting5 } from './clients/java-remoting.js';
+import { javaGrpc } from './clients/java-sdk.js';
+import { nodeGrpc } from './clients/node-sdk.js';
+import { pythonGrpc } from './clients/python-sdk.js';
+import { type ClusterEvent } from './event.js';
+import { brokerGroupDown } from './events/broker-group-down.js';
+import { cutFromClients } from './events/cut-from-clients.js';
+import { cutFromPeers } from './events/cut-from-peers.js';
+import { decommission } from './events/decommission.js';
+import { drain } from './events/drain.js';
+import { frozenLeader } from './events/frozen-leader.js';
+import { join } from './events/join.js';
+import { killedLeader } from './events/killed-leader.js';
+import { lostHost } from './events/lost-host.js';
+import { moreQueues } from './events/more-queues.js';
+import { nameServerDown } from './events/nameserver-down.js';
+import { passwordChange } from './events/password-change.js';
+import { rollingRestart } from './events/rolling-restart.js';
+import { saturatingProducer } from './events/saturating-producer.js';
+
+export const CLIENTS: readonly Client[] = [
+  javaRemoting4,
+  javaRemoting5,
+  goRemoting,
+  javaGrpc,
+  goGrpc,
+  pythonGrpc,
+  nodeGrpc,
+];
+
+/** They run in this order on one cluster, so those that change it for good come last. */
+export const EVENTS: readonly ClusterEvent[] = [
+  killedLeader,
+  lostHost,
+  frozenLeader,
+  cutFromPeers,
+  cutFromClients,
+  brokerGroupDown,
+  nameServerDown,
+  rollingRestart,
+  drain,
+  passwordChange,
+  saturatingProducer,
+  moreQueues,
+  join,
+  decommission,
+];

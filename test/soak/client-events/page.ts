@@ -1,0 +1,162 @@
+/* Generates docs/reference/client-events.md from the recorded figures. */
+import { code, page, pageHead, table } from '../../../scripts/reference/markdown.js';
+import { type Client, type Exemption } from './client.js';
+import { PAUSE_MS_MAX, type ClusterEvent } from './event.js';
+import { type Figures } from './ledger.js';
+import { CLIENTS, EVENTS } from './lists.js';
+import { readResults, type Results } from './results.js';
+import { judge, longestPauseMs, seconds, type Verdict } from './verdict.js';
+
+interface Cell extends Verdict {
+  readonly event: ClusterEvent;
+  readonly client: Client;
+  readonly figures: Figures & { readonly release: string };
+}
+
+const NOT_MEASURED = 'not measured';
+const unique = <T>(all: readonly T[]): T[] => [...new Set(all)];
+const limitOf = (kind: ClusterEvent['kind']): string => `${PAUSE_MS_MAX[kind] / 1_000} seconds`;
+
+function grid(cells: readonly Cell[], text: (cell: Cell) => string): string {
+  const rows = EVENTS.map((event) => [
+    event.title,
+    ...CLIENTS.map((client) => {
+      const cell = cells.find((one) => one.event === event && one.client === client);
+      return cell === undefined ? NOT_MEASURED : text(cell);
+    }),
+  ]);
+  return table(['Event', ...CLIENTS.map(({ title }) => title)], rows);
+}
+
+function pauseText({ figures, misses, exemptions }: Cell): string {
+  const counts = (['lost', 'reordered', 'misplaced'] as const)
+    .filter((name) => figures[name] > 0)
+    .map((name) => `${figures[name]} ${name}`);
+  const text = [seconds(longestPauseMs(figures)), ...counts].join(', ');
+  if (misses.length > 0) return `**${text}**`;
+  return exemptions.length > 0 ? `${text} †` : text;
+}
+
+function summary(cells: readonly Cell[]): string {
+  const missing = cells.filter(({ misses }) => misses.length > 0).length;
+  const unmeasured = EVENTS.length * CLIENTS.length - cells.length;
+  const sum = (name: 'acknowledged' | 'lost'): string =>
+    cells.reduce((total, { figures }) => total + figures[name], 0).toLocaleString('en-US');
+  return [
+    missing === 0
+      ? `All ${cells.length} measured cells are within their limits.`
+      : `**${missing} of ${cells.length} measured cells [miss a limit](#cells-that-miss-a-limit).**`,
+    ...(unmeasured > 0 ? [`${unmeasured} cells are not measured.`] : []),
+    `Of ${sum('acknowledged')} acknowledged messages, a consumer group missed ${sum('lost')}.`,
+  ].join(' ');
+}
+
+function missesSection(cells: readonly Cell[]): string[] {
+  const rows = cells
+    .filter(({ misses }) => misses.length > 0)
+    .map(({ event, client, misses }) => [event.title, client.title, misses.join(', ')]);
+  if (rows.length === 0) return [];
+  return ['## Cells that miss a limit', table(['Event', 'Client', 'What missed it'], rows)];
+}
+
+function exemptionsSection(): string[] {
+  const exemptions = unique(CLIENTS.flatMap((client) => client.exemptions ?? []));
+  const titles = (all: readonly { title: string }[]) => all.map(({ title }) => title).join(', ');
+  const row = (one: Exemption): string[] => [
+    titles(CLIENTS.filter((client) => client.exemptions?.includes(one))),
+    titles(EVENTS.filter(({ name }) => one.events.includes(name))),
+    seconds(one.pauseMsMax),
+    one.reason,
+    one.remedy,
+  ];
+  return [
+    '## Pauses that no server can avoid',
+    'The cells with † exceed the limit only for these reasons. They have the higher limit that is given here.',
+    table(['Client', 'Events', 'Limit', 'Reason', 'What helps'], exemptions.map(row)),
+  ];
+}
+
+function versionsSection(results: Results, cells: readonly Cell[]): string[] {
+  const clients = CLIENTS.map((client) => [
+    client.title,
+    code(client.name),
+    unique(cells.filter((one) => one.client === client).map(({ figures }) => figures.release)).join(
+      ', ',
+    ) || NOT_MEASURED,
+    unique(client.modes).join(', '),
+  ]);
+  const events = EVENTS.map(({ name, title, description, kind }) => {
+    const run = results[name];
+    const origin = run && `${run.date}; ${run.conditions}; load average ${run.load}`;
+    return [`${title}<br>${code(name)}`, kind, description, origin ?? NOT_MEASURED];
+  });
+  return [
+    '## Clients',
+    table(['Client', 'Name', 'Version', 'Consumers'], clients),
+    '## Events',
+    table(['Event', 'Kind', 'What happens', 'Measured'], events),
+  ];
+}
+
+const METHOD = `## Method
+
+The cluster is what \`raftmq init\` writes for two broker groups of three replicas, with [floating addresses](../operate/failover.md) and access control. Each host is a network
+namespace of one machine, and keeps its data in memory. The leader holds the floating address before each event. The brokers also have \`autoCreateTopic\`,
+\`defaultMessageRequestMode: POP\` and \`tlsMode: permissive\`. The Java clients and the Go SDK use TLS. The SDKs get the addresses of all six brokers; the Node.js SDK gets them as one host name.
+
+Each client has one process, which sends about five messages per second: normal, ordered, delayed and transactional ones. The Java remoting clients also leave some transactions to the
+broker's check (\`checked\`). Each producer has its own topic, and repeats a failed send after 200 ms. Simple consumers poll for one second, with an invisible duration of ten seconds.
+
+| Figure | Definition |
+|---|---|
+| Pause of a producer | The time from the first attempt to send a message until its acknowledgment. For a new client, it includes the start. |
+| Pause of a consumer | The time from that first attempt until the first delivery, less the delay of the message. One late message is enough. If the producer's pause exceeds the limit, the time counts from the acknowledgment. |
+| Lost | A consumer group had not received an acknowledged message 150 seconds after the last event. |
+| Reordered | An ordered message was first delivered after a later one with the same key. That is [allowed](../concepts/guarantees.md#ordered-delayed-and-transactional-messages) only for remoting producers, which select queues, when the number of queues changes. |
+| Misplaced | An unordered message was stored on a drained broker group. |
+| Repeated | A consumer group received a message again. Delivery is at least once, so this has no limit. |
+| Failed calls | A start, send, receive or acknowledgment returned an error to the application, after the client's own retries. This has no limit. |
+
+The events run one after another, and each includes the repair and the recovery. Each cell is from one run. A pause that depends on a client's timer, such as its
+route refresh every 30 seconds, differs between runs. If the load average of a row is above the number of cores, the servers and clients also waited for a processor.
+
+## Run it
+
+You need Linux, root, and the tools of \`.ci/install-tools jobs\`. The [release check](../internals/measurements.md) runs the first command, which exits with code 1 if a cell misses a limit.
+
+\`\`\`sh
+npm run soak -- client-events                           # the whole table
+npm run soak -- client-events drain --client go-sdk     # one cell
+npm run soak -- client-events --checkout ../older       # the servers of another built checkout
+npm run soak -- client-events drain --save              # records a row; then run: npm run docs:generate
+\`\`\`
+
+To add a client or an event, write one file in \`test/soak/client-events/clients\` or \`events\`, and name it in [lists.ts](../../test/soak/client-events/lists.ts).`;
+
+export function clientEventsPage(results = readResults()): string {
+  const cells = EVENTS.flatMap((event) =>
+    CLIENTS.flatMap((client): Cell[] => {
+      const figures = results[event.name]?.cells[client.name];
+      return figures ? [{ event, client, figures, ...judge(client, event, figures) }] : [];
+    }),
+  );
+  return page(
+    pageHead(
+      'What clients experience in faults and operations',
+      '`test/soak/client-events/results.json`',
+    ),
+    `We run the official RocketMQ clients, unmodified and with default settings, through faults and operations, and measure on the side of the applications.
+No message may be lost or reordered, and no producer or consumer may pause for more than ${limitOf('fault')} in a fault, or ${limitOf('operation')} in an operation.`,
+    summary(cells),
+    '## Longest pause',
+    "Each cell has the longest pause among the client's producers and consumers, and any lost, reordered or misplaced messages. A bold cell misses a limit.",
+    grid(cells, pauseText),
+    ...missesSection(cells),
+    ...exemptionsSection(),
+    '## Failed calls and repeated messages',
+    'Each cell has the number of failed calls, and then the number of repeated messages.',
+    grid(cells, ({ figures }) => `${figures.failedCalls}, ${figures.repeated}`),
+    ...versionsSection(results, cells),
+    METHOD,
+  );
+}
