@@ -71,6 +71,7 @@ beforeEach(async () => {
     internalAddress: '',
     internalRemotingAddress: '',
     floatingAddress: '',
+    isDrained: false,
     term: 3,
     leaderId: -1,
     topicsVersion: 7,

@@ -15,7 +15,6 @@ import {
   type ProbedMetric,
 } from '@raftmq/base';
 import { type BrokerSettings } from '../../config/settings.js';
-import { type GroupAddresses } from '../nameservers/addresses.js';
 import { type PortState } from './probe-port.js';
 
 const CHECK_INTERVAL_MS = 100;
@@ -26,7 +25,10 @@ const RECONNECT_MS = 5_000;
 
 export interface IsolationOptions {
   readonly settings: Pick<BrokerSettings, 'nodeId' | 'electionTimeoutMs'>;
-  readonly addresses: Pick<GroupAddresses, 'voters' | 'forPeers'>;
+  readonly addresses: {
+    readonly voters: readonly number[];
+    forPeers(): readonly (HostPort & { readonly nodeId: number })[];
+  };
   readonly hasLeader: () => boolean;
   readonly probePort: (address: HostPort, timeoutMs: number) => Promise<PortState>;
   /** See `RpcServer.turnAway`. */
