@@ -244,7 +244,7 @@ describe('consumers', () => {
       const fields = { ...pullFields('unknown'), bname: 'broker-a', commitOffset: 2 };
       const { code, remark } = await sender.call('UPDATE_CONSUMER_OFFSET', fields);
       expect([code, await committed('unknown'), sender.asked]).toEqual([1, '0', []]);
-      await cluster.run(.../"raftmq (.*)"/.exec(remark!)![1]!.split(' '), '--yes');
+      await cluster.run(.../"raftmq (.*)"/.exec(remark)![1]!.split(' '), '--yes');
       expect(await committed('unknown')).toBe('2');
     });
 

@@ -46,7 +46,8 @@ test('readers in flight finish with the old file, and later ones wait for the ne
 
 test('the old file is readable again after a replacement has failed', async () => {
   rmSync(`${path}.tmp`);
-  const [replacing, reading] = [replace(), read()];
+  const replacing = replace();
+  const reading = read();
   await expect(replacing).rejects.toMatchObject({ code: 'ENOENT' });
   expect(await reading).toBe('old');
 });

@@ -496,8 +496,8 @@ export const sourceMutations = {
   ]),
   'pop-limit-assumed': inModes('a POP client that reports no limit is taken to have the default', [
     POP_LIMIT,
-    '?? 0)',
-    '?? 16)',
+    '?? 0) -',
+    '?? 16) -',
   ]),
   'pop-limit-ignored': inModes("a failure at a POP client's limit is retried", [
     POP,
