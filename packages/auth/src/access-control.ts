@@ -150,7 +150,10 @@ export class AccessControl {
     // An unknown name takes as long as a wrong password.
     const isSigned = isVerified || request.isSignedWith(user?.password ?? name);
     if (user === null || !isSigned) {
-      this.#throttle.failed(request, name);
+      // After a change, running clients repeat their old password. That is refused, but is no guess.
+      const proven = this.#throttle.provenPassword(request, name);
+      if (proven === undefined || !request.isSignedWith(proven))
+        this.#throttle.failed(request, name);
       return user === null ? 'unknown_user' : 'wrong_signature';
     }
     this.#throttle.succeeded(request, user);

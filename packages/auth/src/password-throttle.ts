@@ -50,14 +50,19 @@ export class PasswordThrottle {
    */
   admits({ address, connection }: Source, name: string, user: User | null): boolean {
     if (this.#failed.size === 0) return true;
-    const proven = connection === null ? undefined : this.#proven.get(connection);
-    if (user !== null && proven?.get(name) === user.password) return true;
+    if (user !== null && this.provenPassword({ address, connection }, name) === user.password)
+      return true;
     const repaidAtMs = this.#repaidAtMs.get(keyOf(sourceIpOf(address), name));
     if (repaidAtMs === undefined) return true;
     const burst = this.#failed.has(keyOf(address, name)) ? BURST_FAILURES / 2 : BURST_FAILURES;
     if (repaidAtMs - this.#clock.monotonicMs() < burst * FAILURE_COST_MS) return true;
     this.refused++;
     return false;
+  }
+
+  /** The password with which a connection has last authenticated as this user. */
+  provenPassword({ connection }: Source, name: string): string | undefined {
+    return connection === null ? undefined : this.#proven.get(connection)?.get(name);
   }
 
   succeeded({ connection }: Source, { name, password }: User): void {

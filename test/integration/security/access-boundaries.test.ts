@@ -199,6 +199,16 @@ test('wrong passwords are throttled, and their user can still connect from that 
   await cluster.remoting(cluster.node(), credentialsOf('guessed')).ok('GET_BROKER_CONFIG');
 });
 
+test('clients that repeat their old password do not delay the new one', async () => {
+  const old = await cluster.addUser({ name: 'changed', type: 'Super' });
+  const clients = Array.from({ length: 5 }, () => cluster.remoting(cluster.node(), old));
+  for (const client of clients) await client.ok('GET_BROKER_CONFIG');
+  await cluster.admin.access.updateUser('changed', { password: 'dummy-second-password' });
+  for (const client of clients)
+    for (const { code, remark } of await times(12, () => client.call('GET_BROKER_CONFIG')))
+      expect([code, remark]).toEqual([16, expect.not.stringContaining('too many')]);
+});
+
 test('a short password of a Super user is accepted, and reported', async () => {
   const codes = async () =>
     (await cluster.admin.cluster.diagnose()).findings.map(({ code }) => code);
