@@ -21,6 +21,7 @@ import {
 } from '@raftmq/rpc';
 import { Authorizer, checkNamesrvAccess, GuardedServer, type Policy } from '@raftmq/auth';
 import { NAMESRV_SERVICE, type BrokerRegistration, type RegistrationAck } from '@raftmq/protocol';
+import { AnnouncedQueues } from './announced-queues.js';
 import { BrokerChecks } from './broker-checks.js';
 import { refusingUnsignedChanges } from './change-policy.js';
 import { ClientNetworks } from './client-networks.js';
@@ -103,6 +104,7 @@ export class Namesrv {
     const networkAt = (localPort: number): Network =>
       localPort !== 0 && localPort === config.internalPort ? 'internal' : 'advertised';
     const clientNetworks = new ClientNetworks(clock);
+    const announced = new AnnouncedQueues();
     const apis = new GuardedServer(authorizer, {
       host: config.host,
       port: config.port,
@@ -119,6 +121,7 @@ export class Namesrv {
         logger,
         networkAt,
         clientNetworks,
+        announced,
         hint: () => this.#hint(),
       }),
       onShareReached: shares.refused,
@@ -159,6 +162,7 @@ export class Namesrv {
     apis.openHealth(this.#health);
     exposeMetrics(registry, [
       ...namesrvMetrics(probe, this.#table, kv, this.#server, memory),
+      ...announced.metrics(),
       ...shares.metrics(),
       ...checks.metrics(),
       ...tls.metrics(),

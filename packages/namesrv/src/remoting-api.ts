@@ -27,6 +27,7 @@ import {
   type TextPieces,
 } from '@raftmq/protocol';
 import { type Frame, type FrameContent } from '@raftmq/rpc';
+import { type AnnouncedQueues } from './announced-queues.js';
 import { type BrokerChecks } from './broker-checks.js';
 import { type ClientNetworks } from './client-networks.js';
 import { type KvConfig } from './kv-config.js';
@@ -46,6 +47,13 @@ interface ApiParts {
   readonly hint: () => string;
   readonly networkAt: (localPort: number) => Network;
   readonly clientNetworks: ClientNetworks;
+  readonly announced: AnnouncedQueues;
+}
+
+/** The connection of a request. */
+interface Client {
+  readonly id: string;
+  readonly network: Network;
 }
 
 /**
@@ -66,7 +74,7 @@ const NO_ENTRY: FrameContent = {
 export function remotingApi(parts: ApiParts): GuardedRemotingHandler {
   const slicer = new Slicer(parts.clock);
   const startedAtMs = parts.clock.monotonicMs();
-  return async (request, { peer, localPort }, caller, signal) => {
+  return async (request, { id, peer, localPort }, caller, signal) => {
     try {
       if (request.code === requestCode.GET_ROUTEINFO_BY_TOPIC) requireBrokers(parts, startedAtMs);
       const verdict = await parts.checks.check(request, peer);
@@ -77,7 +85,7 @@ export function remotingApi(parts: ApiParts): GuardedRemotingHandler {
         parts,
         request,
         verdict?.isNormalUser === true ? verdict.userName : null,
-        network,
+        { id, network },
       );
       if ('code' in response) return response;
       return await longResponse(slicer, response, () => {
@@ -104,17 +112,17 @@ function respond(
   parts: ApiParts,
   request: Frame,
   user: ShareUser,
-  network: Network,
+  client: Client,
 ): FrameContent | TextPieces {
   const { table, clock, probe, config, kv, logger, hint } = parts;
   const fields = new Values(request.fields);
   switch (request.code) {
     case requestCode.GET_ROUTEINFO_BY_TOPIC:
       probe.topicQueries++;
-      return routeResponse(parts, fields.text('topic'), network);
+      return routeResponse(parts, fields.text('topic'), client);
     case requestCode.GET_BROKER_CLUSTER_INFO:
       probe.clusterQueries++;
-      return clusterResponse(table.cluster(clock.monotonicMs(), network));
+      return clusterResponse(table.cluster(clock.monotonicMs(), client.network));
     case requestCode.GET_ALL_TOPIC_LIST_FROM_NAMESERVER:
       return topicList(table.topicNames(null));
     case requestCode.GET_TOPICS_BY_CLUSTER:
@@ -227,24 +235,26 @@ function routeOf(table: RouteTable, name: string, nowMs: number, network: Networ
 }
 
 function routeResponse(
-  { table, clock, config, kv }: ApiParts,
+  { table, clock, config, kv, announced }: ApiParts,
   name: string,
-  network: Network,
+  { id, network }: Client,
 ): FrameContent {
-  const groups = routeOf(table, name, clock.monotonicMs(), network);
+  const nowMs = clock.monotonicMs();
+  const groups = routeOf(table, name, nowMs, network);
+  const queues = groups.map((route) => ({
+    brokerName: route.brokerGroup,
+    perm: route.topic!.permission & ~(table.isWiped(route) ? WRITABLE : 0),
+    readQueueNums: route.topic!.readQueues,
+    topicSysFlag: 0,
+    writeQueueNums: route.topic!.writeQueues,
+  }));
   return jsonResponse({
     brokerDatas: groups.map(brokerData),
     filterServerTable: {},
     orderTopicConf: config.orderMessageEnable
       ? kv.namespace(ORDER_NAMESPACE)?.get(name)?.value
       : undefined,
-    queueDatas: groups.map((route) => ({
-      brokerName: route.brokerGroup,
-      perm: route.topic!.permission & ~(table.isWiped(route) ? WRITABLE : 0),
-      readQueueNums: route.topic!.readQueues,
-      topicSysFlag: 0,
-      writeQueueNums: route.topic!.writeQueues,
-    })),
+    queueDatas: announced.announce(id, name, queues, nowMs),
   });
 }
 

@@ -138,6 +138,10 @@ interface RemotingRequest extends Client {
 export const remotingSdk = {
   /** How often it sends a heartbeat, which is what identifies a new connection. */
   heartbeatIntervalMs: 30_000,
+  /** How often it asks for its routes. No error or request makes it ask sooner. */
+  routeIntervalMs: 30_000,
+  /** How often a consumer divides the queues of its routes, unless its group changes. */
+  rebalanceIntervalMs: 20_000,
   /** Takes any response to a send-back for success. Only a timeout makes it keep the message. */
   ignoresSendBackErrors: only('GO'),
   /** What it can decompress. */

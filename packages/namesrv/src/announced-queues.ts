@@ -1,0 +1,97 @@
+/*
+ * A remoting consumer finds a new queue only when it refreshes its route and then rebalances. A
+ * producer that wrote to the queue earlier would make its messages wait (ADR 0101).
+ *
+ * Invariant: a connection is given a queue for writing if the queue was in its first route of the
+ * topic, or has been in its routes for `DISCOVERY_MS`, or if it could otherwise write to none.
+ * Tools connect for each command, and so see the topic as it is.
+ */
+
+import { BoundedMap, gauge, type ProbedMetric } from '@raftmq/base';
+import { remotingSdk, WRITABLE, isGroupTopic } from '@raftmq/protocol';
+
+/** An element of `queueDatas` in a route. */
+export interface QueueData {
+  readonly brokerName: string;
+  readonly perm: number;
+  readonly readQueueNums: number;
+  readonly writeQueueNums: number;
+}
+
+/** The queues of one broker group in the routes of one connection. */
+interface Announcement {
+  readonly brokerName: string;
+  /** The number of queues that consumers have had time to find. */
+  readonly known: number;
+  /** The number of queues in the last route, and since when routes have that many. */
+  readonly listed: number;
+  readonly listedAtMs: number;
+}
+
+const DISCOVERY_MS = remotingSdk.routeIntervalMs + remotingSdk.rebalanceIntervalMs;
+/** Of all connections together. A route that was dropped from the table counts as the first again. */
+const ROUTES_MAX = 100_000;
+/** A route that is not asked for again is that of a closed connection. */
+const UNUSED_MS = 4 * remotingSdk.routeIntervalMs;
+
+/** Remembers the queues in the routes that each connection was given. The caller passes the time. */
+export class AnnouncedQueues {
+  /** By connection and topic; the least recently used first. */
+  readonly #routes = new BoundedMap<string, { groups: readonly Announcement[]; atMs: number }>(ROUTES_MAX);
+
+  /** The number of remembered routes. */
+  get size(): number {
+    return this.#routes.size;
+  }
+
+  /** @returns `queues`, without the write permission for those that consumers may not know yet */
+  announce<Q extends QueueData>(
+    connectionId: string,
+    topic: string,
+    queues: readonly Q[],
+    nowMs: number,
+  ): readonly Q[] {
+    if (isGroupTopic(topic)) return queues;
+    this.#dropUnused(nowMs);
+    const key = `${connectionId} ${topic}`;
+    const before = this.#routes.get(key)?.groups ?? [];
+    const delayed = queues.map((one) => following(before, one, nowMs));
+    const shown = queues.map((one, i) => limitedTo(one, delayed[i]!.known));
+    const isDelayed = shown.some(({ perm }) => (perm & WRITABLE) !== 0);
+    const groups = isDelayed ? delayed : delayed.map((one) => ({ ...one, known: one.listed }));
+    this.#routes.renew(key, { groups, atMs: nowMs });
+    return isDelayed ? shown : queues;
+  }
+
+  metrics(): ProbedMetric[] {
+    return [
+      gauge(
+        'raftmq_namesrv_remembered_routes',
+        `Routes of remoting connections that are remembered, to delay writes to new queues; at most ${ROUTES_MAX}.`,
+        () => this.size,
+      ),
+    ];
+  }
+
+  /** Each call adds at most one route, so two steps are enough to shrink the table. */
+  #dropUnused(nowMs: number): void {
+    const [first, second] = this.#routes;
+    for (const oldest of [first, second])
+      if (oldest !== undefined && nowMs - oldest[1].atMs > UNUSED_MS) this.#routes.delete(oldest[0]);
+  }
+}
+
+function following(before: readonly Announcement[], queues: QueueData, nowMs: number): Announcement {
+  const { brokerName } = queues;
+  const listed = Math.max(queues.readQueueNums, queues.writeQueueNums);
+  const last = before.find((one) => one.brokerName === brokerName);
+  if (last === undefined) return { brokerName, known: 0, listed, listedAtMs: nowMs };
+  const known = Math.min(listed, nowMs - last.listedAtMs >= DISCOVERY_MS ? last.listed : last.known);
+  return { brokerName, known, listed, listedAtMs: listed > last.listed ? nowMs : last.listedAtMs };
+}
+
+function limitedTo<Q extends QueueData>(queues: Q, count: number): Q {
+  return count === 0
+    ? { ...queues, perm: queues.perm & ~WRITABLE }
+    : { ...queues, writeQueueNums: Math.min(queues.writeQueueNums, count) };
+}
