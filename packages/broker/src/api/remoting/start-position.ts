@@ -44,7 +44,7 @@ export function queryStartPosition(
   if (!fields.flag('setZeroIfNotFound', true) || isGroupTopic(queue.topic)) return;
   if (messaging.groupOffsets.committed(queue) !== null) return;
   if (remotingSdk.queriesOffsetsWhenAsked(request))
-    return awaitHeartbeat(services, call, connection);
+    return awaitConsumeType(services, call, connection);
   // A client may take an error for "no offset", and would skip to the end of the queue.
   return queryRunningInfo(clock, connection, queue.group).then(
     ({ consumeFromWhere }) => (consumeFromWhere === '' ? {} : { consumeFromWhere }),
@@ -52,22 +52,32 @@ export function queryStartPosition(
   );
 }
 
-/** When the queries of a connection stop waiting for its first heartbeat. */
+/** When the requests of a connection stop waiting for its first heartbeat. */
 const heartbeatDeadlines = new WeakMap<RemotingConnection, number>();
 
-async function awaitHeartbeat(
+/** Waits briefly for the first heartbeat of a connection, and then identifies the call. */
+export async function awaitHeartbeat(
   services: RemotingServices,
   call: Call,
   connection: RemotingConnection,
-): Promise<Frame['fields']> {
-  const { clock, messaging, logger } = services;
-  const isFirst = !heartbeatDeadlines.has(connection);
+): Promise<void> {
+  const { clock } = services;
   const endMs = heartbeatDeadlines.get(connection) ?? clock.monotonicMs() + ROUND_TRIP_MS;
   heartbeatDeadlines.set(connection, endMs);
   while (call.fields.text('consumeType', '') === '' && clock.monotonicMs() < endMs) {
     await sleep(clock, GATHER_MS);
     identify(services, call);
   }
+}
+
+async function awaitConsumeType(
+  services: RemotingServices,
+  call: Call,
+  connection: RemotingConnection,
+): Promise<Frame['fields']> {
+  const { messaging, logger } = services;
+  const isFirst = !heartbeatDeadlines.has(connection);
+  await awaitHeartbeat(services, call, connection);
   const group = call.fields.group();
   const hasStart = (messaging.metadata.group(group)?.consumeFrom?.kind ?? 'first') !== 'first';
   if (isFirst && !hasStart && isPullConsumer(call.fields))
