@@ -21,7 +21,7 @@ import { TestRemotingClient } from '../harness/remoting-client.js';
 import { say } from '../say.js';
 import { Flow, flowClassPath, QUEUES, reportPauses } from '../soak/network/flow.js';
 import { FLOATING_ADDRESS, Installation } from '../soak/network/installation.js';
-import { Machine, runOnSwitch, SCRATCH, until, type Process } from '../soak/network/machines.js';
+import { Machine, runOnSwitch, SCRATCH, until, type Process, addHostName } from '../soak/network/machines.js';
 import { install } from './peers/install.js';
 import { java, settingsFile } from './peers/systems.js';
 
@@ -93,7 +93,7 @@ async function behindHaproxy(name: string): Promise<Setup> {
   writeFileSync(`${SCRATCH}/${name}.cfg`, config.replace(/10\.0\.0\.(\d)/g, hostOf));
   // The limit on open files may be below what the guide's `maxconn` needs.
   const { child } = proxy.start(['haproxy', '-n', '400', '-f', `${SCRATCH}/${name}.cfg`]);
-  proxy.alias(`broker-a.${name}`);
+  addHostName(`broker-a.${name}`, proxy.address);
   const setup = await raftMq(site, { RAFTMQ_ROUTE_ADDRESS: `remoting://{group}.${name}:10911` }, [
     proxy,
   ]);

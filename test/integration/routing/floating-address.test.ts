@@ -82,6 +82,16 @@ test('routes name the address as the master, and a consumer that uses both addre
   });
   expect(await cluster.run('raft', 'status')).toContain(`leader (holds ${FLOATING})`);
 
+  // A gRPC client gets the address only if it was configured with it.
+  for (const host of [FLOATING, '127.0.0.2']) {
+    const endpoints = { addresses: [{ host, port }] };
+    const route = cluster.grpc().open('QueryRoute', { topic: { name: 'orders' }, endpoints });
+    await route.first;
+    expect(route.responses[0]).toMatchObject({
+      messageQueues: [{ broker: { endpoints: { addresses: [{ host, port }] } } }],
+    });
+  }
+
   const consumer = {
     groupName: 'billing',
     consumeType: 'CONSUME_PASSIVELY',

@@ -1,7 +1,7 @@
 /* The cluster and the applications, as the events see them. */
 import { setTimeout as pause } from 'node:timers/promises';
 import { FLOATING_ADDRESS, Installation } from '../network/installation.js';
-import { Machine } from '../network/machines.js';
+import { Machine, addHostName } from '../network/machines.js';
 import { Application, type Service } from './application.js';
 import { type Client } from './client.js';
 import { type Span } from './ledger.js';
@@ -57,12 +57,13 @@ export class Stage {
         { resource: 'Group:*', actions: ['Sub'] },
       ],
     });
-    for (const { machine } of site.hosts) machine.alias(BROKERS_NAME);
+    const addresses = [FLOATING_ADDRESS, BROKER_B_ADDRESS];
+    for (const address of addresses) addHostName(BROKERS_NAME, address);
     const variables = {
       ...site.clientVariables,
       ACCESS_KEY: USER,
       SECRET_KEY: PASSWORD,
-      ENDPOINTS: site.hosts.map(({ machine }) => `${machine.address}:8081`).join(';'),
+      ENDPOINTS: addresses.map((address) => `${address}:8081`).join(';'),
       ENDPOINTS_NAME: `${BROKERS_NAME}:8081`,
     };
     for (const client of clients)

@@ -62,6 +62,11 @@ export function until<T>(read: () => Promise<T | false> | T | false, what: strin
   );
 }
 
+/** Makes a name resolve to an address on all machines. A name can have several. */
+export function addHostName(name: string, address: string): void {
+  appendFileSync(HOSTS_FILE, `${address} ${name}\n`);
+}
+
 /** A network namespace. Its name resolves to its address. */
 export class Machine {
   static #lastNumber = 1;
@@ -79,12 +84,7 @@ export class Machine {
     shell(`ip link add name port${this.#number} up master switch type veth peer name eth0 address ${this.#mac} netns ${name}
       ip -n ${name} address add ${this.address}/24 dev eth0
       ip -n ${name} link set eth0 up`);
-    this.alias(name);
-  }
-
-  /** Makes a further name resolve to its address. */
-  alias(name: string): void {
-    appendFileSync(HOSTS_FILE, `${this.address} ${name}\n`);
+    addHostName(name, this.address);
   }
 
   /** Appends the further output of its processes to a file. */

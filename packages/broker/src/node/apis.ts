@@ -37,7 +37,7 @@ export interface ApisOptions {
   readonly tls?: TlsDialer | null;
   /** Records the refusals of quotas. Default: they are only counted. */
   readonly audit?: AuditLog;
-  readonly addresses: Pick<GroupAddresses, 'forRoutes' | 'forPeers' | 'ofPeer' | 'networkOf'>;
+  readonly addresses: Pick<GroupAddresses, 'forRoutes' | 'forPeers' | 'ofPeer' | 'networkOf' | 'floating'>;
   readonly messaging: MessagingService;
   readonly disk: ApiServices['disk'];
   readonly memory: ApiServices['memory'];
@@ -80,6 +80,7 @@ export function openApis(options: ApisOptions): ApiServices {
     ...common,
     ownReplicas: () => addresses.forRoutes(),
     ownPeers: () => addresses.forPeers(),
+    ownFloatingHost: () => addresses.floating?.host,
     metadata: messaging.metadata,
     lookup: nameservers === null ? null : (topic) => nameservers.topicRoute(topic),
     cacheMs: settings.routeCacheMs,

@@ -95,6 +95,7 @@ export class ApiFixture {
         forRoutes: () => replicas,
         forPeers: () => replicas,
         ofPeer: (id) => replicas.find(({ nodeId }) => nodeId === id) ?? null,
+        floating: null,
         networkOf: () => 'advertised',
       },
       messaging: this.messaging,

@@ -226,7 +226,7 @@ export declare namespace peerProto {
     /** The floating IP address. */ readonly address: string;
     /** False after the replica has lost the address. */ readonly holds: boolean;
     /** The replica is about to stop, so routes must not name the address. */ readonly isLeaving: boolean;
-    /** Its remoting connections at the address, which the next holder resets. At most 10,000. */ readonly connections: readonly TcpConnection[];
+    /** Its connections at the address, which the next holder resets. At most 10,000. */ readonly connections: readonly TcpConnection[];
   }
   interface NoteHolderResponse {
     /** This replica does not hold the address, and has just connected to it. */ readonly hasReached: boolean;

@@ -1,5 +1,5 @@
 /*
- * Tells remoting clients at once that their connection is dead, with a TCP reset (ADR 0092). A
+ * Tells clients at once that their connection is dead, with a TCP reset (ADR 0092). A
  * consumer with pending pulls writes almost nothing, so it would otherwise wait for 30 s.
  *
  * Node.js can neither set SO_LINGER nor connect from a port on which it listens. `resetOnClose`
@@ -67,7 +67,7 @@ export class ConnectionResets {
     return this.#run(() => this.#setLinger());
   }
 
-  /** The open connections to one IP address of this host, at the enabled ports. */
+  /** The open connections to one IP address of this host. */
   connectionsAt(host: string): TcpConnection[] {
     return this.#socketsAt(host).flatMap(({ localPort, remoteAddress, remotePort }) =>
       remoteAddress === undefined
@@ -88,7 +88,7 @@ export class ConnectionResets {
    */
   resetHalfOpen(host: string, connections: readonly TcpConnection[]): Promise<void> {
     return this.#run(async () => {
-      for (const port of this.#ports) {
+      for (const port of [...this.#listener.servers.keys()]) {
         const own = connections.filter(({ localPort }) => localPort === port);
         for (let at = 0; at < own.length; at += BATCH)
           await this.#connectFrom(host, port, own.slice(at, at + BATCH));
@@ -116,7 +116,7 @@ export class ConnectionResets {
 
   #socketsAt(host: string): Socket[] {
     return [...this.#listener.sockets].filter(
-      (socket) => this.covers(socket) && unmapped(socket.localAddress ?? '') === host,
+      (socket) => unmapped(socket.localAddress ?? '') === host,
     );
   }
 

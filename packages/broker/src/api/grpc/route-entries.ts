@@ -174,7 +174,10 @@ async function reachableFrom<G extends GroupReplicas>(
   // An SDK sends its endpoints to any broker group of a route.
   if (network === 'internal' || (!isRepeated && (await directory.namesInternalAddress(endpoints))))
     return groups.map((group) => withoutLostNames(services, directory.atInternalAddresses(group)));
-  if (!isRepeated) return groups.map((group) => withoutLostNames(services, group));
+  if (!isRepeated) {
+    const named = groups.map((group) => withoutLostNames(services, group));
+    return directory.atFloatingAddresses(named, endpoints);
+  }
   const replicas = endpoints.map((address, nodeId) => ({ nodeId, ...address }));
   return groups.map((group) => ({ ...group, leaderId: null, replicas }));
 }

@@ -49,6 +49,8 @@ export interface RemoteGroupRoute {
   readonly brokerGroup: string;
   readonly leaderId: number;
   readonly replicas: readonly RemoteReplica[];
+  /** `host:port` for remoting clients; '' or absent while routes name no floating address. */
+  readonly floatingAddress?: string;
   readonly topic: {
     readonly name: string;
     readonly type: string;
@@ -68,6 +70,8 @@ export interface GroupDirectoryOptions {
   readonly ownReplicas: () => readonly ReplicaAddress[];
   /** The same replicas, at the addresses that they use between themselves. */
   readonly ownPeers: () => readonly ReplicaAddress[];
+  /** The floating address of this group, while routes name it. */
+  readonly ownFloatingHost?: () => string | undefined;
   readonly metadata: TopicsAndGroups;
   /** null without NameServers: then this group is the whole cluster. */
   readonly lookup: RouteLookup | null;
@@ -111,6 +115,8 @@ export class GroupDirectory {
     string,
     Record<'internal' | 'advertised', readonly ReplicaAddress[]>
   >();
+  /** The floating addresses of other broker groups, while routes name them. */
+  readonly #floatingHosts = new Map<string, string | undefined>();
   readonly #refreshedAtMs = new Map<string, number>();
   /** Since when NameServers do not name a group that the cluster has. */
   readonly #missingSinceMs = new Map<string, number>();
@@ -187,6 +193,29 @@ export class GroupDirectory {
       ) ??
       false
     );
+  }
+
+  /**
+   * Gives each broker group whose floating address is among a client's endpoints only that address.
+   * gRPC clients keep a connection to a lost or frozen host, unless the next holder resets it. Never rejects.
+   */
+  async atFloatingAddresses<G extends GroupReplicas>(
+    groups: readonly G[],
+    endpoints: readonly HostPort[],
+  ): Promise<readonly G[]> {
+    const { ownGroup, ownFloatingHost } = this.#options;
+    const hosts = groups.map(({ group }) =>
+      group === ownGroup ? ownFloatingHost?.() : this.#floatingHosts.get(group),
+    );
+    if (hosts.every((host) => host === undefined)) return groups;
+    const named = await this.#hostNames.resolve(endpoints.slice(0, RESOLVED_ENDPOINTS_MAX));
+    return groups.map((group, i) => {
+      const host = hosts[i];
+      if (host === undefined || ![...endpoints, ...named].some((one) => one.host === host))
+        return group;
+      // The replicas of a broker group with a floating address have the same ports.
+      return { ...group, leaderId: null, replicas: [{ ...group.replicas[0]!, host }] };
+    });
   }
 
   /** A result of {@link groupsOf} for a client inside the cluster's network. */
@@ -325,6 +354,7 @@ export class GroupDirectory {
     if (route.brokerGroup === this.#options.ownGroup) return;
     const internal = parsedReplicas(route.replicas, internalAddressOf);
     this.#addresses.set(route.brokerGroup, { internal, advertised: advertisedReplicas(route) });
+    this.#floatingHosts.set(route.brokerGroup, tryParseHostPort(route.floatingAddress ?? '')?.host);
   }
 
   /**

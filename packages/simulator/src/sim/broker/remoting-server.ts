@@ -81,6 +81,7 @@ export function openRemotingServer(site: RemotingSite, parts: RemotingParts): Re
     isConnected: () => true,
     commitStalledMs: () => driver().commitStalledMs,
     addresses: {
+      floating: null,
       networkOf: () => 'advertised',
       forRoutes: replicas,
       forPeers: replicas,
