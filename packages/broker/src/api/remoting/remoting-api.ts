@@ -390,6 +390,7 @@ export class RemotingApi {
         ...apiCall(context, clock, TIMEOUT_MS),
         isBusy: isSend ? this.#isBusy : undefined,
         isPoll: isPoll(request),
+        takesLeases: request.code === requestCode.POP_MESSAGE,
       },
       wrap(request),
       brokerGroup,

@@ -29,6 +29,8 @@ export interface ApiCall {
   readonly receivedAtMs: number;
   /** Whether the leader may hold this unary call until messages arrive. */
   readonly isPoll?: boolean;
+  /** Whether that poll leases its messages, so that it must end at the leader when its client leaves. */
+  readonly takesLeases?: boolean;
   /** How often this request has been forwarded. */
   readonly hops: number;
   /** `host:port` of the client itself. */

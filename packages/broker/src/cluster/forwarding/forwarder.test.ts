@@ -97,6 +97,26 @@ describe('a unary call', () => {
     expect(await Promise.all(polls)).toEqual(polls.map(() => ok));
   });
 
+  it('that takes leases is canceled at the leader when its client leaves', async () => {
+    await make();
+    api.follow(1);
+    peers.responses.set(
+      '10.0.0.1:8081',
+      ({ settings }) =>
+        new Promise((_, reject) =>
+          settings.signal!.addEventListener('abort', () => reject(new RpcError('CANCELLED', ''))),
+        ),
+    );
+    const client = new AbortController();
+    const poll = { ...call({}, null, client.signal), isPoll: true, takesLeases: true };
+    const outcome = unary(poll).catch(String);
+    await settle();
+    client.abort();
+    await api.clock.advance(100);
+    expect([peers.calls.length, api.services.forwarder.inFlight]).toEqual([1, 0]);
+    expect(await outcome).toContain('the client has disconnected');
+  });
+
   it("counts for its user's share until it fails", async () => {
     await make({ maxInflightForwards: 32, forwardHoldMs: 100 });
     api.follow(null);

@@ -402,7 +402,11 @@ export class Forwarder {
     request: Buffer,
     group: string,
   ): Promise<Buffer | null> {
+    const signal = call.takesLeases === true ? call.context.signal : null;
+    if (signal?.aborted === true) throw clientLeft();
     const entry = this.#started(group, address, SUSPECT_AFTER_MS);
+    const giveUp = (): void => entry.cancellation.abort();
+    signal?.addEventListener('abort', giveUp);
     try {
       const response = await this.#options.channel(address).unary(call.context.path, request, {
         deadlineMs: call.deadlineMs - DEADLINE_MARGIN_MS,
@@ -413,6 +417,7 @@ export class Forwarder {
     } catch (error) {
       return this.#unaryFailed(call, error, entry);
     } finally {
+      signal?.removeEventListener('abort', giveUp);
       this.#inFlight.delete(entry);
     }
   }
@@ -638,6 +643,10 @@ function outcomeUnknown(group: string): MqError {
     'REQUEST_TIMEOUT',
     `the leader of group ${group} accepted the request but no leader responded in time; the request may have been executed`,
   );
+}
+
+function clientLeft(): MqError {
+  return new MqError('REQUEST_TIMEOUT', 'the client has disconnected');
 }
 
 function notLeader(group: string): MqError {
