@@ -231,9 +231,22 @@ test('clients go on while a broker group is full or down, and use it again after
   });
   expect(received.status?.code).toBe(statusCode.OK);
 
+  // Push consumers poll it through the other broker group, also for some time after its return.
+  const assigned = async (): Promise<unknown> => {
+    const request = { topic: { name: 'plain' }, group: { name: 'readers' } };
+    const { assignments } = await call(java, 'QueryAssignment', request);
+    return (assignments as { messageQueue: RouteQueue }[]).map(({ messageQueue: { broker } }) => [
+      broker.name,
+      broker.endpoints.addresses.map(({ port }) => port),
+    ]);
+  };
+  const throughA = GROUPS.map((name) => [name, [a.ports.grpc]]);
+  expect(await assigned()).toEqual(throughA);
+
   await b.start();
   await cluster.eventually('broker-b gets messages again', async () => {
     await send(go, 'plain');
     return (await stored('plain'))[1]! > 0;
   });
+  expect(await assigned()).toEqual(throughA);
 });

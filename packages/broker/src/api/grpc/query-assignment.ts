@@ -9,7 +9,7 @@ import {
 import { type RawMethod } from '@raftmq/rpc';
 import { type TopicGroup } from '../../cluster/nameservers/group-directory.js';
 import { unaryMethod } from './pipeline.js';
-import { addressFormOf, assignedQueues, shownGroups } from './route-entries.js';
+import { addressFormOf, assignedQueues, assignedGroups } from './route-entries.js';
 import { groupBehavior, groupOf, topicOf, type ApiServices } from '../common/services.js';
 
 /**
@@ -24,7 +24,7 @@ export function queryAssignment(services: ApiServices): RawMethod {
     const respond = async (groups: readonly TopicGroup[]): Promise<Buffer> => {
       const { fifo } = groupBehavior(services, groupName);
       const endpoints = decodeRouteEndpoints('QueryAssignmentRequest', request);
-      const shown = await shownGroups(services, call, endpoints, groups);
+      const shown = await assignedGroups(services, call, endpoints, groups);
       const queues = assignedQueues(topic, shown, fifo, addressFormOf(call));
       if (queues.length === 0) throw new MqError('FORBIDDEN', 'no readable queue');
       return encodeQueryAssignmentResponse({ status: OK_STATUS, queues });

@@ -249,9 +249,14 @@ async function targetGroup(
   const named = groupOfBrokerName(request.brokerName);
   if (named === services.ownGroup && services.messaging.metadata.topic(topic) !== null)
     return named;
-  const groups = await services.directory.groupsOf(topic);
-  const found = groups.find((group) => group.group === named);
-  if (found !== undefined) return named;
+  const { directory, messaging } = services;
+  const isNamed = ({ group }: { readonly group: string }): boolean => group === named;
+  if ((await directory.groupsOf(topic)).some(isNamed)) return named;
+  if (messaging.metadata.memberGroups().includes(named)) {
+    // The poll would otherwise wait at another broker group, and miss the messages of this one.
+    const groups = await directory.currentGroupsOf(topic);
+    if ([...groups, ...directory.absentFrom(topic, groups)].some(isNamed)) return named;
+  }
   return groupWithTopic(services, topic, (group) => (group.topic.permission & READABLE) !== 0);
 }
 

@@ -114,6 +114,29 @@ export async function withoutUnreachable(
 }
 
 /**
+ * Like {@link shownGroups}, for an assignment. A broker group that is down stays in it, and gets the
+ * addresses of the others, which forward its polls. A consumer that cannot connect backs off, and would
+ * notice the return up to two minutes late.
+ */
+export async function assignedGroups(
+  services: ApiServices,
+  call: ApiCall,
+  endpoints: readonly HostPort[],
+  routed: readonly TopicGroup[],
+): Promise<readonly TopicGroup[]> {
+  const { directory, liveness } = services;
+  const all = [...routed, ...directory.absentFrom(routed[0]!.topic.name, routed)];
+  if (all.length < 2) return shownGroups(services, call, endpoints, routed);
+  const isSteady = await Promise.all(all.map(({ group }) => liveness.isSteady(group)));
+  const steady = routed.filter((_, i) => isSteady[i]);
+  if (steady.length === 0) return shownGroups(services, call, endpoints, routed);
+  const shown = await shownGroups(services, call, endpoints, steady);
+  const replicas = joinedReplicas(shown);
+  const unsteady = all.filter((_, i) => !isSteady[i]);
+  return [...shown, ...unsteady.map((group) => ({ ...group, leaderId: null, replicas }))];
+}
+
+/**
  * Brokers place message groups, so the broker to which an SDK pins one need not be its owner. Such an
  * SDK therefore writes through the addresses of all broker groups, and reads at each group's own.
  */

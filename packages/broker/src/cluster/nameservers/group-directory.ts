@@ -305,6 +305,23 @@ export class GroupDirectory {
     return groups.length < 2 ? groups : [...groups].sort((a, b) => (a.group < b.group ? -1 : 1));
   }
 
+  /** The member groups that have a topic, but are not in its route, usually because they are down. */
+  absentFrom(topicName: string, route: readonly TopicGroup[]): readonly TopicGroup[] {
+    const { metadata, ownGroup } = this.#options;
+    const known = metadata.clusterTopic(topicName);
+    if (known === null) return [];
+    const { topic, brokerGroups } = known;
+    return this.groupsBesides(route)
+      .filter(({ group }) => group !== ownGroup && (brokerGroups?.includes(group) ?? true))
+      .map((group) => ({ ...group, topic, readQueues: topic.queues }));
+  }
+
+  /** Like {@link groupsOf}, but asks a NameServer first. The route of an idle topic can be old. */
+  async currentGroupsOf(topicName: string): Promise<readonly TopicGroup[]> {
+    await this.#refresh(topicName);
+    return this.groupsOf(topicName);
+  }
+
   async #othersOf(topicName: string, hasOwn: boolean): Promise<readonly TopicGroup[]> {
     const nowMs = this.#options.clock.monotonicMs();
     const cached = this.#routes.get(topicName);

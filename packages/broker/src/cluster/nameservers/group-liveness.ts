@@ -14,6 +14,8 @@ import { type GroupDirectory } from './group-directory.js';
 const CHECK_MS = 500;
 /** Requests wait for an election, because only the same broker group can deduplicate a retry. */
 const ELECTION_MS = 3_000;
+/** gRPC libraries wait for up to 120 s, plus a fifth, before they try an address again. */
+const RECONNECT_BACKOFF_MS = 144_000;
 const HEALTH_CHECK_PATH = `/${HEALTH_SERVICE}/Check`;
 
 export interface GroupLivenessOptions {
@@ -30,6 +32,8 @@ interface Observation {
   atMs: number;
   pending: Promise<void> | null;
   isReachable: boolean;
+  /** When a check has last found no replica. */
+  unreachableAtMs: number;
   /** Since when no leader has responded; Infinity if one did. */
   leaderlessSinceMs: number;
 }
@@ -56,12 +60,20 @@ export class GroupLiveness {
     return observation.isReachable;
   }
 
+  /** Like {@link isReachable}, but also false while clients that could not connect may still back off. */
+  async isSteady(group: string): Promise<boolean> {
+    const observation = this.#observe(group);
+    await observation.pending;
+    return this.#options.clock.monotonicMs() - observation.unreachableAtMs >= RECONNECT_BACKOFF_MS;
+  }
+
   #observe(group: string): Observation {
     const { clock, probePort } = this.#options;
     const observation = this.#observations.get(group) ?? {
       atMs: -Infinity,
       pending: null,
       isReachable: true,
+      unreachableAtMs: -Infinity,
       leaderlessSinceMs: Infinity,
     };
     this.#observations.set(group, observation);
@@ -72,6 +84,7 @@ export class GroupLiveness {
       const leaderlessSinceMs = hasLeader
         ? Infinity
         : Math.min(observation.leaderlessSinceMs, atMs);
+      if (!isReachable) observation.unreachableAtMs = atMs;
       Object.assign(observation, { atMs, pending: null, isReachable, leaderlessSinceMs });
     });
     return observation;
