@@ -1,6 +1,19 @@
 #!/usr/bin/env bash
 # For keepalived: succeeds if the broker of this host `runs`, or is `ready`.
-exec 2>/dev/null 3<>/dev/tcp/127.0.0.1/5557 || exit 1
+# The further arguments are the other hosts of the broker group.
+exec 2>/dev/null
+if ! exec 3<>/dev/tcp/127.0.0.1/5557; then
+  # If all brokers are stopped, a host keeps the address. Clients are then refused at once, and use
+  # other broker groups. Without a holder, each of their attempts would wait for a timeout.
+  for host in "${@:2}"; do
+    for port in 8081 5557; do
+      error=$(LC_ALL=C timeout 0.2 "$BASH" -c ': <>"/dev/tcp/$0/$1"' "$host" $port 2>&1)
+      [[ $error == *'Connection refused'* ]] || exit 1
+    done
+  done
+  (($# > 1))
+  exit
+fi
 # A broker with a full disk still delivers, and one that is about to stop serves until its clients have left.
 printf 'GET /readyz?exclude=disk-full&exclude=draining HTTP/1.0\r\n\r\n' >&3
 # A broker that does not respond for 2 s is frozen. By then, the others replace it as the leader too.

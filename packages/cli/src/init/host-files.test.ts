@@ -58,6 +58,7 @@ test('each keepalived lists the other hosts, also after a replacement', () => {
   );
   const files = withFloatingFiles(floating, floating.hosts[0]!, edited(0));
   expect(files['keepalived.conf']).toMatch(/unicast_peer \{\s+b\s+d\s+\}[^]* 192\.0\.2\.9\/24\n/);
+  expect(files['keepalived.conf']).toMatch(/ runs b d"[^]* ready b d"/);
   expect(parse(files['broker.yaml']!)).toMatchObject({
     floatingAddress: '192.0.2.9',
     retentionMs: '7d',

@@ -68,6 +68,7 @@ function keepalivedFiles(layout: Layout, host: Host): Files {
     // Two clusters in one network should have different IDs.
     ROUTER_ID: 1 + ((crc32(Buffer.from(floating)) >>> 0) % 255),
     PRIORITY: 150 - host.nodeId,
+    OTHERS: others.map(({ address }) => address).join(' '),
     PEERS: others.map(({ address }) => address).join('\n        '),
   };
   return {
