@@ -63,6 +63,6 @@ test.each([
 test('the routes of closed connections are forgotten', () => {
   const announced = new AnnouncedQueues();
   for (const id of ['a', 'b', 'c']) announced.announce(id, 'orders', [], 0);
-  for (const nowMs of [60_000, 121_000, 150_000]) announced.announce('d', 'orders', [], nowMs);
+  for (const nowMs of [60_000, 301_000, 330_000]) announced.announce('d', 'orders', [], nowMs);
   expect(announced.size).toBe(1);
 });

@@ -32,7 +32,7 @@ const DISCOVERY_MS = remotingSdk.routeIntervalMs + remotingSdk.rebalanceInterval
 /** Of all connections together. A route that was dropped from the table counts as the first again. */
 const ROUTES_MAX = 100_000;
 /** A route that is not asked for again is that of a closed connection. */
-const UNUSED_MS = 4 * remotingSdk.routeIntervalMs;
+const UNUSED_MS = 10 * remotingSdk.routeIntervalMs;
 
 /** Remembers the queues in the routes that each connection was given. The caller passes the time. */
 export class AnnouncedQueues {

@@ -1,31 +1,6 @@
 import { type Authorizer, type GuardedRemotingHandler } from '@raftmq/auth';
-import { isMqError, MqError, Slicer, type Clock, type Logger, type ShareUser } from '@raftmq/base';
-import {
-  READ_WRITE,
-  responseCode,
-  failureResponse,
-  fieldsResponse,
-  followerBrokerId,
-  joinedText,
-  jsonMember,
-  jsonResponse,
-  longResponse,
-  PARKED_TRANSACTIONS_TOPIC,
-  requestCode,
-  retryTopic,
-  settingIn,
-  settingsResponse,
-  SUCCESS,
-  TEMPLATE_QUEUES,
-  topicNotFound,
-  TEMPLATE_TOPIC,
-  TRACE_TOPIC,
-  unsupportedResponse,
-  Values,
-  WRITABLE,
-  type GroupRoute,
-  type TextPieces,
-} from '@raftmq/protocol';
+import { isMqError, MqError, Slicer, type Clock, type Logger, type ShareUser, tryParseHostPort } from '@raftmq/base';
+import { READ_WRITE, responseCode, failureResponse, fieldsResponse, followerBrokerId, joinedText, jsonMember, jsonResponse, longResponse, PARKED_TRANSACTIONS_TOPIC, requestCode, retryTopic, settingIn, settingsResponse, SUCCESS, TEMPLATE_QUEUES, topicNotFound, TEMPLATE_TOPIC, TRACE_TOPIC, unsupportedResponse, Values, WRITABLE, type GroupRoute, type TextPieces, remotingSdk } from '@raftmq/protocol';
 import { type Frame, type FrameContent } from '@raftmq/rpc';
 import { type AnnouncedQueues } from './announced-queues.js';
 import { type BrokerChecks } from './broker-checks.js';
@@ -50,7 +25,7 @@ interface ApiParts {
   readonly announced: AnnouncedQueues;
 }
 
-/** The connection of a request. */
+/** The sender of a request. */
 interface Client {
   readonly id: string;
   readonly network: Network;
@@ -81,11 +56,13 @@ export function remotingApi(parts: ApiParts): GuardedRemotingHandler {
       if (verdict !== null) parts.authorizer.applyVerdict(caller, verdict);
       const network = parts.networkAt(localPort);
       if (parts.config.internalPort !== 0) parts.clientNetworks.note(peer, network);
+      // Such a client may have its route from another NameServer, so its host stands for it.
+      const host = remotingSdk.rotatesNameServers(request) ? tryParseHostPort(peer)?.host : null;
       const response = respond(
         parts,
         request,
         verdict?.isNormalUser === true ? verdict.userName : null,
-        { id, network },
+        { id: host ?? id, network },
       );
       if ('code' in response) return response;
       return await longResponse(slicer, response, () => {

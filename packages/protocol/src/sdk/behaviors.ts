@@ -142,6 +142,8 @@ export const remotingSdk = {
   routeIntervalMs: 30_000,
   /** How often a consumer divides the queues of its routes, unless its group changes. */
   rebalanceIntervalMs: 20_000,
+  /** Sends each route query to the next NameServer. */
+  rotatesNameServers: only('GO'),
   /** Takes any response to a send-back for success. Only a timeout makes it keep the message. */
   ignoresSendBackErrors: only('GO'),
   /** What it can decompress. */
