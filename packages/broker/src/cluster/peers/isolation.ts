@@ -6,14 +6,7 @@
  * stopped peers therefore never make a replica isolated. Safety does not depend on the result.
  */
 
-import {
-  gauge,
-  PeriodicTask,
-  type Clock,
-  type HostPort,
-  type Logger,
-  type ProbedMetric,
-} from '@raftmq/base';
+import { gauge, PeriodicTask, type Clock, type HostPort, type Logger, type ProbedMetric, sleep } from '@raftmq/base';
 import { type BrokerSettings } from '../../config/settings.js';
 import { type PortState } from './probe-port.js';
 
@@ -31,8 +24,8 @@ export interface IsolationOptions {
   };
   readonly hasLeader: () => boolean;
   readonly probePort: (address: HostPort, timeoutMs: number) => Promise<PortState>;
-  /** See `RpcServer.turnAway`. */
-  readonly clients: { turnAway(): void; admitAll(): void };
+  /** See `Forwarder.endPolls` and `RpcServer.turnAway`. */
+  readonly clients: { endPolls(): void; turnAway(): void; admitAll(): void };
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -78,8 +71,12 @@ export class Isolation {
 
   async #check(): Promise<void> {
     const { hasLeader, clients, clock, logger } = this.#options;
-    if (!hasLeader() && (await this.#isMajorityUnreachable()))
+    if (!hasLeader() && (await this.#isMajorityUnreachable())) {
+      // The Go remoting client waits 30 s for a pull whose connection closes without a response.
+      clients.endPolls();
+      if (this.#sinceMs === null) await sleep(clock, CHECK_INTERVAL_MS);
       this.#unreachableAtMs = clock.monotonicMs();
+    }
     if (hasLeader()) this.#unreachableAtMs = -Infinity;
     const nowMs = clock.monotonicMs();
     const isIsolated = nowMs - this.#unreachableAtMs < RECONNECT_MS;
