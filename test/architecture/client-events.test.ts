@@ -1,6 +1,6 @@
 /* The ledger and the limits of `npm run soak -- client-events`, with injected faults. */
 import { describe, expect, test } from '@jest/globals';
-import { type Exemption } from '../soak/client-events/client.js';
+import { type Exemption } from '../soak/client-events/exemptions.js';
 import { Ledger, type Figures, type Period, type Stream } from '../soak/client-events/ledger.js';
 import { judge } from '../soak/client-events/verdict.js';
 
@@ -43,6 +43,7 @@ const CLEAN: Figures = {
   misplaced: 0,
   failedCalls: 0,
   pausesMs: { producer: 10, consumer: 30 },
+  lateMessages: {},
 };
 
 describe('the ledger', () => {
@@ -55,6 +56,7 @@ describe('the ledger', () => {
       acknowledged: 1,
       lost: 1,
       pausesMs: { producer: END_MS - 100 },
+      lateMessages: { producer: 1 },
     });
   });
 
@@ -113,6 +115,7 @@ describe('the ledger', () => {
       acknowledged: 0,
       failedCalls: 1,
       pausesMs: { producer: 8_000 },
+      lateMessages: { producer: 1 },
     });
   });
 
@@ -186,6 +189,7 @@ describe('the limits', () => {
       events: ['kill'],
       roles: /consumer/,
       pauseMsMax: 35_000,
+      messagesMax: 1,
       reason: '',
       remedy: '',
     };
@@ -197,6 +201,7 @@ describe('the limits', () => {
     for (const changes of [
       { pausesMs: { producer: 6_000 } },
       { pausesMs: { consumer: 35_001 } },
+      { lateMessages: { consumer: 2 } },
       { lost: 1 },
     ])
       expect(judge(client, FAULT, { ...long, ...changes }).misses).toHaveLength(1);

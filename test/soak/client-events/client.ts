@@ -1,6 +1,7 @@
 /* What a file in `clients/` describes, and the traffic that all clients have in common. */
 import { type TopicInfo } from '@raftmq/client';
 import { QUICK_JVM } from '../../conformance/harness/maven.js';
+import { LOST_RECEIVE, type Exemption } from './exemptions.js';
 
 interface KindSpec {
   readonly topicType: TopicInfo['type'];
@@ -38,20 +39,6 @@ export const MODES = {
 
 export type Mode = keyof typeof MODES;
 
-/** A pause that no server can avoid, as the client's source shows. */
-export interface Exemption {
-  /** The names of events. */
-  readonly events: readonly string[];
-  /** Matches names of producers and consumers, such as `push consumer (normal)`. */
-  readonly roles: RegExp;
-  /** Replaces the limit of the event. */
-  readonly pauseMsMax: number;
-  /** Markdown that names the place in the client's source. */
-  readonly reason: string;
-  /** Markdown: the setting that helps. */
-  readonly remedy: string;
-}
-
 export interface Client {
   /** Its name for `--client`, and the start of the names of its topics and consumer groups. */
   readonly name: string;
@@ -75,7 +62,11 @@ export interface Client {
 export const COMMON_KINDS = ['normal', 'ordered', 'delayed', 'transactional'] as const;
 
 /** What all gRPC SDKs can do. */
-export const GRPC = { kinds: COMMON_KINDS, modes: ['push', 'fifo', 'simple', 'simple'] } as const;
+export const GRPC = {
+  kinds: COMMON_KINDS,
+  modes: ['push', 'fifo', 'simple', 'simple'],
+  exemptions: [LOST_RECEIVE],
+} as const;
 
 /** The members of a Java client that runs the class `Application`. */
 export function javaProgram(classPath: () => string): Pick<Client, 'prepare' | 'command'> {

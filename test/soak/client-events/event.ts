@@ -7,6 +7,8 @@ import { type Stage } from './stage.js';
 export const FAULT_MS = 15_000;
 /** Every client has refreshed its routes after this time. */
 export const ROUTE_REFRESH_MS = 35_000;
+/** Running remoting producers write to a new queue after their third refresh. */
+export const NEW_QUEUES_MS = ROUTE_REFRESH_MS + 60_000;
 
 export const PAUSE_MS_MAX = {
   fault: BUDGETS.faultPauseMsMax,

@@ -41,6 +41,8 @@ export interface Figures {
   readonly failedCalls: number;
   /** The longest pause of each producer and consumer that was active. */
   readonly pausesMs: Readonly<Record<string, number>>;
+  /** The number of messages above the period's limit, for those that have any. */
+  readonly lateMessages: Readonly<Record<string, number>>;
 }
 
 /** The messages of one producer, which has a topic of its own. */
@@ -185,8 +187,10 @@ export class Ledger {
   figures(period: Period, nowMs: number): Figures {
     const counts = { acknowledged: 0, lost: 0, reordered: 0, repeated: 0, misplaced: 0 };
     const pausesMs: Record<string, number> = {};
+    const lateMessages: Record<string, number> = {};
     const pause = (role: string, ms: number): void => {
       pausesMs[role] = Math.max(pausesMs[role] ?? 0, Math.round(ms));
+      if (ms > period.pauseMsMax) lateMessages[role] = (lateMessages[role] ?? 0) + 1;
     };
     const { drained } = period;
     // A producer begins no message while an earlier send still waits, so it pauses in this period too.
@@ -211,7 +215,7 @@ export class Ledger {
       }
     }
     const failedCalls = this.#failuresAtMs.filter((atMs) => isWithin(atMs, period)).length;
-    return { ...counts, failedCalls, pausesMs };
+    return { ...counts, failedCalls, pausesMs, lateMessages };
   }
 
   #message(body: string): Message {

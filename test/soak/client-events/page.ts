@@ -1,7 +1,8 @@
 /* Generates docs/reference/client-events.md from the recorded figures. */
 import { code, page, pageHead, table } from '../../../scripts/reference/markdown.js';
-import { type Client, type Exemption } from './client.js';
+import { type Client } from './client.js';
 import { PAUSE_MS_MAX, type ClusterEvent } from './event.js';
+import { type Exemption } from './exemptions.js';
 import { type Figures } from './ledger.js';
 import { CLIENTS, EVENTS } from './lists.js';
 import { readResults, type Results } from './results.js';
@@ -65,7 +66,7 @@ function exemptionsSection(): string[] {
   const row = (one: Exemption): string[] => [
     titles(CLIENTS.filter((client) => client.exemptions?.includes(one))),
     titles(EVENTS.filter(({ name }) => one.events.includes(name))),
-    seconds(one.pauseMsMax),
+    seconds(one.pauseMsMax) + (one.messagesMax ? `, for at most ${one.messagesMax} of its messages` : ''),
     one.reason,
     one.remedy,
   ];
@@ -102,7 +103,7 @@ const METHOD = `## Method
 
 The cluster is what \`raftmq init\` writes for two broker groups of three replicas, with [floating addresses](../operate/failover.md) and access control. Each host is a network
 namespace of one machine, and keeps its data in memory. The leader holds the floating address before each event. The brokers also have \`autoCreateTopic\`,
-\`defaultMessageRequestMode: POP\` and \`tlsMode: permissive\`. The Java clients and the Go SDK use TLS. The SDKs get the addresses of all six brokers; the Node.js SDK gets them as one host name.
+\`defaultMessageRequestMode: POP\` and \`tlsMode: permissive\`. The Java clients and the Go SDK use TLS. The gRPC SDKs get the two floating addresses as their endpoints; the Node.js SDK gets them as one host name.
 
 Each client has one process, which sends about five messages per second: normal, ordered, delayed and transactional ones. The Java remoting clients also leave some transactions to the
 broker's check (\`checked\`). Each producer has its own topic, and repeats a failed send after 200 ms. Simple consumers poll for one second, with an invisible duration of ten seconds.

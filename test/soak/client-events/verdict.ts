@@ -1,6 +1,7 @@
 /* The limits of a cell, which is one client in one event. Pure. */
-import { type Client, type Exemption } from './client.js';
+import { type Client } from './client.js';
 import { PAUSE_MS_MAX, type ClusterEvent } from './event.js';
+import { type Exemption } from './exemptions.js';
 import { type Figures } from './ledger.js';
 
 export interface Verdict {
@@ -16,7 +17,7 @@ export const seconds = (ms: number): string => `${(Math.ceil(ms / 100) / 10).toF
 export function judge(
   client: Pick<Client, 'selectsQueues' | 'exemptions'>,
   event: Pick<ClusterEvent, 'name' | 'kind' | 'changesQueues'>,
-  { acknowledged, lost, reordered, misplaced, pausesMs }: Figures,
+  { acknowledged, lost, reordered, misplaced, pausesMs, lateMessages }: Figures,
 ): Verdict {
   const misses: string[] = [];
   const exemptions = new Set<Exemption>();
@@ -28,8 +29,11 @@ export function judge(
   for (const [role, ms] of Object.entries(pausesMs)) {
     if (ms <= PAUSE_MS_MAX[event.kind]) continue;
     const exemption = client.exemptions?.find(
-      ({ events, roles, pauseMsMax }) =>
-        events.includes(event.name) && roles.test(role) && ms <= pauseMsMax,
+      ({ events, roles, pauseMsMax, messagesMax = Infinity }) =>
+        events.includes(event.name) &&
+        roles.test(role) &&
+        ms <= pauseMsMax &&
+        (lateMessages[role] ?? 0) <= messagesMax,
     );
     if (exemption === undefined) misses.push(`${role} ${seconds(ms)}`);
     else exemptions.add(exemption);

@@ -1,5 +1,5 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import { ROUTE_REFRESH_MS, type ClusterEvent } from '../event.js';
+import { ROUTE_REFRESH_MS, type ClusterEvent, NEW_QUEUES_MS } from '../event.js';
 import { newcomers } from '../stage.js';
 
 export const brokerGroupDown: ClusterEvent = {
@@ -20,7 +20,7 @@ export const brokerGroupDown: ClusterEvent = {
     sends.abort();
     await stage.boot();
     const down = { brokerGroup: 'broker-b', fromMs, toMs: Date.now() };
-    await pause(ROUTE_REFRESH_MS);
+    await pause(NEW_QUEUES_MS);
     return { down };
   },
 };

@@ -1,5 +1,5 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import { ROUTE_REFRESH_MS, type ClusterEvent } from '../event.js';
+import { type ClusterEvent, NEW_QUEUES_MS } from '../event.js';
 
 export const join: ClusterEvent = {
   name: 'join',
@@ -12,6 +12,6 @@ export const join: ClusterEvent = {
     await stage.site.addBrokerGroup('broker-c', 1);
     await stage.boot();
     await stage.site.run('cluster', 'join', 'broker-c');
-    await pause(ROUTE_REFRESH_MS);
+    await pause(NEW_QUEUES_MS);
   },
 };

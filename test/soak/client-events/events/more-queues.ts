@@ -1,7 +1,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { QUEUES } from '../application.js';
 import { KINDS } from '../client.js';
-import { ROUTE_REFRESH_MS, type ClusterEvent } from '../event.js';
+import { type ClusterEvent, NEW_QUEUES_MS } from '../event.js';
 
 export const moreQueues: ClusterEvent = {
   name: 'more-queues',
@@ -14,6 +14,6 @@ export const moreQueues: ClusterEvent = {
       const topic = { name, type: KINDS[kind].topicType, queues: QUEUES + 1, permission: 6 };
       await site.admin.topics.createOrUpdate(topic);
     }
-    await pause(ROUTE_REFRESH_MS);
+    await pause(NEW_QUEUES_MS);
   },
 };

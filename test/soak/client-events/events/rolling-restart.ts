@@ -4,16 +4,15 @@ import { ROUTE_REFRESH_MS, type ClusterEvent } from '../event.js';
 export const rollingRestart: ClusterEvent = {
   name: 'rolling-restart',
   title: 'Rolling restart',
-  description:
-    'Each NameServer and each broker gets SIGTERM, and is started again: one replica of each broker group at a time.',
+  description: 'Each broker and each NameServer gets SIGTERM, and is started again, one at a time.',
   kind: 'operation',
   async run(stage) {
-    for (const id of [0, 1, 2]) {
-      const hosts = ['broker-a', 'broker-b'].map((name) => stage.site.hostsOf(name)[id]!);
-      await Promise.all(hosts.map((host) => host.stop('broker', 'SIGTERM')));
-      await hosts[0]!.stop('namesrv', 'SIGTERM');
-      await stage.boot();
-    }
+    for (const host of stage.site.hosts)
+      for (const service of ['broker', 'namesrv'] as const) {
+        if (host.running[service] === undefined) continue;
+        await host.stop(service, 'SIGTERM');
+        await stage.boot();
+      }
     // The routes name the floating addresses again, and the clients return to them.
     await pause(ROUTE_REFRESH_MS);
   },
