@@ -67,7 +67,7 @@ export class AnnouncedQueues {
     return [
       gauge(
         'raftmq_namesrv_remembered_routes',
-        `Routes of remoting connections that are remembered, to delay writes to new queues; at most ${ROUTES_MAX}.`,
+        'Routes of remoting connections that are remembered, to delay writes to new queues; at most 100,000.',
         () => this.size,
       ),
     ];
