@@ -458,6 +458,16 @@ describeWith('jdk', 'maven')('Java remoting client 5.5.0', () => {
     });
   });
 
+  test('a consumer that reads the offset after a reset gets an error for its old position', async () => {
+    const subject = await new Subject('client', 'stale', false).create();
+    const { name } = subject;
+    await subject.send('x1 x2 x3 x4');
+    await java('commit', { name, offset: 2 });
+    const names = { consumerGroup: name, topic: name };
+    await cluster.admin.consumerGroups.resetOffsets({ ...names, target: { kind: 'beginning' } });
+    await expect(java('commit', { name, offset: 2 })).rejects.toThrow('raftmq consumer reset');
+  });
+
   test('the clients needed no other permission', async () => {
     const { refusals } = await cluster.admin.audit.refusals();
     expect(refusals).toEqual([]);

@@ -274,7 +274,7 @@ fromEach(
     await restartAll(group.slice(0, 1), next);
     await expectRefused();
     const tool = cluster.remoting();
-    await tool.call('QUERY_CONSUMER_OFFSET', queue);
+    await tool.pull('again', queue);
     await tool.ok('UPDATE_CONSUMER_OFFSET', { ...queue, commitOffset: 1 });
   },
 );

@@ -1,7 +1,7 @@
 import java.util.*;
 import java.util.concurrent.*;
 import org.apache.rocketmq.acl.common.*;
-import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
+import org.apache.rocketmq.client.consumer.*;
 import org.apache.rocketmq.client.consumer.listener.*;
 import org.apache.rocketmq.client.consumer.rebalance.AllocateMessageQueueAveragely;
 import org.apache.rocketmq.client.producer.*;
@@ -51,6 +51,12 @@ public class Modes {
       case "stop":
         members.remove(options.get("member")).shutdown();
         return "";
+      case "limit":
+        members.get(options.get("member")).setMaxReconsumeTimes(Integer.parseInt(options.get("limit")));
+        return "";
+      case "commit":
+        readAndCommit(options.get("name"), Long.parseLong(options.get("offset")));
+        return "";
       case "delay":
         Message message = new Message(options.get("topic"), new byte[1]);
         message.setDelayTimeSec(3_600);
@@ -60,6 +66,19 @@ public class Modes {
         return producer.recallMessage(options.get("topic"), options.get("handle"));
       default:
         throw new IllegalArgumentException(command);
+    }
+  }
+
+  /** Commits without a pull, and waits for the response. The group and the topic have one name. */
+  static void readAndCommit(String name, long offset) throws Exception {
+    DefaultMQPullConsumer consumer = Run.withLongTimeouts(new DefaultMQPullConsumer(name, hook));
+    consumer.start();
+    try {
+      MessageQueue queue = new MessageQueue(name, "broker-a", 0);
+      consumer.fetchConsumeOffset(queue, true);
+      consumer.getOffsetStore().updateConsumeOffsetToBroker(queue, offset, false);
+    } finally {
+      consumer.shutdown();
     }
   }
 

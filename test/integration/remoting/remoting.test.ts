@@ -225,6 +225,10 @@ describe('consumers', () => {
     expect(
       await client.call('PULL_MESSAGE', { ...pullFields('back'), queueOffset: 3 }),
     ).toMatchObject({ code: 21, fields: { nextBeginOffset: '0' } });
+    expect((await client.call('UPDATE_CONSUMER_OFFSET', { ...stale, commitOffset: 1 })).code).toBe(
+      1,
+    );
+    await client.pull('back');
     await commit('back', 1);
     expect(await committed('back')).toBe('1');
   });
@@ -259,10 +263,12 @@ describe('consumers', () => {
       expect(String(response)).toContain('the commit is ignored');
     });
 
-    test('applies once the client has read the offset', async () => {
+    test('applies once the client has pulled, and not when it has only read the offset', async () => {
       const sender = await afterReset('informed');
       const fields = { ...pullFields('informed'), bname: 'broker-a', commitOffset: 2 };
       await sender.ok('QUERY_CONSUMER_OFFSET', pullFields('informed'));
+      expect((await sender.call('UPDATE_CONSUMER_OFFSET', fields)).code).toBe(1);
+      await sender.pull('informed');
       await sender.ok('UPDATE_CONSUMER_OFFSET', fields);
       expect(await committed('informed')).toBe('2');
     });

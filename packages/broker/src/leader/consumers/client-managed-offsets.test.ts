@@ -284,14 +284,42 @@ describe.each([
 
   beforeEach(() => a.send('a', 'b', 'c'));
 
-  test('a tool commits once it has read the offset again', async () => {
-    await a.service.clientManagedOffsets.start(QUEUE, TOOL);
-    expect(await setByTool(1)).toBe(true);
+  test.each([TOOL, LITE_PULL, PUSH])(
+    'a $kind client that reconnects and reads the offset commits only what it pulls again',
+    async (old) => {
+      const { clientManagedOffsets, consumers } = a.service;
+      const client = { ...old, clientId: old.clientId && 'b', connectionId: 'host:2' };
+      await pull(old, 0);
+      await change();
+      expect(await clientManagedOffsets.start(QUEUE, client)).toBe(0);
+      expect(await clientManagedOffsets.commit(QUEUE, 3, client)).toBe(false);
+      expect(await pull(client, 0)).toHaveLength(3);
+      await a.send('x');
+      expect(await clientManagedOffsets.commit(QUEUE, 4, client)).toBe(false);
+      expect(await clientManagedOffsets.commit(QUEUE, 3, client)).toBe(true);
+      expect(await consumers.committedOffset(QUEUE)).toBe(3);
+    },
+  );
+
+  test('a consumer that has gone back still commits all that it has pulled', async () => {
     await change();
-    expect(await setByTool(2)).toBe(false);
-    expect(await a.service.clientManagedOffsets.start(QUEUE, TOOL)).toBe(0);
-    expect([await setByTool(2), await setByTool(1)]).toEqual([true, true]);
-    expect(await a.service.consumers.committedOffset(QUEUE)).toBe(1);
+    await pull(TOOL, 0);
+    const { signal } = new AbortController();
+    const one = { ...QUEUE, offset: 0, batchSize: 1, pollingMs: 0, filter: ALL_MESSAGES, signal };
+    await a.service.clientManagedOffsets.pull(one, TOOL, null);
+    expect(await setByTool(3)).toBe(true);
+  });
+
+  test('a connector that never pulls commits again after a day', async () => {
+    const { clientManagedOffsets } = a.service;
+    expect(await clientManagedOffsets.commit(QUEUE, 1, LITE_PULL)).toBe(true);
+    await change();
+    await a.service.consumers.updateOffset(QUEUE, 1);
+    await clientManagedOffsets.start(QUEUE, LITE_PULL);
+    await a.clock.advance(DAY_MS - 60_000);
+    expect(await clientManagedOffsets.commit(QUEUE, 2, LITE_PULL)).toBe(false);
+    await a.clock.advance(120_000);
+    expect(await clientManagedOffsets.commit(QUEUE, 2, LITE_PULL)).toBe(true);
   });
 
   test('an unknown client cannot commit for a day, also at the next leader', async () => {
@@ -335,19 +363,6 @@ test('an unknown client cannot commit in a recreated topic whose group was recre
   await a.service.metadata.deleteGroup('g');
   await a.service.metadata.putGroup(GROUP);
   expect(await a.service.clientManagedOffsets.commit(QUEUE, 2, TOOL)).toBe(false);
-});
-
-test('a connector that never pulls commits again once it has read the offset', async () => {
-  const connector = LITE_PULL;
-  const { clientManagedOffsets } = a.service;
-  await a.send('a', 'b', 'c');
-  expect(await clientManagedOffsets.commit(QUEUE, 1, connector)).toBe(true);
-  await reset('beginning');
-  expect(await clientManagedOffsets.commit(QUEUE, 2, connector)).toBe(false);
-  expect(await clientManagedOffsets.start(QUEUE, connector)).toBe(0);
-  expect(await clientManagedOffsets.commit(QUEUE, 2, connector)).toBe(false);
-  expect(await clientManagedOffsets.commit(QUEUE, 3, connector)).toBe(true);
-  expect(await a.service.consumers.committedOffset(QUEUE)).toBe(3);
 });
 
 test('a commit that goes back stops at the first retained message', async () => {

@@ -447,7 +447,9 @@ export class ClientManagedOffsets {
   /** Records the next offset of a consumer whose pull is served. */
   #advance({ queue, client, cursor }: Visit, offset: number): void {
     const { consumeQueues, cursors } = this.#options;
+    assert(!cursor.isStale, 'no pull of a stale consumer is served');
     cursor.nextOffset = offset;
+    cursor.servedOffset = Math.max(cursor.servedOffset, offset);
     const divergedAtMs = this.#divergedAtMs();
     if (divergedAtMs === null) return;
     const maxOffset = consumeQueues.maxOffset(queue.topic, queue.queueId);
@@ -457,14 +459,14 @@ export class ClientManagedOffsets {
       cursors.verified(queue, client.clientId, divergedAtMs);
   }
 
-  #stateOf({ entry, queue, client, cursor }: Visit): QueueState {
+  #stateOf({ entry, queue, client }: Visit): QueueState {
     const { consumeQueues, groupOffsets } = this.#options;
     const { topic, queueId } = queue;
     const resetOffset = entry.resetOffsets.get(queueId);
     const changes: Change[] = [];
     if (resetOffset !== undefined)
       changes.push({ kind: 'reset', safeOffset: resetOffset, isRecent: true });
-    if (cursor.phase === 'new' && this.#isRecreated(topic))
+    if (this.#isRecreated(topic))
       changes.push({ kind: 'recreation', safeOffset: 0, isRecent: this.#isNewTo(queue) });
     if (this.#divergedAtMs() !== null) {
       const endOffset = (): number => this.#endAtDivergence(entry, queueId, client.clientId);

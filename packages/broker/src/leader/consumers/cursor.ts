@@ -44,6 +44,8 @@ export class Cursor {
   nextOffset = -1;
   /** The highest offset that its pulls have reached here. No divergence affects lower ones. */
   reachedOffset = -1;
+  /** The highest offset that its pulls have reached since the last change. */
+  servedOffset = -1;
   /** The last offset that the consumer tried to commit. */
   commitOffset = -1;
   /** The last response to a query for the consumer offset since the last change; 0 for "none". */
@@ -83,6 +85,7 @@ export class Cursor {
 
   invalidate(): this {
     this.transition('invalidate');
+    this.servedOffset = -1;
     this.queriedOffset = -1;
     this.notifiedAtMs = -Infinity;
     return this;

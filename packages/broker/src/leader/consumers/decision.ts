@@ -5,8 +5,8 @@
  * Invariants:
  * - A consumer that may have missed a change gets no message and commits nothing beyond a safe offset
  *   until it has pulled from there. A wrong guess repeats messages and skips none.
- * - After a recent change, no client commits until this leader has served its pull or, if it never
- *   pulls, has told it the group's offset.
+ * - After a recent change, no client commits beyond the pulls that this leader has served it since.
+ *   Reading the group's offset proves nothing: the client may still commit its old position.
  */
 
 import { isBroadcasting, isPush, type ClientKind } from './client-kind.js';
@@ -136,7 +136,7 @@ function limitAfterDivergence(request: OffsetRequest, cursor: Cursor, queue: Que
   const divergence = changeOf(queue, 'divergence');
   const hasReached = cursor.reachedOffset >= 0;
   const maySeek = type === 'pull' && !isPush(kind) && hasReached;
-  if (divergence === undefined || maySeek || hasReadOffset(request, cursor)) return Infinity;
+  if (divergence === undefined || maySeek) return Infinity;
   const committed = isBroadcasting(kind) ? null : queue.committedOffset;
   const known = Math.max(cursor.reachedOffset, committed ?? 0, queue.minOffset);
   if (offset <= known || hasReached || returnsToGroup(request, cursor, queue)) return known;
@@ -176,21 +176,14 @@ function hasMoved(request: OffsetRequest, cursor: Cursor, target: number): boole
 /** Whether a commit can result from messages that the consumer pulled at its present position. */
 function acceptsCommit(request: OffsetRequest, cursor: Cursor, queue: QueueState): boolean {
   const { kind, offset } = request;
-  // A tool and a consumer that has reconnected send the same commit, so neither is trusted.
-  if (cursor.phase === 'new') return !queue.changes.some(({ isRecent }) => isRecent);
   if (offset > limitAfterDivergence(request, cursor, queue)) return false;
   if (cursor.phase === 'adopted') return offset >= cursor.fromOffset && offset <= cursor.nextOffset;
+  // A tool and a consumer that has reconnected send the same commit, so neither is trusted.
+  if (queue.changes.some(({ isRecent }) => isRecent)) return offset <= cursor.servedOffset;
   if (!cursor.isStale) return true;
-  // An application may set an offset in response to the notification. Over gRPC, it must pull first.
-  const maySet = cursor.isNotified && !isPush(cursor.kind) && kind !== 'grpc-pull';
-  const isNew = offset !== cursor.commitOffset && offset !== cursor.nextOffset;
-  return isNew && (maySet || hasReadOffset(request, cursor));
-}
-
-/** A tool or a connector only commits, and has learned of a change because it read the offset. */
-function hasReadOffset({ type }: OffsetRequest, cursor: Cursor): boolean {
-  const wasSentPosition = cursor.isNotified && isPush(cursor.kind);
-  return type === 'commit' && cursor.queriedOffset >= 0 && !cursor.hasPulled && !wasSentPosition;
+  // No pull will correct a connector that only commits, so it is judged like a new client.
+  const onlyCommits = !cursor.hasPulled && kind !== 'clustering-push';
+  return onlyCommits && !queue.changes.some((change) => mayPredate(request, change, queue));
 }
 
 function changeOf({ changes }: QueueState, kind: Change['kind']): Change | undefined {

@@ -111,16 +111,15 @@ test('a group without an offset that starts at the end returns only to the diver
   expect(await a.service.clientManagedOffsets.commit(QUEUE, 5, PUSH)).toBe(true);
 });
 
-test('a connector or a tool commits again once it has read the offset', async () => {
+test('reading the offset allows no commit from the lost history', async () => {
   await diverge();
   const { clientManagedOffsets } = a.service;
-  expect(await clientManagedOffsets.commit(QUEUE, 3, PUSH)).toBe(false);
-  expect(await clientManagedOffsets.start(QUEUE, PUSH)).toBe(0);
-  expect(await clientManagedOffsets.commit(QUEUE, 4, PUSH)).toBe(true);
   const tool: PullClient = { clientId: '', connectionId: 'host:2', kind: 'tool' };
-  expect(await clientManagedOffsets.commit(QUEUE, 5, tool)).toBe(false);
-  expect(await clientManagedOffsets.start(QUEUE, tool)).toBe(4);
-  expect(await clientManagedOffsets.commit(QUEUE, 5, tool)).toBe(true);
+  for (const client of [PUSH, tool]) {
+    expect(await clientManagedOffsets.commit(QUEUE, 3, client)).toBe(false);
+    await clientManagedOffsets.start(QUEUE, client);
+    expect(await clientManagedOffsets.commit(QUEUE, 4, client)).toBe(false);
+  }
 });
 
 test('a promoted slave keeps only commits of messages that it has served itself', async () => {

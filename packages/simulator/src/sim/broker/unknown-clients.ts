@@ -74,8 +74,26 @@ export class UnknownClients extends SimClient {
       this.tools.world.report('own-offset', `a new consumer of ${group} loses its checkpoint`);
 
     if ((await tool('QUERY_CONSUMER_OFFSET'))?.code !== responseCode.SUCCESS) return;
-    const second = await tool('UPDATE_CONSUMER_OFFSET', commit);
-    this.#expectAccepted(second, `the commit of a tool that has read the offset of ${group}`);
+    if ((await tool('UPDATE_CONSUMER_OFFSET', commit))?.code === responseCode.SUCCESS)
+      this.tools.world.report(
+        'reset-holds',
+        `a client that has read the offset undoes the reset of ${group}`,
+      );
+
+    const pulled = await tool('PULL_MESSAGE', { ...checkpoint, queueOffset: resetOffset });
+    if (pulled?.code !== responseCode.SUCCESS) return;
+    const commitOffset = Number(pulled.fields['nextBeginOffset']);
+    const beyond = await tool('UPDATE_CONSUMER_OFFSET', {
+      ...commit,
+      commitOffset: commitOffset + 1,
+    });
+    if (beyond?.code === responseCode.SUCCESS)
+      this.tools.world.report(
+        'reset-holds',
+        `a client commits beyond its pull after the reset of ${group}`,
+      );
+    const own = await tool('UPDATE_CONSUMER_OFFSET', { ...commit, commitOffset });
+    this.#expectAccepted(own, `the commit of a client that has pulled for ${group}`);
 
     const byMqadmin = await connect()('UPDATE_CONSUMER_OFFSET', { commitOffset: 0 });
     this.#expectAccepted(byMqadmin, `the commit before a reset of ${group} by mqadmin`);

@@ -411,8 +411,8 @@ export const sourceMutations = {
   ),
   'unknown-commits-trusted': withRemoting('the commit of an unknown client undoes a reset', [
     DECISION,
-    'return !queue.changes.some(...);',
-    'return true;',
+    'return offset <= cursor.servedOffset;',
+    'return cursor.phase === "new" || offset <= cursor.servedOffset;',
   ]),
   'unknown-push-trusted': withRemoting('a push consumer without a heartbeat ignores a reset', [
     DECISION,
@@ -424,10 +424,15 @@ export const sourceMutations = {
     'if (!repeatsCommits(request, queue)) return false;',
     'if (type === "commit" && !repeatsCommits(request, queue)) return false;',
   ]),
-  'offset-read-ignored': withRemoting('a tool cannot commit although it has read the offset', [
-    PULLS,
-    'if (cursor.phase === "new" && cursors.admits(...)) this.#add(visit);',
-    '',
+  'offset-read-trusted': withRemoting('a client that has only read the offset undoes a reset', [
+    DECISION,
+    'return offset <= cursor.servedOffset;',
+    'return offset <= cursor.servedOffset || (cursor.queriedOffset >= 0 && !cursor.hasPulled);',
+  ]),
+  'any-pull-trusted': withRemoting('a client that has pulled once undoes a reset', [
+    DECISION,
+    'return offset <= cursor.servedOffset;',
+    'return cursor.servedOffset >= 0;',
   ]),
   'new-group-suspected': withRemoting(
     'a tool cannot commit for a group that is newer than its recreated topic',
