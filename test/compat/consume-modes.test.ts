@@ -298,6 +298,20 @@ const CHECKS: Record<string, (mode: Mode, restart: Restart) => Promise<void>> = 
     expect(new Set(ids)).toEqual(new Set(['bad-new', 'bad-old']));
   },
 
+  async 'G12: a failing message is a dead letter although the application lowers its limit'(
+    mode,
+    restart,
+  ) {
+    const subject = await new Subject(mode, 'lowered').create();
+    const member = await subject.start({ limit: 5 });
+    await subject.send('bad1');
+    await subject.receives();
+    await java('limit', { member, limit: 0 });
+    await subject.hasDeadLetters(1);
+    await subject.isDone();
+    await restart();
+  },
+
   async 'G14: a group that consumes from the last message keeps its start'(mode, restart) {
     const subject = new Subject(mode, 'start');
     await subject.createTopic();

@@ -116,11 +116,14 @@ describe("the client's retry limit", () => {
   ])("that is $name leaves the end to the group's limit", async ({ limit, counts }) => {
     const topic = `pop-group-${limit}`;
     const { pop, fail } = await popConsumer(topic, limit);
+    const before = await cluster.metricSum(/pop_unknown_limit/);
     for (const count of counts) {
       const message = await pop();
       expect(message.reconsumeTimes).toBe(count);
       await fail(message);
     }
+    const unknown = (await cluster.metricSum(/pop_unknown_limit/)) - before;
+    expect(unknown).toBe(limit === null ? counts.length : 0);
     await waitFor(async () => {
       await pop(1, { pollTime: 0 }).catch(() => undefined);
       return (await deadLetters(topic)).length === 1;
@@ -134,6 +137,45 @@ describe("the client's retry limit", () => {
     report(0);
     await client.ok('HEART_BEAT', {}, heartbeatOf('asked', 'pop-asked'));
     expect((await pop(1, { pollTime: 20_000 })).reconsumeTimes).toBe(0);
+  });
+
+  test.each([
+    { when: 'unseen', hours: 0, retries: 2, lowered: 1, count: 1 },
+    { when: 'after a failure', hours: 5, retries: 1, lowered: 1, count: 0 },
+    { when: 'at once', hours: 5, retries: 0, lowered: 0, count: -1 },
+  ])(
+    'is lowered, and a message that the client discards $when returns',
+    async ({ hours, retries, lowered, count }) => {
+      const topic = `pop-lowered-${retries}`;
+      const { report, pop, fail, ack } = await popConsumer(topic, 3, hours * HOUR_MS);
+      for (let i = 0; i < retries; i++) await fail(await pop());
+      const before = await cluster.metricSum(/pop_acks_refused/);
+      const discarded = await pop(200);
+      report(lowered);
+      expect((await ack(discarded)).remark).toContain('maxReconsumeTimes');
+      expect(await cluster.metricSum(/pop_acks_refused/)).toBe(before + 1);
+      const again = await pop();
+      expect(again.reconsumeTimes).toBe(count);
+      await ack(again);
+      expect(await committed(topic)).toBe('1');
+    },
+  );
+
+  test('is confirmed only for acknowledgments that a lower one could cause', async () => {
+    const { client, report, pop, ack } = await popConsumer('pop-confirmed', 3);
+    await ack(await pop());
+    expect(client.asked).toHaveLength(1);
+    await cluster.remoting().send('pop-confirmed', 'b', {}, { g: Date.now() });
+    await pop(1);
+    const retry = await pop();
+    client.respond = () => SUCCESS;
+    expect((await ack(retry)).code).not.toBe(responseCode.SUCCESS);
+    report(1);
+    client.asked.length = 0;
+    const responses = await Promise.all(Array.from({ length: 20 }, () => ack(retry)));
+    expect(new Set(responses.map(({ code }) => code))).toEqual(new Set([responseCode.SUCCESS]));
+    expect(client.asked.length).toBeLessThan(20);
+    expect(await committed('pop-confirmed')).toBe('2');
   });
 
   test("does not apply to the gRPC consumers behind Apache's proxy", async () => {

@@ -6,10 +6,19 @@ import { storedPhysicalOffset, storedQueueId, storedQueueOffset } from '../store
  * Positions in POP_CK. Clients parse 8 fields, and Apache's proxy reads a ninth as the CommitLog
  * position. The rest is RaftMQ's; see docs/internals/formats/receipt-handle.md.
  */
-const position = { REVIVE_QID: 3, QUEUE_ID: 6, OFFSET: 7, HANDLE: 9, TOPIC: 10, LAST: 11 } as const;
+const position = {
+  REVIVE_QID: 3,
+  QUEUE_ID: 6,
+  OFFSET: 7,
+  HANDLE: 9,
+  TOPIC: 10,
+  MARKS: 11,
+} as const;
 /** Distinguishes the topic from a number that Apache's proxy appends to an older POP_CK. */
 const TOPIC_MARK = '@';
 const LAST_ATTEMPT_MARK = 'last';
+const MIN_LIMIT_MARK = 'min';
+const MARKS_MAX = 2;
 
 /** What all messages of one POP response have in common. */
 interface PopResponse {
@@ -20,8 +29,16 @@ interface PopResponse {
   readonly invisibleMs: number;
 }
 
+/** How a delivery relates to the retry limit of its consumer. */
+interface RetryMarks {
+  /** The consumer allows no further retry of the message. */
+  readonly isLastAttempt: boolean;
+  /** With a lower limit, the consumer may acknowledge the message without consuming it. */
+  readonly minRetryLimit: number;
+}
+
 /** The unverified content of a POP_CK. */
-interface PopReceipt {
+interface PopReceipt extends RetryMarks {
   readonly queueId: number;
   readonly offset: number;
   /** null after a change of the invisible duration, when Java clients build a new POP_CK. */
@@ -30,8 +47,6 @@ interface PopReceipt {
   readonly shortHandle: number;
   /** The topic that was popped; null without a `receiptHandle`, or from an earlier build. */
   readonly topic: string | null;
-  /** The consumer allows no further retry of the message. */
-  readonly isLastAttempt: boolean;
 }
 
 /** The POP_CK of one delivery, as a property in the stored format. */
@@ -39,17 +54,20 @@ export function popReceiptProperty(
   { brokerGroup, topic, popTimeMs, invisibleMs }: PopResponse,
   record: Buffer,
   receiptHandle: string,
-  isLastAttempt: boolean,
+  { isLastAttempt, minRetryLimit }: RetryMarks,
 ): string {
   const offset = storedQueueOffset(record);
   const parsed = `${offset} ${popTimeMs} ${invisibleMs} 0 0 ${brokerGroup} ${storedQueueId(record)} ${offset} ${storedPhysicalOffset(record)}`;
   const last = isLastAttempt ? ` ${LAST_ATTEMPT_MARK}` : '';
-  return `POP_CK\x01${parsed} ${receiptHandle} ${TOPIC_MARK}${topic}${last}\x02`;
+  const min = minRetryLimit > 0 ? ` ${MIN_LIMIT_MARK}${minRetryLimit}` : '';
+  return `POP_CK\x01${parsed} ${receiptHandle} ${TOPIC_MARK}${topic}${last}${min}\x02`;
 }
 
 /** Reads the `extraInfo` of a request. A missing number is NaN. */
 export function parsePopReceipt(extraInfo: string): PopReceipt {
-  const words = extraInfo.split(' ', position.LAST + 1);
+  const words = extraInfo.split(' ', position.MARKS + MARKS_MAX);
+  const marks = words.slice(position.MARKS);
+  const min = marks.find((mark) => mark.startsWith(MIN_LIMIT_MARK));
   const topic = words[position.TOPIC] ?? '';
   return {
     queueId: Number(words[position.QUEUE_ID]),
@@ -57,6 +75,7 @@ export function parsePopReceipt(extraInfo: string): PopReceipt {
     receiptHandle: words[position.HANDLE] ?? null,
     shortHandle: Number(words[position.REVIVE_QID]),
     topic: topic.startsWith(TOPIC_MARK) ? topic.slice(TOPIC_MARK.length) : null,
-    isLastAttempt: words[position.LAST] === LAST_ATTEMPT_MARK,
+    isLastAttempt: marks.includes(LAST_ATTEMPT_MARK),
+    minRetryLimit: Number(min?.slice(MIN_LIMIT_MARK.length) ?? 0),
   };
 }

@@ -36,6 +36,14 @@ const COUNTERS = {
     'raftmq_follower_read_messages_total',
     'Messages that this replica delivered from its own disk as a follower or slave.',
   ],
+  popUnknownLimit: [
+    'raftmq_pop_unknown_limit_messages_total',
+    'Messages delivered in POP mode to a client that did not report its maxReconsumeTimes.',
+  ],
+  popAcksRefused: [
+    'raftmq_pop_acks_refused_total',
+    'POP acknowledgments refused because the client had lowered its maxReconsumeTimes or did not confirm it. The messages are delivered again.',
+  ],
 } as const;
 
 /** The requests of one method, counted by status code. */

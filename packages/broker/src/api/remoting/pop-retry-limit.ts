@@ -2,11 +2,15 @@
  * The retry limit of a Java push consumer in POP mode (ADR 0099). The client does not send its
  * `maxReconsumeTimes`, and enforces it by acknowledging messages that it has not consumed.
  *
- * Invariant: no delivery shows a reconsume count at which its client would do that. The client
- * therefore reports each failure, and the broker writes the dead letter.
+ * Invariants:
+ * - No delivery shows a reconsume count at which its client would do that, by the limit that it last
+ *   reported. The client therefore reports each failure, and the broker writes the dead letter.
+ * - The application can lower the limit at any time. An acknowledgment that a lower limit could have
+ *   caused counts only if the client reports a sufficient limit after it has sent it.
  */
 
-import { remotingSdk, type Values } from '@raftmq/protocol';
+import { MqError } from '@raftmq/base';
+import { parsePopReceipt, remotingSdk, type Values } from '@raftmq/protocol';
 import { type Frame, type RemotingConnection } from '@raftmq/rpc';
 import { type Membership } from '../../cluster/clients/remoting-clients.js';
 import { type Call, type RemotingServices } from './call.js';
@@ -30,6 +34,14 @@ const AGE_MARGIN_MS = 60_000;
 const ofMembers = new WeakMap<Membership, Promise<Frame['fields']>>();
 /** By connection and consumer group, until the client's next heartbeat. */
 const ofOthers = new WeakMap<RemotingConnection, Map<string, Promise<Frame['fields']>>>();
+/** By connection and consumer group, while a question for acknowledgments is in flight. */
+const confirmations = new WeakMap<RemotingConnection, Map<string, Confirmation>>();
+
+/** One question for the limit, shared by the acknowledgments that arrive before it is sent. */
+interface Confirmation {
+  readonly limit: Promise<RetryLimit>;
+  isSent: boolean;
+}
 
 /** A `before` step: the fields that {@link retryLimitOf} reads. */
 export function retryLimitFields(
@@ -76,6 +88,49 @@ function reportedFields(
   return byGroup.get(group)!;
 }
 
+/**
+ * A `before` step of an acknowledgment. Without it, the message returns after its invisible duration.
+ * @throws MqError PRECONDITION_FAILED if the client may have discarded the message
+ */
+export function confirmRetryLimit(
+  { registry, probe }: RemotingServices,
+  { fields, connectionId }: Call,
+  connection: RemotingConnection,
+): Promise<Frame['fields']> | void {
+  const { minRetryLimit } = parsePopReceipt(fields.text('extraInfo'));
+  if (minRetryLimit === 0) return;
+  const group = fields.group();
+  return limitFromNow(connection, group).then((limit) => {
+    if ((limit ?? 0) >= minRetryLimit) return {};
+    // The next poll must ask again.
+    const membership = registry.remoting.membership(connectionId, group);
+    if (membership !== undefined) ofMembers.delete(membership);
+    ofOthers.get(connection)?.delete(group);
+    probe.counts.popAcksRefused++;
+    throw new MqError(
+      'PRECONDITION_FAILED',
+      `the message will be delivered again: a client discards it if its maxReconsumeTimes is below ${minRetryLimit}, and this client now reports ${limit ?? 'none'}`,
+    );
+  });
+}
+
+/** The limit according to a question that has not been sent yet. One is in flight at a time. */
+function limitFromNow(connection: RemotingConnection, group: string): Promise<RetryLimit> {
+  if (!confirmations.has(connection)) confirmations.set(connection, new Map());
+  const byGroup = confirmations.get(connection)!;
+  const previous = byGroup.get(group);
+  if (previous?.isSent === false) return previous.limit;
+  const ask = async (): Promise<RetryLimit> => {
+    next.isSent = true;
+    const info = await askRunningInfo(connection, group).catch(() => null);
+    if (byGroup.get(group) === next) byGroup.delete(group);
+    return info?.retriesMax ?? null;
+  };
+  const next: Confirmation = { limit: Promise.resolve(previous?.limit).then(ask), isSent: false };
+  byGroup.set(group, next);
+  return next.limit;
+}
+
 /** The limit of the client that sent a POP. */
 export function retryLimitOf(fields: Values): RetryLimit {
   const text = fields.text(LIMIT_FIELD, '');
@@ -84,13 +139,20 @@ export function retryLimitOf(fields: Values): RetryLimit {
 }
 
 /**
- * The reconsume count to show. Above its limit, the client acknowledges a delivery without calling
- * the listener. At its limit, it acknowledges an old message for which the listener has failed.
+ * The reconsume count to show, and the lowest limit at which the client keeps the delivery; 0 if it
+ * needs no confirmation. Above its limit, the client acknowledges a delivery without calling the
+ * listener. At its limit, it acknowledges an old message for which the listener has failed.
  * @param retries the number of earlier deliveries
  * @param ageMs the time from the message's born time to the end of its invisible duration. The client
  *   ignores a result that comes later by its own clock, so that clock may be wrong.
  */
-export function shownRetries(retries: number, limit: RetryLimit, ageMs: number): number {
+export function shownRetries(
+  retries: number,
+  limit: RetryLimit,
+  ageMs: number,
+): { count: number; minRetryLimit: number } {
   const isOld = ageMs + AGE_MARGIN_MS > remotingSdk.pop.givesUpAtAgeMs;
-  return Math.min(retries, (limit ?? 0) - (isOld ? 1 : 0));
+  const margin = isOld ? 1 : 0;
+  const count = Math.min(retries, (limit ?? 0) - margin);
+  return { count, minRetryLimit: limit === Infinity ? 0 : count + margin };
 }

@@ -32,7 +32,12 @@ import {
   identify,
 } from './call.js';
 import { memberIds } from './clients.js';
-import { retryLimitFields, retryLimitOf, shownRetries } from './pop-retry-limit.js';
+import {
+  confirmRetryLimit,
+  retryLimitFields,
+  retryLimitOf,
+  shownRetries,
+} from './pop-retry-limit.js';
 import { consumerFilter, deliver, pollingMs } from './pull.js';
 import { RECENT_LOG_BYTES } from './start-position.js';
 import { abandonDelivery, readableDeliveries } from '../common/readable-bodies.js';
@@ -54,6 +59,7 @@ export const popMethods: Methods = {
     atLeader: pop,
   },
   ACK_MESSAGE: {
+    before: confirmRetryLimit,
     async atLeader(services, { fields }) {
       const { group, topic, target } = deliveryOf(services, fields);
       const [error] = await services.messaging.receipts.ack(group, topic, [target]);
@@ -204,14 +210,17 @@ async function pop(services: RemotingServices, call: Call): Promise<FrameContent
   const records = messages.flatMap(({ record, receiptHandle, deliveryAttempt }) => {
     const retries = deliveryAttempt - 1;
     const isLastAttempt = retryLimit !== null && retries >= retryLimit;
-    const receipt = popReceiptProperty(common, record, receiptHandle, isLastAttempt);
     const ageMs = popTime + invisibleTime - storedBornTimestampMs(record);
-    const delivery = recordOfDelivery(record, receipt, shownRetries(retries, retryLimit, ageMs));
+    const { count, minRetryLimit } = shownRetries(retries, retryLimit, ageMs);
+    const marks = { isLastAttempt, minRetryLimit };
+    const receipt = popReceiptProperty(common, record, receiptHandle, marks);
+    const delivery = recordOfDelivery(record, receipt, count);
     if (delivery !== null) return consumerRecord(delivery);
     const cause = { reason: 'no space for POP_CK', attempts: deliveryAttempt };
     abandonDelivery(services, { group, topic }, receiptHandle, cause);
     return [];
   });
+  if (retryLimit === null) services.probe.counts.popUnknownLimit += records.length;
   // Without `startOffsetInfo`, clients overwrite our POP_CK with their own.
   const response = fieldsResponse({
     popTime,

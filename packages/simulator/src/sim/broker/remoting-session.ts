@@ -197,7 +197,8 @@ export class RemotingSession {
       this.#transmit(connection, 'client', request, () => this.#owner.onRequest(request, node));
       return !closed.aborted;
     };
-    const body = Buffer.from(JSON.stringify(this.#owner.runningInfo ?? {}));
+    const report = (): Frame =>
+      framed({ ...SUCCESS, body: Buffer.from(JSON.stringify(this.#owner.runningInfo ?? {})) }, 0);
     const peer = this.#tools.network.newAddress();
     const serverSide: Pick<
       RemotingConnection,
@@ -209,8 +210,7 @@ export class RemotingSession {
       signal: closed,
       invokeOneway,
       // The broker waits for no other response than the running info.
-      invoke: (content) =>
-        Promise.resolve(invokeOneway(content) ? framed({ ...SUCCESS, body }, 0) : null),
+      invoke: (content) => Promise.resolve(invokeOneway(content) ? report() : null),
     };
     const connection: Connection = {
       node,

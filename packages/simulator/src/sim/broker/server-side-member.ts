@@ -48,19 +48,23 @@ const RETRY_SECONDS = [10, 30];
 /**
  * What the Java push consumer does with `clientRebalance=false`: it asks the broker for its queues,
  * and pops those in POP mode. Like the real one, it acknowledges messages that it has not consumed
- * when their reconsume count reaches its limit, which violates `no-discard`.
+ * when their reconsume count reaches its limit, which violates `no-discard`. If the application has
+ * lowered the limit, only the success of that acknowledgment does.
  */
 export class ServerSideMember {
   /** The client subscribes to this topic by itself. */
   readonly popRetryTopic: string;
   /** The `properties` of its running info. Some clients do not report their limit. */
-  readonly properties: Readonly<Record<string, string>>;
+  readonly properties: Record<string, string> = {};
   readonly #tools: ClientTools;
   readonly #random: Prng;
   readonly #group: SimGroup;
   readonly #listener: RemotingListener;
   readonly #invisibleMs: number;
   readonly #queues = new Map<number, PoppedQueue>();
+  /** The limit at the start. It may be higher than that of the group's other members. */
+  readonly #firstLimit: number;
+  #limit: number;
 
   constructor(tools: ClientTools, random: Prng, group: SimGroup, listener: RemotingListener) {
     this.#tools = tools;
@@ -69,9 +73,13 @@ export class ServerSideMember {
     this.#listener = listener;
     this.#invisibleMs = Math.ceil(tools.scenario.remoting!.secondMs * random.pick([5, 15, 30]));
     this.popRetryTopic = `${retryTopic(group.config.name)}_${group.topic}`;
-    const maxReconsumeTimes = String(group.remoting!.retriesMax);
-    const reported = { maxReconsumeTimes, consumeMessageBatchMaxSize: '1' };
-    this.properties = random.withProbability(0.8) ? reported : {};
+    const reports = random.withProbability(0.8);
+    const isHigher = reports && random.fork('limit').withProbability(0.4);
+    this.#firstLimit = group.remoting!.retriesMax + (isHigher ? 2 : 0);
+    this.#limit = this.#firstLimit;
+    if (!reports) return;
+    this.properties['maxReconsumeTimes'] = String(this.#limit);
+    this.properties['consumeMessageBatchMaxSize'] = '1';
   }
 
   /**
@@ -114,7 +122,7 @@ export class ServerSideMember {
   async #pop(session: RemotingSession, queue: PoppedQueue): Promise<void> {
     const { scenario, world } = this.#tools;
     const { secondMs, cachedMessagesMax } = scenario.remoting!;
-    const { config, topic, tags, filter, remoting } = this.#group;
+    const { config, topic, tags, filter } = this.#group;
     if (queue.waiting.length > cachedMessagesMax) return session.sleep(secondMs);
     const request = requestOf('POP_MESSAGE', {
       consumerGroup: config.name,
@@ -139,11 +147,21 @@ export class ServerSideMember {
     };
     messagesIn(response).forEach((stored, i) => {
       const popped = { stored, seen: seen[i]!, ...times };
-      if (stored.reconsumeTimes > remoting!.retriesMax) this.#discard(popped, 'unseen');
+      this.#mayLowerLimit(stored);
+      if (stored.reconsumeTimes > this.#limit) this.#discard(session, popped, 'unseen');
       else queue.waiting.push(popped);
     });
     while (queue.threads < THREADS_PER_QUEUE && queue.waiting.length > 0 && !queue.dropped)
       session.spawn(() => this.#consume(session, queue));
+  }
+
+  /** The application lowers a higher limit at a moment when that matters. */
+  #mayLowerLimit({ reconsumeTimes }: StoredMessage): void {
+    const { retriesMax } = this.#group.remoting!;
+    if (this.#limit === retriesMax || reconsumeTimes < retriesMax) return;
+    if (!this.#random.withProbability(reconsumeTimes > retriesMax ? 0.5 : 0.05)) return;
+    this.#limit = retriesMax;
+    this.properties['maxReconsumeTimes'] = String(retriesMax);
   }
 
   #checkDeliveries(response: Frame): SeenDelivery[] {
@@ -185,27 +203,31 @@ export class ServerSideMember {
   #fail(session: RemotingSession, popped: Popped): void {
     const { scenario, watch } = this.#tools;
     const { secondMs } = scenario.remoting!;
-    const { config, remoting } = this.#group;
+    const { config } = this.#group;
     const { stored, seen } = popped;
     const ageMs = popped.wallMs() - stored.bornTimestampMs;
-    const isAtLimit = stored.reconsumeTimes >= remoting!.retriesMax;
-    if (isAtLimit && ageMs > GIVES_UP_AT_AGE_MS) return this.#discard(popped, 'after a failure');
+    const isAtLimit = stored.reconsumeTimes >= this.#limit;
+    if (isAtLimit && ageMs > GIVES_UP_AT_AGE_MS)
+      return this.#discard(session, popped, 'after a failure');
     // The client looks up the delay level -1, and throws.
     if (stored.reconsumeTimes < 0 || (isAtLimit && ageMs < RETRY_SECONDS[0]! * secondMs)) return;
     const seconds = RETRY_SECONDS[stored.reconsumeTimes] ?? RETRY_SECONDS.at(-1)!;
     const fields = { invisibleTime: Math.ceil(seconds * secondMs) };
     this.#settle(session, popped, 'CHANGE_MESSAGE_INVISIBLETIME', fields, () => {
-      if ('maxReconsumeTimes' in this.properties && seen.attempt > remoting!.retriesMax)
+      if ('maxReconsumeTimes' in this.properties && seen.attempt > this.#firstLimit)
         watch.deadLettered(config.name, seen);
     });
   }
 
-  #discard({ stored }: Popped, when: string): void {
-    const { config, remoting } = this.#group;
-    this.#tools.world.violate(
-      'no-discard',
-      `a member of ${config.name} with the limit ${remoting!.retriesMax} acknowledges ${stored.messageId} ${when}, at the reconsume count ${stored.reconsumeTimes}`,
-    );
+  #discard(session: RemotingSession, popped: Popped, when: string): void {
+    const { messageId, reconsumeTimes } = popped.stored;
+    const violate = (): void =>
+      this.#tools.world.violate(
+        'no-discard',
+        `a member of ${this.#group.config.name} with the limit ${this.#limit} acknowledges ${messageId} ${when}, at the reconsume count ${reconsumeTimes}`,
+      );
+    if (this.#limit === this.#firstLimit) violate();
+    else this.#settle(session, popped, 'ACK_MESSAGE', {}, violate);
   }
 
   /** Sends a receipt once, with the topic that the listener has left in the message object. */

@@ -492,7 +492,7 @@ export const sourceMutations = {
   'pop-count-uncapped': inModes("a POP delivery shows a count above its client's limit", [
     POP_LIMIT,
     'Math.min(retries,',
-    '((count, cap) => (isOld ? Math.min(count, cap) : count))(retries,',
+    '((shown, cap) => (isOld ? Math.min(shown, cap) : shown))(retries,',
   ]),
   'pop-age-ignored': inModes("an old POP delivery shows the count of its client's limit", [
     POP_LIMIT,
@@ -503,6 +503,11 @@ export const sourceMutations = {
     POP_LIMIT,
     '?? 0) -',
     '?? 16) -',
+  ]),
+  'pop-ack-unconfirmed': inModes('a POP client that has lowered its limit discards a message', [
+    POP,
+    'before: confirmRetryLimit,',
+    '',
   ]),
   'pop-limit-ignored': inModes("a failure at a POP client's limit is retried", [
     POP,

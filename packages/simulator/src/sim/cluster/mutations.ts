@@ -190,6 +190,7 @@ export const mutationSeeds: Readonly<Record<Mutation, number>> = {
   'outcomes-not-saved': 60,
   'placement-on-live-leaders': 7,
   'placement-unchecked': 7,
+  'pop-ack-unconfirmed': 4,
   'pop-age-ignored': 6,
   'pop-count-uncapped': 6,
   'pop-limit-assumed': 3,
