@@ -82,8 +82,7 @@ export function withOnlyDeployments(
     clientTimeoutMs: Math.min(scenario.clientTimeoutMs, unitMs * 3),
     delayMaxMs: unitMs,
     digestEvery: 200,
-    // The groups of unknown clients never consume, so a decommission would not end.
-    remoting: { ...scenario.remoting!, producers: 1, hasUnknownClients: false },
+    remoting: { ...scenario.remoting!, producers: 1 },
   };
 }
 

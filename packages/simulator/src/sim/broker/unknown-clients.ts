@@ -15,7 +15,8 @@ type Send = (name: Parameters<typeof requestOf>[0], fields?: Fields) => Promise<
 /**
  * Remoting clients that send no heartbeat: tools, a consumer that restores a checkpoint, and
  * consumers that have reconnected. Each round resets a new consumer group, and checks which of them
- * the leader trusts afterward. See ADR 0100.
+ * the leader trusts afterward. See ADR 0100. It then deletes the group, whose unconsumed messages
+ * would rightly block a decommission.
  */
 export class UnknownClients extends SimClient {
   readonly #sessions: RemotingSession[] = [];
@@ -25,16 +26,40 @@ export class UnknownClients extends SimClient {
   }
 
   protected override async run(): Promise<void> {
-    for (let round = 0; round < ROUNDS && !this.stopping;) {
+    const groups: string[] = [];
+    while (!this.stopping) {
       await this.pause(this.tools.scenario.unitMs * 2);
-      const leader = this.nodes.find(({ serving, role }) => serving && role.writable);
+      await this.#deleteGroups(groups);
+      const leader = this.#leader();
       const tables = leader?.application?.tables;
       const endOffset = tables?.topics.get(TOPIC)?.queues[0]?.endOffset ?? 0;
       const isReady = tables?.metadata.joined === true && tables.divergences.list.length === 0;
-      if (!isReady || endOffset < 2 || this.stopping) continue;
-      await this.#play(leader!, `unknown-${this.tools.brokerGroup}-${round++}`, endOffset);
+      if (!isReady || endOffset < 2 || this.stopping || groups.length === ROUNDS) continue;
+      groups.push(`unknown-${this.tools.brokerGroup}-${groups.length}`);
+      await this.#play(leader!, groups.at(-1)!, endOffset);
       for (const session of this.#sessions.splice(0)) session.close();
     }
+    while (!(await this.#deleteGroups(groups))) await this.pause(this.tools.scenario.unitMs);
+  }
+
+  #leader(): BrokerNode | undefined {
+    return this.nodes.find(({ serving, role }) => serving && role.writable);
+  }
+
+  /**
+   * A late request or a promotion can bring a deleted group back, so each call checks all of them.
+   * @returns whether the leader had none of them
+   */
+  async #deleteGroups(groups: readonly string[]): Promise<boolean> {
+    const leader = this.#leader();
+    if (leader === undefined) return groups.length === 0;
+    const left = groups.filter((group) => leader.application!.tables.groups.has(group));
+    for (const group of left)
+      await this.tools.network.call(leader, {
+        label: `delete group ${group}`,
+        run: (messaging) => messaging.metadata.deleteGroup(group),
+      });
+    return left.length === 0;
   }
 
   async #play(leader: BrokerNode, group: string, endOffset: number): Promise<void> {
