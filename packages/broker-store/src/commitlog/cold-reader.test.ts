@@ -63,8 +63,36 @@ function logOf({ isSealed = true, isOpen = true } = {}) {
     const bytes = reader.recordsNow(...run) ?? (await reader.records(...run));
     expect(bytes?.equals(frame.subarray(at, at + size))).toBe(true);
   };
-  return { frame, read };
+  return { frame, read, reader };
 }
+
+test.each([true, false])('a message of unknown size takes one read (sync: %s)', async (isOpen) => {
+  const { frame, reader } = logOf({ isOpen });
+  for (const i of [0, 50, RECORDS - 1]) {
+    const record = frame.subarray(positionOf(i), positionOf(i + 1));
+    expect((await reader.message(positionOf(i)))?.equals(record)).toBe(true);
+  }
+  expect(reads).toEqual([2_048, 2_048, sizeBytes]);
+});
+
+test('no message is found between records, or without a matching record checksum', async () => {
+  const { frame, reader } = logOf();
+  for (let at = 0; at < frame.length; at += at < positionOf(2) ? 1 : 997) {
+    const isStart = (at - positionOf(0)) % sizeBytes === 0;
+    if (!isStart) expect([at, await reader.message(at)]).toEqual([at, null]);
+  }
+  expect(await reader.message(frame.length - 1)).toBeNull();
+  frame[positionOf(3) + 500]! ^= 1;
+  expect(await reader.message(positionOf(3))).toBeNull();
+  expect(await logOf({ isSealed: false }).reader.message(positionOf(3))).toBeNull();
+});
+
+test('a message that was truncated during its read is not returned', async () => {
+  const { reader } = logOf({ isOpen: false });
+  const read = reader.message(positionOf(0));
+  reader.clear();
+  expect(await read).toBeNull();
+});
 
 test.each([true, false])('a message is read alone (synchronously: %s)', async (isOpen) => {
   const { read } = logOf({ isOpen });

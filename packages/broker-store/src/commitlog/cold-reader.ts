@@ -1,4 +1,11 @@
-import { BoundedMap, counter, type Allocator, type Clock, type ProbedMetric } from '@raftmq/base';
+import {
+  BoundedMap,
+  counter,
+  heapAllocator,
+  type Allocator,
+  type Clock,
+  type ProbedMetric,
+} from '@raftmq/base';
 import { areSealedMessages } from '@raftmq/protocol';
 import { ENTRY_HEADER_SIZE_BYTES, isTombstone, type Entry } from '@raftmq/raft';
 import { BLOCK_BYTES_MIN, BlockChecksums } from './block-checksums.js';
@@ -11,6 +18,11 @@ import { SyncReadBudget } from './sync-read-budget.js';
 const ENTRIES_MAX = 4_096;
 /** From this size, rounding a read to whole blocks adds at most half to it. */
 const LONG_READ_BYTES_MIN = 4 * BLOCK_BYTES_MIN;
+
+/** The first read for a message of unknown size. It contains most messages. */
+const MESSAGE_HEAD_BYTES = 2_048;
+/** Reads of single messages run concurrently, so this limits their memory. */
+const MESSAGE_BYTES_MAX = 64 * 1024;
 
 /** What earlier reads have shown about an entry. */
 interface EntryReads {
@@ -89,13 +101,9 @@ export class ColdReader {
     const segment = this.#segments.ofPosition(position);
     const index = segment.indexAt(position);
     const extent = this.#extentOf(segment, index, position, sizeBytes);
-    if (extent === null || segment.file === null) return null;
-    const startedMs = this.#budget.begin(extent.sizeBytes);
-    if (startedMs === null) return null;
-    const target = memory.allocate(extent.sizeBytes);
-    const bytes = readSyncOrEmpty(segment, extent.position, extent.sizeBytes, target);
-    this.#budget.end(startedMs, extent.sizeBytes);
-    this.#readBytes += extent.sizeBytes;
+    if (extent === null) return null;
+    const bytes = this.#readNow(segment, extent.position, extent.sizeBytes, memory);
+    if (bytes === null) return null;
     return this.#verify(index, extent, bytes) ? slice(bytes, extent, position, sizeBytes) : null;
   }
 
@@ -123,6 +131,33 @@ export class ColdReader {
     return entry === null ? null : recordOf(entry, position, sizeBytes);
   }
 
+  /**
+   * Reads the message that starts at `position`, which must be in the log and on disk, without its
+   * entry. A body can contain a valid record, so the caller must find the position in a ConsumeQueue.
+   * @returns null unless the bytes are a message of at most 64 KiB with a matching record checksum
+   */
+  async message(position: number): Promise<Buffer | null> {
+    const segment = this.#segments.ofPosition(position);
+    const index = segment.indexAt(position);
+    if (segment.gapAt(index) !== undefined) return null;
+    const loads = this.#loads;
+    const bytesMax = Math.min(segment.endOf(index) - position, MESSAGE_BYTES_MAX);
+    const headBytes = Math.min(bytesMax, MESSAGE_HEAD_BYTES);
+    const head =
+      this.#readNow(segment, position, headBytes, heapAllocator) ??
+      (await this.#readInThreadPool(segment, position, headBytes));
+    if (head === null || head.length < 4 || loads !== this.#loads) return null;
+    const sizeBytes = head.readUInt32BE(0);
+    if (sizeBytes > bytesMax) return null;
+    // Not synchronously: retention may have closed the segment since the first read.
+    const record =
+      sizeBytes <= head.length
+        ? head.subarray(0, sizeBytes)
+        : await this.#readInThreadPool(segment, position, sizeBytes);
+    if (record === null || loads !== this.#loads) return null;
+    return areSealedMessages(record, position) ? record : null;
+  }
+
   /** Forgets all entries and in-flight reads after entries were removed or replaced. */
   clear(): void {
     this.#entries.clear();
@@ -143,6 +178,21 @@ export class ColdReader {
         () => this.#threadPoolReads,
       ),
     ];
+  }
+
+  /** @returns null if the read might block for long */
+  #readNow(
+    segment: Segment,
+    position: number,
+    sizeBytes: number,
+    memory: Allocator,
+  ): Buffer | null {
+    const startedMs = segment.file === null ? null : this.#budget.begin(sizeBytes);
+    if (startedMs === null) return null;
+    const bytes = readSyncOrEmpty(segment, position, sizeBytes, memory.allocate(sizeBytes));
+    this.#budget.end(startedMs, sizeBytes);
+    this.#readBytes += sizeBytes;
+    return bytes;
   }
 
   #readInThreadPool(

@@ -16,6 +16,9 @@ import {
   decodeOffsetMessageId,
   encodeOffsetMessageId,
   storedPropertiesText,
+  storedQueueId,
+  storedQueueOffset,
+  storedTopic,
   noTopic,
 } from '@raftmq/protocol';
 import { timestampAt } from '../offsets/offset-by-time.js';
@@ -267,15 +270,22 @@ export class MessageQueries {
   }
 
   /**
-   * The record at a log position; null unless it is a visible message. Calls run sequentially,
-   * because each reads a whole entry. A read from S3 does not make the others wait.
+   * The record at a log position; null unless it is a visible message. Calls that have to read
+   * a whole entry run sequentially. A read from S3 does not make the others wait.
    */
   async at(position: number): Promise<Buffer | null> {
+    const record = await this.#source.log.coldMessageAt(position);
+    if (record !== null && this.#isQueuedAt(record, position)) return record;
     const read = this.#reading.then(() => readFoundMessage(this.#source, position));
     if (!this.#source.log.isInS3(position))
       this.#reading = Promise.allSettled([read]).then(() => undefined);
     const found = await read;
     return found?.state === 'VISIBLE' ? Buffer.from(recordOf(found)) : null;
+  }
+
+  #isQueuedAt(record: Buffer, position: number): boolean {
+    const [topic, queueId] = [storedTopic(record), storedQueueId(record)];
+    return this.positionsOf(topic, queueId, storedQueueOffset(record), 1)[0] === position;
   }
 
   /**
