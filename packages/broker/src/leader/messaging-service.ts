@@ -424,7 +424,8 @@ export class MessagingService implements StateListener {
       }),
     });
     const batcher = new AckBatcher(options.proposer);
-    this.receipts = new ReceiptCalls({ ...shared, batcher, secret, deadLetters });
+    const { locks } = this.#receiver;
+    this.receipts = new ReceiptCalls({ ...shared, batcher, secret, deadLetters, locks });
     this.#termServices = [
       this.consumerTable,
       attempts,

@@ -327,6 +327,7 @@ export class Planner {
       openMax: settings.maxOpenMessages,
       nowMs: Math.max(clock.wallMs(), tables.appliedAtMs),
       preferFresh: lock.deliveries % 4 === 3,
+      suspectCredit: lock.suspectCredit,
     };
   }
 

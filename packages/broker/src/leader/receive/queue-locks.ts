@@ -1,6 +1,7 @@
 import { type Clock, type MqError } from '@raftmq/base';
 import { type GroupRow, type TopicRow } from '../../state/tables/tables.js';
 import { type Selection, type TakenBefore } from './selection.js';
+import { creditAfterAck } from './suspects.js';
 import { type ReceiveCall } from './waiting-calls.js';
 import { isArchiveUnavailable } from '../../state/combined-log.js';
 
@@ -19,6 +20,8 @@ export interface QueueLock {
   scanFrom: number;
   /** Deliveries so far. */
   deliveries: number;
+  /** See `SelectRequest.suspectCredit`. */
+  suspectCredit: number;
   /** Set while the next messages are in an archive file that cannot be read. */
   backoff: Backoff | null;
 }
@@ -84,6 +87,11 @@ export class QueueLocks {
     return own;
   }
 
+  redeliveryAcked(group: string, topic: string, queueId: number): void {
+    const lock = this.#groups.get(group)?.get(topic)?.queues[queueId];
+    if (lock !== undefined) lock.suspectCredit = creditAfterAck(lock.suspectCredit);
+  }
+
   /** An in-flight delivery keeps its own lock object, which is no longer referenced here. */
   forgetTopic(topic: string): void {
     for (const topics of this.#groups.values()) topics.delete(topic);
@@ -107,6 +115,7 @@ export function newLock(queueId: number, lite: boolean): QueueLock {
     epoch: 0,
     scanFrom: 0,
     deliveries: 0,
+    suspectCredit: 0,
     backoff: null,
   };
 }

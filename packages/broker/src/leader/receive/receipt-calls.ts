@@ -7,12 +7,15 @@ import { type DeadLetters } from '../dead-letters/dead-letters.js';
 import { type DeadLetterCause } from '../dead-letters/failed-copies.js';
 import { type ReceiptSecret } from '../common/receipt-secret.js';
 import { type Ack, type AckBatcher, type AckOutcomes } from './ack-batch.js';
+import { type QueueLocks } from './queue-locks.js';
+import { isRedelivered } from './suspects.js';
 import { type LeaderContext } from '../common/context.js';
 
 export interface ReceiptCallsOptions extends LeaderContext {
   readonly batcher: AckBatcher;
   readonly secret: ReceiptSecret;
   readonly deadLetters: DeadLetters;
+  readonly locks: Pick<QueueLocks, 'redeliveryAcked'>;
 }
 
 /**
@@ -38,16 +41,21 @@ export class ReceiptCalls {
     const acks = targets.map(({ receiptHandle }) => this.#ackOf(receiptHandle, group, topic));
     const genuine = acks.includes(null) ? acks.filter((ack) => ack !== null) : (acks as Ack[]);
     if (genuine.length === 0) return Promise.resolve(this.#ackResults(group, acks, []));
-    this.#noteHold(group, genuine[0]!);
+    this.#observe(group, genuine);
     return batcher
       .propose(group, genuine)
       .then((outcomes) => this.#ackResults(group, acks, outcomes));
   }
 
-  #noteHold(group: string, { topic, queueId, offset }: Ack): void {
-    const { tables, outcomes, clock } = this.#options;
+  /** The first acknowledgment stands for the whole call, which saves a lookup per message. */
+  #observe(group: string, acks: readonly Ack[]): void {
+    const { tables, outcomes, clock, locks } = this.#options;
+    const { topic, queueId, offset } = acks[0]!;
     const history = tables.delivery(group, topic, queueId)?.state.history(offset);
-    if (history) outcomes.noteHold(group, clock.wallMs() - history.lastAtMs);
+    if (!history) return;
+    outcomes.noteHold(group, clock.wallMs() - history.lastAtMs);
+    if (isRedelivered(history))
+      for (const ack of acks) locks.redeliveryAcked(group, ack.topic, ack.queueId);
   }
 
   /** @returns null if the handle is forged or malformed */

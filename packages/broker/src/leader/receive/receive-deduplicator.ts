@@ -262,7 +262,11 @@ export class ReceiveDeduplicator {
       if (offsets.length === 0) continue;
       const { attempts } = state!.history(offsets[0]!)!;
       const waitMs = failed ? retryWaitMs(policy, attempts) : null;
-      records.push(returnRecord({ group, topic, queueId }, leaseId, offsets, waitMs));
+      const name = { group, topic, queueId };
+      // A changed invisible duration would look like a failure that the consumer has reported.
+      if (waitMs !== null && state!.kind === 'concurrent' && state!.isRenewed(leaseId))
+        records.push(expiryRecord(name, leaseId, waitMs));
+      else records.push(returnRecord(name, leaseId, offsets, waitMs));
     }
     return records.length === 0 ? null : this.#propose(response, leases, records);
   }
@@ -290,6 +294,12 @@ export class ReceiveDeduplicator {
     }
     this.#responses.set(key, response);
   }
+}
+
+/** Creates the command that lets an automatically renewed lease expire after `invisibleMs`. */
+function expiryRecord(name: DeliveryName, leaseId: number, invisibleMs: number): ProposedRecord {
+  const renewal = { leaseIds: [leaseId], invisibleMs, release: true, known: false };
+  return { command: { kind: 'renew-leases', ...name, ...renewal } };
 }
 
 /**

@@ -218,6 +218,7 @@ export class Receiver implements ReceiveServer {
         'a queue has at most one delivery in flight per group',
       );
       lock.locked = true;
+      lock.suspectCredit -= selection.spentCredit;
       scheduler.reserve('deliveries', responseMs(selection.sizeBytes));
       const { fresh, retries, dropped, exhausted, unread, endOffset } = selection;
       if (!shareable || exhausted.length + unread.length > 0) {

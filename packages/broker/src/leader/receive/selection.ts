@@ -11,6 +11,7 @@ import { type DeliveryPlan } from '../../state/deliveries/delivery.js';
 import { newDelivery, type Delivery } from '../../state/deliveries/rows.js';
 import { isLiteQueueId } from '../../state/lite/lite-queue-ids.js';
 import { planInOrder } from './lite-order.js';
+import { isSuspect, mayJoinSuspects } from './suspects.js';
 
 /**
  * Returns a record without I/O: null if the log no longer has it, undefined if it must be read from
@@ -40,10 +41,12 @@ export interface Selection {
   readonly recheckAtMs: number;
   readonly limited: boolean;
   readonly sizeBytes: number;
-  /** Whether the call must not read more queues, because of a {@link isSuspectedPoison} message. */
+  /** Whether the call must not read more queues, because this one has a suspect. */
   readonly isLast: boolean;
   /** Records that must be read from disk before the filter can continue. */
   readonly unread: readonly Candidate[];
+  /** The part of {@link SelectRequest.suspectCredit} that the selection spends. */
+  readonly spentCredit: number;
 }
 
 /** The messages taken by earlier calls in the same proposal. */
@@ -79,6 +82,8 @@ export interface SelectRequest {
   readonly nowMs: number;
   /** Puts new messages before retries. Set periodically, so that retries cannot starve them. */
   readonly preferFresh: boolean;
+  /** The number of suspects that may join the first one; see suspects.ts. */
+  readonly suspectCredit: number;
 }
 
 /** ConsumeQueue entries read at a time. */
@@ -96,9 +101,6 @@ const READ_BYTES_MAX = 2 * 1024 * 1024;
 /** The default for {@link SelectRequest.skipRecordMin}, used when nothing awaits the progress. */
 export const SKIP_RECORD_MIN = 1_024;
 
-/** A message delivered this many times without an acknowledgment is delivered alone. */
-const ATTEMPTS_TOGETHER_MAX = 2;
-
 /** The remaining scan budget; exhausted at 0 or below. */
 export interface ScanBudget {
   left: number;
@@ -106,8 +108,8 @@ export interface ScanBudget {
 
 /**
  * Selects the messages to deliver from one queue. Retries take up to half of the batch, new
- * messages take the rest, and further retries fill any space left. A suspected poison message is
- * delivered alone.
+ * messages take the rest, and further retries fill any space left. Suspected poison messages get a
+ * batch of their own.
  *
  * Reads the ConsumeQueue. An SQL filter also reads the records of new messages, and stops at the
  * first record that is not in memory.
@@ -126,7 +128,7 @@ export function select(
   const batchSize = request.countMax + (behind?.again.size ?? 0);
   const wanted = { nowMs, batchSize, attemptId, maxAttempts, openMax };
   const found = isLiteQueueId(request.queueId)
-    ? planInOrder(state, wanted, (offset) => isSuspectedPoison(state, offset, maxAttempts))
+    ? planInOrder(state, wanted, (offset) => isSuspect(state, offset, maxAttempts))
     : state.plan(wanted);
   const plan = behind === null ? found : planBehind(found, behind, state, request);
   const budget = new Budget(request);
@@ -134,13 +136,13 @@ export function select(
   const dropped: number[] = [];
   const ordered = state.kind === 'ordered';
   let again = plan.exhausted.length > 0 ? [] : lookUp(request, plan.retries, dropped);
-  const needsOwnBatch = ({ offset }: Candidate): boolean =>
-    isSuspectedPoison(state, offset, maxAttempts);
+  const needsOwnBatch = ({ offset }: Candidate): boolean => isSuspect(state, offset, maxAttempts);
   const hasPoison = !ordered && again.some(needsOwnBatch);
   // Other messages go first periodically, and whenever the call already has messages.
   const onlyPoison = hasPoison && request.firstAlways && !preferFresh;
   if (hasPoison) again = again.filter((candidate) => needsOwnBatch(candidate) === onlyPoison);
-  const countMax = onlyPoison ? 1 : request.countMax;
+  if (onlyPoison) again = batchOfSuspects(request, state, again);
+  const { countMax } = request;
   const retriesMax = countMax === 1 ? (preferFresh ? 0 : 1) : Math.ceil(countMax / 2);
   let used = 0;
   const takeRetries = (max: number): void => {
@@ -148,9 +150,10 @@ export function select(
       retries.push(again[used++]!);
     }
   };
-  takeRetries(ordered ? countMax : retriesMax);
+  takeRetries(ordered || onlyPoison ? countMax : retriesMax);
   const scan = new Scan(request, state, plan.newFromOffset, scanFrom);
-  const newMax = plan.exhausted.length > 0 ? 0 : Math.min(plan.newMax, countMax - retries.length);
+  const takesNew = plan.exhausted.length === 0 && !onlyPoison;
+  const newMax = takesNew ? Math.min(plan.newMax, countMax - retries.length) : 0;
   const fresh = newMax > 0 ? scan.run(newMax, budget) : [];
   takeRetries(countMax - fresh.length);
   // A redelivered FIFO batch ends after its last message.
@@ -182,17 +185,22 @@ export function select(
     sizeBytes: budget.usedBytes,
     isLast: hasPoison || scan.stoppedAtPoison,
     unread: nothing ? scan.unread : [],
+    spentCredit: onlyPoison ? retries.length - 1 : 0,
   };
 }
 
-/**
- * Whether a message may be a poison message that consumers cannot decode: it was redelivered
- * several times, or has one attempt left. A client that fails to decode one message loses the whole
- * response, so such a message is delivered alone.
- */
-function isSuspectedPoison(state: Delivery, offset: number, maxAttempts: number): boolean {
-  const attempts = state.history(offset)?.attempts ?? 0;
-  return attempts > 0 && attempts >= Math.min(ATTEMPTS_TOGETHER_MAX, maxAttempts - 1);
+/** The suspects for one response. A poison message that has just returned must not go first again. */
+function batchOfSuspects(
+  { group, countMax, suspectCredit }: SelectRequest,
+  state: Delivery,
+  suspects: readonly Candidate[],
+): Candidate[] {
+  const mayJoin = ({ offset }: Candidate): boolean =>
+    mayJoinSuspects(state, offset, group.maxAttempts);
+  const lastAtMs = ({ offset }: Candidate): number => state.history(offset)!.lastAtMs;
+  const oldest = suspects.reduce((a, b) => (lastAtMs(b) < lastAtMs(a) ? b : a));
+  if (suspectCredit === 0 || !mayJoin(oldest)) return [oldest];
+  return suspects.filter(mayJoin).slice(0, Math.min(countMax, 1 + suspectCredit));
 }
 
 /** The part of a plan left for a call that joins others. The first call handles dead letters. */
@@ -335,13 +343,13 @@ class Scan {
       return 'stop';
     }
     const candidate = candidateOf(slice, i);
-    const isSuspect =
-      state.kind === 'ordered' && isSuspectedPoison(state, candidate.offset, group.maxAttempts);
-    this.stoppedAtPoison = isSuspect;
-    if (isSuspect && (found.length > 0 || !this.#request.firstAlways)) return 'stop';
+    const isAlone =
+      state.kind === 'ordered' && isSuspect(state, candidate.offset, group.maxAttempts);
+    this.stoppedAtPoison = isAlone;
+    if (isAlone && (found.length > 0 || !this.#request.firstAlways)) return 'stop';
     if (!budget.take(candidate)) return 'stop';
     found.push(candidate);
-    return isSuspect ? 'last' : 'next';
+    return isAlone ? 'last' : 'next';
   }
 
   #passes(filter: MessageFilter, slice: QueueSlice, i: number): boolean | undefined {

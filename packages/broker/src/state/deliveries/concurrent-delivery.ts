@@ -203,6 +203,18 @@ export class ConcurrentDelivery implements DeliveryState {
     return { attempts, firstAtMs, lastAtMs: lease.grantedAtMs };
   }
 
+  /**
+   * How the last delivery of an open message ended. It is `reported` if its invisible duration was
+   * changed and the attempt counts. Otherwise, the message was `alone` in its lease, or in a batch.
+   * After a restart, a lease has only its open messages.
+   */
+  lastOutcome(offset: number): 'reported' | 'alone' | 'batch returned' | 'batch expired' {
+    const { id, firstId, suspended, offsets } = this.#open.get(offset)!.lease;
+    if (id !== firstId && !suspended) return 'reported';
+    if (offsets.length === 1) return 'alone';
+    return suspended ? 'batch returned' : 'batch expired';
+  }
+
   changeInvisible(
     offsets: readonly number[],
     leaseId: number,

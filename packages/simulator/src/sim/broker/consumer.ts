@@ -189,12 +189,28 @@ export class Consumer extends SimClient {
             `${this.name} received a message that ${filter.key} excludes`,
           );
         noteRead(this.tools, this.#group, this.name);
-        return messages.map((message) => watch.received(config.name, message, sinceIndex));
+        const seen = messages.map((message) => watch.received(config.name, message, sinceIndex));
+        this.#checkLastAttempt(seen);
+        return seen;
       },
     });
     if (outcome.kind === 'ok') return outcome.value;
     // A deposed leader rejects calls that its successor may still commit.
     return outcome.kind === 'refused' && !this.#push ? [] : null;
+  }
+
+  /** Otherwise a message that the SDK cannot decode would make another one a dead letter. */
+  #checkLastAttempt(response: readonly SeenDelivery[]): void {
+    const { name, maxAttempts } = this.#group.config;
+    // The limit may change between the selection and the response, but never grows beyond this.
+    const highestLimit =
+      this.tools.scenario.groupChangeEveryMs === Infinity ? maxAttempts : Math.max(maxAttempts, 3);
+    const last = response.find(({ attempt }) => attempt > 1 && attempt >= highestLimit);
+    if (last === undefined || response.length === 1) return;
+    this.tools.world.report(
+      'last-attempt-alone',
+      `${name} received the last attempt of ${last.messageId} with ${response.length - 1} other messages`,
+    );
   }
 
   async #consume(deliveries: readonly SeenDelivery[]): Promise<void> {

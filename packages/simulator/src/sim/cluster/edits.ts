@@ -448,6 +448,11 @@ export const sourceMutations = {
     'topic.createdAtMs = reader.varint();',
     'reader.varint();',
   ]),
+  'last-attempt-shared': inBroker('a reported failure puts even a last attempt into a batch', [
+    'broker/src/leader/receive/suspects.ts',
+    'if (hasOneAttemptLeft(history, maxAttempts)) return true;',
+    'if (hasOneAttemptLeft(history, maxAttempts) && state.lastOutcome?.(offset) !== "reported") return true;',
+  ]),
   'pulls-unordered': withRemoting(
     'an orderly remoting consumer reads a new queue before it has finished the old queues',
     [PULLS, 'if (isBroadcasting(kind)) return false;', 'return false;'],

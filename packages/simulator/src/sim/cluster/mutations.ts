@@ -165,6 +165,7 @@ export const mutationSeeds: Readonly<Record<Mutation, number>> = {
   'heartbeat-acks-unsynced': 0,
   'heartbeats-wait-for-sync': 7,
   'lag-unbounded': 5,
+  'last-attempt-shared': 9,
   'late-votes-ignored': 187,
   'leader-counts-unsynced': 4,
   'learners-counted': 8,
