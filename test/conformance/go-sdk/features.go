@@ -345,3 +345,22 @@ func refusals() facts {
 	receiveUntil(consumer, func() bool { return false }, came.take, rest)
 	return facts{"responses": responses, "sent": 2, "received": len(came.all())}
 }
+
+// outage fails the first attempts of each message, and any unexpected body, until it is killed.
+func outage() facts {
+	succeeds := func(view *rmq.MessageView) bool {
+		return int(view.GetDeliveryAttempt()) > *failures && string(view.GetBody()) == "readable"
+	}
+	if !*simple {
+		startPush(*group, succeeds)
+		select {}
+	}
+	for consumer := startSimple(); ; {
+		for _, view := range receive(consumer) {
+			if succeeds(view) {
+				// A message whose acknowledgment is lost returns.
+				go consumer.Ack(context.Background(), view)
+			}
+		}
+	}
+}

@@ -27,6 +27,8 @@ var (
 	endpoints = options.String("endpoints", "127.0.0.1:8081", "host:port")
 	topic     = options.String("topic", "Conformance", "")
 	group     = options.String("group", "conformance", "")
+	simple    = options.Bool("simple", false, "outage: use a simple consumer")
+	failures  = options.Int("failures", 0, "outage: the attempts that fail")
 	halt      = options.Bool("halt", false, "wait half way")
 	awaitMs   = options.Int("await", 1000, "longest wait of a receive")
 	timeout   = options.Int("timeout", 60000, "longest wait for what must come, in ms")
@@ -386,7 +388,7 @@ func main() {
 	must(options.Parse(os.Args[2:]))
 	programs := map[string]func() facts{"normal": normal, "fifo": fifo, "delay": delay, "transaction": transaction,
 		"push": push, "tags": tags, "sql": sql, "topics": topics, "namespaces": namespaces, "refusals": refusals,
-		"access": access}
+		"access": access, "outage": outage}
 	result := programs[os.Args[1]]()
 	result["wrong"] = wrong
 	line, err := json.Marshal(result)

@@ -281,5 +281,22 @@ def refusals():
     return {"responses": responses, "sent": 2, "received": len(received)}
 
 
+def outage():
+    """Fails the first --failures attempts of each message, until it is killed."""
+
+    def succeeds(view):
+        return view.delivery_attempt > options.failures
+
+    class Listener(MessageListener):
+        def consume(self, view):
+            return ConsumeResult.SUCCESS if succeeds(view) else ConsumeResult.FAILURE
+
+    if options.simple:
+        receive_until(start_simple(), lambda: False, succeeds)
+    else:
+        start(lambda: PushConsumer(configuration(), options.group, Listener(), {options.topic: FilterExpression()}))
+    time.sleep(options.timeout / 1000)
+
+
 PROGRAMS = {"recall": recall, "push": push, "tags": tags, "sql": sql, "topics": topics, "namespaces": namespaces,
-            "refusals": refusals}
+            "refusals": refusals, "outage": outage}
