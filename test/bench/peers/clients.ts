@@ -15,7 +15,7 @@ import { compiled } from '../../checkout.js';
 import { type BenchResult } from '../../soak/programs.js';
 import { type LoadClient } from '../load-client.js';
 import { NATS_CLIENT } from './install.js';
-import { java } from './systems.js';
+import { java, RETRYING_GROUP } from './systems.js';
 
 const NAMESRV = '127.0.0.1:9876';
 const GRPC = '127.0.0.1:8081';
@@ -23,6 +23,7 @@ const GRPC = '127.0.0.1:8081';
 const COMMANDS = {
   bench: () => [process.execPath, compiled('bench/peers/raftmq-client.ts'), GRPC],
   Grpc: () => java('Grpc', 'Grpc', GRPC),
+  Recovery: () => java('Grpc', 'Recovery', GRPC, RETRYING_GROUP),
   Remoting: () => java('Remoting', 'Remoting', NAMESRV, 'callbacks', '512'),
   // 32 messages are the default of RocketMQ's consumers.
   RemotingSmallPulls: () => java('Remoting', 'Remoting', NAMESRV, 'callbacks', '32'),
@@ -38,6 +39,8 @@ const COMMANDS = {
 };
 
 export type ClientName = keyof typeof COMMANDS;
+
+export const usesV5Sdk = (name?: ClientName): boolean => name === 'Grpc' || name === 'Recovery';
 
 interface Client extends LoadClient {
   /** Sends each line as a message, one batch at a time. The `bench` client lacks this command. */

@@ -36,7 +36,7 @@ const CLASSES: Readonly<Record<JavaClient, readonly string[]>> = {
   Reference: [],
   Release4: [],
   Proxy: [],
-  Grpc: ['Load', 'Grpc'],
+  Grpc: ['Load', 'Grpc', 'Recovery'],
   Rabbit: ['Load', 'Rabbit'],
 };
 

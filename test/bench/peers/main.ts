@@ -19,6 +19,7 @@ import { CHECKOUT } from '../../checkout.js';
 import { say } from '../../say.js';
 import { runTool } from '../../tools.js';
 import { numberOf, selected, takeTurns } from '../turns.js';
+import { usesV5Sdk } from './clients.js';
 import { measureDiskUse, type DiskUse } from './disk-use.js';
 import { install, installGrpc, installNats } from './install.js';
 import { respondIsolated, startIsolated, workIsolated, type Isolated } from './isolated.js';
@@ -71,7 +72,7 @@ function installAll(): void {
   const rows = rowNames.map((name): Row => ROWS[name]);
   for (const system of new Set(rows.flatMap(systemsOf))) INSTALLERS[system]();
   if (rows.some(({ clients }) => clients.raftmq !== 'bench')) install('Remoting');
-  if (rows.some(({ clients }) => clients.raftmq === 'Grpc')) installGrpc();
+  if (rows.some(({ clients }) => usesV5Sdk(clients.raftmq))) installGrpc();
 }
 
 type Measurement = Pick<RowResult, 'cells' | 'conditions'>;

@@ -2,7 +2,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { type BenchResult } from '../../soak/programs.js';
 import { type LoadClient } from '../load-client.js';
-import { startClient, type ClientName } from './clients.js';
+import { startClient, usesV5Sdk, type ClientName } from './clients.js';
 import { signalAll, started, useOf } from './processes.js';
 import { type Row } from './rows.js';
 import { SYSTEMS, type System, type SystemName } from './systems.js';
@@ -28,11 +28,12 @@ async function open(
   topic: string,
   topics: number,
 ): Promise<LoadClient> {
-  if (name === 'Grpc') {
+  if (usesV5Sdk(name)) {
     // The v5 SDK cannot create a topic.
     const creator = startClient('Remoting');
     await creator.create(topic, topics).finally(() => creator.stop());
   }
+  if (name === 'Recovery') await system.createRetryingGroup!();
   const client = startClient(name);
   await client.create(topic, topics);
   if (name !== 'Grpc') return client;
@@ -78,7 +79,7 @@ export async function prepareTurns(
 ): Promise<(durationMs: number) => Promise<Turn>> {
   const system: System = SYSTEMS[systemName];
   const clientName = clients[systemName]!;
-  const servers = await started(() => system.start(clientName === 'Grpc'));
+  const servers = await started(() => system.start(usesV5Sdk(clientName)));
   const paused = system.isPaused === true ? servers : [];
   const sender = sends && (await open(system, clientName, 'sends', topics));
   const reader = reads && (await open(system, clientName, 'backlog', topics));

@@ -126,6 +126,14 @@ export const ROWS = {
     // Up to 512 messages in flight at the end of a turn are not counted, which penalizes a slow system.
     turnScale: 5,
   },
+  'sdk-recovery': {
+    title: 'v5 Java SDK: finish a backlog in which each message fails three times',
+    titleZh: '5.x Java SDK：处理每条消息先失败三次的堆积',
+    clients: sameClient('Recovery'),
+    sends: sendsOf(1024, 1, 128),
+    // A backlog of 5,000 messages. The turn lasts until all of them have succeeded.
+    turnScale: 10,
+  },
   'remoting-send': {
     title: 'Java remoting client: single sends from 128 threads',
     titleZh: 'Java Remoting 客户端：128 个线程单条发送',

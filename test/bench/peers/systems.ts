@@ -33,11 +33,16 @@ export interface System {
   readonly deletesWhenRead?: true;
   /** Present if the v5 SDK cannot consume as a group that does not exist. */
   readonly createGroup?: (name: string) => Promise<void>;
+  /** Creates {@link RETRYING_GROUP}. */
+  readonly createRetryingGroup?: () => Promise<void>;
   /** @param servesGrpc the client is the v5 SDK */
   start(servesGrpc: boolean): Promise<unknown>;
 }
 
 export const IDS = [0, 1, 2];
+/** A consumer group that waits {@link RETRY_WAIT_MS} before each retry. */
+export const RETRYING_GROUP = 'retrying';
+const RETRY_WAIT_MS = 1_000;
 const HOST = '127.0.0.1';
 const START_MS_MAX = 180_000;
 /** Per replica. Without a limit, Kafka would fill the disk while it warms up. */
@@ -225,9 +230,28 @@ async function archiveRaftMqLog(): Promise<void> {
   admin.close();
 }
 
-async function createRocketMqGroup(groupName: string): Promise<void> {
+async function createRaftMqRetryingGroup(): Promise<void> {
+  const admin = new AdminClient({ endpoints: `${HOST}:8081` });
+  const retryPolicy = { kind: 'list', waitsMs: [RETRY_WAIT_MS] } as const;
+  await admin.consumerGroups.create({
+    name: RETRYING_GROUP,
+    fifo: false,
+    maxAttempts: 17,
+    retryPolicy,
+  });
+  admin.close();
+}
+
+function createRocketMqRetryingGroup(): Promise<void> {
+  // RocketMQ expects a wait for each of its 18 delay levels.
+  const customizedRetryPolicy = { next: Array<number>(18).fill(RETRY_WAIT_MS) };
+  const groupRetryPolicy = { type: 'CUSTOMIZED', customizedRetryPolicy };
+  return createRocketMqGroup(RETRYING_GROUP, { groupRetryPolicy });
+}
+
+async function createRocketMqGroup(groupName: string, fields = {}): Promise<void> {
   const client = new RemotingClient();
-  const body = Buffer.from(JSON.stringify({ groupName }));
+  const body = Buffer.from(JSON.stringify({ groupName, ...fields }));
   const request = { code: requestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, fields: {}, body };
   const { code, remark } = await client
     .invoke(`${HOST}:10911`, request, START_MS_MAX)
@@ -242,6 +266,7 @@ export const SYSTEMS = {
   raftmq: {
     title: 'RaftMQ',
     dataDir: raftMqDir,
+    createRetryingGroup: createRaftMqRetryingGroup,
     finishStoring: async (isCompressed) => (isCompressed ? archiveRaftMqLog() : undefined),
     // With `retentionBytes`, or on a disk that is 60% full, RaftMQ would archive its log early, and
     // take CPU time from the turns of the other systems.
@@ -253,6 +278,7 @@ export const SYSTEMS = {
     dataDir: (id) => `broker-${id}`,
     isPaused: true,
     createGroup: createRocketMqGroup,
+    createRetryingGroup: createRocketMqRetryingGroup,
     start: (servesGrpc) => rocketMq(PAUSED_GROUP, 'Remoting', servesGrpc),
   },
   kafka: {

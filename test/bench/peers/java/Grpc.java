@@ -14,10 +14,11 @@ import org.apache.rocketmq.client.apis.producer.Producer;
 public class Grpc extends Load {
   private static final int RECEIVERS = 16;
   private static final int RECEIVE_BATCH = 32;
-  private final ClientServiceProvider provider = ClientServiceProvider.loadService();
-  private final ClientConfiguration configuration;
+  static final String KEY_PREFIX = "order-";
+  final ClientServiceProvider provider = ClientServiceProvider.loadService();
+  final ClientConfiguration configuration;
   private Producer producer;
-  private long orders = 0;
+  long orders = 0;
 
   Grpc(String address) {
     configuration = ClientConfiguration.newBuilder().setEndpoints(address).enableSsl(false)
@@ -37,7 +38,7 @@ public class Grpc extends Load {
   CompletableFuture<?> send(String topic, List<byte[]> bodies) {
     if (bodies.size() != 1) throw new IllegalArgumentException("this SDK has no batches");
     return producer.sendAsync(provider.newMessageBuilder().setTopic(topic).setBody(bodies.get(0))
-        .setTag("TagA").setKeys("order-" + orders++).addProperty("region", "eu-west-1").build());
+        .setTag("TagA").setKeys(KEY_PREFIX + orders++).addProperty("region", "eu-west-1").build());
   }
 
   AutoCloseable read(String topic, String group, IntConsumer got) throws Exception {
