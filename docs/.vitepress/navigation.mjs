@@ -28,7 +28,7 @@ const sections = [
     `install rocketmq-scripts compose kubernetes console failover addresses load-balancers
      production security users tls audit quotas consumer-groups lanes apply
      monitoring scaling tiered-storage master-slave upgrade
-     backup disk-faults disaster-recovery mirror migration on-call troubleshooting debug-bundle`,
+     backup staging-copy disk-faults disaster-recovery mirror migration on-call troubleshooting debug-bundle`,
     true,
   ),
   section(

@@ -10,6 +10,7 @@ import { BundledContext } from './bundled-calls.js';
 import { type ApiName, type Caller } from './caller.js';
 import {
   signedTextOf,
+  COPY_HEADER,
   FORWARDED_HEADER,
   FORWARDED_PEER_HEADER,
   FORWARDED_USER_HEADER,
@@ -31,6 +32,8 @@ export interface AuthRequest extends Caller {
   readonly needsBroker: boolean;
   /** The user name in the credentials, unverified and of any length; '' if there is none. */
   readonly claimedUser: string;
+  /** The value of {@link COPY_HEADER}, or ''. */
+  readonly copyNote: string;
   /** The unverified credentials, under the protocol's own field names; empty if there are none. */
   credentials(): Readonly<Record<string, string>>;
   /**
@@ -93,6 +96,10 @@ export abstract class CheckedRequest implements AuthRequest {
 
   get isChecked(): boolean {
     return this.#checker.isEnforced && this.identity !== BROKER_IDENTITY;
+  }
+
+  get copyNote(): string {
+    return '';
   }
 
   /** The method may be called without credentials. */
@@ -237,6 +244,10 @@ export class GrpcAuthRequest extends CheckedRequest implements GrpcRequest {
 
   get connection(): ClientConnection | null {
     return this.context.connection ?? null;
+  }
+
+  override get copyNote(): string {
+    return this.context.header(COPY_HEADER) ?? '';
   }
 
   override get isPublic(): boolean {

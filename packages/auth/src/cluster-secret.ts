@@ -21,6 +21,8 @@ export const FORWARDED_AGE_HEADER = 'x-raftmq-age-ms';
 export const FORWARDED_GROUP_HEADER = 'x-raftmq-group';
 /** Header with the identity of a forwarded request's caller; see identity.ts. */
 export const FORWARDED_USER_HEADER = 'x-raftmq-user';
+/** Header with which a broker says that its data directory may be a copy (ADR 0103). */
+export const COPY_HEADER = 'x-raftmq-copy';
 /** Header with the signature that authenticates a broker. */
 export const SIGNATURE_HEADER = 'x-raftmq-signature';
 

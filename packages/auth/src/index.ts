@@ -9,6 +9,7 @@
 
 export { type AuthRequest, type GrpcRequest } from './auth-requests.js';
 export {
+  COPY_HEADER,
   FORWARDED_AGE_HEADER,
   FORWARDED_GROUP_HEADER,
   FORWARDED_HEADER,

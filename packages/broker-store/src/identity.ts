@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { checkFormatVersion, crc32, FORMAT_VERSION_MIN, MqError, type Disk } from '@raftmq/base';
 import { readText, writeText } from './text-files.js';
 
-const FILE_NAME = 'identity.json';
+export const IDENTITY_FILE_NAME = 'identity.json';
 
 /** Identifies the node that owns a data directory. */
 export interface Identity {
@@ -33,29 +33,28 @@ export async function readIdentity(
   dataDirectory: string,
   expected: ExpectedIdentity,
 ): Promise<Identity | null> {
-  const path = `${dataDirectory}/${FILE_NAME}`;
-  if (!(await disk.exists(path))) return null;
-  const identity = decodeIdentity(path, await readText(disk, path));
+  const identity = await storedIdentity(disk, dataDirectory);
+  if (identity === null) return null;
   for (const key of ['cluster', 'group', 'nodeId'] as const) {
     if (identity[key] === expected[key]) continue;
     throw new MqError(
       'DATA_DIRECTORY_MISMATCH',
       `${dataDirectory} belongs to ${describe(identity)}, this process is ${describe(expected)}: ${key} differs. ` +
-        'Point dataDir to the right directory, or correct the configuration.',
+        'Point dataDir to the right directory, or correct the configuration. If it is a copy, a further ' +
+        'replica or broker group needs an empty directory instead, and a separate cluster needs ' +
+        `"raftmq detach --data-dir ${dataDirectory} --cluster NAME".`,
     );
   }
   return identity;
 }
 
 /**
- * Whether `<data>/identity.json` exists.
+ * Like {@link readIdentity}, whatever node the file names.
  * @throws MqError VERSION_UNSUPPORTED; DATA_DIRECTORY_MISMATCH if the file is corrupted
  */
-export async function hasSupportedIdentity(disk: Disk, dataDirectory: string): Promise<boolean> {
-  const path = `${dataDirectory}/${FILE_NAME}`;
-  if (!(await disk.exists(path))) return false;
-  decodeIdentity(path, await readText(disk, path));
-  return true;
+export async function storedIdentity(disk: Disk, dataDirectory: string): Promise<Identity | null> {
+  const path = `${dataDirectory}/${IDENTITY_FILE_NAME}`;
+  return (await disk.exists(path)) ? decodeIdentity(path, await readText(disk, path)) : null;
 }
 
 /**
@@ -135,7 +134,7 @@ export class DataFormat {
 
 function writeIdentity(disk: Disk, dataDirectory: string, identity: Identity): Promise<void> {
   const text = JSON.stringify({ ...identity, checksum: checksumOf(identity) }, null, 2);
-  return writeText(disk, dataDirectory, FILE_NAME, `${text}\n`);
+  return writeText(disk, dataDirectory, IDENTITY_FILE_NAME, `${text}\n`);
 }
 
 /**

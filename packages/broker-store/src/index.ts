@@ -129,6 +129,8 @@ export {
   storedNodeId,
   supersededDirectories,
 } from './superseded.js';
+export { checkDetachable, detachCopy } from './backup/detach-copy.js';
+export { HOST_FILE_NAME, hostFile, type HostRecord } from './host-file.js';
 export { markedNameConflict, markNameConflict, NAME_CONFLICT_FILE_NAME } from './name-conflict.js';
 export { type SegmentRange } from './commitlog/segment-list.js';
 export { TermHash } from './messageindex/term-hash.js';

@@ -13,7 +13,7 @@ import { type Disk, type Logger } from '@raftmq/base';
 import { FAULT_FILE_NAME } from './fault-file.js';
 import { readText, writeText } from './text-files.js';
 
-const REJOIN = 'rejoin';
+export const REJOIN = 'rejoin';
 const MOVING = 'superseding';
 const KEPT = 'superseded';
 const KEPT_NAME = /^superseded(\.\d+)?$/;

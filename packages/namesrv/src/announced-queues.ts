@@ -37,7 +37,9 @@ const UNUSED_MS = 10 * remotingSdk.routeIntervalMs;
 /** Remembers the queues in the routes that each connection was given. The caller passes the time. */
 export class AnnouncedQueues {
   /** By connection and topic; the least recently used first. */
-  readonly #routes = new BoundedMap<string, { groups: readonly Announcement[]; atMs: number }>(ROUTES_MAX);
+  readonly #routes = new BoundedMap<string, { groups: readonly Announcement[]; atMs: number }>(
+    ROUTES_MAX,
+  );
 
   /** The number of remembered routes. */
   get size(): number {
@@ -77,16 +79,24 @@ export class AnnouncedQueues {
   #dropUnused(nowMs: number): void {
     const [first, second] = this.#routes;
     for (const oldest of [first, second])
-      if (oldest !== undefined && nowMs - oldest[1].atMs > UNUSED_MS) this.#routes.delete(oldest[0]);
+      if (oldest !== undefined && nowMs - oldest[1].atMs > UNUSED_MS)
+        this.#routes.delete(oldest[0]);
   }
 }
 
-function following(before: readonly Announcement[], queues: QueueData, nowMs: number): Announcement {
+function following(
+  before: readonly Announcement[],
+  queues: QueueData,
+  nowMs: number,
+): Announcement {
   const { brokerName } = queues;
   const listed = Math.max(queues.readQueueNums, queues.writeQueueNums);
   const last = before.find((one) => one.brokerName === brokerName);
   if (last === undefined) return { brokerName, known: 0, listed, listedAtMs: nowMs };
-  const known = Math.min(listed, nowMs - last.listedAtMs >= DISCOVERY_MS ? last.listed : last.known);
+  const known = Math.min(
+    listed,
+    nowMs - last.listedAtMs >= DISCOVERY_MS ? last.listed : last.known,
+  );
   return { brokerName, known, listed, listedAtMs: listed > last.listed ? nowMs : last.listedAtMs };
 }
 

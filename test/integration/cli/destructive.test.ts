@@ -37,6 +37,8 @@ const DESTRUCTIVE: Readonly<Record<string, readonly [args: string, shown: string
 const TESTED_SEPARATELY = [
   // These need a damaged cluster: see below, and the tests of disk faults.
   'raft promote', 'raft accept-loss',
+  // It needs a stopped broker: see `test/integration/replication/copies.slow.test.ts`.
+  'detach',
   // These change an Apache RocketMQ cluster: see `test/conformance/live-migration/shortcuts.ts`.
   'migrate join', 'migrate switch', 'migrate rollback', 'migrate restore', 'migrate finish',
 ];

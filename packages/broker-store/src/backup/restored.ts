@@ -13,6 +13,15 @@ interface Restored extends Omit<ExpectedIdentity, 'nodeId'> {
   readonly beginning: string;
 }
 
+/** Durably records the broker group that the first start of the directory founds. */
+export function writeRestored(
+  disk: Disk,
+  dataDirectory: string,
+  restored: Restored,
+): Promise<void> {
+  return writeText(disk, dataDirectory, RESTORED, `${JSON.stringify(restored)}\n`);
+}
+
 /**
  * Completes a restore by recording which backup the directory contains.
  * @param locations of the archive files in S3. Replicas that differ in them have different states.
@@ -27,8 +36,7 @@ export async function markRestored(
     Buffer.from([cluster, group, term, endPosition, stateSha256, ...locations].join('/'), 'utf8'),
   );
   const beginning = `${index}.${checksum.toString(16).padStart(8, '0')}`;
-  const restored: Restored = { cluster, group, beginning };
-  await writeText(disk, dataDirectory, RESTORED, `${JSON.stringify(restored)}\n`);
+  await writeRestored(disk, dataDirectory, { cluster, group, beginning });
   await disk.unlink(`${dataDirectory}/${RESTORING}`);
   await disk.syncDirectory(dataDirectory);
 }

@@ -1,5 +1,5 @@
 import { checkFormatVersion, type Disk, type DiskFile } from '@raftmq/base';
-import { hasSupportedIdentity } from '../identity.js';
+import { storedIdentity } from '../identity.js';
 import { readBlocks } from './snapshot-file.js';
 
 /** The row whose first byte is the format version. Only a state without any data lacks it. */
@@ -26,7 +26,7 @@ export async function checkSnapshotFormat(
  * @throws MqError VERSION_UNSUPPORTED; DATA_DIRECTORY_MISMATCH if the identity is corrupted
  */
 export async function requireSupportedData(disk: Disk, dataDirectory: string): Promise<void> {
-  if (await hasSupportedIdentity(disk, dataDirectory)) return;
+  if ((await storedIdentity(disk, dataDirectory)) !== null) return;
   const snapshot = `${dataDirectory}/install/received`;
   if (!(await disk.exists(snapshot))) return;
   const file = await disk.open(snapshot, { create: false });

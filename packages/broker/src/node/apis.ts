@@ -14,6 +14,7 @@ import { MemberFinder } from '../cluster/peers/member-finder.js';
 import { MemberList } from '../cluster/peers/member-list.js';
 import { PeerCalls, PeerChannels } from '../cluster/peers/peer-calls.js';
 import { ProducerFinder } from '../cluster/peers/producer-finder.js';
+import { type CopyGuard } from '../cluster/replicas/copy-guard.js';
 import { TopicSpread } from '../cluster/nameservers/topic-spread.js';
 import { ResetNotifier } from '../api/common/reset-notifier.js';
 import { type ApiServices } from '../api/common/services.js';
@@ -35,9 +36,15 @@ export interface ApisOptions {
   readonly secret: ClusterSecret | null;
   /** Opens the connections to brokers and NameServers. Default: plaintext. */
   readonly tls?: TlsDialer | null;
+  readonly copyGuard?: Pick<CopyGuard, 'note' | 'mayName'>;
+  /** See `ApiServices.isCopy`. Default: false. */
+  readonly isCopy?: boolean;
   /** Records the refusals of quotas. Default: they are only counted. */
   readonly audit?: AuditLog;
-  readonly addresses: Pick<GroupAddresses, 'forRoutes' | 'forPeers' | 'ofPeer' | 'networkOf' | 'floating'>;
+  readonly addresses: Pick<
+    GroupAddresses,
+    'forRoutes' | 'forPeers' | 'ofPeer' | 'networkOf' | 'floating'
+  >;
   readonly messaging: MessagingService;
   readonly disk: ApiServices['disk'];
   readonly memory: ApiServices['memory'];
@@ -60,7 +67,8 @@ const ROUTE_QUERY_TIMEOUT_MS = 1_000;
 export function openApis(options: ApisOptions): ApiServices {
   const { settings, addresses, messaging, disk, memory, clock, logger, lifecycle, draining } =
     options;
-  const channels = options.channels ?? new PeerChannels(options.secret, options.tls ?? null);
+  const channels =
+    options.channels ?? new PeerChannels(options.secret, options.tls ?? null, options.copyGuard);
   lifecycle.opened('connections to peers', () => channels.close());
   const nameservers = openNameservers(settings.namesrvAddr, options);
   /** The dependencies that most of the parts share with the handlers. */
@@ -72,13 +80,15 @@ export function openApis(options: ApisOptions): ApiServices {
     clock,
     logger,
     draining,
+    isCopy: options.isCopy ?? false,
     role: (): RoleStatus => messaging.role,
     channel: (address: string) => channels.to(address),
     isAddressShared: () => isAddressShared(settings, addresses),
   };
   const directory = new GroupDirectory({
     ...common,
-    ownReplicas: () => addresses.forRoutes(),
+    ownReplicas: () =>
+      addresses.forRoutes().filter(({ nodeId }) => options.copyGuard?.mayName(nodeId) ?? true),
     ownPeers: () => addresses.forPeers(),
     ownFloatingHost: () => addresses.floating?.host,
     metadata: messaging.metadata,

@@ -1,5 +1,6 @@
 import { type Clock, type Lifecycle, type Logger } from '@raftmq/base';
 import { type GroupAddresses } from '../cluster/nameservers/addresses.js';
+import { type CopyGuard } from '../cluster/replicas/copy-guard.js';
 import { type BrokerSettings } from '../config/settings.js';
 import { type GroupClock } from '@raftmq/raft';
 
@@ -7,6 +8,7 @@ import { type GroupClock } from '@raftmq/raft';
 export interface NodeContext {
   readonly settings: BrokerSettings;
   readonly addresses: GroupAddresses;
+  readonly copyGuard: CopyGuard;
   /** The machine's clock, for requests and their deadlines. */
   readonly clock: Clock;
   /** The broker group's clock, for timestamps and due times in the log. */

@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
-import { withLabels, type ProbedMetric } from '@raftmq/base';
-import { S3Bucket } from '@raftmq/broker-store';
+import { MqError, withLabels, type ProbedMetric } from '@raftmq/base';
+import { S3Bucket, type ArchiveBucket } from '@raftmq/broker-store';
 import { type HealthFinding } from '@raftmq/protocol';
 import { type PeerCalls } from '../cluster/peers/peer-calls.js';
 import { NextOffsets, RecordsProposer } from '../leader/common/proposals.js';
@@ -41,8 +41,9 @@ export function openTier(parts: TierParts): S3Tier {
   // Loading blocks the event loop, so it precedes Raft. The access check reports a failure.
   if (settings.archiveBucket !== '') bucket.load().catch(() => undefined);
   const proposer = new RecordsProposer(driver, new NextOffsets(tables), tables);
+  const { suspicion } = parts.copyGuard;
   const common = {
-    bucket,
+    bucket: suspicion === null ? bucket : readOnly(bucket, suspicion),
     settings,
     clock,
     logger,
@@ -84,4 +85,10 @@ export function openTier(parts: TierParts): S3Tier {
     metrics: (brokerGroup) =>
       withLabels({ broker_group: brokerGroup }, tierMetrics(all, tables.archive.bucket)),
   };
+}
+
+function readOnly(bucket: ArchiveBucket, reason: string): ArchiveBucket {
+  const refuse = (): Promise<never> => Promise.reject(new MqError('ARCHIVE_UNAVAILABLE', reason));
+  const read = bucket.read.bind(bucket);
+  return { read, write: refuse, remove: refuse, checkAccess: refuse };
 }

@@ -146,6 +146,8 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
     const message = `${dataDir} contains a backup, which starts a new group: remove "join", and list the replicas in "peers"`;
     throw new MqError('CONFIG_INVALID', message);
   }
+  await given.copyGuard.open(mustExist || rejoins || backup !== '');
+  lifecycle.opened('host record', () => given.copyGuard.close());
   if (!(mustExist || rejoins || settings.join || settings.brokerRole === 'SLAVE'))
     await given.nameGuard.checkFounder();
   const faults = new StorageFaults({
@@ -471,9 +473,11 @@ function openTransport(
     clientAddress: () => addresses.introduction,
     guard: {
       sign: (words) => authorizer.secret?.sign(words, null) ?? '',
-      refusalOf: (address, signature, words) =>
-        authorizer.authorizeHello(address, signature, words),
+      refusalOf: (address, signature, words, copyNote) =>
+        authorizer.authorizeHello(address, signature, words) ??
+        options.copyGuard.refusalOf(copyNote, true),
     },
+    copyNote: () => options.copyGuard.note,
     tls: tls.port('raft'),
     connect: tls.outgoing?.dial,
     listensLater: peerRegistry.isAlone,

@@ -516,6 +516,7 @@ export class Servers {
         ...replica.faults.findings(),
         ...replica.snapshots.findings(),
         ...parts.nameGuard.findings(),
+        ...parts.copyGuard.findings(),
         ...(messaging.role.writable ? await drainFindings(services) : []),
         ...this.floating.findings(messaging.role.writable),
         ...(messaging.role.writable ? namesrvFindings(parts.registration()) : []),

@@ -704,6 +704,12 @@ const SECTIONS: Readonly<Record<string, readonly Entry[]>> = {
       load: async () => (await import('./restore-topic.js')).restoreTopicCommand,
     },
     {
+      name: 'detach',
+      summary: 'Make a copied data directory a separate cluster, as for staging',
+      example: 'raftmq detach --data-dir /var/lib/raftmq --cluster staging',
+      load: async () => (await import('./detach.js')).detachCommand,
+    },
+    {
       name: 'mirror',
       summary: 'Replicate messages and offsets to a standby cluster',
       example: 'raftmq mirror --from 10.0.0.1:8081 --to 10.1.0.1:8081 --topic orders',

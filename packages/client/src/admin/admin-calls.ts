@@ -538,7 +538,7 @@ function downError(group: BrokerGroupInfo): MqError {
   const { name } = group;
   return new MqError(
     'HA_NOT_AVAILABLE',
-    `broker group ${name} is down, or unreachable at ${leaderFirst(group).join(', ')}; start it or check the connection, or run "raftmq cluster forget ${name}" if it is permanently lost`,
+    `broker group ${name} is down, or unreachable at ${leaderFirst(group).join(', ') || 'an unknown address'}; start it or check the connection, or run "raftmq cluster forget ${name}" if it is permanently lost`,
   );
 }
 

@@ -64,6 +64,8 @@ export const FINDING_PARAMETERS = {
   'wrong-port': ['host'],
   clock: ['differenceSeconds'],
   'name-conflict': ['address'],
+  'copy-refused': ['address'],
+  'data-copy': ['dataDir'],
   nameserver: ['addresses'],
   'passwords-unreadable': ['count', 'users'],
   'no-super-user': [],

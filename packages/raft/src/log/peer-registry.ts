@@ -288,7 +288,7 @@ export class PeerRegistry implements ReplicaStateStore {
         { directory },
         'data directory is a copy and may lack acknowledged entries; this replica does not ' +
           'vote until a leader admits it. If all replicas of the group run on copies, start ' +
-          'each of them once with trustDataCopy.',
+          'each of them once with trustDataCopy. For a separate cluster, run "raftmq detach" instead.',
       );
     }
   }

@@ -112,7 +112,7 @@ export class Acceptor {
     const signedText = helloSignedText(hello, hello.from, hello.to);
     let refused =
       refusal ??
-      guard?.refusalOf(peerAddress, hello.signature, signedText)?.message ??
+      guard?.refusalOf(peerAddress, hello.signature, signedText, hello.copyNote)?.message ??
       refusalOf(hello, self);
     const rosterRefusal = refused === null ? roster.refusalOf(hello) : null;
     refused ??= rosterRefusal?.reason ?? null;

@@ -57,6 +57,8 @@ export interface Hello extends PeerEpoch {
   readonly claim: Claim;
   /** Signature of {@link helloSignedText}; '' if unsigned. */
   readonly signature: string;
+  /** See {@link Identity.copyNote}. */
+  readonly copyNote: string;
 }
 
 /** Authenticates peers by signing and verifying the handshake. */
@@ -67,7 +69,12 @@ export interface HelloGuard {
    * @param address `host:port` of the connecting peer
    * @returns null if the peer is accepted
    */
-  readonly refusalOf: (address: string, signature: string, signedText: string) => Error | null;
+  readonly refusalOf: (
+    address: string,
+    signature: string,
+    signedText: string,
+    copyNote: string,
+  ) => Error | null;
 }
 
 /** Returns the text to sign. A signature is valid for one run of one replica and one receiver. */
@@ -104,6 +111,8 @@ export interface Identity extends PeerEpoch {
   readonly nodeId: NodeId;
   /** As in {@link Hello}. */
   readonly clientAddress: string;
+  /** Says that the data directory may be a copy, for the receiver's {@link HelloGuard}. Default: ''. */
+  readonly copyNote?: string | undefined;
   /** Default: only version 1. */
   readonly versions?: VersionRange | undefined;
 }
@@ -111,12 +120,10 @@ export interface Identity extends PeerEpoch {
 /** @returns the first frame of a connection from `self` to `to` */
 export function encodeHello(self: Identity, to: NodeId, claim = NO_CLAIM, signature = ''): Buffer {
   const texts = [self.cluster, self.group, self.incarnation, self.session, self.clientAddress];
-  const sizeBytes = 28 + textsSizeBytes(texts) + claimSizeBytes(claim);
-  const frame = newFrame(
-    frameKind.hello,
-    sizeBytes + (signature === '' ? 0 : textSizeBytes(signature)),
-    0,
-  );
+  const optional = [signature, self.copyNote ?? ''];
+  while (optional.at(-1) === '') optional.pop();
+  const sizeBytes = 28 + textsSizeBytes(texts) + claimSizeBytes(claim) + textsSizeBytes(optional);
+  const frame = newFrame(frameKind.hello, sizeBytes, 0);
   const { min, max } = self.versions ?? FIRST_VERSION;
   let at = FRAME_PREFIX_SIZE_BYTES;
   at = frame.writeUInt32BE(self.nodeId, at);
@@ -127,7 +134,7 @@ export function encodeHello(self: Identity, to: NodeId, claim = NO_CLAIM, signat
   at = writeInt64(frame, self.starts, at);
   for (const text of texts) at = writeText(frame, text, at);
   at = writeClaim(frame, claim, at);
-  if (signature !== '') writeText(frame, signature, at);
+  for (const text of optional) at = writeText(frame, text, at);
   return sealFrame(frame);
 }
 
@@ -148,6 +155,7 @@ export function decodeHello(kind: number, control: Buffer): Hello {
   const clientAddress = reader.text();
   const claim = readClaim(reader);
   const signature = reader.ended ? '' : reader.text();
+  const copyNote = reader.ended ? '' : reader.text();
   const peerEpoch = { incarnation, session, admittedAt, starts };
   return {
     cluster,
@@ -159,6 +167,7 @@ export function decodeHello(kind: number, control: Buffer): Hello {
     clientAddress,
     claim,
     signature,
+    copyNote,
     ...peerEpoch,
   };
 }

@@ -72,6 +72,8 @@ export interface TcpTransportOptions {
    * reads. A peer without a common version gets no connection. Default: only version 1.
    */
   readonly versions?: () => VersionRange;
+  /** See `Identity.copyNote`. */
+  readonly copyNote?: () => string;
   /** If omitted, peers are not authenticated. */
   readonly guard?: HelloGuard;
   /** If omitted, the port accepts plaintext only. */
@@ -190,7 +192,8 @@ export class TcpTransport implements Transport {
     const { cluster, group, nodeId, peerRegistry } = this.#options;
     const clientAddress = this.#options.clientAddress?.() ?? '';
     const versions = this.#options.versions?.();
-    return { cluster, group, nodeId, clientAddress, versions, ...peerRegistry.peerEpoch };
+    const copyNote = this.#options.copyNote?.();
+    return { cluster, group, nodeId, clientAddress, versions, copyNote, ...peerRegistry.peerEpoch };
   }
 
   /** Counters per peer. */

@@ -43,6 +43,7 @@ export const EXEMPT_COMMANDS: Readonly<Record<string, string>> = {
   'config convert': 'uses a local file',
   'backup list': 'reads a backup',
   'backup verify': 'reads a backup',
+  detach: 'changes a local data directory',
   restore: 'writes a data directory from a backup',
 };
 

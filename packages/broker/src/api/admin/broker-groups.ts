@@ -1,7 +1,11 @@
 import { SUPER_USER, NO_PERMISSIONS, onCluster } from '@raftmq/auth';
 import { MqError, formatHostPort, checkFormatVersion, sleep } from '@raftmq/base';
 import { type adminProto } from '@raftmq/rpc';
-import { advertisedReplicas, withAddressesOf } from '../../cluster/nameservers/group-directory.js';
+import {
+  advertisedReplicas,
+  internalReplicas,
+  withAddressesOf,
+} from '../../cluster/nameservers/group-directory.js';
 import { formatsOfOthers } from '../../cluster/peers/replica-formats.js';
 import { drainEffects, drainRecord } from '../common/drain.js';
 import { operations, type AdminServices } from './operation.js';
@@ -17,24 +21,32 @@ export const BROKER_GROUP_OPERATIONS = operations({
     permission: NO_PERMISSIONS,
     isDiagnostic: true,
     audit: null,
-    handle: async ({ settings, messaging, addresses, nameservers }, { calledAddress }) => {
+    handle: async (services, { calledAddress }) => {
+      const { settings, messaging, addresses, nameservers, isCopy, copyGuard } = services;
       // The metadata has the internal addresses, and the NameServers also the advertised ones.
       const needsAdvertised = addresses.hasTwoAddresses && !addresses.isInternal(calledAddress);
-      const routes = needsAdvertised ? await nameservers?.cluster().catch(() => []) : [];
-      const brokerGroups = messaging.metadata.brokerGroups().map(({ name, replicas }) => {
-        const route = routes?.find(
-          ({ cluster, brokerGroup }) => cluster === settings.cluster && brokerGroup === name,
-        );
-        const shown = withAddressesOf(route && advertisedReplicas(route), replicas);
-        return {
-          name,
-          replicas: shown.map(({ nodeId, host, port }) => ({
-            nodeId,
-            grpcAddress: formatHostPort(host, port),
-            raftAddress: undefined,
-          })),
-        };
-      });
+      const routes = needsAdvertised || isCopy ? await nameservers?.cluster().catch(() => []) : [];
+      const brokerGroups = messaging.metadata
+        .brokerGroups()
+        .map(({ name, replicas: remembered }) => {
+          const route = routes?.find(
+            ({ cluster, brokerGroup }) => cluster === settings.cluster && brokerGroup === name,
+          );
+          const ownReplicas = (): typeof remembered =>
+            addresses.forInternalRoutes().filter(({ nodeId }) => copyGuard.mayName(nodeId));
+          const current = (): typeof remembered =>
+            name === settings.brokerGroup ? ownReplicas() : route ? internalReplicas(route) : [];
+          const advertised = route && needsAdvertised ? advertisedReplicas(route) : undefined;
+          const shown = withAddressesOf(advertised, isCopy ? current() : remembered);
+          return {
+            name,
+            replicas: shown.map(({ nodeId, host, port }) => ({
+              nodeId,
+              grpcAddress: formatHostPort(host, port),
+              raftAddress: undefined,
+            })),
+          };
+        });
       return { cluster: settings.cluster, brokerGroups };
     },
   },

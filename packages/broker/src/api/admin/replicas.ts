@@ -94,6 +94,7 @@ async function raftStatus(
   const replicas = addresses.isInternal(calledAddress)
     ? addresses.forPeers()
     : addresses.forClients();
+  const named = replicas.filter(({ nodeId }) => services.copyGuard.mayName(nodeId));
   return {
     cluster: settings.cluster,
     brokerGroup: settings.brokerGroup,
@@ -114,7 +115,7 @@ async function raftStatus(
     recovering: status.peers.flatMap(({ id: nodeId, recovery }) =>
       recovery === 'none' ? [] : { nodeId, recovery },
     ),
-    replicas: replicas.map(({ nodeId, host, port }) => ({
+    replicas: named.map(({ nodeId, host, port }) => ({
       nodeId,
       grpcAddress: formatHostPort(host, port),
       raftAddress: addresses.raft(nodeId),

@@ -62,6 +62,8 @@ export interface ApiServices {
   readonly directory: GroupDirectory;
   readonly liveness: GroupLiveness;
   readonly addresses: Pick<GroupAddresses, 'networkOf'>;
+  /** The data is a copy or a backup, so its remembered addresses may lead clients to the original. */
+  readonly isCopy: boolean;
   /** Whether a replica of this broker group is this one, or is connected to it. */
   readonly isConnected: (nodeId: number) => boolean;
   readonly topicSpread: TopicSpread;

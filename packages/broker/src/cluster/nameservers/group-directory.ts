@@ -73,6 +73,8 @@ export interface GroupDirectoryOptions {
   /** The floating address of this group, while routes name it. */
   readonly ownFloatingHost?: () => string | undefined;
   readonly metadata: TopicsAndGroups;
+  /** See `ApiServices.isCopy`. */
+  readonly isCopy?: boolean;
   /** null without NameServers: then this group is the whole cluster. */
   readonly lookup: RouteLookup | null;
   readonly nameservers: Pick<NameserverClient, 'cluster'> | null;
@@ -369,7 +371,7 @@ export class GroupDirectory {
 
   #noteAddresses(route: Omit<RemoteGroupRoute, 'topic'>): void {
     if (route.brokerGroup === this.#options.ownGroup) return;
-    const internal = parsedReplicas(route.replicas, internalAddressOf);
+    const internal = internalReplicas(route);
     this.#addresses.set(route.brokerGroup, { internal, advertised: advertisedReplicas(route) });
     this.#floatingHosts.set(route.brokerGroup, tryParseHostPort(route.floatingAddress ?? '')?.host);
   }
@@ -416,13 +418,18 @@ export class GroupDirectory {
 
   /** Broker groups with the topic that the NameServer does not list, perhaps after its restart. */
   #unnamed(topicName: string, named: readonly TopicGroup[]): readonly TopicGroup[] {
-    const { metadata, ownGroup, clock } = this.#options;
+    const { metadata, ownGroup, clock, isCopy } = this.#options;
     const known = metadata.clusterTopic(topicName);
     if (known === null) return [];
     const nowMs = clock.monotonicMs();
     const isNamed = new Set(named.map(({ group }) => group)).add(ownGroup);
     const missing = metadata
       .brokerGroups()
+      .flatMap((group) => {
+        if (isCopy !== true) return group;
+        const replicas = this.#addresses.get(group.name)?.internal;
+        return replicas === undefined ? [] : { ...group, replicas };
+      })
       .filter(({ name }) => !isNamed.has(name) && (known.brokerGroups?.includes(name) ?? true))
       .filter(({ name }) => {
         const sinceMs = this.#missingSinceMs.get(name) ?? nowMs;
@@ -503,6 +510,13 @@ export function advertisedReplicas({
   return parsedReplicas(replicas, ({ grpcAddress, advertisedAddress = '' }) =>
     advertisedAddress === '' ? grpcAddress : advertisedAddress,
   );
+}
+
+/** The internal addresses in a NameServer's route, ascending by id. */
+export function internalReplicas({
+  replicas,
+}: Pick<RemoteGroupRoute, 'replicas'>): readonly ReplicaAddress[] {
+  return parsedReplicas(replicas, internalAddressOf);
 }
 
 function parsedReplicas(

@@ -7,9 +7,10 @@
  */
 
 import { errorText, formatHostPort, type Logger, type SchedulingClock } from '@raftmq/base';
-import { type ClusterSecret } from '@raftmq/auth';
+import { COPY_HEADER, type ClusterSecret } from '@raftmq/auth';
 import {
   type adminProto,
+  type CallSigner,
   type MethodOf,
   type peerProto,
   type ProtoComplete,
@@ -120,16 +121,25 @@ export class PeerCalls {
 export class PeerChannels {
   readonly carriesBundles: boolean = true;
   readonly #channels = new Map<string, RpcChannel>();
-  readonly #secret: ClusterSecret | null;
+  readonly #sign: CallSigner;
   readonly #tls: TlsDialer | null;
 
   /**
    * @param secret signs every call
    * @param tls null = plaintext
+   * @param copyGuard marks the calls of a suspected copy
    */
-  constructor(secret: ClusterSecret | null, tls: TlsDialer | null) {
+  constructor(
+    secret: ClusterSecret | null,
+    tls: TlsDialer | null,
+    copyGuard: { readonly note: string } = { note: '' },
+  ) {
     this.#tls = tls;
-    this.#secret = secret;
+    this.#sign = (path, given, request) => {
+      const { note } = copyGuard;
+      const headers = note === '' ? given : { ...given, [COPY_HEADER]: note };
+      return secret?.signCall(path, headers, request) ?? headers;
+    };
   }
 
   /** @param address `host:port` of a broker's gRPC port */
@@ -142,7 +152,7 @@ export class PeerChannels {
         tls: this.#tls,
         reconnectMinMs: 50,
         reconnectMaxMs: 500,
-        sign: this.#secret?.signCall,
+        sign: this.#sign,
       });
       this.#channels.set(address, channel);
     }

@@ -8,12 +8,14 @@
  */
 
 import { createHash, randomUUID } from 'node:crypto';
+import { rm } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { formatHostPort, MqError, nodeDisk, type Clock, type Logger } from '@raftmq/base';
 import { type ClusterSecret } from '@raftmq/auth';
 import {
   markedNameConflict,
   markNameConflict,
+  markSuperseded,
   NAME_CONFLICT_FILE_NAME,
 } from '@raftmq/broker-store';
 import { internalAddressOf, finding, NameserverClient, type HealthFinding } from '@raftmq/protocol';
@@ -21,6 +23,7 @@ import { type NodeTls, type peerProto, type UnaryHandlers, type UnaryStub } from
 import { type BrokerSettings } from '../../config/settings.js';
 import { type GroupAddresses } from '../nameservers/addresses.js';
 import { PEER_SERVICE, PeerChannels } from '../peers/peer-calls.js';
+import { detachCommand, type CopyGuard } from './copy-guard.js';
 
 type Claim = peerProto.NameClaim;
 
@@ -30,6 +33,7 @@ export type DataClaim = Pick<Claim, 'dataId' | 'isFounder' | 'isAlone' | 'isLead
 interface NameGuardOptions {
   readonly settings: BrokerSettings;
   readonly addresses: GroupAddresses;
+  readonly copyGuard: Pick<CopyGuard, 'note'>;
   readonly startedAtMs: number;
   readonly secret: ClusterSecret | null;
   readonly tls: Pick<NodeTls, 'outgoing'>;
@@ -47,6 +51,9 @@ interface Registered extends Pick<Claim, 'address' | 'nodeId' | 'isLeader'> {
   readonly ageMs: number;
 }
 
+/** The broker that has the name. Its data ID is unknown if it does not respond. */
+type Owner = Pick<Claim, 'address'> & Partial<Pick<Claim, 'dataId'>>;
+
 const NO_DATA: DataClaim = { dataId: '', isFounder: false, isAlone: false, isLeader: false };
 const CALL_TIMEOUT_MS = 2_000;
 const POLL_MS = 500;
@@ -61,6 +68,9 @@ export function dataIdOf(secret: Buffer | null): string {
   if (secret === null) return '';
   return createHash('sha256').update('data ID').update(secret).digest('hex').slice(0, 16);
 }
+
+/** A slave has the data directory of its running master. The next start sets that data aside. */
+export class CopyOfMaster extends Error {}
 
 /** Compares this broker with others of its name, at startup and when a NameServer reports one. */
 export class NameGuard {
@@ -94,7 +104,7 @@ export class NameGuard {
 
   /**
    * Checks the opened data, before the broker listens.
-   * @throws MqError CONFIG_INVALID if the name is in use
+   * @throws MqError CONFIG_INVALID if the name is in use; CopyOfMaster
    */
   async start(data: () => DataClaim): Promise<void> {
     this.#data = data;
@@ -138,16 +148,36 @@ export class NameGuard {
   async #check(): Promise<void> {
     const { namesrvAddr, dataDir } = this.#options.settings;
     if (namesrvAddr.length === 0) return;
-    const address =
-      (await this.#findOwner()) ?? (await markedNameConflict(nodeDisk, dataDir, this.#name));
-    if (address !== null) await this.#refuse(address);
+    const owner = await this.#findOwner();
+    if (owner !== null) await this.#refuse(owner);
+    const address = await markedNameConflict(nodeDisk, dataDir, this.#name);
+    if (address !== null) await this.#refuse({ address });
+  }
+
+  /** A slave gets everything from its master, so a clone of the master needs none of its own data. */
+  async #joinIfCopyOf(others: readonly Claim[]): Promise<void> {
+    const { settings, logger } = this.#options;
+    const { brokerRole, brokerId, nodeId, dataDir } = settings;
+    const master = others.find((other) => other.isLeader && other.nodeId === nodeId);
+    if (brokerRole !== 'SLAVE' || master === undefined || !this.#isCopyOf(master)) return;
+    logger.warn(
+      { master: master.address },
+      'data directory is a copy of the running master; joining as its slave with empty data',
+    );
+    await rm(`${dataDir}/${NAME_CONFLICT_FILE_NAME}`, { force: true });
+    await markSuperseded(nodeDisk, dataDir, brokerId);
+    throw new CopyOfMaster();
+  }
+
+  #isCopyOf({ dataId }: Owner): boolean {
+    return this.dataId !== '' && dataId === this.dataId;
   }
 
   /**
-   * The address of a running broker that conflicts with this one, or null. If a registered one does
+   * A running broker that conflicts with this one, or null. If a registered one does
    * not respond, waits until its registration is renewed or expires.
    */
-  async #findOwner(): Promise<string | null> {
+  async #findOwner(): Promise<Owner | null> {
     const { settings, clock, logger } = this.#options;
     let sinceMs = Infinity;
     for (;;) {
@@ -156,6 +186,7 @@ export class NameGuard {
         await Promise.all(settings.namesrvAddr.map((one) => this.#registeredAt(one)))
       ).flat();
       const others = await this.#exchange(registered.map(({ address }) => address));
+      await this.#joinIfCopyOf(others);
       const own = this.#claim();
       const silent = registered.filter(
         (one) =>
@@ -165,7 +196,7 @@ export class NameGuard {
       const owner =
         others.find((other) => conflicts(other, own)) ??
         silent.find(({ ageMs }) => ageMs < waitedMs);
-      if (owner !== undefined || silent.length === 0) return owner?.address ?? null;
+      if (owner !== undefined || silent.length === 0) return owner ?? null;
       if (sinceMs === Infinity) {
         sinceMs = clock.monotonicMs();
         logger.warn(
@@ -198,16 +229,23 @@ export class NameGuard {
     const peers = this.#options.addresses.forPeers();
     const claims = await this.#exchange(peers.map(({ host, port }) => formatHostPort(host, port)));
     const isOwner = claims.some((peer) => peer.dataId === this.dataId && isEarlier(peer, other));
-    if (!isOwner && !this.#isClosed) await this.#refuse(other.address);
+    if (!isOwner && !this.#isClosed) await this.#refuse(other);
     this.#isYielding = false;
   }
 
-  async #refuse(address: string): Promise<never> {
+  async #refuse(owner: Owner): Promise<never> {
+    const { address } = owner;
     const { dataDir, brokerGroup } = this.#options.settings;
     await markNameConflict(nodeDisk, dataDir, this.#name, address);
+    const forCopy = `To make a copy a slave, set brokerRole=SLAVE and brokerId=1; to make it a separate cluster, run ${detachCommand(dataDir)}`;
+    const remedy = this.#isCopyOf(owner)
+      ? `and ${dataDir} is a copy of its data. ${forCopy}`
+      : owner.dataId === undefined && this.dataId !== ''
+        ? `which has other data. Set another brokerGroup (brokerName in broker.conf), unless ${dataDir} is a copy. ${forCopy}`
+        : 'which has other data. Set another brokerGroup (brokerName in broker.conf)';
     throw new MqError(
       'CONFIG_INVALID',
-      `the name ${brokerGroup} is already used by the broker at ${address}, which has other data. Set another brokerGroup (brokerName in broker.conf). If this broker is to have the name, stop the other broker group permanently, and delete ${dataDir}/${NAME_CONFLICT_FILE_NAME}`,
+      `the name ${brokerGroup} is already used by the broker at ${address}, ${remedy}. If this broker is to have the name, stop the other broker group permanently, and delete ${dataDir}/${NAME_CONFLICT_FILE_NAME}`,
     );
   }
 
@@ -248,7 +286,8 @@ export class NameGuard {
 
   /** The claims of the other brokers of this name that respond at these addresses. */
   async #exchange(addresses: readonly string[]): Promise<Claim[]> {
-    const channels = new PeerChannels(this.#options.secret, this.#options.tls.outgoing);
+    const { secret, tls, copyGuard } = this.#options;
+    const channels = new PeerChannels(secret, tls.outgoing, copyGuard);
     const own = this.#claim();
     const ask = async (address: string): Promise<Claim[]> => {
       const stub: UnaryStub<peerProto.Peer> = channels.to(address).service(PEER_SERVICE);

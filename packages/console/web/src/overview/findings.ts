@@ -233,6 +233,14 @@ const PROBLEMS: Texts = {
     'The clock differs from the group clock by {{differenceSeconds}} s.',
     '本机时钟与组时钟相差 {{differenceSeconds}} 秒。',
   ],
+  'copy-refused': [
+    'The broker at {{address}} runs on a copy of this cluster’s data with other NameServers, and its calls were refused.',
+    '位于 {{address}} 的 Broker 运行在本集群数据的拷贝上，且使用其他 NameServer，其调用已被拒绝。',
+  ],
+  'data-copy': [
+    '{{dataDir}} has moved and has none of its earlier NameServers, so it is treated as a copy.',
+    '{{dataDir}} 的位置已改变，且不再使用原来的任何 NameServer，因此被视为拷贝。',
+  ],
   'name-conflict': [
     'The broker at {{address}} has other data, and tried to use the name of this broker group.',
     '位于 {{address}} 的 Broker 持有不同的数据，却试图使用此 Broker 组的名称。',
@@ -549,6 +557,14 @@ const REMEDIES: Texts = {
   clock: [
     'Synchronize the clocks of the machines, for example with NTP.',
     '请同步各机器的时钟，例如使用 NTP。',
+  ],
+  'copy-refused': [
+    'Stop that broker, and run raftmq detach on its data directory. If it is a member that has moved, give it the NameServers of this cluster.',
+    '请停止该 Broker，并对其数据目录执行 raftmq detach。如果它是迁移过的成员，请为它配置本集群的 NameServer。',
+  ],
+  'data-copy': [
+    'Stop the broker. For a copy, run raftmq detach; if the original is gone, delete host.json in the data directory.',
+    '请停止该 Broker。如果是拷贝，请执行 raftmq detach；如果原 Broker 已不存在，请删除数据目录中的 host.json。',
   ],
   'name-conflict': [
     'Give that broker another brokerGroup (brokerName in broker.conf) and an empty data directory.',

@@ -1,0 +1,67 @@
+import { cpSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, test } from '@jest/globals';
+import { silentLogger, systemClock } from '@raftmq/base';
+import { type HostRecord } from '@raftmq/broker-store';
+import { CopyGuard, isSuspectedCopy } from './copy-guard.js';
+
+const BEFORE: HostRecord = {
+  cluster: 'DefaultCluster',
+  directory: '/data#7',
+  hostAddresses: ['10.0.0.1', '172.17.0.1'],
+  namesrvAddr: ['ns1:9876', 'ns2:9876'],
+  peers: [],
+  floatingAddress: '',
+};
+const OTHER_NAMESERVERS = { namesrvAddr: ['ns3:9876'] };
+const OTHER_HOST = { hostAddresses: ['10.0.0.2', '172.17.0.1'] };
+
+test.each<[string, Partial<HostRecord>, boolean]>([
+  ['a cloned machine with its own NameServer', { ...OTHER_HOST, ...OTHER_NAMESERVERS }, true],
+  ['a cloned machine without NameServers', { ...OTHER_HOST, namesrvAddr: [] }, true],
+  ['a copied directory with its own NameServer', { directory: '/b#8', ...OTHER_NAMESERVERS }, true],
+  ['a pod with a new address', OTHER_HOST, false],
+  ['a moved store', { directory: '/b#8' }, false],
+  ['replaced NameServers', OTHER_NAMESERVERS, false],
+  [
+    'replaced NameServers, and a further address',
+    { hostAddresses: [...BEFORE.hostAddresses, '10.1.0.1'], ...OTHER_NAMESERVERS },
+    false,
+  ],
+  ['a pod that keeps one NameServer', { ...OTHER_HOST, namesrvAddr: ['ns3:1', 'ns2:9876'] }, false],
+])('%s', (_, change, isCopy) => {
+  expect(isSuspectedCopy(BEFORE, { ...BEFORE, ...change })).toBe(isCopy);
+});
+
+test('a pod of a cluster without NameServers is no copy', () => {
+  const before = { ...BEFORE, namesrvAddr: [] };
+  expect(isSuspectedCopy(before, { ...before, ...OTHER_HOST })).toBe(false);
+});
+
+test('a copy does not take the floating address, also after a start without a leader', async () => {
+  const root = mkdtempSync(join(tmpdir(), 'raftmq-copy-'));
+  const open = async (name: string, namesrvAddr: string[]): Promise<CopyGuard> => {
+    const dataDir = join(root, name);
+    const guard = new CopyGuard({
+      settings: { ...BEFORE, dataDir, namesrvAddr, floatingAddress: '192.0.2.100' },
+      addresses: { internal: { host: name, port: 1 } },
+      isConnected: () => false,
+      clock: systemClock,
+      logger: silentLogger,
+    });
+    await guard.open(true);
+    return guard;
+  };
+  try {
+    mkdirSync(join(root, 'original'));
+    const original = await open('original', ['ns1:9876']);
+    original.confirm();
+    await original.close();
+    cpSync(join(root, 'original'), join(root, 'copy'), { recursive: true });
+    await (await open('copy', ['ns1:9876'])).close();
+    await expect(open('copy', ['ns2:9876'])).rejects.toThrow("that cluster's floatingAddress");
+  } finally {
+    rmSync(root, { recursive: true });
+  }
+});
