@@ -14,6 +14,7 @@ import {
 import {
   archivedAt,
   Checkpoints,
+  followClockCorrections,
   MessagingService,
   openBrokerState,
   RecentSends,
@@ -271,6 +272,7 @@ export class BrokerApplication implements Application {
     });
     if (state.tablesIndex + 1 < log.firstIndex)
       host.onStateLost(`has no state, and its log begins at entry ${log.firstIndex}`);
+    followClockCorrections(state.tables, context.groupClock);
     const checkpoints = new Checkpoints({
       state,
       consumeQueues,

@@ -72,6 +72,8 @@ export interface BrokerScenario {
   readonly groups: readonly SimGroup[];
   /** The lane of one of `groups`. The broker creates its consumer group. */
   readonly lane?: SimGroup;
+  /** Whether an operator steps and corrects the clocks. */
+  readonly hasClockSteps?: true;
   readonly producers: number;
   /** The calls that a producer makes at once to a NORMAL topic. Absent = one. */
   readonly concurrentSends?: number;
@@ -268,7 +270,7 @@ export function withSharedRuns(scenario: BrokerScenario): BrokerScenario {
 }
 
 /** A log can be compacted only up to the saved state, so save often. */
-function savedOften(unitMs: number): Partial<StateSettings> {
+export function savedOften(unitMs: number): Partial<StateSettings> {
   return { checkpointIntervalMs: unitMs / 2, stateFlushIntervalMs: unitMs / 2 };
 }
 
