@@ -135,3 +135,8 @@ export { markedNameConflict, markNameConflict, NAME_CONFLICT_FILE_NAME } from '.
 export { type SegmentRange } from './commitlog/segment-list.js';
 export { TermHash } from './messageindex/term-hash.js';
 export { requireSupportedData } from './install/stored-format.js';
+export {
+  UNSAVED_SETTINGS_FILE_NAME,
+  unsavedSettingsFile,
+  type UnsavedSettings,
+} from './unsaved-settings-file.js';

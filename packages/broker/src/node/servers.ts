@@ -238,6 +238,7 @@ export class Servers {
     exposeMetrics(registry, this.#observability.metrics());
     if (authorizer.isEnforced) authorizer.observe(this.#connections);
     if (settings.adminPort !== 0) authorizer.observe(onlyAtAdminPort(settings.adminPort));
+    await this.#ownSettings.open();
     await this.#listen(health);
   }
 
@@ -517,6 +518,7 @@ export class Servers {
         ...replica.snapshots.findings(),
         ...parts.nameGuard.findings(),
         ...parts.copyGuard.findings(),
+        ...this.#ownSettings.findings(),
         ...(messaging.role.writable ? await drainFindings(services) : []),
         ...this.floating.findings(messaging.role.writable),
         ...(messaging.role.writable ? namesrvFindings(parts.registration()) : []),

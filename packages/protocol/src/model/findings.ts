@@ -66,6 +66,7 @@ export const FINDING_PARAMETERS = {
   'name-conflict': ['address'],
   'copy-refused': ['address'],
   'data-copy': ['dataDir'],
+  'setting-unsaved': ['name', 'value'],
   nameserver: ['addresses'],
   'passwords-unreadable': ['count', 'users'],
   'no-super-user': [],

@@ -241,6 +241,10 @@ const PROBLEMS: Texts = {
     '{{dataDir}} has moved and has none of its earlier NameServers, so it is treated as a copy.',
     '{{dataDir}} 的位置已改变，且不再使用原来的任何 NameServer，因此被视为拷贝。',
   ],
+  'setting-unsaved': [
+    '{{name}} was set to {{value}} with updateBrokerConfig, which a restart undoes.',
+    '{{name}} 已通过 updateBrokerConfig 设为 {{value}}，重启会撤销此修改。',
+  ],
   'name-conflict': [
     'The broker at {{address}} has other data, and tried to use the name of this broker group.',
     '位于 {{address}} 的 Broker 持有不同的数据，却试图使用此 Broker 组的名称。',
@@ -565,6 +569,10 @@ const REMEDIES: Texts = {
   'data-copy': [
     'Stop the broker. For a copy, run raftmq detach; if the original is gone, delete host.json in the data directory.',
     '请停止该 Broker。如果是拷贝，请执行 raftmq detach；如果原 Broker 已不存在，请删除数据目录中的 host.json。',
+  ],
+  'setting-unsaved': [
+    'Put it into the configuration of the broker, and restart the broker.',
+    '请将它写入该 Broker 的配置，然后重启该 Broker。',
   ],
   'name-conflict': [
     'Give that broker another brokerGroup (brokerName in broker.conf) and an empty data directory.',
