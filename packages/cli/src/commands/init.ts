@@ -26,6 +26,7 @@ import {
   planHosts,
   serviceAddresses,
   withFloatingAddress,
+  withoutFloatingAddress,
 } from '../init/layout.js';
 
 const MIGRATION_CLIENTS = ['anonymous', 'authenticated'] as const;
@@ -144,7 +145,7 @@ export const initAddCommand: Command = {
   },
   notes: [
     'An added host runs only a broker. The files of the other hosts change only if their broker group has a floating address.',
-    'Without --hosts, the command gives an installed broker group a floating address. Clients keep running while you deploy it.',
+    'Without --hosts, the command gives an installed broker group a floating address, or removes it with "--floating-address none". Clients keep running while you deploy that.',
   ],
   run: async (context) => {
     const { options } = context;
@@ -152,6 +153,8 @@ export const initAddCommand: Command = {
     const before = directory.readLayout();
     const brokerGroup = options.required('broker-group');
     const isFloatingOnly = options.has('floating-address') && !options.has('hosts');
+    if (isFloatingOnly && options.text('floating-address') === 'none')
+      return removeFloatingAddress(context, directory, brokerGroup);
     const hosts = isFloatingOnly ? [] : hostsOf(options, before.hosts);
     const layout = withFloatingOption({ ...before, hosts: [...before.hosts, ...hosts] }, options);
     const member = layout.hosts.find((host) => host.brokerGroup === brokerGroup)!;
@@ -188,6 +191,24 @@ export const initAddCommand: Command = {
     });
   },
 };
+
+function removeFloatingAddress(
+  context: CommandContext,
+  directory: ClusterDirectory,
+  brokerGroup: string,
+): number {
+  const layout = withoutFloatingAddress(directory.readLayout(), brokerGroup);
+  const hosts = directory.presentHosts(layout).filter((host) => host.brokerGroup === brokerGroup);
+  directory.removeFloatingAddress(layout, hosts);
+  const addresses = hosts.map(({ address }) => address);
+  const command = [deployScript(directory), ...addresses].join(' ');
+  printChange(
+    context,
+    `Removed the floating address from the files of ${brokerGroup}.\n\nNext, run:\n  ${command}\nIt restarts one broker at a time.`,
+    { directory: directory.path, hosts: addresses, commands: [command] },
+  );
+  return 0;
+}
 
 /** `raftmq init renew`. */
 export const initRenewCommand: Command = {

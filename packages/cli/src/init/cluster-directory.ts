@@ -7,6 +7,7 @@
 import { randomBytes } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { parseDocument } from 'yaml';
 import { errorText, replaceFileSync } from '@raftmq/base';
 import { UsageError } from '../command.js';
 import { createAuthority, createKey, Issuer } from './certificates.js';
@@ -101,6 +102,22 @@ export class ClusterDirectory {
       lost.address,
     );
     this.#write({ ...files, ...below(host, inherited), ...others }, 'replace');
+    this.#write(layoutFile(layout), 'replace');
+  }
+
+  /** Removes the floating address from the files of these hosts. `layout` no longer has it. */
+  removeFloatingAddress(layout: Layout, hosts: readonly Host[]): void {
+    const files: Files = {};
+    for (const host of hosts) {
+      const broker = parseDocument(this.#read(pathOf(host, 'broker.yaml')));
+      broker.delete('floatingAddress');
+      files[pathOf(host, 'broker.yaml')] = String(broker);
+    }
+    this.#write(files, 'replace');
+    for (const host of hosts)
+      for (const name of ['keepalived.conf', 'raftmq-keepalived.service'])
+        rmSync(join(this.path, pathOf(host, name)), { force: true });
+    // Last, so that an interrupted run can be repeated.
     this.#write(layoutFile(layout), 'replace');
   }
 

@@ -122,6 +122,15 @@ export function withFloatingAddress(layout: Layout, brokerGroup: string, text: s
   return { ...layout, floatingAddresses: { ...others, [brokerGroup]: text } };
 }
 
+/** @throws UsageError if the broker group has no floating address */
+export function withoutFloatingAddress(layout: Layout, brokerGroup: string): Layout {
+  const all = Object.entries(layout.floatingAddresses ?? {});
+  const others = all.filter(([name]) => name !== brokerGroup);
+  if (others.length === all.length)
+    throw new UsageError(`${brokerGroup} has no floating address; check --broker-group`);
+  return { ...layout, floatingAddresses: Object.fromEntries(others) };
+}
+
 function numberOf(ipv4: string): number {
   return ipv4.split('.').reduce((sum, part) => 256 * sum + Number(part), 0);
 }
