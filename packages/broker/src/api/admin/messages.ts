@@ -140,12 +140,10 @@ export const MESSAGE_OPERATIONS = operations({
         group === '' || caller.may(onGroup(group, 'Get'));
       return {
         message: wireMessage(trace.found, 0, messaging.clockCorrections),
-        events: trace.events
-          .filter(isShown)
-          .map(({ timeMs, ...one }) => ({
-            ...one,
-            timestamp: messaging.clockCorrections.toWallMs(timeMs),
-          })),
+        events: trace.events.filter(isShown).map(({ timeMs, ...one }) => ({
+          ...one,
+          timestamp: messaging.clockCorrections.toWallMs(timeMs),
+        })),
         groups: trace.groups.filter(isShown),
         committedOffsets: trace.committedOffsets.filter((_, i) => isShown(trace.groups[i]!)),
         nextPosition: trace.nextPosition ?? 0,
