@@ -46,7 +46,8 @@ describeWith('minio')('a clone of a master with S3', () => {
     const staging = await startCluster({ ...options, nameserver: true, groups: 0 });
     const copy = await cloneOf(cluster.node(0), staging);
     await cluster.ready();
-    const [state, keys] = [await stateOf(cluster), await objects()];
+    const state = await stateOf(cluster);
+    const keys = await objects();
     const archiveMore = async (): Promise<void> => {
       await staging.run('config', 'set', 'localRetentionMs', '0');
       await staging.run('config', 'set', 'archiveAfterMs', '1s');
