@@ -472,7 +472,7 @@ async function skipAndRetry(target: Cluster, name: string): Promise<void> {
 
 /** Finalizes the upgrade, before which a lane and a quota of the group `billing` are refused. */
 async function finalizeAndOperate(target: Cluster): Promise<void> {
-  const open = 'lane open billing-canary --of billing --percent 100';
+  const open = 'lane open billing-canary --of billing --percent 100 --unordered';
   const limit = 'quota set group billing --consume-messages 2';
   for (const command of [open, limit])
     expect(await target.transcript(command)).toMatch(

@@ -91,7 +91,9 @@ test('a close that waits says why, and can be interrupted and repeated', async (
     'beginning',
     '--yes',
   );
-  await cluster.run('lane', 'open', 'payer-canary', '--of', 'payer', '--percent', '100');
+  const open = 'lane open payer-canary --of payer --percent 100';
+  expect(await cluster.transcript(open)).toMatch(/^1 [^]*whether payer consumes in order/);
+  expect(await cluster.transcript(`${open} --unordered`)).toMatch(/^0 /);
   await cluster.run('message', 'send', '--topic', 'bills', '--body', 'bill');
   await waitFor(async () => (await cluster.admin.lanes.compare('payer-canary')).canary.lag === 1);
   expect(await cluster.run('lane', 'describe', 'payer-canary')).toMatch(
@@ -131,8 +133,8 @@ test('apply opens, changes and closes lanes, and an export recreates them with t
   const declared = (rule: string): string => `
 consumerGroups: [{ name: billing }, { name: shipping }]
 lanes:
-  - { name: billing-canary, of: billing, ${rule} }
-  - { name: shipping-canary, of: shipping, percent: 5 }
+  - { name: billing-canary, of: billing, unordered: true, ${rule} }
+  - { name: shipping-canary, of: shipping, percent: 5, unordered: true }
 quotas:
   - { kind: group, name: billing, limits: { consumeMessagesPerSecond: 50 } }
 `;

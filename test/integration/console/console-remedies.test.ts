@@ -108,10 +108,11 @@ test('a retry ends at its time limit, and the next request continues', async () 
 test('a lane is opened, compared, changed and closed', async () => {
   const open = 'PUT /lanes/canary';
   const close = 'POST /lanes/canary/close';
-  const rule = { group: 'billing', where: "env = 'canary'" };
+  const rule = { group: 'billing', where: "env = 'canary'", unordered: true };
   await expectRefused(['other', 'viewer', 'half'], open, rule);
   expect((await api('owner', open, { ...rule, percent: 5 })).status).toBe(400);
   expect((await api('owner', `${open}?dryRun`, { ...rule, group: 'ordered' })).status).toBe(409);
+  expect((await api('owner', open, { ...rule, unordered: false })).status).toBe(409);
   expect(await json(`${open}?dryRun`, rule)).toEqual({ warnings: [] });
   expect((await api('owner', 'GET /lanes/canary')).status).toBe(404);
 

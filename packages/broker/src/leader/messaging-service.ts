@@ -369,7 +369,7 @@ export class MessagingService implements StateListener {
     this.deadLetterResend = new DeadLetterResend({ ...copying, log });
     this.skips = new Skips(copying);
     this.earlyRetries = new EarlyRetries({ ...copying, timers });
-    const lanes = (this.lanes = new Lanes({ ...copying, retries: this.earlyRetries }));
+    const lanes = (this.lanes = new Lanes({ ...copying, overlaps, retries: this.earlyRetries }));
     const renewals = new LeaseRenewer(shared);
     const attempts = new ReceiveDeduplicator(shared);
     this.#receiver = new Receiver({

@@ -283,11 +283,15 @@ export const QUOTA_FIELDS: Fields<Quota> = {
 };
 
 /** An open lane. It has either `where` or `percent`. */
-export type LaneSpec = Pick<Lane, 'name' | 'group' | 'where' | 'percent'>;
+export type LaneSpec = Pick<Lane, 'name' | 'group' | 'where' | 'percent'> & {
+  /** See `LaneOptions.unordered`. */
+  readonly unordered: boolean;
+};
 
 export const LANE_FIELDS: Fields<LaneSpec> = {
   name: { read: (value) => value.text() },
   group: { key: 'of', read: (value) => value.text() },
   where: { read: (value) => (value.raw === null ? null : value.text()) },
   percent: { read: (value) => (value.raw === null ? null : value.integer(1, 100)) },
+  unordered: { read: (value) => value.boolean() },
 };

@@ -307,8 +307,17 @@ const lanes: Kind<LaneSpec, LaneSpec> = {
       throw new MqError('BAD_REQUEST', 'a lane needs the key "of", and either where or percent');
     if (where !== null) parseMessageFilter(filterType.SQL, where);
   },
-  load: async ({ admin }) => (await lanesOf(admin)).filter(({ state }) => state.startsWith('open')),
-  normalize: (_, given) => ({ where: null, percent: null, ...given }),
+  load: async ({ admin }) =>
+    (await lanesOf(admin))
+      .filter(({ state }) => state.startsWith('open'))
+      .map((lane) => ({ ...lane, unordered: true })),
+  // Only the confirmation has an effect.
+  normalize: (_, { unordered, ...given }) => ({
+    where: null,
+    percent: null,
+    ...given,
+    ...(unordered === true && { unordered }),
+  }),
   refusal: (_, stored, changed) =>
     Promise.resolve(
       stored !== null && changed?.group !== undefined

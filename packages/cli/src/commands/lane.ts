@@ -1,4 +1,6 @@
+import { isMqError } from '@raftmq/base';
 import { type ConsumerGroupSummary, type Lane } from '@raftmq/client';
+import { decodeReason } from '@raftmq/protocol';
 import { type Command, JSON_OPTION, printChange, printJson, UsageError } from '../command.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
 import { amount, counted, printable, progressNotes, table, warnMissing } from '../output.js';
@@ -23,12 +25,13 @@ export const laneOpenCommand: Command = {
       doc: `an SQL92 expression on properties, such as "env = 'canary'"`,
     },
     percent: { value: 'N', doc: 'instead of --where: 1 to 100, by the first key, or else the ID' },
+    unordered: { doc: 'confirm that GROUP does not consume in order, if no member is running' },
     ...ADMIN_OPTIONS,
     ...JSON_OPTION,
   },
   notes: [
     'NAME is the consumer group of the canary. Open the lane before you start the canary.',
-    'The rule applies to the messages that enter their queues from now on. Run the command again to change it.',
+    'The rule applies to the messages that enter their queues from now on. Run the command again to change it, or to undo a close that has not ended.',
   ],
   run: async (context) => {
     const { positionals, options } = context;
@@ -41,9 +44,16 @@ export const laneOpenCommand: Command = {
       where: options.has('where') ? options.text('where') : null,
       percent: options.has('percent') ? options.integer('percent', 1, 100) : null,
     };
-    const { warnings } = await withAdmin(options, ({ lanes }) =>
-      lanes.open({ name, group, ...rule }),
-    );
+    const { warnings } = await withAdmin(options, async ({ lanes }) => {
+      try {
+        return await lanes.open({ name, group, ...rule, unordered: options.flag('unordered') });
+      } catch (error) {
+        if (!isMqError(error) || decodeReason(error).reason !== 'unknown-order') throw error;
+        const question = `No member of ${group} is running. Type yes if it does not consume in order: `;
+        if ((await context.output.ask?.(question))?.trim() !== 'yes') throw error;
+        return lanes.open({ name, group, ...rule, unordered: true });
+      }
+    });
     const part =
       rule.where === null
         ? `${rule.percent}% of the new messages of ${group}`
@@ -65,6 +75,7 @@ export const laneCloseCommand: Command = {
   notes: [
     'The group gets the unconsumed messages and the retries of the lane through its retry topic, and the dead letters as its own.',
     'The brokers finish the close by themselves. If you interrupt the command, run it again to wait for the end.',
+    'A close that cannot end, such as on a full disk, is undone by "raftmq lane open".',
     'Stop the canary first, or a message that it is processing can reach both groups.',
   ],
   endsBySignal: true,
@@ -81,7 +92,7 @@ export const laneCloseCommand: Command = {
       if (canary.members > 0) output.note('the canary still runs, and gets no messages; stop it');
       if (group.deadLetters > 0)
         output.note(
-          `${group.name} has ${counted(group.deadLetters, 'dead letter')}, including those of the lane and the messages that only the canary subscribed to; see "raftmq dlq list ${group.name}"`,
+          `${group.name} has ${counted(group.deadLetters, 'dead letter')}, including those of the lane and its messages that the group does not subscribe to; see "raftmq dlq list ${group.name}"`,
         );
       return closed;
     });
@@ -125,6 +136,8 @@ export const laneDescribeCommand: Command = {
     const outcomes = ['OUT/S', 'SUCCEEDED', 'FAILED', 'RETRYING', 'DEAD LETTERS'];
     const heads = ['GROUP', 'STATE', 'MEMBERS', 'LAG', 'DELAY', ...outcomes];
     for (const line of table(heads, [group, canary].map(rowOf))) output.data(line);
+    for (const text of lane.differences)
+      if (text !== lane.problem) output.data(printable(`subscriptions differ: ${text}`));
     for (const { name, diagnosis } of [group, canary])
       if (diagnosis.severity !== 'ok')
         output.data(printable(`${name}: ${diagnosis.message} ${diagnosis.remedy}`));

@@ -41,7 +41,7 @@ export interface OpenMessage {
 /**
  * The state of a consumer group. The first code that applies is reported, in this order:
  *
- * - `lane-waiting`: the group is a lane that cannot be opened or closed. Parameters: `group`,
+ * - `lane-waiting`: the group is a lane that cannot be opened or closed, or whose canary may not read a topic. Parameters: `group`,
  *   `problem`.
  * - `closed-lane`: the group is a lane that is closed or closing, so its members get nothing.
  *   Parameters: `group`, `members`.
@@ -291,6 +291,7 @@ function ofLane(facts: GroupFacts): Cause | undefined {
   if (lane === null) return undefined;
   const { group, state, problem } = lane;
   const close = `"raftmq lane close ${lane.name}"`;
+  if (lane.name === name && state === 'open' && lane.paused) return paused(facts, group);
   if (lane.name === name && problem !== null)
     return {
       code: 'lane-waiting',
@@ -327,19 +328,23 @@ function ofLane(facts: GroupFacts): Cause | undefined {
   };
 }
 
+/** @param group the one to resume */
+function paused(facts: GroupFacts, group: string): Cause {
+  const lag = totalOf(facts.subscriptions, 'lag') + facts.delayedRetries;
+  return {
+    code: 'paused',
+    severity: 'warning',
+    params: { lag },
+    message: `Delivery to this group is paused, and ${waitingText(lag)}.`,
+    remedy: `Resume it with "raftmq group update ${group} --consume-enable true".`,
+  };
+}
+
 function stopped(facts: GroupFacts): Cause | undefined {
   const { name, subscriptions, conflictTopic, sharedClientId } = facts;
   const lag = totalOf(subscriptions, 'lag') + facts.delayedRetries;
   const waiting = waitingText(lag);
-  if (facts.paused) {
-    return {
-      code: 'paused',
-      severity: 'warning',
-      params: { lag },
-      message: `Delivery to this group is paused, and ${waiting}.`,
-      remedy: `Resume it with "raftmq group update ${name} --consume-enable true".`,
-    };
-  }
+  if (facts.paused) return paused(facts, name);
   if (facts.members === 0) {
     // The members may be connected to a broker group that is missing, and its lag is unknown.
     if (lag === 0 && facts.missing.length > 0) return noCause(facts);

@@ -14,8 +14,12 @@ export interface Lane {
   readonly state: 'opening' | 'open' | 'closing' | 'closed';
   /** While it is closing: the messages that are still to be examined. */
   readonly remaining: number;
-  /** Why opening or closing waits; null if it does not. */
+  /** Why opening or closing waits, or why messages of an open lane do; otherwise null. */
   readonly problem: string | null;
+  /** How the subscriptions of the running canary differ from those of the group, in English. */
+  readonly differences: readonly string[];
+  /** Whether its group is paused, which pauses the lane too. */
+  readonly paused: boolean;
 }
 
 /** Adds up what the broker groups report about one lane. */
@@ -35,5 +39,7 @@ export function mergeLane(parts: readonly adminProto.Lane[]): Lane {
     state: isAll(done) && isSame ? done : pending,
     remaining: parts.reduce((total, { remaining }) => total + remaining, 0),
     problem: parts.find(({ problem }) => problem !== '')?.problem ?? null,
+    differences: [...new Set(parts.flatMap(({ differences }) => differences))],
+    paused: parts.some(({ paused }) => paused),
   };
 }

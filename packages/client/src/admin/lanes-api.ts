@@ -1,14 +1,16 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isMqError, MqError } from '@raftmq/base';
+import { encodeReason } from '@raftmq/protocol';
 import {
   CHANGE_TIMEOUT_MS,
   ELECTION_WAIT_MS,
   requireComplete,
   type AdminCalls,
+  type AdminRequest,
 } from './admin-calls.js';
 import { type ConsumerGroupsApi } from './consumer-groups-api.js';
 import { mergeLane, type Lane } from './lane-model.js';
-import { type MetadataChange, type MissingBrokerGroup } from './model.js';
+import { type BrokerGroupInfo, type MetadataChange, type MissingBrokerGroup } from './model.js';
 import { type ConsumerGroupSummary } from './summary-model.js';
 
 /** Options of {@link LanesApi.open}. Set either `where` or `percent`. */
@@ -21,6 +23,8 @@ export interface LaneOptions {
   readonly where?: string | null | undefined;
   /** 1 to 100. A hash of the first key of a message decides, or else a hash of its ID. */
   readonly percent?: number | null | undefined;
+  /** Confirms that `group` does not consume in order, if no running member shows that. Default: false. */
+  readonly unordered?: boolean | undefined;
   /** Only checks that the lane can be opened. Default: false. */
   readonly dryRun?: boolean | undefined;
 }
@@ -54,6 +58,7 @@ export interface LaneComparison {
 }
 
 const POLL_MS = 200;
+const REFUSALS: readonly MqError['code'][] = ['PRECONDITION_FAILED', 'CONSUMER_GROUP_NOT_FOUND'];
 /**
  * After a failover, a close waits for the filter of the group. A remoting member with default settings
  * may need 30 s to refresh its routes, and 30 s more until its next heartbeat.
@@ -99,19 +104,33 @@ export class LanesApi {
   }
 
   /**
-   * Opens a lane, or changes the rule of an open one. The rule applies to the messages that enter
-   * their queues after this resolves.
+   * Opens a lane, changes its rule, or undoes a close that has not ended. The rule applies to the
+   * messages that enter their queues after this resolves.
    * @throws MqError `PRECONDITION_FAILED` for an ordered or broadcasting group, a group that has
-   * another lane, or a cluster whose upgrade is not finalized; `CONSUMER_GROUP_NOT_FOUND`;
+   * another lane, a group whose order is unknown without `unordered`,
+   * or a cluster whose upgrade is not finalized; `CONSUMER_GROUP_NOT_FOUND`;
    * `BAD_REQUEST` or `ILLEGAL_FILTER_EXPRESSION` for an invalid rule; `HA_NOT_AVAILABLE` if a broker group is down
    */
   async open(options: LaneOptions): Promise<MetadataChange> {
     const { name, group, dryRun = false } = options;
-    const request = { name, group, where: options.where ?? '', percent: options.percent ?? 0 };
+    const rule = { where: options.where ?? '', percent: options.percent ?? 0 };
+    const request = { name, group, ...rule, unordered: true };
     const call = { notFound: 'CONSUMER_GROUP_NOT_FOUND', timeoutMs: CHANGE_TIMEOUT_MS } as const;
     // A broker group that does not know the lane would give the canary all of its messages. The dry
     // run keeps one broker group from opening what another one refuses to open.
     await this.#calls.broadcast('PutLane', { ...request, dryRun: true }, call);
+    if (options.unordered !== true) {
+      // One broker group that knows the order is enough: the others may have none of its topics.
+      const asked = { ...request, dryRun: true, unordered: false };
+      if (!(await this.#isAccepted(asked)))
+        throw new MqError(
+          'PRECONDITION_FAILED',
+          encodeReason(
+            'unknown-order',
+            `no running member shows whether ${group} consumes in order, which a lane would break; start one, or confirm that the group is unordered (--unordered)`,
+          ),
+        );
+    }
     if (!dryRun) {
       await this.#calls.broadcast('PutLane', request, call);
       await this.#until(name, 'open', {});
@@ -129,6 +148,19 @@ export class LanesApi {
   async close(name: string, options: CloseLaneOptions = {}): Promise<Lane> {
     await this.#calls.change('CloseLane', { name }, { notFound: 'CONSUMER_GROUP_NOT_FOUND' });
     return this.#until(name, 'closed', options);
+  }
+
+  /** Whether any broker group accepts a request that only checks. */
+  async #isAccepted(request: AdminRequest<'PutLane'>): Promise<boolean> {
+    const accepts = (to: BrokerGroupInfo): Promise<boolean> =>
+      this.#calls.callAcrossElection(to, 'PutLane', request).then(
+        () => true,
+        (error: unknown) => {
+          if (isMqError(error) && REFUSALS.includes(error.code)) return false;
+          throw error;
+        },
+      );
+    return (await Promise.all((await this.#calls.brokerGroups()).map(accepts))).includes(true);
   }
 
   async #until(

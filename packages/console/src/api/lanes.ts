@@ -35,6 +35,12 @@ export const laneRoutes = area('Canary lanes', {
           description: 'A part of the messages, by their first key, or else their ID.',
         }),
       ),
+      unordered: Type.Optional(
+        Type.Boolean({
+          description:
+            'Confirms that the group does not consume in order. Required if no member is running.',
+        }),
+      ),
     },
     example: { group: 'billing', percent: 5 },
     preview: (context) => open(context, true),

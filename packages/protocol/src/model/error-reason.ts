@@ -19,6 +19,8 @@ const PREFIXES = {
   'lost-offset': 'lost history:',
   /** With OK: the broker has forwarded the message. The detail is the broker group that stored it. */
   'stored-elsewhere': 'stored by broker group',
+  /** A lane needs the operator's word that its consumer group is unordered. */
+  'unknown-order': 'the order of consumption is unknown:',
 } as const;
 
 type ErrorReason = keyof typeof PREFIXES;

@@ -587,7 +587,9 @@ export declare namespace adminProto {
     readonly percent: number;
     /** "opening" until the rule applies at this broker group, then "open", "closing" or "closed". */ readonly state: string;
     /** While closing: the messages that are still to be examined. */ readonly remaining: number;
-    /** Why opening or closing waits; empty if it does not. */ readonly problem: string;
+    /** Why opening or closing waits, or why messages of an open lane do; otherwise empty. */ readonly problem: string;
+    /** How the subscriptions of the running canary differ from those of the group. At most 20. */ readonly differences: readonly string[];
+    /** Its group is paused, which pauses the lane too. */ readonly paused: boolean;
   }
   interface LeaderChange {
     readonly term: number;
@@ -874,6 +876,7 @@ export declare namespace adminProto {
     /** An SQL92 expression that selects the lane's messages. Set this or percent. */ readonly where: string;
     /** 1 to 100, by a hash of the first key, or else of the message ID. */ readonly percent: number;
     /** Only checks the request. */ readonly dryRun: boolean;
+    /** Confirms that the group does not consume in order, if no running member shows that here. */ readonly unordered: boolean;
   }
   interface PutMigrationRequest {
     readonly cluster: ClusterMigration | null;

@@ -5,7 +5,7 @@ import { append, call, callRows, COPIES_MAX, QUEUES_MAX, seed, times } from './c
 
 const ALL_QUEUES = { queueId: -1 };
 
-const laneOf = (group: string) => ({ name: `${group}-lane`, group, percent: 50 });
+const laneOf = (group: string) => ({ name: `${group}-lane`, group, percent: 50, unordered: true });
 
 /** A topic with the most queues, all with messages, and a group that lags in each. */
 async function widestTopic(context: RowContext): Promise<void> {

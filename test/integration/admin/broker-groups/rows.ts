@@ -154,7 +154,7 @@ export const COMMAND_ROWS: readonly Row[] = [
   ['restore topic orders --from $DIR/backup --as restored', /restored with 2 messages/, 'fails'],
 
   ['consumer retry workers', /0 waiting retries are due/, 'fails'],
-  ['lane open traffic-canary --of traffic --percent 5', /is open/, 'fails'],
+  ['lane open traffic-canary --of traffic --percent 5 --unordered', /is open/, 'fails'],
   ['lane describe traffic-canary', /traffic-canary +lane-without-members/, 'fails'],
   ['lane close traffic-canary', /is closed/, 'waits'],
   ['delayed recall reminders-b --yes', /recalled 1 message/, 'fails'],
@@ -270,8 +270,8 @@ export const ROUTE_ROWS: readonly Row[] = [
 
   ['POST /groups/billing/skip {"brokerGroup":"broker-b","topic":"orders","queueId":0,"queueOffset":0,"messageId":"other"}', /PRECONDITION_FAILED/, 'fails', { status: 409 }],
   ['POST /groups/workers/retry {}', /"count":0,"complete":true/, 'fails'],
-  ['PUT /lanes/traffic-canary?dryRun=true {"group":"traffic","percent":5}', /\{/, 'fails'],
-  ['PUT /lanes/traffic-canary {"group":"traffic","percent":5}', DONE, 'fails'],
+  ['PUT /lanes/traffic-canary?dryRun=true {"group":"traffic","percent":5,"unordered":true}', /\{/, 'fails'],
+  ['PUT /lanes/traffic-canary {"group":"traffic","percent":5,"unordered":true}', DONE, 'fails'],
   ['GET /lanes/traffic-canary', /lane-without-members/, 'fails'],
   ['POST /lanes/traffic-canary/close?dryRun=true {}', /"state":"open"/, 'fails'],
   ['POST /lanes/traffic-canary/close {}', /"state":"closed"/, 'fails'],

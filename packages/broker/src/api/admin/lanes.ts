@@ -6,14 +6,18 @@ import {
   filterType,
   noGroup,
   parseMessageFilter,
+  splitFullName,
 } from '@raftmq/protocol';
 import { type adminProto } from '@raftmq/rpc';
-import { LANES_FORMAT_VERSION, topicsReadBy } from '../../state/commands/lanes.js';
+import { isAheadOfGroup, LANE_REMNANTS_FORMAT_VERSION, topicsReadBy } from '../../state/commands/lanes.js';
+import { orderTestOf } from './group-order.js';
 import { operations, type AdminServices } from './operation.js';
 
 const LANES_MAX = 1_000;
 /** Messages keep the rule that held for them, so a lane remembers all of its rules. */
 const RULES_MAX = 100;
+/** The closed lanes whose messages one group has yet to pass. Each is a test for every message. */
+const UNPASSED_LANES_MAX = 100;
 
 export const LANE_OPERATIONS = operations({
   PutLane: {
@@ -26,7 +30,7 @@ export const LANE_OPERATIONS = operations({
       const { messaging, quotas } = services;
       const { name, group, where, percent, dryRun } = request;
       checkRequest(request);
-      messaging.format.require(LANES_FORMAT_VERSION, 'open a lane');
+      messaging.format.require(LANE_REMNANTS_FORMAT_VERSION, 'open a lane');
       if (messaging.metadata.group(group) === null) throw noGroup(group);
       // The lag of a lane shows which messages match its condition.
       for (const topic of where === '' ? [] : topicsReadBy(services.state.tables, group))
@@ -34,7 +38,8 @@ export const LANE_OPERATIONS = operations({
       const obstacle =
         (await unsuitability(services, group)) ??
         (await unsuitability(services, name)) ??
-        conflict(services, request);
+        conflict(services, request) ??
+        (await unknownOrder(services, request));
       if (obstacle !== null)
         throw new MqError('PRECONDITION_FAILED', `cannot open lane ${name}: ${obstacle}`);
       if (dryRun) return;
@@ -75,6 +80,11 @@ function checkRequest({ name, group, where, percent }: adminProto.PutLaneRequest
       'BAD_REQUEST',
       `a lane of ${group} needs another name, such as ${group}-canary`,
     );
+  if (splitFullName(name).namespace !== splitFullName(group).namespace)
+    throw new MqError(
+      'BAD_REQUEST',
+      `lane ${name} must be in the namespace of ${group}, such as ${group}-canary`,
+    );
   if ((where === '') === (percent === 0) || percent < 0 || percent > 100)
     throw new MqError(
       'BAD_REQUEST',
@@ -84,19 +94,29 @@ function checkRequest({ name, group, where, percent }: adminProto.PutLaneRequest
 }
 
 /** Why a consumer group can neither have nor be a lane; null if it can. */
-async function unsuitability(
-  { messaging: { metadata, consumerTable }, members, remoting, state: { tables } }: AdminServices,
-  group: string,
-): Promise<string | null> {
-  const config = metadata.group(group);
+async function unsuitability(services: AdminServices, group: string): Promise<string | null> {
+  const { members, remoting } = services;
+  const { metadata } = services.messaging;
+  const { tables } = services.state;
+  const order = (await orderTestOf(services, group))();
   const readsLite = topicsReadBy(tables, group).some((one) => metadata.topic(one)?.type === 'LITE');
-  if (config?.fifo === true || consumerTable.hasLocks(group) || readsLite)
+  if (order === 'ordered' || readsLite)
     return `${group} consumes in order, and two groups that share a queue cannot keep its order`;
   if ((await remoting.members(group)).some(({ messageModel }) => messageModel === 'BROADCASTING'))
     return `${group} broadcasts, so each of its members must get every message`;
   if ((await members.find(group)).some((one) => one.clientType === clientType.PULL_CONSUMER))
     return `${group} has pull consumers, which do not read the retry topic through which a closed lane returns its messages`;
   return null;
+}
+
+/** A new rule or an undone close needs no confirmation: the group already shares its queues. */
+async function unknownOrder(
+  services: AdminServices,
+  { group, unordered }: adminProto.PutLaneRequest,
+): Promise<string | null> {
+  if (unordered || services.state.tables.lanes.unfinished(group) !== undefined) return null;
+  if ((await orderTestOf(services, group))() !== 'unknown') return null;
+  return `no running member shows whether ${group} consumes in order; start one, or confirm that the group is unordered`;
 }
 
 /** Why the lane does not fit with the groups and lanes that exist; null if it does. */
@@ -108,13 +128,16 @@ function conflict(
     return `${group} is a lane, or was one; to use the name for a group, close the lane and run "raftmq group delete ${group}"`;
   for (const lane of lanes.list()) {
     const isSame = lane.name === name && lane.group === group;
-    if (lane.state === 'closed' || (isSame && lane.state !== 'closing')) continue;
+    if (lane.state === 'closed' || isSame) continue;
     if ([lane.name, lane.group].some((one) => one === name || one === group))
       return `${lane.name} is a lane of ${lane.group}, and a group can have only one; run "raftmq lane close ${lane.name}" first`;
   }
   const row = tables.lanes.get(name);
   if (row?.state === 'open' && row.rules.length >= RULES_MAX)
     return `its rule was changed ${RULES_MAX} times, which is the limit; close it, and open it again`;
+  const unpassed = tables.lanes.allOf(group).filter((one) => isAheadOfGroup(tables, one));
+  if (tables.lanes.unfinished(group) === undefined && unpassed.length >= UNPASSED_LANES_MAX)
+    return `${group} has not yet passed the messages of ${UNPASSED_LANES_MAX} closed lanes, which is the limit; let it catch up, or run "raftmq consumer delete-offsets" for the topics that it no longer reads`;
   if (lanes.definitions.has(name)) return null;
   if (lanes.definitions.size >= LANES_MAX)
     return `the cluster has ${LANES_MAX} lanes, which is the limit; delete the consumer groups of closed lanes`;

@@ -12,6 +12,7 @@ import { type adminProto } from '@raftmq/rpc';
 import { RELEASED_MAX } from '../../leader/remedies/early-retries.js';
 import { readTestOf } from '../common/retry-permissions.js';
 import { checkDiskSpace } from '../common/send-admission.js';
+import { orderTestOf } from './group-order.js';
 import { operations, type AdminServices } from './operation.js';
 
 const HEADS_MAX = 256;
@@ -24,7 +25,7 @@ export const REMEDY_OPERATIONS = operations({
     handle: async (services, { group }, caller) => {
       const { messaging, progress, groupClock, stored } = services;
       const { tables } = services.state;
-      const isOrdered = await orderTestOf(services, group);
+      const isOrdered = await blockingTestOf(services, group);
       const mayRead = readTestOf(services, caller, 'Sub', 'Get');
       const queues = (await progress.of(group))
         .filter(({ topic, lag }) => lag > 0 && isOrdered(topic))
@@ -62,7 +63,7 @@ export const REMEDY_OPERATIONS = operations({
     handle: async (services, { group, topic, queueId, queueOffset, messageId }) => {
       const { messaging, resets } = services;
       checkTopicName(topic);
-      if (!(await orderTestOf(services, group))(topic))
+      if (!(await blockingTestOf(services, group))(topic))
         throw new MqError(
           'PRECONDITION_FAILED',
           `consumer group ${group} does not consume the queues of topic ${topic} in order, so a message that fails blocks no other`,
@@ -88,23 +89,14 @@ export const REMEDY_OPERATIONS = operations({
   },
 });
 
-/**
- * Whether a group may consume the queues of a topic in order. Remoting consumers decide that
- * themselves, so it is not known while none of them runs.
- */
-async function orderTestOf(
-  { messaging: { metadata, consumerTable }, members, state: { tables } }: AdminServices,
+/** Whether a message that fails may block a queue of a topic for the group. */
+async function blockingTestOf(
+  services: AdminServices,
   group: string,
 ): Promise<(topic: string) => boolean> {
+  const { metadata } = services.messaging;
   checkGroupName(group);
-  const hasMembers = (await members.find(group)).length > 0;
-  const config = metadata.group(group);
-  if (config === null) throw noGroup(group);
-  const hasLeases = [...tables.groups.get(group)!.deliveries.active()].some(
-    ({ state }) => !state.quiet,
-  );
-  const isUnknown = !hasLeases && (!hasMembers || consumerTable.mayMissLocks);
-  return (topic) =>
-    metadata.topic(topic)?.type !== 'LITE' &&
-    (config.fifo || isUnknown || consumerTable.isOrderly(group, topic));
+  const orderIn = await orderTestOf(services, group);
+  if (metadata.group(group) === null) throw noGroup(group);
+  return (topic) => metadata.topic(topic)?.type !== 'LITE' && orderIn(topic) !== 'unordered';
 }

@@ -37,10 +37,25 @@ export interface ProgressSource {
 
 /** The filters that select what a group consumes in a topic; none if they are not known. */
 export function filtersOf(source: ProgressSource, group: string, topic: string): MessageFilter[] {
-  const filters = source.subscriptions.filtersOf(group, topic).map(filterOfKey);
+  const of = (name: string): MessageFilter[] =>
+    source.subscriptions.filtersOf(name, topic).map(filterOfKey);
   const share = source.lanes.shareOf(group, topic);
-  if (share === null || share === 'wait') return filters;
-  return (filters.length === 0 ? [ALL_MESSAGES] : filters).map((one) => withinShare(one, share));
+  if (share === null) return of(group);
+  // What the group selects waits in its lane, whatever the canary subscribes to.
+  const ofGroup = of(share.lanes[0]!.group);
+  const filters = new Set(ofGroup.length === 0 ? [ALL_MESSAGES] : [...ofGroup, ...of(group)]);
+  return Array.from(filters, (one) => withinShare(one, share));
+}
+
+/** Whether a group no longer reads a topic. A lane reads what its group reads. */
+export function isUnsubscribed(
+  { tables, subscriptions }: ProgressSource,
+  group: string,
+  topic: string,
+): boolean {
+  return [group, tables.lanes.get(group)?.group ?? group].every((name) =>
+    subscriptions.isUnsubscribed(name, topic),
+  );
 }
 
 /**

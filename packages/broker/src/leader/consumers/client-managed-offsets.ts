@@ -158,7 +158,7 @@ export class ClientManagedOffsets {
    * @param client null if the caller has checked that the offset is not stale
    * @param mayGoBack called if the committed offset is higher; true resets it to `offset`
    * @param isAwaited whether the client waits for the result. Otherwise the commit may be deferred.
-   * @returns false if the commit is stale and was ignored
+   * @returns false if the commit was ignored, because it is stale or from a closed lane
    * @throws MqError see `ConsumerCalls.updateOffset`
    */
   async commit(
@@ -169,7 +169,7 @@ export class ClientManagedOffsets {
     isAwaited = true,
   ): Promise<boolean> {
     const { groupOffsets, consumers, division } = this.#options;
-    if (groupOffsets.isClosedLane(queue.group, queue.topic)) return true;
+    if (groupOffsets.isClosedLane(queue.group, queue.topic)) return false;
     for (;;) {
       if (this.#resetting(queue)) await this.#resetting(queue);
       else if (isAwaited && this.#isDeferred(queue, offset)) await groupOffsets.flush(queue);

@@ -13,7 +13,6 @@ import {
 } from '@raftmq/protocol';
 import { type GroupQueue } from '../../messaging.js';
 import { type Command } from '../../state/commands/index.js';
-import { topicsReadBy } from '../../state/commands/lanes.js';
 import { namesEpoch } from '../../state/deliveries/group-deliveries.js';
 import { offsetAtPosition } from '../../state/search.js';
 import { type LaneRow } from '../../state/tables/lane-table.js';
@@ -26,13 +25,12 @@ import { groupTopicCreation } from '../metadata/group-behavior.js';
 import { readRecords, type RecordLog } from '../receive/selected-records.js';
 import { scanQueue } from '../receive/selection.js';
 import { type DeferralOptions } from '../subscriptions/deferrals.js';
-import { type SubscriptionWatch } from '../subscriptions/subscription-watch.js';
 import { belongsToLane } from '../receive/lane-share.js';
+import { type LaneSubscriptionsOptions } from './lane-subscriptions.js';
 
-export interface LaneReturnsOptions extends DeferralOptions {
+export interface LaneReturnsOptions extends DeferralOptions, LaneSubscriptionsOptions {
   readonly consumeQueues: ReadableQueues;
   readonly log: RecordLog;
-  readonly watch: Pick<SubscriptionWatch, 'filtersOf'>;
   readonly retries: Pick<EarlyRetries, 'release'>;
 }
 
@@ -56,8 +54,8 @@ export class LaneReturns {
   readonly #options: LaneReturnsOptions;
   /** By lane. */
   readonly #open: OpenProposals<string, true>;
-  /** Where the search for a closing lane's waiting retries continues, in one term. */
-  readonly #searches = new WeakMap<LaneRow, { term: number; cursor: string; released: number }>();
+  /** Where the search for a closing lane's waiting retries continues, in one term and close. */
+  readonly #searches = new WeakMap<LaneRow, { id: string; cursor: string; released: number }>();
 
   constructor(options: LaneReturnsOptions) {
     this.#options = options;
@@ -91,10 +89,7 @@ export class LaneReturns {
   *#rests(lane: LaneRow): Iterable<Rest> {
     const { tables, consumeQueues } = this.#options;
     const group = lane.name;
-    const topics = new Map<string, readonly number[]>();
-    if (lane.state === 'closing')
-      for (const topic of topicsReadBy(tables, group))
-        topics.set(topic, this.#endsAtClose(lane, topic));
+    const topics = new Map(lane.state === 'closing' ? lane.topics : []);
     const retryQueues = tables.topics.get(retryTopic(group))?.queues ?? [];
     const retryEnds = Array.from(retryQueues, (queue) => queue?.endOffset ?? 0);
     topics.set(retryTopic(group), retryEnds);
@@ -104,17 +99,6 @@ export class LaneReturns {
         const fromOffset = Math.max(committed, consumeQueues.minOffset(topic, queueId));
         if (fromOffset < endOffset) yield { group, topic, queueId, fromOffset, endOffset };
       }
-  }
-
-  /** The end offset that each queue of a topic had when the lane began to close. */
-  #endsAtClose(lane: LaneRow, topic: string): readonly number[] {
-    const { tables, consumeQueues } = this.#options;
-    const recorded = lane.topics.get(topic);
-    if (recorded !== undefined) return recorded;
-    const closedAtPosition = lane.rules.at(-1)!.fromPosition;
-    return Array.from(tables.topics.get(topic)!.queues, (_, queueId) =>
-      offsetAtPosition(consumeQueues, topic, queueId, closedAtPosition),
-    );
   }
 
   #letters({ name: group }: LaneRow): Rest {
@@ -171,36 +155,35 @@ export class LaneReturns {
    * @returns a retry or a dead letter of the group; null if neither group subscribes to the message
    */
   #copy(lane: LaneRow, record: Buffer): Buffer | null {
-    const { watch, copies } = this.#options;
+    const { watch, overlaps, copies } = this.#options;
     const { name, group } = lane;
     const origin = copies.originOf(record, name);
     const { topic } = origin;
     const selects = (one: string): boolean =>
-      watch.filtersOf(one, topic).some((key) => passesFilter(filterOfKey(key), record));
+      overlaps.filtersOf(one, topic).some((key) => passesFilter(filterOfKey(key), record));
     // Without a queue, only the canary says where the message is from, and it may not send there.
     if (origin.queueId !== null && selects(group)) return copies.retry(record, group, origin, 0);
-    const isRead = lane.topics.has(topic);
-    if (isRead && origin.queueId !== null && watch.filtersOf(group, topic).length === 0)
+    const isRead = lane.topics.has(topic) && !watch.isUnsubscribed(group, topic);
+    if (isRead && origin.queueId !== null && overlaps.filtersOf(group, topic).length === 0)
       throw new MqError(
         'PRECONDITION_FAILED',
         `the filter of consumer group ${group} in topic ${topic} is not known; start a member that subscribes to the topic, or after a failover, wait a minute for it to reconnect; ` +
-          `if the group no longer reads the topic, "raftmq consumer delete-offsets --group ${group} --topic ${topic}" makes these messages dead letters`,
+          `if the group no longer reads the topic, "raftmq consumer delete-offsets --group ${group} --topic ${topic}" gives up these messages`,
       );
-    const isUnknown = !isRead && watch.filtersOf(name, topic).length === 0;
-    if (storedTopic(record) === topic && !isUnknown && !selects(name)) return null;
+    if (storedTopic(record) === topic && isRead && !selects(name)) return null;
     const cause = { reason: deadLetterReason.SUBSCRIPTIONS_DIFFER, attempts: 0 };
     return copies.deadLetter(record, group, origin, cause, 0);
   }
 
   /** @returns false once a whole search has found no retry that waits */
   async #releaseRetries(lane: LaneRow): Promise<boolean> {
-    const { term } = this.#open;
+    const id = `${this.#open.term}/${lane.closedAtIndex}`;
     const known = this.#searches.get(lane);
-    const search = known?.term === term ? known : { term, cursor: '', released: 0 };
+    const search = known?.id === id ? known : { id, cursor: '', released: 0 };
     const { cursor, count } = await this.#options.retries.release(lane.name, search.cursor);
     const released = search.released + count;
     if (cursor === '') this.#searches.delete(lane);
-    else this.#searches.set(lane, { term, cursor, released });
+    else this.#searches.set(lane, { id, cursor, released });
     return cursor !== '' || released > 0;
   }
 
@@ -251,7 +234,7 @@ export class LaneReturns {
     if (copies > 0 && isDiskFull())
       throw new MqError(
         'DISK_FULL',
-        'the disk has no space for the messages of the lane; free some, and the close continues',
+        `the disk has no space for the messages of the lane; free some, or undo the close with "raftmq lane open ${lane.name} --of ${lane.group} --percent 1" and let a working version consume them as ${lane.name}`,
       );
     assert(this.#open.get(lane.name) === undefined, 'a lane has at most one undecided return');
     const creations = topics.map((name) => ({ command: groupTopicCreation(name) }));

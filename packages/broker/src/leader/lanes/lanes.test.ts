@@ -1,9 +1,11 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
+import { atOnce } from '@raftmq/base';
 import { ALL_MESSAGES, propertyName, storedBody, tagFilter } from '@raftmq/protocol';
 import { type PullRequest } from '../../messaging.js';
 import { type LaneRule } from '../../state/tables/lane-table.js';
 import { codeOf, ServiceFixture, testMessage } from '../../testing/service-fixture.js';
 import { settle } from '../../testing/single-node.js';
+import { countRemainingData } from '../reassignment/remaining-data.js';
 
 const CANARY = { where: "env = 'canary'", percent: 0 };
 let fixture: ServiceFixture;
@@ -59,6 +61,20 @@ async function consume(group: string, filter = ALL_MESSAGES): Promise<string[]> 
     await fixture.ack(group, ...messages.map(({ handle }) => handle));
     bodies.push(...messages.map(({ body }) => body));
   }
+}
+
+/** Returns when the next leader would know that the members have left. */
+async function stopAll(...groups: readonly string[]): Promise<void> {
+  for (const group of groups) {
+    fixture.service.consumers.clientGone(group, null);
+    await fixture.service.overlaps.recorded(group);
+  }
+}
+
+/** A member that names all of its topics, as every official client does. */
+function subscribe(group: string, ...topics: readonly string[]): void {
+  const filters = new Map(topics.map((topic) => [topic, ALL_MESSAGES.key]));
+  fixture.service.subscriptions.declared(group, group, filters);
 }
 
 async function pull(
@@ -174,7 +190,186 @@ describe('an open lane', () => {
   });
 });
 
+describe('a canary that subscribes differently', () => {
+  const both = tagFilter(['a', 'b']);
+  const onlyA = tagFilter(['a']);
+
+  test('passes nothing with a narrower filter, and continues when that is corrected', async () => {
+    await consume('g', both);
+    await define(CANARY);
+    await send('ca', 'cb', 'cc');
+    expect([await consume('lane', onlyA), await pull('lane', 0, { filter: onlyA })]).toEqual([[], []]);
+    expect(status()).toMatchObject({ state: 'open', problem: expect.stringMatching('filter') });
+    expect(await consume('lane', both)).toEqual(['ca', 'cb']);
+    expect(status()).toMatchObject({ problem: '', differences: [] });
+    expect(fixture.state.tables.topics.has('%RETRY%g')).toBe(false);
+  });
+
+  test('leaves its messages to the group at a rollback', async () => {
+    await consume('g', both);
+    await define(CANARY);
+    await send('ca', 'cb', 'cc');
+    await consume('lane', onlyA);
+    await close();
+    expect(await consume('g', both)).toEqual(['ca', 'cb']);
+  });
+
+  test('gets more with a wider filter, which is no problem', async () => {
+    await consume('g', onlyA);
+    await define(CANARY);
+    await send('ca', 'cb');
+    expect(await consume('lane', both)).toEqual(['ca', 'cb']);
+    expect(status()).toMatchObject({ problem: '', differences: [expect.stringMatching('additional')] });
+  });
+
+  test('is compared at the next leader with members that have not reconnected yet', async () => {
+    await consume('g', both);
+    await define(CANARY);
+    await send('ca', 'cb');
+    fixture = await fixture.successor();
+    expect([await consume('lane', onlyA), await consume('lane', both)]).toEqual([[], ['ca', 'cb']]);
+  });
+
+  test('waits while the filter of the group or its own is not known', async () => {
+    await consume('g', both);
+    await define(CANARY);
+    await send('ca');
+    await stopAll('g');
+    fixture = await fixture.successor();
+    const member = { clientId: 'c', isPush: true, isFilterAssumed: true, isOrderly: false };
+    expect([await consume('lane', both), await pull('lane', 0, { member })]).toEqual([[], []]);
+    expect(status()).toMatchObject({ problem: expect.stringMatching('start a member of g') });
+  });
+
+  test('gets nothing from a topic that it adds, so the group later gets all of it once', async () => {
+    const topic = 'new';
+    await fixture.service.metadata.putTopic({ name: topic, type: 'NORMAL', queues: 1, permission: 6 });
+    await open({ where: '', percent: 100 });
+    await fixture.publish(testMessage('m'), topic);
+    expect(await fixture.receive({ group: 'lane', topic })).toEqual([]);
+    expect(status()).toMatchObject({ problem: expect.stringMatching('g does not read topic new') });
+    await close();
+    expect(await pull('g', 0, { topic })).toEqual(['m']);
+    expect(fixture.state.tables.topics.has('%DLQ%g')).toBe(false);
+  });
+
+  test('is reported if it drops a topic, whose messages no listener gets after the promotion', async () => {
+    await open();
+    subscribe('g', 'T', 'other');
+    subscribe('lane', 'other');
+    await send('c1');
+    expect(status()).toMatchObject({ problem: expect.stringMatching('only g subscribes to topic T') });
+    await stopAll('g');
+    subscribe('g', 'other');
+    await close();
+    expect(fixture.state.tables.topics.has('%RETRY%g')).toBe(false);
+    const { letters } = await fixture.service.deadLetterResend.page('g', 0, 9);
+    expect(letters).toMatchObject([{ messageId: 'id-c1' }]);
+  });
+});
+
+test('pausing a group pauses its lane', async () => {
+  const group = { name: 'g', fifo: false, maxAttempts: 2 };
+  await open();
+  await send('c1');
+  await fixture.service.metadata.putGroup({ ...group, consumeEnabled: false });
+  expect([await consume('lane'), await pull('lane', 0)]).toEqual([[], []]);
+  expect(status()).toMatchObject({ paused: true });
+  await fixture.service.metadata.putGroup(group);
+  expect(await consume('lane')).toEqual(['c1']);
+});
+
+test('before format version 11, a close is not undone, and a closed lane leaves no row', async () => {
+  fixture.service.stop();
+  await start({ initialFormatVersion: 10 });
+  await open();
+  await send('c1');
+  fixture.isDiskFull = true;
+  await close();
+  await define(CANARY);
+  expect(fixture.state.tables.lanes.get('lane')).toMatchObject({ state: 'closing' });
+  fixture.isDiskFull = false;
+  await close();
+  await fixture.service.metadata.deleteGroup('lane');
+  expect([...fixture.state.tables.lanes.rows()]).toEqual([]);
+});
+
+describe('a closed lane whose messages the group has not passed', () => {
+  const laneRows = (): number => [...fixture.state.tables.lanes.rows()].length;
+
+  beforeEach(async () => {
+    await open({ where: '', percent: 100 });
+    await send('m1', 'm2');
+    await consume('lane');
+    await close();
+    await send('p1');
+  });
+
+  test('can be deleted, also if a new leader takes over', async () => {
+    await fixture.service.metadata.deleteGroup('lane');
+    fixture = await fixture.successor();
+    expect(fixture.service.lanes.list()).toEqual([]);
+    expect([await pull('g', 0), await consume('g')]).toEqual([['p1'], ['p1']]);
+    await fixture.service.metadata.deleteGroup('g');
+    expect(laneRows()).toBe(0);
+  });
+
+  test.each(['lane', 'next'])('can be followed by the lane %s', async (name) => {
+    await fixture.service.lanes.define(name, { group: 'g', rule: CANARY, isOpen: true });
+    await follow();
+    await send('c1', 'p2');
+    expect([await consume('g'), await consume(name)]).toEqual([['p1', 'p2'], ['c1']]);
+  });
+
+  test('leaves nothing behind once the group has passed them', async () => {
+    await define(CANARY);
+    expect(laneRows()).toBe(2);
+    await consume('g');
+    await close();
+    await fixture.service.metadata.deleteGroup('lane');
+    expect(laneRows()).toBe(0);
+  });
+
+  test('does not delay a decommission, also while its canary runs', () => {
+    const { queues: consumeQueues } = fixture.service;
+    const store = { tables: fixture.state.tables, consumeQueues, cursors: { uncommitted: () => [] } };
+    const remains = atOnce(countRemainingData(store, [{ topic: 'T', group: 'lane' }]));
+    expect(remains).toEqual([{ kind: 'backlog', topic: 'T', group: 'g', count: 1 }]);
+  });
+});
+
 describe('a close', () => {
+  test('that waits for disk space can be undone, and then repeats nothing', async () => {
+    await open();
+    await send('c1');
+    fixture.isDiskFull = true;
+    await close();
+    await send('c2');
+    expect(status()).toMatchObject({ state: 'closing', problem: expect.stringMatching('undo') });
+    await define(CANARY);
+    await send('c3');
+    expect(status()).toMatchObject({ state: 'open', problem: '' });
+    expect([(await consume('lane')).sort(), await consume('g')]).toEqual([['c1', 'c3'], ['c2']]);
+    await close();
+    expect(status()).toMatchObject({ state: 'closed' });
+  });
+
+  test('that is undone halfway does not give a running canary what the group has got', async () => {
+    await open();
+    await send('c1');
+    const { tables } = fixture.state;
+    // The dead letter is returned last, and finds the disk full.
+    await fixture.service.metadata.putTopic({ name: '%DLQ%lane', type: 'NORMAL', queues: 1, permission: 6 });
+    await fixture.publish(testMessage('dead'), '%DLQ%lane');
+    tables.onTopicPut.add((name) => (fixture.isDiskFull ||= name === '%RETRY%g'));
+    await close();
+    expect(status()).toMatchObject({ state: 'closing' });
+    await define(CANARY);
+    await fixture.service.groupOffsets.goBack({ group: 'lane', topic: 'T', queueId: 0 }, 0);
+    await send('c2');
+    expect([await pull('lane', 0), await consume('g')]).toEqual([['c2'], ['c1']]);
+  });
+
   test('gives the group exactly what the lane has not consumed', async () => {
     await open();
     await send('c1', 'p1');
@@ -192,6 +387,7 @@ describe('a close', () => {
   test('applies the filter of the group, and waits while that is not known', async () => {
     await open();
     await send('ca', 'cb');
+    await stopAll('g');
     fixture = await fixture.successor();
     await close();
     expect(status()).toMatchObject({
@@ -236,20 +432,18 @@ describe('a close', () => {
 
   test('makes dead letters of what only the canary subscribes to, or only claims', async () => {
     const { metadata, sends, deadLetterResend } = fixture.service;
-    for (const name of ['new', '%RETRY%lane'])
-      await metadata.putTopic({ name, type: 'NORMAL', queues: 1, permission: 6 });
+    await metadata.putTopic({ name: '%RETRY%lane', type: 'NORMAL', queues: 1, permission: 6 });
     await consume('g', tagFilter(['a']));
     await define(CANARY);
     const filter = tagFilter(['a', 'b']);
-    for (const topic of ['T', 'new']) await fixture.receive({ group: 'lane', topic, filter });
+    await fixture.receive({ group: 'lane', filter });
     await send('ca', 'cb', 'cc');
     const userProperties = ['env', 'canary', 'RETRY_TOPIC', 'T'];
-    await fixture.publish(testMessage('new', { userProperties, tag: 'a' }), 'new');
     await sends.send('%RETRY%lane', [testMessage('claimed', { userProperties, tag: 'a' })]);
     await close();
     expect(await consume('g', tagFilter(['a']))).toEqual(['ca']);
     const { letters } = await deadLetterResend.page('g', 0, 9);
-    expect(letters.map(({ messageId }) => messageId)).toEqual(['id-cb', 'id-new', 'id-claimed']);
+    expect(letters.map(({ messageId }) => messageId)).toEqual(['id-cb', 'id-claimed']);
   });
 
   test('knows the filter of a group whose members have stopped', async () => {

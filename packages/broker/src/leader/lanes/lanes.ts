@@ -1,12 +1,16 @@
 /*
- * Canary lanes: a second consumer group that takes a part of a group's messages (ADR 0094).
+ * Canary lanes: a second consumer group that takes a part of a group's messages (ADRs 0094, 0102).
  *
  * Invariants:
  * - The log position of a message decides which rule applies to it, so every replica gives it to
  *   the same one of the two groups, at any time.
- * - A group passes a message of its lane only in a topic in which the lane has offsets.
- * - A lane's offset passes a message that it has not consumed only in the entry that copies the
- *   message to the group (lane-returns.ts).
+ * - A lane reads only topics that its group reads, and the group passes a message of its lane only
+ *   in a topic in which the lane has offsets.
+ * - A canary reads a topic only with a filter that selects all that the group selects. So a lane's
+ *   offset passes an unconsumed message of the group only in the entry that copies the message to
+ *   the group (lane-returns.ts).
+ * - The rules of a closed lane stay until its group has passed its messages, also if the lane is
+ *   deleted or opened again.
  *
  * An operator changes the lane's metadata record, which all broker groups share. The leader of each
  * brings its own `LaneRow` into line, so no change depends on the command that began it.
@@ -15,8 +19,8 @@
  */
 
 import { assert, errorText, isMqError, MqError, PeriodicTask } from '@raftmq/base';
-import { groupOfGroupTopic, retryTopic, storedQueueId, storedQueueOffset } from '@raftmq/protocol';
-import { topicsReadBy, type ChangeLane } from '../../state/commands/lanes.js';
+import { groupOfGroupTopic, retryTopic, storedQueueId, storedQueueOffset, type MessageFilter } from '@raftmq/protocol';
+import { isAheadOfGroup, LANE_REMNANTS_FORMAT_VERSION, passesLaneFrom, topicsReadBy, type ChangeLane } from '../../state/commands/lanes.js';
 import { type LaneRow, type LaneRule, type LaneState } from '../../state/tables/lane-table.js';
 import { RECHECK_MS } from '../consumers/timings.js';
 import { type ClusterMetadata } from '../metadata/cluster-metadata.js';
@@ -27,6 +31,8 @@ import {
   laneKey,
   type LaneDefinition,
 } from '../metadata/lane-records.js';
+import { isPaused } from '../metadata/group-behavior.js';
+import { coversGroup, differencesOf } from './lane-subscriptions.js';
 import { LaneReturns, type LaneReturnsOptions } from './lane-returns.js';
 import { belongsToLane, type LaneShare } from '../receive/lane-share.js';
 import { getOrInsert } from '../common/maps.js';
@@ -43,8 +49,12 @@ export interface LaneStatus extends LaneRule {
   readonly state: 'opening' | LaneState;
   /** While closing: the messages that are still to be examined. */
   readonly remaining: number;
-  /** Why the last step failed; '' if it did not. */
+  /** Why the last step failed, or why messages of an open lane wait; '' otherwise. */
   readonly problem: string;
+  /** How the subscriptions of the canary differ from those of the group. */
+  readonly differences: readonly string[];
+  /** Whether its group is paused, which pauses the lane too. */
+  readonly paused: boolean;
 }
 
 /** Opens, changes and closes lanes, and tells readers which messages are theirs. */
@@ -97,24 +107,48 @@ export class Lanes {
   }
 
   /**
-   * The messages of a topic that a consumer group may take. Any replica can tell.
-   * @returns null for all, and `wait` for none yet
+   * Whether a member gets nothing from a topic for now. Any replica can tell.
+   * @param filter that of the member; null if it is not known
    */
-  shareOf(group: string, topic: string): LaneShare | 'wait' | null {
-    const { lanes, topics } = this.#options.tables;
+  mustWait(group: string, topic: string, filter: MessageFilter | null): boolean {
+    const { lanes } = this.#options.tables;
     const own = lanes.get(group);
     if (own !== undefined || this.#definitions.has(group)) {
-      if (own?.state !== 'open' || topics.get(topic)?.config.type === 'LITE') return 'wait';
-      if (groupOfGroupTopic(topic) === group) return null;
-      return { lane: own, isLane: true, has: (record) => belongsToLane(own, record) };
+      if (own?.state !== 'open' || this.#isPaused(own.group)) return true;
+      if (groupOfGroupTopic(topic) === group) return false;
+      if (!own.topics.has(topic) || filter === null) return true;
+      return !coversGroup(this.#options, own, topic, filter);
     }
+    // A close can be undone, so a closing lane must not miss a topic either.
     const lane = lanes.of(group);
-    if (lane === undefined) return null;
-    if (lane.topics.has(topic)) return this.#shareOfGroup(lane, topic);
-    if (lane.state !== 'open' || !this.#isDivided(lane, topic)) return null;
+    if (lane === undefined || lane.state === 'closed') return false;
+    if (lane.topics.has(topic) || !this.#isDivided(lane, topic)) return false;
     getOrInsert(this.#awaited, lane, () => new Set<string>()).add(topic);
     this.#task.wake(this.#problems.has(lane.name) ? RECHECK_MS : 0);
-    return 'wait';
+    return true;
+  }
+
+  /**
+   * The messages of a topic that belong to a consumer group. Any replica can tell.
+   * @returns null for all
+   */
+  shareOf(group: string, topic: string): LaneShare | null {
+    const { tables } = this.#options;
+    const own = tables.lanes.get(group);
+    if (own !== undefined) {
+      if (groupOfGroupTopic(topic) === group) return null;
+      return { lanes: [own], isLane: true, has: (record) => belongsToLane(own, record) };
+    }
+    const all = tables.lanes.allOf(group);
+    if (all.length === 0) return null;
+    const lanes = all.filter((lane) => this.#hasMessagesAhead(lane, topic));
+    if (lanes.length === 0) return null;
+    // After a lane is closed, a group that goes back in a queue gets all messages.
+    const takes = (lane: LaneRow, record: Buffer): boolean =>
+      (lane.state !== 'closed' ||
+        storedQueueOffset(record) >= passesLaneFrom(tables, lane, topic, storedQueueId(record))) &&
+      belongsToLane(lane, record);
+    return { lanes, isLane: false, has: (record) => !lanes.some((lane) => takes(lane, record)) };
   }
 
   /** The lane that a consumer group is, or else the one that it has and that is not closed. */
@@ -148,13 +182,21 @@ export class Lanes {
     const { where, percent } = rule;
     const state = shownState(lane, wanted);
     const remaining = lane?.state === 'closing' ? this.#returns.remaining(lane) : 0;
-    const problem = this.#problems.get(name) ?? '';
-    return { name, group, where, percent, state, remaining, problem };
+    const all = lane !== undefined && state === 'open' ? differencesOf(this.#options, lane) : [];
+    const problem = this.#problems.get(name) ?? all.find((one) => one.isBlocking)?.text ?? '';
+    const differences = all.map(({ text }) => text);
+    const paused = this.#isPaused(group);
+    return { name, group, where, percent, state, remaining, problem, differences, paused };
   }
 
   #names(): Set<string> {
-    const rows = Array.from(this.#options.tables.lanes.rows(), ({ name }) => name);
-    return new Set([...rows, ...this.#definitions.keys()]);
+    const rows = [...this.#options.tables.lanes.rows()].filter(({ isRemnant }) => !isRemnant);
+    return new Set([...rows.map(({ name }) => name), ...this.#definitions.keys()]);
+  }
+
+  #isPaused(group: string): boolean {
+    const row = this.#options.tables.groups.get(group);
+    return row !== undefined && isPaused(row.config);
   }
 
   #isDivided({ name, group }: LaneRow, topic: string): boolean {
@@ -163,29 +205,13 @@ export class Lanes {
     return type !== undefined && type !== 'LITE' && !isOwn;
   }
 
-  /** After the lane is closed, a group that goes back in a queue gets all messages. */
-  #shareOfGroup(lane: LaneRow, topic: string): LaneShare | null {
-    if (lane.state !== 'closed')
-      return { lane, isLane: false, has: (record) => !belongsToLane(lane, record) };
-    if (this.#passed.get(lane)?.has(topic) === true) return null;
-    const { tables, consumeQueues } = this.#options;
-    const skipsFrom = (queueId: number): number => {
-      const state = tables.delivery(lane.group, topic, queueId)?.state;
-      if ((state?.epoch ?? 0) > lane.closedAtIndex) return Infinity;
-      return Math.max(state?.committedOffset ?? 0, consumeQueues.minOffset(topic, queueId));
-    };
-    const endOffsets = lane.topics.get(topic);
-    assert(
-      endOffsets !== undefined,
-      "a group passes its lane's messages only in the lane's topics",
-    );
-    if (endOffsets.every((endOffset, queueId) => endOffset <= skipsFrom(queueId))) {
-      getOrInsert(this.#passed, lane, () => new Set<string>()).add(topic);
-      return null;
-    }
-    const has = (record: Buffer): boolean =>
-      storedQueueOffset(record) < skipsFrom(storedQueueId(record)) || !belongsToLane(lane, record);
-    return { lane, isLane: false, has };
+  /** Whether the group may still meet messages of the lane in a topic. */
+  #hasMessagesAhead(lane: LaneRow, topic: string): boolean {
+    if (lane.state !== 'closed') return lane.topics.has(topic);
+    if (this.#passed.get(lane)?.has(topic) === true) return false;
+    if (isAheadOfGroup(this.#options.tables, lane, topic)) return true;
+    getOrInsert(this.#passed, lane, () => new Set<string>()).add(topic);
+    return false;
   }
 
   /** Takes one step for each lane, and runs again at once if one of them had work. */
@@ -219,6 +245,11 @@ export class Lanes {
         if (wanted?.group !== lane.group) return this.#change({ name, step: 'close' });
         return isFollowed(lane, wanted) ? this.#addTopic(lane) : this.#putRule(name, wanted);
       case 'closing':
+        if (
+          wanted?.group === lane.group &&
+          tables.shared.formatVersion >= LANE_REMNANTS_FORMAT_VERSION
+        )
+          return this.#putRule(name, wanted);
         if (await this.#returns.step(lane)) return true;
         return this.#change({ name, step: 'finish' });
       case 'closed':
@@ -240,7 +271,7 @@ export class Lanes {
       const own = { name, fifo: false, maxAttempts, ...(retryPolicy && { retryPolicy }) };
       await proposer.command({ kind: 'put-group', group: own, ifMissing: true });
     }
-    if (config !== undefined && tables.lanes.of(group)?.state !== 'closing')
+    if (config !== undefined && (tables.lanes.unfinished(group)?.name ?? name) === name)
       await this.#change({ name, step: 'rule', group, rule });
     if (isFollowed(tables.lanes.get(name), wanted)) return true;
     throw new MqError(

@@ -18,7 +18,7 @@ import {
   type ResetTarget,
 } from '../../messaging.js';
 import { commandRefusal } from '../../state/commands/index.js';
-import { laneRefusal } from '../../state/commands/lanes.js';
+import { isClosedLane, laneRefusal } from '../../state/commands/lanes.js';
 import {
   type PlacedQueue,
   type QueuePlace,
@@ -129,9 +129,8 @@ export class GroupOffsets {
     const epoch = this.#epoch(group, this.queueRow(topic, queueId));
     const offset = Math.max(wanted, this.#options.consumeQueues.minOffset(topic, queueId));
     if (offset >= (this.committed(queue) ?? Infinity)) return;
-    // A close has moved the offset. Each commit of a member that still runs would repeat its copies.
-    const lane = this.#options.tables.lanes.get(group);
-    if (lane !== undefined && lane.state !== 'open') return;
+    // A close may have moved the offset of a lane, whose members would then repeat its copies.
+    if (this.#options.tables.lanes.get(group) !== undefined) return;
     await this.#options.proposer.command({
       kind: 'reset-offsets',
       group,
@@ -350,12 +349,9 @@ export class GroupOffsets {
     return kind !== 'first' || lanes.get(group) !== undefined;
   }
 
-  /** Whether the group is a closed lane, which keeps offsets only in its own topics. */
+  /** See {@link isClosedLane}. */
   isClosedLane(group: string, topic: string): boolean {
-    return (
-      this.#options.tables.lanes.get(group)?.state === 'closed' &&
-      groupOfGroupTopic(topic) !== group
-    );
+    return isClosedLane(this.#options.tables, group, topic);
   }
 
   /** @throws MqError TOPIC_NOT_FOUND, FORBIDDEN for a queue that does not exist */

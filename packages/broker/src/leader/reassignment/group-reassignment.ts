@@ -41,7 +41,7 @@ export interface GroupReassignmentOptions extends LeaderContext {
   readonly placement: Placement;
   readonly names: Pick<TopicsAndGroups, 'clusterTopic' | 'owners'>;
   readonly cluster: Pick<ClusterMetadata, 'publish' | 'settle'>;
-  readonly consumeQueues: Pick<ConsumeQueueStore, 'minOffset'>;
+  readonly consumeQueues: Pick<ConsumeQueueStore, 'minOffset' | 'maxOffset' | 'read'>;
   readonly cursors: Pick<PullCursors, 'uncommitted'>;
 }
 

@@ -1,5 +1,4 @@
 import { type Steps } from '@raftmq/base';
-import { type ConsumeQueueStore } from '@raftmq/broker-store';
 import {
   deadLetterTopic,
   isMirrorGroup,
@@ -7,14 +6,18 @@ import {
   type Remainder,
   type TopicReader,
 } from '@raftmq/protocol';
+import { isClosedLane, passesLaneFrom } from '../../state/commands/lanes.js';
+import { offsetAtPosition } from '../../state/search.js';
 import { type Tables, type TopicRow } from '../../state/tables/tables.js';
+import { type ReadableQueues } from '../../state/trimmed-queues.js';
+import { type GroupQueue } from '../../messaging.js';
 import { readersOf } from '../metadata/topic-readers.js';
 import { type PullCursors } from '../consumers/pull-cursors.js';
 import { recordedReaders } from '../subscriptions/overlap.js';
 
 interface Store {
   readonly tables: Tables;
-  readonly consumeQueues: Pick<ConsumeQueueStore, 'minOffset'>;
+  readonly consumeQueues: Omit<ReadableQueues, 'countTags'>;
   readonly cursors: Pick<PullCursors, 'uncommitted'>;
 }
 
@@ -42,7 +45,8 @@ export function* countRemainingData(
   const subscribers = yield* subscribersOf(store);
   for (const list of [remoteReaders, subscribers, yield* readersOf(tables)]) {
     for (const { topic, group } of list) {
-      readers.set(topic, (readers.get(topic) ?? new Set<string>()).add(group));
+      if (!isClosedLane(tables, group, topic))
+        readers.set(topic, (readers.get(topic) ?? new Set<string>()).add(group));
       yield;
     }
   }
@@ -86,7 +90,7 @@ function* countUnpulled({ tables, consumeQueues, cursors }: Store): Steps<Map<st
   const remains = new Map<string, Remainder>();
   for (const one of cursors.uncommitted()) {
     yield;
-    if (one === undefined) continue;
+    if (one === undefined || isClosedLane(tables, one.group, one.topic)) continue;
     const { topic, group, queueId, offset } = one;
     const endOffset = tables.topics.get(topic)?.queues[queueId]?.endOffset ?? 0;
     const left = endOffset - Math.max(offset, consumeQueues.minOffset(topic, queueId));
@@ -99,10 +103,11 @@ function* countUnpulled({ tables, consumeQueues, cursors }: Store): Steps<Map<st
 
 /** Counts the messages from the committed offset on, except dead letters that were resent or discarded. */
 function* unfinished(
-  { tables, consumeQueues }: Store,
+  store: Store,
   topic: TopicRow,
   group: string,
 ): Steps<number> {
+  const { tables, consumeQueues } = store;
   const { name } = topic.config;
   let count = 0;
   for (const queue of topic.queues) {
@@ -111,12 +116,33 @@ function* unfinished(
     const progress = tables.groups.get(group)?.deliveries.progress(name, queueId);
     const from = Math.max(progress?.committedOffset ?? 0, consumeQueues.minOffset(name, queueId));
     count += Math.max(0, endOffset - from);
+    count -= takenByClosedLanes(store, { group, topic: name, queueId });
     for (let offset = from; offset < endOffset && topic.resolved.rangeCount > 0; offset++) {
       if (topic.resolved.has(offset)) count--;
       if (offset % LETTERS_PER_STEP === 0) yield;
     }
   }
   yield;
+  return count;
+}
+
+/**
+ * The messages ahead of a group that its closed lanes took while they had 100%. With any other rule,
+ * the group has messages of its own among them.
+ */
+function takenByClosedLanes({ tables, consumeQueues }: Store, queue: GroupQueue): number {
+  const { group, topic, queueId } = queue;
+  let count = 0;
+  for (const lane of tables.lanes.allOf(group)) {
+    const from = passesLaneFrom(tables, lane, topic, queueId);
+    if (lane.state !== 'closed' || from >= (lane.topics.get(topic)?.[queueId] ?? 0)) continue;
+    const starts = lane.rules.map(({ fromPosition }) =>
+      Math.max(from, offsetAtPosition(consumeQueues, topic, queueId, fromPosition)),
+    );
+    // The last rule is that of the close.
+    for (const [i, { percent }] of lane.rules.entries())
+      if (percent === 100) count += starts[i + 1]! - starts[i]!;
+  }
   return count;
 }
 

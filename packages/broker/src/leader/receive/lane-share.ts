@@ -14,14 +14,16 @@ import { getOrInsert } from '../common/maps.js';
 
 /** The messages of a topic that belong to a lane, or those that belong to its consumer group. */
 export interface LaneShare {
-  readonly lane: LaneRow;
+  /** The lanes whose rules decide. */
+  readonly lanes: readonly LaneRow[];
   readonly isLane: boolean;
   readonly has: (record: Buffer) => boolean;
 }
 
 /** See `Lanes`. */
 export interface LaneShares {
-  shareOf(group: string, topic: string): LaneShare | 'wait' | null;
+  shareOf(group: string, topic: string): LaneShare | null;
+  mustWait(group: string, topic: string, filter: MessageFilter | null): boolean;
 }
 
 const HASH_COST_NS = 1_000;
@@ -50,14 +52,14 @@ function sqlOf(rule: LaneRule): MessageFilter {
 /** A filter for scans only: it cannot be rebuilt from its key. */
 export function withinShare(filter: MessageFilter, share: LaneShare | null): MessageFilter {
   if (share === null) return filter;
-  const { lane, isLane, has } = share;
-  const rule = lane.rules.findLast(({ where }) => where !== '');
+  const { lanes, isLane, has } = share;
+  const rule = lanes.flatMap(({ rules }) => rules).findLast(({ where }) => where !== '');
   const costNs = (sizeBytes: number): number =>
     (filter.sql?.costNs(sizeBytes) ?? 0) +
     (rule === undefined ? HASH_COST_NS : sqlOf(rule).sql!.costNs(sizeBytes));
   const matches = (record: Buffer): boolean => has(record) && passesFilter(filter, record);
   return {
-    key: `${filter.key}\n${isLane ? 'in' : 'outside'} ${lane.name} ${lane.openedAtPosition}`,
+    key: `${filter.key}\n${isLane ? 'in' : 'outside'} ${lanes.map((one) => one.openedAtPosition).join()}`,
     tags: null,
     tagHashes: filter.tagHashes,
     sql: { expression: '', matches, costNs },

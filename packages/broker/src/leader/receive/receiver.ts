@@ -192,9 +192,9 @@ export class Receiver implements ReceiveServer {
 
   /** Finds what the call may take. @returns false if a lane makes it wait */
   #prepareScan(call: ReceiveCall): boolean {
-    const share = this.#options.lanes.shareOf(call.group, call.topic);
-    if (share === 'wait') return false;
-    call.share = share;
+    const { lanes } = this.#options;
+    if (lanes.mustWait(call.group, call.topic, call.request.filter)) return false;
+    call.share = lanes.shareOf(call.group, call.topic);
     call.view = this.#options.overlaps.ofReceive(call.request);
     return true;
   }

@@ -216,6 +216,17 @@ export class Overlaps {
     return overlap?.isActive === true ? overlap.sinceMs(topic) : null;
   }
 
+  /**
+   * The keys of the filters with which a group reads a topic, including those of the previous leader
+   * whose members may still reconnect. Empty if they are not known, or if no member subscribes.
+   */
+  filtersOf(group: string, topic: string): string[] {
+    const { watch } = this.#options;
+    const seen = watch.isUnsubscribed(group, topic) ? [] : watch.filtersOf(group, topic);
+    const live = this.#known(group)?.subscriptions(topic).filter(isLive) ?? [];
+    return [...new Set([...seen, ...live.map(({ filter }) => filter.key)])];
+  }
+
   /** A topic whose messages wait for a member, which may have left; null if there is none. */
   waitingTopic(group: string): string | null {
     for (const [key, { topic, offset }] of this.#get(group)?.stops ?? []) {
@@ -448,7 +459,7 @@ function modeOf({ isPush, isOrderly }: PullMember): MemberView['mode'] {
 }
 
 /** Whether `own` is known to select every message that `other` selects. */
-function covers(own: MessageFilter, other: MessageFilter): boolean {
+export function covers(own: MessageFilter, other: MessageFilter): boolean {
   if (own === ALL_MESSAGES || own.key === other.key) return true;
   const tags = new Set(own.tags);
   return other.tags?.every((tag) => tags.has(tag)) === true;

@@ -356,8 +356,12 @@ export class SubscriptionWatch {
     this.onChange.emit(group, false, user);
   }
 
-  #keepFilters({ group, topics }: Member): void {
-    const left = this.#left.get(group) ?? new BoundedMap<string, string>(TOPICS_MAX);
+  #keepFilters(member: Member): void {
+    const { group, topics, declared } = member;
+    // The last member decides, if it has named all of its topics.
+    const isFinal = declared && this.#table.groupOf(member).members.size === 0;
+    const earlier = isFinal ? undefined : this.#left.get(group);
+    const left = earlier ?? new BoundedMap<string, string>(TOPICS_MAX);
     this.#left.delete(group);
     for (const [topic, filter] of topics) {
       left.delete(topic);

@@ -4,7 +4,7 @@ import { newDelivery } from '../deliveries/rows.js';
 import { readGroup, writeGroup } from '../tables/config-codec.js';
 import { GroupRow } from '../tables/tables.js';
 import { type ApplyContext, type CommandKind } from './command-kind.js';
-import { laneRefusal } from './lanes.js';
+import { keepRemnants, laneRefusal } from './lanes.js';
 import {
   noteDeletion,
   noteFollowed,
@@ -71,6 +71,7 @@ export const deleteGroupKind: CommandKind<DeleteGroup> = {
     const group = tables.groups.get(name);
     if (group === undefined) return null;
     if (retainOffsets) tables.retainOffsets(group);
+    keepRemnants(tables, name);
     tables.deleteGroup(group);
     return null;
   },

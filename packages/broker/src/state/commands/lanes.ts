@@ -14,11 +14,15 @@ import { type ApplyContext, type CommandKind } from './command-kind.js';
 /** The first format version with lanes, and with quotas of consumer groups. */
 export const LANES_FORMAT_VERSION = 10;
 
+/** The first format version in which a close can be undone, and a lane leaves a remnant. */
+export const LANE_REMNANTS_FORMAT_VERSION = 11;
+
 const STEPS = ['rule', 'topic', 'close', 'finish'] as const;
 
 /**
  * One step in the life of a lane. A step that does not fit the lane's state has no effect.
- * - `rule` opens the lane, or changes its rule for the messages after this command.
+ * - `rule` opens the lane, undoes a close that has not finished, or changes the rule, each for the
+ *   messages after this command.
  * - `topic` lets the group pass the lane's messages in a topic in which the lane has offsets.
  * - `close` gives all later messages to the group, and ends deliveries to the lane.
  * - `finish` records that the group has all that the lane left, and deletes the lane's offsets.
@@ -74,6 +78,7 @@ function putRule(
 ): LaneRow | undefined {
   const { lanes, groups } = tables;
   let lane = lanes.get(name);
+  if (lane?.state === 'closing' && lane.group === group && hasRemnants(tables)) undoClose(lane);
   if (lane?.state === 'open' && lane.group === group) {
     lane.rules.push({ fromPosition: position, ...rule });
     return lane;
@@ -81,11 +86,63 @@ function putRule(
   if (!groups.has(name) || !groups.has(group) || lanes.get(group) !== undefined) return undefined;
   if (lanes.unfinished(name) !== undefined || lanes.unfinished(group) !== undefined)
     return undefined;
+  keepRemnants(tables, name);
   lane = new LaneRow(name, group);
   lane.rules.push({ fromPosition: position, ...rule });
   lanes.put(lane);
   deleteLaneOffsets(tables, name);
   return lane;
+}
+
+/** The lane continues at its offsets, which have passed what the close has returned. */
+function undoClose(lane: LaneRow): void {
+  lane.state = 'open';
+  lane.closedAtIndex = 0;
+  for (const topic of lane.topics.keys()) lane.topics.set(topic, []);
+}
+
+function hasRemnants({ shared }: Tables): boolean {
+  return shared.formatVersion >= LANE_REMNANTS_FORMAT_VERSION;
+}
+
+/**
+ * Called before a name is deleted or becomes a new lane. If it is a closed lane, its rules stay for
+ * as long as its group needs them. Remnants that are no longer needed are dropped.
+ */
+export function keepRemnants(tables: Tables, name: string): void {
+  if (!hasRemnants(tables)) return;
+  const { lanes } = tables;
+  const lane = lanes.get(name);
+  if (lane !== undefined && isAheadOfGroup(tables, lane)) lanes.put(lane.toRemnant());
+  for (const one of lanes.allOf(lane?.group ?? name))
+    if (one.isRemnant && (one.group === name || !isAheadOfGroup(tables, one))) lanes.drop(one);
+}
+
+/**
+ * The offset from which a group still passes the messages of a closed lane. It is Infinity after a
+ * reset, which asks for all messages.
+ */
+export function passesLaneFrom(
+  tables: Tables,
+  lane: LaneRow,
+  topic: string,
+  queueId: number,
+): number {
+  const state = tables.delivery(lane.group, topic, queueId)?.state;
+  const epoch = Math.max(state?.epoch ?? 0, tables.groups.get(lane.group)?.epoch ?? Infinity);
+  return epoch > lane.closedAtIndex ? Infinity : (state?.committedOffset ?? 0);
+}
+
+/**
+ * Whether the group has yet to pass messages of a closed lane.
+ * @param topic default: any
+ */
+export function isAheadOfGroup(tables: Tables, lane: LaneRow, topic?: string): boolean {
+  const isAheadIn = (name: string): boolean =>
+    (lane.topics.get(name) ?? []).some(
+      (endOffset, queueId) => passesLaneFrom(tables, lane, name, queueId) < endOffset,
+    );
+  return topic === undefined ? [...lane.topics.keys()].some(isAheadIn) : isAheadIn(topic);
 }
 
 function advance(context: ApplyContext, command: LaterStep): LaneRow | undefined {
@@ -125,6 +182,11 @@ function recordEnd({ tables, position, index }: ApplyContext, lane: LaneRow): vo
 export function topicsReadBy({ groups }: Tables, name: string): string[] {
   const topics = Array.from(groups.get(name)?.deliveries.topics() ?? [], ([topic]) => topic);
   return topics.filter((topic) => groupOfGroupTopic(topic) !== name);
+}
+
+/** Whether the group is a closed lane, which reads and keeps offsets only in its own topics. */
+export function isClosedLane({ lanes }: Tables, group: string, topic: string): boolean {
+  return lanes.get(group)?.state === 'closed' && groupOfGroupTopic(topic) !== group;
 }
 
 function deleteLaneOffsets(tables: Tables, name: string): void {

@@ -27,7 +27,11 @@ export function readLaneRule(reader: BinaryReader): LaneRule {
   return { where: reader.text(), percent: reader.byte() };
 }
 
-/** A lane at this broker group. Its name is that of its consumer group. */
+/** No consumer group has this character in its name. */
+const REMNANT_MARK = '@';
+const NO_LANES: readonly LaneRow[] = [];
+
+/** A lane at this broker group. Its name is that of its consumer group, unless it is a remnant. */
 export class LaneRow implements Row {
   readonly key: string;
   changed = false;
@@ -56,6 +60,22 @@ export class LaneRow implements Row {
     const first = this.rules[0];
     assert(first !== undefined, 'a lane has the rule that opened it');
     return first.fromPosition;
+  }
+
+  /** Whether only the rules are left, because the lane was deleted or opened again. */
+  get isRemnant(): boolean {
+    return this.name.includes(REMNANT_MARK);
+  }
+
+  /** The name by which operators know it. */
+  get shownName(): string {
+    return this.name.split(REMNANT_MARK)[0]!;
+  }
+
+  /** A copy whose name is free for another lane or consumer group. */
+  toRemnant(): LaneRow {
+    assert(this.state === 'closed', 'only a closed lane leaves a remnant');
+    return LaneRow.decode(`${this.name}${REMNANT_MARK}${this.closedAtIndex}`, this.encode());
   }
 
   encode(): Buffer {
@@ -98,7 +118,7 @@ export class LaneRow implements Row {
 export class LaneTable {
   readonly #tracker: RowTracker;
   readonly #byName = new Map<string, LaneRow>();
-  readonly #byGroup = new Map<string, LaneRow>();
+  readonly #byGroup = new Map<string, LaneRow[]>();
 
   constructor(tracker: RowTracker) {
     this.#tracker = tracker;
@@ -110,7 +130,12 @@ export class LaneTable {
 
   /** The lane that a consumer group has opened last. */
   of(group: string): LaneRow | undefined {
-    return this.#byGroup.get(group);
+    return this.#byGroup.get(group)?.at(-1);
+  }
+
+  /** The lanes of a consumer group, including remnants, in the order in which they were opened. */
+  allOf(group: string): readonly LaneRow[] {
+    return this.#byGroup.get(group) ?? NO_LANES;
   }
 
   /** The lane that a consumer group is or has, unless it is closed. */
@@ -137,8 +162,11 @@ export class LaneTable {
   dropGroup(name: string): void {
     for (const topic of [...(this.of(name)?.topics.keys() ?? [])]) this.dropTopic(topic, name);
     const lane = this.get(name);
-    if (lane === undefined) return;
-    this.#byName.delete(name);
+    if (lane !== undefined) this.drop(lane);
+  }
+
+  drop(lane: LaneRow): void {
+    this.#byName.delete(lane.name);
     this.#index();
     this.#tracker.dropped(lane);
   }
@@ -151,9 +179,8 @@ export class LaneTable {
   }
 
   #index(): void {
-    const openedAt = (lane?: LaneRow): number => lane?.openedAtPosition ?? -1;
     this.#byGroup.clear();
-    for (const lane of this.rows())
-      if (openedAt(lane) > openedAt(this.of(lane.group))) this.#byGroup.set(lane.group, lane);
+    for (const lane of [...this.rows()].sort((a, b) => a.openedAtPosition - b.openedAtPosition))
+      this.#byGroup.set(lane.group, [...this.allOf(lane.group), lane]);
   }
 }

@@ -1,5 +1,5 @@
 /* A consumer group beside its canary lane. */
-import { NativeSelect, NumberInput, Stack, TextInput } from '@mantine/core';
+import { Checkbox, NativeSelect, NumberInput, Stack, TextInput } from '@mantine/core';
 import { useSetState } from '@mantine/hooks';
 import type { Lane } from '@raftmq/client';
 import type { ReactNode } from 'react';
@@ -136,12 +136,14 @@ export function OpenLane({ group, lane }: { group: string; lane?: Lane }): React
     by: lane?.where ? 'where' : 'percent',
     where: lane?.where ?? '',
     percent: (lane?.percent ?? 5) as string | number,
+    unordered: false,
   };
-  const [{ name, by, where, percent }, set] = useSetState(initial);
+  const [{ name, by, where, percent, unordered }, set] = useSetState(initial);
   const isPercent = by === 'percent';
   const rule = isPercent ? { percent: Number(percent) } : { where };
-  const input = { params: { lane: name }, body: { group, ...rule } };
+  const input = { params: { lane: name }, body: { group, ...rule, unordered } };
   const flags = isPercent ? ['--percent', percent || 'N'] : ['--where', where || 'EXPRESSION'];
+  if (unordered) flags.push('--unordered');
   return (
     <Action
       label={t(lane ? 'changeRule' : 'openLane')}
@@ -191,6 +193,14 @@ export function OpenLane({ group, lane }: { group: string; lane?: Lane }): React
           placeholder="env = 'canary'"
           value={where}
           onChange={({ target }) => set({ where: target.value })}
+        />
+      )}
+      {lane === undefined && (
+        <Checkbox
+          label={t('laneUnordered')}
+          description={t('laneUnorderedHelp')}
+          checked={unordered}
+          onChange={({ target }) => set({ unordered: target.checked })}
         />
       )}
     </Action>

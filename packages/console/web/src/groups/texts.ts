@@ -222,6 +222,11 @@ export const t = defineTexts('groups', {
     'A lane is a second consumer group that takes a part of the new messages of this one. Open it before you start the canary.',
     '泳道是另一个消费者分组，它接收本分组的一部分新消息。请先开启泳道，再启动金丝雀（灰度）实例。',
   ],
+  laneUnordered: ['The group does not consume in order', '该分组不按顺序消费'],
+  laneUnorderedHelp: [
+    'Confirm this if no member is running. A lane would break the order.',
+    '没有成员运行时需要确认。泳道会破坏顺序。',
+  ],
   laneName: ['Consumer group of the canary', '金丝雀实例的消费者分组'],
   byPercent: ['By percentage', '按百分比'],
   byWhere: ['By message properties', '按消息属性'],
@@ -277,8 +282,8 @@ export const diagnosisTexts = defineTexts('diagnosis', {
   'unknown-remedy': ['The Cluster page shows what is down.', '请在“集群”页面查看故障的副本。'],
   'lane-waiting': ['Lane is waiting', '泳道受阻'],
   'lane-waiting-text': [
-    'This lane of {{group}} cannot finish opening or closing: {{problem}}.',
-    '{{group}} 的这条泳道无法完成开启或关闭：{{problem}}。',
+    'This lane of {{group}} cannot continue: {{problem}}.',
+    '{{group}} 的这条泳道无法继续：{{problem}}。',
   ],
   'lane-waiting-remedy': [
     'Remove the cause. The brokers then continue by themselves.',

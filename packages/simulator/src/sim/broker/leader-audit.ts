@@ -67,8 +67,6 @@ export class LeaderAudit {
     return (response) => {
       const isSame = role.writable && role === messaging.role && state === rowNow()?.state;
       if (!isSame || state === undefined || response.code !== responseCode.SUCCESS) return;
-      // A closed lane keeps no offsets. A late commit can leave a row, which is deleted again.
-      if (messaging.groupOffsets.isClosedLane(fields['consumerGroup']!, fields['topic']!)) return;
       if (state.committedOffset < Number(fields['commitOffset']))
         this.#report(rowNow()!, `the confirmed commit ${fields['commitOffset']} is not in the log`);
     };

@@ -573,7 +573,8 @@ export const sourceMutations = {
   ]),
   'lane-not-awaited': withRemoting(
     "a group passes its lane's messages in a topic in which the lane has no offsets",
-    [lanes('lanes'), ': 0); return "wait";', ': 0); return this.#shareOfGroup(lane, "");'],
+    [lanes('lanes'), ': 0); return true;', ': 0); return false;'],
+    [lanes('lanes'), 'return lane.topics.has(topic);', 'return this.#isDivided(lane, topic);'],
   ),
   'lane-offset-first': withRemoting("a close commits the lane's offset before the copies", [
     LANE_RETURNS,

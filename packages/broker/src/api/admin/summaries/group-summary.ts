@@ -13,7 +13,7 @@ import {
 import { addressOfConnection, type adminProto, type ProtoComplete } from '@raftmq/rpc';
 import { type Reply } from '../wire/response.js';
 import {
-  filtersOf,
+  filtersOf, isUnsubscribed,
   type GroupProgress,
   groupProgress,
   type ProgressSource,
@@ -148,7 +148,7 @@ export class GroupSummaries {
       (one) => one.kind >= blockerKind.HELD,
     );
     for (const [topic, own] of groupBy(queues, (queue) => queue.progress.topic)) {
-      if (this.#source.progress.subscriptions.isUnsubscribed(name, topic)) continue;
+      if (isUnsubscribed(this.#source.progress, name, topic)) continue;
       const filters = this.#filters(name, topic);
       const lagging = own.map(({ progress }) => progress).filter(({ lag }) => lag > 0);
       const ready = lagging.map(undelivered).filter(({ lag }) => lag > 0);
@@ -431,7 +431,7 @@ export class GroupSummaries {
       blockerKind: worst?.kind ?? blockerKind.NONE,
       unservedMs: this.#unservedMs(queues, pass),
       lateAfterMs: lateAfterMs(queues, this.#limits(group, pass)),
-      unsubscribed: source.subscriptions.isUnsubscribed(name, topic),
+      unsubscribed: isUnsubscribed(source, name, topic),
     };
   }
 
