@@ -203,6 +203,27 @@ test('priorities are kept, and the subscriptions of a LITE topic are named', asy
   await catchUp({ topics: ['p'] });
 });
 
+test('a lane is named until it is closed, and its group has passed its messages', async () => {
+  const { lanes, consumerGroups } = active.admin;
+  await active.put('t');
+  await active.send('t', 'a');
+  await active.commit('g', 't', 1);
+  await lanes.open({ name: 'canary', group: 'g', percent: 100, unordered: true });
+  await active.send('t', 'b');
+  await active.commit('canary', 't', 2);
+  await expectNamed(/lane canary has a part of the messages of g in topic t/);
+  const sides = `--from ${active.cluster.endpoints} --to ${standby.cluster.endpoints}`;
+  expect(await active.cluster.transcript(`mirror verify ${sides}`)).toMatch(
+    /^1 [^]*lanes exist only at the source/,
+  );
+  await lanes.close('canary');
+  await consumerGroups.delete('canary');
+  await expectNamed(/lane canary/);
+  await active.commit('g', 't', 2);
+  await catchUp();
+  expect(await standby.consume('g', 't')).toEqual([]);
+});
+
 /** Group `g` consumes `abc`, sends each message back with its delay level, and commits. */
 async function failAll(levels: readonly number[]): Promise<void> {
   await active.put('t');

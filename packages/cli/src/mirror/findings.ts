@@ -1,5 +1,5 @@
 import { isRetryTopic } from './topic-choice.js';
-import { type ClusterView } from './cluster-view.js';
+import { type ClusterView, type TopicPart } from './cluster-view.js';
 import { noteOf } from './cursor-note.js';
 import { type PendingTimers } from './retry-timers.js';
 import { type Report } from './status.js';
@@ -30,6 +30,19 @@ export function reportLosses(report: Report, mirror: TopicMirror, active: Cluste
   }
 }
 
+/** Names the lanes without which the offsets of a topic would give a group other messages. */
+export function lanesIn(parts: readonly TopicPart[]): string[] {
+  const texts = parts.flatMap(({ topic, readers }) =>
+    readers
+      .filter(({ lane }) => lane !== '')
+      .map(
+        ({ group, lane }) =>
+          `lane ${lane} has a part of the messages of ${group} in topic ${topic.name}; close the lane, and run a member of ${group} until it has passed them`,
+      ),
+  );
+  return [...new Set(texts)];
+}
+
 /**
  * Reports what a switch to the standby would leave behind in a topic.
  * @param before a snapshot that is older than `pending` and the mirror's own
@@ -58,6 +71,7 @@ export function reportLeftovers(
     report.leaveBehind(
       `topic ${topic} is of type LITE: its messages are copied, but not its subscriptions and offsets; let consumers subscribe again at the standby, or leave it out with --topic`,
     );
+  for (const text of lanesIn(parts)) report.leaveBehind(text);
   // The standby has all the queues that the source ever had, but kept some that the source removed.
   const [target] = copy?.targets.values() ?? [];
   const queues = target?.topic.queues ?? 0;

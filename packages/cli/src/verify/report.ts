@@ -7,6 +7,7 @@ const KINDS = {
   'never-copied': 'messages were deleted at the source before they were copied',
   behind: 'messages are not copied yet',
   pending: 'delayed messages or open transactions exist only at the source',
+  lane: 'lanes exist only at the source',
   extra: 'messages at the target are not copies of messages at the source',
   different: 'copies differ from their originals',
   'out-of-order': 'copies are out of order',

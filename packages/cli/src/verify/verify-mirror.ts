@@ -6,6 +6,7 @@ import { type QueueName } from '../copy/queue-mapping.js';
 import { TIMER_QUEUE_ID, TopicCopy } from '../copy/topic-copy.js';
 import { ClusterView, type TopicPart } from '../mirror/cluster-view.js';
 import { noteOf } from '../mirror/cursor-note.js';
+import { lanesIn } from '../mirror/findings.js';
 import { committedOffset } from '../mirror/offset-mirror.js';
 import { groupsOf, isChosen } from '../mirror/topic-choice.js';
 import { sourceOf } from '../mirror/topic-mirror.js';
@@ -70,6 +71,7 @@ export async function verifyMirror(options: MirrorVerification): Promise<Report>
       for (const { brokerGroup, openTransactions: count } of parts)
         if (count > 0)
           report.add(topic, 'pending', { brokerGroup, detail: 'open transactions' }, count);
+      for (const detail of lanesIn(parts)) report.add(topic, 'lane', { detail });
       wasCopiedBack = source.allowsOthers === true;
       return source;
     });

@@ -74,6 +74,8 @@ export interface TopicQueues {
     readonly offsets: readonly QueueOffset[];
     /** The number of messages that are in flight or wait for a retry. */
     readonly unacknowledged: number;
+    /** A lane that has a part of the messages from these offsets on; '' if there is none. */
+    readonly lane: string;
   }[];
   /** With `withPullers`: the consumers that have asked for messages in the last minute. */
   readonly pullers: readonly adminProto.TopicPuller[];

@@ -1028,6 +1028,7 @@ export declare namespace adminProto {
     /** Increases when the offsets are reset, or the group is recreated. */ readonly epoch: number;
     /** Of the queues that the group has read. */ readonly offsets: readonly QueueOffset[];
     /** Messages that are in flight or wait for redelivery. */ readonly unacknowledged: number;
+    /** A lane that has a part of the messages from these offsets on; empty if there is none. */ readonly lane: string;
   }
   interface ReassignmentFence {
     /** Names the reassignment on all broker groups. A later one sorts after an earlier one. */ readonly move: string;

@@ -1,6 +1,7 @@
 import { type adminProto } from '@raftmq/rpc';
 import { Slicer, type Steps } from '@raftmq/base';
 import { type BrokerGroupState } from '../../messaging.js';
+import { isAheadOfGroup } from '../../state/commands/lanes.js';
 import { deliveryEpoch } from '../../state/deliveries/group-deliveries.js';
 import { type CursorRow } from '../../state/tables/cursor-row.js';
 import { type TopicRow } from '../../state/tables/tables.js';
@@ -173,7 +174,10 @@ export class QueueSnapshots {
       offsets.push({ queueId, offset: Math.min(row.state.committedOffset, laneOffset ?? 0) });
       unacknowledged += row.state.openCount;
     }
-    return [{ group: name, epoch, offsets, unacknowledged }];
+    const divider = tables.lanes
+      .allOf(name)
+      .findLast((one) => one.state !== 'closed' || isAheadOfGroup(tables, one, topic.config.name));
+    return [{ group: name, epoch, offsets, unacknowledged, lane: divider?.shownName ?? '' }];
   }
 }
 
