@@ -73,8 +73,9 @@ test('a skip takes the message that was shown, and a repeated one takes no other
     const response = await api('owner', show);
     return response.status === 200 && response.json;
   }, 'the first message blocks the queue');
-  const { waitingMs: _, behind, ...place } = head;
+  const { waitingMs: _, behind, mayBeInBatch, ...place } = head;
   expect([place.messageId, behind, message.body]).toEqual([ids[0], 2, 'body-0']);
+  expect(mayBeInBatch).toBe(false);
 
   await expectRefused(['other'], show);
   await expectRefused(['other', 'viewer'], skip, place);

@@ -367,7 +367,10 @@ export class MessagingService implements StateListener {
       purged: (topic) => cursors.topicPurged(topic),
     });
     this.deadLetterResend = new DeadLetterResend({ ...copying, log });
-    this.skips = new Skips(copying);
+    this.skips = new Skips({
+      ...copying,
+      isPulled: ({ group, topic }) => this.consumerTable.isOrderly(group, topic),
+    });
     this.earlyRetries = new EarlyRetries({ ...copying, timers });
     const lanes = (this.lanes = new Lanes({ ...copying, overlaps, retries: this.earlyRetries }));
     const renewals = new LeaseRenewer(shared);
@@ -390,7 +393,7 @@ export class MessagingService implements StateListener {
       queues: consumeQueues,
       offsetByTime: (...query) => offsetByTimestamp({ consumeQueues, log }, ...query),
     });
-    const pulling = { ...shared, polls, overlaps, lanes };
+    const pulling = { ...shared, polls, overlaps, lanes, skips: this.skips };
     this.consumers = new ConsumerCalls({
       ...shared,
       names,

@@ -13,13 +13,16 @@ const BODY_BYTES_MAX = 1_024;
 const OWN_COPY_WARNING =
   'A gRPC push consumer can keep retrying its own copy of this message, and then repeat the rest of its batch out of order. To prevent that, restart it after the skip.';
 
+const BATCH_WARNING =
+  "The broker cannot tell whether the first message of a queue is the one that fails. If the listener takes batches, take the ID from the application's log.";
+
 /** `raftmq consumer skip`. */
 export const consumerSkipCommand: Command = {
   positionals: ['GROUP', '[MESSAGE_ID]'],
   options: { ...YES_OPTION, ...ADMIN_OPTIONS, ...JSON_OPTION },
   notes: [
     'Without MESSAGE_ID, it lists the messages that have been the first of an ordered queue for 10 seconds, and changes nothing.',
-    'Only the named message is skipped, and only while it is the first of its queue. "raftmq dlq resend" delivers it again, out of order.',
+    'Only the named message is skipped, and only while it blocks its queue. If it is later in the batch of an orderly remoting listener, the command waits until the earlier messages are consumed. "raftmq dlq resend" delivers it again, out of order.',
     'Exits with code 1 if the message blocks no queue, or if a connected remoting member was not reached.',
   ],
   run: (context) => {
@@ -56,6 +59,7 @@ async function listBlockers(
   ]);
   const columns = ['MESSAGE', 'BROKER GROUP', 'TOPIC', 'QUEUE', 'OFFSET', 'FOR', 'BEHIND IT'];
   for (const line of table(columns, rows)) output.data(line);
+  if (heads.some(({ mayBeInBatch }) => mayBeInBatch)) output.note(BATCH_WARNING);
   output.note(`to skip one: raftmq consumer skip ${group} ${printable(heads[0]!.messageId)}`);
   return 0;
 }
@@ -67,15 +71,22 @@ async function skip(
   messageId: string,
 ): Promise<number> {
   const found = await admin.consumerGroups.queueHeads(group);
-  const head = found.heads.find((one) => one.messageId === messageId);
+  const first = found.heads.find((one) => one.messageId === messageId);
+  const head = first ?? (await laterMessage(admin, found.heads, messageId));
   if (head === undefined) {
     requireComplete(found);
     throw new MqError(
       'MESSAGE_NOT_FOUND',
-      `nothing was skipped: message ${messageId} is not the first of an ordered queue of ${group}; it may have been consumed or skipped already, or you may not read its topic; "raftmq consumer skip ${group}" lists the messages that block a queue`,
+      `nothing was skipped: message ${messageId} does not wait in an ordered queue of ${group}; it may have been consumed or skipped already, or you may not read its topic; "raftmq consumer skip ${group}" lists the messages that block a queue`,
     );
   }
-  for (const line of await headLines(admin, head)) output.note(line);
+  for (const line of await linesOf(admin, head)) output.note(line);
+  output.note(
+    first === undefined
+      ? 'It is not the first of its queue, so the consumer must process the messages before it. That can take a minute.'
+      : `It has been the first of its queue for ${formatDuration(first.waitingMs)}, with ${counted(first.behind, 'message')} behind it.`,
+  );
+  if (first?.mayBeInBatch === true) output.note(BATCH_WARNING);
   const { fifo, orderly, members } = (await admin.consumerGroups.inspect(group, { limit: 0 }))
     .summary;
   if (fifo && !orderly && members > 0) output.note(OWN_COPY_WARNING);
@@ -96,8 +107,31 @@ async function skip(
   return code;
 }
 
-async function headLines(admin: AdminClient, head: QueueHead): Promise<readonly string[]> {
-  const { brokerGroup, topic, queueId, queueOffset: value, waitingMs, behind } = head;
+type QueuedMessage = Parameters<AdminClient['consumerGroups']['skip']>[1];
+
+/** The first message with this ID that is behind one of the heads. */
+async function laterMessage(
+  admin: AdminClient,
+  heads: readonly QueueHead[],
+  messageId: string,
+): Promise<QueuedMessage | undefined> {
+  const open = heads.filter(({ mayBeInBatch }) => mayBeInBatch);
+  for (const topic of new Set(open.map((head) => head.topic))) {
+    const { messages } = await admin.messages.findById(messageId, { topic, maxBodyBytes: 0 });
+    for (const { brokerGroup, queueId, queueOffset } of messages) {
+      const isBefore = (head: QueueHead): boolean =>
+        head.topic === topic &&
+        head.brokerGroup === brokerGroup &&
+        head.queueId === queueId &&
+        head.queueOffset < queueOffset;
+      if (open.some(isBefore)) return { brokerGroup, topic, queueId, queueOffset, messageId };
+    }
+  }
+  return undefined;
+}
+
+async function linesOf(admin: AdminClient, message: QueuedMessage): Promise<readonly string[]> {
+  const { brokerGroup, topic, queueId, queueOffset: value } = message;
   const { messages } = await admin.messages.list({
     topic,
     brokerGroup,
@@ -106,11 +140,7 @@ async function headLines(admin: AdminClient, head: QueueHead): Promise<readonly 
     maxBodyBytes: BODY_BYTES_MAX,
     start: { kind: 'offset', value },
   });
-  return [
-    ...messages.flatMap(messageLines),
-    '',
-    `It has been the first of its queue for ${formatDuration(waitingMs)}, with ${counted(behind, 'message')} behind it.`,
-  ];
+  return [...messages.flatMap(messageLines), ''];
 }
 
 /** `raftmq consumer retry`. */

@@ -79,6 +79,8 @@ export interface QueueHead {
   readonly waitingMs: number;
   /** The number of later messages in its queue. */
   readonly behind: number;
+  /** Whether the consumer may hold it in a batch, of which a later message is the one that fails. */
+  readonly mayBeInBatch: boolean;
 }
 
 /** The result of {@link ConsumerGroupsApi.queueHeads}. */
@@ -110,6 +112,9 @@ export interface RetryNowOptions {
 /** A consumer group that was created on first use may be missing from some broker groups. */
 const NO_GROUP_OR_TOPIC = ['CONSUMER_GROUP_NOT_FOUND', 'TOPIC_NOT_FOUND'] as const;
 const RESET_TARGETS = { beginning: 0, end: 1, timestamp: 2, offset: 3 } as const;
+/** A Java consumer needs up to 30 s to continue after a reset, and 5 s more to commit. */
+const SKIP_WAIT_MS = 90_000;
+const SKIP_POLL_MS = 2_000;
 const BATCHES_PER_SECOND = 4;
 const NOT_FOUND = { notFound: 'CONSUMER_GROUP_NOT_FOUND' } as const;
 const OPTIONAL = { ...NOT_FOUND, isOptional: true };
@@ -337,15 +342,23 @@ export class ConsumerGroupsApi {
   /**
    * Turns the message that blocks an ordered queue into a dead letter. The queue continues with the
    * next message. A repeated or late call changes nothing.
-   * @param head from {@link queueHeads}
-   * @throws MqError `PRECONDITION_FAILED` if the queue is not ordered, or another message is its
-   * first; `DISK_FULL`
+   * @param message from {@link queueHeads}, or a later one in the batch of an orderly remoting consumer.
+   * The call then waits until the consumer has processed the messages before it.
+   * @throws MqError `PRECONDITION_FAILED` if the queue is not ordered, if the message does not block
+   * it, or if the earlier messages are not consumed within 90 seconds; `DISK_FULL`
    */
-  async skip(name: string, head: Omit<QueueHead, 'waitingMs' | 'behind'>): Promise<SkipResult> {
-    const { brokerGroup, topic, queueId, queueOffset, messageId } = head;
+  async skip(name: string, message: Omit<QueueHead, 'waitingMs' | 'behind' | 'mayBeInBatch'>): Promise<SkipResult> {
+    const { brokerGroup, topic, queueId, queueOffset, messageId } = message;
     const request = { group: name, topic, queueId, queueOffset, messageId };
-    const response = await this.#calls.callAcrossElection(brokerGroup, 'SkipMessage', request);
-    return { skipped: response.skipped, unreachedClients: response.unreachedClients };
+    for (const endMs = performance.now() + SKIP_WAIT_MS; ; await sleep(SKIP_POLL_MS)) {
+      const { skipped, unreachedClients, waiting } = await this.#calls.callAcrossElection(brokerGroup, 'SkipMessage', request);
+      if (!waiting) return { skipped, unreachedClients };
+      if (performance.now() > endMs)
+        throw new MqError(
+          'PRECONDITION_FAILED',
+          `nothing was skipped, because ${name} has not consumed the messages before ${messageId}; one of them may fail too, so skip that one first`,
+        );
+    }
   }
 
   /**

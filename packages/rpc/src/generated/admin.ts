@@ -943,6 +943,7 @@ export declare namespace adminProto {
     readonly messageId: string;
     /** How long it has been the first unconsumed message of its queue. */ readonly waitingMs: number;
     /** Later messages in its queue. */ readonly behind: number;
+    /** The consumer may hold it in a batch, of which a later message is the one that fails. */ readonly mayBeInBatch: boolean;
   }
   interface QueueOffset { readonly queueId: number; readonly offset: number; }
   interface QueueStats {
@@ -1171,6 +1172,7 @@ export declare namespace adminProto {
     readonly result: AdminResult | null;
     /** False if the group had already passed the offset, so that nothing has changed. */ readonly skipped: boolean;
     /** As in ResetOffsetResponse. */ readonly unreachedClients: readonly string[];
+    /** The consumer first gets the earlier messages of the batch alone. Repeat the call. */ readonly waiting: boolean;
   }
   /** An examined message whose body the filter could not test. */
   interface SkippedBody {

@@ -48,6 +48,7 @@ export const REMEDY_OPERATIONS = operations({
             messageId: storedMessageId(record) ?? '',
             waitingMs: Math.max(0, Math.round(groupClock.wallMs() - sinceMs)),
             behind: Math.max(0, maxOffset - queueOffset - 1),
+            mayBeInBatch: messaging.skips.mayBeInBatch({ group, topic, queueId }, record),
           });
         }
       });
@@ -69,10 +70,13 @@ export const REMEDY_OPERATIONS = operations({
           `consumer group ${group} does not consume the queues of topic ${topic} in order, so a message that fails blocks no other`,
         );
       checkDiskSpace(services);
+      const queue = { group, topic, queueId };
       const { queues, unreachedClients } = await resets.notifying(group, topic, () =>
-        messaging.skips.skip({ group, topic, queueId }, queueOffset, messageId),
+        messaging.skips.skip(queue, queueOffset, messageId),
       );
-      return { skipped: queues.length > 0, unreachedClients };
+      const skipped = queues.some(({ after }) => after > queueOffset);
+      const waiting = !skipped && (messaging.groupOffsets.committed(queue) ?? 0) <= queueOffset;
+      return { skipped, unreachedClients, waiting };
     },
   },
   RetryNow: {

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
-import { storedMessageId, storedReconsumeTimes, tagFilter } from '@raftmq/protocol';
+import { ALL_MESSAGES, storedMessageId, storedReconsumeTimes, tagFilter } from '@raftmq/protocol';
 import { codeOf, ServiceFixture, testMessage, testReceive } from '../../testing/service-fixture.js';
 
 const QUEUE = { group: 'g', topic: 'T', queueId: 0 };
@@ -40,6 +40,45 @@ describe('a skip', () => {
     await fixture.send('a', 'b');
     expect(await codeOf(fixture.service.skips.skip(QUEUE, offset, id))).toBe('PRECONDITION_FAILED');
     expect([await letters(), await bodies()]).toEqual([[], ['a', 'b']]);
+  });
+
+  describe('of a later message in a pulled batch', () => {
+    const pull = async (offset: number): Promise<unknown> => {
+      const { signal } = new AbortController();
+      const request = { ...QUEUE, offset, batchSize: 8, pollingMs: 0, signal, isOrdered: true } as const;
+      const { records } = await fixture.service.consumers.pull({ ...request, filter: ALL_MESSAGES });
+      return records.map(storedMessageId);
+    };
+    const skip = (id = 'id-c'): Promise<unknown> => fixture.service.skips.skip(QUEUE, 2, id);
+
+    beforeEach(async () => {
+      await fixture.send('a', 'b', 'c', 'd');
+      fixture.service.consumerTable.lock(QUEUE, 'member');
+    });
+
+    test('first delivers the messages before it alone', async () => {
+      expect(await codeOf(skip('id-d'))).toBe('PRECONDITION_FAILED');
+      expect([await skip(), await skip()]).toEqual([[{ queueId: 0, before: 0, after: 0 }], []]);
+      expect([await pull(0), await pull(2), await letters()]).toEqual([['id-a', 'id-b'], [], []]);
+      await fixture.service.consumers.updateOffset(QUEUE, 2);
+      await skip();
+      expect([await letters(), await pull(3)]).toMatchObject([[{ messageId: 'id-c' }], ['id-d']]);
+    });
+
+    test('holds nothing back once the operator has given up', async () => {
+      await skip();
+      await fixture.clock.advance(60_000);
+      expect([await pull(2), await letters()]).toEqual([['id-c', 'id-d'], []]);
+    });
+  });
+
+  test('knows that the first message fails only if it is delivered alone', async () => {
+    const { skips } = fixture.service;
+    await fixture.send('a', 'b');
+    const head = (await skips.head(QUEUE))!;
+    expect(skips.mayBeInBatch(QUEUE, head)).toBe(true);
+    await fixture.receive({ batchSize: 1 });
+    expect(skips.mayBeInBatch(QUEUE, head)).toBe(false);
   });
 
   test('finds the first message that the filter of the group selects', async () => {

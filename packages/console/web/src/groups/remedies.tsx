@@ -11,6 +11,7 @@ import {
   Facts,
   isCount,
   Mono,
+  Notice,
   type Response,
 } from '../ui/index.js';
 import { t } from './texts.js';
@@ -31,6 +32,7 @@ function Blocker({ head, message }: Response<'GET /groups/:group/blocker'>): Rea
           message.keys.length > 0 && [t('keys'), <Mono>{message.keys.join(' ')}</Mono>, 'wide'],
         ]}
       />
+      {head.mayBeInBatch && <Notice tone="warn">{t('skipInBatch')}</Notice>}
       <BodyView message={message} />
     </Stack>
   );

@@ -169,6 +169,10 @@ export const t = defineTexts('groups', {
     'This message becomes a dead letter of {{name}}, and its queue continues with the next one. You can resend it later, out of order.',
     '这条消息将成为 {{name}} 的死信，队列从下一条消息继续。之后可以重新发送它，但不再保证顺序。',
   ],
+  skipInBatch: [
+    'If the listener takes batches, a later message may be the one that fails. Check the log of the application, and skip a later message with "raftmq consumer skip".',
+    '如果监听器按批消费，失败的可能是后面的某条消息。请查看应用日志，并用 "raftmq consumer skip" 跳过后面的消息。',
+  ],
   blockedFor: ['First in its queue for', '位于队首的时长'],
   behind: ['Messages behind it', '其后的消息数'],
   skipDone: ['The message is now a dead letter of {{name}}.', '该消息已成为 {{name}} 的死信。'],

@@ -626,7 +626,7 @@ export const sourceMutations = {
   ),
   'skip-without-letter': withRemoting('a skipped message does not become a dead letter', [
     'broker/src/leader/remedies/skips.ts',
-    'this.#letter(queue, head)',
+    'this.#letter(queue, named)',
     '[]',
   ]),
   'learners-counted': inReplicas('learners count toward the commit quorum', [
