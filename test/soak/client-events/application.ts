@@ -44,6 +44,8 @@ export class Application {
   readonly ledger = new Ledger();
   /** The topics that it has sent to, and their kinds. */
   readonly topics = new Map<string, Kind>();
+  /** The consumer group of each canary, by its lane. */
+  readonly #groupOfLane = new Map<string, string>();
   /** The commands and the output, with their times. */
   readonly #log: WriteStream;
   readonly #machine: Machine;
@@ -87,6 +89,19 @@ export class Application {
   start(service: Service, signal: AbortSignal): void {
     for (const mode of new Set(service.modes)) void this.#consume(service, mode);
     for (const kind of service.kinds) this.#produce(service, kind, signal);
+  }
+
+  /** The consumer groups of the main service that can have a lane. */
+  get laneGroups(): string[] {
+    const modes = (['push', 'simple', 'pop'] as const).filter((one) => this.client.modes.includes(one));
+    return modes.map((mode) => `${this.client.name}-main-${mode}`);
+  }
+
+  /** Starts one more member like those of a group in its lane. Its deliveries count for the group. */
+  startCanary(group: string, lane: string): Promise<void> {
+    const command = this.#starts.find((one) => one.startsWith(`consumer ${group} `))!;
+    this.#groupOfLane.set(lane, group);
+    return this.#persist(command.replace(group, lane));
   }
 
   /** Stops the process if its client cannot take a new password. Its sends wait. */
@@ -182,7 +197,7 @@ export class Application {
   #read(line: string): void {
     this.#log.write(`${new Date().toISOString()} ${line}\n`);
     const [word, name = '', body = ''] = line.split(' ');
-    if (word === 'received') this.ledger.receive(name, body, Date.now());
+    if (word === 'received') this.ledger.receive(this.#groupOfLane.get(name) ?? name, body, Date.now());
     if (word === 'failed' || word === 'error') this.ledger.fail(Date.now());
     if (word !== 'ok' && word !== 'failed') return;
     this.#calls.get(name)?.(word === 'ok');

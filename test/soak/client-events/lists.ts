@@ -15,6 +15,7 @@ import { drain } from './events/drain.js';
 import { frozenLeader } from './events/frozen-leader.js';
 import { join } from './events/join.js';
 import { killedLeader } from './events/killed-leader.js';
+import { laneRelease } from './events/lane-release.js';
 import { lostHost } from './events/lost-host.js';
 import { moreQueues } from './events/more-queues.js';
 import { nameServerDown } from './events/nameserver-down.js';
@@ -48,4 +49,5 @@ export const EVENTS: readonly ClusterEvent[] = [
   moreQueues,
   join,
   decommission,
+  laneRelease,
 ];
