@@ -28,6 +28,8 @@ export interface SeenDelivery {
 }
 
 interface CheckerOptions {
+  /** A canary may have a wider filter than `wants`. Default: `wants`. */
+  readonly mayReceive?: (group: string, message: LoggedMessage) => boolean;
   readonly violate: (invariant: string, message: string) => never;
   readonly wants: (group: string, message: LoggedMessage) => boolean;
   /** Whether the group may pass a message that it wants, because a copy waits for another member. */
@@ -345,7 +347,7 @@ export class BrokerChecker {
       const stored = this.oracle.message(topic, queueId, offset)?.messageId ?? 'nothing';
       this.#violate('no-uncommitted-read', `${what}, where the log has ${stored}`);
     }
-    if (!this.#options.wants(group, logged))
+    if (!(this.#options.mayReceive ?? this.#options.wants)(group, logged))
       this.#violate('filter', `${what}, which does not match its filter`);
     this.oracle.lanes.delivered(group, logged, sinceIndex, what);
     // A retry belongs to the group that existed when the message was sent back.
@@ -399,7 +401,7 @@ export class BrokerChecker {
     const model = this.oracle.delivery(group, topic, queueId);
     if (this.oracle.placedAt({ group, topic, queueId }) > delivery.epoch) return;
     // The end of a close has deleted the lane's offsets.
-    if (model === null && this.oracle.lanes.stateOf(group) === 'closed') return;
+    if (model === null && this.oracle.lanes.hasEnded(group)) return;
     // The message was deleted with its topic.
     if (this.oracle.topics.get(topic)?.epoch !== delivery.topicEpoch) return;
     if (this.oracle.groups.get(group)?.fifo === true) return;

@@ -1,6 +1,6 @@
 import { crc32, isMqError } from '@raftmq/base';
 import { type Command, type DeliveryName } from '@raftmq/broker/internal';
-import { deadLetterTopic, isGroupTopic, retryTopic } from '@raftmq/protocol';
+import { deadLetterTopic, isGroupTopic, propertyName, retryTopic } from '@raftmq/protocol';
 import { type DeliveryModel } from './delivery-model.js';
 import { type LoggedMessage } from './logged-message.js';
 import { type LedgerEntry, type TimerLedger, type Violate } from './timer-ledger.js';
@@ -11,7 +11,7 @@ interface LogModel {
     string,
     { readonly epoch: number; readonly queues: LoggedMessage[][] }
   >;
-  readonly groups: ReadonlyMap<string, { readonly deliveries: ReadonlyMap<string, DeliveryModel> }>;
+  readonly groups: ReadonlyMap<string, { readonly paused: boolean; readonly deliveries: ReadonlyMap<string, DeliveryModel> }>;
   readonly timers: TimerLedger;
   places(messageId: string): readonly LoggedMessage[];
   deletedAt(message: LoggedMessage): number;
@@ -30,6 +30,8 @@ interface Lane {
   state: 'open' | 'closing' | 'closed';
   /** The entry that began the close. */
   closedAt: number;
+  /** Whether a close has begun, which may have been undone. */
+  hasReturned: boolean;
   /** The topics in which the lane has had offsets; see {@link topicKey}. */
   readonly topics: Set<string>;
   /** Its messages that were consumed when the close began. */
@@ -41,6 +43,8 @@ export const NO_LANES = {
   opened: 0,
   changed: 0,
   closed: 0,
+  undone: 0,
+  deleted: 0,
   deliveries: 0,
   returnedMessages: 0,
   returnedRetries: 0,
@@ -55,7 +59,8 @@ export function whereTag(tag: string): string {
 
 /**
  * The reference model of canary lanes. A message gets its owner when the log stores it, by the rule
- * that the log has set until then, and keeps that owner.
+ * that the log has set until then, and keeps that owner. What a group selects must reach
+ * exactly one of the two: `isOwed` finds a loss, and `delivered` a delivery to the other one.
  */
 export class LaneLedger {
   readonly counts = { ...NO_LANES };
@@ -67,6 +72,11 @@ export class LaneLedger {
   /** The messages, retries and dead letters of lanes that were copied to their groups, and by which entry. */
   readonly #returned = new Map<LoggedMessage, number>();
 
+  /** By consumer group: the entry since which it is paused. */
+  readonly #pausedAt = new Map<string, number>();
+  /** The names of the lanes whose close has finished at some time. */
+  readonly #ended = new Set<string>();
+
   constructor(oracle: LogModel, violate: Violate) {
     this.#oracle = oracle;
     this.#violate = violate;
@@ -74,6 +84,21 @@ export class LaneLedger {
 
   stateOf(name: string): Lane['state'] | null {
     return this.#lanes.get(name)?.state ?? null;
+  }
+
+  /** Whether a close has ever deleted the offsets of this lane. */
+  hasEnded(name: string): boolean {
+    return this.#ended.has(name);
+  }
+
+  groupPut(name: string, index: number): void {
+    if (this.#oracle.groups.get(name)?.paused !== true) this.#pausedAt.delete(name);
+    else if (!this.#pausedAt.has(name)) this.#pausedAt.set(name, index);
+  }
+
+  groupDeleted(name: string): void {
+    this.#pausedAt.delete(name);
+    if (this.#lanes.delete(name)) this.counts.deleted++;
   }
 
   /** Whether the group must not pass a message without consuming it, as far as lanes decide. */
@@ -110,6 +135,12 @@ export class LaneLedger {
         this.#violate('lane-owner', `${what}, which belongs to ${lane.group}`);
       if (owner.closedAt <= sinceIndex)
         this.#violate('lane-closed', `${what}, but entry ${owner.closedAt} closed the lane`);
+      if (!isRetry && !owner.topics.has(topicKey(message)))
+        this.#violate('lane-owner', `${what}, but ${lane.group} does not read that topic`);
+      if ((this.#returned.get(message) ?? Infinity) <= sinceIndex)
+        this.#violate('lane-owner', `${what}, which a close has given to ${lane.group}`);
+      if ((this.#pausedAt.get(lane.group) ?? Infinity) <= sinceIndex)
+        this.#violate('lane-paused', `${what}, but ${lane.group} is paused`);
       return;
     }
     const originals = isRetry
@@ -118,7 +149,7 @@ export class LaneLedger {
     const isAllowed = (original: LoggedMessage): boolean => {
       const owner = this.#owners.get(original);
       if (owner?.group !== group) return true;
-      return owner.state !== 'open' && (isRetry || this.#isGivenBack(owner, original));
+      return isRetry ? owner.hasReturned : owner.state !== 'open' && this.#isGivenBack(owner, original);
     };
     if (!originals.some(isAllowed))
       this.#violate('lane-owner', `${what}, which belongs to its lane`);
@@ -132,10 +163,7 @@ export class LaneLedger {
     const isReplay =
       this.#oracle.placedAt({ group: owner.group, topic, queueId }) > owner.closedAt ||
       this.#oracle.delivery(owner.group, topic, queueId)?.isConsumed(queueOffset) === true;
-    // A broker keeps only the rules of a group's last lane, and none for a deleted topic.
-    const isForgotten =
-      this.#lanes.get(owner.name) !== owner || this.#oracle.deletedAt(message) < Infinity;
-    return isReplay || isForgotten;
+    return isReplay || this.#oracle.deletedAt(message) < Infinity;
   }
 
   /**
@@ -159,6 +187,7 @@ export class LaneLedger {
     } else if (command.step === 'close') {
       lane.state = 'closing';
       lane.closedAt = entry.index;
+      lane.hasReturned = true;
       for (const [message, owner] of this.#owners) {
         const model = this.#oracle.delivery(name, message.topic, message.queueId);
         if (owner === lane && model?.isConsumed(message.queueOffset)) lane.consumed.add(message);
@@ -166,6 +195,7 @@ export class LaneLedger {
     } else if (lane.state === 'closing') {
       this.#checkEmpty(entry, lane, passing);
       lane.state = 'closed';
+      this.#ended.add(name);
       this.counts.closed++;
     }
     return command.step === 'finish';
@@ -175,14 +205,19 @@ export class LaneLedger {
   #ruleSet({ name, group, rule }: { name: string; group: string; rule: LaneRule }): boolean {
     const { groups } = this.#oracle;
     const lane = this.#lanes.get(name);
+    if (lane?.state === 'closing') {
+      lane.state = 'open';
+      lane.closedAt = Infinity;
+      this.counts.undone++;
+    }
     if (lane?.state === 'open') {
       lane.rule = rule;
       this.counts.changed++;
       return false;
     }
-    if (lane?.state === 'closing' || !groups.has(name) || !groups.has(group)) return false;
+    if (!groups.has(name) || !groups.has(group)) return false;
     const empty = { topics: new Set<string>(), consumed: new Set<LoggedMessage>() };
-    this.#lanes.set(name, { name, group, rule, state: 'open', closedAt: Infinity, ...empty });
+    this.#lanes.set(name, { name, group, rule, state: 'open', closedAt: Infinity, hasReturned: false, ...empty });
     this.counts.opened++;
     return true;
   }
@@ -284,10 +319,10 @@ export class LaneLedger {
   }
 }
 
-/** Simulated messages have no keys, so a percentage hashes the id. */
-function selects({ where, percent }: LaneRule, { tag, messageId }: LoggedMessage): boolean {
+/** A simulated message has at most one key. */
+function selects({ where, percent }: LaneRule, { tag, messageId, properties }: LoggedMessage): boolean {
   if (where !== '') return tag !== null && where === whereTag(tag);
-  return crc32(Buffer.from(messageId)) % 100 < percent;
+  return crc32(Buffer.from(properties.get(propertyName.KEYS) ?? messageId)) % 100 < percent;
 }
 
 function topicKey({ topic, topicEpoch }: Pick<LoggedMessage, 'topic' | 'topicEpoch'>): string {

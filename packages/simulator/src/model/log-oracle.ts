@@ -303,12 +303,14 @@ export class LogOracle {
             deliveries: new Map(),
           });
         else if (!command.ifMissing) Object.assign(known, { maxAttempts, paused });
+        this.lanes.groupPut(command.group.name, entry.index);
         return;
       }
       case 'change-lane':
         return this.#laneChanged(entry, command);
       case 'delete-group':
         if (this.lanes.refusesDeletion(command.name, result)) return;
+        this.lanes.groupDeleted(command.name);
         for (const key of this.groups.get(command.name)?.deliveries.keys() ?? []) {
           const [topic, id] = key.split('/');
           this.#options.moving?.(

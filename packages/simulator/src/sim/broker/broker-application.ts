@@ -44,6 +44,8 @@ import { SimKv } from './sim-kv.js';
 
 /** The configuration shared by all replicas of the simulated broker group. */
 export interface BrokerSetup {
+  /** While it is full, the broker makes no copies of messages. Absent = never. */
+  readonly disk?: { isFull: boolean };
   readonly messaging: MessagingServiceSettings;
   readonly state: StateSettings;
   readonly timers: Partial<TimerSettings>;
@@ -213,6 +215,7 @@ export class BrokerApplication implements Application {
       logger: context.logger,
       settings: host.setup.messaging,
       timerSettings: host.setup.timers,
+      isDiskFull: () => host.setup.disk?.isFull === true,
       metadataRefusal: () => this.sync?.refusal() ?? null,
       clusterDeletions: () => this.sync?.deletions ?? null,
       brokerGroup: host.neighbors?.brokerGroup ?? 'sim',

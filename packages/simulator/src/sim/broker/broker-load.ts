@@ -101,6 +101,7 @@ export class BrokerLoad implements Load<BrokerApplication> {
     this.watch = new BrokerChecker({
       violate: (invariant, message) => world.violate(invariant, message),
       wants: (group, message) => this.#wants(group, message),
+      mayReceive: (group, message) => group === scenario.lane?.config.name || this.#wants(group, message),
       wasDeferred: (name, message) => {
         const group = this.#groups.get(name);
         return group !== undefined && wasDeferred(this.watch.oracle, group, message);
@@ -208,7 +209,7 @@ export class BrokerLoad implements Load<BrokerApplication> {
       this.#laneOperator = new LaneOperator(tools, canaries);
       // The other producers alone would send a lane only a few messages.
       const topics = this.#scenario.topics.filter(({ name }) => name === lane.topic);
-      const scenario = { ...this.#scenario, topics, messagesPerSendMax: 2 };
+      const scenario = { ...this.#scenario, topics, messagesPerSendMax: 2, keyFraction: 0.5 };
       this.#producers = [...this.#producers, new Producer('lane', { ...tools, scenario })];
     }
     for (const client of this.#clients()) client.start();

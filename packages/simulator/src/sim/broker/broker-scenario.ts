@@ -24,6 +24,8 @@ export interface SimGroup {
   readonly steadyMember?: string;
   /** The broker groups that have served a read of the steady member so far. */
   readonly steadyServedBy?: Set<string>;
+  /** What an operator has deployed, if the group is or has a lane. */
+  readonly deployment?: Deployment;
   /** Absent if the group has no remoting members. */
   readonly remoting?: {
     readonly members: number;
@@ -34,6 +36,15 @@ export interface SimGroup {
     /** The fraction of the members' runs that have `clientRebalance=false`. Absent = none. */
     readonly serverSideFraction?: number;
   };
+}
+
+/** The members follow each change when they next start or poll. */
+export interface Deployment {
+  isStopped: boolean;
+  /** null for that of the group. */
+  subscription: Pick<SimGroup, 'topic' | 'tags' | 'filter'> | null;
+  /** The members that may still send a request. */
+  readonly running: Set<string>;
 }
 
 /** How the remoting clients of a scenario behave. */
@@ -74,6 +85,8 @@ export interface BrokerScenario {
   readonly lane?: SimGroup;
   /** Whether an operator steps and corrects the clocks. */
   readonly hasClockSteps?: true;
+  /** The fraction of messages that have one of a few keys. Absent = none. */
+  readonly keyFraction?: number;
   readonly producers: number;
   /** The calls that a producer makes at once to a NORMAL topic. Absent = one. */
   readonly concurrentSends?: number;

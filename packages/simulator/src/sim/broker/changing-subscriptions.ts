@@ -117,6 +117,7 @@ export function nextSubscription(
   random: Prng,
   isFinal: boolean,
 ): SimGroup {
+  if (group.deployment !== undefined) return { ...group, ...group.deployment.subscription };
   if ((group.steadyMember ?? member) === member) return group;
   const hasRecord = ({ application }: BrokerNode): boolean =>
     [...group.steadyServedBy!].some((brokerGroup) =>
@@ -146,7 +147,7 @@ export function noteRead({ brokerGroup }: ClientTools, group: SimGroup, clientId
 
 /** Whether a later copy stands for the message. An ordered queue must wait for the steady member. */
 export function wasDeferred(oracle: LogOracle, group: SimGroup, message: LoggedMessage): boolean {
-  if (group.steadyMember === undefined || message.topic === 'fifo') return false;
+  if ((group.steadyMember ?? group.deployment) === undefined || message.topic === 'fifo') return false;
   const { name } = group.config;
   return oracle.places(message.messageId).some(({ topic, index, properties }) => {
     if (index <= message.index) return false;

@@ -1,6 +1,6 @@
 import { type Prng } from '@raftmq/base';
 import { type World } from '../world.js';
-import { type BrokerScenario } from './broker-scenario.js';
+import { type Deployment, type BrokerScenario } from './broker-scenario.js';
 import {
   type BrokerNode,
   type CallOutcome,
@@ -66,6 +66,14 @@ export abstract class SimClient {
   /** Lets the loop end after what it is doing. */
   stop(): void {
     this.stopping = true;
+  }
+
+  /** Does not return while an operator keeps the members of a deployment stopped. */
+  protected async whileStopped(deployment: Deployment | undefined): Promise<void> {
+    deployment?.running.delete(this.name);
+    while (deployment?.isStopped === true && !this.stopping)
+      await this.sleep(this.tools.scenario.unitMs / 2);
+    if (!this.stopping) deployment?.running.add(this.name);
   }
 
   /** The broker group that receives the next call. */

@@ -34,7 +34,12 @@ export class Consumer extends SimClient {
   protected override async run(): Promise<void> {
     const { scenario } = this.tools;
     let attemptId = this.#nextAttempt();
+    const { deployment } = this.#group;
     while (!this.stopping) {
+      if (deployment !== undefined) {
+        await this.whileStopped(deployment);
+        if (this.stopping) break;
+      }
       if (this.#group.topic === 'lite') await this.#subscribe();
       const sendsHeartbeats = scenario.autoRenewProbability > 0 && !this.#push;
       if (sendsHeartbeats && this.random.withProbability(this.#wellBehaved ? 0.5 : 0.05))
@@ -55,6 +60,7 @@ export class Consumer extends SimClient {
         await this.#workWithOffsets();
       await this.pause(scenario.consumerThinkMs);
     }
+    deployment?.running.delete(this.name);
   }
 
   /**

@@ -1,7 +1,7 @@
 import { type Prng } from '@raftmq/base';
-import { deadLetterTopic, storedMessageId, storedQueueOffset, tagFilter } from '@raftmq/protocol';
+import { ALL_MESSAGES, deadLetterTopic, storedMessageId, storedQueueOffset, tagFilter } from '@raftmq/protocol';
 import { whereTag, type LaneRule } from '../../model/lane-ledger.js';
-import { sqlFilter, type BrokerScenario, type SimGroup } from './broker-scenario.js';
+import { sqlFilter, type BrokerScenario, type Deployment, type SimGroup } from './broker-scenario.js';
 import { SimClient, type ClientTools } from './clients.js';
 
 const GROUP = 'stable';
@@ -10,7 +10,7 @@ const LANE = 'canary';
 /** Adds a consumer group and its lane to a scenario with remoting clients. */
 export function withLane(scenario: BrokerScenario, random: Prng): BrokerScenario {
   const topic = random.pick(['normal', 'normal', 'normal', 'delay', 'tx']);
-  const tags = random.withProbability(0.3) ? ['a', 'b'] : null;
+  const tags = random.withProbability(0.5) ? ['a', 'b'] : null;
   const filter = random.pick([tagFilter, sqlFilter])(tags);
   // A long wait leaves retries for a close to release.
   const waitsMs = [scenario.unitMs * random.pick([1, 4, 10])];
@@ -28,15 +28,22 @@ export function withLane(scenario: BrokerScenario, random: Prng): BrokerScenario
       tags,
       filter,
       consumers,
+      deployment: { isStopped: false, subscription: null, running: new Set() },
       remoting: { members, orderly: false, retriesMax: random.integer(0, 2) },
     };
   };
-  return { ...scenario, groups: [group(GROUP), ...scenario.groups], lane: group(LANE) };
+  return {
+    ...scenario,
+    setup: { ...scenario.setup, disk: { isFull: false } },
+    groups: [group(GROUP), ...scenario.groups],
+    lane: group(LANE),
+  };
 }
 
 /**
- * Opens, changes, closes and reopens the lane of a scenario, and closes it when the faults end. It
- * also kills canaries, attempts what an open lane must refuse, releases the group's retries, and
+ * Runs releases: opens and changes the lane of a scenario, deploys canaries that subscribe differently,
+ * and promotes them or rolls them back. It closes the lane when the faults end. It also fills the
+ * disk, pauses the group, kills canaries, attempts what an open lane must refuse, releases the group's retries, and
  * skips the first message of an ordered queue.
  */
 export class LaneOperator extends SimClient {
@@ -57,23 +64,113 @@ export class LaneOperator extends SimClient {
     const { scenario, watch } = this.tools;
     const { unitMs } = scenario;
     const meanMs = unitMs * this.random.pick([0.3, 1, 2]);
-    const closeProbability = this.random.pick([0, 0.1, 0.3]);
+    const closeProbability = this.random.pick([0.1, 0.3, 0.5]);
     const skipProbability = this.random.pick([0, 0, 0.3]);
     const crashProbability = this.random.pick([0, 0, 0.1]);
+    const steps = [this.#open, this.#open, this.#deploy, this.#release, this.#misuse, this.#pauseGroup];
     while (this.#makesChanges && !watch.oracle.groups.has(GROUP)) await this.sleep(unitMs / 4);
     while (this.#makesChanges) {
       await this.pause(meanMs);
       if (this.random.withProbability(crashProbability)) this.random.pick(this.#canaries).stop();
       if (this.random.withProbability(skipProbability)) await this.#skip();
       if (watch.oracle.lanes.stateOf(LANE) !== 'open') await this.#open();
-      else if (this.random.withProbability(closeProbability)) await this.#define(false);
-      else await this.random.pick([this.#open, this.#open, this.#release, this.#misuse]).call(this);
+      else if (this.random.withProbability(closeProbability)) await this.#endRelease();
+      else await this.random.pick(steps).call(this);
     }
+    this.#canary.subscription = null;
     // Repeated, because a request to open the lane may still be in flight.
     do {
       await this.#define(false);
       await this.sleep(unitMs);
     } while (!this.stopping);
+  }
+
+  get #stable(): Deployment {
+    return this.tools.scenario.groups.find(({ config }) => config.name === GROUP)!.deployment!;
+  }
+
+  get #canary(): Deployment {
+    return this.tools.scenario.lane!.deployment!;
+  }
+
+  /** The canary keeps, narrows or widens its filter, or drops its topic and adds another. */
+  async #deploy(): Promise<void> {
+    const { topic, tags, filter } = this.tools.scenario.lane!;
+    this.#canary.subscription = this.random.pick([
+      null,
+      { topic, tags: ['a'], filter: this.random.pick([tagFilter, sqlFilter])(['a']) },
+      { topic, tags: null, filter: ALL_MESSAGES },
+      { topic: topic === 'normal' ? 'delay' : 'normal', tags, filter },
+    ]);
+  }
+
+  /** A promotion or a rollback, which leaves the lane closing, closed or deleted. */
+  async #endRelease(): Promise<void> {
+    const { scenario, watch } = this.tools;
+    const { unitMs, setup } = scenario;
+    const isClosed = (): boolean => watch.oracle.lanes.stateOf(LANE) === 'closed';
+    if (this.random.withProbability(0.5)) {
+      this.#rule = { where: '', percent: 100 };
+      await this.#define(true);
+      this.#stable.isStopped = this.random.withProbability(0.7);
+      await this.pause(unitMs * 2);
+    }
+    this.#canary.isStopped = this.random.withProbability(0.4);
+    await this.#define(false);
+    // The disk may fill up halfway. The next step of the operator then undoes the close.
+    const fillsUp = this.random.withProbability(0.4);
+    const returned = (): number => watch.oracle.lanes.counts.returnedMessages;
+    if (fillsUp && this.random.withProbability(0.7)) {
+      const before = returned();
+      await this.#waitFor(() => returned() > before, 1 / 50);
+    }
+    setup.disk!.isFull = fillsUp;
+    await this.#waitFor(isClosed, fillsUp ? 1 / 10 : 1 / 2);
+    if (this.#canary.isStopped && isClosed()) await this.#delete();
+    else if (this.#makesChanges) await this.#open();
+    await this.pause(unitMs);
+    setup.disk!.isFull = false;
+    this.#stable.isStopped = false;
+    if (watch.oracle.lanes.stateOf(LANE) === null) await this.#reopenDeleted();
+    else this.#canary.isStopped = false;
+  }
+
+  /** Gives up after 20 pauses of this many units. */
+  async #waitFor(holds: () => boolean, units: number): Promise<void> {
+    for (let left = 20; left > 0 && this.#makesChanges && !holds(); left--)
+      await this.sleep(this.tools.scenario.unitMs * units);
+  }
+
+  /** As the admin API demands, no member runs. */
+  async #delete(): Promise<void> {
+    const { running } = this.#canary;
+    await this.#waitFor(() => running.size === 0, 1 / 2);
+    if (running.size > 0) return;
+    await this.call({ label: 'delete lane', run: ({ metadata }) => metadata.deleteGroup(LANE) });
+  }
+
+  /** A canary that starts before its lane is open would be an ordinary consumer group. */
+  async #reopenDeleted(): Promise<void> {
+    const { watch, scenario } = this.tools;
+    while (this.#makesChanges && watch.oracle.lanes.stateOf(LANE) !== 'open') {
+      await this.pause(scenario.unitMs);
+      await this.#open();
+    }
+    this.#canary.isStopped = !this.#makesChanges;
+  }
+
+  async #pauseGroup(): Promise<void> {
+    const { scenario, watch } = this.tools;
+    const { config } = scenario.groups.find((one) => one.config.name === GROUP)!;
+    const put = (consumeEnabled: boolean): Promise<unknown> =>
+      this.call({
+        label: `${consumeEnabled ? 'resume' : 'pause'} group`,
+        run: ({ metadata }) => metadata.putGroup({ ...config, consumeEnabled }),
+      });
+    await put(false);
+    await this.pause(scenario.unitMs);
+    do await put(true);
+    while (watch.oracle.groups.get(GROUP)?.paused === true && !this.stopping);
   }
 
   #open(): Promise<unknown> {

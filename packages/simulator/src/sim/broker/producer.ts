@@ -181,12 +181,15 @@ export class Producer extends SimClient {
   #message(place: MessagePlace): PublishMessage {
     const { scenario, world } = this.tools;
     const number = this.#sequence++;
+    const { keyFraction } = scenario;
+    const hasKey = keyFraction !== undefined && this.random.withProbability(keyFraction);
     return {
       ...newMessage(`${this.name}.${number}`, world),
       body: Buffer.alloc(this.random.integer(1, scenario.bodyBytesMax), number & 0xff),
       tag: this.random.withProbability(0.2) ? null : this.random.pick(scenario.tagNames),
       // A host with a port keeps a call off the fast path.
       ...(number % 16 === 0 ? {} : { bornHost: this.name }),
+      ...(hasKey && { keys: [`key-${number % 7}`] }),
       ...place,
     };
   }

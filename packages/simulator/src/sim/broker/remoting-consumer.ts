@@ -29,7 +29,13 @@ export class RemotingConsumer extends SimClient {
     // A member that starts before its group exists would not get the group's start position.
     while (!this.stopping && !watch.oracle.groups.has(this.#group.config.name))
       await this.sleep(unitMs / 2);
+    const { deployment } = this.#group;
     for (let runs = 0; !this.stopping; runs++) {
+      if (deployment !== undefined) {
+        await this.whileStopped(deployment);
+        if (this.stopping) break;
+      }
+      const deployed = deployment?.subscription;
       const { wellBehaved } = this.#listener;
       const own = nextSubscription(this.tools, this.#group, this.name, this.random, wellBehaved);
       const consumer = new RemotingPushConsumer(
@@ -43,8 +49,10 @@ export class RemotingConsumer extends SimClient {
         this.#listener.wellBehaved
           ? own.tags !== this.#group.tags
           : this.random.withProbability(unitMs / remoting!.restartEveryMs);
+      const isReplaced = (): boolean =>
+        deployment?.isStopped === true || deployment?.subscription !== deployed;
       do await this.sleep(unitMs);
-      while (!this.stopping && !restarts());
+      while (!this.stopping && !isReplaced() && !restarts());
       // A killed member still counts as live when its successor starts.
       const mayLeave = !this.stopping && this.name !== own.steadyMember;
       if (mayLeave && this.random.withProbability(0.5)) consumer.shutDown();
@@ -52,5 +60,6 @@ export class RemotingConsumer extends SimClient {
       this.session = null;
       if (!this.stopping) await this.pause(unitMs);
     }
+    deployment?.running.delete(this.name);
   }
 }

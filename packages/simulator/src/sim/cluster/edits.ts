@@ -610,6 +610,31 @@ export const sourceMutations = {
     'after a close, a group that is behind gets what its lane has consumed',
     [lanes('lanes'), 'this.#passed.get(lane)?.has(topic) === true', 'true'],
   ),
+  'narrow-canary-served': withRemoting('a canary passes messages that only its group selects', [
+    lanes('lanes'),
+    'return !coversGroup(this.#options, own, topic, filter);',
+    'return false;',
+  ]),
+  'added-topic-served': withRemoting('a canary reads a topic that its group does not', [
+    lanes('lanes'),
+    'if (!own.topics.has(topic) || filter === null) return true;',
+    'if (!own.topics.has(topic)) return false; if (filter === null) return true;',
+  ]),
+  'lane-remnant-dropped': withRemoting('a lane that is deleted or opened again takes its rules with it', [
+    'broker/src/state/commands/lanes.ts',
+    'lanes.put(lane.toRemnant());',
+    ';',
+  ]),
+  'undone-close-repeats': withRemoting('after an undone close, a canary pulls what its group has got', [
+    'broker/src/leader/receive/puller.ts',
+    'if (this.#isLane(request)) {',
+    'if (false) {',
+  ]),
+  'paused-lane-served': withRemoting('the lane of a paused group gets messages', [
+    lanes('lanes'),
+    '|| this.#isPaused(own.group)',
+    '',
+  ]),
   'open-lane-reset': withRemoting('the offsets of an open lane can be reset', [
     'broker/src/leader/offsets/group-offsets.ts',
     'laneRefusal(tables, group, `reset ...`)',
