@@ -15,9 +15,20 @@ describe('known seeds with remoting clients', () => {
   );
 });
 
-it('a lane is changed and closed, and returns messages, retries and dead letters', async () => {
-  const { lanes } = await expectClean('broker', 25, true);
-  expect(Math.min(...Object.values(lanes))).toBeGreaterThan(0);
+it.each([
+  [32, ['changed', 'deliveries', 'returnedMessages', 'returnedDeadLetters']],
+  [52, ['returnedRetries']],
+  [60, ['undone']],
+  [65, ['deleted']],
+] as const)('seed %i runs a release with a lane: %j', async (seed, counts) => {
+  const { lanes } = await expectClean('broker', seed, true);
+  for (const name of ['opened', 'closed', ...counts] as const)
+    expect(lanes[name]).toBeGreaterThan(0);
+});
+
+it('two broker groups share a lane', async () => {
+  const { lanes } = await expectClean('groups', 2, true);
+  expect(Math.min(lanes.closed, lanes.deliveries)).toBeGreaterThan(0);
 });
 
 describe('determinism', () => {

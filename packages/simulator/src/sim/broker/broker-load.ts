@@ -206,7 +206,8 @@ export class BrokerLoad implements Load<BrokerApplication> {
     );
     if (lane !== undefined) {
       const canaries = this.#allConsumers().filter(({ name }) => name.startsWith(lane.config.name));
-      this.#laneOperator = new LaneOperator(tools, canaries);
+      // A second broker group follows the record of the lane.
+      if (!this.#scenario.cluster.firstNodeId) this.#laneOperator = new LaneOperator(tools, canaries);
       // The other producers alone would send a lane only a few messages.
       const topics = this.#scenario.topics.filter(({ name }) => name === lane.topic);
       const scenario = { ...this.#scenario, topics, messagesPerSendMax: 2, keyFraction: 0.5 };

@@ -44,7 +44,7 @@ export interface Deployment {
   /** null for that of the group. */
   subscription: Pick<SimGroup, 'topic' | 'tags' | 'filter'> | null;
   /** The members that may still send a request. */
-  readonly running: Set<string>;
+  readonly running: Set<object>;
 }
 
 /** How the remoting clients of a scenario behave. */

@@ -70,10 +70,10 @@ export abstract class SimClient {
 
   /** Does not return while an operator keeps the members of a deployment stopped. */
   protected async whileStopped(deployment: Deployment | undefined): Promise<void> {
-    deployment?.running.delete(this.name);
+    deployment?.running.delete(this);
     while (deployment?.isStopped === true && !this.stopping)
       await this.sleep(this.tools.scenario.unitMs / 2);
-    if (!this.stopping) deployment?.running.add(this.name);
+    if (!this.stopping) deployment?.running.add(this);
   }
 
   /** The broker group that receives the next call. */

@@ -60,7 +60,7 @@ export class Consumer extends SimClient {
         await this.#workWithOffsets();
       await this.pause(scenario.consumerThinkMs);
     }
-    deployment?.running.delete(this.name);
+    deployment?.running.delete(this);
   }
 
   /**

@@ -40,6 +40,13 @@ export function withLane(scenario: BrokerScenario, random: Prng): BrokerScenario
   };
 }
 
+/** Like {@link withLane}, with less load, so that a run with two broker groups stays short. */
+export function withSharedLane(scenario: BrokerScenario, random: Prng): BrokerScenario {
+  // The groups of unknown clients never consume, so a decommission would not end.
+  const remoting = { ...scenario.remoting!, producers: 0, hasUnknownClients: false };
+  return withLane({ ...scenario, producers: 1, remoting }, random);
+}
+
 /**
  * Runs releases: opens and changes the lane of a scenario, deploys canaries that subscribe differently,
  * and promotes them or rolls them back. It closes the lane when the faults end. It also fills the

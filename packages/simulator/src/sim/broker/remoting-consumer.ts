@@ -60,6 +60,6 @@ export class RemotingConsumer extends SimClient {
       this.session = null;
       if (!this.stopping) await this.pause(unitMs);
     }
-    deployment?.running.delete(this.name);
+    deployment?.running.delete(this);
   }
 }

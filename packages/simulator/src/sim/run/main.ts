@@ -46,7 +46,7 @@ const COMMAND = {
     },
     protocols: {
       value: 'NAME',
-      doc: 'the client protocols of the broker workload: grpc, or both (gRPC and remoting)',
+      doc: 'the client protocols of the broker workload: grpc, or both (gRPC and remoting). With both, the groups workload has a lane',
       default: 'both in half of the seeds',
       choices: ['grpc', 'both'],
     },

@@ -22,7 +22,7 @@ import {
 } from '../broker/changing-subscriptions.js';
 import { withClockSteps } from '../broker/clock-operator.js';
 import { withConsumeModes } from '../broker/consume-modes.js';
-import { withLane } from '../broker/lane-operator.js';
+import { withLane, withSharedLane } from '../broker/lane-operator.js';
 import { withFollowerReads, withRemoting } from '../broker/remoting-scenario.js';
 import { withBias, withDamagedTail, withLogDamage } from '../cluster/scenario-bias.js';
 import { Cluster } from '../cluster/cluster.js';
@@ -172,6 +172,8 @@ function brokerScenario({ seed, workload, remoting }: RunOptions, random: Prng):
     return withClockSteps(withRemoting(scenario, random.fork('remoting')), random.fork('clocks'));
   if (workload === 'modes')
     return withConsumeModes(withRemoting(scenario, random.fork('remoting')), random.fork('modes'));
+  if (workload === 'groups' && remoting === true)
+    return withSharedLane(withRemoting(scenario, random.fork('remoting')), random.fork('lane'));
   const changes = random.fork('changing subscriptions');
   const mayChange = workload === 'broker' && remoting === undefined;
   const isDeployment = workload === 'deployments';
