@@ -67,7 +67,11 @@ const besideLane =
     if (role === 'lane') {
       await consumerGroups.create({ name: names.group, fifo: false, maxAttempts: 3 });
       const topic = group.name;
-      await consumerGroups.resetOffsets({ consumerGroup: names.group, topic, target: { kind: 'end' } });
+      await consumerGroups.resetOffsets({
+        consumerGroup: names.group,
+        topic,
+        target: { kind: 'end' },
+      });
     }
     const own = role === 'lane' ? names : { name: 'canary', group: group.name };
     await lanes.open({ ...own, where: NO_MESSAGE, unordered: true });
@@ -142,7 +146,12 @@ const CASES: Record<Exclude<GroupDiagnosisCode, Unreported>, Record<string, Cons
       await besideLane('lane')(group);
       const { lanes } = group.site.cluster.admin;
       await lanes.close(group.name);
-      await lanes.open({ name: group.name, group: `${group.name}_of`, where: NO_MESSAGE, unordered: true });
+      await lanes.open({
+        name: group.name,
+        group: `${group.name}_of`,
+        where: NO_MESSAGE,
+        unordered: true,
+      });
     },
   },
   'unsubscribed-topic': { 'grpc-pull assigns its queues without a subscription': consumes({}) },

@@ -93,7 +93,10 @@ const ADMIN_ROWS: Record<string, Row> = {
   ListQueueHeads: 'R',
   SkipMessage: '',
   RetryNow: '',
-  PutLane: ['', (_, group) => ({ name: `${group}-lane`, group, percent: 5, unordered: true, dryRun: true })],
+  PutLane: [
+    '',
+    (_, group) => ({ name: `${group}-lane`, group, percent: 5, unordered: true, dryRun: true }),
+  ],
   CloseLane: ['', namedGroup],
   ListLanes: ['R+', () => ({})],
   ListDeadLetters: 'R',

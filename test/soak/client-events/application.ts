@@ -93,7 +93,9 @@ export class Application {
 
   /** The consumer groups of the main service that can have a lane. */
   get laneGroups(): string[] {
-    const modes = (['push', 'simple', 'pop'] as const).filter((one) => this.client.modes.includes(one));
+    const modes = (['push', 'simple', 'pop'] as const).filter((one) =>
+      this.client.modes.includes(one),
+    );
     return modes.map((mode) => `${this.client.name}-main-${mode}`);
   }
 
@@ -197,7 +199,8 @@ export class Application {
   #read(line: string): void {
     this.#log.write(`${new Date().toISOString()} ${line}\n`);
     const [word, name = '', body = ''] = line.split(' ');
-    if (word === 'received') this.ledger.receive(this.#groupOfLane.get(name) ?? name, body, Date.now());
+    if (word === 'received')
+      this.ledger.receive(this.#groupOfLane.get(name) ?? name, body, Date.now());
     if (word === 'failed' || word === 'error') this.ledger.fail(Date.now());
     if (word !== 'ok' && word !== 'failed') return;
     this.#calls.get(name)?.(word === 'ok');

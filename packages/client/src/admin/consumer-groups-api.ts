@@ -347,11 +347,18 @@ export class ConsumerGroupsApi {
    * @throws MqError `PRECONDITION_FAILED` if the queue is not ordered, if the message does not block
    * it, or if the earlier messages are not consumed within 90 seconds; `DISK_FULL`
    */
-  async skip(name: string, message: Omit<QueueHead, 'waitingMs' | 'behind' | 'mayBeInBatch'>): Promise<SkipResult> {
+  async skip(
+    name: string,
+    message: Omit<QueueHead, 'waitingMs' | 'behind' | 'mayBeInBatch'>,
+  ): Promise<SkipResult> {
     const { brokerGroup, topic, queueId, queueOffset, messageId } = message;
     const request = { group: name, topic, queueId, queueOffset, messageId };
     for (const endMs = performance.now() + SKIP_WAIT_MS; ; await sleep(SKIP_POLL_MS)) {
-      const { skipped, unreachedClients, waiting } = await this.#calls.callAcrossElection(brokerGroup, 'SkipMessage', request);
+      const { skipped, unreachedClients, waiting } = await this.#calls.callAcrossElection(
+        brokerGroup,
+        'SkipMessage',
+        request,
+      );
       if (!waiting) return { skipped, unreachedClients };
       if (performance.now() > endMs)
         throw new MqError(

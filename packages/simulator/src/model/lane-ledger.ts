@@ -11,7 +11,10 @@ interface LogModel {
     string,
     { readonly epoch: number; readonly queues: LoggedMessage[][] }
   >;
-  readonly groups: ReadonlyMap<string, { readonly paused: boolean; readonly deliveries: ReadonlyMap<string, DeliveryModel> }>;
+  readonly groups: ReadonlyMap<
+    string,
+    { readonly paused: boolean; readonly deliveries: ReadonlyMap<string, DeliveryModel> }
+  >;
   readonly timers: TimerLedger;
   places(messageId: string): readonly LoggedMessage[];
   deletedAt(message: LoggedMessage): number;
@@ -149,7 +152,9 @@ export class LaneLedger {
     const isAllowed = (original: LoggedMessage): boolean => {
       const owner = this.#owners.get(original);
       if (owner?.group !== group) return true;
-      return isRetry ? owner.hasReturned : owner.state !== 'open' && this.#isGivenBack(owner, original);
+      return isRetry
+        ? owner.hasReturned
+        : owner.state !== 'open' && this.#isGivenBack(owner, original);
     };
     if (!originals.some(isAllowed))
       this.#violate('lane-owner', `${what}, which belongs to its lane`);
@@ -217,7 +222,15 @@ export class LaneLedger {
     }
     if (!groups.has(name) || !groups.has(group)) return false;
     const empty = { topics: new Set<string>(), consumed: new Set<LoggedMessage>() };
-    this.#lanes.set(name, { name, group, rule, state: 'open', closedAt: Infinity, hasReturned: false, ...empty });
+    this.#lanes.set(name, {
+      name,
+      group,
+      rule,
+      state: 'open',
+      closedAt: Infinity,
+      hasReturned: false,
+      ...empty,
+    });
     this.counts.opened++;
     return true;
   }
@@ -320,7 +333,10 @@ export class LaneLedger {
 }
 
 /** A simulated message has at most one key. */
-function selects({ where, percent }: LaneRule, { tag, messageId, properties }: LoggedMessage): boolean {
+function selects(
+  { where, percent }: LaneRule,
+  { tag, messageId, properties }: LoggedMessage,
+): boolean {
   if (where !== '') return tag !== null && where === whereTag(tag);
   return crc32(Buffer.from(properties.get(propertyName.KEYS) ?? messageId)) % 100 < percent;
 }

@@ -19,7 +19,9 @@ export const laneRelease: ClusterEvent = {
       Promise.all(all.map(({ name, group }) => lanes.open({ name, group, ...rule })));
     // A message of the lane would wait for the start of its canary.
     await openAll({ where: "env = 'canary'" });
-    await Promise.all(all.map(({ application, group, name }) => application.startCanary(group, name)));
+    await Promise.all(
+      all.map(({ application, group, name }) => application.startCanary(group, name)),
+    );
     await pause(STEP_MS);
     for (const percent of [50, 100]) {
       await openAll({ percent });

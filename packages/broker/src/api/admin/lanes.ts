@@ -9,7 +9,11 @@ import {
   splitFullName,
 } from '@raftmq/protocol';
 import { type adminProto } from '@raftmq/rpc';
-import { isAheadOfGroup, LANE_REMNANTS_FORMAT_VERSION, topicsReadBy } from '../../state/commands/lanes.js';
+import {
+  isAheadOfGroup,
+  LANE_REMNANTS_FORMAT_VERSION,
+  topicsReadBy,
+} from '../../state/commands/lanes.js';
 import { orderTestOf } from './group-order.js';
 import { operations, type AdminServices } from './operation.js';
 

@@ -198,7 +198,10 @@ describe('a canary that subscribes differently', () => {
     await consume('g', both);
     await define(CANARY);
     await send('ca', 'cb', 'cc');
-    expect([await consume('lane', onlyA), await pull('lane', 0, { filter: onlyA })]).toEqual([[], []]);
+    expect([await consume('lane', onlyA), await pull('lane', 0, { filter: onlyA })]).toEqual([
+      [],
+      [],
+    ]);
     expect(status()).toMatchObject({ state: 'open', problem: expect.stringMatching('filter') });
     expect(await consume('lane', both)).toEqual(['ca', 'cb']);
     expect(status()).toMatchObject({ problem: '', differences: [] });
@@ -219,7 +222,10 @@ describe('a canary that subscribes differently', () => {
     await define(CANARY);
     await send('ca', 'cb');
     expect(await consume('lane', both)).toEqual(['ca', 'cb']);
-    expect(status()).toMatchObject({ problem: '', differences: [expect.stringMatching('additional')] });
+    expect(status()).toMatchObject({
+      problem: '',
+      differences: [expect.stringMatching('additional')],
+    });
   });
 
   test('is compared at the next leader with members that have not reconnected yet', async () => {
@@ -243,7 +249,12 @@ describe('a canary that subscribes differently', () => {
 
   test('gets nothing from a topic that it adds, so the group later gets all of it once', async () => {
     const topic = 'new';
-    await fixture.service.metadata.putTopic({ name: topic, type: 'NORMAL', queues: 1, permission: 6 });
+    await fixture.service.metadata.putTopic({
+      name: topic,
+      type: 'NORMAL',
+      queues: 1,
+      permission: 6,
+    });
     await open({ where: '', percent: 100 });
     await fixture.publish(testMessage('m'), topic);
     expect(await fixture.receive({ group: 'lane', topic })).toEqual([]);
@@ -258,7 +269,9 @@ describe('a canary that subscribes differently', () => {
     subscribe('g', 'T', 'other');
     subscribe('lane', 'other');
     await send('c1');
-    expect(status()).toMatchObject({ problem: expect.stringMatching('only g subscribes to topic T') });
+    expect(status()).toMatchObject({
+      problem: expect.stringMatching('only g subscribes to topic T'),
+    });
     await stopAll('g');
     subscribe('g', 'other');
     await close();
@@ -332,7 +345,11 @@ describe('a closed lane whose messages the group has not passed', () => {
 
   test('does not delay a decommission, also while its canary runs', () => {
     const { queues: consumeQueues } = fixture.service;
-    const store = { tables: fixture.state.tables, consumeQueues, cursors: { uncommitted: () => [] } };
+    const store = {
+      tables: fixture.state.tables,
+      consumeQueues,
+      cursors: { uncommitted: () => [] },
+    };
     const remains = atOnce(countRemainingData(store, [{ topic: 'T', group: 'lane' }]));
     expect(remains).toEqual([{ kind: 'backlog', topic: 'T', group: 'g', count: 1 }]);
   });
@@ -359,7 +376,12 @@ describe('a close', () => {
     await send('c1');
     const { tables } = fixture.state;
     // The dead letter is returned last, and finds the disk full.
-    await fixture.service.metadata.putTopic({ name: '%DLQ%lane', type: 'NORMAL', queues: 1, permission: 6 });
+    await fixture.service.metadata.putTopic({
+      name: '%DLQ%lane',
+      type: 'NORMAL',
+      queues: 1,
+      permission: 6,
+    });
     await fixture.publish(testMessage('dead'), '%DLQ%lane');
     tables.onTopicPut.add((name) => (fixture.isDiskFull ||= name === '%RETRY%g'));
     await close();

@@ -19,8 +19,20 @@
  */
 
 import { assert, errorText, isMqError, MqError, PeriodicTask } from '@raftmq/base';
-import { groupOfGroupTopic, retryTopic, storedQueueId, storedQueueOffset, type MessageFilter } from '@raftmq/protocol';
-import { isAheadOfGroup, LANE_REMNANTS_FORMAT_VERSION, passesLaneFrom, topicsReadBy, type ChangeLane } from '../../state/commands/lanes.js';
+import {
+  groupOfGroupTopic,
+  retryTopic,
+  storedQueueId,
+  storedQueueOffset,
+  type MessageFilter,
+} from '@raftmq/protocol';
+import {
+  isAheadOfGroup,
+  LANE_REMNANTS_FORMAT_VERSION,
+  passesLaneFrom,
+  topicsReadBy,
+  type ChangeLane,
+} from '../../state/commands/lanes.js';
 import { type LaneRow, type LaneRule, type LaneState } from '../../state/tables/lane-table.js';
 import { RECHECK_MS } from '../consumers/timings.js';
 import { type ClusterMetadata } from '../metadata/cluster-metadata.js';

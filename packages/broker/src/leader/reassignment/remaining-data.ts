@@ -102,11 +102,7 @@ function* countUnpulled({ tables, consumeQueues, cursors }: Store): Steps<Map<st
 }
 
 /** Counts the messages from the committed offset on, except dead letters that were resent or discarded. */
-function* unfinished(
-  store: Store,
-  topic: TopicRow,
-  group: string,
-): Steps<number> {
+function* unfinished(store: Store, topic: TopicRow, group: string): Steps<number> {
   const { tables, consumeQueues } = store;
   const { name } = topic.config;
   let count = 0;

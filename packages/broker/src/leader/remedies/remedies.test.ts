@@ -45,8 +45,18 @@ describe('a skip', () => {
   describe('of a later message in a pulled batch', () => {
     const pull = async (offset: number): Promise<unknown> => {
       const { signal } = new AbortController();
-      const request = { ...QUEUE, offset, batchSize: 8, pollingMs: 0, signal, isOrdered: true } as const;
-      const { records } = await fixture.service.consumers.pull({ ...request, filter: ALL_MESSAGES });
+      const request = {
+        ...QUEUE,
+        offset,
+        batchSize: 8,
+        pollingMs: 0,
+        signal,
+        isOrdered: true,
+      } as const;
+      const { records } = await fixture.service.consumers.pull({
+        ...request,
+        filter: ALL_MESSAGES,
+      });
       return records.map(storedMessageId);
     };
     const skip = (id = 'id-c'): Promise<unknown> => fixture.service.skips.skip(QUEUE, 2, id);

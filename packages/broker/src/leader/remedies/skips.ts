@@ -142,7 +142,10 @@ export class Skips {
     const filter = this.#filterOf(queue);
     const scan = { consumeQueues, topic, queueId, filter, countMax: BATCH_MAX, bytesMax: Infinity };
     const { candidates } = scanQueue({ ...scan, fromOffset: storedQueueOffset(head) });
-    const [record] = await readRecords(log, candidates.filter((one) => one.offset === offset));
+    const [record] = await readRecords(
+      log,
+      candidates.filter((one) => one.offset === offset),
+    );
     return record ?? null;
   }
 

@@ -101,7 +101,8 @@ export class BrokerLoad implements Load<BrokerApplication> {
     this.watch = new BrokerChecker({
       violate: (invariant, message) => world.violate(invariant, message),
       wants: (group, message) => this.#wants(group, message),
-      mayReceive: (group, message) => group === scenario.lane?.config.name || this.#wants(group, message),
+      mayReceive: (group, message) =>
+        group === scenario.lane?.config.name || this.#wants(group, message),
       wasDeferred: (name, message) => {
         const group = this.#groups.get(name);
         return group !== undefined && wasDeferred(this.watch.oracle, group, message);
@@ -207,7 +208,8 @@ export class BrokerLoad implements Load<BrokerApplication> {
     if (lane !== undefined) {
       const canaries = this.#allConsumers().filter(({ name }) => name.startsWith(lane.config.name));
       // A second broker group follows the record of the lane.
-      if (!this.#scenario.cluster.firstNodeId) this.#laneOperator = new LaneOperator(tools, canaries);
+      if (!this.#scenario.cluster.firstNodeId)
+        this.#laneOperator = new LaneOperator(tools, canaries);
       // The other producers alone would send a lane only a few messages.
       const topics = this.#scenario.topics.filter(({ name }) => name === lane.topic);
       const scenario = { ...this.#scenario, topics, messagesPerSendMax: 2, keyFraction: 0.5 };

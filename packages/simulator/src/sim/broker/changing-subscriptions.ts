@@ -147,7 +147,8 @@ export function noteRead({ brokerGroup }: ClientTools, group: SimGroup, clientId
 
 /** Whether a later copy stands for the message. An ordered queue must wait for the steady member. */
 export function wasDeferred(oracle: LogOracle, group: SimGroup, message: LoggedMessage): boolean {
-  if ((group.steadyMember ?? group.deployment) === undefined || message.topic === 'fifo') return false;
+  if ((group.steadyMember ?? group.deployment) === undefined || message.topic === 'fifo')
+    return false;
   const { name } = group.config;
   return oracle.places(message.messageId).some(({ topic, index, properties }) => {
     if (index <= message.index) return false;

@@ -1,7 +1,18 @@
 import { type Prng } from '@raftmq/base';
-import { ALL_MESSAGES, deadLetterTopic, storedMessageId, storedQueueOffset, tagFilter } from '@raftmq/protocol';
+import {
+  ALL_MESSAGES,
+  deadLetterTopic,
+  storedMessageId,
+  storedQueueOffset,
+  tagFilter,
+} from '@raftmq/protocol';
 import { whereTag, type LaneRule } from '../../model/lane-ledger.js';
-import { sqlFilter, type BrokerScenario, type Deployment, type SimGroup } from './broker-scenario.js';
+import {
+  sqlFilter,
+  type BrokerScenario,
+  type Deployment,
+  type SimGroup,
+} from './broker-scenario.js';
 import { SimClient, type ClientTools } from './clients.js';
 
 const GROUP = 'stable';
@@ -74,7 +85,14 @@ export class LaneOperator extends SimClient {
     const closeProbability = this.random.pick([0.1, 0.3, 0.5]);
     const skipProbability = this.random.pick([0, 0, 0.3]);
     const crashProbability = this.random.pick([0, 0, 0.1]);
-    const steps = [this.#open, this.#open, this.#deploy, this.#release, this.#misuse, this.#pauseGroup];
+    const steps = [
+      this.#open,
+      this.#open,
+      this.#deploy,
+      this.#release,
+      this.#misuse,
+      this.#pauseGroup,
+    ];
     while (this.#makesChanges && !watch.oracle.groups.has(GROUP)) await this.sleep(unitMs / 4);
     while (this.#makesChanges) {
       await this.pause(meanMs);

@@ -620,16 +620,14 @@ export const sourceMutations = {
     'if (!own.topics.has(topic) || filter === null) return true;',
     'if (!own.topics.has(topic)) return false; if (filter === null) return true;',
   ]),
-  'lane-remnant-dropped': withRemoting('a lane that is deleted or opened again takes its rules with it', [
-    'broker/src/state/commands/lanes.ts',
-    'lanes.put(lane.toRemnant());',
-    ';',
-  ]),
-  'undone-close-repeats': withRemoting('after an undone close, a canary pulls what its group has got', [
-    'broker/src/leader/receive/puller.ts',
-    'if (this.#isLane(request)) {',
-    'if (false) {',
-  ]),
+  'lane-remnant-dropped': withRemoting(
+    'a lane that is deleted or opened again takes its rules with it',
+    ['broker/src/state/commands/lanes.ts', 'lanes.put(lane.toRemnant());', ';'],
+  ),
+  'undone-close-repeats': withRemoting(
+    'after an undone close, a canary pulls what its group has got',
+    ['broker/src/leader/receive/puller.ts', 'if (this.#isLane(request)) {', 'if (false) {'],
+  ),
   'paused-lane-served': withRemoting('the lane of a paused group gets messages', [
     lanes('lanes'),
     '|| this.#isPaused(own.group)',

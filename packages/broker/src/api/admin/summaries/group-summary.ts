@@ -13,7 +13,8 @@ import {
 import { addressOfConnection, type adminProto, type ProtoComplete } from '@raftmq/rpc';
 import { type Reply } from '../wire/response.js';
 import {
-  filtersOf, isUnsubscribed,
+  filtersOf,
+  isUnsubscribed,
   type GroupProgress,
   groupProgress,
   type ProgressSource,
