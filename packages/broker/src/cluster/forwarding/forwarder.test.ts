@@ -101,7 +101,8 @@ describe('a unary call', () => {
     await make();
     api.follow(null);
     peers.responses.set('10.0.0.1:8081', () => Promise.resolve(ok));
-    const [poll, send] = [unary({ ...call(), isPoll: true }).catch(String), unary()];
+    const poll = unary({ ...call(), isPoll: true }).catch(String);
+    const send = unary();
     await settle();
     api.services.forwarder.endPolls();
     await api.clock.advance(50);
