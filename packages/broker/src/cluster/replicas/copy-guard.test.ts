@@ -60,7 +60,9 @@ test('a copy does not take the floating address, also after a start without a le
     await original.close();
     cpSync(join(root, 'original'), join(root, 'copy'), { recursive: true });
     await (await open('copy', ['ns1:9876'])).close();
-    await expect(open('copy', ['ns2:9876'])).rejects.toThrow("that cluster's floatingAddress");
+    await expect(open('copy', ['ns2:9876'])).rejects.toThrow(
+      /that cluster's floatingAddress.*disable keepalived/,
+    );
   } finally {
     rmSync(root, { recursive: true });
   }

@@ -94,10 +94,14 @@ export class CopyGuard implements AccessObserver {
         (isDetached || (this.#isCopy && name === 'floatingAddress')) &&
         overlaps([before[name]].flat(), [now[name]].flat()),
     );
+    // keepalived takes the address as soon as the broker is ready, whatever the broker's settings say.
+    const keepalived = shared.includes('floatingAddress')
+      ? ', and first disable keepalived on this host, which would take the address from the original'
+      : '';
     if (shared.length > 0)
       throw new MqError(
         'CONFIG_INVALID',
-        `${settings.dataDir} is a copy from the cluster ${before.cluster}, and still has that cluster's ${shared.join(' and ')}: change that in the configuration. If the same addresses cannot reach the original, or it is gone, delete ${this.#path}`,
+        `${settings.dataDir} is a copy from the cluster ${before.cluster}, and still has that cluster's ${shared.join(' and ')}: change that in the configuration${keepalived}. If the same addresses cannot reach the original, or it is gone, delete ${this.#path}`,
       );
     if (this.#isCopy)
       logger.error({ reason: this.suspicion }, 'data directory is treated as a copy');
