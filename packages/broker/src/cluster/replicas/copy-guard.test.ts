@@ -39,6 +39,24 @@ test('a pod of a cluster without NameServers is no copy', () => {
   expect(isSuspectedCopy(before, { ...before, ...OTHER_HOST })).toBe(false);
 });
 
+test.each<[string[], string, boolean]>([
+  [[], '', true],
+  [[], 'ns1:9876', false],
+  [['ns1:9876'], '', false],
+  [['ns1:9876'], 'ns2:9876', false],
+  [['ns1:9876'], 'ns2:9876;ns1:9876', true],
+])('NameServers %j serve a suspected copy with "%s": %s', (namesrvAddr, namesrv, isServed) => {
+  const guard = new CopyGuard({
+    settings: { ...BEFORE, dataDir: 'data', namesrvAddr },
+    addresses: { internal: { host: 'receiver', port: 1 } },
+    isConnected: () => false,
+    clock: systemClock,
+    logger: silentLogger,
+  });
+  const note = new URLSearchParams({ address: 'caller:1', namesrv }).toString();
+  expect(guard.refusalOf(note, true) === null).toBe(isServed);
+});
+
 test('a copy does not take the floating address, also after a start without a leader', async () => {
   const root = mkdtempSync(join(tmpdir(), 'raftmq-copy-'));
   const open = async (name: string, namesrvAddr: string[]): Promise<CopyGuard> => {

@@ -131,7 +131,8 @@ export class CopyGuard implements AccessObserver {
     if (note === '') return null;
     const { settings, clock, logger } = this.#options;
     const fields = new URLSearchParams(note);
-    if (overlaps(fields.get('namesrv')?.split(';') ?? [], settings.namesrvAddr)) return null;
+    const theirs = (fields.get('namesrv') ?? '').split(';').filter((one) => one !== '');
+    if (sharesNameservers(theirs, settings.namesrvAddr)) return null;
     if (isBroker) {
       const address = (fields.get('address') ?? '').slice(0, ADDRESS_LENGTH_MAX);
       this.#refusedAtMs.set(address, clock.monotonicMs());
@@ -185,10 +186,12 @@ export function isSuspectedCopy(before: HostRecord, now: HostRecord): boolean {
   const hasMoved =
     before.directory !== now.directory ||
     before.hostAddresses.some((address) => !now.hostAddresses.includes(address));
-  const keepsNameservers =
-    before.namesrvAddr.length + now.namesrvAddr.length === 0 ||
-    overlaps(before.namesrvAddr, now.namesrvAddr);
-  return hasMoved && !keepsNameservers;
+  return hasMoved && !sharesNameservers(before.namesrvAddr, now.namesrvAddr);
+}
+
+/** Also true if both lists are empty. */
+function sharesNameservers(a: readonly string[], b: readonly string[]): boolean {
+  return a.length + b.length === 0 || overlaps(a, b);
 }
 
 function overlaps(a: readonly string[], b: readonly string[]): boolean {
