@@ -176,8 +176,7 @@ export interface LiteSubscriptionChange {
 export type OffsetQuery =
   | { readonly kind: 'beginning' }
   | { readonly kind: 'end' }
-  /** The time is one that users see, unless `isGroupTime` is set. */
-  | { readonly kind: 'timestamp'; readonly timestampMs: number; readonly isGroupTime?: true };
+  | { readonly kind: 'timestamp'; readonly timestampMs: number };
 
 /** Where a reset puts a group: as {@link OffsetQuery}, or at an offset. */
 export type ResetTarget = (OffsetQuery | { readonly kind: 'offset'; readonly offset: number }) & {

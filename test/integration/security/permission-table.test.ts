@@ -168,7 +168,6 @@ const ADMIN_ROWS: Record<string, Row> = {
   PrepareMove: '',
   JoinCluster: '',
   DecommissionBrokerGroup: '',
-  CorrectClock: '',
   DrainBrokerGroup: '',
   ForgetBrokerGroup: '',
   CopyState: '',

@@ -63,7 +63,6 @@ import { GroupOffsets } from './offsets/group-offsets.js';
 import { ConsumerOutcomes } from './common/consumer-outcomes.js';
 import { Leadership, notLeading } from './common/leadership.js';
 import { NextOffsets, RecordsProposer, type Proposer } from './common/proposals.js';
-import { type ClockCorrections } from '../state/tables/clock-corrections.js';
 import { offsetByTimestamp } from './offsets/offset-by-time.js';
 import { SendDeduplicator } from './send/send-deduplicator.js';
 import { createMessagingProbe, type MessagingProbe } from './common/probe.js';
@@ -447,11 +446,6 @@ export class MessagingService implements StateListener {
       groupOffsets.deferred,
     ];
     state.setListener(this);
-  }
-
-  /** Converts between group time and the times that users see. */
-  get clockCorrections(): ClockCorrections {
-    return this.cluster.table.clockCorrections;
   }
 
   get role(): RoleStatus {

@@ -52,7 +52,6 @@ import { type Peer } from '../config/node-settings.js';
 import { acceptsLoss } from '../config/settings.js';
 import { archivedAt } from '../archive/fetch/inventory.js';
 import { memoryBudget } from '../config/memory-budget.js';
-import { followClockCorrections } from '../leader/metadata/clock-correction.js';
 import { HANGING_MS } from '../maintenance/health/disk-findings.js';
 import { DiskLatency } from '../maintenance/health/disk-latency.js';
 import { type SmallFile } from '../maintenance/damage/scrub-targets.js';
@@ -248,7 +247,6 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
       });
     },
   });
-  followClockCorrections(state.tables, clock);
   const dataFormat = new DataFormat(nodeDisk, dataDir, identity);
   lifecycle.opened('format version', () => dataFormat.close());
   await dataFormat.raise(state.tables.shared.formatVersion);

@@ -87,28 +87,6 @@ export const clusterDrainCommand: Command = {
   },
 };
 
-/** `raftmq cluster correct-clock`. */
-export const clusterCorrectClockCommand: Command = {
-  positionals: [],
-  options: { ...ADMIN_OPTIONS, ...JSON_OPTION },
-  notes: [
-    'Run it after you have corrected the clocks of the machines, and before you restart their brokers. Clients keep running, and delays, leases and retention keep their length.',
-    "It changes only the broker groups whose time is wrong. Each leader's clock must be within a minute of this machine's.",
-  ],
-  run: async (context) => {
-    const brokerGroups = await withAdmin(context.options, (admin) =>
-      admin.brokerGroups.correctClocks(),
-    );
-    const lines = brokerGroups.map(({ name, stepMs }) =>
-      stepMs === 0
-        ? `the time of ${name} is right`
-        : `the time of ${name} has moved ${stepMs < 0 ? 'back' : 'forward'} by ${Math.round(Math.abs(stepMs) / 1_000)} s`,
-    );
-    printChange(context, lines.join('\n'), { brokerGroups });
-    return 0;
-  },
-};
-
 /** `raftmq cluster resume`. */
 export const clusterResumeCommand: Command = {
   positionals: ['BROKER_GROUP'],

@@ -60,8 +60,6 @@ export class GroupClock implements Clock {
   #sleptMs: number;
   /** Number of wall clock jumps detected. */
   jumps = 0;
-  /** How far a right wall clock is ahead of group time, since an operator's correction (ADR 0104). */
-  offsetMs = 0;
 
   constructor(machine: Clock, logger: Logger) {
     this.#machine = machine;
@@ -95,17 +93,17 @@ export class GroupClock implements Clock {
     assert(passedMs >= 0, 'monotonic time does not go back');
     const wallMs = this.#machine.wallMs();
     this.#noticeJump(wallMs - nowMs, nowMs);
-    const aheadMs = wallMs - this.offsetMs - (this.#timeMs + passedMs);
+    const aheadMs = wallMs - (this.#timeMs + passedMs);
     const slewMs = passedMs * SLEW_MAX;
     this.#timeMs += passedMs + Math.max(-slewMs, Math.min(slewMs, aheadMs));
     this.#atMs = nowMs;
     return Math.floor(this.#timeMs);
   }
 
-  /** How far this machine's wall clock is ahead of group time plus {@link offsetMs}. */
+  /** How far this machine's wall clock is ahead of group time. */
   get differenceMs(): number {
     const timeMs = this.wallMs();
-    return this.#machine.wallMs() - this.offsetMs - timeMs;
+    return this.#machine.wallMs() - timeMs;
   }
 
   /**
@@ -143,12 +141,6 @@ export class GroupClock implements Clock {
     };
     let cancel = this.setTimer(LAG_INTERVAL_MS, saveIfChanged);
     return () => cancel();
-  }
-
-  /** Sets {@link offsetMs}, and corrects the first estimate of group time by it. Call once, at startup. */
-  startWithOffset(offsetMs: number): void {
-    this.offsetMs = offsetMs;
-    this.#timeMs -= offsetMs;
   }
 
   /** Advances to a timestamp found in the log, so that store timestamps do not stall. */

@@ -7,11 +7,9 @@ import {
   withAddressesOf,
 } from '../../cluster/nameservers/group-directory.js';
 import { formatsOfOthers } from '../../cluster/peers/replica-formats.js';
-import { correctClock } from '../../leader/metadata/clock-correction.js';
 import { drainEffects, drainRecord } from '../common/drain.js';
 import { operations, type AdminServices } from './operation.js';
 
-const CLOCKS_AGREE_MS = 60_000;
 const MARK_TIMEOUT_MS = 5_000;
 const MARK_POLL_MS = 50;
 const ABANDONED_KINDS_MAX = 64;
@@ -107,22 +105,6 @@ export const BROKER_GROUP_OPERATIONS = operations({
         await messaging.metadata.routesUpdated();
       }
       return drainEffects(services);
-    },
-  },
-  CorrectClock: {
-    permission: () => [onCluster('Update')],
-    audit: () => ({ resource: 'Cluster' }),
-    handle: async ({ messaging, clock, groupClock, logger, ownGroup }, { nowMs }) => {
-      const wallMs = Math.round(clock.wallMs());
-      // A step back changes the times of stored messages permanently, so two clocks must agree.
-      if (Math.abs(wallMs - nowMs) > CLOCKS_AGREE_MS)
-        throw new MqError(
-          'PRECONDITION_FAILED',
-          `the clock of the leader of ${ownGroup} differs from the clock of this command by ${Math.round((wallMs - nowMs) / 1_000)} s; synchronize both machines first, for example with NTP`,
-        );
-      const stepMs = await correctClock(messaging, groupClock, wallMs);
-      if (stepMs !== 0) logger.warn({ stepMs }, 'clock of the broker group corrected');
-      return { stepMs };
     },
   },
   ForgetBrokerGroup: {

@@ -17,7 +17,6 @@ import { BODY_ERROR_PROPERTY, DECOMPRESSED_BYTES_MAX } from '../../leader/common
 import { type FoundMessage } from '../../leader/query/found-message.js';
 import { type QueryResponse } from '../../leader/query/message-queries.js';
 import { type BodyTest, type ListQuery } from '../../leader/query/message-scan.js';
-import { type ClockCorrections } from '../../state/tables/clock-corrections.js';
 import { type TimerName } from '../../state/tables/timers-row.js';
 import { type ApiServices } from '../common/services.js';
 import { operations } from './operation.js';
@@ -139,11 +138,10 @@ export const MESSAGE_OPERATIONS = operations({
       const isShown = ({ group }: { readonly group: string }): boolean =>
         group === '' || caller.may(onGroup(group, 'Get'));
       return {
-        message: wireMessage(trace.found, 0, messaging.clockCorrections),
-        events: trace.events.filter(isShown).map(({ timeMs, ...one }) => ({
-          ...one,
-          timestamp: messaging.clockCorrections.toWallMs(timeMs),
-        })),
+        message: wireMessage(trace.found, 0),
+        events: trace.events
+          .filter(isShown)
+          .map(({ timeMs, ...one }) => ({ ...one, timestamp: timeMs })),
         groups: trace.groups.filter(isShown),
         committedOffsets: trace.committedOffsets.filter((_, i) => isShown(trace.groups[i]!)),
         nextPosition: trace.nextPosition ?? 0,
@@ -157,22 +155,16 @@ export const MESSAGE_OPERATIONS = operations({
     audit: null,
     handle: async ({ stored, delayed, messaging }, request, caller) => {
       if (request.topic !== '') checkTopicName(request.topic);
-      const { clockCorrections: corrections } = messaging;
       const query = {
         ...request,
-        from: timerName(request.from ?? { dueMs: 0, id: 0 }, corrections),
-        throughMs: request.throughMs && corrections.throughGroupMs(request.throughMs),
+        from: timerName(request.from ?? { dueMs: 0, id: 0 }),
         countMax: Math.max(0, request.countMax),
         mayRead: readTestOf({ messaging }, caller, 'Get'),
       };
       const { messages, next } = await stored.guarded(shareUserOf(caller), () =>
         delayed.list(query),
       );
-      const shown = <T extends TimerName>(one: T): T => ({
-        ...one,
-        dueMs: corrections.toWallMs(one.dueMs),
-      });
-      return { messages: messages.map(shown), next: next === null ? undefined : shown(next) };
+      return { messages, next: next ?? undefined };
     },
   },
   RecallDelayedMessage: {
@@ -181,9 +173,9 @@ export const MESSAGE_OPERATIONS = operations({
       resource: `Topic:${topic}`,
       details: { dueMs, id },
     }),
-    handle: ({ delayed, messaging }, request) => {
+    handle: ({ delayed }, request) => {
       checkTopicName(request.topic);
-      return delayed.recall(request.topic, timerName(request, messaging.clockCorrections));
+      return delayed.recall(request.topic, timerName(request));
     },
   },
 });
@@ -250,20 +242,19 @@ function startOf({
 }
 
 async function wireResponse(
-  services: Pick<ApiServices, 'bodies' | 'clock' | 'messaging'>,
+  services: Pick<ApiServices, 'bodies' | 'clock'>,
   { messages, nextPosition, missingBytes }: QueryResponse,
   bodySizeMax: number,
 ): Promise<Reply<'GetMessage'>> {
-  const { clockCorrections } = services.messaging;
   const budget = { leftBytes: DECOMPRESSION_BUDGET_BYTES };
   const converted: adminProto.FoundMessage[] = [];
   const slicer = new Slicer(services.clock);
   for (const found of messages) {
     if (slicer.isDue) await slicer.pause();
-    const wire = wireMessage(found, bodySizeMax, clockCorrections);
+    const wire = wireMessage(found, bodySizeMax);
     const compression = compressionOf(found.message.sysFlag);
     if (compression === null || bodySizeMax <= 0) converted.push(wire);
-    else if (budget.leftBytes <= 0) converted.push(wireMessage(found, 0, clockCorrections));
+    else if (budget.leftBytes <= 0) converted.push(wireMessage(found, 0));
     else {
       const change = await services.bodies
         .convertBody(found.message.body, compression, PLAIN_READER, Infinity, budget)
@@ -285,11 +276,7 @@ async function wireResponse(
   };
 }
 
-function wireMessage(
-  found: FoundMessage,
-  bodySizeMax: number,
-  corrections: ClockCorrections,
-): adminProto.FoundMessage {
+function wireMessage(found: FoundMessage, bodySizeMax: number): adminProto.FoundMessage {
   const { message, stored } = found;
   const { userProperties } = message;
   const pairs = [];
@@ -309,9 +296,9 @@ function wireMessage(
     userProperties: pairs,
     bornTimestamp: message.bornTimestampMs,
     bornHost: message.bornHost,
-    storeTimestamp: corrections.toWallMs(stored.storeTimestampMs),
+    storeTimestamp: stored.storeTimestampMs,
     storeHost: message.storeHost,
-    dueTimestamp: corrections.toWallMs(found.dueMs),
+    dueTimestamp: found.dueMs,
     bodySize: message.body.length,
     body: message.body.subarray(0, Math.max(0, bodySizeMax)),
     gzip: message.gzip,
@@ -320,8 +307,8 @@ function wireMessage(
   };
 }
 
-function timerName({ dueMs, id }: TimerName, corrections: ClockCorrections): TimerName {
-  if (dueMs >= 0 && id >= 0) return { dueMs: corrections.toGroupMs(dueMs), id };
+function timerName({ dueMs, id }: TimerName): TimerName {
+  if (dueMs >= 0 && id >= 0) return { dueMs, id };
   throw new MqError(
     'BAD_REQUEST',
     `a delivery time and an id must not be negative: ${dueMs}, ${id}`,

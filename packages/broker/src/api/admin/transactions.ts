@@ -9,7 +9,6 @@ import {
 } from '@raftmq/protocol';
 import { type adminProto } from '@raftmq/rpc';
 import { type TransactionFilter, type TransactionStatus } from '../../messaging.js';
-import { type ClockCorrections } from '../../state/tables/clock-corrections.js';
 import { operations } from './operation.js';
 
 const LIST_DEFAULT = 100;
@@ -22,11 +21,7 @@ export const TRANSACTION_OPERATIONS = operations({
     // The handler checks the topics of what it finds.
     permission: () => [onSome('Topic', 'Get')],
     audit: null,
-    handle: async (
-      { messaging: { transactions, clockCorrections } },
-      { transactionId },
-      caller,
-    ) => {
+    handle: async ({ messaging: { transactions } }, { transactionId }, caller) => {
       if (isBlank(transactionId)) throw unknownTransaction(transactionId);
       const found = await transactions.find(transactionId);
       const statuses = found.filter(({ topic }) => caller.may(onTopic(topic, 'Get')));
@@ -36,7 +31,7 @@ export const TRANSACTION_OPERATIONS = operations({
           statuses.map(async (status) => {
             const record = await transactions.message(status.topic, status.transactionId);
             return {
-              ...wireStatus(status, clockCorrections),
+              ...wireStatus(status),
               message: record === null ? null : wireMessage(record),
             };
           }),
@@ -47,11 +42,9 @@ export const TRANSACTION_OPERATIONS = operations({
   ListTransactions: {
     permission: ({ topic }) => [onTopic(topic, 'Get')],
     audit: null,
-    handle: async ({ messaging: { transactions, clockCorrections }, clock }, request) => {
+    handle: async ({ messaging: { transactions }, clock }, request) => {
       const slicer = new Slicer(clock);
-      const list = await slicer.map(transactions.list(checkFilter(request)), (status) =>
-        wireStatus(status, clockCorrections),
-      );
+      const list = await slicer.map(transactions.list(checkFilter(request)), wireStatus);
       let leftBytes = KEY_READS_MAX.sizeBytes;
       for (const [i, one] of list.slice(0, KEY_READS_MAX.messages).entries()) {
         if (one.bodySizeBytes > leftBytes) continue;
@@ -113,19 +106,15 @@ function checkFilter({
   };
 }
 
-function wireStatus(
-  status: TransactionStatus,
-  corrections: ClockCorrections,
-): adminProto.Transaction {
+function wireStatus(status: TransactionStatus): adminProto.Transaction {
   return {
     ...status,
     message: null,
     keys: '',
     keysRead: false,
-    storedAtMs: corrections.toWallMs(status.storedAtMs),
-    nextCheckAtMs: corrections.toWallMs(status.nextCheckAtMs ?? 0),
-    parkedAtMs: corrections.toWallMs(status.parkedAtMs ?? 0),
-    decidedAtMs: corrections.toWallMs(status.decidedAtMs ?? 0),
+    nextCheckAtMs: status.nextCheckAtMs ?? 0,
+    parkedAtMs: status.parkedAtMs ?? 0,
+    decidedAtMs: status.decidedAtMs ?? 0,
   };
 }
 

@@ -10,22 +10,17 @@ import { readsAsStored } from '../../leader/common/body-converter.js';
 import { LARGE_DELIVERY_BYTES, responseMs } from '../../leader/common/delivery-cost.js';
 import { type DeadLetterCause } from '../../leader/dead-letters/failed-copies.js';
 import { type DeliveredMessage, type PullResult } from '../../messaging.js';
-import { ClockCorrections } from '../../state/tables/clock-corrections.js';
 import { type ApiServices } from './services.js';
 
 /**
- * A pull result with corrected store times, and bodies that the reader can read. If they exceed the budget of one response, the
+ * A pull result whose bodies the reader can read. If they exceed the budget of one response, the
  * next offset is that of the first message left out. Only a conversion returns a promise.
  */
 export function readablePull(
-  { bodies, messaging: { clockCorrections } }: ApiServices,
-  stored: PullResult,
+  { bodies }: ApiServices,
+  result: PullResult,
   reader: BodyReader,
 ): PullResult | Promise<PullResult> {
-  const result =
-    clockCorrections === ClockCorrections.NONE
-      ? stored
-      : { ...stored, records: stored.records.map((one) => clockCorrections.shownRecord(one)) };
   const { records } = result;
   if (records.every((record) => readsAsStored(reader, record))) return result;
   return bodies.convert(records, reader).then((converted) => {
@@ -63,14 +58,9 @@ export function readableDeliveries(
 function asReadable(
   services: ApiServices,
   source: { readonly group: string; readonly topic: string },
-  stored: readonly DeliveredMessage[],
+  messages: readonly DeliveredMessage[],
   reader: BodyReader,
 ): readonly DeliveredMessage[] | Promise<readonly DeliveredMessage[]> {
-  const { clockCorrections } = services.messaging;
-  const messages =
-    clockCorrections === ClockCorrections.NONE
-      ? stored
-      : stored.map((one) => ({ ...one, record: clockCorrections.shownRecord(one.record) }));
   if (messages.every(({ record }) => readsAsStored(reader, record))) return messages;
   return convertDeliveries(services, source, messages, reader);
 }

@@ -109,11 +109,7 @@ export async function startOffset(
   // Until now, the queue may have belonged to a member that does not subscribe to the topic.
   const timestampMs = overlaps.subscribedSinceMs(group, topic);
   if (timestampMs === null) return sinceStart;
-  const subscribed = await groupOffsets.query(topic, queueId, {
-    kind: 'timestamp',
-    timestampMs,
-    isGroupTime: true,
-  });
+  const subscribed = await groupOffsets.query(topic, queueId, { kind: 'timestamp', timestampMs });
   return Math.min(subscribed, sinceStart ?? subscribed);
 }
 

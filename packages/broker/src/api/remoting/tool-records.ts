@@ -64,14 +64,13 @@ function placedRecord(
   storeHost: StoredHost,
 ): Buffer {
   const record = copyStoredMessage(recordOf(found), { storeHost });
-  const { clockCorrections } = services.messaging;
-  if (found.state === 'VISIBLE') return clockCorrections.shownRecord(record);
+  if (found.state === 'VISIBLE') return record;
   const queueId = storedChosenQueue(record) ?? 0;
   placeStoredMessage(record, record, 0, {
     queueId,
     queueOffset: services.stored.rangeOf(found.message.topic, queueId).maxOffset,
     physicalOffset: found.position,
-    storeTimestampMs: clockCorrections.toWallMs(found.stored.storeTimestampMs),
+    storeTimestampMs: found.stored.storeTimestampMs,
   });
   return record;
 }

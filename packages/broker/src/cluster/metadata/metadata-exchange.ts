@@ -2,7 +2,6 @@ import { FORMAT_VERSION_MIN, MqError, type Logger } from '@raftmq/base';
 import { type peerProto } from '@raftmq/rpc';
 import { checkPlacementRecord, placementKey } from '../../leader/placement/placement-records.js';
 import { type ClusterMetadata } from '../../leader/metadata/cluster-metadata.js';
-import { CLOCK_CORRECTION_KIND, ClockCorrections } from '../../state/tables/clock-corrections.js';
 import { decodeClusterGroup, decodeClusterTopic } from '../../state/tables/config-codec.js';
 import {
   isNewer,
@@ -223,7 +222,6 @@ function isReadable({ key, version, value }: MetadataRecord): boolean {
   try {
     if (key.startsWith('topic/')) return `topic/${decodeClusterTopic(value).topic.name}` === key;
     if (key.startsWith('group/')) return `group/${decodeClusterGroup(value).name}` === key;
-    if (key.startsWith(`${CLOCK_CORRECTION_KIND}/`)) ClockCorrections.decode(value);
     checkPlacementRecord(key, value);
     return true;
   } catch {

@@ -18,7 +18,6 @@ import {
   type FailedCopies,
   type Origin,
 } from './failed-copies.js';
-import { type ClockCorrections } from '../../state/tables/clock-corrections.js';
 import { offsetByTimestamp } from '../offsets/offset-by-time.js';
 import { groupGone, groupTopicCreation } from '../metadata/group-behavior.js';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';
@@ -126,9 +125,8 @@ export class DeadLetterResend {
     if (row === null) return { letters: [], nextOffset: 0, endOffset: 0 };
     const topic = row.config.name;
     const { reason, originTopic, fromMs, throughMs, waitingOnly } = selection;
-    const { clockCorrections } = this.#options.tables.metadata;
     const offsetAt = (ms: number): Promise<number> =>
-      offsetByTimestamp(this.#options, topic, 0, clockCorrections.toGroupMs(ms));
+      offsetByTimestamp(this.#options, topic, 0, ms);
     const first = fromMs > 0 ? await offsetAt(fromMs) : consumeQueues.minOffset(topic, 0);
     const endOffset =
       throughMs > 0 ? await offsetAt(throughMs + 1) : (row.queues[0]?.endOffset ?? 0);
@@ -146,13 +144,7 @@ export class DeadLetterResend {
       const record = await this.#read(topic, nextOffset);
       if (record !== null) {
         sizeBytes += record.length;
-        const letter = letterOf(
-          record,
-          copies.originOf(record, group),
-          row,
-          nextOffset,
-          clockCorrections,
-        );
+        const letter = letterOf(record, copies.originOf(record, group), row, nextOffset);
         const isSelected =
           (reason === '' || letter.reason === reason) &&
           (originTopic === '' || letter.originTopic === originTopic);
@@ -398,13 +390,7 @@ function messageIdOf({ properties, messageId }: ReturnType<typeof decodeStoredMe
   return properties.get(propertyName.DLQ_ORIGIN_MESSAGE_ID) ?? messageId;
 }
 
-function letterOf(
-  record: Buffer,
-  origin: Origin,
-  row: TopicRow,
-  offset: number,
-  corrections: ClockCorrections,
-): DeadLetter {
+function letterOf(record: Buffer, origin: Origin, row: TopicRow, offset: number): DeadLetter {
   const message = decodeStoredMessage(record);
   const { properties, userProperties } = message;
   const isFull = hasLargeProperties(record);
@@ -423,9 +409,9 @@ function letterOf(
     reason: properties.get(deadLetterProperty.REASON) ?? (isFull ? NO_SPACE : ''),
     attempts:
       numberIn(record, deadLetterProperty.ATTEMPTS) ?? (isFull ? message.reconsumeTimes : 0),
-    firstDeliveryMs: corrections.toWallMs(numberIn(record, deadLetterProperty.FIRST_DELIVERY) ?? 0),
-    lastDeliveryMs: corrections.toWallMs(numberIn(record, deadLetterProperty.LAST_DELIVERY) ?? 0),
-    storedMs: corrections.toWallMs(message.storeTimestampMs),
+    firstDeliveryMs: numberIn(record, deadLetterProperty.FIRST_DELIVERY) ?? 0,
+    lastDeliveryMs: numberIn(record, deadLetterProperty.LAST_DELIVERY) ?? 0,
+    storedMs: message.storeTimestampMs,
     tag: message.tag,
     keys: message.keys,
     get properties() {

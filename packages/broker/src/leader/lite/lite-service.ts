@@ -182,8 +182,7 @@ export class LiteService {
   #groupStart({ group, topic }: LiteSubscriptionChange): LiteStart | null {
     const { groups, metadata } = this.#options.tables;
     const from = groups.get(group)?.config.consumeFrom;
-    if (from?.kind === 'timestamp')
-      return { kind: 'time', timestampMs: metadata.clockCorrections.toGroupMs(from.timestampMs) };
+    if (from?.kind === 'timestamp') return { kind: 'time', timestampMs: from.timestampMs };
     const value = from?.kind === 'last' ? metadata.value(startKey(group, topic)) : null;
     return value === null ? null : { kind: 'time', timestampMs: decodeStart(value) };
   }

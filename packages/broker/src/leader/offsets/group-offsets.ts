@@ -339,7 +339,7 @@ export class GroupOffsets {
     if (start === undefined || start.record.value === null) return { kind: 'end' };
     // The clocks of two broker groups may differ, so prefer the log order where it decides.
     if (epoch > start.index) return { kind: 'beginning' };
-    return { kind: 'timestamp', timestampMs: decodeStart(start.record.value), isGroupTime: true };
+    return { kind: 'timestamp', timestampMs: decodeStart(start.record.value) };
   }
 
   /** Whether {@link open} must fix the start of the group before it reads a topic. */
@@ -388,13 +388,8 @@ export class GroupOffsets {
         return min;
       case 'end':
         return end;
-      case 'timestamp': {
-        const { timestampMs, isGroupTime } = target;
-        const timeMs = isGroupTime
-          ? timestampMs
-          : tables.metadata.clockCorrections.toGroupMs(timestampMs);
-        return offsetByTimestamp(this.#options, topic, queueId, timeMs);
-      }
+      case 'timestamp':
+        return offsetByTimestamp(this.#options, topic, queueId, target.timestampMs);
       case 'offset':
         if (target.offset >= 0 && target.offset <= end) return Math.max(min, target.offset);
         throw new MqError(

@@ -289,8 +289,7 @@ export class TimerService {
     const brokerProperties = [propertyName.TIMER_DELIVER_MS, String(deliveryTimestampMs)];
     const prepared = prepareStoredMessage(message, topic, { brokerProperties, ...options });
     const nowMs = clock.wallMs();
-    const wallMs = tables.metadata.clockCorrections.toWallMs(nowMs);
-    const dueMs = nowMs + deliveryDelayMs(message, deliveryTimestampMs, wallMs);
+    const dueMs = nowMs + deliveryDelayMs(message, deliveryTimestampMs, nowMs);
     // Compare with the log's clock, not the wall clock: the new entry may get the same timestamp as
     // the previous entry.
     return { prepared, dueMs: dueMs > tables.appliedAtMs ? dueMs : null, position: 0 };

@@ -1,8 +1,6 @@
-import { Cached } from '@raftmq/base';
 import { type BinaryReader, BinaryWriter } from '../common/binary.js';
 import { openRow, rowVersion } from '../common/row-format.js';
 import { type RowTracker as LiteRowTracker } from '../lite/lite-table.js';
-import { CLOCK_CORRECTION_KIND, ClockCorrections } from './clock-corrections.js';
 import { IdHash, nameSalt } from './id-table.js';
 
 /**
@@ -144,7 +142,6 @@ export class MetadataTable implements Row {
   readonly #checksums = new Uint32Array(METADATA_BUCKETS * 2);
   readonly #pending = new Set<MetadataRow>();
   readonly #tombstones = new Set<MetadataRow>();
-  readonly #corrections = new Cached<ClockCorrections>();
   readonly #watchers = new Map<string, (name: string) => void>();
   #brokerGroup = '';
   #joined = false;
@@ -201,15 +198,6 @@ export class MetadataTable implements Row {
   /** The value; null when there is none, or it was deleted. */
   value(key: string): Buffer | null {
     return this.row(key)?.record.value ?? null;
-  }
-
-  /** Those of this broker group. */
-  get clockCorrections(): ClockCorrections {
-    if (!this.#kinds.has(CLOCK_CORRECTION_KIND)) return ClockCorrections.NONE;
-    const value = this.value(`${CLOCK_CORRECTION_KIND}/${this.#brokerGroup}`);
-    return this.#corrections.get([value], () =>
-      value === null ? ClockCorrections.NONE : ClockCorrections.decode(value),
-    );
   }
 
   /** The version of the last deletion of this key; null if none is known. */

@@ -14,7 +14,6 @@ import {
 import {
   archivedAt,
   Checkpoints,
-  followClockCorrections,
   MessagingService,
   openBrokerState,
   RecentSends,
@@ -275,7 +274,6 @@ export class BrokerApplication implements Application {
     });
     if (state.tablesIndex + 1 < log.firstIndex)
       host.onStateLost(`has no state, and its log begins at entry ${log.firstIndex}`);
-    followClockCorrections(state.tables, context.groupClock);
     const checkpoints = new Checkpoints({
       state,
       consumeQueues,

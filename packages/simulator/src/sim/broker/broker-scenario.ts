@@ -83,8 +83,6 @@ export interface BrokerScenario {
   readonly groups: readonly SimGroup[];
   /** The lane of one of `groups`. The broker creates its consumer group. */
   readonly lane?: SimGroup;
-  /** Whether an operator steps and corrects the clocks. */
-  readonly hasClockSteps?: true;
   /** The fraction of messages that have one of a few keys. Absent = none. */
   readonly keyFraction?: number;
   readonly producers: number;
@@ -283,7 +281,7 @@ export function withSharedRuns(scenario: BrokerScenario): BrokerScenario {
 }
 
 /** A log can be compacted only up to the saved state, so save often. */
-export function savedOften(unitMs: number): Partial<StateSettings> {
+function savedOften(unitMs: number): Partial<StateSettings> {
   return { checkpointIntervalMs: unitMs / 2, stateFlushIntervalMs: unitMs / 2 };
 }
 

@@ -31,8 +31,6 @@ const DECISION = 'broker/src/leader/consumers/decision.ts';
 const DEFERRED = 'broker/src/leader/offsets/deferred-commits.ts';
 const lanes = (name: string): string => `broker/src/leader/lanes/${name}.ts`;
 const LANE_RETURNS = lanes('lane-returns');
-const inClocks = inWorkload('clocks');
-const CORRECTION = 'broker/src/leader/metadata/clock-correction.ts';
 const inModes = inWorkload('modes');
 const POP = 'broker/src/api/remoting/pop.ts';
 const POP_LIMIT = 'broker/src/api/remoting/pop-retry-limit.ts';
@@ -138,26 +136,6 @@ export const sourceMutations = {
     'raft/src/driver/group-clock.ts',
     'this.#timeMs -= isLate ...;',
     '',
-  ]),
-  'correction-lost-at-start': inClocks('a restart continues from the corrected wall clock', [
-    'raft/src/driver/group-clock.ts',
-    'this.#timeMs -= offsetMs;',
-    '',
-  ]),
-  'correction-moves-time': inClocks('a correction steps group time, which ends delays and leases', [
-    CORRECTION,
-    'const value =',
-    'groupClock.advanceTo(wallMs); const value =',
-  ]),
-  'correction-not-shown': inClocks('store times ignore a step back', [
-    'broker/src/state/tables/clock-corrections.ts',
-    'timeMs - groupMs + wallMs',
-    'Math.max(timeMs, timeMs - groupMs + wallMs)',
-  ]),
-  'correction-not-searched': inClocks('a search by time ignores the corrections', [
-    'broker/src/leader/offsets/group-offsets.ts',
-    'tables.metadata.clockCorrections.toGroupMs(timestampMs)',
-    'timestampMs',
   ]),
   'no-noop': mutation(
     'a new leader commits its log without appending a no-op entry',

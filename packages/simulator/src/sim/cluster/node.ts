@@ -536,7 +536,6 @@ export class SimNode<A extends Application = Application> implements WatchedNode
     const application = await this.#host.open({
       simProcess,
       clock,
-      groupClock,
       disk,
       machineDisk: this.disk,
       log,
