@@ -39,9 +39,9 @@ test.each([
   ['test/jobs/examples.test.ts', 'examples/python/order_service.py'],
   ['test/examples/nodejs.slow.test.ts', 'examples/nodejs/order-service.js'],
 ])('without %s, nothing runs %s', (testFile, program) => {
-  // This file also runs the programs of every client.
-  const shared = 'test/jobs/secured-clients.test.ts';
-  expect(notRunWith({ [testFile]: '', [shared]: '' })).toContain(program);
+  // These files also run the programs of every client.
+  const shared = { 'test/jobs/secured-clients.test.ts': '', 'test/compat/undecodable.test.ts': '' };
+  expect(notRunWith({ [testFile]: '', ...shared })).toContain(program);
 });
 
 test('a mention in a comment does not count', () => {

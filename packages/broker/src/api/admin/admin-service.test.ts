@@ -80,6 +80,7 @@ beforeEach(async () => {
     faults: { condition: '' },
     isDiskHanging: () => false,
     floating: { held: '' },
+    copyGuard: { mayName: () => true },
     driver: {
       status: () => ({
         role: 'leader',

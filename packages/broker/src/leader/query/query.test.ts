@@ -478,7 +478,10 @@ describe('a trace', () => {
   test('resumes where its budget ended, and is the same after the index is rebuilt', async () => {
     await send('A');
     for (let i = 0; i < 30; i++) {
-      await receive('g', 10);
+      // Messages that expire take turns, so only the traced one may.
+      const fillers = (await receive('g', 10)).filter((one) => one.message.messageId !== 'A');
+      const targets = fillers.map(({ receiptHandle }) => ({ messageId: '', receiptHandle }));
+      await service.receipts.ack('g', 'T', targets);
       await clock.advance(20);
       await send(`filler ${i}`, { body: Buffer.alloc(100_000) });
     }
