@@ -40,8 +40,8 @@ async function askForEnd(client: TestRemotingClient, topic: string): Promise<voi
 }
 
 /** @returns the offset of the next pull */
-async function pull(client: TestRemotingClient, topic: string, queueOffset: number) {
-  const request = { ...pullFields(topic), queueOffset, sysFlag: 4 };
+async function pull(client: TestRemotingClient, topic: string, queueOffset: number, more = {}) {
+  const request = { ...pullFields(topic), queueOffset, sysFlag: 4, ...more };
   const { code, fields } = await client.call('PULL_MESSAGE', request);
   expect(code).not.toBe(responseCode.PULL_OFFSET_MOVED);
   return Number(fields['nextBeginOffset']);
@@ -65,6 +65,43 @@ test.each([
   expect(await pull(client, topic, 2)).toBe(0);
   expect(await pull(client, topic, 0)).toBe(2);
   expect(await pull(client, topic, 2)).toBe(2);
+});
+
+test('each broadcasting group of one process gets all messages of a new queue', async () => {
+  await cluster.createTopic('shared');
+  const client = connect('broker-b');
+  const consumerDataSet = ['shared', 'other'].map((groupName) => ({
+    groupName,
+    consumeType: 'CONSUME_PASSIVELY',
+    messageModel: 'BROADCASTING',
+    subscriptionDataSet: [{ topic: 'shared', subVersion: 1 }],
+  }));
+  await client.ok('HEART_BEAT', {}, { clientID: 'one', consumerDataSet });
+  await sendTwo('shared');
+  await askForEnd(client, 'shared');
+  expect(await pull(client, 'shared', 2)).toBe(0);
+  await askForEnd(client, 'shared');
+  expect(await pull(client, 'shared', 0)).toBe(2);
+  expect(await pull(client, 'shared', 2, { consumerGroup: 'other' })).toBe(0);
+  expect(await pull(client, 'shared', 2)).toBe(2);
+});
+
+test('a running broadcasting consumer keeps its offset when its process asks for the end', async () => {
+  await cluster.createTopic('watched');
+  const client = connect('broker-b');
+  await heartbeat(client, 'watched');
+  await sendTwo('watched');
+  expect(await pull(client, 'watched', 0)).toBe(2);
+  await askForEnd(client, 'watched');
+  expect(await pull(client, 'watched', 2)).toBe(2);
+});
+
+test('a client cannot claim that it starts at the end', async () => {
+  await cluster.createTopic('forged');
+  const client = connect('broker-b');
+  await heartbeat(client, 'forged');
+  await sendTwo('forged');
+  expect(await pull(client, 'forged', 2, { raftmqStartsAtEnd: 'true' })).toBe(2);
 });
 
 test('a new broadcasting consumer starts at the end', async () => {

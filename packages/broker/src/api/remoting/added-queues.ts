@@ -7,7 +7,7 @@
  */
 
 import { BoundedMap } from '@raftmq/base';
-import { type Frame, type RemotingConnection } from '@raftmq/rpc';
+import { type RemotingConnection } from '@raftmq/rpc';
 import { ROUND_TRIP_MS } from '../../leader/consumers/timings.js';
 import { type GroupQueue } from '../../messaging.js';
 import { type Call, type RemotingServices } from './call.js';
@@ -18,43 +18,74 @@ const AT_END_FIELD = 'raftmqStartsAtEnd';
 /** A client finds a queue within a minute. An older queue is not checked, because that asks all brokers. */
 const FIRST_MESSAGE_AGE_MS_MAX = 10 * 60_000;
 const QUEUES_PER_CONNECTION_MAX = 4_096;
+/** At this number, a connection's record starts again. Its running consumers then keep their offsets. */
+const FIRST_PULLS_PER_CONNECTION_MAX = 16_384;
 
-/** The queues whose end a connection has asked for, with the offset of its next pull; null before that. */
-const ends = new WeakMap<RemotingConnection, BoundedMap<string, number | null>>();
+/** The consumer groups of a process share a connection, and `GET_MAX_OFFSET` names none of them. */
+interface Starts {
+  /** The queues whose end the connection has asked for. */
+  readonly asked: BoundedMap<string, true>;
+  /**
+   * By consumer group and queue: the offset of a first pull that followed such a request. It is null if
+   * the consumer did not start that way, or has since pulled from another offset.
+   */
+  readonly firstPulls: Map<string, number | null>;
+}
+
+const starts = new WeakMap<RemotingConnection, Starts>();
+
+function startsOf(connection: RemotingConnection): Starts {
+  const known = starts.get(connection);
+  if (known !== undefined && known.firstPulls.size < FIRST_PULLS_PER_CONNECTION_MAX) return known;
+  const empty: Starts = { asked: new BoundedMap(QUEUES_PER_CONNECTION_MAX), firstPulls: new Map() };
+  starts.set(connection, empty);
+  return empty;
+}
 
 const keyOf = ({ fields }: Call): string => `${fields.integer('queueId')} ${fields.topic()}`;
 
 /** Records a `GET_MAX_OFFSET` request. */
-export function noteEndQuery(_: RemotingServices, call: Call, connection: RemotingConnection): void {
-  if (!ends.has(connection)) ends.set(connection, new BoundedMap(QUEUES_PER_CONNECTION_MAX));
-  ends.get(connection)!.set(keyOf(call), null);
+export function noteEndQuery(
+  _: RemotingServices,
+  call: Call,
+  connection: RemotingConnection,
+): void {
+  startsOf(connection).asked.renew(keyOf(call), true);
 }
 
 /**
- * For a pull that commits no offset. A consumer can pull from a new broker group before its first
- * heartbeat there, so that pull waits briefly.
- * @returns the field to add to the request; undefined for most pulls
+ * Sets the field that {@link startsAtEnd} reads. A consumer can pull from a new broker group before its
+ * first heartbeat there, so that pull waits briefly.
+ * @param commits whether the pull commits an offset, which that of a broadcasting consumer never does
+ * @returns undefined unless the pull must wait
  */
-export function startAtEndFields(
+export function markStartAtEnd(
   services: RemotingServices,
   call: Call,
   connection: RemotingConnection,
-): Promise<Frame['fields']> | undefined {
-  const asked = ends.get(connection);
-  const { fields } = call;
-  if (asked === undefined || asked.size === 0 || !asked.has(keyOf(call))) return;
-  return awaitHeartbeat(services, call, connection).then((): Frame['fields'] => {
-    const offset = fields.integer('queueOffset');
-    if (fields.text('messageModel', '') !== 'BROADCASTING') return {};
-    if (fields.text('consumeType', '') !== 'CONSUME_PASSIVELY') return {};
-    // A pull that fails is repeated with the same offset.
-    if ((asked.get(keyOf(call)) ?? offset) !== offset) {
-      asked.delete(keyOf(call));
-      return {};
-    }
-    asked.set(keyOf(call), offset);
-    return { [AT_END_FIELD]: 'true' };
-  });
+  commits: boolean,
+): Promise<void> | void {
+  const { request, fields } = call;
+  // Only a replica may set this field.
+  if (request.fields[AT_END_FIELD] !== undefined)
+    Object.assign(request.fields, { [AT_END_FIELD]: 'false' });
+  if (commits) return;
+  if (fields.text('consumeType', '') === '' && starts.get(connection)?.asked.has(keyOf(call)))
+    return awaitHeartbeat(services, call, connection).then(() => notePull(call, connection));
+  notePull(call, connection);
+}
+
+function notePull(call: Call, connection: RemotingConnection): void {
+  const { request, fields } = call;
+  if (fields.text('messageModel', '') !== 'BROADCASTING') return;
+  if (fields.text('consumeType', '') !== 'CONSUME_PASSIVELY') return;
+  const { asked, firstPulls } = startsOf(connection);
+  const key = `${fields.group()} ${keyOf(call)}`;
+  const offset = fields.integer('queueOffset');
+  // A pull that fails is repeated with the same offset.
+  const isAtEnd = firstPulls.has(key) ? firstPulls.get(key) === offset : asked.has(keyOf(call));
+  firstPulls.set(key, isAtEnd ? offset : null);
+  if (isAtEnd) Object.assign(request.fields, { [AT_END_FIELD]: 'true' });
 }
 
 /** On the leader: whether {@link skipsAddedQueue} must check this pull. */
