@@ -6,7 +6,7 @@ import { AnnouncedQueues } from './announced-queues.js';
 type Route = Readonly<Record<string, number>>;
 
 /** @returns a function that gives the writable queues which a connection gets at a time in seconds */
-function nameServer(): (seconds: number, route: Route, connectionId?: string) => Route {
+function nameServer(failsOver = ['a', 'b', 'c']): (seconds: number, route: Route, connectionId?: string) => Route {
   const announced = new AnnouncedQueues();
   return (seconds, route, connectionId = 'producer') => {
     const queues = Object.entries(route).map(([brokerName, count]) => ({
@@ -15,7 +15,7 @@ function nameServer(): (seconds: number, route: Route, connectionId?: string) =>
       readQueueNums: Math.abs(count),
       writeQueueNums: Math.abs(count),
     }));
-    const shown = announced.announce(connectionId, 'orders', queues, seconds * 1_000);
+    const shown = announced.announce(connectionId, 'orders', queues, failsOver, seconds * 1_000);
     expect(shown.map((one) => one.readQueueNums)).toEqual(queues.map((one) => one.readQueueNums));
     const writable = shown.filter(({ perm }) => (perm & WRITABLE) !== 0);
     return Object.fromEntries(writable.map((one) => [one.brokerName, one.writeQueueNums]));
@@ -50,6 +50,12 @@ test('a broker group that returns waits, and one that was only read-only does no
   expect(writable(31, { a: 1, b: 1, c: 1 })).toEqual({ a: 1, c: 1 });
 });
 
+test('a single master that returns is used at once, because the other may be restarted next', () => {
+  const writable = nameServer([]);
+  writable(0, { a: 1 });
+  expect(writable(30, { a: 2, b: 1 })).toEqual({ a: 1, b: 1 });
+});
+
 test.each([
   ['are gone', { b: 4 }],
   ['are read-only', { a: -4, b: 4 }],
@@ -62,7 +68,7 @@ test.each([
 
 test('the routes of closed connections are forgotten', () => {
   const announced = new AnnouncedQueues();
-  for (const id of ['a', 'b', 'c']) announced.announce(id, 'orders', [], 0);
-  for (const nowMs of [60_000, 301_000, 330_000]) announced.announce('d', 'orders', [], nowMs);
+  for (const id of ['a', 'b', 'c']) announced.announce(id, 'orders', [], [], 0);
+  for (const nowMs of [60_000, 301_000, 330_000]) announced.announce('d', 'orders', [], [], nowMs);
   expect(announced.size).toBe(1);
 });

@@ -3,7 +3,8 @@
  * producer that wrote to the queue earlier would make its messages wait (ADR 0101).
  *
  * Invariant: a connection is given a queue for writing if the queue was in its first route of the
- * topic, or has been in its routes for `DISCOVERY_MS`, or if it could otherwise write to none.
+ * topic, or has been in its routes for `DISCOVERY_MS`. A whole broker group is withheld only while the
+ * connection can write to another that fails over, because operators restart single masters in turn.
  * Tools connect for each command, and so see the topic as it is.
  */
 
@@ -46,11 +47,15 @@ export class AnnouncedQueues {
     return this.#routes.size;
   }
 
-  /** @returns `queues`, without the write permission for those that consumers may not know yet */
+  /**
+   * @param failsOver the names of the broker groups that stay writable when one broker stops
+   * @returns `queues`, without the write permission for those that consumers may not know yet
+   */
   announce<Q extends QueueData>(
     connectionId: string,
     topic: string,
     queues: readonly Q[],
+    failsOver: readonly string[],
     nowMs: number,
   ): readonly Q[] {
     if (isGroupTopic(topic)) return queues;
@@ -58,11 +63,15 @@ export class AnnouncedQueues {
     const key = `${connectionId} ${topic}`;
     const before = this.#routes.get(key)?.groups ?? [];
     const delayed = queues.map((one) => following(before, one, nowMs));
-    const shown = queues.map((one, i) => limitedTo(one, delayed[i]!.known));
-    const isDelayed = shown.some(({ perm }) => (perm & WRITABLE) !== 0);
-    const groups = isDelayed ? delayed : delayed.map((one) => ({ ...one, known: one.listed }));
+    const mayWithhold = queues.some(
+      ({ brokerName, perm }, i) =>
+        delayed[i]!.known > 0 && (perm & WRITABLE) !== 0 && failsOver.includes(brokerName),
+    );
+    const groups = delayed.map((one) =>
+      one.known > 0 || mayWithhold ? one : { ...one, known: one.listed },
+    );
     this.#routes.renew(key, { groups, atMs: nowMs });
-    return isDelayed ? shown : queues;
+    return queues.map((one, i) => limitedTo(one, groups[i]!.known));
   }
 
   metrics(): ProbedMetric[] {

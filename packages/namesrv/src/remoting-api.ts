@@ -225,13 +225,14 @@ function routeResponse(
     topicSysFlag: 0,
     writeQueueNums: route.topic!.writeQueues,
   }));
+  const failsOver = groups.flatMap((one) => (one.replicas.length > 2 ? one.brokerGroup : []));
   return jsonResponse({
     brokerDatas: groups.map(brokerData),
     filterServerTable: {},
     orderTopicConf: config.orderMessageEnable
       ? kv.namespace(ORDER_NAMESPACE)?.get(name)?.value
       : undefined,
-    queueDatas: announced.announce(id, name, queues, nowMs),
+    queueDatas: announced.announce(id, name, queues, failsOver, nowMs),
   });
 }
 
