@@ -184,6 +184,8 @@ export class ClientManagedOffsets {
         !isAwaited && !division.isMixed(queue) && groupOffsets.defer(queue, offset);
       if (!isDeferred) await consumers.updateOffset(queue, offset, client?.user);
     } else if (committed > offset && (await mayGoBack?.()) === true) {
+      // A push consumer cannot seek: another commit has overtaken this one.
+      if (client !== null && isPush(client.kind) && groupOffsets.isBehindLane(queue)) return true;
       const isStale = visit !== null && visit.cursor.isStale && commitsPosition(visit);
       if (groupOffsets.committed(queue) === committed && !isStale && !this.#resetting(queue))
         await groupOffsets.goBack(queue, offset);

@@ -334,6 +334,18 @@ describe('a closed lane whose messages the group has not passed', () => {
     expect([await consume('g'), await consume(name)]).toEqual([['p1', 'p2'], ['c1']]);
   });
 
+  test.each([
+    ['clustering-push', ['p1']],
+    ['clustering-pull', ['m1', 'm2', 'p1']],
+  ] as const)('gives a %s consumer %j after it commits a lower offset', async (kind, bodies) => {
+    const { clientManagedOffsets } = fixture.service;
+    const queue = { group: 'g', topic: 'T', queueId: 0 };
+    const client = { clientId: 'c', connectionId: 'c', kind };
+    for (const offset of [1, 0])
+      await clientManagedOffsets.commit(queue, offset, client, () => Promise.resolve(true));
+    expect(await consume('g')).toEqual(bodies);
+  });
+
   test('leaves nothing behind once the group has passed them', async () => {
     await define(CANARY);
     expect(laneRows()).toBe(2);

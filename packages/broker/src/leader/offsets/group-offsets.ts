@@ -18,7 +18,7 @@ import {
   type ResetTarget,
 } from '../../messaging.js';
 import { commandRefusal } from '../../state/commands/index.js';
-import { isClosedLane, laneRefusal } from '../../state/commands/lanes.js';
+import { isAheadOfGroup, isClosedLane, laneRefusal } from '../../state/commands/lanes.js';
 import {
   type PlacedQueue,
   type QueuePlace,
@@ -347,6 +347,12 @@ export class GroupOffsets {
     const { groups, lanes } = this.#options.tables;
     const kind = groups.get(group)?.config.consumeFrom?.kind ?? 'first';
     return kind !== 'first' || lanes.get(group) !== undefined;
+  }
+
+  /** Whether {@link goBack} would also give the group messages that a closed lane has taken. */
+  isBehindLane({ group, topic }: GroupQueue): boolean {
+    const { tables } = this.#options;
+    return tables.lanes.allOf(group).some((lane) => isAheadOfGroup(tables, lane, topic));
   }
 
   /** See {@link isClosedLane}. */
