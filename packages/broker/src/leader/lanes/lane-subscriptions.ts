@@ -64,7 +64,9 @@ function differenceIn(
   const compared = (key: string): string =>
     `in topic ${topic}, the canary has the filter ${shown(key)}, and ${group} has ${groupKeys.map(shown).join(' and ')}`;
   const narrow = keys.find((key) => !coversGroup(options, lane, topic, filterOfKey(key)));
-  if (narrow !== undefined && groupKeys.length > 0) return blocking(compared(narrow), align);
+  // Once the group has the narrower filter too, neither would select the messages that wait.
+  const closeFirst = `correct the canary, or close the lane before you deploy its filter to ${group}`;
+  if (narrow !== undefined && groupKeys.length > 0) return blocking(compared(narrow), closeFirst);
   if (narrow !== undefined)
     return blocking(
       `the filter of ${group} in topic ${topic} is not known`,

@@ -213,6 +213,7 @@ describe('a canary that subscribes differently', () => {
     await define(CANARY);
     await send('ca', 'cb', 'cc');
     await consume('lane', onlyA);
+    expect(status()).toMatchObject({ problem: expect.stringMatching('close the lane before') });
     await close();
     expect(await consume('g', both)).toEqual(['ca', 'cb']);
   });
