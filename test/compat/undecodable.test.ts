@@ -61,6 +61,13 @@ async function killLeaderInOutage(cluster: Cluster, groupCount: number): Promise
   await cluster.leader();
 }
 
+/** A lag of 0 is not enough: a group has no lag before its first receive call. */
+async function hasFinishedBacklog(cluster: Cluster, group: string): Promise<boolean> {
+  const { summary, queues } = await cluster.admin.consumerGroups.inspect(group);
+  const committed = queues.reduce((sum, queue) => sum + queue.committedOffset, 0);
+  return summary.lag === 0 && committed === COUNT;
+}
+
 describeWith(...SDKS.flatMap(({ tools }) => tools))('push and simple consumers of each SDK', () => {
   test.each([
     ['without other failures', 0, false],
@@ -77,10 +84,10 @@ describeWith(...SDKS.flatMap(({ tools }) => tools))('push and simple consumers o
         for (const kind of ['push', 'simple'] as const)
           groups.push(await startConsumer(cluster, sdk, kind, failures));
       if (killsLeader) await killLeaderInOutage(cluster, groups.length);
-      const { consumerGroups, deadLetters } = cluster.admin;
+      const { deadLetters } = cluster.admin;
       for (const consumerGroup of groups) {
-        const lag = async () => (await consumerGroups.inspect(consumerGroup)).summary.lag;
-        await waitFor(async () => (await lag()) === 0, `${consumerGroup} has no lag`, TIMEOUT_MS);
+        const isDone = () => hasFinishedBacklog(cluster, consumerGroup);
+        await waitFor(isDone, `${consumerGroup} has finished the backlog`, TIMEOUT_MS);
         const ids = (await deadLetters.page({ consumerGroup })).letters.map((one) => one.messageId);
         expect([consumerGroup, ids]).toEqual([consumerGroup, [BAD_ID]]);
       }
