@@ -17,6 +17,7 @@ import { pullFields } from '../../harness/remoting-client.js';
 const COLD_READ_BYTES = 'raftmq_store_cold_read_bytes_total';
 /** Where the body starts in a record with IPv4 hosts. */
 const BODY_AT = 88;
+const QUEUE_OFFSET_AT = 20;
 const CACHE_BYTES = 64 * 1024;
 
 const clock = suspendedClock();
@@ -83,9 +84,14 @@ test.each([1_000, 10_000])('a send-back reads only its message of %i bytes', asy
   expect(letters).toHaveLength(1);
 });
 
-test('a valid record inside a body cannot be sent back', async () => {
+test.each([
+  ['first', 0n],
+  ['negative', -1n],
+  ['huge', 2n ** 62n],
+])('a valid record inside a body cannot be sent back (%s offset)', async (name, queueOffset) => {
   const client = cluster.remoting();
-  await cluster.createTopic('forged');
+  const topic = `forged-${name}`;
+  await cluster.createTopic(topic);
   const forged = prepareStoredMessage(
     {
       messageId: 'FORGED',
@@ -93,16 +99,17 @@ test('a valid record inside a body cannot be sent back', async () => {
       ...{ tag: null, keys: [], userProperties: [], messageGroup: null, traceContext: null },
       ...{ bornTimestampMs: 1, bornHost: '', gzip: false },
     },
-    'forged',
+    topic,
   );
   /** Sends a record that claims this position. @returns its real position */
   const send = async (physicalOffset: number): Promise<number> => {
     const body = Buffer.alloc(forged.sizeBytes);
     const placement = { queueId: 0, queueOffset: 0, physicalOffset, storeTimestampMs: 1 };
     writeStoredMessage(body, 0, forged, placement);
+    body.writeBigInt64BE(queueOffset, QUEUE_OFFSET_AT);
     sealStoredMessage(body, 0);
-    await client.send('forged', body, { UNIQ_KEY: String(physicalOffset).padStart(16, '0') });
-    return (await client.pull('forged')).at(-1)!.physicalOffset + BODY_AT;
+    await client.send(topic, body, { UNIQ_KEY: String(physicalOffset).padStart(16, '0') });
+    return (await client.pull(topic)).at(-1)!.physicalOffset + BODY_AT;
   };
   // Equal sends are equally far apart, which predicts the position of the next body.
   let [previous, last] = [await send(1), await send(2)];
@@ -112,6 +119,6 @@ test('a valid record inside a body cannot be sent back', async () => {
     if (last === predicted) break;
     expect(tries).toBeLessThan(10);
   }
-  await evict('after-forged');
-  expect((await sendBack('forged', last)).remark).toMatch(/is not stored at commit log position/);
+  await evict(`after-${topic}`);
+  expect((await sendBack(topic, last)).remark).toMatch(/is not stored at commit log position/);
 });

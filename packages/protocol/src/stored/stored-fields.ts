@@ -1,4 +1,4 @@
-import { assert, readInt32, readInt64, readUInt16, readUInt32 } from '@raftmq/base';
+import { assert, isSafeInt64, readInt32, readInt64, readUInt16, readUInt32 } from '@raftmq/base';
 import { type PublishMessage } from '../model/message.js';
 import {
   KEY_SEPARATOR,
@@ -34,6 +34,11 @@ export function storedQueueId(record: Buffer): number {
 
 export function storedQueueOffset(record: Buffer): number {
   return readInt64(record, 20);
+}
+
+/** Whether the queue offset is possible. Call it first for bytes that a client may have written. */
+export function hasValidQueueOffset(record: Buffer): boolean {
+  return isSafeInt64(record, 20) && storedQueueOffset(record) >= 0;
 }
 
 /** Byte position in the commit log. */

@@ -15,6 +15,7 @@ import { keyTerm, messageIdTerm, type Term } from '@raftmq/broker-store';
 import {
   decodeOffsetMessageId,
   encodeOffsetMessageId,
+  hasValidQueueOffset,
   storedPropertiesText,
   storedQueueId,
   storedQueueOffset,
@@ -40,6 +41,9 @@ import {
 import { scanTimers, timersOfCommand } from './pending-timers.js';
 import { QuerySlots } from './query-slots.js';
 import { ifAvailable, nullIfUnavailable, type CombinedLog } from '../../state/combined-log.js';
+
+/** Reads of single records in flight. Each takes up to 64 KiB, which no memory limit counts. */
+const RECORD_READS_MAX = 64;
 
 export interface QueryResponse {
   readonly messages: readonly FoundMessage[];
@@ -113,6 +117,8 @@ export class MessageQueries {
   readonly userShares = this.#local.shares;
   #first: { readonly position: number; readonly atMs: number } | null = null;
   #reading: Promise<unknown> = Promise.resolve();
+  /** The ends of the latest reads of single records, oldest first. */
+  readonly #recordReads = Array.from({ length: RECORD_READS_MAX }, () => Promise.resolve());
 
   constructor(source: QuerySource) {
     this.#source = source;
@@ -274,8 +280,10 @@ export class MessageQueries {
    * a whole entry run sequentially. A read from S3 does not make the others wait.
    */
   async at(position: number): Promise<Buffer | null> {
-    const record = await this.#source.log.coldMessageAt(position);
-    if (record !== null && this.#isQueuedAt(record, position)) return record;
+    const recordRead = this.#recordReads.shift()!.then(() => this.#queuedRecordAt(position));
+    this.#recordReads.push(Promise.allSettled([recordRead]).then(() => undefined));
+    const record = await recordRead;
+    if (record !== null) return record;
     const read = this.#reading.then(() => readFoundMessage(this.#source, position));
     if (!this.#source.log.isInS3(position))
       this.#reading = Promise.allSettled([read]).then(() => undefined);
@@ -283,9 +291,13 @@ export class MessageQueries {
     return found?.state === 'VISIBLE' ? Buffer.from(recordOf(found)) : null;
   }
 
-  #isQueuedAt(record: Buffer, position: number): boolean {
+  /** Reads a record without its entry. Until its queue confirms it, it may be part of a body. */
+  async #queuedRecordAt(position: number): Promise<Buffer | null> {
+    const record = await this.#source.log.coldMessageAt(position);
+    if (record === null || !hasValidQueueOffset(record)) return null;
     const [topic, queueId] = [storedTopic(record), storedQueueId(record)];
-    return this.positionsOf(topic, queueId, storedQueueOffset(record), 1)[0] === position;
+    const [queuedAt] = this.positionsOf(topic, queueId, storedQueueOffset(record), 1);
+    return queuedAt === position ? record : null;
   }
 
   /**
