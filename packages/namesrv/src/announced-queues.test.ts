@@ -6,7 +6,9 @@ import { AnnouncedQueues } from './announced-queues.js';
 type Route = Readonly<Record<string, number>>;
 
 /** @returns a function that gives the writable queues which a connection gets at a time in seconds */
-function nameServer(failsOver = ['a', 'b', 'c']): (seconds: number, route: Route, connectionId?: string) => Route {
+function nameServer(
+  failsOver = ['a', 'b', 'c'],
+): (seconds: number, route: Route, connectionId?: string) => Route {
   const announced = new AnnouncedQueues();
   return (seconds, route, connectionId = 'producer') => {
     const queues = Object.entries(route).map(([brokerName, count]) => ({

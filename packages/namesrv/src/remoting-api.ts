@@ -1,6 +1,40 @@
 import { type Authorizer, type GuardedRemotingHandler } from '@raftmq/auth';
-import { isMqError, MqError, Slicer, type Clock, type Logger, type ShareUser, tryParseHostPort } from '@raftmq/base';
-import { READ_WRITE, responseCode, failureResponse, fieldsResponse, followerBrokerId, joinedText, jsonMember, jsonResponse, longResponse, PARKED_TRANSACTIONS_TOPIC, requestCode, retryTopic, settingIn, settingsResponse, SUCCESS, TEMPLATE_QUEUES, topicNotFound, TEMPLATE_TOPIC, TRACE_TOPIC, unsupportedResponse, Values, WRITABLE, type GroupRoute, type TextPieces, remotingSdk } from '@raftmq/protocol';
+import {
+  isMqError,
+  MqError,
+  Slicer,
+  type Clock,
+  type Logger,
+  type ShareUser,
+  tryParseHostPort,
+} from '@raftmq/base';
+import {
+  READ_WRITE,
+  responseCode,
+  failureResponse,
+  fieldsResponse,
+  followerBrokerId,
+  joinedText,
+  jsonMember,
+  jsonResponse,
+  longResponse,
+  PARKED_TRANSACTIONS_TOPIC,
+  requestCode,
+  retryTopic,
+  settingIn,
+  settingsResponse,
+  SUCCESS,
+  TEMPLATE_QUEUES,
+  topicNotFound,
+  TEMPLATE_TOPIC,
+  TRACE_TOPIC,
+  unsupportedResponse,
+  Values,
+  WRITABLE,
+  type GroupRoute,
+  type TextPieces,
+  remotingSdk,
+} from '@raftmq/protocol';
 import { type Frame, type FrameContent } from '@raftmq/rpc';
 import { type AnnouncedQueues } from './announced-queues.js';
 import { type BrokerChecks } from './broker-checks.js';
