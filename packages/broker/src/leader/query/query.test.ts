@@ -479,7 +479,7 @@ describe('a trace', () => {
     await send('A');
     for (let i = 0; i < 30; i++) {
       // Messages that expire take turns, so only the traced one may.
-      const fillers = (await receive('g', 10)).filter((one) => one.message.messageId !== 'A');
+      const fillers = (await receive('g', 10)).filter(({ record }) => record.length > 100_000);
       const targets = fillers.map(({ receiptHandle }) => ({ messageId: '', receiptHandle }));
       await service.receipts.ack('g', 'T', targets);
       await clock.advance(20);
