@@ -102,6 +102,7 @@ describe('an open lane', () => {
     expect([await consume('g'), await consume('lane')]).toEqual([['c0', 'p1'], ['c1']]);
     expect(await consume('other')).toEqual(['c0', 'c1', 'p1']);
     expect(await pull('g', 0, { isBroadcasting: true })).toEqual(['c0', 'c1', 'p1']);
+    await expect(pull('lane', 0, { isBroadcasting: true })).rejects.toThrow('use clustering mode');
   });
 
   test('applies to each message the rule that held when it arrived, also at the next leader', async () => {
