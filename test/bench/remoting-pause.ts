@@ -21,7 +21,14 @@ import { TestRemotingClient } from '../harness/remoting-client.js';
 import { say } from '../say.js';
 import { Flow, flowClassPath, QUEUES, reportPauses } from '../soak/network/flow.js';
 import { FLOATING_ADDRESS, Installation } from '../soak/network/installation.js';
-import { Machine, runOnSwitch, SCRATCH, until, type Process, addHostName } from '../soak/network/machines.js';
+import {
+  Machine,
+  runOnSwitch,
+  SCRATCH,
+  until,
+  type Process,
+  addHostName,
+} from '../soak/network/machines.js';
 import { install } from './peers/install.js';
 import { java, settingsFile } from './peers/systems.js';
 

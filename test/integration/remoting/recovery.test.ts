@@ -96,8 +96,14 @@ test.each([
     {
       messageId: 'FORGED',
       body: Buffer.from('forged'),
-      ...{ tag: null, keys: [], userProperties: [], messageGroup: null, traceContext: null },
-      ...{ bornTimestampMs: 1, bornHost: '', gzip: false },
+      tag: null,
+      keys: [],
+      userProperties: [],
+      messageGroup: null,
+      traceContext: null,
+      bornTimestampMs: 1,
+      bornHost: '',
+      gzip: false,
     },
     topic,
   );
@@ -112,7 +118,8 @@ test.each([
     return (await client.pull(topic)).at(-1)!.physicalOffset + BODY_AT;
   };
   // Equal sends are equally far apart, which predicts the position of the next body.
-  let [previous, last] = [await send(1), await send(2)];
+  let previous = await send(1);
+  let last = await send(2);
   for (let tries = 0; ; tries++) {
     const predicted = 2 * last - previous;
     [previous, last] = [last, await send(predicted)];

@@ -59,7 +59,8 @@ export const REASSIGNED_QUEUE: Exemption = {
   pauseMsMax: ROUTE_INTERVAL_MS + REBALANCE_INTERVAL_MS,
   reason:
     'This group has two members. Each divides the queues of its own route (`RebalanceImpl.rebalanceByTopic`), which it refreshes on its own timer; no request makes it do so sooner. While their routes differ, a queue can belong to neither.',
-  remedy: 'Lower `pollNameServerInterval`, or let the broker assign the queues where the consumer allows it.',
+  remedy:
+    'Lower `pollNameServerInterval`, or let the broker assign the queues where the consumer allows it.',
 };
 
 export const RETURNED_BROKER_GROUP: Exemption = {

@@ -66,7 +66,8 @@ function exemptionsSection(): string[] {
   const row = (one: Exemption): string[] => [
     titles(CLIENTS.filter((client) => client.exemptions?.includes(one))),
     titles(EVENTS.filter(({ name }) => one.events.includes(name))),
-    seconds(one.pauseMsMax) + (one.messagesMax ? `, for at most ${one.messagesMax} of its messages` : ''),
+    seconds(one.pauseMsMax) +
+      (one.messagesMax ? `, for at most ${one.messagesMax} of its messages` : ''),
     one.reason,
     one.remedy,
   ];

@@ -6,7 +6,15 @@
  * stopped peers therefore never make a replica isolated. Safety does not depend on the result.
  */
 
-import { gauge, PeriodicTask, type Clock, type HostPort, type Logger, type ProbedMetric, sleep } from '@raftmq/base';
+import {
+  gauge,
+  PeriodicTask,
+  type Clock,
+  type HostPort,
+  type Logger,
+  type ProbedMetric,
+  sleep,
+} from '@raftmq/base';
 import { type BrokerSettings } from '../../config/settings.js';
 import { type PortState } from './probe-port.js';
 

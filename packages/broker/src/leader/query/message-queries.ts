@@ -295,7 +295,8 @@ export class MessageQueries {
   async #queuedRecordAt(position: number): Promise<Buffer | null> {
     const record = await this.#source.log.coldMessageAt(position);
     if (record === null || !hasValidQueueOffset(record)) return null;
-    const [topic, queueId] = [storedTopic(record), storedQueueId(record)];
+    const topic = storedTopic(record);
+    const queueId = storedQueueId(record);
     const [queuedAt] = this.positionsOf(topic, queueId, storedQueueOffset(record), 1);
     return queuedAt === position ? record : null;
   }
