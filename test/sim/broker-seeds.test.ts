@@ -19,7 +19,7 @@ it.each([
   [32, ['changed', 'deliveries', 'returnedMessages', 'returnedDeadLetters']],
   [52, ['returnedRetries']],
   [60, ['undone']],
-  [65, ['deleted']],
+  [8, ['deleted']],
 ] as const)('seed %i runs a release with a lane: %j', async (seed, counts) => {
   const { lanes } = await expectClean('broker', seed, true);
   for (const name of ['opened', 'closed', ...counts] as const)
