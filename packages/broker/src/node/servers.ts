@@ -157,7 +157,6 @@ export class Servers {
       hasLeader: () => parts.messaging.role.leaderId !== null,
       probePort,
       clients: {
-        endPolls: () => parts.services.forwarder.endPolls(),
         turnAway: () => this.#server.turnAway(MESSAGING_SERVICE),
         admitAll: () => this.#server.admitAll(),
       },

@@ -97,20 +97,6 @@ describe('a unary call', () => {
     expect(await Promise.all(polls)).toEqual(polls.map(() => ok));
   });
 
-  it('keeps waiting for a leader when the long polls are ended', async () => {
-    await make();
-    api.follow(null);
-    peers.responses.set('10.0.0.1:8081', () => Promise.resolve(ok));
-    const poll = unary({ ...call(), isPoll: true }).catch(String);
-    const send = unary();
-    await settle();
-    api.services.forwarder.endPolls();
-    await api.clock.advance(50);
-    api.follow(1, 3);
-    await api.clock.advance(50);
-    expect(await Promise.all([poll, send])).toEqual([expect.stringContaining(lost), ok]);
-  });
-
   it('that takes leases is canceled at the leader when its client leaves', async () => {
     await make();
     api.follow(1);

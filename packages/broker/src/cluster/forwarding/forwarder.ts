@@ -133,8 +133,6 @@ export class Forwarder {
   #bundledCalls = 0;
   #cancelScan: CancelTimer | null = null;
   #draining = false;
-  /** Long polls that began before this time get an error instead of waiting for a leader. */
-  #pollsEndedAtMs = -Infinity;
 
   constructor(options: ForwarderOptions) {
     this.#options = options;
@@ -336,9 +334,7 @@ export class Forwarder {
       const nowMs = clock.monotonicMs();
       // A long poll has waited for messages until now, and not for a leader.
       if (attempt === 0 && held.isPoll === true) untilMs = holdFrom(nowMs);
-      const isEnded = held.isPoll === true && startMs <= this.#pollsEndedAtMs;
-      if (nowMs >= untilMs || this.#draining || isEnded || hasMoved?.() === true)
-        throw this.#giveUp(held);
+      if (nowMs >= untilMs || this.#draining || hasMoved?.() === true) throw this.#giveUp(held);
       if (attempt === 0) this.counts.held++;
       // The leader already changed during the attempt: retry without waiting.
       if (messaging.role.term !== term || messaging.role.leaderId !== leaderId) continue;
@@ -608,11 +604,6 @@ export class Forwarder {
     if (this.#inFlight.size > 0) {
       this.#cancelScan = this.#options.clock.setTimer(SCAN_INTERVAL_MS, () => this.#scan());
     }
-  }
-
-  /** Fails the long polls that wait for a leader, within `RETRY_PAUSE_MS`. */
-  endPolls(): void {
-    this.#pollsEndedAtMs = this.#options.clock.monotonicMs();
   }
 
   /** Stops holding requests, at shutdown, so that clients fail over quickly. */

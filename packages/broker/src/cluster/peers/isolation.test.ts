@@ -11,11 +11,9 @@ let hasLeader: boolean;
 let turnsAway: boolean;
 let probes: number;
 let closings: number;
-let hasEndedPolls: boolean;
 
 /** @param others the ports of the other voters */
 function start(others: readonly PortState[], voters = [0, ...others.map((_, i) => i + 1)]): void {
-  hasEndedPolls = false;
   isolation = new Isolation({
     settings: { nodeId: 0, electionTimeoutMs: 1_000 },
     addresses: {
@@ -25,7 +23,6 @@ function start(others: readonly PortState[], voters = [0, ...others.map((_, i) =
     hasLeader: () => hasLeader,
     probePort: async ({ port }) => (probes++, others[port - 1] ?? 'unreachable'),
     clients: {
-      endPolls: () => (hasEndedPolls = true),
       turnAway: () => void ((turnsAway = true), closings++),
       admitAll: () => (turnsAway = false),
     },
@@ -58,7 +55,7 @@ test.each<[string, PortState[], boolean]>([
 ])('with %s (%j), a replica without a leader is isolated: %s', async (_, others, expected) => {
   start(others);
   await clock.advance(300);
-  expect([isolation.isIsolated, turnsAway, hasEndedPolls]).toEqual([expected, expected, expected]);
+  expect([isolation.isIsolated, turnsAway]).toEqual([expected, expected]);
 });
 
 test('a slave whose master is lost keeps its clients', async () => {
@@ -73,9 +70,6 @@ test('a replica with a leader probes nothing, and a leader ends the isolation', 
   await clock.advance(1_000);
   expect(probes).toBe(0);
   hasLeader = false;
-  await clock.advance(100);
-  // The polls get their responses before the connections close.
-  expect([hasEndedPolls, isolation.isIsolated]).toEqual([true, false]);
   await clock.advance(100);
   expect(turnsAway).toBe(true);
   hasLeader = true;

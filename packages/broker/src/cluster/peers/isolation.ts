@@ -13,7 +13,6 @@ import {
   type HostPort,
   type Logger,
   type ProbedMetric,
-  sleep,
 } from '@raftmq/base';
 import { type BrokerSettings } from '../../config/settings.js';
 import { type PortState } from './probe-port.js';
@@ -32,8 +31,8 @@ export interface IsolationOptions {
   };
   readonly hasLeader: () => boolean;
   readonly probePort: (address: HostPort, timeoutMs: number) => Promise<PortState>;
-  /** See `Forwarder.endPolls` and `RpcServer.turnAway`. */
-  readonly clients: { endPolls(): void; turnAway(): void; admitAll(): void };
+  /** See `RpcServer.turnAway`. */
+  readonly clients: { turnAway(): void; admitAll(): void };
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -79,12 +78,8 @@ export class Isolation {
 
   async #check(): Promise<void> {
     const { hasLeader, clients, clock, logger } = this.#options;
-    if (!hasLeader() && (await this.#isMajorityUnreachable())) {
-      // The Go remoting client waits 30 s for a pull whose connection closes without a response.
-      clients.endPolls();
-      if (this.#sinceMs === null) await sleep(clock, CHECK_INTERVAL_MS);
+    if (!hasLeader() && (await this.#isMajorityUnreachable()))
       this.#unreachableAtMs = clock.monotonicMs();
-    }
     if (hasLeader()) this.#unreachableAtMs = -Infinity;
     const nowMs = clock.monotonicMs();
     const isIsolated = nowMs - this.#unreachableAtMs < RECONNECT_MS;
