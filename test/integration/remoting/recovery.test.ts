@@ -1,6 +1,6 @@
 /* What a remoting consumer's outage costs the broker. */
 
-import { beforeAll, expect, test } from '@jest/globals';
+import { beforeAll, expect, jest, test } from '@jest/globals';
 import {
   messagesIn,
   prepareStoredMessage,
@@ -10,6 +10,7 @@ import {
   writeStoredMessage,
   type StoredMessage,
 } from '@raftmq/protocol';
+import { Archiver } from '../../../packages/broker/src/archive/write/archiver.js';
 import { suspendedClock } from '../../harness/clocks.js';
 import { startCluster, type Cluster } from '../../harness/index.js';
 import { pullFields } from '../../harness/remoting-client.js';
@@ -23,6 +24,8 @@ const CACHE_BYTES = 64 * 1024;
 const clock = suspendedClock();
 let cluster: Cluster;
 beforeAll(async () => {
+  // The archiver samples the log every few seconds, and the metric would count those reads too.
+  jest.spyOn(Archiver.prototype, 'start').mockReturnValue();
   cluster = await startCluster({ settings: { cacheBytes: CACHE_BYTES }, inject: { clock } });
 });
 
