@@ -43,10 +43,13 @@ async function runBatch(
   await Promise.all(
     batch.map((scenario) => target.prepare(scenario, name(scenario), `group-${name(scenario)}`)),
   );
+  const aim = kill ? await target.killer!.aim() : null;
   const launch = (scenario: Scenario): Program => {
+    // A program that cannot wait must not depend on the restart of its only endpoint.
+    const turn = aim && scenario.startsLast === true ? aim.survivorTurn : batch.indexOf(scenario);
     const { command, args, env = {} } = sdk.program(scenario.id);
     const options = [
-      ...['--endpoints', target.endpoints(sdk.singleAddress, batch.indexOf(scenario))],
+      ...['--endpoints', target.endpoints(sdk.singleAddress, turn)],
       ...['--topic', name(scenario), '--group', `group-${name(scenario)}`],
       ...['--timeout', String(TIMEOUT_MS)],
       ...(kill ? ['--halt'] : []),
@@ -68,7 +71,6 @@ async function runBatch(
     if (kill) await Promise.all(some.map((scenario) => programs.get(scenario)!.middle));
   };
   try {
-    if (kill) await target.killer!.aim();
     await start(batch.filter(({ startsLast = false }) => !startsLast));
     await start(batch.filter(({ startsLast = false }) => startsLast));
     if (kill) {

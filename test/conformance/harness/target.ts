@@ -19,8 +19,11 @@ export interface Target {
 }
 
 interface LeaderKiller {
-  /** Finds the leader in advance, so that the kill itself takes no time. */
-  aim(): Promise<void>;
+  /**
+   * Finds the leader in advance, so that the kill itself takes no time.
+   * @returns a `turn` for {@link Target.endpoints} whose broker is not killed
+   */
+  aim(): Promise<{ readonly survivorTurn: number }>;
   kill(): Promise<void>;
   /** Waits until all replicas are up again. */
   recover(): Promise<void>;
@@ -70,6 +73,7 @@ async function ownCluster(): Promise<Target> {
     killer: {
       aim: async () => {
         leader = await cluster.leader();
+        return { survivorTurn: leader === cluster.node(0) ? 1 : 0 };
       },
       kill: () => leader.kill(),
       recover: () => cluster.ready(),
