@@ -510,17 +510,21 @@ describe('ReceiveMessage', () => {
   });
 
   it.each([
-    ['cut off', 'GO', 0, 1_000],
-    ['broken', 'GO', 0, 60_000],
-    ['broken', 'GO', 20_000, 40_000],
-    ['broken', 'RUST', 80_000, 1_000],
-    ['hung up', 'GO', 0, null],
-    ['cut off', 'JAVA', 0, null],
-    ['broken', 'JAVA', 0, null],
+    ['cut off', 'GO', 0, 0, 1_000],
+    ['broken', 'GO', 0, 0, 60_000],
+    ['broken', 'GO', 20_000, 0, 40_000],
+    ['broken', 'RUST', 80_000, 0, 1_000],
+    ['hung up', 'GO', 0, 0, null],
+    // These SDKs repeat the call, unless their assignment has changed.
+    ['cut off', 'JAVA', 0, 59_000, null],
+    ['broken', 'JAVA', 0, 59_000, null],
+    ['cut off', 'JAVA', 0, 60_000, 1_000],
+    ['broken', 'PYTHON', 20_000, 40_000, 1_000],
+    ['hung up', 'JAVA', 0, 60_000, null],
   ] as const)(
-    'whether the messages of a push consumer are released: %s, %s, after %i ms',
+    'whether the messages of a push consumer are released: %s, %s, after %i + %i ms',
     async (...row) => {
-      const [loss, language, afterMs, invisibleMs] = row;
+      const [loss, language, afterMs, waitMs, invisibleMs] = row;
       receiveHere.mockResolvedValue([delivered('m1')]);
       let watch: ResponseWatch = () => undefined;
       const method = receiveMessage(api.services);
@@ -533,6 +537,7 @@ describe('ReceiveMessage', () => {
       );
       await api.clock.advance(afterMs);
       watch(loss);
+      await api.clock.advance(waitMs);
       expect(changes().map((change) => change.invisibleMs)).toEqual(
         invisibleMs === null ? [] : [invisibleMs],
       );

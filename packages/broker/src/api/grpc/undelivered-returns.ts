@@ -69,17 +69,24 @@ export class UndeliveredReturns {
   #watch(handles: readonly string[], writer: StreamWriter<Buffer>): void {
     const { autoRenew, attemptId } = this.#request;
     const { context, hops } = this.#call;
-    if (attemptId !== null && grpcSdk.retriesLostReceives(this.#call)) return;
-    const cutOff = (): void => this.#lost(handles, CUT_OFF);
+    const { clock } = this.#services;
+    const mayRetry = attemptId !== null && grpcSdk.retriesLostReceives(this.#call);
+    if (mayRetry && !autoRenew) return;
+    const sentAtMs = clock.monotonicMs();
+    const lost = (isCertain: boolean): void => {
+      const doubt = inDoubt(clock.monotonicMs() - sentAtMs);
+      // A retry gets the messages sooner, and invalidates these handles. But an SDK does not retry
+      // if its assignment has changed, and the lease would then be renewed for hours.
+      if (mayRetry) clock.setTimer(doubt.invisibleMs, () => this.#lost(handles, CUT_OFF));
+      else this.#lost(handles, isCertain ? CUT_OFF : doubt);
+    };
+    const cutOff = (): void => lost(true);
     if (writer.closed) cutOff();
     else if (autoRenew || hops > 0) {
-      const { clock } = this.#services;
-      const sentAtMs = clock.monotonicMs();
       context.watchResponse((loss) => {
         if (loss === 'cut off') cutOff();
         // A forwarding replica never closes the connection mid-response, so it was killed.
-        else if (autoRenew && (loss === 'broken' || hops > 0))
-          this.#lost(handles, inDoubt(clock.monotonicMs() - sentAtMs));
+        else if (autoRenew && (loss === 'broken' || hops > 0)) lost(false);
       });
     } else {
       // The messages reappear after the client's invisible duration, so a longer watch is not
