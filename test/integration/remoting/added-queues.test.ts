@@ -143,3 +143,14 @@ test('a running producer gets new queues only for reading at first, and a tool s
   await cluster.eventually('a tool sees the new queues', shows('2/2 2/2'));
   expect(await queuesFor(producer)).toBe('2/1 2/1');
 });
+
+test('a broadcasting consumer gets all messages of a new queue if its old broker is down', async () => {
+  await cluster.createTopic('unknown');
+  await heartbeat(connect('broker-a'), 'unknown');
+  await sendTwo('unknown');
+  await cluster.node(0, 'broker-a').stop();
+  const client = connect('broker-b');
+  await heartbeat(client, 'unknown');
+  await askForEnd(client, 'unknown');
+  expect(await pull(client, 'unknown', 2)).toBe(0);
+});

@@ -54,6 +54,11 @@ export class PeerCalls {
     this.#options = options;
   }
 
+  /** The other replicas of the broker group. */
+  get others(): readonly ReplicaAddress[] {
+    return this.#options.replicas().filter(({ nodeId }) => nodeId !== this.nodeId);
+  }
+
   /**
    * Calls one replica.
    * @returns null if the call fails or the replica does not exist
@@ -104,9 +109,8 @@ export class PeerCalls {
     request: ProtoComplete<peerProto.Peer[M]['request']>,
     timeoutMs: number,
   ): Promise<readonly { readonly nodeId: number; readonly response: PeerResponse<M> }[]> {
-    const others = this.#options.replicas().filter(({ nodeId }) => nodeId !== this.nodeId);
     const responses = await Promise.all(
-      others.map(async ({ nodeId }) => ({
+      this.others.map(async ({ nodeId }) => ({
         nodeId,
         response: await this.ask(nodeId, method, request, timeoutMs),
       })),
