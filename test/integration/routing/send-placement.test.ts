@@ -240,7 +240,7 @@ test('clients go on while a broker group is full or down, and use it again after
       broker.endpoints.addresses.map(({ port }) => port),
     ]);
   };
-  const throughA = GROUPS.map((name) => [name, [a.ports.grpc]]);
+  const throughA = ['broker-a', 'broker-b@forwarded'].map((name) => [name, [a.ports.grpc]]);
   expect(await assigned()).toEqual(throughA);
 
   await b.start();

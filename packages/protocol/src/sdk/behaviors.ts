@@ -102,8 +102,8 @@ export const grpcSdk = {
     client.language === 'NODE_JS' && /^1\.0\.[0-8]$/.test(client.clientVersion ?? ''),
 
   /**
-   * Retries a receive with the same attempt id whenever a response is lost, and so gets the same
-   * messages. Other SDKs retry only after a timeout, or never.
+   * Retries a receive with the same attempt id if a response is lost and the queue is still in its
+   * assignment, and so gets the same messages. Other SDKs retry only after a timeout, or never.
    */
   retriesLostReceives: only('JAVA', 'CPP', 'PYTHON', 'NODE_JS', 'RAFTMQ'),
   /** Processes a batch sequentially, even if it spans several lite topics. */
@@ -114,6 +114,8 @@ export const grpcSdk = {
    */
   crashesOnEndTransactionError: only('DOTNET'),
 
+  /** How often a push consumer asks for its assignment. No request makes it ask sooner. */
+  assignmentIntervalMs: 5_000,
   /** How often it sends a heartbeat. Several SDKs send nothing else after they have reconnected. */
   heartbeatIntervalMs: ({ language }: Client): number => (language === 'RUST' ? 30_000 : 10_000),
 

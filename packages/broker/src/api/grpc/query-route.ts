@@ -14,7 +14,7 @@ import {
   addressFormOf,
   routeQueues,
   shownGroups,
-  withoutUnreachable,
+  usableGroups,
   withSharedWrites,
 } from './route-entries.js';
 import { topicOf, type ApiServices } from '../common/services.js';
@@ -29,7 +29,7 @@ export function queryRoute(services: ApiServices): RawMethod {
     const name = topicOf(topic, call);
     const respond = async (groups: readonly TopicGroup[]): Promise<Buffer> => {
       const endpoints = decodeRouteEndpoints('QueryRouteRequest', request);
-      const reachable = await withoutUnreachable(services, groups);
+      const reachable = await usableGroups(services, groups);
       const shown = await shownGroups(services, call, endpoints, reachable);
       const queues = routeQueues(topic, withSharedWrites(call, shown), addressFormOf(call));
       return encodeQueryRouteResponse({ status: OK_STATUS, queues });

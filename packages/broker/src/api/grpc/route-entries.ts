@@ -101,16 +101,19 @@ export async function shownGroups(
 }
 
 /**
- * Omits the broker groups that accept no connections, unless that is all of them. The Java SDK does not
- * start while a broker of its route is down.
+ * Omits the broker groups that accept no connections, or that consumers have yet to find, unless that
+ * is all of them. The Java SDK does not start while a broker of its route is down.
  */
-export async function withoutUnreachable(
-  { liveness }: ApiServices,
+export async function usableGroups(
+  { directory, liveness }: ApiServices,
   groups: readonly TopicGroup[],
 ): Promise<readonly TopicGroup[]> {
   if (groups.length < 2) return groups;
   const reached = await Promise.all(groups.map(({ group }) => liveness.isReachable(group)));
-  return reached.includes(true) ? groups.filter((_, i) => reached[i]) : groups;
+  const usable = groups.filter(
+    ({ group }, i) => reached[i] && directory.unassignedForMs(group) === 0,
+  );
+  return usable.length > 0 ? usable : groups;
 }
 
 /**
@@ -126,14 +129,18 @@ export async function assignedGroups(
 ): Promise<readonly TopicGroup[]> {
   const { directory, liveness } = services;
   const all = [...routed, ...directory.absentFrom(routed[0]!.topic.name, routed)];
+  directory.noteAssignment();
   if (all.length < 2) return shownGroups(services, call, endpoints, routed);
   const isSteady = await Promise.all(all.map(({ group }) => liveness.isSteady(group)));
-  const steady = routed.filter((_, i) => isSteady[i]);
+  const steady = all.filter((_, i) => isSteady[i]);
   if (steady.length === 0) return shownGroups(services, call, endpoints, routed);
   const shown = await shownGroups(services, call, endpoints, steady);
   const replicas = joinedReplicas(shown);
-  const unsteady = all.filter((_, i) => !isSteady[i]);
-  return [...shown, ...unsteady.map((group) => ({ ...group, leaderId: null, replicas }))];
+  // The Node.js SDK takes the new addresses of a broker only if its name changes too.
+  const forwarded = all
+    .filter((_, i) => !isSteady[i])
+    .map((one) => ({ ...one, group: `${one.group}@forwarded`, leaderId: null, replicas }));
+  return [...shown, ...forwarded];
 }
 
 /**
@@ -230,7 +237,7 @@ export function atRouteAddress<G extends GroupReplicas>(
   }));
 }
 
-/** The broker group of a broker name from a route, with or without `@id`. */
+/** The broker group of a broker name from a route, with or without a suffix that starts with `@`. */
 export function groupOfBrokerName(name: string): string {
   const at = name.indexOf('@');
   return at < 0 ? name : name.slice(0, at);

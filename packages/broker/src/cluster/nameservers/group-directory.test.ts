@@ -286,3 +286,43 @@ it('a disconnected leader is still tried briefly, but not in a later term', asyn
   leaderIn(5, 0);
   expect(leaderIn(6, null)).toBeNull();
 });
+
+it('a client that names one floating address gets those of all broker groups', async () => {
+  await make();
+  respond = () =>
+    Promise.resolve([
+      { ...route('broker-b', 0), floatingAddress: '10.9.0.1:10911' },
+      { ...route('broker-c', 0), floatingAddress: '10.9.0.2:10911' },
+      route('broker-d', 0),
+    ]);
+  const { directory } = api.services;
+  const groups = await directory.groupsOf('orders');
+  const hostsFor = async (host: string): Promise<string[]> => {
+    const shown = await directory.atFloatingAddresses(groups, [{ host, port: 80 }]);
+    return shown.map(({ replicas }) => replicas[0]!.host);
+  };
+  expect(await hostsFor('10.9.0.1')).toEqual(['10.9.0.1', '10.9.0.2', '10.1.0.0']);
+  expect(await hostsFor('10.9.0.2')).toEqual(await hostsFor('10.9.0.1'));
+  expect(await hostsFor('10.1.0.0')).toEqual(Array(3).fill('10.1.0.0'));
+});
+
+it.each([
+  ['until push consumers have asked again', true, [4_000, 3_000, 0]],
+  ['for no time without push consumers', false, [0, 0, 0]],
+])('a new broker group is unassigned %s', async (_, hasConsumers, expected) => {
+  await make();
+  const { directory, messaging } = api.services;
+  const members = jest.spyOn(messaging.metadata, 'memberGroups').mockReturnValue(['broker-a']);
+  if (hasConsumers) directory.noteAssignment();
+  members.mockReturnValue(['broker-a', 'broker-b']);
+  respond = () => Promise.resolve([route('broker-b', 0)]);
+  await names();
+  const waitsMs = [];
+  for (const stepMs of [1_000, 1_000, 3_000]) {
+    await api.clock.advance(stepMs);
+    waitsMs.push(directory.unassignedForMs('broker-b'));
+    directory.noteAssignment();
+  }
+  expect(waitsMs).toEqual(expected);
+  expect(['broker-a', 'unknown'].map((name) => directory.unassignedForMs(name))).toEqual([0, 0]);
+});

@@ -9,6 +9,7 @@ import {
   type Logger,
 } from '@raftmq/base';
 import {
+  grpcSdk,
   internalAddressOf,
   parseTopicType,
   type NameserverClient,
@@ -122,6 +123,9 @@ export class GroupDirectory {
   readonly #refreshedAtMs = new Map<string, number>();
   /** Since when NameServers do not name a group that the cluster has. */
   readonly #missingSinceMs = new Map<string, number>();
+  /** For each member group, the time of the last assignment from before it was known. */
+  readonly #unassignedAtMs = new Map<string, number>();
+  #assignedAtMs = -Infinity;
   readonly #logLimiter = new LogRateLimiter(LOG_INTERVAL_MS);
   readonly #hostNames: HostNames;
   #lastLeaderId: number | null = null;
@@ -198,23 +202,23 @@ export class GroupDirectory {
   }
 
   /**
-   * Gives each broker group whose floating address is among a client's endpoints only that address.
-   * gRPC clients keep a connection to a lost or frozen host, unless the next holder resets it. Never rejects.
+   * Gives each broker group only its floating address, if the client's endpoints name any of them.
+   * gRPC clients keep a connection to a lost or frozen host, unless the next holder resets it.
+   * One is enough, because the Python SDK names only the broker group that it asks. Never rejects.
    */
   async atFloatingAddresses<G extends GroupReplicas>(
     groups: readonly G[],
     endpoints: readonly HostPort[],
   ): Promise<readonly G[]> {
     const { ownGroup, ownFloatingHost } = this.#options;
-    const hosts = groups.map(({ group }) =>
-      group === ownGroup ? ownFloatingHost?.() : this.#floatingHosts.get(group),
-    );
-    if (hosts.every((host) => host === undefined)) return groups;
+    const hosts = new Map(this.#floatingHosts).set(ownGroup, ownFloatingHost?.());
+    if (groups.every(({ group }) => hosts.get(group) === undefined)) return groups;
     const named = await this.#hostNames.resolve(endpoints.slice(0, RESOLVED_ENDPOINTS_MAX));
-    return groups.map((group, i) => {
-      const host = hosts[i];
-      if (host === undefined || ![...endpoints, ...named].some((one) => one.host === host))
-        return group;
+    const all = new Set(hosts.values());
+    if (![...endpoints, ...named].some(({ host }) => all.has(host))) return groups;
+    return groups.map((group) => {
+      const host = hosts.get(group.group);
+      if (host === undefined) return group;
       // The replicas of a broker group with a floating address have the same ports.
       return { ...group, leaderId: null, replicas: [{ ...group.replicas[0]!, host }] };
     });
@@ -316,6 +320,24 @@ export class GroupDirectory {
     return this.groupsBesides(route)
       .filter(({ group }) => group !== ownGroup && (brokerGroups?.includes(group) ?? true))
       .map((group) => ({ ...group, topic, readQueues: topic.queues }));
+  }
+
+  /** Records that a push consumer gets an assignment now. */
+  noteAssignment(): void {
+    for (const { group } of this.groupsBesides([]))
+      if (!this.#unassignedAtMs.has(group)) this.#unassignedAtMs.set(group, this.#assignedAtMs);
+    this.#assignedAtMs = this.#options.clock.monotonicMs();
+  }
+
+  /**
+   * The time until the push consumers of this broker have found a new member group; 0 if they have.
+   * Its messages would wait for that long (ADR 0101).
+   */
+  unassignedForMs(group: string): number {
+    const { metadata, clock } = this.#options;
+    if (!metadata.memberGroups().includes(group)) return 0;
+    const atMs = this.#unassignedAtMs.get(group) ?? this.#assignedAtMs;
+    return Math.max(0, atMs + grpcSdk.assignmentIntervalMs - clock.monotonicMs());
   }
 
   /** Like {@link groupsOf}, but asks a NameServer first. The route of an idle topic can be old. */
