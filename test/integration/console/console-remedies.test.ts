@@ -4,6 +4,7 @@ import { waitFor } from '@raftmq/base/testing';
 import { roleEntries } from '@raftmq/client';
 import { call, startTestConsole } from '../../harness/console-client.js';
 import { credentialsOf, startCluster, type Cluster } from '../../harness/index.js';
+import { subscribeOnce } from '../../harness/past-member.js';
 
 const HOUR_MS = 3_600_000;
 const NAMES = ['ordered', 'failing', 'billing'];
@@ -117,6 +118,7 @@ test('a lane is opened, compared, changed and closed', async () => {
   expect(await json(`${open}?dryRun`, rule)).toEqual({ warnings: [] });
   expect((await api('owner', 'GET /lanes/canary')).status).toBe(404);
 
+  await subscribeOnce(cluster, 'billing', 'billing');
   await json(open, rule);
   await send('billing', 2, { env: 'canary' });
   await send('billing', 3);
@@ -132,7 +134,8 @@ test('a lane is opened, compared, changed and closed', async () => {
 
   await expectRefused(['other', 'viewer', 'half'], close, {});
   expect(await json(`${close}?dryRun`, {})).toMatchObject(compared);
-  // Without a member, the filter of the group is not known.
+  // The last member read another topic, so the filter of the group is not known.
+  await subscribeOnce(cluster, 'billing', 'failing');
   expect(await json(close, {})).toMatchObject({ state: 'closing', problem: expect.any(String) });
   let consumed = 0;
   await cluster.pushConsumer({
@@ -154,4 +157,19 @@ test('the quota of a consumer group has only the consume rates', async () => {
   await api('admin', set, limits);
   const { quotas } = (await api('admin', 'GET /access/quotas')).json;
   expect(quotas).toEqual([{ kind: 'group', name: 'billing', limits }]);
+});
+
+test('only a user who may see both groups learns how a canary differs', async () => {
+  await cluster.admin.lanes.open({ name: 'canary', group: 'billing', percent: 5, unordered: true });
+  await cluster.simpleConsumer({ group: 'canary', subscriptions: { billing: 'paid' } });
+  const shownTo = async (user: string): Promise<string[]> => {
+    const { lanes, consumerGroups } = cluster.as(user);
+    const all = [lanes.list(), consumerGroups.inspect('canary'), consumerGroups.summarize()];
+    return (await Promise.all(all)).map((one) => JSON.stringify(one));
+  };
+  await waitFor(async () => (await shownTo('owner')).every((one) => one.includes('the lane has')));
+  for (const text of await shownTo('half')) {
+    expect(text).toContain('permission to get or list consumer group billing');
+    expect(text).not.toContain('the lane has');
+  }
 });

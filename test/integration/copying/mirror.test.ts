@@ -7,6 +7,7 @@ import { flags, java } from '../messaging/java-bodies.js';
 import { AdjustableClock } from '../../harness/clocks.js';
 import { startCluster, type Cluster, type Settings } from '../../harness/index.js';
 import { type Fields, type TestRemotingClient } from '../../harness/remoting-client.js';
+import { subscribeOnce } from '../../harness/past-member.js';
 
 /* The mirror between two brokers in this process. mirror.slow.test.ts has the command and faults. */
 
@@ -208,6 +209,7 @@ test('a lane is named until it is closed, and its group has passed its messages'
   await active.put('t');
   await active.send('t', 'a');
   await active.commit('g', 't', 1);
+  await subscribeOnce(active.cluster, 'g', 't');
   await lanes.open({ name: 'canary', group: 'g', percent: 100, unordered: true });
   await active.send('t', 'b');
   await active.commit('canary', 't', 2);

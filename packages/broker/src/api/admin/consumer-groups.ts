@@ -74,7 +74,11 @@ export const CONSUMER_GROUP_OPERATIONS = operations({
     audit: null,
     handle: (services, request, caller) => {
       checkGroupName(request.group);
-      return services.summaries.inspect(request, readTestOf(services, caller, 'Sub', 'Get'));
+      return services.summaries.inspect(
+        request,
+        readTestOf(services, caller, 'Sub', 'Get'),
+        visibleTo(caller),
+      );
     },
   },
   ResetOffset: {

@@ -1,4 +1,3 @@
-import { topicsReadBy } from '../../state/commands/lanes.js';
 import { type AdminServices } from './operation.js';
 
 /** Whether a consumer group consumes in order. */
@@ -6,7 +5,7 @@ export type GroupOrder = 'ordered' | 'unordered' | 'unknown';
 
 /**
  * Tells the order of a group in one topic, or without a topic, in any. Remoting consumers decide it
- * themselves and show it by locking queues, so it is unknown while none of them runs.
+ * themselves and show it by locking queues, so it is unknown until a running one reads without a lock.
  */
 export async function orderTestOf(
   { messaging: { consumerTable }, members, state: { tables } }: AdminServices,
@@ -14,18 +13,14 @@ export async function orderTestOf(
 ): Promise<(topic?: string) => GroupOrder> {
   const all = await members.find(group);
   const row = tables.groups.get(group);
-  const topics = topicsReadBy(tables, group);
   const hasLeases = [...(row?.deliveries.active() ?? [])].some(({ state }) => !state.quiet);
-  // An orderly consumer locks a queue before it asks for its offset.
-  const hasStartedHere = (topic: string): boolean =>
-    [...(consumerTable.cursors(group, topic)?.queues.values() ?? [])].some((cursors) =>
-      [...cursors.values()].some((cursor) => cursor.hasStartedHere),
-    );
-  const showsLocks =
-    !consumerTable.mayMissLocks ||
-    all.every(({ protocol }) => protocol === 'grpc') ||
-    topics.some(hasStartedHere);
-  const isKnown = hasLeases || (all.length > 0 && showsLocks);
+  const remoting = all.filter(({ protocol }) => protocol !== 'grpc');
+  const isKnown =
+    remoting.length === 0
+      ? hasLeases || all.length > 0
+      : remoting.some(
+          ({ clientId }) => consumerTable.member(clientId, group)?.readsWithoutLock === true,
+        );
   return (topic) => {
     const isOrderly =
       topic === undefined ? consumerTable.hasLocks(group) : consumerTable.isOrderly(group, topic);

@@ -14,6 +14,8 @@ import {
   LANE_REMNANTS_FORMAT_VERSION,
   topicsReadBy,
 } from '../../state/commands/lanes.js';
+import { shownLane } from '../../leader/lanes/lanes.js';
+import { visibleTo } from './summaries/summaries.js';
 import { orderTestOf } from './group-order.js';
 import { operations, type AdminServices } from './operation.js';
 
@@ -71,7 +73,10 @@ export const LANE_OPERATIONS = operations({
     permission: () => [onSome('Group', 'Get')],
     audit: null,
     handle: ({ messaging }, _, caller) => ({
-      lanes: messaging.lanes.list().filter(({ name }) => caller.may(onGroup(name, 'Get'))),
+      lanes: messaging.lanes
+        .list()
+        .filter(({ name }) => caller.may(onGroup(name, 'Get')))
+        .map((lane) => shownLane(lane, visibleTo(caller).subscriptions)),
     }),
   },
 });

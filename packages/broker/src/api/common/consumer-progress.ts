@@ -14,7 +14,7 @@ import { type Delivery } from '../../state/deliveries/rows.js';
 import { type Tables, type TopicRow } from '../../state/tables/tables.js';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { filterFor } from '../../state/lite/delivery-queues.js';
-import { withinShare } from '../../leader/receive/lane-share.js';
+import { laneFilter, withinShare } from '../../leader/receive/lane-share.js';
 import { type Lanes } from '../../leader/lanes/lanes.js';
 import { type SubscriptionWatch } from '../../leader/subscriptions/subscription-watch.js';
 import { FilteredBacklog, ReadBudget, tagHashesOf, type QueueRun } from './filtered-backlog.js';
@@ -41,21 +41,23 @@ export function filtersOf(source: ProgressSource, group: string, topic: string):
     source.subscriptions.filtersOf(name, topic).map(filterOfKey);
   const share = source.lanes.shareOf(group, topic);
   if (share === null) return of(group);
-  // What the group selects waits in its lane, whatever the canary subscribes to.
+  // The messages of a lane wait, whatever the canary subscribes to.
+  const own = share.isLane ? laneFilter(share.lanes[0]!, topic) : null;
+  if (own !== null) return [withinShare(own, share)];
   const ofGroup = of(share.lanes[0]!.group);
   const filters = new Set(ofGroup.length === 0 ? [ALL_MESSAGES] : [...ofGroup, ...of(group)]);
   return Array.from(filters, (one) => withinShare(one, share));
 }
 
-/** Whether a group no longer reads a topic. A lane reads what its group reads. */
+/** Whether a group no longer reads a topic. The messages of a lane wait until it is closed. */
 export function isUnsubscribed(
   { tables, subscriptions }: ProgressSource,
   group: string,
   topic: string,
 ): boolean {
-  return [group, tables.lanes.get(group)?.group ?? group].every((name) =>
-    subscriptions.isUnsubscribed(name, topic),
-  );
+  const lane = tables.lanes.get(group);
+  if (lane?.state !== 'closed' && lane?.topics.has(topic) === true) return false;
+  return subscriptions.isUnsubscribed(group, topic);
 }
 
 /**

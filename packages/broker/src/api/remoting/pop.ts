@@ -191,6 +191,7 @@ async function pop(services: RemotingServices, call: Call): Promise<FrameContent
     isRemoting: true as const,
   };
   const { quotas, messaging } = services;
+  messaging.consumerTable.noteRead(requested.memberId, group, true);
   const leased = await messaging.consumers.receive(
     quotas.isActive ? await quotas.admitPoll(call.caller, requested, signal) : requested,
   );

@@ -116,7 +116,7 @@ export class ClientManagedOffsets {
     commitOffset: number | null,
     prepare: PreparePull = (result) => result,
   ): Promise<PullResult> {
-    const { consumers, cursors, groupOffsets, clock } = this.#options;
+    const { consumers, consumerTable, cursors, groupOffsets, clock } = this.#options;
     const { group, offset } = request;
     if (group === TOOLS_GROUP) return prepare(await consumers.pull(request));
     while (this.#resetting(request)) await this.#resetting(request);
@@ -141,7 +141,9 @@ export class ClientManagedOffsets {
     this.#advance(visit, offset);
     if (commitOffset !== null) this.#commitInBackground(request, commitOffset, client);
     const isOrdered = this.#isOrdered(request, client);
-    if (request.member !== undefined) request.member.isOrderly = this.#isOrderly(request, cursor);
+    const isOrderly = this.#isOrderly(request, cursor);
+    if (request.member !== undefined) request.member.isOrderly = isOrderly;
+    consumerTable.noteRead(client.clientId, group, isOrderly === false);
     let result = prepare(await consumers.pull(isOrdered ? { ...request, isOrdered } : request));
     if (result instanceof Promise) result = await result;
     if (request.signal.aborted) return result;
@@ -158,7 +160,7 @@ export class ClientManagedOffsets {
    * @param client null if the caller has checked that the offset is not stale
    * @param mayGoBack called if the committed offset is higher; true resets it to `offset`
    * @param isAwaited whether the client waits for the result. Otherwise the commit may be deferred.
-   * @returns false if the commit was ignored, because it is stale or from a closed lane
+   * @returns false if the commit was ignored, because it is stale, or because of a lane
    * @throws MqError see `ConsumerCalls.updateOffset`
    */
   async commit(
@@ -183,14 +185,27 @@ export class ClientManagedOffsets {
       const isDeferred =
         !isAwaited && !division.isMixed(queue) && groupOffsets.defer(queue, offset);
       if (!isDeferred) await consumers.updateOffset(queue, offset, client?.user);
-    } else if (committed > offset && (await mayGoBack?.()) === true) {
+    } else if (committed > offset && client !== null && this.#isHeldByLane(queue, offset, client)) {
       // A push consumer cannot seek: another commit has overtaken this one.
-      if (client !== null && isPush(client.kind) && groupOffsets.isBehindLane(queue)) return true;
+      return isPush(client.kind);
+    } else if (committed > offset && (await mayGoBack?.()) === true) {
       const isStale = visit !== null && visit.cursor.isStale && commitsPosition(visit);
       if (groupOffsets.committed(queue) === committed && !isStale && !this.#resetting(queue))
         await groupOffsets.goBack(queue, offset);
     }
     return true;
+  }
+
+  /**
+   * Whether a lane keeps a commit from moving the offset back. For a closed lane, that would count as
+   * a reset. A client without a heartbeat may be a push consumer that has reconnected.
+   */
+  #isHeldByLane(queue: GroupQueue, offset: number, { kind }: PullClient): boolean {
+    const { groupOffsets } = this.#options;
+    if (groupOffsets.isLane(queue.group)) return true;
+    return (
+      kind !== 'clustering-pull' && groupOffsets.isBehindLane(queue, isPush(kind) ? 0 : offset)
+    );
   }
 
   /** {@link pull} for a gRPC client. */

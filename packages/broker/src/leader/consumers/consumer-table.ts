@@ -61,6 +61,8 @@ export interface Member {
   lastSeenMs: number;
   /** Set from when its connections close until it calls again. It leaves after `reconnectMs`. */
   closed: { readonly atMs: number; readonly reconnectMs: number } | null;
+  /** Whether the last pull or POP request of a remoting member is known to have had no queue lock. */
+  readsWithoutLock?: boolean;
   /** In a group of both protocols: until when a gRPC member counts as a reader of each topic. */
   receivesUntilMs?: Map<string, number>;
 }
@@ -333,6 +335,12 @@ export class ConsumerTable {
     if (queues === undefined || lock === undefined) return;
     queues.delete(queue.queueId);
     this.#countLock(lock, -1);
+  }
+
+  /** See {@link Member.readsWithoutLock}. */
+  noteRead(clientId: string, group: string, isWithoutLock: boolean): void {
+    const member = this.member(clientId, group);
+    if (member !== undefined) member.readsWithoutLock = isWithoutLock;
   }
 
   /** Whether the group owns any lock, and thus consumes in order. */

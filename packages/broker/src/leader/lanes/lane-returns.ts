@@ -130,7 +130,7 @@ export class LaneReturns {
     );
     const state = tables.delivery(group, topic, queueId)?.state;
     const left = records.filter((record) => state?.isConsumed(storedQueueOffset(record)) !== true);
-    const owed = isRetry ? left : this.#ownOf(lane, left);
+    const owed = isRetry ? left : this.#ownOf(lane, topic, left);
     const all = owed.flatMap((record) => this.#copy(lane, record) ?? []);
     const command: Command = { kind: 'commit-offset', group, topic, queueId, epoch, offset };
     const returned = all.map((copy) => proposedCopy(copy));
@@ -142,17 +142,18 @@ export class LaneReturns {
     return true;
   }
 
-  #ownOf(lane: LaneRow, records: readonly Buffer[]): Buffer[] {
+  #ownOf(lane: LaneRow, topic: string, records: readonly Buffer[]): Buffer[] {
     const nowMs = this.#options.clock.wallMs();
     return records.filter(
-      (record) => belongsToLane(lane, record) && nowMs < storedExpiryMs(record),
+      (record) => belongsToLane(lane, topic, record) && nowMs < storedExpiryMs(record),
     );
   }
 
   /**
    * Consumers apply no filter to their retry topic, so the group's filter is applied here. The failures
    * of a canary do not count against the group.
-   * @returns a retry or a dead letter of the group; null if neither group subscribes to the message
+   * @returns a retry or a dead letter of the group; null if the lane has no scope, and neither group
+   *   subscribes to the message
    */
   #copy(lane: LaneRow, record: Buffer): Buffer | null {
     const { watch, overlaps, copies } = this.#options;
@@ -170,7 +171,8 @@ export class LaneReturns {
         `the filter of consumer group ${group} in topic ${topic} is not known; start a member that subscribes to the topic, or after a failover, wait a minute for it to reconnect; ` +
           `if the group no longer reads the topic, "raftmq consumer delete-offsets --group ${group} --topic ${topic}" gives up these messages`,
       );
-    if (storedTopic(record) === topic && isRead && !selects(name)) return null;
+    const wasSelected = lane.scopes.has(topic) || selects(name);
+    if (storedTopic(record) === topic && isRead && !wasSelected) return null;
     const cause = { reason: deadLetterReason.SUBSCRIPTIONS_DIFFER, attempts: 0 };
     return copies.deadLetter(record, group, origin, cause, 0);
   }

@@ -1,6 +1,7 @@
 import { ALL_MESSAGES, filterOfKey, isGroupTopic, type MessageFilter } from '@raftmq/protocol';
 import { type LaneRow } from '../../state/tables/lane-table.js';
 import { type LeaderContext } from '../common/context.js';
+import { laneFilter } from '../receive/lane-share.js';
 import { covers, type Overlaps } from '../subscriptions/overlaps.js';
 import { type SubscriptionWatch } from '../subscriptions/subscription-watch.js';
 
@@ -19,16 +20,26 @@ export interface Difference {
 const DIFFERENCES_MAX = 20;
 const FILTER_LENGTH_MAX = 200;
 
-/** Whether a filter is known to select every message of a topic that the lane's group selects. */
-export function coversGroup(
+/** The filters that a canary must cover. Without a scope, they are the current ones of the group. */
+function requiredFilters(
   { overlaps }: LaneSubscriptionsOptions,
-  { group }: LaneRow,
+  lane: LaneRow,
+  topic: string,
+): MessageFilter[] {
+  const own = laneFilter(lane, topic);
+  return own === null ? overlaps.filtersOf(lane.group, topic).map(filterOfKey) : [own];
+}
+
+/** Whether a filter is known to select every message that a lane has in a topic. */
+export function coversLane(
+  options: LaneSubscriptionsOptions,
+  lane: LaneRow,
   topic: string,
   filter: MessageFilter,
 ): boolean {
   if (filter === ALL_MESSAGES) return true;
-  const keys = overlaps.filtersOf(group, topic);
-  return keys.length > 0 && keys.every((key) => covers(filter, filterOfKey(key)));
+  const required = requiredFilters(options, lane, topic);
+  return required.length > 0 && required.every((one) => covers(filter, one));
 }
 
 /** How the running members of a lane differ from its group, the blocking differences first. */
@@ -49,32 +60,49 @@ function differenceIn(
   lane: LaneRow,
   topic: string,
 ): Difference | null {
-  const { watch, overlaps } = options;
+  const { tables, watch } = options;
   const { name, group } = lane;
   const blocking = (cause: string, remedy: string): Difference => ({
     text: `${cause}, so the canary gets no message of that topic; ${remedy}`,
     isBlocking: true,
   });
-  const align = `correct the canary, deploy its subscription to ${group}, or close the lane`;
-  if (!lane.topics.has(topic)) return blocking(`${group} does not read topic ${topic}`, align);
-  if (watch.isUnsubscribed(name, topic) && !watch.isUnsubscribed(group, topic))
-    return blocking(`only ${group} subscribes to topic ${topic}`, align);
-  const keys = [...(watch.filterCounts(name).get(topic)?.keys() ?? [])];
-  const groupKeys = overlaps.filtersOf(group, topic);
-  const compared = (key: string): string =>
-    `in topic ${topic}, the canary has the filter ${shown(key)}, and ${group} has ${groupKeys.map(shown).join(' and ')}`;
-  const narrow = keys.find((key) => !coversGroup(options, lane, topic, filterOfKey(key)));
-  // Once the group has the narrower filter too, neither would select the messages that wait.
-  const closeFirst = `correct the canary, or close the lane before you deploy its filter to ${group}`;
-  if (narrow !== undefined && groupKeys.length > 0) return blocking(compared(narrow), closeFirst);
-  if (narrow !== undefined)
+  const unknown = blocking(
+    `the filter of ${group} in topic ${topic} is not known`,
+    `start a member of ${group} that subscribes to it`,
+  );
+  if (!lane.topics.has(topic)) {
+    const hasOffsets = tables.groups.get(group)?.deliveries.has(topic) === true;
+    if (hasOffsets && !watch.isUnsubscribed(group, topic)) return unknown;
     return blocking(
-      `the filter of ${group} in topic ${topic} is not known`,
-      `start a member of ${group} that subscribes to it`,
+      `${group} does not read topic ${topic}`,
+      `correct the canary, deploy its subscription to ${group}, or close the lane`,
     );
-  const wide = keys.find((key) => groupKeys.length > 0 && !groupKeys.includes(key));
+  }
+  const correct = 'correct the canary, or close the lane';
+  if (watch.isUnsubscribed(name, topic)) {
+    const readers = watch.isUnsubscribed(group, topic) ? 'neither group' : `only ${group}`;
+    return blocking(`${readers} subscribes to topic ${topic}`, correct);
+  }
+  const keys = [...(watch.filterCounts(name).get(topic)?.keys() ?? [])];
+  const required = requiredFilters(options, lane, topic).map(({ key }) => key);
+  const compared = (reader: string, key: string): string =>
+    `in topic ${topic}, ${reader} has the filter ${shown(key)}, and the lane has ${required.map(shown).join(' and ')} from ${group}`;
+  const narrow = keys.find((key) => !coversLane(options, lane, topic, filterOfKey(key)));
+  if (narrow !== undefined)
+    return required.length === 0 ? unknown : blocking(compared('the canary', narrow), correct);
+  const differs = (key: string): boolean => required.length > 0 && !required.includes(key);
+  const changed = watch.filtersOf(group, topic).find(differs);
+  if (changed !== undefined) {
+    const text = `${compared(`${group} now`, changed)}; to use the new filter, close the lane and open it again`;
+    return { text, isBlocking: false };
+  }
+  const wide = keys.find(differs);
   if (wide === undefined) return null;
-  return { text: `${compared(wide)}, so the canary gets additional messages`, isBlocking: false };
+  const effect = lane.scopes.has(topic) ? 'gets no' : 'gets';
+  return {
+    text: `${compared('the canary', wide)}, so the canary ${effect} additional messages`,
+    isBlocking: false,
+  };
 }
 
 function shown(key: string): string {

@@ -1,13 +1,12 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
-import { atOnce } from '@raftmq/base';
 import { ALL_MESSAGES, propertyName, storedBody, tagFilter } from '@raftmq/protocol';
 import { type PullRequest } from '../../messaging.js';
 import { type LaneRule } from '../../state/tables/lane-table.js';
 import { codeOf, ServiceFixture, testMessage } from '../../testing/service-fixture.js';
 import { settle } from '../../testing/single-node.js';
-import { countRemainingData } from '../reassignment/remaining-data.js';
 
 const CANARY = { where: "env = 'canary'", percent: 0 };
+const PUSH = { clientId: 'c', isPush: true, isFilterAssumed: false, isOrderly: false };
 let fixture: ServiceFixture;
 
 async function start(options: Parameters<typeof ServiceFixture.start>[0] = {}): Promise<void> {
@@ -87,6 +86,7 @@ async function pull(
   const { records } = await fixture.service.consumers.pull({
     ...request,
     filter: ALL_MESSAGES,
+    ...(group === 'lane' && { member: PUSH }),
     ...more,
   });
   return records.map((record) => storedBody(record).toString());
@@ -214,19 +214,19 @@ describe('a canary that subscribes differently', () => {
     await define(CANARY);
     await send('ca', 'cb', 'cc');
     await consume('lane', onlyA);
-    expect(status()).toMatchObject({ problem: expect.stringMatching('close the lane before') });
+    expect(status()).toMatchObject({ problem: expect.stringMatching('correct the canary') });
     await close();
     expect(await consume('g', both)).toEqual(['ca', 'cb']);
   });
 
-  test('gets more with a wider filter, which is no problem', async () => {
+  test('gets nothing more with a wider filter, which is reported', async () => {
     await consume('g', onlyA);
     await define(CANARY);
     await send('ca', 'cb');
-    expect(await consume('lane', both)).toEqual(['ca', 'cb']);
+    expect(await consume('lane', both)).toEqual(['ca']);
     expect(status()).toMatchObject({
       problem: '',
-      differences: [expect.stringMatching('additional')],
+      differences: [expect.stringMatching('no additional')],
     });
   });
 
@@ -238,15 +238,27 @@ describe('a canary that subscribes differently', () => {
     expect([await consume('lane', onlyA), await consume('lane', both)]).toEqual([[], ['ca', 'cb']]);
   });
 
-  test('waits while the filter of the group or its own is not known', async () => {
+  test('waits while its own filter is not known, but needs no member of the group', async () => {
     await consume('g', both);
     await define(CANARY);
     await send('ca');
     await stopAll('g');
     fixture = await fixture.successor();
-    const member = { clientId: 'c', isPush: true, isFilterAssumed: true, isOrderly: false };
-    expect([await consume('lane', both), await pull('lane', 0, { member })]).toEqual([[], []]);
+    const member = { ...PUSH, isFilterAssumed: true };
+    expect([await pull('lane', 0, { member }), await consume('lane', both)]).toEqual([[], ['ca']]);
+  });
+
+  test('waits until the lane has got a filter from its group', async () => {
+    await consume('g', both);
+    await stopAll('g');
+    fixture = await fixture.successor();
+    await define(CANARY);
+    await send('ca');
+    expect(await consume('lane')).toEqual([]);
     expect(status()).toMatchObject({ problem: expect.stringMatching('start a member of g') });
+    await consume('g', both);
+    await follow();
+    expect([await consume('g', both), await consume('lane')]).toEqual([[], ['ca']]);
   });
 
   test('gets nothing from a topic that it adds, so the group later gets all of it once', async () => {
@@ -281,6 +293,80 @@ describe('a canary that subscribes differently', () => {
     const { letters } = await fixture.service.deadLetterResend.page('g', 0, 9);
     expect(letters).toMatchObject([{ messageId: 'id-c1' }]);
   });
+});
+
+describe.each([10, 11])(
+  'a group that changes its filter, with a lane from format version %i',
+  (version) => {
+    const both = tagFilter(['a', 'b']);
+    const onlyA = tagFilter(['a']);
+
+    async function openWith(filter: typeof both): Promise<void> {
+      fixture.service.stop();
+      await start({ initialFormatVersion: version });
+      await consume('g', filter);
+      await define(CANARY);
+      await send('ca', 'cb');
+      expect(fixture.state.tables.lanes.get('lane')!.scopes.has('T')).toBe(version === 11);
+      await fixture.service.format.raise(11);
+      await fixture.clock.advance(1_000);
+      await follow();
+    }
+
+    test('loses nothing that it has passed with a wider one', async () => {
+      await openWith(both);
+      await consume('g', both);
+      await stopAll('g');
+      fixture = await fixture.successor();
+      expect([await consume('g', onlyA), await consume('lane', onlyA)]).toEqual([[], []]);
+      await close();
+      expect(await consume('g', onlyA)).toEqual(['ca']);
+      const { letters } = await fixture.service.deadLetterResend.page('g', 0, 9);
+      expect(letters).toMatchObject([{ messageId: 'id-cb' }]);
+    });
+
+    test.each([onlyA, both])(
+      'alone gets the tags that it adds, with the canary $key',
+      async (filter) => {
+        await openWith(onlyA);
+        await stopAll('g');
+        expect([await consume('lane', filter), await consume('g', both)]).toEqual([['ca'], ['cb']]);
+        expect(status()).toMatchObject({
+          problem: '',
+          differences: [expect.stringMatching('g now has')],
+        });
+      },
+    );
+  },
+);
+
+test('a lane refuses a seek, by commit and by pull', async () => {
+  await open();
+  await send('c1');
+  await consume('lane');
+  const { clientManagedOffsets } = fixture.service;
+  const queue = { group: 'lane', topic: 'T', queueId: 0 };
+  const client = { clientId: 'c', connectionId: 'c', kind: 'clustering-pull' } as const;
+  expect(await clientManagedOffsets.commit(queue, 0, client, () => Promise.resolve(true))).toBe(
+    false,
+  );
+  const { signal } = new AbortController();
+  const request = { ...queue, offset: 0, batchSize: 1, pollingMs: 0, filter: ALL_MESSAGES, signal };
+  expect(await clientManagedOffsets.pull(request, client, null)).toMatchObject({
+    misplaced: 'behind',
+    nextOffset: 1,
+  });
+});
+
+test('a decommission waits for no message that a closed lane took by a condition, until a reset', async () => {
+  const { moves, consumers } = fixture.service;
+  await open();
+  await send('c1', 'c2');
+  await consume('lane');
+  await close();
+  expect(await moves.remaining([], () => true)).toEqual([]);
+  await consumers.resetOffset('g', 'T', null, { kind: 'beginning' }, false);
+  expect(await moves.remaining([], () => true)).toMatchObject([{ group: 'g', count: 2 }]);
 });
 
 test('pausing a group pauses its lane', async () => {
@@ -338,6 +424,7 @@ describe('a closed lane whose messages the group has not passed', () => {
 
   test.each([
     ['clustering-push', ['p1']],
+    ['tool', ['p1']],
     ['clustering-pull', ['m1', 'm2', 'p1']],
   ] as const)('gives a %s consumer %j after it commits a lower offset', async (kind, bodies) => {
     const { clientManagedOffsets } = fixture.service;
@@ -348,23 +435,31 @@ describe('a closed lane whose messages the group has not passed', () => {
     expect(await consume('g')).toEqual(bodies);
   });
 
-  test('leaves nothing behind once the group has passed them', async () => {
+  test('repeats nothing for a push consumer that is behind its group', async () => {
+    await consume('g');
+    await fixture.service.metadata.deleteGroup('lane');
+    const queue = { group: 'g', topic: 'T', queueId: 0 };
+    const client = { clientId: 'c', connectionId: 'c', kind: 'clustering-push' } as const;
+    await fixture.service.clientManagedOffsets.commit(queue, 0, client, () =>
+      Promise.resolve(true),
+    );
+    expect([await pull('g', 0, { member: PUSH }), await consume('g')]).toEqual([['p1'], []]);
+  });
+
+  test('leaves only the last remnant once the group has passed them', async () => {
     await define(CANARY);
     expect(laneRows()).toBe(2);
     await consume('g');
     await close();
     await fixture.service.metadata.deleteGroup('lane');
-    expect(laneRows()).toBe(0);
+    expect(laneRows()).toBe(1);
   });
 
-  test('does not delay a decommission, also while its canary runs', () => {
-    const { queues: consumeQueues } = fixture.service;
-    const store = {
-      tables: fixture.state.tables,
-      consumeQueues,
-      cursors: { uncommitted: () => [] },
-    };
-    const remains = atOnce(countRemainingData(store, [{ topic: 'T', group: 'lane' }]));
+  test('does not delay a decommission, also while its canary runs', async () => {
+    const remains = await fixture.service.moves.remaining(
+      [{ topic: 'T', group: 'lane' }],
+      () => true,
+    );
     expect(remains).toEqual([{ kind: 'backlog', topic: 'T', group: 'g', count: 1 }]);
   });
 });
@@ -383,6 +478,29 @@ describe('a close', () => {
     expect([(await consume('lane')).sort(), await consume('g')]).toEqual([['c1', 'c3'], ['c2']]);
     await close();
     expect(status()).toMatchObject({ state: 'closed' });
+  });
+
+  test('that waits lets the group read a new topic, and an undo repeats none of it', async () => {
+    const topic = 'new';
+    const all = { where: '', percent: 100 };
+    await fixture.service.metadata.putTopic({
+      name: topic,
+      type: 'NORMAL',
+      queues: 1,
+      permission: 6,
+    });
+    await open(all);
+    await send('c1');
+    await fixture.publish(testMessage('early'), topic);
+    fixture.isDiskFull = true;
+    await close();
+    expect(await fixture.receive({ group: 'g', topic })).toMatchObject([{ body: 'early' }]);
+    await define(all);
+    await fixture.publish(testMessage('late'), topic);
+    expect([await pull('g', 0, { topic }), await pull('lane', 0, { topic })]).toEqual([
+      ['early'],
+      ['late'],
+    ]);
   });
 
   test('that is undone halfway does not give a running canary what the group has got', async () => {
@@ -466,7 +584,7 @@ describe('a close', () => {
     expect(await consume('g')).toEqual(['c2']);
   });
 
-  test('makes dead letters of what only the canary subscribes to, or only claims', async () => {
+  test('makes dead letters of what only the canary claims', async () => {
     const { metadata, sends, deadLetterResend } = fixture.service;
     await metadata.putTopic({ name: '%RETRY%lane', type: 'NORMAL', queues: 1, permission: 6 });
     await consume('g', tagFilter(['a']));
@@ -479,7 +597,7 @@ describe('a close', () => {
     await close();
     expect(await consume('g', tagFilter(['a']))).toEqual(['ca']);
     const { letters } = await deadLetterResend.page('g', 0, 9);
-    expect(letters.map(({ messageId }) => messageId)).toEqual(['id-cb', 'id-claimed']);
+    expect(letters.map(({ messageId }) => messageId)).toEqual(['id-claimed']);
   });
 
   test('knows the filter of a group whose members have stopped', async () => {

@@ -6,9 +6,10 @@
  *   the same one of the two groups, at any time.
  * - A lane reads only topics that its group reads, and the group passes a message of its lane only
  *   in a topic in which the lane has offsets.
- * - A canary reads a topic only with a filter that selects all that the group selects. So a lane's
- *   offset passes an unconsumed message of the group only in the entry that copies the message to
- *   the group (lane-returns.ts).
+ * - In each topic, a lane takes only what one fixed filter selects: the one that its group had when
+ *   the topic was divided. So no later subscription changes the owner of a message.
+ * - A canary reads a topic only with a filter that covers that one. So a lane's offset passes an
+ *   unconsumed message only in the entry that copies the message to the group (lane-returns.ts).
  * - The rules of a closed lane stay until its group has passed its messages, also if the lane is
  *   deleted or opened again.
  *
@@ -44,7 +45,7 @@ import {
   type LaneDefinition,
 } from '../metadata/lane-records.js';
 import { isPaused } from '../metadata/group-behavior.js';
-import { coversGroup, differencesOf } from './lane-subscriptions.js';
+import { coversLane, differencesOf } from './lane-subscriptions.js';
 import { LaneReturns, type LaneReturnsOptions } from './lane-returns.js';
 import { belongsToLane, type LaneShare } from '../receive/lane-share.js';
 import { getOrInsert } from '../common/maps.js';
@@ -75,8 +76,8 @@ export class Lanes {
   readonly #returns: LaneReturns;
   readonly #task: PeriodicTask;
   readonly #definitions = new Map<string, LaneDefinition>();
-  /** By lane: the topics at which its group waits. */
-  readonly #awaited = new WeakMap<LaneRow, Set<string>>();
+  /** By lane: the topics at which its group waits, with the filter key of a waiting member. */
+  readonly #awaited = new WeakMap<LaneRow, Map<string, string>>();
   /** By closed lane: the topics in which its group has passed all of the lane's messages. */
   readonly #passed = new WeakMap<LaneRow, Set<string>>();
   readonly #problems = new Map<string, string>();
@@ -129,38 +130,51 @@ export class Lanes {
       if (own?.state !== 'open' || this.#isPaused(own.group)) return true;
       if (groupOfGroupTopic(topic) === group) return false;
       if (!own.topics.has(topic) || filter === null) return true;
-      return !coversGroup(this.#options, own, topic, filter);
+      return !coversLane(this.#options, own, topic, filter);
     }
-    // A close can be undone, so a closing lane must not miss a topic either.
     const lane = lanes.of(group);
-    if (lane === undefined || lane.state === 'closed') return false;
+    if (lane?.state !== 'open') return false;
     if (lane.topics.has(topic) || !this.#isDivided(lane, topic)) return false;
-    getOrInsert(this.#awaited, lane, () => new Set<string>()).add(topic);
+    if (filter !== null)
+      getOrInsert(this.#awaited, lane, () => new Map<string, string>()).set(topic, filter.key);
     this.#task.wake(this.#problems.has(lane.name) ? RECHECK_MS : 0);
     return true;
   }
 
   /**
    * The messages of a topic that belong to a consumer group. Any replica can tell.
+   * @param canSeek whether the application chooses the offsets of the reader
    * @returns null for all
    */
-  shareOf(group: string, topic: string): LaneShare | null {
+  shareOf(group: string, topic: string, canSeek = false): LaneShare | null {
     const { tables } = this.#options;
     const own = tables.lanes.get(group);
     if (own !== undefined) {
       if (groupOfGroupTopic(topic) === group) return null;
-      return { lanes: [own], isLane: true, has: (record) => belongsToLane(own, record) };
+      return {
+        lanes: [own],
+        topic,
+        isLane: true,
+        has: (record) => belongsToLane(own, topic, record),
+      };
     }
     const all = tables.lanes.allOf(group);
     if (all.length === 0) return null;
     const lanes = all.filter((lane) => this.#hasMessagesAhead(lane, topic));
     if (lanes.length === 0) return null;
-    // After a lane is closed, a group that goes back in a queue gets all messages.
+    // After a lane is closed, a reset or a seek asks for all messages.
+    const isAskedFor = (lane: LaneRow, record: Buffer): boolean => {
+      const fromOffset = passesLaneFrom(tables, lane, topic, storedQueueId(record));
+      return fromOffset === Infinity || (canSeek && storedQueueOffset(record) < fromOffset);
+    };
     const takes = (lane: LaneRow, record: Buffer): boolean =>
-      (lane.state !== 'closed' ||
-        storedQueueOffset(record) >= passesLaneFrom(tables, lane, topic, storedQueueId(record))) &&
-      belongsToLane(lane, record);
-    return { lanes, isLane: false, has: (record) => !lanes.some((lane) => takes(lane, record)) };
+      (lane.state !== 'closed' || !isAskedFor(lane, record)) && belongsToLane(lane, topic, record);
+    return {
+      lanes,
+      topic,
+      isLane: false,
+      has: (record) => !lanes.some((lane) => takes(lane, record)),
+    };
   }
 
   /** The lane that a consumer group is, or else the one that it has and that is not closed. */
@@ -292,23 +306,42 @@ export class Lanes {
     );
   }
 
-  /** Gives the lane offsets in one more topic that its group reads. */
+  /** Divides one more topic that the group reads with a known filter. */
   async #addTopic(lane: LaneRow): Promise<boolean> {
-    const { tables, groupOffsets } = this.#options;
-    const topic = [...(this.#awaited.get(lane) ?? []), ...topicsReadBy(tables, lane.group)].find(
-      (one) => !lane.topics.has(one) && this.#isDivided(lane, one),
-    );
-    if (topic === undefined) return false;
-    await groupOffsets.open(lane.name, topic);
-    await this.#change({ name: lane.name, step: 'topic', topic });
-    this.#awaited.get(lane)?.delete(topic);
-    return true;
+    const { tables, groupOffsets, watch } = this.#options;
+    const { name, group } = lane;
+    const hasScopes = tables.shared.formatVersion >= LANE_REMNANTS_FORMAT_VERSION;
+    const awaited = this.#awaited.get(lane);
+    for (const topic of [...(awaited?.keys() ?? []), ...topicsReadBy(tables, group)]) {
+      if ((hasScopes ? lane.scopes : lane.topics).has(topic) || !this.#isDivided(lane, topic))
+        continue;
+      // If the members differ, any of their filters is safe, because the group keeps the rest.
+      const known = watch.isUnsubscribed(group, topic) ? [] : watch.filtersOf(group, topic);
+      const filter = known.at(-1) ?? awaited?.get(topic);
+      if (filter === undefined) continue;
+      await groupOffsets.open(name, topic);
+      await this.#change(
+        hasScopes ? { name, step: 'scope', topic, filter } : { name, step: 'topic', topic },
+      );
+      this.#awaited.get(lane)?.delete(topic);
+      return true;
+    }
+    return false;
   }
 
   async #change(step: WithoutKind<ChangeLane>): Promise<true> {
     await this.#options.proposer.command({ kind: 'change-lane', ...step });
     return true;
   }
+}
+
+/** The differences and problems of a lane name the topics and filters of both consumer groups. */
+export function shownLane(status: LaneStatus, maySee: (group: string) => boolean): LaneStatus {
+  const hidden = [status.name, status.group].find((one) => !maySee(one));
+  if (hidden === undefined) return status;
+  const text = `the details need permission to get or list consumer group ${hidden}`;
+  const differences = status.differences.length > 0 ? [text] : [];
+  return { ...status, problem: status.problem && text, differences };
 }
 
 type WithoutKind<Command> = Command extends unknown ? Omit<Command, 'kind'> : never;

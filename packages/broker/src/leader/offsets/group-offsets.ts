@@ -18,7 +18,7 @@ import {
   type ResetTarget,
 } from '../../messaging.js';
 import { commandRefusal } from '../../state/commands/index.js';
-import { isAheadOfGroup, isClosedLane, laneRefusal } from '../../state/commands/lanes.js';
+import { isClosedLane, laneRefusal, passesLaneFrom } from '../../state/commands/lanes.js';
 import {
   type PlacedQueue,
   type QueuePlace,
@@ -130,7 +130,7 @@ export class GroupOffsets {
     const offset = Math.max(wanted, this.#options.consumeQueues.minOffset(topic, queueId));
     if (offset >= (this.committed(queue) ?? Infinity)) return;
     // A close may have moved the offset of a lane, whose members would then repeat its copies.
-    if (this.#options.tables.lanes.get(group) !== undefined) return;
+    if (this.isLane(group)) return;
     await this.#options.proposer.command({
       kind: 'reset-offsets',
       group,
@@ -349,10 +349,19 @@ export class GroupOffsets {
     return kind !== 'first' || lanes.get(group) !== undefined;
   }
 
-  /** Whether {@link goBack} would also give the group messages that a closed lane has taken. */
-  isBehindLane({ group, topic }: GroupQueue): boolean {
+  /** Whether the group is a lane, whose offsets never go back. */
+  isLane(group: string): boolean {
+    return this.#options.tables.lanes.get(group) !== undefined;
+  }
+
+  /** Whether a lane of the group may have messages from this offset on, for which no reset has asked. */
+  isBehindLane({ group, topic, queueId }: GroupQueue, offset: number): boolean {
     const { tables } = this.#options;
-    return tables.lanes.allOf(group).some((lane) => isAheadOfGroup(tables, lane, topic));
+    return tables.lanes.allOf(group).some((lane) => {
+      if (lane.state === 'open') return lane.topics.has(topic);
+      const endOffset = lane.topics.get(topic)?.[queueId] ?? 0;
+      return offset < endOffset && passesLaneFrom(tables, lane, topic, queueId) < Infinity;
+    });
   }
 
   /** See {@link isClosedLane}. */

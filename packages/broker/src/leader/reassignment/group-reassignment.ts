@@ -13,7 +13,6 @@
  */
 
 import { MqError, Slicer, type Steps } from '@raftmq/base';
-import { type ConsumeQueueStore } from '@raftmq/broker-store';
 import {
   fifoBrokerGroup,
   groupOfGroupTopic,
@@ -33,15 +32,15 @@ import {
 } from '../placement/placement-records.js';
 import { hasPlacement, type Placement } from '../placement/placement.js';
 import { readersOf } from '../metadata/topic-readers.js';
+import { ClosedLaneScan, type ClosedLaneScanOptions } from './closed-lane-scan.js';
 import { countRemainingData } from './remaining-data.js';
 import { isGone } from '../placement/topic-moves.js';
 import { type LeaderContext } from '../common/context.js';
 
-export interface GroupReassignmentOptions extends LeaderContext {
+export interface GroupReassignmentOptions extends LeaderContext, ClosedLaneScanOptions {
   readonly placement: Placement;
   readonly names: Pick<TopicsAndGroups, 'clusterTopic' | 'owners'>;
   readonly cluster: Pick<ClusterMetadata, 'publish' | 'settle'>;
-  readonly consumeQueues: Pick<ConsumeQueueStore, 'minOffset' | 'maxOffset' | 'read'>;
   readonly cursors: Pick<PullCursors, 'uncommitted'>;
 }
 
@@ -61,9 +60,11 @@ const REMAINS_MAX = 100;
  */
 export class GroupReassignment {
   readonly #options: GroupReassignmentOptions;
+  readonly #closedLanes: ClosedLaneScan;
 
   constructor(options: GroupReassignmentOptions) {
     this.#options = options;
+    this.#closedLanes = new ClosedLaneScan(options);
   }
 
   /** Called when leadership begins. */
@@ -172,7 +173,9 @@ export class GroupReassignment {
 
   /** The largest amounts of data that would be lost if this broker group were removed now. */
   async remaining(readers: readonly TopicReader[], isListed: KindFilter): Promise<Remainder[]> {
-    const all = await this.#runInSlices(countRemainingData(this.#options, readers));
+    await this.#closedLanes.advance();
+    const store = { ...this.#options, closedLanes: this.#closedLanes };
+    const all = await this.#runInSlices(countRemainingData(store, readers));
     const listed = all.filter(({ kind }) => isListed(kind));
     return listed.sort((a, b) => b.count - a.count).slice(0, REMAINS_MAX);
   }

@@ -6,11 +6,10 @@ import {
   type Remainder,
   type TopicReader,
 } from '@raftmq/protocol';
-import { isClosedLane, passesLaneFrom } from '../../state/commands/lanes.js';
-import { offsetAtPosition } from '../../state/search.js';
+import { isClosedLane } from '../../state/commands/lanes.js';
 import { type Tables, type TopicRow } from '../../state/tables/tables.js';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';
-import { type GroupQueue } from '../../messaging.js';
+import { type ClosedLaneScan } from './closed-lane-scan.js';
 import { readersOf } from '../metadata/topic-readers.js';
 import { type PullCursors } from '../consumers/pull-cursors.js';
 import { recordedReaders } from '../subscriptions/overlap.js';
@@ -19,6 +18,7 @@ interface Store {
   readonly tables: Tables;
   readonly consumeQueues: Omit<ReadableQueues, 'countTags'>;
   readonly cursors: Pick<PullCursors, 'uncommitted'>;
+  readonly closedLanes?: Pick<ClosedLaneScan, 'offsetOf'>;
 }
 
 const DEAD_LETTER_PREFIX = deadLetterTopic('');
@@ -110,35 +110,18 @@ function* unfinished(store: Store, topic: TopicRow, group: string): Steps<number
     if (queue === undefined) continue;
     const { queueId, endOffset } = queue;
     const progress = tables.groups.get(group)?.deliveries.progress(name, queueId);
-    const from = Math.max(progress?.committedOffset ?? 0, consumeQueues.minOffset(name, queueId));
+    const from = Math.max(
+      progress?.committedOffset ?? 0,
+      consumeQueues.minOffset(name, queueId),
+      store.closedLanes?.offsetOf({ group, topic: name, queueId }) ?? 0,
+    );
     count += Math.max(0, endOffset - from);
-    count -= takenByClosedLanes(store, { group, topic: name, queueId });
     for (let offset = from; offset < endOffset && topic.resolved.rangeCount > 0; offset++) {
       if (topic.resolved.has(offset)) count--;
       if (offset % LETTERS_PER_STEP === 0) yield;
     }
   }
   yield;
-  return count;
-}
-
-/**
- * The messages ahead of a group that its closed lanes took while they had 100%. With any other rule,
- * the group has messages of its own among them.
- */
-function takenByClosedLanes({ tables, consumeQueues }: Store, queue: GroupQueue): number {
-  const { group, topic, queueId } = queue;
-  let count = 0;
-  for (const lane of tables.lanes.allOf(group)) {
-    const from = passesLaneFrom(tables, lane, topic, queueId);
-    if (lane.state !== 'closed' || from >= (lane.topics.get(topic)?.[queueId] ?? 0)) continue;
-    const starts = lane.rules.map(({ fromPosition }) =>
-      Math.max(from, offsetAtPosition(consumeQueues, topic, queueId, fromPosition)),
-    );
-    // The last rule is that of the close.
-    for (const [i, { percent }] of lane.rules.entries())
-      if (percent === 100) count += starts[i + 1]! - starts[i]!;
-  }
   return count;
 }
 

@@ -1,5 +1,7 @@
 import { crc32 } from '@raftmq/base';
 import {
+  ALL_MESSAGES,
+  filterOfKey,
   filterType,
   parseMessageFilter,
   passesFilter,
@@ -9,29 +11,41 @@ import {
   storedProperty,
   type MessageFilter,
 } from '@raftmq/protocol';
-import { type LaneRow, type LaneRule } from '../../state/tables/lane-table.js';
+import { type LaneRow, type LaneRule, type LaneScope } from '../../state/tables/lane-table.js';
 import { getOrInsert } from '../common/maps.js';
 
 /** The messages of a topic that belong to a lane, or those that belong to its consumer group. */
 export interface LaneShare {
   /** The lanes whose rules decide. */
   readonly lanes: readonly LaneRow[];
+  readonly topic: string;
   readonly isLane: boolean;
   readonly has: (record: Buffer) => boolean;
 }
 
 /** See `Lanes`. */
 export interface LaneShares {
-  shareOf(group: string, topic: string): LaneShare | null;
+  shareOf(group: string, topic: string, canSeek?: boolean): LaneShare | null;
   mustWait(group: string, topic: string, filter: MessageFilter | null): boolean;
 }
 
 const HASH_COST_NS = 1_000;
-const filters = new WeakMap<LaneRule, MessageFilter>();
+const filters = new WeakMap<LaneRule | LaneScope, MessageFilter>();
 
-/** Whether the rule that held when a message entered its queue gives it to the lane. */
-export function belongsToLane({ rules }: LaneRow, record: Buffer): boolean {
+/** The filter that limits a lane's part of a topic; null if it has no scope there. */
+export function laneFilter({ scopes }: LaneRow, topic: string): MessageFilter | null {
+  const scope = scopes.get(topic);
+  if (scope === undefined) return null;
+  if (!filters.has(scope)) filters.set(scope, filterOfKey(scope.filter));
+  return filters.get(scope)!;
+}
+
+/** Whether a message is in the lane's scope, and the rule that held when it entered its queue selects it. */
+export function belongsToLane(lane: LaneRow, topic: string, record: Buffer): boolean {
+  const { rules, scopes } = lane;
   const position = storedPhysicalOffset(record);
+  if (position < (scopes.get(topic)?.fromPosition ?? 0)) return false;
+  if (!passesFilter(laneFilter(lane, topic) ?? ALL_MESSAGES, record)) return false;
   const rule = rules.findLast(({ fromPosition }) => fromPosition < position);
   if (rule === undefined) return false;
   return rule.where === ''
@@ -52,10 +66,12 @@ function sqlOf(rule: LaneRule): MessageFilter {
 /** A filter for scans only: it cannot be rebuilt from its key. */
 export function withinShare(filter: MessageFilter, share: LaneShare | null): MessageFilter {
   if (share === null) return filter;
-  const { lanes, isLane, has } = share;
+  const { lanes, topic, isLane, has } = share;
+  const scope = laneFilter(lanes.at(-1)!, topic);
   const rule = lanes.flatMap(({ rules }) => rules).findLast(({ where }) => where !== '');
   const costNs = (sizeBytes: number): number =>
     (filter.sql?.costNs(sizeBytes) ?? 0) +
+    (scope?.sql?.costNs(sizeBytes) ?? 0) +
     (rule === undefined ? HASH_COST_NS : sqlOf(rule).sql!.costNs(sizeBytes));
   const matches = (record: Buffer): boolean => has(record) && passesFilter(filter, record);
   return {

@@ -122,6 +122,7 @@ const commands: readonly Command[] = [
     rule: { where: 'a > 1', percent: 5 },
   },
   { kind: 'change-lane', name: 'l', step: 'topic', topic: 'T' },
+  { kind: 'change-lane', name: 'l', step: 'scope', topic: 'T', filter: 'TAG a' },
   { kind: 'change-lane', name: 'l', step: 'close' },
   { kind: 'change-lane', name: 'l', step: 'finish' },
   {

@@ -14,21 +14,24 @@ import { type ApplyContext, type CommandKind } from './command-kind.js';
 /** The first format version with lanes, and with quotas of consumer groups. */
 export const LANES_FORMAT_VERSION = 10;
 
-/** The first format version in which a close can be undone, and a lane leaves a remnant. */
+/** The first format version in which a close can be undone, and a lane has scopes and leaves a remnant. */
 export const LANE_REMNANTS_FORMAT_VERSION = 11;
 
-const STEPS = ['rule', 'topic', 'close', 'finish'] as const;
+const STEPS = ['rule', 'topic', 'close', 'finish', 'scope'] as const;
 
 /**
  * One step in the life of a lane. A step that does not fit the lane's state has no effect.
  * - `rule` opens the lane, undoes a close that has not finished, or changes the rule, each for the
  *   messages after this command.
- * - `topic` lets the group pass the lane's messages in a topic in which the lane has offsets.
+ * - `scope` divides a topic in which the lane has offsets. From then on, the group passes the
+ *   messages that both the rules and `filter` select.
+ * - `topic` does that without a filter, before format version 11.
  * - `close` gives all later messages to the group, and ends deliveries to the lane.
  * - `finish` records that the group has all that the lane left, and deletes the lane's offsets.
  */
 export type ChangeLane = { readonly kind: 'change-lane'; readonly name: string } & (
   | { readonly step: 'rule'; readonly group: string; readonly rule: LaneRule }
+  | { readonly step: 'scope'; readonly topic: string; readonly filter: string }
   | { readonly step: 'topic'; readonly topic: string }
   | { readonly step: 'close' | 'finish' }
 );
@@ -37,7 +40,7 @@ type LaterStep = Exclude<ChangeLane, { step: 'rule' }>;
 
 /** The state of a lane after each step that its state allows. For `rule`, see {@link putRule}. */
 const TRANSITIONS: Record<LaneState, Partial<Record<LaterStep['step'], LaneState>>> = {
-  open: { topic: 'open', close: 'closing' },
+  open: { scope: 'open', topic: 'open', close: 'closing' },
   closing: { finish: 'closed' },
   // A member that still runs can commit an offset, which must be deleted again.
   closed: { finish: 'closed' },
@@ -45,11 +48,15 @@ const TRANSITIONS: Record<LaneState, Partial<Record<LaterStep['step'], LaneState
 
 export const changeLaneKind: CommandKind<ChangeLane> = {
   number: 46,
-  needs: () => ({ version: LANES_FORMAT_VERSION, action: 'open a lane' }),
+  needs: ({ step }) => ({
+    version: step === 'scope' ? LANE_REMNANTS_FORMAT_VERSION : LANES_FORMAT_VERSION,
+    action: 'open a lane',
+  }),
   write: (writer, command) => {
     writer.text(command.name);
     writer.byte(STEPS.indexOf(command.step));
-    if (command.step === 'topic') writer.text(command.topic);
+    if (command.step === 'topic' || command.step === 'scope') writer.text(command.topic);
+    if (command.step === 'scope') writer.bytes(Buffer.from(command.filter));
     if (command.step !== 'rule') return;
     writer.text(command.group);
     writeLaneRule(writer, command.rule);
@@ -58,6 +65,8 @@ export const changeLaneKind: CommandKind<ChangeLane> = {
     const named = { kind: 'change-lane', name: reader.text() } as const;
     const step = STEPS[reader.byte()] ?? reader.fail('has an unknown step');
     if (step === 'topic') return { ...named, step, topic: reader.text() };
+    if (step === 'scope')
+      return { ...named, step, topic: reader.text(), filter: reader.bytes().toString() };
     if (step !== 'rule') return { ...named, step };
     return { ...named, step, group: reader.text(), rule: readLaneRule(reader) };
   },
@@ -113,9 +122,40 @@ export function keepRemnants(tables: Tables, name: string): void {
   if (!hasRemnants(tables)) return;
   const { lanes } = tables;
   const lane = lanes.get(name);
-  if (lane !== undefined && isAheadOfGroup(tables, lane)) lanes.put(lane.toRemnant());
+  if (lane !== undefined && isNeeded(tables, lane)) lanes.put(lane.toRemnant());
   for (const one of lanes.allOf(lane?.group ?? name))
-    if (one.isRemnant && (one.group === name || !isAheadOfGroup(tables, one))) lanes.drop(one);
+    if (one.isRemnant && (one.group === name || !isNeeded(tables, one))) lanes.drop(one);
+}
+
+/** The last closed lane of a topic is also needed after the group has passed it: see {@link laneFloorOffset}. */
+function isNeeded(tables: Tables, lane: LaneRow): boolean {
+  const later = tables.lanes
+    .allOf(lane.group)
+    .filter(({ state, closedAtIndex }) => state === 'closed' && closedAtIndex > lane.closedAtIndex);
+  const isLastIn = (topic: string): boolean => !later.some(({ topics }) => topics.has(topic));
+  return isAheadOfGroup(tables, lane) || [...lane.topics.keys()].some(isLastIn);
+}
+
+/**
+ * The offset below which a consumer would get messages that the other one of a group and its lane has
+ * consumed; 0 if there is none. It is at most the committed offset. A member can be behind that
+ * after a rebalance, or because a close has moved the offset of its lane.
+ */
+export function laneFloorOffset(
+  tables: Tables,
+  group: string,
+  topic: string,
+  queueId: number,
+): number {
+  if (tables.lanes.get(group) !== undefined)
+    return tables.delivery(group, topic, queueId)?.state.committedOffset ?? 0;
+  let floorOffset = 0;
+  for (const lane of tables.lanes.allOf(group)) {
+    const fromOffset = passesLaneFrom(tables, lane, topic, queueId);
+    const endOffset = fromOffset === Infinity ? 0 : (lane.topics.get(topic)?.[queueId] ?? 0);
+    floorOffset = Math.max(floorOffset, Math.min(fromOffset, endOffset));
+  }
+  return floorOffset;
 }
 
 /**
@@ -153,9 +193,9 @@ function advance(context: ApplyContext, command: LaterStep): LaneRow | undefined
   if (next === undefined) return undefined;
   lane.state = next;
   switch (command.step) {
+    case 'scope':
     case 'topic':
-      if (tables.groups.get(lane.name)!.deliveries.has(command.topic))
-        lane.topics.set(command.topic, []);
+      if (tables.groups.get(lane.name)!.deliveries.has(command.topic)) addTopic(lane, command);
       break;
     case 'close':
       recordEnd(context, lane);
@@ -165,6 +205,19 @@ function advance(context: ApplyContext, command: LaterStep): LaneRow | undefined
       break;
   }
   return lane;
+}
+
+function addTopic(lane: LaneRow, command: Extract<ChangeLane, { topic: string }>): void {
+  const { topic } = command;
+  if (command.step === 'scope' && !lane.scopes.has(topic)) {
+    // During a close that was undone, the group may have consumed all messages of a new topic.
+    const lastClose = lane.rules.findLastIndex(
+      ({ where, percent }) => where === '' && percent === 0,
+    );
+    const { fromPosition } = lane.rules[lane.topics.has(topic) ? 0 : lastClose + 1]!;
+    lane.scopes.set(topic, { filter: command.filter, fromPosition });
+  }
+  lane.topics.set(topic, []);
 }
 
 /** Records where the lane's messages end, in the log and in each queue. */

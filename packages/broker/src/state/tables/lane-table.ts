@@ -12,6 +12,14 @@ export interface LaneRule {
   readonly percent: number;
 }
 
+/** The messages of one topic to which the rules of a lane apply. All others belong to its group. */
+export interface LaneScope {
+  /** The key of the filter that the group had when the lane got the topic. */
+  readonly filter: string;
+  /** The log position after which the messages count. */
+  readonly fromPosition: number;
+}
+
 /** The rule of a lane that is no longer open. */
 export const NO_MESSAGES: LaneRule = { where: '', percent: 0 };
 
@@ -29,6 +37,8 @@ export function readLaneRule(reader: BinaryReader): LaneRule {
 
 /** No consumer group has this character in its name. */
 const REMNANT_MARK = '@';
+/** Precedes each scope in a row. No topic has this name. */
+const SCOPE_MARK = '';
 const NO_LANES: readonly LaneRow[] = [];
 
 /** A lane at this broker group. Its name is that of its consumer group, unless it is a remnant. */
@@ -48,6 +58,8 @@ export class LaneRow implements Row {
    * each has the end offsets that its queues had then.
    */
   readonly topics = new Map<string, readonly number[]>();
+  /** For each of {@link topics}, unless it was added before format version 11. A scope never changes. */
+  readonly scopes = new Map<string, LaneScope>();
 
   constructor(name: string, group: string) {
     this.key = `lane/${name}`;
@@ -95,6 +107,13 @@ export class LaneRow implements Row {
       writer.varint(endOffsets.length);
       for (const offset of endOffsets) writer.varint(offset);
     }
+    for (const topic of [...this.scopes.keys()].sort()) {
+      const { filter, fromPosition } = this.scopes.get(topic)!;
+      writer.text(SCOPE_MARK);
+      writer.text(topic);
+      writer.bytes(Buffer.from(filter));
+      writer.varint(fromPosition);
+    }
     return writer.finish();
   }
 
@@ -105,11 +124,19 @@ export class LaneRow implements Row {
     row.closedAtIndex = reader.varint();
     for (let left = reader.count(3); left > 0; left--)
       row.rules.push({ fromPosition: reader.varint(), ...readLaneRule(reader) });
-    while (reader.remainingBytes > 0)
-      row.topics.set(
-        reader.text(),
-        Array.from({ length: reader.count(1) }, () => reader.varint()),
-      );
+    while (reader.remainingBytes > 0) {
+      const topic = reader.text();
+      if (topic === SCOPE_MARK)
+        row.scopes.set(reader.text(), {
+          filter: reader.bytes().toString(),
+          fromPosition: reader.varint(),
+        });
+      else
+        row.topics.set(
+          topic,
+          Array.from({ length: reader.count(1) }, () => reader.varint()),
+        );
+    }
     return row;
   }
 }
@@ -174,8 +201,10 @@ export class LaneTable {
   /** @param group only for the lanes of this consumer group */
   dropTopic(topic: string, group?: string): void {
     for (const lane of this.rows())
-      if (lane.group === (group ?? lane.group) && lane.topics.delete(topic))
+      if (lane.group === (group ?? lane.group) && lane.topics.delete(topic)) {
+        lane.scopes.delete(topic);
         this.#tracker.changed(lane);
+      }
   }
 
   #index(): void {

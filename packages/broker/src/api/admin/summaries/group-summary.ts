@@ -23,6 +23,7 @@ import { groupToWire, wireConflicts } from '../wire/group.js';
 import { rateOf, RECENT, type Traffic } from '../../common/traffic.js';
 import { type GroupMembers } from '../../../cluster/peers/member-list.js';
 import { type PendingTimers } from '../../../leader/timers/pending-timers.js';
+import { type LaneStatus } from '../../../leader/lanes/lanes.js';
 import { type MessagingService } from '../../../leader/messaging-service.js';
 import { type ReadTest } from '../../../leader/query/found-message.js';
 import { READABLE } from '../../../messaging.js';
@@ -54,6 +55,7 @@ const NO_DEAD_LETTERS = { waiting: 0, recent: 0 };
 
 export type GroupSummary = ProtoComplete<adminProto.GroupSummary> & {
   readonly group: { readonly name: string };
+  readonly lane: LaneStatus | null;
   readonly deadLetters: number;
   readonly topics: readonly adminProto.SubscriptionSummary[];
 };
@@ -174,7 +176,7 @@ export class GroupSummaries {
     countMax: number,
     pass: Pass,
     mayRead: ReadTest,
-  ): Promise<Reply<'InspectGroup'>> {
+  ): Promise<Reply<'InspectGroup'> & { readonly summary: GroupSummary }> {
     const { messages, messaging } = this.#source;
     const { name } = group.config;
     const queues = await this.#queues(group, pass);

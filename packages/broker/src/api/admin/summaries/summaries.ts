@@ -36,6 +36,7 @@ import { QueueMessages } from './queue-messages.js';
 import { RecentDeadLetters } from './recent-dead-letters.js';
 import { SharedResult } from './shared-result.js';
 import { SizeBudget, TopicSizeCache } from './topic-size-cache.js';
+import { shownLane } from '../../../leader/lanes/lanes.js';
 import { SERIES_MAX } from '../../../leader/common/topic-counts.js';
 
 const OPEN_MESSAGES_MAX = 1_000;
@@ -59,13 +60,20 @@ const TOPIC_FIGURES = [
 export interface Visible {
   readonly topic: (name: string) => boolean;
   readonly group: (name: string) => boolean;
+  /** The topics and filters of a consumer group. */
+  readonly subscriptions: (group: string) => boolean;
 }
 
 export function visibleTo(caller: Caller): Visible {
   return {
     topic: (name) => caller.may(onTopic(name, 'List')),
     group: (name) => caller.may(onGroup(name, 'List')),
+    subscriptions: (group) => caller.may(onGroup(group, 'Get', 'List')),
   };
+}
+
+function withShownLane(row: GroupSummary, { subscriptions }: Visible): GroupSummary {
+  return row.lane === null ? row : { ...row, lane: shownLane(row.lane, subscriptions) };
 }
 
 interface SummariesOptions {
@@ -177,7 +185,8 @@ export class Summaries {
     const { topic, filter, maxAgeMs } = request;
     const groups = await this.#readers(topic, maxAgeMs);
     const matches = nameFilter(filter, visible.group);
-    const shown = await this.#slicer().run(selected(groups, ({ group }) => matches(group.name)));
+    const listed = await this.#slicer().run(selected(groups, ({ group }) => matches(group.name)));
+    const shown = listed.map((row) => withShownLane(row, visible));
     if (topic === '') return { groups: shown };
     function* rows(): Iterable<ProtoComplete<adminProto.GroupSummary>> {
       for (const row of shown) {
@@ -192,12 +201,19 @@ export class Summaries {
   async inspect(
     request: adminProto.InspectGroupRequest,
     mayRead: ReadTest,
+    visible: Visible,
   ): Promise<Reply<'InspectGroup'>> {
     const { group: name, countMax, stalledAfterMs } = request;
     const pass = await this.#pass(stalledAfterMs);
     const group = this.#tables.groups.get(name);
     if (group === undefined) throw noGroup(name);
-    return this.#groups.inspect(group, Math.min(countMax, OPEN_MESSAGES_MAX), pass, mayRead);
+    const found = await this.#groups.inspect(
+      group,
+      Math.min(countMax, OPEN_MESSAGES_MAX),
+      pass,
+      mayRead,
+    );
+    return { ...found, summary: withShownLane(found.summary, visible) };
   }
 
   async stats({ maxAgeMs }: adminProto.GetStatsRequest): Promise<Reply<'GetStats'>> {
