@@ -4,6 +4,8 @@ import { join } from 'node:path';
 import { beforeAll, expect, test } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
 import { raftmqInProcess, startCluster, type Cluster } from '../../harness/index.js';
+import { subscribeOnce } from '../../harness/past-member.js';
+import { heartbeatOf, pullFields } from '../../harness/remoting-client.js';
 
 let cluster: Cluster;
 
@@ -91,6 +93,7 @@ test('a close that waits says why, and can be interrupted and repeated', async (
     'beginning',
     '--yes',
   );
+  await subscribeOnce(cluster, 'payer', 'bills');
   const open = 'lane open payer-canary --of payer --percent 100';
   expect(await cluster.transcript(open)).toMatch(/^1 [^]*whether payer consumes in order/);
   expect(await cluster.transcript(`${open} --unordered`)).toMatch(/^0 /);
@@ -100,7 +103,9 @@ test('a close that waits says why, and can be interrupted and repeated', async (
     /^payer +no-members +0 +0 [^]*^payer-canary +lane-without-members +0 +1 /m,
   );
 
-  // No member has told the brokers which messages the group wants.
+  // The last member read another topic, so the brokers do not know which messages the group wants.
+  await cluster.createTopic('refunds');
+  await subscribeOnce(cluster, 'payer', 'refunds');
   const interrupt = new AbortController();
   const close = ['lane', 'close', 'payer-canary'];
   const closing = raftmqInProcess(close, cluster.variables(), interrupt.signal);
@@ -109,6 +114,9 @@ test('a close that waits says why, and can be interrupted and repeated', async (
   expect(await closing).toMatchObject({ code: 1, stderr: expect.stringContaining('interrupted') });
   expect(await cluster.transcript('lane list')).toMatch(
     /closing[^]*start a member that subscribes/,
+  );
+  expect(await cluster.transcript('export')).toMatch(
+    /^1 .*payer-canary, because it is still closing/,
   );
 
   const bodies: string[] = [];
@@ -175,3 +183,27 @@ quotas:
   expect(await cluster.run('export')).not.toContain('billing-canary');
   expect(await apply(declared('percent: 10'))).toMatch(/^0 [^]*1 created/);
 });
+
+test.each(['PULL_MESSAGE', 'POP_MESSAGE'] as const)(
+  'a remoting member is unordered only after a %s without a lock',
+  async (request) => {
+    const name = request.toLowerCase();
+    await cluster.createTopic(name);
+    await cluster.run('group', 'create', name);
+    const open = () =>
+      cluster.admin.lanes.open({ name: 'next', group: name, percent: 5, dryRun: true });
+    const client = cluster.remoting();
+    await client.ok('HEART_BEAT', {}, heartbeatOf(name, name));
+    await client.ok('UPDATE_CONSUMER_OFFSET', pullFields(name));
+    await client.ok('QUERY_CONSUMER_OFFSET', pullFields(name));
+    await expect(open()).rejects.toThrow('no running member shows');
+    await client.call(request, {
+      ...pullFields(name),
+      sysFlag: 0,
+      invisibleTime: 60_000,
+      pollTime: 0,
+      bornTime: Date.now(),
+    });
+    await open();
+  },
+);

@@ -70,6 +70,8 @@ export interface Kind<
   check?(given: Given<Spec>): void;
   /** Leaves out what brokers and tools maintain themselves. */
   load(cluster: Cluster, isWanted: (name: string) => boolean): Promise<Stored[]>;
+  /** @throws MqError if the cluster has a resource that a file cannot declare */
+  checkExport?(cluster: Cluster): Promise<void>;
   /** Respells the input as `load` would. */
   normalize?(cluster: Cluster, given: Given<Spec>): Given<Spec>;
   /** Why a change must not be made, or null. A `given` of null is a deletion. */
@@ -311,6 +313,15 @@ const lanes: Kind<LaneSpec, LaneSpec> = {
     (await lanesOf(admin))
       .filter(({ state }) => state.startsWith('open'))
       .map((lane) => ({ ...lane, unordered: true })),
+  // Declared as open, the lane would undo its close. Omitted, it would look finished.
+  checkExport: async ({ admin }) => {
+    const lane = (await lanesOf(admin)).find(({ state }) => state === 'closing');
+    if (lane !== undefined)
+      throw new MqError(
+        'PRECONDITION_FAILED',
+        `cannot export lane ${lane.name}, because it is still closing; wait for "raftmq lane close ${lane.name}", or select other sections with --only`,
+      );
+  },
   // Only the confirmation has an effect.
   normalize: (_, { unordered, ...given }) => ({
     where: null,

@@ -177,6 +177,7 @@ export async function exportResources(
   const sections: Record<string, object[]> = {};
   for (const kind of kinds) {
     const stored: Resource[] = await kind.load(cluster, () => true);
+    await kind.checkExport?.(cluster);
     stored.sort((a, b) => (idOf(kind, a) < idOf(kind, b) ? -1 : 1));
     sections[kind.section] = stored.map((one) =>
       Object.fromEntries(
