@@ -216,6 +216,36 @@ async function expectVersion10(cluster: Cluster): Promise<void> {
   }
 }
 
+/** Adds the remnant of a lane with a filter, whose message its group has not passed. */
+async function fillVersion11(cluster: Cluster): Promise<void> {
+  const { consumerGroups, lanes } = cluster.admin;
+  await cluster.createTopic('payments');
+  const memberOf = (group: string): Promise<SimpleConsumer> =>
+    cluster.simpleConsumer({ group, subscriptions: { payments: 'paid' }, awaitMs: 0 });
+  await consumerGroups.create({ name: 'ledger', fifo: false, maxAttempts: 9 });
+  const member = await memberOf('ledger');
+  await member.receive(1, 60_000);
+  await lanes.open({ name: 'ledger-canary', group: 'ledger', percent: 100 });
+  const producer = await cluster.producer();
+  for (const tag of ['paid', 'refunded'])
+    await producer.send({ topic: 'payments', body: tag, tag });
+  const canary = await memberOf('ledger-canary');
+  await canary.ack(await waitFor(async () => (await canary.receive(1, 60_000))[0]));
+  for (const client of [producer, member, canary]) await client.close();
+  await lanes.close('ledger-canary');
+  await consumerGroups.delete('ledger-canary');
+}
+
+async function expectVersion11(cluster: Cluster): Promise<void> {
+  const member = await cluster.simpleConsumer({
+    group: 'ledger',
+    subscriptions: { payments: '*' },
+    awaitMs: 0,
+  });
+  const first = await waitFor(async () => (await member.receive(1, 60_000))[0]);
+  expect(first.body.toString()).toBe('refunded');
+}
+
 /** Checks what {@link fillFurther} has added. */
 async function expectFurther(cluster: Cluster, recallHandle: string): Promise<void> {
   const { quotas, topics, liteTopics } = cluster.admin;
@@ -266,7 +296,7 @@ async function writeGolden(version: number): Promise<void> {
   const node = cluster.node();
   const save = async (name: string, signal: NodeJS.Signals): Promise<void> => {
     await node.stop(signal);
-    const filter = (path: string): boolean => !/\/(LOG|LOCK|OPTIONS|lock|tls)[^/]*$/.test(path);
+    const filter = (path: string): boolean => !/\/(LOG|LOCK|OPTIONS|host|lock|tls)[^/]*$/.test(path);
     cpSync(node.dataDir, join(golden, name), { recursive: true, filter });
   };
   // This fails if the version has its data already.
@@ -275,6 +305,7 @@ async function writeGolden(version: number): Promise<void> {
   const recallHandle = await fillFurther(cluster);
   await fillVersion9(cluster);
   await fillVersion10(cluster);
+  await fillVersion11(cluster);
   const expected: Expected = { settings: await liveSettingsOf(cluster), recallHandle };
   writeFileSync(join(golden, 'expected.json'), `${JSON.stringify(expected, null, 2)}\n`);
   await save('killed', 'SIGKILL');
@@ -416,6 +447,7 @@ describe.each(VERSIONS)('format version %d', (version) => {
     expect(await receivePending(cluster)).toEqual(PENDING);
     await expectFurther(cluster, expected.recallHandle);
     if (version >= 10) await expectVersion10(cluster);
+    if (version >= 11) await expectVersion11(cluster);
     await waitFor(async () => {
       const { messages } = await cluster.admin.messages.findByKey({ topic: 'plain', key: 'k' });
       return messages.length === 3;
