@@ -33,6 +33,7 @@ const WORKLOADS: Readonly<Record<WorkloadName, Workload>> = {
   deployments: { sampleSeeds: 4 },
   disks: { sampleSeeds: 8, averageAbove: { faultsInjected: 1 } },
   groups: { sampleSeeds: 20, averageAbove: { readsServed: 1 } },
+  lanes: { sampleSeeds: 4 },
   modes: { sampleSeeds: 10, averageAbove: { pops: 10, remotingDeliveries: 10 } },
   pairs: { sampleSeeds: 16, averageAbove: { replicaChanges: 1 } },
   raft: {

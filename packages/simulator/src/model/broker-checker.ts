@@ -28,8 +28,6 @@ export interface SeenDelivery {
 }
 
 interface CheckerOptions {
-  /** A canary may have a wider filter than `wants`. Default: `wants`. */
-  readonly mayReceive?: (group: string, message: LoggedMessage) => boolean;
   readonly violate: (invariant: string, message: string) => never;
   readonly wants: (group: string, message: LoggedMessage) => boolean;
   /** Whether the group may pass a message that it wants, because a copy waits for another member. */
@@ -347,7 +345,7 @@ export class BrokerChecker {
       const stored = this.oracle.message(topic, queueId, offset)?.messageId ?? 'nothing';
       this.#violate('no-uncommitted-read', `${what}, where the log has ${stored}`);
     }
-    if (!(this.#options.mayReceive ?? this.#options.wants)(group, logged))
+    if (!this.#options.wants(group, logged))
       this.#violate('filter', `${what}, which does not match its filter`);
     this.oracle.lanes.delivered(group, logged, sinceIndex, what);
     // A retry belongs to the group that existed when the message was sent back.

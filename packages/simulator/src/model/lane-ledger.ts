@@ -3,6 +3,7 @@ import { type Command, type DeliveryName } from '@raftmq/broker/internal';
 import { deadLetterTopic, isGroupTopic, propertyName, retryTopic } from '@raftmq/protocol';
 import { type DeliveryModel } from './delivery-model.js';
 import { type LoggedMessage } from './logged-message.js';
+import { NarrowedReads } from './narrowed-reads.js';
 import { type LedgerEntry, type TimerLedger, type Violate } from './timer-ledger.js';
 
 /** What the ledger reads of the `LogOracle` that owns it. */
@@ -13,13 +14,16 @@ interface LogModel {
   >;
   readonly groups: ReadonlyMap<
     string,
-    { readonly paused: boolean; readonly deliveries: ReadonlyMap<string, DeliveryModel> }
+    {
+      readonly paused: boolean;
+      readonly epoch: number;
+      readonly deliveries: ReadonlyMap<string, DeliveryModel>;
+    }
   >;
   readonly timers: TimerLedger;
   places(messageId: string): readonly LoggedMessage[];
   deletedAt(message: LoggedMessage): number;
   delivery(group: string, topic: string, queueId: number): DeliveryModel | null;
-  placedAt(name: DeliveryName): number;
 }
 
 type CommandOf<K extends Command['kind']> = Extract<Command, { readonly kind: K }>;
@@ -37,6 +41,8 @@ interface Lane {
   hasReturned: boolean;
   /** The topics in which the lane has had offsets; see {@link topicKey}. */
   readonly topics: Set<string>;
+  /** By {@link topicKey}: the key of the filter that limits the lane. */
+  readonly filters: Map<string, string>;
   /** Its messages that were consumed when the close began. */
   readonly consumed: Set<LoggedMessage>;
 }
@@ -62,11 +68,13 @@ export function whereTag(tag: string): string {
 
 /**
  * The reference model of canary lanes. A message gets its owner when the log stores it, by the rule
- * that the log has set until then, and keeps that owner. What a group selects must reach
+ * that the log has set until then, and by the filter that the lane has in its topic.
+ * What a group selects must reach
  * exactly one of the two: `isOwed` finds a loss, and `delivered` a delivery to the other one.
  */
 export class LaneLedger {
   readonly counts = { ...NO_LANES };
+  readonly narrowed = new NarrowedReads();
   readonly #oracle: LogModel;
   readonly #violate: Violate;
   /** The last lane of each name. */
@@ -79,6 +87,9 @@ export class LaneLedger {
   readonly #pausedAt = new Map<string, number>();
   /** The names of the lanes whose close has finished at some time. */
   readonly #ended = new Set<string>();
+
+  /** By `group/topic/queueId`: the entry of an operator's last reset. */
+  readonly #resetAt = new Map<string, number>();
 
   constructor(oracle: LogModel, violate: Violate) {
     this.#oracle = oracle;
@@ -99,6 +110,10 @@ export class LaneLedger {
     else if (!this.#pausedAt.has(name)) this.#pausedAt.set(name, index);
   }
 
+  wasReset({ group, topic, queueId }: DeliveryName, index: number): void {
+    this.#resetAt.set(`${group}/${topic}/${queueId}`, index);
+  }
+
   groupDeleted(name: string): void {
     this.#pausedAt.delete(name);
     if (this.#lanes.delete(name)) this.counts.deleted++;
@@ -108,6 +123,7 @@ export class LaneLedger {
   isOwed(group: string, message: LoggedMessage): boolean {
     const lane = this.#lanes.get(group);
     const owner = this.#owners.get(message);
+    if (lane === undefined && this.narrowed.mayHavePassed(group, message)) return false;
     if (lane === undefined) return owner?.group !== group || !owner.topics.has(topicKey(message));
     if (this.#returned.has(message)) return false;
     return isGroupTopic(message.topic) || (owner === lane && lane.state !== 'closed');
@@ -121,7 +137,8 @@ export class LaneLedger {
   stored(message: LoggedMessage): void {
     if (isGroupTopic(message.topic)) return;
     for (const lane of this.#lanes.values())
-      if (lane.state === 'open' && selects(lane.rule, message)) this.#owners.set(message, lane);
+      if (lane.state === 'open' && selects(lane.rule, message) && isInScope(lane, message))
+        this.#owners.set(message, lane);
   }
 
   /**
@@ -162,12 +179,11 @@ export class LaneLedger {
 
   /** Whether the group may read a message of its lane, after the close, where the message is stored. */
   #isGivenBack(owner: Lane, message: LoggedMessage): boolean {
-    if (!owner.topics.has(topicKey(message))) return true;
     if (owner.state !== 'closed') return false;
-    const { topic, queueId, queueOffset } = message;
-    const isReplay =
-      this.#oracle.placedAt({ group: owner.group, topic, queueId }) > owner.closedAt ||
-      this.#oracle.delivery(owner.group, topic, queueId)?.isConsumed(queueOffset) === true;
+    // No simulated member seeks, so only an operator asks for the messages again.
+    const resetAt = this.#resetAt.get(`${owner.group}/${message.topic}/${message.queueId}`) ?? 0;
+    const createdAt = this.#oracle.groups.get(owner.group)?.epoch ?? Infinity;
+    const isReplay = Math.max(resetAt, createdAt) > owner.closedAt;
     return isReplay || this.#oracle.deletedAt(message) < Infinity;
   }
 
@@ -185,14 +201,19 @@ export class LaneLedger {
     const lane = this.#lanes.get(name);
     if (command.step === 'rule') return this.#ruleSet(command);
     if (lane === undefined || (lane.state === 'open') === (command.step === 'finish')) return false;
-    if (command.step === 'topic') {
+    if (command.step === 'topic' || command.step === 'scope') {
       const { topic } = command;
-      if ([...groups.get(name)!.deliveries.keys()].some((key) => key.startsWith(`${topic}/`)))
-        lane.topics.add(topicKey({ topic, topicEpoch: topics.get(topic)!.epoch }));
+      if (![...groups.get(name)!.deliveries.keys()].some((key) => key.startsWith(`${topic}/`)))
+        return false;
+      const key = topicKey({ topic, topicEpoch: topics.get(topic)!.epoch });
+      lane.topics.add(key);
+      if (command.step === 'scope' && !lane.filters.has(key)) lane.filters.set(key, command.filter);
+      this.#disown(lane, (message) => !isInScope(lane, message));
     } else if (command.step === 'close') {
       lane.state = 'closing';
       lane.closedAt = entry.index;
       lane.hasReturned = true;
+      this.#disown(lane, (message) => !lane.topics.has(topicKey(message)));
       for (const [message, owner] of this.#owners) {
         const model = this.#oracle.delivery(name, message.topic, message.queueId);
         if (owner === lane && model?.isConsumed(message.queueOffset)) lane.consumed.add(message);
@@ -204,6 +225,12 @@ export class LaneLedger {
       this.counts.closed++;
     }
     return command.step === 'finish';
+  }
+
+  /** Gives messages to the group, in a topic that neither has read since the lane was opened. */
+  #disown(lane: Lane, isOfGroup: (message: LoggedMessage) => boolean): void {
+    for (const [message, owner] of this.#owners)
+      if (owner === lane && isOfGroup(message)) this.#owners.delete(message);
   }
 
   /** @returns whether it opens the lane */
@@ -221,7 +248,11 @@ export class LaneLedger {
       return false;
     }
     if (!groups.has(name) || !groups.has(group)) return false;
-    const empty = { topics: new Set<string>(), consumed: new Set<LoggedMessage>() };
+    const empty = {
+      topics: new Set<string>(),
+      filters: new Map<string, string>(),
+      consumed: new Set<LoggedMessage>(),
+    };
     this.#lanes.set(name, {
       name,
       group,
@@ -273,20 +304,19 @@ export class LaneLedger {
     if (lane === undefined || lane.state === 'open') return;
     const { topic, queueId, offset } = commit;
     const isRetry = isGroupTopic(topic);
-    // The stale commit of a remoting canary moves the offset back, and so leaves messages again.
-    const placedAt = this.#oracle.placedAt(commit);
     const isLeft = (one: LoggedMessage): boolean =>
-      placedAt > (this.#returned.get(one) ?? (lane.consumed.has(one) ? lane.closedAt : -1));
+      !this.#returned.has(one) && !lane.consumed.has(one);
     const passed = (this.#oracle.topics.get(topic)?.queues[queueId] ?? [])
       .slice(0, offset)
       .filter((one) => isRetry || this.#owners.get(one) === lane)
       .filter(isLeft);
     const model = this.#oracle.delivery(lane.name, topic, queueId);
-    // A retry that the canary has sent itself, and a message of a topic that only it reads.
-    const { epoch: topicEpoch = 0 } = this.#oracle.topics.get(topic) ?? {};
-    const mayBeLetter = isRetry || !lane.topics.has(topicKey({ topic, topicEpoch }));
-    const targets = [retryTopic(lane.group), ...(mayBeLetter ? [deadLetterTopic(lane.group)] : [])];
-    for (const copy of copies.filter((one) => targets.includes(one.topic))) {
+    // A retry that the canary has sent itself, and a message that the group no longer selects.
+    const isReturn = (copy: LoggedMessage): boolean =>
+      copy.topic === retryTopic(lane.group) ||
+      (copy.topic === deadLetterTopic(lane.group) &&
+        (isRetry || this.narrowed.hasRejected(lane.group, copy)));
+    for (const copy of copies.filter(isReturn)) {
       const alike = passed.filter(({ messageId }) => messageId === copy.messageId);
       // The canary may have consumed it while the copy was in flight.
       const original = alike.find((one) => !model?.isConsumed(one.queueOffset)) ?? alike[0];
@@ -330,6 +360,12 @@ export class LaneLedger {
   #messagesOf(topic: string): LoggedMessage[] {
     return this.#oracle.topics.get(topic)?.queues.flat() ?? [];
   }
+}
+
+/** The key of a simulated filter names its tags, each a lowercase letter, unless it selects all. */
+function isInScope({ filters }: Lane, message: LoggedMessage): boolean {
+  const tags = filters.get(topicKey(message))?.match(/\b[a-z]\b/g);
+  return tags?.some((tag) => tag === message.tag) ?? true;
 }
 
 /** A simulated message has at most one key. */

@@ -536,8 +536,10 @@ export class LogOracle {
     const [kind, topic = '', group = ''] = key.split('/');
     if (kind !== 'cursors') return;
     for (const queueId of this.deliveryQueues(topic))
-      if (this.#resetIndexes.get(`${group}/${topic}/${queueId}`) === index)
+      if (this.#resetIndexes.get(`${group}/${topic}/${queueId}`) === index) {
+        this.lanes.wasReset({ group, topic, queueId }, index);
         this.#options.wasReset?.({ group, topic, queueId });
+      }
   }
 
   /** The entry as ledgers see it. */

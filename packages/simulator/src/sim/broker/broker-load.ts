@@ -99,8 +99,6 @@ export class BrokerLoad implements Load<BrokerApplication> {
     this.watch = new BrokerChecker({
       violate: (invariant, message) => world.violate(invariant, message),
       wants: (group, message) => this.#wants(group, message),
-      mayReceive: (group, message) =>
-        group === scenario.lane?.config.name || this.#wants(group, message),
       wasDeferred: (name, message) => {
         const group = this.#groups.get(name);
         return group !== undefined && wasDeferred(this.watch.oracle, group, message);

@@ -18,6 +18,8 @@ export interface SimGroup {
   readonly tags: readonly string[] | null;
   /** A tag or SQL92 filter that accepts `tags`. */
   readonly filter: MessageFilter;
+  /** Set for a member of a group with a lane, while it is deployed with fewer tags. */
+  readonly isNarrowed?: true;
   /** The number of gRPC members. */
   readonly consumers: number;
   /** If set, only this member keeps `filter`, and the others change theirs. */
@@ -42,7 +44,7 @@ export interface SimGroup {
 export interface Deployment {
   isStopped: boolean;
   /** null for that of the group. */
-  subscription: Pick<SimGroup, 'topic' | 'tags' | 'filter'> | null;
+  subscription: Pick<SimGroup, 'topic' | 'tags' | 'filter' | 'isNarrowed'> | null;
   /** The members that may still send a request. */
   readonly running: Set<object>;
 }

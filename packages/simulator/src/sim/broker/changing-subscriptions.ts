@@ -117,7 +117,11 @@ export function nextSubscription(
   random: Prng,
   isFinal: boolean,
 ): SimGroup {
-  if (group.deployment !== undefined) return { ...group, ...group.deployment.subscription };
+  if (group.deployment !== undefined) {
+    const own = { ...group, ...group.deployment.subscription };
+    if (own.isNarrowed) watch.oracle.lanes.narrowed.deployed(own.config.name, own.tags!);
+    return own;
+  }
   if ((group.steadyMember ?? member) === member) return group;
   const hasRecord = ({ application }: BrokerNode): boolean =>
     [...group.steadyServedBy!].some((brokerGroup) =>
@@ -133,6 +137,17 @@ export function nextSubscription(
   watch.overlapCount++;
   const tags = [random.pick(TAGS)];
   return { ...group, tags, filter: random.pick([tagFilter, sqlFilter])(tags) };
+}
+
+/** Runs a read of a member that has the subscription `own`; see `NarrowedReads`. */
+export function trackedRead<T>(
+  { watch: { oracle } }: ClientTools,
+  own: SimGroup,
+  read: () => Promise<T>,
+): Promise<T> {
+  if (!own.isNarrowed) return read();
+  oracle.lanes.narrowed.began(own.config.name);
+  return read().finally(() => oracle.lanes.narrowed.ended(own.config.name, oracle.lastIndex));
 }
 
 /** The ID of a client starts with its name. */

@@ -3,7 +3,7 @@ import { consumeLimits, liteAction, passesFilter, storedTopic } from '@raftmq/pr
 import { type SimGroup } from './broker-scenario.js';
 import { type SeenDelivery } from '../../model/broker-checker.js';
 import { type CallOutcome } from './client-network.js';
-import { nextSubscription, noteRead } from './changing-subscriptions.js';
+import { nextSubscription, noteRead, trackedRead } from './changing-subscriptions.js';
 import { SimClient, type ClientTools } from './clients.js';
 
 /**
@@ -150,7 +150,8 @@ export class Consumer extends SimClient {
   /** @returns null when the outcome is unknown */
   async #receive(attemptId: string): Promise<readonly SeenDelivery[] | null> {
     const { scenario, watch } = this.tools;
-    const { config, topic, filter } = this.#own;
+    const own = this.#own;
+    const { config, topic, filter } = own;
     const pollingMs = Math.round(this.random.next() * scenario.pollingMaxMs);
     const queues = scenario.topics.find((one) => one.name === topic)!.queues;
     const oneQueue = this.random.withProbability(0.3) ? this.random.integer(0, queues - 1) : null;
@@ -172,19 +173,21 @@ export class Consumer extends SimClient {
       timeoutMs: pollingMs,
       run: async (messaging, signal) => {
         const sinceIndex = this.visibleIndex;
-        const messages = await messaging.consumers.receive({
-          group: config.name,
-          topic,
-          queueId,
-          batchSize,
-          invisibleMs,
-          autoRenew,
-          clientId: this.name,
-          pollingMs,
-          filter,
-          attemptId,
-          signal,
-        });
+        const messages = await trackedRead(this.tools, own, () =>
+          messaging.consumers.receive({
+            group: config.name,
+            topic,
+            queueId,
+            batchSize,
+            invisibleMs,
+            autoRenew,
+            clientId: this.name,
+            pollingMs,
+            filter,
+            attemptId,
+            signal,
+          }),
+        );
         if (
           messages.some(
             ({ record }) => storedTopic(record) === topic && !passesFilter(filter, record),

@@ -53,14 +53,14 @@ export function withLane(scenario: BrokerScenario, random: Prng): BrokerScenario
 
 /** Like {@link withLane}, with less load, so that a run with two broker groups stays short. */
 export function withSharedLane(scenario: BrokerScenario, random: Prng): BrokerScenario {
-  // The groups of unknown clients never consume, so a decommission would not end.
-  const remoting = { ...scenario.remoting!, producers: 0, hasUnknownClients: false };
+  const remoting = { ...scenario.remoting!, producers: 0 };
   return withLane({ ...scenario, producers: 1, remoting }, random);
 }
 
 /**
  * Runs releases: opens and changes the lane of a scenario, deploys canaries that subscribe differently,
- * and promotes them or rolls them back. It closes the lane when the faults end. It also fills the
+ * narrows and widens the filter of the group, and promotes the canaries or rolls them back.
+ * It closes the lane when the faults end. It also fills the
  * disk, pauses the group, kills canaries, attempts what an open lane must refuse, releases the group's retries, and
  * skips the first message of an ordered queue.
  */
@@ -85,6 +85,8 @@ export class LaneOperator extends SimClient {
     const closeProbability = this.random.pick([0.1, 0.3, 0.5]);
     const skipProbability = this.random.pick([0, 0, 0.3]);
     const crashProbability = this.random.pick([0, 0, 0.1]);
+    const redeployments = this.tools.random.fork('redeployments');
+    const redeployProbability = redeployments.pick([0, 0.2, 0.5]);
     const steps = [
       this.#open,
       this.#open,
@@ -95,6 +97,7 @@ export class LaneOperator extends SimClient {
     ];
     while (this.#makesChanges && !watch.oracle.groups.has(GROUP)) await this.sleep(unitMs / 4);
     while (this.#makesChanges) {
+      if (redeployments.withProbability(redeployProbability)) this.#redeployGroup(redeployments);
       await this.pause(meanMs);
       if (this.random.withProbability(crashProbability)) this.random.pick(this.#canaries).stop();
       if (this.random.withProbability(skipProbability)) await this.#skip();
@@ -102,7 +105,7 @@ export class LaneOperator extends SimClient {
       else if (this.random.withProbability(closeProbability)) await this.#endRelease();
       else await this.random.pick(steps).call(this);
     }
-    this.#canary.subscription = null;
+    this.#canary.subscription = this.#stable.subscription = null;
     // Repeated, because a request to open the lane may still be in flight.
     do {
       await this.#define(false);
@@ -127,6 +130,15 @@ export class LaneOperator extends SimClient {
       { topic, tags: null, filter: ALL_MESSAGES },
       { topic: topic === 'normal' ? 'delay' : 'normal', tags, filter },
     ]);
+  }
+
+  /** The group narrows its filter, or widens it again. The canary may get the same version. */
+  #redeployGroup(random: Prng): void {
+    const { topic } = this.tools.scenario.lane!;
+    const filter = random.pick([tagFilter, sqlFilter])(['a']);
+    const next = this.#stable.subscription === null ? { topic, tags: ['a'], filter } : null;
+    this.#stable.subscription = next && { ...next, isNarrowed: true };
+    if (random.withProbability(0.5)) this.#canary.subscription = next;
   }
 
   /** A promotion or a rollback, which leaves the lane closing, closed or deleted. */

@@ -239,6 +239,8 @@ export class RemotingPushConsumer {
     queue.brokerId = Number(response?.fields['suggestWhichBrokerId'] ?? 0);
     const nextOffset = Number(response?.fields['nextBeginOffset']);
     if (nextOffset >= 0) noteRead(this.#tools, this.#group, this.session.clientId);
+    if (this.#group.isNarrowed)
+      watch.oracle.lanes.narrowed.responded(this.#group.config.name, watch.oracle.lastIndex);
     switch (response?.code) {
       case responseCode.SUCCESS:
         queue.nextOffset = nextOffset;
@@ -261,12 +263,14 @@ export class RemotingPushConsumer {
   }
 
   #cache(queue: OwnedQueue, body: Buffer, sinceIndex: number): void {
-    const { config, tags, filter } = this.#group;
+    const { config, topic, tags, filter, isNarrowed } = this.#group;
+    // A retry that no member selects any more goes to any member, which reads that topic with `*`.
+    const checksTags = filter.sql === null && (queue.topic === topic || isNarrowed !== true);
     for (let at = 0; at < body.length; at += body.readUInt32BE(at)) {
       const record = body.subarray(at, at + body.readUInt32BE(at));
       const stored = decodeStoredMessage(record);
       // The client filters by tag again.
-      if (filter.sql === null && tags?.includes(stored.tag ?? '') === false) continue;
+      if (checksTags && tags?.includes(stored.tag ?? '') === false) continue;
       const logged = this.#tools.watch.pulledByRemoting(config.name, record, sinceIndex);
       queue.cached.add(stored.queueOffset);
       queue.endOffset = stored.queueOffset + 1;

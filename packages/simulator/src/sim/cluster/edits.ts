@@ -590,7 +590,7 @@ export const sourceMutations = {
   ),
   'narrow-canary-served': withRemoting('a canary passes messages that only its group selects', [
     lanes('lanes'),
-    'return !coversGroup(this.#options, own, topic, filter);',
+    'return !coversLane(this.#options, own, topic, filter);',
     'return false;',
   ]),
   'added-topic-served': withRemoting('a canary reads a topic that its group does not', [
@@ -604,7 +604,20 @@ export const sourceMutations = {
   ),
   'undone-close-repeats': withRemoting(
     'after an undone close, a canary pulls what its group has got',
-    ['broker/src/leader/receive/puller.ts', 'if (this.#isLane(request)) {', 'if (false) {'],
+    [
+      'broker/src/leader/receive/puller.ts',
+      'Math.max(call.nextOffset, this.#floorOffset(request))',
+      'Math.max(call.nextOffset, this.#isLane(request) ? 0 : this.#floorOffset(request))',
+    ],
+  ),
+  'lane-follows-filter': withRemoting('a canary need only cover the current filter of its group', [
+    lanes('lane-subscriptions'),
+    'laneFilter(lane, topic)',
+    'null',
+  ]),
+  'lane-takes-added-tags': withRemoting(
+    "a group passes its lane's part of the tags that it has added",
+    [lanes('lanes'), '&& belongsToLane(lane, topic, record)', '&& belongsToLane(lane, "", record)'],
   ),
   'paused-lane-served': withRemoting('the lane of a paused group gets messages', [
     lanes('lanes'),

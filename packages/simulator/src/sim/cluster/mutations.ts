@@ -257,6 +257,8 @@ export const mutationSeeds: Readonly<Record<Mutation, number>> = {
   'added-topic-served': 1,
   'lane-remnant-dropped': 1,
   'undone-close-repeats': 1,
+  'lane-follows-filter': 1,
+  'lane-takes-added-tags': 1,
   'paused-lane-served': 1,
   'open-lane-reset': 1,
   'open-lane-deleted': 41,

@@ -24,6 +24,7 @@ const WORKLOADS: readonly WorkloadName[] = [
   'deployments',
   'archive',
   'modes',
+  'lanes',
 ];
 
 const COMMAND = {
@@ -38,7 +39,8 @@ const COMMAND = {
         'broker groups), replicas (membership changes), pairs (master-slave pairs and follower ' +
         'reads), disks (damaged and slow disks), subscriptions (members that change their filters), ' +
         'deployments (such members on pairs and on two broker groups), archive (archive files ' +
-        'and the S3 tier), modes (client rebalancing, server-side PULL and POP), or all',
+        'and the S3 tier), modes (client rebalancing, server-side PULL and POP), lanes (releases ' +
+        'with a canary lane), or all',
       default: 'all',
       choices: [...WORKLOADS, 'all'],
     },

@@ -44,7 +44,8 @@ import { type Violation, World } from '../world.js';
  * members that change their filters, as in a fifth of the `broker` seeds without `remoting`.
  * `deployments`: only such members, on a pair, on two broker groups, or on two pairs. `archive`: the
  * broker with archive files and a bucket, on three replicas, a pair or a single broker. `modes`: the
- * broker with remoting groups in all three consume modes, and switches between them.
+ * broker with remoting groups in all three consume modes, and switches between them. `lanes`:
+ * releases with a canary lane, on two broker groups for every fourth seed.
  */
 export type WorkloadName =
   | 'raft'
@@ -56,7 +57,8 @@ export type WorkloadName =
   | 'subscriptions'
   | 'deployments'
   | 'archive'
-  | 'modes';
+  | 'modes'
+  | 'lanes';
 
 export interface RunOptions {
   readonly seed: number;
@@ -142,6 +144,7 @@ const runners: Readonly<
   archive: runBroker,
   modes: runBroker,
   groups: runGroups,
+  lanes: (options, world) => (options.seed % 4 === 3 ? runGroups : runBroker)(options, world),
   deployments: (options, world) => (options.seed % 2 === 0 ? runBroker : runGroups)(options, world),
   replicas: (options, world) => (options.seed % 4 === 3 ? runBroker : runRaft)(options, world),
   pairs: (options, world) => (options.seed % 4 === 3 ? runBroker : runPair)(options, world),
@@ -166,7 +169,7 @@ function brokerScenario({ seed, workload, remoting }: RunOptions, random: Prng):
   if (workload === 'archive') return withArchive(scenario, random.fork('archive scenario'));
   if (workload === 'modes')
     return withConsumeModes(withRemoting(scenario, random.fork('remoting')), random.fork('modes'));
-  if (workload === 'groups' && remoting === true)
+  if (workload === 'lanes' ? seed % 4 === 3 : workload === 'groups' && remoting === true)
     return withSharedLane(withRemoting(scenario, random.fork('remoting')), random.fork('lane'));
   const changes = random.fork('changing subscriptions');
   const mayChange = workload === 'broker' && remoting === undefined;
@@ -177,10 +180,11 @@ function brokerScenario({ seed, workload, remoting }: RunOptions, random: Prng):
     return isDeployment ? withOnlyDeployments(changing, PAIRS[seed % 4]) : changing;
   }
   const hasRemoting =
-    workload === 'broker' && (remoting ?? random.fork('protocols').withProbability(0.5));
+    workload === 'lanes' ||
+    (workload === 'broker' && (remoting ?? random.fork('protocols').withProbability(0.5)));
   if (!hasRemoting) return scenario;
   const both = withRemoting(scenario, random.fork('remoting scenario'));
-  return seed % 4 < 2 ? withLane(both, random.fork('lane scenario')) : both;
+  return workload === 'lanes' || seed % 4 < 2 ? withLane(both, random.fork('lane scenario')) : both;
 }
 
 function raftScenario(options: RunOptions, random: Prng): Scenario {
