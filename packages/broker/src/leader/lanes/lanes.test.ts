@@ -369,6 +369,14 @@ test('a decommission waits for no message that a closed lane took by a condition
   expect(await moves.remaining([], () => true)).toMatchObject([{ group: 'g', count: 2 }]);
 });
 
+test('a canary gets no offsets at a broker group that knows its lane only as closed', async () => {
+  await close();
+  await send('c1');
+  expect([await consume('lane'), await consume('g')]).toEqual([[], ['c1']]);
+  expect(fixture.state.tables.groups.get('lane')!.deliveries.has('T')).toBe(false);
+  expect(await fixture.service.moves.remaining([], () => true)).toEqual([]);
+});
+
 test('pausing a group pauses its lane', async () => {
   const group = { name: 'g', fifo: false, maxAttempts: 2 };
   await open();

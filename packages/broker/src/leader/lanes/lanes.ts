@@ -51,7 +51,7 @@ import { belongsToLane, type LaneShare } from '../receive/lane-share.js';
 import { getOrInsert } from '../common/maps.js';
 
 export interface LanesOptions extends LaneReturnsOptions {
-  readonly cluster: Pick<ClusterMetadata, 'put'>;
+  readonly cluster: Pick<ClusterMetadata, 'put' | 'settle'>;
 }
 
 /** A lane at this broker group. */
@@ -277,7 +277,9 @@ export class Lanes {
         )
           return this.#putRule(name, wanted);
         if (await this.#returns.step(lane)) return true;
-        return this.#change({ name, step: 'finish' });
+        // A retry whose timer was firing is in neither place, and the deletion of the lane would drop it.
+        await this.#options.cluster.settle();
+        return (await this.#returns.step(lane)) || this.#change({ name, step: 'finish' });
       case 'closed':
         if (await this.#returns.step(lane)) return true;
         // A member that still runs can commit an offset after the lane is closed.

@@ -237,9 +237,15 @@ export function topicsReadBy({ groups }: Tables, name: string): string[] {
   return topics.filter((topic) => groupOfGroupTopic(topic) !== name);
 }
 
-/** Whether the group is a closed lane, which reads and keeps offsets only in its own topics. */
-export function isClosedLane({ lanes }: Tables, group: string, topic: string): boolean {
-  return lanes.get(group)?.state === 'closed' && groupOfGroupTopic(topic) !== group;
+/**
+ * Whether the group is a closed lane, which reads and keeps offsets only in its own topics. A broker
+ * group that has not opened the lane, such as one that joined after the close, has only its record.
+ */
+export function isClosedLane({ lanes, metadata }: Tables, group: string, topic: string): boolean {
+  const lane = lanes.get(group);
+  const isClosed =
+    lane === undefined ? metadata.value(`lane/${group}`) !== null : lane.state === 'closed';
+  return isClosed && groupOfGroupTopic(topic) !== group;
 }
 
 function deleteLaneOffsets(tables: Tables, name: string): void {
