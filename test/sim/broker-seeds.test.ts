@@ -16,14 +16,17 @@ describe('known seeds with remoting clients', () => {
 });
 
 it.each([
-  [32, ['changed', 'deliveries', 'returnedMessages', 'returnedDeadLetters']],
-  [52, ['returnedRetries']],
-  [60, ['undone']],
-  [8, ['deleted']],
+  [1, ['changed', 'deliveries', 'returnedMessages', 'deleted']],
+  [17, ['returnedRetries', 'returnedDeadLetters']],
+  [22, ['undone']],
 ] as const)('seed %i runs a release with a lane: %j', async (seed, counts) => {
-  const { lanes } = await expectClean('broker', seed, true);
+  const { lanes } = await expectClean('lanes', seed);
   for (const name of ['opened', 'closed', ...counts] as const)
     expect(lanes[name]).toBeGreaterThan(0);
+});
+
+it('a broker group that learns of a lane after its close gives the canary no offsets', async () => {
+  await expectClean('lanes', 19);
 });
 
 it('two broker groups share a lane', async () => {

@@ -296,7 +296,8 @@ async function writeGolden(version: number): Promise<void> {
   const node = cluster.node();
   const save = async (name: string, signal: NodeJS.Signals): Promise<void> => {
     await node.stop(signal);
-    const filter = (path: string): boolean => !/\/(LOG|LOCK|OPTIONS|host|lock|tls)[^/]*$/.test(path);
+    const filter = (path: string): boolean =>
+      !/\/(LOG|LOCK|OPTIONS|host|lock|tls)[^/]*$/.test(path);
     cpSync(node.dataDir, join(golden, name), { recursive: true, filter });
   };
   // This fails if the version has its data already.

@@ -273,19 +273,22 @@ export class LaneLedger {
     passing: (name: DeliveryName, offset: number) => void,
   ): void {
     const retries = retryTopic(name);
+    const isFromBefore = ({ messageId, topic, index }: LoggedMessage): boolean =>
+      index < closedAt ||
+      (topic === retries &&
+        this.#oracle.timers
+          .of(messageId)
+          .some((one) => one.endIndex === index && one.index < closedAt));
     for (const [topic, { epoch, queues }] of this.#oracle.topics) {
       if (topic !== retries && !topics.has(topicKey({ topic, topicEpoch: epoch }))) continue;
       queues.forEach((queue, queueId) =>
-        passing(
-          { group: name, topic, queueId },
-          queue.filter((one) => one.index < closedAt).length,
-        ),
+        passing({ group: name, topic, queueId }, queue.findLastIndex(isFromBefore) + 1),
       );
     }
-    // A timer that is due may be firing, and its retry is returned after the close.
+    const epoch = entry.topicEpoch(retries);
     const timers = [...this.#oracle.timers.timers.values()].filter(
-      ({ topic, state, dueMs }) =>
-        topic === retries && state === 'waiting' && dueMs > entry.storeTimestampMs,
+      ({ topic, topicEpoch, state }) =>
+        topic === retries && topicEpoch === epoch && state === 'waiting',
     );
     const left = [...timers, ...this.waitingLetters(name)].find(({ index }) => index < closedAt);
     if (left !== undefined)

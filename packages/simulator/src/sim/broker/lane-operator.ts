@@ -57,6 +57,35 @@ export function withSharedLane(scenario: BrokerScenario, random: Prng): BrokerSc
   return withLane({ ...scenario, producers: 1, remoting }, random);
 }
 
+/** Reduces a scenario with a lane to three groups and milder faults, so that a run has more releases. */
+export function withOnlyReleases(scenario: BrokerScenario): BrokerScenario {
+  const { cluster, unitMs, lane } = scenario;
+  // A canary may add the other topic, which needs a reader so that a decommission can end.
+  const names = [GROUP, 'ordered', lane!.topic === 'normal' ? 'delayed' : 'everyone'];
+  const groups = scenario.groups.filter(({ config }) => names.includes(config.name));
+  return {
+    ...scenario,
+    cluster: {
+      ...cluster,
+      nodeCount: Math.min(cluster.nodeCount, 3),
+      safetyMs: unitMs * 40,
+      // With the most frequent faults, a run can end before its lane is open.
+      faultEveryMs: Math.max(cluster.faultEveryMs, unitMs * 5),
+      faultLengthMaxMs: Math.min(cluster.faultLengthMaxMs, unitMs * 3),
+      newLeaderFaultProbability: Math.min(cluster.newLeaderFaultProbability, 0.3),
+      thinkMs: Math.max(cluster.thinkMs, unitMs * 0.5),
+    },
+    groups,
+    topics: scenario.topics.filter(({ name }) => groups.some(({ topic }) => topic === name)),
+    producers: 1,
+    messagesPerSendMax: 2,
+    responseLoss: Math.min(scenario.responseLoss, 0.05),
+    clientTimeoutMs: Math.min(scenario.clientTimeoutMs, unitMs * 3),
+    recreateTopicEveryMs: scenario.recreateTopicEveryMs * 3,
+    digestEvery: 200,
+  };
+}
+
 /**
  * Runs releases: opens and changes the lane of a scenario, deploys canaries that subscribe differently,
  * narrows and widens the filter of the group, and promotes the canaries or rolls them back.

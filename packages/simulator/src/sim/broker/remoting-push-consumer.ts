@@ -263,9 +263,9 @@ export class RemotingPushConsumer {
   }
 
   #cache(queue: OwnedQueue, body: Buffer, sinceIndex: number): void {
-    const { config, topic, tags, filter, isNarrowed } = this.#group;
+    const { config, topic, tags, filter, deployment } = this.#group;
     // A retry that no member selects any more goes to any member, which reads that topic with `*`.
-    const checksTags = filter.sql === null && (queue.topic === topic || isNarrowed !== true);
+    const checksTags = filter.sql === null && (queue.topic === topic || deployment === undefined);
     for (let at = 0; at < body.length; at += body.readUInt32BE(at)) {
       const record = body.subarray(at, at + body.readUInt32BE(at));
       const stored = decodeStoredMessage(record);

@@ -31,6 +31,7 @@ const DECISION = 'broker/src/leader/consumers/decision.ts';
 const DEFERRED = 'broker/src/leader/offsets/deferred-commits.ts';
 const lanes = (name: string): string => `broker/src/leader/lanes/${name}.ts`;
 const LANE_RETURNS = lanes('lane-returns');
+const inLanes = inWorkload('lanes');
 const inModes = inWorkload('modes');
 const POP = 'broker/src/api/remoting/pop.ts';
 const POP_LIMIT = 'broker/src/api/remoting/pop-retry-limit.ts';
@@ -544,92 +545,90 @@ export const sourceMutations = {
     'const hasStart = ...;',
     'const hasStart = false;',
   ]),
-  'lane-rule-retroactive': withRemoting("a lane's new rule also applies to earlier messages", [
+  'lane-rule-retroactive': inLanes("a lane's new rule also applies to earlier messages", [
     'broker/src/leader/receive/lane-share.ts',
     'rules.findLast(({ fromPosition }) => fromPosition < position)',
     'rules.findLast(({ fromPosition }, i) => i === 0 ? fromPosition < position : rules[0].fromPosition < position && (rules[i].percent > 0 || rules[i].where !== ""))',
   ]),
-  'lane-not-awaited': withRemoting(
+  'lane-not-awaited': inLanes(
     "a group passes its lane's messages in a topic in which the lane has no offsets",
     [lanes('lanes'), ': 0); return true;', ': 0); return false;'],
     [lanes('lanes'), 'return lane.topics.has(topic);', 'return this.#isDivided(lane, topic);'],
   ),
-  'lane-offset-first': withRemoting("a close commits the lane's offset before the copies", [
+  'lane-offset-first': inLanes("a close commits the lane's offset before the copies", [
     LANE_RETURNS,
     'await this.#store(lane, targets, returned.length,',
     'await this.#store(lane, targets, 0, [{ command }]); await this.#store(lane, targets, returned.length,',
   ]),
-  'lane-copies-first': withRemoting("a close commits the copies before the lane's offset", [
+  'lane-copies-first': inLanes("a close commits the copies before the lane's offset", [
     LANE_RETURNS,
     '[...returned, { command }]);',
     'returned.length > 0 ? returned : [{ command }]); await this.#store(lane, targets, 0, [{ command }]);',
   ]),
-  'lane-retries-dropped': withRemoting("a close passes the lane's retries without a copy", [
+  'lane-retries-dropped': inLanes("a close passes the lane's retries without a copy", [
     LANE_RETURNS,
     'isRetry ? left :',
     'isRetry ? [] :',
   ]),
-  'lane-timers-kept': withRemoting('a close leaves the retries that are not due', [
+  'lane-timers-kept': inLanes('a close leaves the retries that are not due', [
     LANE_RETURNS,
     'await this.#releaseRetries(lane)',
     'false',
   ]),
-  'lane-letters-kept': withRemoting("a close leaves the lane's dead letters", [
+  'lane-letters-kept': inLanes("a close leaves the lane's dead letters", [
     LANE_RETURNS,
     'letters.fromOffset < letters.endOffset',
     'false',
   ]),
-  'closed-lane-served': withRemoting('a lane gets its remaining messages after the close', [
+  'closed-lane-served': inLanes('a lane gets its remaining messages after the close', [
     lanes('lanes'),
     'own?.state !== "open"',
     '!own',
   ]),
-  'closed-lane-forgotten': withRemoting(
+  'closed-lane-forgotten': inLanes(
     'after a close, a group that is behind gets what its lane has consumed',
     [lanes('lanes'), 'this.#passed.get(lane)?.has(topic) === true', 'true'],
   ),
-  'narrow-canary-served': withRemoting('a canary passes messages that only its group selects', [
+  'narrow-canary-served': inLanes('a canary passes messages that only its group selects', [
     lanes('lanes'),
     'return !coversLane(this.#options, own, topic, filter);',
     'return false;',
   ]),
-  'added-topic-served': withRemoting('a canary reads a topic that its group does not', [
+  'added-topic-served': inLanes('a canary reads a topic that its group does not', [
     lanes('lanes'),
     'if (!own.topics.has(topic) || filter === null) return true;',
     'if (!own.topics.has(topic)) return false; if (filter === null) return true;',
   ]),
-  'lane-remnant-dropped': withRemoting(
+  'lane-remnant-dropped': inLanes(
     'a lane that is deleted or opened again takes its rules with it',
     ['broker/src/state/commands/lanes.ts', 'lanes.put(lane.toRemnant());', ';'],
   ),
-  'undone-close-repeats': withRemoting(
-    'after an undone close, a canary pulls what its group has got',
-    [
-      'broker/src/leader/receive/puller.ts',
-      'Math.max(call.nextOffset, this.#floorOffset(request))',
-      'Math.max(call.nextOffset, this.#isLane(request) ? 0 : this.#floorOffset(request))',
-    ],
-  ),
-  'lane-follows-filter': withRemoting('a canary need only cover the current filter of its group', [
+  'undone-close-repeats': inLanes('after an undone close, a canary pulls what its group has got', [
+    'broker/src/leader/receive/puller.ts',
+    'Math.max(call.nextOffset, this.#floorOffset(request))',
+    'Math.max(call.nextOffset, this.#isLane(request) ? 0 : this.#floorOffset(request))',
+  ]),
+  'lane-follows-filter': inLanes('a canary need only cover the current filter of its group', [
     lanes('lane-subscriptions'),
     'laneFilter(lane, topic)',
     'null',
   ]),
-  'lane-takes-added-tags': withRemoting(
-    "a group passes its lane's part of the tags that it has added",
-    [lanes('lanes'), '&& belongsToLane(lane, topic, record)', '&& belongsToLane(lane, "", record)'],
-  ),
-  'paused-lane-served': withRemoting('the lane of a paused group gets messages', [
+  'lane-takes-added-tags': inLanes("a group passes its lane's part of the tags that it has added", [
+    lanes('lanes'),
+    '&& belongsToLane(lane, topic, record)',
+    '&& belongsToLane(lane, "", record)',
+  ]),
+  'paused-lane-served': inLanes('the lane of a paused group gets messages', [
     lanes('lanes'),
     '|| this.#isPaused(own.group)',
     '',
   ]),
-  'open-lane-reset': withRemoting('the offsets of an open lane can be reset', [
+  'open-lane-reset': inLanes('the offsets of an open lane can be reset', [
     'broker/src/leader/offsets/group-offsets.ts',
     'laneRefusal(tables, group, `reset ...`)',
     'null',
   ]),
-  'open-lane-deleted': withRemoting(
+  'open-lane-deleted': inLanes(
     'the consumer group of an open lane can be deleted',
     [
       'broker/src/leader/metadata/topics-and-groups.ts',
@@ -638,7 +637,7 @@ export const sourceMutations = {
     ],
     ['broker/src/state/commands/groups.ts', 'laneRefusal(tables, name, `delete ...`)', 'null'],
   ),
-  'skip-without-letter': withRemoting('a skipped message does not become a dead letter', [
+  'skip-without-letter': inLanes('a skipped message does not become a dead letter', [
     'broker/src/leader/remedies/skips.ts',
     'this.#letter(queue, named)',
     '[]',

@@ -76,8 +76,7 @@ export const mutations = {
     what: 'checkpoints omit lite topic subscriptions',
   },
   'lane-not-saved': {
-    workload: 'broker',
-    remoting: true,
+    workload: 'lanes',
     what: 'checkpoints omit lanes',
   },
   'names-taken-again': {

@@ -156,7 +156,9 @@ export class OrderedProducer extends SimClient {
     const message = {
       ...newMessage(id, world),
       messageGroup,
-      ...(tags && { tag: this.random.pick(tags), body: Buffer.from(id) }),
+      ...(tags && { tag: this.random.pick(tags) }),
+      // A remoting consumer could not send an empty message back.
+      ...((tags ?? scenario.remoting) && { body: Buffer.from(id) }),
     };
     this.#targets = nodes;
     for (let attempt = 0; attempt <= scenario.resendMax; attempt++) {

@@ -21,7 +21,7 @@ import {
   withOnlyDeployments,
 } from '../broker/changing-subscriptions.js';
 import { withConsumeModes } from '../broker/consume-modes.js';
-import { withLane, withSharedLane } from '../broker/lane-operator.js';
+import { withLane, withOnlyReleases, withSharedLane } from '../broker/lane-operator.js';
 import { withFollowerReads, withRemoting } from '../broker/remoting-scenario.js';
 import { withBias, withDamagedTail, withLogDamage } from '../cluster/scenario-bias.js';
 import { Cluster } from '../cluster/cluster.js';
@@ -169,7 +169,11 @@ function brokerScenario({ seed, workload, remoting }: RunOptions, random: Prng):
   if (workload === 'archive') return withArchive(scenario, random.fork('archive scenario'));
   if (workload === 'modes')
     return withConsumeModes(withRemoting(scenario, random.fork('remoting')), random.fork('modes'));
-  if (workload === 'lanes' ? seed % 4 === 3 : workload === 'groups' && remoting === true)
+  if (workload === 'lanes')
+    return withOnlyReleases(
+      withSharedLane(withRemoting(scenario, random.fork('remoting')), random.fork('lane')),
+    );
+  if (workload === 'groups' && remoting === true)
     return withSharedLane(withRemoting(scenario, random.fork('remoting')), random.fork('lane'));
   const changes = random.fork('changing subscriptions');
   const mayChange = workload === 'broker' && remoting === undefined;
@@ -180,11 +184,10 @@ function brokerScenario({ seed, workload, remoting }: RunOptions, random: Prng):
     return isDeployment ? withOnlyDeployments(changing, PAIRS[seed % 4]) : changing;
   }
   const hasRemoting =
-    workload === 'lanes' ||
-    (workload === 'broker' && (remoting ?? random.fork('protocols').withProbability(0.5)));
+    workload === 'broker' && (remoting ?? random.fork('protocols').withProbability(0.5));
   if (!hasRemoting) return scenario;
   const both = withRemoting(scenario, random.fork('remoting scenario'));
-  return workload === 'lanes' || seed % 4 < 2 ? withLane(both, random.fork('lane scenario')) : both;
+  return seed % 4 < 2 ? withLane(both, random.fork('lane scenario')) : both;
 }
 
 function raftScenario(options: RunOptions, random: Prng): Scenario {
