@@ -14,7 +14,6 @@ import { onCleanup, startCluster, type Cluster } from '../../harness/index.js';
 import { pullFields, sendFields } from '../../harness/remoting-client.js';
 import { CONSUMER_KINDS, type Member } from './incident-consumers.js';
 import { COUNT, findingsAbout, Group, startSite, TAG, type Site } from './incident-site.js';
-import { subscribeOnce } from '../../harness/past-member.js';
 
 /** Longer than the 15 s after which a fast group counts as stuck. */
 const WATCH_MS = 20_000;
@@ -73,7 +72,12 @@ const besideLane =
         topic,
         target: { kind: 'end' },
       });
-      await subscribeOnce(group.site.cluster, names.group, topic);
+      // A lane takes its filter from a member of its group.
+      await group.site.cluster.pushConsumer({
+        group: names.group,
+        subscriptions: { [topic]: '*' },
+        listener: () => undefined,
+      });
     }
     const own = role === 'lane' ? names : { name: 'canary', group: group.name };
     await lanes.open({ ...own, where: NO_MESSAGE, unordered: true });

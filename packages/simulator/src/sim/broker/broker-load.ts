@@ -358,6 +358,10 @@ export class BrokerLoad implements Load<BrokerApplication> {
   }
 
   #wants(group: string, message: LoggedMessage): boolean {
+    const { lane } = this.#scenario;
+    // The group never reads the topic that a canary adds.
+    if (group === lane?.config.name && ![lane.topic, retryTopic(group)].includes(message.topic))
+      return false;
     const tags = this.#groups.get(group)?.tags ?? null;
     return tags === null || (message.tag !== null && tags.includes(message.tag));
   }

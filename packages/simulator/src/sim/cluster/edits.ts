@@ -547,13 +547,13 @@ export const sourceMutations = {
   ]),
   'lane-rule-retroactive': inLanes("a lane's new rule also applies to earlier messages", [
     'broker/src/leader/receive/lane-share.ts',
-    'rules.findLast(({ fromPosition }) => fromPosition < position)',
-    'rules.findLast(({ fromPosition }, i) => i === 0 ? fromPosition < position : rules[0].fromPosition < position && (rules[i].percent > 0 || rules[i].where !== ""))',
+    'rules.findLast(',
+    'rules.map((each) => each.percent > 0 || each.where !== "" ? { ...each, fromPosition: rules[0].fromPosition } : each).findLast(',
   ]),
   'lane-not-awaited': inLanes(
     "a group passes its lane's messages in a topic in which the lane has no offsets",
-    [lanes('lanes'), ': 0); return true;', ': 0); return false;'],
-    [lanes('lanes'), 'return lane.topics.has(topic);', 'return this.#isDivided(lane, topic);'],
+    [lanes('lanes'), 'lane?.state !== "open"', 'true'],
+    [lanes('lanes'), 'return lane.topics.has(', 'return this.#isDivided(lane, '],
   ),
   'lane-offset-first': inLanes("a close commits the lane's offset before the copies", [
     LANE_RETURNS,
@@ -597,7 +597,7 @@ export const sourceMutations = {
   'added-topic-served': inLanes('a canary reads a topic that its group does not', [
     lanes('lanes'),
     'if (!own.topics.has(topic) || filter === null) return true;',
-    'if (!own.topics.has(topic)) return false; if (filter === null) return true;',
+    'if (!own.topics.has(arguments[1])) return false; if (arguments[2] === null) return true;',
   ]),
   'lane-remnant-dropped': inLanes(
     'a lane that is deleted or opened again takes its rules with it',
@@ -605,8 +605,8 @@ export const sourceMutations = {
   ),
   'undone-close-repeats': inLanes('after an undone close, a canary pulls what its group has got', [
     'broker/src/leader/receive/puller.ts',
-    'Math.max(call.nextOffset, this.#floorOffset(request))',
-    'Math.max(call.nextOffset, this.#isLane(request) ? 0 : this.#floorOffset(request))',
+    '.isPush !== true && !this.#isLane(',
+    '.isPush !== true || this.#isLane(',
   ]),
   'lane-follows-filter': inLanes('a canary need only cover the current filter of its group', [
     lanes('lane-subscriptions'),
@@ -615,8 +615,8 @@ export const sourceMutations = {
   ]),
   'lane-takes-added-tags': inLanes("a group passes its lane's part of the tags that it has added", [
     lanes('lanes'),
-    '&& belongsToLane(lane, topic, record)',
-    '&& belongsToLane(lane, "", record)',
+    '&& belongsToLane(lane, topic,',
+    '&& belongsToLane(lane, "",',
   ]),
   'paused-lane-served': inLanes('the lane of a paused group gets messages', [
     lanes('lanes'),
@@ -750,7 +750,7 @@ export const sourceMutations = {
   'unavailable-is-deleted': inArchive('an archived message that cannot be read looks deleted', [
     'broker/src/state/combined-log.ts',
     '?.readRecord(position, sizeBytes)',
-    '?.readRecord(position, sizeBytes).catch(() => null)',
+    '?.readRecord(arguments[0], arguments[1]).catch(() => null)',
   ]),
   'jobs-do-not-shrink': inArchive('archive jobs keep their size on a disk that is almost full', [
     'broker/src/archive/write/planner.ts',
