@@ -75,7 +75,7 @@ const besideLane =
       // A lane takes its filter from a member of its group.
       await group.site.cluster.pushConsumer({
         group: names.group,
-        subscriptions: { [topic]: '*' },
+        subscriptions: { [topic]: 'paid' },
         listener: () => undefined,
       });
     }
