@@ -25,9 +25,10 @@ it.each([
     expect(lanes[name]).toBeGreaterThan(0);
 });
 
-it('a broker group that learns of a lane after its close gives the canary no offsets', async () => {
-  await expectClean('lanes', 19);
-});
+it.each([
+  [19, 'a broker group that learns of a lane after its close gives the canary no offsets'],
+  [930122, 'the first offsets of a group do not count as a reset after a close'],
+])('seed %i of the lanes workload: %s', async (seed) => void (await expectClean('lanes', seed)));
 
 it('two broker groups share a lane', async () => {
   const { lanes } = await expectClean('groups', 2, true);

@@ -377,6 +377,17 @@ test('a canary gets no offsets at a broker group that knows its lane only as clo
   expect(await fixture.service.moves.remaining([], () => true)).toEqual([]);
 });
 
+test('the first offsets of a group do not count as a reset after a close', async () => {
+  await define(CANARY);
+  await pull('g', 0);
+  await follow();
+  await send('c1');
+  expect(await consume('lane')).toEqual(['c1']);
+  await close();
+  await fixture.service.groupOffsets.open('g', 'T');
+  expect(await consume('g')).toEqual([]);
+});
+
 test('pausing a group pauses its lane', async () => {
   const group = { name: 'g', fifo: false, maxAttempts: 2 };
   await open();

@@ -299,7 +299,11 @@ export class GroupOffsets {
       const offset = await this.#resolve(topic, queueId, skips ? { kind: 'end' } : query);
       places.push({ queueId, offset });
     }
-    await proposer.command({ kind: 'open-queues', group, topic, epoch, places });
+    // `open-queues` starts a new epoch, which a closed lane would take for a reset.
+    const isDivided = tables.lanes.allOf(group).some(({ topics }) => topics.has(topic));
+    if (isDivided && beginsAtFirst && startsAtEnd === undefined)
+      await proposer.command({ kind: 'commit-offset', group, topic, epoch, ...places[0]! });
+    else await proposer.command({ kind: 'open-queues', group, topic, epoch, places });
   }
 
   /**
