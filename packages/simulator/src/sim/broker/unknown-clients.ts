@@ -118,7 +118,9 @@ export class UnknownClients extends SimClient {
         `a client commits beyond its pull after the reset of ${group}`,
       );
     const own = await tool('UPDATE_CONSUMER_OFFSET', { ...commit, commitOffset });
-    this.#expectAccepted(own, `the commit of a client that has pulled for ${group}`);
+    // Without a response, the client may be on a new connection, which has not pulled.
+    if (beyond !== null)
+      this.#expectAccepted(own, `the commit of a client that has pulled for ${group}`);
 
     const byMqadmin = await connect()('UPDATE_CONSUMER_OFFSET', { commitOffset: 0 });
     this.#expectAccepted(byMqadmin, `the commit before a reset of ${group} by mqadmin`);

@@ -147,7 +147,7 @@ export const mutationSeeds: Readonly<Record<Mutation, number>> = {
   'gap-not-repaired': 5,
   'index-not-rewritten': 5,
   'decommissioned-too-soon': 2,
-  'deferred-commit-confirmed': 113,
+  'deferred-commit-confirmed': 116,
   'deferred-commits-late': 6,
   'deferred-commits-not-transferred': 2,
   'other-queue-woken': 14,
