@@ -91,6 +91,9 @@ export class DecommissionClient extends SimClient {
     if (oracle.transactions.open > 0) return 'open transactions';
     for (const { group, topic } of readers) {
       if (this.#members.some(({ watch }) => watch.resetGroups.has(group))) continue;
+      // Where a lane was never opened, all messages belong to its group.
+      const isLane = group === this.tools.scenario.lane?.config.name;
+      if (isLane && oracle.lanes.stateOf(group) === null) continue;
       for (const queueId of oracle.deliveryQueues(topic)) {
         const message = oracle.unconsumed(group, topic, queueId);
         if (message !== null && !listeners.hasFinishedFrom(group, message))
