@@ -16,15 +16,19 @@ describe('known seeds with remoting clients', () => {
 });
 
 it.each([
-  [32, ['changed', 'deliveries', 'returnedMessages', 'returnedDeadLetters']],
-  [52, ['returnedRetries']],
-  [60, ['undone']],
-  [8, ['deleted']],
+  [1, ['changed', 'deliveries', 'returnedMessages', 'deleted']],
+  [17, ['returnedRetries', 'returnedDeadLetters']],
+  [22, ['undone']],
 ] as const)('seed %i runs a release with a lane: %j', async (seed, counts) => {
-  const { lanes } = await expectClean('broker', seed, true);
+  const { lanes } = await expectClean('lanes', seed);
   for (const name of ['opened', 'closed', ...counts] as const)
     expect(lanes[name]).toBeGreaterThan(0);
 });
+
+it.each([
+  [19, 'a broker group that learns of a lane after its close gives the canary no offsets'],
+  [930122, 'the first offsets of a group do not count as a reset after a close'],
+])('seed %i of the lanes workload: %s', async (seed) => void (await expectClean('lanes', seed)));
 
 it('two broker groups share a lane', async () => {
   const { lanes } = await expectClean('groups', 2, true);

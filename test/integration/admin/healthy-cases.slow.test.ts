@@ -72,6 +72,12 @@ const besideLane =
         topic,
         target: { kind: 'end' },
       });
+      // A lane takes its filter from a member of its group.
+      await group.site.cluster.pushConsumer({
+        group: names.group,
+        subscriptions: { [topic]: 'paid' },
+        listener: () => undefined,
+      });
     }
     const own = role === 'lane' ? names : { name: 'canary', group: group.name };
     await lanes.open({ ...own, where: NO_MESSAGE, unordered: true });

@@ -99,8 +99,6 @@ export class BrokerLoad implements Load<BrokerApplication> {
     this.watch = new BrokerChecker({
       violate: (invariant, message) => world.violate(invariant, message),
       wants: (group, message) => this.#wants(group, message),
-      mayReceive: (group, message) =>
-        group === scenario.lane?.config.name || this.#wants(group, message),
       wasDeferred: (name, message) => {
         const group = this.#groups.get(name);
         return group !== undefined && wasDeferred(this.watch.oracle, group, message);
@@ -360,6 +358,10 @@ export class BrokerLoad implements Load<BrokerApplication> {
   }
 
   #wants(group: string, message: LoggedMessage): boolean {
+    const { lane } = this.#scenario;
+    // The group never reads the topic that a canary adds.
+    if (group === lane?.config.name && ![lane.topic, retryTopic(group)].includes(message.topic))
+      return false;
     const tags = this.#groups.get(group)?.tags ?? null;
     return tags === null || (message.tag !== null && tags.includes(message.tag));
   }
