@@ -30,6 +30,7 @@ const WORKLOADS: Readonly<Record<WorkloadName, Workload>> = {
       remotingDeliveries: 5,
     },
   },
+  clocks: { sampleSeeds: 8, averageAbove: { entriesCommitted: 50 } },
   deployments: { sampleSeeds: 4 },
   disks: { sampleSeeds: 8, averageAbove: { faultsInjected: 1 } },
   groups: { sampleSeeds: 20, averageAbove: { readsServed: 1 } },

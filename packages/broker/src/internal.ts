@@ -77,3 +77,4 @@ export { MessageQueries } from './leader/query/message-queries.js';
 export { INTERNAL_CALLER } from '@raftmq/auth';
 export { RocketMqLink } from './cluster/nameservers/rocketmq-link.js';
 export { modeRecord } from './leader/metadata/request-modes.js';
+export { startGroupClock } from './state/start-clock.js';

@@ -176,7 +176,8 @@ export interface LiteSubscriptionChange {
 export type OffsetQuery =
   | { readonly kind: 'beginning' }
   | { readonly kind: 'end' }
-  | { readonly kind: 'timestamp'; readonly timestampMs: number };
+  /** The time is one that users see, unless `isGroupTime` is set. */
+  | { readonly kind: 'timestamp'; readonly timestampMs: number; readonly isGroupTime?: true };
 
 /** Where a reset puts a group: as {@link OffsetQuery}, or at an offset. */
 export type ResetTarget = (OffsetQuery | { readonly kind: 'offset'; readonly offset: number }) & {

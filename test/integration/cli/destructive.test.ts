@@ -39,6 +39,8 @@ const TESTED_SEPARATELY = [
   'raft promote', 'raft accept-loss',
   // It needs a stopped broker: see `test/integration/replication/copies.slow.test.ts`.
   'detach',
+  // It needs a wrong clock: see `test/integration/messaging/clock-correction.test.ts`.
+  'cluster correct-clock',
   // These change an Apache RocketMQ cluster: see `test/conformance/live-migration/shortcuts.ts`.
   'migrate join', 'migrate switch', 'migrate rollback', 'migrate restore', 'migrate finish',
 ];

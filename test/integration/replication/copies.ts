@@ -19,6 +19,7 @@ const CHANGES = [
   'raft transfer broker-a --to 1',
   'raft remove broker-a 2 --allow-message-loss --yes',
   'cluster drain broker-a --yes',
+  'cluster correct-clock --yes',
   'cluster upgrade',
   'topic purge orders --yes',
   'group delete billing --yes',

@@ -168,6 +168,7 @@ const ADMIN_ROWS: Record<string, Row> = {
   PrepareMove: '',
   JoinCluster: '',
   DecommissionBrokerGroup: '',
+  CorrectClock: '',
   DrainBrokerGroup: '',
   ForgetBrokerGroup: '',
   CopyState: '',

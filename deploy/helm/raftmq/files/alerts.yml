@@ -284,7 +284,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The clock of {{ $labels.instance }} is {{ $value | humanize }} ms off
-          description: Check its time service. Leases and delays do not follow it.
+          description: Check its time service. Once the clock is right, run raftmq cluster correct-clock.
       - alert: RaftmqElectedByAll
         expr: increase(raftmq_raft_elections_by_all_total[1h]) > 0
         labels: { severity: critical }

@@ -57,6 +57,7 @@ type Progress = (readBytes: number) => void;
 export class ArchivedTopic implements TopicSource {
   readonly queues = new Map<number, QueueRow>();
   readonly limits = null;
+  readonly clockCorrections = null;
   readonly brokerGroups = [];
   readonly wasReassigned = false;
   /** The files with damage in a part of which no location has an intact copy. */

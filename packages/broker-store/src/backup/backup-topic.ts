@@ -6,8 +6,7 @@ import {
   storedQueueId,
   storedQueueOffset,
   storedTopic,
-  topicTypes,
-} from '@raftmq/protocol';
+  topicTypes, ClockCorrections } from '@raftmq/protocol';
 import { isTombstone, type Entry } from '@raftmq/raft';
 import { type ArchivedQueue } from '../archive/ports.js';
 import { scanInSteps } from '../commitlog/scan.js';
@@ -44,6 +43,7 @@ export class BackupTopic implements TopicSource {
   readonly id: string;
   readonly sizeBytes: number;
   wasReassigned = false;
+  clockCorrections = ClockCorrections.NONE;
   readonly #store: BackupStore;
   readonly #directory: string;
   readonly #archive: readonly ArchiveCopy[];
@@ -187,6 +187,7 @@ export class BackupTopic implements TopicSource {
   }
 
   #load([table, ...names]: readonly string[], row: Buffer): void {
+    if (table === 'shared' && names[0] === 'clock') return this.#loadClock(this.#open(row));
     if (table === 'metadata') return this.#loadMetadata(names, row);
     const [topic = '', queueId] = table === 'delivery' ? names.slice(1) : names;
     if (topic !== this.#name && groupOfGroupTopic(topic) === null) return;
@@ -198,6 +199,13 @@ export class BackupTopic implements TopicSource {
         this.#open(row).invalid(`topic ${topic} has a queue without an ID`);
       const queues = this.#queues.get(topic) ?? new Map<number, QueueRow>();
       this.#queues.set(topic, queues.set(Number(queueId), decodeQueueRow(this.#open(row))));
+    }
+  }
+
+  #loadClock(row: RowReader): void {
+    for (let left = row.count(); left > 0; left--) {
+      const [groupMs = 0, wallMs = 0, index = 0] = row.list(3);
+      this.clockCorrections = this.clockCorrections.with({ groupMs, wallMs, index });
     }
   }
 

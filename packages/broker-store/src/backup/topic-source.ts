@@ -5,8 +5,7 @@ import {
   isStoredMessage,
   storedSizeBytes,
   storedTopic,
-  type TopicType,
-} from '@raftmq/protocol';
+  type TopicType, type ClockCorrections } from '@raftmq/protocol';
 import { ENTRY_HEADER_SIZE_BYTES, entryType, type Entry } from '@raftmq/raft';
 import { eachRecord, type DataBlock } from '../archive/data-format.js';
 import { RECORD_BYTES_MIN } from '../archive/layout.js';
@@ -49,6 +48,8 @@ export interface TopicSource {
   readonly queues: ReadonlyMap<number, QueueRow>;
   /** The retention limits; 0 means that the broker's settings apply. null if they are unknown. */
   readonly limits: { readonly retentionMs: number; readonly retentionBytes: number } | null;
+  /** For the times in its records and timers, which are group time. null if they are unknown. */
+  readonly clockCorrections: ClockCorrections | null;
   /** The broker groups that had queues of the topic, as far as they are known. */
   readonly brokerGroups: readonly string[];
   /** Whether message groups of the topic may have moved between broker groups. */

@@ -36,7 +36,7 @@ import {
   type UserShares,
 } from '@raftmq/base';
 import { type ArchiveReader, type ConsumeQueueStore } from '@raftmq/broker-store';
-import { UNKNOWN_HOST, type StoredHost } from '@raftmq/protocol';
+import { UNKNOWN_HOST, type StoredHost, type ClockCorrections } from '@raftmq/protocol';
 import { type RoleStatus } from '@raftmq/raft';
 import { CombinedLog, type LocalLog } from '../state/combined-log.js';
 import { DeliveryQueues } from '../state/lite/delivery-queues.js';
@@ -86,6 +86,7 @@ import { GroupReassignment } from './reassignment/group-reassignment.js';
 import { Placement, PLACEMENT_RECORD_KINDS } from './placement/placement.js';
 import { type ClusterDeletions } from './metadata/cluster-deletions.js';
 import { ClusterMetadata } from './metadata/cluster-metadata.js';
+import { GroupTime } from './metadata/group-time.js';
 import { GroupFormat } from './metadata/group-format.js';
 import { TopicsAndGroups } from './metadata/topics-and-groups.js';
 import { Transactions } from './transactions/transactions.js';
@@ -165,6 +166,7 @@ export class MessagingService implements StateListener {
   /** The metadata shared with the other broker groups. */
   readonly cluster: ClusterMetadata;
   readonly format: GroupFormat;
+  readonly groupTime: GroupTime;
   readonly placement: Placement;
   readonly fences: FenceManager;
   readonly moves: GroupReassignment;
@@ -265,6 +267,7 @@ export class MessagingService implements StateListener {
       resetWithoutCommand: (command, outcome) => this.retention.rewinds.proposed(command, outcome),
     }));
     this.format = new GroupFormat(shared);
+    this.groupTime = new GroupTime(shared);
     this.cluster = new ClusterMetadata(shared);
     const names = (this.metadata = new TopicsAndGroups({
       ...shared,
@@ -446,6 +449,11 @@ export class MessagingService implements StateListener {
       groupOffsets.deferred,
     ];
     state.setListener(this);
+  }
+
+  /** Converts between group time and the times that users see. */
+  get clockCorrections(): ClockCorrections {
+    return this.groupTime.corrections;
   }
 
   get role(): RoleStatus {

@@ -1,3 +1,4 @@
+import { type GroupClock } from '@raftmq/raft';
 import { type Clock, type Logger } from '@raftmq/base';
 import { type ArchiveFiles, type CommitLog } from '@raftmq/broker-store';
 import { type peerProto } from '@raftmq/rpc';
@@ -31,7 +32,7 @@ interface RetentionOptions {
   /** Not called before the loops start. */
   readonly peers: () => Pick<PeerCalls, 'ask' | 'askAt' | 'askOthers'>;
   readonly clock: Clock;
-  readonly groupClock: Clock;
+  readonly groupClock: GroupClock;
   readonly logger: Logger;
 }
 

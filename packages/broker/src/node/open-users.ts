@@ -67,7 +67,7 @@ export function openUsers(parts: UsersParts): { users: Users; maintain: () => Pr
     sync.stop();
     catchUp.task.stop();
   });
-  const common = { store, metadata, clock: parts.groupClock };
+  const common = { store, metadata, clock: parts.clock };
   const changes = new UserChanges({
     ...common,
     propagate: (records) => sync.propagateToAll(records),

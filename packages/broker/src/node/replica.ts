@@ -11,8 +11,7 @@ import {
   type Disk,
   lockDataDirectory,
   readBootId,
-  removeSync,
-} from '@raftmq/base';
+  removeSync, Slicer } from '@raftmq/base';
 import {
   ArchiveStore,
   type CommitLog,
@@ -52,6 +51,7 @@ import { type Peer } from '../config/node-settings.js';
 import { acceptsLoss } from '../config/settings.js';
 import { archivedAt } from '../archive/fetch/inventory.js';
 import { memoryBudget } from '../config/memory-budget.js';
+import { startGroupClock } from '../state/start-clock.js';
 import { HANGING_MS } from '../maintenance/health/disk-findings.js';
 import { DiskLatency } from '../maintenance/health/disk-latency.js';
 import { type SmallFile } from '../maintenance/damage/scrub-targets.js';
@@ -153,7 +153,7 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
   const faults = new StorageFaults({
     file: await FaultFile.open(dataDir, logger),
     deleteFile: removeSync,
-    clock,
+    clock: given.clock,
     logger,
     onFatal: (error) => {
       if (isMqError(error) && error.code === 'DISK_FAILED') manifest.diskFailed(error);
@@ -247,6 +247,7 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
       });
     },
   });
+  await new Slicer(clock).run(startGroupClock(clock, state, log));
   const dataFormat = new DataFormat(nodeDisk, dataDir, identity);
   lifecycle.opened('format version', () => dataFormat.close());
   await dataFormat.raise(state.tables.shared.formatVersion);

@@ -432,7 +432,7 @@ export class Servers {
       ...this.#server.grpcMetrics(),
       ...raftMetrics(driver, brokerGroup),
       ...balancerMetrics(parts.balancer, brokerGroup),
-      ...stateMetrics(state, parts.clock, brokerGroup),
+      ...stateMetrics(state, parts.groupClock, brokerGroup),
       ...migrationMetrics(state.tables.metadata, parts.clock),
       ...messagingMetrics(messaging, brokerGroup),
       ...timerMetrics(messaging.timers, brokerGroup),

@@ -25,7 +25,7 @@ export interface RebuildOptions {
 }
 
 /** The part of the log that is needed here. */
-type LogTail = Pick<CommitLogReader, 'firstIndex' | 'lastIndex' | 'read'>;
+export type LogTail = Pick<CommitLogReader, 'firstIndex' | 'lastIndex' | 'read'>;
 
 const READ_BYTES = 1024 * 1024;
 
@@ -189,7 +189,7 @@ interface PutSeen {
 }
 
 /** @returns no entries if the one at `from` is damaged */
-function readIntact(
+export function readIntact(
   log: LogTail,
   from: number,
   through: number,

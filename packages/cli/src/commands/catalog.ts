@@ -420,6 +420,12 @@ const SECTIONS: Readonly<Record<string, readonly Entry[]>> = {
       load: async () => (await import('./cluster-moves.js')).clusterJoinCommand,
     },
     {
+      name: 'cluster correct-clock',
+      summary: 'Make store times follow a clock that was wrong and is now right',
+      example: 'raftmq cluster correct-clock',
+      load: async () => (await import('./cluster-moves.js')).clusterCorrectClockCommand,
+    },
+    {
       name: 'cluster drain',
       summary: 'Send new messages to the other broker groups, before maintenance',
       example: 'raftmq cluster drain broker-b',

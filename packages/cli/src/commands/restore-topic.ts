@@ -98,8 +98,10 @@ async function restore(admin: AdminClient, context: CommandContext): Promise<num
   if (archived !== null)
     output.note(
       'archive files do not record the retention limits, purges, pending delayed messages or open transactions of a topic: ' +
-        `${name} has the default retention, and only the messages that had reached its queues`,
+        `${name} has the default retention, and only the messages that had reached its queues, including expired ones`,
     );
+  if (archived !== null && text !== '')
+ output.note('archive files do not record "raftmq cluster correct-clock": if it has moved the time of this broker group forward, --since omits too many messages, so restore without it');
   const omissions = [...describeLeftOut(leftOut), ...describeDamage(archived)];
   for (const line of [...omissions, ...verification.findingLines()]) output.note(line);
   const { openTransactions: undecided, ...others } = leftOut;

@@ -383,8 +383,8 @@ export class Mirror {
       if (uncopied > 0) report.isWaiting = true;
       if (!isDeepStrictEqual(offsetsOf(before, topic), offsetsOf(after, topic))) offsetsBehind++;
       for (const { brokerGroup } of mirror.parts)
-        for (const { dueMs } of pending.of(brokerGroup, topic))
-          lastDueMs = Math.max(lastDueMs, dueMs);
+        for (const { dueMs, clockOffsetMs } of pending.of(brokerGroup, topic))
+          lastDueMs = Math.max(lastDueMs, dueMs + clockOffsetMs);
     }
     const { topics: wanted } = this.#options;
     const groups = groupsOf(wanted, after);

@@ -71,22 +71,34 @@ export async function* storedRuns(
 /** Yields the delayed messages that were not due. Their IDs count them in the order of the backup. */
 export async function* pendingTimers(parts: readonly Part[]): AsyncIterable<{
   readonly queue: SourceQueue;
-  readonly timers: readonly { id: number; dueMs: number; record: Buffer }[];
+  readonly timers: readonly { id: number; dueMs: number; record: Buffer; isExpired: boolean }[];
 }> {
   for (const part of parts) {
     let id = 0;
+    const offsetMs = part.topic.clockCorrections?.offsetMs ?? 0;
     for await (const timers of part.topic.delayed())
       yield {
         queue: sourceQueue(part, TIMER_QUEUE_ID),
-        timers: timers.map((timer) => ({ ...timer, id: id++ })),
+        timers: timers.map(({ dueMs, record }) => ({ id: id++, dueMs: dueMs + offsetMs, record, isExpired: hasExpired(part, record, dueMs) })),
       };
   }
 }
 
-/** The time to live of a delayed message starts when it is due. */
-export function hasExpired(record: Buffer, dueMs = 0): boolean {
+/**
+ * The time to live of a delayed message starts when it is due. Without the clock corrections of the
+ * source, no message is known to have expired.
+ * @param dueMs in the group time of the source
+ */
+export function hasExpired({ topic }: Part, record: Buffer, dueMs = 0): boolean {
+  if (topic.clockCorrections === null) return false;
   const delayMs = Math.max(0, dueMs - storedStoreTimestampMs(record));
-  return storedExpiryMs(record) + delayMs <= Date.now();
+  return storedExpiryMs(record) + delayMs + topic.clockCorrections.offsetMs <= Date.now();
+}
+
+/** The store time that users saw at the source. */
+export function storedAtMs({ topic }: Part, record: Buffer): number {
+  const timeMs = storedStoreTimestampMs(record);
+  return topic.clockCorrections?.toWallMs(timeMs) ?? timeMs;
 }
 
 /** Merges broker groups by store time, because a message group may have moved between them. */
@@ -111,14 +123,14 @@ async function* inStoreOrder(
       const open = readers.filter(({ isDone }) => !isDone);
       if (open.length === 0) return;
       // No part has anything older yet to come.
-      const throughMs = Math.min(...open.map(({ head }) => storedStoreTimestampMs(head.at(-1)!)));
+      const throughMs = Math.min(...open.map(({ part, head }) => storedAtMs(part, head.at(-1)!)));
       const due = open.flatMap((reader) => {
         const { part, head } = reader;
-        const count = head.findLastIndex((one) => storedStoreTimestampMs(one) <= throughMs) + 1;
+        const count = head.findLastIndex((one) => storedAtMs(part, one) <= throughMs) + 1;
         reader.head = head.slice(count);
         return head.slice(0, count).map((record) => ({ part, record }));
       });
-      yield due.sort((a, b) => storedStoreTimestampMs(a.record) - storedStoreTimestampMs(b.record));
+      yield due.sort((a, b) => storedAtMs(a.part, a.record) - storedAtMs(b.part, b.record));
     }
   } finally {
     for (const { batches } of readers) await batches.return();

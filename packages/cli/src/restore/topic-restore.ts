@@ -9,7 +9,7 @@ import { createHash } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import { MqError } from '@raftmq/base';
 import { type AdminClient, type TopicInfo, type TopicRetention } from '@raftmq/client';
-import { storedQueueOffset, storedStoreTimestampMs, WRITABLE } from '@raftmq/protocol';
+import { storedQueueOffset, WRITABLE } from '@raftmq/protocol';
 import { ByteProgress } from '../backup-folder.js';
 import { each } from '../copy/each.js';
 import { isTransient, TopicCopy } from '../copy/topic-copy.js';
@@ -22,8 +22,7 @@ import {
   pendingTimers,
   sourceQueue,
   storedRuns,
-  type Part,
-} from './backup-source.js';
+  type Part, storedAtMs } from './backup-source.js';
 
 const COPY_NAME = 'restore';
 /** The mark on the restored topic: `identity/sinceMs`. */
@@ -117,15 +116,16 @@ export class TopicRestore {
       const wanted = runs.map(({ queue, records }) => {
         if (!this.#firstOffsets.has(queueKey(queue)))
           this.#firstOffsets.set(queueKey(queue), storedQueueOffset(records[0]!));
-        const recent = records.filter((record) => this.#isRecent(record));
-        return { queue, records: this.#count(recent, (record) => hasExpired(record)) };
+        const part = this.#partOf(queue);
+const recent = records.filter((record) => this.#isRecent(part, record));
+        return { queue, records: this.#count(recent, (record) => hasExpired(part, record)) };
       });
       await this.#withCopy((copy) =>
         each(wanted, ({ queue, records }) => copy.append(queue, records, layout)),
       );
     }
     for await (const { queue, timers } of pendingTimers(parts)) {
-      const wanted = this.#count(timers, ({ record, dueMs }) => hasExpired(record, dueMs));
+      const wanted = this.#count(timers, ({ isExpired }) => isExpired);
       if (wanted.length > 0) await this.#withCopy((copy) => copy.appendTimers(queue, wanted));
     }
   }
@@ -187,10 +187,10 @@ export class TopicRestore {
       movesMessageGroups: !isSameLayout,
       // Producers may use the topic during the restore.
       allowsOthers: true,
-      isSelected: (_, record) => this.#isRecent(record),
+      isSelected: (queue, record) => this.#isRecent(this.#partOf(queue), record),
+ hasExpired: (queue, record) => hasExpired(this.#partOf(queue), record),
       isKnownGap: ({ brokerGroup, queueId }, fromOffset, endOffset) =>
-        parts
-          .find((part) => part.brokerGroup === brokerGroup)!
+        this.#partOf({ brokerGroup })
           .topic.isKnownGap?.(queueId, fromOffset, endOffset) === true,
       async *records() {
         for await (const runs of storedRuns(parts, () => undefined)) yield* runs;
@@ -198,14 +198,18 @@ export class TopicRestore {
       async *timers() {
         for await (const { queue, timers } of pendingTimers(parts))
           yield timers
-            .filter(({ record, dueMs }) => !hasExpired(record, dueMs))
+            .filter(({ isExpired }) => !isExpired)
             .map(({ id, record }) => ({ origin: { ...queue, offset: id }, record }));
       },
     };
   }
 
-  #isRecent(record: Buffer): boolean {
-    return storedStoreTimestampMs(record) >= this.#sinceMs;
+  #partOf({ brokerGroup }: { readonly brokerGroup: string }): Part {
+ return this.#options.parts.find((part) => part.brokerGroup === brokerGroup)!;
+}
+
+  #isRecent(part: Part, record: Buffer): boolean {
+    return storedAtMs(part, record) >= this.#sinceMs;
   }
 
   /** Counts items as restored or expired, and returns the restored ones. */

@@ -12,7 +12,6 @@ import { MqError } from '@raftmq/base';
 import { type AdminClient } from '@raftmq/client';
 import {
   propertyName,
-  storedExpiryMs,
   storedLiteTopic,
   storedMessageId,
   storedProperty,
@@ -303,7 +302,7 @@ class Comparer {
 
   #noteAbsent({ source, spans }: Walk, record: Buffer): void {
     if (this.#source.isSelected?.(source, record) === false) return;
-    if (storedExpiryMs(record) <= Date.now()) {
+    if (this.#source.hasExpired?.(source, record) === true) {
       this.#options.report.expired++;
       return;
     }

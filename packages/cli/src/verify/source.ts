@@ -31,6 +31,8 @@ export interface SourceTopic {
   timers?(): AsyncIterable<readonly { readonly origin: Origin; readonly record: Buffer }[]>;
   /** Whether a record needs a copy. Default: all do. */
   isSelected?(queue: QueueName, record: Buffer): boolean;
+  /** Whether the copier skips a record because its time to live has ended. Default: it skips none. */
+  hasExpired?(queue: QueueName, record: Buffer): boolean;
   /** Whether the caller reports these absent offsets itself. Default: they are a finding. */
   isKnownGap?(queue: QueueName, fromOffset: number, endOffset: number): boolean;
   /** Whether a queue that is not among `queues` was removed on purpose. Default: no. */

@@ -108,6 +108,23 @@ export class BrokerGroupsApi {
   }
 
   /**
+   * Makes the store times of every broker group follow its leader's clock, after that was corrected.
+   * Delays, leases and retention keep their length. Store times in the future permanently become the present.
+   * @param options with `dryRun`, nothing is changed; default false
+   * @returns by how many milliseconds the times of each broker group have moved; 0 if they were right
+   * @throws MqError `PRECONDITION_FAILED` if a leader's clock is more than a minute from this machine's,
+   * or before format version 11; `HA_NOT_AVAILABLE` if a broker group is down
+   */
+  async correctClocks(options: { readonly dryRun?: boolean } = {}): Promise<{ name: string; stepMs: number }[]> {
+    const steps = [];
+    for (const group of await this.#calls.brokerGroups()) {
+      const { stepMs } = await this.#calls.call(group, 'CorrectClock', { nowMs: Date.now(), dryRun: options.dryRun ?? false });
+      steps.push({ name: group.name, stepMs });
+    }
+    return steps;
+  }
+
+  /**
    * Removes a permanently lost broker group from the cluster's metadata.
    * @throws MqError `BAD_REQUEST` if the broker group is unknown
    */

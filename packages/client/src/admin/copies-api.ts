@@ -149,7 +149,10 @@ export class CopiesApi {
     return { lastId, timers };
   }
 
-  /** Reads the messages of timers in pages, in the given order. Ended timers are left out. */
+  /**
+   * Reads the messages of timers in pages, in the given order. Ended timers are left out. Each `dueMs`
+   * is the delivery time, which includes {@link PendingTimer.clockOffsetMs}.
+   */
   async *readTimers(
     brokerGroup: string,
     names: readonly TimerName[],

@@ -152,7 +152,7 @@ export interface AppendRecordsOptions extends Omit<CopyCursor, 'id' | 'count'> {
 
 /** Identifies a delayed message or a retry that is not due yet. */
 export interface TimerName {
-  /** The delivery time in Unix milliseconds. */
+  /** The delivery time in Unix milliseconds, without {@link PendingTimer.clockOffsetMs}. */
   readonly dueMs: number;
   /** Ascending in the order in which the broker group stored its timers. */
   readonly id: number;
@@ -162,6 +162,8 @@ export interface TimerName {
 export interface PendingTimer extends TimerName {
   /** The topic that receives the message. */
   readonly topic: string;
+  /** Add it to `dueMs` for the delivery time. 0 unless the broker group's clock was corrected. */
+  readonly clockOffsetMs: number;
   /** Null unless the timer is a copy. */
   readonly origin: CopyOrigin | null;
 }

@@ -60,6 +60,10 @@ export class GroupClock implements Clock {
   #sleptMs: number;
   /** Number of wall clock jumps detected. */
   jumps = 0;
+  /** How far a right wall clock is ahead of group time, since an operator's correction (ADR 0104). */
+  #offsetMs = (): number => 0;
+  /** That offset at startup. */
+  startOffsetMs = 0;
 
   constructor(machine: Clock, logger: Logger) {
     this.#machine = machine;
@@ -93,17 +97,17 @@ export class GroupClock implements Clock {
     assert(passedMs >= 0, 'monotonic time does not go back');
     const wallMs = this.#machine.wallMs();
     this.#noticeJump(wallMs - nowMs, nowMs);
-    const aheadMs = wallMs - (this.#timeMs + passedMs);
+    const aheadMs = wallMs - this.#offsetMs() - (this.#timeMs + passedMs);
     const slewMs = passedMs * SLEW_MAX;
     this.#timeMs += passedMs + Math.max(-slewMs, Math.min(slewMs, aheadMs));
     this.#atMs = nowMs;
     return Math.floor(this.#timeMs);
   }
 
-  /** How far this machine's wall clock is ahead of group time. */
+  /** How far this machine's wall clock is ahead of the corrected group time. */
   get differenceMs(): number {
     const timeMs = this.wallMs();
-    return this.#machine.wallMs() - timeMs;
+    return this.#machine.wallMs() - this.#offsetMs() - timeMs;
   }
 
   /**
@@ -141,6 +145,17 @@ export class GroupClock implements Clock {
     };
     let cancel = this.setTimer(LAG_INTERVAL_MS, saveIfChanged);
     return () => cancel();
+  }
+
+  /**
+   * Corrects the first estimate of group time. Call once, at startup.
+   * @param offsetMs how far a right wall clock is ahead of group time at the end of the log
+   * @param appliedOffsetMs the same for the applied entries, at any time
+   */
+  startCorrected(offsetMs: number, appliedOffsetMs: () => number): void {
+    this.startOffsetMs = offsetMs;
+    this.#offsetMs = appliedOffsetMs;
+    this.#timeMs -= offsetMs;
   }
 
   /** Advances to a timestamp found in the log, so that store timestamps do not stall. */

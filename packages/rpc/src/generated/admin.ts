@@ -110,6 +110,7 @@ export declare namespace adminProto {
     /** Moves a part of the message groups to this broker group. Repeat it until no topic is moving. */ JoinCluster: { kind: 'unary'; request: JoinClusterRequest; response: MoveProgress };
     /** Decommissions this broker group: it gives up its message groups and stops accepting sends. Repeat it until the group has left. */ DecommissionBrokerGroup: { kind: 'unary'; request: DecommissionRequest; response: MoveProgress };
     /** Takes the writable queues of this broker group out of the routes, or puts them back. It needs format version 9. */ DrainBrokerGroup: { kind: 'unary'; request: DrainBrokerGroupRequest; response: DrainBrokerGroupResponse };
+    /** Makes the times that users see follow the clock of the leader. It needs format version 11. */ CorrectClock: { kind: 'unary'; request: CorrectClockRequest; response: CorrectClockResponse };
     /** Removes a permanently lost broker group from the metadata. It is added again if it returns. */ ForgetBrokerGroup: { kind: 'unary'; request: ForgetBrokerGroupRequest; response: AdminResult };
     /** A snapshot of this replica's state for a backup, with the range of log entries that it needs. */ CopyState: { kind: 'serverStream'; request: CopyStateRequest; response: CopyStateResponse };
     /** Log entries of this replica, in their on-disk format. */ CopyLog: { kind: 'unary'; request: CopyLogRequest; response: CopyLogResponse };
@@ -245,6 +246,13 @@ export declare namespace adminProto {
   }
   /** First the result, then one block of the state each (docs/internals/formats/state.md), a head first and an end last. */
   interface CopyStateResponse { readonly result: AdminResult | null; readonly block: Buffer; }
+  interface CorrectClockRequest {
+    /** The caller's clock, in Unix milliseconds. The leader's must be within a minute of it. */ readonly nowMs: number;
+  }
+  interface CorrectClockResponse {
+    readonly result: AdminResult | null;
+    /** By how much the times have moved; negative = back. 0 if they were right. */ readonly stepMs: number;
+  }
   interface CountDeadLetterReasonsRequest { readonly group: string; }
   interface CountDeadLetterReasonsResponse {
     readonly result: AdminResult | null;

@@ -159,6 +159,7 @@ export const CLUSTER_ROWS: Rows = {
   ...callRows(
     { cluster: { replicas: 1, groups: 2 }, before: orderedTopics },
     {
+      CorrectClock: () => ({ nowMs: Date.now() }),
       DrainBrokerGroup: () => ({ drained: true }),
       ForgetBrokerGroup: async ({ cluster }) => {
         await cluster.node(0, 'broker-b').kill();

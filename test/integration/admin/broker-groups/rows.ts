@@ -207,6 +207,7 @@ export const COMMAND_ROWS: readonly Row[] = [
   ['raft replace broker-b 5@127.0.0.1:1@127.0.0.1:2', /5 is not in this group/, 'fails', REFUSED],
   ['consumer reset --group billing --topic resized --to end --yes', both('broker-#'), 'fails'],
   ['consumer delete-offsets --group billing --topic resized --yes', /in 6 queues/, 'fails'],
+  ['cluster correct-clock', both('the time of broker-# '), 'fails'],
   ['cluster drain broker-b --yes', /broker-b is drained/, 'fails'],
   ['cluster resume broker-b', /broker-b is not drained/, 'fails'],
   ['cluster decommission broker-b', /broker-b: removed from the send routes/, 'waits', { stopAt: /waits for/, status: 1 }],

@@ -10,6 +10,7 @@ import { formatsOfOthers } from '../../cluster/peers/replica-formats.js';
 import { drainEffects, drainRecord } from '../common/drain.js';
 import { operations, type AdminServices } from './operation.js';
 
+const CLOCKS_AGREE_MS = 60_000;
 const MARK_TIMEOUT_MS = 5_000;
 const MARK_POLL_MS = 50;
 const ABANDONED_KINDS_MAX = 64;
@@ -105,6 +106,20 @@ export const BROKER_GROUP_OPERATIONS = operations({
         await messaging.metadata.routesUpdated();
       }
       return drainEffects(services);
+    },
+  },
+  CorrectClock: {
+    permission: () => [onCluster('Update')],
+    audit: ({ dryRun }) => ({ resource: 'Cluster', details: { dryRun } }),
+    handle: async ({ messaging, clock, ownGroup }, { nowMs, dryRun }) => {
+      const wallMs = Math.round(clock.wallMs());
+      // A step back changes the times of stored messages permanently, so two clocks must agree.
+      if (Math.abs(wallMs - nowMs) > CLOCKS_AGREE_MS)
+        throw new MqError(
+          'PRECONDITION_FAILED',
+          `the clock of the leader of ${ownGroup} differs from the clock of this command by ${Math.round((wallMs - nowMs) / 1_000)} s; synchronize both machines first, for example with NTP`,
+        );
+      return { stepMs: await messaging.groupTime.correct(wallMs, dryRun) };
     },
   },
   ForgetBrokerGroup: {

@@ -15,16 +15,17 @@ export const BROKER_OPERATIONS = operations({
     isDiagnostic: true,
     audit: null,
     handle: async ({ findings, notices, facts, driver, groupClock, messaging, state }) => {
+      const { corrections } = state.tables.clock;
       const unread = (kind: 'findings' | 'notices'): ReturnType<typeof unreadFindings> =>
         messaging.role.writable
-          ? unreadFindings(state.tables.deletedUnread, groupClock.wallMs(), kind)
+          ? unreadFindings(state.tables.deletedUnread, groupClock.wallMs(), kind, corrections)
           : [];
       return {
         findings: [...(await findings()), ...unread('findings')],
         notices: [...notices(), ...unread('notices')],
-        leaderChanges: driver.leaderChanges,
+        leaderChanges: driver.leaderChanges.map((change) => ({...change, electedAtMs: corrections.toWallMs(change.electedAtMs)})),
         facts: facts(),
-        nowMs: Math.round(groupClock.wallMs()),
+        nowMs: Math.round(corrections.toWallMs(groupClock.wallMs())),
       };
     },
   },

@@ -10,8 +10,7 @@ import {
   type MessageFilter,
   parseMessageFilter,
   storedBody,
-  storedSysFlag,
-} from '@raftmq/protocol';
+  storedSysFlag, type ClockCorrections } from '@raftmq/protocol';
 import { type adminProto } from '@raftmq/rpc';
 import { BODY_ERROR_PROPERTY, DECOMPRESSED_BYTES_MAX } from '../../leader/common/body-converter.js';
 import { type FoundMessage } from '../../leader/query/found-message.js';
@@ -138,10 +137,13 @@ export const MESSAGE_OPERATIONS = operations({
       const isShown = ({ group }: { readonly group: string }): boolean =>
         group === '' || caller.may(onGroup(group, 'Get'));
       return {
-        message: wireMessage(trace.found, 0),
+        message: wireMessage(trace.found, 0, messaging.clockCorrections),
         events: trace.events
           .filter(isShown)
-          .map(({ timeMs, ...one }) => ({ ...one, timestamp: timeMs })),
+          .map(({ timeMs, ...one }) => ({
+            ...one,
+            timestamp: messaging.clockCorrections.toWallMs(timeMs),
+          })),
         groups: trace.groups.filter(isShown),
         committedOffsets: trace.committedOffsets.filter((_, i) => isShown(trace.groups[i]!)),
         nextPosition: trace.nextPosition ?? 0,
@@ -155,16 +157,22 @@ export const MESSAGE_OPERATIONS = operations({
     audit: null,
     handle: async ({ stored, delayed, messaging }, request, caller) => {
       if (request.topic !== '') checkTopicName(request.topic);
+      const { clockCorrections: corrections } = messaging;
       const query = {
         ...request,
-        from: timerName(request.from ?? { dueMs: 0, id: 0 }),
+        from: timerName(request.from ?? { dueMs: 0, id: 0 }, corrections),
+        throughMs: request.throughMs && corrections.throughGroupMs(request.throughMs),
         countMax: Math.max(0, request.countMax),
         mayRead: readTestOf({ messaging }, caller, 'Get'),
       };
       const { messages, next } = await stored.guarded(shareUserOf(caller), () =>
         delayed.list(query),
       );
-      return { messages, next: next ?? undefined };
+      const shown = <T extends TimerName>(one: T): T => ({
+        ...one,
+        dueMs: corrections.toWallMs(one.dueMs),
+      });
+      return { messages: messages.map(shown), next: next === null ? undefined : shown(next) };
     },
   },
   RecallDelayedMessage: {
@@ -173,9 +181,9 @@ export const MESSAGE_OPERATIONS = operations({
       resource: `Topic:${topic}`,
       details: { dueMs, id },
     }),
-    handle: ({ delayed }, request) => {
+    handle: ({ delayed, messaging }, request) => {
       checkTopicName(request.topic);
-      return delayed.recall(request.topic, timerName(request));
+      return delayed.recall(request.topic, timerName(request, messaging.clockCorrections));
     },
   },
 });
@@ -242,19 +250,20 @@ function startOf({
 }
 
 async function wireResponse(
-  services: Pick<ApiServices, 'bodies' | 'clock'>,
+  services: Pick<ApiServices, 'bodies' | 'clock' | 'messaging'>,
   { messages, nextPosition, missingBytes }: QueryResponse,
   bodySizeMax: number,
 ): Promise<Reply<'GetMessage'>> {
+  const { clockCorrections } = services.messaging;
   const budget = { leftBytes: DECOMPRESSION_BUDGET_BYTES };
   const converted: adminProto.FoundMessage[] = [];
   const slicer = new Slicer(services.clock);
   for (const found of messages) {
     if (slicer.isDue) await slicer.pause();
-    const wire = wireMessage(found, bodySizeMax);
+    const wire = wireMessage(found, bodySizeMax, clockCorrections);
     const compression = compressionOf(found.message.sysFlag);
     if (compression === null || bodySizeMax <= 0) converted.push(wire);
-    else if (budget.leftBytes <= 0) converted.push(wireMessage(found, 0));
+    else if (budget.leftBytes <= 0) converted.push(wireMessage(found, 0, clockCorrections));
     else {
       const change = await services.bodies
         .convertBody(found.message.body, compression, PLAIN_READER, Infinity, budget)
@@ -276,7 +285,11 @@ async function wireResponse(
   };
 }
 
-function wireMessage(found: FoundMessage, bodySizeMax: number): adminProto.FoundMessage {
+function wireMessage(
+  found: FoundMessage,
+  bodySizeMax: number,
+  corrections: ClockCorrections,
+): adminProto.FoundMessage {
   const { message, stored } = found;
   const { userProperties } = message;
   const pairs = [];
@@ -296,9 +309,9 @@ function wireMessage(found: FoundMessage, bodySizeMax: number): adminProto.Found
     userProperties: pairs,
     bornTimestamp: message.bornTimestampMs,
     bornHost: message.bornHost,
-    storeTimestamp: stored.storeTimestampMs,
+    storeTimestamp: corrections.toWallMs(stored.storeTimestampMs),
     storeHost: message.storeHost,
-    dueTimestamp: found.dueMs,
+    dueTimestamp: corrections.toWallMs(found.dueMs),
     bodySize: message.body.length,
     body: message.body.subarray(0, Math.max(0, bodySizeMax)),
     gzip: message.gzip,
@@ -307,8 +320,8 @@ function wireMessage(found: FoundMessage, bodySizeMax: number): adminProto.Found
   };
 }
 
-function timerName({ dueMs, id }: TimerName): TimerName {
-  if (dueMs >= 0 && id >= 0) return { dueMs, id };
+function timerName({ dueMs, id }: TimerName, corrections: ClockCorrections): TimerName {
+  if (dueMs >= 0 && id >= 0) return { dueMs: corrections.toGroupMs(dueMs), id };
   throw new MqError(
     'BAD_REQUEST',
     `a delivery time and an id must not be negative: ${dueMs}, ${id}`,

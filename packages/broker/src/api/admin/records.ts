@@ -86,6 +86,7 @@ export const RECORD_OPERATIONS = operations({
           id,
           topic: storedTopic(record),
           origin: storedOriginField(record),
+          clockOffsetMs: messaging.clockCorrections.offsetMs,
         }));
       return { timers: listed, next: next ?? undefined, lastId };
     },
@@ -94,7 +95,11 @@ export const RECORD_OPERATIONS = operations({
     // An ID can identify a message of any topic.
     permission: () => [onTopic('', 'Get')],
     audit: null,
-    handle: ({ messaging }, { timers }) => messaging.records.reader.timersNamed(limited(timers)),
+    handle: async ({ messaging }, request) => {
+      const { timers, count } = await messaging.records.reader.timersNamed(limited(request.timers));
+      const { offsetMs } = messaging.clockCorrections;
+      return { timers: timers.map((one) => ({ ...one, dueMs: one.dueMs + offsetMs })), count };
+    },
   },
   RecallCopiedTimers: {
     // An ID can identify a message of any topic.

@@ -5,8 +5,7 @@ import {
   isBlank,
   propertyName,
   storedProperty,
-  transactionSource,
-} from '@raftmq/protocol';
+  transactionSource, type ClockCorrections } from '@raftmq/protocol';
 import { type adminProto } from '@raftmq/rpc';
 import { type TransactionFilter, type TransactionStatus } from '../../messaging.js';
 import { operations } from './operation.js';
@@ -21,7 +20,11 @@ export const TRANSACTION_OPERATIONS = operations({
     // The handler checks the topics of what it finds.
     permission: () => [onSome('Topic', 'Get')],
     audit: null,
-    handle: async ({ messaging: { transactions } }, { transactionId }, caller) => {
+    handle: async (
+      { messaging: { transactions, clockCorrections } },
+      { transactionId },
+      caller,
+    ) => {
       if (isBlank(transactionId)) throw unknownTransaction(transactionId);
       const found = await transactions.find(transactionId);
       const statuses = found.filter(({ topic }) => caller.may(onTopic(topic, 'Get')));
@@ -31,7 +34,7 @@ export const TRANSACTION_OPERATIONS = operations({
           statuses.map(async (status) => {
             const record = await transactions.message(status.topic, status.transactionId);
             return {
-              ...wireStatus(status),
+              ...wireStatus(status, clockCorrections),
               message: record === null ? null : wireMessage(record),
             };
           }),
@@ -42,9 +45,11 @@ export const TRANSACTION_OPERATIONS = operations({
   ListTransactions: {
     permission: ({ topic }) => [onTopic(topic, 'Get')],
     audit: null,
-    handle: async ({ messaging: { transactions }, clock }, request) => {
+    handle: async ({ messaging: { transactions, clockCorrections }, clock }, request) => {
       const slicer = new Slicer(clock);
-      const list = await slicer.map(transactions.list(checkFilter(request)), wireStatus);
+      const list = await slicer.map(transactions.list(checkFilter(request)), (status) =>
+        wireStatus(status, clockCorrections),
+      );
       let leftBytes = KEY_READS_MAX.sizeBytes;
       for (const [i, one] of list.slice(0, KEY_READS_MAX.messages).entries()) {
         if (one.bodySizeBytes > leftBytes) continue;
@@ -106,15 +111,19 @@ function checkFilter({
   };
 }
 
-function wireStatus(status: TransactionStatus): adminProto.Transaction {
+function wireStatus(
+  status: TransactionStatus,
+  corrections: ClockCorrections,
+): adminProto.Transaction {
   return {
     ...status,
     message: null,
     keys: '',
     keysRead: false,
-    nextCheckAtMs: status.nextCheckAtMs ?? 0,
-    parkedAtMs: status.parkedAtMs ?? 0,
-    decidedAtMs: status.decidedAtMs ?? 0,
+    storedAtMs: corrections.toWallMs(status.storedAtMs),
+    nextCheckAtMs: corrections.toWallMs(status.nextCheckAtMs ?? 0),
+    parkedAtMs: corrections.toWallMs(status.parkedAtMs ?? 0),
+    decidedAtMs: corrections.toWallMs(status.decidedAtMs ?? 0),
   };
 }
 

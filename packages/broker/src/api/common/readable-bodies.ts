@@ -4,8 +4,7 @@ import {
   deadLetterTopic,
   groupOfGroupTopic,
   storedQueueOffset,
-  type BodyReader,
-} from '@raftmq/protocol';
+  type BodyReader, ClockCorrections } from '@raftmq/protocol';
 import { readsAsStored } from '../../leader/common/body-converter.js';
 import { LARGE_DELIVERY_BYTES, responseMs } from '../../leader/common/delivery-cost.js';
 import { type DeadLetterCause } from '../../leader/dead-letters/failed-copies.js';
@@ -13,14 +12,18 @@ import { type DeliveredMessage, type PullResult } from '../../messaging.js';
 import { type ApiServices } from './services.js';
 
 /**
- * A pull result whose bodies the reader can read. If they exceed the budget of one response, the
+ * A pull result with corrected store times, and bodies that the reader can read. If they exceed the budget of one response, the
  * next offset is that of the first message left out. Only a conversion returns a promise.
  */
 export function readablePull(
-  { bodies }: ApiServices,
-  result: PullResult,
+  { bodies, messaging: { clockCorrections } }: ApiServices,
+  stored: PullResult,
   reader: BodyReader,
 ): PullResult | Promise<PullResult> {
+  const result =
+    clockCorrections === ClockCorrections.NONE
+      ? stored
+      : { ...stored, records: stored.records.map((one) => clockCorrections.shownRecord(one)) };
   const { records } = result;
   if (records.every((record) => readsAsStored(reader, record))) return result;
   return bodies.convert(records, reader).then((converted) => {
@@ -58,9 +61,14 @@ export function readableDeliveries(
 function asReadable(
   services: ApiServices,
   source: { readonly group: string; readonly topic: string },
-  messages: readonly DeliveredMessage[],
+  stored: readonly DeliveredMessage[],
   reader: BodyReader,
 ): readonly DeliveredMessage[] | Promise<readonly DeliveredMessage[]> {
+  const { clockCorrections } = services.messaging;
+  const messages =
+    clockCorrections === ClockCorrections.NONE
+      ? stored
+      : stored.map((one) => ({ ...one, record: clockCorrections.shownRecord(one.record) }));
   if (messages.every(({ record }) => readsAsStored(reader, record))) return messages;
   return convertDeliveries(services, source, messages, reader);
 }

@@ -109,7 +109,11 @@ export async function startOffset(
   // Until now, the queue may have belonged to a member that does not subscribe to the topic.
   const timestampMs = overlaps.subscribedSinceMs(group, topic);
   if (timestampMs === null) return sinceStart;
-  const subscribed = await groupOffsets.query(topic, queueId, { kind: 'timestamp', timestampMs });
+  const subscribed = await groupOffsets.query(topic, queueId, {
+    kind: 'timestamp',
+    timestampMs,
+    isGroupTime: true,
+  });
   return Math.min(subscribed, sinceStart ?? subscribed);
 }
 

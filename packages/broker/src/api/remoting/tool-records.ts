@@ -64,13 +64,14 @@ function placedRecord(
   storeHost: StoredHost,
 ): Buffer {
   const record = copyStoredMessage(recordOf(found), { storeHost });
-  if (found.state === 'VISIBLE') return record;
+  const { clockCorrections } = services.messaging;
+  if (found.state === 'VISIBLE') return clockCorrections.shownRecord(record);
   const queueId = storedChosenQueue(record) ?? 0;
   placeStoredMessage(record, record, 0, {
     queueId,
     queueOffset: services.stored.rangeOf(found.message.topic, queueId).maxOffset,
     physicalOffset: found.position,
-    storeTimestampMs: found.stored.storeTimestampMs,
+    storeTimestampMs: clockCorrections.toWallMs(found.stored.storeTimestampMs),
   });
   return record;
 }

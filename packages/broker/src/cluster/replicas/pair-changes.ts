@@ -25,7 +25,7 @@ export interface PairChangesOptions {
   readonly log: Pick<LogStorage, 'lastStoreTimestampMs'>;
   readonly addresses: GroupAddresses;
   readonly offsets: Pick<ClientManagedOffsets, 'commitFromSlave'>;
-  readonly tables: Pick<Tables, 'shared' | 'metadata'>;
+  readonly tables: Pick<Tables, 'shared' | 'metadata' | 'clock'>;
   /** See `ArchiveSync`. */
   readonly archiveSync: {
     promote(request: { dryRun: boolean; allowsMessageLoss: boolean }): Promise<void>;
@@ -141,7 +141,7 @@ export class PairChanges {
       oldMasterId: master.nodeId,
       synchronous: members.find(({ id }) => id === slaveId)?.slave === 'sync',
       lastIndex,
-      lastStoredAtMs: log.lastStoreTimestampMs,
+      lastStoredAtMs: this.#options.tables.clock.corrections.toWallMs(log.lastStoreTimestampMs),
       logUnverified: recovery === 'log-unverified',
       missingArchiveFiles: this.#options.archiveSync.missingOrDamaged(),
     };

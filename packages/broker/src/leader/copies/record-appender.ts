@@ -173,7 +173,7 @@ export class RecordAppender {
     if (source.dueMs > 0) {
       const nowMs = Math.max(clock.wallMs(), tables.appliedAtMs);
       stampStoredMessage(copy, nowMs, 0);
-      const dueMs = Math.max(source.dueMs, nowMs + 1);
+      const dueMs = Math.max(source.dueMs - tables.clock.corrections.offsetMs, nowMs + 1);
       return { command: { kind: 'put-timer', dueMs, record: copy } };
     }
     return {

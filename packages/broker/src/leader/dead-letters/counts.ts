@@ -1,4 +1,4 @@
-import { Slicer, type SchedulingClock } from '@raftmq/base';
+import { Slicer, type SchedulingClock, Cached } from '@raftmq/base';
 import { deadLetterTopic } from '@raftmq/protocol';
 import { type adminProto } from '@raftmq/rpc';
 import { type Tables, type TopicRow } from '../../state/tables/tables.js';
@@ -22,7 +22,7 @@ const WAITING = { reason: '', originTopic: '', fromMs: 0, throughMs: 0, waitingO
 export class DeadLetterCounts {
   readonly #options: DeadLetterCountsOptions;
   /** The store times of the last count by offset, so that polling reads no records. */
-  readonly #times = new WeakMap<TopicRow, ReadonlyMap<number, number>>();
+  readonly #times = new Cached<WeakMap<TopicRow, ReadonlyMap<number, number>>>();
 
   constructor(options: DeadLetterCountsOptions) {
     this.#options = options;
@@ -87,14 +87,15 @@ export class DeadLetterCounts {
     row: TopicRow,
     offsets: readonly number[],
   ): Promise<ReadonlyMap<number, number>> {
-    const known = this.#times.get(row);
+    const cache = this.#times.get([this.#options.tables.clock.corrections], () => new WeakMap());
+ const known = cache.get(row);
     const times = new Map<number, number>();
     for (const offset of offsets)
       times.set(
         offset,
         known?.get(offset) || (await this.#options.storedAtMs(row.config.name, 0, offset)),
       );
-    this.#times.set(row, times);
+    cache.set(row, times);
     return times;
   }
 }

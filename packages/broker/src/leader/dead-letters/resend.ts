@@ -8,8 +8,7 @@ import {
   fifoQueueId,
   propertyName,
   retryTopic,
-  storedProperty,
-} from '@raftmq/protocol';
+  storedProperty, type ClockCorrections } from '@raftmq/protocol';
 import { type TopicRow } from '../../state/tables/tables.js';
 import {
   hasLargeProperties,
@@ -125,8 +124,9 @@ export class DeadLetterResend {
     if (row === null) return { letters: [], nextOffset: 0, endOffset: 0 };
     const topic = row.config.name;
     const { reason, originTopic, fromMs, throughMs, waitingOnly } = selection;
+    const clockCorrections = this.#options.tables.clock.corrections;
     const offsetAt = (ms: number): Promise<number> =>
-      offsetByTimestamp(this.#options, topic, 0, ms);
+      offsetByTimestamp(this.#options, topic, 0, clockCorrections.toGroupMs(ms));
     const first = fromMs > 0 ? await offsetAt(fromMs) : consumeQueues.minOffset(topic, 0);
     const endOffset =
       throughMs > 0 ? await offsetAt(throughMs + 1) : (row.queues[0]?.endOffset ?? 0);
@@ -144,7 +144,13 @@ export class DeadLetterResend {
       const record = await this.#read(topic, nextOffset);
       if (record !== null) {
         sizeBytes += record.length;
-        const letter = letterOf(record, copies.originOf(record, group), row, nextOffset);
+        const letter = letterOf(
+          record,
+          copies.originOf(record, group),
+          row,
+          nextOffset,
+          clockCorrections,
+        );
         const isSelected =
           (reason === '' || letter.reason === reason) &&
           (originTopic === '' || letter.originTopic === originTopic);
@@ -390,7 +396,13 @@ function messageIdOf({ properties, messageId }: ReturnType<typeof decodeStoredMe
   return properties.get(propertyName.DLQ_ORIGIN_MESSAGE_ID) ?? messageId;
 }
 
-function letterOf(record: Buffer, origin: Origin, row: TopicRow, offset: number): DeadLetter {
+function letterOf(
+  record: Buffer,
+  origin: Origin,
+  row: TopicRow,
+  offset: number,
+  corrections: ClockCorrections,
+): DeadLetter {
   const message = decodeStoredMessage(record);
   const { properties, userProperties } = message;
   const isFull = hasLargeProperties(record);
@@ -409,9 +421,9 @@ function letterOf(record: Buffer, origin: Origin, row: TopicRow, offset: number)
     reason: properties.get(deadLetterProperty.REASON) ?? (isFull ? NO_SPACE : ''),
     attempts:
       numberIn(record, deadLetterProperty.ATTEMPTS) ?? (isFull ? message.reconsumeTimes : 0),
-    firstDeliveryMs: numberIn(record, deadLetterProperty.FIRST_DELIVERY) ?? 0,
-    lastDeliveryMs: numberIn(record, deadLetterProperty.LAST_DELIVERY) ?? 0,
-    storedMs: message.storeTimestampMs,
+    firstDeliveryMs: corrections.toWallMs(numberIn(record, deadLetterProperty.FIRST_DELIVERY) ?? 0),
+    lastDeliveryMs: corrections.toWallMs(numberIn(record, deadLetterProperty.LAST_DELIVERY) ?? 0),
+    storedMs: corrections.toWallMs(message.storeTimestampMs),
     tag: message.tag,
     keys: message.keys,
     get properties() {

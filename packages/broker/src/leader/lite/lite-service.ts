@@ -174,17 +174,20 @@ export class LiteService {
     const hasBegun =
       tables.groups.get(group)!.deliveries.has(topic) ||
       [...tables.lite.clientsOf(topic)].some((client) => client.group === group);
-    const records = [newRecord(tables.metadata, key, encodeStart(hasBegun ? 0 : clock.wallMs()))];
+    const value = encodeStart(hasBegun ? 0 : clock.wallMs(), tables.clock.corrections);
+    const records = [newRecord(tables.metadata, key, value)];
     await proposer.command({ kind: 'merge-metadata', records, forgotten: 0 });
   }
 
   /** The group's start position as an offset option; null for the first message. */
   #groupStart({ group, topic }: LiteSubscriptionChange): LiteStart | null {
-    const { groups, metadata } = this.#options.tables;
+    const { groups, metadata, clock } = this.#options.tables;
     const from = groups.get(group)?.config.consumeFrom;
     if (from?.kind === 'timestamp') return { kind: 'time', timestampMs: from.timestampMs };
-    const value = from?.kind === 'last' ? metadata.value(startKey(group, topic)) : null;
-    return value === null ? null : { kind: 'time', timestampMs: decodeStart(value) };
+    const row = from?.kind === 'last' ? metadata.row(startKey(group, topic)) : undefined;
+    if (row === undefined || row.record.value === null) return null;
+    const startMs = decodeStart(row.record.value, row.index, clock.corrections);
+    return { kind: 'time', timestampMs: clock.corrections.toWallMs(startMs) };
   }
 
   /** See {@link LiteSubscribe.starts}. */
@@ -228,10 +231,10 @@ export class LiteService {
         const committed = tables.delivery(group, lite.topic, lite.id)?.state.committedOffset;
         return before(committed ?? lite.endOffset, start.count);
       }
-      case 'time':
-        return (
-          LITE_START_OFFSET + (await offsetByTime(lite.topic, lite.queueId, start.timestampMs))
-        );
+      case 'time': {
+ const timeMs = tables.clock.corrections.toGroupMs(start.timestampMs);
+ return LITE_START_OFFSET + (await offsetByTime(lite.topic, lite.queueId, timeMs));
+}
     }
   }
 

@@ -312,7 +312,7 @@ export class GroupOffsets {
     const deliveries = tables.groups.get(group)?.deliveries;
     if (deliveries === undefined || !tables.metadata.joined) return [];
     if (tables.metadata.value(key) !== null) return [];
-    const value = encodeStart(deliveries.has(topic) ? 0 : clock.wallMs());
+    const value = encodeStart(deliveries.has(topic) ? 0 : clock.wallMs(), tables.clock.corrections);
     const records = [newRecord(tables.metadata, key, value)];
     await proposer.command({ kind: 'merge-metadata', records, forgotten: 0 });
     return records;
@@ -339,7 +339,9 @@ export class GroupOffsets {
     if (start === undefined || start.record.value === null) return { kind: 'end' };
     // The clocks of two broker groups may differ, so prefer the log order where it decides.
     if (epoch > start.index) return { kind: 'beginning' };
-    return { kind: 'timestamp', timestampMs: decodeStart(start.record.value) };
+    const { corrections } = this.#options.tables.clock;
+    const timestampMs = decodeStart(start.record.value, start.index, corrections);
+    return { kind: 'timestamp', timestampMs, isGroupTime: true };
   }
 
   /** Whether {@link open} must fix the start of the group before it reads a topic. */
@@ -394,8 +396,13 @@ export class GroupOffsets {
         return min;
       case 'end':
         return end;
-      case 'timestamp':
-        return offsetByTimestamp(this.#options, topic, queueId, target.timestampMs);
+      case 'timestamp': {
+        const { timestampMs, isGroupTime } = target;
+        const timeMs = isGroupTime
+          ? timestampMs
+          : tables.clock.corrections.toGroupMs(timestampMs);
+        return offsetByTimestamp(this.#options, topic, queueId, timeMs);
+      }
       case 'offset':
         if (target.offset >= 0 && target.offset <= end) return Math.max(min, target.offset);
         throw new MqError(

@@ -23,7 +23,7 @@ export function requireLiteTopic(tables: Pick<Tables, 'topics'>, topic: string):
  * @throws MqError TOPIC_NOT_FOUND; BAD_REQUEST for a topic of another type
  */
 export function* listLiteTopics(
-  tables: Pick<Tables, 'topics' | 'lite'>,
+  tables: Pick<Tables, 'topics' | 'lite' | 'clock'>,
   { topic, prefix, after, countMax }: adminProto.ListLiteTopicsRequest,
 ): Steps<Omit<adminProto.ListLiteTopicsResponse, 'result'>> {
   requireLiteTopic(tables, topic);
@@ -45,7 +45,7 @@ export function* listLiteTopics(
     name,
     queueId,
     messages,
-    lastActiveMs: lastMs,
+    lastActiveMs: tables.clock.corrections.toWallMs(lastMs),
     subscribers: subscribers.length,
   }));
   return { liteTopics, total, more: following > count };

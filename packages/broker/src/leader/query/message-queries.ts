@@ -65,7 +65,7 @@ interface TextResponse extends Omit<adminProto.SearchMessagesResponse, 'result' 
 export interface KeyQuery {
   readonly topic: string;
   readonly key: string;
-  /** Store time, both inclusive. */
+  /** Store time as users see it, both inclusive. */
   readonly fromMs: number;
   readonly throughMs: number;
   /** Only messages below this position, which is the previous `nextPosition`; null at first. */
@@ -191,8 +191,9 @@ export class MessageQueries {
         return collect(scanTimers(source, { topic, messageId, ...range }));
       };
       for (const dueMs of new Set(messages.map((found) => found.dueMs))) await scan(dueMs, dueMs);
+      const nearMs = source.tables.clock.corrections.toGroupMs(aboutMs);
       if (timers.size === 0 || !isComplete)
-        await scan(Math.max(0, aboutMs - TIMER_PRECISION_MS), aboutMs + TIMER_PRECISION_MS);
+        await scan(Math.max(0, nearMs - TIMER_PRECISION_MS), nearMs + TIMER_PRECISION_MS);
       if (timers.size > 0) return [...timers.values()];
       // Timers never fire early.
       return (messages[0]?.dueMs ?? 0) > source.tables.timers.firedThroughMs ? [] : null;
@@ -201,7 +202,10 @@ export class MessageQueries {
 
   /** Messages of a topic with a key, newest first. @throws MqError TOPIC_NOT_FOUND */
   byKey(query: KeyQuery, user: ShareUser = null): Promise<QueryResponse> {
-    const { topic, key, fromMs, throughMs, beforePosition, mayRead = READS_ALL } = query;
+    const { topic, key, beforePosition, mayRead = READS_ALL } = query;
+    const clockCorrections = this.#source.tables.clock.corrections;
+    const fromMs = clockCorrections.toGroupMs(query.fromMs);
+    const throughMs = clockCorrections.throughGroupMs(query.throughMs);
     return this.guarded(user, async (source) => {
       this.#needTopic(topic);
       const matches = ({ message }: FoundMessage): boolean =>
@@ -350,9 +354,10 @@ export class MessageQueries {
     );
   }
 
-  /** When a message was stored, Unix milliseconds; 0 if it is deleted or unavailable. */
+  /** When a message was stored, as users see it; 0 if it is deleted or unavailable. */
   async storedAtMs(topic: string, queueId: number, offset: number): Promise<number> {
-    return (await timestampAt(this.#source, topic, queueId, offset)) ?? 0;
+    const timeMs = (await timestampAt(this.#source, topic, queueId, offset)) ?? 0;
+    return this.#source.tables.clock.corrections.toWallMs(timeMs);
   }
 
   /** The positions of the archive and the log, and the store time of the first entry, if any. */

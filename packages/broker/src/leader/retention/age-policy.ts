@@ -21,7 +21,7 @@ export interface AgePolicy {
 }
 
 interface AgePolicyOptions {
-  readonly tables: Pick<Tables, 'archive'>;
+  readonly tables: Pick<Tables, 'archive' | 'clock'>;
   readonly log: Pick<CommitLog, 'oldestSegment' | 'lastStoreTimestampMs'>;
   readonly limits: Pick<GroupLimits, 'current'>;
   readonly disks: Pick<GroupDisks, 'all'>;
@@ -29,7 +29,7 @@ interface AgePolicyOptions {
   readonly settings: { readonly retentionHours: string };
   /** This machine's. */
   readonly clock: Clock;
-  readonly groupClock: Pick<Clock, 'wallMs'>;
+  readonly groupClock: Pick<Clock, 'wallMs'> & { readonly startOffsetMs?: number };
 }
 
 /** The minimum time that a message is kept after its redelivery is due. */
@@ -41,9 +41,11 @@ const WAITING_MIN_MS = 3_600_000;
  */
 export function brokerAgePolicy(options: AgePolicyOptions): () => AgePolicy {
   const { tables, log, limits, disks, settings, clock, groupClock } = options;
-  const guard = new RetentionGuard(log.lastStoreTimestampMs, clock);
+  const guard = new RetentionGuard(log.lastStoreTimestampMs, clock, groupClock.startOffsetMs);
   return () => {
-    const { activeTimeMs, cutoffMs } = guard.read(groupClock.wallMs());
+    const nowMs = groupClock.wallMs();
+    const { activeTimeMs, cutoffMs } = guard.read(nowMs);
+    const { corrections } = tables.clock;
     const { retentionMs } = limits.current;
     const hours = settings.retentionHours;
     return {
@@ -54,7 +56,8 @@ export function brokerAgePolicy(options: AgePolicyOptions): () => AgePolicy {
         disks.all.some((one) => one.storeBytes >= capacityBytes(one, one.cleanupPercent)),
       oldestMs: tables.archive.catalog.files[0]?.fromMs ?? log.oldestSegment.firstStoreTimestampMs,
       waitingSinceMs: activeTimeMs - Math.max(retentionMs, WAITING_MIN_MS),
-      cutoffMs,
+      // A start with a clock that was ahead has added time to the log that never passed.
+      cutoffMs: (ageMs) => Math.min(cutoffMs(ageMs), corrections.toGroupMs(nowMs + corrections.offsetMs - ageMs)),
     };
   };
 }

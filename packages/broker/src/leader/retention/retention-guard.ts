@@ -17,6 +17,7 @@ type Readings = Pick<Clock, 'wallMs' | 'monotonicMs'>;
 export class RetentionGuard {
   readonly #startLogMs: number;
   readonly #startMonotonicMs: number;
+  readonly #offsetMs: number;
   readonly #clock: Readings;
   /** The downtime between the last entry and startup: the lowest estimate by the wall clock. */
   #downtimeMs = Infinity;
@@ -24,8 +25,10 @@ export class RetentionGuard {
   /**
    * @param lastStoreTimestampMs of the last entry at startup; 0 for an empty log
    * @param clock this machine's, which may be wrong and may be corrected later
+   * @param offsetMs see `GroupClock.startOffsetMs`
    */
-  constructor(lastStoreTimestampMs: number, clock: Readings) {
+  constructor(lastStoreTimestampMs: number, clock: Readings, offsetMs = 0) {
+    this.#offsetMs = offsetMs;
     this.#startLogMs = lastStoreTimestampMs;
     this.#startMonotonicMs = clock.monotonicMs();
     this.#clock = clock;
@@ -41,7 +44,7 @@ export class RetentionGuard {
     const uptimeMs = this.#clock.monotonicMs() - this.#startMonotonicMs;
     const isTrusted = uptimeMs >= START_GUARD_MS;
     if (!isTrusted || this.#downtimeMs === Infinity) {
-      const downtimeMs = Math.max(0, this.#clock.wallMs() - uptimeMs - startMs);
+      const downtimeMs = Math.max(0, this.#clock.wallMs() - this.#offsetMs - uptimeMs - startMs);
       this.#downtimeMs = Math.min(this.#downtimeMs, downtimeMs);
     }
     const passedMs = uptimeMs + (isTrusted ? this.#downtimeMs : 0);

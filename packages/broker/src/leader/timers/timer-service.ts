@@ -289,7 +289,8 @@ export class TimerService {
     const brokerProperties = [propertyName.TIMER_DELIVER_MS, String(deliveryTimestampMs)];
     const prepared = prepareStoredMessage(message, topic, { brokerProperties, ...options });
     const nowMs = clock.wallMs();
-    const dueMs = nowMs + deliveryDelayMs(message, deliveryTimestampMs, nowMs);
+    const wallMs = tables.clock.corrections.toWallMs(nowMs);
+    const dueMs = nowMs + deliveryDelayMs(message, deliveryTimestampMs, wallMs);
     // Compare with the log's clock, not the wall clock: the new entry may get the same timestamp as
     // the previous entry.
     return { prepared, dueMs: dueMs > tables.appliedAtMs ? dueMs : null, position: 0 };

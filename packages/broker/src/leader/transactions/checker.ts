@@ -228,7 +228,8 @@ export class TransactionChecker {
       ? stored
       : await this.#bodies.convertOne(stored, reader);
     if (term.aborted || row.removed) return;
-    const command = this.#encodeCheck(row, message, checksBefore + 1);
+    const shown = this.#options.tables.clock.corrections.shownRecord(message);
+    const command = this.#encodeCheck(row, shown, checksBefore + 1);
     while (topic.list.length > 0) {
       if (decisions.runningFor(row)) return this.#again(row, RETRY_MS);
       const producer = nextProducer(row, topic.list);

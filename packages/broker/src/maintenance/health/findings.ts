@@ -258,7 +258,7 @@ function* ofMachine(vitals: Vitals): Iterable<HealthFinding> {
       'clock',
       { differenceSeconds },
       `its clock and the time of its group are ${differenceSeconds} s apart`,
-      'synchronize the clocks of the machines, for example with NTP',
+      'synchronize the clocks of the machines, for example with NTP; if this remains, run "raftmq cluster correct-clock"',
     );
   if (unregistered.length > 0)
     yield finding(

@@ -1,4 +1,4 @@
-import { finding, type HealthFinding } from '@raftmq/protocol';
+import { finding, type HealthFinding, ClockCorrections } from '@raftmq/protocol';
 import { type UnreadTable } from '../../state/tables/unread-table.js';
 
 const HOUR_MS = 3_600_000;
@@ -11,6 +11,7 @@ export function unreadFindings(
   table: Pick<UnreadTable, 'all'>,
   nowMs: number,
   kind: keyof typeof AGES_MS,
+  corrections = ClockCorrections.NONE,
 ): HealthFinding[] {
   const [fromMs, endMs] = AGES_MS[kind];
   return [...table.all()]
@@ -18,7 +19,7 @@ export function unreadFindings(
     .sort(([, a], [, b]) => b.count - a.count)
     .slice(0, FINDINGS_MAX)
     .map(([group, { topic, count, lastAtMs }]) => {
-      const time = new Date(lastAtMs).toISOString().replace(/\.\d+/, '');
+      const time = new Date(corrections.toWallMs(lastAtMs)).toISOString().replace(/\.\d+/, '');
       return finding(
         'deleted-unread',
         { group, topic, count, time },

@@ -143,6 +143,7 @@ const commands: readonly Command[] = [
   },
   { kind: 'trim-topic', topic: 'T', topicEpoch: 4, startOffsets: [0, 2 ** 40] },
   { kind: 'set-format', version: 2 },
+  { kind: 'correct-clock', offsetMs: -28_800_000 },
   { kind: 'mark-resent', topic: '%DLQ%g', topicEpoch: 4, offset: 300, toTopic: 'T' },
   { kind: 'mark-discarded', topic: '%DLQ%g', topicEpoch: 4, minOffset: 2, offsets: [3, 300] },
   { kind: 'open-queues', group: 'g', topic: 'T', epoch: 7, places: [] },

@@ -70,6 +70,7 @@ import {
   type OpenQueues,
   type ResetOffsets,
 } from './offsets.js';
+import { correctClockKind, type CorrectClock } from './correct-clock.js';
 import { setFormatKind, type SetFormat } from './set-format.js';
 import { deleteTopicKind, putTopicKind, type DeleteTopic, type PutTopic } from './topics.js';
 import {
@@ -122,6 +123,7 @@ export type Command =
   | DeleteGroup
   | SetClusterSecret
   | SetFormat
+  | CorrectClock
   | Deliver
   | Ack
   | ChangeInvisible
@@ -169,6 +171,7 @@ const kinds: Kinds = {
   'delete-group': deleteGroupKind,
   'set-cluster-secret': setClusterSecretKind,
   'set-format': setFormatKind,
+  'correct-clock': correctClockKind,
   deliver: deliverKind,
   ack: ackKind,
   'change-invisible': changeInvisibleKind,

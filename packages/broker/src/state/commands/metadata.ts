@@ -226,7 +226,7 @@ export function noteStart(
 ): void {
   const key = startKey(group, topic);
   if (tables.metadata.value(key) !== null) return;
-  tables.metadata.put(key, encodeStart(nowMs), index);
+  tables.metadata.put(key, encodeStart(nowMs, tables.clock.corrections), index);
 }
 
 /** Records the deletion of a topic or group, and removes its start and retention records. */

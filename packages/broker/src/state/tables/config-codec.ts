@@ -1,4 +1,4 @@
-import { isWellFormedName, type RetryPolicy } from '@raftmq/protocol';
+import { isWellFormedName, type RetryPolicy, type ClockCorrections } from '@raftmq/protocol';
 import { BinaryReader, BinaryWriter } from '../common/binary.js';
 import {
   type ClusterTopic,
@@ -95,16 +95,20 @@ export function startKey(group: string, topic: string): string {
   return `start/${group}/${topic}`;
 }
 
-/** Encodes the value of a {@link startKey} record. */
-export function encodeStart(startedAtMs: number): Buffer {
+/** Encodes a group time for a {@link startKey} record. Other broker groups read it, so it is corrected. */
+export function encodeStart(startedAtMs: number, corrections: ClockCorrections): Buffer {
   const writer = new BinaryWriter();
-  writer.varint(startedAtMs);
+  writer.varint(corrections.toWallMs(startedAtMs));
   return writer.finish();
 }
 
-/** Decodes the start time in Unix milliseconds, and ignores trailing fields. */
-export function decodeStart(value: Buffer): number {
-  return new BinaryReader(value, 0, value.length, 'start of a consumer group').varint();
+/**
+ * Decodes the start as a time of this broker group, and ignores trailing fields.
+ * @param index of the entry that wrote the record here
+ */
+export function decodeStart(value: Buffer, index: number, corrections: ClockCorrections): number {
+  const reader = new BinaryReader(value, 0, value.length, 'start of a consumer group');
+  return corrections.earliestGroupMs(reader.varint(), index);
 }
 
 /** The value of a metadata record `broker/<name>`: where the replicas of a broker group are. */

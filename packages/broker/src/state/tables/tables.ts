@@ -26,6 +26,7 @@ import { readGroup, readTopic } from './config-codec.js';
 import { type DeliveryRow, type SavedRow } from '../deliveries/group-deliveries.js';
 import { ColdRows, type ColdStore } from './cold-rows.js';
 import { cursorName, CursorRow } from './cursor-row.js';
+import { ClockRow } from './clock-row.js';
 import { DivergencesRow } from './divergences-row.js';
 import { TermsRow } from './terms-row.js';
 import { HalfTable, type HalfRow } from './half-table.js';
@@ -94,6 +95,7 @@ export class Tables {
   readonly retainedOffsets = new Map<string, RetainedOffsetsRow>();
   readonly shared = new SharedRow();
   readonly timers = new TimersRow();
+  readonly clock = new ClockRow();
   readonly divergences = new DivergencesRow();
   readonly terms = new TermsRow();
   /** The cluster-wide metadata, including the topics of other broker groups. */
@@ -362,6 +364,7 @@ export class Tables {
     yield this.shared;
     yield this.cold;
     yield this.timers;
+    if (this.clock.exists) yield this.clock;
     if (this.divergences.exists) yield this.divergences;
     if (this.terms.exists) yield this.terms;
     for (const topic of this.topics.values()) {
@@ -449,6 +452,7 @@ export class Tables {
     if (key === this.shared.key) this.shared.decode(row);
     else if (key === this.cold.key) this.cold.decode(row);
     else if (key === this.timers.key) this.timers.decode(row);
+    else if (key === this.clock.key) this.clock.decode(row);
     else if (key === this.divergences.key) this.divergences.decode(row);
     else if (key === this.terms.key) this.terms.decode(row);
     else if (this.metadata.load(key, row)) return;

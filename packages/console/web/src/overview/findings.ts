@@ -559,8 +559,8 @@ const REMEDIES: Texts = {
     '请将新证书写入 tlsCertFile 和 tlsKeyFile。',
   ],
   clock: [
-    'Synchronize the clocks of the machines, for example with NTP.',
-    '请同步各机器的时钟，例如使用 NTP。',
+    'Synchronize the clocks of the machines, for example with NTP. If this remains, run raftmq cluster correct-clock.',
+    '请同步各机器的时钟，例如使用 NTP。如果问题仍在，请执行 raftmq cluster correct-clock。',
   ],
   'copy-refused': [
     'Stop that broker, and run raftmq detach on its data directory. If it is a member that has moved, give it the NameServers of this cluster.',

@@ -1,4 +1,4 @@
-import { assert, atOnce, type Clock, type Prng } from '@raftmq/base';
+import { assert, atOnce, type Clock, type Prng, atOnce } from '@raftmq/base';
 import {
   FileConsumeQueueStore,
   KvStateStore,
@@ -14,6 +14,7 @@ import {
 import {
   archivedAt,
   Checkpoints,
+  startGroupClock,
   MessagingService,
   openBrokerState,
   RecentSends,
@@ -274,6 +275,7 @@ export class BrokerApplication implements Application {
     });
     if (state.tablesIndex + 1 < log.firstIndex)
       host.onStateLost(`has no state, and its log begins at entry ${log.firstIndex}`);
+    atOnce(startGroupClock(context.groupClock, state, log));
     const checkpoints = new Checkpoints({
       state,
       consumeQueues,

@@ -23,6 +23,7 @@ import { type ClientTools, type SimClient } from './clients.js';
 import { ModeOperator } from './consume-modes.js';
 import { Consumer } from './consumer.js';
 import { checkQueues } from './final-checks.js';
+import { ClockOperator } from './clock-operator.js';
 import { LaneOperator } from './lane-operator.js';
 import { Producer } from './producer.js';
 import { producerStreams } from './producer-streams.js';
@@ -69,6 +70,7 @@ export class BrokerLoad implements Load<BrokerApplication> {
   readonly #entries: [Entry, readonly unknown[]][] = [];
   #nodes: readonly BrokerNode[] = [];
   #administrator: Administrator | null = null;
+  #clockOperator: ClockOperator | null = null;
   #laneOperator: LaneOperator | null = null;
   #modeOperator: ModeOperator | null = null;
   #unknownClients: UnknownClients | null = null;
@@ -220,6 +222,7 @@ export class BrokerLoad implements Load<BrokerApplication> {
     if (this.#scenario.remoting?.hasUnknownClients === true)
       this.#unknownClients = new UnknownClients(tools);
     this.#unknownClients?.start();
+    if (this.#scenario.hasClockSteps) (this.#clockOperator = new ClockOperator(tools)).start();
     if (this.#hasReadFaults) this.#failNextRead(this.#random.fork('read faults'));
   }
 
@@ -250,6 +253,7 @@ export class BrokerLoad implements Load<BrokerApplication> {
     this.#administrator!.finish();
     this.#laneOperator?.finish();
     this.#modeOperator?.stop();
+    this.#clockOperator?.stop();
     this.#unknownClients?.stop();
     for (const consumer of this.#allConsumers()) consumer.finish();
   }

@@ -85,6 +85,8 @@ export interface BrokerScenario {
   readonly lane?: SimGroup;
   /** The fraction of messages that have one of a few keys. Absent = none. */
   readonly keyFraction?: number;
+  /** Whether an operator steps and corrects the clocks. */
+  readonly hasClockSteps?: true;
   readonly producers: number;
   /** The calls that a producer makes at once to a NORMAL topic. Absent = one. */
   readonly concurrentSends?: number;
@@ -281,7 +283,7 @@ export function withSharedRuns(scenario: BrokerScenario): BrokerScenario {
 }
 
 /** A log can be compacted only up to the saved state, so save often. */
-function savedOften(unitMs: number): Partial<StateSettings> {
+export function savedOften(unitMs: number): Partial<StateSettings> {
   return { checkpointIntervalMs: unitMs / 2, stateFlushIntervalMs: unitMs / 2 };
 }
 

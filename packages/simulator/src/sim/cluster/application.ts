@@ -3,6 +3,7 @@ import { type CommitLog, type InstallInbox, type PortableState } from '@raftmq/b
 import {
   type DamagedRange,
   type Entry,
+  type GroupClock,
   type Proposal,
   type RaftStatus,
   type SlaveOutcome,
@@ -15,6 +16,8 @@ import { type SimProcess } from '../event-heap.js';
 export interface ApplicationContext {
   readonly simProcess: SimProcess;
   readonly clock: Clock;
+  /** The same as `clock`, unless a mutation replaces that. */
+  readonly groupClock: GroupClock;
   readonly disk: Disk;
   /** The machine's view of the same disk, for simulated stores that are not files. */
   readonly machineDisk: SimDisk;

@@ -31,6 +31,8 @@ const DECISION = 'broker/src/leader/consumers/decision.ts';
 const DEFERRED = 'broker/src/leader/offsets/deferred-commits.ts';
 const lanes = (name: string): string => `broker/src/leader/lanes/${name}.ts`;
 const LANE_RETURNS = lanes('lane-returns');
+const inClocks = inWorkload('clocks');
+const CORRECTION = 'broker/src/leader/metadata/group-time.ts';
 const inModes = inWorkload('modes');
 const POP = 'broker/src/api/remoting/pop.ts';
 const POP_LIMIT = 'broker/src/api/remoting/pop-retry-limit.ts';
@@ -136,6 +138,31 @@ export const sourceMutations = {
     'raft/src/driver/group-clock.ts',
     'this.#timeMs -= isLate ...;',
     '',
+  ]),
+  'correction-lost-at-start': inClocks('a restart continues from the corrected wall clock', [
+    'raft/src/driver/group-clock.ts',
+    'this.#timeMs -= offsetMs;',
+    '',
+  ]),
+  'correction-only-saved': inClocks('a restart ignores a correction after the last checkpoint', [
+    'broker/src/state/start-clock.ts',
+    'offsetMs = command.offsetMs;',
+    ';',
+  ]),
+  'correction-moves-time': inClocks('a correction steps group time, which ends delays and leases', [
+    CORRECTION,
+    'await proposer.command(command);',
+    'clock.advanceTo(wallMs); await proposer.command(command);',
+  ]),
+  'correction-not-shown': inClocks('store times ignore a step back', [
+    'protocol/src/stored/clock-corrections.ts',
+    'timeMs - groupMs + wallMs',
+    'Math.max(timeMs, timeMs - groupMs + wallMs)',
+  ]),
+  'correction-not-searched': inClocks('a search by time ignores the corrections', [
+    'broker/src/leader/offsets/group-offsets.ts',
+    'tables.clock.corrections.toGroupMs(timestampMs)',
+    'timestampMs',
   ]),
   'no-noop': mutation(
     'a new leader commits its log without appending a no-op entry',

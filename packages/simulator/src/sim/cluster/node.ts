@@ -536,6 +536,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
     const application = await this.#host.open({
       simProcess,
       clock,
+      groupClock,
       disk,
       machineDisk: this.disk,
       log,

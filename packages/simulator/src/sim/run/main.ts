@@ -23,6 +23,7 @@ const WORKLOADS: readonly WorkloadName[] = [
   'subscriptions',
   'deployments',
   'archive',
+  'clocks',
   'modes',
 ];
 
@@ -38,7 +39,8 @@ const COMMAND = {
         'broker groups), replicas (membership changes), pairs (master-slave pairs and follower ' +
         'reads), disks (damaged and slow disks), subscriptions (members that change their filters), ' +
         'deployments (such members on pairs and on two broker groups), archive (archive files ' +
-        'and the S3 tier), modes (client rebalancing, server-side PULL and POP), or all',
+        'and the S3 tier), clocks (steps and corrections), ' +
+        'modes (client rebalancing, server-side PULL and POP), or all',
       default: 'all',
       choices: [...WORKLOADS, 'all'],
     },

@@ -20,6 +20,7 @@ import {
   withChangingSubscriptions,
   withOnlyDeployments,
 } from '../broker/changing-subscriptions.js';
+import { withClockSteps } from '../broker/clock-operator.js';
 import { withConsumeModes } from '../broker/consume-modes.js';
 import { withLane, withSharedLane } from '../broker/lane-operator.js';
 import { withFollowerReads, withRemoting } from '../broker/remoting-scenario.js';
@@ -44,7 +45,8 @@ import { type Violation, World } from '../world.js';
  * members that change their filters, as in a fifth of the `broker` seeds without `remoting`.
  * `deployments`: only such members, on a pair, on two broker groups, or on two pairs. `archive`: the
  * broker with archive files and a bucket, on three replicas, a pair or a single broker. `modes`: the
- * broker with remoting groups in all three consume modes, and switches between them.
+ * broker with remoting groups in all three consume modes, and switches between them. `clocks`: the
+ * broker with wall clocks that step by hours, and their correction.
  */
 export type WorkloadName =
   | 'raft'
@@ -56,6 +58,7 @@ export type WorkloadName =
   | 'subscriptions'
   | 'deployments'
   | 'archive'
+  | 'clocks'
   | 'modes';
 
 export interface RunOptions {
@@ -140,6 +143,7 @@ const runners: Readonly<
   broker: runBroker,
   subscriptions: runBroker,
   archive: runBroker,
+  clocks: runBroker,
   modes: runBroker,
   groups: runGroups,
   deployments: (options, world) => (options.seed % 2 === 0 ? runBroker : runGroups)(options, world),
@@ -164,6 +168,8 @@ function brokerScenario({ seed, workload, remoting }: RunOptions, random: Prng):
   const scenario = workload === 'broker' && seed % 20 === 10 ? withSharedRuns(drawn) : drawn;
   if (workload === 'pairs') return withFollowerReads(scenario, random.fork('remoting scenario'));
   if (workload === 'archive') return withArchive(scenario, random.fork('archive scenario'));
+  if (workload === 'clocks')
+    return withClockSteps(withRemoting(scenario, random.fork('remoting')), random.fork('clocks'));
   if (workload === 'modes')
     return withConsumeModes(withRemoting(scenario, random.fork('remoting')), random.fork('modes'));
   if (workload === 'groups' && remoting === true)

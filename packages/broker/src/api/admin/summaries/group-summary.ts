@@ -303,7 +303,7 @@ export class GroupSummaries {
       retrying: open.isRetrying,
       openMs: this.#ageMs(open.firstAtMs, nowMs),
       heldMs: this.#ageMs(open.lastAtMs, nowMs),
-      visibleAtMs: open.visibleAtMs,
+      visibleAtMs: this.#source.messaging.clockCorrections.toWallMs(open.visibleAtMs),
     };
   }
 

@@ -1,0 +1,78 @@
+/* The times that users see follow a corrected clock, and waits keep their length (ADR 0104). */
+import { expect, test } from '@jest/globals';
+import { decodeStoredMessage } from '@raftmq/protocol';
+import { startCluster } from '../../harness/index.js';
+import { HOUR_MS, TOLERANCE_MS, wrongClock } from './wrong-clock.js';
+
+test.each([8, -8])('a broker that has started with a clock that is %i hours off', async (hours) => {
+  const clock = wrongClock(hours);
+  const cluster = await startCluster({ inject: { clock } });
+  const json = async (line: string): Promise<string> => cluster.run(...line.split(' '), '--json');
+  const expectAbout = (text: string, field: string, expectedMs: number): void => {
+    const value = new RegExp(`"${field}[a-zA-Z]*": ?(-?\\d+)`).exec(text)?.[1];
+    expect(Math.abs(Number(value ?? NaN) - expectedMs)).toBeLessThan(TOLERANCE_MS);
+  };
+  const refused = await cluster.cli(['cluster', 'correct-clock']);
+  expect(refused.stderr).toContain('differs from the clock of this command');
+
+  clock.errorMs = 0;
+  await cluster.createTopic('later', 'DELAY', 1);
+  const { messageId } = JSON.parse(
+    await json('message send --topic later --body x --delay 1h'),
+  ) as { messageId: string };
+  expect((await cluster.cli(['doctor'])).stdout).toContain('raftmq cluster correct-clock');
+  const unconfirmed = await cluster.cli('cluster correct-clock');
+  expect(unconfirmed.stderr).toMatch(/would move .* by 28800 s.*nothing was changed/s);
+  expect(unconfirmed.stderr.includes('permanently')).toBe(hours > 0);
+  expectAbout(await json('cluster correct-clock --yes'), 'step', -hours * HOUR_MS);
+
+  for (const topic of ['corrected', 'restarted']) {
+    await cluster.createTopic(topic, 'NORMAL', 1);
+    const [fromMs, throughMs] = [Date.now() - TOLERANCE_MS, Date.now() + TOLERANCE_MS];
+    await (await cluster.producer()).send({ topic, body: 'paid', keys: ['order-1'] });
+    const consumer = await cluster.simpleConsumer({
+      group: topic,
+      subscriptions: { [topic]: '*' },
+    });
+    expectAbout(JSON.stringify(await consumer.receive(1, 60_000)), 'store(?:d|Time)', Date.now());
+    expectAbout(await json(`message list --topic ${topic}`), 'store(?:d|Time)', Date.now());
+
+    const remoting = cluster.remoting(cluster.node());
+    const query = {
+      topic,
+      key: 'order-1',
+      maxNum: 1,
+      beginTimestamp: fromMs,
+      endTimestamp: throughMs,
+    };
+    const { storeTimestampMs } = decodeStoredMessage(
+      (await remoting.ok('QUERY_MESSAGE', query)).body,
+    );
+    expect(Math.abs(storeTimestampMs - Date.now())).toBeLessThan(TOLERANCE_MS);
+    for (const [timestamp, offset] of [
+      [storeTimestampMs, '0'],
+      [storeTimestampMs + 1, '1'],
+    ] as const) {
+      const found = await remoting.ok('SEARCH_OFFSET_BY_TIMESTAMP', {
+        topic,
+        queueId: 0,
+        timestamp,
+      });
+      expect(found.fields).toMatchObject({ offset });
+    }
+    expectAbout(await json('delayed list --topic later'), 'due', Date.now() + HOUR_MS);
+    expect(await cluster.run('cluster', 'correct-clock')).toContain('is right');
+    expect((await cluster.cli('doctor')).stdout).not.toContain('correct-clock');
+    await (await cluster.node().restart()).ready();
+  }
+  expect(await cluster.run('delayed', 'recall', messageId, '--yes')).toContain('recalled 1');
+});
+
+test('a correction waits until no replica can run an earlier build', async () => {
+  const clock = wrongClock(8);
+  const cluster = await startCluster({ inject: { clock }, settings: { initialFormatVersion: 10 } });
+  clock.errorMs = 0;
+  await expect(cluster.admin.brokerGroups.correctClocks()).rejects.toThrow('upgrade finalize');
+  await cluster.admin.cluster.finalizeUpgrade();
+  expect(await cluster.run('cluster', 'correct-clock', '--yes')).toContain('has moved back');
+});
