@@ -285,6 +285,12 @@ groups:
         annotations:
           summary: The clock of {{ $labels.instance }} is {{ $value | humanize }} ms off
           description: Check its time service. Once the clock is right, run raftmq cluster correct-clock.
+      - alert: RaftmqDataCopy
+        expr: raftmq_data_copy_suspected > 0
+        labels: { severity: warning }
+        annotations:
+          summary: The data directory of {{ $labels.instance }} is treated as a copy
+          description: It writes nothing to S3. Run raftmq doctor, which says how to detach a copy or confirm a move.
       - alert: RaftmqElectedByAll
         expr: increase(raftmq_raft_elections_by_all_total[1h]) > 0
         labels: { severity: critical }

@@ -1,13 +1,12 @@
 /* A copy of a data directory changes nothing at its original, and healthy moves still work (ADR 0103). */
-import { renameSync, rmSync } from 'node:fs';
+import { readFileSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from '@jest/globals';
 import {
   raftmqInProcess,
   startCluster,
   type Cluster,
-  type ClusterNode,
-} from '../../harness/index.js';
+  type ClusterNode, temporaryDirectory } from '../../harness/index.js';
 import { changeEverything, cloneOf, findingsOf, seed, stateOf } from './copies.js';
 
 const OPTIONS = { nameserver: true, clusterSecret: true };
@@ -118,6 +117,54 @@ test('detach makes one replica a cluster of its own, also without a record of it
   expect(await findingsOf(staging, 'data-copy')).toBe('[]');
 });
 
+test('a clone that first boots while its original is down is refused later', async () => {
+  const cluster = await production(OPTIONS);
+  const staging = await startCluster({ ...OPTIONS, groups: 0 });
+  const copy = await cloneOf(cluster.node(), staging);
+  await cluster.node().whileDown(async () => {
+    await (await copy.start({ namesrvAddr: cluster.nameserver.grpc })).ready();
+    await copy.stop();
+  });
+  await cluster.ready();
+  await expectShared(cluster, 'returned');
+  const before = await stateOf(cluster);
+  await staging.start();
+  await untilNamed(cluster, copy);
+  expect(await changeEverything(staging)).toContain('topic create experiment');
+  expect(await stateOf(cluster)).toEqual(before);
+});
+
+test('detach refuses the directory of a stopped original', async () => {
+  const node = (await startCluster()).node();
+  const refused = await node.whileDown(() => detach(node, '--yes'));
+  expect(refused).toMatchObject({ code: 1, stderr: expect.stringContaining('is not a copy') });
+  await node.stop();
+  expect(await detach(node, '--yes', '--force')).toMatchObject({ code: 0 });
+});
+
+test('a restored cluster works without NameServers once they have listed its brokers', async () => {
+  const cluster = await production(OPTIONS);
+  const restored = await startCluster({ ...OPTIONS, groups: 0 });
+  const backup = temporaryDirectory();
+  await cluster.run('backup', '--to', backup);
+  for (const group of cluster.groups) {
+    const { dataDir } = await restored.createBroker(0, group);
+    const args = ['restore', '--from', backup, '--broker-group', group, '--data-dir', dataDir];
+    expect(await raftmqInProcess(args)).toMatchObject({ code: 0 });
+  }
+  const before = await stateOf(cluster);
+  const nodes = (await restored.start()).brokers();
+  await restored.eventually('the addresses are recorded', () =>
+    nodes.every(({ dataDir }) => nodes.every(({ grpc }) => readFileSync(join(dataDir, 'host.json'), 'utf8').includes(grpc))),
+  );
+  await restored.nameserver.stop();
+  for (const node of nodes) await node.restart();
+  await expectShared(restored, 'without-nameservers');
+  const listed = JSON.stringify(await restored.adminAt(nodes[0]!).brokerGroups.list());
+  expect(listed).toContain(nodes[1]!.grpc);
+  expect(await stateOf(cluster)).toEqual(before);
+});
+
 test('a clone is told its remedies, and follows its original as a slave', async () => {
   const cluster = await startCluster({ ...OPTIONS, settings: { brokerRole: 'ASYNC_MASTER' } });
   await seed(cluster);
@@ -144,14 +191,22 @@ test('stores move, and NameServers fail or are replaced, one broker at a time', 
       await cluster.converged(cluster.brokers(node.group));
     }
   };
-  const old = cluster.nameserver;
-  await old.stop();
+  const useNameservers = (...all: ClusterNode[]): Promise<void> =>
+    roll((node) => (node.settings = { ...node.settings, namesrvAddr: all.map(({ grpc }) => grpc).join(';') }));
+  await cluster.nameserver.stop();
+  const second = await (await cluster.createNameserver()).start();
+  await useNameservers(second);
+  await expectShared(cluster, 'with-new-nameservers');
+
+  await second.stop();
   await roll(moveStore);
   await expectShared(cluster, 'without-nameservers');
 
-  const next = await (await cluster.createNameserver()).start();
-  await roll((node) => (node.settings = { ...node.settings, namesrvAddr: next.grpc }));
-  await expectShared(cluster, 'with-new-nameservers');
+  // Within a day of a move, the lists must overlap.
+  const third = await (await cluster.createNameserver()).start();
+  await useNameservers(second, third);
+  await useNameservers(third);
+  await expectShared(cluster, 'moved-with-new-nameservers');
   for (const code of ['data-copy', 'copy-refused'])
     expect(await findingsOf(cluster, code)).toBe('[]');
 });
@@ -168,6 +223,7 @@ test('a cluster that moves to new hosts and new NameServers at once keeps servin
   await cluster.converged();
   await expectShared(cluster, 'moved');
   expect(await findingsOf(cluster, 'data-copy')).toContain('host.json');
+  expect(await cluster.metricSum(/^raftmq_data_copy_suspected/)).toBe(cluster.brokers().length);
 
   for (const node of cluster.brokers()) {
     rmSync(join(String(node.settings['dataDir']), 'host.json'));

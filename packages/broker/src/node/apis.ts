@@ -37,8 +37,8 @@ export interface ApisOptions {
   /** Opens the connections to brokers and NameServers. Default: plaintext. */
   readonly tls?: TlsDialer | null;
   readonly copyGuard?: Pick<CopyGuard, 'note' | 'mayName'>;
-  /** See `ApiServices.isCopy`. Default: false. */
-  readonly isCopy?: boolean;
+  /** See `ApiServices.trustsAddresses`. Default: all. */
+  readonly trustsAddresses?: ApiServices['trustsAddresses'];
   /** Records the refusals of quotas. Default: they are only counted. */
   readonly audit?: AuditLog;
   readonly addresses: Pick<
@@ -80,7 +80,7 @@ export function openApis(options: ApisOptions): ApiServices {
     clock,
     logger,
     draining,
-    isCopy: options.isCopy ?? false,
+    trustsAddresses: options.trustsAddresses ?? ((): boolean => true),
     role: (): RoleStatus => messaging.role,
     channel: (address: string) => channels.to(address),
     isAddressShared: () => isAddressShared(settings, addresses),

@@ -1,3 +1,4 @@
+import { type HostPort } from '@raftmq/base';
 import { MetadataSync } from '../cluster/metadata/metadata-sync.js';
 import { type MessagingService } from '../leader/messaging-service.js';
 import { type Tables } from '../state/tables/tables.js';
@@ -8,7 +9,7 @@ export interface MetadataSyncParts extends NodeContext {
   readonly messaging: MessagingService;
   readonly tables: Tables;
   readonly api: ApiServices;
-  readonly isRestored: boolean;
+  readonly isFromBackup: (remembered: readonly HostPort[]) => boolean;
   /** See `MetadataSyncOptions`. */
   readonly afterSync: () => Promise<void>;
 }

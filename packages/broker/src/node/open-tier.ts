@@ -41,9 +41,8 @@ export function openTier(parts: TierParts): S3Tier {
   // Loading blocks the event loop, so it precedes Raft. The access check reports a failure.
   if (settings.archiveBucket !== '') bucket.load().catch(() => undefined);
   const proposer = new RecordsProposer(driver, new NextOffsets(tables), tables);
-  const { suspicion } = parts.copyGuard;
   const common = {
-    bucket: suspicion === null ? bucket : readOnly(bucket, suspicion),
+    bucket: readOnlyForCopy(bucket, parts.copyGuard),
     settings,
     clock,
     logger,
@@ -87,8 +86,13 @@ export function openTier(parts: TierParts): S3Tier {
   };
 }
 
-function readOnly(bucket: ArchiveBucket, reason: string): ArchiveBucket {
-  const refuse = (): Promise<never> => Promise.reject(new MqError('ARCHIVE_UNAVAILABLE', reason));
-  const read = bucket.read.bind(bucket);
-  return { read, write: refuse, remove: refuse, checkAccess: refuse };
+function readOnlyForCopy(bucket: ArchiveBucket, guard: TierParts['copyGuard']): ArchiveBucket {
+  const refusal = (): Promise<never> | null =>
+    guard.suspicion === null ? null : Promise.reject(new MqError('ARCHIVE_UNAVAILABLE', guard.suspicion));
+  return {
+    read: bucket.read.bind(bucket),
+    write: (...args) => refusal() ?? bucket.write(...args),
+    remove: (...args) => refusal() ?? bucket.remove(...args),
+    checkAccess: (...args) => refusal() ?? bucket.checkAccess(...args),
+  };
 }

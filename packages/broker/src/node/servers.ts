@@ -409,6 +409,7 @@ export class Servers {
       state.tables,
       messaging.format,
       parts.groupClock,
+      parts.copyGuard,
       parts.metadataSync,
       parts.disk,
       parts.retention.loop,

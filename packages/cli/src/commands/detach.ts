@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs';
-import { lockDataDirectory, nodeDisk } from '@raftmq/base';
-import { checkDetachable, detachCopy } from '@raftmq/broker-store';
+import { lockDataDirectory, nodeDisk, MqError, silentLogger } from '@raftmq/base';
+import { checkDetachable, detachCopy, hasMoved, hostFile, hostLocationOf } from '@raftmq/broker-store';
 import { BROKER_NAME_PATTERN } from '@raftmq/protocol';
 import { type Command, JSON_OPTION, printChange, UsageError } from '../command.js';
 import { confirm, YES_OPTION } from '../confirm.js';
@@ -11,6 +11,7 @@ export const detachCommand: Command = {
   options: {
     'data-dir': { value: 'DIR', doc: 'the copied data directory of a stopped broker' },
     cluster: { value: 'NAME', doc: 'the name of the new cluster; not that of the original' },
+    force: { doc: 'also detach a copy that has the path and the IP addresses of its original' },
     ...YES_OPTION,
     ...JSON_OPTION,
   },
@@ -27,6 +28,7 @@ export const detachCommand: Command = {
     const { group, nodeId, cluster: original } = await checkDetachable(nodeDisk, dataDir, cluster);
     const lock = await lockDataDirectory(dataDir);
     try {
+      if (!context.options.flag('force')) await refuseOriginal(dataDir);
       await confirm(context, `detach ${dataDir}`, () => [
         `replica ${nodeId} of ${group} in the cluster ${original}, unless this directory is a copy`,
       ]);
@@ -42,3 +44,12 @@ export const detachCommand: Command = {
     return 0;
   },
 };
+
+async function refuseOriginal(dataDir: string): Promise<void> {
+  const record = await hostFile({ disk: nodeDisk, directory: dataDir, logger: silentLogger }).load();
+  if (record === null || hasMoved(record, await hostLocationOf(dataDir, ''))) return;
+  throw new MqError(
+    'PRECONDITION_FAILED',
+    `${dataDir} is not a copy: it has served the cluster ${record.cluster} at this path and with the IP addresses of this machine. Run the command on the clone; if this is the clone, add --force`,
+  );
+}

@@ -80,6 +80,7 @@ beforeEach(async () => {
     faults: { condition: '' },
     isDiskHanging: () => false,
     floating: { held: '' },
+    trustsAddresses: () => true,
     copyGuard: { mayName: () => true },
     driver: {
       status: () => ({

@@ -23,12 +23,13 @@ export const BROKER_GROUP_OPERATIONS = operations({
     isDiagnostic: true,
     audit: null,
     handle: async (services, { calledAddress }) => {
-      const { settings, messaging, addresses, nameservers, isCopy, copyGuard } = services;
+      const { settings, messaging, addresses, nameservers, trustsAddresses, copyGuard } = services;
       // The metadata has the internal addresses, and the NameServers also the advertised ones.
       const needsAdvertised = addresses.hasTwoAddresses && !addresses.isInternal(calledAddress);
-      const routes = needsAdvertised || isCopy ? await nameservers?.cluster().catch(() => []) : [];
-      const brokerGroups = messaging.metadata
-        .brokerGroups()
+      const known = messaging.metadata.brokerGroups();
+ const isTrusted = known.every(({ replicas }) => trustsAddresses(replicas));
+      const routes = needsAdvertised || !isTrusted ? await nameservers?.cluster().catch(() => []) : [];
+      const brokerGroups = known
         .map(({ name, replicas: remembered }) => {
           const route = routes?.find(
             ({ cluster, brokerGroup }) => cluster === settings.cluster && brokerGroup === name,
@@ -38,7 +39,7 @@ export const BROKER_GROUP_OPERATIONS = operations({
           const current = (): typeof remembered =>
             name === settings.brokerGroup ? ownReplicas() : route ? internalReplicas(route) : [];
           const advertised = route && needsAdvertised ? advertisedReplicas(route) : undefined;
-          const shown = withAddressesOf(advertised, isCopy ? current() : remembered);
+          const shown = withAddressesOf(advertised, trustsAddresses(remembered) ? remembered : current());
           return {
             name,
             replicas: shown.map(({ nodeId, host, port }) => ({

@@ -13,8 +13,7 @@ import {
   logWithheldMessage,
   type Clock,
   type Logger,
-  type MqError,
-} from '@raftmq/base';
+  type MqError, type HostPort } from '@raftmq/base';
 import { type GroupAddresses } from '../../cluster/nameservers/addresses.js';
 import { resolveGroup, resolveTopic, type NameserverClient, type Resource } from '@raftmq/protocol';
 import { type RpcChannel } from '@raftmq/rpc';
@@ -62,8 +61,8 @@ export interface ApiServices {
   readonly directory: GroupDirectory;
   readonly liveness: GroupLiveness;
   readonly addresses: Pick<GroupAddresses, 'networkOf'>;
-  /** The data is a copy or a backup, so its remembered addresses may lead clients to the original. */
-  readonly isCopy: boolean;
+  /** False for addresses from the metadata of a copy or a backup that may lead clients to the original. */
+  readonly trustsAddresses: (remembered: readonly HostPort[]) => boolean;
   /** Whether a replica of this broker group is this one, or is connected to it. */
   readonly isConnected: (nodeId: number) => boolean;
   readonly topicSpread: TopicSpread;

@@ -22,8 +22,7 @@ import {
   type Logger,
   type ProbedMetric,
   counterMetrics,
-  countersOf,
-} from '@raftmq/base';
+  countersOf, type HostPort } from '@raftmq/base';
 import { internalAddressOf, type GroupRoute, type NameserverClient } from '@raftmq/protocol';
 import { type RoleStatus } from '@raftmq/raft';
 import { type RpcChannel } from '@raftmq/rpc';
@@ -67,11 +66,8 @@ export interface MetadataSyncOptions {
   readonly channel: (address: string) => RpcChannel;
   /** The setting `joinAlone`: serve without the metadata of other broker groups. */
   readonly joinAlone: boolean;
-  /**
-   * The data comes from a backup. Its addresses of other broker groups may lead to the original
-   * cluster, so only those from the NameServers are used.
-   */
-  readonly isRestored?: boolean;
+  /** Whether addresses come from a backup, and may lead to the original cluster. They are not used. */
+  readonly isFromBackup?: (remembered: readonly HostPort[]) => boolean;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -278,15 +274,16 @@ export class MetadataSync {
 
   /** The other broker groups: those that a NameServer lists, and those known from the metadata. */
   #knownOthers(): readonly Other[] {
-    const { metadata, brokerGroup, cluster, isRestored } = this.#options;
+    const { metadata, brokerGroup, cluster, isFromBackup } = this.#options;
     const others = new Map<string, Other>();
     for (const { key, value } of metadata.table.records('broker')) {
       const name = key.slice('broker/'.length);
       if (value === null || name === brokerGroup) continue;
-      const addresses = decodeBrokerGroup(value).map(({ host, port }) =>
+      const remembered = decodeBrokerGroup(value);
+ const addresses = (isFromBackup?.(remembered) === true ? [] : remembered).map(({ host, port }) =>
         formatHostPort(host, port),
       );
-      others.set(name, { brokerGroup: name, addresses: isRestored ? [] : addresses, hasLed: true });
+      others.set(name, { brokerGroup: name, addresses, hasLed: true });
     }
     for (const { cluster: of, brokerGroup: group, replicas, term } of this.#routes) {
       if (of !== cluster || group === brokerGroup) continue;

@@ -73,8 +73,8 @@ export interface GroupDirectoryOptions {
   /** The floating address of this group, while routes name it. */
   readonly ownFloatingHost?: () => string | undefined;
   readonly metadata: TopicsAndGroups;
-  /** See `ApiServices.isCopy`. */
-  readonly isCopy?: boolean;
+  /** See `ApiServices.trustsAddresses`. */
+  readonly trustsAddresses?: (remembered: readonly HostPort[]) => boolean;
   /** null without NameServers: then this group is the whole cluster. */
   readonly lookup: RouteLookup | null;
   readonly nameservers: Pick<NameserverClient, 'cluster'> | null;
@@ -418,7 +418,7 @@ export class GroupDirectory {
 
   /** Broker groups with the topic that the NameServer does not list, perhaps after its restart. */
   #unnamed(topicName: string, named: readonly TopicGroup[]): readonly TopicGroup[] {
-    const { metadata, ownGroup, clock, isCopy } = this.#options;
+    const { metadata, ownGroup, clock, trustsAddresses } = this.#options;
     const known = metadata.clusterTopic(topicName);
     if (known === null) return [];
     const nowMs = clock.monotonicMs();
@@ -426,7 +426,7 @@ export class GroupDirectory {
     const missing = metadata
       .brokerGroups()
       .flatMap((group) => {
-        if (isCopy !== true) return group;
+        if (trustsAddresses?.(group.replicas) !== false) return group;
         const replicas = this.#addresses.get(group.name)?.internal;
         return replicas === undefined ? [] : { ...group, replicas };
       })

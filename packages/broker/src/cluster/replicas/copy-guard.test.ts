@@ -2,7 +2,7 @@ import { cpSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from '@jest/globals';
-import { silentLogger, systemClock } from '@raftmq/base';
+import { silentLogger, systemClock, type Clock } from '@raftmq/base';
 import { type HostRecord } from '@raftmq/broker-store';
 import { CopyGuard, isSuspectedCopy } from './copy-guard.js';
 
@@ -31,12 +31,13 @@ test.each<[string, Partial<HostRecord>, boolean]>([
   ],
   ['a pod that keeps one NameServer', { ...OTHER_HOST, namesrvAddr: ['ns3:1', 'ns2:9876'] }, false],
 ])('%s', (_, change, isCopy) => {
-  expect(isSuspectedCopy(BEFORE, { ...BEFORE, ...change })).toBe(isCopy);
+  const now = { ...BEFORE, ...change };
+  expect(isSuspectedCopy(BEFORE, now, now.namesrvAddr)).toBe(isCopy);
 });
 
 test('a pod of a cluster without NameServers is no copy', () => {
   const before = { ...BEFORE, namesrvAddr: [] };
-  expect(isSuspectedCopy(before, { ...before, ...OTHER_HOST })).toBe(false);
+  expect(isSuspectedCopy(before, { ...before, ...OTHER_HOST }, [])).toBe(false);
 });
 
 test.each<[string[], string, boolean]>([
@@ -81,6 +82,52 @@ test('a copy does not take the floating address, also after a start without a le
     await expect(open('copy', ['ns2:9876'])).rejects.toThrow(
       /that cluster's floatingAddress.*disable keepalived/,
     );
+  } finally {
+    rmSync(root, { recursive: true });
+  }
+});
+
+test.each([
+  ['isolated for two days', false, 48, true],
+  ['in place of its original for an hour', true, 1, true],
+  ['in place of its original for a day', true, 24, false],
+])('a moved directory runs %s, and then gets other NameServers', async (_, serves, hours, isCopy) => {
+  const root = mkdtempSync(join(tmpdir(), 'raftmq-copy-'));
+  const settings = { ...BEFORE, dataDir: join(root, 'original') };
+  let nowMs = 0;
+  let fireTimer = (): void => undefined;
+  const clock: Clock = {
+    wallMs: () => nowMs,
+    monotonicMs: () => nowMs,
+    setTimer: (delayMs, fire) => {
+      fireTimer = () => {
+        nowMs += delayMs;
+        fire();
+      };
+      return () => undefined;
+    },
+  };
+  const open = async (): Promise<CopyGuard> => {
+    const addresses = { internal: { host: 'broker', port: 1 } };
+    const guard = new CopyGuard({ settings, addresses, isConnected: () => false, clock, logger: silentLogger });
+    await guard.open(true);
+    guard.confirm();
+    return guard;
+  };
+  try {
+    mkdirSync(settings.dataDir);
+    await (await open()).close();
+    cpSync(settings.dataDir, join(root, 'copy'), { recursive: true });
+    settings.dataDir = join(root, 'copy');
+    const running = await open();
+    running.start({ serves: () => serves, restoredAddresses: () => [], listedAddresses: () => Promise.resolve([]) });
+    for (; nowMs < hours * 3_600_000; await new Promise(setImmediate)) fireTimer();
+    settings.namesrvAddr = OTHER_NAMESERVERS.namesrvAddr;
+    expect(running.note !== '').toBe(isCopy);
+    await running.close();
+    const restarted = await open();
+    await restarted.close();
+    expect(restarted.note !== '').toBe(isCopy);
   } finally {
     rmSync(root, { recursive: true });
   }

@@ -4,12 +4,10 @@
  *
  * Invariants: a directory that has both moved and lost all of its NameServers is a suspected copy. It
  * says so in every call and handshake, is served only by brokers that share a NameServer with it, and
- * changes nothing in S3. A directory records a new host only after it has had a leader there.
+ * changes nothing in S3. A directory records a new host only after it has served its cluster there
+ * for a day, because a clone may first boot with the configuration of its original.
  */
 
-import { stat } from 'node:fs/promises';
-import { networkInterfaces } from 'node:os';
-import { resolve } from 'node:path';
 import {
   BoundedMap,
   formatHostPort,
@@ -18,10 +16,9 @@ import {
   nodeDisk,
   type Clock,
   type HostPort,
-  type Logger,
-} from '@raftmq/base';
+  type Logger, gauge, PeriodicTask, type ProbedMetric } from '@raftmq/base';
 import { type AccessObserver, type AuthRequest } from '@raftmq/auth';
-import { HOST_FILE_NAME, hostFile, type HostRecord } from '@raftmq/broker-store';
+import { HOST_FILE_NAME, hostFile, type HostRecord, hasMoved, hostLocationOf, type HostLocation } from '@raftmq/broker-store';
 import { finding, type HealthFinding } from '@raftmq/protocol';
 import { type BrokerSettings } from '../../config/settings.js';
 
@@ -38,6 +35,18 @@ interface CopyGuardOptions {
   readonly logger: Logger;
 }
 
+/** What the guard observes of a running broker. */
+interface RunningBroker {
+  /** Whether it has a leader, and is registered at a NameServer if it has any. */
+  readonly serves: () => boolean;
+  /** The addresses in its metadata, if that comes from a backup; otherwise none. */
+  readonly restoredAddresses: () => readonly HostPort[];
+  /** The addresses that its NameServers list for its cluster; none if they do not respond. */
+  readonly listedAddresses: () => Promise<readonly HostPort[]>;
+}
+
+const CHECK_INTERVAL_MS = 5_000;
+const NEW_HOST_AFTER_MS = 86_400_000;
 const REPORT_MS = 600_000;
 const LOG_INTERVAL_MS = 30_000;
 const REPORTED_COPIES_MAX = 16;
@@ -50,8 +59,13 @@ export class CopyGuard implements AccessObserver {
   readonly #logLimiter = new LogRateLimiter(LOG_INTERVAL_MS);
   /** When each copy was last refused, by its address. */
   readonly #refusedAtMs = new BoundedMap<string, number>(REPORTED_COPIES_MAX);
-  #isCopy = false;
-  #unsaved: HostRecord | null = null;
+  /** null until the guard is open. */
+  #location: HostLocation | null = null;
+  #record: HostRecord | null = null;
+  #savedText = '';
+  #servedMs = 0;
+  #task: PeriodicTask | null = null;
+  #isClosed = false;
   #saved = Promise.resolve();
 
   constructor(options: CopyGuardOptions) {
@@ -85,10 +99,11 @@ export class CopyGuard implements AccessObserver {
    */
   async open(hasData: boolean): Promise<void> {
     const { settings, logger } = this.#options;
-    const now = await hostRecordOf(settings);
+    this.#location = await hostLocationOf(settings.dataDir, settings.floatingAddress);
+    const now = this.#configuredAt(this.#location);
     const before = (hasData ? await this.#file.load() : null) ?? now;
     const isDetached = before.cluster !== now.cluster;
-    this.#isCopy = !isDetached && isSuspectedCopy(before, now);
+    this.#record = isDetached ? now : before;
     const shared = (['namesrvAddr', 'peers', 'floatingAddress'] as const).filter(
       (name) =>
         (isDetached || (this.#isCopy && name === 'floatingAddress')) &&
@@ -105,17 +120,33 @@ export class CopyGuard implements AccessObserver {
       );
     if (this.#isCopy)
       logger.error({ reason: this.suspicion }, 'data directory is treated as a copy');
-    else this.#unsaved = now;
   }
 
-  /** The replica has a leader, so it serves its broker group at this host. */
+  /** Call it after {@link open}. */
+  start(broker: RunningBroker): void {
+    const { clock } = this.#options;
+    this.#task = new PeriodicTask({ clock, intervalMs: CHECK_INTERVAL_MS, run: () => this.#check(broker) });
+    this.#task.start();
+  }
+
+  /** Whether addresses from a backup are known to lead to this cluster, and not to its original. */
+  wereListed(addresses: readonly HostPort[]): boolean {
+    return addresses.every((one) => this.#record?.listedAddresses?.includes(textOf(one)));
+  }
+
+  /** Records the configuration. Call it when the replica has a leader. */
   confirm(): void {
-    if (this.#unsaved !== null) this.#saved = this.#file.save(this.#unsaved);
-    this.#unsaved = null;
+    if (this.#record === null || this.#isClosed || this.#isCopy) return;
+    const location = hasMoved(this.#record, this.#location!) ? this.#record : this.#location!;
+    this.#record = { ...this.#record, ...this.#configuredAt(location) };
+    const text = JSON.stringify(this.#record);
+    if (text !== this.#savedText) this.#saved = this.#file.save(this.#record);
+    this.#savedText = text;
   }
 
   close(): Promise<void> {
-    this.#unsaved = null;
+    this.#isClosed = true;
+    this.#task?.stop();
     return this.#saved;
   }
 
@@ -163,6 +194,40 @@ export class CopyGuard implements AccessObserver {
     return [...found, finding('data-copy', { dataDir }, this.#reason, this.#remedy)];
   }
 
+  metrics(): ProbedMetric[] {
+    return [
+      gauge(
+        'raftmq_data_copy_suspected',
+        '1 if the data directory is treated as a copy, which changes nothing in S3 or at brokers with other NameServers.',
+        () => Number(this.#isCopy),
+      ),
+    ];
+  }
+
+  async #check({ serves, restoredAddresses, listedAddresses }: RunningBroker): Promise<void> {
+    if (this.#isCopy || !serves()) return;
+    this.#servedMs += CHECK_INTERVAL_MS;
+    if (this.#servedMs >= NEW_HOST_AFTER_MS) this.#record = { ...this.#record!, ...this.#location };
+    const restored = restoredAddresses();
+    if (!this.wereListed(restored)) {
+      const listed = new Set((await listedAddresses()).map(textOf));
+      const known = restored.filter((one) => listed.has(textOf(one)) || this.wereListed([one]));
+      this.#record = { ...this.#record!, listedAddresses: known.map(textOf) };
+    }
+    this.confirm();
+  }
+
+  #configuredAt(location: HostLocation): HostRecord {
+    const { cluster, namesrvAddr, peers, floatingAddress } = this.#options.settings;
+    return { ...location, cluster, namesrvAddr, peers, floatingAddress };
+  }
+
+  /** It can change while the broker runs, with `namesrvAddr`. */
+  get #isCopy(): boolean {
+    const { namesrvAddr } = this.#options.settings;
+    return this.#record !== null && isSuspectedCopy(this.#record, this.#location!, namesrvAddr);
+  }
+
   get #path(): string {
     return `${this.#options.settings.dataDir}/${HOST_FILE_NAME}`;
   }
@@ -182,11 +247,8 @@ export function detachCommand(dataDir: string): string {
 }
 
 /** Either change alone is routine: a pod gets a new address, or the NameServers are replaced. */
-export function isSuspectedCopy(before: HostRecord, now: HostRecord): boolean {
-  const hasMoved =
-    before.directory !== now.directory ||
-    before.hostAddresses.some((address) => !now.hostAddresses.includes(address));
-  return hasMoved && !sharesNameservers(before.namesrvAddr, now.namesrvAddr);
+export function isSuspectedCopy(before: HostRecord, now: HostLocation, namesrvAddr: readonly string[]): boolean {
+  return hasMoved(before, now) && !sharesNameservers(before.namesrvAddr, namesrvAddr);
 }
 
 /** Also true if both lists are empty. */
@@ -194,26 +256,10 @@ function sharesNameservers(a: readonly string[], b: readonly string[]): boolean 
   return a.length + b.length === 0 || overlaps(a, b);
 }
 
+function textOf({ host, port }: HostPort): string {
+ return formatHostPort(host, port);
+}
+
 function overlaps(a: readonly string[], b: readonly string[]): boolean {
   return a.some((one) => one !== '' && b.includes(one));
-}
-
-async function hostRecordOf(settings: CopyGuardOptions['settings']): Promise<HostRecord> {
-  const { cluster, dataDir, namesrvAddr, peers, floatingAddress } = settings;
-  const directory = `${resolve(dataDir)}#${(await stat(dataDir, { bigint: true })).ino}`;
-  const hostAddresses = machineAddresses().filter((address) => address !== floatingAddress);
-  return { cluster, directory, hostAddresses, namesrvAddr, peers, floatingAddress };
-}
-
-/** IPv6 addresses count only without IPv4, because temporary ones change daily. */
-function machineAddresses(): string[] {
-  try {
-    const all = Object.values(networkInterfaces()).flatMap((list) => list ?? []);
-    const external = all.filter(({ internal }) => !internal);
-    const ipv4 = external.filter(({ family }) => family === 'IPv4');
-    return (ipv4.length > 0 ? ipv4 : external).map(({ address }) => address);
-  } catch {
-    // A sandbox may forbid the query. The directory still shows a move.
-    return [];
-  }
 }
