@@ -25,6 +25,7 @@ import {
   type ClusterNode,
 } from '../harness/index.js';
 import { pullFields } from '../harness/remoting-client.js';
+import { expectHoursFromNow, wrongClock } from '../integration/messaging/wrong-clock.js';
 import { say } from '../say.js';
 import { TEST_SEED } from '../seed.js';
 import { runTool } from '../tools.js';
@@ -496,6 +497,33 @@ async function finalizeAndOperate(target: Cluster): Promise<void> {
   await producer.sendBatch(Array.from({ length: 10 }, () => ({ topic: 'billing', body: 'x' })));
   expect(await billing.receive(32, 60_000)).toHaveLength(2);
 }
+
+test('a clock is corrected only after the last old replica is upgraded', async () => {
+  const { commit, formatVersion } = BASELINES.at(-1)!;
+  const clock = wrongClock(-8);
+  const run = { processes: false, inject: { clock } };
+  const current = [await cluster.createBroker(0, 'broker-a', run), await cluster.createBroker(1, 'broker-a', run)];
+  const old = await cluster.createBroker(2);
+  const peers = cluster.brokers().map(({ peer }) => peer).join(';');
+  for (const node of cluster.brokers()) node.settings = { ...node.settings, peers };
+  for (const node of current) await node.start({ initialFormatVersion: formatVersion });
+  await cluster.leader();
+  await restart(old, launchers.get(commit)!);
+  await cluster.converged();
+  clock.errorMs = 0;
+  expect(await cluster.transcript('cluster correct-clock --yes')).toMatch(/^1 .*upgrade finalize/);
+
+  await restart(old, RAFTMQ);
+  await cluster.converged();
+  await cluster.run('cluster', 'upgrade', 'finalize');
+  expect(await cluster.run('cluster', 'correct-clock', '--yes')).toContain('moved forward');
+  await cluster.createTopic('plain');
+  await cluster.converged();
+  await cluster.run('raft', 'transfer', 'broker-a', '--to', '2');
+  const client = cluster.remoting(old);
+  await client.send('plain', 'now');
+  expectHoursFromNow((await client.pull('plain'))[0]?.storeTimestampMs, 0);
+});
 
 test('an upgraded cluster and an old backup can skip, retry, limit a group and open a lane', async () => {
   const old = launchers.get(BASELINES[0].commit)!;

@@ -28,7 +28,10 @@ export function hostFile(options: JsonFileOptions): Pick<JsonFile<HostRecord>, '
   return new JsonFile<HostRecord>(options, layout);
 }
 
-export async function hostLocationOf(dataDir: string, floatingAddress: string): Promise<HostLocation> {
+export async function hostLocationOf(
+  dataDir: string,
+  floatingAddress: string,
+): Promise<HostLocation> {
   const directory = `${await realpath(dataDir)}#${(await stat(dataDir, { bigint: true })).ino}`;
   const hostAddresses = machineAddresses().filter((address) => address !== floatingAddress);
   return { directory, hostAddresses };

@@ -130,7 +130,14 @@ export {
   supersededDirectories,
 } from './superseded.js';
 export { checkDetachable, detachCopy } from './backup/detach-copy.js';
-export { hasMoved, HOST_FILE_NAME, hostFile, hostLocationOf, type HostLocation, type HostRecord } from './host-file.js';
+export {
+  hasMoved,
+  HOST_FILE_NAME,
+  hostFile,
+  hostLocationOf,
+  type HostLocation,
+  type HostRecord,
+} from './host-file.js';
 export { markedNameConflict, markNameConflict, NAME_CONFLICT_FILE_NAME } from './name-conflict.js';
 export { type SegmentRange } from './commitlog/segment-list.js';
 export { TermHash } from './messageindex/term-hash.js';

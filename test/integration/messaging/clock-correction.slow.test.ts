@@ -1,17 +1,26 @@
 /* A clock correction survives every recovery, and group time never leaves its broker group (ADR 0104). */
-import { cpSync, renameSync, rmSync } from 'node:fs';
+import { cpSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from '@jest/globals';
 import { Mirror } from '@raftmq/cli';
+import { messagesIn } from '@raftmq/protocol';
 import { archiveLog } from '../../harness/archive-log.js';
-import { raftmqInProcess, startCluster, temporaryDirectory, type Cluster, type ClusterNode } from '../../harness/index.js';
-import { messagesIn } from '../../harness/remoting-client.js';
+import {
+  raftmqInProcess,
+  startCluster,
+  temporaryDirectory,
+  type Cluster,
+  type ClusterNode,
+} from '../../harness/index.js';
 import { expectHoursFromNow, HOUR_MS, TOLERANCE_MS, wrongClock } from './wrong-clock.js';
 
 const remove = (path: string): void => rmSync(path, { recursive: true, force: true });
 
 /** Before the correction, it delays a message, leases one, and gives one a time to live: each of an hour. */
-async function corrected(hours: number, options: Parameters<typeof startCluster>[0] = {}): Promise<Cluster> {
+async function corrected(
+  hours: number,
+  options: Parameters<typeof startCluster>[0] = {},
+): Promise<Cluster> {
   const clock = wrongClock(hours);
   const cluster = await startCluster({ ...options, inject: { clock } });
   clock.errorMs = 0;
@@ -28,7 +37,11 @@ async function corrected(hours: number, options: Parameters<typeof startCluster>
 }
 
 async function receive(cluster: Cluster): Promise<string[]> {
-  const consumer = await cluster.simpleConsumer({ group: 'billing', subscriptions: { orders: '*' }, awaitMs: 0 });
+  const consumer = await cluster.simpleConsumer({
+    group: 'billing',
+    subscriptions: { orders: '*' },
+    awaitMs: 0,
+  });
   const messages = await consumer.receive(8, HOUR_MS).finally(() => consumer.close());
   return messages.map(({ body }) => body.toString());
 }
@@ -58,12 +71,36 @@ async function archive(cluster: Cluster, replicas = cluster.brokers()): Promise<
   await archiveLog(cluster, replicas);
 }
 
+test('a restart between a step forward and its correction ends no delay', async () => {
+  const clock = wrongClock(-8);
+  const cluster = await startCluster({ inject: { clock } });
+  const manifest = (): string =>
+    ['a', 'b']
+      .map((slot) => readFileSync(join(cluster.node().dataDir, `raft/boot-${slot}`), 'hex'))
+      .join();
+  const before = manifest();
+  clock.errorMs = 0;
+  await cluster.createTopic('later', 'DELAY');
+  await (await cluster.producer()).send({ topic: 'later', body: 'delayed', delayMs: HOUR_MS });
+  await cluster.eventually('the step is saved', () => manifest() !== before);
+  await (await cluster.node().restart()).ready();
+  expect(await cluster.run('cluster', 'correct-clock', '--yes')).toContain('moved forward');
+  await (await cluster.node().restart()).ready();
+  await expectDue(cluster, 'later', 1);
+});
+
 describe.each([8, -8])('after a start with a clock that is %i hours off', (hours) => {
   test('all replicas crash before a checkpoint, and then rebuild their state', async () => {
-    const cluster = await corrected(hours, { replicas: 3, settings: { checkpointIntervalMs: '10m', trustDataCopy: true } });
+    const cluster = await corrected(hours, {
+      replicas: 3,
+      settings: { checkpointIntervalMs: '10m', trustDataCopy: true },
+    });
     // The files of a running broker are what a crash leaves.
     for (const { dataDir } of cluster.brokers())
-      cpSync(dataDir, `${dataDir}-crashed`, { recursive: true, filter: (path) => !path.includes('lock.') });
+      cpSync(dataDir, `${dataDir}-crashed`, {
+        recursive: true,
+        filter: (path) => !path.includes('lock.'),
+      });
     const crash = (dataDir: string): void => {
       remove(dataDir);
       renameSync(`${dataDir}-crashed`, dataDir);
@@ -76,18 +113,31 @@ describe.each([8, -8])('after a start with a clock that is %i hours off', (hours
   });
 
   test('a replica gets the correction with a snapshot, and finds archived messages by time', async () => {
-    const cluster = await corrected(hours, { replicas: 3, settings: { segmentSizeBytes: '64KiB' } });
+    const cluster = await corrected(hours, {
+      replicas: 3,
+      settings: { segmentSizeBytes: '64KiB' },
+    });
     await cluster.admin.topics.setRetention('orders', { retentionMs: HOUR_MS, retentionBytes: 0 });
     await expectCorrected(cluster);
     await archive(cluster);
     const node = await cluster.follower();
-    await node.whileDown(() => remove(node.dataDir));
+    await node.stop();
+    remove(node.dataDir);
+    await node.start();
     await cluster.converged();
-    await cluster.eventually('it leads', async () => (await cluster.cli(`raft transfer broker-a --to ${node.id}`)).code === 0);
+    await cluster.eventually(
+      'it leads',
+      async () => (await cluster.cli(`raft transfer broker-a --to ${node.id}`)).code === 0,
+    );
     const client = cluster.remoting(node);
-    for (const [byMs, offset] of [[-TOLERANCE_MS, '0'], [TOLERANCE_MS, '1']] as const) {
+    for (const [byMs, offset] of [
+      [-TOLERANCE_MS, '0'],
+      [TOLERANCE_MS, '1'],
+    ] as const) {
       const query = { topic: 'probe', queueId: 0, timestamp: Date.now() + byMs };
-      expect((await client.ok('SEARCH_OFFSET_BY_TIMESTAMP', query)).fields).toMatchObject({ offset });
+      expect((await client.ok('SEARCH_OFFSET_BY_TIMESTAMP', query)).fields).toMatchObject({
+        offset,
+      });
     }
     expect(await client.pull('orders')).toHaveLength(1);
     await expectCorrected(cluster);
@@ -110,18 +160,31 @@ describe.each([8, -8])('after a start with a clock that is %i hours off', (hours
       JSON.parse(await target.run('restore', 'topic', topic, '--as', name, '--json', ...flags));
     const since = new Date(Date.now() - TOLERANCE_MS).toISOString();
     expect(await restore('orders', 'a', '--from', backup)).toMatchObject({ messages: 1 });
-    expect(await restore('orders', 'b', '--from-archive', source.node().dataDir)).toMatchObject({ messages: 1 });
-    expect(await restore('probe', 'c', '--from', backup, '--since', since)).toMatchObject({ messages: 1, expired: 1 });
+    expect(await restore('orders', 'b', '--from-archive', source.node().dataDir)).toMatchObject({
+      messages: 1,
+    });
+    expect(await restore('probe', 'c', '--from', backup, '--since', since)).toMatchObject({
+      messages: 1,
+      expired: 1,
+    });
     await restore('later', 'd', '--from', backup);
     await expectDue(target, 'd', 1);
   });
 
   test('a mirror continues across the correction, and keeps the delay of a retry', async () => {
     const clock = wrongClock(hours);
-    const [active, standby] = await Promise.all([startCluster({ inject: { clock } }), corrected(-hours)]);
+    const [active, standby] = await Promise.all([
+      startCluster({ inject: { clock } }),
+      corrected(-hours),
+    ]);
     clock.errorMs = 0;
     const round = async (): Promise<void> => {
-      const mirror = new Mirror({ name: 'standby', from: active.clientOptions, to: standby.clientOptions, topics: ['mails'] });
+      const mirror = new Mirror({
+        name: 'standby',
+        from: active.clientOptions,
+        to: standby.clientOptions,
+        topics: ['mails'],
+      });
       await mirror.round().finally(() => mirror.close());
     };
     const client = active.remoting();
@@ -131,11 +194,23 @@ describe.each([8, -8])('after a start with a clock that is %i hours off', (hours
     await active.run('cluster', 'correct-clock', '--yes');
     await client.send('mails', 'after', { UNIQ_KEY: 'after' });
     const [first] = await client.pull('mails', { consumerGroup: 'mailer' });
-    await client.ok('UPDATE_CONSUMER_OFFSET', { consumerGroup: 'mailer', topic: 'mails', queueId: 0, commitOffset: 1 });
-    await client.ok('CONSUMER_SEND_MSG_BACK', { group: 'mailer', offset: first!.physicalOffset, delayLevel: 18 });
+    await client.ok('UPDATE_CONSUMER_OFFSET', {
+      consumerGroup: 'mailer',
+      topic: 'mails',
+      queueId: 0,
+      commitOffset: 1,
+    });
+    await client.ok('CONSUMER_SEND_MSG_BACK', {
+      group: 'mailer',
+      offset: first!.physicalOffset,
+      delayLevel: 18,
+    });
     await round();
     expect(await standby.remoting().pull('mails')).toHaveLength(2);
-    const { timers } = await standby.admin.copies.listTimers({ brokerGroup: 'broker-a', topic: '%RETRY%mailer' });
+    const { timers } = await standby.admin.copies.listTimers({
+      brokerGroup: 'broker-a',
+      topic: '%RETRY%mailer',
+    });
     expect(timers).toHaveLength(1);
     expectHoursFromNow(timers[0]!.dueMs + timers[0]!.clockOffsetMs, 2);
   });
@@ -148,7 +223,9 @@ describe.each([8, -8])('after a start with a clock that is %i hours off', (hours
     clock.errorMs = 0;
     await node.ready();
     await cluster.ready();
-    expect(await cluster.run('cluster', 'correct-clock', '--yes')).toMatch(/broker-a is right.*broker-b has moved/s);
+    expect(await cluster.run('cluster', 'correct-clock', '--yes')).toMatch(
+      /broker-a is right.*broker-b has moved/s,
+    );
     return cluster;
   }
 
@@ -158,10 +235,28 @@ describe.each([8, -8])('after a start with a clock that is %i hours off', (hours
       const topic = `from-${first!.group}`;
       await cluster.createTopic(topic);
       await cluster.remoting(second).send(topic, 'old', { UNIQ_KEY: 'old' });
-      await cluster.admin.consumerGroups.create({ name: topic, fifo: false, maxAttempts: 9, consumeFrom: { kind: 'last' } });
-      const pop = { consumerGroup: topic, topic, queueId: 0, maxMsgNums: 8, invisibleTime: HOUR_MS, pollTime: 0, bornTime: Date.now(), initMode: 1, exp: '*', expType: 'TAG' };
+      await cluster.admin.consumerGroups.create({
+        name: topic,
+        fifo: false,
+        maxAttempts: 9,
+        consumeFrom: { kind: 'last' },
+      });
+      const pop = {
+        consumerGroup: topic,
+        topic,
+        queueId: 0,
+        maxMsgNums: 8,
+        invisibleTime: HOUR_MS,
+        pollTime: 0,
+        bornTime: Date.now(),
+        initMode: 1,
+        exp: '*',
+        expType: 'TAG',
+      };
       await cluster.remoting(first).call('POP_MESSAGE', pop);
-      await cluster.eventually('the start is shared', () => second!.broker.tables.metadata.value(`start/${topic}/${topic}`) !== null);
+      // The deletion waits for an exchange of all metadata.
+      await cluster.run('group', 'create', 'marker');
+      await cluster.run('group', 'delete', 'marker', '--yes');
       await cluster.remoting(second).send(topic, 'new', { UNIQ_KEY: 'new' });
       const popped = messagesIn(await cluster.remoting(second).ok('POP_MESSAGE', pop));
       expect(popped.map(({ body }) => body.toString())).toEqual(['new']);
@@ -172,7 +267,9 @@ describe.each([8, -8])('after a start with a clock that is %i hours off', (hours
     const cluster = await twoGroups();
     await cluster.run('cluster', 'decommission', 'broker-b', '--linger', '0', '--yes');
     const node = cluster.node(0, 'broker-b');
-    await node.whileDown(() => remove(node.dataDir));
+    await node.stop();
+    remove(node.dataDir);
+    await node.start();
     await cluster.ready();
     await cluster.run('cluster', 'join', 'broker-b');
     await cluster.createTopic('probe');

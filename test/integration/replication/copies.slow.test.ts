@@ -6,7 +6,9 @@ import {
   raftmqInProcess,
   startCluster,
   type Cluster,
-  type ClusterNode, temporaryDirectory } from '../../harness/index.js';
+  type ClusterNode,
+  temporaryDirectory,
+} from '../../harness/index.js';
 import { changeEverything, cloneOf, findingsOf, seed, stateOf } from './copies.js';
 
 const OPTIONS = { nameserver: true, clusterSecret: true };
@@ -121,11 +123,10 @@ test('a clone that first boots while its original is down is refused later', asy
   const cluster = await production(OPTIONS);
   const staging = await startCluster({ ...OPTIONS, groups: 0 });
   const copy = await cloneOf(cluster.node(), staging);
-  await cluster.node().whileDown(async () => {
+  await cluster.node().stop();
     await (await copy.start({ namesrvAddr: cluster.nameserver.grpc })).ready();
     await copy.stop();
-  });
-  await cluster.ready();
+  await cluster.start();
   await expectShared(cluster, 'returned');
   const before = await stateOf(cluster);
   await staging.start();
@@ -136,9 +137,9 @@ test('a clone that first boots while its original is down is refused later', asy
 
 test('detach refuses the directory of a stopped original', async () => {
   const node = (await startCluster()).node();
-  const refused = await node.whileDown(() => detach(node, '--yes'));
-  expect(refused).toMatchObject({ code: 1, stderr: expect.stringContaining('is not a copy') });
   await node.stop();
+  const refused = await detach(node, '--yes');
+  expect(refused).toMatchObject({ code: 1, stderr: expect.stringContaining('is not a copy') });
   expect(await detach(node, '--yes', '--force')).toMatchObject({ code: 0 });
 });
 
@@ -155,7 +156,9 @@ test('a restored cluster works without NameServers once they have listed its bro
   const before = await stateOf(cluster);
   const nodes = (await restored.start()).brokers();
   await restored.eventually('the addresses are recorded', () =>
-    nodes.every(({ dataDir }) => nodes.every(({ grpc }) => readFileSync(join(dataDir, 'host.json'), 'utf8').includes(grpc))),
+    nodes.every(({ dataDir }) =>
+      nodes.every(({ grpc }) => readFileSync(join(dataDir, 'host.json'), 'utf8').includes(grpc)),
+    ),
   );
   await restored.nameserver.stop();
   for (const node of nodes) await node.restart();
@@ -192,7 +195,10 @@ test('stores move, and NameServers fail or are replaced, one broker at a time', 
     }
   };
   const useNameservers = (...all: ClusterNode[]): Promise<void> =>
-    roll((node) => (node.settings = { ...node.settings, namesrvAddr: all.map(({ grpc }) => grpc).join(';') }));
+    roll(
+      (node) =>
+        (node.settings = { ...node.settings, namesrvAddr: all.map(({ grpc }) => grpc).join(';') }),
+    );
   await cluster.nameserver.stop();
   const second = await (await cluster.createNameserver()).start();
   await useNameservers(second);

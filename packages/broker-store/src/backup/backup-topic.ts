@@ -6,7 +6,9 @@ import {
   storedQueueId,
   storedQueueOffset,
   storedTopic,
-  topicTypes, ClockCorrections } from '@raftmq/protocol';
+  topicTypes,
+  ClockCorrections,
+} from '@raftmq/protocol';
 import { isTombstone, type Entry } from '@raftmq/raft';
 import { type ArchivedQueue } from '../archive/ports.js';
 import { scanInSteps } from '../commitlog/scan.js';

@@ -5,7 +5,9 @@ import {
   isStoredMessage,
   storedSizeBytes,
   storedTopic,
-  type TopicType, type ClockCorrections } from '@raftmq/protocol';
+  type TopicType,
+  type ClockCorrections,
+} from '@raftmq/protocol';
 import { ENTRY_HEADER_SIZE_BYTES, entryType, type Entry } from '@raftmq/raft';
 import { eachRecord, type DataBlock } from '../archive/data-format.js';
 import { RECORD_BYTES_MIN } from '../archive/layout.js';

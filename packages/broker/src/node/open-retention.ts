@@ -1,4 +1,3 @@
-import { type GroupClock } from '@raftmq/raft';
 import { type Clock, type Logger } from '@raftmq/base';
 import { type ArchiveFiles, type CommitLog } from '@raftmq/broker-store';
 import { type peerProto } from '@raftmq/rpc';
@@ -32,7 +31,7 @@ interface RetentionOptions {
   /** Not called before the loops start. */
   readonly peers: () => Pick<PeerCalls, 'ask' | 'askAt' | 'askOthers'>;
   readonly clock: Clock;
-  readonly groupClock: GroupClock;
+  readonly groupClock: Clock & { readonly startOffsetMs?: number };
   readonly logger: Logger;
 }
 

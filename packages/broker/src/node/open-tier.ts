@@ -88,7 +88,9 @@ export function openTier(parts: TierParts): S3Tier {
 
 function readOnlyForCopy(bucket: ArchiveBucket, guard: TierParts['copyGuard']): ArchiveBucket {
   const refusal = (): Promise<never> | null =>
-    guard.suspicion === null ? null : Promise.reject(new MqError('ARCHIVE_UNAVAILABLE', guard.suspicion));
+    guard.suspicion === null
+      ? null
+      : Promise.reject(new MqError('ARCHIVE_UNAVAILABLE', guard.suspicion));
   return {
     read: bucket.read.bind(bucket),
     write: (...args) => refusal() ?? bucket.write(...args),

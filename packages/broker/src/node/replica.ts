@@ -11,7 +11,9 @@ import {
   type Disk,
   lockDataDirectory,
   readBootId,
-  removeSync, Slicer } from '@raftmq/base';
+  removeSync,
+  Slicer,
+} from '@raftmq/base';
 import {
   ArchiveStore,
   type CommitLog,

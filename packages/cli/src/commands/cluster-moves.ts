@@ -88,7 +88,7 @@ export const clusterDrainCommand: Command = {
 };
 
 function stepText(stepMs: number): string {
- return `${stepMs < 0 ? 'back' : 'forward'} by ${Math.round(Math.abs(stepMs) / 1_000)} s`;
+  return `${stepMs < 0 ? 'back' : 'forward'} by ${Math.round(Math.abs(stepMs) / 1_000)} s`;
 }
 
 /** `raftmq cluster correct-clock`. */
@@ -96,7 +96,7 @@ export const clusterCorrectClockCommand: Command = {
   positionals: [],
   options: { ...ADMIN_OPTIONS, ...YES_OPTION, ...JSON_OPTION },
   notes: [
-    'Run it after you have corrected the clocks of the machines, and before you restart their brokers. Clients keep running, and delays, leases and retention keep their length.',
+    'Run it after you have corrected the clocks of the machines. Clients keep running, and delays, leases and retention keep their length.',
     "It changes only the broker groups whose time is wrong. Each leader's clock must be within a minute of this machine's.",
   ],
   run: async (context) => {
@@ -104,14 +104,21 @@ export const clusterCorrectClockCommand: Command = {
       const planned = await admin.brokerGroups.correctClocks({ dryRun: true });
       const wrong = planned.filter(({ stepMs }) => stepMs !== 0);
       if (wrong.length === 0) return planned;
-      for (const { name, stepMs } of wrong) context.output.note(`the time of ${name} would move ${stepText(stepMs)}`);
+      for (const { name, stepMs } of wrong)
+        context.output.note(`the time of ${name} would move ${stepText(stepMs)}`);
       await confirm(context, `set the time to ${new Date().toISOString()}`, () =>
-        wrong.filter(({ stepMs }) => stepMs < 0).map(({ name }) => `the later store times in ${name}: those messages permanently get this time`),
+        wrong
+          .filter(({ stepMs }) => stepMs < 0)
+          .map(
+            ({ name }) =>
+              `the later store times in ${name}: those messages permanently get this time`,
+          ),
       );
       return admin.brokerGroups.correctClocks();
     });
-    const lines = brokerGroups.map(({ name, stepMs }) =>
-      `the time of ${name} ${stepMs === 0 ? 'is right' : `has moved ${stepText(stepMs)}`}`,
+    const lines = brokerGroups.map(
+      ({ name, stepMs }) =>
+        `the time of ${name} ${stepMs === 0 ? 'is right' : `has moved ${stepText(stepMs)}`}`,
     );
     printChange(context, lines.join('\n'), { brokerGroups });
     return 0;

@@ -1,6 +1,12 @@
 import { existsSync } from 'node:fs';
 import { lockDataDirectory, nodeDisk, MqError, silentLogger } from '@raftmq/base';
-import { checkDetachable, detachCopy, hasMoved, hostFile, hostLocationOf } from '@raftmq/broker-store';
+import {
+  checkDetachable,
+  detachCopy,
+  hasMoved,
+  hostFile,
+  hostLocationOf,
+} from '@raftmq/broker-store';
 import { BROKER_NAME_PATTERN } from '@raftmq/protocol';
 import { type Command, JSON_OPTION, printChange, UsageError } from '../command.js';
 import { confirm, YES_OPTION } from '../confirm.js';
@@ -46,7 +52,11 @@ export const detachCommand: Command = {
 };
 
 async function refuseOriginal(dataDir: string): Promise<void> {
-  const record = await hostFile({ disk: nodeDisk, directory: dataDir, logger: silentLogger }).load();
+  const record = await hostFile({
+    disk: nodeDisk,
+    directory: dataDir,
+    logger: silentLogger,
+  }).load();
   if (record === null || hasMoved(record, await hostLocationOf(dataDir, ''))) return;
   throw new MqError(
     'PRECONDITION_FAILED',

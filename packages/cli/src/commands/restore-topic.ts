@@ -101,7 +101,9 @@ async function restore(admin: AdminClient, context: CommandContext): Promise<num
         `${name} has the default retention, and only the messages that had reached its queues, including expired ones`,
     );
   if (archived !== null && text !== '')
- output.note('archive files do not record "raftmq cluster correct-clock": if it has moved the time of this broker group forward, --since omits too many messages, so restore without it');
+    output.note(
+      'archive files do not record "raftmq cluster correct-clock": if it has moved the time of this broker group forward, --since omits too many messages, so restore without it',
+    );
   const omissions = [...describeLeftOut(leftOut), ...describeDamage(archived)];
   for (const line of [...omissions, ...verification.findingLines()]) output.note(line);
   const { openTransactions: undecided, ...others } = leftOut;

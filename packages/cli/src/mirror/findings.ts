@@ -55,7 +55,10 @@ export function reportLeftovers(
 ): void {
   const timers = parts.flatMap(({ brokerGroup }) => pending.of(brokerGroup, topic));
   if (timers.length > 0 && !isRetryTopic(topic)) {
-    const lastMs = timers.reduce((latest, one) => Math.max(latest, one.dueMs + one.clockOffsetMs), 0);
+    const lastMs = timers.reduce(
+      (latest, one) => Math.max(latest, one.dueMs + one.clockOffsetMs),
+      0,
+    );
     report.leaveBehind(
       `topic ${topic} has ${timers.length} delayed messages that are not due; keep the active cluster and the mirror running until ${new Date(lastMs).toISOString()}, or recall them`,
     );

@@ -79,7 +79,12 @@ export async function* pendingTimers(parts: readonly Part[]): AsyncIterable<{
     for await (const timers of part.topic.delayed())
       yield {
         queue: sourceQueue(part, TIMER_QUEUE_ID),
-        timers: timers.map(({ dueMs, record }) => ({ id: id++, dueMs: dueMs + offsetMs, record, isExpired: hasExpired(part, record, dueMs) })),
+        timers: timers.map(({ dueMs, record }) => ({
+          id: id++,
+          dueMs: dueMs + offsetMs,
+          record,
+          isExpired: hasExpired(part, record, dueMs),
+        })),
       };
   }
 }

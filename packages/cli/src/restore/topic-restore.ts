@@ -22,7 +22,9 @@ import {
   pendingTimers,
   sourceQueue,
   storedRuns,
-  type Part, storedAtMs } from './backup-source.js';
+  type Part,
+  storedAtMs,
+} from './backup-source.js';
 
 const COPY_NAME = 'restore';
 /** The mark on the restored topic: `identity/sinceMs`. */
@@ -117,7 +119,7 @@ export class TopicRestore {
         if (!this.#firstOffsets.has(queueKey(queue)))
           this.#firstOffsets.set(queueKey(queue), storedQueueOffset(records[0]!));
         const part = this.#partOf(queue);
-const recent = records.filter((record) => this.#isRecent(part, record));
+        const recent = records.filter((record) => this.#isRecent(part, record));
         return { queue, records: this.#count(recent, (record) => hasExpired(part, record)) };
       });
       await this.#withCopy((copy) =>
@@ -188,10 +190,9 @@ const recent = records.filter((record) => this.#isRecent(part, record));
       // Producers may use the topic during the restore.
       allowsOthers: true,
       isSelected: (queue, record) => this.#isRecent(this.#partOf(queue), record),
- hasExpired: (queue, record) => hasExpired(this.#partOf(queue), record),
+      hasExpired: (queue, record) => hasExpired(this.#partOf(queue), record),
       isKnownGap: ({ brokerGroup, queueId }, fromOffset, endOffset) =>
-        this.#partOf({ brokerGroup })
-          .topic.isKnownGap?.(queueId, fromOffset, endOffset) === true,
+        this.#partOf({ brokerGroup }).topic.isKnownGap?.(queueId, fromOffset, endOffset) === true,
       async *records() {
         for await (const runs of storedRuns(parts, () => undefined)) yield* runs;
       },
@@ -205,8 +206,8 @@ const recent = records.filter((record) => this.#isRecent(part, record));
   }
 
   #partOf({ brokerGroup }: { readonly brokerGroup: string }): Part {
- return this.#options.parts.find((part) => part.brokerGroup === brokerGroup)!;
-}
+    return this.#options.parts.find((part) => part.brokerGroup === brokerGroup)!;
+  }
 
   #isRecent(part: Part, record: Buffer): boolean {
     return storedAtMs(part, record) >= this.#sinceMs;

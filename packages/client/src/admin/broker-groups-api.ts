@@ -115,10 +115,15 @@ export class BrokerGroupsApi {
    * @throws MqError `PRECONDITION_FAILED` if a leader's clock is more than a minute from this machine's,
    * or before format version 11; `HA_NOT_AVAILABLE` if a broker group is down
    */
-  async correctClocks(options: { readonly dryRun?: boolean } = {}): Promise<{ name: string; stepMs: number }[]> {
+  async correctClocks(
+    options: { readonly dryRun?: boolean } = {},
+  ): Promise<{ name: string; stepMs: number }[]> {
     const steps = [];
     for (const group of await this.#calls.brokerGroups()) {
-      const { stepMs } = await this.#calls.call(group, 'CorrectClock', { nowMs: Date.now(), dryRun: options.dryRun ?? false });
+      const { stepMs } = await this.#calls.call(group, 'CorrectClock', {
+        nowMs: Date.now(),
+        dryRun: options.dryRun ?? false,
+      });
       steps.push({ name: group.name, stepMs });
     }
     return steps;

@@ -29,11 +29,16 @@ const DRIFT_MAX = 0.05;
 const LAG_INTERVAL_MS = 1_000;
 /** A smaller change of the lag is not worth a write. */
 const LAG_STEP_MS = 25;
+/** A larger lag is a wrong clock, which `doctor` reports until an operator corrects it. */
+const WRONG_CLOCK_MS = 60_000;
+const LEAD_SECONDS_MAX = 2 ** 31 - 1;
 
 /** Persists across restarts how far group time lags the machine's wall clock. */
 export interface LagStore {
   readonly lagMs: number;
-  saveLag(lagMs: number): Promise<void>;
+  /** The wall clock minus group time, while a step forward awaits its correction; otherwise 0. */
+  readonly leadSeconds?: number;
+  saveLag(lagMs: number, leadSeconds: number): Promise<void>;
 }
 
 /**
@@ -62,7 +67,9 @@ export class GroupClock implements Clock {
   jumps = 0;
   /** How far a right wall clock is ahead of group time, since an operator's correction (ADR 0104). */
   #offsetMs = (): number => 0;
-  /** That offset at startup. */
+  #lagStore: LagStore | null = null;
+  #isCorrected = false;
+  /** How far the wall clock was taken to be ahead of group time at startup. */
   startOffsetMs = 0;
 
   constructor(machine: Clock, logger: Logger) {
@@ -128,20 +135,24 @@ export class GroupClock implements Clock {
 
   /**
    * Restores the previous process's lag behind the wall clock, and saves the lag periodically.
-   * Otherwise group time would jump ahead when all replicas restart. A lag of 5 s or more indicates
-   * a wrong clock and is not saved. Call once, at startup.
+   * Otherwise group time would jump ahead when all replicas restart. A lag of more than a minute is
+   * restored by {@link startCorrected}, and one between that and 5 s is not saved. Call once, at startup.
    * @returns a function that stops the saving
    */
   persistLag(store: LagStore, onFailure: (error: unknown) => void): CancelTimer {
     this.#timeMs -= store.lagMs;
+    this.#lagStore = store;
     let isSaving = false;
     const saveIfChanged = (): void => {
       cancel = this.setTimer(LAG_INTERVAL_MS, saveIfChanged);
       const behindMs = Math.round(this.differenceMs);
       const lagMs = behindMs >= LAG_STEP_MS && behindMs < LATE_MAX_MS ? behindMs : 0;
-      if (isSaving || Math.abs(lagMs - store.lagMs) < LAG_STEP_MS) return;
+      const savedSeconds = store.leadSeconds ?? 0;
+      const leadSeconds = this.#leadSeconds(behindMs, savedSeconds);
+      const isSaved = Math.abs(lagMs - store.lagMs) < LAG_STEP_MS && leadSeconds === savedSeconds;
+      if (isSaving || isSaved) return;
       isSaving = true;
-      store.saveLag(lagMs).then(() => (isSaving = false), onFailure);
+      store.saveLag(lagMs, leadSeconds).then(() => (isSaving = false), onFailure);
     };
     let cancel = this.setTimer(LAG_INTERVAL_MS, saveIfChanged);
     return () => cancel();
@@ -153,9 +164,11 @@ export class GroupClock implements Clock {
    * @param appliedOffsetMs the same for the applied entries, at any time
    */
   startCorrected(offsetMs: number, appliedOffsetMs: () => number): void {
-    this.startOffsetMs = offsetMs;
+    const leadMs = (this.#lagStore?.leadSeconds ?? 0) * 1_000;
+    this.startOffsetMs = leadMs === 0 ? offsetMs : Math.max(offsetMs, leadMs);
+    this.#isCorrected = true;
     this.#offsetMs = appliedOffsetMs;
-    this.#timeMs -= offsetMs;
+    this.#timeMs -= this.startOffsetMs;
   }
 
   /** Advances to a timestamp found in the log, so that store timestamps do not stall. */
@@ -176,6 +189,14 @@ export class GroupClock implements Clock {
         () => this.jumps,
       ),
     ]);
+  }
+
+  /** Rounded up, so that nothing ends early. It includes the offset, so it stays true after a correction. */
+  #leadSeconds(behindMs: number, savedSeconds: number): number {
+    if (!this.#isCorrected) return savedSeconds;
+    if (behindMs <= WRONG_CLOCK_MS) return 0;
+    const seconds = Math.ceil((behindMs + this.#offsetMs()) / 1_000);
+    return Math.max(-LEAD_SECONDS_MAX, Math.min(LEAD_SECONDS_MAX, seconds)) || 1;
   }
 
   #noticeJump(wallLeadMs: number, nowMs: number): void {

@@ -32,6 +32,7 @@ const UNSYNCED = 2;
 const LOG_UNVERIFIED = 4;
 const BOOT_ID_SIZE_BYTES_MAX = 64;
 const LAG_OFFSET = 66;
+const LEAD_OFFSET = 68;
 const MARKER_NAME = 'disk-failed';
 
 /**
@@ -54,6 +55,7 @@ interface Run {
   readonly logUnverified: boolean;
   readonly bootId: string;
   readonly lagMs: number;
+  readonly leadSeconds: number;
 }
 
 export interface BootManifestOptions {
@@ -85,6 +87,7 @@ export class BootManifest implements LogVerificationStore {
   #isOnlyTorn = false;
   #lastLostEntry: EntryId | null = null;
   #lagMs = 0;
+  #leadSeconds = 0;
   #isFlushed = false;
   #hasFailed = false;
 
@@ -161,7 +164,13 @@ export class BootManifest implements LogVerificationStore {
     return this.#lagMs;
   }
 
-  saveLag(lagMs: number): Promise<void> {
+  /** See `LagStore.leadSeconds`. */
+  get leadSeconds(): number {
+    return this.#leadSeconds;
+  }
+
+  saveLag(lagMs: number, leadSeconds = 0): Promise<void> {
+    this.#leadSeconds = leadSeconds;
     this.#lagMs = lagMs;
     return this.#save(false);
   }
@@ -204,6 +213,7 @@ export class BootManifest implements LogVerificationStore {
     const hasMarker = await disk.exists(marker);
     this.#lastRun = classifyLastRun(last, hasMarker, this.#options);
     this.#lagMs = last?.lagMs ?? 0;
+    this.#leadSeconds = last?.leadSeconds ?? 0;
     const mayHaveLostWrites =
       this.#lastRun === 'power-loss' ||
       this.#lastRun === 'disk-failed' ||
@@ -236,7 +246,8 @@ export class BootManifest implements LogVerificationStore {
     const bootId = this.#options.bootId ?? '';
     const unsynced = this.#unsynced;
     const logUnverified = this.#logUnverified;
-    return this.#slots.save(encode({ clean, unsynced, logUnverified, bootId, lagMs: this.#lagMs }));
+    const { lagMs, leadSeconds } = this;
+    return this.#slots.save(encode({ clean, unsynced, logUnverified, bootId, lagMs, leadSeconds }));
   }
 }
 
@@ -252,13 +263,14 @@ function classifyLastRun(
   return isSameBoot(last.bootId, bootId ?? '') ? 'same-boot' : 'power-loss';
 }
 
-function encode({ clean, unsynced, logUnverified, bootId, lagMs }: Run): Buffer {
+function encode({ clean, unsynced, logUnverified, bootId, lagMs, leadSeconds }: Run): Buffer {
   const payload = Buffer.alloc(FORMAT.payloadSizeBytes);
   payload[0] =
     (clean ? CLEAN : 0) | (unsynced ? UNSYNCED : 0) | (logUnverified ? LOG_UNVERIFIED : 0);
   assert(Buffer.byteLength(bootId) <= BOOT_ID_SIZE_BYTES_MAX, 'boot ids are short');
   payload[1] = payload.write(bootId, 2);
   payload.writeUInt16BE(lagMs, LAG_OFFSET);
+  payload.writeInt32BE(leadSeconds, LEAD_OFFSET);
   return payload;
 }
 
@@ -270,5 +282,6 @@ function decode(payload: Buffer): Run {
     logUnverified: (flags & LOG_UNVERIFIED) !== 0,
     bootId: payload.toString('utf8', 2, 2 + payload[1]!),
     lagMs: payload.readUInt16BE(LAG_OFFSET),
+    leadSeconds: payload.readInt32BE(LEAD_OFFSET),
   };
 }

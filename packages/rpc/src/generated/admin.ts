@@ -248,6 +248,7 @@ export declare namespace adminProto {
   interface CopyStateResponse { readonly result: AdminResult | null; readonly block: Buffer; }
   interface CorrectClockRequest {
     /** The caller's clock, in Unix milliseconds. The leader's must be within a minute of it. */ readonly nowMs: number;
+    /** Only computes the step. */ readonly dryRun: boolean;
   }
   interface CorrectClockResponse {
     readonly result: AdminResult | null;
@@ -834,6 +835,7 @@ export declare namespace adminProto {
     readonly id: number;
     readonly topic: string;
     /** The origin field of the record. */ readonly origin: Buffer;
+    /** A clock correction does not rename a timer, so its delivery time is due_ms plus this. */ readonly clockOffsetMs: number;
   }
   interface PrepareMoveRequest { readonly brokerGroup: string; }
   interface PrepareMoveResponse {
@@ -1228,6 +1230,7 @@ export declare namespace adminProto {
   interface TimerName { readonly dueMs: number; readonly id: number; }
   /** At most 1,024. */
   interface TimerNames { readonly timers: readonly TimerName[]; }
+  /** due_ms is the delivery time, including the clock correction. */
   interface TimerRecord { readonly dueMs: number; readonly id: number; readonly record: Buffer; }
   interface Topic {
     readonly name: string;

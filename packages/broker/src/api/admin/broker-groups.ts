@@ -27,28 +27,31 @@ export const BROKER_GROUP_OPERATIONS = operations({
       // The metadata has the internal addresses, and the NameServers also the advertised ones.
       const needsAdvertised = addresses.hasTwoAddresses && !addresses.isInternal(calledAddress);
       const known = messaging.metadata.brokerGroups();
- const isTrusted = known.every(({ replicas }) => trustsAddresses(replicas));
-      const routes = needsAdvertised || !isTrusted ? await nameservers?.cluster().catch(() => []) : [];
-      const brokerGroups = known
-        .map(({ name, replicas: remembered }) => {
-          const route = routes?.find(
-            ({ cluster, brokerGroup }) => cluster === settings.cluster && brokerGroup === name,
-          );
-          const ownReplicas = (): typeof remembered =>
-            addresses.forInternalRoutes().filter(({ nodeId }) => copyGuard.mayName(nodeId));
-          const current = (): typeof remembered =>
-            name === settings.brokerGroup ? ownReplicas() : route ? internalReplicas(route) : [];
-          const advertised = route && needsAdvertised ? advertisedReplicas(route) : undefined;
-          const shown = withAddressesOf(advertised, trustsAddresses(remembered) ? remembered : current());
-          return {
-            name,
-            replicas: shown.map(({ nodeId, host, port }) => ({
-              nodeId,
-              grpcAddress: formatHostPort(host, port),
-              raftAddress: undefined,
-            })),
-          };
-        });
+      const isTrusted = known.every(({ replicas }) => trustsAddresses(replicas));
+      const routes =
+        needsAdvertised || !isTrusted ? await nameservers?.cluster().catch(() => []) : [];
+      const brokerGroups = known.map(({ name, replicas: remembered }) => {
+        const route = routes?.find(
+          ({ cluster, brokerGroup }) => cluster === settings.cluster && brokerGroup === name,
+        );
+        const ownReplicas = (): typeof remembered =>
+          addresses.forInternalRoutes().filter(({ nodeId }) => copyGuard.mayName(nodeId));
+        const current = (): typeof remembered =>
+          name === settings.brokerGroup ? ownReplicas() : route ? internalReplicas(route) : [];
+        const advertised = route && needsAdvertised ? advertisedReplicas(route) : undefined;
+        const shown = withAddressesOf(
+          advertised,
+          trustsAddresses(remembered) ? remembered : current(),
+        );
+        return {
+          name,
+          replicas: shown.map(({ nodeId, host, port }) => ({
+            nodeId,
+            grpcAddress: formatHostPort(host, port),
+            raftAddress: undefined,
+          })),
+        };
+      });
       return { cluster: settings.cluster, brokerGroups };
     },
   },

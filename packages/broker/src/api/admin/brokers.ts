@@ -23,7 +23,10 @@ export const BROKER_OPERATIONS = operations({
       return {
         findings: [...(await findings()), ...unread('findings')],
         notices: [...notices(), ...unread('notices')],
-        leaderChanges: driver.leaderChanges.map((change) => ({...change, electedAtMs: corrections.toWallMs(change.electedAtMs)})),
+        leaderChanges: driver.leaderChanges.map((change) => ({
+          ...change,
+          electedAtMs: corrections.toWallMs(change.electedAtMs),
+        })),
         facts: facts(),
         nowMs: Math.round(corrections.toWallMs(groupClock.wallMs())),
       };

@@ -10,7 +10,9 @@ import {
   type MessageFilter,
   parseMessageFilter,
   storedBody,
-  storedSysFlag, type ClockCorrections } from '@raftmq/protocol';
+  storedSysFlag,
+  type ClockCorrections,
+} from '@raftmq/protocol';
 import { type adminProto } from '@raftmq/rpc';
 import { BODY_ERROR_PROPERTY, DECOMPRESSED_BYTES_MAX } from '../../leader/common/body-converter.js';
 import { type FoundMessage } from '../../leader/query/found-message.js';
@@ -138,12 +140,10 @@ export const MESSAGE_OPERATIONS = operations({
         group === '' || caller.may(onGroup(group, 'Get'));
       return {
         message: wireMessage(trace.found, 0, messaging.clockCorrections),
-        events: trace.events
-          .filter(isShown)
-          .map(({ timeMs, ...one }) => ({
-            ...one,
-            timestamp: messaging.clockCorrections.toWallMs(timeMs),
-          })),
+        events: trace.events.filter(isShown).map(({ timeMs, ...one }) => ({
+          ...one,
+          timestamp: messaging.clockCorrections.toWallMs(timeMs),
+        })),
         groups: trace.groups.filter(isShown),
         committedOffsets: trace.committedOffsets.filter((_, i) => isShown(trace.groups[i]!)),
         nextPosition: trace.nextPosition ?? 0,

@@ -5,7 +5,9 @@ import {
   isBlank,
   propertyName,
   storedProperty,
-  transactionSource, type ClockCorrections } from '@raftmq/protocol';
+  transactionSource,
+  type ClockCorrections,
+} from '@raftmq/protocol';
 import { type adminProto } from '@raftmq/rpc';
 import { type TransactionFilter, type TransactionStatus } from '../../messaging.js';
 import { operations } from './operation.js';

@@ -4,7 +4,9 @@ import {
   deadLetterTopic,
   groupOfGroupTopic,
   storedQueueOffset,
-  type BodyReader, ClockCorrections } from '@raftmq/protocol';
+  type BodyReader,
+  ClockCorrections,
+} from '@raftmq/protocol';
 import { readsAsStored } from '../../leader/common/body-converter.js';
 import { LARGE_DELIVERY_BYTES, responseMs } from '../../leader/common/delivery-cost.js';
 import { type DeadLetterCause } from '../../leader/dead-letters/failed-copies.js';

@@ -13,7 +13,9 @@ import {
   logWithheldMessage,
   type Clock,
   type Logger,
-  type MqError, type HostPort } from '@raftmq/base';
+  type MqError,
+  type HostPort,
+} from '@raftmq/base';
 import { type GroupAddresses } from '../../cluster/nameservers/addresses.js';
 import { resolveGroup, resolveTopic, type NameserverClient, type Resource } from '@raftmq/protocol';
 import { type RpcChannel } from '@raftmq/rpc';

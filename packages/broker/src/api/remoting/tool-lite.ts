@@ -176,7 +176,8 @@ async function topicInfo(services: RemotingServices, call: Call): Promise<FrameC
     topicOffset: {
       minOffset: Math.max(0, maxOffset - (kept?.messages ?? 0)),
       maxOffset,
-      lastUpdateTimestamp: maxOffset === 0 ? 0 : services.messaging.clockCorrections.toWallMs(lite!.lastMs),
+      lastUpdateTimestamp:
+        maxOffset === 0 ? 0 : services.messaging.clockCorrections.toWallMs(lite!.lastMs),
     },
     shardingToBroker: maxOffset > 0,
   });

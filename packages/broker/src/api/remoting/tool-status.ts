@@ -99,7 +99,9 @@ async function runtimeInfo(services: RemotingServices): Promise<FrameContent> {
     timerEnqueueTps: rateOf(timers.probe.putRate, TIMER_RATE_WINDOW, nowMs),
     timerDequeueTps: rateOf(timers.probe.firedRate, TIMER_RATE_WINDOW, nowMs),
     timerCongestNum: timers.pending,
-    earliestMessageTimeStamp: Math.floor(firstMs === null ? nowMs : services.messaging.clockCorrections.toWallMs(firstMs)),
+    earliestMessageTimeStamp: Math.floor(
+      firstMs === null ? nowMs : services.messaging.clockCorrections.toWallMs(firstMs),
+    ),
     commitLogMinOffset: firstPosition,
     commitLogMaxOffset: endPosition,
     commitLogDiskRatio: disk.usedPercent / 100,

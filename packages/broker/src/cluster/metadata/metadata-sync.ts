@@ -22,7 +22,9 @@ import {
   type Logger,
   type ProbedMetric,
   counterMetrics,
-  countersOf, type HostPort } from '@raftmq/base';
+  countersOf,
+  type HostPort,
+} from '@raftmq/base';
 import { internalAddressOf, type GroupRoute, type NameserverClient } from '@raftmq/protocol';
 import { type RoleStatus } from '@raftmq/raft';
 import { type RpcChannel } from '@raftmq/rpc';
@@ -280,8 +282,8 @@ export class MetadataSync {
       const name = key.slice('broker/'.length);
       if (value === null || name === brokerGroup) continue;
       const remembered = decodeBrokerGroup(value);
- const addresses = (isFromBackup?.(remembered) === true ? [] : remembered).map(({ host, port }) =>
-        formatHostPort(host, port),
+      const addresses = (isFromBackup?.(remembered) === true ? [] : remembered).map(
+        ({ host, port }) => formatHostPort(host, port),
       );
       others.set(name, { brokerGroup: name, addresses, hasLed: true });
     }

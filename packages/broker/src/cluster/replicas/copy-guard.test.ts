@@ -91,44 +91,57 @@ test.each([
   ['isolated for two days', false, 48, true],
   ['in place of its original for an hour', true, 1, true],
   ['in place of its original for a day', true, 24, false],
-])('a moved directory runs %s, and then gets other NameServers', async (_, serves, hours, isCopy) => {
-  const root = mkdtempSync(join(tmpdir(), 'raftmq-copy-'));
-  const settings = { ...BEFORE, dataDir: join(root, 'original') };
-  let nowMs = 0;
-  let fireTimer = (): void => undefined;
-  const clock: Clock = {
-    wallMs: () => nowMs,
-    monotonicMs: () => nowMs,
-    setTimer: (delayMs, fire) => {
-      fireTimer = () => {
-        nowMs += delayMs;
-        fire();
-      };
-      return () => undefined;
-    },
-  };
-  const open = async (): Promise<CopyGuard> => {
-    const addresses = { internal: { host: 'broker', port: 1 } };
-    const guard = new CopyGuard({ settings, addresses, isConnected: () => false, clock, logger: silentLogger });
-    await guard.open(true);
-    guard.confirm();
-    return guard;
-  };
-  try {
-    mkdirSync(settings.dataDir);
-    await (await open()).close();
-    cpSync(settings.dataDir, join(root, 'copy'), { recursive: true });
-    settings.dataDir = join(root, 'copy');
-    const running = await open();
-    running.start({ serves: () => serves, restoredAddresses: () => [], listedAddresses: () => Promise.resolve([]) });
-    for (; nowMs < hours * 3_600_000; await new Promise(setImmediate)) fireTimer();
-    settings.namesrvAddr = OTHER_NAMESERVERS.namesrvAddr;
-    expect(running.note !== '').toBe(isCopy);
-    await running.close();
-    const restarted = await open();
-    await restarted.close();
-    expect(restarted.note !== '').toBe(isCopy);
-  } finally {
-    rmSync(root, { recursive: true });
-  }
-});
+])(
+  'a moved directory runs %s, and then gets other NameServers',
+  async (_, serves, hours, isCopy) => {
+    const root = mkdtempSync(join(tmpdir(), 'raftmq-copy-'));
+    const settings = { ...BEFORE, dataDir: join(root, 'original') };
+    let nowMs = 0;
+    let fireTimer = (): void => undefined;
+    const clock: Clock = {
+      wallMs: () => nowMs,
+      monotonicMs: () => nowMs,
+      setTimer: (delayMs, fire) => {
+        fireTimer = () => {
+          nowMs += delayMs;
+          fire();
+        };
+        return () => undefined;
+      },
+    };
+    const open = async (): Promise<CopyGuard> => {
+      const addresses = { internal: { host: 'broker', port: 1 } };
+      const guard = new CopyGuard({
+        settings,
+        addresses,
+        isConnected: () => false,
+        clock,
+        logger: silentLogger,
+      });
+      await guard.open(true);
+      guard.confirm();
+      return guard;
+    };
+    try {
+      mkdirSync(settings.dataDir);
+      await (await open()).close();
+      cpSync(settings.dataDir, join(root, 'copy'), { recursive: true });
+      settings.dataDir = join(root, 'copy');
+      const running = await open();
+      running.start({
+        serves: () => serves,
+        restoredAddresses: () => [],
+        listedAddresses: () => Promise.resolve([]),
+      });
+      for (; nowMs < hours * 3_600_000; await new Promise(setImmediate)) fireTimer();
+      settings.namesrvAddr = OTHER_NAMESERVERS.namesrvAddr;
+      expect(running.note !== '').toBe(isCopy);
+      await running.close();
+      const restarted = await open();
+      await restarted.close();
+      expect(restarted.note !== '').toBe(isCopy);
+    } finally {
+      rmSync(root, { recursive: true });
+    }
+  },
+);

@@ -16,9 +16,20 @@ import {
   nodeDisk,
   type Clock,
   type HostPort,
-  type Logger, gauge, PeriodicTask, type ProbedMetric } from '@raftmq/base';
+  type Logger,
+  gauge,
+  PeriodicTask,
+  type ProbedMetric,
+} from '@raftmq/base';
 import { type AccessObserver, type AuthRequest } from '@raftmq/auth';
-import { HOST_FILE_NAME, hostFile, type HostRecord, hasMoved, hostLocationOf, type HostLocation } from '@raftmq/broker-store';
+import {
+  HOST_FILE_NAME,
+  hostFile,
+  type HostRecord,
+  hasMoved,
+  hostLocationOf,
+  type HostLocation,
+} from '@raftmq/broker-store';
 import { finding, type HealthFinding } from '@raftmq/protocol';
 import { type BrokerSettings } from '../../config/settings.js';
 
@@ -125,7 +136,11 @@ export class CopyGuard implements AccessObserver {
   /** Call it after {@link open}. */
   start(broker: RunningBroker): void {
     const { clock } = this.#options;
-    this.#task = new PeriodicTask({ clock, intervalMs: CHECK_INTERVAL_MS, run: () => this.#check(broker) });
+    this.#task = new PeriodicTask({
+      clock,
+      intervalMs: CHECK_INTERVAL_MS,
+      run: () => this.#check(broker),
+    });
     this.#task.start();
   }
 
@@ -247,7 +262,11 @@ export function detachCommand(dataDir: string): string {
 }
 
 /** Either change alone is routine: a pod gets a new address, or the NameServers are replaced. */
-export function isSuspectedCopy(before: HostRecord, now: HostLocation, namesrvAddr: readonly string[]): boolean {
+export function isSuspectedCopy(
+  before: HostRecord,
+  now: HostLocation,
+  namesrvAddr: readonly string[],
+): boolean {
   return hasMoved(before, now) && !sharesNameservers(before.namesrvAddr, namesrvAddr);
 }
 
@@ -257,7 +276,7 @@ function sharesNameservers(a: readonly string[], b: readonly string[]): boolean 
 }
 
 function textOf({ host, port }: HostPort): string {
- return formatHostPort(host, port);
+  return formatHostPort(host, port);
 }
 
 function overlaps(a: readonly string[], b: readonly string[]): boolean {

@@ -88,7 +88,7 @@ export class DeadLetterCounts {
     offsets: readonly number[],
   ): Promise<ReadonlyMap<number, number>> {
     const cache = this.#times.get([this.#options.tables.clock.corrections], () => new WeakMap());
- const known = cache.get(row);
+    const known = cache.get(row);
     const times = new Map<number, number>();
     for (const offset of offsets)
       times.set(

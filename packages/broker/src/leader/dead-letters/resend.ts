@@ -8,7 +8,9 @@ import {
   fifoQueueId,
   propertyName,
   retryTopic,
-  storedProperty, type ClockCorrections } from '@raftmq/protocol';
+  storedProperty,
+  type ClockCorrections,
+} from '@raftmq/protocol';
 import { type TopicRow } from '../../state/tables/tables.js';
 import {
   hasLargeProperties,

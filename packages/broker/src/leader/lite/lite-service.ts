@@ -232,9 +232,9 @@ export class LiteService {
         return before(committed ?? lite.endOffset, start.count);
       }
       case 'time': {
- const timeMs = tables.clock.corrections.toGroupMs(start.timestampMs);
- return LITE_START_OFFSET + (await offsetByTime(lite.topic, lite.queueId, timeMs));
-}
+        const timeMs = tables.clock.corrections.toGroupMs(start.timestampMs);
+        return LITE_START_OFFSET + (await offsetByTime(lite.topic, lite.queueId, timeMs));
+      }
     }
   }
 

@@ -398,9 +398,7 @@ export class GroupOffsets {
         return end;
       case 'timestamp': {
         const { timestampMs, isGroupTime } = target;
-        const timeMs = isGroupTime
-          ? timestampMs
-          : tables.clock.corrections.toGroupMs(timestampMs);
+        const timeMs = isGroupTime ? timestampMs : tables.clock.corrections.toGroupMs(timestampMs);
         return offsetByTimestamp(this.#options, topic, queueId, timeMs);
       }
       case 'offset':

@@ -335,12 +335,7 @@ async function openWalk(
   const { consumeQueues } = source;
   const { topic, start, newestFirst = false, fromMs = 0, throughMs = 0 } = query;
   const offsetAt = (ms: number): Promise<number> =>
-    offsetByTimestamp(
-      source,
-      topic,
-      queueId,
-      source.tables.clock.corrections.toGroupMs(ms),
-    );
+    offsetByTimestamp(source, topic, queueId, source.tables.clock.corrections.toGroupMs(ms));
   const end = consumeQueues.maxOffset(topic, queueId);
   let low = fromMs > 0 ? await offsetAt(fromMs) : consumeQueues.minOffset(topic, queueId);
   let high = throughMs > 0 ? await offsetAt(throughMs + 1) : end;

@@ -57,7 +57,8 @@ export function brokerAgePolicy(options: AgePolicyOptions): () => AgePolicy {
       oldestMs: tables.archive.catalog.files[0]?.fromMs ?? log.oldestSegment.firstStoreTimestampMs,
       waitingSinceMs: activeTimeMs - Math.max(retentionMs, WAITING_MIN_MS),
       // A start with a clock that was ahead has added time to the log that never passed.
-      cutoffMs: (ageMs) => Math.min(cutoffMs(ageMs), corrections.toGroupMs(nowMs + corrections.offsetMs - ageMs)),
+      cutoffMs: (ageMs) =>
+        Math.min(cutoffMs(ageMs), corrections.toGroupMs(nowMs + corrections.offsetMs - ageMs)),
     };
   };
 }

@@ -1,4 +1,4 @@
-import { assert, atOnce, type Clock, type Prng, atOnce } from '@raftmq/base';
+import { assert, atOnce, type Clock, type Prng } from '@raftmq/base';
 import {
   FileConsumeQueueStore,
   KvStateStore,

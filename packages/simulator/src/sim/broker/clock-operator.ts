@@ -19,7 +19,9 @@ export function withClockSteps(scenario: BrokerScenario, random: Prng): BrokerSc
   return {
     ...scenario,
     cluster: { ...scenario.cluster, faults },
-    setup: random.withProbability(0.5) ? setup : { ...setup, state: { ...setup.state, ...savedOften(unitMs) } },
+    setup: random.withProbability(0.5)
+      ? setup
+      : { ...setup, state: { ...setup.state, ...savedOften(unitMs) } },
     readFaultEveryMs: Infinity,
     recreateTopicEveryMs: Infinity,
     hasClockSteps: true,

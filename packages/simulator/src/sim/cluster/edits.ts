@@ -141,7 +141,7 @@ export const sourceMutations = {
   ]),
   'correction-lost-at-start': inClocks('a restart continues from the corrected wall clock', [
     'raft/src/driver/group-clock.ts',
-    'this.#timeMs -= offsetMs;',
+    'this.#timeMs -= this.startOffsetMs;',
     '',
   ]),
   'correction-only-saved': inClocks('a restart ignores a correction after the last checkpoint', [
