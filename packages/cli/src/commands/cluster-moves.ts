@@ -104,7 +104,7 @@ export const clusterCorrectClockCommand: Command = {
       const planned = await admin.brokerGroups.correctClocks({ dryRun: true });
       const wrong = planned.filter(({ stepMs }) => stepMs !== 0);
       if (wrong.length === 0) return planned;
-      for (const { name, stepMs } of wrong)
+      for (const { name, stepMs } of context.options.flag('yes') ? [] : wrong)
         context.output.note(`the time of ${name} would move ${stepText(stepMs)}`);
       await confirm(context, `set the time to ${new Date().toISOString()}`, () =>
         wrong
