@@ -502,9 +502,15 @@ test('a clock is corrected only after the last old replica is upgraded', async (
   const { commit, formatVersion } = BASELINES.at(-1)!;
   const clock = wrongClock(-8);
   const run = { processes: false, inject: { clock } };
-  const current = [await cluster.createBroker(0, 'broker-a', run), await cluster.createBroker(1, 'broker-a', run)];
+  const current = [
+    await cluster.createBroker(0, 'broker-a', run),
+    await cluster.createBroker(1, 'broker-a', run),
+  ];
   const old = await cluster.createBroker(2);
-  const peers = cluster.brokers().map(({ peer }) => peer).join(';');
+  const peers = cluster
+    .brokers()
+    .map(({ peer }) => peer)
+    .join(';');
   for (const node of cluster.brokers()) node.settings = { ...node.settings, peers };
   for (const node of current) await node.start({ initialFormatVersion: formatVersion });
   await cluster.leader();

@@ -124,8 +124,8 @@ test('a clone that first boots while its original is down is refused later', asy
   const staging = await startCluster({ ...OPTIONS, groups: 0 });
   const copy = await cloneOf(cluster.node(), staging);
   await cluster.node().stop();
-    await (await copy.start({ namesrvAddr: cluster.nameserver.grpc })).ready();
-    await copy.stop();
+  await (await copy.start({ namesrvAddr: cluster.nameserver.grpc })).ready();
+  await copy.stop();
   await cluster.start();
   await expectShared(cluster, 'returned');
   const before = await stateOf(cluster);

@@ -14,7 +14,10 @@ const TOPIC = 'normal';
 const FAULTS = ['one-way-cut', 'hold-link', 'reset', 'pause', 'transfer'] as const;
 
 export function withClockSteps(scenario: BrokerScenario, random: Prng): BrokerScenario {
-  const faults = FAULTS.filter(() => random.withProbability(0.4));
+  // Each of these can replace the leader, and a correction must not.
+  const faults = scenario.cluster.leaderStays
+    ? []
+    : FAULTS.filter(() => random.withProbability(0.4));
   const { setup, unitMs } = scenario;
   return {
     ...scenario,
