@@ -500,7 +500,7 @@ async function finalizeAndOperate(target: Cluster): Promise<void> {
 
 test('a clock is corrected only after the last old replica is upgraded', async () => {
   const { commit, formatVersion } = BASELINES.at(-1)!;
-  const clock = wrongClock(-8);
+  const clock = wrongClock(0);
   const run = { processes: false, inject: { clock } };
   const current = [
     await cluster.createBroker(0, 'broker-a', run),
@@ -513,8 +513,13 @@ test('a clock is corrected only after the last old replica is upgraded', async (
     .join(';');
   for (const node of cluster.brokers()) node.settings = { ...node.settings, peers };
   for (const node of current) await node.start({ initialFormatVersion: formatVersion });
-  await cluster.leader();
   await restart(old, launchers.get(commit)!);
+  await cluster.converged();
+  await Promise.all(cluster.brokers().map((node) => node.stop()));
+  clock.errorMs = 8 * HOUR_MS;
+  for (const node of current) await node.start();
+  await cluster.leader();
+  await old.start();
   await cluster.converged();
   clock.errorMs = 0;
   expect(await cluster.transcript('cluster correct-clock --yes')).toMatch(/^1 .*upgrade finalize/);
@@ -522,7 +527,7 @@ test('a clock is corrected only after the last old replica is upgraded', async (
   await restart(old, RAFTMQ);
   await cluster.converged();
   await cluster.run('cluster', 'upgrade', 'finalize');
-  expect(await cluster.run('cluster', 'correct-clock', '--yes')).toContain('moved forward');
+  expect(await cluster.run('cluster', 'correct-clock', '--yes')).toContain('moved back');
   await cluster.createTopic('plain');
   await cluster.converged();
   await cluster.run('raft', 'transfer', 'broker-a', '--to', '2');
