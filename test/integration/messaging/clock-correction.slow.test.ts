@@ -147,7 +147,8 @@ describe.each([8, -8])('after a start with a clock that is %i hours off', (hours
     const source = await corrected(hours);
     await expectCorrected(source);
     await (await source.producer()).send({ topic: 'probe', body: 'expired', ttlMs: 1 });
-    const [backup, dataDir] = [temporaryDirectory(), temporaryDirectory()];
+    const backup = temporaryDirectory();
+    const dataDir = temporaryDirectory();
     await source.run('backup', '--to', backup);
     await source.node().stop();
     await raftmqInProcess(['restore', '--from', backup, '--data-dir', dataDir]);

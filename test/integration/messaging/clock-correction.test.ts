@@ -28,7 +28,8 @@ test.each([8, -8])('a broker that has started with a clock that is %i hours off'
 
   for (const topic of ['corrected', 'restarted']) {
     await cluster.createTopic(topic, 'NORMAL', 1);
-    const [fromMs, throughMs] = [Date.now() - TOLERANCE_MS, Date.now() + TOLERANCE_MS];
+    const fromMs = Date.now() - TOLERANCE_MS;
+    const throughMs = Date.now() + TOLERANCE_MS;
     await (await cluster.producer()).send({ topic, body: 'paid', keys: ['order-1'] });
     const consumer = await cluster.simpleConsumer({
       group: topic,

@@ -6,7 +6,8 @@ const HOUR_MS = 3_600_000;
 
 /** The broker is corrected at hour 100 of its log, is down for an hour, and then runs for an hour. */
 function cutoffHour(stepHours: number, ageHours: number): number {
-  const [groupMs, offsetMs] = [100 * HOUR_MS, stepHours * HOUR_MS];
+  const groupMs = 100 * HOUR_MS;
+  const offsetMs = stepHours * HOUR_MS;
   const corrections = ClockCorrections.NONE.with({ groupMs, wallMs: groupMs + offsetMs, index: 1 });
   let uptimeMs = 0;
   const nowMs = (): number => groupMs + HOUR_MS + uptimeMs;
