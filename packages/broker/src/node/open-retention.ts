@@ -31,7 +31,7 @@ interface RetentionOptions {
   /** Not called before the loops start. */
   readonly peers: () => Pick<PeerCalls, 'ask' | 'askAt' | 'askOthers'>;
   readonly clock: Clock;
-  readonly groupClock: Clock;
+  readonly groupClock: Clock & { readonly startOffsetMs?: number };
   readonly logger: Logger;
 }
 

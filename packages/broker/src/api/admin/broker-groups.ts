@@ -10,6 +10,7 @@ import { formatsOfOthers } from '../../cluster/peers/replica-formats.js';
 import { drainEffects, drainRecord } from '../common/drain.js';
 import { operations, type AdminServices } from './operation.js';
 
+const CLOCKS_AGREE_MS = 60_000;
 const MARK_TIMEOUT_MS = 5_000;
 const MARK_POLL_MS = 50;
 const ABANDONED_KINDS_MAX = 64;
@@ -22,31 +23,35 @@ export const BROKER_GROUP_OPERATIONS = operations({
     isDiagnostic: true,
     audit: null,
     handle: async (services, { calledAddress }) => {
-      const { settings, messaging, addresses, nameservers, isCopy, copyGuard } = services;
+      const { settings, messaging, addresses, nameservers, trustsAddresses, copyGuard } = services;
       // The metadata has the internal addresses, and the NameServers also the advertised ones.
       const needsAdvertised = addresses.hasTwoAddresses && !addresses.isInternal(calledAddress);
-      const routes = needsAdvertised || isCopy ? await nameservers?.cluster().catch(() => []) : [];
-      const brokerGroups = messaging.metadata
-        .brokerGroups()
-        .map(({ name, replicas: remembered }) => {
-          const route = routes?.find(
-            ({ cluster, brokerGroup }) => cluster === settings.cluster && brokerGroup === name,
-          );
-          const ownReplicas = (): typeof remembered =>
-            addresses.forInternalRoutes().filter(({ nodeId }) => copyGuard.mayName(nodeId));
-          const current = (): typeof remembered =>
-            name === settings.brokerGroup ? ownReplicas() : route ? internalReplicas(route) : [];
-          const advertised = route && needsAdvertised ? advertisedReplicas(route) : undefined;
-          const shown = withAddressesOf(advertised, isCopy ? current() : remembered);
-          return {
-            name,
-            replicas: shown.map(({ nodeId, host, port }) => ({
-              nodeId,
-              grpcAddress: formatHostPort(host, port),
-              raftAddress: undefined,
-            })),
-          };
-        });
+      const known = messaging.metadata.brokerGroups();
+      const isTrusted = known.every(({ replicas }) => trustsAddresses(replicas));
+      const routes =
+        needsAdvertised || !isTrusted ? await nameservers?.cluster().catch(() => []) : [];
+      const brokerGroups = known.map(({ name, replicas: remembered }) => {
+        const route = routes?.find(
+          ({ cluster, brokerGroup }) => cluster === settings.cluster && brokerGroup === name,
+        );
+        const ownReplicas = (): typeof remembered =>
+          addresses.forInternalRoutes().filter(({ nodeId }) => copyGuard.mayName(nodeId));
+        const current = (): typeof remembered =>
+          name === settings.brokerGroup ? ownReplicas() : route ? internalReplicas(route) : [];
+        const advertised = route && needsAdvertised ? advertisedReplicas(route) : undefined;
+        const shown = withAddressesOf(
+          advertised,
+          trustsAddresses(remembered) ? remembered : current(),
+        );
+        return {
+          name,
+          replicas: shown.map(({ nodeId, host, port }) => ({
+            nodeId,
+            grpcAddress: formatHostPort(host, port),
+            raftAddress: undefined,
+          })),
+        };
+      });
       return { cluster: settings.cluster, brokerGroups };
     },
   },
@@ -109,6 +114,20 @@ export const BROKER_GROUP_OPERATIONS = operations({
         await messaging.metadata.routesUpdated();
       }
       return drainEffects(services);
+    },
+  },
+  CorrectClock: {
+    permission: () => [onCluster('Update')],
+    audit: ({ dryRun }) => ({ resource: 'Cluster', details: { dryRun } }),
+    handle: async ({ messaging, clock, ownGroup }, { nowMs, dryRun }) => {
+      const wallMs = Math.round(clock.wallMs());
+      // A step back changes the times of stored messages permanently, so two clocks must agree.
+      if (Math.abs(wallMs - nowMs) > CLOCKS_AGREE_MS)
+        throw new MqError(
+          'PRECONDITION_FAILED',
+          `the clock of the leader of ${ownGroup} differs from the clock of this command by ${Math.round((wallMs - nowMs) / 1_000)} s; synchronize both machines first, for example with NTP`,
+        );
+      return { stepMs: await messaging.groupTime.correct(wallMs, dryRun) };
     },
   },
   ForgetBrokerGroup: {

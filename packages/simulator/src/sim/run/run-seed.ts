@@ -20,6 +20,7 @@ import {
   withChangingSubscriptions,
   withOnlyDeployments,
 } from '../broker/changing-subscriptions.js';
+import { withClockSteps } from '../broker/clock-operator.js';
 import { withConsumeModes } from '../broker/consume-modes.js';
 import { withLane, withOnlyReleases, withSharedLane } from '../broker/lane-operator.js';
 import { withFollowerReads, withRemoting } from '../broker/remoting-scenario.js';
@@ -45,7 +46,8 @@ import { type Violation, World } from '../world.js';
  * `deployments`: only such members, on a pair, on two broker groups, or on two pairs. `archive`: the
  * broker with archive files and a bucket, on three replicas, a pair or a single broker. `modes`: the
  * broker with remoting groups in all three consume modes, and switches between them. `lanes`:
- * releases with a canary lane, on two broker groups for every fourth seed.
+ * releases with a canary lane, on two broker groups for every fourth seed. `clocks`: the broker
+ * with wall clocks that step by hours, and their correction.
  */
 export type WorkloadName =
   | 'raft'
@@ -57,6 +59,7 @@ export type WorkloadName =
   | 'subscriptions'
   | 'deployments'
   | 'archive'
+  | 'clocks'
   | 'modes'
   | 'lanes';
 
@@ -142,6 +145,7 @@ const runners: Readonly<
   broker: runBroker,
   subscriptions: runBroker,
   archive: runBroker,
+  clocks: runBroker,
   modes: runBroker,
   groups: runGroups,
   lanes: (options, world) => (options.seed % 4 === 3 ? runGroups : runBroker)(options, world),
@@ -167,6 +171,8 @@ function brokerScenario({ seed, workload, remoting }: RunOptions, random: Prng):
   const scenario = workload === 'broker' && seed % 20 === 10 ? withSharedRuns(drawn) : drawn;
   if (workload === 'pairs') return withFollowerReads(scenario, random.fork('remoting scenario'));
   if (workload === 'archive') return withArchive(scenario, random.fork('archive scenario'));
+  if (workload === 'clocks')
+    return withClockSteps(withRemoting(scenario, random.fork('remoting')), random.fork('clocks'));
   if (workload === 'modes')
     return withConsumeModes(withRemoting(scenario, random.fork('remoting')), random.fork('modes'));
   if (workload === 'lanes')
