@@ -175,7 +175,7 @@ export function compileRoute(topic: string, queues: readonly RouteQueue[]): Rout
 function brokersOf(queues: readonly RouteQueue[]): readonly BrokerTarget[] {
   const byName = new Map<string, RouteQueue[]>();
   for (const queue of queues) {
-    const name = queue.brokerName.replace(/@\d+$/, '');
+    const name = queue.brokerName.replace(/@.*$/, '');
     const same = byName.get(name);
     if (same === undefined) byName.set(name, [queue]);
     else same.push(queue);
