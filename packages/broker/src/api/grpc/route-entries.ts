@@ -110,10 +110,9 @@ export async function usableGroups(
 ): Promise<readonly TopicGroup[]> {
   if (groups.length < 2) return groups;
   const reached = await Promise.all(groups.map(({ group }) => liveness.isReachable(group)));
-  const usable = groups.filter(
-    ({ group }, i) => reached[i] && directory.unassignedForMs(group) === 0,
-  );
-  return usable.length > 0 ? usable : groups;
+  const up = reached.includes(true) ? groups.filter((_, i) => reached[i]) : groups;
+  const found = up.filter(({ group }) => directory.unassignedForMs(group) === 0);
+  return found.some(({ topic }) => topic.permission & WRITABLE) ? found : up;
 }
 
 /**

@@ -53,10 +53,9 @@ export async function placeSend(
   const { directory, liveness, messaging } = services;
   const groups = await directory.groupsOf(topic);
   const writable = groups.flatMap((one) => (one.topic.permission & WRITABLE ? one.group : []));
-  const live = writable.filter(
-    (group) => !liveness.isDown(group) && directory.unassignedForMs(group) === 0,
-  );
-  const names = live.length > 0 ? live : writable;
+  const live = writable.filter((group) => !liveness.isDown(group));
+  const found = live.filter((group) => directory.unassignedForMs(group) === 0);
+  const names = found.length > 0 ? found : live.length > 0 ? live : writable;
   if (names.length > 0) {
     const first = fifoBrokerGroup(messageId, names);
     return [first, ...names.filter((name) => name !== first)];
