@@ -95,7 +95,7 @@ export function startsAtEnd({ fields }: Call): boolean {
 
 /**
  * Whether the consumer of a pull may have been connected before the queue got its first message.
- * A broker that does not respond may have had that connection.
+ * A broker group that does not respond may have had that connection.
  */
 export async function skipsAddedQueue(
   services: RemotingServices,
@@ -106,17 +106,17 @@ export async function skipsAddedQueue(
   if (stored.rangeOf(topic, queueId).minOffset > 0) return false;
   const ageMs = clock.wallMs() - (await stored.storedAtMs(topic, queueId, 0));
   if (ageMs > FIRST_MESSAGE_AGE_MS_MAX) return false;
-  const { metadata } = messaging;
-  const others = metadata
-    .brokerGroups()
-    .filter(({ name }) => name !== services.ownGroup && metadata.memberGroups().includes(name))
-    .flatMap(({ replicas }) => replicas)
-    .concat(peers.others);
-  const responses = await Promise.all(
-    others.map((replica) => peers.askAt(replica, 'ListMembers', { group }, ROUND_TRIP_MS)),
-  );
-  if (responses.includes(null)) return true;
-  return [...registry.members(group), ...responses.flatMap((response) => response!.members)].some(
-    (one) => one.clientId === fields.text('clientId', '') && one.connectedMs > ageMs,
-  );
+  const others = messaging.metadata.otherMembers();
+  const [near, ...far] = await Promise.all([
+    peers.askOthers('ListMembers', { group }, ROUND_TRIP_MS),
+    ...others.map(({ replicas }) =>
+      Promise.all(replicas.map((at) => peers.askAt(at, 'ListMembers', { group }, ROUND_TRIP_MS))),
+    ),
+  ]);
+  if (far.some((responses) => responses.every((response) => response === null))) return true;
+  return [
+    ...registry.members(group),
+    ...near.flatMap(({ response }) => response.members),
+    ...far.flat().flatMap((response) => response?.members ?? []),
+  ].some((one) => one.clientId === fields.text('clientId', '') && one.connectedMs > ageMs);
 }

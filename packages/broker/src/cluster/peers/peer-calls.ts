@@ -54,11 +54,6 @@ export class PeerCalls {
     this.#options = options;
   }
 
-  /** The other replicas of the broker group. */
-  get others(): readonly ReplicaAddress[] {
-    return this.#options.replicas().filter(({ nodeId }) => nodeId !== this.nodeId);
-  }
-
   /**
    * Calls one replica.
    * @returns null if the call fails or the replica does not exist
@@ -109,8 +104,9 @@ export class PeerCalls {
     request: ProtoComplete<peerProto.Peer[M]['request']>,
     timeoutMs: number,
   ): Promise<readonly { readonly nodeId: number; readonly response: PeerResponse<M> }[]> {
+    const others = this.#options.replicas().filter(({ nodeId }) => nodeId !== this.nodeId);
     const responses = await Promise.all(
-      this.others.map(async ({ nodeId }) => ({
+      others.map(async ({ nodeId }) => ({
         nodeId,
         response: await this.ask(nodeId, method, request, timeoutMs),
       })),

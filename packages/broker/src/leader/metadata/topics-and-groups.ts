@@ -136,6 +136,14 @@ export class TopicsAndGroups {
     );
   }
 
+  /** Like {@link brokerGroups}, without this one and those that have left. */
+  otherMembers(): readonly KnownBrokerGroup[] {
+    const { brokerGroup } = this.#options.tables.metadata;
+    return this.brokerGroups().filter(
+      ({ name }) => name !== brokerGroup && this.brokerGroupState(name) !== 'left',
+    );
+  }
+
   /**
    * Removes a permanently lost broker group.
    * @throws MqError BAD_REQUEST if it is unknown
