@@ -29,7 +29,7 @@ export const GO_PENDING_PULL: Exemption = {
   // The timeout of the pull, the delay after an error, and the limit of a fault.
   pauseMsMax: 30_000 + 3_000 + BUDGETS.faultPauseMsMax,
   reason:
-    'When a connection ends, `closeConnection` in `internal/remote/remote_client.go` fails no pending request, so a pull ends only after the 30 seconds that `PullMessage` in `internal/client.go` fixes. No other broker can send the consumer a request before it connects again, which it does for its next commit, every 5 seconds.',
+    'When a connection ends, `closeConnection` in `internal/remote/remote_client.go` fails no pending request, so a pull ends only after the 30 seconds that `PullMessage` in `internal/client.go` fixes. An offset reset would replace the pull, but `ResetOffset` first sleeps for 10 seconds.',
   remedy: 'No setting changes that timeout. Consume with the Go SDK for gRPC.',
 };
 
@@ -70,5 +70,5 @@ export const RETURNED_BROKER_GROUP: Exemption = {
   messagesMax: 4,
   reason:
     'The messages that a broker group had before it went down wait until their consumer refreshes its route, and rebalances. Routes cannot keep that broker group: a consumer asks a random broker of its route for the members of its group (`findBrokerAddrByTopic`), so a new consumer would often wait 20 seconds to start.',
-  remedy: 'Lower `pollNameServerInterval` in the Java client.',
+  remedy: 'Lower `pollNameServerInterval` in the Java client. The Go client has no such setting.',
 };

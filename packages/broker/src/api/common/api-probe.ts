@@ -30,7 +30,7 @@ const COUNTERS = {
   ],
   receiveLost: [
     'raftmq_api_receive_lost_total',
-    'Receive responses that were lost, whose messages were released.',
+    'Receive responses that may not have reached their client.',
   ],
   followerReads: [
     'raftmq_follower_read_messages_total',
