@@ -148,7 +148,9 @@ export function openApis(options: ApisOptions): ApiServices {
     overload: new Overload({ ...common, memory, commitStalledMs: options.commitStalledMs }),
     oneWaySends: new OneWaySends({ ...common, memory }),
     leaderWatch: watch,
-    producers: new ProducerFinder(registry.grpc, remoting, peers),
+    producers: new ProducerFinder(registry.grpc, remoting, peers, () =>
+      messaging.metadata.otherMembers().flatMap(({ replicas }) => replicas),
+    ),
     members: new MemberFinder(registry, clientCommands, remoting, peers),
     memberList: new MemberList({
       ...common,

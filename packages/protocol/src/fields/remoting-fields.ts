@@ -22,7 +22,8 @@ const FILTER: FieldRule = {
 /** The fields that request headers inherit (`RpcRequestHeader`, `TopicRequestHeader`). */
 export const COMMON_HEADER_FIELDS: FieldRules = {
   bname: {
-    honored: 'A pull, a POP, a send-back or an offset request for another broker group is refused.',
+    honored:
+      'A pull, a POP, a send-back or an offset request for another broker group is refused. The end of a transaction is forwarded to it.',
   },
   'ns nsd': {
     noEffect:

@@ -128,6 +128,7 @@ export const grpcSdk = {
 /** The version codes of RocketMQ releases in remoting frames. */
 const V4_9_3 = 399;
 const V4_9_4 = 401;
+const V4_9_8 = 409;
 const V5_1_0 = 433;
 const V5_1_1 = 435;
 
@@ -174,6 +175,12 @@ export const remotingSdk = {
    */
   resetsAfterCommit: ({ language, version, fields }: RemotingRequest): boolean =>
     language === 'JAVA' && version >= V5_1_0 && fields['bname'] === undefined,
+  /** Its response to a transaction check names the broker group, so any broker can forward it. */
+  namesCheckedBrokerGroup: ({
+    language,
+    version,
+  }: Client & { readonly version: number }): boolean =>
+    language === 'JAVA' && (version === V4_9_8 || version >= V5_1_0),
   /** Leaves the field `_UNIQUE_KEY_QUERY` out of the signature. */
   leavesQueryFlagUnsigned: (version: number): boolean => version <= V4_9_3,
 } as const;

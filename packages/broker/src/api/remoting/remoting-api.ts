@@ -155,12 +155,14 @@ export class RemotingApi {
         unary: ({ frame }, context) => this.#forwarded(frame, context),
       },
       FindRemotingClients: {
-        unary: async (search) => ({
-          clients: await collect(
-            this.#services.clock,
-            registry.remoting.search(search as ClientSearch),
-          ),
-        }),
+        unary: async (search) => {
+          const { clock, directory } = this.#services;
+          const clients = await collect(clock, registry.remoting.search(search as ClientSearch));
+          // The response to a transaction check may have to be forwarded, and 4.9 names no topic in it.
+          if (search.publishesTo !== '' && clients.length > 0)
+            void directory.groupsOf(search.publishesTo);
+          return { clients };
+        },
       },
       AskRemotingClient: {
         async unary(question) {

@@ -85,7 +85,7 @@ export const sendMethods: Methods = {
   SEND_BATCH_MESSAGE: send,
   SEND_REPLY_MESSAGE: { admit, here: reply },
   SEND_REPLY_MESSAGE_V2: { admit, here: reply },
-  END_TRANSACTION: { atLeader: endTransaction },
+  END_TRANSACTION: { route: routeDecision, atLeader: endTransaction },
   RECALL_MESSAGE: { route: routeRecall, atLeader: recall },
 };
 
@@ -375,6 +375,17 @@ async function recall({ messaging }: RemotingServices, { fields }: Call): Promis
   const msgId = await messaging.timers.recall(fields.topic(), fields.text('recallHandle'));
   // Without the region, the Java client writes no trace record.
   return fieldsResponse({ msgId, MSG_REGION: REGION });
+}
+
+/** A producer responds to a check on the connection that carried it, which may lead to another broker group. */
+function routeDecision(
+  { messaging, ownGroup }: RemotingServices,
+  call: Call,
+  runAt: RunAt,
+): Promise<FrameContent> | null {
+  const named = call.fields.text('bname', ownGroup);
+  if (named === ownGroup || !messaging.metadata.memberGroups().includes(named)) return null;
+  return runAt(named, call);
 }
 
 async function endTransaction(

@@ -1,3 +1,5 @@
+import { remotingSdk } from '@raftmq/protocol';
+import { type ReplicaAddress } from '../../messaging.js';
 import {
   producerGroupOf,
   topicOfAudience,
@@ -17,8 +19,16 @@ export class ProducerFinder implements ProducerLink {
   readonly #registry: GrpcClients;
   readonly #remoting: RemotingFinder;
   readonly #peers: PeerCalls;
+  readonly #otherReplicas: () => readonly ReplicaAddress[];
 
-  constructor(registry: GrpcClients, remoting: RemotingFinder, peers: PeerCalls) {
+  /** @param otherReplicas the replicas of the other broker groups */
+  constructor(
+    registry: GrpcClients,
+    remoting: RemotingFinder,
+    peers: PeerCalls,
+    otherReplicas: () => readonly ReplicaAddress[],
+  ) {
+    this.#otherReplicas = otherReplicas;
     this.#remoting = remoting;
     this.#registry = registry;
     this.#peers = peers;
@@ -27,11 +37,13 @@ export class ProducerFinder implements ProducerLink {
   async find(audience: string): Promise<readonly ReachableProducer[]> {
     const name = producerGroupOf(audience);
     if (name === null) return this.#findGrpc(audience);
-    const found = await this.#remoting.find({
-      kind: 'producer',
-      name,
-      publishesTo: topicOfAudience(audience),
-    });
+    const search = { kind: 'producer', name, publishesTo: topicOfAudience(audience) } as const;
+    let found = await this.#remoting.find(search);
+    // After a failover, a producer connects again only for its next send or heartbeat.
+    if (found.length === 0 && this.#otherReplicas().length > 0) {
+      const far = await this.#remoting.findElsewhere(search, this.#otherReplicas());
+      found = far.filter(remotingSdk.namesCheckedBrokerGroup);
+    }
     const members = found.filter(({ group }) => group === name);
     // Apache's proxy ignores a check on the connections that send, which have no heartbeats.
     const identified = members.filter(({ clientId }) => clientId !== '');
@@ -52,11 +64,11 @@ export class ProducerFinder implements ProducerLink {
   }
 
   async sendCheck(
-    { clientId, nodeId, connectionId }: ReachableProducer,
+    { clientId, nodeId, connectionId, at }: ReachableProducer,
     command: Buffer,
   ): Promise<boolean> {
     if (connectionId !== undefined)
-      return (await this.#remoting.invoke({ nodeId, connectionId }, command, 0)) !== null;
+      return (await this.#remoting.invoke({ nodeId, connectionId, at }, command, 0)) !== null;
     if (nodeId === this.#peers.nodeId)
       return this.#registry.streamOf(clientId)?.send(command) ?? false;
     const request = { clientId, command };

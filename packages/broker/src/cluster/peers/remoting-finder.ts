@@ -12,6 +12,8 @@ import { ROUND_TRIP_MS } from '../../leader/consumers/timings.js';
 /** A remoting client, and the replica that it is connected to. */
 export interface ReachableClient extends RemotingClientInfo {
   readonly nodeId: number;
+  /** That replica, if it belongs to another broker group. */
+  readonly at?: ReplicaAddress | undefined;
 }
 
 export type RemotingInvocation = peerProto.AskRemotingClientRequest;
@@ -67,24 +69,24 @@ export class RemotingFinder {
     timeoutMs: number,
     otherReplicas: readonly ReplicaAddress[],
   ): Promise<FrameContent | null> {
-    const search = { kind: 'requester', name: key, publishesTo: '' } as const;
-    const [near] = await this.find(search);
-    if (near !== undefined) return this.invoke(near, frame, timeoutMs);
+    const search = { kind: 'requester', name: key } as const;
+    const client =
+      (await this.find(search))[0] ?? (await this.findElsewhere(search, otherReplicas))[0];
+    return client === undefined ? null : this.invoke(client, frame, timeoutMs);
+  }
+
+  /** The clients at replicas of other broker groups. Skips unreachable replicas. */
+  async findElsewhere(
+    search: ClientSearch,
+    replicas: readonly ReplicaAddress[],
+  ): Promise<ReachableClient[]> {
+    const request = { publishesTo: '', ...search };
     const found = await Promise.all(
-      otherReplicas.map((at) =>
-        this.#peers.askAt(at, 'FindRemotingClients', search, ROUND_TRIP_MS),
-      ),
+      replicas.map((at) => this.#peers.askAt(at, 'FindRemotingClients', request, ROUND_TRIP_MS)),
     );
-    const index = found.findIndex((response) => response?.clients[0] !== undefined);
-    if (index < 0) return null;
-    const invocation = { connectionId: found[index]!.clients[0]!.connectionId, frame, timeoutMs };
-    const response = await this.#peers.askAt(
-      otherReplicas[index]!,
-      'AskRemotingClient',
-      invocation,
-      timeoutMs + ROUND_TRIP_MS,
+    return replicas.flatMap(
+      (at, i) => found[i]?.clients.map((client) => ({ ...client, nodeId: at.nodeId, at })) ?? [],
     );
-    return response === null ? null : decodeFrame(response.frame);
   }
 
   /** The members of a consumer group. */
@@ -98,18 +100,14 @@ export class RemotingFinder {
    * @returns null if the request was not written or no response arrived
    */
   async invoke(
-    { nodeId, connectionId }: Pick<ReachableClient, 'nodeId' | 'connectionId'>,
+    { nodeId, connectionId, at }: Pick<ReachableClient, 'nodeId' | 'connectionId' | 'at'>,
     frame: Buffer,
     timeoutMs: number,
   ): Promise<FrameContent | null> {
     const invocation = { connectionId, frame, timeoutMs };
-    if (nodeId === this.#peers.nodeId) return this.invokeLocal(invocation);
-    const response = await this.#peers.ask(
-      nodeId,
-      'AskRemotingClient',
-      invocation,
-      timeoutMs + ROUND_TRIP_MS,
-    );
+    if (at === undefined && nodeId === this.#peers.nodeId) return this.invokeLocal(invocation);
+    const call = ['AskRemotingClient', invocation, timeoutMs + ROUND_TRIP_MS] as const;
+    const response = await (at ? this.#peers.askAt(at, ...call) : this.#peers.ask(nodeId, ...call));
     return response === null ? null : decodeFrame(response.frame);
   }
 

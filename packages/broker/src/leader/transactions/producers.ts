@@ -1,7 +1,11 @@
+import { type ReplicaAddress } from '../../messaging.js';
+
 /** A producer that can receive transaction checks, and the replica that it is connected to. */
 export interface ReachableProducer {
   readonly clientId: string;
   readonly nodeId: number;
+  /** That replica, if it belongs to another broker group. */
+  readonly at?: ReplicaAddress | undefined;
   /** The connection of a remoting producer; absent for gRPC producers. */
   readonly connectionId?: string;
 }
