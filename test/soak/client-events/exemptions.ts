@@ -17,9 +17,9 @@ export interface Exemption {
   readonly remedy: string;
 }
 
-const LOST_LEADER = ['killed-leader', 'lost-host', 'frozen-leader'];
+const LOST_LEADER = ['killed-leader', 'lost-host', 'frozen-leader', 'cut-from-peers'];
 /** The events in which a response of the leader may not reach its client. */
-const LOST_RESPONSE = [...LOST_LEADER, 'cut-from-peers', 'broker-group-down'];
+const LOST_RESPONSE = [...LOST_LEADER, 'broker-group-down'];
 const ROUTE_INTERVAL_MS = 30_000;
 const REBALANCE_INTERVAL_MS = 20_000;
 
@@ -29,7 +29,7 @@ export const GO_PENDING_PULL: Exemption = {
   // The timeout of the pull, the delay after an error, and the limit of a fault.
   pauseMsMax: 30_000 + 3_000 + BUDGETS.faultPauseMsMax,
   reason:
-    'When a connection ends, `closeConnection` in `internal/remote/remote_client.go` fails no pending request, so a pull ends only after the 30 seconds that `PullMessage` in `internal/client.go` fixes. An offset reset would replace the pull, but `ResetOffset` first sleeps for 10 seconds.',
+    'When a connection ends, `closeConnection` in `internal/remote/remote_client.go` fails no pending request, so a pull ends only after the 30 seconds that `PullMessage` in `internal/client.go` fixes. A response would not help either: a pull names neither its client nor its filter (`pullMessage` in `consumer/push_consumer.go`), so a new connection waits for the next heartbeat, every 30 seconds. The filter of another member could skip messages.',
   remedy: 'No setting changes that timeout. Consume with the Go SDK for gRPC.',
 };
 
