@@ -28,6 +28,7 @@ it.each([
 it.each([
   [19, 'a broker group that learns of a lane after its close gives the canary no offsets'],
   [930122, 'the first offsets of a group do not count as a reset after a close'],
+  [931373, 'a leader proposes its deferred commits before it stops'],
 ])('seed %i of the lanes workload: %s', async (seed) => void (await expectClean('lanes', seed)));
 
 it('two broker groups share a lane', async () => {

@@ -402,6 +402,8 @@ export class BrokerApplication implements Application {
   }
 
   stopServing(): void {
+    // As a broker does, but without waiting: this is a stop whose `handoverTimeoutMs` has expired.
+    void this.messaging.groupOffsets.deferred.close();
     this.archive?.stop();
     this.sync?.stop();
     this.remoting?.stop();
