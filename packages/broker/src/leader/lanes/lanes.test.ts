@@ -340,6 +340,30 @@ describe.each([10, 11])(
   },
 );
 
+test.each(['open', 'closing'])(
+  'a group that tries to delete its offsets and adds a tag loses nothing to a lane that is %s',
+  async (state) => {
+    const both = tagFilter(['a', 'b']);
+    await consume('g', tagFilter(['a']));
+    await define(CANARY);
+    await stopAll('g');
+    await send('cb', 'ca');
+    expect(await consume('lane')).toEqual(['ca']);
+    await send('c2a');
+    fixture.isDiskFull = true;
+    if (state === 'closing') await close();
+    const [deletion] = await Promise.allSettled([
+      fixture.service.groupOffsets.delete('g', 'T', false),
+    ]);
+    await define(CANARY);
+    const bodies = await consume('g', both);
+    await follow();
+    bodies.push(...(await consume('g', both)), ...(await consume('lane')));
+    expect(bodies).toEqual(state === 'open' ? ['cb', 'c2a'] : ['cb', 'ca', 'c2a']);
+    expect(deletion.status).toBe(state === 'open' ? 'rejected' : 'fulfilled');
+  },
+);
+
 test('a lane refuses a seek, by commit and by pull', async () => {
   await open();
   await send('c1');

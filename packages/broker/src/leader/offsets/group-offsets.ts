@@ -224,7 +224,7 @@ export class GroupOffsets {
   /**
    * Deletes a group's offsets in a topic. If it reads the topic again, it starts like a new group.
    * @throws MqError CONSUMER_GROUP_NOT_FOUND, TOPIC_NOT_FOUND, UNSUPPORTED for lite topics,
-   *   PRECONDITION_FAILED before format version 9
+   *   PRECONDITION_FAILED before format version 9, or because of a lane
    */
   async delete(group: string, topic: string, dryRun: boolean): Promise<void> {
     const { tables, proposer } = this.#options;
@@ -241,9 +241,11 @@ export class GroupOffsets {
         `topic ${topic} is of type LITE, and the offsets of lite topics cannot be deleted; they end with their lite topics or with the consumer group`,
       );
     const action = `delete the offsets of consumer group ${group}`;
+    // An open lane would get a new scope for messages that it has passed. A close may need the deletion.
+    const lane = tables.lanes.of(group);
+    const isShared = this.isLane(group) || (lane?.state === 'open' && lane.topics.has(topic));
     const refusal =
-      commandRefusal(tables, command) ??
-      (tables.lanes.get(group) === undefined ? null : laneRefusal(tables, group, action));
+      commandRefusal(tables, command) ?? (isShared ? laneRefusal(tables, group, action) : null);
     if (refusal !== null) throw refusal;
     if (dryRun) return;
     await proposer.command(command);
