@@ -49,7 +49,7 @@ export const laneOpenCommand: Command = {
         return await lanes.open({ name, group, ...rule, unordered: options.flag('unordered') });
       } catch (error) {
         if (!isMqError(error) || decodeReason(error).reason !== 'unknown-order') throw error;
-        const question = `No member of ${group} is running. Type yes if it does not consume in order: `;
+        const question = `No member of ${group} is reading. Type yes if it does not consume in order: `;
         if ((await context.output.ask?.(question))?.trim() !== 'yes') throw error;
         return lanes.open({ name, group, ...rule, unordered: true });
       }
