@@ -434,6 +434,9 @@ test('before format version 11, a close is not undone, and a closed lane leaves 
   expect(fixture.state.tables.lanes.get('lane')).toMatchObject({ state: 'closing' });
   fixture.isDiskFull = false;
   await close();
+  const row = fixture.state.tables.lanes.get('lane')!.encode();
+  await fixture.service.metadata.putGroup({ name: 'g', fifo: true, maxAttempts: 2 });
+  expect(fixture.state.tables.lanes.get('lane')!.encode()).toEqual(row);
   await fixture.service.metadata.deleteGroup('lane');
   expect([...fixture.state.tables.lanes.rows()]).toEqual([]);
 });
@@ -487,6 +490,18 @@ describe('a closed lane whose messages the group has not passed', () => {
       Promise.resolve(true),
     );
     expect([await pull('g', 0, { member: PUSH }), await consume('g')]).toEqual([['p1'], []]);
+  });
+
+  test.each([
+    [false, ['p1']],
+    [true, ['m1', 'm2', 'p1']],
+  ])('is not changed by making the group FIFO (after a reset: %s)', async (isReset, bodies) => {
+    const { metadata, consumers } = fixture.service;
+    await metadata.deleteGroup('lane');
+    if (isReset) await consumers.resetOffset('g', 'T', null, { kind: 'beginning' }, false);
+    await metadata.putGroup({ name: 'g', fifo: true, maxAttempts: 2 });
+    fixture = await fixture.successor();
+    expect(await consume('g')).toEqual(bodies);
   });
 
   test('leaves only the last remnant once the group has passed them', async () => {

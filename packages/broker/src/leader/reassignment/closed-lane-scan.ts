@@ -49,7 +49,7 @@ export class ClosedLaneScan {
     const slicer = new Slicer(clock);
     const closed = [...tables.lanes.rows()].filter(({ state }) => state === 'closed');
     let left = BATCHES_MAX;
-    for (const lane of closed.sort((a, b) => a.closedAtIndex - b.closedAtIndex))
+    for (const lane of closed.sort((a, b) => a.openedAtPosition - b.openedAtPosition))
       for (const [topic, endOffsets] of lane.topics)
         for (let queueId = 0; queueId < endOffsets.length && left > 0;) {
           if (slicer.isDue) await slicer.pause();

@@ -4,7 +4,7 @@ import { newDelivery } from '../deliveries/rows.js';
 import { readGroup, writeGroup } from '../tables/config-codec.js';
 import { GroupRow } from '../tables/tables.js';
 import { type ApplyContext, type CommandKind } from './command-kind.js';
-import { keepRemnants, laneRefusal } from './lanes.js';
+import { keepClosedLanes, keepRemnants, laneRefusal } from './lanes.js';
 import {
   noteDeletion,
   noteFollowed,
@@ -111,6 +111,7 @@ function putGroup(context: ApplyContext, command: PutGroup): MqError | null {
           'switch between FIFO and concurrent delivery after all delivered messages are acknowledged',
       );
     }
+    keepClosedLanes(context, config.name);
     for (const delivery of row.deliveries.wakeAll(config.fifo)) {
       delivery.state = newDelivery(config.fifo, delivery.state.nextOffset, index);
       tables.deliveryChanged(delivery);

@@ -131,7 +131,7 @@ export function keepRemnants(tables: Tables, name: string): void {
 function isNeeded(tables: Tables, lane: LaneRow): boolean {
   const later = tables.lanes
     .allOf(lane.group)
-    .filter(({ state, closedAtIndex }) => state === 'closed' && closedAtIndex > lane.closedAtIndex);
+    .filter((one) => one.state === 'closed' && one.openedAtPosition > lane.openedAtPosition);
   const isLastIn = (topic: string): boolean => !later.some(({ topics }) => topics.has(topic));
   return isAheadOfGroup(tables, lane) || [...lane.topics.keys()].some(isLastIn);
 }
@@ -160,7 +160,7 @@ export function laneFloorOffset(
 
 /**
  * The offset from which a group still passes the messages of a closed lane. It is Infinity after a
- * reset, which asks for all messages.
+ * reset, which asks for all messages, and in a queue in which the lane has none.
  */
 export function passesLaneFrom(
   tables: Tables,
@@ -168,9 +168,28 @@ export function passesLaneFrom(
   topic: string,
   queueId: number,
 ): number {
+  if (lane.topics.get(topic)?.[queueId] === 0) return Infinity;
   const state = tables.delivery(lane.group, topic, queueId)?.state;
   const epoch = Math.max(state?.epoch ?? 0, tables.groups.get(lane.group)?.epoch ?? Infinity);
   return epoch > lane.closedAtIndex ? Infinity : (state?.committedOffset ?? 0);
+}
+
+/**
+ * Called before the queues of a group get a new epoch that is not a reset, so that the group still
+ * passes the messages of its closed lanes. A queue that was reset earlier keeps none of them.
+ */
+export function keepClosedLanes({ tables, index }: ApplyContext, group: string): void {
+  if (!hasRemnants(tables)) return;
+  for (const lane of tables.lanes.allOf(group)) {
+    if (lane.state !== 'closed') continue;
+    for (const [topic, endOffsets] of lane.topics) {
+      const unlessReset = (endOffset: number, queueId: number): number =>
+        passesLaneFrom(tables, lane, topic, queueId) === Infinity ? 0 : endOffset;
+      lane.topics.set(topic, endOffsets.map(unlessReset));
+    }
+    lane.closedAtIndex = index;
+    tables.changed(lane);
+  }
 }
 
 /**

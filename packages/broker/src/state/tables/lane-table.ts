@@ -49,7 +49,7 @@ export class LaneRow implements Row {
   /** The consumer group whose messages it shares. */
   readonly group: string;
   state: LaneState = 'open';
-  /** The index of the entry that began to close it; 0 while it is open. */
+  /** The index of the entry that began to close it, or of a later `keepClosedLanes`; 0 while it is open. */
   closedAtIndex = 0;
   /** Each applies to the messages from its log position on. The first one opened the lane. */
   readonly rules: (LaneRule & { readonly fromPosition: number })[] = [];
