@@ -37,3 +37,12 @@ test('a steady rate is reported exactly, even before a window is full', () => {
     if (meter.calls >= 10) expect(messages / seconds).toBe(7);
   }
 });
+
+test('its windows move on after the clock is set back', () => {
+  const nowMs = 1_700_000_000_000;
+  const [busy, idle] = [new Meter(WINDOWS), new Meter(WINDOWS)];
+  for (const meter of [busy, idle]) meter.add(nowMs + 8 * 3_600_000, 1_000);
+  for (let second = 0; second < 600; second++) busy.add(nowMs + second * 1_000, 1);
+  expect(busy.within(MINUTE, nowMs + 600_000)).toMatchObject({ messages: 60, seconds: 60 });
+  expect(idle.within(MINUTE, nowMs + 600_000).messages).toBe(0);
+});

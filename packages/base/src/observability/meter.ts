@@ -29,6 +29,8 @@ export class Meter implements MeterSums {
   #marks: number[] = [];
   #firstMs = 0;
   #nextStepMs = -Infinity;
+  /** An earlier time means that the clock was set back, by more than a step. */
+  #minMs = -Infinity;
 
   /** @param windows the windows to support; the step of the first must divide all other steps */
   constructor(windows: readonly MeterWindow[]) {
@@ -37,7 +39,7 @@ export class Meter implements MeterSums {
 
   /** Counts one call. */
   add(nowMs: number, messages: number, sizeBytes = 0): void {
-    if (nowMs >= this.#nextStepMs) this.#mark(nowMs);
+    if (nowMs >= this.#nextStepMs || nowMs < this.#minMs) this.#mark(nowMs);
     this.calls++;
     this.messages += messages;
     this.sizeBytes += sizeBytes;
@@ -62,13 +64,14 @@ export class Meter implements MeterSums {
   within({ spanMs, stepMs }: MeterWindow, nowMs: number): MeterSums & { readonly seconds: number } {
     const fromMs = Math.ceil((nowMs - spanMs) / stepMs) * stepMs;
     const seconds = Math.max(stepMs, nowMs - Math.max(fromMs, this.#firstMs)) / 1_000;
-    return { ...this.since(fromMs), seconds };
+    return { ...this.since(nowMs < this.#minMs ? Infinity : fromMs), seconds };
   }
 
   #mark(nowMs: number): void {
     const { stepMs: shortestMs } = this.#windows[0]!;
     this.#nextStepMs = (Math.floor(nowMs / shortestMs) + 1) * shortestMs;
-    if (this.calls === 0) this.#firstMs = nowMs;
+    this.#minMs = nowMs - shortestMs;
+    if (this.calls === 0 || nowMs < this.#firstMs) this.#firstMs = nowMs;
     const marks = this.#marks;
     const isFirstOfStep = (at: number): boolean =>
       this.#windows.some(
@@ -77,7 +80,7 @@ export class Meter implements MeterSums {
           (marks[at - MARK_LENGTH] ?? -Infinity) < marks[at]! - (marks[at]! % stepMs),
       );
     const kept: number[] = [];
-    for (let at = 0; at < marks.length; at += MARK_LENGTH)
+    for (let at = 0; at < marks.length && marks[at]! < nowMs; at += MARK_LENGTH)
       if (isFirstOfStep(at)) kept.push(...marks.slice(at, at + MARK_LENGTH));
     kept.push(nowMs, this.calls, this.messages, this.sizeBytes);
     this.#marks = kept;
