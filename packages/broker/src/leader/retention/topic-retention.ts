@@ -107,16 +107,18 @@ export class TopicRetention {
   }
 
   /**
-   * Deletes the messages stored before `beforeMs`; Infinity deletes all.
+   * Deletes the messages stored before `beforeMs`, a time as users see it; Infinity deletes all.
    * @returns the number of messages
    * @throws MqError TOPIC_NOT_FOUND, ARCHIVE_UNAVAILABLE
    */
   async purge(name: string, beforeMs: number, dryRun: boolean): Promise<number> {
     const topic = this.#topic(name);
+    const { tables, clock } = this.#options;
+    const timeMs = tables.clock.corrections.toGroupMs(beforeMs);
     const starts =
       beforeMs === Infinity
         ? Array.from(topic.queues, (queue) => queue?.endOffset ?? 0)
-        : await this.#startsAt(topic, beforeMs, new Slicer(this.#options.clock));
+        : await this.#startsAt(topic, timeMs, new Slicer(clock));
     if (dryRun) return this.#countBelow(topic, starts);
     const messages = await this.#trim(topic, starts);
     this.#options.purged(name);
