@@ -1,7 +1,7 @@
 /* The times that users see follow a corrected clock, and waits keep their length (ADR 0104). */
-import { expect, test } from '@jest/globals';
+import { describe, expect, test } from '@jest/globals';
 import { decodeStoredMessage } from '@raftmq/protocol';
-import { startCluster } from '../../harness/index.js';
+import { startCluster, type Cluster } from '../../harness/index.js';
 import { HOUR_MS, TOLERANCE_MS, wrongClock } from './wrong-clock.js';
 
 test.each([8, -8])('a broker that has started with a clock that is %i hours off', async (hours) => {
@@ -67,6 +67,50 @@ test.each([8, -8])('a broker that has started with a clock that is %i hours off'
     await (await cluster.node().restart()).ready();
   }
   expect(await cluster.run('delayed', 'recall', messageId, '--yes')).toContain('recalled 1');
+});
+
+describe.each([8, -8])('after the correction of an error of %i hours', (hours) => {
+  async function corrected(): Promise<Cluster> {
+    const clock = wrongClock(hours);
+    const cluster = await startCluster({ inject: { clock } });
+    clock.errorMs = 0;
+    await cluster.admin.brokerGroups.correctClocks();
+    return cluster;
+  }
+
+  test('a purge deletes exactly the messages before its time', async () => {
+    const cluster = await corrected();
+    await cluster.createTopic('orders', 'NORMAL', 1);
+    await cluster.remoting().send('orders', 'paid');
+    const { storeTimestampMs } = (await cluster.remoting().pull('orders'))[0]!;
+    const purge = async (beforeMs: number): Promise<number> =>
+      (await cluster.admin.topics.purge('orders', { beforeMs })).messages;
+    expect(await purge(storeTimestampMs - HOUR_MS)).toBe(0);
+    expect(await purge(storeTimestampMs)).toBe(0);
+    expect(await purge(storeTimestampMs + 1)).toBe(1);
+  });
+
+  test('the previous subscriber of an exclusive lite topic is told to unsubscribe', async () => {
+    const cluster = await corrected();
+    await cluster.createTopic('chats', 'LITE');
+    const config = { groupName: 'chats', attributes: { '+lite.sub.model': 'Exclusive' } };
+    const body = Buffer.from(JSON.stringify(config));
+    await cluster.remoting().ok('UPDATE_AND_CREATE_SUBSCRIPTIONGROUP', {}, body);
+    const options = { group: 'chats', subscriptions: { chats: '*' }, liteTopics: true };
+    const previous = await cluster.simpleConsumer(options);
+    await previous.lite.subscribe(['a', 'b']);
+    await (await cluster.simpleConsumer(options)).lite.subscribe(['b']);
+    await cluster.eventually('it has unsubscribed', () => previous.lite.names.size === 1);
+  });
+
+  test('the statistics count a new delayed message', async () => {
+    const cluster = await corrected();
+    await cluster.createTopic('later', 'DELAY', 1);
+    await (await cluster.producer()).send({ topic: 'later', body: 'x', delayMs: HOUR_MS });
+    const query = { statsName: 'TOPIC_PUT_NUMS', statsKey: 'SCHEDULE_TOPIC_XXXX' };
+    const { body } = await cluster.remoting().ok('VIEW_BROKER_STATS_DATA', query);
+    expect(JSON.parse(body.toString())).toMatchObject({ statsHour: { sum: 1 } });
+  });
 });
 
 test('a correction waits until no replica can run an earlier build', async () => {

@@ -57,11 +57,12 @@ export class ArchiveLoss {
       );
     const losses = await this.#lossesOf(files);
     await this.#options.objects.confirmLoss([...losses.keys()]);
+    const { corrections } = this.#options.state.tables.clock;
     return {
       archiveFiles: [...losses].map(([{ name, fromMs, throughMs }, { isListed }]) => ({
         name,
-        fromMs,
-        throughMs,
+        fromMs: corrections.toWallMs(fromMs),
+        throughMs: corrections.toWallMs(throughMs),
         hasIndex: isListed,
       })),
       queues: joined([...losses.values()].flatMap(({ queues }) => queues)),

@@ -70,12 +70,12 @@ export function syncLiteSubscription(services: ApiServices): RawMethod {
  * the command gets it again when it renews its subscriptions.
  */
 export function reportEvictions(services: ApiServices, lite: LiteTable): void {
-  const { registry, messaging, clock, ownGroup } = services;
+  const { registry, messaging, ownGroup } = services;
   lite.onEvicted.add((clientId, { topic, name }, atMs) =>
     queueMicrotask(() => {
       // Every broker group of the topic evicts the client, and one command is enough.
       const owner = fifoBrokerGroup(name, messaging.metadata.owners(topic) ?? [ownGroup]);
-      if (owner !== ownGroup || clock.wallMs() - atMs > EVICTION_AGE_MS_MAX) return;
+      if (owner !== ownGroup || messaging.groupTime.nowMs - atMs > EVICTION_AGE_MS_MAX) return;
       const command = { status: OK_STATUS, notifyUnsubscribeLiteCommand: { liteTopic: name } };
       registry.grpc.streamOf(clientId)?.send(telemetryCommandCodec().encode(command));
     }),

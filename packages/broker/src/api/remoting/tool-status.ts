@@ -72,8 +72,9 @@ function statistics(services: RemotingServices, { fields }: Call): FrameContent 
       'PRECONDITION_FAILED',
       `The stats <${name}> <${key}> not exist: this replica has recorded no such traffic`,
     );
+  const nowMs = waiting === undefined ? clock.wallMs() : services.messaging.groupTime.nowMs;
   const show = (window: MeterWindow): object => {
-    const { calls, seconds, [figure]: sum } = meter.within(window, clock.wallMs());
+    const { calls, seconds, [figure]: sum } = meter.within(window, nowMs);
     return { sum, tps: sum / seconds, avgpt: calls === 0 ? 0 : sum / calls };
   };
   return jsonResponse({ statsMinute: show(MINUTE), statsHour: show(HOUR), statsDay: show(DAY) });
@@ -81,7 +82,7 @@ function statistics(services: RemotingServices, { fields }: Call): FrameContent 
 
 async function runtimeInfo(services: RemotingServices): Promise<FrameContent> {
   const { probe, clock, messaging, disk, stored, startedAtMs } = services;
-  const { timers } = messaging;
+  const { timers, groupTime } = messaging;
   const { firstPosition, endPosition, firstMs } = await stored.extent();
   const nowMs = clock.wallMs();
   const sends = [...probe.methods.values()].filter(({ method }) => SEND_METHOD.test(method));
@@ -96,8 +97,8 @@ async function runtimeInfo(services: RemotingServices): Promise<FrameContent> {
     runtime: runtimeText(Math.max(0, nowMs - startedAtMs)),
     putMessageFailedTimes: messaging.probe.sendsFailed,
     putMessageEntireTimeMax: Math.ceil(Math.max(0, ...sends.map(({ durations }) => durations.max))),
-    timerEnqueueTps: rateOf(timers.probe.putRate, TIMER_RATE_WINDOW, nowMs),
-    timerDequeueTps: rateOf(timers.probe.firedRate, TIMER_RATE_WINDOW, nowMs),
+    timerEnqueueTps: rateOf(timers.probe.putRate, TIMER_RATE_WINDOW, groupTime.nowMs),
+    timerDequeueTps: rateOf(timers.probe.firedRate, TIMER_RATE_WINDOW, groupTime.nowMs),
     timerCongestNum: timers.pending,
     earliestMessageTimeStamp: Math.floor(
       firstMs === null ? nowMs : services.messaging.clockCorrections.toWallMs(firstMs),

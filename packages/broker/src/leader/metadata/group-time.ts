@@ -10,6 +10,11 @@ export class GroupTime {
     this.#options = options;
   }
 
+  /** Group time in Unix milliseconds. Compare the times in the log with it, and never with the machine's clock. */
+  get nowMs(): number {
+    return this.#options.clock.wallMs();
+  }
+
   /** Any replica can read them. */
   get corrections(): ClockCorrections {
     return this.#options.tables.clock.corrections;

@@ -84,7 +84,9 @@ export class Decisions {
     const wanted = commit ? outcomeCode.COMMITTED : outcomeCode.ROLLED_BACK;
     if (outcome?.outcome === wanted) return 0;
     this.#options.probe.decisionsRefused++;
-    throw outcome === null ? unknownTransaction(id) : conflictingDecision(outcome);
+    if (outcome === null) throw unknownTransaction(id);
+    const decidedAtMs = this.#options.tables.clock.corrections.toWallMs(outcome.decidedAtMs);
+    throw conflictingDecision({ ...outcome, decidedAtMs });
   }
 
   #decide(row: HalfRow, commit: boolean, source: number): Promise<number> {

@@ -359,7 +359,10 @@ export class GroupSummaries {
       recentDeadLetters: recent,
       recentMessages:
         recent === 0 ? 0 : total(topics, ({ topic }) => this.#recentMessages(group, topic)),
-      deletedUnread: progress.tables.deletedUnread.of(name),
+      deletedUnread: progress.tables.deletedUnread.of(name).map((one) => ({
+        ...one,
+        lastAtMs: messaging.clockCorrections.toWallMs(one.lastAtMs),
+      })),
       conflictTopic:
         messaging.subscriptions.conflicts(name)[0]?.topic ??
         messaging.overlaps.waitingTopic(name) ??
