@@ -133,3 +133,30 @@ test.each([
   next.persistLag(store, () => undefined);
   expect(next.differenceMs).toBe(afterMs);
 });
+
+test.each([4_999, 5_000, 30_500, 60_000, HOUR_MS])(
+  'a restart does not take a step forward of %i ms for downtime',
+  (stepMs) => {
+    const store = {
+      lagMs: 0,
+      leadSeconds: 0,
+      saveLag(lagMs: number, leadSeconds: number): Promise<void> {
+        Object.assign(this, { lagMs, leadSeconds });
+        return Promise.resolve();
+      },
+    };
+    const start = (): GroupClock => {
+      const started = new GroupClock(machine, silentLogger);
+      started.persistLag(store, () => undefined);
+      started.startCorrected(0, () => 0);
+      return started;
+    };
+    start();
+    wallErrorMs = stepMs;
+    timer();
+    passedMs += 3_000;
+    const lateMs = START_MS + passedMs - start().wallMs();
+    expect(lateMs).toBeGreaterThanOrEqual(0);
+    expect(lateMs).toBeLessThan(1_000);
+  },
+);

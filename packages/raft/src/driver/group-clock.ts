@@ -29,8 +29,6 @@ const DRIFT_MAX = 0.05;
 const LAG_INTERVAL_MS = 1_000;
 /** A smaller change of the lag is not worth a write. */
 const LAG_STEP_MS = 25;
-/** A larger lag is a wrong clock, which `doctor` reports until an operator corrects it. */
-const WRONG_CLOCK_MS = 60_000;
 const LEAD_SECONDS_MAX = 2 ** 31 - 1;
 
 /** Persists across restarts how far group time lags the machine's wall clock. */
@@ -135,8 +133,8 @@ export class GroupClock implements Clock {
 
   /**
    * Restores the previous process's lag behind the wall clock, and saves the lag periodically.
-   * Otherwise group time would jump ahead when all replicas restart. A lag of more than a minute is
-   * restored by {@link startCorrected}, and one between that and 5 s is not saved. Call once, at startup.
+   * Otherwise group time would jump ahead when all replicas restart. A lag of 5 s or more is
+   * restored by {@link startCorrected}. Call once, at startup.
    * @returns a function that stops the saving
    */
   persistLag(store: LagStore, onFailure: (error: unknown) => void): CancelTimer {
@@ -194,7 +192,7 @@ export class GroupClock implements Clock {
   /** Rounded up, so that nothing ends early. It includes the offset, so it stays true after a correction. */
   #leadSeconds(behindMs: number, savedSeconds: number): number {
     if (!this.#isCorrected) return savedSeconds;
-    if (behindMs <= WRONG_CLOCK_MS) return 0;
+    if (behindMs < LATE_MAX_MS) return 0;
     const seconds = Math.ceil((behindMs + this.#offsetMs()) / 1_000);
     return Math.max(-LEAD_SECONDS_MAX, Math.min(LEAD_SECONDS_MAX, seconds)) || 1;
   }
