@@ -40,7 +40,8 @@ test('a steady rate is reported exactly, even before a window is full', () => {
 
 test('its windows move on after the clock is set back', () => {
   const nowMs = 1_700_000_000_000;
-  const [busy, idle] = [new Meter(WINDOWS), new Meter(WINDOWS)];
+  const busy = new Meter(WINDOWS);
+  const idle = new Meter(WINDOWS);
   for (const meter of [busy, idle]) meter.add(nowMs + 8 * 3_600_000, 1_000);
   for (let second = 0; second < 600; second++) busy.add(nowMs + second * 1_000, 1);
   expect(busy.within(MINUTE, nowMs + 600_000)).toMatchObject({ messages: 60, seconds: 60 });
