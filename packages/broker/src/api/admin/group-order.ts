@@ -8,16 +8,20 @@ export type GroupOrder = 'ordered' | 'unordered' | 'unknown';
  * themselves and show it by locking queues, so it is unknown until a running one reads without a lock.
  */
 export async function orderTestOf(
-  { messaging: { consumerTable }, members, state: { tables } }: AdminServices,
+  { messaging: { consumerTable }, members, registry, state: { tables } }: AdminServices,
   group: string,
 ): Promise<(topic?: string) => GroupOrder> {
   const all = await members.find(group);
   const row = tables.groups.get(group);
   const hasLeases = [...(row?.deliveries.active() ?? [])].some(({ state }) => !state.quiet);
   const remoting = all.filter(({ protocol }) => protocol !== 'grpc');
+  // After a reconnection, the Go and Python SDKs send only heartbeats for minutes.
+  const hasHeartbeats = [...(consumerTable.groups.get(group)?.members.values() ?? [])].some(
+    ({ clientId, closed }) => closed === null && registry.grpc.describe(clientId)?.group === group,
+  );
   const isKnown =
     remoting.length === 0
-      ? hasLeases || all.length > 0
+      ? hasLeases || hasHeartbeats || all.length > 0
       : remoting.some(
           ({ clientId }) => consumerTable.member(clientId, group)?.readsWithoutLock === true,
         );
