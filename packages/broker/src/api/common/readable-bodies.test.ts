@@ -1,5 +1,6 @@
 import { expect, test } from '@jest/globals';
 import { PLAIN_READER } from '@raftmq/protocol';
+import { ClockCorrections } from '@raftmq/protocol';
 import { ManualClock } from '../../testing/single-node.js';
 import { readableDeliveries } from './readable-bodies.js';
 import { type ApiServices } from './services.js';
@@ -8,7 +9,7 @@ test('large deliveries beyond the time of a slice wait for the next, and small o
   const clock = new ManualClock();
   const deliver = (sizeBytes: number) =>
     readableDeliveries(
-      { clock } as unknown as ApiServices,
+      { clock, messaging: { clockCorrections: ClockCorrections.NONE } } as unknown as ApiServices,
       { group: 'g', topic: 't' },
       [{ record: Buffer.alloc(sizeBytes), receiptHandle: '', deliveryAttempt: 1, invisibleMs: 1 }],
       PLAIN_READER,

@@ -468,8 +468,8 @@ export const sourceMutations = {
   ),
   'queue-reset-refused': withRemoting('mqadmin cannot reset one queue after another reset', [
     'protocol/src/sdk/behaviors.ts',
-    'version >= V5_1_0',
-    'false',
+    'version >= V5_1_0 &&',
+    'false &&',
   ]),
   'creation-time-not-loaded': withRemoting('a restart loses the creation times of topics', [
     'broker/src/state/tables/tables.ts',
