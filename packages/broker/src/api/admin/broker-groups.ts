@@ -61,14 +61,10 @@ export const BROKER_GROUP_OPERATIONS = operations({
       resource: `BrokerGroup:${brokerGroup}`,
       repeats: 'operation',
     }),
-    handle: async ({ messaging, directory, clock }, { brokerGroup }) => {
-      const waitMs = directory.unassignedForMs(brokerGroup);
-      if (waitMs > 0) await sleep(clock, waitMs);
-      return {
-        brokerGroupState: messaging.metadata.brokerGroupState(brokerGroup),
-        readers: await messaging.moves.readers(),
-      };
-    },
+    handle: async ({ messaging }, { brokerGroup }) => ({
+      brokerGroupState: messaging.metadata.brokerGroupState(brokerGroup),
+      readers: await messaging.moves.readers(),
+    }),
   },
   JoinCluster: {
     permission: () => [onCluster('Update')],
