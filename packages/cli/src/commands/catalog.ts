@@ -422,7 +422,7 @@ const SECTIONS: Readonly<Record<string, readonly Entry[]>> = {
     {
       name: 'cluster correct-clock',
       summary: 'Make store times follow a clock that was wrong and is now right',
-      example: 'raftmq cluster correct-clock',
+      example: 'raftmq cluster correct-clock --namesrv 10.0.0.1:9876',
       load: async () => (await import('./cluster-moves.js')).clusterCorrectClockCommand,
     },
     {
