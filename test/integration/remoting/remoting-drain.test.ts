@@ -2,6 +2,7 @@
 import { expect, test } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
 import { createCluster, type Settings } from '../../harness/index.js';
+import { pullFields } from '../../harness/remoting-client.js';
 
 /** Replica 0 leads and has a client. No drain ends by its timeout. */
 async function start(more: Settings = {}, isInProcess = true) {
@@ -36,6 +37,20 @@ test('after SIGTERM, a leader leaves the routes and forwards until its client is
   client.close();
   expect(await node.exited()).toBe(0);
   expect(node.output).toContain('waiting for remoting clients');
+});
+
+test('a broker without a successor stores the commit of a pull before it stops', async () => {
+  const cluster = await createCluster({ replicas: 1 });
+  await cluster.start();
+  await cluster.createTopic('orders');
+  const client = cluster.remoting();
+  for (const body of ['first', 'second']) await client.send('orders', body);
+  await client.pull('orders');
+  await client.ok('UPDATE_CONSUMER_OFFSET', { ...pullFields('orders'), commitOffset: 0 });
+  await client.pull('orders', { sysFlag: 7, queueOffset: 1, commitOffset: 1 });
+  await cluster.node(0).restart();
+  const { fields } = await cluster.remoting().ok('QUERY_CONSUMER_OFFSET', pullFields('orders'));
+  expect(fields['offset']).toBe('1');
 });
 
 test('a broker group that stops as a whole does not wait', async () => {
