@@ -46,6 +46,10 @@ beforeAll(async () => {
     users: [
       { name: 'owner', acl: roleEntries('owner', owned) },
       { name: 'half', acl: roleEntries('owner', { topics: ['billing'], groups: ['canary'] }) },
+      {
+        name: 'updater',
+        acl: roleEntries('owner', owned).map((one) => ({ ...one, actions: ['Update'] })),
+      },
       { name: 'viewer', acl: roleEntries('read-only') },
       { name: 'other', acl: roleEntries('owner', { topics: ['other'], groups: ['other'] }) },
     ],
@@ -172,4 +176,13 @@ test('only a user who may see both groups learns how a canary differs', async ()
     expect(text).toContain('permission to get or list consumer group billing');
     expect(text).not.toContain('the lane has');
   }
+});
+
+test('a user who may update but not get the groups is refused before a lane changes', async () => {
+  const lane = { name: 'canary', group: 'billing', percent: 5 };
+  await cluster.admin.lanes.open({ ...lane, unordered: true });
+  const { lanes } = cluster.as('updater');
+  await expect(lanes.open({ ...lane, percent: 99 })).rejects.toThrow('needs Get');
+  await expect(lanes.close('canary')).rejects.toThrow('needs Get');
+  expect((await cluster.admin.lanes.list()).lanes).toMatchObject([{ ...lane, state: 'open' }]);
 });

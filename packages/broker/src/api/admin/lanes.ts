@@ -25,9 +25,15 @@ const RULES_MAX = 100;
 /** The closed lanes whose messages one group has yet to pass. Each is a test for every message. */
 const UNPASSED_LANES_MAX = 100;
 
+/** A client reads the lane to wait for a change, and would report a refusal after making it. */
+const toChange = (group: string): ReturnType<typeof onGroup>[] => [
+  onGroup(group, 'Update'),
+  onGroup(group, 'Get'),
+];
+
 export const LANE_OPERATIONS = operations({
   PutLane: {
-    permission: ({ name, group }) => [onGroup(name, 'Update'), onGroup(group, 'Update')],
+    permission: ({ name, group }) => [name, group].flatMap(toChange),
     audit: ({ name, group, where, percent }) => ({
       resource: `Group:${group}`,
       details: { lane: name, where: where || undefined, percent: percent || undefined },
@@ -55,7 +61,7 @@ export const LANE_OPERATIONS = operations({
   },
   CloseLane: {
     // The handler also checks the group that gets the messages.
-    permission: ({ name }) => [onGroup(name, 'Update')],
+    permission: ({ name }) => toChange(name),
     audit: ({ name }) => ({ resource: `Group:${name}` }),
     handle: async ({ messaging: { lanes } }, { name }, caller) => {
       checkGroupName(name);
@@ -65,7 +71,7 @@ export const LANE_OPERATIONS = operations({
           'CONSUMER_GROUP_NOT_FOUND',
           `there is no lane ${name}; "raftmq lane list" shows all`,
         );
-      caller.require(onGroup(definition.group, 'Update'));
+      for (const needed of toChange(definition.group)) caller.require(needed);
       await lanes.define(name, { ...definition, isOpen: false });
     },
   },
