@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import { MqError, type Disk } from '@raftmq/base';
+import { errorText, MqError, type Disk } from '@raftmq/base';
 import { IDENTITY_FILE_NAME, storedIdentity, type Identity } from '../identity.js';
 import { NAME_CONFLICT_FILE_NAME } from '../name-conflict.js';
 import { REJOIN } from '../superseded.js';
@@ -14,6 +14,13 @@ export async function checkDetachable(
   dataDir: string,
   cluster: string,
 ): Promise<Identity> {
+  // Without permission, the identity would appear to be absent, as in a detached directory.
+  await disk.list(dataDir).catch((error: unknown) => {
+    throw new MqError(
+      'DATA_DIRECTORY_MISMATCH',
+      `${dataDir} cannot be read (${errorText(error)}); run the command as the user that owns the directory`,
+    );
+  });
   const identity = await storedIdentity(disk, dataDir);
   if (identity === null)
     throw new MqError(
