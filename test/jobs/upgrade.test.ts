@@ -517,7 +517,8 @@ test('a clock is corrected only after the last old replica is upgraded', async (
   await cluster.converged();
   await Promise.all(cluster.brokers().map((node) => node.stop()));
   clock.errorMs = 8 * HOUR_MS;
-  for (const node of current) await node.start();
+  // The broker group may have stopped before it chose its format version.
+  for (const node of current) await node.start({ initialFormatVersion: formatVersion });
   await cluster.leader();
   await old.start();
   await cluster.converged();
