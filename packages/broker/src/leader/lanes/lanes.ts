@@ -279,7 +279,7 @@ export class Lanes {
         if (await this.#returns.step(lane)) return true;
         // A retry whose timer was firing is in neither place, and the deletion of the lane would drop it.
         await this.#options.cluster.settle();
-        return (await this.#returns.step(lane)) || this.#change({ name, step: 'finish' });
+        return this.#returns.remaining(lane) > 0 || this.#change({ name, step: 'finish' });
       case 'closed':
         if (await this.#returns.step(lane)) return true;
         // A member that still runs can commit an offset after the lane is closed.
