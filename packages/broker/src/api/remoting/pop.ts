@@ -101,7 +101,8 @@ async function assignment(
   const chosen = chosenMode(messaging.cluster.table, body.group(), topic);
   const mode =
     isShared && !isGroupTopic(topic) ? (chosen ?? settings.defaultMessageRequestMode) : 'PULL';
-  const groups = (await directory.groupsOf(topic))
+  // If an older route lacked a broker group, the client would drop it, and discard what it polls there.
+  const groups = (await directory.currentGroupsOf(topic))
     .filter((one) => (one.topic.permission & READABLE) !== 0)
     .sort((a, b) => (a.group < b.group ? -1 : 1));
   const { table } = messaging.cluster;
