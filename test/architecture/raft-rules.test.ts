@@ -6,10 +6,11 @@ import { tierOf } from './tiers.js';
 /* The files and test titles that the pages in docs/internals link to exist. */
 
 const RULES = 41;
+const WITNESS_RULES = ['W1', 'W2', 'W3', 'W4', 'W5', 'W6'];
 const docs = join(__dirname, '..', '..', 'docs', 'internals');
 const rows = readFileSync(join(docs, 'raft-rules.md'), 'utf8')
   .split('\n')
-  .filter((line) => line.startsWith('| R'))
+  .filter((line) => /^\| [RW]\d/.test(line))
   .map((line) => line.split(' | ').map((cell) => cell.replace(/^\||\|$/g, '').trim()));
 
 const links = (text: string): { name: string; path: string }[] =>
@@ -27,7 +28,7 @@ function isMissing({ name, path }: { name: string; path: string }): boolean {
 
 test('every rule is on the page once', () => {
   const names = Array.from({ length: RULES }, (_, i) => `R${String(i + 1).padStart(2, '0')}`);
-  expect(rows.map(([name]) => name).sort()).toEqual(names);
+  expect(rows.map(([name]) => name).sort()).toEqual(names.concat(WITNESS_RULES));
 });
 
 test('the files and tests that the page names exist', () => {

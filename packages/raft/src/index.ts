@@ -78,6 +78,8 @@ export {
   type RaftDriverConfig,
 } from './driver/settings.js';
 export { type SlaveOutcome } from './driver/slave-acks.js';
+export { WitnessDriver } from './driver/witness-driver.js';
+export { FileWitnessStore } from './log/file-witness-store.js';
 export { BootManifest } from './log/boot-manifest.js';
 export { forceMembership, forceSingleMember } from './log/force-membership.js';
 export { isDismissed, PeerRegistry, type PeerRegistryOptions } from './log/peer-registry.js';

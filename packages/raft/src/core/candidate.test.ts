@@ -173,7 +173,13 @@ describe('candidate', () => {
 describe('with slow disks (R38)', () => {
   function askPreVote(from: number): Effects {
     const request = { kind: 'vote-request', from, to: 1, pre: true, transfer: false } as const;
-    const message = { ...request, term: core.term + 1, lastIndex: 1, lastTerm: 1 };
+    const message = {
+      ...request,
+      term: core.term + 1,
+      lastIndex: 1,
+      lastTerm: 1,
+      logUnverified: false,
+    };
     return core.step({ kind: 'message', message }, nowMs, 0);
   }
 

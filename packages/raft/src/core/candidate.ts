@@ -1,5 +1,5 @@
 import { becomeLeader } from './leader.js';
-import { voteResult, type Vote } from './quorum.js';
+import { voteResult, type Vote, type VoteResult } from './quorum.js';
 import { type Replica } from './replica.js';
 import { type Message, type NodeId, type VoteResponse } from './types.js';
 
@@ -12,7 +12,7 @@ export function preCampaign(replica: Replica): void {
   replica.resetElectionTimer();
   recordVote(replica, true, replica.id, ownVote(replica));
   if (replica.role !== 'pre-candidate') return;
-  for (const peer of replica.voters) {
+  for (const peer of replica.electors) {
     if (peer === replica.id) continue;
     replica.send(voteRequest(replica, peer, replica.term + 1, true, false));
   }
@@ -30,7 +30,7 @@ export function campaign(replica: Replica, transfer: boolean): void {
   replica.resetElectionTimer(true);
   recordVote(replica, false, replica.id, ownVote(replica));
   if (replica.role !== 'candidate') return;
-  for (const peer of replica.voters) {
+  for (const peer of replica.electors) {
     if (peer === replica.id) continue;
     replica.sendAfterSync(voteRequest(replica, peer, replica.term, false, transfer));
   }
@@ -45,7 +45,8 @@ export function onVoteResponse(replica: Replica, response: VoteResponse): void {
   const votes = pre ? replica.preVotes : replica.votes;
   if (votes.size === 0 || !replica.mayCampaign) return;
   if (pre && response.granted && response.term !== replica.term + 1) return;
-  if (votes.has(from) || !replica.voters.includes(from)) return;
+  if (votes.has(from) || !replica.electors.includes(from)) return;
+  if (from === replica.witness?.id) replica.isOutdated = response.isOutdated === true;
   const yes = response.logUnverified ? 'log-unverified-yes' : 'yes';
   recordVote(replica, pre, from, response.granted ? yes : 'no');
 }
@@ -58,7 +59,7 @@ function ownVote(replica: Replica): Vote {
 function recordVote(replica: Replica, pre: boolean, from: NodeId, vote: Vote): void {
   const votes = pre ? replica.preVotes : replica.votes;
   votes.set(from, vote);
-  const result = voteResult(votes.values(), replica.voters.length, replica.acceptsLoss);
+  const result = tally(replica, votes);
   if (result === 'pending') return;
   votes.clear();
   // Losing does not reset the randomized election deadline.
@@ -66,6 +67,15 @@ function recordVote(replica: Replica, pre: boolean, from: NodeId, vote: Vote): v
     if (pre || replica.role === 'candidate') replica.setRole('follower', null);
   } else if (pre) campaign(replica, false);
   else becomeLeader(replica, result === 'won-by-all');
+}
+
+/** A witness compares no logs, so an operator's override needs the votes of both replicas (W5). */
+function tally(replica: Replica, votes: ReadonlyMap<NodeId, Vote>): VoteResult {
+  const { electors, voters, acceptsLoss } = replica;
+  if (electors === voters) return voteResult(votes.values(), voters.length, acceptsLoss);
+  const result = voteResult(votes.values(), electors.length, false);
+  const haveBothVoted = voters.every((id) => (votes.get(id) ?? 'no') !== 'no');
+  return acceptsLoss && haveBothVoted && result !== 'won' ? 'won-by-all' : result;
 }
 
 function voteRequest(
@@ -76,5 +86,16 @@ function voteRequest(
   transfer: boolean,
 ): Message {
   const { lastIndex, lastTerm } = replica.log;
-  return { kind: 'vote-request', from: replica.id, to, term, pre, lastIndex, lastTerm, transfer };
+  const { id: from, logUnverified } = replica;
+  return {
+    kind: 'vote-request',
+    from,
+    to,
+    term,
+    pre,
+    lastIndex,
+    lastTerm,
+    transfer,
+    logUnverified,
+  };
 }

@@ -1,6 +1,12 @@
 import { ENTRY_HEADER_SIZE_BYTES, entryType, type Entry } from './entry.js';
 import { type LeaderState } from './leader-state.js';
-import { ADDRESS_LENGTH_MAX, encodeMembership, MEMBERS_MAX, type Member } from './membership.js';
+import {
+  ADDRESS_LENGTH_MAX,
+  encodeMembership,
+  MEMBERS_MAX,
+  type Member,
+  type Membership,
+} from './membership.js';
 import { appendOwn, sealOwn } from './own-entries.js';
 import { type Progress } from './progress.js';
 import { majority } from './quorum.js';
@@ -28,6 +34,12 @@ export type ChangeRefusal =
   | 'still-there'
   /** A slave needs a sole voter that has no other slave. */
   | 'not-alone'
+  /** A witness needs exactly two replicas. */
+  | 'not-two'
+  /** While the group has a witness, its replicas can only be replaced. */
+  | 'has-witness'
+  /** The witness is needed while only the leader has the newest entries. */
+  | 'sole-copy'
   | 'too-many'
   | 'address-too-long';
 
@@ -62,6 +74,10 @@ export function refusalOf(
   if (change.kind !== 'remove' && change.address.length > ADDRESS_LENGTH_MAX)
     return 'address-too-long';
   const member = members.find((each) => each.id === id);
+  if (change.kind === 'add-witness' || id === replica.witness?.id)
+    return witnessRefusalOf(replica, leader, change);
+  if (replica.witness !== null && (change.kind === 'add' || change.kind === 'remove'))
+    return 'has-witness';
   if (change.kind === 'attach') {
     if (replica.isRemoved(id)) return 'id-used-before';
     if (member?.voter === true) return 'known-id';
@@ -88,6 +104,25 @@ export function refusalOf(
     : 'not-ready';
 }
 
+/** A witness is added or removed. To move one, remove it and add another. */
+function witnessRefusalOf(
+  replica: Replica,
+  leader: LeaderState,
+  { kind, id }: MemberChange,
+): ChangeRefusal | null {
+  const { members, witness } = replica;
+  if (kind === 'remove') {
+    if (!witness!.voter) return null;
+    if (leader.witness!.isMarkSole && leader.witness!.countsTowardQuorum) return 'sole-copy';
+    return isReplicating(replica, leader, replica.peers[0]!) ? null : 'no-majority';
+  }
+  if (id === witness?.id || members.some((member) => member.id === id)) return 'known-id';
+  if (replica.isRemoved(id)) return 'id-used-before';
+  if (witness !== null) return 'has-witness';
+  if (members.some(isJoining)) return 'change-in-progress';
+  return members.length === 2 ? null : 'not-two';
+}
+
 /**
  * Appends the membership entry for `change`. Check {@link refusalOf} in the same step first.
  * @param addresses of the founding members; used if the log has no address for a member, and for a
@@ -109,7 +144,14 @@ export function changeMembers(
   );
   const others = known.filter((member) => member.id !== id);
   const removed = replica.membership?.removed ?? [];
-  if (change.kind === 'remove') return appendMembership(replica, leader, others, [...removed, id]);
+  if (change.kind === 'remove') {
+    const witness = id === replica.witness?.id ? { witness: undefined } : {};
+    return appendMembership(replica, leader, others, [...removed, id], witness);
+  }
+  if (change.kind === 'add-witness') {
+    const witness = { id, voter: false, address: change.address };
+    return appendMembership(replica, leader, known, removed, { witness });
+  }
   const member = known.find((each) => each.id === id) ?? { id, voter: false };
   const mode = change.kind === 'attach' ? { slave: change.mode } : {};
   const changed = { ...member, address: change.address, ...mode };
@@ -137,8 +179,22 @@ export function maybePromoteLearner(
     return;
   }
   // In a pair, the slave becomes a voter first (R36).
-  const next = replica.slave ?? learner;
-  if (next !== learner && !isCaughtUp(replica, leader, next.id)) return;
+  promoteReplica(replica, leader, replica.slave ?? learner);
+}
+
+/** Makes a witness that has responded a voter, once both replicas are voters and have its entry. */
+export function maybePromoteWitness(replica: Replica, leader: LeaderState): void {
+  const { witness, slave, members, membership, peers } = replica;
+  if (witness?.voter !== false) return;
+  if (leader.transferTarget !== null || !mayChangeMembers(replica, leader)) return;
+  if (slave !== null) return promoteReplica(replica, leader, slave);
+  if (!isCaughtUp(replica, leader, peers[0]!)) return;
+  const promoted = { witness: { ...witness, voter: true } };
+  appendMembership(replica, leader, members, membership!.removed, promoted);
+}
+
+function promoteReplica(replica: Replica, leader: LeaderState, next: Member): void {
+  if (next.slave !== undefined && !isCaughtUp(replica, leader, next.id)) return;
   const voters = [...replica.voters, next.id];
   if (!isMajority(replica, voters, (voter) => isReplicating(replica, leader, voter))) return;
   const members = replica.members.map((each) =>
@@ -163,24 +219,29 @@ function appendMembership(
   leader: LeaderState,
   members: readonly Member[],
   removed: readonly NodeId[],
+  changes: Pick<Membership, 'witness'> = {},
 ): void {
-  appendOwn(replica, leader, sealMembership(replica, members, removed, { followsLoss: false }));
+  const options = { followsLoss: false, ...changes };
+  appendOwn(replica, leader, sealMembership(replica, members, removed, options));
 }
 
-/** Seals the next entry of this term as a membership entry. */
+/** Seals the next entry of this term as a membership entry. Without that option, the witness stays. */
 export function sealMembership(
   replica: Replica,
   members: readonly Member[],
   removed: readonly NodeId[],
-  { followsLoss }: { readonly followsLoss: boolean },
+  options: { readonly followsLoss: boolean } & Pick<Membership, 'witness'>,
 ): Entry {
   const { membership } = replica;
-  const before =
-    membership === null
-      ? null
-      : { index: membership.index, members: membership.members, removed: membership.removed };
+  const { followsLoss, witness } = { witness: membership?.witness, ...options };
+  const before = membership && {
+    index: membership.index,
+    members: membership.members,
+    witness: membership.witness,
+    removed: membership.removed,
+  };
   const inOrder = [...members].sort((a, b) => a.id - b.id);
-  const payload = encodeMembership({ members: inOrder, removed, before });
+  const payload = encodeMembership({ members: inOrder, witness, removed, before });
   const frame = Buffer.concat([Buffer.alloc(ENTRY_HEADER_SIZE_BYTES), payload]);
   return sealOwn(replica, frame, entryType.membership, followsLoss);
 }

@@ -1,15 +1,18 @@
 import { assert, RingQueue } from '@raftmq/base';
 import { type RaftCoreConfig } from './config.js';
-import { type Member } from './membership.js';
+import { type Member, type WitnessMember } from './membership.js';
 import { Progress } from './progress.js';
 import { ReadIndex } from './read-index.js';
 import { StoreLag } from './store-lag.js';
 import { type NodeId } from './types.js';
+import { WitnessProgress } from './witness-progress.js';
 
 /** The volatile state of a leader. */
 export class LeaderState {
   /** One element per peer, in the order of the replica's `peers`. */
   progress: readonly Progress[] = [];
+  /** Null if the group has no witness. */
+  witness: WitnessProgress | null = null;
   readonly reads: ReadIndex;
   /** Of the leader's own disk (R28). */
   readonly storeLag: StoreLag;
@@ -76,6 +79,18 @@ export class LeaderState {
         return progress;
       });
     this.scratch = new Float64Array(members.filter(({ voter }) => voter).length);
+  }
+
+  /**
+   * Updates the tracked witness. Call after {@link trackMembers}.
+   * @param followerHeardMs from when the follower has an election timeout to keep up (W2)
+   */
+  trackWitness(member: WitnessMember | null, followerHeardMs: number, nowMs: number): void {
+    if (member === null) this.witness = null;
+    else if (member.id !== this.witness?.id) this.witness = new WitnessProgress(member.id, nowMs);
+    if (member?.voter !== true) return;
+    this.witness!.startVoting(followerHeardMs);
+    this.scratch = new Float64Array(this.scratch.length + 1);
   }
 
   /** Bytes of this term's entries that are not committed (R30). */

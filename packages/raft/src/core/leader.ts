@@ -4,7 +4,15 @@ import { type Entry } from './entry.js';
 import { LeaderState } from './leader-state.js';
 import { majority, quorumValue } from './quorum.js';
 import { continueAdmission } from './recovery.js';
-import { changeMembers, maybePromoteLearner, refusalOf } from './changes.js';
+import { changeMembers, maybePromoteLearner, maybePromoteWitness, refusalOf } from './changes.js';
+import {
+  markSoleIfDue,
+  onFollowerProgress,
+  sendToWitness,
+  soleDeadlineMs,
+  startWitnessAdmission,
+  witnessMatchIndex,
+} from './marks.js';
 import { appendNoop, appendOwn } from './own-entries.js';
 import {
   nextIndexAfterRejection,
@@ -14,7 +22,12 @@ import {
 } from './replication.js';
 import { type Replica } from './replica.js';
 import { abortTransfer, continueTransfer } from './transfer.js';
-import { type AppendResponse, type MemberChange, type NodeId } from './types.js';
+import {
+  type AppendResponse,
+  type MemberChange,
+  type NodeId,
+  type WitnessResponse,
+} from './types.js';
 
 /**
  * Takes office and appends a no-op, whose commit also commits all earlier entries (R06).
@@ -36,7 +49,10 @@ export function becomeLeader(replica: Replica, byAll: boolean): void {
     config,
     byAll,
   );
+  replica.leader.trackWitness(replica.witness, replica.replicaHeardMs, nowMs);
   appendNoop(replica, replica.leader);
+  sendToWitness(replica, replica.leader);
+  markSoleIfDue(replica, replica.leader);
 }
 
 /** Appends the next entry. The driver must have checked `canPropose` in the same turn. */
@@ -60,13 +76,14 @@ export function tickLeader(replica: Replica, leader: LeaderState): void {
     abortTransfer(leader);
   }
   sendDeferred(replica, leader, replica.nowMs);
+  markSoleIfDue(replica, leader);
   if (replica.nowMs >= leader.heartbeatDueMs) heartbeatAll(replica, leader);
 }
 
 /** Returns the next heartbeat, or the end of a deferral, a transfer or the lease if earlier. */
 export function leaderDeadlineMs(replica: Replica, leader: LeaderState): number {
   const leaseEndMs = quorumContactMs(replica, leader, replica.nowMs) + replica.config.leaseMs;
-  let dueMs = Math.min(leader.heartbeatDueMs, leaseEndMs);
+  let dueMs = Math.min(leader.heartbeatDueMs, leaseEndMs, soleDeadlineMs(replica, leader));
   for (const progress of leader.progress)
     dueMs = Math.min(dueMs, deferralEndMs(replica, leader, progress));
   return leader.transferTarget === null ? dueMs : Math.min(dueMs, leader.transferDeadlineMs);
@@ -77,12 +94,14 @@ export function leaderDeadlineMs(replica: Replica, leader: LeaderState): number 
  * requests sent at or after it (R08).
  */
 export function quorumContactMs(replica: Replica, leader: LeaderState, nowMs: number): number {
-  const { scratch, progress } = leader;
+  const { scratch, progress, witness } = leader;
   let at = 0;
   for (let i = 0; i < progress.length; i++) {
     if (!progress[i]!.isVoter) continue;
     scratch[at++] = progress[i]!.countsTowardQuorum ? progress[i]!.contactMs : -Infinity;
   }
+  if (witness?.isVoter === true)
+    scratch[at++] = witness.countsTowardQuorum ? witness.contactMs : -Infinity;
   scratch[at] = nowMs;
   return quorumValue(scratch);
 }
@@ -119,9 +138,31 @@ export function onAppendResponse(
     progress.rejected(response.matchIndex, nextIndexAfterRejection(replica, response));
   }
   if (!progress.isSpare || progress.deferredBytes === 0) replicateTo(replica, leader, progress);
+  onFollowerProgress(replica, leader, progress);
   continueAdmission(replica, leader, progress);
   maybePromoteLearner(replica, leader, progress);
   continueTransfer(replica, leader);
+  confirmReads(replica, leader);
+}
+
+export function onWitnessResponse(
+  replica: Replica,
+  leader: LeaderState,
+  response: WitnessResponse,
+): void {
+  if (response.from !== leader.witness?.id) return;
+  leader.witness.responded(response);
+  advanceCommitIndex(replica, leader);
+  startWitnessAdmission(replica, leader);
+  maybePromoteWitness(replica, leader);
+  confirmReads(replica, leader);
+}
+
+/** Handles a flush with ASYNC_FLUSH, which a sole copy needs before it counts (W4). */
+export function onFlushed(replica: Replica, leader: LeaderState, throughIndex: number): void {
+  if (leader.witness === null) return;
+  leader.witness.flushedIndex = throughIndex;
+  advanceCommitIndex(replica, leader);
   confirmReads(replica, leader);
 }
 
@@ -160,14 +201,18 @@ export function onChange(
  * transfer to that follower is aborted.
  */
 export function onFollowerLost(replica: Replica, leader: LeaderState, peer: NodeId): void {
-  leader.progressOf(peer)?.connectionLost();
+  const progress = leader.progressOf(peer);
+  progress?.connectionLost();
   sendDeferred(replica, leader);
+  if (progress !== undefined && leader.witness !== null) leader.witness.roundBeganMs = -Infinity;
+  markSoleIfDue(replica, leader);
   if (leader.transferTarget === peer) abortTransfer(leader);
 }
 
 /** Handles a new connection to a follower, which may have restarted, by probing its log. */
 export function onFollowerConnected(replica: Replica, leader: LeaderState, peer: NodeId): void {
   const progress = leader.progressOf(peer);
+  if (peer === leader.witness?.id) sendToWitness(replica, leader);
   if (progress === undefined) return;
   progress.reconnected(replica.log.lastIndex);
   replicateTo(replica, leader, progress);
@@ -187,12 +232,13 @@ export function onLogRepaired(replica: Replica, leader: LeaderState): void {
  * term are committed by counting replicas; earlier entries commit with them (R06).
  */
 function advanceCommitIndex(replica: Replica, leader: LeaderState): void {
-  const { scratch, progress } = leader;
+  const { scratch, progress, witness } = leader;
   let at = 0;
   for (let i = 0; i < progress.length; i++) {
     if (!progress[i]!.isVoter) continue;
     scratch[at++] = progress[i]!.countsTowardQuorum ? progress[i]!.matchIndex : 0;
   }
+  if (witness?.isVoter === true) scratch[at++] = witnessMatchIndex(replica, witness);
   scratch[at] = replica.durableIndex;
   const index = quorumValue(scratch);
   if (index <= replica.commitIndex) return;
@@ -209,7 +255,7 @@ function advanceCommitIndex(replica: Replica, leader: LeaderState): void {
 
 /** Completes the ReadIndex round in flight once a majority has responded, and starts the next. */
 function confirmReads(replica: Replica, leader: LeaderState): void {
-  const { reads } = leader;
+  const { reads, witness } = leader;
   if (replica.commitIndex < leader.noopIndex) return;
   while (reads.size > 0) {
     if (!reads.roundInFlight) {
@@ -219,6 +265,7 @@ function confirmReads(replica: Replica, leader: LeaderState): void {
     let responded = 1;
     for (const { countsTowardQuorum, isVoter, readRound } of leader.progress)
       if (countsTowardQuorum && isVoter && readRound >= reads.round) responded++;
+    if (witness?.countsTowardQuorum === true && witness.readRound >= reads.round) responded++;
     if (responded < majority(leader.scratch.length)) return;
     reads.confirm(replica.effects.reads);
   }
@@ -226,6 +273,7 @@ function confirmReads(replica: Replica, leader: LeaderState): void {
 
 function heartbeatAll(replica: Replica, leader: LeaderState): void {
   leader.heartbeatDueMs = replica.nowMs + replica.config.heartbeatIntervalMs;
+  sendToWitness(replica, leader);
   for (const progress of leader.progress) {
     // A probe that is about to be sent doubles as the heartbeat.
     const probes = progress.state === 'probe' && progress.hasCapacity;

@@ -13,6 +13,9 @@ export interface Member {
   readonly slave?: SlaveMode;
 }
 
+/** A voter without a log, beside exactly two replicas (W1 to W6). `voter` is false while it joins. */
+export type WitnessMember = Omit<Member, 'slave'>;
+
 /** Returns the slave among the members, or null if they are not a master-slave pair. */
 export function slaveOf(members: readonly Member[] | undefined): Member | null {
   return members?.find(({ slave }) => slave !== undefined) ?? null;
@@ -23,6 +26,8 @@ export interface Membership {
   readonly index: number;
   /** Sorted by ID. If empty, the group restarts here with its configured initial members. */
   readonly members: readonly Member[];
+  /** Not among the members, so that no code which counts copies can count it. */
+  readonly witness?: WitnessMember | undefined;
   /** IDs of former members, which are never reused. */
   readonly removed: readonly NodeId[];
   /**
@@ -59,15 +64,12 @@ export const MEMBERSHIP_SIZE_BYTES_MAX = 3 * 1024;
 /** Keeps the current and the previous membership within MEMBERSHIP_SIZE_BYTES_MAX. */
 export const ADDRESS_LENGTH_MAX = 200;
 
+const MEMBER = { id: shape.count, voter: shape.flag, address: shape.text };
 const MEMBERS = {
   members: shape.list(
-    shape.object<Member>({
-      id: shape.count,
-      voter: shape.flag,
-      address: shape.text,
-      slave: shape.optional(shape.text as Shape<SlaveMode>),
-    }),
+    shape.object<Member>({ ...MEMBER, slave: shape.optional(shape.text as Shape<SlaveMode>) }),
   ),
+  witness: shape.optional(shape.object<WitnessMember>(MEMBER)),
   removed: shape.list(shape.count),
 };
 const MEMBERSHIP = shape.object<Omit<Membership, 'index'>>({
@@ -78,16 +80,18 @@ const MEMBERSHIP = shape.object<Omit<Membership, 'index'>>({
 });
 
 /** Encodes the payload of a membership entry. The index comes from the entry header. */
-export function encodeMembership({ members, removed, before }: Omit<Membership, 'index'>): Buffer {
-  return Buffer.from(JSON.stringify({ members, removed, before }));
+export function encodeMembership(membership: Omit<Membership, 'index'>): Buffer {
+  const { members, witness, removed, before } = membership;
+  return Buffer.from(JSON.stringify({ members, witness, removed, before }));
 }
 
 /** @throws MqError LOG_CORRUPTED if the payload is not a valid membership */
 export function decodeMembership(payload: Buffer, index: number): Membership {
   try {
     const json: unknown = JSON.parse(payload.toString('utf8'));
-    const { members, removed, before } = checked(json, MEMBERSHIP, (problem) => new Error(problem));
-    return { index, members, removed, before };
+    const decoded = checked(json, MEMBERSHIP, (problem) => new Error(problem));
+    const { members, witness, removed, before } = decoded;
+    return { index, members, witness, removed, before };
   } catch (error) {
     const message = `membership entry ${index} cannot be decoded`;
     throw new MqError('LOG_CORRUPTED', message, { cause: error });

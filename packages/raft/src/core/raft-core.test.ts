@@ -283,6 +283,7 @@ describe('effects', () => {
       lastIndex: 0,
       lastTerm: 0,
       transfer: false,
+      logUnverified: false,
     };
     for (let i = 0; i < 2; i++) {
       const effects = core.step({ kind: 'message', message }, i, 0);

@@ -11,6 +11,7 @@
  *   store-lag.ts                 finds the replicas whose disks are far slower than the majority
  *   changes.ts, membership.ts    single-server membership change, learners
  *   pair.ts                      master-slave pairs: promotion of the slave
+ *   marks.ts, witness.ts         two replicas and a voter without a log
  *   recovery.ts                  readmission of a replica that lost data
  *
  * Invariants: the term and the commit index never decrease, a committed entry is never replaced,
@@ -40,14 +41,16 @@ import {
   onChange,
   onFollowerConnected,
   onFollowerLost,
+  onFlushed,
   onLogRepaired,
   onOwnSync,
   onPropose,
   onRead,
+  onWitnessResponse,
   quorumContactMs,
   tickLeader,
 } from './leader.js';
-import { type Member, type Membership } from './membership.js';
+import { type Member, type Membership, type WitnessMember } from './membership.js';
 import { hold, promote, promotionRefusalOf, type PromotionRefusal } from './pair.js';
 import { type Progress, type ProgressState } from './progress.js';
 import { onAdmission, onReplicaState } from './recovery.js';
@@ -79,6 +82,19 @@ export interface PeerStatus {
   readonly recovery: RecoveryKind;
   /** For an election timeout or longer, it has stored entries far later than the majority (R28). */
   readonly isSlow: boolean;
+}
+
+/** A replica's view of the witness. */
+export interface WitnessStatus extends WitnessMember {
+  /**
+   * The only replica that can lead, because the other may lack committed entries; otherwise null.
+   * Known to the leader, and to an outdated replica that has asked the witness for its vote.
+   */
+  readonly soleId: NodeId | null;
+  /** On the leader: the witness has responded within the lease, and its vote counts. */
+  readonly isActive: boolean;
+  /** On the leader: the follower and the witness can elect a leader without it. */
+  readonly canFailOver: boolean;
 }
 
 /**
@@ -166,6 +182,40 @@ export class RaftCore {
   /** Why the change is rejected now; null if 'change-members' in the next step would start it. */
   refusalOf(change: MemberChange): ChangeRefusal | null {
     return refusalOf(this.#replica, this.#replica.leader, change);
+  }
+
+  /** Null if the group has no witness. */
+  get witness(): WitnessStatus | null {
+    const { witness, leader, peers, isOutdated, nowMs, config } = this.#replica;
+    if (witness === null) return null;
+    const progress = leader?.witness ?? null;
+    if (progress === null) {
+      const soleId = isOutdated ? peers[0]! : null;
+      return { ...witness, soleId, isActive: false, canFailOver: false };
+    }
+    const { countsTowardQuorum, contactMs, hasSoleMark, isMarkStored, index } = progress;
+    const isActive = countsTowardQuorum && nowMs - contactMs < config.leaseMs;
+    const { recovery, matchIndex } = leader!.progress[0]!;
+    const isCurrent = recovery === 0 && matchIndex >= Math.max(index, leader!.noopIndex);
+    const canFailOver = isActive && !hasSoleMark && isMarkStored && isCurrent;
+    return { ...witness, soleId: hasSoleMark ? this.id : null, isActive, canFailOver };
+  }
+
+  /** Whether this leader commits without its follower, or is about to (W2). */
+  get isSole(): boolean {
+    return this.#replica.leader?.witness?.isMarkSole ?? false;
+  }
+
+  /** Whether this leader has committed entries with the witness that its follower lacks. */
+  get hasSoleCommits(): boolean {
+    const { leader, commitIndex } = this.#replica;
+    return leader?.witness?.isVoter === true && leader.progress[0]!.matchIndex < commitIndex;
+  }
+
+  /** Whether a commit waits for the input 'flushed' (W4). */
+  get awaitsFlush(): boolean {
+    const { leader, durableIndex } = this.#replica;
+    return this.isSole && leader!.witness!.flushedIndex < durableIndex;
   }
 
   /** See `Replica.slave`. */
@@ -330,13 +380,19 @@ export class RaftCore {
         return onPropose(replica, leader, input.entry);
       case 'synced':
         return this.#synced(input.throughIndex, input.term);
+      case 'flushed':
+        if (leader !== null && input.term === replica.term)
+          onFlushed(replica, leader, input.throughIndex);
+        return;
       case 'saved':
         return replica.saved();
       case 'peer-lost':
+        this.#heard(input.peer, -Infinity);
         return leader === null
           ? onLeaderLost(replica, input.peer)
           : onFollowerLost(replica, leader, input.peer);
       case 'peer-connected':
+        this.#heard(input.peer, replica.nowMs);
         if (leader === null) return;
         return onFollowerConnected(replica, leader, input.peer);
       case 'log-repaired':
@@ -370,6 +426,8 @@ export class RaftCore {
     const replica = this.#replica;
     const { to, from } = message;
     if (to !== replica.id || from === replica.id || replica.isRemoved(from)) return;
+    if (message.kind === 'witness-request') return;
+    this.#heard(from, replica.nowMs);
     if (message.kind === 'vote-request') return onVoteRequest(replica, message);
     if (message.term < replica.term) {
       if (message.kind === 'append-request' || message.kind === 'append-part')
@@ -387,6 +445,9 @@ export class RaftCore {
       case 'append-response':
         if (replica.leader !== null) onAppendResponse(replica, replica.leader, message);
         return;
+      case 'witness-response':
+        if (replica.leader !== null) onWitnessResponse(replica, replica.leader, message);
+        return;
       case 'vote-response':
         return onVoteResponse(replica, message);
       case 'admission':
@@ -394,6 +455,10 @@ export class RaftCore {
       case 'timeout-now':
         return onTimeoutNow(replica, message);
     }
+  }
+
+  #heard(peer: NodeId, atMs: number): void {
+    if (this.#replica.peers.includes(peer)) this.#replica.replicaHeardMs = atMs;
   }
 
   /**

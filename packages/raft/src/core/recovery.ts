@@ -62,7 +62,8 @@ export function continueAdmission(replica: Replica, leader: LeaderState, progres
  */
 function isConfirmedByAll(replica: Replica, leader: LeaderState, recovering: Progress): boolean {
   const { admissionIndex, admissionBeganMs } = recovering;
-  if (replica.durableIndex < admissionIndex) return false;
+  // A witness lets the leader commit X alone, and may know of a later leader.
+  if (replica.durableIndex < admissionIndex || leader.witness?.isVoter === true) return false;
   if ((replica.membership?.index ?? 0) > replica.commitIndex) return false;
   const haveAllResponded = leader.progress.every(
     (one) => one === recovering || (one.countsTowardQuorum && one.contactMs > admissionBeganMs),

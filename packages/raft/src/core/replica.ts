@@ -9,6 +9,7 @@ import {
   slaveOf,
   type Member,
   type Membership,
+  type WitnessMember,
 } from './membership.js';
 import { type PartialEntry } from './partial-entry.js';
 import { type Vote } from './quorum.js';
@@ -46,6 +47,8 @@ export interface RaftCoreOptions {
   readonly lastLostEntry?: EntryId | null;
   /** Operator override of R23: unverified logs count toward its election. Default: false. */
   readonly acceptsLoss?: boolean;
+  /** The input 'synced' does not mean that entries survive a power loss. Default: false. */
+  readonly flushesLater?: boolean;
   /** See the input 'hold'. Default: false. */
   readonly isHeld?: boolean;
 }
@@ -71,6 +74,8 @@ export class Replica {
   /** All members, including learners. Addresses are empty until the log has a membership entry. */
   members!: readonly Member[];
   voters!: readonly NodeId[];
+  /** The voters, and the witness if it votes. */
+  electors!: readonly NodeId[];
   /** All members but this replica. */
   peers!: readonly NodeId[];
   #slave: Member | null = null;
@@ -81,6 +86,12 @@ export class Replica {
   readonly lastLostEntry: EntryId | null;
   /** See `RaftCoreOptions.acceptsLoss`. */
   readonly acceptsLoss: boolean;
+  /** See `RaftCoreOptions.flushesLater`. */
+  readonly flushesLater: boolean;
+  /** When another replica last sent a message or connected; -Infinity after it disconnected (W2). */
+  replicaHeardMs = -Infinity;
+  /** The witness has named the other replica as the sole copy, and no leader is known. */
+  isOutdated = false;
   role: Role = 'follower';
   term: number;
   votedFor: NodeId | null;
@@ -137,6 +148,7 @@ export class Replica {
     this.#random = options.random;
     this.isHeld = options.isHeld ?? false;
     this.acceptsLoss = options.acceptsLoss ?? false;
+    this.flushesLater = options.flushesLater ?? false;
     this.lastLostEntry = options.lastLostEntry ?? null;
     this.membership = options.log.membership ?? null;
     this.#updateMembers();
@@ -211,6 +223,11 @@ export class Replica {
 
   get isVoter(): boolean {
     return this.voters.includes(this.id);
+  }
+
+  /** The witness, also while it joins; null if the group has none. */
+  get witness(): WitnessMember | null {
+    return this.membership?.witness ?? null;
   }
 
   /**
@@ -304,10 +321,14 @@ export class Replica {
         .map((id) => ({ id, voter: true, address: '' }))
         .sort((a, b) => a.id - b.id);
     this.voters = this.members.filter(({ voter }) => voter).map(({ id }) => id);
+    const { witness } = this;
+    assert(witness?.voter !== true || this.voters.length === 2, 'a witness serves two voters');
+    this.electors = witness?.voter === true ? [...this.voters, witness.id] : this.voters;
     this.peers = this.members.map(({ id }) => id).filter((id) => id !== this.id);
     this.#slave = slaveOf(this.members);
     this.#previousSlave = slaveOf(this.membership?.before?.members);
     this.leader?.trackMembers(this.members, this.id, this.log.lastIndex, this.nowMs);
+    this.leader?.trackWitness(witness, this.nowMs, this.nowMs);
   }
 
   commitThrough(index: number): void {
@@ -414,6 +435,7 @@ export class Replica {
     this.preVotes.clear();
     if (leaderId === null) return;
     this.knowsTime = true;
+    this.isOutdated = false;
     this.votes.clear();
     this.#elections = 0;
     this.#fastElection = 'none';

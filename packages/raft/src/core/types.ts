@@ -35,6 +35,8 @@ export interface VoteRequest extends Routed {
   readonly lastTerm: number;
   /** Set for a leadership transfer: voters respond even if they have a live leader (R09, R11). */
   readonly transfer: boolean;
+  /** The candidate's log is unverified (R23). Only a witness reads this (W5). */
+  readonly logUnverified: boolean;
 }
 
 export interface VoteResponse extends Routed {
@@ -43,6 +45,8 @@ export interface VoteResponse extends Routed {
   readonly granted: boolean;
   /** The sender's log is unverified, so its vote counts only in a unanimous election (R23). */
   readonly logUnverified: boolean;
+  /** Set by a witness whose mark names the other replica as the sole copy (W5). */
+  readonly isOutdated?: true;
   /** Group time at the voter; 0 if the voter has not heard from a leader since it started. */
   readonly wallMs: number;
 }
@@ -134,8 +138,42 @@ export interface TimeoutNow extends Routed {
   readonly kind: 'timeout-now';
 }
 
+/** A leader's heartbeat to the witness, with the leader's newest mark (W1 to W3). */
+export interface WitnessRequest extends Routed {
+  readonly kind: 'witness-request';
+  /** As in an append request. Echoed. */
+  readonly sentAtMs: number;
+  readonly readRound: number;
+  /** Counts the marks of this term; 0 if it has none. */
+  readonly sequence: number;
+  /** The index of the mark; 0 if it names the sender as the sole copy. */
+  readonly index: number;
+  /** The ID of the recovery that this mark ends; otherwise 0. */
+  readonly admits: number;
+}
+
+export interface WitnessResponse extends Routed {
+  readonly kind: 'witness-response';
+  readonly sentAtMs: number;
+  readonly readRound: number;
+  /** Of the durable mark; 0 if that is from an earlier term. */
+  readonly sequence: number;
+  /** The replica that the durable mark names as the sole copy, or null. */
+  readonly soleId: NodeId | null;
+  /** The ID of the witness's current recovery, or 0 if it votes and counts (R22). */
+  readonly recovery: number;
+}
+
 export type Message =
-  VoteRequest | VoteResponse | AppendRequest | AppendPart | AppendResponse | Admission | TimeoutNow;
+  | VoteRequest
+  | VoteResponse
+  | AppendRequest
+  | AppendPart
+  | AppendResponse
+  | Admission
+  | TimeoutNow
+  | WitnessRequest
+  | WitnessResponse;
 
 /**
  * InstallSnapshot, pull side: requests a snapshot block, or a piece of one (R14). A request for
@@ -203,6 +241,8 @@ export interface RepairResponse extends Routed {
   readonly outcome: 'entries' | 'damaged' | 'deleted' | 'absent' | 'unknown';
   /** Without entries: the first later index that this replica may have; 0 if there is none. */
   readonly nextIndex: number;
+  /** The sender leads `term`, so its log has every committed entry. */
+  readonly isLeader: boolean;
   readonly body: Buffer;
 }
 
@@ -219,6 +259,8 @@ export type SlaveMode = 'sync' | 'async';
 export type MemberChange =
   /** Adds a replica, which is a learner until it has caught up. */
   | { readonly kind: 'add'; readonly id: NodeId; readonly address: string }
+  /** Gives two replicas a witness. In a pair, the slave becomes a voter first. */
+  | { readonly kind: 'add-witness'; readonly id: NodeId; readonly address: string }
   | { readonly kind: 'remove'; readonly id: NodeId }
   /** Gives a sole voter a slave, or updates the mode and the addresses of their pair. */
   | {
@@ -242,6 +284,8 @@ export type Input =
    * fsync of entries that have since been replaced (R02).
    */
   | { readonly kind: 'synced'; readonly throughIndex: number; readonly term: number }
+  /** With ASYNC_FLUSH: the entries that were written in `term` survive a power loss (W4). */
+  | { readonly kind: 'flushed'; readonly throughIndex: number; readonly term: number }
   /**
    * The oldest step that saved term and vote is durable, and its messages are sent. Passed once for
    * each step with `Effects.hardState` (R38).

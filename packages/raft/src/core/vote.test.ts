@@ -24,6 +24,7 @@ function ask(voter: RaftCore, changes: Partial<VoteRequest> = {}, nowMs = 0): Ef
     lastIndex: 3,
     lastTerm: 3,
     transfer: false,
+    logUnverified: false,
     ...changes,
   };
   return voter.step({ kind: 'message', message }, nowMs, 0);

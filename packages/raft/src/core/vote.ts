@@ -54,7 +54,7 @@ function isLogUpToDate({ log }: Replica, request: VoteRequest): boolean {
 }
 
 /** The election restriction (Raft paper, 5.4.1): the higher last term wins, then the longer log. */
-function covers(request: VoteRequest, lastIndex: number, lastTerm: number): boolean {
+export function covers(request: VoteRequest, lastIndex: number, lastTerm: number): boolean {
   if (request.lastTerm !== lastTerm) return request.lastTerm > lastTerm;
   return request.lastIndex >= lastIndex;
 }

@@ -56,7 +56,7 @@ export interface LogRepairOptions {
   readonly parts: LogRepairParts;
   readonly core: () => Pick<
     RaftCore,
-    'id' | 'term' | 'members' | 'voters' | 'recovery' | 'commitIndex' | 'slave'
+    'id' | 'term' | 'members' | 'voters' | 'recovery' | 'commitIndex' | 'slave' | 'role' | 'witness'
   >;
   readonly appliedIndex: () => number;
   /** See `StateInbox.mayDiscardLog`. */
@@ -194,10 +194,16 @@ export class LogRepair {
       if (message.id === this.#requestId) this.#responded?.(message);
       return;
     }
-    const { id, term, recovery } = this.#options.core();
+    const { id, term, recovery, role } = this.#options.core();
     const result = this.#source.serve(message, recovery === 'none' && !this.#mustReopen);
     const outcome = this.#mayJustifyDiscard(result.outcome) ? result.outcome : 'unknown';
-    const routed = { from: id, to: message.from, term, id: message.id };
+    const routed = {
+      from: id,
+      to: message.from,
+      term,
+      id: message.id,
+      isLeader: role === 'leader',
+    };
     this.#options.transport.send({ kind: 'repair-response', ...routed, ...result, outcome });
   }
 
@@ -513,10 +519,11 @@ export class LogRepair {
    * keeps deleted entries that it has applied: they only wait for its own retention.
    * If one voter has deleted them, those that have them damaged count too, unless it is their turn first.
    * For a replica that has lost its disk, one replica that has deleted them is enough.
+   * A witness proves nothing about an entry. In its group, the other replica is enough while it leads.
    * @returns those replicas; null if there are too few
    */
   #lackingMajority(index: number, responses: Responses): NodeId[] | null {
-    const { voters, commitIndex, recovery } = this.#options.core();
+    const { voters, commitIndex, recovery, term, witness } = this.#options.core();
     const range = damageAt(this.#log, index);
     if (this.#isStopped || range?.fromIndex !== index) return null;
     const firstUnapplied = Math.max(index, this.#options.appliedIndex() + 1);
@@ -535,6 +542,8 @@ export class LogRepair {
     // No election waits for such a replica, and its log may not name the current voters yet.
     const source = [...responses.keys()].find((peer) => responses.get(peer)!.outcome === 'deleted');
     if (recovery === 'lost-disk' && source !== undefined && lacks(source)) return [source];
+    const leader = [...responses.values()].find((one) => one.isLeader && one.term >= term)?.from;
+    if (witness?.voter === true && leader !== undefined && lacks(leader)) return [leader];
     const hasSnapshot = voters.some(
       (peer) => responses.get(peer)?.outcome === 'deleted' && lacks(peer),
     );

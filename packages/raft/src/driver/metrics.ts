@@ -35,6 +35,16 @@ export function raftMetrics(driver: RaftDriver, brokerGroup: string): ProbedMetr
       () => status().members.filter(({ voter }) => voter).length,
     ),
     gauge(
+      'raftmq_raft_sole_copy',
+      'With a witness: 1 on the leader while the other replica may lack acknowledged messages.',
+      () => Number(status().witness?.soleId === status().id),
+    ),
+    gauge(
+      'raftmq_raft_witness_inactive',
+      '1 on the leader while its witness does not respond, or is not admitted yet.',
+      () => Number(status().role === 'leader' && status().witness?.isActive === false),
+    ),
+    gauge(
       'raftmq_raft_learners',
       'Replicas that are being added, and do not vote yet.',
       () => status().members.filter(({ voter }) => !voter).length,

@@ -1,7 +1,7 @@
 import { type Clock, type Logger, type Prng } from '@raftmq/base';
 import { type RaftCoreConfig } from '../core/config.js';
 import { type Member } from '../core/membership.js';
-import { type PeerStatus } from '../core/raft-core.js';
+import { type PeerStatus, type WitnessStatus } from '../core/raft-core.js';
 import { type NodeId, type RecoveryKind, type SlaveMode } from '../core/types.js';
 import {
   type HardStateStore,
@@ -51,6 +51,8 @@ export interface RaftDriverOptions {
   readonly config: Partial<RaftDriverConfig> & { readonly core?: Partial<RaftCoreConfig> };
   /** Must be open and fully durable. */
   readonly log: LogStorage;
+  /** Required with ASYNC_FLUSH: resolves when all earlier appends survive a power loss (W4). */
+  readonly flush?: (() => Promise<void>) | undefined;
   readonly hardState: HardStateStore;
   /** If omitted, this replica always participates and must never lose its disk (R22). */
   readonly replicaState?: ReplicaStateStore;
@@ -108,6 +110,8 @@ export interface RaftStatus extends RoleStatus {
   readonly waitingReads: number;
   /** The members according to this replica's log, including learners. */
   readonly members: readonly Member[];
+  /** Null if the group has no witness. It is in none of the lists of replicas. */
+  readonly witness: (WitnessStatus & { readonly isConnected: boolean }) | null;
   /** The ID of the slave; null if the group is not a master-slave pair. */
   readonly slaveId: NodeId | null;
   /** This replica is a slave that has applied its whole log and has no contact with its master. */

@@ -10,6 +10,7 @@
  *   log-repair.ts        replaces damaged entries by the copies of other replicas
  *   early-acks.ts        asynchronous replication
  *   slave-acks.ts        a synchronous master's wait for its slave
+ *   sole-flush.ts        with a witness and ASYNC_FLUSH, flushes a sole copy
  *   group-clock.ts       group time, which is immune to wall clock jumps
  *
  * Invariants: the core runs one step at a time; a vote or an acknowledgment to a peer is sent only
@@ -67,6 +68,7 @@ import {
   type RaftDriverConfig,
 } from './settings.js';
 import { SlaveAcks, type SlaveOutcome } from './slave-acks.js';
+import { SoleFlush } from './sole-flush.js';
 import { Transfer } from './transfer.js';
 import { WaitingEntries } from './waiting-entries.js';
 
@@ -105,6 +107,7 @@ export class RaftDriver {
   readonly #commits = new CommitWatch();
   readonly #early: EarlyAcks | null;
   readonly #slaveAcks: SlaveAcks;
+  readonly #soleFlush: SoleFlush | undefined;
   readonly #reads: ReadRequests;
   readonly #transfer = new Transfer();
   readonly #applier: Applier;
@@ -148,6 +151,13 @@ export class RaftDriver {
     this.#queue = new ProposalQueue(config);
     this.#early = config.brokerRole === 'ASYNC' ? new EarlyAcks(options, config, probe) : null;
     this.#slaveAcks = new SlaveAcks(options, config, probe);
+    this.#soleFlush =
+      options.flush &&
+      new SoleFlush({
+        flush: options.flush,
+        input: (input) => this.#input(input),
+        failed: (error) => this.#fail(error),
+      });
     this.#history = new LeaderHistory(options);
     this.#reads = new ReadRequests(maxPendingReads, config.proposalTimeoutMs);
     const { applySliceBytes, applySliceMs } = config;
@@ -217,6 +227,7 @@ export class RaftDriver {
       log,
       hardState,
       random,
+      flushesLater: this.#soleFlush !== undefined,
       isHeld: this.#options.isHeld ?? false,
       acceptsLoss: this.#options.acceptsLoss === true,
       participates: replicaState?.participates ?? true,
@@ -339,10 +350,12 @@ export class RaftDriver {
 
   /**
    * On a synchronous master, waits until the slave has stored every entry that is committed now
-   * (R34). Never rejects.
-   * @returns null if there is nothing to wait for, as in every group that is not a pair
+   * (R34). With a witness and `minInSyncReplicas` 2, reports entries that have one copy. Never rejects.
+   * @returns null if there is nothing to wait for, as in every other group
    */
   awaitSlave(): Promise<SlaveOutcome> | null {
+    if (this.#config.minInSyncReplicas > 1 && this.#core!.hasSoleCommits)
+      return Promise.resolve('unavailable');
     const outcome = this.#slaveAcks.wait(this.#core!);
     if (outcome !== null) this.#armTick(this.#clock.monotonicMs());
     return outcome;
@@ -385,6 +398,11 @@ export class RaftDriver {
   /** Call when tombstones have replaced the damaged entries of the log (R41). */
   lossAccepted(): void {
     this.#repair?.lossAccepted();
+  }
+
+  /** Whether sends must be refused, because they would get fewer copies than `minInSyncReplicas`. */
+  get lacksReplicas(): boolean {
+    return this.#config.minInSyncReplicas > 1 && this.#core?.isSole === true;
   }
 
   /** Whether {@link Proposal.storedByLeader} is called. */
@@ -442,6 +460,7 @@ export class RaftDriver {
     const { id } = this.#options;
     const core = this.#core;
     const members = core?.members ?? [];
+    const witness = core?.witness ?? null;
     const { role, term, leaderId, writable } = this.#role;
     return {
       role,
@@ -465,6 +484,7 @@ export class RaftDriver {
       waitingEntries: this.#waiting.size,
       waitingReads: this.#reads.waiting,
       members,
+      witness: witness && { ...witness, isConnected: this.#transport.isConnected(witness.id) },
       slaveId: core?.slave?.id ?? null,
       isWithoutMaster: core !== null && this.#isWithoutMaster(core),
       confirmsAlone: core !== null && this.#slaveAcks.confirmsAlone(core),
@@ -643,6 +663,7 @@ export class RaftDriver {
     this.#apply();
     this.#early?.stepped(core);
     this.#slaveAcks.stepped(core, nowMs);
+    this.#soleFlush?.stepped(core);
     this.#commits.stepped(core, this.#queue.size > 0, nowMs);
     this.#installSnapshot?.stepped(core, effects);
     if (reads.length > 0) this.#reads.applied(this.#applier.appliedIndex);

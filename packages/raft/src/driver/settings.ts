@@ -1,4 +1,4 @@
-import { bytes, choice, defaultsOf, flag, ms, subject, type SettingsOf } from '@raftmq/base';
+import { bytes, choice, count, defaultsOf, flag, ms, subject, type SettingsOf } from '@raftmq/base';
 import { CORE_LIMITS } from '../core/config.js';
 
 /**
@@ -19,6 +19,15 @@ export const raftDriverSettings = subject('Replication and elections', {
       'stored it. ASYNC: after the leader has stored it, so a leader failure can lose ' +
       'acknowledged messages. The other values form a master-slave pair, in which a ' +
       'SYNC_MASTER waits for its SLAVE and an ASYNC_MASTER does not.',
+  }),
+  minInSyncReplicas: count({
+    default: 1,
+    min: 1,
+    max: 2,
+    scope: 'cluster',
+    doc:
+      'For a broker group with a witness. 1: while one replica is down, the other acknowledges ' +
+      'sends with one copy. 2: it refuses them instead.',
   }),
   requireSlave: flag({
     default: false,

@@ -40,7 +40,8 @@ export async function forceSingleMember(
 ): Promise<readonly NodeId[]> {
   const isOther = (id: NodeId): boolean => id !== self;
   const lost = (namedMembers(log.membership)?.map(({ id }) => id) ?? founders).filter(isOther);
-  const removed = [...(log.membership?.removed ?? []).filter(isOther), ...lost];
+  const witnessIds = log.membership?.witness?.id ?? [];
+  const removed = (log.membership?.removed ?? []).filter(isOther).concat(lost, witnessIds);
   const members = [{ id: self, voter: true, address: '' }];
   if (lost.length > 0) await forceMembership(log, savedTerm, { members, removed });
   return lost;

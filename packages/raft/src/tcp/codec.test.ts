@@ -55,6 +55,7 @@ const stateRequest = {
   sizeBytesMax: 131_072,
 } as const;
 const routed = { from: 1, to: 0, term: 9, id: BIG };
+const heartbeat = { from: 1, to: 2, term: 9, sentAtMs: 1234, readRound: 5, sequence: 3 };
 const messages: readonly PeerMessage[] = [
   {
     kind: 'vote-request',
@@ -65,6 +66,7 @@ const messages: readonly PeerMessage[] = [
     lastIndex: 300,
     lastTerm: 2,
     transfer: false,
+    logUnverified: true,
   },
   {
     kind: 'vote-request',
@@ -75,6 +77,7 @@ const messages: readonly PeerMessage[] = [
     lastIndex: BIG,
     lastTerm: BIG - 1,
     transfer: true,
+    logUnverified: false,
   },
   {
     kind: 'vote-response',
@@ -153,8 +156,25 @@ const messages: readonly PeerMessage[] = [
     offset: 65_536,
     sizeBytesMax: 131_072,
   },
-  { kind: 'repair-response', ...routed, outcome: 'entries', nextIndex: 0, body: Buffer.from('e') },
-  { kind: 'repair-response', ...routed, outcome: 'damaged', nextIndex: 6, body: Buffer.alloc(0) },
+  {
+    kind: 'repair-response',
+    ...routed,
+    outcome: 'entries',
+    nextIndex: 0,
+    isLeader: true,
+    body: Buffer.from('e'),
+  },
+  {
+    kind: 'repair-response',
+    ...routed,
+    outcome: 'damaged',
+    nextIndex: 6,
+    isLeader: false,
+    body: Buffer.alloc(0),
+  },
+  { kind: 'witness-request', ...heartbeat, index: BIG, admits: 7 },
+  { kind: 'witness-response', ...heartbeat, soleId: 0, recovery: 0 },
+  { kind: 'witness-response', ...heartbeat, soleId: null, recovery: 7 },
 ];
 
 /** A message as it goes over the wire. */

@@ -13,6 +13,8 @@ import {
   type TimeoutNow,
   type VoteRequest,
   type VoteResponse,
+  type WitnessRequest,
+  type WitnessResponse,
 } from '../core/types.js';
 import {
   ControlReader,
@@ -44,7 +46,9 @@ const controlSizeBytes = {
   'state-request': ROUTED_SIZE_BYTES + 20,
   'state-block': ROUTED_SIZE_BYTES + 21,
   'repair-request': ROUTED_SIZE_BYTES + 48,
-  'repair-response': ROUTED_SIZE_BYTES + 17,
+  'repair-response': ROUTED_SIZE_BYTES + 18,
+  'witness-request': ROUTED_SIZE_BYTES + 40,
+  'witness-response': ROUTED_SIZE_BYTES + 40,
 } as const satisfies Record<PeerMessage['kind'], number>;
 
 /** Flag bits of vote messages and append responses. */
@@ -52,8 +56,10 @@ const PRE = 1;
 const TRANSFER = 2;
 const GRANTED = 2;
 const SUCCESS = 1;
-/** Flag bit of vote responses and append responses. */
+/** Flag bit of vote messages and append responses. */
 const LOG_UNVERIFIED = 4;
+/** Flag bit of vote responses. */
+const OUTDATED = 8;
 /** Flag bit of append requests. */
 const NEEDS_INSTALL = 1;
 const BLOCK_OUTCOMES = ['more', 'end', 'unknown'] as const satisfies StateBlock['outcome'][];
@@ -92,7 +98,8 @@ export function encodeHead(message: PeerMessage): Buffer {
       head[at] =
         (message.pre ? PRE : 0) |
         (message.granted ? GRANTED : 0) |
-        (message.logUnverified ? LOG_UNVERIFIED : 0);
+        (message.logUnverified ? LOG_UNVERIFIED : 0) |
+        (message.isOutdated === true ? OUTDATED : 0);
       writeInt64(head, message.wallMs, at + 1);
       break;
     case 'append-request':
@@ -118,7 +125,14 @@ export function encodeHead(message: PeerMessage): Buffer {
       break;
     case 'repair-response':
       head[at] = REPAIR_OUTCOMES.indexOf(message.outcome);
-      writeInt64(head, message.nextIndex, writeInt64(head, message.id, at + 1));
+      writeNumbers(head, [message.id, message.nextIndex], at + 1);
+      head[at + 17] = Number(message.isLeader);
+      break;
+    case 'witness-request':
+      writeWitnessMessage(head, message, [message.index, message.admits], at);
+      break;
+    case 'witness-response':
+      writeWitnessMessage(head, message, [(message.soleId ?? -1) + 1, message.recovery], at);
       break;
   }
   return sealFrame(head);
@@ -156,6 +170,10 @@ export function decodeMessage(kind: number, control: Buffer, body: Buffer): Peer
       return readRepairRequest(reader);
     case frameKind['repair-response']:
       return readRepairResponse(reader, body);
+    case frameKind['witness-request']:
+      return readWitnessRequest(reader);
+    case frameKind['witness-response']:
+      return readWitnessResponse(reader);
     case frameKind.hello:
       throw new MqError('BAD_REQUEST', 'a second hello on one connection');
     default:
@@ -182,7 +200,10 @@ function bodySizeBytes(message: PeerMessage): number {
 function writeVoteRequest(head: Buffer, message: VoteRequest, at: number): void {
   at = writeInt64(head, message.lastIndex, at);
   at = writeInt64(head, message.lastTerm, at);
-  head[at] = (message.pre ? PRE : 0) | (message.transfer ? TRANSFER : 0);
+  head[at] =
+    (message.pre ? PRE : 0) |
+    (message.transfer ? TRANSFER : 0) |
+    (message.logUnverified ? LOG_UNVERIFIED : 0);
 }
 
 function writeAppendRequest(head: Buffer, message: AppendRequest | AppendPart, at: number): void {
@@ -226,9 +247,47 @@ function writeStateBlock(head: Buffer, message: StateBlock, at: number): void {
 
 function writeRepairRequest(head: Buffer, message: RepairRequest, at: number): void {
   const { id, fromIndex, throughIndex, anchorIndex, anchorTerm } = message;
-  for (const value of [id, fromIndex, throughIndex, anchorIndex, anchorTerm])
-    at = writeInt64(head, value, at);
+  at = writeNumbers(head, [id, fromIndex, throughIndex, anchorIndex, anchorTerm], at);
   head.writeUInt32BE(message.sizeBytesMax, head.writeUInt32BE(message.offset, at));
+}
+
+function writeWitnessMessage(
+  head: Buffer,
+  { sentAtMs, readRound, sequence }: WitnessRequest | WitnessResponse,
+  more: readonly number[],
+  at: number,
+): void {
+  writeNumbers(head, [readRound, sequence, ...more], head.writeDoubleBE(sentAtMs, at));
+}
+
+/** @returns the offset after the numbers */
+function writeNumbers(head: Buffer, numbers: readonly number[], from: number): number {
+  return numbers.reduce((at, value) => writeInt64(head, value, at), from);
+}
+
+function readWitnessRequest(reader: ControlReader): WitnessRequest {
+  const shared = readWitnessMessage(reader);
+  return { kind: 'witness-request', ...shared, index: reader.number(), admits: reader.number() };
+}
+
+function readWitnessResponse(reader: ControlReader): WitnessResponse {
+  const shared = readWitnessMessage(reader);
+  const sole = reader.number();
+  const soleId = sole === 0 ? null : sole - 1;
+  return { kind: 'witness-response', ...shared, soleId, recovery: reader.number() };
+}
+
+function readWitnessMessage(
+  reader: ControlReader,
+): Omit<WitnessRequest, 'kind' | 'index' | 'admits'> {
+  return {
+    from: reader.uint32(),
+    to: reader.uint32(),
+    term: reader.number(),
+    sentAtMs: reader.double(),
+    readRound: reader.number(),
+    sequence: reader.number(),
+  };
 }
 
 function readVoteRequest(reader: ControlReader): VoteRequest {
@@ -240,7 +299,18 @@ function readVoteRequest(reader: ControlReader): VoteRequest {
   const flags = reader.byte();
   const pre = (flags & PRE) !== 0;
   const transfer = (flags & TRANSFER) !== 0;
-  return { kind: 'vote-request', from, to, term, pre, lastIndex, lastTerm, transfer };
+  const logUnverified = (flags & LOG_UNVERIFIED) !== 0;
+  return {
+    kind: 'vote-request',
+    from,
+    to,
+    term,
+    pre,
+    lastIndex,
+    lastTerm,
+    transfer,
+    logUnverified,
+  };
 }
 
 function readVoteResponse(reader: ControlReader): VoteResponse {
@@ -259,6 +329,7 @@ function readVoteResponse(reader: ControlReader): VoteResponse {
     pre,
     granted,
     logUnverified,
+    ...((flags & OUTDATED) !== 0 && { isOutdated: true }),
     wallMs: reader.number(),
   };
 }
@@ -478,5 +549,6 @@ function readRepairResponse(reader: ControlReader, body: Buffer): RepairResponse
   if (outcome === undefined) throw malformed('a repair response has an unknown outcome');
   const id = reader.number();
   const nextIndex = reader.number();
-  return { kind: 'repair-response', ...routed, id, outcome, nextIndex, body };
+  const isLeader = !reader.ended && reader.byte() !== 0;
+  return { kind: 'repair-response', ...routed, id, outcome, nextIndex, isLeader, body };
 }

@@ -40,6 +40,8 @@ export const frameKind = {
   'append-part': 24,
   'repair-request': 25,
   'repair-response': 26,
+  'witness-request': 27,
+  'witness-response': 28,
 } as const;
 
 /** Bytes sent unchanged after a head: an entry frame, or snapshot data. */

@@ -1,4 +1,4 @@
-import { MEMBERS_MAX, namedMembers } from '../core/membership.js';
+import { MEMBERS_MAX, namedMembers, type Member } from '../core/membership.js';
 import { type NodeId } from '../core/types.js';
 import { type PeerRegistry } from '../log/peer-registry.js';
 import { type GroupView } from '../ports.js';
@@ -64,6 +64,12 @@ export class Roster {
     return this.#memberIds.includes(id);
   }
 
+  /** Whether the peer is a witness that does not vote yet. */
+  isJoiningWitness(id: NodeId): boolean {
+    const witness = this.#group?.membership?.witness;
+    return witness?.id === id && !witness.voter;
+  }
+
   /** Returns `host:port` of the peer's Raft port, or null if unknown. */
   addressOf(id: NodeId): string | null {
     const claim = this.#claims.get(id);
@@ -109,12 +115,17 @@ export class Roster {
     return (this.#group?.membership ?? null) !== null;
   }
 
+  /** The replicas and the witness; undefined before the first call of `follow`. */
+  get #members(): readonly Member[] | undefined {
+    return this.#group?.members.concat(this.#group.membership?.witness ?? []);
+  }
+
   get #memberIds(): readonly NodeId[] {
-    return this.#group?.members.map(({ id }) => id) ?? [...this.#options.peers.keys()];
+    return this.#members?.map(({ id }) => id) ?? [...this.#options.peers.keys()];
   }
 
   #loggedAddress(id: NodeId): string | null {
-    const address = this.#group?.members.find((member) => member.id === id)?.address ?? '';
+    const address = this.#members?.find((member) => member.id === id)?.address ?? '';
     // The part after an @ belongs to the application.
     return address === '' ? (this.#options.peers.get(id) ?? null) : address.split('@')[0]!;
   }

@@ -127,6 +127,8 @@ export class TcpTransport implements Transport {
   readonly #clock: Clock;
   readonly #links = new Map<NodeId, PeerLink>();
   readonly #probes = new Map<NodeId, PeerProbe>();
+  /** A joining witness whose data is from another history of this group. It gets no messages. */
+  #foreignId: NodeId | null = null;
   readonly #acceptor: Acceptor;
   readonly #port: RaftPort;
   readonly #server: Server;
@@ -236,11 +238,11 @@ export class TcpTransport implements Transport {
   }
 
   send(message: PeerMessage): void {
-    this.#links.get(message.to)?.send(message);
+    if (message.to !== this.#foreignId) this.#links.get(message.to)?.send(message);
   }
 
   isConnected(peer: NodeId): boolean {
-    return this.#links.get(peer)?.isConnected ?? false;
+    return peer !== this.#foreignId && (this.#links.get(peer)?.isConnected ?? false);
   }
 
   async stop(): Promise<void> {
@@ -327,6 +329,14 @@ export class TcpTransport implements Transport {
   /** Apply the response to the replica state first: it may force this replica to step down. */
   #connected(peer: NodeId, { known, hasLog }: HelloResponse): void {
     if (this.#stopped) return;
+    if (peer === this.#foreignId) this.#foreignId = null;
+    // After a restore, it would make both replicas recover, and none could admit the other.
+    if (!known && this.#roster.isJoiningWitness(peer)) {
+      this.#foreignId = peer;
+      const advice =
+        'witness has the data of an earlier broker group; start it with an empty data directory';
+      return this.#options.logger.error({ peer }, advice);
+    }
     this.#options.peerRegistry.responded(peer, known, hasLog, (participates) => {
       if (!this.#stopped) this.#receiver?.replicaState(participates);
     });

@@ -463,6 +463,9 @@ function describe(message: Message): string {
       return `${head} admitted at ${message.index}`;
     case 'timeout-now':
       return `${head} take over`;
+    case 'witness-request':
+    case 'witness-response':
+      return `${head} ${message.kind} ${message.sequence}`;
   }
 }
 

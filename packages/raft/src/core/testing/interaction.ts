@@ -242,6 +242,7 @@ class Interaction {
       lastIndex: Number(options.get('last')),
       lastTerm: Number(options.get('last-term')),
       transfer: options.get('transfer') === '1',
+      logUnverified: false,
     });
   }
 
