@@ -8,6 +8,12 @@ describe('known seeds', () => {
   );
 });
 
+it.each([
+  [20, 'a deposed leader acknowledges an entry that its successor has committed alone'],
+  [25, 'two unverified logs elect a leader before the witness is admitted'],
+  [4, 'a pair gets a witness, and then replaces a replica and the witness'],
+])('seed %i with a witness: %s', async (seed) => void (await expectClean('witness', seed)));
+
 describe('determinism', () => {
   it.each([1, 3, 7, 11])('seed %i is deterministic', async (seed) => {
     const first = await expectClean('raft', seed);

@@ -43,6 +43,7 @@ const WORKLOADS: Readonly<Record<WorkloadName, Workload>> = {
   },
   replicas: { sampleSeeds: 16, eachAtLeast: { replicaChanges: 10 } },
   subscriptions: { sampleSeeds: 2 },
+  witness: { sampleSeeds: 40, averageAbove: { faultsInjected: 1, entriesCommitted: 20 } },
 };
 
 /** This limit only ends a run that hangs. */

@@ -20,8 +20,9 @@ import { SimNode } from './node.js';
 import { Operator } from './operator.js';
 import { PairOperator } from './pair-operator.js';
 import { type Mutation } from './mutations.js';
-import { damagesLogs, nodeIds, type Scenario } from './scenario.js';
+import { damagesLogs, nodeIds, WITNESS_IDS, type Scenario } from './scenario.js';
 import { SyncPairOperator } from './sync-pair-operator.js';
+import { WitnessOperator } from './witness-operator.js';
 import { type World } from '../world.js';
 
 /** Creates a workload. `acked` reports that an entry of a node's log was acknowledged. */
@@ -40,9 +41,10 @@ export class Cluster<A extends Application = Application> {
   readonly nodes: readonly SimNode<A>[];
   readonly load: Load<A>;
   readonly nemesis: Nemesis;
-  readonly operator: Operator | null;
+  readonly operator: Operator | WitnessOperator | null;
   readonly pairOperator: PairOperator | SyncPairOperator | null;
   readonly committed = new CommittedHistory();
+  readonly #witness: WitnessOperator | null;
   readonly #lastingFault: LastingFault | null;
   readonly #invariants: readonly Invariant[];
   /** The nodes that clients know, which must converge at the end. */
@@ -64,7 +66,9 @@ export class Cluster<A extends Application = Application> {
     this.#random = random.fork('last restart');
     this.#retention = random.fork('retention');
     const ids = nodeIds(scenario);
-    const network = new SimNetwork(world, random.fork('network'), scenario.network, ids);
+    const hasWitness = scenario.witness !== undefined;
+    const connected = hasWitness ? [...ids, ...WITNESS_IDS] : ids;
+    const network = new SimNetwork(world, random.fork('network'), scenario.network, connected);
     this.load = load(random.fork('workload'), (node, index) => this.#acked(node, index));
     const shared = {
       world,
@@ -105,8 +109,10 @@ export class Cluster<A extends Application = Application> {
       : scenario.pair === 'synchronous'
         ? new SyncPairOperator(this, random.fork('operator'))
         : new PairOperator(this, network, random.fork('operator'));
+    this.#witness = hasWitness ? new WitnessOperator(this, network, random.fork('operator')) : null;
     this.operator =
-      scenario.changesReplicas && !isPair ? new Operator(this, random.fork('operator')) : null;
+      this.#witness ??
+      (scenario.changesReplicas && !isPair ? new Operator(this, random.fork('operator')) : null);
     const plan = scenario.lastingFault;
     this.#lastingFault =
       plan === undefined
@@ -129,13 +135,18 @@ export class Cluster<A extends Application = Application> {
         : [new MinimumRetention(world, scenario.retentionMs)]),
       new SteadyTime(world, this.committed, scenario.faultLengthMaxMs * 2),
       ...(scenario.leaderStays ? [new LeaderStays(world, scenario.safetyMs)] : []),
-      ...(this.operator === null ? [] : [this.operator]),
+      ...(this.operator instanceof Operator ? [this.operator] : []),
+      ...(this.#witness === null ? [] : [this.#witness.invariants]),
       ...(this.pairOperator instanceof SyncPairOperator ? [this.pairOperator] : []),
       ...(this.#lastingFault === null ? [] : [this.#lastingFault]),
     ];
     network.onSend = (message) => {
+      const from = this.nodes[message.from - scenario.firstNodeId];
+      if (from === undefined) {
+        for (const invariant of this.#invariants) invariant.sentByWitness?.(message);
+        return;
+      }
       if (message.kind === 'vote-response' && message.granted) this.nemesis.voted(message);
-      const from = this.nodes[message.from - scenario.firstNodeId]!;
       // A hole can hide the terms and the membership on which any other message depends (R39).
       if (from.log?.isIncomplete === true && !message.kind.startsWith('repair-'))
         world.report(
@@ -181,7 +192,7 @@ export class Cluster<A extends Application = Application> {
     await this.converge();
   }
 
-  async #finishChanges(operator: Operator): Promise<void> {
+  async #finishChanges(operator: Operator | WitnessOperator): Promise<void> {
     const { world, scenario } = this;
     while (operator.waitsFor !== null) {
       const { changes } = operator;
@@ -200,6 +211,7 @@ export class Cluster<A extends Application = Application> {
   /** Stops faults and new requests, except the requests needed to finish the workload. */
   heal(): void {
     this.nemesis.heal();
+    this.#witness?.heal();
     this.load.stop();
     const { flushDiskType, faults } = this.scenario;
     if (
@@ -326,7 +338,7 @@ export class Cluster<A extends Application = Application> {
 
   /** One line per node. */
   table(): string[] {
-    return this.nodes.map((node) => {
+    const lines = this.nodes.map((node) => {
       const { driver, role } = node;
       if (driver === null) return `n${node.id} down`;
       const status = driver.status();
@@ -338,6 +350,7 @@ export class Cluster<A extends Application = Application> {
         `waiting=${status.waitingEntries} recovery=${status.recovery} damage=${status.repair?.damage.map(({ fromIndex }) => fromIndex).join() ?? '-'}${paused ? ' paused' : ''}`
       );
     });
+    return lines.concat(this.#witness?.describe() ?? []);
   }
 
   #leader(): SimNode<A> | null {
@@ -349,6 +362,7 @@ export class Cluster<A extends Application = Application> {
     // A cheap check first: this runs before every event.
     if (this.#members.some(({ application }) => application?.appliedIndex !== lastIndex))
       return false;
+    if (this.#witness?.isInSync === false) return false;
     return this.#members.every(({ driver }) => {
       const status = driver?.status();
       return (
@@ -390,7 +404,8 @@ export class Cluster<A extends Application = Application> {
 
   /** Whether the scenario allows this node to lose its unsynced writes now. */
   #mayLoseWrites(node: SimNode<A>): boolean {
-    const { logUnverified, nodeCount } = this.scenario;
+    const { logUnverified } = this.scenario;
+    const nodeCount = this.scenario.nodeCount + Number(this.#witness !== null);
     if (logUnverified === 'any') return true;
     const others = this.nodes.filter((other) => other !== node && other.hasLostEntries);
     return (others.length + 1) * 2 < nodeCount;

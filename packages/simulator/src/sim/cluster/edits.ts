@@ -22,6 +22,7 @@ const inSubscriptions = inWorkload('subscriptions');
 const OVERLAPS = 'broker/src/leader/subscriptions/overlaps.ts';
 const inDisks = inWorkload('disks');
 const inPairs = inWorkload('pairs');
+const withWitness = inWorkload('witness');
 const withRemoting = (what: string, ...edits: Edit[]) =>
   ({ ...inBroker(what, ...edits), remoting: true }) as const;
 const FAULTS = 'broker/src/maintenance/damage/storage-faults.ts';
@@ -233,8 +234,8 @@ export const sourceMutations = {
   ]),
   'read-round-reused': mutation('a read is confirmed by the previous heartbeat round', [
     core('leader'),
-    '>= reads.round',
-    '>= Math.max(1, reads.round - 1)',
+    'isVoter && readRound >= reads.round',
+    'isVoter && readRound >= Math.max(1, reads.round - 1)',
   ]),
   'reads-before-noop': mutation('a new leader serves reads before it has committed an entry', [
     core('leader'),
@@ -347,6 +348,60 @@ export const sourceMutations = {
     log('sealed-index'),
     'if (sidecar === null) return false;',
     'return false;',
+  ]),
+  'sole-not-awaited': withWitness('a leader commits alone before the witness has responded', [
+    core('witness-progress'),
+    'this.isMarkSole && this.isMarkStored &&',
+    'this.isMarkSole &&',
+  ]),
+  'older-mark-accepted': withWitness('the response to an older mark confirms a sole copy', [
+    core('witness-progress'),
+    'return this.#storedSequence === this.sequence;',
+    'return this.#storedSequence > 0;',
+  ]),
+  'index-instead-of-sole': withWitness('a leader that commits alone sends only an index', [
+    core('marks'),
+    'round, sequence, index,',
+    'round, sequence, index: index || replica.log.lastIndex,',
+  ]),
+  'witness-counts-on': withWitness('a leader commits alone after it has ended the sole mark', [
+    core('witness-progress'),
+    'this.isMarkSole && this.isMarkStored &&',
+    'this.sequence > 1 && this.isMarkStored &&',
+  ]),
+  'mark-at-follower': withWitness("the mark that ends a sole copy has the follower's index", [
+    core('marks'),
+    'witness.mark(replica.log.lastIndex,',
+    'witness.mark(follower.matchIndex,',
+  ]),
+  'mark-sequence-ignored': withWitness('a delayed mark replaces a newer one', [
+    core('witness'),
+    'sequence > record.mark.sequence;',
+    'sequence > 0 && sequence !== this.#record.mark.sequence;',
+  ]),
+  'sole-not-synced': withWitness('the witness counts for entries that the leader has not synced', [
+    core('marks'),
+    'return replica.flushesLater ...;',
+    'return replica.log.lastIndex;',
+  ]),
+  'sole-not-flushed': withWitness('with ASYNC_FLUSH, a sole copy counts before it is flushed', [
+    core('marks'),
+    'return replica.flushesLater ...;',
+    'return replica.durableIndex;',
+  ]),
+  'mark-not-checked': withWitness('the witness votes without checking its mark', [
+    core('witness'),
+    '|| !hasCommittedEntries(...),',
+    ',',
+  ]),
+  'sole-loss-not-flagged': withWitness(
+    'the witness vouches for a sole copy with an unverified log',
+    [core('witness'), '&& !request.logUnverified', ''],
+  ),
+  'witness-record-lost': withWitness('the witness restarts without its record', [
+    'raft/src/log/file-witness-store.ts',
+    'payload === null ?',
+    'true ?',
   ]),
   'discarded-unproven': inDisks('damaged entries are discarded when no peer responds', [
     REPAIR,

@@ -42,12 +42,17 @@ export class CheckQuorum implements Invariant {
     this.#leaseMs = leaseMs;
   }
 
+  sentByWitness(message: PeerMessage): void {
+    this.sent(message);
+  }
+
   sent(message: PeerMessage): void {
-    if (message.kind !== 'append-request' && message.kind !== 'append-response') return;
+    const isResponse = message.kind === 'append-response' || message.kind === 'witness-response';
+    if (message.kind !== 'append-request' && !isResponse) return;
     const { kind, from, term, sentAtMs } = message;
     const key = term * 1024 + (kind === 'append-request' ? from : message.to);
     const heardMs = this.#heardMs.get(key);
-    if (kind === 'append-response') {
+    if (isResponse) {
       if (heardMs !== undefined && sentAtMs > heardMs) this.#heardMs.set(key, sentAtMs);
     } else if (heardMs === undefined) this.#heardMs.set(key, sentAtMs);
     else if (sentAtMs - heardMs > 2 * this.#leaseMs)

@@ -40,6 +40,7 @@ interface OpenedLog {
 export interface Invariant {
   readonly name: string;
   sent?(message: PeerMessage, from: WatchedNode): void;
+  sentByWitness?(message: PeerMessage): void;
   roleChanged?(node: WatchedNode, status: RoleStatus): void;
   /** Called before `entries` are appended to the log. */
   appending?(node: WatchedNode, entries: readonly Entry[]): void;
@@ -295,6 +296,8 @@ class AckDurability implements Invariant {
   }
 
   acked({ membership, nodeConfig }: WatchedNode, entry: Entry): void {
+    // `WitnessInvariants` checks those entries.
+    if (membership?.witness?.voter === true || membership?.before?.witness?.voter === true) return;
     const holders = this.#nodes
       .filter(
         (node) =>

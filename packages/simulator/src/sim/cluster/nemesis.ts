@@ -3,7 +3,7 @@ import { type DiskError } from '../disk.js';
 import { type SimNetwork, type LinkMode } from '../network.js';
 import { LogDamage } from './log-damage.js';
 import { type SimNode } from './node.js';
-import { type FaultKind, type Scenario } from './scenario.js';
+import { WITNESS_IDS, type FaultKind, type Scenario } from './scenario.js';
 import { type World } from '../world.js';
 
 /**
@@ -19,6 +19,8 @@ const CRITICAL_SYNC_PATHS: readonly RegExp[] = [
   /queues/,
   /install/,
 ];
+
+type Machine = Pick<SimNode, 'id'>;
 
 /** Injects the scenario's faults. Faults last a random time, and may overlap on any nodes. */
 export class Nemesis {
@@ -137,7 +139,7 @@ export class Nemesis {
   /** A minority that includes `node`. Entries appended on that side stay uncommitted. */
   #minorityAround(node: SimNode): SimNode[] {
     const others = this.#nodes.filter((other) => other !== node);
-    const company = this.#random.integer(0, Math.ceil(this.#nodes.length / 2) - 2);
+    const company = this.#random.integer(0, Math.max(0, Math.ceil(this.#nodes.length / 2) - 2));
     const side = [node];
     for (let i = 0; i < company; i++)
       side.push(...others.splice(this.#random.integer(0, others.length - 1), 1));
@@ -398,7 +400,10 @@ export class Nemesis {
   }
 
   #partition(side: readonly SimNode[], lengthMs: number): void {
-    const others = this.#nodes.filter((node) => !side.includes(node));
+    const others: Machine[] = this.#nodes.filter((node) => !side.includes(node));
+    // A witness is on the other side, or reaches both.
+    if (this.#scenario.witness !== undefined && this.#random.withProbability(0.6))
+      others.push(...WITNESS_IDS.map((id) => ({ id })));
     const pairs = side.flatMap((a) => others.flatMap((b) => [[a, b] as const, [b, a] as const]));
     if (pairs.length === 0) return;
     if (this.#random.withProbability(0.5))
@@ -419,7 +424,7 @@ export class Nemesis {
   }
 
   #setModes(
-    pairs: readonly (readonly [SimNode, SimNode])[],
+    pairs: readonly (readonly [Machine, Machine])[],
     mode: LinkMode,
     lengthMs: number,
   ): void {

@@ -575,6 +575,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
         (entries) => this.#appending(entries),
         (last) => this.#replaced(last),
       ),
+      flush: this.#acknowledgesUnsynced ? () => log.makeDurable() : undefined,
       hardState: mutation === 'vote-not-synced' ? new EarlyAckHardStateStore(hardState) : hardState,
       time: groupClock,
       beforeTransfer: () => application.beforeTransfer?.() ?? false,

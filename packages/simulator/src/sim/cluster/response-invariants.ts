@@ -32,15 +32,19 @@ export class BackedByMajority implements Invariant {
     this.#scenario = scenario;
   }
 
+  sentByWitness(message: PeerMessage): void {
+    this.sent(message);
+  }
+
   sent(message: PeerMessage): void {
-    if (message.kind !== 'append-response') return;
-    const { from, to, term, success } = message;
+    if (message.kind !== 'append-response' && message.kind !== 'witness-response') return;
+    const { from, to, term } = message;
     if (!this.#responses.has(to)) this.#responses.set(to, new Map());
     const responses = this.#responses.get(to)!;
     const known = responses.get(from) ?? { lastMs: 0, term, matchIndex: 0 };
     responses.set(from, known);
     known.lastMs = this.#world.nowMs;
-    if (!success || term < known.term) return;
+    if (message.kind === 'witness-response' || !message.success || term < known.term) return;
     known.matchIndex = Math.max(term === known.term ? known.matchIndex : 0, message.matchIndex);
     known.term = term;
   }

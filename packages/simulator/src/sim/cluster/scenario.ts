@@ -85,6 +85,8 @@ export interface Scenario {
    * of a synchronous pair may, unless the master has confirmed them.
    */
   readonly pair?: 'lossless' | 'lossy' | 'synchronous';
+  /** Set if the two replicas get a witness: with random faults, or one member down at a time. */
+  readonly witness?: 'faults' | 'one-down';
   readonly scale: 'tiny' | 'default';
   readonly core: Partial<RaftCoreConfig>;
   readonly driver: Partial<RaftDriverConfig>;
@@ -135,6 +137,9 @@ export interface Scenario {
   /** The possible sizes of a wall clock jump. */
   readonly wallJumpsMs: readonly number[];
 }
+
+/** The first witness, and the one that replaces it. */
+export const WITNESS_IDS: readonly number[] = [2, 3];
 
 /** Whether the scenario damages log files. */
 export function damagesLogs({ faults }: Scenario): boolean {

@@ -26,6 +26,7 @@ const WORKLOADS: readonly WorkloadName[] = [
   'clocks',
   'modes',
   'lanes',
+  'witness',
 ];
 
 const COMMAND = {
@@ -42,7 +43,7 @@ const COMMAND = {
         'deployments (such members on pairs and on two broker groups), archive (archive files ' +
         'and the S3 tier), clocks (steps and corrections), ' +
         'modes (client rebalancing, server-side PULL and POP), lanes (releases ' +
-        'with a canary lane), or all',
+        'with a canary lane), witness (two replicas and a witness), or all',
       default: 'all',
       choices: [...WORKLOADS, 'all'],
     },

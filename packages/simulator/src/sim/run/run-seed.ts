@@ -34,6 +34,7 @@ import { onlyGroup } from '../groups/only-group.js';
 import { TwoGroups } from '../groups/two-groups.js';
 import { Pair, withPair } from '../pairs/pair.js';
 import { ValueLoad } from '../values/value-load.js';
+import { withWitness } from '../cluster/witness-scenario.js';
 import { type Violation, World } from '../world.js';
 
 /**
@@ -47,7 +48,8 @@ import { type Violation, World } from '../world.js';
  * broker with archive files and a bucket, on three replicas, a pair or a single broker. `modes`: the
  * broker with remoting groups in all three consume modes, and switches between them. `lanes`:
  * releases with a canary lane, on two broker groups for every fourth seed. `clocks`: the broker
- * with wall clocks that step by hours, and their correction.
+ * with wall clocks that step by hours, and their correction. `witness`: the `raft` workload on two
+ * replicas and a witness.
  */
 export type WorkloadName =
   | 'raft'
@@ -61,7 +63,8 @@ export type WorkloadName =
   | 'archive'
   | 'clocks'
   | 'modes'
-  | 'lanes';
+  | 'lanes'
+  | 'witness';
 
 export interface RunOptions {
   readonly seed: number;
@@ -142,6 +145,7 @@ const runners: Readonly<
   Record<WorkloadName, (options: RunOptions, world: World) => Promise<RunResult>>
 > = {
   raft: runRaft,
+  witness: runRaft,
   broker: runBroker,
   subscriptions: runBroker,
   archive: runBroker,
@@ -199,6 +203,7 @@ function brokerScenario({ seed, workload, remoting }: RunOptions, random: Prng):
 function raftScenario(options: RunOptions, random: Prng): Scenario {
   const { seed, workload } = options;
   const drawn = drawScenario(seed, random.fork('scenario'));
+  if (workload === 'witness') return withWitness(drawn, random.fork('witness'));
   const lasting = random.fork('lasting fault scenario');
   if (workload !== 'disks') {
     const scenario = withBias(adapted(options, drawn));
