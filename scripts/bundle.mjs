@@ -14,6 +14,7 @@ import { thirdPartyNotices } from './third-party-notices.mjs';
 const PROGRAMS = {
   'packages/cli/bundle/broker': 'packages/broker/src/main.ts',
   'packages/cli/bundle/namesrv': 'packages/namesrv/src/main.ts',
+  'packages/cli/bundle/witness': 'packages/broker/src/witness/main.ts',
   'packages/cli/bundle/main': 'packages/cli/src/main.ts',
   // What the launcher loads before a broker.
   'packages/cli/bundle/v8-tuning': 'packages/base/src/v8-tuning.ts',

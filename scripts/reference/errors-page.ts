@@ -70,6 +70,8 @@ const CLIENT_REMEDIES = {
   UNSUPPORTED: 'See [limitations](limitations.md).',
   VERSION_UNSUPPORTED:
     'Run a version that is at least as new as the one that wrote the data. See [upgrade](../operate/upgrade.md).',
+  NOT_ENOUGH_REPLICAS:
+    'Start the other replica. Sends resume when it has caught up. See [the guide to a witness](../operate/witness.md#choose-what-happens-with-one-copy).',
   DISK_FULL:
     'Free disk space or enlarge the disk. Sends resume without a restart. See [troubleshooting](../operate/troubleshooting.md).',
 } as const;

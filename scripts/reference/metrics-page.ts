@@ -37,6 +37,7 @@ const SECTIONS: readonly (readonly [title: string, names: RegExp, intro?: string
   ['Delayed messages', /^raftmq_timers?_/],
   ['Transactional messages', /^raftmq_transactions?_/],
   ['NameServer', /^raftmq_namesrv_/],
+  ['Witness', /^raftmq_witness_/, '`raftmq witness` exports these.'],
   ['Mirror', /^raftmq_mirror_/, '`raftmq mirror` exports these with `--metrics-port`.'],
   ['Console', /^raftmq_console_/, '`raftmq console` exports these at `/metrics` on its own port.'],
   ['Other broker metrics', /./],

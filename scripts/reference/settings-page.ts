@@ -1,5 +1,5 @@
 import { environmentName, flagName, type SettingsTable } from '@raftmq/base';
-import { brokerSettings } from '@raftmq/broker';
+import { brokerSettings, witnessSettings } from '@raftmq/broker';
 import { namesrvSettings } from '@raftmq/namesrv';
 import { code, page, pageHead, prose, table } from './markdown.js';
 
@@ -79,7 +79,7 @@ export function settingsPage(): string {
   const name: Name = 'retentionMs';
   return page(
     pageHead('Settings', 'the settings tables'),
-    'You can give each setting of `raftmq broker` and `raftmq namesrv` in three ways. The first one that is present applies.',
+    'You can give each setting of `raftmq broker`, `raftmq namesrv` and `raftmq witness` in three ways. The first one that is present applies.',
     table(
       ['Source', 'Example'],
       [
@@ -103,6 +103,8 @@ export function settingsPage(): string {
     '## NameServer',
     'To change a **Live** setting of a NameServer until its next restart, use `mqadmin updateNamesrvConfig`.',
     settingsTable(namesrvSettings, Object.keys(namesrvSettings)),
+    '## Witness',
+    settingsTable(witnessSettings, Object.keys(witnessSettings)),
     '## Advanced broker settings',
     'These settings tune the implementation. They have **no compatibility guarantee**: any release may change or remove them. ' +
       'You set them like the others, but `--help` does not list them. `raftmq config list --advanced` shows their values.',

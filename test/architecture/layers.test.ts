@@ -50,6 +50,7 @@ const LAYERS: Readonly<Record<string, readonly string[]>> = {
     'archive',
     'api',
     'node',
+    'witness',
   ],
   client: ['.', 'consumer', 'producer', 'admin'],
   console: ['.', 'api', 'server'],

@@ -28,6 +28,7 @@ const UNUSED_EXPORTS: Readonly<Record<string, readonly string[]>> = {
   'packages/base/src/v8-tuning.ts': ['collectKeepingCode', 'postponeMemoryReducer'],
   // The launcher starts the bundles of these.
   'packages/broker/src/main.ts': ['main'],
+  'packages/broker/src/witness/main.ts': ['main'],
   'packages/namesrv/src/main.ts': ['main'],
   'packages/start-scripts/src/main.ts': ['main', 'convert'],
   // Compiled declarations of every settings table name it.

@@ -17,6 +17,7 @@ const filesWith = (pattern: RegExp): string[] =>
 const HTTP_FILES = [
   'packages/base/src/observability/observability-server.ts',
   'packages/broker/src/node/quorum-endpoints.ts',
+  'packages/broker/src/witness/quorum-endpoints.ts',
   'packages/console/src/server/server.ts',
 ];
 const PATH = /(?<=['`}])\/[a-z][\w/-]*(?=['`])/g;

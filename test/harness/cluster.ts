@@ -45,6 +45,8 @@ export interface GroupOptions {
   readonly replicas?: number;
   /** Makes each broker group a master (node 0) and a slave (node 1). */
   readonly pair?: 'SYNC_MASTER' | 'ASYNC_MASTER';
+  /** Gives each broker group two replicas and a witness (node 2), which is always a process. */
+  readonly witness?: boolean;
   /** Broker settings. */
   readonly settings?: Settings;
 }
@@ -118,7 +120,7 @@ export class Cluster {
   readonly adminPasswordFile = join(this.directory, 'admin-password');
   /** Those of the first administrator; null if the cluster is not secured. */
   readonly credentials: ClientCredentials | null;
-  /** Brokers and NameServers, whether they are running or not. */
+  /** Brokers, NameServers and witnesses, whether they are running or not. */
   readonly nodes: ClusterNode[] = [];
   readonly traffic = new Traffic();
   /** Closes the clients, stops the nodes and deletes their data. */
@@ -149,6 +151,13 @@ export class Cluster {
   node(id = 0, group = FIRST_GROUP): ClusterNode {
     const node = this.brokers(group).findLast((broker) => broker.id === id);
     assert(node !== undefined, `${group} has no replica ${id}`);
+    return node;
+  }
+
+  /** The newest witness of a broker group. */
+  witness(group = FIRST_GROUP): ClusterNode {
+    const node = this.#witnesses.findLast((witness) => witness.group === group);
+    assert(node !== undefined, `${group} has no witness`);
     return node;
   }
 
@@ -200,17 +209,30 @@ export class Cluster {
     }));
   }
 
+  /** Creates a witness without starting or adding it. */
+  createWitness(id = 2, group = FIRST_GROUP): Promise<ClusterNode> {
+    const identity = { kind: 'witness', group, id } as const;
+    return this.#createNode(identity, this.#options, ({ ports, dataDir }) => ({
+      brokerGroup: group,
+      nodeId: id,
+      dataDir,
+      raftPort: ports.raft,
+      machineName: 'witness-machine',
+    }));
+  }
+
   /** Creates the replicas of a broker group without starting them. */
   async createGroup(name: string, options: GroupOptions = {}): Promise<ClusterNode[]> {
-    const { pair, settings } = options;
-    const replicas = pair === undefined ? (options.replicas ?? 1) : 2;
+    const { pair, witness = false, settings } = options;
+    const replicas = pair === undefined && !witness ? (options.replicas ?? 1) : 2;
     const nodes: ClusterNode[] = [];
     for (let id = 0; id < replicas; id++) nodes.push(await this.createBroker(id, name));
+    const members = witness ? [...nodes, await this.createWitness(2, name)] : nodes;
     const { dev = false, recordTraffic = false } = this.#options;
     const membership = (id: number): Settings => {
       if (pair !== undefined) return { brokerRole: id === 0 ? pair : 'SLAVE', brokerId: id };
       if (replicas === 1 && !dev && !recordTraffic) return {};
-      return { peers: nodes.map(({ peer }) => peer).join(';') };
+      return { peers: members.map(({ peer }) => peer).join(';') };
     };
     for (const node of nodes)
       node.settings = { ...node.settings, ...membership(node.id), ...settings };
@@ -226,7 +248,7 @@ export class Cluster {
 
   /** Starts the nodes that are not running, waits until all are ready, and creates `users`. */
   async start(): Promise<this> {
-    await startAll(this.#nameservers);
+    await startAll([...this.#nameservers, ...this.#witnesses]);
     await startAll(this.brokers());
     await this.ready();
     if (this.credentials !== null) await this.waitForLogin('admin');
@@ -455,6 +477,10 @@ export class Cluster {
     return this.nodes.filter(({ kind }) => kind === 'namesrv');
   }
 
+  get #witnesses(): ClusterNode[] {
+    return this.nodes.filter(({ kind }) => kind === 'witness');
+  }
+
   async #createNode(
     identity: Pick<ClusterNode, 'kind' | 'group' | 'id'>,
     options: ClusterOptions,
@@ -465,12 +491,14 @@ export class Cluster {
     const reserved = await reservePorts();
     this.#reservations.push(reserved);
     const { host, ports } = options.address ?? { host: HOST, ports: reserved };
-    const addressOf = async (portKind: typeof kind | 'raft', port: number): Promise<string> =>
-      recordTraffic ? this.traffic.relay(portKind, port) : `${host}:${port}`;
-    const grpc = await addressOf(kind, ports.grpc);
+    const addressOf = async (
+      portKind: 'broker' | 'namesrv' | 'raft',
+      port: number,
+    ): Promise<string> => (recordTraffic ? this.traffic.relay(portKind, port) : `${host}:${port}`);
+    const grpc = kind === 'witness' ? '' : await addressOf(kind, ports.grpc);
     const raft = await addressOf('raft', ports.raft);
     const remoting = dev && kind === 'broker' ? `${host}:${ports.remoting}` : grpc;
-    let name = kind === 'broker' ? `${group}-${id}` : kind;
+    let name = kind === 'namesrv' ? kind : `${group}-${id}`;
     if (this.nodes.some((node) => node.name === name)) name += `.${this.nodes.length}`;
     const dataDir = join(this.directory, 'data', name);
     const logFile = this.#logFile(name);
@@ -512,7 +540,7 @@ export class Cluster {
       await releaseAll(this.#clients);
     } finally {
       for (const admin of this.#adminClients.values()) admin.close();
-      for (const nodes of [this.brokers(), this.#nameservers])
+      for (const nodes of [this.brokers(), this.#nameservers, this.#witnesses])
         await Promise.all(nodes.map((node) => node.stop('SIGKILL')));
       for (const listener of [this.traffic, ...this.#reservations]) listener.close();
       rmSync(this.directory, { recursive: true, force: true });

@@ -1,5 +1,5 @@
 /*
- * One broker or NameServer of a test cluster. It keeps its ports and its data directory across
+ * One broker, NameServer or witness of a test cluster. It keeps its ports and its data directory across
  * restarts, and runs either in the test's process or as a child process.
  */
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
@@ -56,7 +56,7 @@ type NodeIdentity = Pick<
 const RESTART_DELAY_MS = 1_000;
 
 export class ClusterNode {
-  declare readonly kind: 'broker' | 'namesrv';
+  declare readonly kind: 'broker' | 'namesrv' | 'witness';
   /** Unique in its cluster, such as `broker-a-0`. */
   declare readonly name: string;
   /** The broker group; empty for a NameServer. */
@@ -97,7 +97,7 @@ export class ClusterNode {
     Object.assign(this, identity);
     this.settings = settings;
     this.launcher = options.launcher ?? RAFTMQ;
-    this.isInProcess = options.processes !== true;
+    this.isInProcess = options.processes !== true && this.kind !== 'witness';
     this.#options = options;
   }
 
@@ -108,7 +108,7 @@ export class ClusterNode {
 
   /** Its entry in the `peers` setting. */
   get peer(): string {
-    return `${this.id}@${this.raft}@${this.grpc}`;
+    return `${this.id}@${this.raft}@${this.kind === 'witness' ? 'witness' : this.grpc}`;
   }
 
   get isRunning(): boolean {
@@ -156,7 +156,7 @@ export class ClusterNode {
       return this;
     }
     this.#spawn(flags);
-    const address = `${this.host}:${this.ports.grpc}`;
+    const address = this.kind === 'witness' ? this.metrics : `${this.host}:${this.ports.grpc}`;
     await waitFor(
       async () => !this.isRunning || (await acceptsConnections(address)),
       `${this.name} listens`,

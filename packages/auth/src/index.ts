@@ -42,7 +42,12 @@ export {
   type Permission,
 } from './permission.js';
 export { keyIdOf, PasswordCipher } from './password-cipher.js';
-export { checkBrokerAccess, checkNamesrvAccess, isLoopback } from './start-rules.js';
+export {
+  checkBrokerAccess,
+  checkNamesrvAccess,
+  checkWitnessAccess,
+  isLoopback,
+} from './start-rules.js';
 export {
   checkPassword,
   checkUserName,

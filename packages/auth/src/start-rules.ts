@@ -1,10 +1,11 @@
-/* The combinations of access settings with which a broker or a NameServer refuses to start. */
+/* The combinations of access settings with which a broker, a NameServer or a witness refuses to start. */
 
 import { MqError, type SettingsOf } from '@raftmq/base';
 import { AddressRanges } from '@raftmq/rpc';
 import { type accessControlSettings, type accessSettings } from './authorizer.js';
 
 type NodeSettings = SettingsOf<typeof accessSettings> & { readonly host: string };
+type Listener = Pick<NodeSettings, 'host' | 'clusterSecretFile'>;
 
 const CREATE_SECRET =
   'create a file with "openssl rand -hex 32", copy it to all brokers and NameServers, and pass --cluster-secret-file FILE';
@@ -16,11 +17,20 @@ export function isLoopback(host: string): boolean {
 }
 
 /** @throws MqError CONFIG_INVALID */
-export function checkNamesrvAccess({ host, clusterSecretFile }: NodeSettings): void {
+export function checkNamesrvAccess(settings: NodeSettings): void {
+  requireSecret(settings, 'NameServer', 'replace its routes');
+}
+
+/** @throws MqError CONFIG_INVALID */
+export function checkWitnessAccess(settings: Listener): void {
+  requireSecret(settings, 'witness', 'change its vote');
+}
+
+function requireSecret({ host, clusterSecretFile }: Listener, server: string, risk: string): void {
   if (clusterSecretFile !== '' || isLoopback(host)) return;
   throw new MqError(
     'CONFIG_INVALID',
-    `this NameServer would listen on ${host} without a cluster secret, so any host could replace its routes. Set clusterSecretFile: ${CREATE_SECRET}. ${STAY_LOCAL}`,
+    `this ${server} would listen on ${host} without a cluster secret, so any host could ${risk}. Set clusterSecretFile: ${CREATE_SECRET}. ${STAY_LOCAL}`,
   );
 }
 

@@ -237,6 +237,11 @@ export const errorTable = {
     clientMessage:
       'a disk of the broker group is full, and sends are refused until it has space again; try again later',
   },
+  NOT_ENOUGH_REPLICAS: {
+    status: 42900,
+    retryable: true,
+    summary: 'fewer replicas than minInSyncReplicas are in sync; sends are rejected',
+  },
   DISK_FAILED: {
     status: 50001,
     retryable: false,

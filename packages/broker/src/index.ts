@@ -10,3 +10,4 @@
 export { Broker } from './node/broker.js';
 export { rocketMqSettings } from './config/rocketmq-settings.js';
 export { brokerSettings, checkBrokerSettings } from './config/settings.js';
+export { witnessSettings } from './witness/settings.js';

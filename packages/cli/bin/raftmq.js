@@ -11,7 +11,7 @@ const pathOf = (bundle) => resolve(__dirname, `../bundle/${bundle}.js`);
 
 /** Only a checkout has the bundles of these: `files` in package.json leaves them out. */
 const TEST_PROGRAMS = ['sim', 'chaos'].filter((name) => existsSync(pathOf(name)));
-const PROGRAMS = new Set(['namesrv', 'broker', ...TEST_PROGRAMS]);
+const PROGRAMS = new Set(['namesrv', 'broker', 'witness', ...TEST_PROGRAMS]);
 
 /** RocketMQ's start scripts. Each has a file beside this one, which only loads this one. */
 const SCRIPTS = new Set(['mqnamesrv', 'mqbroker', 'mqproxy', 'mqshutdown']);

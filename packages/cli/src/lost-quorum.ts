@@ -49,12 +49,14 @@ export async function explainLostQuorum<T>(work: Promise<T>, options: ExplainOpt
 
 /** Describes the broker groups that have no leader, with a fix. Returns null if there are none. */
 export function describeLeaderless(groups: readonly RaftGroupStatus[]): string | null {
-  const sentences = groups.flatMap(({ group, replicas }) => {
+  const sentences = groups.flatMap(({ group, replicas, witness }) => {
     if (replicas.some(({ role }) => role === 'leader')) return [];
     const down = replicas.filter(({ up }) => !up).map(({ id }) => id);
     const majority = Math.floor(replicas.length / 2) + 1;
     const upCount = replicas.length - down.length;
     const counted = `broker group ${group} has no leader: ${upCount} of its ${replicas.length} replicas`;
+    if (witness?.state === 'down')
+      return [`${counted} respond, and its witness is down; start witness ${witness.id} again`];
     if (upCount >= majority)
       return [`${counted} respond; an election should follow, otherwise see "raftmq raft status"`];
     const which = `replica${down.length === 1 ? '' : 's'} ${down.join(', ')}`;

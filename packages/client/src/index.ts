@@ -173,6 +173,7 @@ export {
   type MetadataChange,
   type MissingBrokerGroup,
   type RaftGroupStatus,
+  type RaftWitnessStatus,
   type RaftReplicaStatus,
   type ReplicaInfo,
   type ReplicaRole,

@@ -259,7 +259,10 @@ function routeResponse(
     topicSysFlag: 0,
     writeQueueNums: route.topic!.writeQueues,
   }));
-  const failsOver = groups.flatMap((one) => (one.replicas.length > 2 ? one.brokerGroup : []));
+  // A witness does not register, so two replicas that are no pair count too.
+  const failsOver = groups
+    .filter(({ replicas }) => replicas.filter(({ pairRole }) => !pairRole).length > 1)
+    .map(({ brokerGroup }) => brokerGroup);
   return jsonResponse({
     brokerDatas: groups.map(brokerData),
     filterServerTable: {},

@@ -116,6 +116,7 @@ const mqErrorStatuses: Partial<Record<ErrorCode, RpcStatus>> = {
   UNSUPPORTED: 'UNIMPLEMENTED',
   VERSION_UNSUPPORTED: 'FAILED_PRECONDITION',
   DISK_FULL: 'RESOURCE_EXHAUSTED',
+  NOT_ENOUGH_REPLICAS: 'RESOURCE_EXHAUSTED',
 };
 
 /** The gRPC status of an MqError, for services whose responses have no status field. */

@@ -156,8 +156,11 @@ function dLedgerPeers(list: string): { name: string; address: string; nodeId: nu
 function takeCounts(keys: Keys): void {
   for (const entry of present(keys, 'inSyncReplicas', 'minInSyncReplicas')) {
     const { brokerRole, requireSlave } = keys.peek().settings;
+    const needsTwo = entry.value === '2' && entry.key === 'minInSyncReplicas';
+    if (needsTwo) keys.set('minInSyncReplicas', '2', entry);
     if (entry.value === '2' && brokerRole === 'SYNC_MASTER' && !requireSlave)
       keys.set('requireSlave', 'true', entry);
+    else if (needsTwo) continue;
     else if (/^[12]$/.test(entry.value))
       keys.skip('brokerRole decides how many replicas store a message before the response', entry);
     else keys.refuse(entry, 'must be 1 or 2: for three copies, run five replicas with DLedger');

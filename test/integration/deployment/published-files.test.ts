@@ -17,6 +17,7 @@ const BUNDLES = [
   'namesrv.js',
   'start-scripts.js',
   'v8-tuning.js',
+  'witness.js',
 ];
 
 test.each([

@@ -37,8 +37,8 @@ test.each<[string, () => string | Promise<string>]>([
   expect(readFileSync(join(CHECKOUT, path), 'utf8')).toBe(expected);
 });
 
-test('the metrics page has exactly the metrics that a broker and a NameServer export', async () => {
-  const cluster = await startCluster({ dev: true, replicas: 1, secure: true });
+test('the metrics page has exactly the metrics that brokers, a witness and a NameServer export', async () => {
+  const cluster = await startCluster({ dev: true, witness: true, secure: true });
   const scrapes = await Promise.all(
     cluster.nodes.map(async (node) => (await node.get('/metrics')).body),
   );

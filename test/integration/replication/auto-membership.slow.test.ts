@@ -9,15 +9,17 @@ import {
   createCluster,
   raftmqInProcess,
   reservePorts,
+  type Cluster,
   type ClusterNode,
   type Settings,
 } from '../../harness/index.js';
 
+let cluster: Cluster;
 let pods: ClusterNode[];
 beforeEach(async () => {
   const network = `127.${randomInt(1, 255)}.${randomInt(255)}`;
   const settings = { autoMembership: true, maxStopWaitMs: '1h' };
-  const cluster = await createCluster({ groups: 0, processes: true, settings });
+  cluster = await createCluster({ groups: 0, processes: true, settings });
   const ports = autoClose(await reservePorts());
   for (const position of [0, 1, 2]) {
     const address = { host: `${network}.${position + 1}`, ports };
@@ -119,4 +121,32 @@ test('positions keep working through growth, removal, a lost disk and a lost maj
   await start(3, [2], survivor);
   await ready(2);
   expect((await membershipAt(2))!.members).toHaveLength(3);
+});
+
+test('two positions keep a witness through a lost disk, and get a new one after a lost majority', async () => {
+  const startWitness = async (id: number): Promise<{ witness: ClusterNode; peers: string }> => {
+    const witness = await (await cluster.createWitness(id)).start();
+    return { witness, peers: [pods[0]!, pods[1]!, witness].map(({ peer }) => peer).join(';') };
+  };
+  const first = await startWitness(2);
+  await start(2, [0, 1], { peers: first.peers });
+  await first.witness.ready();
+  await waitFor(async () => (await pods[1]!.get('/stopz')).status === 200);
+  await pods[1]!.kill();
+  empty(1);
+  await start(2, [1], { peers: first.peers });
+  await ready(0, 1);
+  expect(await membershipAt(1)).toMatchObject({ nodeId: 1, witness: { id: 2, voter: true } });
+
+  const { term } = (await membershipAt(1))!;
+  await Promise.all([pods[0]!, pods[1]!, first.witness].map((node) => node.kill()));
+  empty(0);
+  const next = await startWitness(7);
+  await start(2, [0, 1], { peers: next.peers, survivor: `1@${term}` });
+  await ready(1);
+  await add(0, 1);
+  await next.witness.ready();
+  await waitFor(async () => (await pods[1]!.get('/stopz')).status === 200);
+  await pods[1]!.kill();
+  await waitFor(async () => (await membershipAt(0))?.leaderId === 5);
 });

@@ -187,7 +187,10 @@ test('without credentials, only what the guide lists is served, and nothing chan
   for (const [role, port] of cluster.nodes.flatMap(portsOf)) {
     const address = `127.0.0.1:${port}`;
     const { served, refusals } = await scan(address, tls, TOPIC);
-    expect({ role, served: served.sort() }).toEqual({ role, served: expected[role] });
+    expect({ role, served: served.sort() }).toEqual({
+      role,
+      served: expected[role as keyof typeof expected],
+    });
     expect(refusals.filter((text) => /shop|payments-ordered|node \d/.test(text))).toEqual([]);
     expect((await scan(address, null, TOPIC)).served).toEqual([]);
   }

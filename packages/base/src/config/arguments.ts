@@ -84,6 +84,11 @@ export const PROGRAMS = {
     summary: 'Run a broker in the foreground',
     example: 'raftmq broker --config broker.yaml',
   },
+  witness: {
+    name: 'witness',
+    summary: 'Run a witness, the third voter of two replicas, in the foreground',
+    example: 'raftmq witness --broker-group broker-a --cluster-secret-file secret',
+  },
 } as const;
 
 /** The first argument of a call from a shell completion script. The last is the partial word. */

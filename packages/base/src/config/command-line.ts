@@ -1,5 +1,5 @@
 /*
- * The command line of the broker and the NameServer: one flag per entry of a settings table, plus
+ * The command line of the servers: one flag per entry of a settings table, plus
  * `--config` and `--print-config`. This is the entry point `@raftmq/base/command-line`, so that
  * applications that load `@raftmq/client` load neither `commander` nor `yaml`.
  */
@@ -14,7 +14,7 @@ import {
   type SettingsTable,
 } from './config.js';
 
-type Server = 'broker' | 'namesrv';
+type Server = keyof typeof PROGRAMS;
 
 /** The settings to run with, or text to print on stdout instead. */
 export type CommandLine<T extends SettingsTable> =

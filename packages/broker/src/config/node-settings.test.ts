@@ -46,6 +46,8 @@ describe('cross-field checks', () => {
     [{ grpcPort: '5', metricsPort: '5' }, 'must differ'],
     [{ namesrvAddr: 'nonsense' }, 'host:port'],
     [{ peers: '0@a:1@a:2;1@b:1@b:2' }, '1, 3 or 5'],
+    [{ peers: '0@a:1@a:2;2@c:1@witness' }, 'two replicas and one witness'],
+    [{ peers: '0@a:1@a:2;1@b:1@b:2;1@c:1@witness' }, 'three different node ids'],
   ])('refuses %j', (flags, reason) => {
     expect(() => checkNodeSettings(settings(flags as Record<string, string>))).toThrow(reason);
   });

@@ -72,7 +72,7 @@ export const nodeSettings = {
       doc:
         'The initial replicas of the broker group, including this one: id@raftHost:raftPort@grpcHost:grpcPort. ' +
         'With auto in place of grpcHost:grpcPort, the replicas use the port that each of them listens on. ' +
-        'List 1, 3 or 5, identically on every replica. Empty = a single replica. Once `raftmq raft add`, `remove` ' +
+        'List 1, 3 or 5, or 2 and a witness as id@host:port@witness, identically on every replica. Empty = a single replica. Once `raftmq raft add`, `remove` ' +
         'or `replace` has changed the group, the membership in its log applies instead.',
     }),
     join: flag({
@@ -209,6 +209,7 @@ export const nodeSettings = {
       doc: 'Serve the admin API, which the raftmq command and the console use, only on this port, so that a firewall or a load balancer can keep clients away from it. Tools find the port by themselves. 0 = on the client ports.',
     }),
     vipChannel: flag({
+      advanced: true,
       default: true,
       doc: 'If remoting has its own port, also listen on that port minus 2. Clients before 4.5.1 and the Dashboard use it.',
     }),
@@ -525,7 +526,17 @@ export interface Peer {
  * @throws MqError CONFIG_INVALID naming the item and what is wrong with it
  */
 export function parsePeers(items: readonly string[], nodeId: number): readonly Peer[] {
-  const peers = items.map(parsePeer).sort((a, b) => a.nodeId - b.nodeId);
+  const witnesses = items.flatMap((item) => readWitness(item) ?? []);
+  const peers = items
+    .filter((item) => readWitness(item) === null)
+    .map(parsePeer)
+    .sort((a, b) => a.nodeId - b.nodeId);
+  const isTaken = peers.some((peer) => peer.nodeId === witnesses[0]?.nodeId);
+  if (witnesses.length > 0 && (witnesses.length > 1 || peers.length !== 2 || isTaken))
+    throw new MqError(
+      'CONFIG_INVALID',
+      'setting "peers" lists a witness, so it must have two replicas and one witness, with three different node ids',
+    );
   for (let i = 1; i < peers.length; i++) {
     if (peers[i]!.nodeId === peers[i - 1]!.nodeId) {
       throw new MqError(
@@ -549,10 +560,10 @@ export function parsePeers(items: readonly string[], nodeId: number): readonly P
     }
   }
   if (peers.length === 0) return peers;
-  if (peers.length > 5 || peers.length % 2 === 0) {
+  if (peers.length > 5 || (peers.length + witnesses.length) % 2 === 0) {
     throw new MqError(
       'CONFIG_INVALID',
-      `setting "peers" lists ${peers.length} replicas; a group has 1, 3 or 5`,
+      `setting "peers" lists ${peers.length} replicas; a group has 1, 3 or 5, or 2 and a witness`,
     );
   }
   if (!peers.some((peer) => peer.nodeId === nodeId)) {
@@ -573,12 +584,23 @@ export function configuredPeers({ join, peers, nodeId }: NodeSettings): readonly
 }
 
 /** What follows the id in a line of `peers`: the address of a member, as the log has it. */
+export interface WitnessPeer extends HostPort {
+  readonly nodeId: number;
+}
+
+/** @returns null unless the item reads `id@host:port@witness` */
+export function readWitness(item: string): WitnessPeer | null {
+  const [, id, address = ''] = /^(\d{1,2})@([^@]+)@witness$/.exec(item) ?? [];
+  const parsed = tryParseHostPort(address);
+  return parsed && { nodeId: Number(id), ...parsed };
+}
+
 export function memberAddress({ raftHost, raftPort, grpcHost, grpcPort }: Peer): string {
   return `${formatHostPort(raftHost, raftPort)}@${formatHostPort(grpcHost, grpcPort)}`;
 }
 
 export const PEER_FORM =
-  'id@raftHost:raftPort@grpcHost:grpcPort, as 0@10.0.0.1:10912@10.0.0.1:8081';
+  'id@raftHost:raftPort@grpcHost:grpcPort, as 0@10.0.0.1:10912@10.0.0.1:8081, or id@host:port@witness';
 
 function parsePeer(item: string): Peer {
   const peer = readPeer(item);
@@ -650,6 +672,11 @@ export function checkNodeSettings(settings: NodeSettings): void {
   checkTlsSettings(settings, hasPeers || join || groups > 1 || namesrvAddr.length > 0);
   if (settings.autoMembership && (join || settings.peers.length === 0))
     throw new MqError('CONFIG_INVALID', 'setting "autoMembership" needs "peers", and no "join"');
+  if (groups > 1 && settings.peers.some((one) => readWitness(one)))
+    throw new MqError(
+      'CONFIG_INVALID',
+      'setting "peers" lists a witness, which serves one broker group; remove "groups"',
+    );
   if (settings.survivor !== '' && !settings.autoMembership)
     throw new MqError(
       'CONFIG_INVALID',

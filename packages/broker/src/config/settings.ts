@@ -62,6 +62,10 @@ function checkPairSettings(settings: BrokerSettings): void {
     new MqError('CONFIG_INVALID', `setting "brokerRole" is ${brokerRole}, ${reason}`);
   if (isPairRole(brokerRole) && settings.floatingAddress !== '')
     throw invalid('but a pair does not fail over by itself, so it cannot have a "floatingAddress"');
+  if (brokerRole === 'ASYNC' && settings.minInSyncReplicas > 1)
+    throw invalid(
+      'which acknowledges one copy: remove "minInSyncReplicas", or use SYNC_DOUBLE_WRITE',
+    );
   if (brokerRole === 'SLAVE' && brokerId === 0) throw invalid('so "brokerId" must be above 0');
   if (brokerRole !== 'SLAVE' && brokerId > 0)
     throw invalid(`and "brokerId" is ${brokerId}: only a SLAVE has a brokerId above 0`);

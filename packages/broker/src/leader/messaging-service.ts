@@ -196,6 +196,7 @@ export class MessagingService implements StateListener {
     readonly reader: RecordReader;
     readonly appender: RecordAppender;
   };
+  readonly #replication: Pick<Proposer, 'lacksReplicas'>;
   readonly #leadership = new Leadership();
   readonly #offsets: NextOffsets;
   readonly #queueSelector: QueueSelector;
@@ -210,6 +211,7 @@ export class MessagingService implements StateListener {
   constructor(options: MessagingServiceOptions) {
     const { state, clock, logger, settings, brokerGroup } = options;
     const { tables } = state;
+    this.#replication = options.proposer;
     const log = (this.log = new CombinedLog(options.log, options.archive));
     const consumeQueues = (this.queues = new TrimmedQueues(options.consumeQueues, tables, log));
     const limited = { log: (this.timeLimitedLog = new TimeLimitedLog(log, clock)) };
@@ -454,6 +456,11 @@ export class MessagingService implements StateListener {
   /** Converts between group time and the times that users see. */
   get clockCorrections(): ClockCorrections {
     return this.groupTime.corrections;
+  }
+
+  /** See `RaftDriver.lacksReplicas`. */
+  get lacksReplicas(): boolean {
+    return this.#replication.lacksReplicas === true;
   }
 
   get role(): RoleStatus {

@@ -63,6 +63,7 @@ export function quorumEndpoints(
 function membershipOf({ settings, replica, messaging }: QuorumParts): MembershipReport {
   const { id, term, leaderId, commitIndex, recovery, members } = replica.driver.status();
   const { membership } = replica.log;
+  const witness = membership?.witness;
   return {
     brokerGroup: settings.brokerGroup,
     nodeId: id,
@@ -72,6 +73,7 @@ function membershipOf({ settings, replica, messaging }: QuorumParts): Membership
     participates: recovery !== 'lost-disk' && members.length > 0,
     isLogged: namedMembers(membership) !== null,
     members: members.map((member) => ({ id: member.id, voter: member.voter })),
+    ...(witness && { witness: { id: witness.id, voter: witness.voter } }),
     removed: membership?.removed ?? [],
     brokerGroups: messaging.metadata.brokerGroups().map(({ name }) => name),
   };

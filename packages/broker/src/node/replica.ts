@@ -72,6 +72,7 @@ import {
   startsHeld,
 } from '../cluster/replicas/first-members.js';
 import { dataIdOf, type DataClaim, type NameGuard } from '../cluster/replicas/name-guard.js';
+import { WITNESS_ON } from '../cluster/replicas/witness-watch.js';
 import { openDerivedStores } from './derived-stores.js';
 import { type NodeContext } from './context.js';
 
@@ -91,6 +92,8 @@ export interface ReplicaOptions extends NodeContext {
   readonly beforeTransfer: () => boolean;
   /** This replica's slave was promoted: discard the data and join again (R35). */
   readonly superseded: () => void;
+  /** The witness has connected, and named its machine. */
+  readonly witnessRunsOn: (machine: string) => void;
   /** This replica was removed from its group, or replaced. */
   readonly dismissed: (reason: string) => void;
 }
@@ -335,6 +338,7 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
     config: { ...settings, core: settings },
     log,
     hardState,
+    flush: settings.flushDiskType === 'ASYNC_FLUSH' ? () => log.makeDurable() : undefined,
     replicaState: peerRegistry,
     logVerification: manifest,
     installSnapshot: { source: stateSource, inbox, received: reopen },
@@ -485,7 +489,10 @@ function openTransport(
     connect: tls.outgoing?.dial,
     listensLater: peerRegistry.isAlone,
     onDismissed: options.dismissed,
-    clientAddressOf: (peer, address) => addresses.learn(peer, address),
+    clientAddressOf: (peer, address) => {
+      if (address.startsWith(WITNESS_ON)) options.witnessRunsOn(address.slice(WITNESS_ON.length));
+      else addresses.learn(peer, address);
+    },
     logger,
     clock,
   });

@@ -13,6 +13,7 @@ import {
   shareMetrics,
   type UserShares,
   schedulerMetrics,
+  tryParseHostPort,
 } from '@raftmq/base';
 import { GuardedServer, type Authorizer } from '@raftmq/auth';
 import { parseDelayLevels, type HealthFinding } from '@raftmq/protocol';
@@ -36,6 +37,7 @@ import { BUNDLE_PATH } from '../cluster/forwarding/bundle.js';
 import { PEER_SERVICE } from '../cluster/peers/peer-calls.js';
 import { type NameGuard } from '../cluster/replicas/name-guard.js';
 import { type PairChanges } from '../cluster/replicas/pair-changes.js';
+import { WitnessWatch } from '../cluster/replicas/witness-watch.js';
 import { ReplicaChanges } from '../cluster/replicas/replica-changes.js';
 import { messagingServiceMethods } from '../api/grpc/methods.js';
 import { messagingApi } from '../api/grpc/permissions.js';
@@ -121,6 +123,8 @@ interface ServedParts extends NodeContext {
   readonly pairChanges: PairChanges;
   /** See `PairSupervisor.obstacle`. */
   readonly pairObstacle: () => string | null;
+  /** See `WitnessWatchOptions`. */
+  readonly witnessMachine: () => string;
   readonly disk: DiskWatermark;
   readonly archive: ArchiveLoops;
   readonly retention: Retention;
@@ -139,6 +143,8 @@ export class Servers {
   readonly readiness: Readiness;
   readonly stopCheck: StopCheck;
   readonly floating: FloatingAddress;
+  readonly #replicaChanges: ReplicaChanges;
+  readonly #witness: WitnessWatch;
   readonly #isolation: Isolation;
   readonly #orderlyLocks: OrderlyLocks;
   readonly #ownSettings: OwnSettings;
@@ -152,8 +158,29 @@ export class Servers {
     this.#parts = parts;
     this.#orderlyLocks = new OrderlyLocks({ ...parts, peers: parts.services.peers });
     this.#ownSettings = new OwnSettings({ ...parts.services, ...parts });
+    const removed = (): readonly number[] => parts.replica.log.membership?.removed ?? [];
+    this.#replicaChanges = new ReplicaChanges({
+      ...parts.services,
+      ...parts.replica,
+      copies: parts.archive.sync.copies,
+      formatVersion: () => parts.messaging.format.version,
+      removed,
+      addresses: parts.addresses,
+      clock: parts.groupClock,
+    });
+    this.#witness = new WitnessWatch({
+      ...parts,
+      status: () => parts.replica.driver.status(),
+      removed,
+      add: (replica) =>
+        this.#replicaChanges.advance({ kind: 'add', replica, allowMessageLoss: false }),
+    });
     this.#isolation = new Isolation({
       ...parts,
+      witness: () => {
+        const witness = parts.replica.log.membership?.witness;
+        return witness?.voter === true ? tryParseHostPort(witness.address) : null;
+      },
       hasLeader: () => parts.messaging.role.leaderId !== null,
       probePort,
       clients: {
@@ -262,6 +289,8 @@ export class Servers {
       ]);
     this.#isolation.start();
     lifecycle.opened('isolation check', () => this.#isolation.stop());
+    this.#witness.start();
+    lifecycle.opened('witness watch', () => this.#witness.stop());
     this.floating.start();
     lifecycle.opened('floating address', () => this.floating.stop());
     lifecycle.opened('health checks', () => health.close());
@@ -352,9 +381,10 @@ export class Servers {
       isIsolated: () => this.#isolation.isIsolated,
       pairObstacle: this.#parts.pairObstacle,
       missing: () => {
-        const { peersConnected } = driver.status();
-        const ids = addresses.voters;
-        return ids.filter((id) => id !== settings.nodeId && !peersConnected.includes(id));
+        const { peersConnected, witness } = driver.status();
+        return addresses.voters
+          .filter((id) => id !== settings.nodeId && !peersConnected.includes(id))
+          .concat(witness?.isConnected === false ? witness.id : []);
       },
       shortfall: () => this.#parts.archive.sync.completeness.awaited(),
       joinsAfter: () => metadataSync.waitsFor,
@@ -446,7 +476,7 @@ export class Servers {
 
   #adminServices(getDebugInfo: () => Promise<DebugInfo>): AdminServices {
     const parts = this.#parts;
-    const { settings, services, messaging, replica, addresses, users, clock, groupClock } = parts;
+    const { settings, services, messaging, replica, addresses, users, clock } = parts;
     const { driver, state, log, messageIndex } = replica;
     const { audit } = parts.authorizer;
     const queues = { tables: state.tables, consumeQueues: messaging.queues };
@@ -483,15 +513,7 @@ export class Servers {
       }),
       audit,
       quotaChanges: new QuotaChanges(services.quotas.table, messaging.cluster),
-      replicaChanges: new ReplicaChanges({
-        ...services,
-        ...replica,
-        copies: parts.archive.sync.copies,
-        formatVersion: () => messaging.format.version,
-        removed: () => log.membership?.removed ?? [],
-        addresses,
-        clock: groupClock,
-      }),
+      replicaChanges: this.#replicaChanges,
       losses: new LossAcceptance({
         ...services,
         brokerGroup: settings.brokerGroup,
@@ -525,6 +547,7 @@ export class Servers {
         ...(messaging.role.writable
           ? migrationFindings(state.tables.metadata, clock.wallMs())
           : []),
+        ...this.#witness.findings(),
         ...findings(await this.#vitals()),
         ...refusalFindings(
           withTopicRemedies(audit.refusals.rows(), parts.messaging.metadata),

@@ -111,6 +111,7 @@ const SECTIONS: Readonly<Record<string, readonly Entry[]>> = {
       load: async () => (await import('./init.js')).initRenewCommand,
     },
     PROGRAMS.namesrv,
+    PROGRAMS.witness,
     PROGRAMS.broker,
     {
       name: 'console',

@@ -1,6 +1,6 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { formatDuration } from '@raftmq/base';
-import { type Promotion, type RaftReplicaStatus } from '@raftmq/client';
+import { type Promotion, type RaftGroupStatus, type RaftReplicaStatus } from '@raftmq/client';
 import { type Command, JSON_OPTION, printChange, printJson, UsageError } from '../command.js';
 import { confirm, YES_OPTION } from '../confirm.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
@@ -20,31 +20,40 @@ export const raftStatusCommand: Command = {
   run: async ({ options, output }) => {
     const groups = await withAdmin(options, (admin) => admin.cluster.raftStatus());
     if (options.flag('json')) return printJson(output, { groups });
-    const rows = groups.flatMap((group) =>
-      group.replicas.map((replica) => [
+    const rows = groups.flatMap((group) => [
+      ...group.replicas.map((replica) => [
         group.group,
         group.term,
         replica.id,
-        roleOf(replica, group.pairMode),
+        roleOf(replica, group),
         ...[replica.lastIndex, replica.commitIndex, replica.appliedIndex].map((index) =>
           replica.up ? index : '-',
         ),
         replica.digest.slice(0, DIGEST_LENGTH_SHOWN),
       ]),
-    );
+      ...witnessRows(group),
+    ]);
     const heads = ['BROKER GROUP', 'TERM', 'ID', 'ROLE', 'LAST', 'COMMITTED', 'APPLIED', 'DIGEST'];
     for (const line of table(heads, rows)) output.data(line);
     return 0;
   },
 };
 
-function roleOf(replica: RaftReplicaStatus, pairMode = ''): string {
+function witnessRows({ group, term, witness }: RaftGroupStatus): (string | number)[][] {
+  if (witness === undefined) return [];
+  const roles = { active: 'witness', connected: 'witness (waiting)', down: 'down (witness)' };
+  return [[group, term, witness.id, roles[witness.state], '-', '-', '-', '']];
+}
+
+function roleOf(replica: RaftReplicaStatus, { pairMode, witness }: RaftGroupStatus): string {
   const { up, learner, pairRole, recovery, installedBytes } = replica;
   const role = pairRole ?? replica.role;
   if (!up && pairRole !== undefined) return `down (${pairRole})`;
-  if (!up) return learner ? 'down (learner)' : 'down';
   const notes = learner ? ['learner'] : [];
-  if (pairRole === 'master') notes.push(replica.role === 'leader' ? pairMode : 'not serving');
+  if (witness?.soleId === replica.id) notes.push('only copy of the newest messages');
+  if (!up) return notes.length === 0 ? 'down' : `down (${notes.join(', ')})`;
+  if (pairRole === 'master')
+    notes.push(replica.role === 'leader' ? (pairMode ?? '') : 'not serving');
   if (replica.superseded) notes.push('old master, not yet rejoined');
   // The replicas of a new broker group report the same state while they wait for each other.
   const kind = recovery === 'lost-disk' ? 'new, or lost its disk' : recovery;

@@ -19,6 +19,7 @@ export const raftAddCommand = changeCommand('add', {
   positionals: ['BROKER_GROUP', 'REPLICA', '[REPLICA]'],
   notes: [
     'First start each new replica with an empty data directory, a node ID that the broker group has never used, and --join true. It becomes a voter once it has caught up.',
+    'To give two replicas or a master-slave pair automatic failover, start "raftmq witness", and add it as id@host:port@witness.',
     ARCHIVE_NOTE,
     FORM,
   ],
@@ -76,7 +77,8 @@ function changeCommand(
       /** By node ID; null if it is unknown. */
       const lackedArchive: Record<string, LackedArchive | null> = {};
       const record = (replica: string, progress: ReplicaProgress): void => {
-        if (kind !== 'remove') lackedArchive[idOf(replica)] = progress.lackedArchive ?? null;
+        if (kind !== 'remove' && !isWitness(replica))
+          lackedArchive[idOf(replica)] = progress.lackedArchive ?? null;
       };
       const voters = await withAdmin(options, async (admin) => {
         const change = { brokerGroup: group, replicas, timeoutMs, allowMessageLoss };
@@ -97,9 +99,13 @@ function changeCommand(
       );
       for (const [id, lacked] of Object.entries(lackedArchive))
         output.note(archiveSummary(id, lacked));
-      if (voters.length % 2 === 0)
+      if (replicas.some(isWitness))
         output.note(
-          `${voters.length} replicas survive no more failures than ${voters.length - 1}: add or remove one more`,
+          `${group} now fails over by itself. While one replica is down, the other acknowledges sends with one copy, unless minInSyncReplicas is 2.`,
+        );
+      else if (voters.length % 2 === 0 && kind !== 'replace')
+        output.note(
+          `${voters.length} replicas survive no more failures than ${voters.length - 1}: add or remove one more${voters.length === 2 ? ', or add a witness' : ''}`,
         );
       output.note(
         `Set "join": true for all replicas of ${group}, so that a replica that loses its disk waits for the others. No restart is needed.`,
@@ -107,6 +113,10 @@ function changeCommand(
       return 0;
     },
   };
+}
+
+function isWitness(replica: string): boolean {
+  return replica.endsWith('@witness');
 }
 
 function idOf(replica: string): string {
@@ -143,6 +153,8 @@ function progressNotes(output: Output): (replica: string, progress: ReplicaProgr
       done: 'the membership is changed',
     };
     const archive = lackedArchive && stage !== 'done' ? `; ${lackText(lackedArchive)}` : '';
-    output.note(`replica ${idOf(replica)}: ${lines[stage]}${archive}`);
+    output.note(
+      `${isWitness(replica) ? 'witness' : 'replica'} ${idOf(replica)}: ${lines[stage]}${archive}`,
+    );
   };
 }

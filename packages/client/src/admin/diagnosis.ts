@@ -178,6 +178,18 @@ function* ofGroup(replicas: Replicas): Iterable<Finding> {
   const damage = replicas
     .flatMap(({ response }) => response?.findings ?? [])
     .find(({ code }) => code === 'log-damaged' || code === 'log-lost');
+  const soleId = replicas.map(({ status }) => status?.witness?.soleId ?? -1).find((id) => id >= 0);
+  if (!isLed && soleId !== undefined)
+    yield {
+      ...whole,
+      ...finding(
+        'sole-copy-down',
+        { nodeId: soleId },
+        `only replica ${soleId} may have the newest messages, so the other one cannot lead`,
+        `start replica ${soleId}. If its disk is lost, see "The only copy is lost" in the guide "Fail over with two copies"`,
+        true,
+      ),
+    };
   if (!isLed && hasSlave) {
     yield {
       ...whole,
@@ -193,6 +205,11 @@ function* ofGroup(replicas: Replicas): Iterable<Finding> {
     const down = replicas.filter(({ status }) => status === null);
     const responding = replicas.length - down.length;
     const start = `start replica ${down.map(({ nodeId }) => nodeId).join(', ')} again`;
+    const witness = replicas.find(({ status }) => status?.witness?.isConnected === false)?.status
+      ?.witness;
+    const reconnect = witness
+      ? `start witness ${witness.id}, and check that the replicas reach it and each other on their Raft ports`
+      : 'check that the replicas can reach each other on their Raft ports';
     const isRegistered = down.some((one) => one.isRegistered);
     const forget =
       down.length === replicas.length && !isRegistered
@@ -205,7 +222,7 @@ function* ofGroup(replicas: Replicas): Iterable<Finding> {
         { responding, replicas: replicas.length },
         `the broker group has no leader and accepts no messages; ${responding} of ${replicas.length} replicas respond`,
         down.length === 0
-          ? (damage?.remedy ?? 'check that the replicas can reach each other on their Raft ports')
+          ? (damage?.remedy ?? reconnect)
           : (isRegistered ? `${CHECK_ADDRESS}; otherwise ` : '') + start + forget,
         true,
       ),

@@ -202,6 +202,20 @@ export interface RaftGroupStatus {
   readonly pairMode?: 'sync' | 'async';
   /** The replicas, ordered by node ID. */
   readonly replicas: readonly RaftReplicaStatus[];
+  /** Set if the broker group has a witness. */
+  readonly witness?: RaftWitnessStatus;
+}
+
+/** The witness of a broker group, as its replicas see it. */
+export interface RaftWitnessStatus {
+  /** The node ID of the witness. */
+  readonly id: number;
+  /** Its Raft port, as `host:port`. */
+  readonly address: string;
+  /** `active`: the leader counts on its vote. `connected`: it runs, but is not admitted yet, or no leader can tell. */
+  readonly state: 'active' | 'connected' | 'down';
+  /** The node ID of the only replica that has the newest messages; -1 if both have them, or no replica can tell. */
+  readonly soleId: number;
 }
 
 /** The state of a transaction. A `parked` transaction is no longer checked. */

@@ -117,7 +117,17 @@ export function summarize(
       ...(isSuperseded(id) ? { superseded: true as const } : {}),
       ...(isLearner(id) ? { learner: true as const } : {}),
     })),
+    ...witnessOf(responses.get(leaderId) ?? best),
   };
+}
+
+function witnessOf(
+  status: adminProto.RaftStatusResponse | undefined,
+): Pick<RaftGroupStatus, 'witness'> {
+  if (!status?.witness) return {};
+  const { id, address, isActive, isConnected, soleId } = status.witness;
+  const reached = isConnected ? 'connected' : 'down';
+  return { witness: { id, address, state: isActive ? 'active' : reached, soleId } };
 }
 
 /** A recovery ends when the leader knows that it has: only then does the replica count again. */

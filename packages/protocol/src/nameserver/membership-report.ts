@@ -20,6 +20,8 @@ export interface MembershipReport {
   /** Whether the log has a membership entry. Otherwise the members are the initial replicas. */
   readonly isLogged: boolean;
   readonly members: readonly { readonly id: number; readonly voter: boolean }[];
+  /** The witness, which is not among `members`. Absent if the broker group has none. */
+  readonly witness?: { readonly id: number; readonly voter: boolean };
   /** Node IDs that cannot be used again. */
   readonly removed: readonly number[];
   /** The broker groups that belong to the cluster. */

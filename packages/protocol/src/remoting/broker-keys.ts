@@ -86,7 +86,7 @@ export const BROKER_KEYS: KeyRules = new Map([
   ),
   ...fixed(
     'false',
-    'RaftMQ has no controller; for automatic failover, run three replicas with enableDLegerCommitLog=true',
+    'RaftMQ has no controller; for automatic failover with two copies, remove this key, set brokerRole and brokerId as for a master and its slave, and add a witness. See the guide "Fail over with two copies", or "raftmq witness --help"',
     'enableControllerMode',
   ),
   ...fixed(

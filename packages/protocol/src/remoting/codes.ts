@@ -170,6 +170,7 @@ const codeOfError: Partial<Record<ErrorCode, number>> = {
   TOO_MANY_REQUESTS: responseCode.SYSTEM_BUSY,
   HA_NOT_AVAILABLE: responseCode.SERVICE_NOT_AVAILABLE,
   DISK_FULL: responseCode.SERVICE_NOT_AVAILABLE,
+  NOT_ENOUGH_REPLICAS: responseCode.SYSTEM_ERROR,
 };
 
 /** Errors may quote what a client sent. */

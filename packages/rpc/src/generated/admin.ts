@@ -180,7 +180,7 @@ export declare namespace adminProto {
   }
   interface ChangeReplicasRequest {
     /** add, remove, replace. */ readonly kind: string;
-    /** id@raftHost:raftPort@grpcHost:grpcPort; to remove one, its id alone. */ readonly replica: string;
+    /** id@raftHost:raftPort@grpcHost:grpcPort, or id@host:port@witness; to remove one, its id alone. */ readonly replica: string;
     /** Removes or replaces a replica that may have the only copy of some messages. */ readonly allowMessageLoss: boolean;
   }
   interface ChangeReplicasResponse {
@@ -1004,6 +1004,7 @@ export declare namespace adminProto {
     /** The replicas with which it has a Raft connection. A silent one is dropped within 4 s. */ readonly connectedIds: readonly number[];
     /** From the leader: the replicas whose recovery has not ended as far as it knows. */ readonly recovering: readonly ReplicaRecovery[];
     /** The floating IP address, if this replica holds it. Otherwise empty. */ readonly heldAddress: string;
+    /** Absent if the broker group has no witness. */ readonly witness: WitnessStatus | null;
   }
   interface ReadRecordsRequest {
     readonly topic: string;
@@ -1389,5 +1390,14 @@ export declare namespace adminProto {
     /** The mode is enforce, and the caller's ACL allows no action other than Get and List. */ readonly readOnly: boolean;
     /** The mode is enforce, and the caller lacks Get on the cluster. */ readonly restricted: boolean;
     /** Increases when the caller's status, type or password is set; 0 without a user. */ readonly revision: number;
+  }
+  /** A replica's view of the witness of its broker group. */
+  interface WitnessStatus {
+    readonly id: number;
+    /** host:port of its Raft port. */ readonly address: string;
+    /** This replica has a Raft connection to it. */ readonly isConnected: boolean;
+    /** From the leader: it responds, and its vote counts. */ readonly isActive: boolean;
+    /** From the leader: the other replica could be elected now. */ readonly canFailOver: boolean;
+    /** The only replica that has the newest messages; -1 = both have them, or this replica cannot tell. */ readonly soleId: number;
   }
 }

@@ -2,7 +2,7 @@ import { ANY_ORIGIN, onGroup, onOffsets, onOrigin, onTopic, shareUserOf } from '
 import { MqError } from '@raftmq/base';
 import { noGroup, storedOriginField, storedTopic } from '@raftmq/protocol';
 import { cursorSnapshot } from '../../leader/copies/queue-snapshots.js';
-import { checkDiskSpace } from '../common/send-admission.js';
+import { checkStorage } from '../common/send-admission.js';
 import { operations } from './operation.js';
 import { readTestOf, requireOrigins } from '../common/retry-permissions.js';
 import { collect } from '../../cluster/peers/long-messages.js';
@@ -57,7 +57,7 @@ export const RECORD_OPERATIONS = operations({
     ],
     audit: ({ topic }) => ({ resource: `Topic:${topic}`, repeats: 'stream' }),
     handle: async (services, request, caller) => {
-      checkDiskSpace(services, request.topic);
+      checkStorage(services, request.topic);
       const user = shareUserOf(caller);
       const { topic, copies } = request;
       if (user !== null && services.quotas.isActive) {

@@ -127,6 +127,7 @@ async function raftStatus(
     stopObstacle: stopObstacle ?? '',
     pairMode: status.slaveId === null ? '' : (status.slaveMode ?? ''),
     slaveId: status.slaveId ?? 0,
+    witness: status.witness && { ...status.witness, soleId: status.witness.soleId ?? -1 },
     version: VERSION,
     formatVersion: state.tables.shared.formatVersion,
     formatVersionMax: FORMAT_VERSION_MAX,

@@ -3,13 +3,14 @@
  *
  * 1. The replica that receives a request refuses it if it would wait too long (`overload.ts`), and
  *    otherwise reserves memory for it until it responds.
- * 2. The leader checks disk space and auto-creates the topic.
+ * 2. The leader checks disk space and replicas, and auto-creates the topic.
  * 3. After the commit, the leader counts the new messages.
  *
  * This is the hot path: sending to an existing topic allocates nothing here.
  */
 
 import { type Caller } from '@raftmq/auth';
+import { MqError } from '@raftmq/base';
 import { type TopicType, largeMessageLimits, protocolLimits } from '@raftmq/protocol';
 import { type SendOutcome, type SentMessage } from '../../messaging.js';
 import { createOnDemand } from './find-topic.js';
@@ -37,9 +38,22 @@ export function checkDiskSpace({ disk }: ApiServices, topic = ''): void {
 }
 
 /**
+ * Checks that the broker group can store new messages of a topic.
+ * @throws MqError as {@link checkDiskSpace}; NOT_ENOUGH_REPLICAS
+ */
+export function checkStorage(services: ApiServices, topic: string): void {
+  checkDiskSpace(services, topic);
+  if (!services.messaging.lacksReplicas) return;
+  throw new MqError(
+    'NOT_ENOUGH_REPLICAS',
+    `only one replica of ${services.ownGroup} is in sync, and minInSyncReplicas is 2; start the other replica, and send again`,
+  );
+}
+
+/**
  * Admits a send at the leader. `type` and `queues` apply only if the topic has to be created.
  * @returns null if the topic exists; otherwise its creation, which the caller must await
- * @throws MqError DISK_FULL; the promise rejects with TOPIC_NOT_FOUND if auto-creation is off
+ * @throws MqError as {@link checkStorage}; the promise rejects with TOPIC_NOT_FOUND if auto-creation is off
  */
 export function admitSend(
   services: ApiServices,
@@ -48,7 +62,7 @@ export function admitSend(
   type: TopicType,
   queues?: number,
 ): Promise<void> | null {
-  checkDiskSpace(services, topic);
+  checkStorage(services, topic);
   if (services.messaging.metadata.topic(topic) !== null) return null;
   return createOnDemand(services, caller, topic, type, queues);
 }

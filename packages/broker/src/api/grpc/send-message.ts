@@ -30,7 +30,7 @@ import { type ApiCall } from '../../cluster/forwarding/api-call.js';
 import { isNotAvailable } from '../../cluster/forwarding/forwarder.js';
 import { FIELDS_BYTES_MAX, isLargeSend, UNCOUNTED_BYTES_MAX } from '../common/large-sends.js';
 import { ownersOf, placementKeyOf } from '../common/message-owners.js';
-import { admitSend, checkDiskSpace, countStored, bodyBytesMax } from '../common/send-admission.js';
+import { admitSend, checkStorage, countStored, bodyBytesMax } from '../common/send-admission.js';
 import { replyingMethod, type Reply } from './pipeline.js';
 import {
   isMisrouted,
@@ -166,7 +166,7 @@ export function sendMessage(services: ApiServices): RawMethod {
         },
       });
     }
-    checkDiskSpace(services, topic);
+    checkStorage(services, topic);
     const isTaken = messaging.sends.sendPlain(topic, send, call.clientId, {
       stored(result) {
         probe.sent(topic, count, bodiesSizeBytes);

@@ -131,7 +131,9 @@ function store(services: RemotingServices, call: Call): Promise<FrameContent> {
     settings.maxMessageBytes,
   );
   const isRefused =
-    disk.refusal !== null || (disk.refusedTopics.size > 0 && disk.refusedTopics.has(topic));
+    disk.refusal !== null ||
+    messaging.lacksReplicas ||
+    (disk.refusedTopics.size > 0 && disk.refusedTopics.has(topic));
   if (plain === null || isRefused || isGroupTopic(topic) || messaging.placement.enforcesDrain)
     return storeMessages(services, call, header);
   return new Promise((resolve, failed) => {

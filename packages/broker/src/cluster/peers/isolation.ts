@@ -29,6 +29,8 @@ export interface IsolationOptions {
     readonly voters: readonly number[];
     forPeers(): readonly (HostPort & { readonly nodeId: number })[];
   };
+  /** The Raft port of a witness that votes. */
+  readonly witness?: () => HostPort | null;
   readonly hasLeader: () => boolean;
   readonly probePort: (address: HostPort, timeoutMs: number) => Promise<PortState>;
   /** See `RpcServer.turnAway`. */
@@ -95,9 +97,11 @@ export class Isolation {
   async #isMajorityUnreachable(): Promise<boolean> {
     const { settings, addresses, probePort } = this.#options;
     const { voters } = addresses;
-    const others = addresses
+    const others: HostPort[] = addresses
       .forPeers()
       .filter(({ nodeId }) => nodeId !== settings.nodeId && voters.includes(nodeId));
+    const witness = this.#options.witness?.() ?? null;
+    if (witness !== null) others.push(witness);
     // A slave serves consumers while its master, the only voter, is lost.
     if (others.length < 2) return false;
     const timeoutMs = settings.electionTimeoutMs / 2;

@@ -2,6 +2,7 @@
  * The setting `autoMembership`: every replica has the same `peers`, and `nodeId` is only its
  * position in that list. Before the broker starts, this module derives the actual node ID, and
  * whether to form or to join the broker group (docs/internals/adr/0048-kubernetes-changes.md).
+ * A witness in `peers` has no position, and keeps the node ID that is listed.
  *
  * The reports of other replicas are not authenticated. They never cause the deletion of a replica's
  * data, and the Raft handshake still decides whether the replica may vote.
@@ -27,6 +28,7 @@ import {
   configuredPeers,
   internalHost,
   memberAddress,
+  readWitness,
 } from '../../config/node-settings.js';
 import { type BrokerSettings } from '../../config/settings.js';
 
@@ -71,7 +73,9 @@ async function resolve(options: AutoMembershipOptions): Promise<BrokerSettings> 
     const founders = configuredPeers(settings).filter(({ nodeId }) => ids.includes(nodeId));
     if (founders.length < ids.length)
       throw invalid(`the broker group has the replicas ${ids.join(', ')}; list them all in peers`);
-    return { ...settings, peers: founders.map((peer) => `${peer.nodeId}@${memberAddress(peer)}`) };
+    const replicas = founders.map((peer) => `${peer.nodeId}@${memberAddress(peer)}`);
+    const witnesses = settings.peers.filter((item) => readWitness(item) !== null);
+    return { ...settings, peers: [...replicas, ...witnesses] };
   }
   const nodeId = ids.find((id) => positionOf(id) === position) ?? nodeIdAt(position, group.removed);
   if (nodeId === null) throw invalid(`all node ids of position ${position} have been used`);

@@ -16,10 +16,14 @@ import {
   memberAddress,
   PEER_FORM,
   readPeer,
+  readWitness,
   type NodeSettings,
   type Peer,
+  type WitnessPeer,
 } from '../../config/node-settings.js';
 import { adminStub } from '../peers/peer-calls.js';
+import { probePort } from '../peers/probe-port.js';
+import { WITNESS_FORMAT_VERSION } from './witness-watch.js';
 
 const STATUS_TIMEOUT_MS = 2_000;
 /** A replica that has not responded for this long is reported as `connecting`. */
@@ -86,6 +90,12 @@ export class ReplicaChanges {
         'BAD_REQUEST',
         `the kind of change is "${kind}"; it must be add, remove or replace`,
       );
+    const witness = readWitness(replica);
+    if (witness !== null && kind === 'add') return this.#addWitness(witness);
+    if (witness !== null)
+      throw refused(
+        'a witness is not replaced: start it with an empty data directory at its address, or remove it and add one with a new id',
+      );
     const peer = readPeer(replica);
     if (peer !== null) return this.#addOrReplace(kind, peer, allowMessageLoss);
     throw new MqError('BAD_REQUEST', `the replica is "${replica}"; it must read ${PEER_FORM}`);
@@ -97,11 +107,40 @@ export class ReplicaChanges {
       return this.#progress(driver.status().membersCommitted ? 'done' : 'committing');
     if (id !== settings.nodeId)
       return this.#begin({ kind: 'remove', id }, 'committing', allowsLoss);
+    if (driver.status().witness !== null) throw this.#refusal('has-witness', id);
     if (this.#options.addresses.voters.length === 1)
       throw refused(`replica ${id} is the last one of its group: add another one first`);
     await copies.checkRemoval(id, allowsLoss);
     await driver.transferLeadership(await copies.successor());
     return this.#progress('waiting');
+  }
+
+  async #addWitness(peer: WitnessPeer): Promise<ChangeProgress> {
+    const { driver, settings, formatVersion } = this.#options;
+    const { witness, slaveId, slaveMode, peersConnected, membersCommitted } = driver.status();
+    const { nodeId: id, host, port } = peer;
+    const address = formatHostPort(host, port);
+    if (slaveId !== null && !peersConnected.includes(slaveId))
+      throw refused(`slave ${slaveId} is down and has to become a voter too: start it`);
+    if (witness?.id === id && witness.address === address) {
+      if (witness.isActive && membersCommitted) return this.#progress('done');
+      return this.#progress(witness.isConnected ? 'committing' : 'connecting');
+    }
+    if (formatVersion() < WITNESS_FORMAT_VERSION)
+      throw refused(
+        `a witness needs format version ${WITNESS_FORMAT_VERSION}: upgrade all brokers, and run "raftmq cluster upgrade finalize"`,
+      );
+    // A typo must not use up an id.
+    if ((await probePort(peer, STATUS_TIMEOUT_MS)) !== 'open')
+      throw refused(
+        `the leader cannot reach ${address}: there, run "raftmq witness --cluster ${settings.cluster} --broker-group ${settings.brokerGroup} --node-id ${id} --raft-port ${port}"`,
+      );
+    const progress = await this.#begin({ kind: 'add-witness', id, address }, 'connecting', false);
+    if (slaveMode !== 'async' || progress.stage === 'waiting') return progress;
+    return {
+      ...progress,
+      warning: 'replication becomes synchronous: sends wait for both replicas',
+    };
   }
 
   async #addOrReplace(
@@ -139,7 +178,10 @@ export class ReplicaChanges {
 
   async #begin(change: MemberChange, then: Stage, allowsLoss: boolean): Promise<ChangeProgress> {
     const { driver, copies } = this.#options;
-    const warning = change.kind === 'add' ? '' : await copies.checkRemoval(change.id, allowsLoss);
+    const { kind, id } = change;
+    const dropsLog =
+      (kind === 'remove' || kind === 'replace') && id !== driver.status().witness?.id;
+    const warning = dropsLog ? await copies.checkRemoval(id, allowsLoss) : '';
     const refusal = driver.changeMembers(change, await this.#knownAddresses(change));
     if (refusal === null) return { ...this.#progress(then), warning };
     const { membersCommitted, peersConnected } = driver.status();
@@ -230,13 +272,16 @@ export class ReplicaChanges {
   }
 
   #refusal(refusal: Exclude<ChangeRefusal, 'not-ready'>, id: number): MqError {
-    const { members } = this.#options.driver.status();
+    const { members, witness } = this.#options.driver.status();
     const ids = members.map((member) => member.id).join(', ');
     const learner = members.find(({ voter, slave }) => !voter && slave === undefined)?.id;
     const stillThere = `replica ${id} is still running: stop it first; or add the new machine with a new id, and then remove this one`;
     const reasons = {
       'change-in-progress': `replica ${learner} is still being added: wait for it, or cancel that with "raftmq raft remove"`,
       'unknown-id': `replica ${id} is not in this group; its replicas are ${ids}`,
+      'not-two': `a witness needs exactly two replicas, and the group has the replicas ${ids}: add or remove replicas first`,
+      'has-witness': `the group has witness ${witness?.id}: remove it first with "raftmq raft remove". For a lost machine, use "raftmq raft replace" instead`,
+      'sole-copy': `witness ${id} is needed while only one replica has the newest messages: start the other replica first`,
       'known-id': `the group has a replica ${id}: give the new one another id, or use "raftmq raft replace" if it replaces a lost machine`,
       'id-used-before': `replica ${id} was removed, and its id cannot be reused: choose an id other than ${[...this.#options.removed(), ids].join(', ')}`,
       'no-majority': `without replica ${id} the reachable replicas would not be a majority: first start, replace or remove those that "raftmq raft status" shows as down`,

@@ -41,6 +41,8 @@ export interface Proposer {
   extend?(proposal: Proposal, moreBytes: number, moreRecords: number): boolean;
   /** See `RaftDriver.awaitSlave`. */
   awaitSlave?(): Promise<SlaveOutcome> | null;
+  /** See `RaftDriver.lacksReplicas`. */
+  readonly lacksReplicas?: boolean;
 }
 
 /** The proposal is in the leader's log but was not committed in time. It may still commit. */

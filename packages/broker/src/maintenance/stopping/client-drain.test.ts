@@ -30,6 +30,7 @@ async function stepsOf(given: Change, later: Change = {}): Promise<string> {
       id: 0,
       members: state.voters.map((id) => ({ id, voter: true, address: '' })),
       peersConnected: state.connected,
+      witness: null,
     }),
     isLeader: () => state.isLeader,
     statusOf: async (id) =>

@@ -22,7 +22,7 @@ const IN_USE_MS = 60_000;
 const TRANSFERS_MAX = 3;
 
 export interface ClientDrainOptions {
-  readonly status: () => Pick<RaftStatus, 'id' | 'members' | 'peersConnected'>;
+  readonly status: () => Pick<RaftStatus, 'id' | 'members' | 'peersConnected' | 'witness'>;
   readonly isLeader: () => boolean;
   /** Resolves with null if the replica does not respond. */
   readonly statusOf: (
@@ -118,10 +118,11 @@ export class ClientDrain {
 
   /** The voter that can take over; `none` if the broker group does not outlast this replica. */
   async #successor(): Promise<number | 'any' | 'none'> {
-    const { id: ownId, members, peersConnected } = this.#options.status();
+    const { id: ownId, members, peersConnected, witness } = this.#options.status();
     const voters = members.filter(({ voter }) => voter).map(({ id }) => id);
     const others = voters.filter((id) => id !== ownId && peersConnected.includes(id));
-    if (others.length <= voters.length / 2) return 'none';
+    const witnessVotes = Number(witness?.voter === true && witness.isConnected);
+    if (others.length + witnessVotes <= voters.length / 2) return 'none';
     const statuses = await Promise.all(others.map((id) => this.#options.statusOf(id)));
     const staying = others.filter((_, i) => statuses[i]?.stopState !== 'stopping');
     const intact = staying.filter((id) => !statuses[others.indexOf(id)]?.storageCondition);

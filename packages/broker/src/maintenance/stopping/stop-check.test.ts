@@ -12,6 +12,7 @@ const UP: OtherReplica = {
   stopState: 'running',
   storageCondition: '',
   isDiskHanging: false,
+  witness: null,
 };
 
 /** Timers fire at once, and advance the time. */
@@ -43,6 +44,7 @@ function checkOf(
       recovery: 'none',
       commitIndex: 1_000,
       peersConnected: [],
+      witness: null,
       ...own,
     }),
     statusOf: (id) => Promise.resolve(statusOf(id)),
@@ -125,4 +127,43 @@ test.each([
   const clock = fastClock();
   await checkOf(3, (id) => (id === 1 ? other : null), { peersConnected: [1] }, clock).wait(100_000);
   expect(Math.floor(clock.monotonicMs() / 1_000) * 1_000).toBe(expectedMs);
+});
+
+const WITNESS = {
+  id: 2,
+  voter: true,
+  address: '',
+  soleId: null,
+  isActive: true,
+  isConnected: true,
+  canFailOver: true,
+};
+const AT_LEADER = { ...WITNESS, soleId: -1 };
+const FOLLOWER = { leaderId: 1, witness: { ...WITNESS, isActive: false, canFailOver: false } };
+
+test.each<[string, Partial<OtherReplica> | null, Own, string | null]>([
+  ['a leader whose follower can take over', {}, { witness: WITNESS }, null],
+  ['a follower', { witness: AT_LEADER }, FOLLOWER, null],
+  ['an outdated follower', { witness: { ...AT_LEADER, soleId: 1 } }, FOLLOWER, null],
+  ['a leader in a group that is stopping', { stopState: 'waiting' }, { witness: WITNESS }, null],
+  [
+    'a sole copy',
+    null,
+    { witness: { ...WITNESS, soleId: 0 } },
+    'only this replica has the newest messages: replica 1 does not respond',
+  ],
+  [
+    'a leader whose last mark is not stored',
+    {},
+    { witness: { ...WITNESS, canFailOver: false } },
+    'replica 1 cannot take over yet',
+  ],
+  [
+    'a follower whose leader lacks the witness',
+    { witness: { ...AT_LEADER, isActive: false } },
+    FOLLOWER,
+    'witness 2 does not respond, or is not admitted',
+  ],
+])('with a witness, the obstacle for %s', async (...[, other, own, obstacle]) => {
+  expect(await obstacleWith([other], own)).toBe(obstacle);
 });

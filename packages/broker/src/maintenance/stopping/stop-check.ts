@@ -27,12 +27,13 @@ export type OtherReplica = Pick<
   | 'stopState'
   | 'storageCondition'
   | 'isDiskHanging'
+  | 'witness'
 >;
 
 export interface StopCheckOptions {
   readonly status: () => Pick<
     RaftStatus,
-    'id' | 'members' | 'leaderId' | 'recovery' | 'commitIndex' | 'peersConnected'
+    'id' | 'members' | 'leaderId' | 'recovery' | 'commitIndex' | 'peersConnected' | 'witness'
   >;
   /** Resolves with null if the replica does not respond. */
   readonly statusOf: (nodeId: number) => Promise<OtherReplica | null>;
@@ -134,7 +135,8 @@ export class StopCheck {
     );
     // If every running replica was told to stop, the whole broker group is meant to stop.
     const remaining = present.filter(({ other }) => !isLeaving(other));
-    if (remaining.length === 0) return null;
+    const isSoleLeader = own.leaderId === own.id && own.witness?.soleId === own.id;
+    if (remaining.length === 0 && !(isSoleLeader && present.length === 0)) return null;
     const repairs = others.flatMap(({ id, other }) => repairOf(id, other) ?? []);
     if (repairs.length > 0)
       return {
@@ -142,6 +144,10 @@ export class StopCheck {
         isUnconfirmed: false,
       };
     if (isPair || voters.length <= 1) return null;
+    if (own.witness?.voter === true) {
+      const reason = witnessObstacle(own, others[0]!);
+      return reason === null ? null : { reason, isUnconfirmed: !own.witness.isConnected };
+    }
     const healthyCount = others.filter(({ problem }) => problem === null).length;
     if (healthyCount >= majority) return null;
     const electors = present.filter(({ other }) => other?.recovery !== 'lost-disk').length + 1;
@@ -167,6 +173,20 @@ export class StopCheck {
     const lag = commitIndex - other.appliedIndex;
     return lag > this.#options.maxLagEntries ? `is ${lag} entries behind` : null;
   }
+}
+
+/** Why the other replica and the witness could not go on without this replica; null if they could. */
+function witnessObstacle(
+  { id: ownId, leaderId, witness }: ReturnType<StopCheckOptions['status']>,
+  { id, other, problem }: { id: number; other: OtherReplica | null; problem: string | null },
+): string | null {
+  const isLeader = leaderId === ownId;
+  const view = isLeader ? witness : other?.witness;
+  if (isLeader && witness?.soleId === ownId)
+    return `only this replica has the newest messages: replica ${id} ${problem ?? 'is catching up'}`;
+  if (problem !== null) return `only the witness would remain: replica ${id} ${problem}`;
+  if (view?.isActive !== true) return `witness ${witness?.id} does not respond, or is not admitted`;
+  return isLeader && !view.canFailOver ? `replica ${id} cannot take over yet` : null;
 }
 
 function repairOf(id: number, other: OtherReplica | null): string | null {

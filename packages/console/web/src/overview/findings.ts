@@ -265,6 +265,22 @@ const PROBLEMS: Texts = {
     'The limit on topics has stopped automatic creation.',
     '主题数量已达上限，自动创建已停止。',
   ],
+  'sole-copy': [
+    'Only replica {{nodeId}} has the newest messages. Replica {{otherId}} cannot take over.',
+    '只有副本 {{nodeId}} 拥有最新消息，副本 {{otherId}} 无法接管。',
+  ],
+  'sole-copy-down': [
+    'Only replica {{nodeId}} may have the newest messages, so the other one cannot lead.',
+    '最新消息可能只在副本 {{nodeId}} 上，因此另一个副本无法成为 Leader。',
+  ],
+  'witness-inactive': [
+    'Witness {{nodeId}} does not respond or is not admitted yet. The broker group stops if a replica fails.',
+    '见证节点 {{nodeId}} 无响应或尚未被接纳。任一副本故障都会使该 Broker 组停止服务。',
+  ],
+  'witness-shares-machine': [
+    'The replica shares the machine {{machine}} with its witness.',
+    '该副本与其见证节点运行在同一台机器 {{machine}} 上。',
+  ],
   'master-alone': [
     'The synchronous master has never had a slave, so it has the only copy of the messages that it confirms.',
     '同步 Master 从未有过 Slave，它确认的消息只有一份副本。',
@@ -587,6 +603,22 @@ const REMEDIES: Texts = {
   'migration-unfinished': [
     'See "raftmq migrate status", and run the step again if it has stopped.',
     '请查看“raftmq migrate status”；如果该步骤已中断，请重新执行。',
+  ],
+  'sole-copy': [
+    'Start replica {{otherId}} or let it catch up. Keep replica {{nodeId}} and the witness running.',
+    '请启动副本 {{otherId}} 或等待其追平，并保持副本 {{nodeId}} 和见证节点运行。',
+  ],
+  'sole-copy-down': [
+    'Start replica {{nodeId}}. If its disk is lost, see the guide to the witness.',
+    '请启动副本 {{nodeId}}。如果其磁盘已丢失，请参阅见证节点指南。',
+  ],
+  'witness-inactive': [
+    'Start the witness and both replicas, and read the log of the witness.',
+    '请启动见证节点和两个副本，并查看见证节点的日志。',
+  ],
+  'witness-shares-machine': [
+    'Move the witness to a third machine.',
+    '请将见证节点迁移到第三台机器。',
   ],
   'master-alone': [
     'Add a slave, or restart the master with brokerRole ASYNC_MASTER.',

@@ -1,0 +1,191 @@
+/*
+ * The process of a witness (`docs/internals/adr/0106-witness.md`): its data directory, its Raft port
+ * and its metrics port. It has no log, serves no clients, and does not register at a NameServer.
+ */
+import { randomBytes } from 'node:crypto';
+import { Authorizer, checkWitnessAccess } from '@raftmq/auth';
+import {
+  counter,
+  createMetricsRegistry,
+  createPrng,
+  exposeMetrics,
+  FORMAT_VERSION_MAX,
+  gauge,
+  Lifecycle,
+  lockDataDirectory,
+  MqError,
+  nodeDisk,
+  ObservabilityServer,
+  systemClock as clock,
+  type Logger,
+  type ProbedMetric,
+} from '@raftmq/base';
+import { createIdentity, readIdentity } from '@raftmq/broker-store';
+import { FileWitnessStore, PeerRegistry, TcpTransport, WitnessDriver } from '@raftmq/raft';
+import { checkTlsSettings, NodeTls } from '@raftmq/rpc';
+import {
+  machineOf,
+  WITNESS_FORMAT_VERSION,
+  WITNESS_ON,
+} from '../cluster/replicas/witness-watch.js';
+import { quorumEndpoints } from './quorum-endpoints.js';
+import { type WitnessSettings } from './settings.js';
+
+/** Only a hanging disk delays a stop. */
+const STOP_TIMEOUT_MS = 3_000;
+
+export interface WitnessNodeOptions {
+  readonly settings: WitnessSettings;
+  /** The metrics port was not configured, so the next free port may be used. */
+  readonly anyMetricsPort: boolean;
+  readonly logger: Logger;
+  /** A write or sync has failed; the process must exit. */
+  readonly onFatal: (error: unknown) => void;
+  /** The witness was removed from its broker group. */
+  readonly onDismissed: (reason: string) => void;
+}
+
+/** A running witness. */
+export interface WitnessNode {
+  readonly raftPort: number;
+  readonly metricsPort: number;
+  stop(): Promise<void>;
+}
+
+/**
+ * Opens the data directory and the ports. After a failure, nothing stays open.
+ * @throws MqError CONFIG_INVALID, DATA_DIRECTORY_LOCKED, DATA_DIRECTORY_MISMATCH, LOG_CORRUPTED, DISK_FAILED
+ */
+export async function startWitness(options: WitnessNodeOptions): Promise<WitnessNode> {
+  const lifecycle = new Lifecycle(options.logger);
+  const stop = (): Promise<void> => lifecycle.close(STOP_TIMEOUT_MS);
+  try {
+    return { ...(await open(options, lifecycle)), stop };
+  } catch (error) {
+    await stop();
+    throw error;
+  }
+}
+
+async function open(
+  options: WitnessNodeOptions,
+  lifecycle: Lifecycle,
+): Promise<Omit<WitnessNode, 'stop'>> {
+  const { settings, logger, onFatal, onDismissed } = options;
+  const { cluster, brokerGroup: group, nodeId, host } = settings;
+  checkWitnessAccess(settings);
+  checkTlsSettings(settings, true);
+  const authorizer = new Authorizer({ settings, clock, logger });
+  const tls = new NodeTls({ settings, fallback: { selfSignedDirectory: null }, logger, clock });
+  lifecycle.opened('TLS files', () => tls.close());
+  const { store, record, peerRegistry } = await openData(options, lifecycle);
+  const transport = new TcpTransport({
+    cluster,
+    group,
+    nodeId,
+    peerRegistry,
+    hasLog: () => false,
+    host,
+    port: settings.raftPort,
+    peers: new Map(),
+    versions: () => ({ min: WITNESS_FORMAT_VERSION, max: FORMAT_VERSION_MAX }),
+    clientAddress: () => WITNESS_ON + machineOf(settings),
+    guard: {
+      sign: (words) => authorizer.secret?.sign(words, null) ?? '',
+      refusalOf: (address, signature, words, copyNote) =>
+        authorizer.authorizeHello(address, signature, words) ?? refusalOfCopy(copyNote),
+    },
+    tls: tls.port('raft'),
+    connect: tls.outgoing?.dial,
+    onDismissed,
+    logger,
+  });
+  const driver = new WitnessDriver({
+    id: nodeId,
+    config: settings,
+    record,
+    store,
+    replicaState: peerRegistry,
+    transport,
+    clock,
+    random: createPrng(randomBytes(6).readUIntBE(0, 6)),
+    logger,
+    onFatal,
+  });
+  lifecycle.opened('raft', () => driver.stop());
+  await driver.start();
+  const registry = createMetricsRegistry();
+  const observability = new ObservabilityServer({
+    host,
+    port: settings.metricsPort,
+    orNext: options.anyMetricsPort,
+    registry,
+    notReady: () => notReady(driver),
+    endpoints: quorumEndpoints(driver),
+    tls: tls.port('metrics'),
+    logger,
+  });
+  exposeMetrics(registry, [...witnessMetrics(driver), ...tls.metrics()]);
+  await observability.start();
+  lifecycle.opened('metrics port', () => observability.close());
+  return { raftPort: transport.port, metricsPort: observability.port };
+}
+
+async function openData({ settings, logger, onFatal }: WitnessNodeOptions, lifecycle: Lifecycle) {
+  const { dataDir, cluster, brokerGroup: group, nodeId } = settings;
+  const lock = await lockDataDirectory(dataDir);
+  lifecycle.opened('data directory lock', () => lock.release());
+  if (await nodeDisk.exists(`${dataDir}/commitlog`))
+    throw new MqError(
+      'DATA_DIRECTORY_MISMATCH',
+      `${dataDir} is the data directory of a broker; give the witness a directory of its own`,
+    );
+  const expected = { cluster, group, nodeId };
+  const known = await readIdentity(nodeDisk, dataDir, expected);
+  const place = { disk: nodeDisk, directory: `${dataDir}/raft`, logger, mustExist: known !== null };
+  const store = new FileWitnessStore(place);
+  lifecycle.opened('record', () => store.close());
+  const record = await store.load();
+  const peerRegistry = await PeerRegistry.open({
+    ...place,
+    peers: [],
+    joins: true,
+    forgetPeers: false,
+    trustCopy: false,
+    incarnation: () => identity.incarnation,
+    session: randomBytes(8).toString('hex'),
+    onFailure: onFatal,
+  });
+  lifecycle.opened('peer registry', () => peerRegistry.close());
+  const identity = known ?? (await createIdentity(nodeDisk, dataDir, expected, clock.wallMs()));
+  return { store, record, peerRegistry };
+}
+
+/** A witness has no NameServers that it could compare with those of a copy (ADR 0103). */
+function refusalOfCopy(copyNote: string): Error | null {
+  if (copyNote === '') return null;
+  return new Error(
+    'this replica may run on a copy of a data directory, so the witness does not serve it; see "raftmq doctor"',
+  );
+}
+
+function notReady(driver: WitnessDriver): string[] {
+  const { participates, leaderId } = driver.status();
+  if (!participates) return ['the witness waits for "raftmq raft add", or for both replicas'];
+  return leaderId === null ? ['the witness has no contact with a leader'] : [];
+}
+
+function witnessMetrics(driver: WitnessDriver): ProbedMetric[] {
+  return [
+    gauge(
+      'raftmq_witness_sole_replica',
+      'The node ID of the only replica that has the newest messages; -1 if both have them.',
+      () => driver.status().mark.soleId ?? -1,
+    ),
+    counter(
+      'raftmq_witness_saves_total',
+      'Records that the witness has written: for its admission, for votes, and when a sole copy begins or ends.',
+      () => driver.status().saves,
+    ),
+  ];
+}

@@ -1,0 +1,155 @@
+/* Two replicas and a witness (W1 to W6). `witness.slow.test.ts` kills processes. */
+import { cpSync, rmSync } from 'node:fs';
+import { expect, test } from '@jest/globals';
+import { createCluster, startCluster } from '../../harness/index.js';
+import { messagingClient, PROTOCOLS } from '../../harness/messaging.js';
+import { doctorAt, inSync, sendThrough, TOPIC } from './witness.js';
+
+const SAVES = 'raftmq_witness_saves_total';
+
+test('one copy is reported and protected, and an outdated replica does not lead', async () => {
+  const cluster = await startCluster({ witness: true, clusterSecret: true });
+  await cluster.createTopic(TOPIC);
+  const [leader, follower] = await inSync(cluster);
+  const witness = cluster.witness();
+  const saves = await witness.metric(SAVES);
+  await sendThrough(cluster, leader, ['both']);
+  expect(await witness.metric(SAVES)).toBe(saves);
+  expect(await cluster.run('raft', 'status')).toMatch(/broker-a +\d+ +2 +witness +-/);
+  expect(await doctorAt(cluster, leader)).not.toMatch(/witness|only replica/);
+
+  await follower.stop();
+  await sendThrough(cluster, leader, ['alone']);
+  expect(await cluster.run('raft', 'status')).toContain(
+    'leader (only copy of the newest messages)',
+  );
+  expect(await doctorAt(cluster, leader)).toContain(`only replica ${leader.id} has the newest`);
+  expect(await leader.metric('raftmq_raft_sole_copy')).toBe(1);
+  for (const node of [leader, witness]) expect((await node.get('/stopz')).status).toBe(503);
+  expect(await cluster.transcript('raft remove broker-a 2')).toContain('start the other replica');
+
+  await leader.stop();
+  await follower.start();
+  await cluster.eventually('doctor names the replica to start', async () => {
+    expect(await doctorAt(cluster, follower)).toContain(`start replica ${leader.id}. If its`);
+    return true;
+  });
+  expect(follower.broker.role.role).not.toBe('leader');
+  await leader.start();
+  await inSync(cluster);
+  expect(await witness.metric('raftmq_witness_sole_replica')).toBe(-1);
+  expect(await messagingClient(cluster, 'gRPC').consume(TOPIC, 2)).toEqual(['both', 'alone']);
+});
+
+test('minInSyncReplicas 2 refuses sends with one copy, while consumers go on', async () => {
+  const cluster = await startCluster({
+    witness: true,
+    nameserver: true,
+    settings: { minInSyncReplicas: 2 },
+  });
+  await cluster.createTopic(TOPIC);
+  const [leader, follower] = await inSync(cluster);
+  await sendThrough(cluster, leader, ['both']);
+  await follower.stop();
+  await cluster.eventually('the mark', () => leader.metric('raftmq_raft_sole_copy').then(Boolean));
+  const producer = await cluster.producer({ endpoints: leader.grpc });
+  await expect(producer.send({ topic: TOPIC, body: 'one' })).rejects.toThrow('minInSyncReplicas');
+  await expect(cluster.remoting(leader).send(TOPIC, 'one')).rejects.toThrow('minInSyncReplicas');
+  const consumer = await cluster.simpleConsumer({
+    endpoints: leader.grpc,
+    group: 'readers',
+    subscriptions: { [TOPIC]: '*' },
+  });
+  const [message] = await cluster.eventually('a message', async () => {
+    const messages = await consumer.receive(1, 30_000);
+    return messages.length > 0 && messages;
+  });
+  await consumer.ack(message!);
+  await follower.start();
+  await inSync(cluster);
+  for (const protocol of PROTOCOLS)
+    await messagingClient(cluster, protocol).send(TOPIC, { body: protocol });
+});
+
+test('a pair converts with one command, and its witness can be replaced', async () => {
+  const cluster = await startCluster({ pair: 'ASYNC_MASTER', secure: true });
+  await cluster.createTopic(TOPIC);
+  await sendThrough(cluster, cluster.node(0), ['pair']);
+  const witness = await cluster.createWitness();
+  const add = `raft add broker-a ${witness.peer}`;
+  expect(await cluster.transcript(add)).toMatch(/^1 .*run "raftmq witness --cluster/s);
+  await witness.start();
+  expect(await cluster.transcript(add)).toMatch(/^0 .*becomes synchronous.*fails over by itself/s);
+  await inSync(cluster);
+  expect(await cluster.transcript('raft remove broker-a 1')).toContain('has witness 2: remove it');
+
+  await witness.stop();
+  const [leader] = cluster.brokers();
+  rmSync(witness.dataDir, { recursive: true });
+  await sendThrough(cluster, leader!, ['no witness']);
+  await (await witness.start()).ready();
+
+  await cluster.run('raft', 'remove', 'broker-a', '2');
+  expect(await witness.exited()).toBe(0);
+  const next = await (await cluster.createWitness(3)).start({ machineName: undefined });
+  await cluster.run('raft', 'add', 'broker-a', next.peer);
+  await inSync(cluster);
+  expect(await doctorAt(cluster, leader!)).toContain('with its witness');
+
+  await cluster.node(0).stop();
+  await sendThrough(cluster, cluster.node(1), ['the old slave leads']);
+  await cluster.node(0).start();
+  await inSync(cluster);
+  expect(await messagingClient(cluster, 'remoting').consume(TOPIC, 3)).toHaveLength(3);
+});
+
+test('a witness is refused for three replicas, and for an old format version', async () => {
+  const cluster = await createCluster({ replicas: 3, settings: { initialFormatVersion: 10 } });
+  await cluster.start();
+  const { peer } = await (await cluster.createWitness(3)).start();
+  expect(await cluster.transcript(`raft add broker-a ${peer}`)).toContain('upgrade finalize');
+  await cluster.run('cluster', 'upgrade', 'finalize');
+  expect(await cluster.transcript(`raft add broker-a ${peer}`)).toContain('exactly two replicas');
+});
+
+test('an override does not elect the outdated replica, nor does an old record of the witness', async () => {
+  const cluster = await startCluster({ witness: true });
+  await cluster.createTopic(TOPIC);
+  const [leader, follower] = await inSync(cluster);
+  const witness = cluster.witness();
+  const backup = `${cluster.directory}/backup`;
+  cpSync(`${witness.dataDir}/raft`, backup, { recursive: true });
+  await follower.stop();
+  await sendThrough(cluster, leader, ['alone']);
+  await leader.stop();
+  await follower.start({ trustDataCopy: true });
+  await cluster.eventually('the witness has responded', async () => {
+    expect(follower.broker.role.leaderId).toBeNull();
+    return (await cluster.raftStatus([follower], false)).witness?.soleId === leader.id;
+  });
+  await Promise.all([follower.stop(), witness.stop()]);
+  cpSync(backup, `${witness.dataDir}/raft`, { recursive: true });
+  await witness.start();
+  expect(witness.output).toContain('data directory is a copy');
+  await cluster.start();
+  expect(await messagingClient(cluster, 'gRPC').consume(TOPIC, 1)).toEqual(['alone']);
+});
+
+test('a witness that outlives its broker group does not stop the next one', async () => {
+  const cluster = await startCluster({ witness: true });
+  const witness = cluster.witness();
+  await Promise.all(cluster.brokers().map((node) => node.stop()));
+  for (const { dataDir } of cluster.brokers()) rmSync(dataDir, { recursive: true });
+  await Promise.all(cluster.brokers().map((node) => node.start()));
+  await cluster.eventually('both replicas have called the witness', () =>
+    cluster
+      .brokers()
+      .every(({ id }) => new RegExp(`outdated data .* peer=${id}`).test(witness.output)),
+  );
+  await cluster.createTopic(TOPIC);
+  expect(await doctorAt(cluster, cluster.node())).toContain('[witness-inactive]');
+  await witness.stop();
+  rmSync(witness.dataDir, { recursive: true });
+  await witness.start();
+  await inSync(cluster);
+});
