@@ -124,6 +124,13 @@ test('a data directory keeps its number of replicas', async () => {
   expect(await raftmq([...dev, '--replicas', '1'])).toMatchObject({ code: 0 });
 });
 
+test('two replicas get a witness, which their data directory keeps', async () => {
+  const dev = ['dev', ...anyPorts.slice(2), '--once', '--no-console', '--data', directory];
+  const { code, stdout } = await raftmq([...dev, '--replicas', '2']);
+  expect({ code, stdout }).toEqual({ code: 0, stdout: expect.stringContaining('1 witness') });
+  expect((await raftmq([...dev, '--replicas', '3'])).stderr).toContain('with --replicas 2');
+});
+
 test('--secure shows a generated password once, and does not log it', async () => {
   const data = join(directory, 'data');
   const run = () =>

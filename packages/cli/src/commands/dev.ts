@@ -31,8 +31,8 @@ export const devCommand: Command = {
     groups: { value: 'N', doc: 'number of broker groups', default: '1', env: ['RAFTMQ_GROUPS'] },
     replicas: {
       value: 'N',
-      doc: 'replicas per broker group: 1, 3 or 5',
-      choices: ['1', '3', '5'],
+      doc: 'replicas per broker group: 1, 3 or 5, or 2 with a witness',
+      choices: ['1', '2', '3', '5'],
       default: '3',
       env: ['RAFTMQ_REPLICAS'],
     },
@@ -91,7 +91,7 @@ async function runDev(context: CommandContext): Promise<number> {
   const wanted = {
     ...(options.flag('no-console') ? {} : { consolePort }),
     groups: options.integer('groups', 1, 64),
-    replicas: Number(options.choice('replicas', ['1', '3', '5'])),
+    replicas: Number(options.choice('replicas', ['1', '2', '3', '5'])),
     grpcPort: options.integer('grpc-port', 0, 65_535),
     namesrvPort: options.integer('namesrv-port', 0, 65_535),
     settings: [
@@ -141,10 +141,15 @@ function prepareDirectory(dataDir: string): void {
 /** A broker ignores further replicas in `peers`, so they would never become ready. */
 function checkReplicaCount({ brokers }: ClusterPlan, { dataDir, replicas }: DevOptions): void {
   const kept = brokers.slice(0, replicas).filter((broker) => existsSync(broker.dataDir));
+  const hasWitness = existsSync(join(dataDir, `${brokers[0]!.group}-witness`));
+  const hasThird = existsSync(join(dataDir, `${brokers[0]!.group}-2`));
   const isWholeGroup = kept.length % 2 === 1 && kept.every(({ id }, i) => id === i);
-  if (!isWholeGroup || kept.length === replicas) return;
+  let created = isWholeGroup ? kept.length : replicas;
+  if (hasWitness) created = 2;
+  else if (hasThird && replicas === 2) created = 3;
+  if (created === replicas) return;
   throw new Error(
-    `${dataDir} was created with --replicas ${kept.length}; use that, or another directory. To change the membership, use "raftmq raft add"`,
+    `${dataDir} was created with --replicas ${created}; use that, or another directory. To change the membership, use "raftmq raft add"`,
   );
 }
 
@@ -235,8 +240,11 @@ function summary(
   const npx = __dirname.includes('_npx') ? 'npx @raftmq/cli' : 'npx raftmq';
   const raftmq = variables['npm_command'] === undefined ? 'raftmq' : npx;
   const brokers = plan.brokers.length === 1 ? '1 broker' : `${plan.brokers.length} brokers`;
+  const witnessCount = plan.witnesses?.length ?? 0;
+  const witnesses =
+    witnessCount === 0 ? '' : `${witnessCount} ${witnessCount === 1 ? 'witness' : 'witnesses'}, `;
   return [
-    `RaftMQ is ready after ${(tookMs / 1000).toFixed(1)} s: ${brokers}, 1 NameServer.`,
+    `RaftMQ is ready after ${(tookMs / 1000).toFixed(1)} s: ${brokers}, ${witnesses}1 NameServer.`,
     '',
     ...(consoleUrl === null ? [] : [`  console    ${consoleUrl}`]),
     `  endpoints  ${endpoints}`,

@@ -5,6 +5,7 @@ import { type BrokerPorts, type PortAllocator } from './ports.js';
 /** The options of `raftmq dev`. */
 export interface DevOptions {
   readonly groups: number;
+  /** Two replicas get a witness. */
   readonly replicas: number;
   readonly dataDir: string;
   /** First gRPC port; 0 = any. */
@@ -32,12 +33,12 @@ export interface ConsolePlan extends ProcessPlan {
 
 /** One process of the cluster: what it is, and where it listens. */
 export interface NodePlan extends ProcessPlan {
-  readonly kind: 'namesrv' | 'broker';
+  readonly kind: 'namesrv' | 'broker' | 'witness';
   /** '' for a NameServer. */
   readonly group: string;
   readonly id: number;
+  /** This and the next are '' if the node does not listen there. */
   readonly grpc: string;
-  /** '' when the node does not listen there. */
   readonly remoting: string;
   readonly metrics: string;
   readonly dataDir: string;
@@ -46,10 +47,13 @@ export interface NodePlan extends ProcessPlan {
 export interface ClusterPlan {
   readonly namesrv: NodePlan;
   readonly brokers: readonly NodePlan[];
+  readonly witnesses?: readonly NodePlan[];
   readonly console?: ConsolePlan;
 }
 
 const HOST = '127.0.0.1';
+const WITNESS_ID = 2;
+const SHARED_WITH_WITNESS = /^(cluster|electionTimeoutMs|logLevel|logFormat|tls[A-Z]\w*)=/;
 
 /**
  * Decides names, ports, directories and command lines of all nodes.
@@ -57,11 +61,12 @@ const HOST = '127.0.0.1';
  */
 export async function planCluster(options: DevOptions, ports: PortAllocator): Promise<ClusterPlan> {
   const anyPorts = options.grpcPort === 0;
+  const hasWitness = options.replicas === 2;
   const namesrvPort = await ports.next(options.namesrvPort);
   const groups: { readonly group: string; readonly ports: readonly BrokerPorts[] }[] = [];
   for (let g = 0; g < options.groups; g++) {
     const blocks: BrokerPorts[] = [];
-    for (let id = 0; id < options.replicas; id++) {
+    for (let id = 0; id < options.replicas + Number(hasWitness); id++) {
       blocks.push(await ports.brokerPorts(options.grpcPort));
     }
     groups.push({ group: groupName(g), ports: blocks });
@@ -69,12 +74,18 @@ export async function planCluster(options: DevOptions, ports: PortAllocator): Pr
   const namesrv = namesrvPlan(options, namesrvPort, await ports.metricsPort(anyPorts));
   const extra = settingFlags(options.settings);
   const brokers = groups.flatMap(({ group, ports: blocks }) =>
-    blocks.map((_, id) => brokerPlan(options, { group, id, blocks, namesrv: namesrv.grpc, extra })),
+    Array.from({ length: options.replicas }, (_, id) =>
+      brokerPlan(options, { group, id, blocks, namesrv: namesrv.grpc, extra }),
+    ),
   );
-  if (options.consolePort === undefined) return { namesrv, brokers };
+  const witnesses = hasWitness && {
+    witnesses: groups.map(({ group, ports }) => witnessPlan(options, group, ports[WITNESS_ID]!)),
+  };
+  const nodes = { namesrv, brokers, ...witnesses };
+  if (options.consolePort === undefined) return nodes;
   // Last, so that a busy port does not move the console to the port of a broker.
   const port = await ports.next(options.consolePort);
-  return { namesrv, brokers, console: consolePlan(options, port, namesrv) };
+  return { ...nodes, console: consolePlan(options, port, namesrv) };
 }
 
 function consolePlan({ dataDir }: DevOptions, port: number, namesrv: NodePlan): ConsolePlan {
@@ -119,7 +130,7 @@ function namesrvPlan(options: DevOptions, port: number, metricsPort: number): No
 interface BrokerPlace {
   readonly group: string;
   readonly id: number;
-  /** Ports of all replicas of the group, by node id. */
+  /** Ports of all replicas of the group and of its witness, by node id. */
   readonly blocks: readonly BrokerPorts[];
   /** Address of the NameServer. */
   readonly namesrv: string;
@@ -132,7 +143,10 @@ function brokerPlan(options: DevOptions, place: BrokerPlace): NodePlan {
   const name = `${group}-${id}`;
   const dataDir = join(options.dataDir, name);
   const peers = blocks
-    .map((block, peer) => `${peer}@${HOST}:${block.raft}@${HOST}:${block.grpc}`)
+    .map(({ raft, grpc }, peer) => {
+      const clients = peer < options.replicas ? `${HOST}:${grpc}` : 'witness';
+      return `${peer}@${HOST}:${raft}@${clients}`;
+    })
     .join(';');
   return {
     kind: 'broker',
@@ -160,6 +174,38 @@ function brokerPlan(options: DevOptions, place: BrokerPlace): NodePlan {
       ...['--cluster-secret-file', secretFileIn(options.dataDir)],
       ...['--auto-create-topic', 'true'],
       ...place.extra,
+    ],
+  };
+}
+
+function witnessPlan(options: DevOptions, group: string, ports: BrokerPorts): NodePlan {
+  const name = `${group}-witness`;
+  const dataDir = join(options.dataDir, name);
+  const flags = {
+    brokerGroup: group,
+    nodeId: WITNESS_ID,
+    dataDir,
+    host: HOST,
+    raftPort: ports.raft,
+    metricsPort: ports.metrics,
+    clusterSecretFile: secretFileIn(options.dataDir),
+    // Each process stands for a machine, so `doctor` need not report that they share one.
+    machineName: name,
+  };
+  return {
+    kind: 'witness',
+    group,
+    id: WITNESS_ID,
+    name,
+    grpc: '',
+    remoting: '',
+    metrics: `${HOST}:${ports.metrics}`,
+    dataDir,
+    logFile: join(options.dataDir, 'logs', `${name}.log`),
+    args: [
+      'witness',
+      ...Object.entries(flags).map(([flag, value]) => `--${flagName(flag)}=${value}`),
+      ...settingFlags(options.settings.filter((one) => SHARED_WITH_WITNESS.test(one))),
     ],
   };
 }

@@ -21,7 +21,7 @@ const RESPONSE_BYTES_MAX = 1024 * 1024;
 export async function clusterServes(plan: ClusterPlan): Promise<boolean> {
   const views = await askNameServer(plan.namesrv.grpc);
   if (views === null || !plan.brokers.every((broker) => isRegistered(broker, views))) return false;
-  const ready = await Promise.all(plan.brokers.map((broker) => unreadyReason(broker)));
+  const ready = await Promise.all(plan.brokers.concat(plan.witnesses ?? []).map(unreadyReason));
   return ready.every((reasons) => reasons === null);
 }
 

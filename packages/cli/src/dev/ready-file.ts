@@ -7,10 +7,10 @@ import { type ConsolePlan } from './plan.js';
 /** The text of the ready file: where everything listens, and the process ids. */
 export function readyFileText(
   namesrv: NodeProcess,
-  brokers: readonly NodeProcess[],
+  members: readonly NodeProcess[],
   console: NodeProcess<ConsolePlan> | null,
 ): string {
-  const nodes = [namesrv, ...brokers].map(({ plan, pid }) => ({
+  const nodes = [namesrv, ...members].map(({ plan, pid }) => ({
     kind: plan.kind,
     group: plan.group,
     id: plan.id,
@@ -23,7 +23,7 @@ export function readyFileText(
   return (
     JSON.stringify({
       namesrv: [namesrv.plan.grpc],
-      endpoints: brokers.map(({ plan }) => plan.grpc).join(';'),
+      endpoints: members.flatMap(({ plan }) => plan.grpc || []).join(';'),
       ...(console === null ? {} : { console: console.plan.url, consolePid: console.pid }),
       nodes,
     }) + '\n'

@@ -7,7 +7,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { assert, errorText } from '@raftmq/base';
 import { type Output } from '../output.js';
 import { type NodeExit, NodeProcess } from './node-process.js';
-import { type ClusterPlan, type ConsolePlan, type ProcessPlan } from './plan.js';
+import { type ClusterPlan, type ConsolePlan, type NodePlan, type ProcessPlan } from './plan.js';
 import { readyFileText, writeAtomically } from './ready-file.js';
 
 export interface SupervisorOptions {
@@ -82,6 +82,7 @@ export class Supervisor {
   readonly #timing: SupervisorTiming;
   readonly #namesrv: NodeProcess;
   readonly #brokers: readonly NodeProcess[];
+  readonly #witnesses: readonly NodeProcess[];
   /** Null if there is none, or it failed to start. The cluster runs without it. */
   #console: NodeProcess<ConsolePlan> | null = null;
   readonly #restarts = new Map<Process, NodeJS.Timeout>();
@@ -96,9 +97,10 @@ export class Supervisor {
     const onExit = (node: Process, exit: NodeExit): void => this.#onExit(node, exit);
     const { launcher, variables } = options;
     this.#namesrv = new NodeProcess(options.plan.namesrv, launcher, variables, onExit);
-    this.#brokers = options.plan.brokers.map(
-      (plan) => new NodeProcess(plan, launcher, variables, onExit),
-    );
+    const processOf = (plan: NodePlan): NodeProcess =>
+      new NodeProcess(plan, launcher, variables, onExit);
+    this.#brokers = options.plan.brokers.map(processOf);
+    this.#witnesses = options.plan.witnesses?.map(processOf) ?? [];
     if (options.plan.console === undefined) return;
     // The console needs no password, and no context may point it at another cluster.
     const own = { ...variables, RAFTMQ_ADMIN_PASSWORD: undefined, RAFTMQ_CONTEXT: undefined };
@@ -111,7 +113,7 @@ export class Supervisor {
 
   /** The processes of the cluster, the NameServer first. */
   get nodes(): readonly NodeProcess[] {
-    return [this.#namesrv, ...this.#brokers];
+    return [this.#namesrv, ...this.#brokers, ...this.#witnesses];
   }
 
   /**
@@ -173,7 +175,7 @@ export class Supervisor {
     this.#restarts.clear();
     const first = [...this.#brokers, ...(this.#console === null ? [] : [this.#console])];
     await Promise.all(first.map((node) => this.#stopNode(node)));
-    await this.#stopNode(this.#namesrv);
+    await Promise.all([this.#namesrv, ...this.#witnesses].map((node) => this.#stopNode(node)));
   }
 
   async #stopNode(node: Process): Promise<void> {
@@ -237,7 +239,10 @@ export class Supervisor {
     const { readyFile } = this.#options;
     if (readyFile === '') return Promise.resolve();
     const write = (): Promise<void> =>
-      writeAtomically(readyFile, readyFileText(this.#namesrv, this.#brokers, this.#console));
+      writeAtomically(
+        readyFile,
+        readyFileText(this.#namesrv, this.#brokers.concat(this.#witnesses), this.#console),
+      );
     return (this.#readyFileWrite = this.#readyFileWrite.then(write, write));
   }
 
