@@ -20,7 +20,14 @@ export const MESSAGES_MAX = 1_000_000;
 const MODES = Object.keys(DURABILITIES) as Durability[];
 
 const MIX = [...FAULTS.keys(), ...Object.keys(FAMILIES)];
-const SWITCHES = ['switchover', 'secure', 'two-groups', 'pair', 'remoting-defaults'] as const;
+const SWITCHES = [
+  'switchover',
+  'secure',
+  'two-groups',
+  'pair',
+  'witness',
+  'remoting-defaults',
+] as const;
 const heading = 'To test another cluster:';
 
 const COMMAND = {
@@ -66,6 +73,7 @@ const COMMAND = {
         'test a synchronous master and its slave, with slaveReadEnable, under the faults that a ' +
         'pair survives; implies --durability SYNC_FLUSH',
     },
+    witness: { doc: 'test two replicas and a witness' },
     secure: {
       doc: 'enforce authentication and mutual TLS, revoke users, and check that no broker serves them or a client without credentials',
     },
@@ -221,7 +229,9 @@ export function readOptions(argv: readonly string[]): Options | string {
     hasMinio ? 'clock' : 'minio',
     ...(hasStandby ? [] : (['mirror'] as const)),
     ...(isPair ? [] : (['pair'] as const)),
-    ...(['secure', 'two-groups'] as const).filter((flag) => values[flag] !== 'true'),
+    ...(['secure', 'two-groups', 'witness'] as const).filter((flag) => values[flag] !== 'true'),
+    // The replicas of a witness are replaced, and not added or removed.
+    ...(values.witness === 'true' ? (['members'] as const) : []),
   ];
   const mix = listOf('fault', valueOf('mix'), MIX);
   const seed =
@@ -268,9 +278,11 @@ function hasRemotingClient(directory = ''): boolean {
 
 function targetsOf(values: Values, assignments: readonly string[], hasStandby: boolean): Target[] {
   const isPair = values.pair === 'true';
-  const replicas = isPair
-    ? 2
-    : Number(known('number of replicas', values.replicas ?? '3', ['3', '5']));
+  const hasWitness = values.witness === 'true';
+  const replicas =
+    isPair || hasWitness
+      ? 2
+      : Number(known('number of replicas', values.replicas ?? '3', ['3', '5']));
   const settings = assignments.map((setting) => {
     const [, name, value] = /^(\w+)=(.*)$/.exec(setting) ?? [];
     if (name === undefined) throw new Error(`--set ${setting}: write it as name=value`);
@@ -286,6 +298,15 @@ function targetsOf(values: Values, assignments: readonly string[], hasStandby: b
       'durability',
       'replicas',
       'switchover',
+      'endpoints',
+      'rocketmq',
+    );
+  if (hasWitness)
+    refuse(
+      'cannot be used with --witness',
+      'pair',
+      'replicas',
+      'old-build',
       'endpoints',
       'rocketmq',
     );
@@ -343,6 +364,7 @@ function targetsOf(values: Values, assignments: readonly string[], hasStandby: b
   }
   return listOf('durability', modes, MODES).map((durability) =>
     localTarget(durability, replicas, Object.fromEntries(settings), {
+      hasWitness,
       hasStandby,
       hasNeighbor,
       isSecure: values.secure === 'true',

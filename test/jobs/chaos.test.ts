@@ -45,4 +45,5 @@ describeWith(
 });
 
 testThreeMinutes('pair', '--pair');
+testThreeMinutes('witness', '--witness --durability SYNC_FLUSH');
 testArchiveRound('replicas', '--mix archive,damage-logs');

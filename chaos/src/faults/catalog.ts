@@ -13,6 +13,7 @@ import { fileFaults } from './files.js';
 import { linkFaults } from './links.js';
 import { clockFaults, diskFaults, powerFaults } from './machines.js';
 import { pairFaults } from './pairs.js';
+import { witnessFaults } from './witness.js';
 import { operatorFaults, processFaults } from './processes.js';
 
 /** The fault families. `--mix` accepts a family name for all its faults. */
@@ -27,6 +28,7 @@ export const FAMILIES: Readonly<Record<string, FaultKinds>> = {
   clock: clockFaults,
   operator: operatorFaults,
   pair: pairFaults,
+  witness: witnessFaults,
   access: accessFaults,
 };
 

@@ -35,8 +35,9 @@ function injectOnAllLinks(
   detail: string,
   meanwhile = context.hold,
 ): Promise<FaultResult> {
-  const { brokers } = context.cluster;
-  return injectLinkFault(context, oneWay(brokers, brokers), fault, detail, meanwhile);
+  const { brokers, witness = [] } = context.cluster;
+  const voters = brokers.concat(witness);
+  return injectLinkFault(context, oneWay(voters, voters), fault, detail, meanwhile);
 }
 
 /** Network faults. Clients can always reach every broker, including a deposed leader. */
@@ -49,7 +50,7 @@ export const linkFaults: FaultKinds = {
       const { leader, followers, cluster } = context;
       return injectLinkFault(
         context,
-        bothWays([leader], [...followers, ...cluster.nameServers]),
+        bothWays([leader], cluster.nameServers.concat(followers, cluster.witness ?? [])),
         CUT,
         leader.name,
       );
@@ -124,8 +125,9 @@ export const linkFaults: FaultKinds = {
     what: 'kill -9 a leader whose last entries are not replicated',
     needs: ['links', 'kill'],
     inject(context) {
-      const { leader, followers, waitForSends } = context;
-      return injectLinkFault(context, oneWay([leader], followers), CUT, leader.name, async () => {
+      const { leader, followers, cluster, waitForSends } = context;
+      const voters = followers.concat(cluster.witness ?? []);
+      return injectLinkFault(context, oneWay([leader], voters), CUT, leader.name, async () => {
         await sleep(500);
         await leader.kill();
         await waitForSends();

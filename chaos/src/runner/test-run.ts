@@ -361,8 +361,8 @@ export class TestRun {
     const cluster = this.#cluster;
     const { standby } = cluster;
     const clusters = [cluster, cluster.neighbor ?? [], standby?.cluster ?? []].flat();
-    for (const { nameServers, brokers } of clusters)
-      for (const server of [...nameServers, ...brokers]) await server.start();
+    for (const { nameServers, witness = [], brokers } of clusters)
+      for (const server of nameServers.concat(witness, brokers)) await server.start();
     await standby?.mirror.start();
     for (const one of clusters) await one.checkHealthy();
   }

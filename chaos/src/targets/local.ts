@@ -59,7 +59,7 @@ interface Setup {
 /**
  * Two NameServers and one RaftMQ broker group, as local processes; optionally with a standby, or
  * with a second broker group of the same layout.
- * @param replicas 2 is a synchronous master and its slave
+ * @param replicas 2 is a synchronous master and its slave, unless they have a witness
  */
 export function localTarget(
   durability: Durability,
@@ -67,6 +67,7 @@ export function localTarget(
   settings: Settings,
   {
     hasStandby,
+    hasWitness = false,
     hasNeighbor,
     isSecure,
     hasRemotingDefaults,
@@ -79,16 +80,17 @@ export function localTarget(
     /** Set for a run on small disks. */
     readonly diskBytes?: number | undefined;
     readonly hasStandby: boolean;
+    readonly hasWitness?: boolean;
     readonly hasNeighbor: boolean;
     readonly isSecure: boolean;
     readonly hasRemotingDefaults?: boolean;
     readonly oldBuild?: string | undefined;
   },
 ): Target {
-  const isPair = replicas === 2;
+  const isPair = replicas === 2 && !hasWitness;
   const layout = isPair
     ? `SYNC_MASTER and SLAVE, ${durability}`
-    : `${replicas} replicas, ${Object.values(DURABILITIES[durability]).join(' and ')}`;
+    : `${replicas} replicas${hasWitness ? ' and a witness' : ''}, ${Object.values(DURABILITIES[durability]).join(' and ')}`;
   return {
     name: durability,
     title: `RaftMQ, ${hasNeighbor ? 'two broker groups of ' : ''}${layout}${isSecure ? ', authentication and mutual TLS' : ''}${minioProgram === undefined ? '' : ', MinIO'}`,
@@ -112,6 +114,7 @@ export function localTarget(
       ...(minioProgram === undefined ? [] : (['minio'] as const)),
       ...(hasStandby ? (['mirror'] as const) : []),
       ...(isPair ? (['pair'] as const) : []),
+      ...(hasWitness ? (['witness'] as const) : []),
       ...(isSecure ? (['secure'] as const) : []),
       ...(hasNeighbor ? (['two-groups'] as const) : []),
     ],
@@ -234,6 +237,8 @@ async function openGroup(
   const blocks = [];
   for (let id = 0; id < count; id++) blocks.push(await ports.brokerPorts(0));
   const peers = blocks.map(({ raft, grpc }, id) => `${id}@${HOST}:${raft}@${HOST}:${grpc}`);
+  const witnessPort = count === 2 && !isPair ? await ports.any() : null;
+  if (witnessPort !== null) peers.push(`2@${HOST}:${witnessPort}@witness`);
   const replicas: Replica[] = blocks.map(({ raft, grpc, remoting, metrics }, id) => {
     let starts = id;
     const server = new Machine(env, `${prefix}broker-${id}`, [raft, grpc], (machine) => {
@@ -270,6 +275,19 @@ async function openGroup(
   for (const { server } of replicas) await env.network.attach(server as Machine);
   const cluster = new RaftMqCluster(brokerGroup, replicas, nameServers, security ?? undefined);
   cluster.nameServerEndpoints = namesrvAddr.join(';');
+  if (witnessPort === null) return cluster;
+  const witness = new Machine(env, `${prefix}witness`, [witnessPort], (machine) =>
+    command(machine, 'witness', {
+      brokerGroup,
+      raftPort: witnessPort,
+      metricsPort: 0,
+      dataDir: machine.dataDirectory,
+      machineName: machine.name,
+      ...security?.nameServerSettings,
+    }),
+  );
+  await env.network.attach(witness);
+  cluster.witness = witness;
   return cluster;
 }
 

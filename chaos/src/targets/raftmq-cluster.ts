@@ -63,6 +63,7 @@ export class RaftMqCluster implements Cluster {
   readonly nameServers: readonly Server[];
   readonly logins: Logins;
   nameServerEndpoints: string | undefined;
+  witness: Server | undefined;
   standby: Standby | undefined;
   neighbor: RaftMqCluster | undefined;
   revokedUsers: RevokedUsers | undefined;
@@ -167,7 +168,7 @@ export class RaftMqCluster implements Cluster {
   async checkHealthy(): Promise<void> {
     // A status request makes every replica compute a digest, so wait until all are listening.
     for (const { address } of this.#replicas) await checkListens(address);
-    const { replicas } = await this.#status();
+    const { replicas, witness } = await this.#status();
     const committed = replicas.find(({ role }) => role === 'leader')?.commitIndex;
     const goalIndex = this.#goalIndex ?? committed;
     this.#goalIndex = committed ?? null;
@@ -184,6 +185,8 @@ export class RaftMqCluster implements Cluster {
         );
     }
     if (committed === undefined) throw new Error('there is no leader');
+    if (this.witness !== undefined && (witness?.state !== 'active' || witness.soleId >= 0))
+      throw new Error(`the witness reports ${JSON.stringify(witness)}`);
     this.#goalIndex = null;
   }
 

@@ -33,6 +33,7 @@ export type Capability =
   | 'clock'
   | 'mirror'
   | 'pair'
+  | 'witness'
   | 'secure'
   | 'two-groups';
 
@@ -62,6 +63,8 @@ export interface Cluster {
   readonly endpoints: string;
   readonly brokers: readonly Server[];
   readonly nameServers: readonly Server[];
+  /** The third voter of two replicas. */
+  readonly witness?: Server | undefined;
   /** `host:port;host:port`, for the remoting client. */
   readonly nameServerEndpoints?: string | undefined;
   readonly standby?: Standby | undefined;
