@@ -1153,7 +1153,7 @@ spec:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: raftmq-reconcile-fcdec635
+  name: raftmq-reconcile-f76cf361
   namespace: raftmq
   labels:
     app.kubernetes.io/component: jobs

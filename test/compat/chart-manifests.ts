@@ -4,6 +4,12 @@ import { parseAllDocuments } from 'yaml';
 
 type Labels = Readonly<Record<string, string>>;
 
+/** A label selector whose expressions all have the operator `In`. */
+export interface Selector {
+  readonly matchLabels: Labels;
+  readonly matchExpressions?: readonly { readonly key: string; readonly values: string[] }[];
+}
+
 interface Metadata {
   readonly name: string;
 }

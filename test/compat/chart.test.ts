@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from '@jest/globals';
 import { parse, parseAllDocuments } from 'yaml';
-import { environmentOf, parseManifests, podOf } from './chart-manifests.js';
+import { environmentOf, parseManifests, podOf, type Selector } from './chart-manifests.js';
 import { runTool, toolEnv } from '../tools.js';
 import { testWith } from '../with-tools.js';
 
@@ -297,20 +297,21 @@ testWith('helm')(
   },
 );
 
-/** Renders the Secret with access to a Kubernetes API that has only these objects, by path. */
-async function secretWith(
+/** Renders a template with access to a Kubernetes API that has only these objects, by path. */
+async function renderOnline(
+  template: string,
   objects: Readonly<Record<string, object>>,
   ...flags: string[]
 ): Promise<string> {
-  const list = (groupVersion: string, kind: string): object => ({
+  const list = (groupVersion: string, ...kinds: string[]): object => ({
     groupVersion,
-    resources: [{ name: `${kind.toLowerCase()}s`, kind, namespaced: true }],
+    resources: kinds.map((kind) => ({ name: `${kind.toLowerCase()}s`, kind, namespaced: true })),
   });
   const all: Readonly<Record<string, object>> = {
     '/version': { major: '1', minor: '30', gitVersion: 'v1.30.0' },
     '/api': { versions: ['v1'] },
     '/apis': { groups: [{ name: 'apps', versions: [{ groupVersion: 'apps/v1', version: 'v1' }] }] },
-    '/api/v1': list('v1', 'Secret'),
+    '/api/v1': list('v1', 'Secret', 'Service'),
     '/apis/apps/v1': list('apps/v1', 'StatefulSet'),
     ...objects,
   };
@@ -332,8 +333,9 @@ async function secretWith(
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const api = `--kube-apiserver=http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   // Only this template is rendered, because Helm looks up each kind of object in the API.
-  const chart = join(folder, 'chart');
-  const filter = (path: string): boolean => !/templates.(?!auth\.).*\.(yaml|txt)$/.test(path);
+  const chart = join(folder, `chart-${template}`);
+  const filter = (path: string): boolean =>
+    path.endsWith(template) || !/templates.*\.(yaml|txt)$/.test(path);
   cpSync(join(ROOT, CHART), chart, { recursive: true, filter });
   const online = ['--dry-run=server', '--disable-openapi-validation', api];
   const args = ['template', 'raftmq', chart, '-n', 'raftmq', ...online, ...flags];
@@ -342,6 +344,9 @@ async function secretWith(
     .then(({ stdout }) => stdout)
     .finally(() => server.close());
 }
+
+const secretWith = (objects: Readonly<Record<string, object>>, ...flags: string[]) =>
+  renderOnline('auth.yaml', objects, ...flags);
 
 testWith('helm')(
   'the generated secrets are random, and an upgrade never replaces them',
@@ -374,13 +379,108 @@ testWith('helm')(
   },
 );
 
+const WITNESS_VALUES = {
+  tls: { mode: 'enforcing', existingSecret: 'nodes' },
+  broker: { replicas: 2, settings: { cluster: 'mq', retentionMs: '7d' } },
+  witness: {
+    ...EXTRAS,
+    enabled: true,
+    nodeIds: { 'broker-b': 7 },
+    storage: { className: 'small' },
+  },
+};
+
+testWith('helm')('two replicas list their witness, which has their cluster and TLS', () => {
+  const witnessOf = (group: string, id: number): string =>
+    `${id}@raftmq-${group}-witness-0.raftmq-${group}-witness-pods.raftmq.svc.cluster.local:10922@witness`;
+  const common = {
+    cluster: 'mq',
+    clusterSecretFile: '/run/raftmq/cluster/secret',
+    tlsMode: 'enforcing',
+    tlsClusterNames: ['raftmq.raftmq.svc.cluster.local'],
+  };
+  const replica = expect.stringContaining(':10912@');
+  expect(settingsIn(render(WITNESS_VALUES))).toMatchObject([
+    { ...common, autoMembership: true, peers: [replica, replica, witnessOf('broker-a', 2)] },
+    { ...common, peers: [replica, replica, witnessOf('broker-b', 7)] },
+    { port: 9876 },
+    { ...common, brokerGroup: 'broker-a', nodeId: 2, raftPort: 10_922, metricsPort: 5557 },
+    { ...common, brokerGroup: 'broker-b', nodeId: 7, dataDir: '/var/lib/raftmq/witness-7' },
+  ]);
+});
+
+testWith('helm')('a witness shares placement, budget and Raft ports with only its replicas', () => {
+  const objects = objectsOf(WITNESS_VALUES);
+  const specOf = (wanted: string, name: string) =>
+    objects.find(({ kind, metadata }) => kind === wanted && metadata.name === name).spec;
+  const selected = ({ matchLabels, matchExpressions = [] }: Selector): string[] =>
+    objects
+      .filter(({ spec }) => {
+        const labels = spec?.template?.metadata.labels ?? {};
+        return (
+          Object.entries(matchLabels).every(([key, value]) => labels[key] === value) &&
+          matchExpressions.every(({ key, values }) => values.includes(labels[key]))
+        );
+      })
+      .map(({ metadata }) => metadata.name);
+  const members = ['raftmq-broker-a', 'raftmq-broker-a-witness'];
+  for (const name of members) {
+    const { affinity, topologySpreadConstraints } = specOf('StatefulSet', name).template.spec;
+    const [required] = affinity.podAntiAffinity.requiredDuringSchedulingIgnoredDuringExecution;
+    expect(selected(required.labelSelector)).toEqual(members);
+    expect(selected(topologySpreadConstraints[0].labelSelector)).toEqual(members);
+  }
+  // Kubernetes never evicts a pod that has two budgets.
+  const budgets = objects.filter(({ kind }) => kind === 'PodDisruptionBudget');
+  expect(budgets.map(({ spec }) => selected(spec.selector))).toEqual([
+    members,
+    ['raftmq-broker-b', 'raftmq-broker-b-witness'],
+    ['raftmq-namesrv'],
+  ]);
+  const callers = (name: string, port: number): string[] => {
+    const { ports, from } = specOf('NetworkPolicy', name).ingress.at(-1);
+    expect(ports).toEqual([{ port }]);
+    return from.flatMap(({ podSelector }: { podSelector: Selector }) => selected(podSelector));
+  };
+  expect(callers(members[0]!, 10_912)).toEqual(members);
+  expect(callers(members[1]!, 10_922)).toEqual([members[0]]);
+  const scraped = objects.filter(({ metadata }) => metadata.labels['raftmq-metrics'] === 'true');
+  expect(scraped.flatMap(({ spec }) => selected({ matchLabels: spec.selector }))).toContain(
+    members[1],
+  );
+});
+
+testWith('helm')('values with which a witness cannot work are refused', async () => {
+  for (const [broker, message] of [
+    [{}, 'set broker.replicas=2'],
+    [{ replicas: 2, groups: ['a', 'a-witness'] }, 'the name of the witness of a'],
+    [{ replicas: 2, survivors: { 'broker-a': { pod: 1, term: 7 } } }, 'witness.nodeIds.broker-a'],
+  ] as const)
+    expect(() => render({ broker, witness: { enabled: true } })).toThrow(message);
+  const upgrade = (name: string, spec: object, ...flags: string[]): Promise<string> => {
+    const set = { apiVersion: 'apps/v1', kind: 'StatefulSet', spec };
+    const path = `/apis/apps/v1/namespaces/raftmq/statefulsets/raftmq-${name}`;
+    return renderOnline('witnesses.yaml', { [path]: set }, ...flags);
+  };
+  const on = '--set=broker.replicas=2,witness.enabled=true';
+  await expect(upgrade('broker-a', { replicas: 3 }, on)).rejects.toThrow('without a witness');
+  await expect(upgrade('broker-a', { replicas: 2 })).rejects.toThrow('with a witness');
+  await expect(upgrade('broker-a', { replicas: 2 }, on)).resolves.toContain('--node-id=2');
+  const volumeClaimTemplates = [{ spec: { resources: { requests: { storage: '2Gi' } } } }];
+  await expect(upgrade('broker-a-witness', { volumeClaimTemplates }, on)).rejects.toThrow(
+    'Keep size=2Gi',
+  );
+});
+
 testWith('helm', 'kubernetes-validate').each(['1.30', '1.33', '1.36'])(
   'the manifests match the schemas of Kubernetes %s',
   (version) => {
     const validate = (text: string): string =>
       runTool('kubernetes-validate', ['--strict', '-k', version, fileWith('all.yaml', text)]);
     const other = render(OTHER_VALUES, version);
-    const all = [{}, CONSOLE_VALUES, ALL_VALUES].map((values) => render(values, version));
+    const all = [{}, CONSOLE_VALUES, ALL_VALUES, WITNESS_VALUES].map((values) =>
+      render(values, version),
+    );
     expect(validate(other + all.join(''))).not.toContain('WARN');
     expect(() => validate(other.replace('preStop:', 'beforeStop:'))).toThrow('beforeStop');
   },

@@ -48,7 +48,7 @@ async function follow(heading: string): Promise<string[]> {
   return outputs;
 }
 
-async function startHosts(): Promise<void> {
+async function startHosts(count = 4): Promise<void> {
   directory = temporaryDirectory();
   runTool(process.execPath, ['scripts/pack.mjs', '--as-built']);
   cpSync(join(CHECKOUT, '.build', 'packages'), directory, { recursive: true });
@@ -62,10 +62,14 @@ async function startHosts(): Promise<void> {
     temporaryDirectory(),
     file,
   ]);
-  const hosts = spawn('bash', [join(__dirname, 'install', 'hosts.sh'), 'up', directory, '4'], {
-    env: toolEnv(),
-    stdio: ['pipe', 'pipe', 'inherit'],
-  });
+  const hosts = spawn(
+    'bash',
+    [join(__dirname, 'install', 'hosts.sh'), 'up', directory, `${count}`],
+    {
+      env: toolEnv(),
+      stdio: ['pipe', 'pipe', 'inherit'],
+    },
+  );
   const exited = once(hosts, 'exit');
   onCleanup(() => {
     hosts.stdin.end();
@@ -287,4 +291,37 @@ testWith('systemd', 'keepalived')(
     expect(await run('raftmq doctor')).toContain(WELL);
   },
   1_800_000,
+);
+
+testWith('systemd')(
+  'four hosts run two broker groups with witnesses, through a lost host and a rolling restart',
+  async () => {
+    await startHosts(5);
+    await run(commandsOf('Install the cluster')[0]!);
+    const [init, add, deploy, joinCluster] = commandsOf('Use two replicas and a witness');
+    await run(init!);
+    expect(await run(deploy!)).toContain('1 broker group, 2 replicas');
+    // Two installed hosts each get a further service.
+    for (const command of [add!, deploy!, joinCluster!]) await run(command);
+    await run('raftmq topic create orders');
+    const checkLoad = await startLoad();
+    const replace = `raftmq init replace 10.0.0.1 10.0.0.5 ${deploy!.split(' ').at(-1)}`;
+    await expect(run(replace)).rejects.toThrow('is running; nothing was changed');
+    await run('ip link set host1 down; kill -9 $(cat 10.0.0.1.pid)');
+    const attempt = async (): Promise<string | false> => {
+      const output = await run(replace).catch(String);
+      return !output.includes('nothing was changed') && output;
+    };
+    expect(await waitFor(attempt, 'the replacement', 600_000)).toContain('has replaced 10.0.0.1');
+    await run(`sed -i '$ a logLevel: warn' raftmq-cluster/hosts/*/witness.yaml`);
+    const repeated = await run(replace);
+    expect(repeated.match(/restarting the \w+/g)).toEqual(Array(2).fill('restarting the witness'));
+    expect(repeated).toContain('all is well: 2 broker groups, 4 replicas');
+    expect(await run('raftmq raft status')).toMatch(/broker-b +\d+ +3 +witness/);
+    expect(await run('ssh 10.0.0.5 "systemd-analyze verify /etc/systemd/system/raftmq-*"')).toBe(
+      '',
+    );
+    await checkLoad();
+  },
+  900_000,
 );

@@ -86,7 +86,7 @@ namesrv:
 broker:
   # One StatefulSet per broker group. An upgrade joins a new broker group, and decommissions a removed one.
   groups: [broker-a, broker-b]
-  # Replicas per broker group: 1, 3 or 5. An upgrade performs the membership change.
+  # Replicas per broker group: 1, 3 or 5, between which an upgrade performs the membership change. Or 2, with witness.enabled.
   replicas: 3
   # By their names in docs/reference/settings.md, such as { retentionMs: 7d, autoCreateTopic: true }.
   settings: {}
@@ -127,7 +127,7 @@ broker:
   # To continue with one replica after the permanent loss of a majority, such as { broker-a: { pod: 1, term: 7 } }.
   survivors: {}
 
-  # The values from here on also work for namesrv, console, jobs, backup and mirror.
+  # The values from here on also work for namesrv, witness, console, jobs, backup and mirror.
   podLabels: {}
   podAnnotations: {}
   nodeSelector: {}
@@ -142,6 +142,22 @@ broker:
   sidecars: []
   # Merged over the pod's spec, such as { serviceAccountName: raftmq }.
   extraPodSpec: {}
+
+# A third voter without messages, with which two replicas fail over. It needs broker.replicas=2, and cannot be turned on or off later.
+witness:
+  enabled: false
+  # The volume holds a few kilobytes. These values cannot change later.
+  storage:
+    size: 1Gi
+    # Empty = the default of the cluster.
+    className: ''
+  # How long a terminating witness waits while only one replica has the newest messages. Then its broker group pauses until it is back.
+  maxStopWaitSeconds: 600
+  # The node ID is 2. With broker.survivors, give the witness an unused one, and keep it: 7, then 12, 17 and so on, such as { broker-a: 7 }.
+  nodeIds: {}
+  resources:
+    requests: { cpu: 50m, memory: 256Mi }
+    limits: { memory: 256Mi }
 
 # The web console. It has no credentials: you log in as a user of the cluster.
 console:

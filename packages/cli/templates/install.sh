@@ -15,7 +15,7 @@ export PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 package=${1:+$(realpath "$1")}
 cd "$(dirname "$0")"
 etc=/etc/raftmq
-data=/var/lib/raftmq
+declare -A data=([broker]=/var/lib/raftmq [witness]=/var/lib/raftmq-witness)
 programs=/opt/raftmq
 # The settings as this script last installed them, and a marker for each step that is still due.
 state=$etc/.state
@@ -24,9 +24,12 @@ health_timeout_s=300
 settings=(*.yaml *.env *.service *.conf check-*.sh)
 
 # The port that shows that a service has started.
-declare -A ports=([broker]=5557)
+declare -A ports=()
+if [[ -e broker.yaml ]]; then ports[broker]=5557; fi
+if [[ -e witness.yaml ]]; then ports[witness]=5556; fi
 if [[ -e namesrv.yaml ]]; then ports[namesrv]=9876; fi
 if [[ -e console.env ]]; then ports[console]=$(sed -n 's/^CONSOLE_PORT=//p' console.env); fi
+declare -A other_ports=([broker]='8081 10909 10911 10912' [witness]=10922 [namesrv]=5558)
 
 fail() {
   echo "install.sh: $*" >&2
@@ -38,12 +41,13 @@ is_same() { [[ -e $1 && -e $2 && $(<"$1") == "$(<"$2")" ]]; }
 uses_compose() { [[ -e compose.yaml ]]; }
 compose() { docker compose --project-directory $etc "$@"; }
 
-# probe PATH: prints the body of the broker's response, and succeeds if its status is 200.
+# probe SERVICE PATH: prints the body of the response, and succeeds if its status is 200.
 probe() {
   local response
   response=$(
-    exec 2>/dev/null 3<>"/dev/tcp/127.0.0.1/${ports[broker]}"
-    printf 'GET %s HTTP/1.0\r\n\r\n' "$1" >&3
+    exec 2>/dev/null
+    exec 3<>"/dev/tcp/127.0.0.1/${ports[$1]}" || exit
+    printf 'GET %s HTTP/1.0\r\n\r\n' "$2" >&3
     timeout 10 cat <&3
   ) || response='no response'
   echo "${response#*$'\r\n\r\n'}"
@@ -60,18 +64,40 @@ mark_restart() {
   done
 }
 
+# The services that this directory adds to an installed host.
+added_services() {
+  local service
+  for service in ${ports[broker]:+broker} ${ports[witness]:+witness}; do
+    if [[ -e $etc/.installed && ! -e $state/$service.yaml && ! -e $etc/$service.yaml ]]; then echo $service; fi
+  done
+}
+
+# check_unused SERVICE...: fails if something else has the data directory or a port of a service.
+check_unused() {
+  local service used port
+  for service; do
+    if [[ ${data[$service]-} ]]; then
+      used=(${data[$service]}/!(lost+found))
+      [[ ${#used[@]} == 0 ]] ||
+        fail "${used[0]} belongs to another installation; nothing was changed. Move ${data[$service]} away, or use another host"
+    fi
+    for port in "${ports[$service]}" ${other_ports[$service]-}; do
+      if is_open "$port"; then fail "port $port is in use; nothing was changed. Stop the program that listens on it"; fi
+    done
+  done
+}
+
 check_host() {
   if [[ -e $etc/tls.key ]]; then
     [[ $(<tls.key) == "$(<$etc/tls.key)" ]] ||
       fail "$etc/tls.key belongs to another host or cluster; nothing was changed. Check the address of this host"
+    check_unused $(added_services)
     return
   fi
-  local used=($etc/broker.yam[l] $etc/cluster-secre[t] $data/!(lost+found)) port
+  local used=($etc/@(broker|witness).yaml $etc/cluster-secre[t])
   [[ ${#used[@]} == 0 ]] ||
-    fail "${used[0]} belongs to another installation; nothing was changed. Move $etc and $data away, or use another host"
-  for port in "${ports[@]}" 8081 10909 10911 10912 ${ports[namesrv]:+5558}; do
-    if is_open "$port"; then fail "port $port is in use; nothing was changed. Stop the program that listens on it"; fi
-  done
+    fail "${used[0]} belongs to another installation; nothing was changed. Move $etc and ${data[broker]} away, or use another host"
+  check_unused "${!ports[@]}"
 }
 
 # Completes keepalived.conf with what only this host knows.
@@ -154,7 +180,7 @@ unpack_program() {
 check_settings() {
   uses_compose && return
   local service
-  for service in broker ${ports[namesrv]:+namesrv}; do
+  for service in ${ports[broker]:+broker} ${ports[namesrv]:+namesrv} ${ports[witness]:+witness}; do
     "$program" $service --config $service.yaml --print-config >/dev/null ||
       fail "$service.yaml is invalid; nothing was changed. Correct your copy of it"
   done
@@ -222,19 +248,23 @@ install_files() {
   cp "${settings[@]}" $state/
 }
 
+# start_services SERVICE...: starts them for the first time.
 start_services() {
+  local service
   if ! uses_compose; then
     systemctl daemon-reload
-    systemctl enable --quiet --now *.service
+    systemctl enable --quiet --now "${@/#/raftmq-}"
     return
   fi
-  install -d -m 700 -o raftmq -g raftmq $data
+  for service; do
+    if [[ ${data[$service]-} ]]; then install -d -m 700 -o raftmq -g raftmq ${data[$service]}; fi
+  done
   # The containers run as this host's service users: the image's user ID may belong to a person here.
   {
     echo "NODE_USER=$(id -u raftmq):$(id -g raftmq)"
     if [[ -e console.env ]]; then echo "CONSOLE_USER=$(id -u raftmq-console):$(id -g raftmq-console)"; fi
   } >$etc/.env
-  compose up --detach
+  compose up --detach "$@"
 }
 
 has_exited() { ! uses_compose && systemctl is-failed --quiet "raftmq-$1"; }
@@ -256,9 +286,9 @@ await_port() {
 await_ready() {
   local reason
   SECONDS=0
-  until reason=$(probe /readyz); do
-    if has_exited broker; then fail_with_log broker 'has exited'; fi
-    if ((SECONDS > health_timeout_s)); then fail_with_log broker "is not ready after $health_timeout_s s ($reason)"; fi
+  until reason=$(probe "$1" /readyz); do
+    if has_exited "$1"; then fail_with_log "$1" 'has exited'; fi
+    if ((SECONDS > health_timeout_s)); then fail_with_log "$1" "is not ready after $health_timeout_s s ($reason)"; fi
     sleep 0.5
   done
 }
@@ -266,25 +296,37 @@ await_ready() {
 await_may_stop() {
   local reason
   SECONDS=0
-  while is_open "${ports[broker]}" && ! reason=$(probe /stopz); do
+  while is_open "${ports[$1]}" && ! reason=$(probe "$1" /stopz); do
     ((SECONDS <= health_timeout_s)) ||
-      fail "the broker was not restarted, because its broker group needs it: $reason. Run the script again when the other replicas are healthy"
+      fail "the $1 was not restarted, because its broker group needs it: $reason. Run the script again when the other members are healthy"
     sleep 1
+  done
+}
+
+# An added service cannot become ready before the other hosts of its broker group are installed.
+start_added_services() {
+  local marker service
+  for marker in $state/start-*; do
+    service=${marker##*-}
+    start_services $service
+    await_port $service
+    rm -f $state/restart-$service $marker
+    echo "started: $service"
   done
 }
 
 restart_services() {
   local service
   uses_compose || systemctl daemon-reload
-  for service in namesrv console broker; do
+  for service in namesrv console broker witness; do
     if [[ -e $state/restart-$service ]]; then
-      if [[ $service == broker ]]; then await_may_stop; fi
+      if [[ $service == @(broker|witness) ]]; then await_may_stop $service; fi
       echo "restarting the $service"
       if uses_compose; then compose up --detach --force-recreate $service; else systemctl restart raftmq-$service; fi
       mv $state/{restart,await}-$service
     fi
     [[ -e $state/await-$service ]] || continue
-    if [[ $service == broker ]]; then await_ready; else await_port $service; fi
+    if [[ $service == @(broker|witness) ]]; then await_ready $service; else await_port $service; fi
     rm $state/await-$service
   done
 }
@@ -302,15 +344,17 @@ check_settings
 mkdir -p $etc
 install -d -m 700 $state
 select_program
+for service in $(added_services); do touch $state/start-$service; done
 install_files
 if [[ -e $etc/.installed ]]; then
+  start_added_services
   restart_services
   start_keepalived
   delete_old_programs
   echo 'up to date'
   exit
 fi
-start_services
+start_services "${!ports[@]}"
 start_keepalived
 for service in "${!ports[@]}"; do await_port "$service"; done
 rm -f $state/restart-*

@@ -47,6 +47,30 @@ test('a broker enforces access control, and advertises its published port', () =
   expect(ports).toEqual(['127.0.0.1:8085:8085']);
 });
 
+test.each(['broker-a', 'broker-b'])('compose.witness.yaml gives %s a witness', (group) => {
+  const base = servicesWith();
+  const overrides = servicesWith({}, 'compose.witness.yaml');
+  const [first, second, witness] = [0, 1, 2].map((id) => {
+    const name = `${group}-${id}`;
+    const { command, ports } = { ...base[name]!, ...overrides[name] };
+    const env = { ...base[name]!.environment, ...overrides[name]!.environment };
+    const args = [RAFTMQ, ...command.split(' '), '--print-config'];
+    return {
+      ...JSON.parse(execFileSync(process.execPath, args, { env, encoding: 'utf8' })),
+      ports,
+    };
+  });
+  const clusterSecretFile = '/run/raftmq/cluster-secret';
+  expect(witness).toMatchObject({ brokerGroup: group, clusterSecretFile, ports: [] });
+  const peers = [
+    ...[first, second].map(
+      ({ nodeId: id, grpcPort }) => `${id}@${group}-${id}:10912@${group}-${id}:${grpcPort}`,
+    ),
+    `${witness.nodeId}@${group}-2:${witness.raftPort}@witness`,
+  ];
+  expect([first.peers, second.peers]).toEqual([peers, peers]);
+});
+
 test.each([
   [{}, /^[0-9a-f]{32}\n$/],
   [{ RAFTMQ_ADMIN_PASSWORD: 'a-dummy-password' }, /^a-dummy-password\n$/],

@@ -74,6 +74,11 @@ test('a refused command changes nothing', async () => {
     ['--hosts a', 'prod', `${path('')} exists`],
     ['--hosts a', 'prod/hosts', 'hosts exists'],
     ['--hosts a,b', 'new', 'needs 1, 3 or 5'],
+    ['--hosts a,b --witness B', 'new', 'runs a replica of broker-a'],
+    ['--hosts a,b,c --witness d', 'new', 'exactly 2 replicas'],
+    ['--hosts a,b --witness c,d', 'new', 'give one'],
+    ['--hosts a,b --witness localhost', 'new', 'cannot reach localhost'],
+    ['add --witness d --broker-group broker-a', 'prod', 'would have 3'],
     ['--hosts a,b,A', 'new', 'the host a twice'],
     ['--hosts a,b,localhost', 'new', 'cannot reach localhost'],
     ['--hosts a --image i', 'new', 'add --compose'],
@@ -114,6 +119,54 @@ test('an added host joins with an unused node ID, or forms a new broker group', 
     peers: ['0@e:10912@e:8081'],
   });
   expect(read('hosts/e/cluster-secret')).toBe(read('cluster-secret'));
+});
+
+test('two broker groups on four hosts each have their witness on a host of the other', async () => {
+  const file = (name: string): string => `../four/hosts/${name}`;
+  await init('--hosts a,b --witness c --cluster mq', 'four');
+  expect(
+    readdirSync(path(file('c')))
+      .sort()
+      .join(' '),
+  ).toBe('ca.crt cluster-secret install.sh raftmq-witness.service tls.crt tls.key witness.yaml');
+  const kept = ['a/tls.key', 'a/broker.yaml', 'c/tls.key', 'c/witness.yaml'].map(file);
+  const before = kept.map(read);
+  const add = 'add --hosts c,d --broker-group broker-b --floating-address 10.0.0.9/24 --witness';
+  expect((await init(`${add} a`, 'four')).stdout).toMatch(/\.tgz c d a\n.*cluster join broker-b/);
+  expect(kept.map(read)).toEqual(before);
+  expect(read(file('c/admin-password'))).toBe(read('../four/admin-password'));
+  expect(certificate(file('c/tls.crt')).checkIP('10.0.0.9')).toBe('10.0.0.9');
+  const settingsOf = async (program: string, host: string): Promise<unknown> => {
+    const config = path(file(`${host}/${program}.yaml`));
+    return JSON.parse((await raftmq([program, '--config', config, '--print-config'])).stdout);
+  };
+  const common = { cluster: 'mq', brokerGroup: 'broker-b', tlsMode: 'enforcing' };
+  expect(await settingsOf('witness', 'a')).toMatchObject({
+    ...common,
+    nodeId: 2,
+    raftPort: 10_922,
+  });
+  expect(await settingsOf('broker', 'c')).toMatchObject({
+    ...common,
+    peers: ['0@c:10912@c:8081', '1@d:10912@d:8081', '2@a:10922@witness'],
+    namesrvAddr: ['a:9876', 'b:9876'],
+  });
+  for (const [line, error] of [
+    ['--hosts e --broker-group broker-a', 'has a witness on c'],
+    ['--hosts e,f --broker-group broker-c --witness a', 'runs the witness of broker-b'],
+  ])
+    expect((await init(`add ${line}`, 'four')).stderr).toContain(error);
+});
+
+test('a witness gets a renewed certificate, and the next one an unused node ID', async () => {
+  await init('--hosts a,b --witness c', 'two');
+  const { serialNumber } = certificate('../two/hosts/c/tls.crt');
+  await init('renew', 'two');
+  expect(certificate('../two/hosts/c/tls.crt').serialNumber).not.toBe(serialNumber);
+  rmSync(path('../two/hosts/c'), { recursive: true });
+  const add = 'add --broker-group broker-a --witness';
+  expect((await init(`${add} c`, 'two')).stderr).toContain('was removed from broker-a');
+  expect((await init(`${add} d`, 'two')).stdout).toContain('raft add broker-a 3@d:10922@witness');
 });
 
 test("renewal replaces only the hosts' certificates, which never outlive the CA", async () => {

@@ -75,6 +75,8 @@ host() {
     [[ $(command -v $name) == /usr/* ]] || ln -sf "$(command -v $name)" usr/local/bin/
   done
   hostname "host$1"
+  # systemd sets the host name again from this file.
+  hostname >etc/hostname
   mkdir old-root
   pivot_root . old-root
   umount --lazy /old-root

@@ -191,6 +191,20 @@ groups:
         annotations:
           summary: A replica falls further behind its leader {{ $labels.instance }}
           description: The replica is down or too slow.
+      - alert: RaftmqSoleCopy
+        expr: raftmq_raft_sole_copy == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: Only {{ $labels.instance }} has the newest messages of its broker group
+          description: Start the other replica, and keep this one and the witness running.
+      - alert: RaftmqWitnessInactive
+        expr: raftmq_raft_witness_inactive == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The witness of {{ $labels.instance }} does not vote
+          description: The broker group stops if a replica fails. Start the witness, and read its log.
       - alert: RaftmqSharedClientId
         expr: max by (consumer_group) (raftmq_consumer_shared_client_ids) > 0
         for: 1m

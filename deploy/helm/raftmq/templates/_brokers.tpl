@@ -6,6 +6,15 @@
 {{- $host := printf $format . }}
 {{- if . }};{{ end }}{{ printf "%d@%s:10912@%s:8081" . $host $host }}
 {{- end }}
+{{- if .root.Values.witness.enabled }}
+{{- $witness := merge (dict "root" .root) (include "raftmq.witnessPart" .part | fromJson) }}
+{{- printf ";%s@%s:10922@witness" (include "raftmq.witnessId" $witness) (printf (include "raftmq.hostFormat" $witness) 0) }}
+{{- end }}
+{{- end }}
+
+{{/* The node ID of a witness. */}}
+{{- define "raftmq.witnessId" -}}
+{{ dig .group 2 .root.Values.witness.nodeIds | int }}
 {{- end }}
 
 {{/* The variables that are the same for all brokers. It takes the root. */}}

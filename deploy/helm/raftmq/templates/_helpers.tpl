@@ -30,6 +30,26 @@ raftmq-part: {{ . | quote }}
 {{- end }}
 {{- end }}
 
+{{/* The dict of the witness of a broker group, as JSON without the root. It takes the broker group. */}}
+{{- define "raftmq.witnessPart" -}}
+{{ dict "part" (printf "%s-witness" .) "group" . "component" "witness" | toJson }}
+{{- end }}
+
+{{/* Selects the pods that must not fail together: those of a StatefulSet, or the replicas and the witness of a broker group. */}}
+{{- define "raftmq.memberSelector" -}}
+{{- if and .root.Values.witness.enabled (ne .component "namesrv") }}
+{{- $group := default .part .group -}}
+matchLabels:
+  app.kubernetes.io/name: raftmq
+  app.kubernetes.io/instance: {{ .root.Release.Name | quote }}
+matchExpressions:
+  - { key: app.kubernetes.io/component, operator: In, values: [broker, witness] }
+  - { key: raftmq-part, operator: In, values: {{ list $group (printf "%s-witness" $group) | toJson }} }
+{{- else -}}
+matchLabels: {{- include "raftmq.labels" . | nindent 2 }}
+{{- end }}
+{{- end }}
+
 {{- define "raftmq.allLabels" -}}
 {{- merge (include "raftmq.labels" . | fromYaml) (default dict .labels) .root.Values.commonLabels | toYaml }}
 {{- end }}
@@ -53,7 +73,7 @@ labels: {{- include "raftmq.allLabels" . | nindent 2 }}
 {{- mulf (regexFind "^[0-9.]+" .) (get $units (regexFind "[A-Za-z]*$" .)) | int64 }}
 {{- end }}
 
-{{/* The Service and the disruption budget of a StatefulSet. */}}
+{{/* The Service and the disruption budget of a StatefulSet. A witness shares the budget of its replicas. */}}
 {{- define "raftmq.namesAndBudget" -}}
 apiVersion: v1
 kind: Service
@@ -65,14 +85,15 @@ spec:
   selector: {{- include "raftmq.labels" . | nindent 4 }}
   ports:
     - { name: metrics, port: 5557 }
+{{- if ne .component "witness" }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata: {{- include "raftmq.metadata" . | nindent 2 }}
 spec:
   maxUnavailable: 1
-  selector:
-    matchLabels: {{- include "raftmq.labels" . | nindent 6 }}
+  selector: {{- include "raftmq.memberSelector" . | nindent 4 }}
+{{- end }}
 {{- end }}
 
 {{/* The Service for the clients of a StatefulSet, up to its ports. */}}
@@ -100,7 +121,7 @@ kind: StatefulSet
 metadata: {{- include "raftmq.metadata" . | nindent 2 }}
 spec:
   serviceName: {{ include "raftmq.name" . }}-pods
-  replicas: {{ (get .root.Values .component).replicas }}
+  replicas: {{ (get .root.Values .component).replicas | default 1 }}
   # No replica of a broker group is ready alone. Updates still go one pod at a time.
   podManagementPolicy: Parallel
   minReadySeconds: {{ .root.Values.minReadySeconds }}
@@ -175,7 +196,7 @@ securityContext:
 {{- if eq (ternary $tls.mode $tls.metricsMode (eq $tls.metricsMode "same")) "enforcing" }}true{{ end }}
 {{- end }}
 
-{{/* What the pods of brokers and NameServers have in common. */}}
+{{/* What the pods of brokers, witnesses and NameServers have in common. */}}
 {{- define "raftmq.nodeSpec" -}}
 annotations:
   prometheus.io/scrape: 'true'
@@ -189,32 +210,28 @@ affinity:
     {{- if eq .root.Values.spread "required" }}
     requiredDuringSchedulingIgnoredDuringExecution:
       - topologyKey: kubernetes.io/hostname
-        labelSelector:
-          matchLabels:
-            {{- include "raftmq.labels" . | nindent 12 }}
-            # The rule of a running pod also applies to new pods. It must not block `preferred`.
-            raftmq-spread: required
+        # The rule of a running pod also applies to new pods. It must not block `preferred`.
+        {{- $spread := dict "matchLabels" (dict "raftmq-spread" "required") }}
+        labelSelector: {{ include "raftmq.memberSelector" . | fromYaml | merge $spread | toJson }}
     {{- end }}
     preferredDuringSchedulingIgnoredDuringExecution:
       - weight: 100
         podAffinityTerm:
           topologyKey: kubernetes.io/hostname
-          labelSelector:
-            matchLabels: {{- include "raftmq.labels" . | nindent 14 }}
+          labelSelector: {{- include "raftmq.memberSelector" . | nindent 12 }}
 topologySpreadConstraints:
   - topologyKey: topology.kubernetes.io/zone
     maxSkew: 1
     whenUnsatisfiable: ScheduleAnyway
-    labelSelector:
-      matchLabels: {{- include "raftmq.labels" . | nindent 8 }}
+    labelSelector: {{- include "raftmq.memberSelector" . | nindent 6 }}
 {{- end }}
 
-{{/* The arguments of a broker or NameServer. Settings are flags, so a mistyped one is an error. */}}
+{{/* The arguments of a broker, witness or NameServer. The dict may also have settings. They are flags, so a mistyped one is an error. */}}
 {{- define "raftmq.nodeArgs" -}}
 - {{ .component }}
 - --metrics-port=5557
 {{ include "raftmq.securityFlags" . | trim }}
-{{- $settings := (get .root.Values .component).settings }}
+{{- $settings := default (get .root.Values .component).settings .settings }}
 {{- range $name, $value := $settings }}
 {{- /* Helm would write a large number as 1e+09. */}}
 - {{ printf "--%s=%v" (kebabcase $name) (ternary (int64 $value) $value (kindIs "float64" $value)) | quote }}

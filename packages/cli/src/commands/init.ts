@@ -16,25 +16,33 @@ import { CLIENTS_DIRECTORY } from '../init/client-files.js';
 import { ClusterDirectory } from '../init/cluster-directory.js';
 import {
   ADMISSIONS,
+  canFailOver,
   checkName,
   floatingAddressOf,
   type Host,
   keepingFloatingAddresses,
   type Layout,
+  type Machine,
+  machinesOf,
   parseNames,
   peerOf,
-  planHosts,
   serviceAddresses,
   withFloatingAddress,
+  withMembers,
   withoutFloatingAddress,
+  witnessPeerOf,
 } from '../init/layout.js';
 
 const MIGRATION_CLIENTS = ['anonymous', 'authenticated'] as const;
-const HOSTS_OPTION: OptionTable = {
+const MEMBER_OPTIONS: OptionTable = {
   hosts: {
     value: 'HOSTS',
     doc: 'the names or IP addresses at which clients and other hosts reach the hosts, separated by commas',
     multiple: true,
+  },
+  witness: {
+    value: 'HOST',
+    doc: 'for a broker group of two replicas, the host of its witness: a small third machine, or a host of another broker group',
   },
 };
 const FLOATING_OPTION: OptionTable = {
@@ -61,7 +69,7 @@ const COMMON_OPTIONS: OptionTable = { ...DIRECTORY_OPTIONS, ...JSON_OPTION };
 export const initCommand: Command = {
   positionals: [],
   options: {
-    ...HOSTS_OPTION,
+    ...MEMBER_OPTIONS,
     ...FLOATING_OPTION,
     'broker-group': { value: 'NAME', doc: 'the name of the broker group', default: 'broker-a' },
     cluster: {
@@ -80,7 +88,7 @@ export const initCommand: Command = {
     ...COMMON_OPTIONS,
   },
   notes: [
-    'Give 1, 3 or 5 hosts. Each runs a broker, a NameServer and the console, with TLS and access control enforced unless you give --migration.',
+    'Give 1, 3 or 5 hosts, or 2 and --witness. Each host in --hosts runs a broker, a NameServer and the console, with TLS and access control enforced unless you give --migration.',
     'The command writes a new directory, and saves a context with the name of that directory. It overwrites nothing, and connects to no host.',
   ],
   run: async (context) => {
@@ -109,7 +117,7 @@ export const initCommand: Command = {
       rmSync(directory.path, { recursive: true });
       throw error;
     }
-    return report(context, layout.hosts, expiresAt, {
+    return report(context, machinesOf(layout), expiresAt, {
       facts: [
         `Saved the context ${name}. The current context is ${contexts.current}.`,
         `The settings for Java and Spring Boot applications are in ${join(directory.path, CLIENTS_DIRECTORY)}.`,
@@ -135,7 +143,7 @@ export const initCommand: Command = {
 export const initAddCommand: Command = {
   positionals: [],
   options: {
-    ...HOSTS_OPTION,
+    ...MEMBER_OPTIONS,
     ...FLOATING_OPTION,
     'broker-group': {
       value: 'NAME',
@@ -144,19 +152,24 @@ export const initAddCommand: Command = {
     ...COMMON_OPTIONS,
   },
   notes: [
-    'An added host runs only a broker. The files of the other hosts change only if their broker group has a floating address.',
-    'Without --hosts, the command gives an installed broker group a floating address, or removes it with "--floating-address none". Clients keep running while you deploy that.',
+    'An added host runs no NameServer and no console. The files of the other hosts change only if their broker group has a floating address.',
+    'A host can run a broker of one broker group and the witness of another. With --witness and without --hosts, the command adds a witness to two installed replicas.',
+    'Without --hosts and --witness, the command gives an installed broker group a floating address, or removes it with "--floating-address none". Clients keep running while you deploy that.',
   ],
   run: async (context) => {
     const { options } = context;
     const directory = directoryOf(options);
     const before = directory.readLayout();
     const brokerGroup = options.required('broker-group');
-    const isFloatingOnly = options.has('floating-address') && !options.has('hosts');
+    const isFloatingOnly =
+      options.has('floating-address') && !options.has('hosts') && !options.has('witness');
     if (isFloatingOnly && options.text('floating-address') === 'none')
       return removeFloatingAddress(context, directory, brokerGroup);
-    const hosts = isFloatingOnly ? [] : hostsOf(options, before.hosts);
-    const layout = withFloatingOption({ ...before, hosts: [...before.hosts, ...hosts] }, options);
+    const grown = isFloatingOnly ? before : withMemberOptions(before, options);
+    const layout = withFloatingOption(grown, options);
+    const replicas = layout.hosts.slice(before.hosts.length);
+    const witnesses = layout.witnesses?.slice(before.witnesses?.length ?? 0) ?? [];
+    const hosts = [...replicas, ...witnesses];
     const member = layout.hosts.find((host) => host.brokerGroup === brokerGroup)!;
     const expiresAt = await directory.add(keepingFloatingAddresses(layout), hosts, brokerGroup);
     // Each keepalived must know a new host before that host can take the address.
@@ -174,16 +187,18 @@ export const initAddCommand: Command = {
         afterward:
           'It restarts one broker at a time. "raftmq raft status" then shows which one holds the address.',
       });
-    const { joins } = hosts[0]!;
-    const change = joins
-      ? `raft add ${brokerGroup} ${hosts.map(peerOf).map(shellWord).join(' ')}`
-      : `cluster join ${brokerGroup}`;
+    const joins = before.hosts.some((host) => host.brokerGroup === brokerGroup);
+    const changes = joins
+      ? [replicas.map(peerOf), witnesses.map(witnessPeerOf)]
+          .filter((peers) => peers.length > 0)
+          .map((peers) => `raft add ${brokerGroup} ${peers.map(shellWord).join(' ')}`)
+      : [`cluster join ${brokerGroup}`];
     return report(context, hosts, expiresAt, {
       facts,
       commands: [
         ...(updated.length > 0 ? [update] : []),
         ...deployCommands(directory, layout, hosts),
-        `raftmq ${change} --context ${layout.context}`,
+        ...changes.map((change) => `raftmq ${change} --context ${layout.context}`),
       ],
       afterward: joins
         ? `Then set "join: true" in broker.yaml of the other replicas of ${brokerGroup}, on the hosts and in ${directory.path}.`
@@ -220,7 +235,7 @@ export const initRenewCommand: Command = {
     const before = directory.readLayout();
     const added = parseNames('alt-name', context.options.list('alt-name'));
     const layout = { ...before, altNames: [...new Set([...before.altNames, ...added])] };
-    return report(context, directory.presentHosts(layout), await directory.renew(layout), {
+    return report(context, directory.presentMachines(layout), await directory.renew(layout), {
       commands: [deployScript(directory)],
       afterward: 'The services then load the certificates within a minute, without a restart.',
     });
@@ -232,10 +247,14 @@ export function directoryOf(options: ParsedOptions): ClusterDirectory {
   return new ClusterDirectory(options.required('dir'), options.integer('days', 1, CA_VALID_DAYS));
 }
 
-function hostsOf(options: ParsedOptions, existing: readonly Host[]): Host[] {
-  options.required('hosts');
+function withMemberOptions(layout: Layout, options: ParsedOptions): Layout {
+  const hasWitness = options.has('witness');
+  if (!hasWitness) options.required('hosts');
   const addresses = parseNames('hosts', options.list('hosts'));
-  return planHosts(existing, addresses, options.required('broker-group'));
+  const witnesses = hasWitness ? parseNames('witness', [options.text('witness')]) : [];
+  if (hasWitness && witnesses.length !== 1)
+    throw new UsageError(`--witness has ${witnesses.length} hosts; give one`);
+  return withMembers(layout, options.required('broker-group'), addresses, witnesses[0]);
 }
 
 function newLayout(options: ParsedOptions): Layout {
@@ -254,9 +273,9 @@ function newLayout(options: ParsedOptions): Layout {
           ? ADMISSIONS
           : (['plaintext'] as const),
     }),
-    hosts: hostsOf(options, []),
+    hosts: [],
   };
-  return withFloatingOption(layout, options);
+  return withFloatingOption(withMemberOptions(layout, options), options);
 }
 
 function withFloatingOption(layout: Layout, options: ParsedOptions): Layout {
@@ -274,8 +293,7 @@ function floatingFacts(layout: Layout, host: Host): string[] {
     return [
       `Remoting clients reach ${host.brokerGroup} at ${address}. Its hosts need the package keepalived.`,
     ];
-  if (layout.hosts.filter(({ brokerGroup }) => brokerGroup === host.brokerGroup).length < 3)
-    return [];
+  if (!canFailOver(layout, host.brokerGroup)) return [];
   return [
     `After a failure, remoting clients pause for up to a minute. To make that seconds, run "raftmq init add --broker-group ${host.brokerGroup} --floating-address IP/PREFIX". Most clouds need a load balancer instead.`,
   ];
@@ -289,7 +307,7 @@ export function deployScript({ path }: ClusterDirectory): string {
 function deployCommands(
   directory: ClusterDirectory,
   { image }: Layout,
-  hosts: readonly Host[],
+  hosts: readonly Machine[],
 ): string[] {
   const file = image === null ? `raftmq-cli-${VERSION.split('+')[0]}.tgz` : 'raftmq-image.tar';
   return [
@@ -300,7 +318,7 @@ function deployCommands(
 
 function report(
   context: CommandContext,
-  hosts: readonly Host[],
+  hosts: readonly Machine[],
   expiresAt: Date,
   { facts = [], commands, afterward }: { facts?: string[]; commands: string[]; afterward: string },
 ): number {

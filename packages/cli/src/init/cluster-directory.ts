@@ -15,15 +15,25 @@ import { clientFiles } from './client-files.js';
 import {
   configurationOf,
   type Files,
+  inheritedWitness,
   readTemplate,
+  withAddedService,
   withAddresses,
   withAdmissions,
   withFloatingFiles,
 } from './host-files.js';
-import { floatingAddressOf, type Host, ipOf, type Layout } from './layout.js';
+import {
+  brokerAt,
+  floatingAddressOf,
+  type Host,
+  ipOf,
+  type Layout,
+  type Machine,
+  machinesOf,
+  witnessAt,
+} from './layout.js';
 
 const LAYOUT_FILE = 'cluster.json';
-const SHARED_FILES = ['ca.crt', 'cluster-secret', 'admin-password'];
 
 /** Each method that writes returns the time at which its certificates expire. */
 export class ClusterDirectory {
@@ -48,26 +58,38 @@ export class ClusterDirectory {
       'admin-password': `${randomBytes(16).toString('hex')}\n`,
       'deploy.sh': readTemplate('deploy.sh').replace('@CONTEXT@', layout.context),
     };
-    for (const host of layout.hosts)
+    for (const host of machinesOf(layout))
       Object.assign(files, await filesOf(layout, host, issuer, (name) => files[name]!));
     this.#write({ ...files, ...layoutFile(layout) }, 'create');
     return issuer.expiresAt;
   }
 
   /**
-   * Writes the files of new hosts, and the floating address of their broker group.
+   * Writes the files of new members of a broker group, and its floating address.
    *
-   * @param layout includes the new hosts
-   * @throws UsageError if one of the hosts has a directory, or the CA is unusable
+   * @param layout includes the new members
+   * @param hosts their hosts, which may already run a service of another broker group
+   * @throws UsageError if a host that is new to the cluster has a directory, or the CA is unusable
    */
-  async add(layout: Layout, hosts: readonly Host[], brokerGroup: string): Promise<Date> {
+  async add(layout: Layout, hosts: readonly Machine[], brokerGroup: string): Promise<Date> {
     const issuer = this.#issuer();
+    const before = this.readLayout();
     const files: Files = {};
-    for (const host of hosts) {
-      this.#requireAbsent(pathOf(host));
-      Object.assign(files, await filesOf(layout, host, issuer, (name) => this.#read(name)));
-    }
     const others = await this.#floatingFiles(layout, brokerGroup, issuer, hosts);
+    const read = (path: string): string => this.#read(path);
+    for (const host of hosts) {
+      if ((brokerAt(before, host) ?? witnessAt(before, host)) === undefined) {
+        this.#requireAbsent(pathOf(host));
+        Object.assign(files, await filesOf(layout, host, issuer, read));
+        continue;
+      }
+      const added = withAddedService(before, layout, host, (name) => read(pathOf(host, name)));
+      Object.assign(others, below(host, added));
+      if (!('broker.yaml' in added)) continue;
+      others[pathOf(host, 'admin-password')] = read('admin-password');
+      // The certificate of a broker also names its floating address.
+      Object.assign(others, await certificatesOf(layout, host, issuer, read));
+    }
     this.#write(files, 'create');
     this.#write({ ...others, ...layoutFile(layout) }, 'replace');
     return issuer.expiresAt;
@@ -81,7 +103,7 @@ export class ClusterDirectory {
   async renew(layout: Layout): Promise<Date> {
     const issuer = this.#issuer();
     const files = layoutFile(layout);
-    for (const host of this.presentHosts(layout))
+    for (const host of this.presentMachines(layout))
       Object.assign(files, await certificatesOf(layout, host, issuer, (path) => this.#read(path)));
     this.#write(files, 'replace');
     return issuer.expiresAt;
@@ -91,17 +113,21 @@ export class ClusterDirectory {
    * Writes the files of a host from those of the host that it replaces. Until `cluster.json` names it,
    * nothing of it has been deployed, so a repetition may write new keys.
    */
-  async replace(layout: Layout, host: Host, lost: Host): Promise<void> {
+  async replace(layout: Layout, machine: Machine, lost: Machine): Promise<void> {
     const issuer = this.#issuer();
-    const files = await filesOf(layout, host, issuer, (name) => this.#read(name));
-    const others = await this.#floatingFiles(layout, host.brokerGroup, issuer, [host]);
-    const inherited = withAddresses(
-      layout,
-      host,
-      (name) => this.#read(pathOf(lost, name)),
-      lost.address,
-    );
-    this.#write({ ...files, ...below(host, inherited), ...others }, 'replace');
+    const files = await filesOf(layout, machine, issuer, (name) => this.#read(name));
+    const readLost = (name: string): string => this.#read(pathOf(lost, name));
+    const host = brokerAt(layout, machine);
+    if (host !== undefined)
+      Object.assign(
+        files,
+        below(host, withAddresses(layout, host, readLost, lost.address)),
+        await this.#floatingFiles(layout, host.brokerGroup, issuer, [host]),
+      );
+    const witness = witnessAt(layout, machine);
+    if (witness !== undefined)
+      Object.assign(files, below(witness, inheritedWitness(witness, readLost('witness.yaml'))));
+    this.#write(files, 'replace');
     this.#write(layoutFile(layout), 'replace');
   }
 
@@ -148,7 +174,12 @@ export class ClusterDirectory {
     this.#write({ ...files, ...layoutFile(layout) }, 'replace');
   }
 
-  /** The hosts whose directories have not been deleted. */
+  /** The hosts whose directories have not been deleted, including those with only a witness. */
+  presentMachines(layout: Layout): Machine[] {
+    return machinesOf(layout).filter((host) => existsSync(join(this.path, pathOf(host))));
+  }
+
+  /** The hosts of brokers whose directories have not been deleted. */
   presentHosts({ hosts }: Layout): Host[] {
     return hosts.filter((host) => existsSync(join(this.path, pathOf(host))));
   }
@@ -160,7 +191,11 @@ export class ClusterDirectory {
       const layout = JSON.parse(text) as Layout;
       const present = this.presentHosts(layout);
       const hosts = layout.hosts.map((host) => ({ ...host, isRemoved: !present.includes(host) }));
-      return { ...layout, hosts, altNames: [...layout.altNames] };
+      const witnesses = layout.witnesses?.map((witness) => ({
+        ...witness,
+        isRemoved: !existsSync(join(this.path, pathOf(witness, 'witness.yaml'))),
+      }));
+      return { ...layout, hosts, ...(witnesses && { witnesses }), altNames: [...layout.altNames] };
     } catch {
       throw new UsageError(`${join(this.path, LAYOUT_FILE)} is malformed; restore your backup`);
     }
@@ -171,11 +206,12 @@ export class ClusterDirectory {
     layout: Layout,
     brokerGroup: string,
     issuer: Issuer,
-    added: readonly Host[],
+    added: readonly Machine[],
   ): Promise<Files> {
     const files: Files = {};
     for (const host of this.presentHosts(layout)) {
-      if (host.brokerGroup !== brokerGroup || added.includes(host)) continue;
+      if (host.brokerGroup !== brokerGroup || added.some(({ address }) => address === host.address))
+        continue;
       const changed = withFloatingFiles(layout, host, (name) => this.#read(pathOf(host, name)));
       Object.assign(files, below(host, changed));
       if ('broker.yaml' in changed)
@@ -220,11 +256,11 @@ export class ClusterDirectory {
   }
 }
 
-function pathOf({ address }: Host, name = ''): string {
+function pathOf({ address }: Machine, name = ''): string {
   return join('hosts', address, name);
 }
 
-function below(host: Host, files: Files): Files {
+function below(host: Machine, files: Files): Files {
   return Object.fromEntries(
     Object.entries(files).map(([name, text]) => [pathOf(host, name), text]),
   );
@@ -239,31 +275,34 @@ function layoutFile(layout: Layout): Files {
 
 async function filesOf(
   layout: Layout,
-  host: Host,
+  host: Machine,
   issuer: Issuer,
   readShared: (name: string) => string,
 ): Promise<Files> {
   const files = below(host, configurationOf(layout, host));
-  for (const name of SHARED_FILES) files[pathOf(host, name)] = readShared(name);
+  const shared = ['ca.crt', 'cluster-secret'];
+  if (brokerAt(layout, host) !== undefined) shared.push('admin-password');
+  for (const name of shared) files[pathOf(host, name)] = readShared(name);
   const addKey = (path: string): string => (files[path] = createKey());
   return Object.assign(files, await certificatesOf(layout, host, issuer, addKey));
 }
 
 async function certificatesOf(
   layout: Layout,
-  host: Host,
+  host: Machine,
   issuer: Issuer,
   keyAt: (path: string) => string,
 ): Promise<Files> {
   // Loopback is for tools on the host, and for SSH tunnels.
   const names = [host.address, ...layout.altNames, 'localhost', '127.0.0.1'];
-  const floating = floatingAddressOf(layout, host);
+  const broker = brokerAt(layout, host);
+  const floating = broker && floatingAddressOf(layout, broker);
   if (floating !== undefined) names.push(ipOf(floating));
   const issue = async (role: 'node' | 'console', stem: string): Promise<Files> => ({
     [`${stem}.crt`]: await issuer.issue(role, keyAt(`${stem}.key`), names),
   });
   return {
     ...(await issue('node', pathOf(host, 'tls'))),
-    ...(host.isInitial ? await issue('console', pathOf(host, 'console')) : {}),
+    ...(broker?.isInitial === true ? await issue('console', pathOf(host, 'console')) : {}),
   };
 }

@@ -1,11 +1,18 @@
 import { expect, test } from '@jest/globals';
 import { parse } from 'yaml';
-import { configurationOf, withAddresses, withFloatingFiles } from './host-files.js';
+import {
+  configurationOf,
+  inheritedWitness,
+  withAddedService,
+  withAddresses,
+  withFloatingFiles,
+} from './host-files.js';
 import {
   keepingFloatingAddresses,
   planHosts,
   planReplacement,
   withFloatingAddress,
+  withMembers,
 } from './layout.js';
 
 const hosts = planHosts([], ['a', 'b', 'c'], 'broker-a');
@@ -95,4 +102,45 @@ test('a new host cannot have the floating address of another broker group', () =
   expect(() => keepingFloatingAddresses({ ...floating, hosts: added })).toThrow(
     'uses that address',
   );
+});
+
+const oneGroup = withMembers({ ...before, hosts: [] }, 'broker-a', ['a', 'b'], 'c');
+const twoGroups = withMembers(oneGroup, 'broker-b', ['c', 'd'], 'a');
+
+test('a new host takes the broker of a lost one, and its witness with a new node ID', () => {
+  const replaced = planReplacement(twoGroups, { address: 'a' }, 'e');
+  const files = configurationOf(replaced, { address: 'e' });
+  expect(parse(files['broker.yaml']!)).toMatchObject({ brokerGroup: 'broker-a', nodeId: 0 });
+  expect(replaced.hosts.filter(({ joins }) => !joins)).toEqual([]);
+  const lost = `${configurationOf(twoGroups, { address: 'a' })['witness.yaml']}logLevel: warn\n`;
+  expect(parse(inheritedWitness(replaced.witnesses![1]!, lost)['witness.yaml']!)).toEqual({
+    ...parse(files['witness.yaml']!),
+    brokerGroup: 'broker-b',
+    nodeId: 3,
+    logLevel: 'warn',
+  });
+  expect(() => planReplacement(oneGroup, { address: 'a' }, 'c')).toThrow('the host c twice');
+});
+
+test('keepalived runs on the two replicas, and does not know the witness', () => {
+  const floating = withFloatingAddress(twoGroups, 'broker-a', '192.0.2.9/24');
+  const fileAt = (address: string) => configurationOf(floating, { address })['keepalived.conf'];
+  expect(fileAt('a')).toMatch(/unicast_peer \{\s+b\s+\}/);
+  expect(fileAt('c')).toBeUndefined();
+});
+
+test('a Compose file gains the witness, and keeps its edits', () => {
+  const [old, next] = [oneGroup, twoGroups].map((one) => ({ ...one, image: 'mq' }));
+  const read = (name: string): string =>
+    configurationOf(old!, { address: 'a' })[name]!.replace('60s', '90s');
+  const files = withAddedService(old!, next!, { address: 'a' }, read);
+  expect(Object.keys(files).sort()).toEqual(['compose.yaml', 'install.sh', 'witness.yaml']);
+  const { dataDir } = parse(files['witness.yaml']!) as { dataDir: string };
+  expect(parse(files['compose.yaml']!).services).toMatchObject({
+    broker: { stop_grace_period: '90s' },
+    witness: {
+      environment: { RAFTMQ_DATA_DIR: dataDir },
+      volumes: expect.arrayContaining([`${dataDir}:${dataDir}`]),
+    },
+  });
 });

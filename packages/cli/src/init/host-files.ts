@@ -7,21 +7,30 @@ import { parseDocument, stringify } from 'yaml';
 import { LAUNCHER } from '../launcher.js';
 import { NODE_NAME } from './certificates.js';
 import {
+  brokerAt,
   floatingAddressOf,
   membersOf,
   type Host,
   ipOf,
   type Layout,
+  type Machine,
   peerOf,
   PORTS,
   serviceAddresses,
+  type Witness,
+  witnessAt,
+  witnessOf,
+  witnessPeerOf,
 } from './layout.js';
 
 /** File contents by relative path. */
 export type Files = Record<string, string>;
 
+type Service = 'broker' | 'namesrv' | 'console' | 'witness';
+
 const ETC = '/etc/raftmq';
 const DATA = '/var/lib/raftmq';
+const WITNESS_DATA = '/var/lib/raftmq-witness';
 const SECURITY = {
   clusterSecretFile: `${ETC}/cluster-secret`,
   tlsMode: 'enforcing',
@@ -36,12 +45,20 @@ export function readTemplate(name: string): string {
 }
 
 /** All files of a host except its secrets and certificates. */
-export function configurationOf(layout: Layout, host: Host): Files {
-  const services = host.isInitial ? ['broker', 'namesrv', 'console'] : ['broker'];
+export function configurationOf(layout: Layout, machine: Machine): Files {
+  const host = brokerAt(layout, machine);
+  const witness = witnessAt(layout, machine);
+  const services: Service[] = host === undefined ? [] : ['broker'];
+  if (host?.isInitial === true) services.push('namesrv', 'console');
+  if (witness !== undefined) services.push('witness');
   const units = layout.image === null ? services.map((name) => `raftmq-${name}.service`) : [];
-  const files: Files = { 'broker.yaml': stringify(brokerSettings(layout, host)) };
-  for (const name of ['install.sh', 'broker.env', ...units]) files[name] = readTemplate(name);
-  if (layout.image !== null) files['compose.yaml'] = composeFile(layout.image, host);
+  const files: Files = {};
+  for (const name of ['install.sh', ...units]) files[name] = readTemplate(name);
+  if (layout.image !== null) files['compose.yaml'] = composeFile(layout.image, services);
+  if (witness !== undefined) files['witness.yaml'] = stringify(witnessSettings(layout, witness));
+  if (host === undefined) return files;
+  files['broker.yaml'] = stringify(brokerSettings(layout, host));
+  files['broker.env'] = readTemplate('broker.env');
   if (host.isInitial) {
     // The broker has the default metrics port.
     files['namesrv.yaml'] = stringify({
@@ -53,6 +70,39 @@ export function configurationOf(layout: Layout, host: Host): Files {
     files['console.env'] = consoleVariables(layout, host);
   }
   return { ...files, ...keepalivedFiles(layout, host) };
+}
+
+/**
+ * The files that give an installed host a further service: a witness beside its broker, or the
+ * reverse. All that the operator has edited is kept.
+ */
+export function withAddedService(
+  before: Layout,
+  layout: Layout,
+  machine: Machine,
+  read: (name: string) => string,
+): Files {
+  const existing = configurationOf(before, machine);
+  const all = configurationOf(layout, machine);
+  const files = Object.fromEntries(Object.entries(all).filter(([name]) => !(name in existing)));
+  // An older script does not know the service.
+  files['install.sh'] = all['install.sh']!;
+  if (layout.image === null) return files;
+  const compose = parseDocument(read('compose.yaml'));
+  const path = ['services', 'witness.yaml' in files ? 'witness' : 'broker'];
+  compose.setIn(path, parseDocument(all['compose.yaml']!).getIn(path));
+  return { ...files, 'compose.yaml': compose.toString({ lineWidth: 0 }) };
+}
+
+/**
+ * The settings of a witness, with all that the operator has edited for the one that it replaces.
+ * @param text the `witness.yaml` of that one
+ */
+export function inheritedWitness({ address, nodeId, replaces }: Witness, text: string): Files {
+  const settings = parseDocument(text);
+  settings.set('nodeId', nodeId);
+  if (settings.get('host') === replaces?.address) settings.set('host', address);
+  return { 'witness.yaml': String(settings) };
 }
 
 /**
@@ -164,7 +214,7 @@ export function withAdmissions(layout: Layout, host: Host, read: (name: string) 
   return files;
 }
 
-function listenHost({ address }: Host): string {
+function listenHost({ address }: Machine): string {
   return isIP(address) === 6 ? '::' : '0.0.0.0';
 }
 
@@ -172,11 +222,13 @@ function brokerSettings(layout: Layout, host: Host): object {
   const { brokerGroup, nodeId, address } = host;
   const floating = floatingAddressOf(layout, host);
   const replicas = layout.hosts.filter((other) => other.brokerGroup === brokerGroup);
+  const witness = witnessOf(layout, brokerGroup);
+  const peers = replicas.map(peerOf).concat(witness === undefined ? [] : witnessPeerOf(witness));
   return {
     cluster: layout.cluster,
     brokerGroup,
     nodeId,
-    ...(host.joins ? { join: true } : { peers: replicas.map(peerOf) }),
+    ...(host.joins ? { join: true } : { peers }),
     host: listenHost(host),
     internalHost: address,
     advertisedHost: address,
@@ -190,6 +242,20 @@ function brokerSettings(layout: Layout, host: Host): object {
   };
 }
 
+/** Only brokers connect to a witness, so it requires TLS during a migration too. */
+function witnessSettings(layout: Layout, witness: Witness): object {
+  return {
+    cluster: layout.cluster,
+    brokerGroup: witness.brokerGroup,
+    nodeId: witness.nodeId,
+    host: listenHost(witness),
+    // A broker and a NameServer on this host have 5557 and 5558.
+    metricsPort: 5556,
+    dataDir: WITNESS_DATA,
+    ...SECURITY,
+  };
+}
+
 function consoleVariables(layout: Layout, host: Host): string {
   const names = [host.address, ...layout.altNames].filter((name) => isIP(name) === 0);
   return `CONSOLE_PORT=${PORTS.console}
@@ -200,7 +266,7 @@ RAFTMQ_TLS_CA=${ETC}/ca.crt
 `;
 }
 
-function composeFile(image: string, { isInitial }: Host): string {
+function composeFile(image: string, services: readonly Service[]): string {
   const common = {
     image,
     user: '${NODE_USER:?run install.sh}',
@@ -222,7 +288,15 @@ function composeFile(image: string, { isInitial }: Host): string {
     volumes: [...common.volumes, `${DATA}:${DATA}`],
   };
   const https = `--https-cert ${ETC}/console.crt --https-key ${ETC}/console.key`;
-  const others = {
+  const all = {
+    broker,
+    witness: {
+      ...common,
+      command: `witness --config ${ETC}/witness.yaml`,
+      // The image sets this variable, which overrides the file.
+      environment: { RAFTMQ_DATA_DIR: WITNESS_DATA },
+      volumes: [...common.volumes, `${WITNESS_DATA}:${WITNESS_DATA}`],
+    },
     namesrv: { ...common, command: `namesrv --config ${ETC}/namesrv.yaml` },
     console: {
       ...common,
@@ -232,7 +306,10 @@ function composeFile(image: string, { isInitial }: Host): string {
     },
   };
   return stringify(
-    { name: 'raftmq-host', services: { broker, ...(isInitial ? others : {}) } },
+    {
+      name: 'raftmq-host',
+      services: Object.fromEntries(services.map((name) => [name, all[name]])),
+    },
     { aliasDuplicateObjects: false, lineWidth: 0 },
   );
 }

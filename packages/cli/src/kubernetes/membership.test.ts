@@ -77,3 +77,23 @@ test('a running pod is added under its own node id, without waiting for the othe
     awaited: ['the pod mq-a-3', 'a leader of b'],
   });
 });
+
+const WITNESS = { witness: { id: 2, voter: true } };
+
+test('a witness is neither turned on nor off, and an unchanged release removes nothing', () => {
+  const withWitness = new Map([group('a', [0, 1], [0, 1], WITNESS)]);
+  expect(planRemovals(releaseOf(2, 'a'), withWitness).replicas).toEqual([]);
+  for (const replicas of [1, 3])
+    expect(() => planRemovals(releaseOf(replicas, 'a'), withWitness)).toThrow('with a witness');
+  expect(() => planRemovals(releaseOf(2, 'a'), new Map([group('a', THREE)]))).toThrow(
+    'without a witness',
+  );
+});
+
+test('a release with two replicas waits until the witness votes', () => {
+  const awaited = (more: Partial<MembershipReport>): readonly string[] =>
+    planAdditions(releaseOf(2, 'a'), new Map([group('a', [0, 1], [0, 1], more)])).awaited;
+  expect(awaited(WITNESS)).toEqual([]);
+  for (const more of [{}, { witness: { id: 2, voter: false } }])
+    expect(awaited(more)).toEqual([expect.stringContaining('mq-a-witness-0')]);
+});

@@ -1,6 +1,6 @@
 import { MqError } from '@raftmq/base';
 import { newestReport, nodeIdAt, positionOf, type MembershipReport } from '@raftmq/protocol';
-import { peerOf, type Release, type Reports } from './release.js';
+import { hasWitnesses, peerOf, type Release, type Reports } from './release.js';
 
 /** The replicas to add to or remove from one broker group, as `raftmq raft` takes them. */
 export interface ReplicaChange {
@@ -74,6 +74,8 @@ function replicasProblem(release: Release, reports: readonly MembershipReport[])
       ? null
       : `waits for its ${founders} initial replicas, so it cannot change to ${replicas}: get its pods running first (for example with spread=preferred), or uninstall the release and delete its volume claims`;
   }
+  if (hasWitnesses(release) ? surplusOf(release, group).length > 0 : group.witness !== undefined)
+    return `was installed ${group.witness === undefined ? 'without' : 'with'} a witness, and the chart cannot change that: keep witness.enabled and broker.replicas, or install a new release and mirror this one into it`;
   for (let position = 0; position < replicas; position++) {
     if (nodeIdAt(position, group.removed) === null)
       return `has used all node ids for pod ${position}: add a new broker group, and remove this one`;
@@ -103,6 +105,10 @@ export function planAdditions(
       awaited.push(`a leader of ${brokerGroup}`);
       continue;
     }
+    if (hasWitnesses(release) && group.witness?.voter !== true)
+      awaited.push(
+        `the pod ${release.name}-${brokerGroup}-witness-0, with a node ID that ${brokerGroup} has not used (witness.nodeIds)`,
+      );
     for (let position = 0; position < release.replicas; position++) {
       if (group.members.some(({ id, voter }) => voter && positionOf(id) === position)) continue;
       const pod = all.find(

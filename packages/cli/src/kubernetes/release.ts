@@ -19,6 +19,11 @@ export interface Release {
   readonly replicas: number;
 }
 
+/** The chart accepts two replicas only together with a witness, which their leader adds. */
+export function hasWitnesses({ replicas }: Release): boolean {
+  return replicas === 2;
+}
+
 /** The reports of the running brokers, by broker group. */
 export type Reports = ReadonlyMap<string, readonly MembershipReport[]>;
 
