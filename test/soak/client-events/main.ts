@@ -2,9 +2,11 @@
  * Runs all official clients at once, unmodified and with default settings, through faults and
  * operations. The cluster is what `raftmq init` writes for two broker groups with floating addresses.
  *
- *   npm run soak -- client-events [EVENT...] [--client NAME]... [--checkout DIR] [--save]
+ *   npm run soak -- client-events [EVENT...] [--client NAME]... [--checkout DIR] [--witness | --save]
  *
- * `--checkout` takes the servers from another built checkout. `--save` records the figures of these
+ * `--checkout` takes the servers from another built checkout. `--witness` gives both broker groups
+ * two replicas and a witness on a third machine; the cluster then has two NameServers.
+ * `--save` records the figures of these
  * events for docs/reference/client-events.md. The logs are in `.build/client-events`.
  *
  * Exits with code 1 if a client misses a limit in an event: see `verdict.ts`.
@@ -40,6 +42,7 @@ const { values, positionals } = parseArgs({
   options: {
     client: { type: 'string', multiple: true, default: [] },
     checkout: { type: 'string', default: CHECKOUT },
+    witness: { type: 'boolean', default: false },
     save: { type: 'boolean', default: false },
   },
 });
@@ -56,6 +59,8 @@ const events = select(EVENTS, positionals);
 const clients = select(CLIENTS, values.client);
 if (values.save && clients.length < CLIENTS.length)
   throw new Error('--save records whole events; remove --client');
+if (values.save && values.witness)
+  throw new Error('--save records the figures of three replicas; remove --witness');
 
 const startedAtMs = Date.now();
 const progress = (text: string): void => say(`[${new Date().toISOString().slice(11, 19)}] ${text}`);
@@ -100,7 +105,7 @@ async function main(): Promise<void> {
   rmSync(LOGS, { recursive: true, force: true });
   mkdirSync(LOGS, { recursive: true });
   progress('starting the cluster');
-  const stage = new Stage(launcherOf(values.checkout), LOGS);
+  const stage = new Stage(launcherOf(values.checkout), LOGS, values.witness);
   await stage.open(clients);
   progress('waiting until all clients send and receive');
   const late = await stage.settle(START_TIMEOUT_MS);

@@ -33,13 +33,15 @@ export class Stage {
   /**
    * @param launcher the `raftmq` command of the build to install
    * @param directory for the logs, and the files of the applications
+   * @param hasWitnesses two replicas and a witness, instead of three replicas
    */
-  constructor(launcher: string, directory: string) {
+  constructor(launcher: string, directory: string, hasWitnesses: boolean) {
     this.#directory = directory;
     this.site = new Installation(
       'host',
       ['--floating-address', `${FLOATING_ADDRESS}/24`],
       launcher,
+      hasWitnesses,
     );
   }
 

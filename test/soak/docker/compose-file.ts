@@ -10,15 +10,19 @@ interface Service {
   readonly ports?: readonly string[];
 }
 
-/** The services of `deploy/compose.yaml`, with variables replaced as Compose does it. */
-export function servicesWith(variables: Record<string, string> = {}): Record<string, Service> {
-  const text = readFileSync(join(CHECKOUT, 'deploy', 'compose.yaml'), 'utf8').replace(
+/** The services of a Compose file in `deploy/`, with variables replaced as Compose does it. */
+export function servicesWith(
+  variables: Record<string, string> = {},
+  file = 'compose.yaml',
+): Record<string, Service> {
+  const text = readFileSync(join(CHECKOUT, 'deploy', file), 'utf8').replace(
     /\$\$|\$\{(\w+):-([^}]*)\}/g,
     (_all, name?: string, fallback?: string) =>
       name === undefined ? '$' : (variables[name] ?? fallback!),
   );
+  const customTags = [{ tag: '!reset', collection: 'seq' as const }];
   return (
-    parse(text, { merge: true, schema: 'failsafe', maxAliasCount: -1 }) as {
+    parse(text, { customTags, merge: true, schema: 'failsafe', maxAliasCount: -1 }) as {
       services: Record<string, Service>;
     }
   ).services;

@@ -1,4 +1,4 @@
-/* Machines that run what `raftmq init` writes for them: a broker, a NameServer, and keepalived. */
+/* Machines that run what `raftmq init` writes for them: a broker, a NameServer and keepalived, or a witness. */
 import { execFile, execFileSync } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdtempSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -11,12 +11,14 @@ export const FLOATING_ADDRESS = '10.0.0.200';
 
 const COMMAND_ENV = { ...process.env, XDG_CONFIG_HOME: SCRATCH };
 
-type Service = 'namesrv' | 'broker' | 'keepalived';
+type Service = 'namesrv' | 'broker' | 'witness' | 'keepalived';
 
 /** A machine with its services. */
 export class Host {
   readonly machine: Machine;
   readonly brokerGroup: string;
+  /** It runs the witness of its broker group, and nothing else. */
+  readonly isWitness: boolean;
   readonly running: Partial<Record<Service, Process>> = {};
   readonly #files: string;
   readonly #launcher: string;
@@ -26,6 +28,7 @@ export class Host {
     this.brokerGroup = brokerGroup;
     this.#launcher = launcher;
     this.#files = `${directory}/hosts/${machine.address}`;
+    this.isWitness = existsSync(`${this.#files}/witness.yaml`);
     for (const name of readdirSync(this.#files).filter((one) => /\.(yaml|conf)$/.test(one))) {
       const text = readFileSync(`${this.#files}/${name}`, 'utf8')
         .replaceAll('/etc/raftmq', this.#files)
@@ -48,6 +51,12 @@ export class Host {
       '--config',
       `${this.#files}/${name}.yaml`,
     ];
+    if (this.isWitness) {
+      // All machines have the same host name.
+      const machineName = { RAFTMQ_MACHINE_NAME: this.machine.name };
+      this.running.witness ??= this.machine.start(server('witness'), machineName);
+      return;
+    }
     if (existsSync(`${this.#files}/namesrv.yaml`))
       this.running.namesrv ??= this.machine.start(server('namesrv'));
     this.running.broker ??= this.machine.start(server('broker'), variables);
@@ -85,7 +94,7 @@ export class Host {
 
   async powerOff(): Promise<void> {
     await Promise.all(
-      (['broker', 'namesrv', 'keepalived'] as const).map((name) => this.stop(name)),
+      (['broker', 'namesrv', 'witness', 'keepalived'] as const).map((name) => this.stop(name)),
     );
   }
 }
@@ -99,20 +108,27 @@ export class Installation {
   readonly clientVariables: NodeJS.ProcessEnv;
   readonly #directory: string;
   readonly #launcher: string;
+  readonly #hasWitnesses: boolean;
 
   /**
    * @param flags for `raftmq init`
    * @param launcher the `raftmq` command of the build to install
+   * @param hasWitnesses whether the last machine of each broker group of three runs only a witness
    */
-  constructor(name: string, flags: readonly string[] = [], launcher = RAFTMQ) {
+  constructor(
+    name: string,
+    flags: readonly string[] = [],
+    launcher = RAFTMQ,
+    hasWitnesses = false,
+  ) {
     const machines = [0, 1, 2].map((id) => new Machine(`${name}-${id}`));
     const directory = (this.#directory = `${SCRATCH}/${name}`);
     this.#launcher = launcher;
-    const hosts = machines.map(({ address }) => address);
-    const args = [launcher, 'init', '--hosts', hosts.join(), '--dir', directory, ...flags];
+    this.#hasWitnesses = hasWitnesses;
+    const args = [launcher, 'init', ...this.#memberFlags(machines), '--dir', directory, ...flags];
     execFileSync(process.execPath, args, { env: COMMAND_ENV });
     this.hosts = machines.map((machine) => new Host(machine, 'broker-a', directory, launcher));
-    const namesrv = hosts.map((host) => `${host}:9876`).join(';');
+    const namesrv = this.#brokerHosts.map(({ machine }) => `${machine.address}:9876`).join(';');
     const secretKey = readFileSync(`${directory}/admin-password`, 'utf8').trim();
     const tls = { rootCertificatesFile: `${directory}/ca.crt` };
     this.admin = new AdminClient({ namesrv, tls, credentials: { accessKey: 'admin', secretKey } });
@@ -136,11 +152,10 @@ export class Installation {
   /** Installs a further broker group on new machines. {@link boot} starts it. */
   async addBrokerGroup(name: string, replicas: number, ...flags: string[]): Promise<void> {
     const machines = Array.from({ length: replicas }, (_, id) => new Machine(`${name}-${id}`));
-    const hosts = ['--hosts', machines.map(({ address }) => address).join()];
     await this.run(
       'init',
       'add',
-      ...hosts,
+      ...this.#memberFlags(machines),
       '--broker-group',
       name,
       '--dir',
@@ -162,15 +177,16 @@ export class Installation {
     return this.hosts.filter(({ brokerGroup }) => brokerGroup === name);
   }
 
-  /** Starts what does not run, and waits until `raftmq doctor` finds all replicas ready. */
+  /** Starts what does not run, and waits until `raftmq doctor` finds all replicas and witnesses ready. */
   async boot(variables: NodeJS.ProcessEnv = {}): Promise<void> {
     for (const host of this.hosts) host.boot(variables);
     await until(async () => {
       const { nodes, findings } = await this.admin.cluster.diagnose();
       const isStarting = findings.some(
-        ({ code, failing }) => failing || /catching-up|recovering|behind/.test(code),
+        ({ code, failing }) =>
+          failing || /catching-up|recovering|behind|witness-inactive|sole-copy/.test(code),
       );
-      return nodes.filter(({ up }) => up).length === this.hosts.length && !isStarting;
+      return nodes.filter(({ up }) => up).length === this.#brokerHosts.length && !isStarting;
     }, 'the cluster serves requests');
   }
 
@@ -186,5 +202,17 @@ export class Installation {
       await this.admin.brokerGroups.transferLeadership(name, { to: to! });
       return false;
     }, 'the holder of the floating address leads');
+  }
+
+  get #brokerHosts(): Host[] {
+    return this.hosts.filter(({ isWitness }) => !isWitness);
+  }
+
+  /** The flags of `raftmq init` that name the machines of a broker group. */
+  #memberFlags(machines: readonly Machine[]): string[] {
+    const addresses = machines.map(({ address }) => address);
+    const witness =
+      this.#hasWitnesses && addresses.length === 3 ? ['--witness', addresses.pop()!] : [];
+    return ['--hosts', addresses.join(), ...witness];
   }
 }

@@ -8,7 +8,7 @@ export const rollingRestart: ClusterEvent = {
   kind: 'operation',
   async run(stage) {
     for (const host of stage.site.hosts)
-      for (const service of ['broker', 'namesrv'] as const) {
+      for (const service of ['broker', 'namesrv', 'witness'] as const) {
         if (host.running[service] === undefined) continue;
         await host.stop(service, 'SIGTERM');
         await stage.boot();
