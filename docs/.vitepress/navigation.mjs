@@ -27,7 +27,7 @@ const sections = [
     'operate',
     `install rocketmq-scripts compose kubernetes console failover addresses load-balancers
      production security users tls audit quotas consumer-groups lanes apply
-     monitoring scaling tiered-storage master-slave upgrade
+     monitoring scaling tiered-storage master-slave witness upgrade
      backup staging-copy disk-faults disaster-recovery mirror migration on-call troubleshooting debug-bundle`,
     true,
   ),
