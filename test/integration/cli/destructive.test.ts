@@ -62,7 +62,7 @@ const HARMLESS = [
   'raft transfer', 'raft scrub', 'raft add', 'user create', 'user password', 'user update',
   'user enable', 'user disable', 'user keys', 'acl grant', 'acl deny', 'acl revoke', 'acl import', 'quota set', 'quota delete',
   // Servers, clients and jobs, which run unattended. The values of the Helm chart confirm its steps.
-  'dev', 'broker', 'namesrv', 'console', 'demo', 'quickstart', 'quickstart producer', 'quickstart consumer', 'backup', 'restore',
+  'dev', 'broker', 'namesrv', 'witness', 'console', 'demo', 'quickstart', 'quickstart producer', 'quickstart consumer', 'backup', 'restore',
   'restore topic', 'mirror', 'migrate copy', 'kubernetes prepare', 'kubernetes reconcile', 'bench produce', 'bench consume', 'bench pull',
   'bench pipe', 'bench backlog',
 ];
