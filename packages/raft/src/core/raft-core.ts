@@ -194,7 +194,8 @@ export class RaftCore {
       return { ...witness, soleId, isActive: false, canFailOver: false };
     }
     const { countsTowardQuorum, contactMs, hasSoleMark, isMarkStored, index } = progress;
-    const isActive = countsTowardQuorum && nowMs - contactMs < config.leaseMs;
+    const isActive =
+      progress.hasResponded && countsTowardQuorum && nowMs - contactMs < config.leaseMs;
     const { recovery, matchIndex } = leader!.progress[0]!;
     const isCurrent = recovery === 0 && matchIndex >= Math.max(index, leader!.noopIndex);
     const canFailOver = isActive && !hasSoleMark && isMarkStored && isCurrent;

@@ -4,6 +4,8 @@ import { type NodeId, type WitnessResponse } from './types.js';
 export class WitnessProgress {
   readonly id: NodeId;
   isVoter = false;
+  /** Until then, this leader knows neither that the witness runs, nor its mark. */
+  hasResponded = false;
   /** As in `Progress`. */
   contactMs: number;
   readRound = 0;
@@ -67,6 +69,7 @@ export class WitnessProgress {
   }
 
   responded({ sentAtMs, readRound, sequence, soleId, recovery }: WitnessResponse): void {
+    this.hasResponded = true;
     this.contactMs = Math.max(this.contactMs, sentAtMs);
     this.readRound = Math.max(this.readRound, readRound);
     if (recovery !== this.recovery) this.admissionIndex = 0;
