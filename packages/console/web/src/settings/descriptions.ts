@@ -205,6 +205,8 @@ export const CHINESE_DESCRIPTIONS: Readonly<Record<string, string>> = {
     '何时确认发送。SYNC_DOUBLE_WRITE：多数副本存储后。ASYNC：Leader 存储后，Leader 故障可能丢失已确认的消息。其他值为主从模式：SYNC_MASTER 等待 SLAVE，ASYNC_MASTER 不等待。',
   requireSlave:
     '从未有过从节点的 SYNC_MASTER 是否返回 SLAVE_NOT_AVAILABLE。broker.conf 中的 inSyncReplicas=2 会开启此项。',
+  minInSyncReplicas:
+    '用于带见证节点的 Broker 组。1：一个副本宕机时，另一个副本以一份数据确认发送；2：此时拒绝发送。',
   slaveTimeoutMs: 'SYNC_MASTER 等待从节点多久后返回 FLUSH_SLAVE_TIMEOUT。',
   maxSlaveLagBytes: '从节点落后超过此值时，SYNC_MASTER 不再等待，直接返回 SLAVE_NOT_AVAILABLE。',
   maxAsyncLagMs:
