@@ -11,7 +11,7 @@ import { CHECKOUT } from '../../checkout.js';
 
 const root = CHECKOUT;
 const launcher = join(root, 'packages/cli/bin/raftmq.js');
-const OWN_BUNDLES = ['broker', 'namesrv', 'sim', 'chaos'];
+const OWN_BUNDLES = ['broker', 'namesrv', 'witness', 'sim', 'chaos'];
 
 /** Runs a command line: in this process if the CLI handles it, otherwise through the launcher. */
 async function run(line: string): Promise<{ code: number | null; out: string; err: string }> {
