@@ -28,6 +28,7 @@ export const EXEMPT_COMMANDS: Readonly<Record<string, string>> = {
   dev: 'starts its own cluster',
   broker: 'is a server',
   namesrv: 'is a server',
+  witness: 'is a server',
   console: 'is a server, whose routes have their own rows',
   completion: 'prints a script',
   init: 'writes local files',
