@@ -218,7 +218,7 @@ describe('usage', () => {
     ['bench produce --fields tag,body', 'a list of tag, key, property'],
     ['bench produce --topics 10000 --batch 100', 'exceeds 256 MiB'],
     ['bench produce --protocol amqp', 'did you mean "grpc"?'],
-    ['dev --replicas 2', 'must be one of 1, 3, 5'],
+    ['dev --replicas 4', 'must be one of 1, 2, 3, 5'],
   ])('%s', async (line, text) => {
     const { code, notes } = await run(line);
     expect(code).toBe(2);
