@@ -45,6 +45,7 @@ interface Corrected {
 export class ClockOperator extends SimClient {
   /** The sum of the steps. */
   #offsetMs = 0;
+  #stepCount = 0;
   /** How far group time may be ahead of simulated time. */
   #leadMaxMs = TOLERANCE_MS;
 
@@ -79,6 +80,7 @@ export class ClockOperator extends SimClient {
   #step(byMs: number): void {
     this.tools.world.note(null, `all clocks step by ${byMs}`);
     this.#offsetMs += byMs;
+    this.#stepCount++;
     for (const { skew } of this.nodes) skew.wallOffsetMs += byMs;
   }
 
@@ -130,6 +132,7 @@ export class ClockOperator extends SimClient {
     if (Math.abs(errorMs) > TOLERANCE_MS)
       world.report('corrected-time-shown', `store times are ${errorMs} ms off after a correction`);
     const nowMs = this.#wallMs;
+    const stepCount = this.#stepCount;
     await this.call({
       label: 'search by time',
       run: async (messaging) => {
@@ -142,8 +145,8 @@ export class ClockOperator extends SimClient {
         const from = await at(corrected.wallMs - TOLERANCE_MS);
         const after = await at(nowMs + TOLERANCE_MS);
         const first = await groupOffsets.query(TOPIC, 0, { kind: 'beginning' });
-        // A slow request may arrive after the next step.
-        const isCurrent = Math.abs(this.#wallMs - nowMs) < TOLERANCE_MS;
+        // A slow request may arrive after further steps, even after two that cancel each other.
+        const isCurrent = stepCount === this.#stepCount;
         if (!isCurrent || offsetMs !== messaging.clockCorrections.offsetMs) return;
         if (from > Math.max(first, corrected.endOffset) || after < end)
           world.report(
