@@ -96,10 +96,10 @@ export class BrokerChecker {
       wasReset: (name) => {
         if (options.keepsLog === true) this.listeners.wasReset(name);
       },
+      groupDeleted: (group) => this.listeners.groupDeleted(group),
       moving: (name, offset, cause) => {
         const isReset = cause === 'reset-offsets' && this.resetGroups.has(name.group);
         const isStart = cause === 'open-queues' && this.oracle.groups.get(name.group)!.startsAtLast;
-        if (cause === 'delete-group') this.listeners.groupDeleted(name.group);
         this.listeners.moving(name, offset, isReset || isStart);
       },
     });

@@ -40,6 +40,7 @@ interface OracleOptions {
   readonly moving?: (name: DeliveryName, offset: number, cause: Command['kind']) => void;
   /** Called after an operator's reset. A consumer that moves its own offset back is not one. */
   readonly wasReset?: (name: DeliveryName) => void;
+  readonly groupDeleted?: (group: string) => void;
 }
 
 interface TopicModel {
@@ -311,6 +312,7 @@ export class LogOracle {
       case 'delete-group':
         if (this.lanes.refusesDeletion(command.name, result)) return;
         this.lanes.groupDeleted(command.name);
+        if (this.groups.has(command.name)) this.#options.groupDeleted?.(command.name);
         for (const key of this.groups.get(command.name)?.deliveries.keys() ?? []) {
           const [topic, id] = key.split('/');
           this.#options.moving?.(
