@@ -58,7 +58,7 @@ describeWith('minio')('a clone of a master with S3', () => {
     const trusted = { trustDataCopy: true, trustLogAfterPowerLoss: true };
     await (await copy.start(trusted)).ready();
     await archiveMore();
-    expect(await changeEverything(staging)).toContain('topic delete orders --yes');
+    expect(await changeEverything(staging, cluster)).toContain('topic delete orders --yes');
     await staging.eventually('the copy says why it does not use the bucket', async () =>
       (await findingsOf(staging, 's3-failing')).includes('raftmq detach'),
     );

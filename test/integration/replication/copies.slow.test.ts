@@ -86,7 +86,7 @@ test('a clone of a whole broker group works, and changes nothing at the original
   expect(await findingsOf(staging, 'data-copy')).toContain('raftmq detach');
 
   await expectNoAddressOf(cluster, staging);
-  expect(await changeEverything(staging)).toEqual(
+  expect(await changeEverything(staging, cluster)).toEqual(
     expect.arrayContaining(['topic create experiment', 'config set retentionMs 1h --yes']),
   );
   expect(await stateOf(cluster)).toEqual(before);
@@ -113,7 +113,7 @@ test('detach makes one replica a cluster of its own, also without a record of it
   await expectNoAddressOf(cluster, staging);
   await staging.run('cluster', 'forget', 'broker-b', '--yes');
   expect(await staging.run('group', 'list')).toContain('billing');
-  expect(await changeEverything(staging)).toContain('topic delete orders --yes');
+  expect(await changeEverything(staging, cluster)).toContain('topic delete orders --yes');
   expect(await stateOf(cluster)).toEqual(before);
   expect(await findingsOf(cluster, 'copy-refused')).toBe('[]');
   expect(await findingsOf(staging, 'data-copy')).toBe('[]');
@@ -131,7 +131,7 @@ test('a clone that first boots while its original is down is refused later', asy
   const before = await stateOf(cluster);
   await staging.start();
   await untilNamed(cluster, copy);
-  expect(await changeEverything(staging)).toContain('topic create experiment');
+  expect(await changeEverything(staging, cluster)).toContain('topic create experiment');
   expect(await stateOf(cluster)).toEqual(before);
 });
 

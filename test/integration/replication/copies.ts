@@ -94,11 +94,11 @@ export async function cloneOf(
 }
 
 /** @returns the commands that succeeded */
-export async function changeEverything(staging: Cluster): Promise<string[]> {
+export async function changeEverything(staging: Cluster, original: Cluster): Promise<string[]> {
   const done: string[] = [];
   for (const [name, text] of Object.entries(FILES))
     writeFileSync(join(staging.directory, name), text);
-  const { stdout: listed } = await staging.cli('message list --topic orders --json --count 1');
+  const { stdout: listed } = await original.cli('message list --topic orders --json --count 1');
   const [, id] = /"messageId": ?"(\w+)"/.exec(listed)!;
   const filled = (word: string): string =>
     word.replace('$ID', id!).replace('$FILE', staging.directory);
