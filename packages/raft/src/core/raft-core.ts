@@ -184,6 +184,11 @@ export class RaftCore {
     return refusalOf(this.#replica, this.#replica.leader, change);
   }
 
+  /** See `Replica.electors`. */
+  get electors(): readonly NodeId[] {
+    return this.#replica.electors;
+  }
+
   /** Null if the group has no witness. */
   get witness(): WitnessStatus | null {
     const { witness, leader, peers, isOutdated, nowMs, config } = this.#replica;

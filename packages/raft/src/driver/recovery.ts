@@ -94,9 +94,8 @@ export class Recovery {
     );
   }
 
-  #waits({ id, voters, witness }: RaftCore, nowMs: number): void {
+  #waits({ id, electors }: RaftCore, nowMs: number): void {
     const { logger, isConnected } = this.#options;
-    const electors = voters.concat(witness?.voter === true ? witness.id : []);
     const missing = electors.filter((peer) => peer !== id && !isConnected(peer));
     if (missing.length === 0) return;
     const suppressed = this.#logLimiter.pass(nowMs);
