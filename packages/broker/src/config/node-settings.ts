@@ -583,7 +583,7 @@ export function configuredPeers({ join, peers, nodeId }: NodeSettings): readonly
   return join ? [] : parsePeers(peers, nodeId);
 }
 
-/** What follows the id in a line of `peers`: the address of a member, as the log has it. */
+/** A witness in `peers`, with its Raft port. */
 export interface WitnessPeer extends HostPort {
   readonly nodeId: number;
 }
@@ -595,6 +595,7 @@ export function readWitness(item: string): WitnessPeer | null {
   return parsed && { nodeId: Number(id), ...parsed };
 }
 
+/** What follows the id in a line of `peers`: the address of a member, as the log has it. */
 export function memberAddress({ raftHost, raftPort, grpcHost, grpcPort }: Peer): string {
   return `${formatHostPort(raftHost, raftPort)}@${formatHostPort(grpcHost, grpcPort)}`;
 }

@@ -225,7 +225,7 @@ function appendMembership(
   appendOwn(replica, leader, sealMembership(replica, members, removed, options));
 }
 
-/** Seals the next entry of this term as a membership entry. Without that option, the witness stays. */
+/** Seals the next entry of this term as a membership entry. `options.witness` replaces the witness. */
 export function sealMembership(
   replica: Replica,
   members: readonly Member[],
