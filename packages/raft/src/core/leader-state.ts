@@ -83,7 +83,7 @@ export class LeaderState {
 
   /**
    * Updates the tracked witness. Call after {@link trackMembers}.
-   * @param followerHeardMs from when the follower has an election timeout to keep up (W2)
+   * @param followerHeardMs from when the follower has an election timeout to make progress (W2)
    */
   trackWitness(member: WitnessMember | null, followerHeardMs: number, nowMs: number): void {
     if (member === null) this.witness = null;

@@ -6,7 +6,9 @@ import { majority, quorumValue } from './quorum.js';
 import { continueAdmission } from './recovery.js';
 import { changeMembers, maybePromoteLearner, maybePromoteWitness, refusalOf } from './changes.js';
 import {
+  countProposal,
   markSoleIfDue,
+  onFollowerAdvanced,
   onFollowerProgress,
   sendToWitness,
   soleDeadlineMs,
@@ -64,6 +66,7 @@ export function onPropose(replica: Replica, leader: LeaderState, entry: Entry): 
     entry.storeTimestampMs >= replica.log.lastStoreTimestampMs,
     'store timestamps never go back',
   );
+  countProposal(replica, leader, entry.frame.length);
   appendOwn(replica, leader, entry);
 }
 
@@ -131,7 +134,10 @@ export function onAppendResponse(
   if (response.success) {
     assert(response.matchIndex <= replica.log.lastIndex, 'only sent entries are acknowledged');
     progress.storeLag.stored(response.matchIndex, replica.nowMs);
+    const { inflightBytes } = progress;
     const hasAdvanced = progress.accepted(response.matchIndex, replica.log.firstIndex);
+    if (hasAdvanced)
+      onFollowerAdvanced(replica, leader, progress, inflightBytes - progress.inflightBytes);
     if (hasAdvanced || progress.countsTowardQuorum !== didCount)
       advanceCommitIndex(replica, leader);
   } else if (!progress.isStaleRejection(response.matchIndex)) {
@@ -204,7 +210,8 @@ export function onFollowerLost(replica: Replica, leader: LeaderState, peer: Node
   const progress = leader.progressOf(peer);
   progress?.connectionLost();
   sendDeferred(replica, leader);
-  if (progress !== undefined && leader.witness !== null) leader.witness.roundBeganMs = -Infinity;
+  if (progress !== undefined && leader.witness !== null)
+    leader.witness.progressMs = leader.witness.roundBeganMs = -Infinity;
   markSoleIfDue(replica, leader);
   if (leader.transferTarget === peer) abortTransfer(leader);
 }

@@ -4,7 +4,7 @@
  *
  *   leader                                   witness
  *     |  commits need both replicas             |  writes nothing
- *     |-- the follower is late: mark "sole" --->|  syncs it
+ *     |-- the follower stalls: mark "sole" ---->|  syncs it
  *     |<------------- that sequence number -----|
  *     |  commits what it has synced             |  votes only for this leader
  *     |  the follower keeps up: stops that      |
@@ -18,6 +18,9 @@ import { appendNoop } from './own-entries.js';
 import { type Progress } from './progress.js';
 import { type Replica } from './replica.js';
 import { type WitnessProgress } from './witness-progress.js';
+
+/** A sole copy may append this share of the bytes that its follower stores, so that the gap closes. */
+const CATCH_UP_SHARE = 3 / 4;
 
 /** Sends a heartbeat, which repeats the newest mark. */
 export function sendToWitness(replica: Replica, leader: LeaderState): void {
@@ -45,20 +48,54 @@ export function witnessMatchIndex(replica: Replica, witness: WitnessProgress): n
 /** When the leader gives up waiting for the follower; Infinity if it does not wait. */
 export function soleDeadlineMs({ config }: Replica, { witness }: LeaderState): number {
   if (witness?.isVoter !== true || witness.isMarkSole) return Infinity;
-  return witness.roundBeganMs + config.minElectionTimeoutMs;
+  return witness.progressMs + config.minElectionTimeoutMs;
 }
 
-/** Sends a `sole` mark if the follower has disconnected or is late (W2). */
+/** Sends a `sole` mark if the follower has disconnected or stalls (W2). */
 export function markSoleIfDue(replica: Replica, leader: LeaderState): void {
   if (replica.nowMs < soleDeadlineMs(replica, leader)) return;
   leader.witness!.mark(0, 0);
   sendToWitness(replica, leader);
 }
 
+function isCatchingUp({ nowMs, config }: Replica, witness: WitnessProgress): boolean {
+  return witness.isMarkSole && nowMs < witness.progressMs + config.minElectionTimeoutMs;
+}
+
+/** Whether proposals must wait, because the follower would otherwise never catch up (W3). */
+export function waitsForCatchUp(replica: Replica, { witness }: LeaderState): boolean {
+  if (witness === null || !isCatchingUp(replica, witness)) return false;
+  return witness.excessBytes >= replica.config.maxUncommittedBytes;
+}
+
+/** Counts a proposed entry for {@link waitsForCatchUp}. */
+export function countProposal(replica: Replica, { witness }: LeaderState, sizeBytes: number): void {
+  if (witness === null) return;
+  witness.excessBytes = isCatchingUp(replica, witness) ? witness.excessBytes + sizeBytes : 0;
+}
+
+/**
+ * Records that the follower has stored more. While commits wait for it, only entries that it can
+ * commit are progress, so a slow follower causes backpressure, and one that is far behind does not
+ * stall sends (W2).
+ */
+export function onFollowerAdvanced(
+  replica: Replica,
+  { witness, noopIndex }: LeaderState,
+  follower: Progress,
+  storedBytes: number,
+): void {
+  if (witness?.isVoter !== true) return;
+  const commits =
+    follower.countsTowardQuorum && follower.matchIndex >= Math.max(noopIndex, replica.commitIndex);
+  if (commits || witness.isMarkSole) witness.progressMs = replica.nowMs;
+  witness.excessBytes = Math.max(0, witness.excessBytes - storedBytes * CATCH_UP_SHARE);
+}
+
 /**
  * Times the follower in rounds, each of which ends when it has what the leader had stored at the
- * start. Only a round of half the time that begins a `sole` mark ends one, so that a follower which
- * barely keeps up does not stall sends again (W3).
+ * start. Only a round of half an election timeout ends a `sole` mark, so that a follower which
+ * barely responds in time does not stall sends again (W3).
  */
 export function onFollowerProgress(
   replica: Replica,
@@ -72,7 +109,7 @@ export function onFollowerProgress(
   if (follower.matchIndex < witness.roundEndIndex) return;
   const tookMs = replica.nowMs - witness.roundBeganMs;
   witness.roundEndIndex = replica.durableIndex;
-  witness.roundBeganMs = replica.nowMs;
+  witness.progressMs = witness.roundBeganMs = replica.nowMs;
   if (tookMs >= replica.config.minElectionTimeoutMs / 2) return;
   if (Math.min(follower.matchIndex, replica.durableIndex) < noopIndex) return;
   const admits = isAdmissible(replica, witness) ? witness.recovery : 0;

@@ -50,6 +50,7 @@ import {
   quorumContactMs,
   tickLeader,
 } from './leader.js';
+import { waitsForCatchUp } from './marks.js';
 import { type Member, type Membership, type WitnessMember } from './membership.js';
 import { hold, promote, promotionRefusalOf, type PromotionRefusal } from './pair.js';
 import { type Progress, type ProgressState } from './progress.js';
@@ -325,6 +326,7 @@ export class RaftCore {
   get canPropose(): boolean {
     const { leader, config } = this.#replica;
     if (leader === null || leader.transferTarget !== null) return false;
+    if (waitsForCatchUp(this.#replica, leader)) return false;
     return leader.uncommittedBytes < config.maxUncommittedBytes;
   }
 

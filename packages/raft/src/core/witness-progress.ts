@@ -16,9 +16,13 @@ export class WitnessProgress {
   sequence = 0;
   index = 0;
   admits = 0;
-  /** The follower keeps up if it stores this index within an election timeout of `roundBeganMs`. */
+  /** When the follower last made progress; -Infinity after it has disconnected (W2). */
+  progressMs = 0;
+  /** The follower keeps up if it stores this index soon after `roundBeganMs` (W3). */
   roundEndIndex = 0;
   roundBeganMs = 0;
+  /** How far a sole copy has exceeded its share of the follower's catch-up rate (W3). */
+  excessBytes = 0;
   /** With ASYNC_FLUSH, the leader's last entry that is known to survive a power loss (W4). */
   flushedIndex = 0;
   /** From the response with the highest sequence number. */
@@ -56,8 +60,8 @@ export class WitnessProgress {
     return this.isMarkSole && this.isMarkStored && this.countsTowardQuorum;
   }
 
-  startVoting(roundBeganMs: number): void {
-    if (!this.isVoter) this.roundBeganMs = roundBeganMs;
+  startVoting(followerHeardMs: number): void {
+    if (!this.isVoter) this.progressMs = this.roundBeganMs = followerHeardMs;
     this.isVoter = true;
   }
 
@@ -66,6 +70,7 @@ export class WitnessProgress {
     this.sequence++;
     this.index = index;
     this.admits = admits;
+    this.excessBytes = 0;
   }
 
   responded({ sentAtMs, readRound, sequence, soleId, recovery }: WitnessResponse): void {

@@ -1,0 +1,146 @@
+import { beforeEach, expect, test } from '@jest/globals';
+import { createPrng } from '@raftmq/base';
+import { raftCoreConfig } from './config.js';
+import { entryType, sealEntry } from './entry.js';
+import { RaftCore } from './raft-core.js';
+import { MemoryLog } from './testing/memory-log.js';
+import { type Input, type Message } from './types.js';
+import { NEW_WITNESS_RECORD, Witness, type WitnessInput } from './witness.js';
+
+const ENTRY_BYTES = 1_024;
+const STEP_MS = 10;
+const config = raftCoreConfig({
+  maxAppendBytes: ENTRY_BYTES,
+  maxInflightAppends: 8,
+  maxUncommittedBytes: 200 * ENTRY_BYTES,
+});
+const TIMEOUT_MS = config.minElectionTimeoutMs;
+
+let nowMs: number;
+let network: Message[];
+let logs: MemoryLog[];
+let cores: RaftCore[];
+let leader: RaftCore;
+let witness: Witness;
+
+/** Passes an input to a replica whose disk takes no time. */
+function step(id: number, input: Input): void {
+  const core = cores[id]!;
+  const { appends, hardState, sendNow, sendAfterSync } = core.step(input, nowMs, nowMs);
+  logs[id]!.append(appends);
+  network.push(...sendNow, ...sendAfterSync);
+  if (hardState !== null) step(id, { kind: 'saved' });
+  if (appends.length > 0)
+    step(id, { kind: 'synced', throughIndex: appends.at(-1)!.index, term: core.term });
+}
+
+function stepWitness(input: WitnessInput): void {
+  const { save, send } = witness.step(input, nowMs);
+  network.push(...send);
+  if (save !== null) stepWitness({ kind: 'saved' });
+}
+
+function propose(): void {
+  const { lastIndex, endPosition: position } = logs[0]!;
+  const entry = sealEntry(Buffer.alloc(ENTRY_BYTES), {
+    index: lastIndex + 1,
+    term: leader.term,
+    position,
+    type: entryType.records,
+    storeTimestampMs: nowMs,
+    recordCount: 1,
+  });
+  step(0, { kind: 'propose', entry });
+}
+
+/** Delivers all messages, except those behind the first `entries` entries for the follower. */
+function deliver(entries: number): void {
+  const held: Message[] = [];
+  for (let message; (message = network.shift()) !== undefined;) {
+    if (message.to === 2) stepWitness({ kind: 'message', message });
+    else if (message.to === 1 && entries === 0) held.push(message);
+    else {
+      if (message.kind === 'append-request') entries -= message.entries.length;
+      step(message.to, { kind: 'message', message });
+    }
+  }
+  network = held;
+}
+
+/**
+ * Offers the leader `offered` entries in each step, while its follower can store `stored` entries.
+ * @returns how many entries the leader did not accept, and for how long it had the sole copy
+ */
+function run(durationMs: number, offered: number, stored: number) {
+  const result = { refused: 0, soleMs: 0 };
+  for (const endMs = nowMs + durationMs; nowMs < endMs; nowMs += STEP_MS) {
+    step(0, { kind: 'tick' });
+    for (let i = 0; i < offered; i++) {
+      if (leader.canPropose) propose();
+      else result.refused++;
+    }
+    deliver(stored);
+    if (leader.isSole) result.soleMs += STEP_MS;
+  }
+  return result;
+}
+
+beforeEach(() => {
+  nowMs = 0;
+  network = [];
+  const random = createPrng(1);
+  const hardState = { term: 0, votedFor: null };
+  logs = [new MemoryLog(), new MemoryLog()];
+  cores = logs.map(
+    (log, id) => new RaftCore({ id, voters: [0, 1], config, log, hardState, random }),
+  );
+  leader = cores[0]!;
+  witness = new Witness({ id: 2, config, record: NEW_WITNESS_RECORD, participates: false, random });
+  run(3 * TIMEOUT_MS, 0, 8);
+  const change = { kind: 'add-witness', id: 2, address: 'witness' } as const;
+  step(0, {
+    kind: 'change-members',
+    change,
+    addresses: new Map([
+      [0, 'a'],
+      [1, 'b'],
+    ]),
+  });
+  run(TIMEOUT_MS, 0, 8);
+  expect(leader.witness).toMatchObject({ canFailOver: true });
+});
+
+test('a follower that is slower than the producers slows them, and keeps its copy (W2)', () => {
+  const { refused, soleMs } = run(10 * TIMEOUT_MS, 4, 1);
+  expect(soleMs).toBe(0);
+  expect(refused).toBeGreaterThan(0);
+});
+
+test('a follower that stores nothing delays commits by one election timeout (W2)', () => {
+  expect(run(TIMEOUT_MS - 2 * config.heartbeatIntervalMs, 1, 0).soleMs).toBe(0);
+  run(2 * config.heartbeatIntervalMs + STEP_MS, 1, 0);
+  expect(leader.commitIndex).toBe(leader.lastIndex);
+  expect(run(10 * TIMEOUT_MS, 4, 0).refused).toBe(0);
+});
+
+test('a follower catches up although the producers are faster (W3)', () => {
+  run(2 * TIMEOUT_MS, 2, 0);
+  expect(leader.isSole).toBe(true);
+  const { lastIndex } = leader;
+  run(30 * TIMEOUT_MS, 4, 1);
+  expect(leader.isSole).toBe(false);
+  expect(leader.lastIndex - lastIndex).toBeGreaterThan((0.75 * 30 * TIMEOUT_MS) / STEP_MS);
+});
+
+test('producers do not wait for a follower that catches up by itself', () => {
+  run(10 * TIMEOUT_MS, 2, 0);
+  expect(run(30 * TIMEOUT_MS, 2, 3).refused).toBe(0);
+  expect(leader.isSole).toBe(false);
+});
+
+test('producers wait one election timeout for a follower that stops while it catches up', () => {
+  run(10 * TIMEOUT_MS, 2, 0);
+  expect(run(3 * TIMEOUT_MS, 4, 1).refused).toBeGreaterThan(0);
+  run(TIMEOUT_MS + STEP_MS, 4, 0);
+  expect(run(5 * TIMEOUT_MS, 4, 0).refused).toBe(0);
+});
