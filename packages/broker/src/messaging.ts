@@ -233,7 +233,7 @@ export type SlaveFailure = 'SLAVE_NOT_AVAILABLE' | 'FLUSH_SLAVE_TIMEOUT';
 export const SLAVE_FAILURE_TEXTS: Readonly<Record<SlaveFailure, string>> = {
   SLAVE_NOT_AVAILABLE: encodeReason(
     'slave-not-available',
-    'the master has stored the message, but has no slave that is connected and up to date; see "raftmq raft status"',
+    'one replica has stored the message, but no other is connected and up to date; see "raftmq raft status"',
   ),
   FLUSH_SLAVE_TIMEOUT:
     'FLUSH_SLAVE_TIMEOUT: the master has stored the message, but its slave did not confirm it within slaveTimeoutMs',

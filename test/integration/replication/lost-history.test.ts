@@ -192,7 +192,7 @@ test('a synchronous master confirms a decision or a recall only when its slave h
   ];
   await cluster.node(1).stop();
   for (const request of [...requests, ...requests])
-    await expect(request()).rejects.toThrow('a promotion could undo it');
+    await expect(request()).rejects.toThrow('it can still be lost');
   await cluster.node(1).start();
   for (const request of requests)
     await cluster.eventually('it is confirmed', () => request().then(() => true));
@@ -214,10 +214,10 @@ test('a synchronous master confirms a copy only when its slave has it', async ()
   await cluster.node(1).stop();
   await expect(
     copies.append({ ...target, ...cursor, copies: [], messageGroups: [] }),
-  ).rejects.toThrow('a promotion could undo it');
+  ).rejects.toThrow('it can still be lost');
   // A tool must not continue from that cursor, but the master can still be the source of a copy.
   const open = () => TopicCopy.open(cluster.admin, { name: 'mirror', topic: TOPIC });
-  await expect(open()).rejects.toThrow('a promotion could undo it');
+  await expect(open()).rejects.toThrow('it can still be lost');
   expect((await copies.describe())[0]!.isDown).toBe(false);
   await cluster.node(1).start();
   await cluster.eventually('it is confirmed', open);

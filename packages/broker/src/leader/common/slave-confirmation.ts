@@ -2,8 +2,8 @@ import { MqError } from '@raftmq/base';
 import { type Proposer } from './proposals.js';
 
 /**
- * On a synchronous master, waits until the slave has stored all committed entries. Call it also for
- * a repeated request, whose original may not be confirmed.
+ * Requires the second copy of all committed entries, on a synchronous master and with
+ * `minInSyncReplicas` 2. Call it also for a repeated request, whose original may not be confirmed.
  * @param change names the request in the error
  * @throws MqError with `code` if the slave does not confirm; the request is safe to repeat
  */
@@ -18,6 +18,6 @@ export async function requireSlave(
     outcome === 'timeout' ? 'did not confirm it within slaveTimeoutMs' : 'is not available';
   throw new MqError(
     code,
-    `the master has stored the ${change}, but its slave ${cause}, so a promotion could undo it; repeat the request, and see "raftmq raft status"`,
+    `one replica has stored the ${change}, but the other ${cause}, so it can still be lost; repeat the request, and see "raftmq raft status"`,
   );
 }
