@@ -249,6 +249,11 @@ const BENCH: Readonly<Record<string, Program>> = {
     kind: 'check',
     summary: 'CPU cost of the background scrub per send',
   },
+  witness: {
+    source: 'bench/witness.ts',
+    kind: 'check',
+    summary: 'CPU time and disk space of two replicas and a witness, compared with three replicas',
+  },
   timers: {
     source: 'bench/timers.ts',
     kind: 'check',
