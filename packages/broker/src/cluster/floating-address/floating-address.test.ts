@@ -20,9 +20,11 @@ let sent: peerProto.NoteHolderRequest[];
 let reset: number[];
 let isReachable: boolean;
 let isIsolated: boolean;
+let isAlone: boolean;
 
 beforeEach(() => {
   [clock, sent, reset, isReachable, isIsolated] = [new ManualClock(), [], [], true, false];
+  isAlone = false;
   own = { holds: false, isDraining: false, isRouted: false, connections: [] };
   jest
     .spyOn(os, 'networkInterfaces')
@@ -37,7 +39,7 @@ beforeEach(() => {
     peers: {
       async askOthers(_, note) {
         sent.push(note as never);
-        return [{ nodeId: 1, response: { hasReached: isReachable } }] as never;
+        return (isAlone ? [] : [{ nodeId: 1, response: { hasReached: isReachable } }]) as never;
       },
     },
     probePort: async () => (isReachable ? 'open' : 'unreachable'),
@@ -124,6 +126,26 @@ test.each([
     await pass(seconds, ...holders);
     expect([own.isRouted, codes()]).toEqual([isRouted, findings]);
   }
+});
+
+test.each([
+  ['a client on another host', [connection(1)], true],
+  ['only a client on its own host', [{ ...connection(1), remoteHost: ADDRESS }], false],
+  ['no client', [], false],
+])('while the other replica is down, a holder with %s', async (_, connections, isRouted) => {
+  await pass(5, 1);
+  isAlone = own.holds = true;
+  own.connections = connections;
+  await pass(30);
+  expect([own.isRouted, codes()]).toEqual([isRouted, []]);
+});
+
+test('a connection does not overrule a replica that cannot connect', async () => {
+  own.holds = true;
+  own.connections = [connection(1)];
+  isReachable = false;
+  await pass(15);
+  expect([own.isRouted, codes()]).toEqual([false, ['floating-address-unreachable']]);
 });
 
 test('an address that gets its first holder late is not reported as unreachable at once', async () => {

@@ -59,6 +59,7 @@ export class FloatingAddress {
   readonly #holders = new Holders();
   readonly #task: PeriodicTask;
   readonly #startedAtMs: number;
+  #ownHosts: ReadonlySet<string> = new Set();
   #holds = false;
   #isRouted = false;
   /** The last note that was sent. */
@@ -198,9 +199,9 @@ export class FloatingAddress {
     const { settings, addresses, clock, logger, resets, draining, isIsolated } = this.#options;
     const { floatingAddress: address, nodeId } = settings;
     const nowMs = clock.monotonicMs();
-    const holds = Object.values(networkInterfaces()).some((all) =>
-      all?.some((one) => one.address === address),
-    );
+    const interfaces = Object.values(networkInterfaces()).flatMap((all) => all ?? []);
+    this.#ownHosts = new Set(interfaces.map((one) => one.address));
+    const holds = this.#ownHosts.has(address);
     if (holds !== this.#holds) {
       this.#holds = holds;
       logger.info({ address }, holds ? 'floating address acquired' : 'floating address released');
@@ -242,9 +243,18 @@ export class FloatingAddress {
       connections: connections.slice(0, CONNECTIONS_MAX),
     };
     void peers.askOthers('NoteHolder', note, NOTE_INTERVAL_MS).then((all) => {
-      if (all.some(({ response }) => response.hasReached))
+      if (all.length === 0) this.#observeAlone(connections);
+      else if (all.some(({ response }) => response.hasReached))
         this.#holders.reached(clock.monotonicMs());
     });
+  }
+
+  /** No other replica can probe the address, as when one of two is down. A client shows that it works. */
+  #observeAlone(connections: readonly TcpConnection[]): void {
+    const nowMs = this.#options.clock.monotonicMs();
+    this.#holders.notProbed(nowMs);
+    if (this.#holds && connections.some(({ remoteHost }) => !this.#ownHosts.has(remoteHost)))
+      this.#holders.reached(nowMs);
   }
 
   #resetOthers(): void {

@@ -20,20 +20,25 @@ export class Holders {
   readonly #notes = new Map<number, HolderNote & { readonly atMs: number }>();
   /** The last time at which there was exactly one holder. */
   #singleAtMs = -Infinity;
-  /** When it last got a holder, after more time without one than a move takes. */
-  #heldSinceMs = -Infinity;
+  /** Since when it has had a holder, apart from moves, and another replica to probe it. */
+  #probedSinceMs = -Infinity;
   #reachedAtMs = -Infinity;
 
   note(note: HolderNote, nowMs: number): void {
     this.#notes.set(note.nodeId, { ...note, atMs: nowMs });
     if (this.ids(nowMs).length !== 1) return;
-    if (!this.isHeld(nowMs)) this.#heldSinceMs = nowMs;
+    if (!this.isHeld(nowMs)) this.#probedSinceMs = nowMs;
     this.#singleAtMs = nowMs;
   }
 
-  /** A replica without the address has connected to it. A cloud can drop its packets although a host has it. */
+  /** Another host has connected to the address. A cloud can drop its packets although a host has it. */
   reached(nowMs: number): void {
     this.#reachedAtMs = nowMs;
+  }
+
+  /** No other replica has tried to connect to the address. */
+  notProbed(nowMs: number): void {
+    this.#probedSinceMs = nowMs;
   }
 
   /** This replica cannot observe the address, and assumes that it works. */
@@ -43,7 +48,7 @@ export class Holders {
 
   /** Whether the address has one holder, which no other replica has reached for longer than a move takes. */
   isUnreachable(nowMs: number): boolean {
-    const sinceMs = Math.max(this.#reachedAtMs, this.#heldSinceMs);
+    const sinceMs = Math.max(this.#reachedAtMs, this.#probedSinceMs);
     return this.ids(nowMs).length === 1 && nowMs - sinceMs >= MOVE_MS;
   }
 
