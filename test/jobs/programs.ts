@@ -39,6 +39,13 @@ const SOAK: Readonly<Record<string, Program>> = {
     summary: 'the Compose cluster through a leader kill and a partition',
     tools: ['docker'],
   },
+  'compose-witness': {
+    source: 'soak/compose.ts',
+    kind: 'check',
+    summary: 'the same; its job has two replicas and a witness in each broker group',
+    jobArgs: '--witness',
+    tools: ['docker'],
+  },
   'compose-dashboard': {
     source: 'soak/compose.ts',
     kind: 'check',

@@ -3,12 +3,12 @@
  * while the leader of one broker group is killed, and then the leader of the other is disconnected
  * from the network. Afterwards each side receives what the other side sent.
  *
- *   npm run soak -- compose [--fault-seconds 10] [--image NAME] [--dashboard]
+ *   npm run soak -- compose [--fault-seconds 10] [--image NAME] [--dashboard | --witness]
  *
  * Needs Linux, Docker with Compose, and the ports of that file. Without `--image`, it builds an
  * image, which needs no container registry. `--dashboard` also starts and checks Prometheus and
- * Perses, whose images it pulls; with `REWRITE=1`, it regenerates the Perses dashboard. Exits with
- * code 0 only if no acknowledged message is missing.
+ * Perses, whose images it pulls; with `REWRITE=1`, it regenerates the Perses dashboard. `--witness`
+ * adds `deploy/compose.witness.yaml`. Exits with code 0 only if no acknowledged message is missing.
  *
  * The containers need a third of a core to start within the `start_period` of their health checks.
  */
@@ -33,6 +33,7 @@ const { values } = parseArgs({
     'fault-seconds': { type: 'string', default: '10' },
     image: { type: 'string' },
     dashboard: { type: 'boolean', default: false },
+    witness: { type: 'boolean', default: false },
   },
 });
 
@@ -109,7 +110,8 @@ async function main(): Promise<void> {
   await checkImage(image);
   const startMs = performance.now();
   const brokers = ['a', 'b'].flatMap((group) => [0, 1, 2].map((id) => `broker-${group}-${id}`));
-  await composeUp(image, values.dashboard ? [] : [...brokers, 'console']);
+  const overrides = values.witness ? ['deploy/compose.witness.yaml'] : [];
+  await composeUp(image, values.dashboard ? [] : [...brokers, 'console'], ...overrides);
   say(`all containers are healthy after ${secondsSince(startMs).toFixed(1)} s`);
   await docker('exec', containerOf('broker-a-0'), 'raftmq', 'quickstart');
 

@@ -363,6 +363,50 @@ async function lostMajority(_: Installation, site: Site): Promise<void> {
   });
 }
 
+/** Two replicas and a witness go through an update, a killed leader, and a lost volume of the witness. */
+async function witness(_: Installation, site: Site): Promise<void> {
+  await separately(site, 'witness', async (at) => {
+    const values = 'broker.replicas=2,witness.enabled=true';
+    const mayKill = '--set=broker.extraPodSpec.shareProcessNamespace=true';
+    await at.install(SMALL, `--set=${values}`, mayKill, '--wait');
+    await at.startJava(250);
+    const sends = (): Promise<boolean> => {
+      const nowMs = Date.now();
+      return until('the client sends', async () =>
+        (await at.events('java', 'sent')).some(({ atMs }) => atMs > nowMs),
+      );
+    };
+    const recovers = async (): Promise<void> => {
+      await at.settle();
+      await until('doctor finds nothing about the witness', async () => {
+        const report = await at.raftmq('broker-a-0', 'doctor');
+        return report.includes('2 replicas') && !/witness|only replica/.test(report);
+      });
+      await sends();
+    };
+    await recovers();
+    const labels = ['broker', 'witness'].map((part) => `${part}.podLabels.update=1`);
+    await at.upgrade(`--set-string=${labels.join()}`, '--wait');
+    await recovers();
+
+    const pod = 'raftmq-broker-a-witness-0';
+    await at.kubectl('delete', 'pvc', '--wait=false', `data-${pod}`);
+    await at.kubectl('delete', 'pod', pod);
+    await recovers();
+
+    const leader = `raftmq-broker-a-${(await at.raft('broker-a')).leader}`;
+    await withCordon(at, leader, async () => {
+      await killPod(at, leader);
+      await sends();
+    });
+    await recovers();
+    const sent = (await at.events('java', 'sent')).map(({ subject }) => subject);
+    await at.startNode('audit', '--read');
+    await expectReceived(at, sent);
+    say(`  all ${sent.length} acknowledged messages delivered`);
+  });
+}
+
 export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   'rolling-update': { run: rollingUpdate, failsNoSend: true },
   'pending-pod': { run: pendingPod },
@@ -378,4 +422,5 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   pauses: { run: pauses, isSeparate: true, isMeasurement: true },
   spread: { run: spread, isSeparate: true },
   'lost-majority': { run: lostMajority, isSeparate: true },
+  witness: { run: witness, isSeparate: true },
 };

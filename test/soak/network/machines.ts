@@ -121,6 +121,9 @@ export class Machine {
   start(command: readonly string[], variables: NodeJS.ProcessEnv = {}, hasIpc = false): Process {
     const child = spawn('nsenter', [`--net=/run/netns/${this.name}`, ...command], {
       env: toolEnv(variables),
+      // Linux shares the processors equally among process sessions (autogroups), instead of among
+      // threads. Otherwise a JVM that starts on one machine would stall the brokers on the others.
+      detached: true,
       stdio: ['pipe', 'pipe', 'pipe', hasIpc ? 'ipc' : 'ignore'],
     });
     const lines: string[] = [];
