@@ -428,11 +428,11 @@ export const nodeSettings = {
       doc: 'Maximum number of registered gRPC and remoting clients. Further clients get TOO_MANY_REQUESTS.',
     }),
     maxClientStreams: count({
-      default: 8,
+      default: 256,
       min: 1,
       max: 1024,
       advanced: true,
-      doc: 'Maximum number of Telemetry streams per client on this replica. A further stream closes the oldest.',
+      doc: 'Maximum number of Telemetry streams per client on this replica. A further stream closes the oldest. The Node.js SDK keeps one for each list of addresses that a route has ever had, and reopens a closed one after a second.',
     }),
     maxSettingsBytes: bytes({
       default: 1024 * 1024,

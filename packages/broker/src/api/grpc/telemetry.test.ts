@@ -284,6 +284,13 @@ describe('streams', () => {
     expect([refused.sent[0]?.status.code, refused.ended]).toEqual([42900, true]);
   });
 
+  it('stay open by default for a Node.js client that has seen many routes', async () => {
+    api = await ApiFixture.start({});
+    // Three broker groups: each replica first, in the full list and in each list of two.
+    const streams = Array.from({ length: 3 * (3 + 6) }, () => open(node('1.0.8')));
+    expect(streams.filter(({ ended }) => ended)).toEqual([]);
+  });
+
   it('end when the client is done, or the process stops', () => {
     const stream = open();
     stream.listener!.ended!();
