@@ -109,13 +109,15 @@ export function remotingApi(parts: ApiParts): GuardedRemotingHandler {
   };
 }
 
-/** Apache's proxy drops its route when a topic is reported as missing, and keeps it after an error. */
+/**
+ * Clients keep their route after an error. With a partial route, consumers would give up the queues
+ * of the other broker groups until their next refresh, and Apache's proxy would drop a missing topic.
+ */
 function requireBrokers({ table, clock }: ApiParts, startedAtMs: number): void {
-  const nowMs = clock.monotonicMs();
-  if (nowMs - startedAtMs < REGISTRATION_WAIT_MS && table.cluster(nowMs).length === 0)
+  if (clock.monotonicMs() - startedAtMs < REGISTRATION_WAIT_MS && !table.isComplete)
     throw new MqError(
       'HA_NOT_AVAILABLE',
-      'this NameServer has just started, and no broker has registered yet; try again',
+      'this NameServer has just started, and not all broker groups have registered yet; try again',
     );
 }
 

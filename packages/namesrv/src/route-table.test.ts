@@ -369,3 +369,18 @@ describe('brokers with different data under one name', () => {
     expect(register({ ...second, startedAtMs: 3_000 }, streams[3])).toBe('');
   });
 });
+
+test('the table is complete once it has the topics of every broker group that a broker knows of', () => {
+  const steps: Partial<BrokerRegistration>[] = [
+    { brokerGroupCount: 2 },
+    { cluster: 'other', brokerGroupCount: 1 },
+    { brokerGroup: 'h', nodeId: 1, brokerGroupCount: 2 },
+    { brokerGroup: 'h', nodeId: 0, brokerGroupCount: 2 },
+  ];
+  const seen = [table.isComplete];
+  for (const step of steps) {
+    expect(register(step, {})).toBe('');
+    seen.push(table.isComplete);
+  }
+  expect(seen).toEqual([false, false, false, false, true]);
+});

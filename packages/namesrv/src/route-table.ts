@@ -213,6 +213,16 @@ export class RouteTable {
     return this.#sorted().map((group) => routeOf(group, null, nowMs, network));
   }
 
+  /** Whether it has the topics of any broker group, and of all that the registered brokers know of. */
+  get isComplete(): boolean {
+    const groups = [...this.#groups.values()];
+    const listedIn = (name: string): number =>
+      groups.filter(({ cluster, topicsVersion }) => cluster === name && topicsVersion >= 0).length;
+    const expectedBy = ({ replicas }: GroupRecord): number =>
+      Math.max(1, ...[...replicas.values()].map((one) => one.registration.brokerGroupCount ?? 0));
+    return groups.length > 0 && groups.every((one) => listedIn(one.cluster) >= expectedBy(one));
+  }
+
   /** The master-slave pairs that have no registered replica, with their last term. */
   absentPairs(): GroupRoute[] {
     return [...this.#absentPairs.values()];

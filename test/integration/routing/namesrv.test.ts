@@ -96,6 +96,18 @@ describe('a NameServer', () => {
     await waitFor(async () => (await client.cluster()).length === 0, 'the group is gone');
   });
 
+  test('gives remoting clients no partial route after a start', async () => {
+    const cluster = await startCluster({ groups: 0, nameserver: true });
+    const { namesrv } = cluster.nameserver;
+    const route = () =>
+      cluster.remoting(cluster.nameserver).json('GET_ROUTEINFO_BY_TOPIC', { topic: 't' });
+    const known = { brokerGroupCount: 2, remotingAddress: '127.0.0.1:10911' };
+    await register(namesrv, known);
+    await expect(route()).rejects.toThrow('not all broker groups have registered');
+    await register(namesrv, { ...known, brokerGroup: 'h' });
+    expect(await route()).toMatchObject({ queueDatas: [{ brokerName: 'g' }, { brokerName: 'h' }] });
+  });
+
   test('drops a replica whose process dies, at once', async () => {
     const namesrv = await startNamesrv();
     const client = clientOf(namesrv);

@@ -41,6 +41,8 @@ export interface BrokerRegistration {
   readonly floatingAddress?: string;
   /** The broker group is drained or being decommissioned; absent = it is not. */
   readonly isDrained?: boolean;
+  /** The number of broker groups in the cluster, as far as this replica knows; 0 or absent = not reported. */
+  readonly brokerGroupCount?: number;
   readonly term: number;
   /** -1 = none known. */
   readonly leaderId: number;

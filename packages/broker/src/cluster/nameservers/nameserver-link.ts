@@ -50,7 +50,8 @@ export interface NameserverLinkOptions {
 type RegisterStream = RpcStream<Buffer, Buffer>;
 
 const RETRY_MIN_MS = 100;
-const RETRY_MAX_MS = 5_000;
+/** A restarted NameServer gives no routes until all broker groups have registered again. */
+const RETRY_MAX_MS = 1_000;
 /** The broker that a registration was refused for may stop at any time. */
 const CONFLICT_RETRY_MS = 1_000;
 const KEEPALIVE_MS = 10_000;

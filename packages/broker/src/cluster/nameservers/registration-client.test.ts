@@ -72,6 +72,7 @@ beforeEach(async () => {
     internalRemotingAddress: '',
     floatingAddress: '',
     isDrained: false,
+    brokerGroupCount: 1,
     term: 3,
     leaderId: -1,
     topicsVersion: 7,
