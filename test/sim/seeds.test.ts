@@ -12,6 +12,9 @@ it.each([
   [20, 'a deposed leader acknowledges an entry that its successor has committed alone'],
   [25, 'two unverified logs elect a leader before the witness is admitted'],
   [4, 'a pair gets a witness, and then replaces a replica and the witness'],
+  [4200455, 'a new witness waits for a follower that is slower than the producers'],
+  [4200929, 'the producers are faster than a follower that catches up'],
+  [4201098, 'the sole copy has a torn write, and the other replica is lost'],
 ])('seed %i with a witness: %s', async (seed) => void (await expectClean('witness', seed)));
 
 describe('determinism', () => {

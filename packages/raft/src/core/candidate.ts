@@ -69,13 +69,17 @@ function recordVote(replica: Replica, pre: boolean, from: NodeId, vote: Vote): v
   else becomeLeader(replica, result === 'won-by-all');
 }
 
-/** A witness compares no logs, so an operator's override needs the votes of both replicas (W5). */
+/**
+ * An operator's override vouches only for the candidate's own log. It needs the vote of the other
+ * replica, or a mark that this log covers (W5).
+ */
 function tally(replica: Replica, votes: ReadonlyMap<NodeId, Vote>): VoteResult {
   const { electors, voters, acceptsLoss } = replica;
   if (electors === voters) return voteResult(votes.values(), voters.length, acceptsLoss);
   const result = voteResult(votes.values(), electors.length, false);
   const haveBothVoted = voters.every((id) => (votes.get(id) ?? 'no') !== 'no');
-  return acceptsLoss && haveBothVoted && result !== 'won' ? 'won-by-all' : result;
+  const isCovered = votes.get(replica.witness!.id) === 'yes';
+  return acceptsLoss && (haveBothVoted || isCovered) && result !== 'won' ? 'won-by-all' : result;
 }
 
 function voteRequest(
@@ -86,7 +90,8 @@ function voteRequest(
   transfer: boolean,
 ): Message {
   const { lastIndex, lastTerm } = replica.log;
-  const { id: from, logUnverified } = replica;
+  const { id: from, acceptsLoss, witness } = replica;
+  const logUnverified = replica.logUnverified && !(acceptsLoss && to === witness?.id);
   return {
     kind: 'vote-request',
     from,

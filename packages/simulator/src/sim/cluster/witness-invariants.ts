@@ -29,8 +29,10 @@ export class WitnessInvariants implements Invariant {
     if (this.#witnessOf(to) !== undefined && kind !== 'witness-request' && kind !== 'vote-request')
       this.#world.violate('witness-has-no-log', `n${from} sends ${kind} to the witness`);
     if (kind !== 'vote-request' || message.pre) return;
-    const { recovery } = this.#nodes[from]!.driver!.status();
-    this.#wasUnverified.set(`${from}/${term}`, recovery === 'log-unverified');
+    const { driver, trustsLog } = this.#nodes[from]!;
+    // With the operator's override, the candidate's own vote flags the election.
+    const isUnverified = driver!.status().recovery === 'log-unverified' && !trustsLog;
+    this.#wasUnverified.set(`${from}/${term}`, isUnverified);
   }
 
   /** Checks a message of a witness. Its votes are durable, and none hides a possible loss (W5). */
