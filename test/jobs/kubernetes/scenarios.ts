@@ -1,6 +1,7 @@
 /* What the Kubernetes test does to an installation. `main.ts` checks the clients after each one. */
 import assert from 'node:assert/strict';
 import { setTimeout as pause } from 'node:timers/promises';
+import { type RaftGroupStatus } from '@raftmq/client';
 import { BUDGETS } from '../../budgets.js';
 import { say } from '../../say.js';
 import { FlowLog, QUEUES, reportPauses } from '../../soak/network/flow.js';
@@ -378,9 +379,10 @@ async function witness(_: Installation, site: Site): Promise<void> {
     };
     const recovers = async (): Promise<void> => {
       await at.settle();
-      await until('doctor finds nothing about the witness', async () => {
-        const report = await at.raftmq('broker-a-0', 'doctor');
-        return report.includes('2 replicas') && !/witness|only replica/.test(report);
+      await until('the witness votes, and both replicas are in sync', async () => {
+        const { groups } = JSON.parse(await at.raftmq('broker-a-0', 'raft', 'status', '--json'));
+        const { witness: voter, replicas } = groups[0] as RaftGroupStatus;
+        return voter?.state === 'active' && voter.soleId < 0 && replicas.every(({ up }) => up);
       });
       await sends();
     };
