@@ -15,6 +15,7 @@ it.each([
   [4200455, 'a new witness waits for a follower that is slower than the producers'],
   [4200929, 'the producers are faster than a follower that catches up'],
   [4201098, 'the sole copy has a torn write, and the other replica is lost'],
+  [4210137, 'an entry that only one replica has is damaged before the witness joins'],
 ])('seed %i with a witness: %s', async (seed) => void (await expectClean('witness', seed)));
 
 describe('determinism', () => {

@@ -188,24 +188,26 @@ export class Cluster<A extends Application = Application> {
   /** Phase two: without faults, the group must converge, respond to all calls, and lose nothing. */
   async livenessPhase(): Promise<void> {
     this.heal();
-    if (this.operator !== null) await this.#finishChanges(this.operator);
-    await this.converge();
+    if (this.operator === null || (await this.#finishChanges(this.operator))) await this.converge();
   }
 
-  async #finishChanges(operator: Operator | WitnessOperator): Promise<void> {
+  /** @returns false if the group cannot have a leader; see {@link #mustAwaitOperator} */
+  async #finishChanges(operator: Operator | WitnessOperator): Promise<boolean> {
     const { world, scenario } = this;
     while (operator.waitsFor !== null) {
       const { changes } = operator;
       const deadlineMs = world.nowMs + scenario.livenessMs;
       await world.run(() => world.nowMs >= deadlineMs || operator.changes > changes);
-      if (operator.changes === changes)
-        this.#notConverged(`the operator did not get past "${operator.waitsFor}"`);
+      if (operator.changes > changes) continue;
+      if (this.#leader() === null && this.#mustAwaitOperator()) return false;
+      this.#notConverged(`the operator did not get past "${operator.waitsFor}"`);
     }
     for (const node of this.nodes.filter((each) => !operator.members.includes(each))) {
       this.#members.splice(this.#members.indexOf(node), 1);
       node.nodeConfig.isEmpty = true;
       node.kill();
     }
+    return true;
   }
 
   /** Stops faults and new requests, except the requests needed to finish the workload. */
@@ -296,8 +298,8 @@ export class Cluster<A extends Application = Application> {
   }
 
   /**
-   * Whether a replica reports that no replica has a copy of an entry, while a majority has damage or
-   * has lost entries. That is correct in two cases: the entry is uncommitted, which no replica can
+   * Whether a replica reports that no replica has a copy of an entry, while no majority is free
+   * of damage and losses. That is correct in two cases: the entry is uncommitted, which no replica can
    * know, or retention has deleted its last copy.
    */
   #mustAwaitOperator(): boolean {
@@ -305,8 +307,10 @@ export class Cluster<A extends Application = Application> {
     const doubtful = states.filter(
       ({ repair, recovery }) => repair !== null || recovery !== 'none',
     );
+    // Until the witness is admitted, an election needs both replicas.
+    const needsAll = this.#witness?.mayVote === false;
     return (
-      2 * doubtful.length > this.nodes.length &&
+      (needsAll || 2 * doubtful.length > this.nodes.length) &&
       this.nodes.some((node) => {
         const { driver, log, chain } = node;
         const repair = driver?.status().repair;

@@ -44,6 +44,11 @@ export class WitnessOperator {
     return this.#group.nodes;
   }
 
+  /** Whether the witness has been admitted. */
+  get mayVote(): boolean {
+    return this.#witness.mayVote;
+  }
+
   /** Whether the durable mark lets either replica lead, and the leader knows that. */
   get isInSync(): boolean {
     const { soleId, markTerm } = this.#witness.durable;
