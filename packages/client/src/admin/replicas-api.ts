@@ -173,7 +173,7 @@ export class ReplicasApi {
         'PRECONDITION_FAILED',
         isPair && leaderId >= 0
           ? `the master of ${brokerGroup} is alive, and its slave is down: see "raftmq raft status"`
-          : `${brokerGroup} has no running slave with a complete log. A group of three or five elects its leader by itself: see "raftmq raft status"`,
+          : `${brokerGroup} has no running slave with a complete log. Only a master-slave pair is promoted; other broker groups elect their leader: see "raftmq raft status"`,
       );
     }
     const { result, ...promotion } = await this.#calls.unary(
@@ -399,7 +399,7 @@ export class ReplicasApi {
       throw new MqError(
         'REQUEST_TIMEOUT',
         stage === 'connecting'
-          ? `the leader of ${brokerGroup} and replica ${replica} cannot reach each other's Raft ports and are still retrying: see their logs. ` +
+          ? `the leader of ${brokerGroup} and ${replica} are still trying to connect. Either they cannot reach each other's Raft ports, or they differ in cluster, broker group, secret or TLS: see their logs. ` +
               'Repeat the command, with a corrected address if necessary, or undo it with "raftmq raft remove"'
           : `${brokerGroup} has no leader with a majority for this change, which may still take effect: check "raftmq raft status" and repeat the command`,
       );

@@ -108,14 +108,18 @@ export function refusalOf(
 function witnessRefusalOf(
   replica: Replica,
   leader: LeaderState,
-  { kind, id }: MemberChange,
+  change: MemberChange,
 ): ChangeRefusal | null {
+  const { kind, id } = change;
   const { members, witness } = replica;
   if (kind === 'remove') {
     if (!witness!.voter) return null;
     if (leader.witness!.isMarkSole && leader.witness!.countsTowardQuorum) return 'sole-copy';
     return isReplicating(replica, leader, replica.peers[0]!) ? null : 'no-majority';
   }
+  // Adding a witness that does not vote yet again corrects its address.
+  if (change.kind === 'add-witness' && id === witness?.id && !witness.voter)
+    return change.address === witness.address ? 'known-id' : null;
   if (id === witness?.id || members.some((member) => member.id === id)) return 'known-id';
   if (replica.isRemoved(id)) return 'id-used-before';
   if (witness !== null) return 'has-witness';
