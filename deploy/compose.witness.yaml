@@ -19,12 +19,12 @@ services:
   broker-a-0: *broker-a
   broker-a-1: *broker-a
   broker-a-2:
-    command: witness --broker-group broker-a --node-id 2
+    command: witness --broker-group broker-a --node-id 2 --metrics-port 5557
     mem_limit: 256m
     ports: !reset []
   broker-b-0: *broker-b
   broker-b-1: *broker-b
   broker-b-2:
-    command: witness --broker-group broker-b --node-id 2
+    command: witness --broker-group broker-b --node-id 2 --metrics-port 5557
     mem_limit: 256m
     ports: !reset []

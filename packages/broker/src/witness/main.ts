@@ -15,7 +15,7 @@ const EXIT_USAGE = 2;
 
 /**
  * Runs a witness in the foreground until SIGTERM, SIGINT or SIGHUP. Prints one JSON line on stdout
- * when it listens: `{"ready":true,"raftPort":10922,"metricsPort":5557,"pid":1}`.
+ * when it listens: `{"ready":true,"raftPort":10922,"metricsPort":5556,"pid":1}`.
  * @param argv the arguments after `raftmq witness`
  * @returns the exit code: 0 after a shutdown, a removal from the group, or help; 1 if the start or
  *   the disk failed; 2 for a usage error

@@ -4,7 +4,7 @@ import { raftCoreSettings } from '@raftmq/raft';
 import { tlsSettings } from '@raftmq/rpc';
 import { nodeSettings } from '../config/node-settings.js';
 
-const { cluster, brokerGroup, host, metricsPort } = nodeSettings;
+const { cluster, brokerGroup, host } = nodeSettings;
 const { clusterSecretFile, trustUnsignedBrokers } = accessSettings;
 
 /** All settings of a witness. */
@@ -32,7 +32,12 @@ export const witnessSettings = {
     max: 65_535,
     doc: 'Port for the two replicas. 0 = any free port, which the ready line reports.',
   }),
-  metricsPort,
+  metricsPort: count({
+    default: 5556,
+    min: 0,
+    max: 65_535,
+    doc: 'HTTP port of /metrics, /livez, /readyz and /stopz. 0 = any. Not set: 5556, or the next free one.',
+  }),
   ...raftCoreSettings,
   clusterSecretFile,
   trustUnsignedBrokers,
