@@ -41,6 +41,7 @@ import {
   BootManifest,
   canRecoverLog,
   FileHardStateStore,
+  FileWitnessStore,
   isPairRole,
   namedMembers,
   PeerRegistry,
@@ -140,6 +141,11 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
   const { dataDir, cluster, brokerGroup: group, nodeId } = settings;
   const lock = await lockDataDirectory(dataDir);
   lifecycle.opened('data directory lock', () => lock.release());
+  if (await FileWitnessStore.existsIn(nodeDisk, `${dataDir}/raft`))
+    throw new MqError(
+      'DATA_DIRECTORY_MISMATCH',
+      `${dataDir} is the data directory of a witness; give the broker a directory of its own`,
+    );
   await requireSupportedData(nodeDisk, dataDir);
   const rejoins = await setAsideSuperseded(nodeDisk, dataDir, logger);
   const supersededFiles = await SupersededFiles.open(nodeDisk, dataDir);

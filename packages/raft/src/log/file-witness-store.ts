@@ -31,6 +31,11 @@ const FORMAT: TwoSlotFormat = {
 export class FileWitnessStore {
   readonly #slots: TwoSlotFile;
 
+  /** Whether a witness has stored its record in this directory. */
+  static existsIn(disk: TwoSlotOptions['disk'], directory: string): Promise<boolean> {
+    return disk.exists(`${directory}/${FORMAT.names[0]}`);
+  }
+
   constructor(options: TwoSlotOptions) {
     this.#slots = new TwoSlotFile(FORMAT, options);
   }
