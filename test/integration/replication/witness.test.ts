@@ -55,6 +55,7 @@ test('minInSyncReplicas 2 refuses sends with one copy, while consumers go on', a
   const producer = await cluster.producer({ endpoints: leader.grpc });
   await expect(producer.send({ topic: TOPIC, body: 'one' })).rejects.toThrow('minInSyncReplicas');
   await expect(cluster.remoting(leader).send(TOPIC, 'one')).rejects.toThrow('minInSyncReplicas');
+  expect(await doctorAt(cluster, leader)).toContain('FAILING: [too-few-in-sync]');
   const consumer = await cluster.simpleConsumer({
     endpoints: leader.grpc,
     group: 'readers',
@@ -152,4 +153,31 @@ test('a witness that outlives its broker group does not stop the next one', asyn
   rmSync(witness.dataDir, { recursive: true });
   await witness.start();
   await inSync(cluster);
+});
+
+test('a witness that was added at a wrong address keeps its node ID', async () => {
+  const cluster = await startCluster({ pair: 'SYNC_MASTER' });
+  const [wrong, right] = await Promise.all([cluster.createWitness(5), cluster.createWitness(2)]);
+  await wrong.start({ brokerGroup: 'broker-b' });
+  const attempt = `raft add broker-a 2@${wrong.raft}@witness --timeout 1s`;
+  expect(await cluster.transcript(attempt)).toMatch(/^1 .*differ in cluster, broker group/s);
+  await right.start();
+  expect(await cluster.run('raft', 'add', 'broker-a', right.peer)).toContain('added witness 2');
+  await inSync(cluster);
+});
+
+test('doctor names a witness that is down beside a replica, and a broker leaves its directory alone', async () => {
+  const cluster = await startCluster({ witness: true });
+  const [leader, follower] = await inSync(cluster);
+  const witness = cluster.witness();
+  await Promise.all([follower.stop(), witness.stop()]);
+  await cluster.eventually('doctor names both', async () =>
+    (await doctorAt(cluster, leader)).includes(`${follower.id} again, and start witness 2`),
+  );
+  const broker = await cluster.createBroker(2, 'broker-a');
+  await expect(broker.start({ dataDir: witness.dataDir, join: true })).rejects.toThrow(
+    'is the data directory of a witness',
+  );
+  await witness.start();
+  await leader.ready();
 });

@@ -171,6 +171,7 @@ export class Servers {
     this.#witness = new WitnessWatch({
       ...parts,
       status: () => parts.replica.driver.status(),
+      lacksReplicas: () => parts.replica.driver.lacksReplicas,
       removed,
       add: (replica) =>
         this.#replicaChanges.advance({ kind: 'add', replica, allowMessageLoss: false }),

@@ -204,9 +204,10 @@ function* ofGroup(replicas: Replicas): Iterable<Finding> {
   } else if (!isLed) {
     const down = replicas.filter(({ status }) => status === null);
     const responding = replicas.length - down.length;
-    const start = `start replica ${down.map(({ nodeId }) => nodeId).join(', ')} again`;
     const witness = replicas.find(({ status }) => status?.witness?.isConnected === false)?.status
       ?.witness;
+    const startWitness = witness ? `, and start witness ${witness.id}` : '';
+    const start = `start replica ${down.map(({ nodeId }) => nodeId).join(', ')} again${startWitness}`;
     const reconnect = witness
       ? `start witness ${witness.id}, and check that the replicas reach it and each other on their Raft ports`
       : 'check that the replicas can reach each other on their Raft ports';

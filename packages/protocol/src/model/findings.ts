@@ -79,6 +79,7 @@ export const FINDING_PARAMETERS = {
   'follower-behind': ['nodeId', 'lagEntries'],
   'sole-copy': ['nodeId', 'otherId'],
   'sole-copy-down': ['nodeId'],
+  'too-few-in-sync': ['otherId'],
   'witness-inactive': ['nodeId'],
   'witness-shares-machine': ['machine'],
   'master-alone': [],

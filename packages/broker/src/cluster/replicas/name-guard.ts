@@ -140,7 +140,7 @@ export class NameGuard {
         'name-conflict',
         { address },
         `the broker at ${address} has other data, and tried to use the name of this broker group`,
-        'give that broker another brokerGroup (brokerName in broker.conf) and an empty data directory',
+        'keep both data directories until you know which one has the messages of this broker group, and see "Two brokers have one name" in the troubleshooting guide',
       ),
     ];
   }

@@ -21,6 +21,8 @@ export function machineOf({ machineName }: Pick<NodeSettings, 'machineName'>): s
 export interface WitnessWatchOptions {
   readonly settings: NodeSettings;
   readonly status: () => RaftStatus;
+  /** See `RaftDriver.lacksReplicas`. */
+  readonly lacksReplicas: () => boolean;
   readonly removed: () => readonly number[];
   /** As `raftmq raft add`. */
   readonly add: (replica: string) => Promise<unknown>;
@@ -83,6 +85,14 @@ export class WitnessWatch {
         'move the witness to a third machine; if this is another machine with the same host name, set machineName',
       );
     const otherId = members.find((member) => member.id !== id)!.id;
+    if (this.#options.lacksReplicas())
+      yield finding(
+        'too-few-in-sync',
+        { otherId },
+        `sends are refused, because minInSyncReplicas is 2 and replica ${otherId} is not in sync`,
+        `start replica ${otherId} or let it catch up. To accept one copy, restart this replica with minInSyncReplicas=1`,
+        true,
+      );
     if (witness.soleId === id)
       yield finding(
         'sole-copy',

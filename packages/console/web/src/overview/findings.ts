@@ -269,6 +269,10 @@ const PROBLEMS: Texts = {
     'Only replica {{nodeId}} has the newest messages. Replica {{otherId}} cannot take over.',
     '只有副本 {{nodeId}} 拥有最新消息，副本 {{otherId}} 无法接管。',
   ],
+  'too-few-in-sync': [
+    'Sends are refused, because minInSyncReplicas is 2 and replica {{otherId}} is not in sync.',
+    'minInSyncReplicas 为 2，而副本 {{otherId}} 未同步，因此发送被拒绝。',
+  ],
   'sole-copy-down': [
     'Only replica {{nodeId}} may have the newest messages, so the other one cannot lead.',
     '最新消息可能只在副本 {{nodeId}} 上，因此另一个副本无法成为 Leader。',
@@ -591,8 +595,8 @@ const REMEDIES: Texts = {
     '请将它写入该 Broker 的配置，然后重启该 Broker。',
   ],
   'name-conflict': [
-    'Give that broker another brokerGroup (brokerName in broker.conf) and an empty data directory.',
-    '请为该 Broker 设置其他 brokerGroup（broker.conf 中为 brokerName），并使用空的数据目录。',
+    'Keep both data directories until you know which one has the messages of this broker group. See "Two brokers have one name" in the troubleshooting guide.',
+    '在确认哪个数据目录保存着此 Broker 组的消息之前，请保留两者。参见故障排查指南中的“两个 Broker 同名”。',
   ],
   nameserver: [
     'Start that NameServer, or correct namesrvAddr. The broker’s log has the reason.',
@@ -607,6 +611,10 @@ const REMEDIES: Texts = {
   'sole-copy': [
     'Start replica {{otherId}} or let it catch up. Keep replica {{nodeId}} and the witness running.',
     '请启动副本 {{otherId}} 或等待其追平，并保持副本 {{nodeId}} 和见证节点运行。',
+  ],
+  'too-few-in-sync': [
+    'Start replica {{otherId}} or let it catch up. To accept one copy, restart this replica with minInSyncReplicas=1.',
+    '请启动副本 {{otherId}} 或等待其追平。如果可以接受只有一份数据，请用 minInSyncReplicas=1 重启此副本。',
   ],
   'sole-copy-down': [
     'Start replica {{nodeId}}. If its disk is lost, see the guide to the witness.',
@@ -666,8 +674,8 @@ const REMEDIES: Texts = {
     '请完成发布，或将这些成员分到不同的分组。等待 30 分钟的消息会成为死信。',
   ],
   'group-down': [
-    'Start the replicas that are down, and check that they reach each other at their Raft ports.',
-    '请启动已停止的副本，并检查各副本的 Raft 端口是否互通。',
+    'Start the replicas and any witness that are down, and check that they reach each other at their Raft ports.',
+    '请启动已停止的副本和见证节点，并检查各副本的 Raft 端口是否互通。',
   ],
   'replica-down': [
     'Restart the replica, and do not stop another one until then. Replace it only if no other replica has damaged log entries.',
@@ -787,6 +795,7 @@ const REFUSING: readonly FindingCode[] = [
   'disk-full',
   'replica-disk-full',
   'slave-missing',
+  'too-few-in-sync',
   'memory',
 ];
 
