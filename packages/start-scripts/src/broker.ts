@@ -60,7 +60,7 @@ function bootWatch(
       if (hasProxy) announce(`${new Date().toString()} rocketmq-proxy startup successfully`);
       if (namesrvAddr.length > 0 && !broker.isRegistered)
         announce(
-          `The broker is not registered at a NameServer yet, so it serves no remoting client. Check that mqnamesrv runs at ${namesrvAddr.join(';')}`,
+          `The broker is not registered at a NameServer yet, so it serves no remoting client. Unless its log says that it waits to join its broker group, check that mqnamesrv runs at ${namesrvAddr.join(';')}`,
         );
     }, POLL_MS);
   };

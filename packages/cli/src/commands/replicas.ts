@@ -94,7 +94,7 @@ function changeCommand(
       });
       printChange(
         { options, output },
-        `${DONE[kind]} ${ids}: the replicas of ${group} are ${voters.join(', ')}`,
+        `${DONE[kind]} ${replicas.every(isWitness) ? 'witness ' : ''}${ids}: the replicas of ${group} are ${voters.join(', ')}`,
         { group, voters, ...(kind !== 'remove' && { lackedArchive }) },
       );
       for (const [id, lacked] of Object.entries(lackedArchive))
@@ -108,7 +108,7 @@ function changeCommand(
           `${voters.length} replicas survive no more failures than ${voters.length - 1}: add or remove one more${voters.length === 2 ? ', or add a witness' : ''}`,
         );
       output.note(
-        `Set "join": true for all replicas of ${group}, so that a replica that loses its disk waits for the others. No restart is needed.`,
+        `Set "join": true (join=true in broker.conf) for all replicas of ${group}, so that a replica that loses its disk waits for the others. No restart is needed.`,
       );
       return 0;
     },

@@ -337,9 +337,9 @@ export class PeerRegistry implements ReplicaStateStore {
     if (record.replicaState === 'dismissed' && !(forgetPeers && this.isAlone)) {
       throw new MqError(
         'DATA_DIRECTORY_MISMATCH',
-        'this replica was removed from its group, or replaced, and its data directory can be ' +
-          'deleted. To reuse the machine, start it with an empty data directory, a new nodeId ' +
-          'and --join true, then run "raftmq raft add".',
+        'this node was removed from its group, or replaced, and its data directory can be ' +
+          'deleted. To reuse the machine, start it with an empty data directory and a new nodeId ' +
+          '(a broker also with --join true), then run "raftmq raft add".',
       );
     }
     const { founders } = this;

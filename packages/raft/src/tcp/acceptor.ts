@@ -207,6 +207,8 @@ export class Acceptor {
     };
     if (failure.code === 'FORBIDDEN')
       this.#options.logger.info(fields, 'told a removed replica to shut down');
+    else if (failure.code === 'REQUEST_TIMEOUT')
+      this.#options.logger.warn(fields, 'closed a silent raft connection');
     else this.#options.logger.error(fields, 'refused a raft connection');
   }
 }
