@@ -87,7 +87,13 @@ const inLogs: Chooser = async (context) => {
   return async () => {
     const stopped = machines.find(({ isRunning }) => !isRunning);
     const last = stopped && random.withProbability(0.5) && lastEntry(logOf(stopped));
-    return last ? [...places, ...inLog(stopped, last)] : places;
+    if (!last) return places;
+    // One of two replicas commits alone while the other one stops.
+    const hasCopy = (other: Machine): boolean =>
+      other !== stopped && (lastEntry(logOf(other))?.end ?? 0) >= last.end;
+    return machines.length > 2 || machines.some(hasCopy)
+      ? [...places, ...inLog(stopped, last)]
+      : places;
   };
 };
 
