@@ -126,6 +126,7 @@ route refresh every 30 seconds, differs between runs. If the load average of a r
 
 You need Linux, root, and the tools of \`.ci/install-tools jobs\`. The [release check](../internals/measurements.md) runs the first command, which exits with code 1 if a cell misses a limit.
 
+<!-- tested by test/soak/client-events/main.ts -->
 \`\`\`sh
 npm run soak -- client-events                           # the whole table
 npm run soak -- client-events drain --client go-sdk     # one cell
