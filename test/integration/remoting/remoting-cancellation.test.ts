@@ -91,5 +91,6 @@ test('a synchronous master confirms no cancellation, nor its repetition, without
   client = cluster.remoting(await cluster.leader());
   await client.send('paired', 'x', { ...LATER, UNIQ_KEY: 'a' });
   await (await cluster.follower()).stop();
-  for (let i = 0; i < 2; i++) await expect(cancel('paired', 'a')).rejects.toThrow('slave');
+  for (let i = 0; i < 2; i++)
+    await expect(cancel('paired', 'a')).rejects.toThrow('it can still be lost');
 });
