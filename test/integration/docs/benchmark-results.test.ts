@@ -1,7 +1,8 @@
 import { expect, test } from '@jest/globals';
+import { readPage } from '../../architecture/pages.js';
 import { chart } from '../../bench/peers/chart.js';
 import { report, runs } from '../../bench/peers/report.js';
-import { withRow, type Cells, type RowResult } from '../../bench/peers/results.js';
+import { readResults, withRow, type Cells, type RowResult } from '../../bench/peers/results.js';
 
 const row = (date: string, cells: Cells): RowResult => ({
   date,
@@ -37,4 +38,17 @@ test('the losses are the lower rates and the higher costs', () => {
     'throughput (Apache RocketMQ).',
     'disk space (Kafka).',
   ]);
+});
+
+test.each([
+  ['README.md', 'ms'],
+  ['README.zh-CN.md', '毫秒'],
+])('%s has the saved figures of one push consumer group', (page, ms) => {
+  const { raftmq, rocketmq } = readResults()['push-1']!.cells;
+  const [ours, theirs] = [raftmq!, rocketmq!].map(({ p50Ms, memoryMb }) => ({
+    latency: `${p50Ms!.toFixed(1)} ${ms}`,
+    memory: `${memoryMb!.toLocaleString('en-US')} MB`,
+  }));
+  expect(readPage(page)).toContain(`| **${ours!.latency}** | ${theirs!.latency} |`);
+  expect(readPage(page)).toContain(`| **${ours!.memory}** | ${theirs!.memory} |`);
 });
