@@ -39,7 +39,7 @@ beforeEach(() => {
     peers: {
       async askOthers(_, note) {
         sent.push(note as never);
-        return (isAlone ? [] : [{ nodeId: 1, response: { hasReached: isReachable } }]) as never;
+        return isAlone ? [] : [{ nodeId: 1, response: { hasReached: isReachable } }];
       },
     },
     probePort: async () => (isReachable ? 'open' : 'unreachable'),
