@@ -57,7 +57,7 @@ test('leaders on one machine move apart', async () => {
   }, 'the leaders are on different machines');
 });
 
-test('a consumer rebalances when a member at another replica joins, leaves or is lost', async () => {
+test('a consumer rebalances when a member at another replica joins, unlocks its queue, leaves or is lost', async () => {
   const [first, second] = cluster.brokers('broker-a');
   const clients: TestRemotingClient[] = [];
   const join = async (replica: ClusterNode, clientID: string): Promise<TestRemotingClient> => {
@@ -85,6 +85,11 @@ test('a consumer rebalances when a member at another replica joins, leaves or is
     expect(consumerIdList.sort()).toEqual(expected);
   };
   await rebalancesAfter(() => join(second!, 'b'), ['a', 'b']);
+  const mqSet = [{ topic: 'orders', brokerName: 'broker-a', queueId: 0 }];
+  const claim = (clientId: string): object => ({ consumerGroup: 'billing', clientId, mqSet });
+  await clients[1]!.ok('LOCK_BATCH_MQ', {}, claim('b'));
+  expect(await member.json('LOCK_BATCH_MQ', {}, claim('a'))).toEqual({ lockOKMQSet: [] });
+  await rebalancesAfter(() => clients[1]!.ok('UNLOCK_BATCH_MQ', {}, claim('b')), ['a', 'b']);
   await rebalancesAfter(() => join(second!, 'c'), ['a', 'b', 'c']);
   await rebalancesAfter(() => clients.at(-1)!.socket.destroy(), ['a', 'b']);
   await rebalancesAfter(() => second!.kill(), ['a']);

@@ -63,3 +63,20 @@ test('a lock outlasts its topic, because its owner may still consume, but not it
   await metadata.deleteGroup('g');
   expect(await locks.lock(claim(1, 'second'))).toEqual(['t/0']);
 });
+
+test('a group rebalances when a lock that another member has asked for is released', async () => {
+  const rebalanced: string[] = [];
+  f.service.division.onChange.add((group) => rebalanced.push(group));
+  await locks.lock(claim(1));
+  await locks.unlock(claim(1));
+  await locks.lock(claim(1));
+  await locks.lock(claim(1, 'next'));
+  await locks.unlock(claim(1, 'next'));
+  await locks.lock(claim(1));
+  expect(rebalanced).toEqual([]);
+  await locks.unlock(claim(1));
+  expect(rebalanced).toEqual(['g']);
+  await locks.lock(claim(1, 'next'));
+  await locks.unlock(claim(1, 'next'));
+  expect(rebalanced).toEqual(['g']);
+});

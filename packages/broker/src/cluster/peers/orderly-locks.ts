@@ -36,7 +36,11 @@ export class OrderlyLocks {
     const { consumerTable } = this.#options.messaging;
     const owners = claim.queues.map((name) => consumerTable.lockOwner(queueOf(claim.group, name)));
     consumerTable.admitLocks(user, owners.filter((owner) => owner === null).length);
-    const queues = claim.queues.filter((_, i) => (owners[i] ?? claim.clientId) === claim.clientId);
+    const queues: string[] = [];
+    for (const [i, name] of claim.queues.entries()) {
+      if ((owners[i] ?? claim.clientId) === claim.clientId) queues.push(name);
+      else consumerTable.lockOf(queueOf(claim.group, name))!.isContended = true;
+    }
     await this.#publish({ ...claim, queues, owns: true }, user);
     return queues;
   }
@@ -53,16 +57,21 @@ export class OrderlyLocks {
   ): void {
     const { messaging, speed } = this.#options;
     const { consumerTable, division } = messaging;
+    let isAwaited = false;
     for (const name of queues) {
       const queue = queueOf(group, name);
-      if (!owns && consumerTable.lockOf(queue)?.clientId !== clientId) continue;
+      const lock = consumerTable.lockOf(queue);
+      if (!owns && lock?.clientId !== clientId) continue;
       division.used(queue);
       if (owns) consumerTable.lock(queue, clientId, user, speed);
       else {
         consumerTable.unlock(queue);
         division.unlocked(queue);
+        isAwaited ||= lock!.isContended;
       }
     }
+    // The Java client 4.9 asks for a refused lock again only at its next rebalance, after up to 20 s.
+    if (isAwaited) division.onChange.emit(group);
   }
 
   async #publish(

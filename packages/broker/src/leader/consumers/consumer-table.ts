@@ -75,6 +75,8 @@ export interface QueueLock {
   ownedUntilMs: number;
   /** Until then, gRPC members get no message from the queue. It differs only after a deletion. */
   heldUntilMs: number;
+  /** Whether another client has asked for it. Only on the leader. */
+  isContended: boolean;
 }
 
 interface TopicLocks {
@@ -324,7 +326,8 @@ export class ConsumerTable {
     const before = topic.queues.get(queue.queueId);
     if (before !== undefined) this.#countLock(before, -1);
     const ownedUntilMs = nowMs + LOCK_OWNED_MS / speed;
-    const lock = { clientId, user, ownedUntilMs, heldUntilMs: ownedUntilMs };
+    const isContended = before?.clientId === clientId && before.isContended;
+    const lock = { clientId, user, ownedUntilMs, heldUntilMs: ownedUntilMs, isContended };
     topic.queues.set(queue.queueId, lock);
     this.#countLock(lock, 1);
   }

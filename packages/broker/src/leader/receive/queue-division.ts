@@ -47,7 +47,7 @@ export class QueueDivision {
   readonly #options: QueueDivisionOptions;
   /** Contains only consumer groups with remoting consumers that divide queues among themselves. */
   readonly #groups = new Map<string, Map<string, TopicDivision>>();
-  /** Called when the result of {@link receivers} may have changed. */
+  /** Called when a group must rebalance, for example because {@link receivers} may have changed. */
   readonly onChange = new Listeners<[group: string]>();
 
   constructor(options: QueueDivisionOptions) {
