@@ -104,12 +104,14 @@ function image(repository: string, layers: readonly string[], config: object, ta
 }
 
 function nodeLayer(): string {
-  return layer(['node', process.version, ...UTILITIES], (root) => {
+  return layer(['node', process.version, '/tmp', ...UTILITIES], (root) => {
     const programs = UTILITIES.map((name) => `/usr/bin/${name}`);
     for (const program of programs) copy(realpathSync(program), root, program);
     copy(process.execPath, root, '/usr/local/bin/node');
     copyLibraries(root, [process.execPath, ...programs]);
     symlinkSync('usr/bin', join(root, 'bin'));
+    mkdirSync(join(root, 'tmp'));
+    chmodSync(join(root, 'tmp'), 0o1777);
     write(root, '/etc/passwd', 'node:x:1000:1000::/tmp:/bin/sh\n');
     write(root, '/etc/nsswitch.conf', 'hosts: files dns\n');
   });
