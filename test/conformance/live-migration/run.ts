@@ -1,6 +1,12 @@
-/* Starts the programs of this folder for the tests in `compat/` and `jobs/`. */
+/*
+ * Starts the programs of this folder for the tests in `compat/` and `jobs/`. The output of each is in
+ * `.build/live-migration-ARGUMENT.log`.
+ */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { expect } from '@jest/globals';
 import { install } from '../../bench/peers/install.js';
+import { CHECKOUT } from '../../checkout.js';
 import { say } from '../../say.js';
 import { runInNamespaces } from '../remoting/with-rocketmq.js';
 import { type Outcome, prepare } from './applications.js';
@@ -14,6 +20,7 @@ async function resultOf<T>(program: string, argument: string): Promise<T> {
     `conformance/live-migration/${program}`,
     argument,
   );
+  writeFileSync(join(CHECKOUT, '.build', `live-migration-${argument}.log`), lines.join('\n'));
   if (result === undefined) throw new Error(lines.slice(-LINES_SHOWN).join('\n'));
   return result;
 }
