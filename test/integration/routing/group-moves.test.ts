@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
-import { responseCode } from '@raftmq/protocol';
+import { grpcSdk, responseCode } from '@raftmq/protocol';
 import { startCluster } from '../../harness/index.js';
 import { sendFields } from '../../harness/remoting-client.js';
 
@@ -78,4 +78,39 @@ test('a broker group joins and the first one is decommissioned, under a backlog 
     async () => (await admin.brokerGroups.list()).length === 1,
     'broker-a is no longer listed',
   );
+});
+
+test('a broker group gets the queues of an ordered topic before its messages, so that consumers find them first', async () => {
+  const cluster = await startCluster({ nameserver: true });
+  const run = (...args: string[]) => cluster.run(...args, '--endpoints', cluster.endpoints);
+  await run('topic', 'create', 'orders', '--type', 'FIFO');
+  const producer = await cluster.producer();
+  const [second] = await cluster.addGroup('broker-b');
+  const admin = cluster.adminAt(second!);
+  /** Sends to each message group, and counts the messages on the new broker group. */
+  const sendAndCount = async (): Promise<number> => {
+    for (const messageGroup of MESSAGE_GROUPS)
+      await producer.send({ topic: 'orders', messageGroup, body: 'x' });
+    const parts = await admin.topics.describe('orders');
+    const { queues } = parts.find(({ brokerGroup }) => brokerGroup === 'broker-b')!;
+    return queues.reduce((sum, { maxOffset }) => sum + maxOffset, 0);
+  };
+
+  const startMs = performance.now();
+  await admin.brokerGroups.join('broker-b');
+  await waitFor(async () => (await admin.topics.describe('orders')).length === 2, 'the queues');
+  expect(await sendAndCount()).toBe(0);
+
+  await run('cluster', 'join', 'broker-b');
+  expect(performance.now() - startMs).toBeGreaterThan(grpcSdk.assignmentIntervalMs);
+  const count = await sendAndCount();
+  expect(count).toBeGreaterThan(0);
+
+  // No assignment has the queues of a broker group that has left.
+  const flags = ['--linger', '0', '--yes', '--abandon', 'unread', '--abandon', 'old-routes'];
+  await run('cluster', 'decommission', 'broker-b', ...flags);
+  const returnMs = performance.now();
+  await run('cluster', 'join', 'broker-b');
+  expect(performance.now() - returnMs).toBeGreaterThan(grpcSdk.assignmentIntervalMs);
+  expect(await sendAndCount()).toBe(2 * count);
 });

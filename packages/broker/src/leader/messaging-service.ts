@@ -123,6 +123,8 @@ export interface MessagingServiceOptions {
   readonly clusterDeletions?: () => ClusterDeletions | null;
   /** See `OverlapsOptions`; every record is admitted when left out. */
   readonly admitsRecord?: OverlapsOptions['admitsRecord'];
+  /** See `GroupReassignmentOptions`. */
+  readonly queuesFoundMs?: number;
   /** The limit on members of consumer groups; none when left out. */
   readonly maxClients?: number;
   /** Defaults when left out. */
@@ -279,7 +281,11 @@ export class MessagingService implements StateListener {
       clusterDeletions: options.clusterDeletions ?? (() => null),
     }));
     const moving = { ...shared, names, cluster: this.cluster };
-    this.moves = new GroupReassignment({ ...moving, cursors });
+    this.moves = new GroupReassignment({
+      ...moving,
+      cursors,
+      queuesFoundMs: options.queuesFoundMs,
+    });
     this.fences = new FenceManager({
       ...moving,
       wake: (topic) => polls.wake(topic, null),

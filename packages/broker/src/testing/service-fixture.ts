@@ -22,6 +22,7 @@ import {
 import { type BrokerStateMachine } from '../state/state-machine.js';
 import { topicAgePolicy, type AgePolicy } from '../leader/retention/age-policy.js';
 import { MessagingService } from '../leader/messaging-service.js';
+import { QUEUES_FOUND_MS } from '../leader/reassignment/group-reassignment.js';
 import { type ClusterDeletions } from '../leader/metadata/cluster-deletions.js';
 import { messagingServiceSettings, type MessagingServiceSettings } from '../leader/settings.js';
 
@@ -216,4 +217,14 @@ export async function codeOf(promise: Promise<unknown>): Promise<string> {
     return isMqError(error) ? error.code : String(error);
   }
   return 'OK';
+}
+
+/** Runs both steps of a join: the queues of the ordered topics, and then their message groups. */
+export async function joinCluster({
+  service,
+  clock,
+}: Pick<ServiceFixture, 'service' | 'clock'>): Promise<void> {
+  await service.moves.join();
+  await clock.advance(QUEUES_FOUND_MS);
+  await service.moves.join();
 }

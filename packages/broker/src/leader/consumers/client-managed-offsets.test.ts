@@ -2,7 +2,7 @@ import { beforeEach, describe, expect, test } from '@jest/globals';
 import { ALL_MESSAGES, fifoBrokerGroup, storedBody } from '@raftmq/protocol';
 import { encodeBrokerGroup } from '../../state/tables/config-codec.js';
 import { METADATA_BUCKETS } from '../../state/tables/metadata-table.js';
-import { codeOf, ServiceFixture, testMessage } from '../../testing/service-fixture.js';
+import { joinCluster, codeOf, ServiceFixture, testMessage } from '../../testing/service-fixture.js';
 import { settle } from '../../testing/single-node.js';
 import { ClusterDeletions } from '../metadata/cluster-deletions.js';
 import { type PullClient } from './client-kind.js';
@@ -217,7 +217,7 @@ test('an orderly consumer waits for the messages that a message group left at an
   await a.publish(testMessage('1', { messageGroup }));
   const b = await brokerGroup('broker-b');
   await exchange(a, b);
-  await b.service.moves.join();
+  await joinCluster(b);
   await exchange(a, b);
   await b.publish(testMessage('2', { messageGroup }));
   for (const { service, clock } of [a, b]) {

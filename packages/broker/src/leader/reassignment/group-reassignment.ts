@@ -16,6 +16,7 @@ import { MqError, Slicer, type Steps } from '@raftmq/base';
 import {
   fifoBrokerGroup,
   groupOfGroupTopic,
+  grpcSdk,
   type MoveProgress,
   type Remainder,
   type BrokerGroupState,
@@ -42,6 +43,8 @@ export interface GroupReassignmentOptions extends LeaderContext, ClosedLaneScanO
   readonly names: Pick<TopicsAndGroups, 'clusterTopic' | 'owners'>;
   readonly cluster: Pick<ClusterMetadata, 'publish' | 'settle'>;
   readonly cursors: Pick<PullCursors, 'uncommitted'>;
+  /** The time between a new owner's queues and its message groups. Default: {@link QUEUES_FOUND_MS}. */
+  readonly queuesFoundMs?: number | undefined;
 }
 
 type KindFilter = (kind: Remainder['kind']) => boolean;
@@ -52,6 +55,8 @@ type TopicChange = (topic: string) => readonly MetadataRecord[];
 /** Sends to a moving message group must wait for the fences, so few topics move at a time. */
 const TOPICS_MOVING_MAX = 64;
 const REMAINS_MAX = 100;
+/** Until all brokers know new queues, and their push consumers have asked for an assignment again. */
+export const QUEUES_FOUND_MS = 1_000 + grpcSdk.assignmentIntervalMs;
 
 /**
  * Joins this broker group to the cluster or decommissions it. Each call makes whatever progress the
@@ -61,6 +66,8 @@ const REMAINS_MAX = 100;
 export class GroupReassignment {
   readonly #options: GroupReassignmentOptions;
   readonly #closedLanes: ClosedLaneScan;
+  /** The topics whose new queues consumers may not have found yet. Order does not depend on it. */
+  readonly #queuesAddedAtMs = new Map<string, number>();
 
   constructor(options: GroupReassignmentOptions) {
     this.#options = options;
@@ -95,6 +102,8 @@ export class GroupReassignment {
     if (this.#options.placement.brokerGroupState() === 'left' && successors.length > 0) {
       const progress = await this.#changeTopics((topic) => this.#handOver(topic, successors));
       if (progress.topicsMoving > 0) return { brokerGroupState: 'left', ...progress, remains: [] };
+      // Consumers have dropped all its queues.
+      this.#noteNewQueues(metadata.records('topic'));
     }
     await this.#setState('active');
     // While this broker group counts as removed, the others would not wait for its fences.
@@ -206,7 +215,10 @@ export class GroupReassignment {
       : this.#addQueues(topic, newOwners);
   }
 
-  /** The records that give a topic new owners; empty if it has no message groups, or has these owners. */
+  /**
+   * The records of the next step toward new owners; empty if the topic has no message groups, or has
+   * these owners. A new owner gets its queues first, so that consumers poll them in time (ADR 0101).
+   */
   #move(
     topic: string,
     newOwnersOf: (owners: readonly string[]) => readonly string[],
@@ -216,7 +228,11 @@ export class GroupReassignment {
     if (owners === null || !hasPlacement(names.clusterTopic(topic)!.topic)) return [];
     const newOwners = [...new Set(newOwnersOf(owners))].sort();
     if (newOwners.join() === owners.join()) return [];
-    return [placement.move(topic, owners, newOwners), ...this.#addQueues(topic, newOwners)];
+    const queues = this.#addQueues(topic, newOwners);
+    if (queues.length === 0) return [placement.move(topic, owners, newOwners)];
+    // Until the first move, every broker group with queues is an owner.
+    const keptOwners = placement.of(topic) === null ? [placement.move(topic, owners, owners)] : [];
+    return [...keptOwners, ...queues];
   }
 
   /** The record that creates the topic's queues at the first of the owners that has none. */
@@ -229,12 +245,26 @@ export class GroupReassignment {
       : [alsoAt(tables.metadata.row(`topic/${topic}`)!.record, missing)];
   }
 
-  /** Applies `change` to as many topics as may move at a time. */
+  /** Applies `change` to as many topics as may move at a time, except to those with very new queues. */
   async #changeTopics(change: TopicChange): Promise<TopicsProgress> {
     const { waiting, inFlight, awaited } = await this.#runInSlices(this.#survey(change));
-    const next = waiting.slice(0, Math.max(0, TOPICS_MOVING_MAX - inFlight));
-    await this.#options.cluster.publish(next.flatMap(change));
+    const { clock, cluster, queuesFoundMs = QUEUES_FOUND_MS } = this.#options;
+    for (const [topic, atMs] of this.#queuesAddedAtMs)
+      if (clock.monotonicMs() - atMs >= queuesFoundMs) this.#queuesAddedAtMs.delete(topic);
+    const next = waiting
+      .filter((topic) => !this.#queuesAddedAtMs.has(topic))
+      .slice(0, Math.max(0, TOPICS_MOVING_MAX - inFlight));
+    const records = next.flatMap(change);
+    await cluster.publish(records);
+    this.#noteNewQueues(records);
     return { topicsMoving: waiting.length + inFlight, awaited };
+  }
+
+  /** Postpones the next change of each topic that has its own record among these. */
+  #noteNewQueues(records: Iterable<MetadataRecord>): void {
+    const nowMs = this.#options.clock.monotonicMs();
+    for (const { key } of records)
+      if (key.startsWith('topic/')) this.#queuesAddedAtMs.set(key.slice('topic/'.length), nowMs);
   }
 
   /**

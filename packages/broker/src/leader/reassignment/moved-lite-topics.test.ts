@@ -2,6 +2,7 @@ import { beforeEach, expect, jest, test } from '@jest/globals';
 import { fifoBrokerGroup, liteAction } from '@raftmq/protocol';
 import { encodeBrokerGroup } from '../../state/tables/config-codec.js';
 import { bodies, Leader, settings } from '../../testing/lite-fixture.js';
+import { joinCluster } from '../../testing/service-fixture.js';
 import { PLACEMENT_RECORD_KINDS } from '../placement/placement.js';
 
 const GROUPS = ['broker-a', 'broker-b'];
@@ -73,7 +74,7 @@ test('the progress of many lite topics is split over several records', async () 
   const limit = jest.replaceProperty(settings, 'maxLiteTopics', 3_000);
   const names = Array.from({ length: 2_400 }, (_, i) => `many${i}`);
   await Promise.all(names.map((name) => a.send(name, name)));
-  await b.service.moves.join();
+  await joinCluster(b);
   await exchange();
   await exchange();
   expect(b.service.cluster.table.value('finished/L/broker-a/*1')).not.toBeNull();
@@ -86,7 +87,7 @@ test('the progress of many lite topics is split over several records', async () 
 
 test.each([false, true])('a lite topic that returns stays in order (FIFO: %s)', async (fifo) => {
   await a.service.metadata.putGroup({ name: 'g', fifo, maxAttempts: 5 });
-  await b.service.moves.join();
+  await joinCluster(b);
   await exchange();
   await b.send(X, 'x1');
   await b.service.moves.decommission([], []);

@@ -218,6 +218,8 @@ export class BrokerApplication implements Application {
       isDiskFull: () => host.setup.disk?.isFull === true,
       metadataRefusal: () => this.sync?.refusal() ?? null,
       clusterDeletions: () => this.sync?.deletions ?? null,
+      // Order must not depend on this wait, which would leave time for few moves in a run.
+      queuesFoundMs: 0,
       brokerGroup: host.neighbors?.brokerGroup ?? 'sim',
       randomBytes,
     });
