@@ -45,7 +45,7 @@ function summary(cells: readonly Cell[]): string {
     cells.reduce((total, { figures }) => total + figures[name], 0).toLocaleString('en-US');
   return [
     missing === 0
-      ? `All ${cells.length} measured cells are within their limits.`
+      ? `All ${cells.length} measured cells are within their limits. [Other runs](#pauses-in-other-runs) have missed some.`
       : `**${missing} of ${cells.length} measured cells [miss a limit](#cells-that-miss-a-limit).**`,
     ...(unmeasured > 0 ? [`${unmeasured} cells are not measured.`] : []),
     `Of ${sum('acknowledged')} acknowledged messages, a consumer group missed ${sum('lost')}.`,
@@ -121,6 +121,17 @@ broker's check (\`checked\`). Each producer has its own topic, and repeats a fai
 
 The events run one after another, and each includes the repair and the recovery. Each cell is from one run. A pause that depends on a client's timer, such as its
 route refresh every 30 seconds, differs between runs. If the load average of a row is above the number of cores, the servers and clients also waited for a processor.
+
+## Pauses in other runs
+
+These pauses depend on the moment of the event, so they occur only in some runs. They have no higher limit, and fail the run.
+
+| Event | Client | Seen | Cause |
+|---|---|---|---|
+| Password change | Go remoting | 3.1 s | The application restarts, and its orderly consumer [waits 3 seconds](remoting.md#client-behavior-to-know) at its start. |
+| Password change | Java remoting | 3.3 s | The change ends the registration of a producer. A transaction check that is due waits for the producer's next send or heartbeat. |
+| NameServer down | Java remoting | 5.1 s | The start of an orderly consumer fails if the client selects the stopped NameServer. With two NameServers, that happened twice in a row. |
+| Killed leader | Go SDK | 60.1 s | Probably a lost response. This SDK does not repeat an attempt ID, so a FIFO message in such a response stays invisible for 60 seconds. |
 
 ## Run it
 
