@@ -128,10 +128,13 @@ These pauses depend on the moment of the event, so they occur only in some runs.
 
 | Event | Client | Seen | Cause |
 |---|---|---|---|
-| Password change | Go remoting | 3.1 s | The application restarts, and its orderly consumer [waits 3 seconds](remoting.md#client-behavior-to-know) at its start. |
+| Password change | Go remoting | 3.5 s | The application restarts, and its orderly consumer [waits 3 seconds](remoting.md#client-behavior-to-know) at its start. |
+| Password change | Go SDK | 4.4 s | A push consumer drops its queues if it asks for its assignment with the old password, and asks again after 5 seconds. |
 | Password change | Java remoting | 3.3 s | The change ends the registration of a producer. A transaction check that is due waits for the producer's next send or heartbeat. |
 | NameServer down | Java remoting | 5.1 s | The start of an orderly consumer fails if the client selects the stopped NameServer. With two NameServers, that happened twice in a row. |
 | Killed leader | Go SDK | 60.1 s | Probably a lost response. This SDK does not repeat an attempt ID, so a FIFO message in such a response stays invisible for 60 seconds. |
+
+To avoid the pauses of a password change, move the application to a [second user](../operate/users.md) instead.
 
 ## Run it
 
