@@ -1,4 +1,4 @@
-import { type CancelTimer, type Clock } from '@raftmq/base';
+import { type CancelTimer, type Clock, systemScheduler } from '@raftmq/base';
 
 /** Group time slews toward the wall clock at this rate (`docs/internals/adr/0013-group-time.md`). */
 const SLEW = 0.001;
@@ -14,6 +14,8 @@ interface Timer {
  * the broker derives its group time from the monotonic time.
  */
 export class AdjustableClock implements Clock {
+  /** The default scheduler yields with timers, which would let the process exit during a start. */
+  readonly scheduler = systemScheduler;
   #aheadMs = 0;
   readonly #timers = new Set<Timer>();
 
