@@ -45,7 +45,7 @@ function summary(cells: readonly Cell[]): string {
     cells.reduce((total, { figures }) => total + figures[name], 0).toLocaleString('en-US');
   return [
     missing === 0
-      ? `All ${cells.length} measured cells are within their limits. [Other runs](#pauses-in-other-runs) have missed some.`
+      ? `The ${cells.length} cells below are from several runs, and are within their limits. **A complete run [does not pass reliably](#pauses-in-other-runs).**`
       : `**${missing} of ${cells.length} measured cells [miss a limit](#cells-that-miss-a-limit).**`,
     ...(unmeasured > 0 ? [`${unmeasured} cells are not measured.`] : []),
     `Of ${sum('acknowledged')} acknowledged messages, a consumer group missed ${sum('lost')}.`,
@@ -124,7 +124,7 @@ route refresh every 30 seconds, differs between runs. If the load average of a r
 
 ## Pauses in other runs
 
-These pauses depend on the moment of the event, so they occur only in some runs. They have no higher limit, and fail the run.
+These pauses depend on the timing of the event, so they occur only in some runs. They are not exempt from the limits, and a run that has one fails. The first is the most frequent.
 
 | Event | Client | Seen | Cause |
 |---|---|---|---|
@@ -134,7 +134,7 @@ These pauses depend on the moment of the event, so they occur only in some runs.
 | NameServer down | Java remoting | 5.1 s | The start of an orderly consumer fails if the client selects the stopped NameServer. With two NameServers, that happened twice in a row. |
 | Killed leader | Go SDK | 60.1 s | Probably a lost response. This SDK does not repeat an attempt ID, so a FIFO message in such a response stays invisible for 60 seconds. |
 
-To avoid the pauses of a password change, move the application to a [second user](../operate/users.md) instead.
+Instead of changing a password, you can create a [second user](../operate/users.md), move the application to it one instance at a time, and then delete the first user.
 
 ## Run it
 
