@@ -1,8 +1,9 @@
 import { expect, test } from '@jest/globals';
-import { firstExamples, obstacleOf, WHAT_A_PAGE_NEEDS } from './first-examples.js';
+import { obstacleOf } from './examples.js';
+import { firstExamples, WHAT_A_PAGE_NEEDS } from './first-examples.js';
 import { programsRun, readRepository } from './tiers.js';
 
-/* Static checks only. `test/jobs/packages.test.ts` runs the examples. */
+/* Static checks only. `test/compat/first-examples.test.ts` runs the examples. */
 
 const run = programsRun(readRepository());
 

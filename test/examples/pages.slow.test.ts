@@ -6,7 +6,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
-import { confirmed, examplesOf } from '../architecture/first-examples.js';
+import { confirmed, examplesOf } from '../architecture/examples.js';
 import { CHECKOUT } from '../checkout.js';
 import { startCluster } from '../harness/index.js';
 

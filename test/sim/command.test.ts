@@ -1,5 +1,5 @@
 import { expect, it } from '@jest/globals';
-import { examplesOf } from '../architecture/first-examples.js';
+import { examplesOf } from '../architecture/examples.js';
 import { runTool } from '../tools.js';
 
 it('the first example of the guide runs in a checkout', () => {
