@@ -56,9 +56,9 @@ function recordDurations(name, files) {
 async function runJest(name, run, jestArgs) {
   const { suites, maySkip = false, workers = 2, jestArgs: runArgs = [], inBackground } = run;
   console.error(`Running the tests: ${suites.join(', ')} ...`);
-  const results = join(root, '.build', `jest-results-${name}.json`);
+  // Two jobs can run at the same time.
+  const results = join(root, '.build', `jest-results-${name}-${process.pid}.json`);
   mkdirSync(join(root, '.build'), { recursive: true });
-  rmSync(results, { force: true });
   const setsWorkers = jestArgs.some((arg) => /^(-i|-w|--runInBand|--maxWorkers)/.test(arg));
   const succeeded = await runNode(
     [
@@ -76,6 +76,7 @@ async function runJest(name, run, jestArgs) {
   let report;
   try {
     report = JSON.parse(readFileSync(results, 'utf8'));
+    rmSync(results);
   } catch (error) {
     console.error(`Jest wrote no results for ${suites.join(', ')}: ${error.message}`);
     return { passed: 0, failed: 1, skipped: 0 };

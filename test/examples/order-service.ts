@@ -10,7 +10,7 @@ import { basename, delimiter, join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { waitFor } from '@raftmq/base/testing';
 import { CHECKOUT } from '../checkout.js';
-import { QUICK_JVM, withMavenLock } from '../conformance/harness/maven.js';
+import { QUICK_JVM, withInstallLock } from '../conformance/harness/maven.js';
 import { startCluster, type Cluster } from '../harness/index.js';
 import { runTool, toolEnv } from '../tools.js';
 
@@ -48,7 +48,7 @@ export function buildExample(example: Pick<Example, 'directory' | 'build'>): str
   const env = { MAVEN_OPTS: QUICK_JVM.join(' '), npm_config_prefer_offline: 'true' };
   for (const command of example.build) {
     const run = (): void => void runTool('sh', ['-c', command], { cwd, env });
-    if (command.startsWith('mvn ')) withMavenLock(run);
+    if (command.startsWith('mvn ')) withInstallLock(run);
     else run();
   }
   return cwd;

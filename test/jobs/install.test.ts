@@ -12,8 +12,13 @@ import { onCleanup, temporaryDirectory } from '../harness/index.js';
 import { runTool, toolEnv } from '../tools.js';
 import { testWith } from '../with-tools.js';
 
-const GUIDE = ['install', 'failover', 'upgrade', 'disaster-recovery']
-  .map((name) => readFileSync(join(CHECKOUT, 'docs', 'operate', `${name}.md`), 'utf8'))
+const GUIDE = [
+  'docs/operate/install.md',
+  'docs/operate/failover.md',
+  'docs/operate/upgrade.md',
+  'docs/operate/disaster-recovery.md',
+]
+  .map((page) => readFileSync(join(CHECKOUT, page), 'utf8'))
   .join('\n');
 const HOSTS = ['10.0.0.1', '10.0.0.2', '10.0.0.3'];
 const FLOATING = '10.0.0.100';
@@ -50,8 +55,7 @@ async function follow(heading: string): Promise<string[]> {
 
 async function startHosts(count = 4): Promise<void> {
   directory = temporaryDirectory();
-  runTool(process.execPath, ['scripts/pack.mjs', '--as-built']);
-  cpSync(join(CHECKOUT, '.build', 'packages'), directory, { recursive: true });
+  runTool(process.execPath, ['scripts/pack.mjs', '--as-built', '--out', directory]);
   // The hosts reach no registry, so this fills npm's cache for them.
   const file = join(directory, /raftmq-cli-\S+\.tgz/.exec(GUIDE)![0]);
   runTool('npm', [

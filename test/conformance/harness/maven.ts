@@ -25,8 +25,8 @@ const COPY_JARS = 'org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-d
 /** JVM options for short-lived programs: they start faster and use less CPU. */
 export const QUICK_JVM = ['-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1'];
 
-/** Runs `work` in one process at a time: Maven 3.8 does not lock its local repository. */
-export function withMavenLock(work: () => void): void {
+/** Runs `work` in one process at a time: neither Maven 3.8 nor pip locks the directory that it installs into. */
+export function withInstallLock(work: () => void): void {
   mkdirSync(WORK, { recursive: true });
   const lock = join(WORK, 'lock');
   for (;;) {
@@ -56,7 +56,7 @@ function cached(inputs: readonly string[], fill: (directory: string) => void): s
   const hash = createHash('sha256').update(JSON.stringify(inputs)).digest('hex');
   const directory = join(WORK, hash.slice(0, 16));
   if (existsSync(directory)) return directory;
-  withMavenLock(() => {
+  withInstallLock(() => {
     if (existsSync(directory)) return;
     const partial = `${directory}.partial`;
     rmSync(partial, { recursive: true, force: true });
