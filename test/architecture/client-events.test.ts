@@ -2,7 +2,10 @@
 import { describe, expect, test } from '@jest/globals';
 import { type Exemption } from '../soak/client-events/exemptions.js';
 import { Ledger, type Figures, type Period, type Stream } from '../soak/client-events/ledger.js';
-import { judge } from '../soak/client-events/verdict.js';
+import { CLIENTS } from '../soak/client-events/lists.js';
+import { clientEventsPage } from '../soak/client-events/page.js';
+import { withRun, type Run } from '../soak/client-events/results.js';
+import { decide, judge } from '../soak/client-events/verdict.js';
 
 const NORMAL: Stream = { topic: 'orders', role: 'producer', isOrdered: false, delayMs: 0 };
 const ORDERED: Stream = { ...NORMAL, isOrdered: true };
@@ -119,6 +122,28 @@ describe('the ledger', () => {
     });
   });
 
+  test.each<[string, [number, number, string?][], number, number]>([
+    ['a restart', [[500, 3_000]], 1_500, 5_500],
+    [
+      'a restart and the overlapping sleep of the consumer',
+      [
+        [2_000, 6_000, 'group'],
+        [500, 3_000],
+      ],
+      1_500,
+      2_500,
+    ],
+    ['the sleep of another consumer', [[0, 8_000, 'other']], 4_000, 8_000],
+    ['a restart at another time', [[9_000, 12_000]], 4_000, 8_000],
+  ])(
+    'only the time in which the application is idle is no pause: %s',
+    (_, spans, producer, consumer) => {
+      const ledger = ledgerOf(NORMAL, [{ atMs: [0, 4_000, 8_000] }]);
+      for (const [fromMs, toMs, group] of spans) ledger.idle({ fromMs, toMs }, group);
+      expect(ledger.figures(PERIOD, END_MS).pausesMs).toEqual({ producer, consumer });
+    },
+  );
+
   describe('while a broker group is down', () => {
     const down = { brokerGroup: 'b', fromMs: 1_000, toMs: 50_000 };
 
@@ -195,7 +220,11 @@ describe('the limits', () => {
     };
     const client = { exemptions: [exemption] };
     const long = { ...CLEAN, pausesMs: { consumer: 35_000 } };
-    expect(judge(client, FAULT, long)).toEqual({ misses: [], exemptions: [exemption] });
+    expect(judge(client, FAULT, long)).toEqual({
+      misses: [],
+      violations: [],
+      exemptions: [exemption],
+    });
     expect(judge(client, FAULT, CLEAN).exemptions).toEqual([]);
     expect(judge(client, OPERATION, long).misses).toHaveLength(1);
     for (const changes of [
@@ -205,5 +234,89 @@ describe('the limits', () => {
       { lost: 1 },
     ])
       expect(judge(client, FAULT, { ...long, ...changes }).misses).toHaveLength(1);
+  });
+});
+
+const SLOW: Figures = { ...CLEAN, pausesMs: { producer: 8_000 } };
+const LOSSY: Figures = { ...SLOW, lost: 1 };
+
+describe('the repetitions', () => {
+  test.each<[string, Figures[], Figures[], string, string | undefined]>([
+    ['no miss', [CLEAN, CLEAN], [], '', undefined],
+    ['one more miss', [SLOW, CLEAN], [CLEAN, SLOW, CLEAN], 'aaa', undefined],
+    [
+      'two more misses',
+      [CLEAN, SLOW],
+      [SLOW, CLEAN, SLOW],
+      'bbb',
+      'b paused too long in 2 of 3 repetitions',
+    ],
+    [
+      'misses of different clients',
+      [SLOW, SLOW],
+      [CLEAN, CLEAN, SLOW, SLOW, CLEAN, CLEAN],
+      'aaabbb',
+      undefined,
+    ],
+    ['a loss beside a pause', [SLOW, LOSSY], [], '', 'b: 1 lost'],
+    ['a reordering', [{ ...CLEAN, reordered: 1 }, CLEAN], [], '', 'a: 1 reordered'],
+    [
+      'a misplaced message',
+      [{ ...CLEAN, misplaced: 1 }, CLEAN],
+      [],
+      '',
+      'a: 1 stored on the drained broker group',
+    ],
+    ['a loss in a repetition', [SLOW, CLEAN], [CLEAN, LOSSY], 'aa', 'a: 1 lost'],
+  ])('%s', (_, [a, b], repetitions, repeatedClients, failure) => {
+    let repeated = '';
+    const repeat = ({ name }: { name: string }): Figures =>
+      repetitions[(repeated += name).length - 1]!;
+    const clients = [{ name: 'a' }, { name: 'b' }];
+    expect(decide({ name: 'kill', kind: 'fault' }, clients, { a: a!, b: b! }, repeat)).toBe(
+      failure,
+    );
+    expect(repeated).toBe(repeatedClients);
+  });
+});
+
+describe('the page', () => {
+  const ALL_CLEAN = Object.fromEntries(CLIENTS.map(({ name }) => [name, CLEAN]));
+  const origin = { date: '2027-01-01', conditions: 'two cores', load: 1 };
+  const run = (figures: Run['figures'], changes?: Partial<Run>): Run => ({
+    event: 'drain',
+    repetition: 0,
+    origin,
+    figures,
+    ...changes,
+  });
+  const pageOf = (...runs: Run[]): string =>
+    clientEventsPage(runs.reduce(withRun, { rows: {}, misses: [] }));
+  const MISSED = [
+    run({ ...ALL_CLEAN, 'go-sdk': SLOW }),
+    ...[CLEAN, SLOW, CLEAN].map((one, i) => run({ 'go-sdk': one }, { repetition: i + 1 })),
+  ];
+  const MISS = '| Drain and resume | Go SDK | producer 8.0 s | 0.1 s; **producer 8.0 s**; 0.1 s |';
+
+  test('a repetition does not replace the cell that missed', () => {
+    expect(pageOf(...MISSED)).toContain(MISS);
+    expect(pageOf(...MISSED)).toContain('| 0.1 s | **8.0 s** | 0.1 s |');
+  });
+
+  test('a later run replaces the row, and keeps the miss', () => {
+    expect(pageOf(...MISSED, run(ALL_CLEAN))).toContain(MISS);
+    expect(pageOf(...MISSED, run(ALL_CLEAN))).not.toContain('**8.0 s**');
+  });
+
+  test.each([
+    ['one client', run({ 'go-sdk': SLOW })],
+    [
+      'a witness',
+      run({ ...ALL_CLEAN, 'go-sdk': SLOW }, { origin: { ...origin, hasWitnesses: true } }),
+    ],
+  ])('a run with %s adds its miss, and keeps the row', (_, other) => {
+    const page = pageOf(run(ALL_CLEAN), other);
+    expect(page).toContain('| Drain and resume | Go SDK | producer 8.0 s | not repeated |');
+    expect(page).not.toContain('**8.0 s**');
   });
 });

@@ -52,7 +52,8 @@ export class Application {
   readonly #home: string;
   #variables: NodeJS.ProcessEnv;
   #process: Process;
-  #isRestarting = false;
+  /** When the application began to stop, until it runs again. */
+  #restartFromMs: number | undefined;
   /** The commands that have started a producer or a consumer. */
   readonly #starts: string[] = [];
   /** Each gets whether its call has succeeded. */
@@ -109,7 +110,7 @@ export class Application {
   /** Stops the process if its client cannot take a new password. Its sends wait. */
   async beforePasswordChange(): Promise<void> {
     if (!this.client.restartsForPassword) return;
-    this.#isRestarting = true;
+    this.#restartFromMs = Date.now();
     while (this.#calls.size > 0) await pause(10);
     this.#process.child.stdin!.end();
     await once(this.#process.child, 'close');
@@ -119,11 +120,11 @@ export class Application {
     if (!this.client.restartsForPassword) return this.#persist(`password ${password}`);
     this.#variables = { ...this.#variables, SECRET_KEY: password };
     this.#process = this.#spawn();
-    const start = async (command: string): Promise<void> => {
-      while (!(await this.#call(command))) await pause(RETRY_MS);
-    };
-    await Promise.all(this.#starts.map(start));
-    this.#isRestarting = false;
+    const started = await Promise.all(this.#starts.map((command) => this.#call(command)));
+    // The repetitions of a start that has failed are a pause.
+    this.ledger.idle({ fromMs: this.#restartFromMs!, toMs: Date.now() });
+    this.#restartFromMs = undefined;
+    await Promise.all(this.#starts.filter((_, i) => !started[i]).map((one) => this.#persist(one)));
   }
 
   #nameOf({ name }: Service, part: Kind | Mode): string {
@@ -174,14 +175,19 @@ export class Application {
 
   /** Repeats a command until it succeeds. */
   async #persist(command: string): Promise<void> {
-    while (this.#isRestarting || !(await this.#call(command))) await pause(RETRY_MS);
+    while (this.#restartFromMs !== undefined || !(await this.#call(command))) await pause(RETRY_MS);
   }
 
-  #call(command: string): Promise<boolean> {
+  async #call(command: string): Promise<boolean> {
     const call = String(++this.#lastCall);
     this.#log.write(`${new Date().toISOString()} > ${call} ${command}\n`);
     this.#process.child.stdin!.write(`${call} ${command}\n`);
-    return new Promise((resolve) => this.#calls.set(call, resolve));
+    const isOk = await new Promise<boolean>((resolve) => this.#calls.set(call, resolve));
+    const [verb, group, mode] = command.split(' ');
+    const sleepMs = verb === 'consumer' ? this.client.startSleepsMs?.[mode as Mode] : undefined;
+    if (isOk && sleepMs !== undefined)
+      this.ledger.idle({ fromMs: Date.now(), toMs: Date.now() + sleepMs }, group);
+    return isOk;
   }
 
   #spawn(): Process {

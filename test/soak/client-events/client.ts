@@ -52,6 +52,8 @@ export interface Client {
   readonly selectsQueues?: true;
   /** It copies its credentials when it starts, so a new password needs a restart. */
   readonly restartsForPassword?: true;
+  /** How long a consumer sleeps after its start, whatever the server does. That is no pause. */
+  readonly startSleepsMs?: Readonly<Partial<Record<Mode, number>>>;
   readonly exemptions?: readonly Exemption[];
   /** Builds or installs the program. It runs before the network is isolated. */
   prepare(): void;

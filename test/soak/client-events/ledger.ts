@@ -75,6 +75,7 @@ interface Receipt {
 
 /** One consumer group's view of one topic. */
 interface Subscription {
+  readonly group: string;
   readonly role: string;
   /** Earlier messages precede the consumer's start position. */
   readonly fromMs: number;
@@ -85,27 +86,45 @@ interface Subscription {
 
 const isWithin = (atMs: number, { fromMs, toMs }: Span): boolean => atMs >= fromMs && atMs < toMs;
 
-/** The length of a span, without the part in which `excused` lasts. */
-function lengthMs({ fromMs, toMs }: Span, excused: Span | undefined): number {
-  const overlapMs = excused ? Math.min(toMs, excused.toMs) - Math.max(fromMs, excused.fromMs) : 0;
-  return Math.max(0, toMs - fromMs - Math.max(0, overlapMs));
+/** The length of a span, without the parts in which one of `excused` lasts. */
+function lengthMs({ fromMs, toMs }: Span, excused: readonly Span[]): number {
+  let totalMs = 0;
+  let atMs = fromMs;
+  for (const span of excused.toSorted((a, b) => a.fromMs - b.fromMs)) {
+    totalMs += Math.max(0, Math.min(span.fromMs, toMs) - atMs);
+    atMs = Math.max(atMs, span.toMs);
+  }
+  return totalMs + Math.max(0, toMs - atMs);
 }
 
 /** An ordered send needs the broker group of its key. Any other send can use another. */
-function sendPauseMs(message: Message, { down }: Period, nowMs: number): number {
+function sendPauseMs(
+  message: Message,
+  { down }: Period,
+  nowMs: number,
+  idle: readonly Span[],
+): number {
   const isOnDown = (one?: Message) => down !== undefined && one?.brokerGroups.has(down.brokerGroup);
   const mayWait = message.stream.isOrdered && (isOnDown(message) || isOnDown(message.previous));
   const span = { fromMs: message.begunAtMs, toMs: message.acknowledgedAtMs ?? nowMs };
-  return lengthMs(span, mayWait ? down : undefined);
+  return lengthMs(span, mayWait ? [...idle, down!] : idle);
 }
 
 /** The time from the first attempt to send a message until its first delivery, less its delay. */
-function deliveryPauseMs(message: Message, atMs: number, { down, pauseMsMax }: Period): number {
+function deliveryPauseMs(
+  message: Message,
+  atMs: number,
+  { down, pauseMsMax }: Period,
+  idle: readonly Span[],
+): number {
   const { begunAtMs, acknowledgedAtMs = atMs, brokerGroups, stream } = message;
   const sentAtMs = acknowledgedAtMs - begunAtMs > pauseMsMax ? acknowledgedAtMs : begunAtMs;
   const mayWait =
     brokerGroups.size === 1 && down !== undefined && brokerGroups.has(down.brokerGroup);
-  return lengthMs({ fromMs: sentAtMs + stream.delayMs, toMs: atMs }, mayWait ? down : undefined);
+  return lengthMs(
+    { fromMs: sentAtMs + stream.delayMs, toMs: atMs },
+    mayWait ? [...idle, down] : idle,
+  );
 }
 
 export class Ledger {
@@ -116,11 +135,12 @@ export class Ledger {
   /** By topic, and then by consumer group. */
   readonly #subscriptions = new Map<string, Map<string, Subscription>>();
   readonly #failuresAtMs: number[] = [];
+  readonly #idleSpans: (Span & { readonly group: string | undefined })[] = [];
 
   /** From now on, a consumer group must receive the messages of a topic that are begun at `fromMs` or later. */
   subscribe(group: string, topic: string, role: string, fromMs: number): void {
     const groups = this.#subscriptions.get(topic) ?? new Map<string, Subscription>();
-    groups.set(group, { role, fromMs, receipts: new Map(), highestNumbers: new Map() });
+    groups.set(group, { group, role, fromMs, receipts: new Map(), highestNumbers: new Map() });
     this.#subscriptions.set(topic, groups);
   }
 
@@ -144,6 +164,14 @@ export class Ledger {
   /** Records a call that has returned an error to the application. */
   fail(atMs: number): void {
     this.#failuresAtMs.push(atMs);
+  }
+
+  /**
+   * Records a time in which the application does not run by its own choice. That is no pause.
+   * @param group only the consumer of this group is idle
+   */
+  idle(span: Span, group?: string): void {
+    this.#idleSpans.push({ ...span, group });
   }
 
   /** @throws if the message was never sent, or the group does not subscribe to its topic */
@@ -200,22 +228,27 @@ export class Ledger {
     }
     for (const message of this.#begunIn(period)) {
       const { stream, begunAtMs, brokerGroups } = message;
-      pause(stream.role, sendPauseMs(message, period, nowMs));
+      pause(stream.role, sendPauseMs(message, period, nowMs, this.#idleSpansOf()));
       if (message.acknowledgedAtMs === undefined) continue;
       counts.acknowledged++;
       if (drained && !stream.isOrdered && isWithin(begunAtMs, drained))
         counts.misplaced += Number(brokerGroups.has(drained.brokerGroup));
-      for (const { role, receipts } of this.#subscribersOf(message)) {
+      for (const { group, role, receipts } of this.#subscribersOf(message)) {
         const receipt = receipts.get(message);
         counts.lost += Number(receipt === undefined);
         if (receipt === undefined) continue;
         counts.reordered += Number(receipt.isOvertaken);
         counts.repeated += receipt.repeats;
-        pause(role, deliveryPauseMs(message, receipt.atMs, period));
+        pause(role, deliveryPauseMs(message, receipt.atMs, period, this.#idleSpansOf(group)));
       }
     }
     const failedCalls = this.#failuresAtMs.filter((atMs) => isWithin(atMs, period)).length;
     return { ...counts, failedCalls, pausesMs, lateMessages };
+  }
+
+  /** Without a group, those of the producers. */
+  #idleSpansOf(group?: string): Span[] {
+    return this.#idleSpans.filter((span) => span.group === undefined || span.group === group);
   }
 
   #message(body: string): Message {

@@ -33,7 +33,7 @@ export const CLIENTS: readonly Client[] = [
   nodeGrpc,
 ];
 
-/** They run in this order on one cluster, so those that change it for good come last. */
+/** Each also needs a row in `test/jobs/tiers.ts`. */
 export const EVENTS: readonly ClusterEvent[] = [
   killedLeader,
   lostHost,

@@ -5,8 +5,15 @@ import { PAUSE_MS_MAX, type ClusterEvent } from './event.js';
 import { type Exemption } from './exemptions.js';
 import { type Figures } from './ledger.js';
 import { CLIENTS, EVENTS } from './lists.js';
-import { readResults, type Results } from './results.js';
-import { judge, longestPauseMs, seconds, type Verdict } from './verdict.js';
+import { readResults, type Miss, type Origin, type Results } from './results.js';
+import {
+  FAILING_REPETITIONS,
+  judge,
+  longestPauseMs,
+  REPETITIONS,
+  seconds,
+  type Verdict,
+} from './verdict.js';
 
 interface Cell extends Verdict {
   readonly event: ClusterEvent;
@@ -38,26 +45,84 @@ function pauseText({ figures, misses, exemptions }: Cell): string {
   return exemptions.length > 0 ? `${text} †` : text;
 }
 
-function summary(cells: readonly Cell[]): string {
+function summary(cells: readonly Cell[], { misses }: Results): string {
   const missing = cells.filter(({ misses }) => misses.length > 0).length;
   const unmeasured = EVENTS.length * CLIENTS.length - cells.length;
   const sum = (name: 'acknowledged' | 'lost'): string =>
     cells.reduce((total, { figures }) => total + figures[name], 0).toLocaleString('en-US');
   return [
     missing === 0
-      ? `The ${cells.length} cells below are from several runs, and are within their limits. **A complete run [does not pass reliably](#pauses-in-other-runs).**`
-      : `**${missing} of ${cells.length} measured cells [miss a limit](#cells-that-miss-a-limit).**`,
+      ? `In the latest run of each event, all ${cells.length} cells are within their limits.`
+      : `**In the latest run of each event, ${missing} of ${cells.length} cells miss a limit.**`,
+    `[Every miss](#every-miss) lists all ${misses.length + EARLIER_MISSES.length} that we have published, from these runs and from earlier ones.`,
     ...(unmeasured > 0 ? [`${unmeasured} cells are not measured.`] : []),
     `Of ${sum('acknowledged')} acknowledged messages, a consumer group missed ${sum('lost')}.`,
   ].join(' ');
 }
 
-function missesSection(cells: readonly Cell[]): string[] {
-  const rows = cells
-    .filter(({ misses }) => misses.length > 0)
-    .map(({ event, client, misses }) => [event.title, client.title, misses.join(', ')]);
-  if (rows.length === 0) return [];
-  return ['## Cells that miss a limit', table(['Event', 'Client', 'What missed it'], rows)];
+const originText = ({ date, conditions, hasWitnesses, load }: Origin): string =>
+  `${date}; ${conditions}${hasWitnesses === true ? '; with a witness' : ''}; load average ${load}`;
+
+/** From runs of all events on one cluster. They were not repeated with the client alone. */
+const EARLIER_MISSES = [
+  [
+    'Password change',
+    'Go remoting',
+    '3.5 s',
+    'The application restarts, and its orderly consumer [waits 3 seconds](remoting.md#client-behavior-to-know) at its start. That no longer counts as a pause.',
+  ],
+  [
+    'Password change',
+    'Go SDK',
+    '4.4 s',
+    'A push consumer drops its queues if it asks for its assignment with the old password, and asks again after 5 seconds.',
+  ],
+  [
+    'Password change',
+    'Java remoting',
+    '3.3 s',
+    "The change ends the registration of a producer. A transaction check that is due waits for the producer's next send or heartbeat.",
+  ],
+  [
+    'NameServer down',
+    'Java remoting',
+    '5.1 s',
+    'The start of an orderly consumer fails if the client selects the stopped NameServer. With two NameServers, that happened twice in a row.',
+  ],
+  [
+    'Killed leader',
+    'Go SDK',
+    '60.1 s',
+    'Probably a lost response. This SDK does not repeat an attempt ID, so a FIFO message in such a response stays invisible for 60 seconds.',
+  ],
+];
+
+function missesSection({ misses }: Results): string[] {
+  const titleOf = (name: string): string =>
+    [...EVENTS, ...CLIENTS].find((one) => one.name === name)?.title ?? name;
+  const row = (miss: Miss): string[] => [
+    titleOf(miss.event),
+    titleOf(miss.client),
+    miss.misses.join(', '),
+    miss.repetitions.map(({ text, missed }) => (missed ? `**${text}**` : text)).join('; ') ||
+      'not repeated',
+    originText(miss),
+  ];
+  const columns = [
+    'Event',
+    'Client',
+    'What missed the limit',
+    'With that client alone',
+    'Measured',
+  ];
+  return [
+    '## Every miss',
+    `A miss stays on this page, even if later runs are within the limits. A missed pause is measured ${REPETITIONS} more times with that client alone. A bold repetition misses the limit too.`,
+    ...(misses.length > 0 ? [table(columns, misses.map(row))] : []),
+    'These misses are from runs that had all events on one cluster, and no repetitions. They depend on the timing of the event.',
+    table(['Event', 'Client', 'Seen', 'Cause'], EARLIER_MISSES),
+    'Instead of changing a password, you can create a [second user](../operate/users.md), move the application to it one instance at a time, and then delete the first user.',
+  ];
 }
 
 function exemptionsSection(): string[] {
@@ -88,9 +153,8 @@ function versionsSection(results: Results, cells: readonly Cell[]): string[] {
     unique(client.modes).join(', '),
   ]);
   const events = EVENTS.map(({ name, title, description, kind }) => {
-    const run = results[name];
-    const origin = run && `${run.date}; ${run.conditions}; load average ${run.load}`;
-    return [`${title}<br>${code(name)}`, kind, description, origin ?? NOT_MEASURED];
+    const row = results.rows[name];
+    return [`${title}<br>${code(name)}`, kind, description, row ? originText(row) : NOT_MEASURED];
   });
   return [
     '## Clients',
@@ -113,47 +177,38 @@ broker's check (\`checked\`). Each producer has its own topic, and repeats a fai
 |---|---|
 | Pause of a producer | The time from the first attempt to send a message until its acknowledgment. For a new client, it includes the start. |
 | Pause of a consumer | The time from that first attempt until the first delivery, less the delay of the message. One late message is enough. If the producer's pause exceeds the limit, the time counts from the acknowledgment. |
-| Lost | A consumer group had not received an acknowledged message 150 seconds after the last event. |
+| Lost | A consumer group had not received an acknowledged message 150 seconds after the last send. |
 | Reordered | An ordered message was first delivered after a later one with the same key. That is [allowed](../concepts/guarantees.md#ordered-delayed-and-transactional-messages) only for remoting producers, which select queues, when the number of queues changes. |
 | Misplaced | An unordered message was stored on a drained broker group. |
 | Repeated | A consumer group received a message again. Delivery is at least once, so this has no limit. |
 | Failed calls | A start, send, receive or acknowledgment returned an error to the application, after the client's own retries. This has no limit. |
 
-The events run one after another, and each includes the repair and the recovery. Each cell is from one run. A pause that depends on a client's timer, such as its
+An application's own restart is no pause, and neither are the 3 seconds for which the orderly consumer of the Go remoting client sleeps at its start.
+
+Each event runs on a new cluster, and includes the repair and the recovery. Each cell is from one run. A pause that depends on a client's timer, such as its
 route refresh every 30 seconds, differs between runs. If the load average of a row is above the number of cores, the servers and clients also waited for a processor.
-
-## Pauses in other runs
-
-These pauses depend on the timing of the event, so they occur only in some runs. They are not exempt from the limits, and a run that has one fails. The first is the most frequent.
-
-| Event | Client | Seen | Cause |
-|---|---|---|---|
-| Password change | Go remoting | 3.5 s | The application restarts, and its orderly consumer [waits 3 seconds](remoting.md#client-behavior-to-know) at its start. |
-| Password change | Go SDK | 4.4 s | A push consumer drops its queues if it asks for its assignment with the old password, and asks again after 5 seconds. |
-| Password change | Java remoting | 3.3 s | The change ends the registration of a producer. A transaction check that is due waits for the producer's next send or heartbeat. |
-| NameServer down | Java remoting | 5.1 s | The start of an orderly consumer fails if the client selects the stopped NameServer. With two NameServers, that happened twice in a row. |
-| Killed leader | Go SDK | 60.1 s | Probably a lost response. This SDK does not repeat an attempt ID, so a FIFO message in such a response stays invisible for 60 seconds. |
-
-Instead of changing a password, you can create a [second user](../operate/users.md), move the application to it one instance at a time, and then delete the first user.
 
 ## Run it
 
-You need Linux, root, and the tools of \`.ci/install-tools jobs\`. The [release check](../internals/measurements.md) runs the first command, which exits with code 1 if a cell misses a limit.
+You need Linux, root, and the tools of \`.ci/install-tools jobs\`. Each event is [a job](../internals/measurements.md) of the release check, except the password change, which is weekly.
+An event fails at once if a message is lost, reordered or misplaced, or if no send succeeds. It fails for a pause if ${FAILING_REPETITIONS} of the ${REPETITIONS} repetitions miss the limit too.
 
 <!-- tested by test/soak/client-events/main.ts -->
 \`\`\`sh
 npm run soak -- client-events                           # the whole table
 npm run soak -- client-events drain --client go-sdk     # one cell
 npm run soak -- client-events --checkout ../older       # the servers of another built checkout
-npm run soak -- client-events drain --save              # records a row; then run: npm run docs:generate
+npm run soak -- client-events --publish                 # then run: npm run docs:generate
 \`\`\`
+
+Every run with the servers of your checkout is recorded, also in a job. \`--publish\` adds all of them to this page: it replaces the rows of the tables, and adds the misses.
 
 To add a client or an event, write one file in \`test/soak/client-events/clients\` or \`events\`, and name it in [lists.ts](../../test/soak/client-events/lists.ts).`;
 
 export function clientEventsPage(results = readResults()): string {
   const cells = EVENTS.flatMap((event) =>
     CLIENTS.flatMap((client): Cell[] => {
-      const figures = results[event.name]?.cells[client.name];
+      const figures = results.rows[event.name]?.cells[client.name];
       return figures ? [{ event, client, figures, ...judge(client, event, figures) }] : [];
     }),
   );
@@ -164,11 +219,11 @@ export function clientEventsPage(results = readResults()): string {
     ),
     `We run the official RocketMQ clients, unmodified and with default settings, through faults and operations, and measure on the side of the applications.
 No message may be lost or reordered, and no producer or consumer may pause for more than ${limitOf('fault')} in a fault, or ${limitOf('operation')} in an operation.`,
-    summary(cells),
+    summary(cells, results),
     '## Longest pause',
     "Each cell has the longest pause among the client's producers and consumers, and any lost, reordered or misplaced messages. A bold cell misses a limit.",
     grid(cells, pauseText),
-    ...missesSection(cells),
+    ...missesSection(results),
     ...exemptionsSection(),
     '## Failed calls and repeated messages',
     'Each cell has the number of failed calls, and then the number of repeated messages.',

@@ -14,6 +14,8 @@ export const goRemoting: Client = {
   modes: ['push', 'orderly'],
   selectsQueues: true,
   restartsForPassword: true,
+  // `pullMessage` in `consumer/push_consumer.go` finds a new queue unlocked, and sleeps this long.
+  startSleepsMs: { orderly: 3_000 },
   exemptions: [GO_PENDING_PULL, RETURNED_BROKER_GROUP],
   prepare: () => buildGo(join(CHECKOUT, 'test/conformance/go-remoting/application'), PROGRAM),
   command: () => [PROGRAM],

@@ -9,15 +9,7 @@ export const decommission: ClusterEvent = {
   kind: 'operation',
   changesQueues: true,
   async run({ site }) {
-    // The topics of the drain have no consumer group.
-    await site.run(
-      'cluster',
-      'decommission',
-      'broker-b',
-      '--abandon=unread',
-      '--yes',
-      '--timeout=240',
-    );
+    await site.run('cluster', 'decommission', 'broker-b', '--yes', '--timeout=240');
     await site.removeBrokerGroup('broker-b');
     await pause(ROUTE_REFRESH_MS);
   },
