@@ -1,11 +1,12 @@
 /* The workflows, the budgets and the docs agree with what the tiers run. */
-import { readdirSync } from 'node:fs';
+import { existsSync, readdirSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { describe, expect, test } from '@jest/globals';
 import { parse } from 'yaml';
 import { BUDGETS } from '../budgets.js';
 import { CHECKOUT } from '../checkout.js';
+import { totalMinutes } from '../jobs/job.js';
 import { JOBS, TIERS } from '../jobs/jobs.js';
 import { linksOf, readPage } from './pages.js';
 import { tierOf } from './tiers.js';
@@ -22,9 +23,18 @@ function tableOf(page: string, heading: string): string[][] {
   return rows.map((row) => row.split(/ *\| */).slice(1, -1));
 }
 
-test('every job is in one tier, and a release waits for no measurement and no random seed', () => {
-  expect(new Set([...TIERS.release, ...TIERS.weekly])).toEqual(new Set(JOBS));
+test('a release waits for no measurement and no random seed', () => {
   expect(TIERS.release.filter((job) => job.kind !== 'check' || job.drawsSeed)).toEqual([]);
+});
+
+test('the release tier takes at most 120 minutes on two cores', () => {
+  expect(totalMinutes(TIERS.release)).toBeLessThanOrEqual(120);
+});
+
+test('each job declares its minutes, and covers only paths that exist', () => {
+  expect(JOBS.filter(({ minutes }) => !(minutes > 0))).toEqual([]);
+  const covered = JOBS.flatMap(({ covers }) => covers);
+  expect(covered.filter((path) => !existsSync(join(CHECKOUT, path)))).toEqual([]);
 });
 
 test('the workflows run every Jest suite of the change and extended tiers', () => {

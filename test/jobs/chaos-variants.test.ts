@@ -1,4 +1,4 @@
-/* The chaos runs that chaos.test.ts leaves out. */
+/* The chaos runs that the release tier leaves out. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from '@jest/globals';

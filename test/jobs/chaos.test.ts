@@ -1,19 +1,13 @@
 /*
  * A chaos run with all faults, both protocols and a switchover to a mirror, whose history Porcupine
- * then checks for linearizability. Shorter runs cover a pair and the archive.
+ * then checks for linearizability.
  */
 import { join } from 'node:path';
 import { test } from '@jest/globals';
 import { CHECKOUT } from '../checkout.js';
 import { runTool } from '../tools.js';
 import { describeWith, testWith } from '../with-tools.js';
-import {
-  CHAOS_TIMEOUT_MS,
-  outputOf,
-  runChaosWithJava,
-  testArchiveRound,
-  testThreeMinutes,
-} from './chaos-runs.js';
+import { CHAOS_TIMEOUT_MS, outputOf, runChaosWithJava } from './chaos-runs.js';
 
 const PORCUPINE = join(CHECKOUT, 'chaos/porcupine');
 const TIME = process.env['RAFTMQ_TEST_CHAOS_TIME'] ?? '10m';
@@ -43,7 +37,3 @@ describeWith(
     CHAOS_TIMEOUT_MS,
   );
 });
-
-testThreeMinutes('pair', '--pair');
-testThreeMinutes('witness', '--witness --durability SYNC_FLUSH');
-testArchiveRound('replicas', '--mix archive,damage-logs');

@@ -5,8 +5,9 @@
  */
 import { BASELINE_COMMIT } from '../baseline.js';
 import { compiled } from '../checkout.js';
+import { EVENTS } from '../soak/client-events/lists.js';
 import { type Tool } from '../tools.js';
-import { type JobKind } from './runner.js';
+import { type JobKind } from './job.js';
 import { nodeCommand } from './sudo.js';
 
 interface Program {
@@ -16,6 +17,8 @@ interface Program {
   readonly summary: string;
   /** Selects the load of its job, which has to fit on a machine with two cores. */
   readonly jobArgs?: string;
+  /** Replaces its job by one job for each of these arguments, whose name ends with that argument. */
+  readonly jobPerArg?: readonly string[];
   readonly tools?: readonly Tool[];
   readonly needsRoot?: true;
 }
@@ -30,6 +33,7 @@ const SOAK: Readonly<Record<string, Program>> = {
     source: 'soak/client-events/main.ts',
     kind: 'check',
     summary: 'all official clients, with default settings, through faults and operations',
+    jobPerArg: EVENTS.map(({ name }) => name),
     tools: ['jdk', 'maven', 'go', 'python', 'keepalived', 'namespaces'],
     needsRoot: true,
   },

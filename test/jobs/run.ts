@@ -3,6 +3,7 @@
  *
  *   tier release|weekly        npm run check:release, npm run check:weekly
  *   job [JOB ...]              npm run job
+ *   job --changed BASE         npm run job: the release jobs that cover the changes since a revision
  *   soak|bench [NAME [ARGS]]   npm run soak, npm run bench: one program, with any arguments
  *   names release|weekly       the names of a tier's jobs as JSON, for the workflows
  */
@@ -11,9 +12,11 @@ import { errorText } from '@raftmq/base';
 import { CHECKOUT } from '../checkout.js';
 import { say } from '../say.js';
 import { hasTools, toolEnv } from '../tools.js';
-import { JOBS, TIERS } from './jobs.js';
+import { changedSince, Inputs } from './inputs.js';
+import { totalMinutes, type Job } from './job.js';
+import { JOBS, jobsCovering, TIERS } from './jobs.js';
 import { commandOf, PROGRAMS } from './programs.js';
-import { runJobs, type Job } from './runner.js';
+import { runJobs } from './runner.js';
 import { restoreOwner } from './sudo.js';
 
 const HELP = ['', '-h', '--help'];
@@ -23,22 +26,18 @@ async function run(jobs: readonly Job[], resumes: boolean): Promise<number> {
   const advice = resumes ? '; run the same command to continue' : '';
   for (const name of ['SIGINT', 'SIGTERM', 'SIGHUP'])
     process.once(name, () => controller.abort(new Error(`interrupted by ${name}${advice}`)));
-  try {
-    const options = { checkout: CHECKOUT, resumes, signal: controller.signal, say };
-    return (await runJobs(jobs, options)) ? 0 : 1;
-  } catch (error) {
-    process.stderr.write(`${errorText(error)}\n`);
-    return 1;
-  }
+  const options = { checkout: CHECKOUT, resumes, signal: controller.signal, say };
+  return (await runJobs(jobs, options)) ? 0 : 1;
 }
 
 /** Lists the jobs, after an error unless `word` asks for help. */
 function usage(word: string): number {
   if (!HELP.includes(word)) say(`unknown job or argument "${word}"`);
-  say('Usage: npm run job -- JOB ...');
+  say('Usage: npm run job -- JOB ...\n       npm run job -- --changed BASE');
   for (const [tier, jobs] of Object.entries(TIERS)) {
     say(`\nJobs of \`npm run check:${tier}\`:`);
-    for (const { name, kind } of jobs) say(`  ${name.padEnd(30)}${kind}`);
+    for (const { name, kind, minutes } of jobs)
+      say(`  ${name.padEnd(40)}${kind.padEnd(12)}${minutes.toFixed(1).padStart(6)} min`);
   }
   return HELP.includes(word) ? 0 : 2;
 }
@@ -49,6 +48,21 @@ function runNamed(names: readonly string[]): Promise<number> | number {
   if (unknown !== undefined) return usage(unknown);
   const jobs = names.map((name) => jobOf(name)!);
   return run(jobs, false);
+}
+
+function runChanged([base, extra]: readonly string[]): Promise<number> | number {
+  if (base === undefined || extra !== undefined) return usage(extra ?? '--changed');
+  const changed = changedSince(CHECKOUT, base);
+  const inputs = new Inputs(CHECKOUT);
+  const weekly = jobsCovering(TIERS.weekly, changed, inputs);
+  say(`Files changed since ${base}: ${changed.length}.`);
+  if (weekly.length > 0) {
+    say(
+      `Weekly jobs also cover them. To run those, in ${Math.ceil(totalMinutes(weekly))} more minutes:`,
+    );
+    say(`  npm run job -- ${weekly.map(({ name }) => name).join(' ')}`);
+  }
+  return run(jobsCovering(TIERS.release, changed, inputs), true);
 }
 
 function runProgram(
@@ -73,7 +87,8 @@ function runProgram(
 
 async function main([command = '', ...words]: readonly string[]): Promise<number> {
   if (command === 'soak' || command === 'bench') return runProgram(command, words);
-  if (command === 'job') return runNamed(words);
+  if (command === 'job')
+    return words[0] === '--changed' ? runChanged(words.slice(1)) : runNamed(words);
   const [tier = '', extra] = words;
   if (command !== 'tier' && command !== 'names') return usage(command);
   if ((tier !== 'release' && tier !== 'weekly') || extra !== undefined) return usage(extra ?? tier);
@@ -82,4 +97,10 @@ async function main([command = '', ...words]: readonly string[]): Promise<number
   return 0;
 }
 
-void main(process.argv.slice(2)).then((code) => (process.exitCode = code));
+main(process.argv.slice(2)).then(
+  (code) => (process.exitCode = code),
+  (error: unknown) => {
+    process.stderr.write(`${errorText(error)}\n`);
+    process.exitCode = 1;
+  },
+);

@@ -1,11 +1,11 @@
 /*
- * Runs jobs sequentially, because several need the whole machine, and stores their results by commit.
+ * Runs jobs, at most two at a time, and stores each result with the digest of the job's inputs.
  *
- * `.build/jobs/COMMIT/` has one log for each run of a job, and `results.jsonl` with one line for
+ * `.build/jobs/logs/` has one log for each run of a job, and `.build/jobs/results.jsonl` one line for
  * each run that ended. A later run never replaces a failure or its log.
  */
-import { spawn, spawnSync } from 'node:child_process';
-import { randomInt } from 'node:crypto';
+import { spawn } from 'node:child_process';
+import { createHash, randomInt } from 'node:crypto';
 import { once } from 'node:events';
 import {
   appendFileSync,
@@ -19,27 +19,15 @@ import {
 import { availableParallelism } from 'node:os';
 import { join, relative } from 'node:path';
 import { errorText } from '@raftmq/base';
-import { hasTools, toolEnv, type Tool } from '../tools.js';
+import { hasTools, runTool, toolEnv } from '../tools.js';
+import { Inputs } from './inputs.js';
+import { conflict, totalMinutes, type Job } from './job.js';
 import { restoreOwner } from './sudo.js';
-
-/**
- * A check passes or fails. A measurement only reports its figures, and fails on none of them; it
- * does fail if it crashes or loses a message.
- */
-export type JobKind = 'check' | 'measurement';
-
-export interface Job {
-  readonly name: string;
-  readonly kind: JobKind;
-  readonly command: readonly [string, readonly string[]];
-  /** Test files look for their tools themselves. */
-  readonly tools: readonly Tool[];
-  /** Gets a random `RAFTMQ_TEST_SEED`, unless that variable is set. */
-  readonly drawsSeed?: boolean;
-}
 
 interface Result {
   readonly job: string;
+  /** See {@link keyOf}. */
+  readonly key: string;
   readonly passed: boolean;
   readonly seconds: number;
   /** A path from the root of the checkout. */
@@ -49,95 +37,159 @@ interface Result {
 export interface RunOptions {
   /** The root of the checkout, in which the jobs run. */
   readonly checkout: string;
-  /** Runs only the jobs that have no result for this commit yet. */
+  /** Runs only the jobs that have no result for their present inputs. */
   readonly resumes: boolean;
-  /** Ends the running job, which then has no result. */
+  /** Ends the running jobs, which then have no result. */
   readonly signal: AbortSignal;
   readonly say: (line: string) => void;
 }
 
+const RESULTS = join('.build', 'jobs', 'results.jsonl');
+const LOGS = join('.build', 'jobs', 'logs');
 /** This limit only ends a job that hangs. */
 const MAX_JOB_MS = 3 * 3_600_000;
 const MAX_FAILURE_CHARS = 4_000;
-/** Takes the place of the commit if files differ from it, or if there is no Git history. */
-const UNCOMMITTED = 'uncommitted';
 
 /**
- * Prints one line for each job, and the totals.
+ * Prints how long the jobs will take, one line for each job, and the totals.
  *
  * @returns whether all jobs passed
- * @throws if `signal` aborts, if the checkout changes, or if `resumes` is set and files differ from
- * the commit. The results so far are kept.
+ * @throws if `signal` aborts, or if the inputs of a job change. The results so far are kept.
  */
 export async function runJobs(jobs: readonly Job[], options: RunOptions): Promise<boolean> {
   const { checkout, resumes, say } = options;
-  const commit = commitOf(checkout);
-  if (resumes && commit === UNCOMMITTED)
-    throw new Error(
-      'results are stored by commit, but `git status` is not clean: commit your changes, or run single jobs',
+  const inputs = new Inputs(checkout);
+  const keys = new Map(jobs.map(({ name }, i) => [name, keyOf(jobs[i]!, inputs)]));
+  const results = readResults(checkout);
+  const runsOf = ({ name }: Job): Result[] => results.filter(({ key }) => key === keys.get(name));
+  const isDue = (job: Job): boolean => !resumes || runsOf(job).length === 0;
+  const due = inStartOrder(jobs.filter(isDue), results);
+
+  const minutes = Math.ceil(totalMinutes(due));
+  say(`Jobs to run: ${due.length} of ${jobs.length}. Expected minutes on two cores: ${minutes}.`);
+  for (const job of due) say(`${columns('waiting', job)}${job.minutes.toFixed(1).padStart(6)} min`);
+  for (const job of jobs) if (!isDue(job)) say(lineOf(job, runsOf(job)));
+
+  mkdirSync(join(checkout, LOGS), { recursive: true });
+  let started = 0;
+  await schedule(due, options.signal, async (job, signal) => {
+    const key = keys.get(job.name)!;
+    const expectSameInputs = (): void => {
+      if (keyOf(job, new Inputs(checkout)) === key) return;
+      throw new Error(
+        `a file that ${job.name} reads has changed since the build, so this job has no result: see \`git status\`, and run the command again`,
+      );
+    };
+    expectSameInputs();
+    const log = newLog(checkout, job);
+    say(`${columns('running', job)}${++started} of ${due.length}  ${relative(checkout, log)}`);
+    const result = { job: job.name, key, ...(await runJob(job, log, { ...options, signal })) };
+    expectSameInputs();
+    appendFileSync(join(checkout, RESULTS), `${JSON.stringify(result)}\n`);
+    results.push(result);
+    say(lineOf(job, runsOf(job)));
+  });
+  return summarize(inStartOrder(jobs, []), (job) => runsOf(job).at(-1)!, say);
+}
+
+/** Identifies what decides a result: the job's files and arguments, Node.js, and the test variables. */
+function keyOf(job: Job, inputs: Inputs): string {
+  const words = job.command.flat();
+  const args = words.slice(words.indexOf(process.execPath) + 1);
+  const variables = Object.entries(process.env).filter(([name]) => /^RAFTMQ_TEST_/.test(name));
+  const parts = [job.name, args, inputs.digestOf(job), process.version, variables.sort()];
+  return createHash('sha256').update(JSON.stringify(parts)).digest('hex').slice(0, 16);
+}
+
+/** The results of all jobs, oldest first. */
+function readResults(checkout: string): Result[] {
+  const file = join(checkout, RESULTS);
+  const lines = existsSync(file) ? readFileSync(file, 'utf8').split('\n').slice(0, -1) : [];
+  return lines.map((line) => JSON.parse(line) as Result);
+}
+
+/**
+ * Jobs whose last run failed start first, whatever their inputs were. Exclusive jobs start last,
+ * because a processor is idle while they wait.
+ */
+function inStartOrder(jobs: readonly Job[], results: readonly Result[]): Job[] {
+  const hasFailed = ({ name }: Job) =>
+    results.findLast(({ job }) => job === name)?.passed === false;
+  const rank = (job: Job): number => (hasFailed(job) ? 0 : 2) + Number(job.timing === 'exclusive');
+  return (
+    jobs
+      // Until a job of `sudo` has ended, root owns the files that it has added to shared caches.
+      .map((job): Job => (job.command[0] === 'sudo' ? { ...job, timing: 'exclusive' } : job))
+      .sort((a, b) => rank(a) - rank(b))
+  );
+}
+
+/**
+ * Starts each job when the earlier ones that it conflicts with have ended.
+ *
+ * @throws the first error, which ends the other running job
+ */
+async function schedule(
+  jobs: readonly Job[],
+  outerSignal: AbortSignal,
+  run: (job: Job, signal: AbortSignal) => Promise<void>,
+): Promise<void> {
+  const failure = new AbortController();
+  const signal = AbortSignal.any([outerSignal, failure.signal]);
+  const ends: Promise<void>[] = [];
+  for (const job of jobs)
+    ends.push(
+      Promise.all(ends.filter((_, i) => conflict(jobs[i]!, job)))
+        .then(() => (signal.aborted ? undefined : run(job, signal)))
+        .catch((error: unknown) => failure.abort(error)),
     );
-  const directory = join(checkout, '.build', 'jobs', commit);
-  const file = join(directory, 'results.jsonl');
-  mkdirSync(directory, { recursive: true });
-  say(`Results and logs: ${directory}`);
+  await Promise.all(ends);
+  signal.throwIfAborted();
+}
 
-  const latest: Result[] = [];
-  for (const [i, job] of jobs.entries()) {
-    const runs = commit === UNCOMMITTED ? [] : readResults(file, job);
-    if (!resumes || runs.length === 0) {
-      const log = join(directory, `${job.name}.${runs.length + 1}.log`);
-      say(`${'running'.padEnd(9)}${job.name} (${i + 1} of ${jobs.length})`);
-      runs.push(await runJob(job, commit, log, options));
-      if (commit !== UNCOMMITTED && commitOf(checkout) !== commit)
-        throw new Error(
-          `the checkout changed while ${job.name} ran, so its result is not stored: see \`git status\``,
-        );
-      appendFileSync(file, `${JSON.stringify(runs.at(-1))}\n`);
-    }
-    say(lineOf(job, runs));
-    latest.push(runs.at(-1)!);
+function newLog(checkout: string, { name }: Job): string {
+  for (let number = 1; ; number++) {
+    const log = join(checkout, LOGS, `${name}.${number}.log`);
+    if (!existsSync(log)) return log;
   }
+}
 
-  const failed = latest.filter(({ passed }) => !passed).map(({ job }) => job);
-  const minutes = latest.reduce((total, { seconds }) => total + seconds, 0) / 60;
-  say(`These jobs took ${minutes.toFixed(0)} minutes in total.`);
+const columns = (state: string, { name }: Job): string => state.padEnd(9) + name.padEnd(40);
+
+/** The latest result, with the log of every failure: a job that passes later is not yet explained. */
+function lineOf(job: Job, runs: readonly Result[]): string {
+  const { passed, seconds } = runs.at(-1)!;
+  const outcome = !passed ? 'FAILED' : job.kind === 'check' ? 'passed' : 'recorded';
+  const logs = runs.filter((run) => !run.passed).map(({ log }) => log);
+  const note = logs.length === 0 ? '' : `  ${passed ? 'FAILED EARLIER: ' : ''}${logs.join(' ')}`;
+  return `${columns(outcome, job)}${(seconds / 60).toFixed(1).padStart(6)} min${note}`;
+}
+
+/** @returns whether all jobs passed */
+function summarize(jobs: Job[], resultOf: (job: Job) => Result, say: RunOptions['say']): boolean {
+  const measured = jobs.map((job) => ({ ...job, minutes: resultOf(job).seconds / 60 }));
+  const [took, declared] = [measured, jobs].map((all) => Math.ceil(totalMinutes(all)));
+  say(`Minutes for these jobs together: ${took} measured, ${declared} declared.`);
+  const failed = jobs.filter((job) => !resultOf(job).passed).map(({ name }) => name);
   if (failed.length > 0) say(`To repeat the failed jobs: npm run job -- ${failed.join(' ')}`);
   say(`${jobs.length - failed.length} passed, ${failed.length} failed`);
   return failed.length === 0;
 }
 
-function commitOf(cwd: string): string {
-  const git = (...args: string[]) => spawnSync('git', args, { cwd, encoding: 'utf8' });
-  const head = git('rev-parse', '--short=8', 'HEAD');
-  const status = git('status', '--porcelain');
-  const isClean = head.status === 0 && status.status === 0 && status.stdout === '';
-  return isClean ? head.stdout.trim() : UNCOMMITTED;
-}
-
-/** The results of a job, oldest first. */
-function readResults(file: string, { name }: Job): Result[] {
-  const lines = existsSync(file) ? readFileSync(file, 'utf8').split('\n').slice(0, -1) : [];
-  return lines.map((line) => JSON.parse(line) as Result).filter(({ job }) => job === name);
-}
-
-/** The latest result, with the log of every failure: a job that passes later is not yet explained. */
-function lineOf({ name, kind }: Job, runs: readonly Result[]): string {
-  const { passed, seconds } = runs.at(-1)!;
-  const outcome = !passed ? 'FAILED' : kind === 'check' ? 'passed' : 'recorded';
-  const logs = runs.filter((run) => !run.passed).map(({ log }) => log);
-  const note = logs.length === 0 ? '' : `  ${passed ? 'FAILED EARLIER: ' : ''}${logs.join(' ')}`;
-  return `${outcome.padEnd(9)}${name.padEnd(30)}${String(seconds).padStart(6)} s${note}`;
-}
-
 /** Prints the end of the log after a failure. */
-async function runJob(job: Job, commit: string, log: string, options: RunOptions): Promise<Result> {
+async function runJob(
+  job: Job,
+  log: string,
+  options: RunOptions,
+): Promise<Pick<Result, 'passed' | 'seconds' | 'log'>> {
   // With CI set, a missing tool or a skipped test is a failure.
   const env = toolEnv({ CI: '1', RAFTMQ_TEST_BUILT: '1' });
   if (job.drawsSeed === true) env['RAFTMQ_TEST_SEED'] ??= String(randomInt(2 ** 31));
   const seed = env['RAFTMQ_TEST_SEED'];
+  const describe = ['describe', '--always', '--dirty', '--exclude=*', '--abbrev=8'];
   const header = [
     `${job.kind} ${job.name}: ${new Date().toISOString()}`,
-    `commit ${commit}`,
+    `commit ${runTool('git', describe, { cwd: options.checkout }).trim()}`,
     `Node.js ${process.versions.node}`,
     `${availableParallelism()} cores`,
     ...(seed === undefined ? [] : [`RAFTMQ_TEST_SEED=${seed}`]),
@@ -154,7 +206,7 @@ async function runJob(job: Job, commit: string, log: string, options: RunOptions
     options.say(readFileSync(log, 'utf8').slice(-MAX_FAILURE_CHARS).trimEnd());
   }
   const seconds = Math.round((performance.now() - startMs) / 1_000);
-  return { job: job.name, passed, seconds, log: relative(options.checkout, log) };
+  return { passed, seconds, log: relative(options.checkout, log) };
 }
 
 /** @throws unless the job has all its tools, and exits with code 0 */

@@ -1,18 +1,24 @@
 /* The runner of the release and weekly tiers, with small jobs in a Git repository of their own. */
 import { spawnSync } from 'node:child_process';
-import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { beforeEach, describe, expect, test } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
 import { compiled } from '../../checkout.js';
 import { temporaryDirectory } from '../../harness/index.js';
-import { runJobs, type Job } from '../../jobs/runner.js';
+import { changedSince } from '../../jobs/inputs.js';
+import { type Job } from '../../jobs/job.js';
+import { runJobs } from '../../jobs/runner.js';
 import { runTool } from '../../tools.js';
 
 describe('runJobs', () => {
   let checkout: string;
   const path = (name: string): string => join(checkout, name);
   const git = (...args: string[]) => runTool('git', args, { cwd: checkout });
+  function write(name: string, text = String(performance.now())): void {
+    mkdirSync(dirname(path(name)), { recursive: true });
+    writeFileSync(path(name), text);
+  }
   function commit(): void {
     git('add', '--all');
     const identity = ['-c', 'user.name=test', '-c', 'user.email=test@example.com'];
@@ -31,7 +37,11 @@ describe('runJobs', () => {
     name,
     kind: 'check',
     command: ['sh', ['-c', `echo ${name} >>.build/started; ${script}`]],
+    source: `test/jobs/${name}.test.ts`,
     tools: [],
+    timing: 'timed',
+    minutes: 1,
+    covers: [],
   });
   const started = (): string[] =>
     existsSync(path('.build/started'))
@@ -89,27 +99,131 @@ describe('runJobs', () => {
     expect(readFileSync(path(log!), 'utf8')).toMatch(/^check a: .* commit [\da-f]{8}, .*\nbroken/);
   });
 
-  test('the results of one commit do not count for another', async () => {
+  test.each([
+    ['docs/operate/scaling.md', []],
+    ['CHANGELOG.md', []],
+    ['findings/one.sh', []],
+    ['test/soak/results.json', []],
+    ['test/soak/other.ts', []],
+    ['packages/raft/src/core.test.ts', []],
+    ['docs/operate/install.md', ['a']],
+    ['test/jobs/a.test.ts', ['a']],
+    ['test/harness/helper.ts', ['a']],
+    ['test/soak/started.ts', ['a']],
+    ['test/jobs/b.test.ts', ['b']],
+    ['packages/raft/src/core.ts', ['a', 'b']],
+    ['packages/raft/README.md', ['a', 'b']],
+    ['test/conformance/pom.xml', ['a', 'b']],
+    ['unforeseen/file', ['a', 'b']],
+  ])('after a commit that changes %s, these jobs run again: %j', async (file, expected) => {
+    const sources: Record<string, string> = {
+      'test/jobs/a.test.ts': "import '../harness/helper.js';\n// 'docs/operate/scaling.md'\n",
+      'test/harness/helper.ts': "read('operate/install.md');\n#child = start('soak/started.ts');\n",
+      'test/soak/started.ts': '',
+    };
+    for (const [name, text] of Object.entries(sources)) write(name, text);
+    await run([job('a'), job('b')]);
+    write(file, `${sources[file] ?? ''}changed`);
+    commit();
+    expect(await run([job('a'), job('b')])).toMatchObject({ passed: true });
+    expect(started()).toEqual(['a', 'b', ...expected]);
+  });
+
+  test('a job that computes the name of a page reads every page', async () => {
+    write('test/jobs/a.test.ts', 'read(`${name}.md`);');
+    await run([job('a')]);
+    write('docs/index.md');
+    await run([job('a')]);
+    expect(started()).toEqual(['a', 'a']);
+  });
+
+  test('a result belongs to the content of the files and to the arguments, committed or not', async () => {
+    write('product');
     await run([job('a')]);
     commit();
+    await run([{ ...job('a'), minutes: 2 }]);
+    expect(started()).toHaveLength(1);
+    await run([job('a', 'true')]);
+    expect(started()).toHaveLength(2);
+    rmSync(path('product'));
     await run([job('a')]);
-    expect(started()).toEqual(['a', 'a']);
+    expect(started()).toHaveLength(3);
+    git('restore', 'product');
+    await run([job('a')]);
+    expect(started()).toHaveLength(3);
   });
 
-  test('a run with uncommitted changes counts for no commit', async () => {
-    writeFileSync(path('new-file'), '');
-    await expect(run([job('a')])).rejects.toThrow('commit your changes');
-    expect(await run([job('a')], { resumes: false })).toMatchObject({ passed: true });
-    rmSync(path('new-file'));
-    await run([job('a')]);
-    expect(started()).toEqual(['a', 'a']);
+  test('a job has no result if its inputs change while it runs, and a guide may change', async () => {
+    const jobs = [
+      job('a', 'touch GUIDE.md'),
+      job('b', '[ -e .build/once ] || touch product'),
+      job('c'),
+    ];
+    await expect(run(jobs)).rejects.toThrow('a file that b reads has changed');
+    rmSync(path('product'));
+    write('.build/once');
+    await run(jobs);
+    expect(started()).toEqual(['a', 'b', 'b', 'c']);
   });
 
-  test('a job during which the checkout changes has no result', async () => {
-    await expect(run([job('a', 'touch new-file')])).rejects.toThrow('the checkout changed');
-    rmSync(path('new-file'));
-    await run([job('a')]);
-    expect(started()).toEqual(['a', 'a']);
+  test('a job does not start if its inputs have changed since the build', async () => {
+    const jobs = [job('a', 'mkdir -p test/jobs; touch test/jobs/b.test.ts'), job('b')];
+    await expect(run(jobs)).rejects.toThrow('a file that b reads has changed');
+    expect(started()).toEqual(['a']);
+  });
+
+  test('a job that has failed last runs first, also after a change', async () => {
+    const jobs = [job('a'), job('b', '[ -e product ]'), job('c')];
+    await run(jobs);
+    write('product');
+    await run(jobs);
+    write('product');
+    await run(jobs);
+    expect(started().join('')).toBe('abc' + 'bac' + 'abc');
+  });
+
+  test('a timed and an untimed job run together, and no other pair does', async () => {
+    /** Each has to see that its partner runs, and that no other job does. */
+    const paired = (name: string, timing: Job['timing'], partner = name): Job => {
+      const awaitFile = (file: string) => `until [ -e .build/${file} ]; do sleep 0.02; done`;
+      const script = `mkdir -p .build/running; touch .build/running/${name}; ${awaitFile(`running/${partner}`)}
+        sleep 0.2; ls .build/running >.build/${name}.seen; ${awaitFile(`${partner}.seen`)}
+        sleep 0.2; rm .build/running/${name}`;
+      return { ...job(name, script), timing };
+    };
+    const jobs = [
+      paired('x', 'exclusive'),
+      paired('y', 'exclusive'),
+      paired('a', 'timed', 'b'),
+      paired('b', 'untimed', 'a'),
+    ];
+    const { output } = await run(jobs);
+    const seen = jobs.map(({ name }) => readFileSync(path(`.build/${name}.seen`), 'utf8'));
+    expect(seen).toEqual(['x\n', 'y\n', 'a\nb\n', 'a\nb\n']);
+    expect(output).toMatch(/^Jobs to run: 4 of 4\. Expected minutes on two cores: 3\./);
+  });
+
+  test('an error in one job ends the job beside it, which has no result', async () => {
+    const changes = job('a', 'until [ -e .build/waits ]; do sleep 0.02; done; touch product');
+    const waits = job('b', '[ -e .build/waits ] && exit; touch .build/waits; exec sleep 600');
+    await expect(run([changes, { ...waits, timing: 'untimed' }])).rejects.toThrow('has changed');
+    rmSync(path('product'));
+    await run([waits]);
+    expect(started().sort()).toEqual(['a', 'b', 'b']);
+  });
+
+  test('the changes since a revision include deleted, renamed, uncommitted and new files', () => {
+    for (const name of ['same', 'deleted', 'renamed', 'edited']) write(name, name);
+    commit();
+    git('tag', 'base');
+    git('rm', 'deleted');
+    git('mv', 'renamed', 'moved');
+    commit();
+    write('edited');
+    write('new');
+    const changed = ['deleted', 'edited', 'moved', 'new', 'renamed'];
+    expect(changedSince(checkout, 'base').sort()).toEqual(changed);
+    expect(() => changedSince(checkout, 'unknown')).toThrow('unknown');
   });
 
   test('a program that cannot start fails its job, and the other jobs run', async () => {
@@ -146,8 +260,17 @@ describe('the commands', () => {
   });
 
   test('`npm run job` lists the jobs, and runs none if a name is unknown', () => {
-    expect(run('job')).toMatchObject(withOutput(0, /^ {2}bench-stalls +check$/m));
+    expect(run('job')).toMatchObject(withOutput(0, /^ {2}bench-stalls +check +[\d.]+ min$/m));
     expect(run('job', 'alerts', 'unknown')).toMatchObject(withOutput(2, /^unknown .* "unknown"/));
+  });
+
+  test('`npm run job -- --changed` needs one revision that Git knows', () => {
+    expect(run('job', '--changed')).toMatchObject(withOutput(2, /--changed BASE/));
+    expect(run('job', '--changed', 'no-such-revision')).toMatchObject({
+      status: 1,
+      stdout: '',
+      stderr: expect.stringContaining('no-such-revision'),
+    });
   });
 
   test('a tier takes no argument, and the workflows get the names of its jobs', () => {

@@ -1,0 +1,3 @@
+import { testArchiveRound } from './chaos-runs.js';
+
+testArchiveRound('replicas', '--mix archive,damage-logs');

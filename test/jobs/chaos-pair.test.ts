@@ -1,0 +1,3 @@
+import { testThreeMinutes } from './chaos-runs.js';
+
+testThreeMinutes('pair', '--pair');

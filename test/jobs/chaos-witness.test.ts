@@ -1,0 +1,3 @@
+import { testThreeMinutes } from './chaos-runs.js';
+
+testThreeMinutes('witness', '--witness --durability SYNC_FLUSH');

@@ -1,0 +1,206 @@
+/*
+ * The tier of each job, its timing, its minutes and the folders that it covers: see `Job`.
+ *
+ * Give a folder to the jobs that are the most likely to find its faults, and not to every job that
+ * runs its code: `npm run job -- --changed` should take about 30 minutes for a typical change.
+ */
+import { type Timing } from './job.js';
+
+export type Row = readonly [timing: Timing, minutes: number, ...covers: string[]];
+
+const below =
+  (parent: string) =>
+  (...names: string[]): string[] =>
+    names.map((name) => `${parent}/${name}`);
+const packages = below('packages');
+const api = below('packages/broker/src/api');
+const base = below('packages/base/src');
+const broker = below('packages/broker/src');
+const cli = below('packages/cli/src');
+const cluster = below('packages/broker/src/cluster');
+const conformance = below('test/conformance');
+const leader = below('packages/broker/src/leader');
+const rpc = below('packages/rpc/src');
+const store = below('packages/broker-store/src');
+
+const NATIVE = ['packages/broker-store/native', 'package-lock.json'];
+const ARCHIVES = ['scripts/release-archive.mjs', 'scripts/archive-formats.mjs'];
+const IMAGE = ['deploy/Dockerfile', 'packages/cli/bin'];
+const MIGRATION = cli('migrate', 'commands/migrate.ts');
+
+/** The checks that a release needs. They start in this order. */
+export const RELEASE: Readonly<Record<string, Row>> = {
+  packages: [
+    'untimed',
+    1,
+    ...packages('cli', 'client', 'console', 'testkit'),
+    'scripts',
+    'package-lock.json',
+  ],
+  alerts: ['untimed', 0.5, 'deploy/prometheus'],
+  'native-libraries': ['untimed', 1, ...NATIVE],
+  'older-linux': ['untimed', 1, ...NATIVE, ...ARCHIVES],
+  arm64: ['untimed', 2, ...NATIVE, ...ARCHIVES],
+  windows: ['untimed', 4, ...NATIVE, ...ARCHIVES, ...base('os'), 'test/wine'],
+  mqadmin: ['untimed', 2, ...api('remoting'), ...packages('namesrv', 'start-scripts')],
+  'secured-clients': ['untimed', 3, 'packages/auth', ...rpc('tls'), ...leader('users')],
+  'remoting-java': ['untimed', 5, ...rpc('remoting'), ...conformance('remoting', 'java-remoting')],
+  'guarantee-matrix': [
+    'untimed',
+    6,
+    ...packages('base', 'broker', 'protocol', 'rpc'),
+    'test/integration/guarantees',
+  ],
+  upgrade: ['untimed', 5, 'proto', ...broker('state'), 'packages/broker-store', 'test/baseline.ts'],
+  install: ['untimed', 8, ...cli('init'), 'packages/cli/templates', 'deploy/systemd'],
+  chaos: ['untimed', 11, 'packages/raft', ...store('commitlog', 'install'), 'chaos'],
+  'chaos-pair': ['untimed', 3.5, ...cluster('replicas')],
+  'chaos-witness': ['untimed', 3.5, ...broker('witness')],
+  'chaos-archive': [
+    'untimed',
+    6,
+    ...store('archive', 's3'),
+    ...broker('archive', 'maintenance/damage'),
+  ],
+  mutations: ['untimed', 3, ...packages('raft', 'simulator')],
+  seeds: ['untimed', 6, ...packages('raft', 'simulator'), ...broker('leader', 'state', 'cluster')],
+  'migration-seeds': ['untimed', 2, ...MIGRATION, 'test/sim/migration'],
+
+  'soak-client-events-killed-leader': [
+    'timed',
+    2,
+    'packages/raft',
+    ...leader('receive'),
+    ...api('grpc'),
+  ],
+  'soak-client-events-lost-host': [
+    'timed',
+    2,
+    ...cluster('floating-address'),
+    'packages/cli/templates',
+  ],
+  'soak-client-events-frozen-leader': ['timed', 2, ...cluster('forwarding')],
+  'soak-client-events-cut-from-peers': ['timed', 2, ...cluster('peers', 'floating-address')],
+  'soak-client-events-cut-from-clients': ['timed', 2, ...cluster('clients')],
+  'soak-client-events-broker-group-down': [
+    'timed',
+    3,
+    'packages/namesrv',
+    ...cluster('forwarding'),
+  ],
+  'soak-client-events-nameserver-down': [
+    'timed',
+    1.5,
+    'packages/namesrv',
+    ...cluster('nameservers'),
+  ],
+  'soak-client-events-rolling-restart': [
+    'timed',
+    2,
+    ...broker('maintenance/stopping', 'node'),
+    ...api('remoting'),
+  ],
+  'soak-client-events-drain': ['timed', 2.5, ...leader('placement')],
+  'soak-client-events-saturating-producer': ['timed', 1.5, ...base('shares'), ...leader('send')],
+  'soak-client-events-more-queues': ['timed', 2.5, ...leader('consumers', 'metadata')],
+  'soak-client-events-join': ['timed', 2.5, ...leader('reassignment'), ...cluster('metadata')],
+  'soak-client-events-decommission': ['timed', 2, ...leader('reassignment', 'placement')],
+  'soak-client-events-lane-release': ['timed', 1.5, ...leader('lanes')],
+  testcontainers: ['timed', 1.5, ...IMAGE, 'examples/testcontainers'],
+  'soak-compose': ['timed', 2, ...IMAGE, 'deploy/compose.yaml'],
+  'soak-full-disk': ['timed', 1, ...leader('retention'), ...base('disk')],
+  'soak-small-memory': ['timed', 6, ...broker('config/memory-budget.ts'), ...store('kv')],
+  'live-migration': ['timed', 18, ...MIGRATION, ...conformance('live-migration')],
+  'soak-kubernetes': [
+    'timed',
+    18,
+    'deploy/helm',
+    'deploy/kubernetes',
+    ...cli('kubernetes'),
+    'test/jobs/kubernetes',
+  ],
+
+  'soak-overload-java-remoting': ['exclusive', 3.5, ...rpc('remoting'), ...base('shares')],
+  'soak-overload-follower': ['exclusive', 3.5, ...rpc('http2', 'server'), ...base('shares')],
+  'bench-regression': [
+    'exclusive',
+    8,
+    ...leader('send'),
+    ...store('commitlog', 'consumequeue'),
+    ...base('shares'),
+  ],
+};
+
+/** The minutes of most of these are estimates. */
+export const WEEKLY: Readonly<Record<string, Row>> = {
+  'archive-seeds': ['untimed', 4, ...store('archive')],
+  'archive-sync': ['untimed', 2, ...broker('archive')],
+  'backup-archive-bucket': ['untimed', 1, ...store('backup')],
+  'backup-s3': ['untimed', 2, ...store('backup', 's3'), ...cli('restore')],
+  'bench-command': ['untimed', 1, ...cli('bench')],
+  'chaos-variants': ['untimed', 22],
+  'client-events-pause': ['timed', 6],
+  'console-accessibility': ['untimed', 5, 'packages/console/web'],
+  examples: [
+    'untimed',
+    6,
+    ...below('examples')('go', 'java-remoting', 'java-v5', 'python', 'spring-boot'),
+  ],
+  'group-operations': ['timed', 6, ...leader('remedies', 'lanes')],
+  'large-messages': ['timed', 2],
+  'live-migration-variants': ['timed', 40],
+  macos: ['timed', 10, 'test/macos'],
+  'master-slave': ['untimed', 2, ...cluster('replicas')],
+  'message-properties': ['untimed', 4, 'packages/protocol/src/stored'],
+  migration: ['untimed', 4, ...cli('copy')],
+  regression: ['exclusive', 3],
+  'rocketmq-benchmarks': ['timed', 4],
+  'rocketmq-examples': ['timed', 8, ...conformance('java-examples')],
+  'rocketmq-metrics': ['untimed', 3, ...base('observability')],
+  'rust-sdk': ['timed', 15, ...conformance('rust-sdk')],
+  'start-scripts': ['untimed', 5, 'packages/start-scripts'],
+
+  'soak-broker-groups': ['timed', 4],
+  'soak-client-events-password-change': ['timed', 2],
+  'soak-compose-witness': ['timed', 2, 'deploy/compose.witness.yaml'],
+  'soak-compose-dashboard': ['timed', 3, 'deploy/dashboard'],
+  'soak-fifo-order': ['timed', 5],
+  'soak-kubernetes-all': ['timed', 50],
+  'soak-large-backup': ['untimed', 4, ...store('backup')],
+  'soak-many-clients': ['exclusive', 1, ...rpc('server', 'tls')],
+  'soak-many-clients-busy': ['exclusive', 1, ...base('shares')],
+  'soak-many-clients-remoting': ['exclusive', 1, ...rpc('remoting', 'tls')],
+  'soak-mutated-frames': ['timed', 5, ...rpc('remoting')],
+  'soak-operators': ['timed', 5, 'packages/client/src/admin'],
+  'soak-overload': ['exclusive', 3.5],
+  'soak-overload-java-grpc': ['exclusive', 3.5],
+  'soak-published-ports': ['timed', 3, 'deploy/compose.yaml'],
+  'soak-replicas': ['timed', 4, ...cluster('replicas')],
+  'soak-silent-clients': ['timed', 5],
+
+  'bench-access-control': ['exclusive', 5, 'packages/auth'],
+  'bench-console': ['exclusive', 8],
+  'bench-console-memory': ['timed', 12],
+  'bench-crowd': ['exclusive', 4],
+  'bench-failover': ['exclusive', 4],
+  'bench-failover-slow-disks': ['exclusive', 4],
+  'bench-remoting-pause': ['exclusive', 4],
+  'bench-lite-topics': ['exclusive', 4, ...leader('lite')],
+  'bench-log-repair': ['untimed', 2, ...broker('maintenance/damage')],
+  'bench-migration-status': ['timed', 5],
+  'bench-noisy-tenant': ['exclusive', 3],
+  'bench-stalls': ['exclusive', 10],
+  'bench-peers': ['exclusive', 30],
+  'bench-scrub': ['exclusive', 3],
+  'bench-witness': ['exclusive', 6],
+  'bench-timers': ['exclusive', 5, ...leader('timers')],
+
+  'fresh-seeds': ['untimed', 6],
+  'fresh-archive-seeds': ['untimed', 4],
+  'fresh-chaos': ['untimed', 11],
+  'fresh-chaos-pair': ['untimed', 3.5],
+  'fresh-chaos-witness': ['untimed', 3.5],
+  'fresh-chaos-archive': ['untimed', 6],
+  'fresh-round-trip': ['untimed', 3],
+  coverage: ['exclusive', 40],
+};
