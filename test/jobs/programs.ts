@@ -75,14 +75,14 @@ const SOAK: Readonly<Record<string, Program>> = {
     kind: 'check',
     summary: 'the Helm chart on a real Kubernetes, under the Node.js SDK and the Java client',
     jobArgs: 'rolling-update replicas drain delete-all backup',
-    tools: ['cc', 'jdk', 'maven', 'seaweedfs'],
+    tools: ['cc', 'docker', 'jdk', 'maven', 'seaweedfs'],
     needsRoot: true,
   },
   'kubernetes-all': {
     source: 'jobs/kubernetes/main.ts',
     kind: 'check',
     summary: 'the same; its job runs all scenarios',
-    tools: ['cc', 'jdk', 'maven', 'seaweedfs'],
+    tools: ['cc', 'docker', 'jdk', 'maven', 'seaweedfs'],
     needsRoot: true,
   },
   'large-backup': {

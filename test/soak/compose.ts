@@ -5,10 +5,10 @@
  *
  *   npm run soak -- compose [--fault-seconds 10] [--image NAME] [--dashboard | --witness]
  *
- * Needs Linux, Docker with Compose, and the ports of that file. Without `--image`, it builds an
- * image, which needs no container registry. `--dashboard` also starts and checks Prometheus and
- * Perses, whose images it pulls; with `REWRITE=1`, it regenerates the Perses dashboard. `--witness`
- * adds `deploy/compose.witness.yaml`. Exits with code 0 only if no acknowledged message is missing.
+ * Needs Linux, Docker with Compose, and the ports of that file. Without `--image`, it builds
+ * `deploy/Dockerfile`. `--dashboard` also starts and checks Prometheus and Perses, whose images it
+ * pulls; with `REWRITE=1`, it regenerates the Perses dashboard. `--witness` adds
+ * `deploy/compose.witness.yaml`. Exits with code 0 only if no acknowledged message is missing.
  *
  * The containers need a third of a core to start within the `start_period` of their health checks.
  */

@@ -1,14 +1,10 @@
-/*
- * Builds container images without Docker or a registry, from this machine's programs. The product's
- * image takes its install command, commands, variables and entry point from deploy/Dockerfile.
- */
+/* Builds the helper images of the Kubernetes test from this machine's programs, without a registry. */
 import { createHash } from 'node:crypto';
 import {
   chmodSync,
   cpSync,
   existsSync,
   mkdirSync,
-  readdirSync,
   readFileSync,
   realpathSync,
   renameSync,
@@ -24,9 +20,8 @@ import { runTool } from '../../tools.js';
 const WORK = join(CHECKOUT, '.build', 'kubernetes');
 const CONFORMANCE = join(CHECKOUT, 'test', 'conformance');
 const PATH = 'PATH=/usr/local/bin:/usr/bin:/opt/java/bin';
-const DATA_DIRECTORY = '/var/lib/raftmq';
-/** What the entry point, the start scripts, deploy/compose.yaml and the tests run in a container. */
-const UTILITIES = 'bash cat dirname env find grep ls od readlink sed sh sleep sort tr'.split(' ');
+/** What the clients and the test run in a container. */
+const UTILITIES = ['env', 'sh'];
 
 export interface Image {
   /** `REPOSITORY:TAG`. The tag depends on the content. */
@@ -126,39 +121,6 @@ export function pauseImage(): Image {
     runTool('cc', ['-static', '-o', 'pause', 'pause.c'], { cwd: root });
   });
   return image('pause', [program], { Entrypoint: ['/pause'], User: '65535' }, 'test');
-}
-
-/** The image of the chart and of deploy/compose.yaml, from the current build output. */
-export function productImage(): Image {
-  runTool(process.execPath, ['scripts/pack.mjs', '--as-built']);
-  const packages = join(CHECKOUT, '.build', 'packages');
-  const tarball = join(
-    packages,
-    readdirSync(packages).find((one) => one.startsWith('raftmq-cli'))!,
-  );
-  const dockerfile = readFileSync(join(CHECKOUT, 'deploy', 'Dockerfile'), 'utf8');
-  const install = /^RUN (npm install (.*\\\n)*.*)/m.exec(dockerfile.replace(/^ *#.*\n/gm, ''))![1]!;
-  const commands = /for name in ([\w ]+);/.exec(dockerfile)![1]!.split(' ');
-  const product = layer([digestOf(readFileSync(tarball)), dockerfile], (root) => {
-    const cwd = join(root, 'opt/raftmq');
-    write(cwd, 'package.json', '{}');
-    copy(tarball, cwd, 'raftmq.tgz');
-    runTool('sh', ['-c', `${install} && rm raftmq.tgz`], { cwd });
-    const addons = runTool('find', [cwd, '-name', '*.node', '!', '-name', '*musl*']);
-    copyLibraries(root, addons.trim().split('\n'));
-    const bin = join(root, 'usr/local/bin');
-    mkdirSync(bin, { recursive: true });
-    for (const name of commands)
-      symlinkSync(`/opt/raftmq/node_modules/.bin/${name}`, join(bin, name));
-    symlinkSync('/opt/raftmq/node_modules/@raftmq/cli/bin/tools.sh', join(bin, 'tools.sh'));
-    // Docker copies this mode to a new volume. All files of a layer belong to root.
-    mkdirSync(join(root, DATA_DIRECTORY), { recursive: true });
-    chmodSync(join(root, DATA_DIRECTORY), 0o777);
-  });
-  const variables = /^ENV (.*\\\n)*.*/m.exec(dockerfile)![0].match(/\w+=\S+/g)!;
-  const Entrypoint = JSON.parse(/^ENTRYPOINT (.*)/m.exec(dockerfile)![1]!) as string[];
-  const config = { User: '1000', WorkingDir: DATA_DIRECTORY, Entrypoint };
-  return image('raftmq', [nodeLayer(), product], { ...config, Env: [PATH, ...variables] });
 }
 
 /** The official Node.js SDK, the Java remoting client, and SeaweedFS as an S3 server. */

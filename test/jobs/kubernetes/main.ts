@@ -5,6 +5,8 @@
  *
  *   npm run soak -- kubernetes [SCENARIO...] [--keep]
  *
+ * Docker builds the image from `deploy/Dockerfile`.
+ *
  * By default, `cluster.sh` starts a cluster on this machine. To use the cluster in KUBECONFIG
  * instead, set RAFTMQ_TEST_LOAD_IMAGE to the command that imports an image archive on all its nodes,
  * such as `kind load image-archive`. That cluster must be disposable, because the test drains its
@@ -19,9 +21,10 @@ import { inspect, parseArgs } from 'node:util';
 import { BUDGETS } from '../../budgets.js';
 import { CHECKOUT } from '../../checkout.js';
 import { say } from '../../say.js';
+import { buildImage, docker } from '../../soak/docker/containers.js';
 import { secondsSince, verdict } from '../../soak/programs.js';
 import { runTool } from '../../tools.js';
-import { clientsImage, pauseImage, productImage } from './images.js';
+import { clientsImage, pauseImage } from './images.js';
 import { Installation, run, until, type Site } from './installation.js';
 import { acknowledged, expectReceived, SCENARIOS, type Scenario } from './scenarios.js';
 
@@ -114,15 +117,16 @@ async function start(): Promise<void> {
     );
   const directory = mkdtempSync(join(tmpdir(), 'raftmq-kubernetes-'));
   const cluster = join(directory, 'cluster');
-  const product = productImage();
-  const clients = clientsImage();
-  const images = [product, clients];
   process.on('SIGINT', () => process.exit(1)).on('SIGTERM', () => process.exit(1));
   process.on('exit', () => {
     if (values.keep) return;
     runTool('bash', [SCRIPT, 'down', cluster]);
     rmSync(directory, { recursive: true });
   });
+  const product = { name: await buildImage(), archive: join(directory, 'raftmq.image') };
+  await docker('save', '--output', product.archive, product.name);
+  const clients = clientsImage();
+  const images = [product, clients];
   if (load === undefined) {
     await run('bash', [SCRIPT, 'up', cluster]);
     load = `bash '${SCRIPT}' load '${cluster}'`;

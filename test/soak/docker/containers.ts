@@ -1,39 +1,60 @@
 import { spawnSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { errorText } from '@raftmq/base';
 import { CHECKOUT } from '../../checkout.js';
-import { productImage } from '../../jobs/kubernetes/images.js';
 import { output } from '../programs.js';
 import { say } from '../../say.js';
 
 /** Differs from the project name in `compose.yaml`, because the volumes are removed at the end. */
 const PROJECT = 'raftmq-trial';
 const DOCKERFILE = 'deploy/Dockerfile';
+/** With this host and tag, neither Compose nor Kubernetes looks for the image in a registry. */
+const IMAGE = 'localhost/raftmq:test';
 export const NETWORK = `${PROJECT}_default`;
 
 export const containerOf = (service: string): string => `${PROJECT}-${service}-1`;
 export const docker = (...args: string[]): Promise<string> => output('docker', ...args);
 
+/** Pulls the base image unless it is present. A stand-in under its name does not count. */
+async function pullBase(base: string): Promise<void> {
+  const config = await docker('image', 'inspect', '--format={{json .Config}}', base).catch(
+    () => null,
+  );
+  if (config === null || config.includes('raftmq.stand-in')) await docker('pull', base);
+}
+
 /**
- * Builds the image as described in docs/operate/compose.md, and returns its name. If the base image
- * is neither present nor can be pulled, assembles the image from this machine's programs instead.
+ * Builds `deploy/Dockerfile` from the current build output, and returns the name of the image. If the
+ * base image is neither present nor can be pulled, builds on a stand-in for it. Several processes
+ * can call this function at the same time.
  */
 export async function buildImage(): Promise<string> {
   const base = /^FROM (\S+)/m.exec(readFileSync(join(CHECKOUT, DOCKERFILE), 'utf8'))![1]!;
+  const pullError = await pullBase(base).then(() => null, errorText);
+  const context = mkdtempSync(join(tmpdir(), 'raftmq-image-'));
+  const args = ['-f', DOCKERFILE, '-t', IMAGE, context];
   try {
-    await docker('image', 'inspect', base).catch(() => docker('pull', base));
-  } catch (error) {
-    say(errorText(error).trim());
-    say(`building the image from this machine's programs; this does not test ${DOCKERFILE}`);
-    const { name, archive } = productImage();
-    await docker('load', '--input', archive);
-    return name;
+    await output(
+      process.execPath,
+      'scripts/pack.mjs',
+      '--as-built',
+      '--only=cli',
+      `--out=${context}`,
+    );
+    if (pullError === null) {
+      say(`building ${DOCKERFILE} on ${base}`);
+      await docker('build', ...args);
+    } else {
+      say(pullError.trim());
+      say(`building ${DOCKERFILE} on a local stand-in, because ${base} cannot be pulled`);
+      await output('bash', 'test/soak/docker/build-on-stand-in.sh', base, ...args);
+    }
+  } finally {
+    rmSync(context, { recursive: true });
   }
-  say('building the image');
-  await output(process.execPath, 'scripts/pack.mjs', '--as-built');
-  await docker('build', '-f', DOCKERFILE, '-t', PROJECT, '.build/packages');
-  return PROJECT;
+  return IMAGE;
 }
 
 /**
