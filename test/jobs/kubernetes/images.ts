@@ -5,6 +5,7 @@ import {
   cpSync,
   existsSync,
   mkdirSync,
+  mkdtempSync,
   readFileSync,
   realpathSync,
   renameSync,
@@ -64,37 +65,44 @@ function npmInstall(directory: string, spec: string): void {
 function layer(inputs: readonly string[], fill: (root: string) => void): string {
   const file = join(WORK, `${digestOf(inputs.join()).slice(0, 16)}.tar`);
   if (existsSync(file)) return file;
-  const root = join(WORK, 'root');
-  rmSync(root, { recursive: true, force: true });
-  mkdirSync(root, { recursive: true });
+  mkdirSync(WORK, { recursive: true });
+  const root = mkdtempSync(join(WORK, 'root-'));
   fill(root);
-  runTool('tar', [
-    '-cf',
-    `${file}.partial`,
-    '-C',
-    root,
-    '--owner=0',
-    '--group=0',
-    '--mode=a+rX',
-    '.',
-  ]);
-  renameSync(`${file}.partial`, file);
+  runTool('tar', ['-cf', `${root}.tar`, '-C', root, '--owner=0', '--group=0', '--mode=a+rX', '.']);
+  renameSync(`${root}.tar`, file);
   rmSync(root, { recursive: true });
   return file;
 }
 
-function image(repository: string, layers: readonly string[], config: object, tag = ''): Image {
+/** Writes the archive of an image to `directory`. */
+function image(
+  directory: string,
+  repository: string,
+  layers: readonly string[],
+  config: object,
+  tag = '',
+): Image {
   const digests = layers.map((file) => `sha256:${runTool('sha256sum', [file]).slice(0, 64)}`);
   const architecture = process.arch === 'x64' ? 'amd64' : process.arch;
   const rootfs = { type: 'layers', diff_ids: digests };
   const text = JSON.stringify({ architecture, os: 'linux', config, rootfs });
   const name = `localhost/${repository}:${tag || `t${digestOf(text).slice(0, 12)}`}`;
   const files = layers.map((file) => file.slice(WORK.length + 1));
-  write(WORK, 'config.json', text);
+  write(directory, 'config.json', text);
   const manifest = [{ Config: 'config.json', RepoTags: [name], Layers: files }];
-  write(WORK, 'manifest.json', JSON.stringify(manifest));
-  const archive = join(WORK, `${repository}.image`);
-  runTool('tar', ['-cf', archive, '-C', WORK, 'manifest.json', 'config.json', ...files]);
+  write(directory, 'manifest.json', JSON.stringify(manifest));
+  const archive = join(directory, `${repository}.image`);
+  runTool('tar', [
+    '-cf',
+    archive,
+    '-C',
+    directory,
+    'manifest.json',
+    'config.json',
+    '-C',
+    WORK,
+    ...files,
+  ]);
   return { name, archive };
 }
 
@@ -113,18 +121,18 @@ function nodeLayer(): string {
 }
 
 /** The process that holds the namespaces of a pod. */
-export function pauseImage(): Image {
+export function pauseImage(directory: string): Image {
   const source =
     '#include <signal.h>\n#include <unistd.h>\nint main() { signal(SIGCHLD, SIG_IGN); for (;;) pause(); }\n';
   const program = layer([source], (root) => {
     write(root, 'pause.c', source);
     runTool('cc', ['-static', '-o', 'pause', 'pause.c'], { cwd: root });
   });
-  return image('pause', [program], { Entrypoint: ['/pause'], User: '65535' }, 'test');
+  return image(directory, 'pause', [program], { Entrypoint: ['/pause'], User: '65535' }, 'test');
 }
 
 /** The official Node.js SDK, the Java remoting client, and SeaweedFS as an S3 server. */
-export function clientsImage(): Image {
+export function clientsImage(directory: string): Image {
   const [classes = '', jars = ''] = remotingClassPath('5.5.0').split(delimiter);
   const jdk = dirname(dirname(which('javac')));
   const { devDependencies } = JSON.parse(readFileSync(join(CHECKOUT, 'package.json'), 'utf8'));
@@ -153,5 +161,5 @@ export function clientsImage(): Image {
     },
   );
   const Env = [PATH, 'HOME=/tmp', 'LD_LIBRARY_PATH=/opt/java/lib'];
-  return image('clients', [nodeLayer(), runtimes, programs], { User: '1000', Env });
+  return image(directory, 'clients', [nodeLayer(), runtimes, programs], { User: '1000', Env });
 }

@@ -125,12 +125,12 @@ async function start(): Promise<void> {
   });
   const product = { name: await buildImage(), archive: join(directory, 'raftmq.image') };
   await docker('save', '--output', product.archive, product.name);
-  const clients = clientsImage();
+  const clients = clientsImage(directory);
   const images = [product, clients];
   if (load === undefined) {
     await run('bash', [SCRIPT, 'up', cluster]);
     load = `bash '${SCRIPT}' load '${cluster}'`;
-    images.push(pauseImage());
+    images.push(pauseImage(directory));
     process.env['PATH'] = `${cluster}/bin${delimiter}${process.env['PATH']!}`;
     if (values.keep)
       say(
