@@ -11,15 +11,18 @@ import { MESSAGE_FIELDS } from '@raftmq/cli';
 import { BUDGETS } from '../budgets.js';
 import { startCluster, type Cluster, type ClusterNode } from '../harness/index.js';
 import { median } from '../percentile.js';
+import { say } from '../say.js';
 import { verdict } from '../soak/programs.js';
 import { BenchClient, sendsOf } from './load-client.js';
 import { useOf, writtenBytes } from './peers/processes.js';
 import { cpuUsOf, medianRatio, numberOf, takeTurns } from './turns.js';
 
+/** The budget is for full speed. At this rate, a witness saves almost no CPU time, as its guide says. */
+const LOW_RATE = '500 sends/s';
 /** A turn takes about a second on two cores. */
 const LOADS = {
   'single sends': { ...sendsOf(1_024, 1, 256), count: 16_000 },
-  '500 sends/s': { ...sendsOf(1_024, 1, 16, 500), count: 600 },
+  [LOW_RATE]: { ...sendsOf(1_024, 1, 16, 500), count: 600 },
   'batches of 100': { ...sendsOf(1_024, 100, 16), count: 40_000 },
 };
 const WARM_UP_ROUNDS = 4;
@@ -66,11 +69,11 @@ async function compareCpu(sides: readonly Side[]): Promise<void> {
     await run(WARM_UP_ROUNDS);
     const [threeUs = [], twoUs = []] = await run(numberOf('--rounds', values.rounds, 1));
     const ratio = medianRatio(twoUs, threeUs);
-    verdict(
-      ratio <= limit,
+    const figures =
       `${name}: ${median(twoUs).toFixed(1)} µs per message, and ${median(threeUs).toFixed(1)} µs with three replicas; ` +
-        `ratio ${ratio.toFixed(3)}, limit ${limit}`,
-    );
+      `ratio ${ratio.toFixed(3)}`;
+    if (name === LOW_RATE) say(`       ${figures}, no limit`);
+    else verdict(ratio <= limit, `${figures}, limit ${limit}`);
   }
 }
 
