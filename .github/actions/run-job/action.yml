@@ -48,3 +48,4 @@ runs:
           coverage/
           .build/jobs/**/*.html
           .build/jobs/**/*.log
+          .build/jobs/client-events/unpublished.jsonl

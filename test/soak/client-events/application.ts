@@ -52,8 +52,8 @@ export class Application {
   readonly #home: string;
   #variables: NodeJS.ProcessEnv;
   #process: Process;
-  /** When the application began to stop, until it runs again. */
-  #restartFromMs: number | undefined;
+  #isRestarting = false;
+  #stoppedAtMs = 0;
   /** The commands that have started a producer or a consumer. */
   readonly #starts: string[] = [];
   /** Each gets whether its call has succeeded. */
@@ -110,8 +110,9 @@ export class Application {
   /** Stops the process if its client cannot take a new password. Its sends wait. */
   async beforePasswordChange(): Promise<void> {
     if (!this.client.restartsForPassword) return;
-    this.#restartFromMs = Date.now();
+    this.#isRestarting = true;
     while (this.#calls.size > 0) await pause(10);
+    this.#stoppedAtMs = Date.now();
     this.#process.child.stdin!.end();
     await once(this.#process.child, 'close');
   }
@@ -122,8 +123,8 @@ export class Application {
     this.#process = this.#spawn();
     const started = await Promise.all(this.#starts.map((command) => this.#call(command)));
     // The repetitions of a start that has failed are a pause.
-    this.ledger.idle({ fromMs: this.#restartFromMs!, toMs: Date.now() });
-    this.#restartFromMs = undefined;
+    this.ledger.idle({ fromMs: this.#stoppedAtMs, toMs: Date.now() });
+    this.#isRestarting = false;
     await Promise.all(this.#starts.filter((_, i) => !started[i]).map((one) => this.#persist(one)));
   }
 
@@ -175,7 +176,7 @@ export class Application {
 
   /** Repeats a command until it succeeds. */
   async #persist(command: string): Promise<void> {
-    while (this.#restartFromMs !== undefined || !(await this.#call(command))) await pause(RETRY_MS);
+    while (this.#isRestarting || !(await this.#call(command))) await pause(RETRY_MS);
   }
 
   async #call(command: string): Promise<boolean> {

@@ -18,7 +18,7 @@ import { mkdirSync, readFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
-import { VERSION } from '@raftmq/base';
+import { errorText, VERSION } from '@raftmq/base';
 import { CHECKOUT, compiled } from '../../checkout.js';
 import { say } from '../../say.js';
 import { verdict } from '../programs.js';
@@ -71,7 +71,8 @@ function measure(event: ClusterEvent, clients: readonly Client[], repetition = 0
       `${client.name}: longest pause ${seconds(longestPauseMs(figures))}${exemptions.length > 0 ? ' (exempt)' : ''}; ` +
         `${acknowledged} sent, ${lost} lost, ${reordered} reordered, ${repeated} repeated, ${failedCalls} failed calls`,
     );
-    if (misses.length > 0) say(`  missed: ${misses.join(', ')}`);
+    if (misses.length > 0)
+      say(`NOTE ${client.name} missed a limit in ${event.name}: ${misses.join(', ')}`);
   }
   const origin: Origin = {
     date: new Date().toISOString().slice(0, 10),
@@ -90,6 +91,9 @@ function check(event: ClusterEvent, clients: readonly Client[]): void {
     say(`\n${event.name} with ${client.name} alone (${repetition} of ${REPETITIONS})`);
     return measure(event, [client], repetition).figures[client.name]!;
   });
+  const hasMiss = clients.some((one) => judge(one, event, figures[one.name]!).misses.length > 0);
+  if (hasMiss && checkout === CHECKOUT)
+    say('NOTE To put the misses on the page, run: npm run soak -- client-events --publish');
   verdict(failure === undefined, failure === undefined ? event.name : `${event.name}: ${failure}`);
 }
 
@@ -104,6 +108,10 @@ if (values.publish) {
   for (const client of clients) client.prepare();
   for (const [i, event] of events.entries()) {
     say(`\n${event.name} (${i + 1} of ${events.length})`);
-    check(event, clients);
+    try {
+      check(event, clients);
+    } catch (error) {
+      verdict(false, errorText(error));
+    }
   }
 }

@@ -201,7 +201,7 @@ npm run soak -- client-events --checkout ../older       # the servers of another
 npm run soak -- client-events --publish                 # then run: npm run docs:generate
 \`\`\`
 
-Every run with the servers of your checkout is recorded, also in a job. \`--publish\` adds all of them to this page: it replaces the rows of the tables, and adds the misses.
+Every run with the servers of your checkout is recorded, also in a job, unless it crashes before it has figures. \`--publish\` adds all of them to this page: it replaces the rows of the tables, and adds the misses.
 
 To add a client or an event, write one file in \`test/soak/client-events/clients\` or \`events\`, and name it in [lists.ts](../../test/soak/client-events/lists.ts).`;
 

@@ -1,12 +1,13 @@
 /*
  * The published figures, from which the page is generated.
  *
- * Invariant: a miss is never removed or replaced. Every run is recorded, all records are published
+ * Invariant: a miss is never removed or replaced. Every complete run is recorded, all records are published
  * together, and a later run replaces only the row of the table.
  */
-import { appendFileSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { CHECKOUT } from '../../checkout.js';
+import { appendJsonLine, readJsonLines } from '../../json-lines.js';
 import { type Figures } from './ledger.js';
 import { CLIENTS, EVENTS } from './lists.js';
 import { judge, longestPauseMs, seconds, type Sample } from './verdict.js';
@@ -67,11 +68,11 @@ export function withRun({ rows, misses }: Results, run: Run): Results {
     const cell = { event: event.name, client: client.name };
     const texts = judge(client, event, figures).misses;
     const missed = texts.length > 0;
-    if (run.repetition === 0) {
+    const i = all.findLastIndex((one) => one.event === cell.event && one.client === cell.client);
+    if (run.repetition === 0 || i < 0) {
       if (missed) all.push({ ...cell, ...run.origin, misses: texts, repetitions: [] });
       continue;
     }
-    const i = all.findLastIndex((one) => one.event === cell.event && one.client === cell.client);
     const text = missed ? texts.join(', ') : seconds(longestPauseMs(figures));
     all[i] = { ...all[i]!, repetitions: [...all[i]!.repetitions, { text, missed }] };
   }
@@ -85,15 +86,13 @@ export function withRun({ rows, misses }: Results, run: Run): Results {
 
 /** Keeps a run for {@link publishRecords}. */
 export function record(run: Run): void {
-  appendFileSync(RECORDS, `${JSON.stringify(run)}\n`);
+  appendJsonLine(RECORDS, run);
 }
 
 /** Adds all recorded runs to the published figures. @returns their number */
 export function publishRecords(): number {
-  if (!existsSync(RECORDS)) return 0;
-  const lines = readFileSync(RECORDS, 'utf8').split('\n').slice(0, -1);
-  const results = lines.map((line) => JSON.parse(line) as Run).reduce(withRun, readResults());
-  writeFileSync(FILE, `${JSON.stringify(results, null, 2)}\n`);
-  rmSync(RECORDS);
-  return lines.length;
+  const runs = readJsonLines<Run>(RECORDS);
+  writeFileSync(FILE, `${JSON.stringify(runs.reduce(withRun, readResults()), null, 2)}\n`);
+  rmSync(RECORDS, { force: true });
+  return runs.length;
 }
