@@ -61,9 +61,10 @@ function npmInstall(directory: string, spec: string): void {
   runTool('npm', ['install', ...quiet, spec], { cwd: directory });
 }
 
-/** Returns the file of a layer, and calls `fill` if no earlier run had the same inputs. */
+/** Returns the file of a layer, and calls `fill` if no earlier run had the same inputs and code. */
 function layer(inputs: readonly string[], fill: (root: string) => void): string {
-  const file = join(WORK, `${digestOf(inputs.join()).slice(0, 16)}.tar`);
+  const key = [readFileSync(__filename, 'utf8'), ...inputs].join();
+  const file = join(WORK, `${digestOf(key).slice(0, 16)}.tar`);
   if (existsSync(file)) return file;
   mkdirSync(WORK, { recursive: true });
   const root = mkdtempSync(join(WORK, 'root-'));
