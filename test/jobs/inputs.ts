@@ -5,7 +5,7 @@
  * product, or a file of an unforeseen kind, invalidates every result.
  */
 import { createHash } from 'node:crypto';
-import { lstatSync, readFileSync } from 'node:fs';
+import { statSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { runTool } from '../tools.js';
 import { type Job } from './job.js';
@@ -24,8 +24,8 @@ const NEVER_READ = /^(findings|\.github)\/|^test\/.*\/results\.json$/;
 const PAGE = /^docs\/|^[^/]+\.md$/;
 /** A job reads such a file, or a test file, only if it uses it: see `references.ts`. */
 const TEST_CODE = /^test\/.*\.(ts|sh)$/;
-/** Only jobs run this code. */
-const JOB_CODE = /^test\/(jobs|soak|bench)\//;
+/** The tests of each change run this code too, so it is no job's own. */
+const HARNESS = /^test\/(harness|jest|workers)\//;
 /** The end of a string that names a page. If that is only the extension, it names all pages. */
 const PAGE_NAME = /(?:\.\.\/)*([\w./-]*\.md)['`]/g;
 
@@ -54,6 +54,9 @@ export function changedSince(checkout: string, base: string): string[] {
 
 /** The files that one job uses by name. */
 interface Named {
+  /** Its source, and the programs that this uses. */
+  readonly own: ReadonlySet<string>;
+  /** These, and what Jest and the build use. */
   readonly programs: ReadonlySet<string>;
   /** The ends of paths. */
   readonly pages: readonly string[];
@@ -63,6 +66,7 @@ interface Named {
 export class Inputs {
   /** The digest of each file's content and executable bit, in the order of the paths. */
   readonly #digests = new Map<string, string>();
+  readonly #modifiedAtMs = new Map<string, number>();
   readonly #sources = new Map<string, string>();
   readonly #findPrograms: (roots: readonly string[]) => Set<string>;
   readonly #named = new Map<string, Named>();
@@ -71,10 +75,11 @@ export class Inputs {
   constructor(checkout: string) {
     const paths = gitPaths(checkout, 'ls-files', '--cached', '--others', '--exclude-standard');
     for (const path of paths.sort()) {
-      const stats = lstatSync(join(checkout, path), { throwIfNoEntry: false });
+      const stats = statSync(join(checkout, path), { throwIfNoEntry: false });
       if (stats?.isFile() !== true) continue;
       const content = readFileSync(join(checkout, path));
       this.#digests.set(path, `${sha256(content)} ${stats.mode & 0o100}`);
+      this.#modifiedAtMs.set(path, stats.mtimeMs);
       if (SOURCE.test(path)) this.#sources.set(path, content.toString());
     }
     this.#findPrograms = programFinder(this.#sources);
@@ -96,9 +101,9 @@ export class Inputs {
   /** A job covers what it reads of its folders, of its own code, and of the pages that it names. */
   covers(job: Job, path: string): boolean {
     if (!this.reads(job, path)) return false;
-    const { programs, pages } = this.#namedBy(job);
+    const { own, pages } = this.#namedBy(job);
     if (PAGE.test(path)) return pages.some((end) => path.endsWith(end));
-    if (JOB_CODE.test(path) && programs.has(path)) return true;
+    if (own.has(path) && !HARNESS.test(path)) return true;
     return job.covers.some((folder) => isBelow(path, folder));
   }
 
@@ -107,14 +112,25 @@ export class Inputs {
     return sha256(JSON.stringify([...this.#digests].filter(([path]) => this.reads(job, path))));
   }
 
+  /** A file that a job reads, and that was written since `earlier`, even if it has its old content again. */
+  writtenSince(earlier: Inputs, job: Job): string | undefined {
+    const isSame = (path: string): boolean =>
+      this.#digests.get(path) === earlier.#digests.get(path) &&
+      this.#modifiedAtMs.get(path) === earlier.#modifiedAtMs.get(path);
+    return [...this.paths, ...earlier.paths].find(
+      (path) => !isSame(path) && (this.reads(job, path) || earlier.reads(job, path)),
+    );
+  }
+
   #namedBy({ source }: Job): Named {
     if (!this.#named.has(source)) {
-      const own = [...this.#sources.keys()].filter((path) => isBelow(path, source));
-      const programs = this.#findPrograms([...JEST_SCRIPTS, ...own]);
+      const roots = [...this.#sources.keys()].filter((path) => isBelow(path, source));
+      const own = this.#findPrograms(roots);
+      const programs = this.#findPrograms([...JEST_SCRIPTS, ...roots]);
       const pages = [...programs].flatMap((path) =>
         captures(withoutComments(path, this.#sources.get(path) ?? ''), PAGE_NAME),
       );
-      this.#named.set(source, { programs, pages });
+      this.#named.set(source, { own, programs, pages });
     }
     return this.#named.get(source)!;
   }

@@ -30,11 +30,13 @@ export const captures = (text: string, pattern: RegExp): string[] =>
   [...text.matchAll(pattern)].map(([, found]) => found!);
 
 /** Returns a predicate for the programs that a JavaScript or TypeScript file imports or starts. */
-function usedByScript(from: string, code: string): (path: string) => boolean {
+function usedByScript(from: string, code: string, all: Files): (path: string) => boolean {
   const strings = captures(code, /['`]([\w./<>-]+)['`]/g).map((s) => s.replace('<rootDir>/', ''));
   const files = strings.filter((text) => SOURCE.test(text));
   const imported = files.map((file) => withoutExtension(posix.join(posix.dirname(from), file)));
   if (ONLY_DESCRIBES.test(from)) return (path) => imported.includes(withoutExtension(path));
+  // The name of a neighbor means only that file. Any other name can be the end of a path.
+  const ends = files.filter((file) => !all.has(posix.join(posix.dirname(from), file)));
   // The harness derives the names of an SDK's programs from the scenario ids.
   const scenarios = captures(code, /(?:\bid: |\.program\()'(\w+)'/g);
   return (path) => {
@@ -50,7 +52,7 @@ function usedByScript(from: string, code: string): (path: string) => boolean {
     if (/\/(node|java)-sdk\//.test(path) && scenarios.includes(name.toLowerCase())) return true;
     if (path.endsWith('.java')) return strings.includes(name);
     const isNamed = (file: string): boolean => `/${stem}`.endsWith(`/${withoutExtension(file)}`);
-    return imported.includes(stem) || files.some(isNamed);
+    return imported.includes(stem) || ends.some(isNamed);
   };
 }
 
@@ -73,7 +75,10 @@ export function programFinder(files: Files): (roots: readonly string[]) => Set<s
   function usedBy(from: string): string[] {
     if (!known.has(from)) {
       const code = withoutComments(from, files.get(from) ?? '');
-      known.set(from, helpers.filter((SCRIPT.test(from) ? usedByScript : usedByOther)(from, code)));
+      known.set(
+        from,
+        helpers.filter((SCRIPT.test(from) ? usedByScript : usedByOther)(from, code, files)),
+      );
     }
     return known.get(from)!;
   }

@@ -11,7 +11,7 @@ import { spawnSync } from 'node:child_process';
 import { errorText } from '@raftmq/base';
 import { CHECKOUT } from '../checkout.js';
 import { say } from '../say.js';
-import { hasTools, toolEnv } from '../tools.js';
+import { hasTools, runTool, toolEnv } from '../tools.js';
 import { changedSince, Inputs } from './inputs.js';
 import { totalMinutes, type Job } from './job.js';
 import { JOBS, jobsCovering, TIERS } from './jobs.js';
@@ -21,12 +21,15 @@ import { restoreOwner } from './sudo.js';
 
 const HELP = ['', '-h', '--help'];
 
+/** `npm run` has built this program already, but a file can have changed during that build. */
+const build = (): void => void runTool(process.execPath, ['scripts/build.mjs', '--test-workers']);
+
 async function run(jobs: readonly Job[], resumes: boolean): Promise<number> {
   const controller = new AbortController();
   const advice = resumes ? '; run the same command to continue' : '';
   for (const name of ['SIGINT', 'SIGTERM', 'SIGHUP'])
     process.once(name, () => controller.abort(new Error(`interrupted by ${name}${advice}`)));
-  const options = { checkout: CHECKOUT, resumes, signal: controller.signal, say };
+  const options = { checkout: CHECKOUT, resumes, build, signal: controller.signal, say };
   return (await runJobs(jobs, options)) ? 0 : 1;
 }
 
@@ -46,14 +49,17 @@ function runNamed(names: readonly string[]): Promise<number> | number {
   const jobOf = (name: string) => JOBS.find((job) => job.name === name);
   const [unknown] = names.length === 0 ? [''] : names.filter((name) => jobOf(name) === undefined);
   if (unknown !== undefined) return usage(unknown);
-  const jobs = names.map((name) => jobOf(name)!);
+  const jobs = [...new Set(names)].map((name) => jobOf(name)!);
   return run(jobs, false);
 }
 
 function runChanged([base, extra]: readonly string[]): Promise<number> | number {
-  if (base === undefined || extra !== undefined) return usage(extra ?? '--changed');
-  const changed = changedSince(CHECKOUT, base);
+  if (base === undefined || extra !== undefined) {
+    say('--changed takes one Git revision, such as: npm run job -- --changed main');
+    return 2;
+  }
   const inputs = new Inputs(CHECKOUT);
+  const changed = changedSince(CHECKOUT, base);
   const weekly = jobsCovering(TIERS.weekly, changed, inputs);
   say(`Files changed since ${base}: ${changed.length}.`);
   if (weekly.length > 0) {

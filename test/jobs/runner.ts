@@ -19,9 +19,11 @@ import {
 import { availableParallelism } from 'node:os';
 import { join, relative } from 'node:path';
 import { errorText } from '@raftmq/base';
+import { appendJsonLine, readJsonLines } from '../json-lines.js';
 import { hasTools, runTool, toolEnv } from '../tools.js';
 import { Inputs } from './inputs.js';
 import { conflict, totalMinutes, type Job } from './job.js';
+import { expectNoOtherRun, register } from './processes.js';
 import { restoreOwner } from './sudo.js';
 
 interface Result {
@@ -39,6 +41,8 @@ export interface RunOptions {
   readonly checkout: string;
   /** Runs only the jobs that have no result for their present inputs. */
   readonly resumes: boolean;
+  /** Builds the checkout. The runner calls it after it has read the files, so that the results describe them. */
+  readonly build: () => void;
   /** Ends the running jobs, which then have no result. */
   readonly signal: AbortSignal;
   readonly say: (line: string) => void;
@@ -54,13 +58,24 @@ const MAX_FAILURE_CHARS = 4_000;
  * Prints how long the jobs will take, one line for each job, and the totals.
  *
  * @returns whether all jobs passed
- * @throws if `signal` aborts, or if the inputs of a job change. The results so far are kept.
+ * @throws if `signal` aborts, if a file that a job reads changes, or if other jobs run in the
+ * checkout. The results so far are kept.
  */
 export async function runJobs(jobs: readonly Job[], options: RunOptions): Promise<boolean> {
+  const unregister = register(options.checkout, process.pid);
+  try {
+    expectNoOtherRun(options.checkout);
+    return await runAlone(jobs, options);
+  } finally {
+    unregister();
+  }
+}
+
+async function runAlone(jobs: readonly Job[], options: RunOptions): Promise<boolean> {
   const { checkout, resumes, say } = options;
   const inputs = new Inputs(checkout);
   const keys = new Map(jobs.map(({ name }, i) => [name, keyOf(jobs[i]!, inputs)]));
-  const results = readResults(checkout);
+  const results = readJsonLines<Result>(join(checkout, RESULTS));
   const runsOf = ({ name }: Job): Result[] => results.filter(({ key }) => key === keys.get(name));
   const isDue = (job: Job): boolean => !resumes || runsOf(job).length === 0;
   const due = inStartOrder(jobs.filter(isDue), results);
@@ -71,13 +86,15 @@ export async function runJobs(jobs: readonly Job[], options: RunOptions): Promis
   for (const job of jobs) if (!isDue(job)) say(lineOf(job, runsOf(job)));
 
   mkdirSync(join(checkout, LOGS), { recursive: true });
+  if (due.length > 0) options.build();
   let started = 0;
   await schedule(due, options.signal, async (job, signal) => {
     const key = keys.get(job.name)!;
     const expectSameInputs = (): void => {
-      if (keyOf(job, new Inputs(checkout)) === key) return;
+      const path = new Inputs(checkout).writtenSince(inputs, job);
+      if (path === undefined) return;
       throw new Error(
-        `a file that ${job.name} reads has changed since the build, so this job has no result: see \`git status\`, and run the command again`,
+        `${path} has changed since the build, so ${job.name} has no result: run the command again, and leave that file unchanged`,
       );
     };
     expectSameInputs();
@@ -85,7 +102,7 @@ export async function runJobs(jobs: readonly Job[], options: RunOptions): Promis
     say(`${columns('running', job)}${++started} of ${due.length}  ${relative(checkout, log)}`);
     const result = { job: job.name, key, ...(await runJob(job, log, { ...options, signal })) };
     expectSameInputs();
-    appendFileSync(join(checkout, RESULTS), `${JSON.stringify(result)}\n`);
+    appendJsonLine(join(checkout, RESULTS), result);
     results.push(result);
     say(lineOf(job, runsOf(job)));
   });
@@ -99,13 +116,6 @@ function keyOf(job: Job, inputs: Inputs): string {
   const variables = Object.entries(process.env).filter(([name]) => /^RAFTMQ_TEST_/.test(name));
   const parts = [job.name, args, inputs.digestOf(job), process.version, variables.sort()];
   return createHash('sha256').update(JSON.stringify(parts)).digest('hex').slice(0, 16);
-}
-
-/** The results of all jobs, oldest first. */
-function readResults(checkout: string): Result[] {
-  const file = join(checkout, RESULTS);
-  const lines = existsSync(file) ? readFileSync(file, 'utf8').split('\n').slice(0, -1) : [];
-  return lines.map((line) => JSON.parse(line) as Result);
 }
 
 /**
@@ -176,7 +186,7 @@ function summarize(jobs: Job[], resultOf: (job: Job) => Result, say: RunOptions[
   return failed.length === 0;
 }
 
-/** Prints the end of the log after a failure. */
+/** Prints the end of the log after a failure, and otherwise its lines that start with `NOTE`. */
 async function runJob(
   job: Job,
   log: string,
@@ -199,6 +209,7 @@ async function runJob(
   let passed = true;
   try {
     await execute(job, env, log, options);
+    for (const [note] of readFileSync(log, 'utf8').matchAll(/^NOTE .*/gm)) options.say(note);
   } catch (error) {
     options.signal.throwIfAborted();
     passed = false;
@@ -223,6 +234,7 @@ async function execute(
   const detached = file !== 'sudo';
   const child = spawn(file, args, { cwd: checkout, env, detached, stdio: ['ignore', fd, fd] });
   closeSync(fd);
+  const unregister = child.pid === undefined ? undefined : register(checkout, child.pid);
   let isStopped = false;
   const stop = (): void => {
     isStopped = true;
@@ -233,6 +245,7 @@ async function execute(
   signal.addEventListener('abort', stop);
   const [code, killedBy] = (await once(child, 'close').finally(() => {
     clearTimeout(timer);
+    unregister?.();
     signal.removeEventListener('abort', stop);
     restoreOwner(file, checkout);
   })) as [number | null, string | null];

@@ -26,6 +26,7 @@ test('every job reads every file of the product', () => {
 test.each([
   ['docs/operate/scaling.md', []],
   ['docs/reference/client-events.md', []],
+  ['docs/concepts/benchmarks.md', []],
   ['test/soak/client-events/results.json', []],
   ['test/jobs/tiers.ts', []],
   ['docs/operate/upgrade.md', ['install']],
@@ -51,6 +52,10 @@ test('a change to the Raft core runs the chaos job, and a change to a unit test 
 
 test('a job covers its own code, and the guide that it follows', () => {
   expect(coverersOf(['test/jobs/install/load.ts'])).toEqual(['install']);
+  expect(coverersOf(['test/examples/installed-packages.ts'])).toEqual(['packages']);
+  expect(coverersOf(['test/conformance/go-sdk/application/main.go'])).toContain(
+    'soak-client-events-drain',
+  );
   expect(coverersOf(['docs/operate/upgrade.md'])).toEqual(['install']);
 });
 

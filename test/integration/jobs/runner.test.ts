@@ -1,8 +1,17 @@
 /* The runner of the release and weekly tiers, with small jobs in a Git repository of their own. */
-import { spawnSync } from 'node:child_process';
-import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
+import {
+  appendFileSync,
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { dirname, join } from 'node:path';
 import { beforeEach, describe, expect, test } from '@jest/globals';
+import { errorText } from '@raftmq/base';
 import { waitFor } from '@raftmq/base/testing';
 import { compiled } from '../../checkout.js';
 import { temporaryDirectory } from '../../harness/index.js';
@@ -48,10 +57,13 @@ describe('runJobs', () => {
       ? readFileSync(path('.build/started'), 'utf8').trim().split('\n')
       : [];
 
-  async function run(jobs: Job[], { resumes = true, signal = new AbortController().signal } = {}) {
+  async function run(
+    jobs: Job[],
+    { resumes = true, signal = new AbortController().signal, build = (): void => undefined } = {},
+  ) {
     const lines: string[] = [];
     const say = (line: string): void => void lines.push(line);
-    const passed = await runJobs(jobs, { checkout, resumes, signal, say });
+    const passed = await runJobs(jobs, { checkout, resumes, build, signal, say });
     return { passed, output: lines.join('\n') };
   }
 
@@ -159,7 +171,7 @@ describe('runJobs', () => {
       job('b', '[ -e .build/once ] || touch product'),
       job('c'),
     ];
-    await expect(run(jobs)).rejects.toThrow('a file that b reads has changed');
+    await expect(run(jobs)).rejects.toThrow('product has changed since the build, so b has no');
     rmSync(path('product'));
     write('.build/once');
     await run(jobs);
@@ -168,8 +180,43 @@ describe('runJobs', () => {
 
   test('a job does not start if its inputs have changed since the build', async () => {
     const jobs = [job('a', 'mkdir -p test/jobs; touch test/jobs/b.test.ts'), job('b')];
-    await expect(run(jobs)).rejects.toThrow('a file that b reads has changed');
+    await expect(run(jobs)).rejects.toThrow('test/jobs/b.test.ts has changed');
     expect(started()).toEqual(['a']);
+  });
+
+  test('a file that changes during the build, or that changes and is restored, gives no result', async () => {
+    write('product', 'old');
+    await expect(run([job('a')], { build: () => write('product') })).rejects.toThrow('product has');
+    const restores = job('b', 'cp product .build/; sleep 0.05; cp .build/product .');
+    await expect(run([restores])).rejects.toThrow('product has changed');
+    expect(started()).toEqual(['b']);
+  });
+
+  test('an incomplete line in the results loses no other result', async () => {
+    await run([job('a')]);
+    appendFileSync(path('.build/jobs/results.jsonl'), '\n{"job":"b","ke');
+    for (let i = 0; i < 2; i++) await run([job('a'), job('b')]);
+    expect(started()).toEqual(['a', 'b']);
+  });
+
+  test('no job starts while a job of a killed runner runs, and the advice ends that', async () => {
+    const script = `require(${JSON.stringify(compiled('jobs/runner.ts'))}).runJobs([JSON.parse(process.argv[1])],
+      { checkout: '.', build() {}, say() {}, signal: new AbortController().signal })`;
+    const orphan = JSON.stringify(job('a', 'sleep 0.2; touch .build/waits; exec sleep 600'));
+    const runner = spawn(process.execPath, ['-e', script, orphan], { cwd: checkout });
+    await waitFor(() => existsSync(path('.build/waits')));
+    runner.kill('SIGKILL');
+    await once(runner, 'exit');
+    const [, advice] = /`(kill \d+)`/.exec(await run([job('b')]).then(String, errorText))!;
+    expect(started()).toEqual(['a']);
+    runTool('sh', ['-c', advice!]);
+    await waitFor(() => run([job('b')]).catch(() => false));
+    expect(started()).toEqual(['a', 'b']);
+  });
+
+  test('the notes of a job that passes are printed', async () => {
+    const { output } = await run([job('a', 'echo other; echo NOTE a miss')]);
+    expect(output).toMatch(/^running .*\nNOTE a miss\npassed +a /m);
   });
 
   test('a job that has failed last runs first, also after a change', async () => {
@@ -265,7 +312,7 @@ describe('the commands', () => {
   });
 
   test('`npm run job -- --changed` needs one revision that Git knows', () => {
-    expect(run('job', '--changed')).toMatchObject(withOutput(2, /--changed BASE/));
+    expect(run('job', '--changed')).toMatchObject(withOutput(2, /takes one Git revision/));
     expect(run('job', '--changed', 'no-such-revision')).toMatchObject({
       status: 1,
       stdout: '',
