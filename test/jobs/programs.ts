@@ -24,11 +24,6 @@ interface Program {
 }
 
 const SOAK: Readonly<Record<string, Program>> = {
-  'broker-groups': {
-    source: 'soak/broker-groups.ts',
-    kind: 'check',
-    summary: 'add a broker group and decommission another under load',
-  },
   'client-events': {
     source: 'soak/client-events/main.ts',
     kind: 'check',

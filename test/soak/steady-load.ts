@@ -62,7 +62,6 @@ export class SteadyLoad {
   /** Highest number consumed, by message group. */
   readonly #newest = new Map<string, number>();
   #phase: Phase | null = null;
-  #held: Promise<unknown> | null = null;
   #timer: NodeJS.Timeout | undefined;
   #sent = 0;
   #repeated = 0;
@@ -75,8 +74,7 @@ export class SteadyLoad {
           endpoints,
           group: name,
           subscriptions: { [name]: '*' },
-          batchListener: async (messages) => {
-            await this.#held;
+          batchListener: (messages) => {
             for (const one of messages) this.#consumed(one.body.readUInt32BE(0), one.messageGroup);
           },
         }),
@@ -118,11 +116,6 @@ export class SteadyLoad {
       phase.durationMs += performance.now() - startedAtMs;
       this.#phase = null;
     }
-  }
-
-  /** Consumers finish nothing until `until` is settled: a backlog grows. */
-  holdConsumers(until: Promise<unknown>): void {
-    this.#held = until.catch(() => undefined);
   }
 
   /** Stops sending, waits for the consumers, and closes all clients. */
