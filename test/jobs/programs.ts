@@ -3,7 +3,6 @@
  * `npm run bench -- NAME [ARGS]` run one of them; each is also a job: see `jobs.ts`.
  * Each program describes its arguments at the top of its file, and exits with code 1 if it fails.
  */
-import { BASELINE_COMMIT } from '../baseline.js';
 import { compiled } from '../checkout.js';
 import { EVENTS } from '../soak/client-events/lists.js';
 import { type Tool } from '../tools.js';
@@ -223,18 +222,6 @@ const BENCH: Readonly<Record<string, Program>> = {
     summary: 'comparison with RocketMQ, Kafka, NATS and RabbitMQ',
     jobArgs: '--warm-up-seconds 2 --rounds 1 --turn-seconds 0.5',
     tools: ['jdk', 'maven', 'go', 'micromamba', 'namespaces'],
-  },
-  failover: {
-    source: 'bench/failover.ts',
-    kind: 'measurement',
-    summary: 'time from a leader kill to the next send',
-    jobArgs: `--base ${BASELINE_COMMIT}`,
-  },
-  'failover-slow-disks': {
-    source: 'bench/failover.ts',
-    kind: 'check',
-    summary: 'the same; its job runs while every sync takes a second',
-    jobArgs: '--sync-ms 1000 --rounds 3',
   },
   'remoting-pause': {
     source: 'bench/remoting-pause.ts',

@@ -48,8 +48,8 @@ test('a leader whose disk hangs is replaced, and reports the disk until it respo
   await cluster.converged();
 });
 
-test('replicas with slow disks report them, and replace a killed leader', async () => {
-  delaySyncs(cluster.brokers(), 600);
+test('replicas whose syncs take a second report that, and replace a killed leader', async () => {
+  delaySyncs(cluster.brokers(), 1_000);
   const leader = await cluster.leader();
   const follower = await cluster.follower();
   await cluster.eventually('doctor reports the disks', async () => {
