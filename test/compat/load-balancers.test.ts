@@ -1,8 +1,9 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { chmodSync, readFileSync, writeFileSync } from 'node:fs';
-import { connect } from 'node:net';
+import { connect, createServer, type AddressInfo, type Server } from 'node:net';
 import { join } from 'node:path';
+import { pipeline } from 'node:stream';
 import { expect, test } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
 import { Producer, SimpleConsumer } from '@raftmq/client';
@@ -14,6 +15,7 @@ import {
   startCluster,
   temporaryDirectory,
 } from '../harness/index.js';
+import { TestRemotingClient } from '../harness/remoting-client.js';
 import { toolEnv, type Tool } from '../tools.js';
 import { describeWith } from '../with-tools.js';
 
@@ -28,6 +30,8 @@ const PAGE = readFileSync(
 );
 const BODY_BYTES_MAX = 4 * 1024 * 1024;
 const LONGEST_WAIT_MS = 20_000;
+/** Well below the 30 s after which a consumer's pull times out by itself. */
+const RESET_MS_MAX = 10_000;
 
 interface Balancer {
   readonly name: Tool;
@@ -36,8 +40,14 @@ interface Balancer {
   readonly args: (file: string) => readonly string[];
 }
 
+const HAPROXY: Balancer = {
+  name: 'haproxy',
+  language: 'haproxy',
+  args: (file) => ['-db', '-f', file],
+};
+
 const balancers: readonly Balancer[] = [
-  { name: 'haproxy', language: 'haproxy', args: (file) => ['-db', '-f', file] },
+  HAPROXY,
   {
     name: 'nginx',
     language: 'nginx',
@@ -53,24 +63,36 @@ function nginxPaths(directory: string): string {
   return ['access_log off;', ...paths].join(' ');
 }
 
-/** Starts a broker that advertises the balancer in front of it. Returns the balancer's address. */
-async function start({ name, language, args }: Balancer): Promise<string> {
+/**
+ * Starts a balancer with the configuration that the page has for `pagePort`.
+ *
+ * @param port on which it listens instead
+ * @param serverPorts replace the page's three servers
+ * @returns its address
+ */
+async function start(
+  { name, language, args }: Balancer,
+  pagePort: number,
+  port: number,
+  serverPorts: readonly number[],
+): Promise<string> {
   const directory = temporaryDirectory();
   // The workers of nginx run as another user when root starts it.
   chmodSync(directory, 0o755);
-  const port = autoClose(await reservePorts()).grpc;
-  const cluster = await startCluster({
-    settings: { autoCreateTopic: true, advertisedHost: '127.0.0.1', advertisedPort: port },
-  });
   const blocks = PAGE.matchAll(new RegExp(`\`\`\`${language}\n([^]*?)\`\`\``, 'g'));
-  // The page also has a configuration for remoting clients.
-  const settings = [...blocks].map(([, text]) => text!).find((text) => text.includes('8081'))!;
+  const settings = [...blocks]
+    .map(([, text]) => text!)
+    .find((text) => text.includes(`${pagePort}`))!;
   const file = join(directory, `settings.${language}`);
   writeFileSync(
     file,
     settings
-      .replace(/10\.0\.0\.\d(:|, port_value: )8081/g, `127.0.0.1$1${cluster.node().ports.grpc}`)
-      .replace(/8081/g, String(port))
+      .replace(new RegExp(`\\b${pagePort}\\b`, 'g'), String(port))
+      .replace(
+        /10\.0\.0\.(\d)(:|, port_value: )\d+/g,
+        (_, host: string, separator: string) =>
+          `127.0.0.1${separator}${serverPorts[Number(host) - 1]}`,
+      )
       .replace(/maxconn \d+/, 'maxconn 1000')
       .replace(/^http \{/m, `http { ${nginxPaths(directory)}`),
   );
@@ -94,7 +116,12 @@ describeWith(...balancers.map(({ name }) => name))('load balancers', () => {
   test.concurrent.each([...balancers])(
     '$name forwards the largest message and a long poll',
     async (balancer) => {
-      const endpoints = await start(balancer);
+      const port = autoClose(await reservePorts()).grpc;
+      const cluster = await startCluster({
+        settings: { autoCreateTopic: true, advertisedHost: '127.0.0.1', advertisedPort: port },
+      });
+      const { grpc } = cluster.node().ports;
+      const endpoints = await start(balancer, 8081, port, [grpc, grpc, grpc]);
       const producer = new Producer({ endpoints, topics: ['large'] });
       const consumer = new SimpleConsumer({
         endpoints,
@@ -115,6 +142,32 @@ describeWith(...balancers.map(({ name }) => name))('load balancers', () => {
       expect(await consumer.receive(1, 60_000, LONGEST_WAIT_MS)).toEqual([]);
     },
   );
+});
+
+describeWith('haproxy')('HAProxy for remoting clients', () => {
+  test('ends the connections to a server that fails its checks, and uses another', async () => {
+    const cluster = await startCluster({ settings: { autoCreateTopic: true } });
+    // Each relay stands for one host. A closed relay fails the checks, but ends no connection.
+    let usedRelay: Server | undefined;
+    const startRelay = async (): Promise<number> => {
+      const relay = createServer((socket) => {
+        pipeline(socket, connect(cluster.node().ports.grpc, '127.0.0.1'), socket, () => undefined);
+        socket.once('data', () => (usedRelay = relay));
+      });
+      onCleanup(() => void relay.close());
+      await once(relay.listen(0, '127.0.0.1'), 'listening');
+      return (relay.address() as AddressInfo).port;
+    };
+    const relayPorts = await Promise.all([startRelay(), startRelay(), startRelay()]);
+    const port = autoClose(await reservePorts()).remoting;
+    const address = await start(HAPROXY, 10911, port, relayPorts);
+
+    const client = autoClose(new TestRemotingClient(address));
+    await client.send('orders', 'before');
+    usedRelay!.close();
+    await waitFor(() => client.socket.closed, 'HAProxy ends the connection', RESET_MS_MAX);
+    await autoClose(new TestRemotingClient(address)).send('orders', 'after');
+  });
 });
 
 test('three quarters of all connections may come from one address, as from a balancer', async () => {
