@@ -223,14 +223,6 @@ const BENCH: Readonly<Record<string, Program>> = {
     jobArgs: '--warm-up-seconds 2 --rounds 1 --turn-seconds 0.5',
     tools: ['jdk', 'maven', 'go', 'micromamba', 'namespaces'],
   },
-  'remoting-pause': {
-    source: 'bench/remoting-pause.ts',
-    kind: 'measurement',
-    summary:
-      'the pause of Java remoting clients when the leader or its host is lost, in four setups',
-    tools: ['jdk', 'maven', 'haproxy', 'keepalived', 'namespaces'],
-    needsRoot: true,
-  },
   regression: {
     source: 'bench/regression.ts',
     kind: 'check',

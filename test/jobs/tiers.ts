@@ -181,7 +181,6 @@ export const WEEKLY: Readonly<Record<string, Row>> = {
   'bench-console': ['exclusive', 8],
   'bench-console-memory': ['timed', 12],
   'bench-crowd': ['exclusive', 4],
-  'bench-remoting-pause': ['exclusive', 4],
   'bench-lite-topics': ['exclusive', 4, ...leader('lite')],
   'bench-log-repair': ['untimed', 2, ...broker('maintenance/damage')],
   'bench-migration-status': ['timed', 5],

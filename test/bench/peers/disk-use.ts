@@ -4,6 +4,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { startClient } from './clients.js';
 import { orderEvents } from './order-events.js';
 import { writtenBytes } from './processes.js';
+import { type Sample } from './results.js';
 import { type Row } from './rows.js';
 import { IDS, SYSTEMS, type System, type SystemName } from './systems.js';
 
@@ -15,13 +16,6 @@ const MEASURED_PASSES = 8;
 /** Longer than RaftMQ's checkpoint interval. */
 const STEADY_MS = 6_000;
 const STEADY_BYTES = 50_000;
-
-export interface DiskUse {
-  /** Per message and replica. */
-  readonly diskBytes: number;
-  readonly messages: number;
-  readonly meanBodyBytes: number;
-}
 
 async function steadyBytesPerReplica(system: System): Promise<number> {
   for (let before = Infinity; ; await pause(STEADY_MS)) {
@@ -36,7 +30,7 @@ async function steadyBytesPerReplica(system: System): Promise<number> {
  *
  * @param share of the usual number of messages
  */
-export async function measureDiskUse(name: SystemName, row: Row, share: number): Promise<DiskUse> {
+export async function measureDiskUse(name: SystemName, row: Row, share: number): Promise<Sample> {
   const system: System = SYSTEMS[name];
   const isCompressed = row.disk === 'compressed';
   const bodies = orderEvents(BODIES);
@@ -53,9 +47,11 @@ export async function measureDiskUse(name: SystemName, row: Row, share: number):
   const before = await bytesAfter(1);
   const grownBytes = (await bytesAfter(passes)) - before;
   if (grownBytes <= 0) throw new Error(`${system.dataDir(0)} did not grow`);
+  const messages = passes * BODIES;
+  const meanBodyBytes = Math.round(bodies.join('').length / BODIES);
+  const [count, size] = [messages, meanBodyBytes].map((n) => n.toLocaleString('en-US'));
   return {
-    diskBytes: Math.round(grownBytes / (passes * BODIES)),
-    messages: passes * BODIES,
-    meanBodyBytes: Math.round(bodies.join('').length / BODIES),
+    cell: { diskBytes: Math.round(grownBytes / messages) },
+    conditions: `${count} messages with a mean body of ${size} B`,
   };
 }

@@ -17,12 +17,14 @@ import { parseArgs } from 'node:util';
 import { errorText } from '@raftmq/base';
 import { CHECKOUT } from '../../checkout.js';
 import { say } from '../../say.js';
+import { flowClassPath } from '../../soak/network/flow.js';
 import { runTool } from '../../tools.js';
 import { numberOf, selected, takeTurns } from '../turns.js';
 import { usesV5Sdk } from './clients.js';
-import { measureDiskUse, type DiskUse } from './disk-use.js';
+import { measureDiskUse } from './disk-use.js';
 import { install, installGrpc, installNats } from './install.js';
 import { respondIsolated, startIsolated, workIsolated, type Isolated } from './isolated.js';
+import { measureLostHost } from './lost-host.js';
 import { BENCHMARK_FILES, report, runs } from './report.js';
 import {
   cellOf,
@@ -34,6 +36,7 @@ import {
   type Cells,
   type Results,
   type RowResult,
+  type Sample,
 } from './results.js';
 import { prepareTurns, type Turn } from './row-turns.js';
 import { ROWS, type Row, type RowName } from './rows.js';
@@ -73,6 +76,7 @@ function installAll(): void {
   for (const system of new Set(rows.flatMap(systemsOf))) INSTALLERS[system]();
   if (rows.some(({ clients }) => clients.raftmq !== 'bench')) install('Remoting');
   if (rows.some(({ clients }) => usesV5Sdk(clients.raftmq))) installGrpc();
+  if (rows.some(({ losesHost }) => losesHost)) flowClassPath();
 }
 
 type Measurement = Pick<RowResult, 'cells' | 'conditions'>;
@@ -135,20 +139,20 @@ async function measureSpeed(name: RowName): Promise<Measurement> {
   return { cells, conditions };
 }
 
-async function measureDisks(name: RowName): Promise<Measurement> {
+/** Measures a row that has no turns, with one system at a time. */
+async function measureOnce(name: RowName): Promise<Measurement> {
   const cells: Cells = {};
-  let conditions = '';
+  const conditions = new Set<string>();
   for (const system of systemsOf(ROWS[name])) {
-    const side = await start<DiskUse>(name, system);
-    const use = await side.request({});
+    const side = await start<Sample>(name, system);
+    const sample = await side.request({});
     await side.stop();
-    if (use === undefined) continue;
-    say(`${name}, ${system}, bytes per message: ${use.diskBytes}`);
-    cells[system] = withVersion(system, { diskBytes: use.diskBytes });
-    const [count, size] = [use.messages, use.meanBodyBytes].map((n) => n.toLocaleString('en-US'));
-    conditions = `${count} messages with a mean body of ${size} B`;
+    if (sample === undefined) continue;
+    say(`${name}, ${system}: ${JSON.stringify(sample.cell)}`);
+    cells[system] = withVersion(system, sample.cell);
+    conditions.add(sample.conditions);
   }
-  return { cells, conditions };
+  return { cells, conditions: [...conditions].join('; ') };
 }
 
 function currentCommit(): string {
@@ -172,7 +176,8 @@ async function compare(): Promise<void> {
   const results: Results = {};
   for (const name of rowNames) {
     const startMs = performance.now();
-    const measurement = await ('disk' in ROWS[name] ? measureDisks : measureSpeed)(name);
+    const hasTurns = 'sends' in ROWS[name] || 'reads' in ROWS[name];
+    const measurement = await (hasTurns ? measureSpeed : measureOnce)(name);
     results[name] = { date: new Date().toISOString().slice(0, 10), commit, ...measurement };
     if (values.write === true) save(name, results[name]);
     say(`${name}: took ${Math.round((performance.now() - startMs) / 1_000)} s`);
@@ -188,6 +193,7 @@ async function serve(name: RowName, system: SystemName): Promise<never> {
   // Turns of less than a second only check that a row runs, which fewer messages do faster.
   const share = Math.min(1, turnSeconds);
   if (row.disk !== undefined) return respondIsolated(() => measureDiskUse(system, row, share));
+  if (row.losesHost === true) return respondIsolated(() => measureLostHost(system));
   const reads = row.reads && { ...row.reads, backlog: Math.ceil(share * row.reads.backlog) };
   const turn = await prepareTurns(system, { ...row, ...(reads && { reads }) });
   return respondIsolated(({ durationMs }: { durationMs: number }) => turn(durationMs));

@@ -23,6 +23,8 @@ function cellText(cell: Cell): string {
     ...line(cell.p99Ms, 'p99 ', ' ms'),
     ...line(cell.cpuUs, '', ` µs, ${number(cell.memoryMb ?? 0)} MB`),
     ...line(cell.diskBytes, '', ' B'),
+    ...line(cell.medianPauseSeconds, 'median ', ' s'),
+    ...line(cell.longestPauseSeconds, 'longest ', ' s'),
     ...(cell.ratio === undefined ? [] : [`RaftMQ: ${cell.ratio.toFixed(2)} ×`]),
     ...line(cell.failedMessages, '', ' failed'),
   ].join('<br>');
@@ -78,6 +80,8 @@ const PEER_IS_BETTER = {
   'median latency': isLower('p50Ms'),
   'p99 latency': isLower('p99Ms'),
   'disk space': isLower('diskBytes'),
+  'median pause': isLower('medianPauseSeconds'),
+  'longest pause': isLower('longestPauseSeconds'),
   'CPU time': isLower('cpuUs'),
   memory: isLower('memoryMb'),
 };

@@ -25,9 +25,18 @@ export interface Cell {
   readonly memoryMb?: number;
   /** Per message and replica. */
   readonly diskBytes?: number;
+  readonly medianPauseSeconds?: number;
+  readonly longestPauseSeconds?: number;
   readonly failedMessages?: number;
   /** Present if it exceeds {@link MAX_SPEEDUP}. */
   readonly speedup?: number;
+}
+
+/** The result of one system in a row that has no turns. */
+export interface Sample {
+  readonly cell: Cell;
+  /** See {@link RowResult.conditions}. */
+  readonly conditions: string;
 }
 
 export type Cells = Partial<Record<SystemName, Cell>>;

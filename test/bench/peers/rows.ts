@@ -13,6 +13,8 @@ export interface Row {
   readonly reads?: { readonly mode: ReadMode; readonly backlog: number; readonly writtenBy: Sends };
   /** The row measures disk use instead of speed. */
   readonly disk?: 'plain' | 'compressed';
+  /** The row measures the pause of the clients after the leader's host is lost, instead of speed. */
+  readonly losesHost?: true;
   /** The sends go round them. A reader takes one at a time. Default: 1. */
   readonly topics?: number;
   /** The ratio to RocketMQ has no known cause, so the chart leaves the row out. */
@@ -174,6 +176,12 @@ export const ROWS = {
     '延时 1 秒的消息',
   ),
   'push-ordered': pushed('PushOrdered', 'ordered messages per second', '顺序消息'),
+  'lost-host': {
+    title: 'Java push consumers: pause after a lost host, without a floating address',
+    titleZh: 'Java 推模式消费者：主机失联后的暂停时间，无浮动地址',
+    clients: sameClient('Remoting'),
+    losesHost: true,
+  },
   disk: {
     title: 'disk bytes per JSON message, uncompressed',
     titleZh: '每条 JSON 消息的磁盘占用，未压缩',

@@ -17,8 +17,6 @@ import org.apache.rocketmq.common.message.MessageExt;
  */
 public class Flow {
   private static final int STARTS_MAX = 5;
-  /** The threads that share the sends of one producer. */
-  private static final int THREADS = Integer.parseInt(System.getenv().getOrDefault("SEND_THREADS", "1"));
 
   public static void main(String[] args) throws Exception {
     AclClientRPCHook user = new AclClientRPCHook(new SessionCredentials(System.getenv("ACCESS_KEY"), System.getenv("SECRET_KEY")));
@@ -28,10 +26,7 @@ public class Flow {
       if (topic.equals("ordered")) consume(topic, user);
       DefaultMQProducer producer = topic.equals("transactional") ? transactional(topic, user) : new DefaultMQProducer(topic, user);
       producer.start();
-      for (int thread = 0; thread < THREADS; thread++) {
-        int first = thread;
-        new Thread(() -> sendAll(producer, topic, first, THREADS * Long.parseLong(args[1]))).start();
-      }
+      new Thread(() -> sendAll(producer, topic, Long.parseLong(args[1]))).start();
     }
   }
 
@@ -75,9 +70,9 @@ public class Flow {
     return producer;
   }
 
-  private static void sendAll(DefaultMQProducer producer, String topic, int first, long intervalMs) {
+  private static void sendAll(DefaultMQProducer producer, String topic, long intervalMs) {
     long nextMs = 0;
-    for (int n = first; ; n += THREADS) {
+    for (int n = 0; ; n++) {
       try {
         Thread.sleep(Math.max(0, nextMs - System.currentTimeMillis()));
         nextMs = System.currentTimeMillis() + intervalMs;
@@ -87,7 +82,7 @@ public class Flow {
       } catch (Exception error) {
         print("failed", topic, n, error.toString().replace('\n', ' '));
         // A later message must not overtake one that may still be stored.
-        if (topic.equals("ordered")) n -= THREADS;
+        if (topic.equals("ordered")) n--;
       }
     }
   }

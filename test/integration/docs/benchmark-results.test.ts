@@ -3,6 +3,7 @@ import { readPage } from '../../architecture/pages.js';
 import { chart } from '../../bench/peers/chart.js';
 import { report, runs } from '../../bench/peers/report.js';
 import { readResults, withRow, type Cells, type RowResult } from '../../bench/peers/results.js';
+import { BUDGETS } from '../../budgets.js';
 
 const row = (date: string, cells: Cells): RowResult => ({
   date,
@@ -51,4 +52,24 @@ test.each([
   }));
   expect(readPage(page)).toContain(`| **${ours!.latency}** | ${theirs!.latency} |`);
   expect(readPage(page)).toContain(`| **${ours!.memory}** | ${theirs!.memory} |`);
+});
+
+test.each([
+  ['README.md', 'docs/concepts/comparison.md', 's'],
+  ['README.zh-CN.md', 'docs/zh/concepts/comparison.md', '秒'],
+])('%s and %s have the saved pauses after a lost host', (readme, comparison, unit) => {
+  const { raftmq, rocketmq } = readResults()['lost-host']!.cells;
+  const secondsIn = (page: string, rows: RegExp): number[] => {
+    const text = readPage(page).match(rows)!.join();
+    return text.match(new RegExp(`[\\d.]+(?= ${unit})`, 'g'))!.map(Number);
+  };
+  expect(secondsIn(readme, /^\|.*comparison\.md#.*/gm)).toEqual([
+    // The table of clients checks this limit with a floating address.
+    BUDGETS.faultPauseMsMax / 1_000,
+    raftmq!.longestPauseSeconds,
+    rocketmq!.longestPauseSeconds,
+  ]);
+  expect(secondsIn(comparison, /^\| (RaftMQ|.*RocketMQ 5).*/gm)).toEqual(
+    [raftmq!, rocketmq!].flatMap((cell) => [cell.medianPauseSeconds, cell.longestPauseSeconds]),
+  );
 });

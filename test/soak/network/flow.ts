@@ -16,12 +16,7 @@ export interface FlowEvent {
 /** `Flow.java` sends ordered message `n` to the queue `n % QUEUES`. */
 export const QUEUES = 4;
 
-export interface FlowOptions {
-  /** The time between the starts of two topics' clients. */
-  readonly staggerMs?: number;
-  /** The time between the starts of two sends of a producer. Default: 100. */
-  readonly sendIntervalMs?: number;
-}
+const SEND_INTERVAL_MS = 100;
 
 /** What the clients of `Flow.java` have printed. */
 export class FlowLog {
@@ -78,15 +73,6 @@ export class FlowLog {
     return pauses;
   }
 
-  /** Says how far the clients of a topic are, for a wait that takes long. */
-  describe(topic: string): string {
-    const counts = (['sent', 'failed', 'received'] as const).map(
-      (event) => `${this.events(event, topic).length} ${event}`,
-    );
-    const failure = this.#lines.findLast((line) => line.includes(` failed ${topic} `));
-    return `${topic}: ${counts.join(', ')}${failure === undefined ? '' : `; last: ${failure}`}`;
-  }
-
   /** The messages that were acknowledged before this time, and have not been received. */
   missing(topic: string, beforeMs: number): FlowEvent[] {
     const received = new Set(this.events('received', topic).map(({ body }) => body));
@@ -100,15 +86,18 @@ export class FlowLog {
 export class Flow extends FlowLog {
   readonly #process: Process;
 
-  /** @param variables `NAMESRV_ADDR`, `ACCESS_KEY` and `SECRET_KEY` */
+  /**
+   * @param variables `NAMESRV_ADDR`, `ACCESS_KEY` and `SECRET_KEY`
+   * @param staggerMs the time between the starts of two topics' clients
+   */
   constructor(
     machine: Machine,
     variables: NodeJS.ProcessEnv,
     topics: readonly string[],
-    { staggerMs = 0, sendIntervalMs = 100 }: FlowOptions = {},
+    staggerMs = 0,
   ) {
     const java = ['java', '-Xmx384m', ...QUICK_JVM, `-Duser.home=${SCRATCH}/${machine.name}`];
-    const times = [staggerMs, sendIntervalMs].map((ms) => String(Math.round(ms)));
+    const times = [staggerMs, SEND_INTERVAL_MS].map(String);
     const command = [...java, '-cp', flowClassPath(), 'Flow', ...times];
     const started = machine.start([...command, ...topics], variables);
     super(started.lines);

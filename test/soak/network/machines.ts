@@ -39,6 +39,12 @@ export function runOnSwitch(prepare: () => void, main: () => Promise<void>): voi
     const { status } = spawnSync('setpriv', args, { env, stdio: 'inherit' });
     process.exit(status ?? 1);
   }
+  createSwitch();
+  void main().then(() => process.exit());
+}
+
+/** Creates the switch and {@link SCRATCH}. The process must be in new {@link NAMESPACES}. */
+export function createSwitch(): void {
   shell(`mount -t tmpfs none /run; mkdir ${SCRATCH}`);
   writeFileSync(HOSTS_FILE, '127.0.0.1 localhost\n');
   shell(`mount --bind ${HOSTS_FILE} /etc/hosts
@@ -47,7 +53,6 @@ export function runOnSwitch(prepare: () => void, main: () => Promise<void>): voi
     ip link set lo up
     ip link add name switch address 02:00:00:00:00:01 up type bridge
     ip address add 10.0.0.1/24 dev switch`);
-  void main().then(() => process.exit());
 }
 
 /** Like `waitFor`, but polls rarely, waits for minutes, and takes a failed request for "not yet". */
