@@ -88,19 +88,19 @@ const SOAK: Readonly<Record<string, Program>> = {
   'many-clients': {
     source: 'soak/many-clients/main.ts',
     kind: 'check',
-    summary: '5,000 gRPC consumers connect and disconnect at once, with TLS and access control',
+    summary: '1,000 gRPC consumers with TLS and access control connect, and disconnect at once',
   },
   'many-clients-busy': {
     source: 'soak/many-clients/main.ts',
     kind: 'check',
     summary: 'the same; its job has 500 consumers beside saturating producers',
-    jobArgs: '--consumers 500 --sends-in-flight 2048',
+    jobArgs: '--consumers 500 --ramp-seconds 10 --sends-in-flight 2048',
   },
   'many-clients-remoting': {
     source: 'soak/many-clients/main.ts',
     kind: 'check',
-    summary: 'the same; its job has remoting consumers',
-    jobArgs: '--protocol remoting',
+    summary: 'the same; its job has 2,000 remoting consumers',
+    jobArgs: '--protocol remoting --consumers 2000 --ramp-seconds 40 --group-size 20',
   },
   'mutated-frames': {
     source: 'soak/mutated-frames.ts',

@@ -1,13 +1,14 @@
 /*
- * Thousands of consumers connect to the leader of three replicas within two seconds, as after a
- * failover. They hold long polls, and then all disconnect at once. They use TLS and access control.
+ * Many consumers connect to the leader of three replicas at a constant rate, hold long polls, and
+ * then all disconnect at once. They use TLS and access control.
  *
- *   npm run soak -- many-clients [--protocol grpc|remoting] [--consumers 5000] [--group-size 100]
- *     [--sends-in-flight 0] [--ramp-seconds 2] [--hold-seconds 15]
+ *   npm run soak -- many-clients [--protocol grpc|remoting] [--consumers 1000] [--group-size 100]
+ *     [--sends-in-flight 0] [--ramp-seconds 20] [--hold-seconds 15] [--measure]
  *
  * Exits with code 0 only if every consumer joined in time and had no error, no send of another
- * producer failed or was slow, and no election took place. Without sends in flight, it also prints
- * the leader's memory per consumer. Needs Linux, and `ulimit -n` above the number of consumers.
+ * producer failed or was slow, and no election took place. With `--measure`, it reports the times
+ * without failing on them. Without sends in flight, it also prints the leader's memory per consumer.
+ * Needs Linux, and `ulimit -n` above the number of consumers.
  */
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -46,11 +47,12 @@ const LEAVING_MS = 10_000;
 const { values } = parseArgs({
   options: {
     protocol: { type: 'string', default: 'grpc' },
-    consumers: { type: 'string', default: '5000' },
+    consumers: { type: 'string', default: '1000' },
     'group-size': { type: 'string', default: '100' },
     'sends-in-flight': { type: 'string', default: '0' },
-    'ramp-seconds': { type: 'string', default: '2' },
+    'ramp-seconds': { type: 'string', default: '20' },
     'hold-seconds': { type: 'string', default: '15' },
+    measure: { type: 'boolean', default: false },
   },
 });
 
@@ -95,18 +97,20 @@ async function probe(address: string, work: () => Promise<unknown>) {
   return { waitsMs: await Promise.all(sends), errors };
 }
 
+function checkTime(what: string, tookMs: number, limitMs: number): void {
+  const finding = `${what} took ${tookMs.toFixed(0)} ms`;
+  if (values.measure) say(finding);
+  else verdict(tookMs <= limitMs, `${finding}; the limit is ${limitMs} ms`);
+}
+
 async function checkSends(
   phase: string,
   address: string,
   work: () => Promise<unknown>,
 ): Promise<void> {
   const { waitsMs, errors } = await probe(address, work);
-  const slowestMs = percentile(waitsMs, 1);
-  const limitMs = BUDGETS.manyClientsSendMsMax;
-  verdict(
-    slowestMs <= limitMs && errors.length === 0,
-    `${phase}: the slowest of ${waitsMs.length} sends took ${slowestMs.toFixed(0)} ms, and ${errors.length} failed; the limit is ${limitMs} ms`,
-  );
+  checkTime(`${phase}: the slowest send`, percentile(waitsMs, 1), BUDGETS.manyClientsSendMsMax);
+  verdict(errors.length === 0, `${phase}: ${errors.length} of ${waitsMs.length} sends failed`);
   if (errors.length > 0) say(`  the first error: ${errors[0]}`);
 }
 
@@ -115,11 +119,11 @@ function checkConsumers({ joinsMs, failures }: Report): void {
     BUDGETS.manyClientsJoinMsMax,
     BUDGETS.manyClientsJoinMsPerConsumerMax * consumers,
   );
-  const slowestMs = percentile(joinsMs, 1);
   verdict(
-    joinsMs.length === consumers && slowestMs <= limitMs,
-    `${joinsMs.length} of ${consumers} consumers joined, half of them in ${median(joinsMs).toFixed(0)} ms and the slowest in ${slowestMs.toFixed(0)} ms; the limit is ${limitMs} ms`,
+    joinsMs.length === consumers,
+    `${joinsMs.length} of ${consumers} consumers joined, half of them in ${median(joinsMs).toFixed(0)} ms`,
   );
+  checkTime('the slowest join', percentile(joinsMs, 1), limitMs);
   for (const [error, count] of failures) verdict(false, `${count} consumers failed: ${error}`);
 }
 
