@@ -102,6 +102,12 @@ const SOAK: Readonly<Record<string, Program>> = {
     summary: 'the same; its job has 2,000 remoting consumers',
     jobArgs: '--protocol remoting --consumers 2000 --ramp-seconds 40 --group-size 20',
   },
+  'many-clients-5000': {
+    source: 'soak/many-clients/main.ts',
+    kind: 'measurement',
+    summary: 'the same; its job reports the times of 5,000 consumers that connect at once',
+    jobArgs: '--consumers 5000 --ramp-seconds 2 --measure',
+  },
   'mutated-frames': {
     source: 'soak/mutated-frames.ts',
     kind: 'check',

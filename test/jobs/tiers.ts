@@ -169,6 +169,7 @@ export const WEEKLY: Readonly<Record<string, Row>> = {
   'soak-many-clients': ['exclusive', 1, ...rpc('server', 'tls')],
   'soak-many-clients-busy': ['exclusive', 1, ...base('shares')],
   'soak-many-clients-remoting': ['exclusive', 1, ...rpc('remoting', 'tls')],
+  'soak-many-clients-5000': ['exclusive', 1],
   'soak-mutated-frames': ['timed', 5, ...rpc('remoting')],
   'soak-operators': ['timed', 5, 'packages/client/src/admin'],
   'soak-overload': ['exclusive', 3.5],
