@@ -60,6 +60,11 @@ export interface ClientConnection {
   waitWhile?(mustWait: () => boolean): void;
   /** gRPC only. It replaces an earlier refusal; the response must fit into one frame of 16 KiB. */
   refuseCallsEarly?(refusal: EarlyRefusal<string, Buffer>): void;
+  /**
+   * gRPC only. Whether the peer has sent something in the last 100 ms, or does so within a second of
+   * a PING. Never rejects, and returns a promise only in the second case.
+   */
+  isPeerAlive?(): true | Promise<boolean>;
   /** Closes the connection once the requests in flight have their responses. */
   drain(): void;
 }

@@ -24,6 +24,10 @@ const COUNTERS = {
     'raftmq_api_telemetry_refused_total',
     'Telemetry streams closed because of an invalid command or a limit.',
   ],
+  receiveForwarderSilent: [
+    'raftmq_api_receive_forwarder_silent_total',
+    'Receives whose messages were released because the replica that had forwarded them did not respond.',
+  ],
   receiveAborted: [
     'raftmq_api_receive_aborted_total',
     'Receives whose messages were released because the client had disconnected.',

@@ -20,6 +20,7 @@ import { needsOldBrokers } from '../../leader/metadata/migration-records.js';
 import { chosenMode } from '../../leader/metadata/request-modes.js';
 import { toolOptionsOf } from '../../leader/metadata/tool-options.js';
 import { READABLE, type AckTarget } from '../../messaging.js';
+import { forwardableDeliveries } from '../common/forwarded-deliveries.js';
 import { groupBehavior } from '../common/services.js';
 import {
   admitConsumer,
@@ -196,12 +197,15 @@ async function pop(services: RemotingServices, call: Call): Promise<FrameContent
   const leased = await messaging.consumers.receive(
     quotas.isActive ? await quotas.admitPoll(call.caller, requested, signal) : requested,
   );
-  const messages = await readableDeliveries(
+  const readable = await readableDeliveries(
     services,
     { group, topic },
     permittedDeliveries(services, call.caller, { group, topic }, leased),
     remotingReader(call.request),
   );
+  // Only a forwarded request arrives on a connection that can be checked.
+  const { connection } = call.caller;
+  const messages = await forwardableDeliveries(services, connection, { group, topic }, readable);
   const popTime = services.clock.wallMs();
   const common = {
     brokerGroup: services.ownGroup,
