@@ -12,7 +12,7 @@ export type JobKind = 'check' | 'measurement';
  *
  * - `untimed`: a busy machine only makes it slower.
  * - `timed`: it has limits in real time, or clients with short timeouts.
- * - `exclusive`: it measures rates or CPU time, so no other job may run.
+ * - `exclusive`: it measures rates or CPU time, or needs all processors, so no other job may run.
  */
 export type Timing = 'untimed' | 'timed' | 'exclusive';
 
