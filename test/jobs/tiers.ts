@@ -103,7 +103,7 @@ export const RELEASE: Readonly<Record<string, Row>> = {
   ],
   'soak-client-events-drain': ['timed', 3, ...leader('placement')],
   'soak-client-events-saturating-producer': ['timed', 1.5, ...base('shares'), ...leader('send')],
-  'soak-client-events-more-queues': ['timed', 2.5, ...leader('consumers', 'metadata')],
+  'soak-client-events-more-queues': ['timed', 2.5, ...leader('consumers', 'offsets', 'metadata')],
   'soak-client-events-join': ['timed', 3, ...leader('reassignment'), ...cluster('metadata')],
   'soak-client-events-decommission': ['timed', 2.5, ...leader('reassignment', 'placement')],
   'soak-client-events-lane-release': ['timed', 1.5, ...leader('lanes')],

@@ -3,15 +3,15 @@
  * the replicated state in ../state. Some, such as the consumer table, also run on followers.
  *
  * - send/: the send path and deduplication
- * - receive/: long polling, pull, acknowledgments, invisible duration, filters
  * - timers/: delayed messages
  * - transactions/: half messages and the transaction check
- * - dead-letters/: the dead-letter queue
- * - remedies/: skipping a message, and ending the waits of retries
- * - lanes/: canary lanes, which share the messages of a consumer group
- * - consumers/: the table of consumer groups, members and queues
- * - offsets/: consumer offsets
- * - subscriptions/: consumer groups whose members subscribe differently
+ * - consumers/: the table of the members of each consumer group, with their locks and positions
+ * - offsets/: where a group or a member continues in a queue
+ * - dead-letters/: the copies of failed messages
+ * - subscriptions/: what the members subscribe to, and the messages that they pass to each other
+ * - receive/: what a member may read, and the calls that read and acknowledge
+ * - remedies/: an operator's commands for a blocked group
+ * - lanes/: opening and closing canary lanes
  * - retention/: retention by age, size and disk usage, and purge
  * - metadata/: topics and consumer groups
  * - placement/, reassignment/: FIFO message groups across broker groups
@@ -90,9 +90,9 @@ import { GroupTime } from './metadata/group-time.js';
 import { GroupFormat } from './metadata/group-format.js';
 import { TopicsAndGroups } from './metadata/topics-and-groups.js';
 import { Transactions } from './transactions/transactions.js';
-import { ClientManagedOffsets } from './consumers/client-managed-offsets.js';
-import { PullCursors } from './consumers/pull-cursors.js';
-import { ReplicaReads } from './offsets/replica-reads.js';
+import { ClientManagedOffsets } from './offsets/client-managed-offsets.js';
+import { PullCursors } from './offsets/pull-cursors.js';
+import { ReplicaReads } from './receive/replica-reads.js';
 import { LiteShares } from './lite/lite-shares.js';
 import { TimeLimitedLog } from './common/time-limited-log.js';
 

@@ -11,7 +11,7 @@ import { type GroupAddresses } from '../nameservers/addresses.js';
 import { adminStub } from '../peers/peer-calls.js';
 import { memberAddress, readPeer } from '../../config/node-settings.js';
 import { type BrokerSettings } from '../../config/settings.js';
-import { type ClientManagedOffsets } from '../../leader/consumers/client-managed-offsets.js';
+import { type ClientManagedOffsets } from '../../leader/offsets/client-managed-offsets.js';
 import { type Tables } from '../../state/tables/tables.js';
 
 const STATUS_TIMEOUT_MS = 1_000;

@@ -5,7 +5,7 @@
  * |-------------------------|-------------------------------------------|
  * | Is this client alive?   | `Member.lastSeenMs`, through `silentMs`   |
  * | Where does it pull?     | `Cursor.nextOffset`                       |
- * | Is its offset outdated? | `decide` in decision.ts                   |
+ * | Is its offset outdated? | `decide` in offsets/decision.ts           |
  * | Is the queue locked?    | `QueueLock`, through `lockOf`             |
  *
  * Every replica has the members that are connected to it. The leader also has those that call it

@@ -25,7 +25,7 @@ import {
 import { type TopicsAndGroups } from '../metadata/topics-and-groups.js';
 import { type MetadataRecord } from '../../state/tables/metadata-table.js';
 import { alsoAt, type ClusterMetadata } from '../metadata/cluster-metadata.js';
-import { type PullCursors } from '../consumers/pull-cursors.js';
+import { type PullCursors } from '../offsets/pull-cursors.js';
 import {
   encodeBrokerGroupState,
   newRecord,

@@ -11,7 +11,7 @@ import { type Tables, type TopicRow } from '../../state/tables/tables.js';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { type ClosedLaneScan } from './closed-lane-scan.js';
 import { readersOf } from '../metadata/topic-readers.js';
-import { type PullCursors } from '../consumers/pull-cursors.js';
+import { type PullCursors } from '../offsets/pull-cursors.js';
 import { recordedReaders } from '../subscriptions/overlap.js';
 
 interface Store {

@@ -27,8 +27,8 @@ const withRemoting = (what: string, ...edits: Edit[]) =>
   ({ ...inBroker(what, ...edits), remoting: true }) as const;
 const FAULTS = 'broker/src/maintenance/damage/storage-faults.ts';
 const RECOVERY = 'broker/src/state/recovery.ts';
-const PULLS = 'broker/src/leader/consumers/client-managed-offsets.ts';
-const DECISION = 'broker/src/leader/consumers/decision.ts';
+const PULLS = 'broker/src/leader/offsets/client-managed-offsets.ts';
+const DECISION = 'broker/src/leader/offsets/decision.ts';
 const DEFERRED = 'broker/src/leader/offsets/deferred-commits.ts';
 const lanes = (name: string): string => `broker/src/leader/lanes/${name}.ts`;
 const LANE_RETURNS = lanes('lane-returns');

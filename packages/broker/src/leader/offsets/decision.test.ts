@@ -1,6 +1,6 @@
 import { describe, expect, test } from '@jest/globals';
-import { classify, type ClientKind } from './client-kind.js';
-import { Cursor } from './cursor.js';
+import { classify, type ClientKind } from '../consumers/client-kind.js';
+import { Cursor } from '../consumers/cursor.js';
 import { decide, invalidates, type Change, type OffsetRequest } from './decision.js';
 
 /* In every row, the queue has the offsets 0 to 99, and the group has committed 20. */

@@ -16,11 +16,10 @@ import { type QueuePlace } from '../../state/commands/index.js';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { deletedTopicKey } from '../metadata/cluster-deletions.js';
 import { type TopicsAndGroups } from '../metadata/topics-and-groups.js';
-import { type GroupOffsets } from '../offsets/group-offsets.js';
-import { type SlaveOffset } from '../offsets/replica-reads.js';
-import { isAnonymous, isBroadcasting, isPush, type PullClient } from './client-kind.js';
-import { type ConsumerTable } from './consumer-table.js';
-import { Cursor, type TopicCursors } from './cursor.js';
+import { type GroupOffsets } from './group-offsets.js';
+import { isAnonymous, isBroadcasting, isPush, type PullClient } from '../consumers/client-kind.js';
+import { type ConsumerTable } from '../consumers/consumer-table.js';
+import { Cursor, type TopicCursors } from '../consumers/cursor.js';
 import {
   decide,
   moveOf,
@@ -31,9 +30,18 @@ import {
   type QueueState,
 } from './decision.js';
 import { type PullCursors } from './pull-cursors.js';
-import { ABSENT_MS, NOTIFY_AGAIN_MS, SILENT_MS } from './timings.js';
+import { ABSENT_MS, NOTIFY_AGAIN_MS, SILENT_MS } from '../consumers/timings.js';
 import { type LeaderContext } from '../common/context.js';
 import { offsetAtPosition } from '../../state/search.js';
+
+/** An offset that a consumer committed at a slave without a master. */
+export interface SlaveOffset extends GroupQueue {
+  readonly offset: number;
+  /** The replicated offset at that time, or -1. If that has changed, this offset is obsolete. */
+  readonly baseOffset: number;
+  /** The epoch of the topic at that time. */
+  readonly topicEpoch: number;
+}
 
 export interface ClientManagedOffsetsOptions extends LeaderContext {
   readonly consumeQueues: ReadableQueues;

@@ -7,10 +7,10 @@ import { isMqError, sleep } from '@raftmq/base';
 import { type MergeMetadata } from '../../state/commands/metadata.js';
 import { BinaryReader, BinaryWriter } from '../../state/common/binary.js';
 import { VALUE_BYTES_MAX } from '../../state/tables/metadata-table.js';
-import { isBroadcasting } from './client-kind.js';
-import { type ConsumerTable } from './consumer-table.js';
-import { Cursor, TopicCursors, type PlacedCursor, type StoredCursors } from './cursor.js';
-import { IDLE_MS, RECHECK_MS, RETURN_MS } from './timings.js';
+import { isBroadcasting } from '../consumers/client-kind.js';
+import { type ConsumerTable } from '../consumers/consumer-table.js';
+import { Cursor, TopicCursors, type PlacedCursor, type StoredCursors } from '../consumers/cursor.js';
+import { IDLE_MS, RECHECK_MS, RETURN_MS } from '../consumers/timings.js';
 import { type LeaderContext } from '../common/context.js';
 import { getOrInsert } from '../common/maps.js';
 

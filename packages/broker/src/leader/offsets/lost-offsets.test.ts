@@ -5,8 +5,8 @@ import { ENTRY_HEADER_SIZE_BYTES, entryType, sealEntry, type Entry } from '@raft
 import { codeOf, ServiceFixture, testMessage } from '../../testing/service-fixture.js';
 import { brokerSettings } from '../../config/settings.js';
 import { MessageQueries } from '../query/message-queries.js';
-import { type PullClient } from './client-kind.js';
-import { ABSENT_MS } from './timings.js';
+import { type PullClient } from '../consumers/client-kind.js';
+import { ABSENT_MS } from '../consumers/timings.js';
 
 const QUEUE = { group: 'g', topic: 'T', queueId: 0 };
 const PUSH: PullClient = { clientId: 'a', connectionId: 'host:1', kind: 'clustering-push' };

@@ -9,8 +9,8 @@
  *   Reading the group's offset proves nothing: the client may still commit its old position.
  */
 
-import { isBroadcasting, isPush, type ClientKind } from './client-kind.js';
-import { Cursor } from './cursor.js';
+import { isBroadcasting, isPush, type ClientKind } from '../consumers/client-kind.js';
+import { Cursor } from '../consumers/cursor.js';
 
 /** An event after which the offsets that consumers hold may skip messages. */
 export interface Change {

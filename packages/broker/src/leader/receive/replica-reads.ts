@@ -10,7 +10,8 @@ import {
 } from '../../messaging.js';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { groupGone } from '../metadata/group-behavior.js';
-import { type GroupOffsets } from './group-offsets.js';
+import { type SlaveOffset } from '../offsets/client-managed-offsets.js';
+import { type GroupOffsets } from '../offsets/group-offsets.js';
 import { type LeaderContext } from '../common/context.js';
 
 export interface ReplicaReadsOptions extends LeaderContext {
@@ -18,15 +19,6 @@ export interface ReplicaReadsOptions extends LeaderContext {
   readonly groupOffsets: GroupOffsets;
   /** Serves in any role, and allows unknown groups. */
   readonly puller: { pull(request: PullRequest): Promise<PullResult> };
-}
-
-/** An offset that a consumer committed at a slave without a master. */
-export interface SlaveOffset extends GroupQueue {
-  readonly offset: number;
-  /** The replicated offset at that time, or -1. If that has changed, this offset is obsolete. */
-  readonly baseOffset: number;
-  /** The epoch of the topic at that time. */
-  readonly topicEpoch: number;
 }
 
 const OFFSETS_MAX = 100_000;

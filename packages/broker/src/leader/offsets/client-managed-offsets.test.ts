@@ -5,7 +5,7 @@ import { METADATA_BUCKETS } from '../../state/tables/metadata-table.js';
 import { joinCluster, codeOf, ServiceFixture, testMessage } from '../../testing/service-fixture.js';
 import { settle } from '../../testing/single-node.js';
 import { ClusterDeletions } from '../metadata/cluster-deletions.js';
-import { type PullClient } from './client-kind.js';
+import { type PullClient } from '../consumers/client-kind.js';
 
 const QUEUE = { group: 'g', topic: 'T', queueId: 0 };
 const TOPIC = { name: 'T', type: 'MIXED', queues: 1, permission: 6 } as const;

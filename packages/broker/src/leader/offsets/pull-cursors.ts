@@ -18,12 +18,12 @@ import { type PlacedQueue } from '../../state/commands/index.js';
 import { type ResetOffsets } from '../../state/commands/offsets.js';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { OutcomeUnknown } from '../common/proposals.js';
-import { isBroadcasting, isPush } from './client-kind.js';
+import { isBroadcasting, isPush } from '../consumers/client-kind.js';
 import { CursorRecords, type CursorRecordsOptions } from './cursor-records.js';
-import { TopicCursors, type Cursor } from './cursor.js';
-import { type ResetAlong } from '../offsets/group-offsets.js';
+import { TopicCursors, type Cursor } from '../consumers/cursor.js';
+import { type ResetAlong } from './group-offsets.js';
 import { invalidates, type Change } from './decision.js';
-import { ABSENT_MS, IDLE_MS, RETURN_MS } from './timings.js';
+import { ABSENT_MS, IDLE_MS, RETURN_MS } from '../consumers/timings.js';
 
 export interface PullCursorsOptions extends CursorRecordsOptions {
   readonly consumeQueues: Pick<ReadableQueues, 'minOffset'>;
