@@ -109,7 +109,7 @@ export interface LogByPosition {
 export interface TermSink {
   /** Adds the ID and keys of the message at `position`. The caller reuses the view. */
   message(message: StoredView, position: number): void;
-  /** Adds one term of the message at `position`, from its hash. Both lanes are unsigned. */
+  /** Adds one term of the message at `position`, from its hash. Both halves are unsigned. */
   hashed(high: number, low: number, position: number): void;
   /** Records that a command in the entry at `position` refers to this message ID. */
   messageId(messageId: string, position: number): void;

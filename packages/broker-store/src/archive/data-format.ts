@@ -64,7 +64,7 @@ export interface CommandFacts {
   readonly storeTimestampMs: number;
   /** See `ArchiveSink.command`. */
   readonly dueMs: number;
-  /** The upper lanes of the hashes of its index terms. */
+  /** The upper halves of the hashes of its index terms. */
   readonly terms: number[];
 }
 

@@ -28,11 +28,11 @@ async function written(from: number, pairs: readonly Pair[]): Promise<RunFile> {
   return opened(await writer.finish(false));
 }
 
-test('a merged run has all pairs by both lanes and then by position, from runs of any length', async () => {
+test('a merged run has all pairs by both halves and then by position, from runs of any length', async () => {
   const random = createPrng(1);
-  const lane = (): number => [0, 1, 2 ** 31, 2 ** 32 - 1][random.integer(0, 3)]!;
+  const half = (): number => [0, 1, 2 ** 31, 2 ** 32 - 1][random.integer(0, 3)]!;
   const pairs = [3, 0, 9_000, 1, 4_096, 700].map((length, run) =>
-    Array.from({ length }, (_, i): Pair => [lane(), lane(), run * SPAN_BYTES + i]).sort(inOrder),
+    Array.from({ length }, (_, i): Pair => [half(), half(), run * SPAN_BYTES + i]).sort(inOrder),
   );
   const runs = await Promise.all(pairs.map((ofRun, run) => written(run * SPAN_BYTES, ofRun)));
   const cache = new RunCache();

@@ -12,7 +12,7 @@ test.each<[string, number, (random: Prng) => Hash]>([
   ['many random hashes', 20_000, (random) => [word(random), word(random)]],
   ['one hash', 9_000, () => [2 ** 31, 7]],
   ['hashes that differ in the last bit', 9_000, (random) => [5, random.integer(0, 1)]],
-  ['equal upper lanes', 3_000, (random) => [2 ** 32 - 1, word(random)]],
+  ['equal upper halves', 3_000, (random) => [2 ** 32 - 1, word(random)]],
   [
     'hashes with two values of each byte',
     9_000,

@@ -1,6 +1,6 @@
 import { type Steps } from '@raftmq/base';
 
-/** A pair is three consecutive words: upper lane, lower lane, relative position. */
+/** A pair is three consecutive words: upper half, lower half, relative position. */
 export const PAIR_WORDS = 3;
 
 const HASH_BYTES = 8;

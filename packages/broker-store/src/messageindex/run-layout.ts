@@ -13,10 +13,10 @@ import { crc32, readInt64, writeInt64 } from '@raftmq/base';
  *       28    4 CRC-32 of the sparse index
  *       32    4 CRC-32 of the 32 bytes above
  *       36   28 reserved, 0
- *       64      sparse index: blockCount x (4 upper lane of the block's first hash, 4 CRC-32 of the block)
+ *       64      sparse index: blockCount x (4 upper half of the block's first hash, 4 CRC-32 of the block)
  *               blocks of 512 pairs, the last one shorter
  *
- *   pair: 4 upper lane of the hash, 4 lower lane, 4 position relative to from
+ *   pair: 4 upper half of the hash, 4 lower half, 4 position relative to from
  */
 export const RUN_HEADER_SIZE_BYTES = 64;
 export const SPARSE_INDEX_ROW_BYTES = 8;

@@ -17,7 +17,7 @@ export class TermCollector implements TermSink {
   #buffer: PairBuffer;
   readonly #hash = new TermHash();
   /**
-   * Deduplicates queue ranges within recent stripes: lower hash lane and stripe number per slot.
+   * Deduplicates queue ranges within recent stripes: lower hash half and stripe number per slot.
    */
   readonly #recentLows = new Uint32Array(RECENT_SLOTS);
   readonly #recentStripes = new Float64Array(RECENT_SLOTS).fill(-1);

@@ -3,11 +3,11 @@ export const termKind = { messageId: 1, key: 2, queueRange: 3 } as const;
 export type TermKind = (typeof termKind)[keyof typeof termKind];
 
 /**
- * An incremental, allocation-free 64-bit hash of a term, as two 32-bit lanes. It is unkeyed, so it
+ * An incremental, allocation-free 64-bit hash of a term, as two 32-bit halves. It is unkeyed, so it
  * is identical on every replica and across restarts, and it is part of the file format. Lookups
  * must compare the actual bytes.
  *
- * Each lane mixes four bytes at a time with MurmurHash3's block step, using its own constants, and
+ * Each half mixes four bytes at a time with MurmurHash3's block step, using its own constants, and
  * ends with the MurmurHash3 finalizer (source: Austin Appleby, public domain).
  */
 export class TermHash {
@@ -75,22 +75,22 @@ export class TermHash {
   }
 }
 
-function mixHigh(lane: number, word: number): number {
+function mixHigh(half: number, word: number): number {
   let k = Math.imul(word, 0xcc9e2d51);
   k = Math.imul((k << 15) | (k >>> 17), 0x1b873593);
-  const mixed = lane ^ k;
+  const mixed = half ^ k;
   return (Math.imul((mixed << 13) | (mixed >>> 19), 5) + 0xe6546b64) | 0;
 }
 
-function mixLow(lane: number, word: number): number {
+function mixLow(half: number, word: number): number {
   let k = Math.imul(word, 0x239b961b);
   k = Math.imul((k << 17) | (k >>> 15), 0xab0e9789);
-  const mixed = lane ^ k;
+  const mixed = half ^ k;
   return (Math.imul((mixed << 11) | (mixed >>> 21), 5) + 0x561ccd1b) | 0;
 }
 
-function avalanche(lane: number): number {
-  let h = lane;
+function avalanche(half: number): number {
+  let h = half;
   h = Math.imul(h ^ (h >>> 16), 0x85ebca6b);
   h = Math.imul(h ^ (h >>> 13), 0xc2b2ae35);
   return (h ^ (h >>> 16)) >>> 0;

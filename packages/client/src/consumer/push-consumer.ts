@@ -267,17 +267,17 @@ export class PushConsumer {
       }
       return;
     }
-    const lanes = new Map<string, MessageView[]>();
+    const batches = new Map<string, MessageView[]>();
     for (const message of messages) {
-      const lane = `${queueKey}\n${message.queueId}\n${message.messageGroup ?? ''}`;
-      let batch = lanes.get(lane);
-      if (batch === undefined) lanes.set(lane, (batch = []));
+      const key = `${queueKey}\n${message.queueId}\n${message.messageGroup ?? ''}`;
+      let batch = batches.get(key);
+      if (batch === undefined) batches.set(key, (batch = []));
       batch.push(message);
       if (batch.length < max) continue;
-      this.#pool.push(lane, { messages: batch, finished });
-      lanes.delete(lane);
+      this.#pool.push(key, { messages: batch, finished });
+      batches.delete(key);
     }
-    for (const [lane, batch] of lanes) this.#pool.push(lane, { messages: batch, finished });
+    for (const [key, batch] of batches) this.#pool.push(key, { messages: batch, finished });
   }
 
   /** Makes one attempt to process the messages. Never rejects. */

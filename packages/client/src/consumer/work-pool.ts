@@ -3,7 +3,8 @@ import { RingQueue } from '@raftmq/base';
 /** The result of an attempt: done, or retry after a delay and before the item's successors. */
 export type WorkOutcome = 'done' | { readonly againInMs: number };
 
-interface Lane<T> {
+/** The items of one key. */
+interface SerialQueue<T> {
   readonly key: string;
   readonly waiting: RingQueue<T>;
   /** The item that is being processed or waits for a retry. */
@@ -13,15 +14,15 @@ interface Lane<T> {
 }
 
 /**
- * Processes at most `concurrency` items at a time. The items of one lane are processed
- * sequentially, each until it is done; an item that waits for a retry blocks only its own lane. The
- * queue is unbounded, so the caller must limit it.
+ * Processes at most `concurrency` items at a time. Items with the same key are processed
+ * sequentially, each until it is done; an item that waits for a retry blocks only its own key. The
+ * pool is unbounded, so the caller must limit it.
  */
 export class WorkPool<T> {
   readonly #concurrency: number;
   readonly #work: (item: T) => Promise<WorkOutcome>;
-  readonly #lanes = new Map<string, Lane<T>>();
-  readonly #ready = new RingQueue<Lane<T>>();
+  readonly #queues = new Map<string, SerialQueue<T>>();
+  readonly #ready = new RingQueue<SerialQueue<T>>();
   #running = 0;
   #stopped = false;
   #idle: (() => void)[] = [];
@@ -32,29 +33,29 @@ export class WorkPool<T> {
     this.#work = work;
   }
 
-  push(laneKey: string, item: T): void {
-    let lane = this.#lanes.get(laneKey);
-    if (lane === undefined) {
-      lane = { key: laneKey, waiting: new RingQueue<T>(), head: null, running: false, timer: null };
-      this.#lanes.set(laneKey, lane);
+  push(key: string, item: T): void {
+    let queue = this.#queues.get(key);
+    if (queue === undefined) {
+      queue = { key, waiting: new RingQueue<T>(), head: null, running: false, timer: null };
+      this.#queues.set(key, queue);
     }
-    lane.waiting.push(item);
-    if (lane.head === null && lane.waiting.size === 1) this.#ready.push(lane);
+    queue.waiting.push(item);
+    if (queue.head === null && queue.waiting.size === 1) this.#ready.push(queue);
     this.#pump();
   }
 
   /**
    * Starts no more work.
-   * @returns the items that were not started or were waiting for a retry, lane by lane
+   * @returns the items that were not started or were waiting for a retry, key by key
    */
   stop(): readonly T[] {
     this.#stopped = true;
     const left: T[] = [];
-    for (const lane of this.#lanes.values()) {
-      if (lane.timer !== null) clearTimeout(lane.timer);
-      lane.timer = null;
-      if (lane.head !== null && !lane.running) left.push(lane.head);
-      for (let item = lane.waiting.shift(); item !== undefined; item = lane.waiting.shift())
+    for (const queue of this.#queues.values()) {
+      if (queue.timer !== null) clearTimeout(queue.timer);
+      queue.timer = null;
+      if (queue.head !== null && !queue.running) left.push(queue.head);
+      for (let item = queue.waiting.shift(); item !== undefined; item = queue.waiting.shift())
         left.push(item);
     }
     return left;
@@ -69,18 +70,18 @@ export class WorkPool<T> {
 
   #pump(): void {
     while (this.#running < this.#concurrency && !this.#stopped) {
-      const lane = this.#ready.shift();
-      if (lane === undefined) return;
-      lane.head ??= lane.waiting.shift() ?? null;
-      if (lane.head !== null) void this.#run(lane, lane.head);
+      const queue = this.#ready.shift();
+      if (queue === undefined) return;
+      queue.head ??= queue.waiting.shift() ?? null;
+      if (queue.head !== null) void this.#run(queue, queue.head);
     }
   }
 
-  async #run(lane: Lane<T>, item: T): Promise<void> {
+  async #run(queue: SerialQueue<T>, item: T): Promise<void> {
     this.#running++;
-    lane.running = true;
+    queue.running = true;
     const outcome = await this.#work(item);
-    lane.running = false;
+    queue.running = false;
     this.#running--;
     if (this.#running === 0) {
       const idle = this.#idle;
@@ -88,13 +89,13 @@ export class WorkPool<T> {
       for (const wake of idle) wake();
     }
     if (outcome === 'done') {
-      lane.head = null;
-      if (lane.waiting.size > 0) this.#ready.push(lane);
-      else this.#lanes.delete(lane.key);
+      queue.head = null;
+      if (queue.waiting.size > 0) this.#ready.push(queue);
+      else this.#queues.delete(queue.key);
     } else if (!this.#stopped) {
-      lane.timer = setTimeout(() => {
-        lane.timer = null;
-        this.#ready.push(lane);
+      queue.timer = setTimeout(() => {
+        queue.timer = null;
+        this.#ready.push(queue);
         this.#pump();
       }, outcome.againInMs);
     }

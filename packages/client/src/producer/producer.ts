@@ -1,5 +1,5 @@
 /*
- * The producer. A send passes the backpressure limits, waits in a `Lane` for batching, and is then
+ * The producer. A send passes the backpressure limits, waits in a `BatchQueue` for batching, and is then
  * sent and retried by the `SendDispatcher`. Invariants: a message group has at most one request in
  * flight, so its order is kept; a retry keeps the message ID, so the broker can deduplicate it.
  * Callers: applications, the CLI and the chaos runner.
@@ -13,7 +13,7 @@ import { type ClientOptions } from '../options.js';
 import { defaultProducerSettings } from '../settings.js';
 import { delayLevels, type DelayLevels } from './delivery-time.js';
 import { SendDispatcher, type SendOutcome } from './dispatcher.js';
-import { type BatchLimits, Lane, type SendUnit } from './lane.js';
+import { type BatchLimits, BatchQueue, type SendUnit } from './batch-queue.js';
 import { type MessageInput, type SendReceipt, toOutgoing } from './message.js';
 import { recallMessage } from './recall.js';
 import {
@@ -91,8 +91,8 @@ export class Producer {
   readonly #pendingMessagesMax: number;
   readonly #pendingBytesMax: number;
   readonly #levels: DelayLevels;
-  readonly #lanes = new Map<string, Lane>();
-  #dirty: Lane[] = [];
+  readonly #batchQueues = new Map<string, BatchQueue>();
+  #dirty: BatchQueue[] = [];
   #flushScheduled = false;
   #pendingMessages = 0;
   #pendingBytes = 0;
@@ -218,9 +218,9 @@ export class Producer {
       clearTimeout(timer);
     }
     const refusal = new MqError('PRECONDITION_FAILED', 'the producer was closed before the send');
-    for (const lane of this.#lanes.values()) {
-      if (lane.lingerTimer !== null) clearTimeout(lane.lingerTimer);
-      for (const unit of lane.drain()) this.#finish(unit, null, refusal);
+    for (const queue of this.#batchQueues.values()) {
+      if (queue.lingerTimer !== null) clearTimeout(queue.lingerTimer);
+      for (const unit of queue.drain()) this.#finish(unit, null, refusal);
     }
     await this.#core.stop();
   }
@@ -242,9 +242,9 @@ export class Producer {
         const first = messages[0]!;
         const joinable = alone && first.deliveryTimestampMs === null;
         this.#declare(inputs[0]!.topic);
-        const lane = this.#laneOf(inputs[0]!.topic, first.messageGroup);
-        lane.push({ messages, sizeBytes, joinable, resolve, reject }, performance.now());
-        this.#scheduleFlush(lane);
+        const queue = this.#batchQueueOf(inputs[0]!.topic, first.messageGroup);
+        queue.push({ messages, sizeBytes, joinable, resolve, reject }, performance.now());
+        this.#scheduleFlush(queue);
       } catch (error) {
         reject(
           isMqError(error)
@@ -291,72 +291,76 @@ export class Producer {
     this.#core.syncSettings();
   }
 
-  #laneOf(topic: string, messageGroup: string | null): Lane {
+  #batchQueueOf(topic: string, messageGroup: string | null): BatchQueue {
     const key = messageGroup === null ? topic : `${topic}\n${messageGroup}`;
-    let lane = this.#lanes.get(key);
-    if (lane === undefined) {
-      lane = new Lane(key, topic, messageGroup === null ? this.#plainLimits : this.#fifoLimits);
-      this.#lanes.set(key, lane);
+    let queue = this.#batchQueues.get(key);
+    if (queue === undefined) {
+      queue = new BatchQueue(
+        key,
+        topic,
+        messageGroup === null ? this.#plainLimits : this.#fifoLimits,
+      );
+      this.#batchQueues.set(key, queue);
     }
-    return lane;
+    return queue;
   }
 
   /**
-   * Flushes `lane` at the end of this event loop turn, so that the turn's sends share a request.
+   * Flushes `queue` at the end of this event loop turn, so that the turn's sends share a request.
    */
-  #scheduleFlush(lane: Lane): void {
-    if (lane.scheduled) return;
-    lane.scheduled = true;
-    this.#dirty.push(lane);
+  #scheduleFlush(queue: BatchQueue): void {
+    if (queue.scheduled) return;
+    queue.scheduled = true;
+    this.#dirty.push(queue);
     if (this.#flushScheduled) return;
     this.#flushScheduled = true;
     setImmediate(() => {
       this.#flushScheduled = false;
-      const lanes = this.#dirty;
+      const queues = this.#dirty;
       this.#dirty = [];
-      for (const one of lanes) {
+      for (const one of queues) {
         one.scheduled = false;
         this.#pump(one);
       }
     });
   }
 
-  #pump(lane: Lane): void {
+  #pump(queue: BatchQueue): void {
     for (;;) {
       const nowMs = performance.now();
-      const dueMs = lane.dueInMs(nowMs);
+      const dueMs = queue.dueInMs(nowMs);
       if (dueMs === null) {
-        if (lane.idle) this.#forget(lane);
+        if (queue.idle) this.#forget(queue);
         return;
       }
       if (dueMs > 0) {
-        lane.lingerTimer ??= setTimeout(() => {
-          lane.lingerTimer = null;
-          this.#pump(lane);
+        queue.lingerTimer ??= setTimeout(() => {
+          queue.lingerTimer = null;
+          this.#pump(queue);
         }, dueMs);
         return;
       }
-      void this.#dispatch(lane, lane.take(nowMs));
+      void this.#dispatch(queue, queue.take(nowMs));
     }
   }
 
-  #forget(lane: Lane): void {
-    if (lane.lingerTimer !== null) clearTimeout(lane.lingerTimer);
-    lane.lingerTimer = null;
-    if (this.#lanes.get(lane.key) === lane) this.#lanes.delete(lane.key);
+  #forget(queue: BatchQueue): void {
+    if (queue.lingerTimer !== null) clearTimeout(queue.lingerTimer);
+    queue.lingerTimer = null;
+    if (this.#batchQueues.get(queue.key) === queue) this.#batchQueues.delete(queue.key);
   }
 
-  async #dispatch(lane: Lane, units: readonly SendUnit[]): Promise<void> {
+  async #dispatch(queue: BatchQueue, units: readonly SendUnit[]): Promise<void> {
     const messages =
       units.length === 1 ? units[0]!.messages : units.flatMap((unit) => unit.messages);
-    const outcomes = await this.#dispatcher.send(lane.topic, messages);
+    const outcomes = await this.#dispatcher.send(queue.topic, messages);
     let at = 0;
     for (const unit of units) {
       this.#finish(unit, outcomes.slice(at, at + unit.messages.length), null);
       at += unit.messages.length;
     }
-    lane.settled();
-    this.#pump(lane);
+    queue.settled();
+    this.#pump(queue);
   }
 
   #finish(unit: SendUnit, outcomes: readonly SendOutcome[] | null, refusal: MqError | null): void {

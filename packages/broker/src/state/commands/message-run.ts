@@ -22,7 +22,7 @@ export const runRow = {
   /** The size of the record in the lower 24 bits, and the {@link rowTerms} in the upper 8. */
   SIZE: 0,
   TAG_HASH: 4,
-  /** The message index terms of the message id and of the key: high lane, then low lane. */
+  /** The message index terms of the message id and of the key: high half, then low half. */
   ID: 8,
   KEY: 16,
 } as const;

@@ -191,7 +191,7 @@ function markOf(high: number): number {
 }
 
 /**
- * Seeded 64-bit hashes of short strings, without allocation: two 32-bit lanes that consume four
+ * Seeded 64-bit hashes of short strings, without allocation: two 32-bit halves that consume four
  * bytes at a time. A string and its UTF-8 bytes have the same hash.
  *
  * No stored data depends on this function, but broker groups compare checksums built from it, so it

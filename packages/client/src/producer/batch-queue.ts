@@ -12,7 +12,7 @@ export interface SendUnit {
   readonly reject: (error: MqError) => void;
 }
 
-/** The batching limits of a lane. */
+/** The batching limits of a `BatchQueue`. */
 export interface BatchLimits {
   readonly messagesMax: number;
   readonly bytesMax: number;
@@ -27,7 +27,7 @@ export interface BatchLimits {
  * limits the requests in flight; with a limit of one, retries cannot reorder messages. It does no
  * I/O: the producer takes requests from it and reports their completion.
  */
-export class Lane {
+export class BatchQueue {
   readonly topic: string;
   readonly key: string;
   readonly #limits: BatchLimits;
@@ -37,7 +37,7 @@ export class Lane {
   #inFlight = 0;
   /** The monotonic time at which the oldest waiting unit arrived. */
   #oldestMs = 0;
-  /** Whether the producer has scheduled a flush of this lane. */
+  /** Whether the producer has scheduled a flush of this queue. */
   scheduled = false;
   /** The producer's timer for the end of the linger time. */
   lingerTimer: NodeJS.Timeout | null = null;
