@@ -129,7 +129,7 @@ export { type CopiesApi } from './admin/copies-api.js';
 export {
   type AppendRecordsOptions,
   type BrokerGroupQueues,
-  type CopyCursor,
+  type CopyProgress,
   type PendingTimer,
   type QueueOffset,
   type ReadRecordsOptions,

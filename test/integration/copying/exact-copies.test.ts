@@ -129,7 +129,7 @@ test('tools that repeat or race an append store each record once', async () => {
   expect((await open('raced')).foreignCount).toBe(0);
 });
 
-test('a cursor ends with its topic, and an append for the earlier topic stores nothing', async () => {
+test('the progress of a copy ends with its topic, and an append for the earlier topic stores nothing', async () => {
   const old = await create('again');
   await old.append(SOURCE, [stored(0)]);
   await admin.topics.delete('again');

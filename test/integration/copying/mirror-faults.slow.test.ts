@@ -7,7 +7,7 @@ import { type AdminClient } from '@raftmq/client';
 import { storedBody } from '@raftmq/protocol';
 import { autoClose, startCluster, temporaryDirectory } from '../../harness/index.js';
 
-/* Copy cursors across leader changes, restarts and rollbacks. All brokers run in this process. */
+/* The progress of copies across leader changes, restarts and rollbacks. All brokers run in this process. */
 
 /** A broker with the one-queue topic `t`. */
 async function startSingle() {

@@ -68,7 +68,7 @@ async function copyFaultily(
   await copy.append({ brokerGroup, queueId: 0, generation: topics[0]!.generation }, []);
   const target = (await standby.admin.copies.describe({ topic }))[0]!.topics[0]!;
   await standby.admin.copies.append({
-    ...target.cursors[0]!,
+    ...target.copies[0]!,
     brokerGroup,
     topic,
     nextOffset: 3,

@@ -210,12 +210,12 @@ test('a synchronous master confirms a copy only when its slave has it', async ()
     generation: topics[0]!.generation,
     queues: 1,
   };
-  const cursor = { name: 'mirror', key: 'source', version: 0, nextOffset: 1, note: '' };
+  const progress = { name: 'mirror', key: 'source', version: 0, nextOffset: 1, note: '' };
   await cluster.node(1).stop();
   await expect(
-    copies.append({ ...target, ...cursor, copies: [], messageGroups: [] }),
+    copies.append({ ...target, ...progress, copies: [], messageGroups: [] }),
   ).rejects.toThrow('it can still be lost');
-  // A tool must not continue from that cursor, but the master can still be the source of a copy.
+  // A tool must not continue from that progress, but the master can still be the source of a copy.
   const open = () => TopicCopy.open(cluster.admin, { name: 'mirror', topic: TOPIC });
   await expect(open()).rejects.toThrow('it can still be lost');
   expect((await copies.describe())[0]!.isDown).toBe(false);

@@ -116,8 +116,8 @@ const WRITES: Record<string, Write> = {
       properties: properties as Record<string, string>,
     });
     const { generation } = await adminCall('ReadRecords', { topic });
-    const cursor = { name: 'copy', key: String(Math.random()), nextOffset: 1 };
-    const request = { topic, generation, queues: 1, ...cursor, copies: [{ record }] };
+    const progress = { name: 'copy', key: String(Math.random()), nextOffset: 1 };
+    const request = { topic, generation, queues: 1, ...progress, copies: [{ record }] };
     return grpc(user).outcome('AppendRecords', request, ADMIN);
   },
 };

@@ -218,37 +218,40 @@ test('a commit that a commit in flight covers writes nothing', async () => {
 test.each([
   ['delayed_messages', 'T'],
   ['lite_topics', 'L'],
-])('copies count for the share of %s, and a refusal leaves their cursor', async (table, topic) => {
-  const held = lowered(table);
-  await putTopic('L');
-  await f.receive({});
-  const { tables } = f.state;
-  const copies = numbers(31).map((name, sourceOffset) => {
-    const message = testMessage(name, topic === 'L' ? { liteTopic: name } : {});
-    const record = encodeStoredMessage(prepareStoredMessage(message, topic));
-    return {
-      record,
-      queueId: 0,
-      sourceOffset,
-      dueMs: topic === 'L' ? 0 : f.clock.wallMs() + 1_000,
-    };
-  });
-  const generation = generationOf(tables, tables.topics.get(topic)!);
-  const append = (version: number, count: number) =>
-    f.service.records.appender.append({
-      user: 'a',
-      topic,
-      generation,
-      queues: 1,
-      name: 'copy',
-      key: 'k',
-      version,
-      nextOffset: count,
-      note: '',
-      copies: copies.slice(0, count),
-      messageGroups: [],
+])(
+  'copies count for the share of %s, and a refusal leaves their progress',
+  async (table, topic) => {
+    const held = lowered(table);
+    await putTopic('L');
+    await f.receive({});
+    const { tables } = f.state;
+    const copies = numbers(31).map((name, sourceOffset) => {
+      const message = testMessage(name, topic === 'L' ? { liteTopic: name } : {});
+      const record = encodeStoredMessage(prepareStoredMessage(message, topic));
+      return {
+        record,
+        queueId: 0,
+        sourceOffset,
+        dueMs: topic === 'L' ? 0 : f.clock.wallMs() + 1_000,
+      };
     });
-  await expect(append(0, 31)).rejects.toThrow(SHARE);
-  await append(1, 30);
-  expect(held()).toBe(30);
-});
+    const generation = generationOf(tables, tables.topics.get(topic)!);
+    const append = (version: number, count: number) =>
+      f.service.records.appender.append({
+        user: 'a',
+        topic,
+        generation,
+        queues: 1,
+        name: 'copy',
+        key: 'k',
+        version,
+        nextOffset: count,
+        note: '',
+        copies: copies.slice(0, count),
+        messageGroups: [],
+      });
+    await expect(append(0, 31)).rejects.toThrow(SHARE);
+    await append(1, 30);
+    expect(held()).toBe(30);
+  },
+);

@@ -4,11 +4,11 @@ import { FORMAT_VERSION_MAX, FORMAT_VERSION_MIN } from '@raftmq/base';
 import { RecordsProposer, NextOffsets } from '../leader/common/proposals.js';
 import { ServiceFixture } from '../testing/service-fixture.js';
 import { MemoryStateStore } from '../testing/single-node.js';
-import { advanceCursorKind } from './commands/copies.js';
+import { advanceCopyKind } from './commands/copies.js';
 import { type Command } from './commands/index.js';
 import { Tables } from './tables/tables.js';
 
-advanceCursorKind.needs = () => ({ version: FORMAT_VERSION_MAX, action: 'copy messages' });
+advanceCopyKind.needs = () => ({ version: FORMAT_VERSION_MAX, action: 'copy messages' });
 
 async function startAtOldestFormat(): Promise<
   ServiceFixture & { propose: (command: Command) => Promise<unknown> }
@@ -30,7 +30,7 @@ function reloaded(tables: Tables): Tables {
 test('a command of a newer format is refused, with the remedy, until the version is raised', async () => {
   const f = await startAtOldestFormat();
   const names = { topic: 'T', name: 'n', source: 's', note: '' };
-  const command = { kind: 'advance-cursor', ...names, nextOffset: 1, count: 0 } as const;
+  const command = { kind: 'advance-copy', ...names, nextOffset: 1, count: 0 } as const;
   const { appliedIndex } = f.state;
   await expect(f.propose(command)).rejects.toThrow('run "raftmq cluster upgrade finalize"');
   expect(f.state.appliedIndex).toBe(appliedIndex);

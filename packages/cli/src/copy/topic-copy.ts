@@ -3,9 +3,9 @@
  * (docs/internals/adr/0029-exact-copies.md).
  *
  * Invariant: each source offset is stored at most once under one copy name, whatever crashes. All
- * progress is in the target's copy cursors. A source queue has one cursor on each broker group of
- * its route; together they are a lane. When the target's broker groups change, a new lane begins
- * and skips what the earlier lanes have stored.
+ * progress is stored at the target. A *stream* is a source queue with one route, and has
+ * a progress record on each broker group of that route. When the target's broker groups change, a
+ * new stream begins and skips what the earlier streams have stored.
  */
 
 import { isMqError, MqError } from '@raftmq/base';
@@ -13,7 +13,7 @@ import {
   type AdminClient,
   type AppendRecordsOptions,
   type BrokerGroupQueues,
-  type CopyCursor,
+  type CopyProgress,
   type TimerName,
   type TopicQueues,
 } from '@raftmq/client';
@@ -70,12 +70,12 @@ interface AppendOptions extends SourceLayout {
   readonly note?: string;
 }
 
-interface Lane {
+interface Stream {
   readonly key: string;
   readonly source: SourceQueue;
   readonly route: Route;
   /** By target broker group. */
-  readonly cursors: Map<string, CopyCursor>;
+  readonly progress: Map<string, CopyProgress>;
 }
 
 /** A record on its way. `group` is the message group that places it. */
@@ -104,11 +104,11 @@ export class TopicCopy {
   readonly #writable: string[] = [];
   readonly #owners: readonly string[];
   /** By source queue. */
-  readonly #lanes = new Map<string, Lane[]>();
-  /** By target broker group and cursor id. */
-  readonly #laneOfCursor = new Map<string, Lane>();
+  readonly #streams = new Map<string, Stream[]>();
+  /** By target broker group and progress id. */
+  readonly #streamOfProgress = new Map<string, Stream>();
   /** By target broker group and key. */
-  readonly #marks = new Map<string, CopyCursor>();
+  readonly #marks = new Map<string, CopyProgress>();
 
   /** @throws MqError TOPIC_NOT_FOUND; HA_NOT_AVAILABLE while a broker group is down */
   static async open(
@@ -129,14 +129,14 @@ export class TopicCopy {
     this.#name = name;
     this.topic = topic;
     for (const { brokerGroup, state, isDown, topics } of groups) {
-      // Its cursors are unknown, so any message might be stored twice.
+      // Its progress is unknown, so any message might be stored twice.
       if (isDown && state !== 'left') throw notAvailable(`broker group ${brokerGroup} is down`);
       const target = topics.find((one) => one.topic.name === topic);
       if (target === undefined) continue;
       this.targets.set(brokerGroup, target);
       if (state === 'active') this.#writable.push(brokerGroup);
-      for (const cursor of target.cursors)
-        if (cursor.name === name) this.#load(brokerGroup, cursor);
+      for (const progress of target.copies)
+        if (progress.name === name) this.#load(brokerGroup, progress);
     }
     if (this.#writable.length === 0) throw noTopic(topic);
     const { owners, topic: config } = this.targets.get(this.#writable[0]!)!;
@@ -146,27 +146,27 @@ export class TopicCopy {
   /** The number of messages that the topic had received from elsewhere when the copy was opened. */
   get foreignCount(): number {
     let count = 0;
-    for (const { queues, cursors } of this.targets.values()) {
+    for (const { queues, copies } of this.targets.values()) {
       for (const { maxOffset } of queues) count += maxOffset;
-      for (const cursor of cursors) if (cursor.name === this.#name) count -= cursor.count;
+      for (const copy of copies) if (copy.name === this.#name) count -= copy.count;
     }
     return count;
   }
 
-  /** Every source queue that has a cursor. */
+  /** Every source queue that has a progress record. */
   sources(): SourceQueue[] {
-    return [...this.#lanes.values()].map((lanes) => lanes[0]!.source);
+    return [...this.#streams.values()].map((streams) => streams[0]!.source);
   }
 
   /** Where copying continues; null if it has not begun. */
   progress(source: SourceQueue): Progress | null {
-    const current = laneKey(source, this.#route(source));
+    const current = streamKey(source, this.#route(source));
     let best: Progress | null = null;
-    for (const lane of this.#lanesOf(source)) {
-      const slowest = slowestOf(lane);
+    for (const stream of this.#streamsOf(source)) {
+      const slowest = slowestOf(stream);
       if (slowest === null) continue;
       const lead = slowest.nextOffset - (best?.nextOffset ?? -1);
-      if (lead > 0 || (lead === 0 && lane.key === current)) best = slowest;
+      if (lead > 0 || (lead === 0 && stream.key === current)) best = slowest;
     }
     return best;
   }
@@ -179,11 +179,13 @@ export class TopicCopy {
   /** The source of a record of the target, or of its origin; null unless this copy stored it. */
   originOf(brokerGroup: string, stored: Buffer | CopyOrigin | null): Origin | null {
     const origin = Buffer.isBuffer(stored) ? decodeOrigin(storedOriginField(stored)) : stored;
-    const lane =
-      origin === null ? undefined : this.#laneOfCursor.get(`${brokerGroup}/${origin.cursorId}`);
-    if (lane === undefined) return null;
-    const offset = originOffset(origin!, lane.cursors.get(brokerGroup)!.nextOffset);
-    return { ...lane.source, offset };
+    const stream =
+      origin === null
+        ? undefined
+        : this.#streamOfProgress.get(`${brokerGroup}/${origin.progressId}`);
+    if (stream === undefined) return null;
+    const offset = originOffset(origin!, stream.progress.get(brokerGroup)!.nextOffset);
+    return { ...stream.source, offset };
   }
 
   /**
@@ -280,17 +282,17 @@ export class TopicCopy {
     items: readonly Item[],
     next: Progress,
   ): Promise<void> {
-    const key = laneKey(source, route);
-    const cursor = this.#lanesOf(source)
-      .find((lane) => lane.key === key)
-      ?.cursors.get(brokerGroup);
-    if (cursor !== undefined && cursor.nextOffset > next.nextOffset) return;
-    if (cursor?.nextOffset === next.nextOffset && cursor.note === next.note) return;
+    const key = streamKey(source, route);
+    const progress = this.#streamsOf(source)
+      .find((stream) => stream.key === key)
+      ?.progress.get(brokerGroup);
+    if (progress !== undefined && progress.nextOffset > next.nextOffset) return;
+    if (progress?.nextOffset === next.nextOffset && progress.note === next.note) return;
     const own = items.filter(({ group }) => brokerGroupFor(route, group) === brokerGroup);
     await this.#call(brokerGroup, {
       ...next,
       key,
-      version: cursor?.version ?? 0,
+      version: progress?.version ?? 0,
       copies: own.map(({ group, ...copy }) => ({
         ...copy,
         queueId: this.#place(source, route, group).queueId,
@@ -311,31 +313,31 @@ export class TopicCopy {
     );
   }
 
-  #load(brokerGroup: string, cursor: CopyCursor): void {
-    const { key, id } = cursor;
+  #load(brokerGroup: string, progress: CopyProgress): void {
+    const { key, id } = progress;
     if (!key.startsWith('[')) {
-      this.#marks.set(`${brokerGroup}/${key}`, cursor);
+      this.#marks.set(`${brokerGroup}/${key}`, progress);
       return;
     }
-    const [name, queueId, generation, defaultGroup, owners] = JSON.parse(key) as LaneKey;
+    const [name, queueId, generation, defaultGroup, owners] = JSON.parse(key) as StreamKey;
     const source = { brokerGroup: name, queueId, generation };
-    const lanes = this.#lanesOf(source);
-    let lane = lanes.find((one) => one.key === key);
-    if (lane === undefined) {
-      lane = { key, source, route: { defaultGroup, owners }, cursors: new Map() };
-      this.#lanes.set(sourceKey(source), [...lanes, lane]);
+    const streams = this.#streamsOf(source);
+    let stream = streams.find((one) => one.key === key);
+    if (stream === undefined) {
+      stream = { key, source, route: { defaultGroup, owners }, progress: new Map() };
+      this.#streams.set(sourceKey(source), [...streams, stream]);
     }
-    lane.cursors.set(brokerGroup, cursor);
-    this.#laneOfCursor.set(`${brokerGroup}/${id}`, lane);
+    stream.progress.set(brokerGroup, progress);
+    this.#streamOfProgress.set(`${brokerGroup}/${id}`, stream);
   }
 
-  #lanesOf(source: SourceQueue): readonly Lane[] {
-    return this.#lanes.get(sourceKey(source)) ?? [];
+  #streamsOf(source: SourceQueue): readonly Stream[] {
+    return this.#streams.get(sourceKey(source)) ?? [];
   }
 
   /** A source queue keeps its default broker group while that accepts copies, so that its order is kept. */
   #route(source: SourceQueue): Route {
-    const earlier = this.#lanesOf(source).map(({ route }) => route.defaultGroup);
+    const earlier = this.#streamsOf(source).map(({ route }) => route.defaultGroup);
     return {
       defaultGroup:
         earlier.find((name) => this.#writable.includes(name)) ??
@@ -356,9 +358,9 @@ export class TopicCopy {
   }
 
   #isCopied(source: SourceQueue, { sourceOffset, group }: Item): boolean {
-    return this.#lanesOf(source).some(
-      ({ route, cursors }) =>
-        sourceOffset < (cursors.get(brokerGroupFor(route, group))?.nextOffset ?? 0),
+    return this.#streamsOf(source).some(
+      ({ route, progress }) =>
+        sourceOffset < (progress.get(brokerGroupFor(route, group))?.nextOffset ?? 0),
     );
   }
 
@@ -369,10 +371,10 @@ export class TopicCopy {
   }
 }
 
-type LaneKey = [string, number, string, string, readonly string[]];
+type StreamKey = [string, number, string, string, readonly string[]];
 
-function laneKey({ brokerGroup, queueId, generation }: SourceQueue, route: Route): string {
-  const key: LaneKey = [brokerGroup, queueId, generation, route.defaultGroup, route.owners];
+function streamKey({ brokerGroup, queueId, generation }: SourceQueue, route: Route): string {
+  const key: StreamKey = [brokerGroup, queueId, generation, route.defaultGroup, route.owners];
   return JSON.stringify(key);
 }
 
@@ -388,14 +390,14 @@ function brokerGroupFor({ defaultGroup, owners }: Route, group: string | null): 
   return group === null || owners.length === 0 ? defaultGroup : fifoBrokerGroup(group, owners);
 }
 
-/** The cursor of a lane that is furthest behind; null if the lane lacks a cursor. */
-function slowestOf({ route, cursors }: Lane): Progress | null {
+/** The progress of a stream on its slowest broker group; null if one of them has no record. */
+function slowestOf(stream: Stream): Progress | null {
   let slowest: Progress | null = null;
-  for (const name of brokerGroupsOf(route)) {
-    const cursor = cursors.get(name);
-    if (cursor === undefined) return null;
-    if (slowest === null || cursor.nextOffset < slowest.nextOffset)
-      slowest = { nextOffset: cursor.nextOffset, note: cursor.note };
+  for (const name of brokerGroupsOf(stream.route)) {
+    const progress = stream.progress.get(name);
+    if (progress === undefined) return null;
+    if (slowest === null || progress.nextOffset < slowest.nextOffset)
+      slowest = { nextOffset: progress.nextOffset, note: progress.note };
   }
   return slowest;
 }

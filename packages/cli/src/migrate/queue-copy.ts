@@ -18,7 +18,7 @@ export interface Pair {
 
 /**
  * The latest copy of an old queue. Its generation is the offset in the new queue at which it began.
- * Its cursor's note is `lost`: how many messages the old cluster deleted before they were copied.
+ * Its progress note is `lost`: how many messages the old cluster deleted before they were copied.
  */
 export function currentSource(
   copy: TopicCopy,

@@ -1,6 +1,6 @@
 import { isRetryTopic } from './topic-choice.js';
 import { type ClusterView, type TopicPart } from './cluster-view.js';
-import { noteOf } from './cursor-note.js';
+import { noteOf } from './progress-note.js';
 import { type PendingTimers } from './retry-timers.js';
 import { type Report } from './status.js';
 import { type TopicMirror } from './topic-mirror.js';

@@ -2,7 +2,7 @@
  * `raftmq mirror`: keeps a standby cluster supplied with the topics, messages, retries, dead
  * letters, consumer groups and offsets of the active cluster.
  *
- * Invariants: the mirror keeps no state of its own; its progress is in the standby's copy cursors.
+ * Invariants: the mirror keeps no state of its own; its progress is stored at the standby.
  * A round reads the source in the direction in which messages move: consumer offsets and open
  * transactions, then timers, then queues. It writes them to the standby in the opposite order. So
  * the standby never gets an offset before the retry or dead letter that the offset depends on.
@@ -23,7 +23,7 @@ import {
 } from '@raftmq/protocol';
 import { isTransient } from '../copy/topic-copy.js';
 import { type ClusterView, MirrorSide, type TopicPart } from './cluster-view.js';
-import { changeNote } from './cursor-note.js';
+import { changeNote } from './progress-note.js';
 import { each } from '../copy/each.js';
 import { reportLeftovers, reportLosses } from './findings.js';
 import { committedOffset, OffsetMirror } from './offset-mirror.js';
@@ -120,9 +120,7 @@ export class Mirror {
       else if (active.parts(name).length === 0)
         report.error(`the active cluster has no topic ${name}`);
     const copiedBefore = standby.topics.filter((topic) =>
-      standby
-        .parts(topic)
-        .some(({ cursors }) => cursors.some(({ name }) => name === pass.copyName)),
+      standby.parts(topic).some(({ copies }) => copies.some(({ name }) => name === pass.copyName)),
     );
     // Retries and dead letters come first, because consumer offsets wait for them.
     const topics = [...new Set([...active.topics, ...copiedBefore])]
@@ -197,7 +195,7 @@ export class Mirror {
   }
 
   async #pass(withOffsets: boolean, isOver: () => boolean): Promise<Pass> {
-    // The standby comes first, so that no cursor is newer than the queue ends it is compared with.
+    // The standby comes first, so that no progress is newer than the queue ends it is compared with.
     const standby = await this.#to.fetchView(false);
     requireStandbyUp(standby);
     return {

@@ -8,7 +8,7 @@
 import { type QueueOffset, type TopicQueues } from '@raftmq/client';
 import { type Origin, TIMER_QUEUE_ID } from '../copy/topic-copy.js';
 import { type TopicPart } from './cluster-view.js';
-import { noteOf } from './cursor-note.js';
+import { noteOf } from './progress-note.js';
 import { each } from '../copy/each.js';
 import { translateOffsets } from './offsets.js';
 import { isSuperseded, type PendingTimers } from './retry-timers.js';

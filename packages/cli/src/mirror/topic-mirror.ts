@@ -9,7 +9,7 @@ import {
 } from '@raftmq/protocol';
 import { type SourceQueue, TIMER_QUEUE_ID, TopicCopy } from '../copy/topic-copy.js';
 import { type ClusterView, type TopicPart } from './cluster-view.js';
-import { changeNote, type CursorNote, noteOf } from './cursor-note.js';
+import { changeNote, type ProgressNote, noteOf } from './progress-note.js';
 import { each } from '../copy/each.js';
 import { type Phase, phaseOf } from './source-order.js';
 
@@ -57,7 +57,7 @@ export class TopicMirror {
     return this.#copy;
   }
 
-  /** Whether the topic has been mirrored before. The cursor of queue 0 is created last. */
+  /** Whether the topic has been mirrored before. The progress of queue 0 is created last. */
   get hasBegun(): boolean {
     const copy = this.#copy;
     return copy?.sources().some((one) => one.queueId === 0 && copy.progress(one) !== null) ?? false;
@@ -145,7 +145,7 @@ export class TopicMirror {
   /** Tells which records or timers of a broker group the opposite mirror copied from the standby. */
   cameFromStandby(part: TopicPart): (stored: Buffer | CopyOrigin | null) => boolean {
     const { from, copyName: name } = this.#pass;
-    if (!part.cursors.some((cursor) => cursor.name === name)) return () => false;
+    if (!part.copies.some((copy) => copy.name === name)) return () => false;
     const group = { ...part.group, state: 'active', topics: [part] } as const;
     const opposite = new TopicCopy(from, { name, topic: this.topic }, [group]);
     const generations = new Set([...this.#copy!.targets.values()].map((one) => one.generation));
@@ -207,7 +207,7 @@ export class TopicMirror {
   }
 
   /**
-   * Gives every source queue a cursor, so that a later gap is noticed. What retention deleted
+   * Gives every source queue a progress record, so that a later gap is noticed. What retention deleted
    * before the mirror existed is no gap; in a younger topic or queue, the mirror starts at 0.
    */
   async #openQueues(): Promise<void> {
@@ -284,7 +284,7 @@ export class TopicMirror {
       const fromOffset = Math.min(page.fromOffset, end);
       const records = page.records.slice(0, end - fromOffset);
       const last = records.at(-1);
-      const note: CursorNote = {
+      const note: ProgressNote = {
         ...(last === undefined
           ? {}
           : { position: storedPhysicalOffset(last), fingerprint: fingerprintOf(last) }),
@@ -304,7 +304,7 @@ export class TopicMirror {
 }
 
 /** Whether the message at a log position is the one that the mirror read last, as far as is known. */
-function isLastRead(note: CursorNote, position = -1): boolean {
+function isLastRead(note: ProgressNote, position = -1): boolean {
   return note.position === undefined || position < 0 || position === note.position;
 }
 

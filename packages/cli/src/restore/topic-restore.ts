@@ -231,7 +231,7 @@ export class TopicRestore {
     };
   }
 
-  /** Runs idempotent work, and repeats it with fresh cursors after a transient error. */
+  /** Runs idempotent work, and repeats it from the stored progress after a transient error. */
   async #withCopy<T>(work: (copy: TopicCopy) => Promise<T>): Promise<T> {
     const { admin, name: topic, signal } = this.#options;
     for (let attempt = 1; ; attempt++) {
@@ -255,8 +255,8 @@ export class TopicRestore {
 export async function checkName(admin: AdminClient, name: string): Promise<void> {
   const found = (await admin.copies.describe({ topic: name })).flatMap(({ topics }) => topics);
   const isRestored = found.some(
-    ({ topic, cursors }) =>
-      topic.permission === UNMARKED || cursors.some((cursor) => cursor.name === COPY_NAME),
+    ({ topic, copies }) =>
+      topic.permission === UNMARKED || copies.some((copy) => copy.name === COPY_NAME),
   );
   if (found.length > 0 && !isRestored) throw topicExists(name);
 }

@@ -308,7 +308,7 @@ class Comparer {
     }
     const offset = storedQueueOffset(record);
     const example = exampleOf(source, record);
-    // The cursor only explains an absent copy. It never counts as proof that a copy exists.
+    // The progress only explains an absent copy. It never counts as proof that a copy exists.
     if (offset >= (this.#copy.progress(source)?.nextOffset ?? 0))
       return this.#add('behind', example);
     const expected = queueKey(this.#copy.targetOf(source, record));

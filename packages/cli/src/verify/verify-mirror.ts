@@ -5,7 +5,7 @@ import { isMirrorGroup, storedQueueOffset, TOOLS_GROUP } from '@raftmq/protocol'
 import { type QueueName } from '../copy/queue-mapping.js';
 import { TIMER_QUEUE_ID, TopicCopy } from '../copy/topic-copy.js';
 import { ClusterView, type TopicPart } from '../mirror/cluster-view.js';
-import { noteOf } from '../mirror/cursor-note.js';
+import { noteOf } from '../mirror/progress-note.js';
 import { lanesIn } from '../mirror/findings.js';
 import { committedOffset } from '../mirror/offset-mirror.js';
 import { groupsOf, isChosen } from '../mirror/topic-choice.js';
@@ -121,9 +121,7 @@ class ClusterSource {
     const parts = view.parts(topic);
     const partOf = (name: string): TopicPart | undefined =>
       parts.find(({ brokerGroup }) => brokerGroup === name);
-    const opposite = parts.some(({ cursors }) =>
-      cursors.some(({ name }) => name === this.#copyName),
-    )
+    const opposite = parts.some(({ copies }) => copies.some(({ name }) => name === this.#copyName))
       ? new TopicCopy(this.#admin, { name: this.#copyName, topic }, view.groups)
       : null;
     const isOfTarget = (source: { generation: string } | null | undefined): boolean =>
@@ -196,7 +194,7 @@ async function viewOf(admin: AdminClient, side: string, topic = ''): Promise<Clu
 
 function copyNameAt(standby: ClusterView, wanted: readonly string[]): string {
   const parts = (wanted.length > 0 ? wanted : standby.topics).flatMap((one) => standby.parts(one));
-  const names = new Set(parts.flatMap(({ cursors }) => cursors.map(({ name }) => name)));
+  const names = new Set(parts.flatMap(({ copies }) => copies.map(({ name }) => name)));
   const mirrors = [...names].filter((name) => name.startsWith('mirror-'));
   return mirrors.length === 1 ? mirrors[0]! : 'mirror-standby';
 }

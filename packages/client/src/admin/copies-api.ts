@@ -15,7 +15,7 @@ import {
 import {
   type AppendRecordsOptions,
   type BrokerGroupQueues,
-  type CopyCursor,
+  type CopyProgress,
   type PendingTimer,
   type QueueOffset,
   type ReadRecordsOptions,
@@ -80,8 +80,9 @@ export class CopiesApi {
         state,
         isDown: response === undefined,
         addresses: group === undefined ? [] : leaderFirst(group),
-        topics: (response?.topics ?? []).map(({ topic, ...rest }) => ({
+        topics: (response?.topics ?? []).map(({ topic, cursors, ...rest }) => ({
           ...rest,
+          copies: cursors,
           topic: { ...topic!, type: parseTopicType(topic!.type) ?? 'NORMAL' },
         })),
         groupCreatedIndexes: new Map(response?.groups.map((one) => [one.name, one.createdIndex])),
@@ -114,14 +115,14 @@ export class CopiesApi {
   }
 
   /**
-   * Stores copies of records and advances a cursor in one log entry. `version` is the cursor's
-   * current version, or 0 to create it. After any failure, read the cursor with {@link describe}:
-   * repeating an append never stores its records twice.
-   * @returns the cursor after the append
-   * @throws MqError `PRECONDITION_FAILED` if the cursor or the topic is not as expected,
+   * Stores copies of records and advances their progress record in one log entry. `version` is the
+   * current version of that record, or 0 to create it. After any failure, read the progress with
+   * {@link describe}: repeating an append never stores its records twice.
+   * @returns the progress after the append
+   * @throws MqError `PRECONDITION_FAILED` if the progress or the topic is not as expected,
    *   `BAD_REQUEST` for an invalid record, `TOPIC_NOT_FOUND`, `DISK_FULL`
    */
-  async append({ brokerGroup, ...request }: AppendRecordsOptions): Promise<CopyCursor> {
+  async append({ brokerGroup, ...request }: AppendRecordsOptions): Promise<CopyProgress> {
     return (await this.#call(brokerGroup, 'AppendRecords', request)).cursor!;
   }
 

@@ -56,8 +56,8 @@ export interface TopicQueues {
     /** The end offset of each queue at the reassignment. A missing entry means 0. */
     readonly ends: readonly number[];
   }[];
-  /** The cursors of all copies into this topic. */
-  readonly cursors: readonly CopyCursor[];
+  /** The progress records of all copies into this topic. */
+  readonly copies: readonly CopyProgress[];
   /** With `withOffsets`: the log position of each queue's newest message; -1 if it has none. */
   readonly lastPositions: readonly number[];
   /** The number of pending and parked transactions. */
@@ -90,7 +90,7 @@ export interface QueueOffset {
 }
 
 /** How far one source has been copied into a topic. It is deleted with the topic. */
-export interface CopyCursor extends adminProto.CopyCursor {}
+export interface CopyProgress extends adminProto.CopyCursor {}
 
 /** Options of {@link CopiesApi.read}. */
 export interface ReadRecordsOptions {
@@ -123,7 +123,7 @@ export interface RecordPage {
 }
 
 /** Options of {@link CopiesApi.append}. */
-export interface AppendRecordsOptions extends Omit<CopyCursor, 'id' | 'count'> {
+export interface AppendRecordsOptions extends Omit<CopyProgress, 'id' | 'count'> {
   /** The broker group that stores the copies. */
   readonly brokerGroup: string;
   /** The topic of the copies. It replaces the topic in each record. */

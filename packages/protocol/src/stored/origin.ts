@@ -1,9 +1,9 @@
 /*
- * The origin of a copied message: the copy cursor that stored it, and its offset in the source
+ * The origin of a copied message: the id of its progress record, and its offset in the source
  * queue. It is stored in the record's prepared transaction offset, which only has a meaning in the
  * broker group that wrote it, so a copy needs no additional property.
  *
- * The field is -(cursorId * 2^38 + offset mod 2^38). Its other uses are never negative.
+ * The field is -(progressId * 2^38 + offset mod 2^38). Its other uses are never negative.
  */
 
 import { readInt64, writeInt64 } from '@raftmq/base';
@@ -12,12 +12,12 @@ import { storedBodyStart } from './stored-fields.js';
 
 const OFFSET_RANGE = 2 ** 38;
 /** The largest id that keeps the field a safe integer. */
-export const COPY_CURSOR_ID_MAX = 2 ** 15 - 1;
+export const COPY_PROGRESS_ID_MAX = 2 ** 15 - 1;
 
 /** Where a copy came from. */
 export interface CopyOrigin {
-  /** The id of a copy cursor of the copy's topic, from 1. */
-  readonly cursorId: number;
+  /** The id of a progress record of the copy's topic, from 1. */
+  readonly progressId: number;
   /** The source offset. After reading it is modulo 2^38: see {@link originOffset}. */
   readonly offset: number;
 }
@@ -32,18 +32,18 @@ export function storedOriginField(record: Buffer): Buffer {
 export function decodeOrigin(field: Buffer): CopyOrigin | null {
   if (field.readInt8(0) >= 0) return null;
   const value = -readInt64(field, 0);
-  return { cursorId: Math.floor(value / OFFSET_RANGE), offset: value % OFFSET_RANGE };
+  return { progressId: Math.floor(value / OFFSET_RANGE), offset: value % OFFSET_RANGE };
 }
 
 /** Writes an origin field. Without an origin, it clears only an earlier origin or record checksum. */
 export function writeOrigin(field: Buffer, origin: CopyOrigin | undefined): void {
   if (origin !== undefined)
-    writeInt64(field, -(origin.cursorId * OFFSET_RANGE + (origin.offset % OFFSET_RANGE)), 0);
+    writeInt64(field, -(origin.progressId * OFFSET_RANGE + (origin.offset % OFFSET_RANGE)), 0);
   else if (field.readInt8(0) < 0) field.fill(0);
   else if (isChecksum(field.readInt32BE(0))) field.fill(0, 0, 4);
 }
 
-/** The full source offset of an origin: of all candidates, the nearest to the cursor's offset. */
-export function originOffset({ offset }: CopyOrigin, cursorOffset: number): number {
-  return offset + Math.max(0, Math.round((cursorOffset - offset) / OFFSET_RANGE)) * OFFSET_RANGE;
+/** The full source offset of an origin: of all candidates, the nearest to `nextOffset`. */
+export function originOffset({ offset }: CopyOrigin, nextOffset: number): number {
+  return offset + Math.max(0, Math.round((nextOffset - offset) / OFFSET_RANGE)) * OFFSET_RANGE;
 }

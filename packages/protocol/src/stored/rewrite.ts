@@ -30,7 +30,7 @@ export interface CopyChanges {
   readonly topic?: string;
   readonly storeHost?: StoredHost;
   readonly reconsumeTimes?: number;
-  /** Marks the copy as stored by a copy cursor. The original's own origin is never inherited. */
+  /** Where the copy came from. The original's own origin is never inherited. */
   readonly origin?: CopyOrigin;
   /** Properties to set. A null value removes the property. */
   readonly properties?: Readonly<Record<string, string | null>> | undefined;

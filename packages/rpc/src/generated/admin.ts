@@ -115,9 +115,9 @@ export declare namespace adminProto {
     /** A snapshot of this replica's state for a backup, with the range of log entries that it needs. */ CopyState: { kind: 'serverStream'; request: CopyStateRequest; response: CopyStateResponse };
     /** Log entries of this replica, in their on-disk format. */ CopyLog: { kind: 'unary'; request: CopyLogRequest; response: CopyLogResponse };
     /** Bytes of an archive file, from the disk of this replica or from S3. */ CopyArchive: { kind: 'unary'; request: CopyArchiveRequest; response: CopyArchiveResponse };
-    /** Queue bounds, copy cursors and consumer offsets, as of one moment (docs/internals/adr/0029). */ DescribeQueues: { kind: 'unary'; request: DescribeQueuesRequest; response: DescribeQueuesResponse };
+    /** Queue bounds, progress of copies and consumer offsets, as of one moment (docs/internals/adr/0029). */ DescribeQueues: { kind: 'unary'; request: DescribeQueuesRequest; response: DescribeQueuesResponse };
     /** The messages of a queue as they are stored, including expired messages. */ ReadRecords: { kind: 'unary'; request: ReadRecordsRequest; response: ReadRecordsResponse };
-    /** Stores exact copies of records and advances a copy cursor, atomically and at most once. */ AppendRecords: { kind: 'unary'; request: AppendRecordsRequest; response: AppendRecordsResponse };
+    /** Stores exact copies of records and advances their progress, atomically and at most once. */ AppendRecords: { kind: 'unary'; request: AppendRecordsRequest; response: AppendRecordsResponse };
     /** The delayed messages and retries that are not due yet, ordered by delivery time. */ ListTimers: { kind: 'unary'; request: ListTimersRequest; response: ListTimersResponse };
     /** The stored messages of timers. Timers that have ended are left out. */ ReadTimers: { kind: 'unary'; request: TimerNames; response: ReadTimersResponse };
     /** Cancels timers that AppendRecords stored. Other timers, and timers that have ended, are skipped. */ RecallCopiedTimers: { kind: 'unary'; request: TimerNames; response: AdminResult };
@@ -144,9 +144,9 @@ export declare namespace adminProto {
     readonly topic: string;
     /** Nothing is stored unless the topic has this generation and this number of queues. */ readonly generation: string;
     readonly queues: number;
-    /** The cursor: at most 255 bytes of name, 2,048 of key and 255 of note. */ readonly name: string;
+    /** The progress record: at most 255 bytes of name, 2,048 of key and 255 of note. */ readonly name: string;
     readonly key: string;
-    /** Nothing is stored unless the cursor has this version; 0 = the cursor does not exist. */ readonly version: number;
+    /** Nothing is stored unless the progress record has this version; 0 = it does not exist. */ readonly version: number;
     readonly nextOffset: number;
     readonly note: string;
     /** At most 4,096 records and 8 MiB, or one larger record. May be empty. */ readonly copies: readonly RecordCopy[];
@@ -222,6 +222,7 @@ export declare namespace adminProto {
     /** The file was replaced or deleted. */ readonly gone: boolean;
     /** Some MiB; empty at the end of the part. */ readonly chunk: Buffer;
   }
+  /** The progress of a copy: how far one source has been copied into a topic. */
   interface CopyCursor {
     /** From 1, unique in the topic on its broker group. The origin of each copy names it. */ readonly id: number;
     /** The name of the copy, at most 255 bytes. */ readonly name: string;
@@ -229,7 +230,7 @@ export declare namespace adminProto {
     /** Increases with every append. */ readonly version: number;
     /** The source offset at which copying continues. */ readonly nextOffset: number;
     /** The number of messages appended to queues. */ readonly count: number;
-    /** Any text of at most 255 bytes that the tool keeps with the cursor. */ readonly note: string;
+    /** Any text of at most 255 bytes that the tool keeps with the progress. */ readonly note: string;
   }
   interface CopyLogRequest {
     /** The entry before the first one to read. Its term must match the log. */ readonly afterIndex: number;

@@ -1,7 +1,7 @@
 import { ANY_ORIGIN, onGroup, onOffsets, onOrigin, onTopic, shareUserOf } from '@raftmq/auth';
 import { MqError } from '@raftmq/base';
 import { noGroup, storedOriginField, storedTopic } from '@raftmq/protocol';
-import { cursorSnapshot } from '../../leader/copies/queue-snapshots.js';
+import { progressSnapshot } from '../../leader/copies/queue-snapshots.js';
 import { checkStorage } from '../common/send-admission.js';
 import { operations } from './operation.js';
 import { readTestOf, requireOrigins } from '../common/retry-permissions.js';
@@ -65,7 +65,7 @@ export const RECORD_OPERATIONS = operations({
         services.quotas.admitSend(caller, topic, services.ownGroup, copies.length, sizeBytes);
       }
       return {
-        cursor: cursorSnapshot(
+        cursor: progressSnapshot(
           await services.messaging.records.appender.append({ ...request, user }),
         ),
       };

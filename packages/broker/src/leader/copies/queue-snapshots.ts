@@ -3,7 +3,7 @@ import { Slicer, type Steps } from '@raftmq/base';
 import { type BrokerGroupState } from '../../messaging.js';
 import { isAheadOfGroup } from '../../state/commands/lanes.js';
 import { deliveryEpoch } from '../../state/deliveries/group-deliveries.js';
-import { type CursorRow } from '../../state/tables/cursor-row.js';
+import { type CopyProgressRow } from '../../state/tables/copy-progress-row.js';
 import { type TopicRow } from '../../state/tables/tables.js';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { type ReceiptSecret } from '../common/receipt-secret.js';
@@ -147,7 +147,7 @@ export class QueueSnapshots {
           owners,
           ends: moves!.own.topicEpoch === row.epoch ? ends : [],
         })),
-        cursors: [...row.cursors.values()].map(cursorSnapshot),
+        cursors: [...row.copies.values()].map(progressSnapshot),
         retention: limitsOf(tables.metadata, name),
         openTransactions: halves.get(name) ?? 0,
         readers: (readers?.get(name) ?? []).flatMap((group) => this.#offsetsOf(group, row)),
@@ -181,8 +181,8 @@ export class QueueSnapshots {
   }
 }
 
-/** A cursor as the admin API reports it. */
-export function cursorSnapshot(cursor: CursorRow): adminProto.CopyCursor {
-  const { id, name, source, version, nextOffset, count, note } = cursor;
+/** The progress of a copy as the admin API reports it. */
+export function progressSnapshot(progress: CopyProgressRow): adminProto.CopyCursor {
+  const { id, name, source, version, nextOffset, count, note } = progress;
   return { id, name, key: source, version, nextOffset, count, note };
 }

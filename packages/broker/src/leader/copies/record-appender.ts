@@ -2,9 +2,9 @@
  * Exact copies of stored messages, for the mirror, restores and migrations
  * (docs/internals/adr/0029-exact-copies.md). This file appends them; record-reader.ts reads them.
  *
- * Invariants: the copies and the advance of their cursor are one log entry, and a cursor has at most
- * one undecided proposal. An append that names an old version of its cursor stores nothing, so a
- * tool can repeat it at any time and at any leader.
+ * Invariants: the copies and the advance of their progress record are one log entry, and a progress
+ * record has at most one undecided proposal. An append that names an old version of its progress
+ * stores nothing, so a tool can repeat it at any time and at any leader.
  *
  * Callers: api/admin/records.ts.
  */
@@ -13,7 +13,7 @@ import { type adminProto } from '@raftmq/rpc';
 import { assert, MqError, readInt64, Slicer, type ShareUser } from '@raftmq/base';
 import {
   checkStoredMessage,
-  COPY_CURSOR_ID_MAX,
+  COPY_PROGRESS_ID_MAX,
   copyStoredMessage,
   stampStoredMessage,
   storedLiteTopic,
@@ -24,7 +24,7 @@ import {
 } from '@raftmq/protocol';
 import { type SealContext } from '@raftmq/raft';
 import { COMMAND_HEADER_SIZE_BYTES } from '../../state/commands/index.js';
-import { cursorName, type CursorRow } from '../../state/tables/cursor-row.js';
+import { copyProgressName, type CopyProgressRow } from '../../state/tables/copy-progress-row.js';
 import { type TopicRow } from '../../state/tables/tables.js';
 import {
   OpenProposals,
@@ -63,7 +63,7 @@ export interface AppendRequest extends adminProto.AppendRecordsRequest {
 /** Appends copies of stored messages to a topic, whatever its type and permission. */
 export class RecordAppender {
   readonly #options: RecordAppenderOptions;
-  /** By topic and cursor name. */
+  /** By topic, copy and source. */
   readonly #open: OpenProposals<string, unknown>;
 
   constructor(options: RecordAppenderOptions) {
@@ -72,65 +72,66 @@ export class RecordAppender {
   }
 
   /**
-   * @returns the cursor after the append
-   * @throws MqError PRECONDITION_FAILED if the cursor or the topic is not as the request expects;
+   * @returns the progress after the append
+   * @throws MqError PRECONDITION_FAILED if the progress or the topic is not as the request expects;
    *   BAD_REQUEST for an invalid request; or the error of the proposal
    */
-  async append(request: AppendRequest): Promise<CursorRow> {
+  async append(request: AppendRequest): Promise<CopyProgressRow> {
     checkRequest(request);
     const { copies } = request;
     const check = (copy: adminProto.RecordCopy): void => checkCopy(copy, request.queues);
     await new Slicer(this.#options.clock).each(copies, check);
-    const cursor = this.#expectedCursor(request);
-    if (cursor !== undefined || copies.length === 0) return this.#propose(request, cursor?.id ?? 0);
-    // Copies name the id of their cursor, which is assigned when the cursor is created.
+    const progress = this.#expectedProgress(request);
+    if (progress !== undefined || copies.length === 0)
+      return this.#propose(request, progress?.id ?? 0);
+    // Copies name the id of their progress record, which is assigned when that is created.
     const created = await this.#propose({ ...request, nextOffset: 0, note: '', copies: [] }, 0);
     const next = { ...request, version: 1 };
-    this.#expectedCursor(next);
+    this.#expectedProgress(next);
     return this.#propose(next, created.id);
   }
 
   /**
    * Waits until the slave of a synchronous master has everything that was copied. An append that the
-   * slave did not confirm has still advanced its cursor.
+   * slave did not confirm has still advanced its progress.
    * @throws MqError PRECONDITION_FAILED; with a timeout, the broker group would count as down
    */
   confirm(): Promise<void> {
     return requireSlave(this.#options.proposer, 'copy', 'PRECONDITION_FAILED');
   }
 
-  #expectedCursor(request: AppendRequest): CursorRow | undefined {
+  #expectedProgress(request: AppendRequest): CopyProgressRow | undefined {
     const { leadership, tables } = this.#options;
     leadership.requireLeader();
-    const { cursors } = requireGeneration(tables, request);
-    const cursor = cursors.get(cursorName(request.name, request.key));
-    const version = cursor?.version ?? 0;
+    const { copies } = requireGeneration(tables, request);
+    const progress = copies.get(copyProgressName(request.name, request.key));
+    const version = progress?.version ?? 0;
     if (version !== request.version || this.#open.get(openKey(request)) !== undefined)
       throw new MqError(
         'PRECONDITION_FAILED',
-        `another append advanced the cursor of copy ${request.name} in topic ${request.topic} past version ${request.version}; read the cursor again`,
+        `another append advanced copy ${request.name} in topic ${request.topic} past version ${request.version}; read the progress again`,
       );
-    if (cursor === undefined && cursors.size + this.#open.size >= COPY_CURSOR_ID_MAX)
+    if (progress === undefined && copies.size + this.#open.size >= COPY_PROGRESS_ID_MAX)
       throw new MqError(
         'BAD_REQUEST',
-        `topic ${request.topic} has ${cursors.size} copy cursors; the limit is ${COPY_CURSOR_ID_MAX}; copy into another topic`,
+        `topic ${request.topic} has ${copies.size} progress records of copies; the limit is ${COPY_PROGRESS_ID_MAX}; copy into another topic`,
       );
-    return cursor;
+    return progress;
   }
 
-  async #propose(request: AppendRequest, cursorId: number): Promise<CursorRow> {
+  async #propose(request: AppendRequest, progressId: number): Promise<CopyProgressRow> {
     const { tables, proposer, offsets, timers, liteShares, storeHost, clock } = this.#options;
     const { topic, name, key: source, nextOffset, note, copies, queues, user = null } = request;
     const rewrite = ({ record, sourceOffset: offset }: adminProto.RecordCopy): Buffer =>
-      copyStoredMessage(record, { topic, storeHost: storeHost(), origin: { cursorId, offset } });
+      copyStoredMessage(record, { topic, storeHost: storeHost(), origin: { progressId, offset } });
     const rewritten = await new Slicer(clock).map(copies, rewrite);
-    this.#expectedCursor(request);
+    this.#expectedProgress(request);
     const row = tables.topics.get(topic)!;
     if (row.config.queues !== queues) throw topicChanged(topic);
     const count = copies.filter(({ dueMs }) => dueMs === 0).length;
     if (copies.length > 0) this.#admit(row, request, copies.length - count);
     const records = copies.map((copy, i) => this.#recordOf(row, copy, rewritten[i]!));
-    const kind = 'advance-cursor';
+    const kind = 'advance-copy';
     records.push({ command: { kind, topic, name, source, nextOffset, count, note } });
     const propose = (): Promise<readonly unknown[]> =>
       new Promise<readonly unknown[]>((resolve, reject) => {
@@ -143,11 +144,11 @@ export class RecordAppender {
       timers.shares.charge(user, copies, propose),
     );
     this.#open.add([[openKey(request), outcome]], outcome);
-    const cursor = (await outcome).at(-1) as CursorRow | null;
-    if (cursor === null) throw topicChanged(topic);
-    assert(cursor.version > request.version, 'an applied append cannot be repeated');
+    const progress = (await outcome).at(-1) as CopyProgressRow | null;
+    if (progress === null) throw topicChanged(topic);
+    assert(progress.version > request.version, 'an applied append cannot be repeated');
     await requireSlave(proposer, 'copy');
-    return cursor;
+    return progress;
   }
 
   #admit(
@@ -205,7 +206,7 @@ class GuardedProposal extends RecordsProposal {
 }
 
 function openKey({ topic, name, key }: AppendRequest): string {
-  return `${topic}/${cursorName(name, key)}`;
+  return `${topic}/${copyProgressName(name, key)}`;
 }
 
 function liteOf(record: Buffer): string {
@@ -216,7 +217,7 @@ function checkRequest(request: AppendRequest): void {
   const { copies, nextOffset } = request;
   for (const field of ['name', 'key', 'note'] as const)
     if (Buffer.byteLength(request[field]) > TEXT_BYTES_MAX[field])
-      invalid(`the ${field} of the cursor exceeds ${TEXT_BYTES_MAX[field]} bytes`);
+      invalid(`the ${field} of the copy exceeds ${TEXT_BYTES_MAX[field]} bytes`);
   if (!isCount(nextOffset)) invalid(`the next offset is ${nextOffset}`);
   const sizeBytes = copies.reduce((total, { record }) => total + record.length, 0);
   if (copies.length > COPIES_MAX || (copies.length > 1 && sizeBytes > SIZE_BYTES_MAX))

@@ -358,7 +358,7 @@ describe('among 3,000 delayed messages with one due time', () => {
       for (let id = 1_002; id < 1_999; id++) {
         const key = timerKey(dueMs, id);
         const copy = copyStoredMessage((await cold.get(key))!, {
-          origin: { cursorId: 1, offset: id },
+          origin: { progressId: 1, offset: id },
         });
         stampStoredMessage(copy, clock.nowMs + skewMs, 0);
         cold.delete(key);

@@ -170,7 +170,7 @@ const commands: readonly Command[] = [
   { kind: 'lite-forget', topic: 'L', clients: [{ group: 'g', clientId: 'client@1' }] },
   { kind: 'lite-expire', topic: 'L', ids: [1_048_576, 1_048_580], beforeMs: 1_700_000_000_000 },
   {
-    kind: 'advance-cursor',
+    kind: 'advance-copy',
     topic: 'T',
     name: 'm',
     source: 's',

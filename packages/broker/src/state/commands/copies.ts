@@ -1,12 +1,12 @@
-import { CursorRow, cursorName } from '../tables/cursor-row.js';
+import { CopyProgressRow, copyProgressName } from '../tables/copy-progress-row.js';
 import { type CommandKind } from './command-kind.js';
 
 /**
- * Creates or advances a copy cursor. The copies precede this command in the same entry. The leader
- * has compared the cursor's version, because the copies cannot be taken back here.
+ * Creates or advances the progress of a copy. The copies precede this command in the same entry.
+ * The leader has compared the version, because the copies cannot be taken back here.
  */
-export interface AdvanceCursor {
-  readonly kind: 'advance-cursor';
+export interface AdvanceCopy {
+  readonly kind: 'advance-copy';
   readonly topic: string;
   readonly name: string;
   readonly source: string;
@@ -16,7 +16,7 @@ export interface AdvanceCursor {
   readonly note: string;
 }
 
-export const advanceCursorKind: CommandKind<AdvanceCursor> = {
+export const advanceCopyKind: CommandKind<AdvanceCopy> = {
   number: 55,
   write: (writer, command) => {
     writer.text(command.topic);
@@ -27,7 +27,7 @@ export const advanceCursorKind: CommandKind<AdvanceCursor> = {
     writer.text(command.note);
   },
   read: (reader) => ({
-    kind: 'advance-cursor',
+    kind: 'advance-copy',
     topic: reader.text(),
     name: reader.text(),
     source: reader.text(),
@@ -35,21 +35,21 @@ export const advanceCursorKind: CommandKind<AdvanceCursor> = {
     count: reader.varint(),
     note: reader.text(),
   }),
-  /** Returns the cursor, or null if the topic does not exist. */
+  /** Returns the progress, or null if the topic does not exist. */
   apply: ({ tables }, { topic, name, source, nextOffset, count, note }) => {
-    const cursors = tables.topics.get(topic)?.cursors;
-    if (cursors === undefined) return null;
-    let cursor = cursors.get(cursorName(name, source));
-    if (cursor === undefined) {
-      cursor = new CursorRow(topic, cursors.size + 1, name, source);
-      cursors.set(cursorName(name, source), cursor);
-      tables.unsaved.cancelDeletion(cursor.key);
+    const copies = tables.topics.get(topic)?.copies;
+    if (copies === undefined) return null;
+    let progress = copies.get(copyProgressName(name, source));
+    if (progress === undefined) {
+      progress = new CopyProgressRow(topic, copies.size + 1, name, source);
+      copies.set(copyProgressName(name, source), progress);
+      tables.unsaved.cancelDeletion(progress.key);
     }
-    cursor.version++;
-    cursor.nextOffset = nextOffset;
-    cursor.count += count;
-    cursor.note = note;
-    tables.changed(cursor);
-    return cursor;
+    progress.version++;
+    progress.nextOffset = nextOffset;
+    progress.count += count;
+    progress.note = note;
+    tables.changed(progress);
+    return progress;
   },
 };

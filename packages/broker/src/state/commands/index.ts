@@ -14,7 +14,7 @@ import { BinaryReader, BinaryWriter } from '../common/binary.js';
 import { type Tables } from '../tables/tables.js';
 import { setClusterSecretKind, type SetClusterSecret } from './cluster-secret.js';
 import { type ApplyContext, type CommandKind } from './command-kind.js';
-import { advanceCursorKind, type AdvanceCursor } from './copies.js';
+import { advanceCopyKind, type AdvanceCopy } from './copies.js';
 import {
   markDiscardedKind,
   type MarkDiscarded,
@@ -149,7 +149,7 @@ export type Command =
   | ChangeLane
   | MarkResent
   | MarkDiscarded
-  | AdvanceCursor
+  | AdvanceCopy
   | OpenMetadata
   | MergeMetadata
   | MessageRunHead;
@@ -197,7 +197,7 @@ const kinds: Kinds = {
   'change-lane': changeLaneKind,
   'mark-resent': markResentKind,
   'mark-discarded': markDiscardedKind,
-  'advance-cursor': advanceCursorKind,
+  'advance-copy': advanceCopyKind,
   'open-metadata': openMetadataKind,
   'merge-metadata': mergeMetadataKind,
   'message-run': messageRunKind,

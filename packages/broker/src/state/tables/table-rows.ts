@@ -6,7 +6,7 @@ import { openRow, rowVersion } from '../common/row-format.js';
 import { type LeaseSequence } from '../deliveries/delivery.js';
 import { GroupDeliveries } from '../deliveries/group-deliveries.js';
 import { writeGroup, writeTopic } from './config-codec.js';
-import { type CursorRow } from './cursor-row.js';
+import { type CopyProgressRow } from './copy-progress-row.js';
 import { QueueChanges } from './queue-changes.js';
 import { nameSalt } from './id-table.js';
 import { OffsetRanges } from './offset-ranges.js';
@@ -104,8 +104,8 @@ export class TopicRow implements Row {
   readonly discarded = new OffsetRanges();
   /** For a FIFO or MIXED topic, the history of its queue count. */
   readonly queueChanges = new QueueChanges();
-  /** The cursors of the tools that copy messages into the topic, by `cursorName`. */
-  readonly cursors = new Map<string, CursorRow>();
+  /** The progress of the copies into the topic, by `copyProgressName`. */
+  readonly copies = new Map<string, CopyProgressRow>();
   /** Separates this topic's message ids from those of other topics in the deduplication window. */
   readonly idSalt: number;
 

@@ -25,7 +25,7 @@ import { ArchiveTable } from './archive-table.js';
 import { readGroup, readTopic } from './config-codec.js';
 import { type DeliveryRow, type SavedRow } from '../deliveries/group-deliveries.js';
 import { ColdRows, type ColdStore } from './cold-rows.js';
-import { cursorName, CursorRow } from './cursor-row.js';
+import { copyProgressName, CopyProgressRow } from './copy-progress-row.js';
 import { ClockRow } from './clock-row.js';
 import { DivergencesRow } from './divergences-row.js';
 import { TermsRow } from './terms-row.js';
@@ -243,7 +243,7 @@ export class Tables {
     this.#topicsDeleted.push(row.config.name);
     this.#drop(row);
     for (const queue of row.queues) if (queue !== undefined) this.#drop(queue);
-    for (const cursor of row.cursors.values()) this.#drop(cursor);
+    for (const progress of row.copies.values()) this.#drop(progress);
     const { name } = row.config;
     this.#dropAll(this.readersOf(name).map(({ deliveries }) => deliveries.dropTopic(name)));
     for (const retained of this.retainedOffsets.values()) {
@@ -370,7 +370,7 @@ export class Tables {
     for (const topic of this.topics.values()) {
       yield topic;
       for (const queue of topic.queues) if (queue !== undefined) yield queue;
-      yield* topic.cursors.values();
+      yield* topic.copies.values();
     }
     for (const group of this.groups.values()) {
       yield group;
@@ -488,8 +488,8 @@ export class Tables {
       topic.queues[queueRow.queueId] = queueRow;
     } else if (table === 'cursor') {
       const topic = this.topics.get(name) ?? openRow(row, key).fail('belongs to no topic');
-      const cursor = CursorRow.decode(key, row);
-      topic.cursors.set(cursorName(cursor.name, cursor.source), cursor);
+      const progress = CopyProgressRow.decode(key, row);
+      topic.copies.set(copyProgressName(progress.name, progress.source), progress);
     } else if (table === 'delivery') {
       const group = this.groups.get(name) ?? openRow(row, key).fail('belongs to no group');
       const delivery = this.openDelivery(group, topicOrQueue, Number(queue));

@@ -1,7 +1,7 @@
 import { type SourceQueue, type TopicCopy } from '../copy/topic-copy.js';
 
 /** What the mirror keeps with the progress of a source queue, at the standby. */
-export interface CursorNote {
+export interface ProgressNote {
   /** The log position of the last message read. It differs if the source was rolled back. */
   readonly position?: number;
   /** Its store time and body checksum, because another history can use the same position. */
@@ -17,15 +17,15 @@ export interface CursorNote {
   readonly end?: 'drained' | 'abandoned' | 'accepted' | undefined;
 }
 
-export function noteOf(copy: TopicCopy, source: SourceQueue): CursorNote {
-  return JSON.parse(copy.progress(source)?.note || '{}') as CursorNote;
+export function noteOf(copy: TopicCopy, source: SourceQueue): ProgressNote {
+  return JSON.parse(copy.progress(source)?.note || '{}') as ProgressNote;
 }
 
 /** Changes fields of the note without copying anything. */
 export async function changeNote(
   copy: TopicCopy,
   source: SourceQueue,
-  changes: CursorNote,
+  changes: ProgressNote,
 ): Promise<void> {
   await copy.append(source, [], { note: JSON.stringify({ ...noteOf(copy, source), ...changes }) });
 }

@@ -2,12 +2,12 @@ import { BinaryWriter } from '../common/binary.js';
 import { openRow, rowVersion } from '../common/row-format.js';
 
 /** How far a tool has copied one source into a topic. It is deleted with the topic. */
-export class CursorRow {
+export class CopyProgressRow {
   readonly key: string;
   changed = false;
   /** From 1, in the order of creation within the topic. */
   readonly id: number;
-  /** The name of the copy, and the source that the cursor follows. The tool chooses both. */
+  /** The name of the copy, and its source. The tool chooses both. */
   readonly name: string;
   readonly source: string;
   /** The number of appends, for compare-and-set. */
@@ -24,16 +24,16 @@ export class CursorRow {
     this.source = source;
   }
 
-  static decode(key: string, row: Buffer): CursorRow {
+  static decode(key: string, row: Buffer): CopyProgressRow {
     const [, topic, id] = key.split('/');
     const reader = openRow(row, key);
-    const cursor = new CursorRow(topic!, Number(id), reader.text(), reader.text());
-    cursor.version = reader.varint();
-    cursor.nextOffset = reader.varint();
-    cursor.count = reader.varint();
-    cursor.note = reader.text();
+    const progress = new CopyProgressRow(topic!, Number(id), reader.text(), reader.text());
+    progress.version = reader.varint();
+    progress.nextOffset = reader.varint();
+    progress.count = reader.varint();
+    progress.note = reader.text();
     reader.finish();
-    return cursor;
+    return progress;
   }
 
   encode(): Buffer {
@@ -49,7 +49,7 @@ export class CursorRow {
   }
 }
 
-/** The key of a cursor in `TopicRow.cursors`. */
-export function cursorName(name: string, source: string): string {
+/** The key of a row in `TopicRow.copies`. */
+export function copyProgressName(name: string, source: string): string {
   return `${name.length}/${name}${source}`;
 }
