@@ -152,7 +152,7 @@ export interface MessagingServiceOptions {
  * leader it rejects with HA_NOT_AVAILABLE, and the caller forwards the request.
  */
 export class MessagingService implements StateListener {
-  readonly probe: MessagingProbe = createMessagingProbe();
+  readonly probe: MessagingProbe;
   readonly outcomes: ConsumerOutcomes;
   readonly metadata: TopicsAndGroups;
   readonly sends: Sends;
@@ -199,7 +199,7 @@ export class MessagingService implements StateListener {
     readonly appender: RecordAppender;
   };
   readonly #replication: Pick<Proposer, 'lacksReplicas'>;
-  readonly #leadership = new Leadership();
+  readonly #leadership: Leadership;
   readonly #offsets: NextOffsets;
   readonly #queueSelector: QueueSelector;
   readonly #receiver: Receiver;
@@ -211,252 +211,89 @@ export class MessagingService implements StateListener {
 
   /** Registers the service as the state machine's listener. */
   constructor(options: MessagingServiceOptions) {
-    const { state, clock, logger, settings, brokerGroup } = options;
-    const { tables } = state;
+    const core = openCore(options, this);
+    const groups = openGroups(core);
+    const metadata = openMetadata(core, groups);
+    const sending = openSending(core);
+    const copying = openCopying(core, groups, metadata, sending);
+    const consuming = openConsuming(core, groups, metadata, copying);
+    const { shared } = core;
+
+    this.probe = shared.probe;
+    this.outcomes = shared.outcomes;
+    this.queues = shared.consumeQueues;
+    this.log = shared.log;
+    this.placement = shared.placement;
+    this.consumerTable = shared.consumerTable;
+    this.timeLimitedLog = core.timeLimitedLog;
+    this.polls = core.polls;
+    this.recentSends = options.state.recentSends;
     this.#replication = options.proposer;
-    const log = (this.log = new CombinedLog(options.log, options.archive));
-    const consumeQueues = (this.queues = new TrimmedQueues(options.consumeQueues, tables, log));
-    const limited = { log: (this.timeLimitedLog = new TimeLimitedLog(log, clock)) };
-    const leadership = this.#leadership;
-    const storeHost = options.storeHost ?? ((): StoredHost => UNKNOWN_HOST);
-    const offsets = (this.#offsets = new NextOffsets(tables));
-    const proposer = new RecordsProposer(options.proposer, offsets, tables, {
-      // The deferred commits share the command's entry, so this costs no sync.
-      beforeCommand: () => void this.groupOffsets.deferred.propose(),
-      afterCommand: (command, outcome) => {
-        assert(!this.groupOffsets.deferred.hasWaiting, 'no command overtakes a deferred commit');
-        this.retention.rewinds.proposed(command, outcome);
-      },
-    });
-    this.outcomes = new ConsumerOutcomes(tables, clock);
-    this.placement = new Placement(tables, clock);
-    this.#liteShares = new LiteShares(tables.lite, settings);
-    const { maxClients = Infinity } = options;
-    this.consumerTable = new ConsumerTable({
-      clock,
-      maxClients,
-      expiryMs: settings.clientExpiryMs,
-      sweepCursors: (entry) => this.cursors.sweep(entry),
-    });
-    /** The dependencies that most services share. */
-    const shared = {
-      state,
-      tables,
-      consumeQueues,
-      proposer,
-      leadership,
-      log,
-      clock,
-      logger,
-      settings,
-      storeHost,
-      brokerGroup,
-      placement: this.placement,
-      liteShares: this.#liteShares,
-      consumerTable: this.consumerTable,
-      probe: this.probe,
-      outcomes: this.outcomes,
-    };
-    const queues = new DeliveryQueues(consumeQueues, tables.lite);
-    const polls = (this.polls = new PollRegistry(clock, settings));
-    const division = (this.division = new QueueDivision({ ...shared, polls }));
-    const subscriptions = new SubscriptionWatch({
-      ...shared,
-      groupExists: (group) => tables.groups.has(group),
-    });
-    this.subscriptions = subscriptions;
-    const cursors = (this.cursors = new PullCursors({
-      ...shared,
-      polls,
-      resetWithoutCommand: (command, outcome) => this.retention.rewinds.proposed(command, outcome),
-    }));
-    this.format = new GroupFormat(shared);
-    this.groupTime = new GroupTime(shared);
-    this.cluster = new ClusterMetadata(shared);
-    const names = (this.metadata = new TopicsAndGroups({
-      ...shared,
-      nameserverMaxTopics: options.nameserverMaxTopics ?? (() => Infinity),
-      routesUpdated: options.routesUpdated ?? (() => Promise.resolve()),
-      metadataRefusal: options.metadataRefusal ?? (() => null),
-      clusterDeletions: options.clusterDeletions ?? (() => null),
-    }));
-    const moving = { ...shared, names, cluster: this.cluster };
-    this.moves = new GroupReassignment({
-      ...moving,
-      cursors,
-      queuesFoundMs: options.queuesFoundMs,
-    });
-    this.fences = new FenceManager({
-      ...moving,
-      wake: (topic) => polls.wake(topic, null),
-      isOrderly: (group, topic) => this.consumerTable.isOrderly(group, topic),
-    });
-    for (const kind of PLACEMENT_RECORD_KINDS)
-      tables.metadata.watchKind(kind, (key) => {
-        const name = key.split('/')[0]!;
-        this.placement.changed(kind, name);
-        this.fences.changed(kind, name);
-      });
-    const secret = new ReceiptSecret({
-      ...shared,
-      randomBytes: options.randomBytes ?? randomBytes,
-    });
-    const queueSelector = (this.#queueSelector = new QueueSelector(shared));
-    const copies = (this.failedCopies = new FailedCopies(shared));
-    const deadLetters = new DeadLetters({ ...shared, ...limited, copies, consumeQueues: queues });
-    const groupOffsets = new GroupOffsets({ ...shared, cursors });
-    this.groupOffsets = groupOffsets;
-    const copying = {
-      ...moving,
-      ...limited,
-      copies,
-      groupOffsets,
-      watch: subscriptions,
-      isDiskFull: options.isDiskFull ?? (() => false),
-      endPolls: (group: string) => polls.timeOutGroup(group),
-    };
-    const overlaps = (this.overlaps = new Overlaps({
-      ...copying,
-      rebalance: (group) => division.notifyChange(group),
-      admitsRecord: options.admitsRecord ?? (() => true),
-    }));
-    this.recentSends = state.recentSends;
-    const stored = {
-      ...shared,
-      recent: state.recentSends,
-      ...limited,
-      // A duplicate send must not restore a purged message.
-      consumeQueues: consumeQueues.withTrimmed,
-      proposer: options.proposer,
-      offsets,
-    };
-    this.timers = new TimerService({
-      ...stored,
-      records: proposer,
-      onFatal: state.onFatal,
-      isDiskCritical: options.isDiskCritical ?? (() => false),
-      queueSelector,
-      settings: { ...defaultsOf(timerSettings), ...options.timerSettings },
-    });
-    this.transactions = new Transactions({
-      ...shared,
-      queueSelector,
-      replication: options.proposer,
-    });
+    this.#leadership = shared.leadership;
+    this.#liteShares = shared.liteShares;
+    this.#offsets = core.offsets;
+
+    this.division = groups.division;
+    this.subscriptions = groups.subscriptions;
+    this.cursors = groups.cursors;
+    this.groupOffsets = groups.groupOffsets;
+
+    this.format = metadata.format;
+    this.groupTime = metadata.groupTime;
+    this.cluster = metadata.cluster;
+    this.metadata = metadata.names;
+    this.moves = metadata.moves;
+    this.fences = metadata.fences;
+    this.retention = metadata.retention;
+
+    this.timers = sending.timers;
+    this.transactions = sending.transactions;
+    this.sends = sending.sends;
+    this.records = sending.records;
+    this.#queueSelector = sending.queueSelector;
+
+    this.failedCopies = copying.copies;
+    this.overlaps = copying.overlaps;
+    this.deadLetterResend = copying.deadLetterResend;
+    this.skips = copying.skips;
+    this.earlyRetries = copying.earlyRetries;
+    this.lanes = copying.lanes;
+
+    this.lite = consuming.lite;
+    this.consumers = consuming.consumers;
+    this.clientManagedOffsets = consuming.clientManagedOffsets;
+    this.replicaReads = consuming.replicaReads;
+    this.receipts = consuming.receipts;
+    this.#receiver = consuming.receiver;
+
     this.userShares = [
-      polls.userShares,
+      this.polls.userShares,
       this.transactions.userShares,
       this.transactions.openShares,
-      ...names.shares.userShares,
+      ...this.metadata.shares.userShares,
       this.timers.shares.userShares,
       ...this.#liteShares.userShares,
       this.consumerTable.memberShares,
-      cursors.userShares,
+      this.cursors.userShares,
       this.consumerTable.lockShares,
     ];
-    this.sends = new Sends({
-      ...shared,
-      queueSelector,
-      deduplicator: new SendDeduplicator(stored),
-      timers: this.timers,
-      transactions: this.transactions,
-      replication: options.proposer,
-      secret,
-    });
-    const { timers } = this;
-    const confirmLeading = options.confirmLeading ?? (() => Promise.resolve());
-    this.records = {
-      snapshots: new QueueSnapshots({ ...shared, polls, secret, confirmLeading }),
-      reader: new RecordReader({ ...shared, timers }),
-      appender: new RecordAppender({ ...stored, queueSelector, timers }),
-    };
-    this.retention = new TopicRetention({
-      ...shared,
-      cluster: this.cluster,
-      agePolicy: options.agePolicy ?? (() => topicAgePolicy(clock)),
-      purged: (topic) => cursors.topicPurged(topic),
-    });
-    this.deadLetterResend = new DeadLetterResend({ ...copying, log });
-    this.skips = new Skips({
-      ...copying,
-      isPulled: ({ group, topic }) => this.consumerTable.isOrderly(group, topic),
-    });
-    this.earlyRetries = new EarlyRetries({ ...copying, timers });
-    const lanes = (this.lanes = new Lanes({ ...copying, overlaps, retries: this.earlyRetries }));
-    const renewals = new LeaseRenewer(shared);
-    const attempts = new ReceiveDeduplicator(shared);
-    this.#receiver = new Receiver({
-      ...shared,
-      ...limited,
-      division,
-      overlaps,
-      lanes,
-      consumeQueues: queues,
-      deadLetters,
-      secret,
-      polls,
-      attempts,
-      renewals,
-    });
-    this.lite = new LiteService({
-      ...shared,
-      queues: consumeQueues,
-      offsetByTime: (...query) => offsetByTimestamp({ consumeQueues, log }, ...query),
-    });
-    const pulling = { ...shared, polls, overlaps, lanes, skips: this.skips };
-    this.consumers = new ConsumerCalls({
-      ...shared,
-      names,
-      secret,
-      receiver: this.#receiver,
-      puller: new Puller(pulling),
-      subscriptions,
-      division,
-      retryDrainer: new RetryTopicDrainer({ ...shared, receiver: this.#receiver }),
-      groupOffsets,
-      lite: this.lite,
-      renewals,
-      confirmLeading,
-    });
-    this.clientManagedOffsets = new ClientManagedOffsets({
-      ...shared,
-      cursors,
-      names,
-      division,
-      groupOffsets,
-      consumers: this.consumers,
-    });
-    this.replicaReads = new ReplicaReads({
-      ...shared,
-      groupOffsets,
-      puller: new Puller({
-        ...pulling,
-        // The leader counts the messages.
-        probe: createMessagingProbe(),
-        outcomes: new ConsumerOutcomes(tables, clock),
-        servesInAnyRole: true,
-      }),
-    });
-    const batcher = new AckBatcher(options.proposer);
-    const { locks } = this.#receiver;
-    this.receipts = new ReceiptCalls({ ...shared, batcher, secret, deadLetters, locks });
     this.#termServices = [
       this.consumerTable,
-      attempts,
-      renewals,
+      consuming.attempts,
+      consuming.renewals,
       this.lite,
-      timers,
+      this.timers,
       this.retention.task,
       this.transactions,
-      secret,
-      overlaps,
-      lanes,
+      core.secret,
+      this.overlaps,
+      this.lanes,
       this.fences,
       this.moves,
-      cursors,
-      groupOffsets.deferred,
+      this.cursors,
+      this.groupOffsets.deferred,
     ];
-    state.setListener(this);
+    options.state.setListener(this);
   }
 
   /** Converts between group time and the times that users see. */
@@ -535,4 +372,265 @@ export class MessagingService implements StateListener {
     this.#liteShares.clear();
     this.metadata.shares.clear();
   }
+}
+
+type Core = ReturnType<typeof openCore>;
+type Groups = ReturnType<typeof openGroups>;
+type Metadata = ReturnType<typeof openMetadata>;
+type Sending = ReturnType<typeof openSending>;
+type Copying = ReturnType<typeof openCopying>;
+
+/**
+ * Creates what the services of all areas depend on.
+ *
+ * @param later The services that are created afterward. Only callbacks may read them.
+ */
+function openCore(
+  options: MessagingServiceOptions,
+  later: Pick<MessagingService, 'groupOffsets' | 'retention' | 'cursors'>,
+) {
+  const { state, clock, logger, settings, brokerGroup } = options;
+  const { tables } = state;
+  const log = new CombinedLog(options.log, options.archive);
+  const offsets = new NextOffsets(tables);
+  const proposer = new RecordsProposer(options.proposer, offsets, tables, {
+    // The deferred commits share the command's entry, so this costs no sync.
+    beforeCommand: () => void later.groupOffsets.deferred.propose(),
+    afterCommand: (command, outcome) => {
+      assert(!later.groupOffsets.deferred.hasWaiting, 'no command overtakes a deferred commit');
+      later.retention.rewinds.proposed(command, outcome);
+    },
+  });
+  const shared = {
+    state,
+    tables,
+    consumeQueues: new TrimmedQueues(options.consumeQueues, tables, log),
+    proposer,
+    leadership: new Leadership(),
+    log,
+    clock,
+    logger,
+    settings,
+    storeHost: options.storeHost ?? ((): StoredHost => UNKNOWN_HOST),
+    brokerGroup,
+    placement: new Placement(tables, clock),
+    liteShares: new LiteShares(tables.lite, settings),
+    consumerTable: new ConsumerTable({
+      clock,
+      maxClients: options.maxClients ?? Infinity,
+      expiryMs: settings.clientExpiryMs,
+      sweepCursors: (entry) => later.cursors.sweep(entry),
+    }),
+    probe: createMessagingProbe(),
+    outcomes: new ConsumerOutcomes(tables, clock),
+  };
+  return {
+    options,
+    later,
+    /** The options that most services take. */
+    shared,
+    offsets,
+    timeLimitedLog: new TimeLimitedLog(log, clock),
+    polls: new PollRegistry(clock, settings),
+    secret: new ReceiptSecret({ ...shared, randomBytes: options.randomBytes ?? randomBytes }),
+    confirmLeading: options.confirmLeading ?? (() => Promise.resolve()),
+  };
+}
+
+/** Creates the services that track the queues, subscriptions and offsets of consumer groups. */
+function openGroups({ shared, polls, later }: Core) {
+  const division = new QueueDivision({ ...shared, polls });
+  const subscriptions = new SubscriptionWatch({
+    ...shared,
+    groupExists: (group) => shared.tables.groups.has(group),
+  });
+  const cursors = new PullCursors({
+    ...shared,
+    polls,
+    resetWithoutCommand: (command, outcome) => later.retention.rewinds.proposed(command, outcome),
+  });
+  const groupOffsets = new GroupOffsets({ ...shared, cursors });
+  return { division, subscriptions, cursors, groupOffsets };
+}
+
+/** Creates the services that change metadata, and those that enforce it: reassignment and retention. */
+function openMetadata({ options, shared, polls }: Core, { cursors }: Groups) {
+  const format = new GroupFormat(shared);
+  const groupTime = new GroupTime(shared);
+  const cluster = new ClusterMetadata(shared);
+  const names = new TopicsAndGroups({
+    ...shared,
+    nameserverMaxTopics: options.nameserverMaxTopics ?? (() => Infinity),
+    routesUpdated: options.routesUpdated ?? (() => Promise.resolve()),
+    metadataRefusal: options.metadataRefusal ?? (() => null),
+    clusterDeletions: options.clusterDeletions ?? (() => null),
+  });
+  const moving = { ...shared, names, cluster };
+  const moves = new GroupReassignment({ ...moving, cursors, queuesFoundMs: options.queuesFoundMs });
+  const fences = new FenceManager({
+    ...moving,
+    wake: (topic) => polls.wake(topic, null),
+    isOrderly: (group, topic) => shared.consumerTable.isOrderly(group, topic),
+  });
+  for (const kind of PLACEMENT_RECORD_KINDS)
+    shared.tables.metadata.watchKind(kind, (key) => {
+      const name = key.split('/')[0]!;
+      shared.placement.changed(kind, name);
+      fences.changed(kind, name);
+    });
+  const retention = new TopicRetention({
+    ...shared,
+    cluster,
+    agePolicy: options.agePolicy ?? (() => topicAgePolicy(shared.clock)),
+    purged: (topic) => cursors.topicPurged(topic),
+  });
+  return { format, groupTime, cluster, names, moves, fences, retention };
+}
+
+/** Creates the services that store messages: sends, delayed messages, transactions and exact copies. */
+function openSending(core: Core) {
+  const { options, shared, polls, secret, confirmLeading } = core;
+  const queueSelector = new QueueSelector(shared);
+  const stored = {
+    ...shared,
+    recent: options.state.recentSends,
+    log: core.timeLimitedLog,
+    // A duplicate send must not restore a purged message.
+    consumeQueues: shared.consumeQueues.withTrimmed,
+    proposer: options.proposer,
+    offsets: core.offsets,
+  };
+  const timers = new TimerService({
+    ...stored,
+    records: shared.proposer,
+    onFatal: options.state.onFatal,
+    isDiskCritical: options.isDiskCritical ?? (() => false),
+    queueSelector,
+    settings: { ...defaultsOf(timerSettings), ...options.timerSettings },
+  });
+  const sending = { ...shared, queueSelector, replication: options.proposer };
+  const transactions = new Transactions(sending);
+  const deduplicator = new SendDeduplicator(stored);
+  const sends = new Sends({ ...sending, deduplicator, timers, transactions, secret });
+  const records = {
+    snapshots: new QueueSnapshots({ ...shared, polls, secret, confirmLeading }),
+    reader: new RecordReader({ ...shared, timers }),
+    appender: new RecordAppender({ ...stored, queueSelector, timers }),
+  };
+  return { queueSelector, timers, transactions, sends, records };
+}
+
+/** Creates the services that copy messages to the retry topic or dead-letter queue of a consumer group. */
+function openCopying(
+  { options, shared, polls, timeLimitedLog }: Core,
+  { division, subscriptions, groupOffsets }: Groups,
+  { names, cluster }: Metadata,
+  { timers }: Sending,
+) {
+  const copies = new FailedCopies(shared);
+  const copying = {
+    ...shared,
+    names,
+    cluster,
+    log: timeLimitedLog,
+    copies,
+    groupOffsets,
+    watch: subscriptions,
+    isDiskFull: options.isDiskFull ?? (() => false),
+    endPolls: (group: string) => polls.timeOutGroup(group),
+  };
+  const overlaps = new Overlaps({
+    ...copying,
+    rebalance: (group) => division.notifyChange(group),
+    admitsRecord: options.admitsRecord ?? (() => true),
+  });
+  const deadLetterResend = new DeadLetterResend({ ...copying, log: shared.log });
+  const skips = new Skips({
+    ...copying,
+    isPulled: ({ group, topic }) => shared.consumerTable.isOrderly(group, topic),
+  });
+  const earlyRetries = new EarlyRetries({ ...copying, timers });
+  const lanes = new Lanes({ ...copying, overlaps, retries: earlyRetries });
+  return { copies, overlaps, deadLetterResend, skips, earlyRetries, lanes };
+}
+
+/** Creates the services that deliver messages and handle acknowledgments. */
+function openConsuming(
+  { options, shared, polls, secret, timeLimitedLog, confirmLeading }: Core,
+  { division, subscriptions, cursors, groupOffsets }: Groups,
+  { names }: Metadata,
+  { copies, overlaps, lanes, skips }: Copying,
+) {
+  const { tables, clock, consumeQueues, log } = shared;
+  const delivering = {
+    ...shared,
+    log: timeLimitedLog,
+    consumeQueues: new DeliveryQueues(consumeQueues, tables.lite),
+  };
+  const deadLetters = new DeadLetters({ ...delivering, copies });
+  const renewals = new LeaseRenewer(shared);
+  const attempts = new ReceiveDeduplicator(shared);
+  const receiver = new Receiver({
+    ...delivering,
+    division,
+    overlaps,
+    lanes,
+    deadLetters,
+    secret,
+    polls,
+    attempts,
+    renewals,
+  });
+  const lite = new LiteService({
+    ...shared,
+    queues: consumeQueues,
+    offsetByTime: (...query) => offsetByTimestamp({ consumeQueues, log }, ...query),
+  });
+  const pulling = { ...shared, polls, overlaps, lanes, skips };
+  const consumers = new ConsumerCalls({
+    ...shared,
+    names,
+    secret,
+    receiver,
+    puller: new Puller(pulling),
+    subscriptions,
+    division,
+    retryDrainer: new RetryTopicDrainer({ ...shared, receiver }),
+    groupOffsets,
+    lite,
+    renewals,
+    confirmLeading,
+  });
+  const clientManagedOffsets = new ClientManagedOffsets({
+    ...shared,
+    cursors,
+    names,
+    division,
+    groupOffsets,
+    consumers,
+  });
+  const replicaReads = new ReplicaReads({
+    ...shared,
+    groupOffsets,
+    puller: new Puller({
+      ...pulling,
+      // The leader counts the messages.
+      probe: createMessagingProbe(),
+      outcomes: new ConsumerOutcomes(tables, clock),
+      servesInAnyRole: true,
+    }),
+  });
+  const batcher = new AckBatcher(options.proposer);
+  const { locks } = receiver;
+  const receipts = new ReceiptCalls({ ...shared, batcher, secret, deadLetters, locks });
+  return {
+    renewals,
+    attempts,
+    receiver,
+    lite,
+    consumers,
+    clientManagedOffsets,
+    replicaReads,
+    receipts,
+  };
 }
