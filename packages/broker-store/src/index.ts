@@ -36,7 +36,7 @@ export {
 export { PartialRunError } from './archive/archive-reads.js';
 export { SupersededFiles } from './archive/superseded-files.js';
 export { ARCHIVE_STORE_LIMITS, ArchiveStore } from './archive/archive-store.js';
-export { WRITE_LIMITS } from './archive/data-builder.js';
+export { JOB_TABLE_BYTES_MAX, WRITE_LIMITS } from './archive/data-builder.js';
 export { ArchiveInputError } from './archive/input-error.js';
 export { mayBePending } from './archive/live-commands.js';
 export { writeArchiveFile } from './archive/write-archive-file.js';

@@ -35,6 +35,9 @@ export const WRITE_LIMITS: ArchiveWriteLimits = {
   bufferBytes: 32 * 1024 * 1024,
 };
 
+/** The `ArchiveJob.maxTableBytes` of a broker with enough memory. */
+export const JOB_TABLE_BYTES_MAX = 96 * 1024 * 1024;
+
 const EMPTY = Buffer.alloc(0);
 const NO_HEADER = Buffer.alloc(DATA_HEADER_BYTES);
 /** The memory for the facts of a command in an incomplete block. */

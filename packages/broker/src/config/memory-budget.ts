@@ -10,9 +10,10 @@ import { IDLE_PAGE_BYTES_MAX, MqError } from '@raftmq/base';
 import {
   ARCHIVE_STORE_LIMITS,
   commitLogSettings,
+  JOB_TABLE_BYTES_MAX,
   WRITE_BUFFER_MAX_BYTES,
+  WRITE_LIMITS,
 } from '@raftmq/broker-store';
-import { archiverLimits } from '../archive/write/options.js';
 import { timerSettings } from '../leader/timers/settings.js';
 import { stateSettings } from '../state/settings.js';
 
@@ -77,8 +78,8 @@ export function memoryBudget(settings: LimitSettings): MemoryBudget {
       filterBytes: scaled(ARCHIVE_STORE_LIMITS.filterBytes),
     },
     // A job comes on top of everything else, with a thread whose own memory does not shrink.
-    archiveBufferBytes: scaled(scale * archiverLimits.bufferBytes),
-    archiveTableBytes: scaled(scale * archiverLimits.maxTableBytes),
+    archiveBufferBytes: scaled(scale * WRITE_LIMITS.bufferBytes),
+    archiveTableBytes: scaled(scale * JOB_TABLE_BYTES_MAX),
   };
 }
 

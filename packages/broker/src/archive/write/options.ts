@@ -3,6 +3,7 @@ import {
   type ArchiveFiles,
   type ArchiveStore,
   type CommitLog,
+  JOB_TABLE_BYTES_MAX,
   type RunArchiveJob,
   WRITE_LIMITS,
 } from '@raftmq/broker-store';
@@ -21,7 +22,7 @@ export const archiverLimits = {
   /** The most log that one job reads, and the largest merged file. Small disks get less. */
   maxJobBytes: 128 * MIB,
   /** Many small messages or keys end a new file early. The next job continues there. */
-  maxTableBytes: 96 * MIB,
+  maxTableBytes: JOB_TABLE_BYTES_MAX,
   /** See `ArchiveJob.bufferBytes`. */
   bufferBytes: WRITE_LIMITS.bufferBytes,
   /** Less log than this is archived only for the age of its messages. */
