@@ -30,6 +30,7 @@ const LAYERS: Readonly<Record<string, readonly string[]>> = {
     'consumequeue',
     'messageindex',
     'archive',
+    'schema',
     'kv',
     'state-store',
     'install',

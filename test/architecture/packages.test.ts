@@ -66,6 +66,7 @@ describe('dependencies between packages', () => {
             ALLOWED_IMPORTS[name]!.includes(other) || (isTest(source) && other === 'simulator');
           const open =
             entryPoint === '/internal' ||
+            entryPoint === '/schema' ||
             (entryPoint === '/main' && name === 'start-scripts') ||
             (['/arguments', '/command-line'].includes(entryPoint ?? '') && name !== 'client') ||
             (entryPoint === '/testing' && isForTests(source));

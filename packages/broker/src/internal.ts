@@ -55,11 +55,6 @@ export { openBrokerState } from './state/recovery.js';
 export { stateSettings, type StateSettings } from './state/settings.js';
 export { type BrokerStateMachine } from './state/state-machine.js';
 export {
-  decodeClusterGroup,
-  decodeClusterTopic,
-  encodeClusterTopic,
-} from './state/tables/config-codec.js';
-export {
   isNewer,
   type MetadataRecord,
   type MetadataTable,

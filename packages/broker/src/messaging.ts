@@ -1,14 +1,20 @@
 import { MqError, type CancelSignal, type Page, type ShareUser } from '@raftmq/base';
+import { type ReplicaAddress } from '@raftmq/broker-store/schema';
 import {
   encodeReason,
   type LiteStart,
   type MessageFilter,
   type MessageType,
   type PublishMessage,
-  type RetryPolicy,
-  type TopicType,
 } from '@raftmq/protocol';
 
+export {
+  type ClusterTopic,
+  type ConsumeFrom,
+  type GroupConfig,
+  type ReplicaAddress,
+  type TopicConfig,
+} from '@raftmq/broker-store/schema';
 export { type PublishMessage, type BrokerGroupState, type TopicType } from '@raftmq/protocol';
 
 /** Bits of {@link TopicConfig.permission}. */
@@ -22,39 +28,11 @@ export function notAllowed(name: string, operation: 'readable' | 'writable'): Mq
   );
 }
 
-/**
- * A topic of this broker group, in the replicated state. Names are full names (`namespace%name`).
- */
-export interface TopicConfig {
-  readonly name: string;
-  readonly type: TopicType;
-  readonly queues: number;
-  /** {@link READABLE}, {@link WRITABLE}, both, or 0. */
-  readonly permission: number;
-  /** This many queues stay readable even if they are consumed. Above `queues`, or absent. */
-  readonly minReadQueues?: number;
-}
-
-/** An address of one replica: its internal or its advertised one. */
-export interface ReplicaAddress {
-  readonly nodeId: number;
-  readonly host: string;
-  readonly port: number;
-}
-
 /** Another broker group of the cluster, as it was last heard of. */
 export interface KnownBrokerGroup {
   readonly name: string;
   /** At their internal addresses, ascending by id. */
   readonly replicas: readonly ReplicaAddress[];
-}
-
-/** A topic as the whole cluster knows it. */
-export interface ClusterTopic {
-  /** `queues` is their number on each broker group that has any. */
-  readonly topic: TopicConfig;
-  /** Ascending names of the broker groups that have its queues; null = all, new ones too. */
-  readonly brokerGroups: readonly string[] | null;
 }
 
 /** How a topic change applies to the other broker groups. */
@@ -66,34 +44,6 @@ export interface TopicScope {
   /** Auto-created: a topic of the same name that was created elsewhere takes precedence. */
   readonly onDemand?: boolean;
 }
-
-/** A consumer group; a row of the replicated state. */
-export interface GroupConfig {
-  readonly name: string;
-  /** Ordered consumption. */
-  readonly fifo: boolean;
-  /** Deliveries before the dead-letter queue, the first one counted: 1 + retries. */
-  readonly maxAttempts: number;
-  /** Default: RocketMQ's list of retry delays. */
-  readonly retryPolicy?: RetryPolicy;
-  /**
-   * Where the group begins in a topic that it reads for the first time. Left out: at its first
-   * message.
-   */
-  readonly consumeFrom?: ConsumeFrom;
-  /** false = paused: nothing is delivered and polls keep waiting. Default: true. */
-  readonly consumeEnabled?: boolean;
-  /** The members share all lite topics of a LITE topic, without subscribing. Default: false. */
-  readonly liteWildcard?: boolean;
-}
-
-/**
- * `last`: after the newest message when the group first reads; `timestamp`: from that store time.
- */
-export type ConsumeFrom =
-  | { readonly kind: 'first' }
-  | { readonly kind: 'last' }
-  | { readonly kind: 'timestamp'; readonly timestampMs: number };
 
 /** One queue of a topic, as one consumer group sees it. */
 export interface GroupQueue {

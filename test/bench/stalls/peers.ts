@@ -3,7 +3,8 @@ import { randomBytes } from 'node:crypto';
 import { readdirSync, statSync } from 'node:fs';
 import { ClusterSecret } from '@raftmq/auth';
 import { assert } from '@raftmq/base';
-import { encodeClusterTopic, PEER_SERVICE } from '@raftmq/broker/internal';
+import { encodeClusterTopic } from '@raftmq/broker-store/schema';
+import { PEER_SERVICE } from '@raftmq/broker/internal';
 import {
   clientLimits,
   clientType,

@@ -1,5 +1,5 @@
+import { BinaryReader, BinaryWriter } from '@raftmq/broker-store/schema';
 import { QUOTA_LIMITS, type QuotaKind, type QuotaLimit } from '@raftmq/protocol';
-import { BinaryReader, BinaryWriter } from '../../state/common/binary.js';
 
 /** The limits that a quota sets. Infinity overrides a limit of the default quota. */
 export type Limits = Readonly<Partial<Record<QuotaLimit, number>>>;

@@ -1,8 +1,8 @@
 import { FORMAT_VERSION_MIN, MqError, type Logger } from '@raftmq/base';
+import { decodeClusterGroup, decodeClusterTopic } from '@raftmq/broker-store/schema';
 import { type peerProto } from '@raftmq/rpc';
 import { checkPlacementRecord, placementKey } from '../../leader/placement/placement-records.js';
 import { type ClusterMetadata } from '../../leader/metadata/cluster-metadata.js';
-import { decodeClusterGroup, decodeClusterTopic } from '../../state/tables/config-codec.js';
 import {
   isNewer,
   METADATA_BUCKETS,

@@ -25,6 +25,7 @@ import {
   countersOf,
   type HostPort,
 } from '@raftmq/base';
+import { decodeBrokerGroup, encodeBrokerGroup } from '@raftmq/broker-store/schema';
 import { internalAddressOf, type GroupRoute, type NameserverClient } from '@raftmq/protocol';
 import { type RoleStatus } from '@raftmq/raft';
 import { type RpcChannel } from '@raftmq/rpc';
@@ -32,7 +33,6 @@ import { newRecord, brokerGroupStateIn } from '../../leader/placement/placement-
 import { ClusterDeletions } from '../../leader/metadata/cluster-deletions.js';
 import { type ClusterMetadata } from '../../leader/metadata/cluster-metadata.js';
 import { type GroupFormat } from '../../leader/metadata/group-format.js';
-import { decodeBrokerGroup, encodeBrokerGroup } from '../../state/tables/config-codec.js';
 import { type MetadataRecord } from '../../state/tables/metadata-table.js';
 import { type ReplicaAddress } from '../../messaging.js';
 import { type PeerCalls } from '../peers/peer-calls.js';

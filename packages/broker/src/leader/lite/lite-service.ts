@@ -9,6 +9,7 @@
  */
 
 import { errorText, MqError, type CancelTimer, type Steps, Slicer } from '@raftmq/base';
+import { decodeStart, encodeStart, startKey } from '@raftmq/broker-store/schema';
 import { liteAction, type LiteStart, type TopicReader } from '@raftmq/protocol';
 import { type LiteSubscriptionChange } from '../../messaging.js';
 import {
@@ -17,7 +18,6 @@ import {
   LITE_START_OFFSET,
   type LiteSubscribe,
 } from '../../state/commands/lite.js';
-import { decodeStart, encodeStart, startKey } from '../../state/tables/config-codec.js';
 import { type GroupRow } from '../../state/tables/tables.js';
 import { type LiteClientRow, type LiteTopicRow } from '../../state/lite/lite-rows.js';
 import { type ConsumerTable } from '../consumers/consumer-table.js';

@@ -9,15 +9,15 @@
  */
 
 import { isMqError, Listeners, MqError } from '@raftmq/base';
-import { groupOfGroupTopic } from '@raftmq/protocol';
-import { type GroupConfig, type TopicConfig } from '../../messaging.js';
-import { commandRefusal, type Command } from '../../state/commands/index.js';
-import { type PutTopic } from '../../state/commands/topics.js';
 import {
   decodeClusterGroup,
   decodeClusterTopic,
   encodeClusterTopic,
-} from '../../state/tables/config-codec.js';
+} from '@raftmq/broker-store/schema';
+import { groupOfGroupTopic } from '@raftmq/protocol';
+import { type GroupConfig, type TopicConfig } from '../../messaging.js';
+import { commandRefusal, type Command } from '../../state/commands/index.js';
+import { type PutTopic } from '../../state/commands/topics.js';
 import {
   type MetadataRecord,
   type MetadataRow,

@@ -1,4 +1,4 @@
-import { BinaryReader, BinaryWriter } from '../../state/common/binary.js';
+import { BinaryReader, BinaryWriter } from '@raftmq/broker-store/schema';
 import { readLaneRule, writeLaneRule, type LaneRule } from '../../state/tables/lane-table.js';
 
 /** A lane as an operator wants it at every broker group: the value of its metadata record. */

@@ -1,5 +1,5 @@
 import { MqError } from '@raftmq/base';
-import { BinaryReader, BinaryWriter } from '../../state/common/binary.js';
+import { BinaryReader, BinaryWriter } from '@raftmq/broker-store/schema';
 import {
   isNewer,
   type MetadataRecord,

@@ -1,5 +1,6 @@
 import { type ConsumeQueueStore } from '@raftmq/broker-store';
 import { isMqError, MqError, type ShareUser } from '@raftmq/base';
+import { decodeBrokerGroup, decodeClusterTopic } from '@raftmq/broker-store/schema';
 import {
   type ClusterTopic,
   type GroupConfig,
@@ -8,7 +9,6 @@ import {
   type TopicConfig,
   type TopicScope,
 } from '../../messaging.js';
-import { decodeBrokerGroup, decodeClusterTopic } from '../../state/tables/config-codec.js';
 import { retainsOffsets } from '../../state/tables/metadata-table.js';
 import { type TopicRow } from '../../state/tables/tables.js';
 import { type Command } from '../../state/commands/index.js';

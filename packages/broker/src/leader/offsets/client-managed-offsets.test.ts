@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
+import { encodeBrokerGroup } from '@raftmq/broker-store/schema';
 import { ALL_MESSAGES, fifoBrokerGroup, storedBody } from '@raftmq/protocol';
-import { encodeBrokerGroup } from '../../state/tables/config-codec.js';
 import { METADATA_BUCKETS } from '../../state/tables/metadata-table.js';
 import { joinCluster, codeOf, ServiceFixture, testMessage } from '../../testing/service-fixture.js';
 import { settle } from '../../testing/single-node.js';

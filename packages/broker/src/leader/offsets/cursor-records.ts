@@ -4,8 +4,8 @@
  */
 
 import { isMqError, sleep } from '@raftmq/base';
+import { BinaryReader, BinaryWriter } from '@raftmq/broker-store/schema';
 import { type MergeMetadata } from '../../state/commands/metadata.js';
-import { BinaryReader, BinaryWriter } from '../../state/common/binary.js';
 import { VALUE_BYTES_MAX } from '../../state/tables/metadata-table.js';
 import { isBroadcasting } from '../consumers/client-kind.js';
 import { type ConsumerTable } from '../consumers/consumer-table.js';

@@ -10,6 +10,7 @@
 
 import { assert, MqError } from '@raftmq/base';
 import { type CommitLogReader } from '@raftmq/broker-store';
+import { decodeStart, encodeStart, startKey } from '@raftmq/broker-store/schema';
 import { groupOfGroupTopic, retryTopic, topicNotFound } from '@raftmq/protocol';
 import {
   type GroupQueue,
@@ -24,7 +25,6 @@ import {
   type QueuePlace,
   type ResetOffsets,
 } from '../../state/commands/offsets.js';
-import { decodeStart, encodeStart, startKey } from '../../state/tables/config-codec.js';
 import { namesEpoch } from '../../state/deliveries/group-deliveries.js';
 import { offsetAtPosition } from '../../state/search.js';
 import { type MetadataRecord } from '../../state/tables/metadata-table.js';

@@ -1,5 +1,5 @@
+import { BinaryReader, BinaryWriter } from '@raftmq/broker-store/schema';
 import { type BrokerGroupState, type TopicConfig } from '../../messaging.js';
-import { BinaryReader, BinaryWriter } from '../../state/common/binary.js';
 import {
   type MetadataRecord,
   type MetadataTable,

@@ -11,6 +11,7 @@
  */
 
 import { MqError, type Clock } from '@raftmq/base';
+import { decodeClusterTopic } from '@raftmq/broker-store/schema';
 import { fifoBrokerGroup, groupOfGroupTopic } from '@raftmq/protocol';
 import {
   type ClusterTopic,
@@ -20,7 +21,6 @@ import {
   type TopicConfig,
 } from '../../messaging.js';
 import { isLiteQueueId } from '../../state/lite/lite-queue-ids.js';
-import { decodeClusterTopic } from '../../state/tables/config-codec.js';
 import {
   isSameVersion,
   type MetadataRecord,

@@ -1,5 +1,5 @@
 import { errorText, PeriodicTask } from '@raftmq/base';
-import { decodeClusterTopic } from '../../state/tables/config-codec.js';
+import { decodeClusterTopic } from '@raftmq/broker-store/schema';
 import {
   isNewer,
   isSameVersion,

@@ -1,6 +1,6 @@
 import { beforeEach, expect, jest, test } from '@jest/globals';
+import { encodeBrokerGroup } from '@raftmq/broker-store/schema';
 import { fifoBrokerGroup, liteAction } from '@raftmq/protocol';
-import { encodeBrokerGroup } from '../../state/tables/config-codec.js';
 import { bodies, Leader, settings } from '../../testing/lite-fixture.js';
 import { joinCluster } from '../../testing/service-fixture.js';
 import { PLACEMENT_RECORD_KINDS } from '../placement/placement.js';

@@ -1,5 +1,5 @@
+import { BinaryReader, BinaryWriter } from '@raftmq/broker-store/schema';
 import { type peerProto } from '@raftmq/rpc';
-import { BinaryReader, BinaryWriter } from '../../state/common/binary.js';
 import { type MetadataTable } from '../../state/tables/metadata-table.js';
 
 /** The values of `diskRetention`, beginning with the one that deletes the least. Records store the index. */

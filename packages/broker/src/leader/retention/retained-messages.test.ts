@@ -1,8 +1,8 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { atOnce } from '@raftmq/base';
+import { encodeBrokerGroup } from '@raftmq/broker-store/schema';
 import { ALL_MESSAGES, liteAction, mirrorGroup } from '@raftmq/protocol';
 import { countRemainingData } from '../reassignment/remaining-data.js';
-import { encodeBrokerGroup } from '../../state/tables/config-codec.js';
 import { ServiceFixture, testMessage } from '../../testing/service-fixture.js';
 import { findRetained } from './retained-messages.js';
 

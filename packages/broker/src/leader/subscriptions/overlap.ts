@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto';
 import { type Steps, type ShareUser } from '@raftmq/base';
+import { BinaryReader, BinaryWriter } from '@raftmq/broker-store/schema';
 import {
   ALL_MESSAGES,
   filterOfKey,
@@ -7,7 +8,6 @@ import {
   type MessageFilter,
   type TopicReader,
 } from '@raftmq/protocol';
-import { BinaryReader, BinaryWriter } from '../../state/common/binary.js';
 import { VALUE_BYTES_MAX } from '../../state/tables/metadata-table.js';
 import { type Tables } from '../../state/tables/tables.js';
 import { RECONNECT_MARGIN_MS, SWEEP_INTERVAL_MS, WAIT_MS_MAX } from '../consumers/timings.js';

@@ -1,8 +1,8 @@
 import { describe, expect, jest, test } from '@jest/globals';
 import { MqError } from '@raftmq/base';
+import { encodeBrokerGroup } from '@raftmq/broker-store/schema';
 import { filterOfKey, storedBody } from '@raftmq/protocol';
 import { type PullMember, type PullRequest, type ReceiveRequest } from '../../messaging.js';
-import { encodeBrokerGroup } from '../../state/tables/config-codec.js';
 import { codeOf, ServiceFixture } from '../../testing/service-fixture.js';
 import { settle } from '../../testing/single-node.js';
 import { WAIT_MS_MAX } from '../consumers/timings.js';

@@ -14,7 +14,7 @@ import {
   type PolicyType,
   type User,
 } from '@raftmq/auth';
-import { BinaryReader, BinaryWriter } from '../../state/common/binary.js';
+import { BinaryReader, BinaryWriter } from '@raftmq/broker-store/schema';
 
 const FORMAT_VERSION = 1;
 const ENTRY_HASH_LENGTH = 22;

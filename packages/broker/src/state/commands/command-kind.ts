@@ -1,5 +1,5 @@
 import { type TermSink } from '@raftmq/broker-store';
-import { type BinaryReader, type BinaryWriter } from '../common/binary.js';
+import { type BinaryReader, type BinaryWriter } from '@raftmq/broker-store/schema';
 import { type Tables } from '../tables/tables.js';
 
 /** The tables, and the log entry that contains the command being applied. */

@@ -1,10 +1,10 @@
+import { type BinaryReader, type BinaryWriter } from '@raftmq/broker-store/schema';
 import {
   type DeliveryGrant,
   type DeliveryOrder,
   type DeliveryOutcome,
   type DeliveryRun,
 } from '../deliveries/delivery.js';
-import { type BinaryReader, type BinaryWriter } from '../common/binary.js';
 import { deliveryEpoch } from '../deliveries/group-deliveries.js';
 import { type DeliveryRow, type Tables } from '../tables/tables.js';
 import { type ApplyContext, type CommandKind } from './command-kind.js';

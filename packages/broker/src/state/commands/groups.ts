@@ -1,7 +1,7 @@
 import { MqError } from '@raftmq/base';
+import { readGroup, writeGroup } from '@raftmq/broker-store/schema';
 import { type GroupConfig } from '../../messaging.js';
 import { newDelivery } from '../deliveries/rows.js';
-import { readGroup, writeGroup } from '../tables/config-codec.js';
 import { GroupRow } from '../tables/tables.js';
 import { type ApplyContext, type CommandKind } from './command-kind.js';
 import { keepClosedLanes, keepRemnants, laneRefusal } from './lanes.js';

@@ -10,7 +10,7 @@
 
 import { MqError, readUInt32 } from '@raftmq/base';
 import { type TermSink } from '@raftmq/broker-store';
-import { BinaryReader, BinaryWriter } from '../common/binary.js';
+import { BinaryReader, BinaryWriter } from '@raftmq/broker-store/schema';
 import { type Tables } from '../tables/tables.js';
 import { setClusterSecretKind, type SetClusterSecret } from './cluster-secret.js';
 import { type ApplyContext, type CommandKind } from './command-kind.js';

@@ -1,3 +1,13 @@
+import {
+  type BinaryReader,
+  type BinaryWriter,
+  decodeClusterGroup,
+  decodeClusterTopic,
+  encodeClusterGroup,
+  encodeClusterTopic,
+  encodeStart,
+  startKey,
+} from '@raftmq/broker-store/schema';
 import { groupOfGroupTopic } from '@raftmq/protocol';
 import {
   type ClusterTopic,
@@ -5,15 +15,6 @@ import {
   type TopicConfig,
   type TopicType,
 } from '../../messaging.js';
-import { type BinaryReader, type BinaryWriter } from '../common/binary.js';
-import {
-  decodeClusterGroup,
-  decodeClusterTopic,
-  encodeStart,
-  startKey,
-  encodeClusterGroup,
-  encodeClusterTopic,
-} from '../tables/config-codec.js';
 import {
   isNewer,
   type MetadataRecord,

@@ -1,5 +1,5 @@
 import { MqError } from '@raftmq/base';
-import { type BinaryReader, type BinaryWriter } from '../common/binary.js';
+import { type BinaryReader, type BinaryWriter } from '@raftmq/broker-store/schema';
 import { newDelivery } from '../deliveries/rows.js';
 import { namesEpoch } from '../deliveries/group-deliveries.js';
 import { type GroupRow, type Tables, type TopicRow } from '../tables/tables.js';

@@ -1,6 +1,6 @@
 import { MqError } from '@raftmq/base';
+import { readTopic, writeTopic } from '@raftmq/broker-store/schema';
 import { type TopicConfig } from '../../messaging.js';
-import { readTopic, writeTopic } from '../tables/config-codec.js';
 import { CREATION_TIME_VERSION } from '../tables/table-rows.js';
 import { TopicRow } from '../tables/tables.js';
 import { type ApplyContext, type CommandKind } from './command-kind.js';

@@ -1,5 +1,5 @@
 import { assert } from '@raftmq/base';
-import { type BinaryReader } from '../common/binary.js';
+import { type BinaryReader } from '@raftmq/broker-store/schema';
 import {
   DeliverySnapshot,
   type SavedLease,

@@ -1,5 +1,5 @@
 import { type Steps } from '@raftmq/base';
-import { type BinaryWriter } from '../common/binary.js';
+import { type BinaryWriter } from '@raftmq/broker-store/schema';
 
 /** The expiry and renewal state of a lease. It is immutable, so that snapshots can share it. */
 export interface LeaseExpiry {

@@ -1,5 +1,5 @@
 import { type Steps } from '@raftmq/base';
-import { type DroppedRows } from '../common/row-format.js';
+import { type DroppedRows } from '@raftmq/broker-store/schema';
 import { isLiteQueueId } from '../lite/lite-queue-ids.js';
 import { deliveryRowSteps, newDelivery, writeDeliveryRow, type Delivery } from './rows.js';
 

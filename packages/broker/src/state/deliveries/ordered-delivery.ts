@@ -1,4 +1,4 @@
-import { type BinaryReader, type BinaryWriter } from '../common/binary.js';
+import { type BinaryReader, type BinaryWriter } from '@raftmq/broker-store/schema';
 import {
   type DeliveryGrant,
   type DeliveryHistory,

@@ -1,5 +1,5 @@
 import { atOnce, MqError, type Steps } from '@raftmq/base';
-import { BinaryReader, BinaryWriter } from '../common/binary.js';
+import { BinaryReader, BinaryWriter } from '@raftmq/broker-store/schema';
 import { ConcurrentDelivery } from './concurrent-delivery.js';
 import { writeSnapshot } from './concurrent-row.js';
 import { OrderedDelivery } from './ordered-delivery.js';

@@ -1,5 +1,4 @@
-import { BinaryWriter } from '../common/binary.js';
-import { openRow, rowVersion } from '../common/row-format.js';
+import { BinaryWriter, openRow, rowVersion } from '@raftmq/broker-store/schema';
 
 /** The number of newest offsets remembered per lite topic. */
 const TAIL_MAX = 4;

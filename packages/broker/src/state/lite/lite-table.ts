@@ -9,8 +9,8 @@
  */
 
 import { Listeners } from '@raftmq/base';
+import { type DroppedRows } from '@raftmq/broker-store/schema';
 import { fifoQueueId } from '@raftmq/protocol';
-import { type DroppedRows } from '../common/row-format.js';
 import { LiteHashCache } from './lite-hash-cache.js';
 import { LITE_QUEUE_ID_MIN } from './lite-queue-ids.js';
 import { LiteClientRow, LiteParentRow, LiteTopicRow } from './lite-rows.js';

@@ -5,9 +5,8 @@ import {
   type ArchiveFileInfo,
   type ArchivePart,
 } from '@raftmq/broker-store';
+import { type BinaryReader, BinaryWriter, openRow, rowVersion } from '@raftmq/broker-store/schema';
 import { isAfterLoss, membershipAfter, type Entry } from '@raftmq/raft';
-import { BinaryWriter, type BinaryReader } from '../common/binary.js';
-import { openRow, rowVersion } from '../common/row-format.js';
 import { BucketTable } from './bucket-table.js';
 import { type RowTracker } from './metadata-table.js';
 import { type Row } from './table-rows.js';

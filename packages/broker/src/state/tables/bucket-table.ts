@@ -1,6 +1,5 @@
 import { isLocation } from '@raftmq/broker-store';
-import { BinaryWriter } from '../common/binary.js';
-import { openRow, rowVersion } from '../common/row-format.js';
+import { BinaryWriter, openRow, rowVersion } from '@raftmq/broker-store/schema';
 import { type RowTracker } from './metadata-table.js';
 import { type Row } from './table-rows.js';
 

@@ -1,6 +1,5 @@
+import { BinaryWriter, openRow, rowVersion } from '@raftmq/broker-store/schema';
 import { ClockCorrections } from '@raftmq/protocol';
-import { BinaryWriter } from '../common/binary.js';
-import { openRow, rowVersion } from '../common/row-format.js';
 import { type Row } from './table-rows.js';
 
 /** The clock corrections of this broker group (ADR 0104). The row exists only after the first one. */

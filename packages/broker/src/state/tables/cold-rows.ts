@@ -1,7 +1,6 @@
 import { type Steps } from '@raftmq/base';
 import { type ColdRow, type RowChanges, type StateStore } from '@raftmq/broker-store';
-import { BinaryWriter } from '../common/binary.js';
-import { openRow, rowVersion } from '../common/row-format.js';
+import { BinaryWriter, openRow, rowVersion } from '@raftmq/broker-store/schema';
 
 /** The part of the store that holds cold rows. */
 export type ColdStore = Pick<StateStore, 'coldGet' | 'coldRange'>;

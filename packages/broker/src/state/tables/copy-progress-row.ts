@@ -1,5 +1,4 @@
-import { BinaryWriter } from '../common/binary.js';
-import { openRow, rowVersion } from '../common/row-format.js';
+import { BinaryWriter, openRow, rowVersion } from '@raftmq/broker-store/schema';
 
 /** How far a tool has copied one source into a topic. It is deleted with the topic. */
 export class CopyProgressRow {

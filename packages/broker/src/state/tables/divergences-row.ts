@@ -1,6 +1,5 @@
+import { BinaryWriter, openRow, rowVersion } from '@raftmq/broker-store/schema';
 import { entryType, isAfterLoss, type Entry } from '@raftmq/raft';
-import { BinaryWriter } from '../common/binary.js';
-import { openRow, rowVersion } from '../common/row-format.js';
 import { type Row, type SharedRow } from './table-rows.js';
 
 /** Beyond this limit, the oldest divergence is forgotten. */

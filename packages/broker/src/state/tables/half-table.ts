@@ -1,8 +1,7 @@
 import { assert } from '@raftmq/base';
-import { type BinaryReader, BinaryWriter } from '../common/binary.js';
+import { type BinaryReader, BinaryWriter, openRow, rowVersion } from '@raftmq/broker-store/schema';
 import { type DueItem } from '../common/due-queue.js';
 import { type ColdRows } from './cold-rows.js';
-import { openRow, rowVersion } from '../common/row-format.js';
 import { outcomeKey } from './transaction-ids.js';
 
 /** The attributes of a half message that are fixed when it is stored. */

@@ -1,6 +1,5 @@
 import { assert } from '@raftmq/base';
-import { type BinaryReader, BinaryWriter } from '../common/binary.js';
-import { openRow, rowVersion } from '../common/row-format.js';
+import { type BinaryReader, BinaryWriter, openRow, rowVersion } from '@raftmq/broker-store/schema';
 import { type RowTracker } from './metadata-table.js';
 import { type Row } from './table-rows.js';
 

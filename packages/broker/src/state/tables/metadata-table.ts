@@ -1,5 +1,4 @@
-import { type BinaryReader, BinaryWriter } from '../common/binary.js';
-import { openRow, rowVersion } from '../common/row-format.js';
+import { type BinaryReader, BinaryWriter, openRow, rowVersion } from '@raftmq/broker-store/schema';
 import { type RowTracker as LiteRowTracker } from '../lite/lite-table.js';
 import { IdHash, nameSalt } from './id-table.js';
 

@@ -1,5 +1,4 @@
-import { BinaryWriter } from '../common/binary.js';
-import { openRow, rowVersion } from '../common/row-format.js';
+import { BinaryWriter, openRow, rowVersion } from '@raftmq/broker-store/schema';
 import { type GroupRow, type Row } from './table-rows.js';
 
 /**

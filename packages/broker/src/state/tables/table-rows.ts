@@ -1,15 +1,20 @@
 import { checkFormatVersion, FORMAT_VERSION_MIN } from '@raftmq/base';
+import {
+  BinaryReader,
+  BinaryWriter,
+  OffsetRanges,
+  openRow,
+  QueueChanges,
+  rowVersion,
+  writeGroup,
+  writeTopic,
+} from '@raftmq/broker-store/schema';
 import { isGroupTopic } from '@raftmq/protocol';
 import { type GroupConfig, type TopicConfig } from '../../messaging.js';
-import { BinaryReader, BinaryWriter } from '../common/binary.js';
-import { openRow, rowVersion } from '../common/row-format.js';
 import { type LeaseSequence } from '../deliveries/delivery.js';
 import { GroupDeliveries } from '../deliveries/group-deliveries.js';
-import { writeGroup, writeTopic } from './config-codec.js';
 import { type CopyProgressRow } from './copy-progress-row.js';
-import { QueueChanges } from './queue-changes.js';
 import { nameSalt } from './id-table.js';
-import { OffsetRanges } from './offset-ranges.js';
 
 /** An in-memory row of the state. It is encoded for checkpoints and the state digest. */
 export interface Row {

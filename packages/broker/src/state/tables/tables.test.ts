@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
+import { BinaryWriter } from '@raftmq/broker-store/schema';
 import { MemoryStateStore } from '../../testing/single-node.js';
 import { GroupRow, Tables, TopicRow } from './tables.js';
-import { BinaryWriter } from '../common/binary.js';
 import { writeFileInfo } from './archive-table.js';
 
 test('the row of a group has its epoch', () => {

@@ -19,10 +19,10 @@ import {
   type Steps,
 } from '@raftmq/base';
 import { type RowChanges } from '@raftmq/broker-store';
+import { type DroppedRows, openRow, readGroup, readTopic } from '@raftmq/broker-store/schema';
 import { readDeliveryRow } from '../deliveries/rows.js';
 import { LiteTable } from '../lite/lite-table.js';
 import { ArchiveTable } from './archive-table.js';
-import { readGroup, readTopic } from './config-codec.js';
 import { type DeliveryRow, type SavedRow } from '../deliveries/group-deliveries.js';
 import { ColdRows, type ColdStore } from './cold-rows.js';
 import { copyProgressName, CopyProgressRow } from './copy-progress-row.js';
@@ -32,7 +32,6 @@ import { TermsRow } from './terms-row.js';
 import { HalfTable, type HalfRow } from './half-table.js';
 import { LaneTable } from './lane-table.js';
 import { MetadataTable, type RowTracker } from './metadata-table.js';
-import { openRow, type DroppedRows } from '../common/row-format.js';
 import { RetainedOffsetsRow } from './retained-offsets.js';
 import { GroupRow, QueueRow, SharedRow, TopicRow, type Row } from './table-rows.js';
 import { TimersRow, type TimerEffects } from './timers-row.js';

@@ -1,7 +1,6 @@
 import { type PositionRange } from '@raftmq/broker-store';
+import { BinaryWriter, openRow, rowVersion } from '@raftmq/broker-store/schema';
 import { type Entry } from '@raftmq/raft';
-import { BinaryWriter } from '../common/binary.js';
-import { openRow, rowVersion } from '../common/row-format.js';
 import { type Row } from './table-rows.js';
 
 /** Beyond this limit, the oldest term is forgotten. */

@@ -1,6 +1,5 @@
 import { assert } from '@raftmq/base';
-import { BinaryWriter } from '../common/binary.js';
-import { openRow, rowVersion } from '../common/row-format.js';
+import { BinaryWriter, openRow, rowVersion } from '@raftmq/broker-store/schema';
 
 /** Identifies a timer. */
 export interface TimerName {

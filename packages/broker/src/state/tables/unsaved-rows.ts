@@ -1,6 +1,6 @@
 import { RingQueue, type Steps } from '@raftmq/base';
 import { type RowChanges } from '@raftmq/broker-store';
-import { type DroppedRows } from '../common/row-format.js';
+import { type DroppedRows } from '@raftmq/broker-store/schema';
 import { isLarge, type SavedRow } from '../deliveries/group-deliveries.js';
 import { type GroupRow, type Row } from './table-rows.js';
 

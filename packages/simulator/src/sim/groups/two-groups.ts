@@ -7,12 +7,8 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import { type Prng } from '@raftmq/base';
-import {
-  decodeClusterGroup,
-  decodeClusterTopic,
-  type Command,
-  type MetadataRecord,
-} from '@raftmq/broker/internal';
+import { decodeClusterGroup, decodeClusterTopic } from '@raftmq/broker-store/schema';
+import { type Command, type MetadataRecord } from '@raftmq/broker/internal';
 import { isGroupTopic } from '@raftmq/protocol';
 import { type BrokerApplication } from '../broker/broker-application.js';
 import { BrokerLoad, clientNetwork, type ClusterContext } from '../broker/broker-load.js';

@@ -1,6 +1,6 @@
 import { describe, expect, test } from '@jest/globals';
 import { createPrng } from '@raftmq/base';
-import { BinaryReader, BinaryWriter } from '../common/binary.js';
+import { BinaryReader, BinaryWriter } from './binary.js';
 import { OffsetRanges } from './offset-ranges.js';
 
 describe('a set of offsets', () => {

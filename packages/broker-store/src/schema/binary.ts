@@ -2,8 +2,6 @@
  * The binary encoding of commands and state rows: bytes, varints and length-prefixed strings.
  *
  * Invariants: the encoding is a stable on-disk format, and every read is bounds-checked.
- *
- * Callers: state/commands, the row classes, and the metadata records of the leader.
  */
 
 import { assertSafeInteger, MqError, writeVarint } from '@raftmq/base';

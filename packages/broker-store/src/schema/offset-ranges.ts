@@ -1,4 +1,4 @@
-import { type BinaryReader, type BinaryWriter } from '../common/binary.js';
+import { type BinaryReader, type BinaryWriter } from './binary.js';
 
 /** The maximum number of ranges in one set. */
 const RANGES_MAX = 10_000;
