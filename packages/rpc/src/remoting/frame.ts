@@ -37,7 +37,6 @@ const LANGUAGES =
   'JAVA CPP DOTNET PYTHON DELPHI ERLANG RUBY OTHER HTTP GO PHP OMS RUST NODE_JS'.split(' ');
 
 const PREFIX_PLACEHOLDER = ' '.repeat(FRAME_PREFIX_BYTES);
-const JSON_END = `,"serializeTypeCurrentRPC":"JSON","version":${REMOTING_VERSION}}`;
 const NO_BODY = Buffer.alloc(0);
 /** Indexed by request code modulo a prime. */
 const fieldReaders = Array.from({ length: 17 }, () => new CompactFields());
@@ -54,18 +53,20 @@ export interface FrameContent {
 }
 
 /** The header fields that the transport sets. */
-interface Envelope {
+interface Framing {
   /** The request id, which the response repeats: a signed 32-bit integer. */
   readonly opaque: number;
   readonly flag: number;
   /** The header is binary, not JSON. */
   readonly compact: boolean;
+  /** Default: JAVA, because old clients do not know the newer languages. */
+  readonly language?: string;
+  /** Default: {@link REMOTING_VERSION}. */
+  readonly version?: number;
 }
 
 /** A received frame. */
-export interface Frame extends Required<Omit<FrameContent, 'page'>>, Envelope {
-  readonly language: string;
-  readonly version: number;
+export interface Frame extends Required<Omit<FrameContent, 'page'>>, Required<Framing> {
   readonly body: Buffer;
   /** The size of the whole frame. */
   readonly sizeBytes: number;
@@ -175,24 +176,24 @@ function decodeCompact(bytes: Buffer, bodyAt: number): Frame | null {
 }
 
 /**
- * Encodes a frame with the language JAVA, because old clients do not know the newer languages.
+ * Encodes a frame.
  *
- * @param envelope omitted for a frame that one broker forwards to another
+ * @param framing for a forwarded request, the client's frame, whose language and version it keeps
  * @returns a new Buffer
  * @throws MqError BAD_REQUEST for a field name that does not fit in a compact header
  */
 export function encodeFrame(
   content: FrameContent,
-  envelope: Envelope = { opaque: 0, flag: 0, compact: false },
+  framing: Framing = { opaque: 0, flag: 0, compact: false },
 ): Buffer {
-  return Buffer.concat([frameHead(content, envelope), content.body ?? NO_BODY].flat());
+  return Buffer.concat([frameHead(content, framing), content.body ?? NO_BODY].flat());
 }
 
 /** All of a frame that comes before its body. */
-export function frameHead(content: FrameContent, envelope: Envelope): Buffer {
-  const head = envelope.compact ? compactHead(content, envelope) : jsonHead(content, envelope);
+export function frameHead(content: FrameContent, framing: Framing): Buffer {
+  const head = framing.compact ? compactHead(content, framing) : jsonHead(content, framing);
   writeInt32(head, head.length - 4 + bodySizeBytes(content), 0);
-  writeInt32(head, (Number(envelope.compact) << 24) | (head.length - FRAME_PREFIX_BYTES), 4);
+  writeInt32(head, (Number(framing.compact) << 24) | (head.length - FRAME_PREFIX_BYTES), 4);
   return head;
 }
 
@@ -203,25 +204,25 @@ export function bodySizeBytes({ body = NO_BODY }: FrameContent): number {
 
 function jsonHead(
   { code, fields = {}, remark = '' }: FrameContent,
-  { flag, opaque }: Envelope,
+  { flag, opaque, language = 'JAVA', version = REMOTING_VERSION }: Framing,
 ): Buffer {
   const remarkField = remark === '' ? '' : `,"remark":${JSON.stringify(remark)}`;
   return Buffer.from(
-    `${PREFIX_PLACEHOLDER}{"code":${code},"extFields":${JSON.stringify(fields)},"flag":${flag},"language":"JAVA","opaque":${opaque}${remarkField}${JSON_END}`,
+    `${PREFIX_PLACEHOLDER}{"code":${code},"extFields":${JSON.stringify(fields)},"flag":${flag},"language":"${language}","opaque":${opaque}${remarkField},"serializeTypeCurrentRPC":"JSON","version":${version}}`,
   );
 }
 
 function compactHead(
   { code, fields = {}, remark = '' }: FrameContent,
-  { flag, opaque }: Envelope,
+  { flag, opaque, language = 'JAVA', version = REMOTING_VERSION }: Framing,
 ): Buffer {
   let length = remark.length;
   for (const name in fields) length += 2 + name.length + fields[name]!.length;
   // A character takes three bytes at most.
   const header = Buffer.allocUnsafe(FRAME_PREFIX_BYTES + COMPACT_FIXED_BYTES + 3 * length);
   writeInt16(header, code, 8);
-  header[10] = 0;
-  writeInt16(header, REMOTING_VERSION, 11);
+  header[10] = LANGUAGES.indexOf(language);
+  writeInt16(header, version, 11);
   writeInt32(header, opaque, 13);
   writeInt32(header, flag, 17);
   const fieldsAt = writeSized(header, 21, 4, remark) + 4;

@@ -45,8 +45,8 @@ export class RefusedFrames {
         Buffer.from(`"${name}":${JSON.stringify(value)}`),
       ),
     };
-    const envelope = { opaque: WIDEST_OPAQUE, flag: frameFlag.RESPONSE, compact };
-    this.#response = frameHead(refusal.response, envelope);
+    const framing = { opaque: WIDEST_OPAQUE, flag: frameFlag.RESPONSE, compact };
+    this.#response = frameHead(refusal.response, framing);
     const digits = String(WIDEST_OPAQUE);
     const digitsAt = this.#response.indexOf(digits, FRAME_PREFIX_BYTES);
     this.#lastDigitAt = digitsAt + digits.length - 1;
