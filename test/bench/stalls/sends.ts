@@ -262,7 +262,7 @@ export const SEND_ROWS: Rows = {
   'grpc/SendMessage:pipelined': grpcPipeline(PIPELINED, 1),
   'grpc/EndTransaction': grpcAfterSend('EndTransaction'),
   'grpc/RecallMessage': grpcAfterSend('RecallMessage'),
-  'peer/ForwardFrame': forwarded(javaBatch),
+  'peer/ForwardRemoting': forwarded(javaBatch),
   'peer/ForwardCalls': forwarded(remotingPipeline),
   'peer/ForwardCalls:batches': forwarded(grpcPipeline(1_024, 16)),
 };

@@ -200,7 +200,7 @@ const PEER_ROWS: Record<string, Row> = {
   KeepPartialCopies: 'B',
   AwaitApplied: 'B',
   ReadUserRecords: 'B',
-  ForwardFrame: 'B',
+  ForwardRemoting: 'B',
   ForwardCalls: 'B',
   FindRemotingClients: 'B',
   AskRemotingClient: 'B',

@@ -48,7 +48,7 @@ const REQUESTS: Readonly<Record<Exclude<WorkClass, 'background'>, Requests>> = {
       'UPDATE_CONSUMER_OFFSET',
     ],
     // Sends are forwarded in bundles, so most single frames are pulls.
-    peer: ['ForwardFrame'],
+    peer: ['ForwardRemoting'],
   },
   clients: {
     grpc: [

@@ -81,6 +81,20 @@ export declare namespace peerProto {
     /** The replica's effective retentionDiskPercent, and its diskRefusePercent. */ readonly cleanupPercent: number;
     readonly refusePercent: number;
   }
+  /** What the client's replica knows about a forwarded request (docs/internals/formats/envelope.md). */
+  interface Envelope {
+    /** The password of a request that creates or updates a user; empty if it sets none. */ readonly encryptedPassword: Buffer;
+    /** From the last heartbeat of a remoting consumer; empty if it does not name the consumer group. */ readonly clientId: string;
+    readonly messageModel: string;
+    readonly consumeType: string;
+    /** From that heartbeat, or as the client has just reported it. */ readonly consumeFromWhere: string;
+    /** The filter of a pull that names none. */ readonly filter: PullFilter | null;
+    /** The pull has spent its polling time waiting for a heartbeat. */ readonly hasPolled: boolean;
+    /** A broadcasting push consumer pulls from what was the end of the queue. */ readonly startsAtEnd: boolean;
+    /** What the forwarding follower has read for a pull. */ readonly followerRead: FollowerRead | null;
+    /** The maxReconsumeTimes of a POP consumer: infinite if it enforces none, and absent if unknown. */ readonly retryLimit?: number;
+    /** The POP consumer must get one message at a time. */ readonly popsSingly: boolean;
+  }
   interface FindProducersRequest {
     /** Full name. */ readonly topic: string;
     readonly countMax: number;
@@ -92,11 +106,21 @@ export declare namespace peerProto {
     /** If set, only clients whose user may publish to this topic. */ readonly publishesTo: string;
   }
   interface FindRemotingClientsResponse { readonly clients: readonly RemotingClientInfo[]; }
+  interface FollowerRead { readonly topicEpoch: number; readonly nextOffset: number; readonly count: number; readonly sizeBytes: number; }
   interface ForwardCallsRequest {
     /** The method of all calls: /package.Service/Method. */ readonly path: string;
     /** At most 512. */ readonly calls: readonly BundledCall[];
   }
   interface ForwardCallsResponse { readonly results: readonly BundledResult[]; }
+  interface ForwardRemotingRequest {
+    /** The client's frame, as in docs/internals/formats/remoting.md. */ readonly frame: Buffer;
+    /** Identifies the client's connection: host:port/suffix. */ readonly connectionId: string;
+    /** Absent if it is empty. */ readonly envelope: Envelope | null;
+  }
+  interface ForwardRemotingResponse {
+    readonly frame: Buffer;
+    /** Absent if it is empty. */ readonly envelope: ResponseEnvelope | null;
+  }
   interface GetFeaturesRequest { }
   interface GetFeaturesResponse {
     /** The version of the build. */ readonly version: string;
@@ -263,7 +287,7 @@ export declare namespace peerProto {
     /** The build and the format versions of this replica. */ GetFeatures: { kind: 'unary'; request: GetFeaturesRequest; response: GetFeaturesResponse };
     /** Waits up to 1 s until this replica has applied an entry, and returns its position. */ AwaitApplied: { kind: 'unary'; request: AwaitAppliedRequest; response: AwaitAppliedResponse };
     /** From a replica of any broker group that has no leader: the records of users that it may lack. */ ReadUserRecords: { kind: 'unary'; request: ReadUserRecordsRequest; response: ReadUserRecordsResponse };
-    /** To the leader: executes a forwarded remoting request. Fails with UNAVAILABLE on a follower. */ ForwardFrame: { kind: 'unary'; request: RemotingFrame; response: RemotingFrame };
+    /** To the leader: executes a forwarded remoting request. Fails with UNAVAILABLE on a follower. */ ForwardRemoting: { kind: 'unary'; request: ForwardRemotingRequest; response: ForwardRemotingResponse };
     /** To the leader: executes forwarded unary calls, and streams their results as they finish. */ ForwardCalls: { kind: 'serverStream'; request: ForwardCallsRequest; response: ForwardCallsResponse };
     /** The remoting clients that are connected to this replica. */ FindRemotingClients: { kind: 'unary'; request: FindRemotingClientsRequest; response: FindRemotingClientsResponse };
     /** Writes a request to a remoting client of this replica. */ AskRemotingClient: { kind: 'unary'; request: AskRemotingClientRequest; response: RemotingFrame };
@@ -288,6 +312,11 @@ export declare namespace peerProto {
     /** Verifies the first entries of a range of the log, for a replica that is about to discard its own copy. */ VerifyLog: { kind: 'unary'; request: ArchiveGap; response: VerifyLogResponse };
     /** Makes this replica fetch archive files, even if its catalog does not list them yet. */ HoldArchiveFiles: { kind: 'unary'; request: HoldArchiveFilesRequest; response: HoldArchiveFilesResponse };
     /** Keeps the local files and segments of ranges that an operator gives up, in `archive.damaged`. */ KeepPartialCopies: { kind: 'unary'; request: KeepPartialCopiesRequest; response: KeepPartialCopiesResponse };
+  }
+  interface PullFilter {
+    /** TAG or SQL92. */ readonly expressionType: string;
+    readonly subString: string;
+    /** The consumer's last heartbeat has the same filter. */ readonly isDeclared: boolean;
   }
   interface PullPosition { readonly group: string; readonly topic: string; readonly queueId: number; readonly offset: number; }
   interface ReadArchivePartRequest {
@@ -352,6 +381,12 @@ export declare namespace peerProto {
     readonly diskRetention: string;
   }
   interface ReportRetentionResponse { }
+  /** What the leader tells the client's replica with a response. The client does not get it. */
+  interface ResponseEnvelope {
+    /** A one-way send has failed for a reason that can pass soon. */ readonly isTransient: boolean;
+    /** This broker group does not have the delayed message that a send cancels. */ readonly lacksTimer: boolean;
+    /** The leader agrees with `Envelope.follower_read`, and sends no messages. */ readonly acceptsFollowerRead: boolean;
+  }
   interface RetryRepairRequest { }
   interface RetryRepairResponse { }
   interface SampleRow {

@@ -10,11 +10,9 @@ import { BoundedMap } from '@raftmq/base';
 import { type RemotingConnection } from '@raftmq/rpc';
 import { ROUND_TRIP_MS } from '../../leader/consumers/timings.js';
 import { type GroupQueue } from '../../messaging.js';
-import { type Call, type RemotingServices } from './call.js';
+import { addToEnvelope, type Call, type RemotingServices } from './call.js';
 import { awaitHeartbeat } from './start-position.js';
 
-/** Tells the leader that a broadcasting push consumer pulls from what was the end of the queue. */
-const AT_END_FIELD = 'raftmqStartsAtEnd';
 /** A client finds a queue within a minute. An older queue is not checked, because that asks all brokers. */
 const FIRST_MESSAGE_AGE_MS_MAX = 10 * 60_000;
 const QUEUES_PER_CONNECTION_MAX = 4_096;
@@ -54,7 +52,7 @@ export function noteEndQuery(
 }
 
 /**
- * Sets the field that {@link startsAtEnd} reads. A consumer can pull from a new broker group before its
+ * Sets `startsAtEnd` in the envelope. A consumer can pull from a new broker group before its
  * first heartbeat there, so that pull waits briefly.
  * @param commits whether the pull commits an offset, which that of a broadcasting consumer never does
  * @returns undefined unless the pull must wait
@@ -65,32 +63,28 @@ export function markStartAtEnd(
   connection: RemotingConnection,
   commits: boolean,
 ): Promise<void> | void {
-  const { request, fields } = call;
-  // Only a replica may set this field.
-  if (request.fields[AT_END_FIELD] !== undefined)
-    Object.assign(request.fields, { [AT_END_FIELD]: 'false' });
   if (commits) return;
-  if (fields.text('consumeType', '') === '' && starts.get(connection)?.asked.has(keyOf(call)))
+  if (call.envelope.consumeType === '' && starts.get(connection)?.asked.has(keyOf(call)))
     return awaitHeartbeat(services, call, connection).then(() => notePull(call, connection));
   notePull(call, connection);
 }
 
 function notePull(call: Call, connection: RemotingConnection): void {
-  const { request, fields } = call;
-  if (fields.text('messageModel', '') !== 'BROADCASTING') return;
-  if (fields.text('consumeType', '') !== 'CONSUME_PASSIVELY') return;
+  const { envelope, fields } = call;
+  if (envelope.messageModel !== 'BROADCASTING') return;
+  if (envelope.consumeType !== 'CONSUME_PASSIVELY') return;
   const { asked, firstPulls } = startsOf(connection);
   const key = `${fields.group()} ${keyOf(call)}`;
   const offset = fields.integer('queueOffset');
   // A pull that fails is repeated with the same offset.
   const isAtEnd = firstPulls.has(key) ? firstPulls.get(key) === offset : asked.has(keyOf(call));
   firstPulls.set(key, isAtEnd ? offset : null);
-  if (isAtEnd) Object.assign(request.fields, { [AT_END_FIELD]: 'true' });
+  if (isAtEnd) addToEnvelope(call, { startsAtEnd: true });
 }
 
 /** On the leader: whether {@link skipsAddedQueue} must check this pull. */
-export function startsAtEnd({ fields }: Call): boolean {
-  return fields.flag(AT_END_FIELD) && fields.integer('queueOffset') > 0;
+export function startsAtEnd({ envelope, fields }: Call): boolean {
+  return envelope.startsAtEnd && fields.integer('queueOffset') > 0;
 }
 
 /**
@@ -99,7 +93,7 @@ export function startsAtEnd({ fields }: Call): boolean {
  */
 export async function skipsAddedQueue(
   services: RemotingServices,
-  { fields }: Call,
+  { envelope }: Call,
   { group, topic, queueId }: GroupQueue,
 ): Promise<boolean> {
   const { stored, clock, peers, registry, messaging } = services;
@@ -118,5 +112,5 @@ export async function skipsAddedQueue(
     ...registry.members(group),
     ...near.flatMap(({ response }) => response.members),
     ...far.flat().flatMap((response) => response?.members ?? []),
-  ].some((one) => one.clientId === fields.text('clientId', '') && one.connectedMs > ageMs);
+  ].some((one) => one.clientId === envelope.clientId && one.connectedMs > ageMs);
 }

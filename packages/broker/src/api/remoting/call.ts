@@ -4,14 +4,11 @@ import {
   checkGroupName,
   groupOfGroupTopic,
   isPopRetryTopic,
-  remotingSdk,
   type requestCode,
   retryTopic,
   type StoredHost,
   SUCCESS,
   type Values,
-  ZLIB_READER,
-  type BodyReader,
   TRACE_TOPIC,
 } from '@raftmq/protocol';
 import { type RaftStatus } from '@raftmq/raft';
@@ -19,8 +16,10 @@ import {
   type CallContext,
   type Frame,
   type FrameContent,
+  type peerProto,
   type RemotingConnection,
 } from '@raftmq/rpc';
+import { type Envelope } from '../../cluster/forwarding/envelope.js';
 import { type OrderlyLocks } from '../../cluster/peers/orderly-locks.js';
 import { type LiveSettings } from '../../config/live-settings.js';
 import { type MessageQueries } from '../../leader/query/message-queries.js';
@@ -68,7 +67,10 @@ export interface RemotingServices extends ApiServices {
 /** One remoting request. */
 export interface Call {
   readonly request: Frame;
+  /** The header fields, as the client has sent them. */
   readonly fields: Values;
+  /** What the client's replica knows about the request; see {@link addToEnvelope}. */
+  envelope: Envelope;
   /** `host:port` of the client. */
   readonly peer: string;
   /** The client, also when another replica forwarded the request. */
@@ -85,9 +87,14 @@ export interface Call {
   readonly slicer?: Slicer;
 }
 
-type Response = FrameContent | Promise<FrameContent>;
+/** A response, and what the leader tells only the client's replica. */
+export interface Reply extends FrameContent {
+  readonly envelope?: Partial<peerProto.ResponseEnvelope> | undefined;
+}
 
-export type RunAt = (brokerGroup: string, call: Call) => Promise<FrameContent>;
+type Response = Reply | Promise<Reply>;
+
+export type RunAt = (brokerGroup: string, call: Call) => Promise<Reply>;
 
 /** The handler of one request code. A thrown error becomes the response. */
 export type Method = {
@@ -110,13 +117,13 @@ export type Method = {
       readonly atLeader: (services: RemotingServices, call: Call) => Response;
       /**
        * Runs before `atLeader`, on the replica that the client is connected to.
-       * @returns fields to add to the request
+       * @returns what to add to the envelope
        */
       readonly before?: (
         services: RemotingServices,
         call: Call,
         connection: RemotingConnection,
-      ) => Frame['fields'] | Promise<Frame['fields']> | void;
+      ) => Partial<Envelope> | Promise<Partial<Envelope>> | void;
       /**
        * Runs after `before`, for a request that may belong to other broker groups.
        * @param runAt runs `atLeader` at the leader of a broker group
@@ -129,7 +136,7 @@ export type Method = {
       readonly atFollower?: (
         services: RemotingServices,
         call: Call,
-        forward: () => Promise<FrameContent>,
+        forward: () => Promise<Reply>,
       ) => Response;
       /** The request stores messages, so it always reserves memory. */
       readonly stores?: true;
@@ -170,22 +177,6 @@ export async function putClusterWide(
     ...warnings,
     ...(records.length === 0 ? [] : await users.sync.propagate(records)),
   ]);
-}
-
-/** Marks a forwarded request of a client that reads only zlib. */
-const ZLIB_ONLY_FIELD = 'raftmqZlibOnly';
-
-/** What the sender of a request can decompress. */
-export function remotingReader(request: Frame): BodyReader {
-  return request.fields[ZLIB_ONLY_FIELD] === undefined
-    ? remotingSdk.bodyReader(request)
-    : ZLIB_READER;
-}
-
-/** A `before` step for responses with messages: forwarding replaces the language and version. */
-export function noteReader(_: RemotingServices, { request }: Call): void {
-  if (remotingReader(request) === ZLIB_READER)
-    Object.assign(request.fields, { [ZLIB_ONLY_FIELD]: 'true' });
 }
 
 /**
@@ -278,18 +269,18 @@ export async function openGroupTopic(
   await createOnDemand(services, caller, topic, 'NORMAL');
 }
 
-/** Adds to a request what only the client's own replica knows about the client. */
-export function identify(
-  { registry }: RemotingServices,
-  { request, fields, connectionId }: Call,
-): void {
-  const group = fields.text('consumerGroup', '');
-  const membership = registry.remoting.membership(connectionId, group);
+/** Replaces the envelope instead of changing it, because requests share the empty one. */
+export function addToEnvelope(call: Call, more: Partial<Envelope>): void {
+  call.envelope = { ...call.envelope, ...more };
+}
+
+/** Adds to the envelope what the client's last heartbeat says about its consumer group. */
+export function identify({ registry }: RemotingServices, call: Call): void {
+  const { fields, connectionId } = call;
+  const membership = registry.remoting.membership(connectionId, fields.text('consumerGroup', ''));
   registry.remoting.used(connectionId);
-  Object.assign(request.fields, {
-    clientId: membership === undefined ? '' : registry.remoting.clientId(connectionId),
-    messageModel: membership?.messageModel ?? '',
-    consumeType: membership?.consumeType ?? '',
-    consumeFromWhere: membership?.consumeFromWhere ?? '',
-  });
+  if (membership === undefined) return;
+  const { messageModel, consumeType, consumeFromWhere } = membership;
+  const clientId = registry.remoting.clientId(connectionId);
+  addToEnvelope(call, { clientId, messageModel, consumeType, consumeFromWhere });
 }

@@ -14,19 +14,15 @@ import {
   type SendHeader,
   type SendPart,
 } from '@raftmq/protocol';
-import { type FrameContent } from '@raftmq/rpc';
-import { type Call, type RemotingServices, type RunAt } from './call.js';
+import { type Call, type RemotingServices, type Reply, type RunAt } from './call.js';
 import { timeWait } from './send-waits.js';
-
-/** Marks the response of a broker group that does not have the message. */
-const NO_TIMER_FIELD = 'raftmqNoTimer';
 
 /** A `route` step: producers rotate over the broker groups, so any of them may have the message. */
 export function routeCancellation(
   services: RemotingServices,
   call: Call,
   runAt: RunAt,
-): Promise<FrameContent> | null {
+): Promise<Reply> | null {
   const { fields } = call.request;
   if (!(fields['i'] ?? fields['properties'] ?? '').includes(propertyName.TIMER_CANCEL)) return null;
   const { topic, properties, isBatch } = decodeSendHeader(call.request);
@@ -43,8 +39,8 @@ export function routeCancellation(
 async function cancelEverywhere(
   { directory, ownGroup, messaging: { metadata } }: RemotingServices,
   topic: string,
-  cancelAt: (brokerGroup: string) => Promise<FrameContent>,
-): Promise<FrameContent> {
+  cancelAt: (brokerGroup: string) => Promise<Reply>,
+): Promise<Reply> {
   const routed = (await directory.groupsOf(topic)).map(({ group }) => group);
   // A broker group that is down has no route.
   const listed = metadata.clusterTopic(topic)?.brokerGroups;
@@ -56,7 +52,7 @@ async function cancelEverywhere(
     );
   const responses = await Promise.all(
     [...new Set([ownGroup, ...routed, ...known])].map((group) =>
-      cancelAt(group).catch((error: unknown) => {
+      cancelAt(group).catch((error: unknown): Reply => {
         if (!isMqError(error)) throw error;
         const failure = failureResponse(error);
         return {
@@ -66,7 +62,7 @@ async function cancelEverywhere(
       }),
     ),
   );
-  const relevant = responses.filter(({ fields }) => fields?.[NO_TIMER_FIELD] === undefined);
+  const relevant = responses.filter(({ envelope }) => envelope?.lacksTimer !== true);
   if (relevant.length > 0)
     return relevant.find(({ code }) => code !== responseCode.SUCCESS) ?? relevant[0]!;
   return { code: responses[0]!.code, remark: responses.map(({ remark }) => remark).join('. ') };
@@ -82,7 +78,7 @@ export async function cancelTimer(
   header: SendHeader,
   { properties }: SendPart,
   user: ShareUser,
-): Promise<FrameContent> {
+): Promise<Reply> {
   const { messaging, stored, clock, ownGroup } = services;
   const { topic } = header;
   const name = propertyName.TIMER_CANCEL;
@@ -98,7 +94,7 @@ export async function cancelTimer(
       'RECALL_FAILED',
       `${name} names no pending message of topic ${topic} at broker group ${ownGroup}: ${messageId}; check the ID, and cancel a message before it is due`,
     );
-    return { ...failureResponse(error), fields: { [NO_TIMER_FIELD]: 'true' } };
+    return { ...failureResponse(error), envelope: { lacksTimer: true } };
   }
   await messaging.timers.recallTimers(timers);
   return fieldsResponse({

@@ -10,11 +10,8 @@
 import { followerBrokerId } from '@raftmq/protocol';
 import { currentFollowers } from '../../cluster/peers/current-followers.js';
 import { toolOptionsOf } from '../../leader/metadata/tool-options.js';
-import { type FollowerRead, type GroupQueue } from '../../messaging.js';
-import { type Call, type RemotingServices } from './call.js';
-
-/** In a forwarded pull: the {@link FollowerRead}. In the response: the leader agrees with it. */
-export const FOLLOWER_READ_FIELD = 'raftmqFollowerRead';
+import { type GroupQueue } from '../../messaging.js';
+import { type RemotingServices } from './call.js';
 
 /** Whether a follower should read the message at this offset. */
 export function isFarBehind(
@@ -42,16 +39,4 @@ export function suggestedBrokerId(
   if (preferredId > 1 && ids.includes(preferredId)) return preferredId;
   // A queue stays at one follower, whose page cache then reads ahead.
   return ids[queue.queueId % ids.length] ?? 0;
-}
-
-export function encodeFollowerRead(read: FollowerRead): string {
-  return [read.topicEpoch, read.nextOffset, read.count, read.sizeBytes].join(' ');
-}
-
-/** What the forwarding follower has read; undefined if it has read nothing. */
-export function followerReadOf({ fields }: Call): FollowerRead | undefined {
-  const text = fields.text(FOLLOWER_READ_FIELD, '');
-  if (text === '') return undefined;
-  const [topicEpoch = -1, nextOffset = 0, count = 0, sizeBytes = 0] = text.split(' ').map(Number);
-  return { topicEpoch, nextOffset, count, sizeBytes };
 }

@@ -10,9 +10,10 @@
  */
 
 import { MqError } from '@raftmq/base';
-import { parsePopReceipt, remotingSdk, type Values } from '@raftmq/protocol';
-import { type Frame, type RemotingConnection } from '@raftmq/rpc';
+import { parsePopReceipt, remotingSdk } from '@raftmq/protocol';
+import { type RemotingConnection } from '@raftmq/rpc';
 import { type Membership } from '../../cluster/clients/remoting-clients.js';
+import { type Envelope } from '../../cluster/forwarding/envelope.js';
 import { type Call, type RemotingServices } from './call.js';
 import { askRunningInfo } from './running-info.js';
 
@@ -22,18 +23,17 @@ import { askRunningInfo } from './running-info.js';
  */
 export type RetryLimit = number | null;
 
-/** Carries the limit from the client's replica to the leader. */
-const LIMIT_FIELD = 'raftmqRetryLimit';
-const NO_LIMIT = 'none';
+type LimitFields = Partial<Pick<Envelope, 'retryLimit' | 'popsSingly'>>;
+
 /** At this number of groups, a connection's limits are forgotten, and asked for again. */
 const GROUPS_MAX = 1_024;
 /** The client reads its clock once to accept a listener's result, and again to judge the age. */
 const AGE_MARGIN_MS = 60_000;
 
 /** Each heartbeat replaces the membership, so the client is then asked again. */
-const ofMembers = new WeakMap<Membership, Promise<Frame['fields']>>();
+const ofMembers = new WeakMap<Membership, Promise<LimitFields>>();
 /** By connection and consumer group, until the client's next heartbeat. */
-const ofOthers = new WeakMap<RemotingConnection, Map<string, Promise<Frame['fields']>>>();
+const ofOthers = new WeakMap<RemotingConnection, Map<string, Promise<LimitFields>>>();
 /** By connection and consumer group, while a question for acknowledgments is in flight. */
 const confirmations = new WeakMap<RemotingConnection, Map<string, Confirmation>>();
 
@@ -43,17 +43,17 @@ interface Confirmation {
   isSent: boolean;
 }
 
-/** A `before` step: the fields that {@link retryLimitOf} reads. */
+/** A `before` step: what the envelope of a POP says about the limit. */
 export function retryLimitFields(
   { registry }: RemotingServices,
   { fields, connectionId }: Call,
   connection: RemotingConnection,
-): Frame['fields'] | Promise<Frame['fields']> {
+): LimitFields | Promise<LimitFields> {
   const group = fields.group();
   const membership = registry.remoting.membership(connectionId, group);
   // A push consumer that has reconnected, or is behind Apache's proxy, has no membership.
   if (membership === undefined && fields.integer('pollTime', 0) !== remotingSdk.pop.pollingMs)
-    return { [LIMIT_FIELD]: NO_LIMIT };
+    return { retryLimit: Infinity };
   return reportedFields(connection, group, membership);
 }
 
@@ -61,17 +61,17 @@ export function retryLimitFields(
  * At the limit 0, the client can throw while it reports a failure. It then counts the rest of the
  * listener's batch as in flight forever, and stops polling. A batch of one has no rest.
  */
-function fieldsOf(limit: RetryLimit, consumesSingly: boolean): Frame['fields'] {
-  const mayStall = (limit ?? 0) <= 0 && !consumesSingly;
-  return { [LIMIT_FIELD]: String(limit ?? ''), ...(mayStall ? { maxMsgNums: '1' } : {}) };
+function fieldsOf(limit: RetryLimit, consumesSingly: boolean): LimitFields {
+  const popsSingly = (limit ?? 0) <= 0 && !consumesSingly;
+  return limit === null ? { popsSingly } : { retryLimit: limit, popsSingly };
 }
 
 function reportedFields(
   connection: RemotingConnection,
   group: string,
   membership: Membership | undefined,
-): Promise<Frame['fields']> {
-  const ask = (): Promise<Frame['fields']> =>
+): Promise<LimitFields> {
+  const ask = (): Promise<LimitFields> =>
     askRunningInfo(connection, group).then(
       ({ retriesMax, consumesSingly }) => fieldsOf(retriesMax, consumesSingly),
       () => fieldsOf(null, false),
@@ -96,7 +96,7 @@ export function confirmRetryLimit(
   { registry, probe }: RemotingServices,
   { fields, connectionId }: Call,
   connection: RemotingConnection,
-): Promise<Frame['fields']> | void {
+): Promise<LimitFields> | void {
   const { minRetryLimit } = parsePopReceipt(fields.text('extraInfo'));
   if (minRetryLimit === 0) return;
   const group = fields.group();
@@ -129,13 +129,6 @@ function limitFromNow(connection: RemotingConnection, group: string): Promise<Re
   const next: Confirmation = { limit: Promise.resolve(previous?.limit).then(ask), isSent: false };
   byGroup.set(group, next);
   return next.limit;
-}
-
-/** The limit of the client that sent a POP. */
-export function retryLimitOf(fields: Values): RetryLimit {
-  const text = fields.text(LIMIT_FIELD, '');
-  if (text === '') return null;
-  return text === NO_LIMIT ? Infinity : fields.integer(LIMIT_FIELD);
 }
 
 /**

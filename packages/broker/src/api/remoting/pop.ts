@@ -10,6 +10,7 @@ import {
   parsePopReceipt,
   popReceiptProperty,
   recordOfDelivery,
+  remotingSdk,
   storedBornTimestampMs,
   SUCCESS,
   Values,
@@ -25,20 +26,13 @@ import { groupBehavior } from '../common/services.js';
 import {
   admitConsumer,
   consumedQueue,
-  noteReader,
-  remotingReader,
   type Call,
   type Methods,
   type RemotingServices,
   identify,
 } from './call.js';
 import { memberIds } from './clients.js';
-import {
-  confirmRetryLimit,
-  retryLimitFields,
-  retryLimitOf,
-  shownRetries,
-} from './pop-retry-limit.js';
+import { confirmRetryLimit, retryLimitFields, shownRetries } from './pop-retry-limit.js';
 import { consumerFilter, deliver, pollingMs } from './pull.js';
 import { RECENT_LOG_BYTES } from './start-position.js';
 import { abandonDelivery, readableDeliveries } from '../common/readable-bodies.js';
@@ -53,7 +47,6 @@ export const popMethods: Methods = {
   POP_MESSAGE: {
     admit: admitConsumer,
     before(services, call, connection) {
-      noteReader(services, call);
       identify(services, call);
       return retryLimitFields(services, call, connection);
     },
@@ -156,7 +149,7 @@ function allocationOf<T>(
 }
 
 async function pop(services: RemotingServices, call: Call): Promise<FrameContent> {
-  const { fields, signal } = call;
+  const { fields, envelope, signal } = call;
   const { group, topic, queueId } = await consumedQueue(services, call);
   const invisibleTime = fields.between('invisibleTime', 1, consumeLimits.invisibleMsMax);
   if (fields.flag('order') && !groupBehavior(services, group).fifo)
@@ -164,18 +157,20 @@ async function pop(services: RemotingServices, call: Call): Promise<FrameContent
       'PRECONDITION_FAILED',
       `group ${group} is not a FIFO group; configure it with --fifo`,
     );
-  const retryLimit = retryLimitOf(fields);
+  const retryLimit = envelope.retryLimit ?? null;
   const requested = {
     user: shareUserOf(call.caller),
     group,
     topic,
     signal,
     queueId: queueId < 0 ? null : queueId,
-    batchSize: fields.between('maxMsgNums', 1, consumeLimits.batchSizeMax),
+    batchSize: envelope.popsSingly
+      ? 1
+      : fields.between('maxMsgNums', 1, consumeLimits.batchSizeMax),
     invisibleMs: invisibleTime,
     autoRenew: false,
     clientId: call.connectionId,
-    memberId: fields.text('clientId', '') || call.connectionId,
+    memberId: envelope.clientId || call.connectionId,
     pollingMs: pollingMs(services, call, fields.integer('pollTime')),
     filter: consumerFilter(
       services,
@@ -201,7 +196,7 @@ async function pop(services: RemotingServices, call: Call): Promise<FrameContent
     services,
     { group, topic },
     permittedDeliveries(services, call.caller, { group, topic }, leased),
-    remotingReader(call.request),
+    remotingSdk.bodyReader(call.request),
   );
   // Only a forwarded request arrives on a connection that can be checked.
   const { connection } = call.caller;

@@ -42,11 +42,13 @@ import {
   type Frame,
   type FrameContent,
   type peerProto,
+  type ProtoComplete,
   type UnaryHandlers,
   type RemotingConnection,
 } from '@raftmq/rpc';
 import { type ClientSearch } from '../../cluster/clients/remoting-clients.js';
 import { apiCall } from '../../cluster/forwarding/api-call.js';
+import { EMPTY_ENVELOPE } from '../../cluster/forwarding/envelope.js';
 import { isNotAvailable } from '../../cluster/forwarding/forwarder.js';
 import { PEER_SERVICE } from '../../cluster/peers/peer-calls.js';
 import { countCall, countRefusedEarly, countResponse } from '../common/api-probe.js';
@@ -54,7 +56,15 @@ import { reportFailure } from '../common/services.js';
 import { type AttemptOutcome } from '../common/one-way-sends.js';
 import { OVERLOAD_TEXT, type Send, type SendOutcome } from '../common/overload.js';
 import { QuotaExceeded } from '../quota/tenants.js';
-import { type Call, type Method, type Methods, type RemotingServices, type RunAt } from './call.js';
+import {
+  addToEnvelope,
+  type Call,
+  type Method,
+  type Methods,
+  type RemotingServices,
+  type Reply,
+  type RunAt,
+} from './call.js';
 import { clientMethods } from './clients.js';
 import { popMethods } from './pop.js';
 import { pullMethods } from './pull.js';
@@ -89,11 +99,6 @@ const METHODS: Methods = {
 const TIMEOUT_MS = 28_000;
 /** A larger request reserves memory even if it carries no messages. */
 const SMALL_BYTES_MAX = 8 * 1024;
-/** Carries the id of the client's connection in a forwarded request. */
-const CONNECTION_FIELD = 'raftmqConnection';
-/** Marks the failure of a one-way send that can pass soon, also in the response of a leader. */
-const TRANSIENT_FIELD = 'raftmqTransient';
-const FORWARD_FRAME_PATH = `/${PEER_SERVICE}/ForwardFrame`;
 
 /** The requests of SDKs that write every time, and those whose repetition writes nothing. */
 const CHARGED: readonly string[] = ['ACK_MESSAGE', 'CHANGE_MESSAGE_INVISIBLETIME'];
@@ -102,6 +107,8 @@ const IDEMPOTENT: readonly string[] = [
   'END_TRANSACTION',
   'RECALL_MESSAGE',
 ];
+
+type Wrapped = ProtoComplete<peerProto.ForwardRemotingResponse>;
 
 interface NamedMethod {
   readonly name: string;
@@ -117,7 +124,7 @@ interface NamedMethod {
 export class RemotingApi {
   readonly #services: RemotingServices;
   readonly #known = new Map<number, NamedMethod>();
-  readonly #frames = loadService(PEER_SERVICE).get('ForwardFrame')!.request;
+  readonly #forwarding = loadService(PEER_SERVICE).get('ForwardRemoting')!;
 
   constructor(services: RemotingServices) {
     this.#services = services;
@@ -141,7 +148,17 @@ export class RemotingApi {
     const deadlineMs = this.#services.clock.wallMs() + TIMEOUT_MS;
     const { peer, id: connectionId } = connection;
     const fields = new Values(request.fields);
-    const call = { request, fields, peer, caller, connectionId, signal, deadlineMs, send: null };
+    const call = {
+      request,
+      fields,
+      envelope: EMPTY_ENVELOPE,
+      peer,
+      caller,
+      connectionId,
+      signal,
+      deadlineMs,
+      send: null,
+    };
     return this.#isOneWaySend(request)
       ? this.#storeOneWay(call, connection)
       : this.#respond(call, connection);
@@ -151,8 +168,8 @@ export class RemotingApi {
   peerHandlers(): UnaryHandlers<peerProto.Peer> {
     const { registry, remoting, membership, orderlyLocks: owners } = this.#services;
     return {
-      ForwardFrame: {
-        unary: ({ frame }, context) => this.#forwarded(frame, context),
+      ForwardRemoting: {
+        unary: (forwarded, context) => this.#forwarded(forwarded, context),
       },
       FindRemotingClients: {
         unary: async (search) => {
@@ -190,13 +207,13 @@ export class RemotingApi {
   }
 
   /** @returns a response that nobody reads */
-  async #storeOneWay(first: Call, connection: RemotingConnection): Promise<FrameContent> {
+  async #storeOneWay(first: Call, connection: RemotingConnection): Promise<Reply> {
     const { oneWaySends, clock } = this.#services;
     const attempt = async (hasWaited: boolean): Promise<AttemptOutcome> => {
       const deadlineMs = clock.wallMs() + TIMEOUT_MS;
       const call: Call = hasWaited ? { ...first, deadlineMs, send: null } : first;
       const response = await this.#respond(call, connection, hasWaited);
-      if (response.fields?.[TRANSIENT_FIELD] === undefined)
+      if (response.envelope?.isTransient !== true)
         return ['stored', 'slave-timeout'].includes(outcomeOf(response)) ? 'stored' : 'failed';
       const isBusy = response.code === responseCode.SYSTEM_BUSY;
       return !isBusy && call.send?.isForOtherGroup === true ? 'retry-alone' : 'retry';
@@ -214,7 +231,7 @@ export class RemotingApi {
     call: Call,
     connection: RemotingConnection | null,
     hasWaited = false,
-  ): Promise<FrameContent> {
+  ): Promise<Reply> {
     const services = this.#services;
     const { clock, probe } = services;
     const { code, sizeBytes } = call.request;
@@ -233,7 +250,7 @@ export class RemotingApi {
     const user = shareUserOf(call.caller);
     let hasCapacity = false;
     let isCounted = false;
-    let response: FrameContent;
+    let response: Reply;
     try {
       if (hasWaited) call.caller.reauthorize();
       for (const refusal of refusals) checkRefusal(refusal, call.request.fields[refusal.name]);
@@ -263,7 +280,7 @@ export class RemotingApi {
       if (failure instanceof QuotaExceeded && failure.limit.startsWith('consume'))
         response = { ...response, code: responseCode.FLOW_CONTROL };
       if (this.#isOneWaySend(call.request) && isTransient(failure))
-        response = { ...response, fields: { [TRANSIENT_FIELD]: 'true' } };
+        response = { ...response, envelope: { isTransient: true } };
     } finally {
       if (isCounted) services.quotas.writes.inFlight.add(user, -1);
       if (hasCapacity) services.memory.leave(sizeBytes, user);
@@ -273,7 +290,7 @@ export class RemotingApi {
     const counts = probe.method(name);
     countCall(counts, status, tookMs);
     countResponse(counts, response.code, tookMs);
-    const isRepeated = response.fields?.[TRANSIENT_FIELD] !== undefined;
+    const isRepeated = response.envelope?.isTransient === true;
     if (response.code !== responseCode.SYSTEM_BUSY || isRepeated) return response;
     return services.quotas.slowDown(call.caller, sizeBytes, response);
   }
@@ -316,16 +333,12 @@ export class RemotingApi {
     }
   }
 
-  #runInOrder(method: Method, call: Call, connection: RemotingConnection): Promise<FrameContent> {
-    const run = (): Promise<FrameContent> => this.#run(method, call, connection);
+  #runInOrder(method: Method, call: Call, connection: RemotingConnection): Promise<Reply> {
+    const run = (): Promise<Reply> => this.#run(method, call, connection);
     return this.#services.largeSends.inOrder(call.peer, call.slicer !== undefined, run);
   }
 
-  async #run(
-    method: Method,
-    call: Call,
-    connection: RemotingConnection | null,
-  ): Promise<FrameContent> {
+  async #run(method: Method, call: Call, connection: RemotingConnection | null): Promise<Reply> {
     const services = this.#services;
     if ('here' in method) {
       if (connection === null)
@@ -334,9 +347,7 @@ export class RemotingApi {
     }
     if (connection === null) return method.atLeader(services, call);
     const more = method.before?.(services, call, connection);
-    // The decoded request belongs to this call, so it is safe to modify.
-    if (more !== undefined)
-      Object.assign(call.request.fields, more instanceof Promise ? await more : more);
+    if (more !== undefined) addToEnvelope(call, more instanceof Promise ? await more : more);
     const routed = method.route?.(services, call, this.#runAt) ?? null;
     if (routed !== null) return routed;
     try {
@@ -347,7 +358,7 @@ export class RemotingApi {
     const hasLeader = services.messaging.role.leaderId !== null;
     if (method.withoutMaster !== undefined && !hasLeader && services.raftStatus().isWithoutMaster)
       return method.withoutMaster(services, call);
-    const forward = (): Promise<FrameContent> =>
+    const forward = (): Promise<Reply> =>
       this.#forward(call, 'stores' in method, async () => method.atLeader(services, call));
     return method.atFollower?.(services, call, forward) ?? forward();
   }
@@ -355,7 +366,7 @@ export class RemotingApi {
   readonly #runAt: RunAt = (brokerGroup, call) => {
     const { method } = this.#known.get(call.request.code)!;
     const { overload, ownGroup } = this.#services;
-    const run = (): Promise<FrameContent> =>
+    const run = (): Promise<Reply> =>
       this.#forward(call, 'stores' in method, () => this.#run(method, call, null), brokerGroup);
     if (call.send === null || brokerGroup === ownGroup) return run();
     const to = { brokerGroup, sizeBytes: call.request.body.length };
@@ -363,16 +374,14 @@ export class RemotingApi {
   };
 
   async #forward(
-    { request, peer, caller, connectionId, signal, deadlineMs, slicer }: Call,
+    { request, envelope, peer, caller, connectionId, signal, deadlineMs, slicer }: Call,
     isSend: boolean,
-    local: () => Promise<FrameContent>,
+    local: () => Promise<Reply>,
     brokerGroup = this.#services.ownGroup,
-  ): Promise<FrameContent> {
+  ): Promise<Reply> {
     const { forwarder, clock } = this.#services;
-    // Replaces any value that the client sent.
-    Object.assign(request.fields, { [CONNECTION_FIELD]: connectionId });
     const context: CallContext = {
-      path: FORWARD_FRAME_PATH,
+      path: this.#forwarding.path,
       caller,
       peer,
       deadlineMs,
@@ -382,8 +391,11 @@ export class RemotingApi {
       watchResponse: () => undefined,
       sendInitialMetadata: () => undefined,
     };
-    const wrap = (content: FrameContent): Buffer =>
-      this.#frames.encode({ frame: encodeFrame(content, request) });
+    const forwarded: ProtoComplete<peerProto.ForwardRemotingRequest> = {
+      frame: encodeFrame(request, request),
+      connectionId,
+      envelope: envelope === EMPTY_ENVELOPE ? undefined : envelope,
+    };
     // A send-back that waits for a quota would delay the other requests of its bundle.
     const mayWait =
       request.code === requestCode.CONSUMER_SEND_MSG_BACK && this.#services.quotas.isActive;
@@ -394,9 +406,9 @@ export class RemotingApi {
         isPoll: isPoll(request),
         takesLeases: request.code === requestCode.POP_MESSAGE,
       },
-      wrap(request),
+      this.#forwarding.request.encode(forwarded),
       brokerGroup,
-      async () => wrap(await local()),
+      async () => this.#forwarding.response.encode(wrap(await local())),
     );
     // The response to a batch names each of its messages in the header.
     if (slicer?.isDue === true) await slicer.pause();
@@ -406,24 +418,32 @@ export class RemotingApi {
   }
 
   /** Decodes the response to a forwarded frame. */
-  #unwrap(bytes: Buffer): Frame {
-    return wholeFrame((this.#frames.decode(bytes) as { frame: Buffer }).frame, Infinity);
+  #unwrap(bytes: Buffer): Reply {
+    const { frame, envelope } = this.#forwarding.response.decode(
+      bytes,
+    ) as peerProto.ForwardRemotingResponse;
+    const response = wholeFrame(frame, Infinity);
+    return envelope === null ? response : { ...response, envelope };
   }
 
   readonly #isBusy = (bytes: Buffer): boolean =>
     this.#unwrap(bytes).code === responseCode.SYSTEM_BUSY;
 
-  async #forwarded(frame: Buffer, context: CallContext): Promise<{ frame: Buffer }> {
+  async #forwarded(
+    forwarded: peerProto.ForwardRemotingRequest,
+    context: CallContext,
+  ): Promise<Wrapped> {
     const { clock, messaging, ownGroup } = this.#services;
     const { peer, caller, deadlineMs } = apiCall(context, clock, TIMEOUT_MS);
-    const request = wholeFrame(frame);
+    const request = wholeFrame(forwarded.frame);
     if (messaging.role.writable && context.header(FORWARDED_GROUP_HEADER) === ownGroup) {
       caller.reauthorize(request);
-      const connectionId = request.fields[CONNECTION_FIELD] ?? peer;
+      const { connectionId } = forwarded;
+      const envelope = forwarded.envelope ?? EMPTY_ENVELOPE;
       const fields = new Values(request.fields);
-      const serve = (signal: CallContext['signal']): Promise<FrameContent> =>
+      const serve = (signal: CallContext['signal']): Promise<Reply> =>
         this.#respond(
-          { request, fields, peer, caller, connectionId, signal, deadlineMs, send: null },
+          { request, fields, envelope, peer, caller, connectionId, signal, deadlineMs, send: null },
           null,
         );
       // The other replica does not cancel a request when it ends the client's poll.
@@ -435,9 +455,9 @@ export class RemotingApi {
         this.#services.disk.refusal !== null ||
         this.#services.disk.refusedTopics.size > 0
       ) {
-        const frame = encodeFrame(response);
+        const wrapped = wrap(response);
         response.page?.release();
-        return { frame };
+        return wrapped;
       }
     }
     throw new RpcError('UNAVAILABLE', 'this replica is not the leader of that broker group');
@@ -453,6 +473,11 @@ function outcomeOf({ code, remark }: FrameContent): SendOutcome {
   if (code === responseCode.SUCCESS || code === responseCode.SLAVE_NOT_AVAILABLE) return 'stored';
   if (code === responseCode.FLUSH_SLAVE_TIMEOUT) return 'slave-timeout';
   return remark === OVERLOAD_TEXT ? 'overloaded' : 'failed';
+}
+
+function wrap(response: Reply): Wrapped {
+  // The encoder accepts an envelope that omits fields.
+  return { frame: encodeFrame(response), envelope: response.envelope as Wrapped['envelope'] };
 }
 
 function wholeFrame(bytes: Buffer, headerBytesMax?: number): Frame {

@@ -2,6 +2,7 @@ import { expect, jest, test } from '@jest/globals';
 import { systemClock } from '@raftmq/base';
 import { Values } from '@raftmq/protocol';
 import { type RemotingConnection } from '@raftmq/rpc';
+import { EMPTY_ENVELOPE } from '../../cluster/forwarding/envelope.js';
 import { type Call, type RemotingServices } from './call.js';
 import { queryStartPosition } from './start-position.js';
 
@@ -28,6 +29,7 @@ function litePullConsumer(version: number, group: object | null = null) {
   const call = {
     request: { language: 'JAVA', version, fields },
     fields: new Values(fields),
+    envelope: EMPTY_ENVELOPE,
   } as unknown as Call;
   const connection = {
     invoke: async () => ({ body: Buffer.from(JSON.stringify({ properties })) }),

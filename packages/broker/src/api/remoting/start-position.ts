@@ -9,7 +9,8 @@
 import { shareUserOf } from '@raftmq/auth';
 import { isMqError, sleep, within } from '@raftmq/base';
 import { isGroupTopic, remotingSdk, retryTopic } from '@raftmq/protocol';
-import { type Frame, type RemotingConnection } from '@raftmq/rpc';
+import { type RemotingConnection } from '@raftmq/rpc';
+import { type Envelope } from '../../cluster/forwarding/envelope.js';
 import { type GroupQueue } from '../../messaging.js';
 import { type Call, identify, type RemotingServices } from './call.js';
 import { queryRunningInfo } from './running-info.js';
@@ -25,17 +26,17 @@ export const RECENT_LOG_BYTES = 1024 * 1024 * 1024;
  * Asks a Java client for its `consumeFromWhere`, if its heartbeat cannot tell: a query may overtake
  * the first heartbeat, and that of a lite pull consumer always names the default. A client
  * that must not be asked gets a short time for its heartbeat.
- * @returns the field to add to the request
+ * @returns what to add to the envelope
  */
 export function queryStartPosition(
   services: RemotingServices,
   call: Call,
   connection: RemotingConnection,
-): Promise<Frame['fields']> | void {
+): Promise<Partial<Envelope>> | void {
   const { messaging, clock } = services;
   const { request, fields } = call;
   identify(services, call);
-  if (!remotingSdk.reportsRunningInfo(request) || isPushConsumer(fields)) return;
+  if (!remotingSdk.reportsRunningInfo(request) || isPushConsumer(call.envelope)) return;
   const queue = {
     group: fields.group(),
     topic: fields.topic(),
@@ -64,7 +65,7 @@ export async function awaitHeartbeat(
   const { clock } = services;
   const endMs = heartbeatDeadlines.get(connection) ?? clock.monotonicMs() + ROUND_TRIP_MS;
   heartbeatDeadlines.set(connection, endMs);
-  while (call.fields.text('consumeType', '') === '' && clock.monotonicMs() < endMs) {
+  while (call.envelope.consumeType === '' && clock.monotonicMs() < endMs) {
     await sleep(clock, GATHER_MS);
     identify(services, call);
   }
@@ -74,13 +75,13 @@ async function awaitConsumeType(
   services: RemotingServices,
   call: Call,
   connection: RemotingConnection,
-): Promise<Frame['fields']> {
+): Promise<Partial<Envelope>> {
   const { messaging, logger } = services;
   const isFirst = !heartbeatDeadlines.has(connection);
   await awaitHeartbeat(services, call, connection);
   const group = call.fields.group();
   const hasStart = (messaging.metadata.group(group)?.consumeFrom?.kind ?? 'first') !== 'first';
-  if (isFirst && !hasStart && isPullConsumer(call.fields))
+  if (isFirst && !hasStart && isPullConsumer(call.envelope))
     logger.warn(
       { group, client: call.peer },
       'a Java pull consumer cannot report its consumeFromWhere, and may start at the first message; to start at a time, create its group with --consume-from',
@@ -91,14 +92,14 @@ async function awaitConsumeType(
 /** @returns null if the client chooses */
 export async function startOffset(
   { messaging: { groupOffsets, overlaps }, stored }: RemotingServices,
-  { fields }: Call,
+  { fields, envelope }: Call,
   queue: GroupQueue,
 ): Promise<number | null> {
   const { group, topic, queueId } = queue;
   if (!fields.flag('setZeroIfNotFound', true)) return null;
   // A retry can be due before its consumer has the route of this queue.
   if (topic === retryTopic(group)) return stored.rangeOf(topic, queueId).minOffset;
-  const choice = choiceOf(fields);
+  const choice = choiceOf(envelope);
   if (choice === 'time') {
     const offset = await groupOffsets.offsetSinceStart(queue);
     return offset === stored.rangeOf(topic, queueId).minOffset ? offset : null;
@@ -124,10 +125,10 @@ export async function startOffset(
  */
 export async function recordStart(
   { messaging: { groupOffsets, metadata }, users, clock }: RemotingServices,
-  { fields, caller }: Call,
+  { envelope, caller }: Call,
   { group, topic }: GroupQueue,
 ): Promise<void> {
-  if (choiceOf(fields) === null || isGroupTopic(topic)) return;
+  if (choiceOf(envelope) === null || isGroupTopic(topic)) return;
   const ignore = (error: unknown): void => {
     // The group's pulls report the error.
     if (!isMqError(error)) throw error;
@@ -146,16 +147,18 @@ export async function recordStart(
  * Where the client would start. A pull consumer that starts at the end does not count: it may never
  * commit, and then expects the end at each of its starts.
  */
-function choiceOf(fields: Call['fields']): 'time' | 'end' | null {
-  const consumeFromWhere = fields.text('consumeFromWhere', '');
+function choiceOf(envelope: Envelope): 'time' | 'end' | null {
+  const { consumeFromWhere } = envelope;
   if (consumeFromWhere === 'CONSUME_FROM_TIMESTAMP') return 'time';
-  return consumeFromWhere === 'CONSUME_FROM_LAST_OFFSET' && !isPullConsumer(fields) ? 'end' : null;
+  return consumeFromWhere === 'CONSUME_FROM_LAST_OFFSET' && !isPullConsumer(envelope)
+    ? 'end'
+    : null;
 }
 
-function isPullConsumer(fields: Call['fields']): boolean {
-  return fields.text('consumeType', '') === 'CONSUME_ACTIVELY';
+function isPullConsumer({ consumeType }: Envelope): boolean {
+  return consumeType === 'CONSUME_ACTIVELY';
 }
 
-function isPushConsumer(fields: Call['fields']): boolean {
-  return fields.text('consumeType', '') === 'CONSUME_PASSIVELY';
+function isPushConsumer({ consumeType }: Envelope): boolean {
+  return consumeType === 'CONSUME_PASSIVELY';
 }

@@ -15,6 +15,7 @@ import {
   SUCCESS,
   unsupportedValue,
   ZLIB_READER,
+  remotingSdk,
 } from '@raftmq/protocol';
 import { addressOfConnection, encodeFrame, type FrameContent } from '@raftmq/rpc';
 import { type RemotingClientInfo } from '../../cluster/clients/remoting-clients.js';
@@ -22,13 +23,7 @@ import { toolOptionsOf } from '../../leader/metadata/tool-options.js';
 import { type ResetTarget } from '../../messaging.js';
 import { MINUTE } from '../../leader/common/statistics-windows.js';
 import { rateOf } from '../common/traffic.js';
-import {
-  noteReader,
-  remotingReader,
-  type Call,
-  type Methods,
-  type RemotingServices,
-} from './call.js';
+import { type Call, type Methods, type RemotingServices } from './call.js';
 import { remotingFilter } from './pull.js';
 import { namedTopic } from './tool-config.js';
 import { namedRecord, recordsById, recordsByKey, RESPONSE_BYTES_MAX } from './tool-records.js';
@@ -55,7 +50,6 @@ export const toolQueryMethods: Methods = {
     },
   },
   VIEW_MESSAGE_BY_ID: {
-    before: noteReader,
     async atLeader(services, call) {
       const { fields, request } = call;
       const record = await namedRecord(
@@ -65,11 +59,11 @@ export const toolQueryMethods: Methods = {
       );
       return {
         ...SUCCESS,
-        body: await services.bodies.convertOne(record, remotingReader(request)),
+        body: await services.bodies.convertOne(record, remotingSdk.bodyReader(request)),
       };
     },
   },
-  QUERY_MESSAGE: { before: noteReader, atLeader: queryMessages },
+  QUERY_MESSAGE: { atLeader: queryMessages },
   GET_CONSUMER_CONNECTION_LIST: { here: consumerConnections },
   GET_PRODUCER_CONNECTION_LIST: { here: producerConnections },
   GET_ALL_PRODUCER_INFO: {
@@ -310,7 +304,7 @@ async function queryMessages(services: RemotingServices, call: Call): Promise<Fr
   const isById = call.fields.flag('_UNIQUE_KEY_QUERY') || call.fields.text('indexType', '') === 'U';
   const search = isById ? recordsById : recordsByKey;
   const { records, missingBytes } = await search(services, call);
-  const converted = await bodies.convert(records, remotingReader(call.request));
+  const converted = await bodies.convert(records, remotingSdk.bodyReader(call.request));
   if (converted.length < records.length)
     throw new MqError(
       'PRECONDITION_FAILED',

@@ -17,8 +17,6 @@ import { type StoredUser } from '../../leader/users/user-store.js';
 import { changed, type Call, type Method, type Methods, type RemotingServices } from './call.js';
 import { toolResponse } from './tool-response.js';
 
-/** Replaces the password of a request before it is forwarded: the ciphertext, as base64. */
-const PASSWORD_FIELD = 'raftmqPassword';
 const SUBJECT_PREFIX = 'User:';
 
 type Handler = (services: RemotingServices, call: Call) => FrameContent | Promise<FrameContent>;
@@ -118,10 +116,8 @@ function withPassword(handle: Handler): Method {
         Object.assign(call.request, {
           body: Buffer.from(JSON.stringify({ userType, userStatus })),
         });
-        if (password === '' || password === PASSWORD_MASK) return { [PASSWORD_FIELD]: '' };
-        return {
-          [PASSWORD_FIELD]: users.changes.encrypt(name, password!).toString('base64'),
-        };
+        if (password === '' || password === PASSWORD_MASK) return;
+        return { encryptedPassword: users.changes.encrypt(name, password!) };
       } catch (error) {
         throw asRocketmqError(error);
       }
@@ -157,15 +153,14 @@ function subjectName(subject: string): string {
   throw new MqError('BAD_REQUEST', `The subject is invalid. Write ${SUBJECT_PREFIX}NAME`);
 }
 
-function updateOf({ request, fields }: Call): UserUpdate {
+function updateOf({ request, envelope: { encryptedPassword } }: Call): UserUpdate {
   const user = Values.ofJson(request.body);
   const type = user.text('userType', '');
   const status = user.text('userStatus', '');
-  const ciphertext = fields.text(PASSWORD_FIELD, '');
   return {
     type: type === '' ? null : parseUserType(type),
     status: status === '' ? null : parseUserStatus(status),
-    ciphertext: ciphertext === '' ? null : Buffer.from(ciphertext, 'base64'),
+    ciphertext: encryptedPassword.length === 0 ? null : encryptedPassword,
   };
 }
 
