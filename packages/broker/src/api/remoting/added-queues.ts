@@ -6,38 +6,22 @@
  * if it was connected to the cluster before the first of them was stored.
  */
 
-import { BoundedMap } from '@raftmq/base';
 import { type RemotingConnection } from '@raftmq/rpc';
 import { ROUND_TRIP_MS } from '../../leader/consumers/timings.js';
 import { type GroupQueue } from '../../messaging.js';
 import { addToEnvelope, type Call, type RemotingServices } from './call.js';
+import { sessionOf, type Session } from './session.js';
 import { awaitHeartbeat } from './start-position.js';
 
 /** A client finds a queue within a minute. An older queue is not checked, because that asks all brokers. */
 const FIRST_MESSAGE_AGE_MS_MAX = 10 * 60_000;
-const QUEUES_PER_CONNECTION_MAX = 4_096;
 /** At this number, a connection's record starts again. Its running consumers then keep their offsets. */
 const FIRST_PULLS_PER_CONNECTION_MAX = 16_384;
 
-/** The consumer groups of a process share a connection, and `GET_MAX_OFFSET` names none of them. */
-interface Starts {
-  /** The queues whose end the connection has asked for. */
-  readonly asked: BoundedMap<string, true>;
-  /**
-   * By consumer group and queue: the offset of a first pull that followed such a request. It is null if
-   * the consumer did not start that way, or has since pulled from another offset.
-   */
-  readonly firstPulls: Map<string, number | null>;
-}
-
-const starts = new WeakMap<RemotingConnection, Starts>();
-
-function startsOf(connection: RemotingConnection): Starts {
-  const known = starts.get(connection);
-  if (known !== undefined && known.firstPulls.size < FIRST_PULLS_PER_CONNECTION_MAX) return known;
-  const empty: Starts = { asked: new BoundedMap(QUEUES_PER_CONNECTION_MAX), firstPulls: new Map() };
-  starts.set(connection, empty);
-  return empty;
+function limitRecord({ endQueries, firstPulls }: Session): void {
+  if (firstPulls.size < FIRST_PULLS_PER_CONNECTION_MAX) return;
+  endQueries.clear();
+  firstPulls.clear();
 }
 
 const keyOf = ({ fields }: Call): string => `${fields.integer('queueId')} ${fields.topic()}`;
@@ -48,7 +32,9 @@ export function noteEndQuery(
   call: Call,
   connection: RemotingConnection,
 ): void {
-  startsOf(connection).asked.renew(keyOf(call), true);
+  const session = sessionOf(connection);
+  limitRecord(session);
+  session.endQueries.renew(keyOf(call), true);
 }
 
 /**
@@ -64,20 +50,25 @@ export function markStartAtEnd(
   commits: boolean,
 ): Promise<void> | void {
   if (commits) return;
-  if (call.envelope.consumeType === '' && starts.get(connection)?.asked.has(keyOf(call)))
-    return awaitHeartbeat(services, call, connection).then(() => notePull(call, connection));
-  notePull(call, connection);
+  const session = sessionOf(connection);
+  const { endQueries } = session;
+  if (call.envelope.consumeType === '' && endQueries.size > 0 && endQueries.has(keyOf(call)))
+    return awaitHeartbeat(services, call, session).then(() => notePull(call, session));
+  notePull(call, session);
 }
 
-function notePull(call: Call, connection: RemotingConnection): void {
+function notePull(call: Call, session: Session): void {
   const { envelope, fields } = call;
   if (envelope.messageModel !== 'BROADCASTING') return;
   if (envelope.consumeType !== 'CONSUME_PASSIVELY') return;
-  const { asked, firstPulls } = startsOf(connection);
+  limitRecord(session);
+  const { endQueries, firstPulls } = session;
   const key = `${fields.group()} ${keyOf(call)}`;
   const offset = fields.integer('queueOffset');
   // A pull that fails is repeated with the same offset.
-  const isAtEnd = firstPulls.has(key) ? firstPulls.get(key) === offset : asked.has(keyOf(call));
+  const isAtEnd = firstPulls.has(key)
+    ? firstPulls.get(key) === offset
+    : endQueries.has(keyOf(call));
   firstPulls.set(key, isAtEnd ? offset : null);
   if (isAtEnd) addToEnvelope(call, { startsAtEnd: true });
 }

@@ -13,9 +13,9 @@ import { MqError } from '@raftmq/base';
 import { parsePopReceipt, remotingSdk } from '@raftmq/protocol';
 import { type RemotingConnection } from '@raftmq/rpc';
 import { type Membership } from '../../cluster/clients/remoting-clients.js';
-import { type Envelope } from '../../cluster/forwarding/envelope.js';
 import { type Call, type RemotingServices } from './call.js';
 import { askRunningInfo } from './running-info.js';
+import { sessionOf, type Confirmation, type LimitFields, type Session } from './session.js';
 
 /**
  * A client's `maxReconsumeTimes`: Infinity if the client enforces none, and null if it may have one
@@ -23,25 +23,10 @@ import { askRunningInfo } from './running-info.js';
  */
 export type RetryLimit = number | null;
 
-type LimitFields = Partial<Pick<Envelope, 'retryLimit' | 'popsSingly'>>;
-
 /** At this number of groups, a connection's limits are forgotten, and asked for again. */
 const GROUPS_MAX = 1_024;
 /** The client reads its clock once to accept a listener's result, and again to judge the age. */
 const AGE_MARGIN_MS = 60_000;
-
-/** Each heartbeat replaces the membership, so the client is then asked again. */
-const ofMembers = new WeakMap<Membership, Promise<LimitFields>>();
-/** By connection and consumer group, until the client's next heartbeat. */
-const ofOthers = new WeakMap<RemotingConnection, Map<string, Promise<LimitFields>>>();
-/** By connection and consumer group, while a question for acknowledgments is in flight. */
-const confirmations = new WeakMap<RemotingConnection, Map<string, Confirmation>>();
-
-/** One question for the limit, shared by the acknowledgments that arrive before it is sent. */
-interface Confirmation {
-  readonly limit: Promise<RetryLimit>;
-  isSent: boolean;
-}
 
 /** A `before` step: what the envelope of a POP says about the limit. */
 export function retryLimitFields(
@@ -54,7 +39,7 @@ export function retryLimitFields(
   // A push consumer that has reconnected, or is behind Apache's proxy, has no membership.
   if (membership === undefined && fields.integer('pollTime', 0) !== remotingSdk.pop.pollingMs)
     return { retryLimit: Infinity };
-  return reportedFields(connection, group, membership);
+  return reportedFields(sessionOf(connection), group, membership);
 }
 
 /**
@@ -67,7 +52,7 @@ function fieldsOf(limit: RetryLimit, consumesSingly: boolean): LimitFields {
 }
 
 function reportedFields(
-  connection: RemotingConnection,
+  { connection, memberLimits, otherLimits }: Session,
   group: string,
   membership: Membership | undefined,
 ): Promise<LimitFields> {
@@ -77,15 +62,13 @@ function reportedFields(
       () => fieldsOf(null, false),
     );
   if (membership !== undefined) {
-    ofOthers.get(connection)?.delete(group);
-    if (!ofMembers.has(membership)) ofMembers.set(membership, ask());
-    return ofMembers.get(membership)!;
+    otherLimits.delete(group);
+    if (!memberLimits.has(membership)) memberLimits.set(membership, ask());
+    return memberLimits.get(membership)!;
   }
-  if ((ofOthers.get(connection)?.size ?? GROUPS_MAX) >= GROUPS_MAX)
-    ofOthers.set(connection, new Map());
-  const byGroup = ofOthers.get(connection)!;
-  if (!byGroup.has(group)) byGroup.set(group, ask());
-  return byGroup.get(group)!;
+  if (otherLimits.size >= GROUPS_MAX) otherLimits.clear();
+  if (!otherLimits.has(group)) otherLimits.set(group, ask());
+  return otherLimits.get(group)!;
 }
 
 /**
@@ -100,12 +83,13 @@ export function confirmRetryLimit(
   const { minRetryLimit } = parsePopReceipt(fields.text('extraInfo'));
   if (minRetryLimit === 0) return;
   const group = fields.group();
-  return limitFromNow(connection, group).then((limit) => {
+  const session = sessionOf(connection);
+  return limitFromNow(session, group).then((limit) => {
     if ((limit ?? 0) >= minRetryLimit) return {};
     // The next poll must ask again.
     const membership = registry.remoting.membership(connectionId, group);
-    if (membership !== undefined) ofMembers.delete(membership);
-    ofOthers.get(connection)?.delete(group);
+    if (membership !== undefined) session.memberLimits.delete(membership);
+    session.otherLimits.delete(group);
     probe.counts.popAcksRefused++;
     throw new MqError(
       'PRECONDITION_FAILED',
@@ -115,19 +99,17 @@ export function confirmRetryLimit(
 }
 
 /** The limit according to a question that has not been sent yet. One is in flight at a time. */
-function limitFromNow(connection: RemotingConnection, group: string): Promise<RetryLimit> {
-  if (!confirmations.has(connection)) confirmations.set(connection, new Map());
-  const byGroup = confirmations.get(connection)!;
-  const previous = byGroup.get(group);
+function limitFromNow({ connection, confirmations }: Session, group: string): Promise<RetryLimit> {
+  const previous = confirmations.get(group);
   if (previous?.isSent === false) return previous.limit;
   const ask = async (): Promise<RetryLimit> => {
     next.isSent = true;
     const info = await askRunningInfo(connection, group).catch(() => null);
-    if (byGroup.get(group) === next) byGroup.delete(group);
+    if (confirmations.get(group) === next) confirmations.delete(group);
     return info?.retriesMax ?? null;
   };
   const next: Confirmation = { limit: Promise.resolve(previous?.limit).then(ask), isSent: false };
-  byGroup.set(group, next);
+  confirmations.set(group, next);
   return next.limit;
 }
 

@@ -1,11 +1,11 @@
-import { MqError, type Clock } from '@raftmq/base';
+import { MqError } from '@raftmq/base';
 import { remotingSdk, requestCode, Values } from '@raftmq/protocol';
 import { type RemotingConnection } from '@raftmq/rpc';
 import { type Subscription } from '../../cluster/clients/remoting-clients.js';
-import { REQUEST_TIMEOUT_MS, ROUND_TRIP_MS } from '../../leader/consumers/timings.js';
+import { REQUEST_TIMEOUT_MS } from '../../leader/consumers/timings.js';
 
 /** What a consumer reports about itself. The texts and lists are empty if it does not respond. */
-interface RunningInfo {
+export interface RunningInfo {
   /** The `maxReconsumeTimes` of a push consumer; null if it is not reported. */
   readonly retriesMax: number | null;
   /** Whether the listener of a push consumer is known to take one message at a time. */
@@ -17,9 +17,6 @@ interface RunningInfo {
 /** fastjson writes a `MessageQueue` object as a key, which is not valid JSON. */
 const OBJECT_KEY = /\{"(?:brokerName|queueId)":[^{}]*\}:/g;
 
-/** By connection and consumer group. Requests that arrive together share one response. */
-const queries = new WeakMap<RemotingConnection, Map<string, Promise<RunningInfo>>>();
-
 /** Reads RocketMQ's `SubscriptionData`. */
 export function parseSubscription(data: Values): Subscription {
   return {
@@ -28,24 +25,6 @@ export function parseSubscription(data: Values): Subscription {
     subString: data.text('subString', '*'),
     subVersion: data.integer('subVersion', 0),
   };
-}
-
-/**
- * Asks a consumer for what its heartbeat has not told yet. The next one can take 30 s.
- * @throws MqError BAD_REQUEST for a malformed response
- */
-export function queryRunningInfo(
-  clock: Clock,
-  connection: RemotingConnection,
-  group: string,
-): Promise<RunningInfo> {
-  if (!queries.has(connection)) queries.set(connection, new Map());
-  const recent = queries.get(connection)!;
-  if (!recent.has(group)) {
-    recent.set(group, askRunningInfo(connection, group));
-    clock.setTimer(ROUND_TRIP_MS, () => recent.delete(group));
-  }
-  return recent.get(group)!;
 }
 
 function retriesMaxOf(properties: Values): number | null {
@@ -62,7 +41,10 @@ export function unknownSubscription(group: string): MqError {
   );
 }
 
-/** Like {@link queryRunningInfo}, but never returns an earlier response. */
+/**
+ * Asks a consumer about itself.
+ * @throws MqError BAD_REQUEST for a malformed response
+ */
 export async function askRunningInfo(
   connection: RemotingConnection,
   consumerGroup: string,

@@ -13,7 +13,7 @@ import { type RemotingConnection } from '@raftmq/rpc';
 import { type Envelope } from '../../cluster/forwarding/envelope.js';
 import { type GroupQueue } from '../../messaging.js';
 import { type Call, identify, type RemotingServices } from './call.js';
-import { queryRunningInfo } from './running-info.js';
+import { sessionOf, type Session } from './session.js';
 import { GATHER_MS, ROUND_TRIP_MS } from '../../leader/consumers/timings.js';
 
 /**
@@ -44,27 +44,24 @@ export function queryStartPosition(
   };
   if (!fields.flag('setZeroIfNotFound', true) || isGroupTopic(queue.topic)) return;
   if (messaging.groupOffsets.committed(queue) !== null) return;
+  const session = sessionOf(connection);
   if (remotingSdk.queriesOffsetsWhenAsked(request))
-    return awaitConsumeType(services, call, connection);
+    return awaitConsumeType(services, call, session);
   // A client may take an error for "no offset", and would skip to the end of the queue.
-  return queryRunningInfo(clock, connection, queue.group).then(
+  return session.runningInfo(clock, queue.group).then(
     ({ consumeFromWhere }) => (consumeFromWhere === '' ? {} : { consumeFromWhere }),
     () => ({}),
   );
 }
 
-/** When the requests of a connection stop waiting for its first heartbeat. */
-const heartbeatDeadlines = new WeakMap<RemotingConnection, number>();
-
 /** Waits briefly for the first heartbeat of a connection, and then identifies the call. */
 export async function awaitHeartbeat(
   services: RemotingServices,
   call: Call,
-  connection: RemotingConnection,
+  session: Session,
 ): Promise<void> {
   const { clock } = services;
-  const endMs = heartbeatDeadlines.get(connection) ?? clock.monotonicMs() + ROUND_TRIP_MS;
-  heartbeatDeadlines.set(connection, endMs);
+  const endMs = (session.heartbeatDeadlineMs ??= clock.monotonicMs() + ROUND_TRIP_MS);
   while (call.envelope.consumeType === '' && clock.monotonicMs() < endMs) {
     await sleep(clock, GATHER_MS);
     identify(services, call);
@@ -74,11 +71,11 @@ export async function awaitHeartbeat(
 async function awaitConsumeType(
   services: RemotingServices,
   call: Call,
-  connection: RemotingConnection,
+  session: Session,
 ): Promise<Partial<Envelope>> {
   const { messaging, logger } = services;
-  const isFirst = !heartbeatDeadlines.has(connection);
-  await awaitHeartbeat(services, call, connection);
+  const isFirst = session.heartbeatDeadlineMs === null;
+  await awaitHeartbeat(services, call, session);
   const group = call.fields.group();
   const hasStart = (messaging.metadata.group(group)?.consumeFrom?.kind ?? 'first') !== 'first';
   if (isFirst && !hasStart && isPullConsumer(call.envelope))
