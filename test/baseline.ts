@@ -12,12 +12,9 @@ export interface Baseline {
   readonly formatVersion: number;
 }
 
-/** The commit that froze the format, and every release. Upgrade tests start from each of them. */
+/** The build that froze the format, and every release. Upgrade tests start from each of them. */
 export const BASELINES: readonly [Baseline, ...Baseline[]] = [
-  // Never released. It responds `damaged` also from an unverified log, so a broker group that mixes
-  // it with a later build must not have damaged logs.
-  { name: 'the oldest format', commit: '41337cae', formatVersion: 8 },
-  { name: 'the first release candidate', commit: 'b318f822', formatVersion: 10 },
+  { name: 'the oldest format', commit: 'fe46cca34', formatVersion: 11 },
 ];
 
 /** The latest baseline, with which benchmarks compare. */

@@ -25,7 +25,6 @@ import {
   type ClusterNode,
 } from '../harness/index.js';
 import { pullFields } from '../harness/remoting-client.js';
-import { expectHoursFromNow, wrongClock } from '../integration/messaging/wrong-clock.js';
 import { say } from '../say.js';
 import { TEST_SEED } from '../seed.js';
 import { runTool } from '../tools.js';
@@ -236,51 +235,6 @@ fromEach(
 );
 
 fromEach(
-  '$name: a topic that the old build recreated refuses an old commit, before and after finalizing',
-  async ({ commit }) => {
-    const group = await createGroup('broker-a', 3);
-    await restartAll(group, launchers.get(commit)!);
-    const { admin } = cluster;
-    const create = (name: string): Promise<unknown> =>
-      cluster.eventually(`topic ${name} exists`, () =>
-        admin.topics
-          .createOrUpdate({ name, type: 'NORMAL', queues: 1, permission: 6 })
-          .then(() => true),
-      );
-    await create('again');
-    await admin.consumerGroups.create({ name: 'g', fifo: false, maxAttempts: 3 });
-    await admin.topics.delete('again');
-    await create('again');
-    await (await cluster.producer()).send({ topic: 'again', body: 'x' });
-    const queue = { bname: 'broker-a', consumerGroup: 'g', topic: 'again', queueId: 0 };
-    const expectRefused = async (): Promise<void> => {
-      await cluster.converged(group);
-      for (const node of group) {
-        const tool = cluster.remoting(node);
-        const { remark } = await tool.call('UPDATE_CONSUMER_OFFSET', { ...queue, commitOffset: 1 });
-        expect(remark).toContain('the commit is ignored');
-      }
-    };
-
-    // The followers of the old build forward the commit, and must compute the same row for a new topic.
-    await restartAll(group.slice(0, 1), next);
-    await cluster.converged(group);
-    await admin.brokerGroups.transferLeadership('broker-a', { to: group[0]!.id });
-    await create('mixed');
-    await expectRefused();
-
-    await restartAll(group.slice(1), next);
-    await cluster.converged(group);
-    await admin.cluster.finalizeUpgrade();
-    await restartAll(group.slice(0, 1), next);
-    await expectRefused();
-    const tool = cluster.remoting();
-    await tool.pull('again', queue);
-    await tool.ok('UPDATE_CONSUMER_OFFSET', { ...queue, commitOffset: 1 });
-  },
-);
-
-fromEach(
   '$name: several broker groups are finalized together, also after an interruption',
   async ({ commit, formatVersion }) => {
     const old = launchers.get(commit)!;
@@ -379,45 +333,51 @@ fromEach(
   },
 );
 
-test('recall handles and POP receipts work after an upgrade, and after going back', async () => {
-  const old = launchers.get(BASELINES[1]!.commit)!;
-  const [node] = await createGroup('broker-a', 1);
-  await restartAll([node!], old);
-  await cluster.createTopic('later', 'DELAY');
-  await cluster.createTopic('popped');
-  const queue = { ...pullFields('popped'), invisibleTime: HOUR_MS, pollTime: 20_000 };
-  /** @returns presents the new handles to the running build */
-  const issue = async (): Promise<() => Promise<void>> => {
-    const client = cluster.remoting();
-    const producer = await cluster.producer();
-    const ofGrpc = await producer.send({ topic: 'later', body: 'x', delayMs: HOUR_MS });
-    await producer.close();
-    const { fields } = await client.send('later', 'x', { TIMER_DELAY_MS: HOUR_MS });
-    await client.send('popped', 'x');
-    const [popped] = messagesIn(await client.ok('POP_MESSAGE', queue));
-    return async () => {
+fromEach(
+  '$name: recall handles and POP receipts work after an upgrade, and after going back',
+  async ({ commit }) => {
+    const old = launchers.get(commit)!;
+    const [node] = await createGroup('broker-a', 1);
+    await restartAll([node!], old);
+    await cluster.createTopic('later', 'DELAY');
+    await cluster.createTopic('popped');
+    const queue = { ...pullFields('popped'), invisibleTime: HOUR_MS, pollTime: 20_000 };
+    /** @returns presents the new handles to the running build */
+    const issue = async (): Promise<() => Promise<void>> => {
       const client = cluster.remoting();
-      await (await cluster.producer()).recall('later', ofGrpc.recallHandle);
-      await client.ok('RECALL_MESSAGE', { topic: 'later', recallHandle: fields['recallHandle']! });
-      const receipt = { ...queue, extraInfo: popped!.properties.get('POP_CK')! };
-      await client.ok('CHANGE_MESSAGE_INVISIBLETIME', receipt);
-      await client.ok('ACK_MESSAGE', receipt);
+      const producer = await cluster.producer();
+      const ofGrpc = await producer.send({ topic: 'later', body: 'x', delayMs: HOUR_MS });
+      await producer.close();
+      const { fields } = await client.send('later', 'x', { TIMER_DELAY_MS: HOUR_MS });
+      await client.send('popped', 'x');
+      const [popped] = messagesIn(await client.ok('POP_MESSAGE', queue));
+      return async () => {
+        const client = cluster.remoting();
+        await (await cluster.producer()).recall('later', ofGrpc.recallHandle);
+        await client.ok('RECALL_MESSAGE', {
+          topic: 'later',
+          recallHandle: fields['recallHandle']!,
+        });
+        const receipt = { ...queue, extraInfo: popped!.properties.get('POP_CK')! };
+        await client.ok('CHANGE_MESSAGE_INVISIBLETIME', receipt);
+        await client.ok('ACK_MESSAGE', receipt);
+      };
     };
-  };
-  const beforeFinalizing = await issue();
-  const afterFinalizing = await issue();
-  await restartAll([node!], next);
-  await beforeFinalizing();
-  const afterGoingBack = await issue();
-  await restartAll([node!], old);
-  await afterGoingBack();
-  await restartAll([node!], next);
-  await cluster.admin.cluster.finalizeUpgrade();
-  await afterFinalizing();
-  expect(await node!.metric('raftmq_timers_pending')).toBe(0);
-  const { fields } = await cluster.remoting().ok('QUERY_CONSUMER_OFFSET', queue);
-  expect(fields['offset']).toBe('3');
-});
+    const beforeFinalizing = await issue();
+    const afterFinalizing = await issue();
+    await restartAll([node!], next);
+    await beforeFinalizing();
+    const afterGoingBack = await issue();
+    await restartAll([node!], old);
+    await afterGoingBack();
+    await restartAll([node!], next);
+    await cluster.admin.cluster.finalizeUpgrade();
+    await afterFinalizing();
+    expect(await node!.metric('raftmq_timers_pending')).toBe(0);
+    const { fields } = await cluster.remoting().ok('QUERY_CONSUMER_OFFSET', queue);
+    expect(fields['offset']).toBe('3');
+  },
+);
 
 /** Leaves the group `NAME-steps` with a blocked queue, and `NAME-mails` with a retry in two hours. */
 async function leaveFailures(target: Cluster, name: string): Promise<void> {
@@ -471,21 +431,15 @@ async function skipAndRetry(target: Cluster, name: string): Promise<void> {
   expect(await take(await memberOf(target, mails), 1)).toEqual(['mail 1']);
 }
 
-/** Finalizes the upgrade, before which a lane and a quota of the group `billing` are refused. */
-async function finalizeAndOperate(target: Cluster): Promise<void> {
-  const open = 'lane open billing-canary --of billing --percent 100 --unordered';
-  const limit = 'quota set group billing --consume-messages 2';
-  for (const command of [open, limit])
-    expect(await target.transcript(command)).toMatch(
-      /^1 .* before the upgrade is finalized: .* run "raftmq cluster upgrade finalize"/,
-    );
-  await target.run('cluster', 'upgrade', 'finalize');
+/** Finalizes the upgrade, and then gives the group `billing` a lane and a quota. */
+async function finalizeAndOperate(target: Cluster, from: number): Promise<void> {
+  expect(await target.admin.cluster.finalizeUpgrade()).toEqual({ from, to: NEXT });
   await skipAndRetry(target, 'late');
 
   const producer = await target.producer();
   const billing = await memberOf(target, 'billing');
   expect(await take(billing, 1)).toEqual(['old 1']);
-  await target.run(...open.split(' '));
+  await target.run(...'lane open billing-canary --of billing --percent 100 --unordered'.split(' '));
   await producer.send({ topic: 'billing', body: 'first' });
   expect(await billing.receive(32, 60_000)).toEqual([]);
   expect(await take(await memberOf(target, 'billing-canary', 'billing'), 1)).toEqual(['first 1']);
@@ -493,104 +447,69 @@ async function finalizeAndOperate(target: Cluster): Promise<void> {
   await target.run('lane', 'close', 'billing-canary');
   expect(await take(billing, 1)).toEqual(['second 1']);
 
-  await target.run(...limit.split(' '));
+  await target.run('quota', 'set', 'group', 'billing', '--consume-messages', '2');
   await producer.sendBatch(Array.from({ length: 10 }, () => ({ topic: 'billing', body: 'x' })));
   expect(await billing.receive(32, 60_000)).toHaveLength(2);
 }
 
-test('a clock is corrected only after the last old replica is upgraded', async () => {
-  const { commit, formatVersion } = BASELINES.at(-1)!;
-  const clock = wrongClock(0);
-  const run = { processes: false, inject: { clock } };
-  const current = [
-    await cluster.createBroker(0, 'broker-a', run),
-    await cluster.createBroker(1, 'broker-a', run),
-  ];
-  const old = await cluster.createBroker(2);
-  const peers = cluster
-    .brokers()
-    .map(({ peer }) => peer)
-    .join(';');
-  for (const node of cluster.brokers()) node.settings = { ...node.settings, peers };
-  for (const node of current) await node.start({ initialFormatVersion: formatVersion });
-  await restart(old, launchers.get(commit)!);
-  await cluster.converged();
-  await Promise.all(cluster.brokers().map((node) => node.stop()));
-  clock.errorMs = 8 * HOUR_MS;
-  // The broker group may have stopped before it chose its format version.
-  for (const node of current) await node.start({ initialFormatVersion: formatVersion });
-  await cluster.leader();
-  await old.start();
-  await cluster.converged();
-  clock.errorMs = 0;
-  expect(await cluster.transcript('cluster correct-clock --yes')).toMatch(/^1 .*upgrade finalize/);
+fromEach(
+  '$name: an upgraded cluster and an old backup can skip, retry, limit a group and open a lane',
+  async ({ commit, formatVersion }) => {
+    const old = launchers.get(commit)!;
+    const backup = temporaryDirectory();
+    const group = await createGroup('broker-a', 3);
+    await restartAll(group, old);
+    await cluster.leader();
+    for (const name of ['early', 'late']) await leaveFailures(cluster, name);
+    for (const topic of ['billing', 'traffic']) await cluster.createTopic(topic);
+    await cluster.run('group', 'create', 'billing');
+    const producer = await cluster.producer();
+    await producer.send({ topic: 'billing', body: 'old' });
 
-  await restart(old, RAFTMQ);
-  await cluster.converged();
-  await cluster.run('cluster', 'upgrade', 'finalize');
-  expect(await cluster.run('cluster', 'correct-clock', '--yes')).toContain('moved back');
-  await cluster.createTopic('plain');
-  await cluster.converged();
-  await cluster.run('raft', 'transfer', 'broker-a', '--to', '2');
-  const client = cluster.remoting(old);
-  await client.send('plain', 'now');
-  expectHoursFromNow((await client.pull('plain'))[0]?.storeTimestampMs, 0);
-});
+    const sent = [] as string[];
+    const received = new Set<string>();
+    await cluster.pushConsumer({
+      group: 'traffic',
+      subscriptions: { traffic: '*' },
+      listener: ({ body }) => void received.add(body.toString()),
+    });
+    const sender = (async () => {
+      for (let n = 0; isLoaded; n++, await setTimeout(PAUSE_MS))
+        await producer.send({ topic: 'traffic', body: `${n}` }).then(
+          () => sent.push(`${n}`),
+          () => undefined,
+        );
+    })();
+    const roll = async (node: ClusterNode, launcher: string): Promise<void> => {
+      const goal = sent.length + 20;
+      await waitFor(() => sent.length >= goal, 'more sends are acknowledged');
+      await restartAll([node], launcher);
+    };
+    await roll(group[0]!, old);
+    const backUp = [old, 'backup', '--to', backup, '--endpoints', cluster.endpoints];
+    const backedUp = [...sent];
+    expect(await runNode(backUp)).toMatchObject({ code: 0 });
 
-test('an upgraded cluster and an old backup can skip, retry, limit a group and open a lane', async () => {
-  const old = launchers.get(BASELINES[0].commit)!;
-  const backup = temporaryDirectory();
-  const group = await createGroup('broker-a', 3);
-  await restartAll(group, old);
-  await cluster.leader();
-  for (const name of ['early', 'late']) await leaveFailures(cluster, name);
-  for (const topic of ['billing', 'traffic']) await cluster.createTopic(topic);
-  await cluster.run('group', 'create', 'billing');
-  const producer = await cluster.producer();
-  await producer.send({ topic: 'billing', body: 'old' });
+    // Neither command needs the new format, so a replica of the old build must apply their entries.
+    for (const node of group.slice(0, 2)) await roll(node, next);
+    await roll(group[2]!, old);
+    await skipAndRetry(cluster, 'early');
+    await roll(group[2]!, next);
+    await finalizeAndOperate(cluster, formatVersion);
+    isLoaded = false;
+    await sender;
+    await waitFor(() => sent.every((body) => received.has(body)), 'everything is delivered');
+    await cluster.converged(group);
+    await cluster.stop();
 
-  const sent = [] as string[];
-  const received = new Set<string>();
-  await cluster.pushConsumer({
-    group: 'traffic',
-    subscriptions: { traffic: '*' },
-    listener: ({ body }) => void received.add(body.toString()),
-  });
-  const sender = (async () => {
-    for (let n = 0; isLoaded; n++, await setTimeout(PAUSE_MS))
-      await producer.send({ topic: 'traffic', body: `${n}` }).then(
-        () => sent.push(`${n}`),
-        () => undefined,
-      );
-  })();
-  const roll = async (node: ClusterNode, launcher: string): Promise<void> => {
-    const goal = sent.length + 20;
-    await waitFor(() => sent.length >= goal, 'more sends are acknowledged');
-    await restartAll([node], launcher);
-  };
-  await roll(group[0]!, old);
-  const backUp = [old, 'backup', '--to', backup, '--endpoints', cluster.endpoints];
-  const backedUp = [...sent];
-  expect(await runNode(backUp)).toMatchObject({ code: 0 });
-
-  // Neither command needs the new format, so a replica of the old build must apply their entries.
-  for (const node of group.slice(0, 2)) await roll(node, RAFTMQ);
-  await roll(group[2]!, old);
-  await skipAndRetry(cluster, 'early');
-  await roll(group[2]!, RAFTMQ);
-  await finalizeAndOperate(cluster);
-  isLoaded = false;
-  await sender;
-  await waitFor(() => sent.every((body) => received.has(body)), 'everything is delivered');
-  await cluster.converged(group);
-  await cluster.stop();
-
-  cluster = await createCluster({ processes: true, settings: { diskRefusePercent: 99 } });
-  const restore = [RAFTMQ, 'restore', '--from', backup, '--data-dir', cluster.node().dataDir];
-  expect(await runNode(restore)).toMatchObject({ code: 0 });
-  await finalizeAndOperate(await cluster.start());
-  await expectStored('traffic', backedUp, 'restored');
-});
+    cluster = await createCluster({ processes: true, settings: { diskRefusePercent: 99 } });
+    const restore = [next, 'restore', '--from', backup, '--data-dir', cluster.node().dataDir];
+    expect(await runNode(restore)).toMatchObject({ code: 0 });
+    cluster.node().launcher = next;
+    await finalizeAndOperate(await cluster.start(), formatVersion);
+    await expectStored('traffic', backedUp, 'restored');
+  },
+);
 
 fromEach(
   '$name: the chaos checks pass while every restart switches a broker between the two builds',

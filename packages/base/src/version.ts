@@ -13,10 +13,16 @@ const PACKAGE_VERSION = '0.1.0';
 export const VERSION = typeof BUNDLED_VERSION === 'string' ? BUNDLED_VERSION : PACKAGE_VERSION;
 
 /**
- * The oldest supported format version. It never rises, because every build reads and writes all
- * versions since the freeze. A new broker group starts with it.
+ * The oldest supported format version, which is that of the first release. It never rises, because
+ * every build reads and writes all released versions.
  */
-export const FORMAT_VERSION_MIN = 8;
+export const FORMAT_VERSION_MIN = 11;
+
+/**
+ * What a broker group stores as its format version until its first `set-format` command. It is not 0,
+ * because development builds had a version 8, which needed no such command (ADR 0049).
+ */
+export const FORMAT_VERSION_UNSET = 8;
 
 /**
  * The newest format version that this build reads and writes. A format version covers everything

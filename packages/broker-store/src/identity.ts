@@ -1,5 +1,12 @@
 import { randomBytes } from 'node:crypto';
-import { checkFormatVersion, crc32, FORMAT_VERSION_MIN, MqError, type Disk } from '@raftmq/base';
+import {
+  checkFormatVersion,
+  crc32,
+  FORMAT_VERSION_MIN,
+  FORMAT_VERSION_UNSET,
+  MqError,
+  type Disk,
+} from '@raftmq/base';
 import { readText, writeText } from './text-files.js';
 
 export const IDENTITY_FILE_NAME = 'identity.json';
@@ -158,7 +165,9 @@ function decodeIdentity(path: string, written: string): Identity {
   }
   if (typeof value !== 'object' || value === null) throw damaged(path);
   const { cluster, group, nodeId, incarnation, createdAtMs, formatVersion, checksum } = value;
-  if (typeof formatVersion === 'number') checkFormatVersion(path, formatVersion);
+  // `requireSupportedData` decides about a broker without a version. Every witness is supported.
+  if (typeof formatVersion === 'number' && formatVersion !== FORMAT_VERSION_UNSET)
+    checkFormatVersion(path, formatVersion);
   if (typeof cluster !== 'string' || typeof group !== 'string' || typeof nodeId !== 'number')
     throw damaged(path);
   if (

@@ -153,18 +153,3 @@ test('only a super user changes an address', async () => {
     'started without NameServers',
   );
 });
-
-test('a drain and a deletion of offsets wait for format version 9', async () => {
-  const cluster = await startCluster({ settings: { initialFormatVersion: 8 } });
-  const { brokerGroups, consumerGroups } = cluster.admin;
-  await cluster.createTopic('orders');
-  await consumerGroups.create({ name: 'billing', fifo: false, maxAttempts: 17 });
-  const queue = { consumerGroup: 'billing', topic: 'orders' };
-  await cluster.remoting().ok('UPDATE_CONSUMER_OFFSET', { ...queue, queueId: 0, commitOffset: 0 });
-  const changes = [() => brokerGroups.drain('broker-a'), () => consumerGroups.deleteOffsets(queue)];
-  for (const change of changes)
-    await expect(change()).rejects.toThrow('raftmq cluster upgrade finalize');
-  await cluster.run('cluster', 'upgrade', 'finalize');
-  for (const change of changes) await change();
-  expect(await consumerGroups.deleteOffsets(queue)).toEqual([]);
-});

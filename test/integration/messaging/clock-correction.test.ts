@@ -112,12 +112,3 @@ describe.each([8, -8])('after the correction of an error of %i hours', (hours) =
     expect(JSON.parse(body.toString())).toMatchObject({ statsHour: { sum: 1 } });
   });
 });
-
-test('a correction waits until no replica can run an earlier build', async () => {
-  const clock = wrongClock(8);
-  const cluster = await startCluster({ inject: { clock }, settings: { initialFormatVersion: 10 } });
-  clock.errorMs = 0;
-  await expect(cluster.admin.brokerGroups.correctClocks()).rejects.toThrow('upgrade finalize');
-  await cluster.admin.cluster.finalizeUpgrade();
-  expect(await cluster.run('cluster', 'correct-clock', '--yes')).toContain('has moved back');
-});

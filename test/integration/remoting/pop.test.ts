@@ -207,7 +207,7 @@ describe('a receipt', () => {
   });
 
   test.each(['', ' 4711'])(
-    'of an earlier build, followed by %j, names no topic',
+    'that ends after the handle, followed by %j, names no topic',
     async (suffix) => {
       const topic = `pop-old${suffix.trim()}`;
       const { pop, ack } = await popConsumer(topic, 2);

@@ -1,8 +1,10 @@
 /* Two replicas and a witness (W1 to W6). `witness.slow.test.ts` kills processes. */
 import { cpSync, rmSync } from 'node:fs';
 import { expect, test } from '@jest/globals';
-import { createCluster, startCluster } from '../../harness/index.js';
+import { FORMAT_VERSION_UNSET } from '@raftmq/base';
+import { startCluster } from '../../harness/index.js';
 import { messagingClient, PROTOCOLS } from '../../harness/messaging.js';
+import { writeIdentityVersion } from '../storage/identity-version.js';
 import { doctorAt, inSync, sendThrough, TOPIC } from './witness.js';
 
 const SAVES = 'raftmq_witness_saves_total';
@@ -104,13 +106,23 @@ test('a pair converts with one command, and its witness can be replaced', async 
   expect(await messagingClient(cluster, 'remoting').consume(TOPIC, 3)).toHaveLength(3);
 });
 
-test('a witness is refused for three replicas, and for an old format version', async () => {
-  const cluster = await createCluster({ replicas: 3, settings: { initialFormatVersion: 10 } });
-  await cluster.start();
+test('a witness is refused for three replicas', async () => {
+  const cluster = await startCluster({ replicas: 3 });
   const { peer } = await (await cluster.createWitness(3)).start();
-  expect(await cluster.transcript(`raft add broker-a ${peer}`)).toContain('upgrade finalize');
-  await cluster.run('cluster', 'upgrade', 'finalize');
   expect(await cluster.transcript(`raft add broker-a ${peer}`)).toContain('exactly two replicas');
+});
+
+test('a witness serves with an identity that has no format version, as its first builds wrote it', async () => {
+  const cluster = await startCluster({ witness: true });
+  await cluster.createTopic(TOPIC);
+  const [leader, follower] = await inSync(cluster);
+  const witness = cluster.witness();
+  await witness.stop();
+  writeIdentityVersion(witness.dataDir, FORMAT_VERSION_UNSET);
+  await witness.start();
+  await inSync(cluster);
+  await follower.stop();
+  await sendThrough(cluster, leader, ['alone']);
 });
 
 test('an override does not elect the outdated replica, nor does an old record of the witness', async () => {

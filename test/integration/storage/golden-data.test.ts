@@ -8,7 +8,7 @@
  *   format-N/backup            a backup of `stopped`
  *   format-N/archived-backup   a backup with archive files
  *   format-N/expected.json     the live settings, and a recall handle that a client holds
- *   format-5*                  data of a version from before the first release
+ *   unsupported/               data directories and backups of versions from before the first release
  *
  * `REWRITE=N` writes the data of a new version N. Use Node.js 24, so that older versions of Node.js
  * are tested with its codec. `test/architecture/format-freeze.test.ts` keeps the data unchanged.
@@ -18,13 +18,20 @@ import {
   mkdirSync,
   readdirSync,
   readFileSync,
+  renameSync,
   rmSync,
   statSync,
   writeFileSync,
 } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, test } from '@jest/globals';
-import { FORMAT_VERSION_MAX, FORMAT_VERSION_MIN, systemClock, type Clock } from '@raftmq/base';
+import {
+  FORMAT_VERSION_MAX,
+  FORMAT_VERSION_MIN,
+  FORMAT_VERSION_UNSET,
+  systemClock,
+  type Clock,
+} from '@raftmq/base';
 import { waitFor } from '@raftmq/base/testing';
 import { RejectedMessage, roleEntries, type SimpleConsumer } from '@raftmq/client';
 import { KvStateStore, openRocksDb } from '@raftmq/broker-store';
@@ -43,6 +50,7 @@ import {
   type Cluster,
   type CommandResult,
 } from '../../harness/index.js';
+import { writeIdentityVersion } from './identity-version.js';
 
 const TOPICS = { plain: 'NORMAL', ordered: 'FIFO', later: 'DELAY', open: 'TRANSACTION' } as const;
 const PENDING = ['later 0', 'open 0', 'ordered 0', 'plain 0', 'plain 1'];
@@ -154,8 +162,8 @@ async function fillFurther(cluster: Cluster): Promise<string> {
   return recallHandle;
 }
 
-/** Adds what format version 9 has introduced. */
-async function fillVersion9(cluster: Cluster): Promise<void> {
+/** Adds a deletion of offsets, and a drain that has ended. */
+async function fillDeletionAndDrain(cluster: Cluster): Promise<void> {
   const queue = { ...PULLED_QUEUE, topic: 'jobs' };
   await cluster.remoting().ok('UPDATE_CONSUMER_OFFSET', { ...queue, commitOffset: 1 });
   expect(await cluster.admin.consumerGroups.deleteOffsets(queue)).toHaveLength(1);
@@ -167,7 +175,7 @@ const eventsOf = (cluster: Cluster, group: string): Promise<SimpleConsumer> =>
   cluster.simpleConsumer({ group, subscriptions: { events: '*' }, awaitMs: 0 });
 
 /** Adds an open lane with two rules, a closed lane that has returned its messages, and a group quota. */
-async function fillVersion10(cluster: Cluster): Promise<void> {
+async function fillLanes(cluster: Cluster): Promise<void> {
   const { consumerGroups, lanes, quotas } = cluster.admin;
   await cluster.createTopic('events');
   for (const name of ['billing', 'shipping'])
@@ -186,7 +194,7 @@ async function fillVersion10(cluster: Cluster): Promise<void> {
   for (const client of [producer, ...members]) await client.close();
 }
 
-async function expectVersion10(cluster: Cluster): Promise<void> {
+async function expectLanes(cluster: Cluster): Promise<void> {
   const { lanes, quotas } = cluster.admin;
   expect((await quotas.list()).quotas).toContainEqual({
     kind: 'group',
@@ -217,7 +225,7 @@ async function expectVersion10(cluster: Cluster): Promise<void> {
 }
 
 /** Adds the remnant of a lane with a filter, whose message its group has not passed. */
-async function fillVersion11(cluster: Cluster): Promise<void> {
+async function fillRemnant(cluster: Cluster): Promise<void> {
   const { consumerGroups, lanes } = cluster.admin;
   await cluster.createTopic('payments');
   const memberOf = (group: string): Promise<SimpleConsumer> =>
@@ -236,7 +244,7 @@ async function fillVersion11(cluster: Cluster): Promise<void> {
   await consumerGroups.delete('ledger-canary');
 }
 
-async function expectVersion11(cluster: Cluster): Promise<void> {
+async function expectRemnant(cluster: Cluster): Promise<void> {
   const member = await cluster.simpleConsumer({
     group: 'ledger',
     subscriptions: { payments: '*' },
@@ -304,9 +312,9 @@ async function writeGolden(version: number): Promise<void> {
   mkdirSync(golden);
   await fill(await cluster.start());
   const recallHandle = await fillFurther(cluster);
-  await fillVersion9(cluster);
-  await fillVersion10(cluster);
-  await fillVersion11(cluster);
+  await fillDeletionAndDrain(cluster);
+  await fillLanes(cluster);
+  await fillRemnant(cluster);
   const expected: Expected = { settings: await liveSettingsOf(cluster), recallHandle };
   writeFileSync(join(golden, 'expected.json'), `${JSON.stringify(expected, null, 2)}\n`);
   await save('killed', 'SIGKILL');
@@ -447,8 +455,8 @@ describe.each(VERSIONS)('format version %d', (version) => {
     expect(await cluster.run('message', 'list', '--topic', 'plain')).toContain('consumed');
     expect(await receivePending(cluster)).toEqual(PENDING);
     await expectFurther(cluster, expected.recallHandle);
-    if (version >= 10) await expectVersion10(cluster);
-    if (version >= 11) await expectVersion11(cluster);
+    await expectLanes(cluster);
+    await expectRemnant(cluster);
     await waitFor(async () => {
       const { messages } = await cluster.admin.messages.findByKey({ topic: 'plain', key: 'k' });
       return messages.length === 3;
@@ -488,28 +496,56 @@ describe.each(VERSIONS)('format version %d', (version) => {
   });
 });
 
-describe('an unsupported format version', () => {
-  const refusal = /has format version 5, .* cannot be upgraded: .* an empty data directory/;
-
-  test.each(['format-5', 'format-5-restored'])(
-    'the data directory %s is refused and left unchanged',
-    async (name) => {
-      const dataDir = copyOf(name);
-      await expect(startCluster({ settings: { dataDir } })).rejects.toThrow(refusal);
-      expect(filesOf(dataDir)).toEqual(filesOf(goldenOf(name)));
-    },
-  );
-
-  test('a backup is refused and left unchanged', async () => {
-    const backup = copyOf('format-5-backup');
+describe('a broker that stopped before it wrote version 11 to its identity', () => {
+  test.each<[string, (dataDir: string) => unknown]>([
+    ['its log', (to) => copyOf('format-11/killed', to)],
+    ['its local snapshot', (to) => copyOf('format-11/archived', to)],
+    [
+      'a staged snapshot',
+      (to) => {
+        copyOf('format-11/archived', to);
+        renameSync(join(to, 'install/snapshot'), join(to, 'install/received'));
+      },
+    ],
+  ])('finds the version in %s', async (_name, prepare) => {
     const dataDir = temporaryDirectory();
-    const text = expect.stringMatching(/has format 2, .*: restore it with RaftMQ 0\.1\.0\+/);
-    expect(await restore(backup, dataDir)).toMatchObject({ code: 1, stderr: text });
-    expect(await raftmqInProcess(['backup', 'verify', '--from', backup])).toMatchObject({
+    prepare(dataDir);
+    writeIdentityVersion(dataDir, FORMAT_VERSION_UNSET);
+    const cluster = await open(dataDir, identityOf(dataDir).createdAtMs + 2 * DELAY_MS);
+    expect(await receivePending(cluster)).toEqual(PENDING);
+    expect(identityOf(dataDir).formatVersion).toBe(11);
+  });
+});
+
+describe('an unsupported format version', () => {
+  const refusalOf = (version: number): RegExp =>
+    new RegExp(`has format version ${version}, .* needs at least 11.* an empty data directory`);
+
+  test.each([
+    ['format-8', 8],
+    ['format-10', 10],
+    ['format-10-restored', 10],
+  ])('the data directory %s is refused and left unchanged', async (name, version) => {
+    const dataDir = copyOf(`unsupported/${name}`);
+    await expect(startCluster({ settings: { dataDir } })).rejects.toThrow(refusalOf(version));
+    const detach = ['detach', '--data-dir', dataDir, '--cluster', 'other', '--yes'];
+    expect(await raftmqInProcess(detach)).toMatchObject({
       code: 1,
-      stderr: text,
+      stderr: expect.stringMatching(refusalOf(version)),
     });
-    expect(filesOf(backup)).toEqual(filesOf(goldenOf('format-5-backup')));
+    expect(filesOf(dataDir)).toEqual(filesOf(goldenOf(`unsupported/${name}`)));
+  });
+
+  test.each([
+    ['format-5-backup', /has format 2, .*: restore it with RaftMQ 0\.1\.0\+/],
+    ['format-10-backup', refusalOf(10)],
+  ])('%s is refused and left unchanged', async (name, refusal) => {
+    const backup = copyOf(`unsupported/${name}`);
+    const dataDir = temporaryDirectory();
+    const verified = await raftmqInProcess(['backup', 'verify', '--from', backup]);
+    for (const { code, stdout, stderr } of [verified, await restore(backup, dataDir)])
+      expect([code, stdout + stderr]).toEqual([1, expect.stringMatching(refusal)]);
+    expect(filesOf(backup)).toEqual(filesOf(goldenOf(`unsupported/${name}`)));
     expect(filesOf(dataDir)).toEqual([]);
   });
 });

@@ -1,6 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { errorText, MqError, type Disk } from '@raftmq/base';
 import { IDENTITY_FILE_NAME, storedIdentity, type Identity } from '../identity.js';
+import { requireSupportedData } from '../install/stored-format.js';
 import { NAME_CONFLICT_FILE_NAME } from '../name-conflict.js';
 import { REJOIN } from '../superseded.js';
 import { writeRestored } from './restored.js';
@@ -21,6 +22,7 @@ export async function checkDetachable(
       `${dataDir} cannot be read (${errorText(error)}); run the command as the user that owns the directory`,
     );
   });
+  await requireSupportedData(disk, dataDir);
   const identity = await storedIdentity(disk, dataDir);
   if (identity === null)
     throw new MqError(

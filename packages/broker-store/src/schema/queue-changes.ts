@@ -36,20 +36,14 @@ export class QueueChanges {
     return this.#list;
   }
 
-  /**
-   * Writes the change count, then (queues, end*) per change, then `kept` per change. The `kept`
-   * values are omitted if every change kept all queues. Writes nothing if there are no changes.
-   * @param isFollowed omits nothing, because more fields follow in the row
-   */
-  write(writer: BinaryWriter, isFollowed = false): void {
+  /** Writes the change count, then (queues, end*) per change, then `kept` per change. */
+  write(writer: BinaryWriter): void {
     const list = this.#list;
-    if (!isFollowed && list.length === 0) return;
     writer.varint(list.length);
     for (const { ends } of list) {
       writer.varint(ends.length);
       for (const end of ends) writer.varint(end);
     }
-    if (!isFollowed && list.every(({ kept, ends }) => kept === ends.length)) return;
     for (const { kept } of list) writer.varint(kept);
   }
 

@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals';
 import '../testing/next-format.js';
-import { FORMAT_VERSION_MAX, FORMAT_VERSION_MIN } from '@raftmq/base';
+import { FORMAT_VERSION_MAX, FORMAT_VERSION_MIN, FORMAT_VERSION_UNSET } from '@raftmq/base';
 import { RecordsProposer, NextOffsets } from '../leader/common/proposals.js';
 import { ServiceFixture } from '../testing/service-fixture.js';
 import { MemoryStateStore } from '../testing/single-node.js';
@@ -10,10 +10,10 @@ import { Tables } from './tables/tables.js';
 
 advanceCopyKind.needs = () => ({ version: FORMAT_VERSION_MAX, action: 'copy messages' });
 
-async function startAtOldestFormat(): Promise<
-  ServiceFixture & { propose: (command: Command) => Promise<unknown> }
-> {
-  const f = await ServiceFixture.start({ initialFormatVersion: FORMAT_VERSION_MIN });
+async function startAt(
+  initialFormatVersion: number,
+): Promise<ServiceFixture & { propose: (command: Command) => Promise<unknown> }> {
+  const f = await ServiceFixture.start({ initialFormatVersion });
   await f.service.metadata.putTopic({ name: 'T', type: 'DELAY', queues: 1, permission: 6 });
   const { tables } = f.state;
   const proposer = new RecordsProposer(f.node, new NextOffsets(tables), tables);
@@ -28,7 +28,7 @@ function reloaded(tables: Tables): Tables {
 }
 
 test('a command of a newer format is refused, with the remedy, until the version is raised', async () => {
-  const f = await startAtOldestFormat();
+  const f = await startAt(FORMAT_VERSION_MIN);
   const names = { topic: 'T', name: 'n', source: 's', note: '' };
   const command = { kind: 'advance-copy', ...names, nextOffset: 1, count: 0 } as const;
   const { appliedIndex } = f.state;
@@ -39,27 +39,47 @@ test('a command of a newer format is refused, with the remedy, until the version
 });
 
 test('the version never falls, and survives a restart', async () => {
-  const f = await startAtOldestFormat();
+  const f = await startAt(FORMAT_VERSION_MIN);
   await f.propose({ kind: 'set-format', version: FORMAT_VERSION_MAX });
   await f.propose({ kind: 'set-format', version: FORMAT_VERSION_MIN });
   expect(reloaded(f.state.tables).shared.formatVersion).toBe(FORMAT_VERSION_MAX);
 });
 
-test('a topic stores its creation time from version 11 on, and an older topic that of the upgrade', async () => {
-  const f = await startAtOldestFormat();
-  const times = (): unknown[] =>
-    [...reloaded(f.state.tables).topics.values()].map(({ createdAtMs }) => createdAtMs);
-  await f.service.format.raise(10);
-  expect(times()).toEqual([null]);
+test('a feature without a command can require a version', async () => {
+  const { format } = (await startAt(FORMAT_VERSION_MIN)).service;
+  const use = (): void => format.require(FORMAT_VERSION_MAX, 'use the feature');
+  expect(use).toThrow('cannot use the feature before the upgrade is finalized');
+  await format.raise(FORMAT_VERSION_MAX);
+  expect(use).not.toThrow();
+});
+
+test('a topic stores its creation time, which is not before the first version of its broker group', async () => {
+  const f = await startAt(FORMAT_VERSION_UNSET);
   await f.clock.advance(1_000);
-  const upgradedAtMs = f.clock.wallMs();
-  await f.service.format.raise(11);
+  const joinedAtMs = f.clock.wallMs();
+  await f.service.format.raise(FORMAT_VERSION_MIN);
   await f.clock.advance(1_000);
   await f.service.metadata.putTopic({ name: 'U', type: 'FIFO', queues: 1, permission: 6 });
   await f.clock.advance(1_000);
   await f.service.metadata.putTopic({ name: 'U', type: 'FIFO', queues: 2, permission: 6 });
   await f.service.format.raise(FORMAT_VERSION_MAX);
-  expect(times()).toEqual([upgradedAtMs, upgradedAtMs + 1_000]);
+  const times = [...reloaded(f.state.tables).topics.values()].map(({ createdAtMs }) => createdAtMs);
+  expect(times).toEqual([joinedAtMs, joinedAtMs + 1_000]);
+});
+
+test('a checkpoint from before the first version loads, also with a topic that has no creation time', async () => {
+  const { tables } = (await startAt(FORMAT_VERSION_UNSET)).state;
+  const topic = tables.topics.get('T')!;
+  topic.createdAtMs = 0;
+  const rows = new Map([
+    [tables.shared.key, tables.shared.encode()],
+    // Without the queue changes, the discarded dead letters and the creation time.
+    [topic.key, topic.encode().subarray(0, -3)],
+  ]);
+  const loaded = new Tables(new MemoryStateStore());
+  loaded.load(rows);
+  expect(loaded.shared.formatVersion).toBe(FORMAT_VERSION_UNSET);
+  expect(loaded.topics.get('T')!.encode()).toEqual(topic.encode());
 });
 
 test('a state of a newer format is refused before any other row is read', () => {

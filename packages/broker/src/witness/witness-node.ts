@@ -10,6 +10,7 @@ import {
   createPrng,
   exposeMetrics,
   FORMAT_VERSION_MAX,
+  FORMAT_VERSION_MIN,
   gauge,
   Lifecycle,
   lockDataDirectory,
@@ -23,11 +24,7 @@ import {
 import { createIdentity, readIdentity } from '@raftmq/broker-store';
 import { FileWitnessStore, PeerRegistry, TcpTransport, WitnessDriver } from '@raftmq/raft';
 import { checkTlsSettings, NodeTls } from '@raftmq/rpc';
-import {
-  machineOf,
-  WITNESS_FORMAT_VERSION,
-  WITNESS_ON,
-} from '../cluster/replicas/witness-watch.js';
+import { machineOf, WITNESS_ON } from '../cluster/replicas/witness-watch.js';
 import { quorumEndpoints } from './quorum-endpoints.js';
 import { type WitnessSettings } from './settings.js';
 
@@ -88,7 +85,7 @@ async function open(
     host,
     port: settings.raftPort,
     peers: new Map(),
-    versions: () => ({ min: WITNESS_FORMAT_VERSION, max: FORMAT_VERSION_MAX }),
+    versions: () => ({ min: FORMAT_VERSION_MIN, max: FORMAT_VERSION_MAX }),
     clientAddress: () => WITNESS_ON + machineOf(settings),
     guard: {
       sign: (words) => authorizer.secret?.sign(words, null) ?? '',

@@ -342,14 +342,8 @@ const lanes: Kind<LaneSpec, LaneSpec> = {
   remove: ({ admin }, { name }) => admin.lanes.close(name),
 };
 
-/** A cluster of an older version has none. */
 async function lanesOf(admin: AdminClient): Promise<readonly Lane[]> {
-  try {
-    return requireComplete(await admin.lanes.list()).lanes;
-  } catch (error) {
-    if (isMqError(error) && error.code === 'NOT_IMPLEMENTED') return [];
-    throw error;
-  }
+  return requireComplete(await admin.lanes.list()).lanes;
 }
 
 /** A LITE topic with messages that the group may read. Its lag omits idle lite topics. */

@@ -86,8 +86,7 @@ export class BrokerGroupsApi {
    * Takes the writable queues of a broker group out of the routes until {@link resume}, so that
    * producers use the other broker groups after their next route refresh. Consumers continue.
    * @param options `dryRun`: returns the result without changing anything. Default: false.
-   * @throws MqError `BAD_REQUEST` if the broker group is unknown, `HA_NOT_AVAILABLE` if it is down,
-   * or `PRECONDITION_FAILED` before format version 9
+   * @throws MqError `BAD_REQUEST` if the broker group is unknown, or `HA_NOT_AVAILABLE` if it is down
    */
   async drain(name: string, options: { readonly dryRun?: boolean } = {}): Promise<DrainResult> {
     const request = { drained: true, dryRun: options.dryRun };
@@ -112,8 +111,8 @@ export class BrokerGroupsApi {
    * Delays, leases and retention keep their length. Store times in the future permanently become the present.
    * @param options with `dryRun`, nothing is changed; default false
    * @returns by how many milliseconds the times of each broker group have moved; 0 if they were right
-   * @throws MqError `PRECONDITION_FAILED` if a leader's clock is more than a minute from this machine's,
-   * or before format version 11; `HA_NOT_AVAILABLE` if a broker group is down
+   * @throws MqError `PRECONDITION_FAILED` if a leader's clock is more than a minute from this machine's;
+   * `HA_NOT_AVAILABLE` if a broker group is down
    */
   async correctClocks(
     options: { readonly dryRun?: boolean } = {},

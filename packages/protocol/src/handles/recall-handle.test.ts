@@ -21,18 +21,6 @@ test('a message id may have spaces, and the longest topic fits', () => {
   expect(wide.parse(wide.make(topic, spaced), topic)).toEqual(spaced);
 });
 
-test.each([
-  ['gRPC', 'AQlicm9rZXItw6QAAAGLz-VoewAAAQAAAAABBzAxQUJDw6mNQzv7OdQrD2vBMsoNbsFO'],
-  [
-    'remoting',
-    'djEgVCBicm9rZXItw6QgMCBBUWxpY205clpYSXR3NlFBQUFHTHotVm9ld0FBQVFBQUFBQUJCekF4UVVKRHc2bU5RenY3T2RRckQydkJNc29OYnNGTw',
-  ],
-])('a handle that an earlier build issued over %s is still valid', (_, text) => {
-  expect(handles.parse(text, 'T')).toEqual(timer);
-  expect(peekRecallHandle(text)).toEqual({ brokerGroup: 'broker-ä', ...timer });
-  expect(handles.parse(text, 'U')).toBeNull();
-});
-
 test('a handle is valid only for its topic, group and secret', () => {
   const text = handles.make('T', timer);
   expect(handles.parse(text, 'U')).toBeNull();

@@ -73,7 +73,7 @@ export class RecallHandles {
     bytes[at++] = idSizeBytes;
     at += bytes.write(timer.messageId, at);
     this.#tag(bytes.subarray(0, at), topic).copy(bytes, at);
-    return this.#wrap(topic, `${timer.dueMs} ${timer.messageId}`, bytes.toString('base64url'));
+    return this.#wrap(topic, timer, bytes);
   }
 
   /**
@@ -90,17 +90,12 @@ export class RecallHandles {
     if (!timingSafeEqual(tag, bytes.subarray(tagAt))) return null;
     if (!bytes.subarray(2, 2 + bytes[1]!).equals(this.#brokerGroup)) return null;
     const { dueMs, timerId, messageId } = claimed;
-    const token = bytes.toString('base64url');
-    const isIssued =
-      text === this.#wrap(topic, `${dueMs} ${messageId}`, token) ||
-      // Before format version 11, gRPC and remoting issued these two forms.
-      text === token ||
-      text === this.#wrap(topic, '0', token);
+    const isIssued = text === this.#wrap(topic, claimed, bytes);
     return isIssued ? { dueMs, timerId, messageId } : null;
   }
 
-  #wrap(topic: string, details: string, token: string): string {
-    const words = `${FIRST_WORD} ${topic} ${this.#brokerGroup.toString()} ${details} ${token}`;
+  #wrap(topic: string, { dueMs, messageId }: RecallHandle, token: Buffer): string {
+    const words = `${FIRST_WORD} ${topic} ${this.#brokerGroup.toString()} ${dueMs} ${messageId} ${token.toString('base64url')}`;
     return Buffer.from(words).toString('base64url');
   }
 
@@ -125,16 +120,10 @@ export function peekRecallHandle(text: string): ClaimedRecall | null {
   return bytes === null ? null : read(bytes);
 }
 
-/** A handle in the only form that builds before format version 11 accept over gRPC; '' for ''. */
-export function recallToken(handle: string): string {
-  return tokenOf(handle)?.toString('base64url') ?? '';
-}
-
-/** The bytes of a handle's last word, or of a handle that is only a token. */
+/** The bytes of a handle's last word. */
 function tokenOf(text: string): Buffer | null {
-  const bytes = decode(text);
-  if (bytes === null || bytes[0] === VERSION) return bytes;
-  return decode(bytes.toString('utf8', bytes.lastIndexOf(' ') + 1));
+  const words = decode(text);
+  return words && decode(words.toString('utf8', words.lastIndexOf(' ') + 1));
 }
 
 function decode(text: string): Buffer | null {

@@ -45,7 +45,7 @@ interface PopReceipt extends RetryMarks {
   readonly receiptHandle: string | null;
   /** Stands for a missing `receiptHandle`. */
   readonly shortHandle: number;
-  /** The topic that was popped; null without a `receiptHandle`, or from an earlier build. */
+  /** The topic that was popped; null without a `receiptHandle`. */
   readonly topic: string | null;
 }
 

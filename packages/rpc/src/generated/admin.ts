@@ -109,8 +109,8 @@ export declare namespace adminProto {
     /** Checks that this broker group can take part in a join or decommission. Changes nothing. */ PrepareMove: { kind: 'unary'; request: PrepareMoveRequest; response: PrepareMoveResponse };
     /** Moves a part of the message groups to this broker group. Repeat it until no topic is moving. */ JoinCluster: { kind: 'unary'; request: JoinClusterRequest; response: MoveProgress };
     /** Decommissions this broker group: it gives up its message groups and stops accepting sends. Repeat it until the group has left. */ DecommissionBrokerGroup: { kind: 'unary'; request: DecommissionRequest; response: MoveProgress };
-    /** Takes the writable queues of this broker group out of the routes, or puts them back. It needs format version 9. */ DrainBrokerGroup: { kind: 'unary'; request: DrainBrokerGroupRequest; response: DrainBrokerGroupResponse };
-    /** Makes the times that users see follow the clock of the leader. It needs format version 11. */ CorrectClock: { kind: 'unary'; request: CorrectClockRequest; response: CorrectClockResponse };
+    /** Takes the writable queues of this broker group out of the routes, or puts them back. */ DrainBrokerGroup: { kind: 'unary'; request: DrainBrokerGroupRequest; response: DrainBrokerGroupResponse };
+    /** Makes the times that users see follow the clock of the leader. */ CorrectClock: { kind: 'unary'; request: CorrectClockRequest; response: CorrectClockResponse };
     /** Removes a permanently lost broker group from the metadata. It is added again if it returns. */ ForgetBrokerGroup: { kind: 'unary'; request: ForgetBrokerGroupRequest; response: AdminResult };
     /** A snapshot of this replica's state for a backup, with the range of log entries that it needs. */ CopyState: { kind: 'serverStream'; request: CopyStateRequest; response: CopyStateResponse };
     /** Log entries of this replica, in their on-disk format. */ CopyLog: { kind: 'unary'; request: CopyLogRequest; response: CopyLogResponse };
@@ -885,7 +885,7 @@ export declare namespace adminProto {
     readonly cluster: ClusterMigration | null;
     /** At most 64. */ readonly topics: readonly TopicMigration[];
     /** Deletes all progress instead. */ readonly end: boolean;
-    /** Needs format version 9. */ readonly lease: MigrationLease | null;
+    readonly lease: MigrationLease | null;
   }
   interface PutQuotaRequest {
     readonly kind: string;
@@ -1250,7 +1250,7 @@ export declare namespace adminProto {
     /** The consumer groups that get no messages of the topic from RaftMQ yet. */ readonly heldGroups: readonly string[];
     /** The permissions at the old broker groups before the switch. */ readonly oldPermissions: readonly BrokerGroupPermission[];
     /** Set by the broker, in Unix milliseconds. */ readonly changedAtMs: number;
-    /** After this time, a paused phase ends, and RaftMQ takes the sends. Needs format version 9. */ readonly pauseMs: number;
+    /** After this time, a paused phase ends, and RaftMQ takes the sends. */ readonly pauseMs: number;
   }
   interface TopicName { readonly topic: string; }
   /** A consumer that has asked this leader for messages of a topic in the last minute. */

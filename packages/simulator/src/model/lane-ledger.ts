@@ -201,13 +201,13 @@ export class LaneLedger {
     const lane = this.#lanes.get(name);
     if (command.step === 'rule') return this.#ruleSet(command);
     if (lane === undefined || (lane.state === 'open') === (command.step === 'finish')) return false;
-    if (command.step === 'topic' || command.step === 'scope') {
+    if (command.step === 'scope') {
       const { topic } = command;
       if (![...groups.get(name)!.deliveries.keys()].some((key) => key.startsWith(`${topic}/`)))
         return false;
       const key = topicKey({ topic, topicEpoch: topics.get(topic)!.epoch });
       lane.topics.add(key);
-      if (command.step === 'scope' && !lane.filters.has(key)) lane.filters.set(key, command.filter);
+      if (!lane.filters.has(key)) lane.filters.set(key, command.filter);
       this.#disown(lane, (message) => !isInScope(lane, message));
     } else if (command.step === 'close') {
       lane.state = 'closing';

@@ -9,11 +9,7 @@ import {
   splitFullName,
 } from '@raftmq/protocol';
 import { type adminProto } from '@raftmq/rpc';
-import {
-  isAheadOfGroup,
-  LANE_REMNANTS_FORMAT_VERSION,
-  topicsReadBy,
-} from '../../state/commands/lanes.js';
+import { isAheadOfGroup, topicsReadBy } from '../../state/commands/lanes.js';
 import { shownLane } from '../../leader/lanes/lanes.js';
 import { visibleTo } from './summaries/summaries.js';
 import { orderTestOf } from './group-order.js';
@@ -42,7 +38,6 @@ export const LANE_OPERATIONS = operations({
       const { messaging, quotas } = services;
       const { name, group, where, percent, dryRun } = request;
       checkRequest(request);
-      messaging.format.require(LANE_REMNANTS_FORMAT_VERSION, 'open a lane');
       if (messaging.metadata.group(group) === null) throw noGroup(group);
       // The lag of a lane shows which messages match its condition.
       for (const topic of where === '' ? [] : topicsReadBy(services.state.tables, group))

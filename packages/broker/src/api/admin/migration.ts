@@ -25,8 +25,6 @@ import { type AdminServices, operations } from './operation.js';
 
 const NAMESERVERS_MAX = 16;
 const RECORDS_PER_ENTRY = 64;
-/** Has the lease, and the limit on a pause. */
-const FORMAT_VERSION = 9;
 
 type Change = readonly [key: string, value: Buffer | null];
 
@@ -73,17 +71,12 @@ export const MIGRATION_OPERATIONS = operations({
 
 /** @throws MqError BAD_REQUEST, ILLEGAL_TOPIC; PRECONDITION_FAILED for an outdated revision */
 function changesOf(
-  { messaging: { cluster: metadata, format }, clock }: AdminServices,
+  { messaging: { cluster: metadata }, clock }: AdminServices,
   { cluster, topics, lease }: adminProto.PutMigrationRequest,
 ): Change[] {
   const { table } = metadata;
   if (topics.length > RECORDS_PER_ENTRY)
     throw invalid(`a request may change at most ${RECORDS_PER_ENTRY} topics`);
-  if (format.version < FORMAT_VERSION && (lease || topics.some(({ pauseMs }) => pauseMs > 0)))
-    throw new MqError(
-      'PRECONDITION_FAILED',
-      `a migration needs format version ${FORMAT_VERSION}, and the cluster has ${format.version}; upgrade all brokers, then run "raftmq cluster upgrade finalize"`,
-    );
   if ((!lease || topics.length > 0) && (cluster ?? clusterMigration(table)) === null)
     throw new MqError('PRECONDITION_FAILED', 'there is no migration; run "raftmq migrate join"');
   const changes: Change[] = [];

@@ -2,7 +2,6 @@ import { onCluster } from '@raftmq/auth';
 import { MqError } from '@raftmq/base';
 import { checkQuotaLimit, checkQuotaName, QUOTA_KINDS, type QuotaKind } from '@raftmq/protocol';
 import { type adminProto } from '@raftmq/rpc';
-import { LANES_FORMAT_VERSION } from '../../state/commands/lanes.js';
 import { type Limits } from '../quota/quota-records.js';
 import { operations } from './operation.js';
 
@@ -20,10 +19,8 @@ export const QUOTA_OPERATIONS = operations({
         remove: remove.join(','),
       },
     }),
-    handle: async ({ quotas: { table }, quotaChanges, messaging }, request) => {
+    handle: async ({ quotas: { table }, quotaChanges }, request) => {
       const kind = checkQuotaName(request.kind, request.name);
-      if (kind === 'group')
-        messaging.format.require(LANES_FORMAT_VERSION, 'limit a consumer group');
       const changes = changesOf(kind, request);
       await quotaChanges.update(kind, request.name, (before) => {
         if (before !== undefined || table.size < QUOTAS_MAX) return { ...before, ...changes };

@@ -13,7 +13,6 @@ import { type MessagingService } from '../../leader/messaging-service.js';
 import { drainedKey, isDrainedIn, ignoresDrain } from '../../leader/placement/placement-records.js';
 import { type ApiServices } from './services.js';
 
-const FORMAT_VERSION = 9;
 const TOPICS_NAMED_MAX = 10;
 
 /** What a drain of this broker group means for the topics of applications. */
@@ -60,10 +59,10 @@ export async function drainEffects(
 /**
  * The record that drains this broker group, or ends that.
  * @returns null if there is nothing to change
- * @throws MqError PRECONDITION_FAILED before format version 9, or for the end of a drain during a decommission
+ * @throws MqError PRECONDITION_FAILED for the end of a drain during a decommission
  */
 export function drainRecord(
-  { cluster: { table }, format, metadata }: MessagingService,
+  { cluster: { table }, metadata }: MessagingService,
   isDrained: boolean,
 ): [key: string, value: Buffer] | null {
   if (!isDrained && metadata.brokerGroupState(table.brokerGroup) !== 'active')
@@ -72,11 +71,6 @@ export function drainRecord(
       `broker group ${table.brokerGroup} is being decommissioned, and so gets no messages; to cancel that, run "raftmq cluster join ${table.brokerGroup}" first`,
     );
   if (isDrained === isDrainedIn(table, table.brokerGroup)) return null;
-  if (format.version < FORMAT_VERSION)
-    throw new MqError(
-      'PRECONDITION_FAILED',
-      `draining a broker group needs format version ${FORMAT_VERSION}, and the cluster has ${format.version}; upgrade all brokers, then run "raftmq cluster upgrade finalize"`,
-    );
   return [drainedKey(table.brokerGroup), Buffer.of(Number(isDrained))];
 }
 

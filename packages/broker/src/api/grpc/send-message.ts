@@ -22,7 +22,6 @@ import {
   type Status,
   grpcSdk,
   messageType,
-  recallToken,
 } from '@raftmq/protocol';
 import { type RawMethod } from '@raftmq/rpc';
 import { SLAVE_FAILURE_TEXTS, type SendResult, type SlaveFailure } from '../../messaging.js';
@@ -224,9 +223,6 @@ function slaveStatus(failure: SlaveFailure): Status {
   return { code: statusCode[name], message: SLAVE_FAILURE_TEXTS[failure] };
 }
 
-/** From this version on, every replica accepts a recall handle in RocketMQ's format over gRPC. */
-const SHARED_HANDLES_FORMAT_VERSION = 11;
-
 function hasOwner(message: DecodedMessage): boolean {
   return placementKeyOf(message) !== null;
 }
@@ -245,10 +241,8 @@ function encodeOutcomes(
   const stored = result.slaveFailure === undefined ? OK_STATUS : slaveStatus(result.slaveFailure);
   for (const error of new Set(outcomes.map((outcome) => outcome.error)))
     if (error !== null) reportFailure(services, 'SendMessage', error);
-  const mayDowngrade = services.messaging.format.version < SHARED_HANDLES_FORMAT_VERSION;
   const entries = messages.map(({ messageId }, i) => {
-    const { offset, recallHandle: handle, error, transactionId = messageId } = outcomes[i]!;
-    const recallHandle = mayDowngrade ? recallToken(handle) : handle;
+    const { offset, recallHandle, error, transactionId = messageId } = outcomes[i]!;
     const status = error === null ? stored : statusOf(error, language);
     return { status, messageId, transactionId, offset, recallHandle };
   });

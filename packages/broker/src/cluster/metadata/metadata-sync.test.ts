@@ -3,6 +3,7 @@ import '../../testing/next-format.js';
 import {
   FORMAT_VERSION_MAX as NEXT,
   FORMAT_VERSION_MIN as OLDEST,
+  FORMAT_VERSION_UNSET,
   silentLogger,
 } from '@raftmq/base';
 import { statusCode, type GroupRoute } from '@raftmq/protocol';
@@ -64,7 +65,7 @@ const channel = (address: string): RpcChannel => {
 };
 
 async function start(name: string, options: Partial<MetadataSyncOptions> = {}): Promise<Member> {
-  const fixture = await ServiceFixture.start({ initialFormatVersion: OLDEST });
+  const fixture = await ServiceFixture.start({ initialFormatVersion: FORMAT_VERSION_UNSET });
   const { service, state, clock } = fixture;
   const { topics, groups } = state.tables;
   const sync = new MetadataSync({
@@ -216,17 +217,20 @@ test('a broker group with an older replica does not join a finalized cluster', a
   await until(() => joined(a));
   const b = await start('b', { peers: oldPeer });
   await until(() => b.sync.waitsFor?.includes(`has format version ${NEXT}`) === true);
-  expect([joined(b), formatOf(b)]).toEqual([false, OLDEST]);
+  expect([joined(b), formatOf(b)]).toEqual([false, FORMAT_VERSION_UNSET]);
 });
 
-test('a new broker group does not join a cluster with an unsupported format version', async () => {
-  const a = await start('a', { nameservers: null });
-  await until(() => joined(a));
-  a.fixture.state.tables.shared.formatVersion = OLDEST - 1;
-  const b = await start('b');
-  await until(() => b.sync.waitsFor?.includes(`needs at least ${OLDEST}`) === true);
-  expect(joined(b)).toBe(false);
-});
+test.each([8, 10])(
+  'a new broker group does not join a cluster with format version %d',
+  async (version) => {
+    const a = await start('a', { nameservers: null });
+    await until(() => joined(a));
+    a.fixture.state.tables.shared.formatVersion = version;
+    const b = await start('b');
+    await until(() => b.sync.waitsFor?.includes(`needs at least ${OLDEST}`) === true);
+    expect(joined(b)).toBe(false);
+  },
+);
 
 test.each([false, true])(
   'a deletion that the cluster has forgotten does not hit a new topic (recreated then: %s)',

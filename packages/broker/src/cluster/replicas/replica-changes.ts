@@ -23,7 +23,6 @@ import {
 } from '../../config/node-settings.js';
 import { adminStub } from '../peers/peer-calls.js';
 import { probePort } from '../peers/probe-port.js';
-import { WITNESS_FORMAT_VERSION } from './witness-watch.js';
 
 const STATUS_TIMEOUT_MS = 2_000;
 /** A replica that has not responded for this long is reported as `connecting`. */
@@ -116,7 +115,7 @@ export class ReplicaChanges {
   }
 
   async #addWitness(peer: WitnessPeer): Promise<ChangeProgress> {
-    const { driver, settings, formatVersion } = this.#options;
+    const { driver, settings } = this.#options;
     const { witness, slaveId, slaveMode, peersConnected, membersCommitted } = driver.status();
     const { nodeId: id, host, port } = peer;
     const address = formatHostPort(host, port);
@@ -126,10 +125,6 @@ export class ReplicaChanges {
       if (witness.isActive && membersCommitted) return this.#progress('done');
       return this.#progress(witness.isConnected ? 'committing' : 'connecting');
     }
-    if (formatVersion() < WITNESS_FORMAT_VERSION)
-      throw refused(
-        `a witness needs format version ${WITNESS_FORMAT_VERSION}: upgrade all brokers, and run "raftmq cluster upgrade finalize"`,
-      );
     // A typo must not use up an id.
     if ((await probePort(peer, STATUS_TIMEOUT_MS)) !== 'open')
       throw refused(

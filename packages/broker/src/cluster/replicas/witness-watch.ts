@@ -7,9 +7,6 @@ import { readWitness, type NodeSettings } from '../../config/node-settings.js';
 /** In the Raft handshake, a witness sends this and its machine where a replica has its client address. */
 export const WITNESS_ON = 'witness on ';
 
-/** Replicas with an earlier format would ignore the witness in a membership entry. */
-export const WITNESS_FORMAT_VERSION = 11;
-
 const ADD_INTERVAL_MS = 500;
 const LOG_INTERVAL_MS = 30_000;
 

@@ -171,8 +171,6 @@ export class LaneReturns {
         `the filter of consumer group ${group} in topic ${topic} is not known; start a member that subscribes to the topic, or after a failover, wait a minute for it to reconnect; ` +
           `if the group no longer reads the topic, "raftmq consumer delete-offsets --group ${group} --topic ${topic}" gives up these messages`,
       );
-    const wasSelected = lane.scopes.has(topic) || selects(name);
-    if (storedTopic(record) === topic && isRead && !wasSelected) return null;
     const cause = { reason: deadLetterReason.SUBSCRIPTIONS_DIFFER, attempts: 0 };
     return copies.deadLetter(record, group, origin, cause, 0);
   }

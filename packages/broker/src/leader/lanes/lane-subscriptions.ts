@@ -98,9 +98,8 @@ function differenceIn(
   }
   const wide = keys.find(differs);
   if (wide === undefined) return null;
-  const effect = lane.scopes.has(topic) ? 'gets no' : 'gets';
   return {
-    text: `${compared('the canary', wide)}, so the canary ${effect} additional messages`,
+    text: `${compared('the canary', wide)}, so the canary gets no additional messages`,
     isBlocking: false,
   };
 }

@@ -173,22 +173,6 @@ describe('an open lane', () => {
     await close();
     await metadata.deleteGroup(group);
   });
-
-  test('waits for the format version', async () => {
-    fixture.service.stop();
-    await start({ initialFormatVersion: 9 });
-    await open();
-    await send('c1');
-    expect(status()).toMatchObject({
-      state: 'opening',
-      problem: expect.stringMatching('finalize'),
-    });
-    expect([await consume('g'), await consume('lane')]).toEqual([['c1'], []]);
-    await fixture.service.format.raise(10);
-    await fixture.clock.advance(1_000);
-    await follow();
-    expect(status()).toMatchObject({ state: 'open', problem: '' });
-  });
 });
 
 describe('a canary that subscribes differently', () => {
@@ -295,50 +279,41 @@ describe('a canary that subscribes differently', () => {
   });
 });
 
-describe.each([10, 11])(
-  'a group that changes its filter, with a lane from format version %i',
-  (version) => {
-    const both = tagFilter(['a', 'b']);
-    const onlyA = tagFilter(['a']);
+describe('a group that changes its filter', () => {
+  const both = tagFilter(['a', 'b']);
+  const onlyA = tagFilter(['a']);
 
-    async function openWith(filter: typeof both): Promise<void> {
-      fixture.service.stop();
-      await start({ initialFormatVersion: version });
-      await consume('g', filter);
-      await define(CANARY);
-      await send('ca', 'cb');
-      expect(fixture.state.tables.lanes.get('lane')!.scopes.has('T')).toBe(version === 11);
-      await fixture.service.format.raise(11);
-      await fixture.clock.advance(1_000);
-      await follow();
-    }
+  async function openWith(filter: typeof both): Promise<void> {
+    await consume('g', filter);
+    await define(CANARY);
+    await send('ca', 'cb');
+  }
 
-    test('loses nothing that it has passed with a wider one', async () => {
-      await openWith(both);
-      await consume('g', both);
+  test('loses nothing that it has passed with a wider one', async () => {
+    await openWith(both);
+    await consume('g', both);
+    await stopAll('g');
+    fixture = await fixture.successor();
+    expect([await consume('g', onlyA), await consume('lane', onlyA)]).toEqual([[], []]);
+    await close();
+    expect(await consume('g', onlyA)).toEqual(['ca']);
+    const { letters } = await fixture.service.deadLetterResend.page('g', 0, 9);
+    expect(letters).toMatchObject([{ messageId: 'id-cb' }]);
+  });
+
+  test.each([onlyA, both])(
+    'alone gets the tags that it adds, with the canary $key',
+    async (filter) => {
+      await openWith(onlyA);
       await stopAll('g');
-      fixture = await fixture.successor();
-      expect([await consume('g', onlyA), await consume('lane', onlyA)]).toEqual([[], []]);
-      await close();
-      expect(await consume('g', onlyA)).toEqual(['ca']);
-      const { letters } = await fixture.service.deadLetterResend.page('g', 0, 9);
-      expect(letters).toMatchObject([{ messageId: 'id-cb' }]);
-    });
-
-    test.each([onlyA, both])(
-      'alone gets the tags that it adds, with the canary $key',
-      async (filter) => {
-        await openWith(onlyA);
-        await stopAll('g');
-        expect([await consume('lane', filter), await consume('g', both)]).toEqual([['ca'], ['cb']]);
-        expect(status()).toMatchObject({
-          problem: '',
-          differences: [expect.stringMatching('g now has')],
-        });
-      },
-    );
-  },
-);
+      expect([await consume('lane', filter), await consume('g', both)]).toEqual([['ca'], ['cb']]);
+      expect(status()).toMatchObject({
+        problem: '',
+        differences: [expect.stringMatching('g now has')],
+      });
+    },
+  );
+});
 
 test.each(['open', 'closing'])(
   'a group that tries to delete its offsets and adds a tag loses nothing to a lane that is %s',
@@ -421,24 +396,6 @@ test('pausing a group pauses its lane', async () => {
   expect(status()).toMatchObject({ paused: true });
   await fixture.service.metadata.putGroup(group);
   expect(await consume('lane')).toEqual(['c1']);
-});
-
-test('before format version 11, a close is not undone, and a closed lane leaves no row', async () => {
-  fixture.service.stop();
-  await start({ initialFormatVersion: 10 });
-  await open();
-  await send('c1');
-  fixture.isDiskFull = true;
-  await close();
-  await define(CANARY);
-  expect(fixture.state.tables.lanes.get('lane')).toMatchObject({ state: 'closing' });
-  fixture.isDiskFull = false;
-  await close();
-  const row = fixture.state.tables.lanes.get('lane')!.encode();
-  await fixture.service.metadata.putGroup({ name: 'g', fifo: true, maxAttempts: 2 });
-  expect(fixture.state.tables.lanes.get('lane')!.encode()).toEqual(row);
-  await fixture.service.metadata.deleteGroup('lane');
-  expect([...fixture.state.tables.lanes.rows()]).toEqual([]);
 });
 
 describe('a closed lane whose messages the group has not passed', () => {

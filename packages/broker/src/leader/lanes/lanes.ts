@@ -29,7 +29,6 @@ import {
 } from '@raftmq/protocol';
 import {
   isAheadOfGroup,
-  LANE_REMNANTS_FORMAT_VERSION,
   passesLaneFrom,
   topicsReadBy,
   type ChangeLane,
@@ -271,11 +270,7 @@ export class Lanes {
         if (wanted?.group !== lane.group) return this.#change({ name, step: 'close' });
         return isFollowed(lane, wanted) ? this.#addTopic(lane) : this.#putRule(name, wanted);
       case 'closing':
-        if (
-          wanted?.group === lane.group &&
-          tables.shared.formatVersion >= LANE_REMNANTS_FORMAT_VERSION
-        )
-          return this.#putRule(name, wanted);
+        if (wanted?.group === lane.group) return this.#putRule(name, wanted);
         if (await this.#returns.step(lane)) return true;
         // A retry whose timer was firing is in neither place, and the deletion of the lane would drop it.
         await this.#options.cluster.settle();
@@ -312,19 +307,15 @@ export class Lanes {
   async #addTopic(lane: LaneRow): Promise<boolean> {
     const { tables, groupOffsets, watch } = this.#options;
     const { name, group } = lane;
-    const hasScopes = tables.shared.formatVersion >= LANE_REMNANTS_FORMAT_VERSION;
     const awaited = this.#awaited.get(lane);
     for (const topic of [...(awaited?.keys() ?? []), ...topicsReadBy(tables, group)]) {
-      if ((hasScopes ? lane.scopes : lane.topics).has(topic) || !this.#isDivided(lane, topic))
-        continue;
+      if (lane.scopes.has(topic) || !this.#isDivided(lane, topic)) continue;
       // If the members differ, any of their filters is safe, because the group keeps the rest.
       const known = watch.isUnsubscribed(group, topic) ? [] : watch.filtersOf(group, topic);
       const filter = known.at(-1) ?? awaited?.get(topic);
       if (filter === undefined) continue;
       await groupOffsets.open(name, topic);
-      await this.#change(
-        hasScopes ? { name, step: 'scope', topic, filter } : { name, step: 'topic', topic },
-      );
+      await this.#change({ name, step: 'scope', topic, filter });
       this.#awaited.get(lane)?.delete(topic);
       return true;
     }

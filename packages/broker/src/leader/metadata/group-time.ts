@@ -1,5 +1,4 @@
 import { CLOCKS_DIFFER_MS, type ClockCorrections } from '@raftmq/protocol';
-import { commandRefusal } from '../../state/commands/index.js';
 import { type LeaderContext } from '../common/context.js';
 
 /** Relates the time of this broker group to the times that users see (ADR 0104). */
@@ -23,19 +22,15 @@ export class GroupTime {
   /**
    * Makes the times that users see continue from `wallMs`.
    * @returns by how much they move; 0 for a difference that group time makes up for by itself
-   * @throws MqError PRECONDITION_FAILED before format version 11, also in a dry run
    */
   async correct(wallMs: number, dryRun = false): Promise<number> {
-    const { tables, clock, proposer, leadership, logger } = this.#options;
+    const { clock, proposer, leadership, logger } = this.#options;
     leadership.requireLeader();
     const offsetMs = Math.round(wallMs - clock.wallMs());
     const stepMs = offsetMs - this.corrections.offsetMs;
     if (Math.abs(stepMs) < CLOCKS_DIFFER_MS) return 0;
-    const command = { kind: 'correct-clock', offsetMs } as const;
-    const refusal = commandRefusal(tables, command);
-    if (refusal !== null) throw refusal;
     if (dryRun) return stepMs;
-    await proposer.command(command);
+    await proposer.command({ kind: 'correct-clock', offsetMs });
     logger.warn({ stepMs }, 'clock of the broker group corrected');
     return stepMs;
   }

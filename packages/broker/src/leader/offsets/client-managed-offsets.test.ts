@@ -103,20 +103,6 @@ describe('a recreated topic whose first messages are deleted', () => {
     await a.clock.advance(DAY_MS);
     expect(await commitAhead()).toBe(4);
   });
-
-  test.each([
-    ['refuses it until the upgrade', false, DAY_MS, 3],
-    ['refuses it just after the upgrade', true, 0, 3],
-    ['accepts it a day after the upgrade', true, DAY_MS, 4],
-  ])('without a creation time, %s', async (_, isUpgraded, waitMs, committed) => {
-    a = await brokerGroup('broker-a', { initialFormatVersion: 10 });
-    await a.service.metadata.putTopic(TOPIC);
-    await a.service.metadata.putGroup(GROUP);
-    await recreateAndPurge();
-    if (isUpgraded) await a.service.format.raise(11);
-    await a.clock.advance(waitMs);
-    expect(await commitAhead()).toBe(committed);
-  });
 });
 
 test('a topic counts as recreated although a concurrent update replaced its tombstone', async () => {

@@ -525,7 +525,7 @@ export class ClientManagedOffsets {
   #isNewTo({ group, topic, queueId }: GroupQueue): boolean {
     const { groupOffsets, tables, clock } = this.#options;
     const { createdAtMs, epoch } = groupOffsets.queueRow(topic, queueId);
-    if (createdAtMs !== null && clock.wallMs() >= createdAtMs + ABSENT_MS) return false;
+    if (clock.wallMs() >= createdAtMs + ABSENT_MS) return false;
     const isOlderGroup = (tables.groups.get(group)?.epoch ?? Infinity) <= epoch;
     return isOlderGroup || tables.metadata.lastDeletion(`group/${group}`) !== null;
   }

@@ -18,7 +18,6 @@ import {
   type ResetQueue,
   type ResetTarget,
 } from '../../messaging.js';
-import { commandRefusal } from '../../state/commands/index.js';
 import { isClosedLane, laneRefusal, passesLaneFrom } from '../../state/commands/lanes.js';
 import {
   type PlacedQueue,
@@ -224,7 +223,7 @@ export class GroupOffsets {
   /**
    * Deletes a group's offsets in a topic. If it reads the topic again, it starts like a new group.
    * @throws MqError CONSUMER_GROUP_NOT_FOUND, TOPIC_NOT_FOUND, UNSUPPORTED for lite topics,
-   *   PRECONDITION_FAILED before format version 9, or because of a lane
+   *   PRECONDITION_FAILED because of a lane
    */
   async delete(group: string, topic: string, dryRun: boolean): Promise<void> {
     const { tables, proposer } = this.#options;
@@ -244,8 +243,7 @@ export class GroupOffsets {
     // An open lane would get a new scope for messages that it has passed. A close may need the deletion.
     const lane = tables.lanes.of(group);
     const isShared = this.isLane(group) || (lane?.state === 'open' && lane.topics.has(topic));
-    const refusal =
-      commandRefusal(tables, command) ?? (isShared ? laneRefusal(tables, group, action) : null);
+    const refusal = isShared ? laneRefusal(tables, group, action) : null;
     if (refusal !== null) throw refusal;
     if (dryRun) return;
     await proposer.command(command);

@@ -121,7 +121,6 @@ const commands: readonly Command[] = [
     group: 'g',
     rule: { where: 'a > 1', percent: 5 },
   },
-  { kind: 'change-lane', name: 'l', step: 'topic', topic: 'T' },
   { kind: 'change-lane', name: 'l', step: 'scope', topic: 'T', filter: 'TAG a' },
   { kind: 'change-lane', name: 'l', step: 'close' },
   { kind: 'change-lane', name: 'l', step: 'finish' },
@@ -280,6 +279,11 @@ describe('commands', () => {
     if (process.env['REWRITE'] === '1')
       appendFileSync(path, lines.filter((line) => !golden().includes(line)).join(''));
     expect(lines.sort()).toEqual(golden().sort());
+  });
+
+  test('the lane step of format version 10 is refused as unsupported, not as damage', () => {
+    const record = Buffer.from('0000000e524d512e01016c010154', 'hex');
+    expect(() => decodeCommand(record, 0, record.length)).toThrow('has format version 10');
   });
 
   test('bytes of an ack, as documented', () => {

@@ -8,7 +8,6 @@ export interface CorrectClock {
 
 export const correctClockKind: CommandKind<CorrectClock> = {
   number: 64,
-  needs: () => ({ version: 11, action: 'correct the clock' }),
   write: (writer, { offsetMs }) => {
     writer.flag(offsetMs < 0);
     writer.varint(Math.abs(offsetMs));

@@ -1,4 +1,4 @@
-import { MqError } from '@raftmq/base';
+import { checkFormatVersion, MqError } from '@raftmq/base';
 import { groupOfGroupTopic } from '@raftmq/protocol';
 import {
   LaneRow,
@@ -11,13 +11,8 @@ import {
 import { type Tables } from '../tables/tables.js';
 import { type ApplyContext, type CommandKind } from './command-kind.js';
 
-/** The first format version with lanes, and with quotas of consumer groups. */
-export const LANES_FORMAT_VERSION = 10;
-
-/** The first format version in which a close can be undone, and a lane has scopes and leaves a remnant. */
-export const LANE_REMNANTS_FORMAT_VERSION = 11;
-
-const STEPS = ['rule', 'topic', 'close', 'finish', 'scope'] as const;
+/** By their stored code. Only the unreleased format version 10 had a step with code 1. */
+const STEPS = ['rule', null, 'close', 'finish', 'scope'] as const;
 
 /**
  * One step in the life of a lane. A step that does not fit the lane's state has no effect.
@@ -25,14 +20,12 @@ const STEPS = ['rule', 'topic', 'close', 'finish', 'scope'] as const;
  *   messages after this command.
  * - `scope` divides a topic in which the lane has offsets. From then on, the group passes the
  *   messages that both the rules and `filter` select.
- * - `topic` does that without a filter, before format version 11.
  * - `close` gives all later messages to the group, and ends deliveries to the lane.
  * - `finish` records that the group has all that the lane left, and deletes the lane's offsets.
  */
 export type ChangeLane = { readonly kind: 'change-lane'; readonly name: string } & (
   | { readonly step: 'rule'; readonly group: string; readonly rule: LaneRule }
   | { readonly step: 'scope'; readonly topic: string; readonly filter: string }
-  | { readonly step: 'topic'; readonly topic: string }
   | { readonly step: 'close' | 'finish' }
 );
 
@@ -40,7 +33,7 @@ type LaterStep = Exclude<ChangeLane, { step: 'rule' }>;
 
 /** The state of a lane after each step that its state allows. For `rule`, see {@link putRule}. */
 const TRANSITIONS: Record<LaneState, Partial<Record<LaterStep['step'], LaneState>>> = {
-  open: { scope: 'open', topic: 'open', close: 'closing' },
+  open: { scope: 'open', close: 'closing' },
   closing: { finish: 'closed' },
   // A member that still runs can commit an offset, which must be deleted again.
   closed: { finish: 'closed' },
@@ -48,23 +41,22 @@ const TRANSITIONS: Record<LaneState, Partial<Record<LaterStep['step'], LaneState
 
 export const changeLaneKind: CommandKind<ChangeLane> = {
   number: 46,
-  needs: ({ step }) => ({
-    version: step === 'scope' ? LANE_REMNANTS_FORMAT_VERSION : LANES_FORMAT_VERSION,
-    action: 'open a lane',
-  }),
   write: (writer, command) => {
     writer.text(command.name);
     writer.byte(STEPS.indexOf(command.step));
-    if (command.step === 'topic' || command.step === 'scope') writer.text(command.topic);
-    if (command.step === 'scope') writer.bytes(Buffer.from(command.filter));
+    if (command.step === 'scope') {
+      writer.text(command.topic);
+      writer.bytes(Buffer.from(command.filter));
+    }
     if (command.step !== 'rule') return;
     writer.text(command.group);
     writeLaneRule(writer, command.rule);
   },
   read: (reader) => {
     const named = { kind: 'change-lane', name: reader.text() } as const;
-    const step = STEPS[reader.byte()] ?? reader.fail('has an unknown step');
-    if (step === 'topic') return { ...named, step, topic: reader.text() };
+    const code = reader.byte();
+    if (STEPS[code] === null) checkFormatVersion('a lane in the log of this broker group', 10);
+    const step = STEPS[code] ?? reader.fail('has an unknown step');
     if (step === 'scope')
       return { ...named, step, topic: reader.text(), filter: reader.bytes().toString() };
     if (step !== 'rule') return { ...named, step };
@@ -87,7 +79,7 @@ function putRule(
 ): LaneRow | undefined {
   const { lanes, groups } = tables;
   let lane = lanes.get(name);
-  if (lane?.state === 'closing' && lane.group === group && hasRemnants(tables)) undoClose(lane);
+  if (lane?.state === 'closing' && lane.group === group) undoClose(lane);
   if (lane?.state === 'open' && lane.group === group) {
     lane.rules.push({ fromPosition: position, ...rule });
     return lane;
@@ -110,16 +102,11 @@ function undoClose(lane: LaneRow): void {
   for (const topic of lane.topics.keys()) lane.topics.set(topic, []);
 }
 
-function hasRemnants({ shared }: Tables): boolean {
-  return shared.formatVersion >= LANE_REMNANTS_FORMAT_VERSION;
-}
-
 /**
  * Called before a name is deleted or becomes a new lane. If it is a closed lane, its rules stay for
  * as long as its group needs them. Remnants that are no longer needed are dropped.
  */
 export function keepRemnants(tables: Tables, name: string): void {
-  if (!hasRemnants(tables)) return;
   const { lanes } = tables;
   const lane = lanes.get(name);
   if (lane !== undefined && isNeeded(tables, lane)) lanes.put(lane.toRemnant());
@@ -179,7 +166,6 @@ export function passesLaneFrom(
  * passes the messages of its closed lanes. A queue that was reset earlier keeps none of them.
  */
 export function keepClosedLanes({ tables, index }: ApplyContext, group: string): void {
-  if (!hasRemnants(tables)) return;
   for (const lane of tables.lanes.allOf(group)) {
     if (lane.state !== 'closed') continue;
     for (const [topic, endOffsets] of lane.topics) {
@@ -213,7 +199,6 @@ function advance(context: ApplyContext, command: LaterStep): LaneRow | undefined
   lane.state = next;
   switch (command.step) {
     case 'scope':
-    case 'topic':
       if (tables.groups.get(lane.name)!.deliveries.has(command.topic)) addTopic(lane, command);
       break;
     case 'close':
@@ -226,15 +211,14 @@ function advance(context: ApplyContext, command: LaterStep): LaneRow | undefined
   return lane;
 }
 
-function addTopic(lane: LaneRow, command: Extract<ChangeLane, { topic: string }>): void {
-  const { topic } = command;
-  if (command.step === 'scope' && !lane.scopes.has(topic)) {
+function addTopic(lane: LaneRow, { topic, filter }: Extract<ChangeLane, { step: 'scope' }>): void {
+  if (!lane.scopes.has(topic)) {
     // During a close that was undone, the group may have consumed all messages of a new topic.
     const lastClose = lane.rules.findLastIndex(
       ({ where, percent }) => where === '' && percent === 0,
     );
-    const { fromPosition } = lane.rules[lane.topics.has(topic) ? 0 : lastClose + 1]!;
-    lane.scopes.set(topic, { filter: command.filter, fromPosition });
+    const { fromPosition } = lane.rules[lastClose + 1]!;
+    lane.scopes.set(topic, { filter, fromPosition });
   }
   lane.topics.set(topic, []);
 }

@@ -77,7 +77,6 @@ export const openQueuesKind: CommandKind<OpenQueues> = {
 
 export const deleteOffsetsKind: CommandKind<DeleteOffsets> = {
   number: 45,
-  needs: () => ({ version: 9, action: 'delete the offsets of a consumer group' }),
   write: (writer, { group, topic, epoch }) => {
     writer.text(group);
     writer.text(topic);

@@ -1,8 +1,10 @@
-import { checkFormatVersion } from '@raftmq/base';
-import { CREATION_TIME_VERSION } from '../tables/table-rows.js';
+import { checkFormatVersion, FORMAT_VERSION_MIN } from '@raftmq/base';
 import { type CommandKind } from './command-kind.js';
 
-/** Raises the format version of the broker group. A lower or equal version has no effect. */
+/**
+ * Raises the format version of the broker group. A lower or equal version has no effect. A new broker
+ * group gets its first version with this command, before it serves clients.
+ */
 export interface SetFormat {
   readonly kind: 'set-format';
   readonly version: number;
@@ -14,9 +16,10 @@ export const setFormatKind: CommandKind<SetFormat> = {
   read: (reader) => ({ kind: 'set-format', version: reader.varint() }),
   apply: ({ tables, nowMs }, { version }) => {
     const { shared } = tables;
-    checkFormatVersion('the log of this broker group', version);
+    if (version > FORMAT_VERSION_MIN) checkFormatVersion('the log of this broker group', version);
     if (version <= shared.formatVersion) return null;
-    if (shared.formatVersion < CREATION_TIME_VERSION && version >= CREATION_TIME_VERSION) {
+    // A new broker group takes the topics of its cluster before it chooses its version.
+    if (shared.formatVersion < FORMAT_VERSION_MIN) {
       for (const topic of tables.topics.values()) {
         topic.createdAtMs = nowMs;
         tables.changed(topic);

@@ -1,7 +1,6 @@
 import { MqError } from '@raftmq/base';
 import { readTopic, writeTopic } from '@raftmq/broker-store/schema';
 import { type TopicConfig } from '../../messaging.js';
-import { CREATION_TIME_VERSION } from '../tables/table-rows.js';
 import { TopicRow } from '../tables/tables.js';
 import { type ApplyContext, type CommandKind } from './command-kind.js';
 import {
@@ -82,7 +81,7 @@ function putTopic(context: ApplyContext, command: PutTopic): MqError | null {
   };
   if (row === undefined) {
     const created = new TopicRow(command.topic, index);
-    if (tables.shared.formatVersion >= CREATION_TIME_VERSION) created.createdAtMs = context.nowMs;
+    created.createdAtMs = context.nowMs;
     tables.putTopic(created);
     note(command.topic);
     context.topicChanged(name, false);

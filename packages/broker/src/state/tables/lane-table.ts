@@ -57,7 +57,7 @@ export class LaneRow implements Row {
    * each has the end offsets that its queues had then.
    */
   readonly topics = new Map<string, readonly number[]>();
-  /** For each of {@link topics}, unless it was added before format version 11. A scope never changes. */
+  /** For each of {@link topics}. A scope never changes. */
   readonly scopes = new Map<string, LaneScope>();
 
   constructor(name: string, group: string) {

@@ -1,4 +1,4 @@
-import { checkFormatVersion, FORMAT_VERSION_MIN } from '@raftmq/base';
+import { checkFormatVersion, FORMAT_VERSION_MIN, FORMAT_VERSION_UNSET } from '@raftmq/base';
 import {
   BinaryReader,
   BinaryWriter,
@@ -86,9 +86,6 @@ export class QueueRow implements Row {
   }
 }
 
-/** The first format version in which a topic stores its creation time. */
-export const CREATION_TIME_VERSION = 11;
-
 /** A topic with its queues. */
 export class TopicRow implements Row {
   readonly key: string;
@@ -96,11 +93,8 @@ export class TopicRow implements Row {
   config: TopicConfig;
   /** The index of the entry that created the topic. It distinguishes recreated topics. */
   readonly epoch: number;
-  /**
-   * The store timestamp of that entry. Null until the broker group has
-   * {@link CREATION_TIME_VERSION}; the topics that exist then get the time of that upgrade.
-   */
-  createdAtMs: number | null = null;
+  /** The store timestamp of that entry, or of the first `set-format` command if that is later. */
+  createdAtMs = 0;
   /** By queue id; holes for queues without a message. */
   readonly queues: (QueueRow | undefined)[] = [];
   /** For a dead-letter topic, the offsets of the dead letters that were resent or discarded. */
@@ -156,11 +150,9 @@ export class TopicRow implements Row {
     writer.varint(this.epoch);
     writeTopic(writer, this.config);
     this.resolved.write(writer);
-    // The last parts are optional, and each needs those before it.
-    const writesDiscarded = this.discarded.rangeCount > 0 || this.createdAtMs !== null;
-    this.queueChanges.write(writer, writesDiscarded);
-    if (writesDiscarded) this.discarded.write(writer);
-    if (this.createdAtMs !== null) writer.varint(this.createdAtMs);
+    this.queueChanges.write(writer);
+    this.discarded.write(writer);
+    writer.varint(this.createdAtMs);
     return writer.finish();
   }
 }
@@ -197,7 +189,7 @@ export class GroupRow implements Row {
 export class SharedRow implements Row, LeaseSequence {
   readonly key = 'shared/values';
   changed = false;
-  formatVersion = FORMAT_VERSION_MIN;
+  formatVersion = FORMAT_VERSION_UNSET;
   lastLeaseId = 0;
   secret: Buffer | null = null;
   /**
@@ -225,7 +217,9 @@ export class SharedRow implements Row, LeaseSequence {
   decode(row: Buffer): void {
     const reader = new BinaryReader(row, 0, row.length, `row ${this.key}`);
     this.formatVersion = reader.byte();
-    checkFormatVersion('the state of this broker group', this.formatVersion);
+    // A checkpoint can be older than the `set-format` command that gave the directory its version.
+    if (this.formatVersion > FORMAT_VERSION_MIN)
+      checkFormatVersion('the state of this broker group', this.formatVersion);
     this.lastLeaseId = reader.varint();
     const secret = reader.bytes();
     this.secret = secret.length === 0 ? null : secret;

@@ -31,7 +31,6 @@ test('a topic remembers what it held when it got more or fewer queues', () => {
   tables.load(new Map([['topic/T', topic.encode()]]));
   const grown = { kept: 2, ends: [5, 6] };
   expect(tables.topics.get('T')!.queueChanges.list).toEqual([grown]);
-  // As it was written before topics remembered.
   tables.load(new Map([['topic/T', plain]]));
   expect(tables.topics.get('T')!.queueChanges.list).toEqual([]);
   topic.queueChanges.note({ ...config, queues: 4 }, config, [5, 6, 7, 8]);

@@ -468,6 +468,7 @@ export class Tables {
       const topic = new TopicRow(readTopic(reader), epoch);
       topic.resolved.read(reader);
       topic.queueChanges.read(reader);
+      // A row that was saved before the first `set-format` command can end early.
       if (reader.remainingBytes > 0) topic.discarded.read(reader);
       if (reader.remainingBytes > 0) topic.createdAtMs = reader.varint();
       if (topic.config.name !== name) reader.fail('belongs to another topic');
