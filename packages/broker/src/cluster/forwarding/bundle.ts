@@ -105,15 +105,14 @@ export class Bundle {
         return this.#end(0)?.responded(response);
       }
       const bundle = encodeCallBundle({ path: this.path, calls });
-      let left = calls.length;
       for await (const part of channel.serverStream(BUNDLE_PATH, bundle, { deadlineMs, signal })) {
         for (const { index, status, content } of decodeBundledResults(part)) {
-          left--;
           if (status === 0) this.#end(index)?.responded(content);
           else this.#end(index)?.failed(new RpcError(rpcStatusName(status), content.toString()));
         }
       }
-      if (left > 0) throw new RpcError('UNAVAILABLE', 'a bundle ended before all of its results');
+      if (calls.some(({ listener }) => listener !== null))
+        throw new RpcError('UNAVAILABLE', 'a bundle ended before all of its results');
     } catch (error) {
       // A call that has its result keeps it.
       for (let index = 0; index < calls.length; index++) this.#end(index)?.failed(error);

@@ -604,6 +604,16 @@ describe('bundled calls', () => {
       expect(error).toContain('may have been executed');
   });
 
+  it('all end if the leader responds twice to one of them', async () => {
+    await follow({ forwardHoldMs: 0 });
+    const result = { index: 0, status: 0, content: Buffer.from('stored') };
+    peers.streams.set(leader, async function* () {
+      yield encodeBundledResults([result, result]);
+    });
+    const responses = await Promise.all([bundled('a'), bundled('b')]);
+    expect(responses).toEqual(['stored', expect.stringContaining('may have been executed')]);
+  });
+
   it('count one by one toward the limit', async () => {
     await follow({ maxInflightForwards: 2 });
     const responses = await Promise.all([bundled('a'), bundled('b'), bundled('c')]);
