@@ -83,6 +83,20 @@ test('a lost snapshot is written again at once', async () => {
   expect([snapshot.index, world.repairs]).toEqual([state.tablesIndex, 1]);
 });
 
+test('a snapshot that is lost at the end of its write frees no log', async () => {
+  const { snapshot, state, clock, archive } = start(1_000);
+  const { write } = snapshot;
+  snapshot.write = async () => {
+    snapshot.write = write;
+    await write();
+    snapshot.index = 0;
+    snapshot.onLost.emit();
+  };
+  expect(await archive(5)).toBe(false);
+  await clock.advance(1_000);
+  expect(snapshot.index).toBe(state.tablesIndex);
+});
+
 test('damage to an applied entry after the snapshot causes a new one', async () => {
   const { state, log, world, clock, archive } = start(300 * MIB);
   await archive(9);

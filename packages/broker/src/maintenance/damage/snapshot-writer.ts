@@ -211,6 +211,8 @@ export class SnapshotWriter {
       await reader.close();
     }
     const { index, sizeBytes } = snapshot;
+    // The new file can already be lost. The next check then writes another.
+    if (index < reader.appliedIndex) return;
     this.#archived = { index, endPosition };
     this.#writtenAtMs = clock.monotonicMs();
     this.#writtenBytes += sizeBytes;
