@@ -1,6 +1,6 @@
 /* Deletes segments, archive files and their parts. It only takes the steps that deletion.ts decides. */
 
-import { errorText, LogRateLimiter } from '@raftmq/base';
+import { assert, errorText, LogRateLimiter } from '@raftmq/base';
 import {
   type ArchiveCatalog,
   type ArchivePart,
@@ -12,7 +12,7 @@ import { differences, overlapping } from './fetch/inventory.js';
 import { type SyncContext } from './fetch/options.js';
 import { type ReplacementCheck } from './fetch/replacement-check.js';
 import { majorityHas, type PeerGaps } from './file-quorum.js';
-import { type HoldingsReader, type Step } from './holdings.js';
+import { type Holdings, type HoldingsReader, type Step } from './holdings.js';
 import { secureEntries } from './log-copies.js';
 
 const CHECK_DISK = 'check the free space and the health of the disk';
@@ -99,7 +99,10 @@ export class Cleaner {
     const steps = [];
     for (;;) {
       const decision = decide(this.#holdings.read(catalog, steps), item);
-      if (decision.action === 'delete') return this.#delete(item, decision);
+      if (decision.action === 'delete') {
+        assertReplaced(item, steps);
+        return this.#delete(item, decision);
+      }
       if (decision.action === 'keep') {
         if (item.kind === 'segment') this.#noteKept(item.segment, decision.reason);
         return false;
@@ -208,4 +211,14 @@ export class Cleaner {
       return false;
     };
   }
+}
+
+/** Checks the invariants of deletion.ts and snapshot-writer.ts, apart from the decision. */
+function assertReplaced({ kind }: Item, steps: Holdings['steps']): void {
+  // An unlisted file may have nothing to replace.
+  if (kind === 'unlisted') return;
+  const hasDone = (...names: Step['what'][]): boolean =>
+    steps.some(({ step, hasSucceeded }) => hasSucceeded && names.includes(step.what));
+  assert(hasDone('files', 'entries', 'object'), 'what replaces deleted data is verified');
+  if (kind !== 'data') assert(hasDone('snapshot', 'state'), 'a snapshot covers deleted log');
 }

@@ -153,7 +153,10 @@ function cases(item: Item | ((r: Replica) => Item), common: Change[], lines: Lin
 async function objectAfterTwoDays(isListed: boolean, slaveIndex: number | null): Promise<string> {
   const clock = new ManualClock();
   const { table } = apply(newReplica(), [uploadA()]);
-  if (!isListed) table.bucket.release(OWN, clock.wallMs() - 2 * 86_400_000);
+  if (!isListed) {
+    table.replace(['a'], { ...table.file('a')!, location: '' }, 0);
+    table.bucket.release(OWN, clock.wallMs() - 2 * 86_400_000);
+  }
   const slaveId = slaveIndex === null ? null : 1;
   const peers = [{ id: 1, matchIndex: slaveIndex }];
   let outcome = 'keep';

@@ -2,7 +2,8 @@
  * Decides about every segment, file and part that the cleaner may delete. See ADR 0076. This file is pure.
  *
  * Invariant: nothing is deleted until what replaces it is verified by checksum, and any replica that
- * can become the leader can find it.
+ * can become the leader can find it. cleaner.ts asserts the verification before it deletes, and
+ * deletion.test.ts checks each condition.
  */
 
 import {

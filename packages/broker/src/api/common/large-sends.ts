@@ -3,9 +3,10 @@
  *
  * Invariant: no send overtakes a large send of its connection. It waits for that send's result at
  * the broker that has the connection. Waiting sends have reserved memory, which limits them.
+ * test/integration/remoting/large-sends.test.ts checks the order of the stored messages.
  */
 
-import { MqError, RingQueue, Slicer, type CancelSignal, type Clock } from '@raftmq/base';
+import { assert, MqError, RingQueue, Slicer, type CancelSignal, type Clock } from '@raftmq/base';
 import { FEW_MESSAGES_MAX } from '../../messaging.js';
 
 const MESSAGES_MAX = 1024;
@@ -85,6 +86,7 @@ export class LargeSends {
     const slicer = new Slicer(this.#clock, 'sends');
     while (waiting.size > 0) {
       if (slicer.isDue) await slicer.pause();
+      assert(this.#waiting.get(peer) === waiting, 'new sends queue behind a send that starts');
       const large = waiting.shift()!();
       if (large !== null) await large;
     }

@@ -10,6 +10,7 @@
  */
 
 import {
+  assert,
   counter,
   gauge,
   sleep,
@@ -168,6 +169,8 @@ export class OneWaySends {
     this.#backlogs[kind].set(connection, backlog);
     for (let count = 0; sends.length > 0;) {
       if (count === 0) await sleep(clock, RETRY_PAUSE_MS);
+      if (kind === 'retry')
+        assert(backlog.release !== null, 'a connection is paused while its refused sends wait');
       const batch = sends.splice(0, Math.max(1, count));
       const outcomes = await Promise.all(batch.map(({ send }) => send.attempt(true)));
       const refused: WaitingSend[] = [];
@@ -186,6 +189,7 @@ export class OneWaySends {
         ? Math.min(2 * batch.length, BATCH_MAX)
         : outcomes.filter((outcome) => outcome === 'stored').length;
     }
+    assert(backlog.sizeBytes === 0, 'every send of a backlog has ended or moved to the other one');
     this.#backlogs[kind].delete(connection);
     backlog.release?.();
   }

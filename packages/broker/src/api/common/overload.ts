@@ -17,6 +17,7 @@
  */
 
 import {
+  assert,
   counter,
   gauge,
   LogRateLimiter,
@@ -119,6 +120,7 @@ class Destination {
     if (this.sends === 0) this.progressAtMs = nowMs;
     this.sends += sends;
     this.sizeBytes += sizeBytes;
+    assert(this.sends >= 0, 'only an admitted send leaves, and only once');
   }
 }
 
@@ -240,6 +242,7 @@ export class Overload {
     connection: Pick<ClientConnection, 'waitedMs'>,
     onRefused: (count: number) => void,
   ): EarlyDecision {
+    assert(timeoutMs !== Infinity, 'a one-way send is never refused');
     const caughtUpAtMs = this.#clock.monotonicMs() + Math.min(heldBackMs, 2 * EARLY_WAIT_MS);
     // One huge send must not get the small ones behind it refused.
     const assumedBytes = Math.min(sizeBytes, FEW.sizeBytes);
@@ -359,6 +362,7 @@ export class Overload {
     if (user === null) return;
     this.#usersBytes += sizeBytes;
     const heldBytes = (this.#userBytes.get(user) ?? 0) + sizeBytes;
+    assert(heldBytes >= 0, 'a send counts for one user from its admission to its end');
     if (heldBytes === 0) this.#userBytes.delete(user);
     else this.#userBytes.set(user, heldBytes);
   }

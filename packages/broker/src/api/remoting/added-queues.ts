@@ -4,6 +4,7 @@
  *
  * Invariant: a broadcasting push consumer that starts at the end of a queue gets all of its messages,
  * if it was connected to the cluster before the first of them was stored.
+ * test/integration/remoting/added-queues.test.ts checks this.
  */
 
 import { type RemotingConnection } from '@raftmq/rpc';

@@ -7,6 +7,8 @@
  *   reported. The client therefore reports each failure, and the broker writes the dead letter.
  * - The application can lower the limit at any time. An acknowledgment that a lower limit could have
  *   caused counts only if the client reports a sufficient limit after it has sent it.
+ *
+ * Both depend on what the client does. test/integration/remoting/pop.test.ts checks them.
  */
 
 import { MqError } from '@raftmq/base';

@@ -4,6 +4,7 @@
  *
  * Invariant: a client's choice applies to the messages from before its group started in the topic.
  * It never skips a queue that was added later, here or at another broker group.
+ * test/integration/remoting/remoting-start.test.ts checks this.
  */
 
 import { shareUserOf } from '@raftmq/auth';

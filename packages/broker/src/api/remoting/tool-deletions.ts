@@ -3,6 +3,7 @@
  * broker that it means. Here, a topic or a consumer group exists in the whole cluster or not at all.
  *
  * Invariant: a broker group loses messages or offsets only if it has received the request itself.
+ * test/integration/admin/side-effects.test.ts checks this.
  */
 import { MqError } from '@raftmq/base';
 import { SUCCESS } from '@raftmq/protocol';

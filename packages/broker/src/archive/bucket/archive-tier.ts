@@ -6,9 +6,12 @@
  * Invariants: a location is in the replicated state before its first byte is written, and until it
  * is deleted. It is written once. The catalog lists it only after both objects were read back with
  * the checksums of the catalog. No decision depends on a listing or a conditional write.
+ * archive-tier.test.ts checks that an object which was stored wrongly is never listed.
  */
 
 import {
+  assert,
+  AssertionFailure,
   Cached,
   crc32,
   errorText,
@@ -219,6 +222,7 @@ export class ArchiveTier {
       this.failures.delete(operation);
       return true;
     } catch (error) {
+      if (error instanceof AssertionFailure) throw error;
       if (this.#calls.isClosed || !role().writable) return false;
       const { intervalMs, maxPauseMs } = this.#limits;
       const pauseMs = Math.min(maxPauseMs, intervalMs * 2 ** (count + 1));
@@ -322,6 +326,9 @@ export class ArchiveTier {
       );
     const owner = bucket.owner || `${settings.brokerGroup}-${newId()}`;
     const location = pathIn(prefix, `${owner}/${file.name}-${newId()}`);
+    const isUsed =
+      [file.location, bucket.upload].includes(location) || bucket.obsolete.has(location);
+    assert(!isUsed, 'a location is written once');
     await propose({ kind: 'track-objects', owner, upload: location, deleted: [] });
     const isCurrent = (): boolean => role().writable && bucket.upload === location && isWanted();
     for (const part of PARTS) await this.#copy(file, part, location, isCurrent);
@@ -412,9 +419,16 @@ export class ArchiveTier {
   }
 
   async #delete(locations: readonly string[]): Promise<void> {
+    const batch = new Set(locations.slice(0, DELETIONS_PER_PASS));
+    const { catalog, bucket } = this.#options.table();
+    assert(!batch.has(bucket.upload), 'the current upload is not deleted');
+    assert(
+      catalog.files.every(({ location }) => !batch.has(location)),
+      'a listed location is not deleted',
+    );
     const deleted = [];
     try {
-      for (const location of locations.slice(0, DELETIONS_PER_PASS)) {
+      for (const location of batch) {
         for (const path of PARTS.map((part) => objectOf(location, part)))
           await this.#calls.run(path, 0, (signal) => this.#options.bucket.remove(path, signal));
         deleted.push(location);

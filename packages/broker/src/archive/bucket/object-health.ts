@@ -2,11 +2,11 @@
  * Records in the catalog which objects are missing or damaged.
  *
  * An object that fails a read or the scrub is a suspect of that replica, which verifies it again and
- * reports it to the leader. Only the leader records damage and clears the record, each after its own
+ * reports it to the leader. Only the leader records damage and clears the record, each after a
  * verification of the whole checksum.
  *
  * Invariants: a request that fails is no evidence. Neither is an absence alone, because a replica with
- * a wrong endpoint sees every object as absent.
+ * a wrong endpoint sees every object as absent. archive-tier.test.ts checks both.
  */
 
 import { MqError, PeriodicTask, type Clock, type Logger } from '@raftmq/base';

@@ -11,7 +11,8 @@
  *   job-thread.ts      the worker thread that writes the files
  *
  * Invariants: one job runs at a time. The archiver changes only the catalog: each replica decides on
- * its own when an input is redundant. No failure here stops the process.
+ * its own when an input is redundant. No failure here stops the process: even a failed assertion, such
+ * as that of the first invariant in jobs.ts, only fails its job.
  */
 
 import { posix } from 'node:path';

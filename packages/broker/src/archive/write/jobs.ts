@@ -1,4 +1,4 @@
-import { errorText, isMqError, MqError, Slicer } from '@raftmq/base';
+import { assert, errorText, isMqError, MqError, Slicer } from '@raftmq/base';
 import {
   type ArchiveFileInfo,
   type ArchiveInputError,
@@ -81,6 +81,7 @@ export class Jobs {
    * @param topics read after the last entry of the range was applied
    */
   async run(term: number, plan: JobPlan, topics: ArchiveJob['topics']): Promise<ArchiveFileInfo> {
+    assert(this.#inUse.size === 0, 'one job runs at a time');
     for (const { name } of plan.files) this.#inUse.add(name);
     try {
       await this.#saveCheckpoint(term);

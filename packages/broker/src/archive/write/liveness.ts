@@ -1,4 +1,4 @@
-import { Cached, eachInSteps, isMqError, type Steps } from '@raftmq/base';
+import { assert, Cached, eachInSteps, isMqError, type Steps } from '@raftmq/base';
 import {
   mayBePending,
   type ArchiveCatalog,
@@ -198,6 +198,7 @@ export class Liveness {
     const firstPositions: number[] = [];
     for (let id = 0; id < row.queues.length; id++) {
       const { startOffset = 0, endOffset = 0 } = row.queues[id] ?? {};
+      assert(startOffset >= (known?.startOffsets[id] ?? 0), 'a dead message never becomes live');
       const position = known?.startOffsets[id] === startOffset ? known.firstPositions[id]! : 0;
       startOffsets.push(startOffset);
       if (startOffset >= endOffset) firstPositions.push(Infinity);

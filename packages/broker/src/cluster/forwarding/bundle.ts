@@ -5,9 +5,10 @@
  * Invariant: each call ends as if it had been forwarded alone: with the leader's response, or with
  * the `RpcError` that the call, or else the whole bundle, ended with. The only
  * difference is that the calls share the earliest of their deadlines.
+ * forwarder.test.ts checks the outcomes.
  */
 
-import { type Cancellation } from '@raftmq/base';
+import { assert, type Cancellation } from '@raftmq/base';
 import { FORWARDED_AGE_HEADER } from '@raftmq/auth';
 import {
   BUNDLE_CALLS_MAX,
@@ -57,6 +58,7 @@ export class Bundle {
   readonly #spreadMs: number;
   readonly #group: string;
   readonly #calls: WaitingCall[] = [];
+  #isSent = false;
 
   /** @param timeLeftMs until the deadline of the first call */
   constructor(address: string, path: string, group: string, timeLeftMs: number) {
@@ -77,6 +79,7 @@ export class Bundle {
 
   /** @param nowMs on the monotonic clock */
   add(call: ApiCall, request: Buffer, nowMs: number, listener: CallListener): void {
+    assert(!this.#isSent, 'no call joins a bundle that was sent');
     const last = this.#calls.at(-1);
     const isSame = last !== undefined && isSameClient(last.call, call);
     const headers = isSame ? last.headers : this.#headersOf(call);
@@ -93,6 +96,7 @@ export class Bundle {
    */
   async send(open: () => RpcChannel, deadlineMs: number, signal: Cancellation): Promise<void> {
     const calls = this.#calls;
+    this.#isSent = true;
     try {
       if (signal.aborted)
         throw new RpcError('CANCELLED', 'the call was not sent', { neverBegun: true });

@@ -3,6 +3,7 @@
  * its log. It reads them from every broker that it reaches, and keeps them in memory (ADR 0037).
  *
  * Invariant: neither side writes to its log, so neither needs a leader.
+ * test/integration/security/users-cluster.slow.test.ts checks this with a slave whose master is down.
  */
 
 import { errorText, MqError, PeriodicTask, type Clock, type Logger } from '@raftmq/base';

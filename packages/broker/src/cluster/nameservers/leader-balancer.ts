@@ -9,6 +9,7 @@
  */
 
 import {
+  assert,
   errorText,
   counter,
   withLabels,
@@ -28,6 +29,8 @@ interface Location {
   readonly machineName?: string;
   readonly zone?: string;
 }
+
+type LocationKey = 'machineName' | 'zone';
 
 interface LocatedGroup {
   readonly leaderId: number;
@@ -69,16 +72,27 @@ export function betterLeader(
   if (!from?.machineName) return null;
   // A broker group can stay without a leader for long, so the others do not wait for its election.
   const others = groups.filter((group) => group !== own).flatMap((group) => leaderOf(group) ?? []);
-  const gain = (to: Location, key: 'machineName' | 'zone'): number => {
+  const gain = (to: Location, key: LocationKey): number => {
     const leadersAt = (at: Location): number => others.filter((one) => one[key] === at[key]).length;
     return from[key] && to[key] ? leadersAt(from) - leadersAt(to) : 0;
   };
   const [best] = own.replicas
     .filter((to) => Boolean(to.machineName) && candidates.includes(to.nodeId))
-    .map((to) => ({ id: to.nodeId, machine: gain(to, 'machineName'), zone: gain(to, 'zone') }))
+    .map((to) => ({ to, machine: gain(to, 'machineName'), zone: gain(to, 'zone') }))
     .filter(({ machine, zone }) => (machine || zone) > 0)
     .sort((a, b) => b.machine - a.machine || b.zone - a.zone);
-  return best?.id ?? null;
+  if (best === undefined) return null;
+  const change = (key: LocationKey): number =>
+    squaredCounts([...others, best.to], key) - squaredCounts([...others, from], key);
+  assert((change('machineName') || change('zone')) < 0, 'a transfer spreads the leaders');
+  return best.to.nodeId;
+}
+
+/** The sum of the squared numbers of leaders on each known machine, or in each known zone. */
+function squaredCounts(leaders: readonly Location[], key: LocationKey): number {
+  const counts = new Map<string, number>();
+  for (const { [key]: name } of leaders) if (name) counts.set(name, (counts.get(name) ?? 0) + 1);
+  return [...counts.values()].reduce((total, count) => total + count ** 2, 0);
 }
 
 /**

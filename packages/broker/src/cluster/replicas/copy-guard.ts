@@ -6,9 +6,11 @@
  * says so in every call and handshake, is served only by brokers that share a NameServer with it, and
  * changes nothing in S3. A directory records a new host only after it has served its cluster there
  * for a day, because a clone may first boot with the configuration of its original.
+ * test/integration/replication/copies.slow.test.ts checks what a suspected copy can change.
  */
 
 import {
+  assert,
   BoundedMap,
   formatHostPort,
   LogRateLimiter,
@@ -152,8 +154,10 @@ export class CopyGuard implements AccessObserver {
   /** Records the configuration. Call it when the replica has a leader. */
   confirm(): void {
     if (this.#record === null || this.#isClosed || this.#isCopy) return;
-    const location = hasMoved(this.#record, this.#location!) ? this.#record : this.#location!;
-    this.#record = { ...this.#record, ...this.#configuredAt(location) };
+    const before = this.#record;
+    const location = hasMoved(before, this.#location!) ? before : this.#location!;
+    this.#record = { ...before, ...this.#configuredAt(location) };
+    assert(!hasMoved(before, this.#record), 'having a leader does not record a new host');
     const text = JSON.stringify(this.#record);
     if (text !== this.#savedText) this.#saved = this.#file.save(this.#record);
     this.#savedText = text;

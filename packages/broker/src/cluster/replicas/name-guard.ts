@@ -4,7 +4,7 @@
  * Invariants: a broker gives up its name only to a broker that responds or renews its registration,
  * because a registration can outlast its process. The broker group that has run longer keeps the
  * name. A refusal is stored, so that an automatic restart does not take the name while its owner
- * restarts.
+ * restarts. test/integration/routing/name-conflicts.test.ts checks these across brokers.
  */
 
 import { createHash, randomUUID } from 'node:crypto';

@@ -4,6 +4,8 @@
  * Invariant: the snapshot and the log that follows it can rebuild the state store. Log is deleted
  * only if the catalog in the snapshot lists the files that replace it. When damage breaks the
  * invariant, a new snapshot is written at once.
+ * archive/cleaner.ts asserts that it has asked before it deletes log, and snapshot-writer.test.ts
+ * checks the responses.
  */
 
 import {

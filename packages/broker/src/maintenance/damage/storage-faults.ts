@@ -10,6 +10,7 @@
  *   failed write or sync    remember it, and stop the process (R25)
  *
  * Invariant: no checkpoint is written once the replica is to reopen its data.
+ * storage-faults.test.ts checks that a failed read ends the checkpoints at once.
  */
 
 import {

@@ -1,4 +1,4 @@
-import { type Clock } from '@raftmq/base';
+import { assert, type Clock } from '@raftmq/base';
 
 const AGE_MAX_MS = 35_000;
 
@@ -27,6 +27,7 @@ export class SharedResult<T> {
     if (before?.startedAtMs === Infinity) return before.result;
     if (before?.version === this.#version() && before.startedAtMs > oldestMs) return before.result;
     const start = (): Promise<T> => {
+      assert(this.#last === next, 'the callers that wait share one computation');
       next.startedAtMs = this.#clock.monotonicMs();
       next.version = this.#version();
       return this.#compute();

@@ -5,6 +5,8 @@
  * Invariants: a summary only reads. It runs in short slices, so that polling it does not delay
  * sends. Its callers share one result if they accept its age, and a row whose offsets did not
  * change reads nothing from disk.
+ * shared-result.ts asserts the sharing. summaries.test.ts checks the reuse of results, and
+ * test/bench/stalls/admin/ measures the slices.
  *
  * Callers: the admin operations, on the leader. `AdminClient` adds up the broker groups.
  */
