@@ -40,7 +40,8 @@ export interface DeliveryGrant {
 /**
  * The result of an acknowledgment, a change of invisible duration or a dead-letter move.
  * - `done`: it took effect, now or earlier.
- * - `ignored`: no effect, but reported as success, as the contract for FIFO groups requires.
+ * - `ignored`: no effect, but reported as success, as RocketMQ does for a FIFO group. A repeated response
+ *   has replaced the receipt handle, or the message whose invisible duration is to change is consumed.
  * - `stale`: the message has been redelivered since, or was never delivered.
  */
 export type DeliveryOutcome = 'done' | 'ignored' | 'stale';

@@ -2,8 +2,13 @@ import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { ServiceFixture, type SeenMessage } from '../../testing/service-fixture.js';
 
 /*
- * The checks that the contract of ordered groups names, one by one, through the whole service: a batch is three messages,
- * invisible for ten seconds.
+ * The rules of a FIFO group (ordered-delivery.ts), through the whole service:
+ *
+ * - A queue has one batch in flight, until all of it is acknowledged or its invisible duration ends.
+ * - A call that repeats the attempt id gets that batch again, which counts as no further attempt.
+ * - Redelivery starts at the first unacknowledged message, and includes the later acknowledged ones.
+ *
+ * Here, a batch has three messages, and is invisible for ten seconds.
  */
 
 let fixture: ServiceFixture;
@@ -23,7 +28,7 @@ const ack = (...messages: readonly (SeenMessage | undefined)[]) =>
   fixture.ack('o', ...messages.map((message) => message!.handle));
 
 describe('an ordered group', () => {
-  test('(a) the same attempt within the invisible time gets the same batch, (e) with the same attempt numbers', async () => {
+  test('the same attempt within the invisible time gets the same batch, with the same attempt numbers', async () => {
     expect(shown(await receive('x'))).toBe('1#1 2#1 3#1');
     await fixture.clock.advance(5_000);
     expect(shown(await receive('x'))).toBe('1#1 2#1 3#1');
@@ -32,7 +37,7 @@ describe('an ordered group', () => {
     expect(await receive('y')).toEqual([]);
   });
 
-  test('(b) another attempt gets nothing until the time is over', async () => {
+  test('another attempt gets nothing until the time is over', async () => {
     await receive('x');
     expect(await receive('y')).toEqual([]);
     expect(await receive(null)).toEqual([]);
@@ -42,14 +47,14 @@ describe('an ordered group', () => {
     expect(shown(await receive('y'))).toBe('1#2 2#2 3#2');
   });
 
-  test('(c) all acknowledged: the next messages come at once', async () => {
+  test('all acknowledged: the next messages come at once', async () => {
     const batch = await receive('x');
     const waiting = fixture.receive({ group: 'o', attemptId: 'y', batchSize: 3, pollingMs: 9_000 });
     expect(await ack(...batch)).toEqual([null, null, null]);
     expect(shown(await waiting)).toBe('4#1 5#1');
   });
 
-  test('(d) only the second is acknowledged: all three come again, (e) as their second delivery', async () => {
+  test('only the second is acknowledged: all three come again, as their second delivery', async () => {
     const batch = await receive('x');
     await ack(batch[1]);
     await fixture.clock.advance(10_001);
@@ -67,7 +72,7 @@ describe('an ordered group', () => {
     const batch = await receive('x');
     await ack(batch[1]);
     await fixture.clock.advance(10_001);
-    // Section 4.7 of the contract: everything behind the first message without an ack is delivered again.
+    // Everything after the first unacknowledged message is delivered again.
     const first = await receive('y', 1);
     expect(shown(first)).toBe('1#2');
     await ack(...first);
