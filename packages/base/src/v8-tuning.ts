@@ -128,7 +128,7 @@ export class GcTuner {
 
   /**
    * Frees the buffers of written entries early. V8 would wait for 32 MiB of buffers, and a fast path
-   * creates too few objects to cause a collection sooner (ADR 0061).
+   * creates too few objects to cause a collection sooner (ADR 0054).
    */
   logWritten(sizeBytes: number): void {
     this.#youngLogBytes += sizeBytes;
@@ -221,7 +221,7 @@ export function v8Heap(): V8Heap {
 const DECIDING_INSTANCES = 7;
 
 /**
- * Keeps the instances of a class with many fields fast (ADR 0061).
+ * Keeps the instances of a class with many fields fast (ADR 0054).
  *
  * V8 sizes instances by the hidden classes that exist when it creates the seventh. If a major
  * garbage collection has just freed them, it reserves no space for fields. Every later instance

@@ -1,5 +1,5 @@
 /*
- * Each user's share of a table or pool that all users fill. See ADR 0074.
+ * Each user's share of a table or pool that all users fill. See ADR 0040.
  *
  * A part of the table is reserved for Super users. Of the rest, a Normal user may hold most of what
  * the others do not hold. One user alone can therefore use 91% of a table, but cannot fill it.

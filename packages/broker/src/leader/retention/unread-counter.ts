@@ -12,7 +12,7 @@ interface UnreadCounterOptions {
   readonly clock: Clock;
 }
 
-/** Has the state machine count the unread messages that a trim deletes, in the entry of that trim (ADR 0072). */
+/** Has the state machine count the unread messages that a trim deletes, in the entry of that trim (ADR 0050). */
 export class UnreadCounter {
   readonly #options: UnreadCounterOptions;
 
