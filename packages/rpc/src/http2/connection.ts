@@ -34,7 +34,7 @@ import { type MessageMemory } from '../call.js';
 import { ByteBudget } from './message-memory.js';
 import { type MessageSender } from './message-sender.js';
 import { Outbox, type OutboxOwner } from './outbox.js';
-import { TokenBucket } from './token-bucket.js';
+import { FloodLimit } from './flood-limit.js';
 import { goAwayFrame, pingFrame, resetFrame, SETTINGS_ACK } from './frames/control-frames.js';
 import { settingsFrame } from './frames/settings.js';
 import {
@@ -94,7 +94,7 @@ export abstract class Connection
   /** What the socket said about its end. */
   protected socketError: Error | null = null;
   protected readonly outbox: Outbox;
-  protected readonly resets = new TokenBucket('stream resets', RESETS_MAX, RESETS_PER_SECOND);
+  protected readonly resets = new FloodLimit('stream resets', RESETS_MAX, RESETS_PER_SECOND);
   readonly #socket: Socket;
   readonly #decoder: FrameDecoder;
   readonly #frames: IncomingFrames;

@@ -13,7 +13,7 @@ import {
   LIGHT_FRAMES_PER_SECOND,
   LIGHT_FRAMES_PER_TURN,
 } from './frames/limits.js';
-import { TokenBucket } from './token-bucket.js';
+import { FloodLimit } from './flood-limit.js';
 import {
   ConnectionError,
   frameFlag,
@@ -52,12 +52,12 @@ const PING_BYTES = 8;
  * Validates the frames of a connection and their order (RFC 9113), and passes them to the owner.
  */
 export class IncomingFrames implements FrameSink {
-  readonly #idleFrames = new TokenBucket(
+  readonly #idleFrames = new FloodLimit(
     'frames without data',
     IDLE_FRAMES_MAX,
     IDLE_FRAMES_PER_SECOND,
   );
-  readonly #lightFrames: TokenBucket;
+  readonly #lightFrames: FloodLimit;
   readonly #owner: FrameOwner;
   readonly #hpack = new HpackDecoder(HEADER_TABLE_BYTES);
   #settingsReceived = false;
@@ -70,7 +70,7 @@ export class IncomingFrames implements FrameSink {
 
   constructor(owner: FrameOwner, lightFramesMax: number) {
     this.#owner = owner;
-    this.#lightFrames = new TokenBucket('small frames', lightFramesMax, LIGHT_FRAMES_PER_SECOND);
+    this.#lightFrames = new FloodLimit('small frames', lightFramesMax, LIGHT_FRAMES_PER_SECOND);
   }
 
   /** The peer has said its SETTINGS. */
@@ -91,7 +91,7 @@ export class IncomingFrames implements FrameSink {
 
   /** Credits the rate limits for the number of streams that have sent frames. */
   responded(turns: number): void {
-    this.#idleFrames.restore();
+    this.#idleFrames.add(IDLE_FRAMES_MAX);
     this.#lightFrames.add(turns * LIGHT_FRAMES_PER_TURN);
   }
 

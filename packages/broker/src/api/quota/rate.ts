@@ -1,5 +1,4 @@
-import { Meter } from '@raftmq/base';
-import { TokenBucket } from './token-bucket.js';
+import { Meter, TokenBucket } from '@raftmq/base';
 
 /** The window over which `raftmq quota list` shows the current use. */
 const WINDOWS = [{ spanMs: 10_000, stepMs: 1_000 }];

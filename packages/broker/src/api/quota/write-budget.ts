@@ -1,6 +1,7 @@
 import {
   counter,
   MqError,
+  TokenBucket,
   UserShares,
   type Clock,
   type ProbedMetric,
@@ -9,7 +10,6 @@ import {
 import { finding, type HealthFinding } from '@raftmq/protocol';
 import { raftDriverConfig } from '@raftmq/raft';
 import { type QuotaTable, type Tenant } from './tenants.js';
-import { TokenBucket } from './token-bucket.js';
 
 const WRITES_PER_SECOND = 1_000;
 /** Covers the acknowledgments of messages that the previous leader delivered. */
