@@ -66,7 +66,7 @@ export { openApis } from './node/apis.js';
 export { RemotingApi } from './api/remoting/remoting-api.js';
 export { peerHandlers } from './api/grpc/peer-service.js';
 export { type RemotingServices } from './api/remoting/call.js';
-export { OrderlyLocks } from './cluster/peers/orderly-locks.js';
+export { ORDERLY_LOCK_LIMITS, OrderlyLocks } from './cluster/peers/orderly-locks.js';
 export { PEER_SERVICE } from './cluster/peers/peer-calls.js';
 export { MessageQueries } from './leader/query/message-queries.js';
 export { INTERNAL_CALLER } from '@raftmq/auth';

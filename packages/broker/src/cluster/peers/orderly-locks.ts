@@ -3,17 +3,23 @@ import { type Clock, type ShareUser, within } from '@raftmq/base';
 import { type MessagingService } from '../../leader/messaging-service.js';
 import { type GroupQueue } from '../../messaging.js';
 import { type PeerCalls } from './peer-calls.js';
-import { REQUEST_TIMEOUT_MS, SHORT_WAIT_MS } from '../../leader/consumers/timings.js';
+import { LOCK_OWNED_MS, REQUEST_TIMEOUT_MS, SHORT_WAIT_MS } from '../../leader/consumers/timings.js';
 
 /** Queues that a client wants to lock or unlock. */
 export type QueueClaim = Omit<peerProto.NoteQueueOwnerRequest, 'owns'>;
+
+export const ORDERLY_LOCK_LIMITS = {
+  /** How long a lock lasts after its last renewal. */
+  ownedMs: LOCK_OWNED_MS,
+  /** How long a response waits for the followers to learn of the decision. */
+  followerWaitMs: SHORT_WAIT_MS,
+};
 
 interface OrderlyLocksOptions {
   readonly messaging: Pick<MessagingService, 'consumerTable' | 'division'>;
   readonly peers: Pick<PeerCalls, 'askOthers'>;
   readonly clock: Clock;
-  /** See `ConsumerTable.lock`. */
-  readonly speed?: number;
+  readonly limits?: typeof ORDERLY_LOCK_LIMITS;
 }
 
 /**
@@ -55,7 +61,7 @@ export class OrderlyLocks {
     { group, clientId, queues, owns }: QueueClaim & { readonly owns: boolean },
     user: ShareUser = null,
   ): void {
-    const { messaging, speed } = this.#options;
+    const { messaging, limits = ORDERLY_LOCK_LIMITS } = this.#options;
     const { consumerTable, division } = messaging;
     let isAwaited = false;
     for (const name of queues) {
@@ -63,7 +69,7 @@ export class OrderlyLocks {
       const lock = consumerTable.lockOf(queue);
       if (!owns && lock?.clientId !== clientId) continue;
       division.used(queue);
-      if (owns) consumerTable.lock(queue, clientId, user, speed);
+      if (owns) consumerTable.lock(queue, clientId, user, limits.ownedMs);
       else {
         consumerTable.unlock(queue);
         division.unlocked(queue);
@@ -78,12 +84,12 @@ export class OrderlyLocks {
     decision: QueueClaim & { readonly owns: boolean },
     user: ShareUser = null,
   ): Promise<void> {
-    const { clock, peers, speed = 1 } = this.#options;
+    const { clock, peers, limits = ORDERLY_LOCK_LIMITS } = this.#options;
     if (decision.queues.length === 0) return;
     this.note(decision, user);
     // A slower follower is still informed after the response.
     const informed = peers.askOthers('NoteQueueOwner', decision, REQUEST_TIMEOUT_MS);
-    await within(clock, SHORT_WAIT_MS / speed, informed);
+    await within(clock, limits.followerWaitMs, informed);
   }
 }
 

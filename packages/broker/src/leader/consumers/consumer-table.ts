@@ -311,11 +311,8 @@ export class ConsumerTable {
     this.lockShares.check(user, count);
   }
 
-  /**
-   * Grants or renews a lock, even if another client had it.
-   * @param speed how much faster than real ones the timers of a simulated client run
-   */
-  lock(queue: GroupQueue, clientId: string, user: ShareUser = null, speed = 1): void {
+  /** Grants or renews a lock for `ownedMs`, even if another client had it. */
+  lock(queue: GroupQueue, clientId: string, user: ShareUser = null, ownedMs = LOCK_OWNED_MS): void {
     const nowMs = this.#options.clock.monotonicMs();
     const { locks } = this.open(queue.group);
     const topic = getOrInsert(locks, queue.topic, (): TopicLocks => ({
@@ -325,7 +322,7 @@ export class ConsumerTable {
     topic.orderlyUntilMs = nowMs + LOCK_HELD_MS;
     const before = topic.queues.get(queue.queueId);
     if (before !== undefined) this.#countLock(before, -1);
-    const ownedUntilMs = nowMs + LOCK_OWNED_MS / speed;
+    const ownedUntilMs = nowMs + ownedMs;
     const isContended = before?.clientId === clientId && before.isContended;
     const lock = { clientId, user, ownedUntilMs, heldUntilMs: ownedUntilMs, isContended };
     topic.queues.set(queue.queueId, lock);

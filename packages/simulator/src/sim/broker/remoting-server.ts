@@ -6,6 +6,7 @@ import {
   MessageQueries,
   openApis,
   RemotingApi,
+  ORDERLY_LOCK_LIMITS,
   OrderlyLocks,
   PEER_SERVICE,
   peerHandlers,
@@ -149,7 +150,11 @@ export function openRemotingServer(site: RemotingSite, parts: RemotingParts): Re
       messaging,
       peers: apis.peers,
       clock,
-      speed: 1_000 / secondMs,
+      // A second of the simulated clients lasts `secondMs`.
+      limits: {
+        ownedMs: ORDERLY_LOCK_LIMITS.ownedMs / (1_000 / secondMs),
+        followerWaitMs: ORDERLY_LOCK_LIMITS.followerWaitMs / (1_000 / secondMs),
+      },
     }),
     storeHost: () => UNKNOWN_HOST,
     delayLevelsMs: [1, 2, 3, 5, 10].map((seconds) => Math.round(seconds * secondMs)),
