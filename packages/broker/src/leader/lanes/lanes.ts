@@ -87,6 +87,7 @@ export class Lanes {
     this.#returns = new LaneReturns(options);
     this.#task = new PeriodicTask({
       clock,
+      // Also for a closed lane: a member that still runs can commit, retry or give up a message.
       intervalMs: () => (this.#names().size > 0 ? RECHECK_MS : Infinity),
       run: () => this.#follow(),
     });
