@@ -9,6 +9,9 @@ import { root } from './run.mjs';
 
 const { Enum, Root, Service, Type, types } = protobuf;
 const SCALARS = { string: 'string', bool: 'boolean', bytes: 'Buffer' };
+/** The names of the fields that hold a point in time. The other fields that end in `Ms` are durations. */
+const TIME_FIELD =
+  /(At|Active|Delivery|^(before|born|due|first|from|last|newest|now|oldest|oldestWaiting|since|stored|through|time))Ms$|[tT]imestamp(Ms)?$/;
 const LENGTH_DELIMITED = 2;
 const LINE_LENGTH = 140;
 /** The messages of RocketMQ for which packages/protocol uses the generic codec. */
@@ -52,9 +55,15 @@ const documented = (definitions, declare) =>
     return Array.isArray(code) ? [...comment, ...code] : [...comment, code].join(' ');
   });
 
+/** A time is one that users see, unless the comment of its field mentions group time (ADR 0104). */
+const numberType = (name, comment) =>
+  TIME_FIELD.test(name) && !/group time/i.test(comment ?? '') ? 'WallMs' : 'number';
+
 /** The type must match what `LOADER_OPTIONS` in packages/rpc/src/load.ts make the codec return. */
-function declareField({ name, type, resolvedType, map, repeated, partOf }) {
-  const element = resolvedType ? nameOf(resolvedType) : (SCALARS[type] ?? 'number');
+function declareField({ name, type, comment, resolvedType, map, repeated, partOf }) {
+  const element = resolvedType
+    ? nameOf(resolvedType)
+    : (SCALARS[type] ?? numberType(name, comment));
   if (map) return `readonly ${name}: Record<string, ${element}>;`;
   if (repeated) return `readonly ${name}: readonly ${element}[];`;
   if (partOf) return `readonly ${name}?: ${element};`;
@@ -86,7 +95,10 @@ function namespace(name, definitions, extraLines = []) {
   return block(`export declare namespace ${name}Proto`, [...lines, ...extraLines]);
 }
 
-const typesOf = (name) => namespace(name, schema.lookup(`raftmq.${name}.v1`).nestedArray);
+const typesOf = (name) => [
+  "import type { WallMs } from '@raftmq/base';",
+  ...namespace(name, schema.lookup(`raftmq.${name}.v1`).nestedArray),
+];
 
 /** A tag is the field number times 8, plus the wire type. Repeated numbers are packed. */
 function declareTag({ name, id, type, resolvedType, map, repeated }) {

@@ -4,6 +4,9 @@ import { type OffsetQuery, type ResetTarget } from '@raftmq/broker/internal';
 import { GROUPS, TOPICS, type ModelGroup } from './model-groups.js';
 import { type ModelTools } from './model-tools.js';
 
+/** What a client can ask for. */
+type Query = Exclude<OffsetQuery, { kind: 'group-time' }>;
+
 /** A pull that finds nothing among so many messages may respond before it has seen all of them. */
 const PULL_LOOKS_AT = 1_000;
 
@@ -94,16 +97,16 @@ export class OffsetOperations {
     assert.equal(watch.oracle.delivery(group, topic, queueId)?.committedOffset, expected);
   }
 
-  #query(): OffsetQuery {
+  #query(): Query {
     const { prng, clock } = this.#tools;
-    return prng.pick<OffsetQuery>([
+    return prng.pick<Query>([
       { kind: 'beginning' },
       { kind: 'end' },
       { kind: 'timestamp', timestampMs: clock.nowMs - prng.integer(-1_000, 30_000) },
     ]);
   }
 
-  #resolve({ topic, queueId }: Place['queue'], end: number, query: OffsetQuery): number {
+  #resolve({ topic, queueId }: Place['queue'], end: number, query: Query): number {
     if (query.kind === 'beginning') return 0;
     if (query.kind === 'end') return end;
     const queue = this.#tools.watch.oracle.topics.get(topic)?.queues[queueId] ?? [];

@@ -1,4 +1,4 @@
-import { defaultsOf, silentLogger, systemClock } from '@raftmq/base';
+import { defaultsOf, silentLogger, systemClock, type Clock } from '@raftmq/base';
 import {
   Checkpoints,
   MessagingService,
@@ -73,7 +73,7 @@ export class Replica {
       stateStore,
       log: node.log,
       // The model's time does not advance while it waits for a checkpoint, which pauses between its steps.
-      clock: systemClock,
+      clock: systemClock as Clock<number>,
       logger,
       settings: defaultsOf(stateSettings),
       onFatal: unexpectedFatal,

@@ -1,17 +1,33 @@
 import { Scheduler } from './scheduler.js';
 
+declare const timeline: unique symbol;
+
+/**
+ * A time that users see, in Unix milliseconds: that of a machine's clock, or a converted {@link GroupMs}.
+ * A plain number can be assigned to either type, but neither to the other.
+ */
+export type WallMs = number & { readonly [timeline]?: 'wall' };
+
+/**
+ * The time of one broker group, in Unix milliseconds. It is stored in the log and never jumps (ADR 0013).
+ * `ClockCorrections` converts it where it enters or leaves the broker group (ADR 0104).
+ */
+export type GroupMs = number & { readonly [timeline]?: 'group' };
+
 /** Cancels a timer; calling it again, or after the timer fired, does nothing. */
 export type CancelTimer = () => void;
 
 /**
  * An injectable clock. Protocol decisions use only `monotonicMs`; `wallMs` is for timestamps that
  * people and other systems read, and for delivery times. The simulator virtualizes both.
+ *
+ * `Clock` is the clock of a machine, `Clock<GroupMs>` that of a broker group, and `Clock<number>` either.
  */
-export interface Clock {
+export interface Clock<Time extends number = WallMs> {
   /** Milliseconds since some fixed point, never going back; fractions allowed. */
   monotonicMs(): number;
   /** Milliseconds since 1970-01-01T00:00:00Z, integer; may jump. */
-  wallMs(): number;
+  wallMs(): Time;
   /**
    * The total time that the machine was suspended, during which `monotonicMs` does not advance.
    * Undefined on platforms where `monotonicMs` keeps advancing or the time is unknown.

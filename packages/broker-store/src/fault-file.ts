@@ -1,4 +1,4 @@
-import { nodeDisk, type Logger } from '@raftmq/base';
+import { nodeDisk, type Logger, type WallMs } from '@raftmq/base';
 import { type DerivedStore } from './read-failure.js';
 import { JsonFile } from './json-file.js';
 
@@ -14,15 +14,15 @@ export interface FaultRecord {
   readonly reopenings: number;
   /** The last time that damage ceased to exist, and where it was. */
   readonly lastRepair: {
-    readonly atMs: number;
+    readonly atMs: WallMs;
     readonly store: DerivedStore | 'commitlog' | 'raft' | 'archive' | 'install';
   } | null;
   /** When tombstones last replaced damaged log entries; absent if they never did. */
-  readonly lastLossAtMs?: number;
+  readonly lastLossAtMs?: WallMs;
   /** When the replica was last elected with a log that may lack acknowledged entries. */
-  readonly lastPossibleLossAtMs?: number;
+  readonly lastPossibleLossAtMs?: WallMs;
   /** The last failed write or sync, or failed read of data that may be intact. */
-  readonly lastError: { readonly atMs: number; readonly reason: string } | null;
+  readonly lastError: { readonly atMs: WallMs; readonly reason: string } | null;
 }
 
 const NO_FAULTS: FaultRecord = {

@@ -1,4 +1,4 @@
-import { type Allocator, type Steps } from '@raftmq/base';
+import { type Allocator, type Steps, type GroupMs } from '@raftmq/base';
 import { type StoredView } from '@raftmq/protocol';
 import { type Entry, type LogStorage, type Membership } from '@raftmq/raft';
 
@@ -200,7 +200,7 @@ export interface Checkpoint {
 export interface InstalledAt {
   /** 0 if it is unknown. */
   readonly term: number;
-  readonly storeTimestampMs: number;
+  readonly storeTimestampMs: GroupMs;
 }
 
 /** A saved state that can be exported as a snapshot and replaced by a snapshot (R14). */
@@ -236,7 +236,7 @@ export interface LogBase {
   readonly term: number;
   /** Position after that entry. */
   readonly endPosition: number;
-  readonly storeTimestampMs: number;
+  readonly storeTimestampMs: GroupMs;
   /** The membership at that entry; null if no membership entry precedes it. */
   readonly membership: Membership | null;
 }

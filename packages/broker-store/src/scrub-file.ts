@@ -1,8 +1,9 @@
+import { type GroupMs } from '@raftmq/base';
 import { JsonFile, type JsonFileOptions } from './json-file.js';
 
 /** One pass of the scrub over all targets. Times are Unix milliseconds. */
 export interface ScrubPass {
-  readonly startedAtMs: number;
+  readonly startedAtMs: GroupMs;
   /** The rate that an operator requested; 0 for a background pass. */
   requestedBytesPerSecond: number;
   /** An estimate, made at the start. */
@@ -20,7 +21,7 @@ export interface ScrubPass {
 /** What the scrub remembers across restarts. */
 export interface ScrubProgress {
   /** When the last complete pass ended; before the first one, when the scrub first started. */
-  verifiedAtMs: number;
+  verifiedAtMs: GroupMs;
   current: ScrubPass | null;
   last: ScrubPass | null;
   /** Where the next background pass continues in the bucket, and what the current one may still read there. */

@@ -1,4 +1,11 @@
-import { MqError, type CancelSignal, type Page, type ShareUser } from '@raftmq/base';
+import {
+  MqError,
+  type CancelSignal,
+  type Page,
+  type ShareUser,
+  type GroupMs,
+  type WallMs,
+} from '@raftmq/base';
 import { type ReplicaAddress } from '@raftmq/broker-store/schema';
 import {
   encodeReason,
@@ -126,8 +133,8 @@ export interface LiteSubscriptionChange {
 export type OffsetQuery =
   | { readonly kind: 'beginning' }
   | { readonly kind: 'end' }
-  /** The time is one that users see, unless `isGroupTime` is set. */
-  | { readonly kind: 'timestamp'; readonly timestampMs: number; readonly isGroupTime?: true };
+  | { readonly kind: 'timestamp'; readonly timestampMs: WallMs }
+  | { readonly kind: 'group-time'; readonly timeMs: GroupMs };
 
 /** Where a reset puts a group: as {@link OffsetQuery}, or at an offset. */
 export type ResetTarget = (OffsetQuery | { readonly kind: 'offset'; readonly offset: number }) & {
@@ -150,7 +157,7 @@ export interface SentMessage extends PublishMessage {
   /** Any topic will do despite `messageType`. Equal within a request. */
   readonly fitsAnyTopic?: true;
   /** The delivery time in Unix milliseconds; may be in the past. Default: immediately. */
-  readonly deliveryTimestampMs?: number | null;
+  readonly deliveryTimestampMs?: WallMs | null;
   /** A delay from now, as an alternative to a delivery time. Default: 0. */
   readonly delayMs?: number;
   /**
@@ -295,13 +302,13 @@ export interface TransactionStatus {
   /** The producer of the half message. */
   readonly clientId: string;
   readonly bodySizeBytes: number;
-  readonly storedAtMs: number;
+  readonly storedAtMs: GroupMs;
   /** The number of transaction checks so far. */
   readonly checks: number;
   /** null when it is over, or parked. */
-  readonly nextCheckAtMs: number | null;
-  readonly parkedAtMs: number | null;
-  readonly decidedAtMs: number | null;
+  readonly nextCheckAtMs: GroupMs | null;
+  readonly parkedAtMs: GroupMs | null;
+  readonly decidedAtMs: GroupMs | null;
   /** Decided in response to a transaction check. */
   readonly decidedByCheck: boolean;
 }

@@ -1,4 +1,4 @@
-import { type Steps } from '@raftmq/base';
+import { type Steps, type GroupMs } from '@raftmq/base';
 import { type Entry, type EntryId } from './core/entry.js';
 import { type Member, type Membership } from './core/membership.js';
 import { type HardState, type NodeId, type PeerMessage, type Role } from './core/types.js';
@@ -15,7 +15,7 @@ export interface LogStorage {
   /** Position immediately after the last entry, where the next entry will start. */
   readonly endPosition: number;
   /** Store timestamp of the last entry, 0 on a fresh log. */
-  readonly lastStoreTimestampMs: number;
+  readonly lastStoreTimestampMs: GroupMs;
   /** From the last membership entry, even if compacted (R13); null if there never was one. */
   readonly membership: Membership | null;
   /** Term of the entry, for firstIndex - 1 <= index <= lastIndex (asserted); 0 for index 0. */
@@ -212,7 +212,7 @@ export interface SealContext {
   readonly term: number;
   /** Position of the frame in the log; a record at `frame[at]` is stored at `position + at`. */
   readonly position: number;
-  readonly storeTimestampMs: number;
+  readonly storeTimestampMs: GroupMs;
 }
 
 /** Why a proposal failed. `lost`: it is certainly not committed; `unknown`: it may still commit. */

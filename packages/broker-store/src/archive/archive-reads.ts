@@ -1,4 +1,11 @@
-import { Listeners, MqError, Slicer, type Clock, type Steps } from '@raftmq/base';
+import {
+  Listeners,
+  MqError,
+  Slicer,
+  type Steps,
+  type SchedulingClock,
+  type GroupMs,
+} from '@raftmq/base';
 import { isStoredMessage } from '@raftmq/protocol';
 import { type FindRange, type Found } from '../messageindex/message-index.js';
 import { type Term } from '../messageindex/term-collector.js';
@@ -30,7 +37,7 @@ const ATTEMPTS_MAX = 3;
 export interface ArchiveReadsOptions {
   /** Returns the same object until the catalog changes. It is not called while the store opens. */
   readonly catalog: () => ArchiveCatalog;
-  readonly clock: Clock;
+  readonly clock: SchedulingClock;
 }
 
 /** Some of the adjacent records of one read are deleted or lost. Read them separately. */
@@ -146,7 +153,7 @@ export class ArchiveReads implements ArchiveReader {
     return this.#lookUp(({ spans }) => this.#queues.read(spans, queue, fromOffset, countMax));
   }
 
-  offsetAt(queue: ArchivedQueue, timeMs: number): number {
+  offsetAt(queue: ArchivedQueue, timeMs: GroupMs): number {
     return this.#lookUp(({ spans }) => offsetAt(spans, queue, timeMs));
   }
 

@@ -1,3 +1,4 @@
+import { type GroupMs } from '@raftmq/base';
 import { type FileIndex } from './file-index.js';
 import { checkSize, isHeld, type LocalFile, type LocalFiles } from './local-files.js';
 import { unavailable } from './local-part.js';
@@ -14,7 +15,7 @@ export interface Source {
 
 /** A range of a listed file, and the file that describes its records; null if this replica has none. */
 export interface Span extends PositionRange {
-  readonly fromMs: number;
+  readonly fromMs: GroupMs;
   readonly listed: ArchiveFileInfo;
   readonly source: Source | null;
 }

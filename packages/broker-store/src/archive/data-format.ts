@@ -9,6 +9,7 @@ import {
   readUInt32,
   writeInt64,
   writeVarint,
+  type GroupMs,
 } from '@raftmq/base';
 import { decodeBlock } from './block-codec.js';
 import { COMMANDS, FILE_VERSION, hasValidSizes, RECORD_BYTES_MIN } from './layout.js';
@@ -61,9 +62,9 @@ export interface DataBlock extends BlockHeader {
 export interface CommandFacts {
   readonly position: number;
   readonly entryPosition: number;
-  readonly storeTimestampMs: number;
+  readonly storeTimestampMs: GroupMs;
   /** See `ArchiveSink.command`. */
-  readonly dueMs: number;
+  readonly dueMs: GroupMs;
   /** The upper halves of the hashes of its index terms. */
   readonly terms: number[];
 }

@@ -1,4 +1,4 @@
-import { readUInt32, type Steps } from '@raftmq/base';
+import { readUInt32, type Steps, type GroupMs } from '@raftmq/base';
 import { storedPhysicalOffset, storedStoreTimestampMs, StoredView } from '@raftmq/protocol';
 import { PairBuffer } from '../messageindex/pair-buffer.js';
 import { PAIR_WORDS } from '../messageindex/pair-sort.js';
@@ -147,7 +147,7 @@ export class IndexBuilder {
     position: number,
     sizeBytes: number,
     tagHash: number,
-    timeMs: number,
+    timeMs: GroupMs,
   ): void {
     const at = (this.#recordCount++ & CHUNK_MASK) * WIDTH;
     if (at === 0) this.#chunks.push(new Float64Array(WIDTH << CHUNK_BITS));

@@ -1,6 +1,6 @@
 /* Which commands of a file a job keeps. It reads only the index part. */
 
-import { type Steps } from '@raftmq/base';
+import { type Steps, type GroupMs } from '@raftmq/base';
 import { STRIPE_SIZE_BYTES } from '../messageindex/term-collector.js';
 import { type FileIndex } from './file-index.js';
 import { recordColumn, type Extent } from './layout.js';
@@ -10,7 +10,7 @@ import { type LiveTopic, type PendingMessages } from './ports.js';
 const ROWS_PER_STEP = 1024;
 
 /** Whether the message of a command with this due time may still be pending. 0 means no message. */
-export function mayBePending({ dueFromMs, dueTimesMs }: PendingMessages, dueMs: number): boolean {
+export function mayBePending({ dueFromMs, dueTimesMs }: PendingMessages, dueMs: GroupMs): boolean {
   return dueMs > 0 && (dueMs >= dueFromMs || dueTimesMs.has(dueMs));
 }
 

@@ -1,4 +1,4 @@
-import { assert, type Disk, type DiskFile } from '@raftmq/base';
+import { assert, type Disk, type DiskFile, type GroupMs } from '@raftmq/base';
 import { ENTRY_HEADER_SIZE_BYTES, isTombstone, readEntryHeader, type Entry } from '@raftmq/raft';
 import { readOrZeros } from '../commitlog/media-errors.js';
 import { scanInSteps } from '../commitlog/scan.js';
@@ -22,8 +22,8 @@ import {
 export class LogInput extends TermCollector implements ArchiveSink {
   hasLoss = false;
   /** The store timestamps of the first and the last entry that was read. */
-  fromMs: number | undefined;
-  throughMs: number | undefined;
+  fromMs: GroupMs | undefined;
+  throughMs: GroupMs | undefined;
   /** Where the file ends, once its tables have reached `maxTableBytes`. */
   earlyEnd: number | undefined;
   readonly #maxTableBytes: number;
@@ -85,7 +85,7 @@ export class LogInput extends TermCollector implements ArchiveSink {
       this.#output.addRecord(queue, queueOffset, this.#entry!.frame, at, null);
   }
 
-  command(at: number, topic: string, dueMs: number): void {
+  command(at: number, topic: string, dueMs: GroupMs): void {
     this.#addCommand();
     const { position, storeTimestampMs } = this.#entry!;
     this.#command = {

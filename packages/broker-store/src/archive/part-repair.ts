@@ -1,5 +1,5 @@
 import { posix } from 'node:path';
-import { MqError, Slicer, type Clock, type Disk } from '@raftmq/base';
+import { MqError, Slicer, type Disk, type SchedulingClock } from '@raftmq/base';
 import { readOrZeros } from '../commitlog/media-errors.js';
 import { SEGMENT_HEAD_SIZE_BYTES } from '../commitlog/segment-head.js';
 import { supersededDirectories } from '../superseded.js';
@@ -23,7 +23,7 @@ const PEER_READ_BYTES = 512 * 1024;
 interface PartRepairOptions {
   readonly disk: Disk;
   readonly directory: string;
-  readonly clock: Clock;
+  readonly clock: SchedulingClock;
 }
 
 /** No copy of a data part has the block at this offset intact. */

@@ -1,6 +1,6 @@
 /* The interfaces of the archive (`docs/internals/formats/archive.md`). */
 
-import { type Listeners, type Steps } from '@raftmq/base';
+import { type Listeners, type Steps, type GroupMs } from '@raftmq/base';
 import { type Entry } from '@raftmq/raft';
 import { type FindRange, type Found } from '../messageindex/message-index.js';
 import { type Term } from '../messageindex/term-collector.js';
@@ -20,8 +20,8 @@ export interface ArchiveFileInfo extends PositionRange {
   /** Letters, digits and `-`. A name is never reused. */
   readonly name: string;
   /** The store timestamps of the first and the last entry of the range. */
-  readonly fromMs: number;
-  readonly throughMs: number;
+  readonly fromMs: GroupMs;
+  readonly throughMs: GroupMs;
   readonly data: PartInfo;
   readonly index: PartInfo;
   /** Whether messages of the range were lost, so that queue offsets can be missing. */
@@ -69,7 +69,7 @@ export interface PendingMessages {
   /** Commands before this position may be dropped in any case. */
   readonly fromPosition: number;
   /** Those that are due at or after this time, or at one of `dueTimesMs`, are kept. */
-  readonly dueFromMs: number;
+  readonly dueFromMs: GroupMs;
   readonly dueTimesMs: ReadonlySet<number>;
 }
 
@@ -128,7 +128,7 @@ export interface ArchiveSink extends TermSink {
   /** @param at the start of the record in the frame of the entry */
   queued(at: number, topic: string, queueId: number, queueOffset: number): void;
   /** @param dueMs above 0 if the command has the body of a message; see {@link PendingMessages} */
-  command(at: number, topic: string, dueMs: number): void;
+  command(at: number, topic: string, dueMs: GroupMs): void;
 }
 
 /** Selects the live records of an entry. The broker provides it, because it knows the commands. */
@@ -160,7 +160,7 @@ export interface ArchivedQueue {
 export interface ArchivedRecord {
   readonly record: Buffer;
   readonly position: number;
-  readonly storeTimestampMs: number;
+  readonly storeTimestampMs: GroupMs;
   /** Equals `position` for a message. */
   readonly entryPosition: number;
 }
@@ -191,7 +191,7 @@ export interface ArchiveReader {
    * The offset after the archived messages of a queue that were stored before `timeMs`; 0 if there
    * are none. Reads only index parts, so it works during an S3 outage.
    */
-  offsetAt(queue: ArchivedQueue, timeMs: number): number;
+  offsetAt(queue: ArchivedQueue, timeMs: GroupMs): number;
   /** Like `MessageIndex.find`. Unavailable ranges count as `missingBytes`. */
   find(term: Term, range: FindRange): Promise<Found>;
   /** null if this replica lacks the index part. */

@@ -1,5 +1,6 @@
 /* Finds the messages of a queue in the index parts. Queue filters skip the files that have none. */
 
+import { type GroupMs } from '@raftmq/base';
 import { type QueueSlice } from '../ports.js';
 import { requireSource, type Span } from './coverage.js';
 import { type FileIndex } from './file-index.js';
@@ -150,7 +151,7 @@ function lostSlice(
 }
 
 /** See `ArchiveReader.offsetAt`. */
-export function offsetAt(spans: readonly Span[], queue: ArchivedQueue, timeMs: number): number {
+export function offsetAt(spans: readonly Span[], queue: ArchivedQueue, timeMs: GroupMs): number {
   const key = queueKey(queue);
   for (let span = firstWhere(0, spans.length, (i) => spans[i]!.fromMs >= timeMs); span-- > 0;) {
     const { tables } = requireSource(spans[span]!);

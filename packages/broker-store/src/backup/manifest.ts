@@ -1,5 +1,14 @@
 import { BROKER_NAME_PATTERN } from '@raftmq/protocol';
-import { checked, crc32, errorText, isMqError, MqError, shape } from '@raftmq/base';
+import {
+  checked,
+  crc32,
+  errorText,
+  isMqError,
+  MqError,
+  shape,
+  type GroupMs,
+  type WallMs,
+} from '@raftmq/base';
 import { PARTS } from '../archive/part.js';
 import { type ArchiveFileInfo, type ArchivePart } from '../archive/ports.js';
 import { type BackupFile, type BackupStore } from './backup-store.js';
@@ -39,12 +48,12 @@ export interface BackupManifest {
   /** The version of the command that took the backup. */
   readonly raftmqVersion: string;
   /** Completion time, in Unix milliseconds. */
-  readonly takenAtMs: number;
+  readonly takenAtMs: WallMs;
   /** The last entry of the backup. All earlier entries are covered, and no later entry is. */
   readonly index: number;
   readonly term: number;
   /** Store timestamp of that entry, and the position after it. */
-  readonly storeTimestampMs: number;
+  readonly storeTimestampMs: GroupMs;
   readonly endPosition: number;
   /** The backup's log starts at or before this position. */
   readonly fromPosition: number;

@@ -3,8 +3,8 @@ import {
   counter,
   heapAllocator,
   type Allocator,
-  type Clock,
   type ProbedMetric,
+  type SchedulingClock,
 } from '@raftmq/base';
 import { areSealedMessages } from '@raftmq/protocol';
 import { ENTRY_HEADER_SIZE_BYTES, isTombstone, type Entry } from '@raftmq/raft';
@@ -66,7 +66,7 @@ export class ColdReader {
   /** @param damaged called before a read fails because of a damaged entry */
   constructor(
     segments: SegmentList,
-    clock: Clock,
+    clock: SchedulingClock,
     damaged: (segment: Segment, index: number) => void,
   ) {
     this.#damaged = damaged;

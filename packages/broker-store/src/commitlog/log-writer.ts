@@ -44,7 +44,7 @@ export interface LogWriterOptions {
   readonly directory: string;
   readonly config: CommitLogConfig;
   readonly logger: Logger;
-  readonly clock: Clock;
+  readonly clock: Clock<number>;
   readonly terms: TermRanges;
   /** The segment that crash recovery left open, which is fully durable. */
   readonly active: Segment;

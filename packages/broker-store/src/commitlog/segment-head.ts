@@ -1,4 +1,4 @@
-import { assert, crc32, crc32OfRange, readInt64, writeInt64 } from '@raftmq/base';
+import { assert, crc32, crc32OfRange, readInt64, writeInt64, type GroupMs } from '@raftmq/base';
 import {
   decodeMembership,
   encodeMembership,
@@ -59,7 +59,7 @@ export interface SegmentOrigin {
   readonly start: number;
   readonly firstIndex: number;
   readonly prevTerm: number;
-  readonly prevStoreTimestampMs: number;
+  readonly prevStoreTimestampMs: GroupMs;
   /** The membership before this segment; null if there was no membership entry. */
   readonly prevMembership: Membership | null;
 }

@@ -1,4 +1,4 @@
-import { type DiskFile } from '@raftmq/base';
+import { type DiskFile, type GroupMs } from '@raftmq/base';
 import {
   ENTRY_HEADER_SIZE_BYTES,
   membershipAfter,
@@ -21,15 +21,15 @@ export class Segment implements SegmentOrigin {
   readonly start: number;
   readonly firstIndex: number;
   readonly prevTerm: number;
-  readonly prevStoreTimestampMs: number;
+  readonly prevStoreTimestampMs: GroupMs;
   readonly prevMembership: Membership | null;
   readonly path: string;
   readonly positions: PositionIndex;
   /** Position after the last entry. */
   end: number;
-  lastStoreTimestampMs: number;
+  lastStoreTimestampMs: GroupMs;
   /** The store time of the first entry, or an earlier time if the segment was not scanned. */
-  firstStoreTimestampMs: number;
+  firstStoreTimestampMs: GroupMs;
   /** The membership after the last entry; see {@link SegmentOrigin.prevMembership}. */
   membership: Membership | null;
   /** Null until the writer has created the file. */

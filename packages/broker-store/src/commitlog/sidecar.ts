@@ -1,4 +1,4 @@
-import { crc32, readInt64, writeInt64, type Disk } from '@raftmq/base';
+import { crc32, readInt64, writeInt64, type Disk, type GroupMs } from '@raftmq/base';
 import { readOrZeros } from './media-errors.js';
 import { type BlockSource, BLOCK_ENTRIES } from './position-index.js';
 
@@ -32,7 +32,7 @@ export interface Sidecar {
   readonly start: number;
   readonly end: number;
   readonly firstIndex: number;
-  readonly lastStoreTimestampMs: number;
+  readonly lastStoreTimestampMs: GroupMs;
   readonly entryCount: number;
   readonly terms: readonly { readonly firstIndex: number; readonly term: number }[];
   readonly blockFirsts: readonly number[];

@@ -4,9 +4,9 @@ import {
   MqError,
   schedulerOf,
   Slicer,
-  type Clock,
   type Disk,
   type Logger,
+  type SchedulingClock,
 } from '@raftmq/base';
 import { type Entry, type LogStorage } from '@raftmq/raft';
 import { type LogByPosition, type TermSink, type VerifiedSlice } from '../ports.js';
@@ -29,7 +29,7 @@ export interface MessageIndexOptions {
   readonly appliedIndex: number;
   /** Extracts the terms of a whole entry; used for reindexing. */
   readonly collect: (entry: Entry, sink: TermSink) => void;
-  readonly clock: Clock;
+  readonly clock: SchedulingClock;
   readonly logger: Logger;
   readonly limits?: Partial<MessageIndexLimits>;
   /** Called when a file is discarded. The index rebuilds it by itself. */

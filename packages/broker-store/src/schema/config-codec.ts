@@ -1,3 +1,4 @@
+import { type GroupMs, type WallMs } from '@raftmq/base';
 import {
   isWellFormedName,
   type ClockCorrections,
@@ -60,7 +61,7 @@ export interface GroupConfig {
 export type ConsumeFrom =
   | { readonly kind: 'first' }
   | { readonly kind: 'last' }
-  | { readonly kind: 'timestamp'; readonly timestampMs: number };
+  | { readonly kind: 'timestamp'; readonly timestampMs: WallMs };
 
 const topicTypes: readonly TopicType[] = [
   'NORMAL',
@@ -149,7 +150,7 @@ export function startKey(group: string, topic: string): string {
 }
 
 /** Encodes a group time for a {@link startKey} record. Other broker groups read it, so it is corrected. */
-export function encodeStart(startedAtMs: number, corrections: ClockCorrections): Buffer {
+export function encodeStart(startedAtMs: GroupMs, corrections: ClockCorrections): Buffer {
   const writer = new BinaryWriter();
   writer.varint(corrections.toWallMs(startedAtMs));
   return writer.finish();
@@ -159,7 +160,7 @@ export function encodeStart(startedAtMs: number, corrections: ClockCorrections):
  * Decodes the start as a time of this broker group, and ignores trailing fields.
  * @param index of the entry that wrote the record here
  */
-export function decodeStart(value: Buffer, index: number, corrections: ClockCorrections): number {
+export function decodeStart(value: Buffer, index: number, corrections: ClockCorrections): GroupMs {
   const reader = new BinaryReader(value, 0, value.length, 'start of a consumer group');
   return corrections.earliestGroupMs(reader.varint(), index);
 }

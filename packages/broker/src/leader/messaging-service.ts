@@ -34,6 +34,7 @@ import {
   type Clock,
   type Logger,
   type UserShares,
+  type GroupMs,
 } from '@raftmq/base';
 import { type ArchiveReader, type ConsumeQueueStore } from '@raftmq/broker-store';
 import { UNKNOWN_HOST, type StoredHost, type ClockCorrections } from '@raftmq/protocol';
@@ -104,7 +105,7 @@ export interface MessagingServiceOptions {
   readonly log: LocalLog;
   /** Without it, only the log is read. */
   readonly archive?: ArchiveReader;
-  readonly clock: Clock;
+  readonly clock: Clock<GroupMs>;
   readonly logger: Logger;
   readonly settings: MessagingServiceSettings;
   /** Whether sends are refused for lack of disk space; never when left out. */

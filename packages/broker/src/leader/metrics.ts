@@ -7,6 +7,7 @@ import {
   type ProbedMetric,
   type Sample,
   type Steps,
+  type GroupMs,
 } from '@raftmq/base';
 import { retryTopic } from '@raftmq/protocol';
 import { type GroupRow, type Tables } from '../state/tables/tables.js';
@@ -42,7 +43,7 @@ const GROUPS_MAX = 10_000;
 export function outcomeMetrics(
   messaging: MessagingService,
   tables: Tables,
-  clock: Clock,
+  clock: Clock<GroupMs>,
   brokerGroup: string,
 ): ProbedMetric[] {
   function* byGroup(valueOf: (group: GroupRow) => number | undefined): Steps<Sample[]> {

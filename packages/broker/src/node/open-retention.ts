@@ -1,4 +1,4 @@
-import { type Clock, type Logger } from '@raftmq/base';
+import { type Clock, type Logger, type GroupMs } from '@raftmq/base';
 import { type ArchiveFiles, type CommitLog } from '@raftmq/broker-store';
 import { type peerProto } from '@raftmq/rpc';
 import { type GroupAddresses } from '../cluster/nameservers/addresses.js';
@@ -31,7 +31,7 @@ interface RetentionOptions {
   /** Not called before the loops start. */
   readonly peers: () => Pick<PeerCalls, 'ask' | 'askAt' | 'askOthers'>;
   readonly clock: Clock;
-  readonly groupClock: Clock & { readonly startOffsetMs?: number };
+  readonly groupClock: Clock<GroupMs> & { readonly startOffsetMs?: number };
   readonly logger: Logger;
 }
 

@@ -14,6 +14,7 @@ import {
   type UserShares,
   schedulerMetrics,
   tryParseHostPort,
+  type WallMs,
 } from '@raftmq/base';
 import { GuardedServer, type Authorizer } from '@raftmq/auth';
 import { parseDelayLevels, type HealthFinding } from '@raftmq/protocol';
@@ -113,7 +114,7 @@ interface ServedParts extends NodeContext {
   readonly live: LiveSettings;
   readonly tls: NodeTls;
   readonly authorizer: Authorizer;
-  readonly startedAtMs: number;
+  readonly startedAtMs: WallMs;
   readonly replica: Replica;
   readonly messaging: MessagingService;
   readonly services: ApiServices;

@@ -23,7 +23,7 @@ beforeEach(async () => {
   const { state, consumeQueues, node } = fixture;
   let nowMs = 0;
   // Four steps use up a slice, and no timer ever fires.
-  const clock: Clock = {
+  const clock: Clock<number> = {
     ...systemClock,
     monotonicMs: () => (nowMs += 0.25),
     setTimer: () => () => undefined,

@@ -1,4 +1,4 @@
-import { PeriodicTask, Slicer, type Clock, type Logger } from '@raftmq/base';
+import { PeriodicTask, Slicer, type Clock, type Logger, type GroupMs } from '@raftmq/base';
 import {
   type CommitLogReader,
   type MessageIndex,
@@ -15,7 +15,7 @@ export interface CheckpointsOptions {
   readonly messageIndex?: Pick<MessageIndex, 'dropBelow'>;
   readonly stateStore: StateStore;
   readonly log: Pick<CommitLogReader, 'firstPosition' | 'makeDurable'>;
-  readonly clock: Clock;
+  readonly clock: Clock<GroupMs>;
   readonly logger: Logger;
   readonly settings: Omit<
     StateSettings,

@@ -5,6 +5,7 @@ import {
   type ProbedMetric,
   counterMetrics,
   countersOf,
+  type GroupMs,
 } from '@raftmq/base';
 import { type RecentSends } from './recent-sends.js';
 
@@ -37,7 +38,7 @@ export function createStateProbe(): StateProbe {
 
 export function stateMetrics(
   { probe, recentSends }: { probe: StateProbe; recentSends: RecentSends | null },
-  clock: Clock,
+  clock: Clock<GroupMs>,
   brokerGroup: string,
 ): ProbedMetric[] {
   return withLabels({ broker_group: brokerGroup }, [

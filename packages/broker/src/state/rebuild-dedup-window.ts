@@ -1,4 +1,4 @@
-import { isMqError, readUInt32, type Logger } from '@raftmq/base';
+import { isMqError, readUInt32, type Logger, type GroupMs } from '@raftmq/base';
 import { type CommitLogReader } from '@raftmq/broker-store';
 import { isStoredMessage, StoredView } from '@raftmq/protocol';
 import { ENTRY_HEADER_SIZE_BYTES, entryEnd, entryType, type Entry } from '@raftmq/raft';
@@ -117,7 +117,7 @@ export class SendHistory {
    * Completes the rebuild.
    * @param storeTimestampMs the timestamp of the last entry
    */
-  end(storeTimestampMs: number): void {
+  end(storeTimestampMs: GroupMs): void {
     // Timer ids are assigned in log order, so count back from the last id. Ids before a command
     // that may have failed are unknown.
     let timerId = this.#tables.timers.lastId;

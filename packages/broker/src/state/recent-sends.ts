@@ -1,4 +1,4 @@
-import { type Clock } from '@raftmq/base';
+import { type Clock, type GroupMs } from '@raftmq/base';
 import { hashMessageId, TermHash } from '@raftmq/broker-store';
 import { type StoredView } from '@raftmq/protocol';
 import { IdHash, IdTable } from './tables/id-table.js';
@@ -51,7 +51,7 @@ export interface RecentSendsLimits {
  */
 export class RecentSends {
   /** The store timestamp through which the rebuild at startup has left out messages. */
-  omittedThroughMs = -Infinity;
+  omittedThroughMs: GroupMs = -Infinity;
   /** Newest first; the first one is written to. */
   #tables: IdTable[];
   readonly #countMax: number;
@@ -82,7 +82,7 @@ export class RecentSends {
   }
 
   /** How old a send can be at most, so that its duplicate is certain to be found here. */
-  effectiveWindowMs(nowMs: number): number {
+  effectiveWindowMs(nowMs: GroupMs): number {
     const table = this.#tables[0]!;
     const overwrites = table.isFull && table.capacity >= this.#countMax;
     const overwrittenThroughMs = overwrites ? (table.oldestStamp + 1) * 1000 : -Infinity;
@@ -95,7 +95,7 @@ export class RecentSends {
    * @param salt the topic's salt; see `nameSalt`
    * @param position the start of the record in the log
    */
-  add(salt: number, message: StoredView, position: number, storeTimestampMs: number): void {
+  add(salt: number, message: StoredView, position: number, storeTimestampMs: GroupMs): void {
     if (this.#hashId(salt, message)) this.#put(storeTimestampMs, message.sizeBytes, position);
   }
 
@@ -106,7 +106,7 @@ export class RecentSends {
     termLow: number,
     position: number,
     sizeBytes: number,
-    storeTimestampMs: number,
+    storeTimestampMs: GroupMs,
   ): void {
     this.#hash.ofHash(salt, termHigh, termLow);
     this.#put(storeTimestampMs, sizeBytes, position);
@@ -122,7 +122,7 @@ export class RecentSends {
     message: StoredView,
     command: { readonly position: number; readonly sizeBytes: number },
     timerId: number | null,
-    storeTimestampMs: number,
+    storeTimestampMs: GroupMs,
   ): SendHash | null {
     if (!this.#hashId(timerSalt(topic), message)) return null;
     const { high, low } = this.#hash;
@@ -140,7 +140,7 @@ export class RecentSends {
     { high, low }: SendHash,
     position: number,
     timerId: number,
-    storeTimestampMs: number,
+    storeTimestampMs: GroupMs,
   ): void {
     const hash = this.#hash;
     hash.high = (high ^ TIMER_IDS) >>> 0;
@@ -154,7 +154,7 @@ export class RecentSends {
   }
 
   /** The id of the timer that the command at `position` created; null if unknown. */
-  timerId({ high, low }: SendHash, position: number, nowMs: number): number | null {
+  timerId({ high, low }: SendHash, position: number, nowMs: GroupMs): number | null {
     const found = this.places((high ^ TIMER_IDS) >>> 0, low, nowMs);
     for (let i = 0; i < found.length; i += 2) {
       if (found[i + 1] === position >>> 0) return found[i]!;
@@ -179,7 +179,7 @@ export class RecentSends {
    * Whether a message with this hash was stored within the window.
    * @param clock is read only after a match, which is rare
    */
-  has(high: number, low: number, clock: Pick<Clock, 'wallMs'>): boolean {
+  has(high: number, low: number, clock: Pick<Clock<GroupMs>, 'wallMs'>): boolean {
     const tables = this.#tables;
     for (let i = 0; i < tables.length; i++) {
       const number = tables[i]!.newest(high, low);
@@ -189,7 +189,7 @@ export class RecentSends {
   }
 
   /** The matches within the window, newest first, as a flat list of (position, size) pairs. */
-  places(high: number, low: number, nowMs: number): number[] {
+  places(high: number, low: number, nowMs: GroupMs): number[] {
     const places: number[] = [];
     for (const table of this.#tables) {
       for (let found = table.newest(high, low); found !== 0; found = table.earlier(found)) {
@@ -206,7 +206,7 @@ export class RecentSends {
   }
 
   /** Frees expired tables. Call it periodically, because otherwise only new sends free them. */
-  forgetOld(nowMs: number): void {
+  forgetOld(nowMs: GroupMs): void {
     const [first] = this.#tables;
     const isOver = (table: IdTable): boolean =>
       table.size > 0 && this.#isOver(table.newestStamp, nowMs);
@@ -226,7 +226,7 @@ export class RecentSends {
   }
 
   /** Adds an entry under the most recently computed hash. */
-  #put(storeTimestampMs: number, extra: number, value: number): void {
+  #put(storeTimestampMs: GroupMs, extra: number, value: number): void {
     const { high, low } = this.#hash;
     let table = this.#tables[0]!;
     if (table.isFull) table = this.#writableTable(storeTimestampMs);
@@ -234,7 +234,7 @@ export class RecentSends {
   }
 
   /** Called when the first table is full: overwrites its oldest entry, or starts a larger table. */
-  #writableTable(nowMs: number): IdTable {
+  #writableTable(nowMs: GroupMs): IdTable {
     const full = this.#tables[0]!;
     const isOver = this.#isOver(full.oldestStamp, nowMs);
     if (isOver || full.capacity >= this.#countMax) {
@@ -247,7 +247,7 @@ export class RecentSends {
     return table;
   }
 
-  #isOver(stamp: number, nowMs: number): boolean {
+  #isOver(stamp: number, nowMs: GroupMs): boolean {
     return nowMs - stamp * 1000 > this.#windowMs + 1000;
   }
 }

@@ -1,4 +1,4 @@
-import { assert, MqError } from '@raftmq/base';
+import { assert, MqError, type GroupMs } from '@raftmq/base';
 import { type ArchivedQueue, type ConsumeQueueStore, type QueueSlice } from '@raftmq/broker-store';
 import { type CombinedLog } from './combined-log.js';
 import { type Tables } from './tables/tables.js';
@@ -89,7 +89,7 @@ export class TrimmedQueues implements ReadableQueues {
    * Narrows a search for the first message stored at or after `timeMs`, so that it reads no archived
    * record. The result of the search is from `low` through `high`.
    */
-  rangeAt(topic: string, queueId: number, timeMs: number): { low: number; high: number } {
+  rangeAt(topic: string, queueId: number, timeMs: GroupMs): { low: number; high: number } {
     const log = this.#log;
     const all = { low: this.minOffset(topic, queueId), high: this.maxOffset(topic, queueId) };
     if (!log?.archive) return all;
@@ -112,7 +112,7 @@ export class TrimmedQueues implements ReadableQueues {
   }
 
   /** The store time of a message in S3, from the local index; null for any other message. */
-  remoteTimeMs(topic: string, queueId: number, offset: number, position: number): number | null {
+  remoteTimeMs(topic: string, queueId: number, offset: number, position: number): GroupMs | null {
     if (this.#log?.isInS3(position) !== true) return null;
     const queue = this.#archived(topic, queueId);
     let { fromMs, throughMs } = this.#log.fileOf(position)!;

@@ -1,6 +1,8 @@
 /* One topic in the backups of all broker groups, as the source of a copy and its verification. */
+import { type GroupMs, type WallMs } from '@raftmq/base';
 import { type TopicSource } from '@raftmq/broker-store';
 import {
+  ClockCorrections,
   propertyName,
   storedExpiryMs,
   storedProperty,
@@ -71,7 +73,7 @@ export async function* storedRuns(
 /** Yields the delayed messages that were not due. Their IDs count them in the order of the backup. */
 export async function* pendingTimers(parts: readonly Part[]): AsyncIterable<{
   readonly queue: SourceQueue;
-  readonly timers: readonly { id: number; dueMs: number; record: Buffer; isExpired: boolean }[];
+  readonly timers: readonly { id: number; dueMs: WallMs; record: Buffer; isExpired: boolean }[];
 }> {
   for (const part of parts) {
     let id = 0;
@@ -92,18 +94,16 @@ export async function* pendingTimers(parts: readonly Part[]): AsyncIterable<{
 /**
  * The time to live of a delayed message starts when it is due. Without the clock corrections of the
  * source, no message is known to have expired.
- * @param dueMs in the group time of the source
  */
-export function hasExpired({ topic }: Part, record: Buffer, dueMs = 0): boolean {
+export function hasExpired({ topic }: Part, record: Buffer, dueMs: GroupMs = 0): boolean {
   if (topic.clockCorrections === null) return false;
   const delayMs = Math.max(0, dueMs - storedStoreTimestampMs(record));
   return storedExpiryMs(record) + delayMs + topic.clockCorrections.offsetMs <= Date.now();
 }
 
 /** The store time that users saw at the source. */
-export function storedAtMs({ topic }: Part, record: Buffer): number {
-  const timeMs = storedStoreTimestampMs(record);
-  return topic.clockCorrections?.toWallMs(timeMs) ?? timeMs;
+export function storedAtMs({ topic }: Part, record: Buffer): WallMs {
+  return (topic.clockCorrections ?? ClockCorrections.NONE).toWallMs(storedStoreTimestampMs(record));
 }
 
 /** Merges broker groups by store time, because a message group may have moved between them. */

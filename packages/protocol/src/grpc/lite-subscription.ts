@@ -1,3 +1,4 @@
+import { type WallMs } from '@raftmq/base';
 import * as tags from '../generated/tags.js';
 import { type Resource } from '../model/message.js';
 import { NO_RESOURCE, readResource, writeResource } from './shared.js';
@@ -20,7 +21,7 @@ export type LiteStart =
   | { readonly kind: 'last' | 'min' | 'max' }
   | { readonly kind: 'offset'; readonly offset: number }
   | { readonly kind: 'tail'; readonly count: number }
-  | { readonly kind: 'time'; readonly timestampMs: number };
+  | { readonly kind: 'time'; readonly timestampMs: WallMs };
 
 /** A SyncLiteSubscriptionRequest. */
 export interface LiteSubscriptionRequest {

@@ -1,3 +1,4 @@
+import { type WallMs } from '@raftmq/base';
 import * as tags from '../generated/tags.js';
 import { bodyEncoding, type BodyDigest, type Resource } from '../model/message.js';
 import { readStatus, type Status } from './status.js';
@@ -46,7 +47,7 @@ interface ReceivePart {
 }
 
 /** Encodes the last part of every ReceiveMessage response: the time at which it was sent. */
-export function encodeReceiveDeliveryTimestamp(nowMs: number): Buffer {
+export function encodeReceiveDeliveryTimestamp(nowMs: WallMs): Buffer {
   const writer = new WireWriter(24);
   writer.timeMs(tags.ReceiveMessageResponse.deliveryTimestamp, nowMs);
   return writer.finish();

@@ -1,4 +1,4 @@
-import { MqError, type Steps } from '@raftmq/base';
+import { MqError, type Steps, type WallMs } from '@raftmq/base';
 import { CHECK_IMMUNITY_PROPERTY, parseCheckImmunityMs } from '../fields/property-checks.js';
 import * as tags from '../generated/tags.js';
 import { protocolLimits } from '../model/limits.js';
@@ -32,7 +32,7 @@ interface SendContext {
   /** Address of the caller: the born host of messages without one. */
   readonly peer: string;
   /** Unix milliseconds: the born timestamp of messages without one. */
-  readonly nowMs: number;
+  readonly nowMs: WallMs;
 }
 
 /** Twice the fields of the largest valid message, whose keys have one byte each. */

@@ -1,4 +1,4 @@
-import { MqError } from '@raftmq/base';
+import { MqError, type WallMs } from '@raftmq/base';
 import { checkProperty } from '../fields/property-checks.js';
 import { bodyMatchesDigest } from '../model/body-digest.js';
 import { reservedPropertyNames } from '../stored/properties.js';
@@ -31,7 +31,7 @@ import {
  * @param nowMs Unix milliseconds
  * @throws MqError with the code of the first check that fails
  */
-export function validateSendContent(request: SendRequest, limits: SendLimits, nowMs: number): void {
+export function validateSendContent(request: SendRequest, limits: SendLimits, nowMs: WallMs): void {
   const messages = request.messages;
   if (messages.length === 0)
     throw new MqError('MESSAGE_CORRUPTED', 'the request holds no message; send at least one');
@@ -69,7 +69,7 @@ export function validateSendTopic(
   }
 }
 
-function checkMessage(message: DecodedMessage, limits: SendLimits, nowMs: number): void {
+function checkMessage(message: DecodedMessage, limits: SendLimits, nowMs: WallMs): void {
   checkBody(message.body, limits.bodySizeBytesMax);
   checkProperties(message, limits);
   checkIdentity(message, limits);
@@ -180,7 +180,7 @@ function checkIdentity(message: DecodedMessage, limits: SendLimits): void {
   }
 }
 
-function checkTimes(message: DecodedMessage, limits: SendLimits, nowMs: number): void {
+function checkTimes(message: DecodedMessage, limits: SendLimits, nowMs: WallMs): void {
   const transaction = message.messageType === messageType.TRANSACTION;
   const recoveryMs = message.transactionRecoveryMs;
   if (

@@ -1,5 +1,5 @@
 import { createHmac, timingSafeEqual } from 'node:crypto';
-import { assert } from '@raftmq/base';
+import { assert, type GroupMs } from '@raftmq/base';
 
 /**
  * A recall handle is the base64url text of the words `v1 TOPIC BROKER_GROUP DUE_MS MESSAGE_ID TOKEN`
@@ -26,7 +26,7 @@ const FIRST_WORD = 'v1';
 
 /** The content of a verified handle. */
 export interface RecallHandle {
-  readonly dueMs: number;
+  readonly dueMs: GroupMs;
   readonly timerId: number;
   readonly messageId: string;
 }

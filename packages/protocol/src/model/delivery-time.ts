@@ -1,3 +1,4 @@
+import { type WallMs } from '@raftmq/base';
 import { type DecodedMessage } from './message.js';
 
 /** A request takes less time than this, so a larger difference means clock skew. */
@@ -12,8 +13,8 @@ export const CLOCKS_DIFFER_MS = 5_000;
  */
 export function deliveryDelayMs(
   { bornTimestampMs }: Pick<DecodedMessage, 'bornTimestampMs'>,
-  deliveryTimestampMs: number,
-  nowMs: number,
+  deliveryTimestampMs: WallMs,
+  nowMs: WallMs,
 ): number {
   const differ = bornTimestampMs > 0 && Math.abs(bornTimestampMs - nowMs) > CLOCKS_DIFFER_MS;
   return deliveryTimestampMs - (differ ? bornTimestampMs : nowMs);

@@ -4,6 +4,7 @@
  * policies, and the hashing of FIFO message groups. It imports nothing else of this package.
  */
 
+import { type WallMs } from '@raftmq/base';
 import { type MessageType } from './topic.js';
 
 /** A name on the wire: the namespace and the name exactly as the client spelled them. */
@@ -28,7 +29,7 @@ export interface PublishMessage {
   readonly liteTopic?: string | null;
   /** On topics of type PRIORITY; null or left out on every other message. */
   readonly priority?: number | null;
-  readonly bornTimestampMs: number;
+  readonly bornTimestampMs: WallMs;
   readonly bornHost: string;
   /** The body is gzip-compressed by the sender. */
   readonly gzip: boolean;

@@ -2,6 +2,7 @@
  * The progress of a migration from a running Apache RocketMQ cluster (ADR 0084). `raftmq migrate`
  * writes it, and brokers derive from it what they register at that cluster's NameServers.
  */
+import { type WallMs } from '@raftmq/base';
 import { READ_WRITE, READABLE, WRITABLE } from './topic.js';
 
 /** The phases of a topic, in the order of a switch and of the rollback that follows it. */
@@ -93,7 +94,7 @@ export interface MigrationLease {
 export const MIGRATION_LEASE_MS = 10_000;
 
 /** Whether a command is running. A step of the clock in either direction ends a lease. */
-export function isLeased(lease: MigrationLease | null, nowMs: number): boolean {
+export function isLeased(lease: MigrationLease | null, nowMs: WallMs): boolean {
   if (lease === null || lease.holder === '') return false;
   return Math.abs(nowMs - lease.changedAtMs) < MIGRATION_LEASE_MS;
 }
@@ -102,7 +103,7 @@ export function isLeased(lease: MigrationLease | null, nowMs: number): boolean {
  * Rises when a command starts, and when it ends or dies. Brokers then register all their topics again,
  * because the command may have changed a route at a NameServer.
  */
-export function repairRevision(lease: MigrationLease | null, nowMs: number): number {
+export function repairRevision(lease: MigrationLease | null, nowMs: WallMs): number {
   if (lease === null) return 0;
   return isLeased(lease, nowMs) ? 2 * lease.firstRevision : 2 * lease.revision + 1;
 }
@@ -113,7 +114,7 @@ export function isPaused(phase: MigrationPhase): boolean {
 }
 
 /** The record as it applies at a time. A pause that has run out gives the sends to RaftMQ. */
-export function topicMigrationAt(record: TopicMigration, nowMs: number): TopicMigration {
+export function topicMigrationAt(record: TopicMigration, nowMs: WallMs): TopicMigration {
   const { phase, pauseMs, changedAtMs } = record;
   if (!isPaused(phase) || Math.abs(nowMs - changedAtMs) < pauseMs) return record;
   return { ...record, phase: phase === 'switch-paused' ? 'switching' : 'switched' };

@@ -1,5 +1,6 @@
 /** The decoded messages of proto/raftmq/namesrv/v1/namesrv.proto. */
 
+import { type WallMs } from '@raftmq/base';
 import { type TlsRefusal } from '@raftmq/rpc';
 
 /** Full name of the NameServer's service. */
@@ -28,7 +29,7 @@ export interface BrokerRegistration {
   readonly brokerGroup: string;
   readonly nodeId: number;
   /** Wall clock at the start of the process: an older start never replaces a newer one. */
-  readonly startedAtMs: number;
+  readonly startedAtMs: WallMs;
   /** `host:port` each; '' = none. */
   readonly grpcAddress: string;
   readonly remotingAddress: string;

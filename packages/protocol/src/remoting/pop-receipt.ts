@@ -1,5 +1,6 @@
 /* The property POP_CK of a popped message, which its consumer returns as `extraInfo`. */
 
+import { type WallMs } from '@raftmq/base';
 import { storedPhysicalOffset, storedQueueId, storedQueueOffset } from '../stored/stored-fields.js';
 
 /**
@@ -25,7 +26,7 @@ interface PopResponse {
   readonly brokerGroup: string;
   readonly topic: string;
   /** Unix milliseconds. */
-  readonly popTimeMs: number;
+  readonly popTimeMs: WallMs;
   readonly invisibleMs: number;
 }
 

@@ -6,6 +6,7 @@
  * Invariant: `toWallMs` never decreases, so a search by time remains a binary search.
  */
 
+import { type GroupMs, type WallMs } from '@raftmq/base';
 import { stampStoredMessage } from './stored-copy.js';
 import { storedPhysicalOffset, storedStoreTimestampMs } from './stored-fields.js';
 
@@ -14,8 +15,8 @@ const CORRECTIONS_MAX = 256;
 
 /** At the group time `groupMs`, the right time was `wallMs`. Both are Unix milliseconds. */
 interface Correction {
-  readonly groupMs: number;
-  readonly wallMs: number;
+  readonly groupMs: GroupMs;
+  readonly wallMs: WallMs;
   /** The log index of the correction. */
   readonly index: number;
 }
@@ -41,16 +42,16 @@ export class ClockCorrections {
   }
 
   /** A time before a correction stays as it was, unless it would be later than that correction. */
-  toWallMs(timeMs: number): number {
-    let shownMs = timeMs;
+  toWallMs(timeMs: GroupMs): WallMs {
+    let shownMs: number = timeMs;
     for (const { groupMs, wallMs } of this.list)
       shownMs = timeMs >= groupMs ? timeMs - groupMs + wallMs : Math.min(shownMs, wallMs);
     return shownMs;
   }
 
   /** The first group time that users see as `timeMs` or later. */
-  toGroupMs(timeMs: number): number {
-    let firstMs = timeMs;
+  toGroupMs(timeMs: WallMs): GroupMs {
+    let firstMs: number = timeMs;
     for (const { groupMs, wallMs } of this.list)
       firstMs = timeMs > wallMs ? timeMs - wallMs + groupMs : Math.min(firstMs, groupMs);
     return firstMs;
@@ -60,7 +61,7 @@ export class ClockCorrections {
    * As {@link toGroupMs}, for a time that was stored at a log index. It may be from a clock that was
    * corrected later, so this is the earliest group time that it has meant since then.
    */
-  earliestGroupMs(timeMs: number, storedAtIndex: number): number {
+  earliestGroupMs(timeMs: WallMs, storedAtIndex: number): GroupMs {
     const before = this.list.flatMap(({ index }, at) =>
       index < storedAtIndex ? [] : new ClockCorrections(this.list.slice(0, at)).toGroupMs(timeMs),
     );
@@ -68,14 +69,14 @@ export class ClockCorrections {
   }
 
   /** The last group time that users see as `timeMs` or earlier. */
-  throughGroupMs(timeMs: number): number {
+  throughGroupMs(timeMs: WallMs): GroupMs {
     return this.toGroupMs(timeMs + 1) - 1;
   }
 
   /** A stored message with the store time that users see. It is a copy only if that differs. */
   shownRecord(record: Buffer): Buffer {
     const storedMs = storedStoreTimestampMs(record);
-    const shownMs = this.toWallMs(storedMs);
+    const shownMs: number = this.toWallMs(storedMs);
     if (shownMs === storedMs) return record;
     const copy = Buffer.from(record);
     stampStoredMessage(copy, shownMs, storedPhysicalOffset(record));

@@ -1,4 +1,12 @@
-import { assert, isSafeInt64, readInt32, readInt64, readUInt16, readUInt32 } from '@raftmq/base';
+import {
+  assert,
+  isSafeInt64,
+  readInt32,
+  readInt64,
+  readUInt16,
+  readUInt32,
+  type GroupMs,
+} from '@raftmq/base';
 import { type PublishMessage } from '../model/message.js';
 import {
   KEY_SEPARATOR,
@@ -57,7 +65,7 @@ export function storedBornTimestampMs(record: Buffer): number {
 }
 
 /** Unix milliseconds. */
-export function storedStoreTimestampMs(record: Buffer, at = 0): number {
+export function storedStoreTimestampMs(record: Buffer, at = 0): GroupMs {
   return readInt64(record, at + 48 + bornHostSize(record, at));
 }
 
@@ -159,7 +167,7 @@ export function storedChosenQueue(record: Buffer): number | null {
 }
 
 /** When the message expires, in Unix milliseconds; Infinity if it has no time to live (TTL). */
-export function storedExpiryMs(record: Buffer): number {
+export function storedExpiryMs(record: Buffer): GroupMs {
   if (!mayHaveTtl(record, propertiesLengthAt(record))) return Infinity;
   const ttl = findProperty(record, ttlName, ttlNameHash);
   const ttlMs = ttl === null ? null : parseTtlMs(ttl);
@@ -244,7 +252,7 @@ export interface StoredMessage extends PublishMessage {
   readonly queueOffset: number;
   readonly physicalOffset: number;
   readonly sysFlag: number;
-  readonly storeTimestampMs: number;
+  readonly storeTimestampMs: GroupMs;
   /** `ip:port`. */
   readonly storeHost: string;
   readonly reconsumeTimes: number;

@@ -6,7 +6,7 @@
  * fields.
  */
 
-import { assert, MqError, writeInt16, writeInt32, writeInt64 } from '@raftmq/base';
+import { assert, MqError, writeInt16, writeInt32, writeInt64, type WallMs } from '@raftmq/base';
 import { bodyCrc } from '../model/body-digest.js';
 import { type PublishMessage } from '../model/message.js';
 import {
@@ -68,7 +68,7 @@ export interface PreparedMessage {
   readonly propertiesSizeBytes: number;
   readonly sysFlag: number;
   readonly flag: number;
-  readonly bornTimestampMs: number;
+  readonly bornTimestampMs: WallMs;
   readonly bornHost: StoredHost;
   readonly storeHost: StoredHost;
   readonly reconsumeTimes: number;

@@ -1,4 +1,12 @@
-import { assert, crc32, crc32OfRange, MqError, readInt64, writeInt64 } from '@raftmq/base';
+import {
+  assert,
+  crc32,
+  crc32OfRange,
+  MqError,
+  readInt64,
+  writeInt64,
+  type GroupMs,
+} from '@raftmq/base';
 
 /**
  * One entry of the replicated log: a batch of records, in the frame that every replica stores.
@@ -27,7 +35,7 @@ export interface Entry {
   readonly term: number;
   readonly position: number;
   readonly type: EntryType;
-  readonly storeTimestampMs: number;
+  readonly storeTimestampMs: GroupMs;
   readonly recordCount: number;
   /** The whole frame, header included. */
   readonly frame: Buffer;
@@ -63,7 +71,7 @@ export interface EntryMeta {
   readonly term: number;
   readonly position: number;
   readonly type: EntryType;
-  readonly storeTimestampMs: number;
+  readonly storeTimestampMs: GroupMs;
   readonly recordCount: number;
 }
 

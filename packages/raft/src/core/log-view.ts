@@ -1,4 +1,4 @@
-import { assert } from '@raftmq/base';
+import { assert, type GroupMs } from '@raftmq/base';
 import { entryEnd, type Entry } from './entry.js';
 import { type Membership } from './membership.js';
 
@@ -9,7 +9,7 @@ export interface LogSource {
   /** 0 on a fresh log. */
   readonly lastIndex: number;
   readonly endPosition: number;
-  readonly lastStoreTimestampMs: number;
+  readonly lastStoreTimestampMs: GroupMs;
   /** The membership at the end of the log; null or omitted if no entry defines it (R13). */
   readonly membership?: Membership | null;
   /** Known from firstIndex - 1 on; 0 for index 0. */
@@ -66,7 +66,7 @@ export class LogView {
     return count === 0 ? this.#source.endPosition : entryEnd(this.#pending[count - 1]!);
   }
 
-  get lastStoreTimestampMs(): number {
+  get lastStoreTimestampMs(): GroupMs {
     const count = this.#pending.length;
     return count === 0
       ? this.#source.lastStoreTimestampMs

@@ -21,7 +21,7 @@
  * RaftDriver calls `step` and executes the returned effects.
  */
 
-import { assert } from '@raftmq/base';
+import { assert, type GroupMs } from '@raftmq/base';
 import { onVoteResponse } from './candidate.js';
 import { refusalOf, type ChangeRefusal } from './changes.js';
 import { type RaftCoreConfig } from './config.js';
@@ -127,7 +127,7 @@ export class RaftCore {
    * @param wallMs group time, which stamps a new leader's no-op and is sent to peers
    * @returns the effects, in an object that the next step reuses
    */
-  step(input: Input, nowMs: number, wallMs: number): Effects {
+  step(input: Input, nowMs: number, wallMs: GroupMs): Effects {
     const replica = this.#replica;
     const { role, term, leaderId } = replica;
     replica.begin(nowMs, wallMs);

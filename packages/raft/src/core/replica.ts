@@ -1,4 +1,4 @@
-import { assert, type Prng } from '@raftmq/base';
+import { assert, type Prng, type GroupMs } from '@raftmq/base';
 import { checkRaftCoreConfig, type RaftCoreConfig } from './config.js';
 import { type Entry, type EntryId } from './entry.js';
 import { type LeaderState } from './leader-state.js';
@@ -120,7 +120,7 @@ export class Replica {
   readonly votes = new Map<NodeId, Vote>();
 
   nowMs = -Infinity;
-  wallMs = 0;
+  wallMs: GroupMs = 0;
   electionDeadlineMs = -Infinity;
   #electionTimerSetMs = -Infinity;
   /** The steps whose term and vote are not durable yet, and since when there have been any. */
@@ -182,7 +182,7 @@ export class Replica {
   /**
    * Starts a step with empty effects. Uses new arrays, because the driver may hold the old ones.
    */
-  begin(nowMs: number, wallMs: number): void {
+  begin(nowMs: number, wallMs: GroupMs): void {
     assert(nowMs >= this.nowMs, 'monotonic time does not go back');
     const effects = this.effects;
     effects.hardState = null;

@@ -1,3 +1,4 @@
+import { type GroupMs } from '@raftmq/base';
 import { type Entry } from './entry.js';
 
 /** The ID of a replica within its group: 0, 1, 2, … Never reused. */
@@ -48,7 +49,7 @@ export interface VoteResponse extends Routed {
   /** Set by a witness whose mark names the other replica as the sole copy (W5). */
   readonly isOutdated?: true;
   /** Group time at the voter; 0 if the voter has not heard from a leader since it started. */
-  readonly wallMs: number;
+  readonly wallMs: GroupMs;
 }
 
 /** The fields of every append request from a leader. */
@@ -59,7 +60,7 @@ interface FromLeader extends Routed {
   /** Total entry bytes sent to this follower, including this request. Echoed (R17). */
   readonly sentBytes: number;
   /** Group time when the request was sent, which a follower continues if elected; 0 if absent. */
-  readonly wallMs: number;
+  readonly wallMs: GroupMs;
   /** The leader's monotonic clock when it sent the request. Echoed, to date the lease (R08). */
   readonly sentAtMs: number;
   /** The ReadIndex round of this request. Echoed (R10). */

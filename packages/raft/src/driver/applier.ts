@@ -1,4 +1,4 @@
-import { isMqError, type Clock, type Steps } from '@raftmq/base';
+import { isMqError, type Steps, type SchedulingClock } from '@raftmq/base';
 import { entryEnd, entryType, type Entry } from '../core/entry.js';
 import { type LogStorage, type StateMachine } from '../ports.js';
 import { type RaftProbe } from './probe.js';
@@ -16,7 +16,7 @@ export interface ApplierOptions {
   /** Called once, when a tombstone has made the state missing. */
   readonly reachedLostEntry: () => void;
   readonly probe: RaftProbe;
-  readonly clock: Clock;
+  readonly clock: SchedulingClock;
   readonly applySliceBytes: number;
   readonly applySliceMs: number;
 }

@@ -1,4 +1,4 @@
-import { MqError, type Clock } from '@raftmq/base';
+import { MqError, type SchedulingClock } from '@raftmq/base';
 import { type Entry } from '../core/entry.js';
 import { type Effects, type HardState, type Message } from '../core/types.js';
 import { type HardStateStore, type LogStorage } from '../ports.js';
@@ -8,7 +8,7 @@ import { type RaftProbe } from './probe.js';
 export interface DiskWorkOptions {
   readonly log: LogStorage;
   readonly hardState: HardStateStore;
-  readonly clock: Clock;
+  readonly clock: SchedulingClock;
   readonly probe: RaftProbe;
   /** Sends messages that waited for fsync. `term` is the core's term when they were created. */
   readonly send: (messages: readonly Message[], term: number) => void;

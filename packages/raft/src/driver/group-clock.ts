@@ -10,6 +10,7 @@ import {
   type ProbedMetric,
   schedulerOf,
   type Scheduler,
+  type GroupMs,
 } from '@raftmq/base';
 
 /**
@@ -49,7 +50,7 @@ export interface LagStore {
  * Until a process learns group time from a leader or a voter, it uses its wall clock minus the lag
  * saved by the previous process, but no less than the timestamp of the last log entry.
  */
-export class GroupClock implements Clock {
+export class GroupClock implements Clock<GroupMs> {
   readonly #machine: Clock;
   readonly #logger: Logger;
   readonly #logLimiter = new LogRateLimiter(LOG_INTERVAL_MS);
@@ -96,7 +97,7 @@ export class GroupClock implements Clock {
   }
 
   /** Group time: milliseconds since 1970-01-01T00:00:00Z as the group counts them. */
-  wallMs(): number {
+  wallMs(): GroupMs {
     const nowMs = this.#machine.monotonicMs();
     const passedMs = nowMs - this.#atMs;
     assert(passedMs >= 0, 'monotonic time does not go back');
@@ -121,7 +122,7 @@ export class GroupClock implements Clock {
    * @param leaderTerm the term of the reporting leader, or 0 for a voter. A leader's first report
    *   is adopted in full, because group time may have restarted with that leader
    */
-  observe(timeMs: number, leaderTerm = 0): void {
+  observe(timeMs: GroupMs, leaderTerm = 0): void {
     const nowMs = this.#machine.monotonicMs();
     const aheadMs = this.wallMs() - timeMs;
     const isLate = leaderTerm <= this.#observedTerm && aheadMs > 0 && aheadMs < LATE_MAX_MS;
@@ -170,7 +171,7 @@ export class GroupClock implements Clock {
   }
 
   /** Advances to a timestamp found in the log, so that store timestamps do not stall. */
-  advanceTo(timeMs: number): void {
+  advanceTo(timeMs: GroupMs): void {
     if (this.wallMs() < timeMs) this.#timeMs = timeMs;
   }
 

@@ -1,4 +1,4 @@
-import { type Clock, type Logger } from '@raftmq/base';
+import { type Clock, type Logger, type GroupMs } from '@raftmq/base';
 import { type Input, type NodeId } from '../core/types.js';
 
 /**
@@ -15,7 +15,7 @@ export interface LeaderChange {
   readonly previousId: NodeId;
   readonly cause: Cause;
   /** When this replica learned of the new leader, in Unix milliseconds. */
-  readonly electedAtMs: number;
+  readonly electedAtMs: GroupMs;
   /** How long this replica had no leader before that. */
   readonly leaderlessMs: number;
 }
@@ -35,7 +35,7 @@ export interface LeaderChangeStore {
 
 interface LeaderHistoryOptions {
   readonly id: NodeId;
-  readonly clock: Pick<Clock, 'wallMs'>;
+  readonly clock: Pick<Clock<GroupMs>, 'wallMs'>;
   readonly logger: Logger;
   readonly leaderChangeStore?: LeaderChangeStore;
 }

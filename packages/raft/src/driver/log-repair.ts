@@ -10,7 +10,7 @@
  *   Otherwise they stay in the log, and stay reported.
  */
 
-import { type CancelTimer, type Clock, type Logger } from '@raftmq/base';
+import { type CancelTimer, type Logger, type SchedulingClock } from '@raftmq/base';
 import {
   ENTRY_HEADER_SIZE_BYTES,
   entryType,
@@ -62,7 +62,7 @@ export interface LogRepairOptions {
   /** See `StateInbox.mayDiscardLog`. */
   readonly mayDiscardLog: (source: NodeId) => Promise<boolean>;
   readonly transport: Pick<Transport, 'send' | 'isConnected'>;
-  readonly clock: Clock;
+  readonly clock: SchedulingClock;
   readonly logger: Logger;
   /** How long to wait for a response. */
   readonly timeoutMs: number;

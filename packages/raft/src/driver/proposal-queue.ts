@@ -1,4 +1,4 @@
-import { assert, RingQueue, type Clock, type Steps } from '@raftmq/base';
+import { assert, RingQueue, type Steps, type SchedulingClock } from '@raftmq/base';
 import {
   ENTRY_HEADER_SIZE_BYTES,
   ENTRY_SIZE_BYTES_MAX,
@@ -107,7 +107,7 @@ export class ProposalQueue {
    * @param next the context that the next entry would get now
    * @returns the context to seal with; null if another slice is needed
    */
-  stage(next: SealContext, clock: Clock, sliceMs: number): SealContext | null {
+  stage(next: SealContext, clock: SchedulingClock, sliceMs: number): SealContext | null {
     const first = this.#proposals.peek()!;
     if (first.sizeBytes <= this.#limits.maxBatchBytes || first.stage === undefined) return next;
     if (this.#staging?.context.index !== next.index || this.#staging.context.term !== next.term)

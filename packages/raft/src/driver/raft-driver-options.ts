@@ -1,4 +1,4 @@
-import { type Clock, type Logger, type Prng } from '@raftmq/base';
+import { type Clock, type Logger, type Prng, type GroupMs } from '@raftmq/base';
 import { type RaftCoreConfig } from '../core/config.js';
 import { type Member } from '../core/membership.js';
 import { type PeerStatus, type WitnessStatus } from '../core/raft-core.js';
@@ -66,7 +66,7 @@ export interface RaftDriverOptions {
   readonly logRepair?: LogRepairParts;
   readonly transport: Transport;
   readonly stateMachine: StateMachine;
-  readonly clock: Clock;
+  readonly clock: Clock<GroupMs>;
   /** Receives group time, for a `clock` that follows it. If omitted, the machine's time is used. */
   readonly time?: Pick<GroupClock, 'observe' | 'advanceTo'>;
   readonly random: Prng;

@@ -26,6 +26,7 @@ import {
   type CancelTimer,
   type Clock,
   schedulerOf,
+  type GroupMs,
 } from '@raftmq/base';
 import { type ChangeRefusal } from '../core/changes.js';
 import { raftCoreConfig } from '../core/config.js';
@@ -99,7 +100,7 @@ export class RaftDriver {
   readonly #config: RaftDriverConfig;
   readonly #stallMs: number;
   readonly #log: LogStorage;
-  readonly #clock: Clock;
+  readonly #clock: Clock<GroupMs>;
   readonly #transport: Transport;
   readonly #atTurnEnd: (run: () => void) => void;
   readonly #queue: ProposalQueue;

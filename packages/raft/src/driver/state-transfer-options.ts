@@ -1,10 +1,10 @@
-import { type Clock } from '@raftmq/base';
+import { type SchedulingClock } from '@raftmq/base';
 import { type NodeId, type PeerMessage } from '../core/types.js';
 
 /** The options shared by the snapshot sender and receiver. */
 export interface StateTransferOptions {
   readonly id: NodeId;
-  readonly clock: Clock;
+  readonly clock: SchedulingClock;
   /** The core's present term. */
   readonly term: () => number;
   readonly send: (message: PeerMessage) => void;

@@ -1,4 +1,10 @@
-import { isMqError, LogRateLimiter, MqError, type Clock, type Logger } from '@raftmq/base';
+import {
+  isMqError,
+  LogRateLimiter,
+  MqError,
+  type Logger,
+  type SchedulingClock,
+} from '@raftmq/base';
 import { type NodeId, type PeerMessage } from '../core/types.js';
 import { decodeMessage } from './codec.js';
 import { closeReason, type Connection } from './connection.js';
@@ -23,7 +29,7 @@ export interface AcceptorOptions {
   readonly roster: Pick<Roster, 'isMember' | 'refusalOf'>;
   readonly guard?: HelloGuard | undefined;
   readonly probeOf: (peer: NodeId) => PeerProbe;
-  readonly clock: Clock;
+  readonly clock: SchedulingClock;
   readonly logger: Logger;
   /** A connecting peer must send its hello within this time. */
   readonly helloTimeoutMs: number;

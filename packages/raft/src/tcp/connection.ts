@@ -7,7 +7,7 @@ import {
   MqError,
   parseHostPort,
   type CancelTimer,
-  type Clock,
+  type SchedulingClock,
 } from '@raftmq/base';
 import {
   ControlReader,
@@ -21,7 +21,7 @@ import {
 import { FrameDecoder } from './frame-decoder.js';
 
 export interface ConnectionOptions {
-  readonly clock: Clock;
+  readonly clock: SchedulingClock;
   /** Keepalives are sent twice per period. A silent peer is dropped within two periods. */
   readonly keepaliveMs: number;
 }

@@ -1,4 +1,4 @@
-import { LogRateLimiter, type CancelTimer, type Clock, type Logger } from '@raftmq/base';
+import { LogRateLimiter, type CancelTimer, type Logger, type SchedulingClock } from '@raftmq/base';
 import { type NodeId, type PeerMessage } from '../core/types.js';
 import { bodyOf, encodeHead, messageSizeBytes } from './codec.js';
 import { closeReason, type Connection } from './connection.js';
@@ -22,7 +22,7 @@ export interface PeerLinkOptions {
   /** Returns the peer's current address, or null if unknown. Called before each attempt. */
   readonly address: () => string | null;
   readonly dial: (address: string) => Connection;
-  readonly clock: Clock;
+  readonly clock: SchedulingClock;
   readonly logger: Logger;
   readonly probe: PeerProbe;
   /** Bounds of the exponential backoff between connection attempts. */

@@ -21,10 +21,10 @@ import {
   errorText,
   MqError,
   systemClock,
-  type Clock,
   type Logger,
   type PortTls,
   listen,
+  type SchedulingClock,
 } from '@raftmq/base';
 import { ENTRY_SIZE_BYTES_MAX } from '../core/entry.js';
 import { type NodeId, type PeerMessage } from '../core/types.js';
@@ -85,7 +85,7 @@ export interface TcpTransportOptions {
   /** Called once, after this replica has persisted its removal or replacement and disconnected. */
   readonly onDismissed?: (reason: string) => void;
   readonly logger: Logger;
-  readonly clock?: Clock;
+  readonly clock?: SchedulingClock;
   readonly limits?: Partial<TcpTransportLimits>;
 }
 
@@ -124,7 +124,7 @@ const CONNECTIONS_MAX = 64;
 export class TcpTransport implements Transport {
   readonly #options: TcpTransportOptions;
   readonly #limits: TcpTransportLimits;
-  readonly #clock: Clock;
+  readonly #clock: SchedulingClock;
   readonly #links = new Map<NodeId, PeerLink>();
   readonly #probes = new Map<NodeId, PeerProbe>();
   /** A joining witness whose data is from another history of this group. It gets no messages. */

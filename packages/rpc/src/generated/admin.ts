@@ -1,4 +1,5 @@
 // Generated from proto/ by `npm run generate:proto`. Do not edit.
+import type { WallMs } from '@raftmq/base';
 export declare namespace adminProto {
   interface AcceptLossRequest {
     readonly brokerGroup: string;
@@ -155,7 +156,7 @@ export declare namespace adminProto {
   interface AppendRecordsResponse { readonly result: AdminResult | null; readonly cursor: CopyCursor | null; }
   interface AuditDetail { readonly name: string; readonly value: string; }
   interface AuditEvent {
-    readonly timeMs: number;
+    readonly timeMs: WallMs;
     /** The time in microseconds, made unique at this replica. */ readonly sequence: number;
     /** change or refusal. */ readonly kind: string;
     /** Empty for an anonymous client. */ readonly user: string;
@@ -248,7 +249,7 @@ export declare namespace adminProto {
   /** First the result, then one block of the state each (docs/internals/formats/state.md), a head first and an end last. */
   interface CopyStateResponse { readonly result: AdminResult | null; readonly block: Buffer; }
   interface CorrectClockRequest {
-    /** The caller's clock, in Unix milliseconds. The leader's must be within a minute of it. */ readonly nowMs: number;
+    /** The caller's clock, in Unix milliseconds. The leader's must be within a minute of it. */ readonly nowMs: WallMs;
     /** Only computes the step. */ readonly dryRun: boolean;
   }
   interface CorrectClockResponse {
@@ -271,9 +272,9 @@ export declare namespace adminProto {
     readonly originQueueOffset: number;
     readonly reason: string;
     readonly attempts: number;
-    /** Unix milliseconds, 0 = not known. */ readonly firstDeliveryMs: number;
-    readonly lastDeliveryMs: number;
-    readonly storedMs: number;
+    /** Unix milliseconds, 0 = not known. */ readonly firstDeliveryMs: WallMs;
+    readonly lastDeliveryMs: WallMs;
+    readonly storedMs: WallMs;
     readonly tag: string;
     readonly keys: readonly string[];
     readonly properties: Record<string, string>;
@@ -285,16 +286,16 @@ export declare namespace adminProto {
     readonly group: string;
     /** The retained dead letters, and those among them that were not resent or discarded. */ readonly total: number;
     readonly waiting: number;
-    /** Unix milliseconds; 0 = none. */ readonly oldestWaitingMs: number;
-    readonly newestMs: number;
+    /** Unix milliseconds; 0 = none. */ readonly oldestWaitingMs: WallMs;
+    readonly newestMs: WallMs;
     /** The retained dead letters that were discarded. */ readonly discarded: number;
   }
   interface DeadLetterReasonCount {
     /** Why the messages were dead-lettered. */ readonly reason: string;
     /** The topic from which they were consumed. */ readonly originTopic: string;
     /** The number of dead letters. */ readonly count: number;
-    /** When the oldest was stored, in Unix milliseconds. */ readonly oldestMs: number;
-    /** When the newest was stored, in Unix milliseconds. */ readonly newestMs: number;
+    /** When the oldest was stored, in Unix milliseconds. */ readonly oldestMs: WallMs;
+    /** When the newest was stored, in Unix milliseconds. */ readonly newestMs: WallMs;
   }
   interface DeadLetterRef {
     /** In the dead-letter queue. */ readonly queueOffset: number;
@@ -304,8 +305,8 @@ export declare namespace adminProto {
   interface DeadLetterSelection {
     readonly reason: string;
     readonly originTopic: string;
-    /** When the message was dead-lettered: Unix milliseconds, both inclusive. */ readonly fromMs: number;
-    readonly throughMs: number;
+    /** When the message was dead-lettered: Unix milliseconds, both inclusive. */ readonly fromMs: WallMs;
+    readonly throughMs: WallMs;
     /** Only dead letters that were not resent or discarded. */ readonly waitingOnly: boolean;
   }
   interface DebugInfo {
@@ -326,13 +327,13 @@ export declare namespace adminProto {
     /** Changes nothing, and responds with the remainders of those kinds. */ readonly dryRun: boolean;
   }
   interface DelayedMessage {
-    /** The delivery time and the id name the timer. */ readonly dueMs: number;
+    /** The delivery time and the id name the timer. */ readonly dueMs: WallMs;
     readonly id: number;
     readonly topic: string;
     readonly messageId: string;
     readonly tag: string;
     readonly keys: readonly string[];
-    readonly bornMs: number;
+    readonly bornMs: WallMs;
     /** As stored. */ readonly bodySizeBytes: number;
   }
   /** Refused while members are connected. */
@@ -359,7 +360,7 @@ export declare namespace adminProto {
   interface DeletedUnread {
     readonly topic: string;
     readonly count: number;
-    /** When the last of them were counted, in Unix milliseconds. */ readonly lastAtMs: number;
+    /** When the last of them were counted, in Unix milliseconds. */ readonly lastAtMs: WallMs;
   }
   /** Deliveries to a consumer group, including retries. */
   interface DeliveryOutcomes {
@@ -425,11 +426,11 @@ export declare namespace adminProto {
     readonly keys: readonly string[];
     /** The message group of a FIFO message. */ readonly messageGroup: string;
     readonly userProperties: readonly MessageProperty[];
-    readonly bornTimestamp: number;
+    readonly bornTimestamp: WallMs;
     readonly bornHost: string;
-    readonly storeTimestamp: number;
+    readonly storeTimestamp: WallMs;
     readonly storeHost: string;
-    /** Delivery time of a timer, else 0. */ readonly dueTimestamp: number;
+    /** Delivery time of a timer, else 0. */ readonly dueTimestamp: WallMs;
     /** Of the whole body: decompressed if `body` is, otherwise as stored. */ readonly bodySize: number;
     /** The decompressed body, truncated to body_size_max. Compressed bodies are omitted after a response has decompressed 32 MiB. */ readonly body: Buffer;
     /** Whether `body` is still compressed. */ readonly gzip: boolean;
@@ -443,7 +444,7 @@ export declare namespace adminProto {
   interface GetHealthResponse {
     readonly findings: readonly Finding[];
     /** The last 256, oldest first. */ readonly leaderChanges: readonly LeaderChange[];
-    /** Time of the broker group, Unix milliseconds. */ readonly nowMs: number;
+    /** The broker group's current time as users see it, in Unix milliseconds. */ readonly nowMs: WallMs;
     readonly facts: NodeFacts | null;
     /** Recent problems that are over, such as damage that was repaired. */ readonly notices: readonly Finding[];
   }
@@ -496,7 +497,7 @@ export declare namespace adminProto {
     /** Deliveries before a message goes to the dead-letter queue, the first one counted. */ readonly maxAttempts: number;
     /** The backoff between deliveries. Default: RocketMQ's list of delays. */ readonly retryPolicy: GroupRetryPolicy | null;
     /** Where the group begins in a topic that it reads for the first time: first, last or timestamp; empty = first. */ readonly consumeFrom: string;
-    /** With timestamp: Unix milliseconds. */ readonly consumeFromTimestampMs: number;
+    /** With timestamp: Unix milliseconds. */ readonly consumeFromTimestampMs: WallMs;
     /** Delivery is paused. */ readonly paused: boolean;
     /** The members share all lite topics of a topic of type LITE, without subscribing to them. */ readonly liteWildcard: boolean;
   }
@@ -547,7 +548,7 @@ export declare namespace adminProto {
     /** A consume rate of a quota has made a member wait in the last 30 seconds. */ readonly rateLimited: boolean;
   }
   interface HistorySample {
-    /** In Unix milliseconds; a multiple of 30,000. */ readonly timeMs: number;
+    /** In Unix milliseconds; a multiple of 30,000. */ readonly timeMs: WallMs;
     /** Messages per second, over the 30 s before. */ readonly inRate: number;
     readonly outRate: number;
     /** For a topic: of the group that lags most, or -1 unless the caller may list all groups. */ readonly lag: number;
@@ -599,7 +600,7 @@ export declare namespace adminProto {
     /** The leader that this replica knew before; -1 = none. */ readonly previousTerm: number;
     readonly previousId: number;
     /** start, handed-over, connection-lost, silent, no-majority, stalled, outvoted. */ readonly cause: string;
-    readonly electedAtMs: number;
+    readonly electedAtMs: WallMs;
     /** For how long this replica had no leader. */ readonly leaderlessMs: number;
   }
   interface ListAclsRequest {
@@ -618,8 +619,8 @@ export declare namespace adminProto {
     /** The name of an RPC or of a remoting request, in any case. */ readonly action: string;
     /** A part of the resource. */ readonly resource: string;
     readonly result: string;
-    readonly fromMs: number;
-    readonly throughMs: number;
+    readonly fromMs: WallMs;
+    readonly throughMs: WallMs;
     /** Continues a listing: only events up to this sequence number. */ readonly throughSequence: number;
     /** 1 to 2,000. */ readonly countMax: number;
   }
@@ -657,7 +658,7 @@ export declare namespace adminProto {
     /** Empty = all topics that the caller may read, except retry topics. */ readonly topic: string;
     /** Only messages with this ID or key. */ readonly text: string;
     /** Where to begin: a delivery time with id 0, or the next of the previous response. */ readonly from: TimerName | null;
-    /** The latest delivery time, in Unix milliseconds; 0 = no limit. */ readonly throughMs: number;
+    /** The latest delivery time, in Unix milliseconds; 0 = no limit. */ readonly throughMs: WallMs;
     /** 1 to 256; 0 = 256. */ readonly countMax: number;
   }
   interface ListDelayedMessagesResponse {
@@ -694,8 +695,8 @@ export declare namespace adminProto {
     /** With OFFSETS: the next_offsets of the previous response. */ readonly offsets: readonly number[];
     /** A tag expression such as "a || b", and a SQL92 expression. A message must match both. */ readonly tag: string;
     readonly sql: string;
-    /** Store time, both inclusive; 0 = no limit. */ readonly fromTimestamp: number;
-    readonly throughTimestamp: number;
+    /** Store time, both inclusive; 0 = no limit. */ readonly fromTimestamp: WallMs;
+    readonly throughTimestamp: WallMs;
     /** Reads the messages before the start, newest first. */ readonly newestFirst: boolean;
     /** The messages to examine: 1 to 100,000; 0 = 10,000. A call also stops at maxTraceScanBytes. */ readonly scanMax: number;
     /** A SQL92 expression over the fields of a JSON body, such as "customer.id = 7". With it, a call also stops after one second, or after 1,000 skipped bodies. */ readonly body: string;
@@ -712,12 +713,12 @@ export declare namespace adminProto {
     /** False if accessControl is off, where all clients are anonymous. */ readonly identifiesUsers: boolean;
   }
   interface ListRefusalsRequest {
-    /** Omits clients whose last refusal is older. */ readonly sinceMs: number;
+    /** Omits clients whose last refusal is older. */ readonly sinceMs: WallMs;
   }
   interface ListRefusalsResponse {
     readonly refusals: readonly RefusedClient[];
     /** The setting accessControl of this replica. */ readonly mode: string;
-    /** When this replica began to record refusals. */ readonly startedAtMs: number;
+    /** When this replica began to record refusals. */ readonly startedAtMs: WallMs;
     /** The list was full, and rows were displaced. */ readonly incomplete: boolean;
   }
   interface ListSettingsRequest { }
@@ -753,14 +754,14 @@ export declare namespace adminProto {
     readonly name: string;
     /** The queue of the parent topic that has its messages. */ readonly queueId: number;
     /** Stored since the lite topic was created. */ readonly messages: number;
-    /** The store time of the newest message, or the creation time, in Unix milliseconds. */ readonly lastActiveMs: number;
+    /** The store time of the newest message, or the creation time, in Unix milliseconds. */ readonly lastActiveMs: WallMs;
     readonly subscribers: number;
   }
   /** An archive file of which no replica has an intact copy. */
   interface LostArchiveFile {
     /** The file name, without `.data` or `.index`. */ readonly name: string;
-    /** The store time of its first log entry, in Unix milliseconds. */ readonly fromMs: number;
-    /** The store time of its last log entry, in Unix milliseconds. */ readonly throughMs: number;
+    /** The store time of its first log entry, in Unix milliseconds. */ readonly fromMs: WallMs;
+    /** The store time of its last log entry, in Unix milliseconds. */ readonly throughMs: WallMs;
     /** Whether its index or its block headers name all lost offsets. */ readonly hasIndex: boolean;
   }
   interface LostOffsets {
@@ -793,7 +794,7 @@ export declare namespace adminProto {
     /** Counts the changes, from 1. A change must have the next number. */ readonly revision: number;
     /** The revision with which the holder acquired it, or last asked the brokers to register again. */ readonly firstRevision: number;
     /** Describes the command; empty after it has released the lease. */ readonly holder: string;
-    /** Set by the broker, in Unix milliseconds. */ readonly changedAtMs: number;
+    /** Set by the broker, in Unix milliseconds. */ readonly changedAtMs: WallMs;
   }
   interface MoveProgress {
     readonly result: AdminResult | null;
@@ -826,13 +827,13 @@ export declare namespace adminProto {
     /** The client no longer holds it. */ readonly retrying: boolean;
     /** How long ago it was first delivered, and how long ago last. */ readonly openMs: number;
     readonly heldMs: number;
-    /** When it becomes visible again, in Unix milliseconds; 0 for a pull consumer. */ readonly visibleAtMs: number;
+    /** When it becomes visible again, in Unix milliseconds; 0 for a pull consumer. */ readonly visibleAtMs: WallMs;
     /** Later messages in its queue. */ readonly behind: number;
     /** Only from InspectGroup. */ readonly messageId: string;
     readonly keys: readonly string[];
   }
   interface PendingTimer {
-    readonly dueMs: number;
+    /** Group time, in Unix milliseconds. */ readonly dueMs: number;
     readonly id: number;
     readonly topic: string;
     /** The origin field of the record. */ readonly origin: Buffer;
@@ -862,13 +863,13 @@ export declare namespace adminProto {
     /** The node ID of the old master. */ readonly oldMasterId: number;
     /** Whether the master acknowledged a send only after the slave had stored it. */ readonly synchronous: boolean;
     /** The index of the last log entry that the slave received. */ readonly lastIndex: number;
-    /** The store time of that entry, in Unix milliseconds. */ readonly lastStoredAtMs: number;
+    /** The store time of that entry, in Unix milliseconds. */ readonly lastStoredAtMs: WallMs;
     /** Whether a power loss may have cut off the end of the slave's log. */ readonly logUnverified: boolean;
     /** The number of archive files of which only the old master may have an intact copy. */ readonly missingArchiveFiles: number;
   }
   interface PurgeTopicRequest {
     readonly topic: string;
-    /** Only what was stored before this time, Unix milliseconds; -1 = everything. */ readonly beforeMs: number;
+    /** Only what was stored before this time, Unix milliseconds; -1 = everything. */ readonly beforeMs: WallMs;
     /** Only counts. */ readonly dryRun: boolean;
   }
   interface PurgeTopicResponse { readonly result: AdminResult | null; readonly messages: number; }
@@ -924,8 +925,8 @@ export declare namespace adminProto {
   interface QueryMessagesRequest {
     readonly topic: string;
     readonly key: string;
-    /** Store time, both inclusive; through 0 = no limit. */ readonly fromTimestamp: number;
-    readonly throughTimestamp: number;
+    /** Store time, both inclusive; through 0 = no limit. */ readonly fromTimestamp: WallMs;
+    readonly throughTimestamp: WallMs;
     /** The next_position of the previous response; 0 in the first request. */ readonly beforePosition: number;
     /** 0 = as many as the broker gives. */ readonly countMax: number;
     readonly bodySizeMax: number;
@@ -1042,14 +1043,14 @@ export declare namespace adminProto {
   }
   interface RecallDelayedMessageRequest {
     /** As in DelayedMessage. */ readonly topic: string;
-    readonly dueMs: number;
+    readonly dueMs: WallMs;
     readonly id: number;
   }
   interface RecordCopy {
     readonly record: Buffer;
     /** Ignored for timers, and on LITE topics, where the lite topic decides. */ readonly queueId: number;
     readonly sourceOffset: number;
-    /** Stores the record as a timer with this delivery time, in Unix milliseconds; 0 = no timer. */ readonly dueMs: number;
+    /** Stores the record as a timer with this delivery time, in Unix milliseconds; 0 = no timer. */ readonly dueMs: WallMs;
   }
   interface RefusedClient {
     /** Empty for an anonymous client. */ readonly user: string;
@@ -1061,8 +1062,8 @@ export declare namespace adminProto {
     /** Of the latest request. */ readonly method: string;
     /** False in audit mode. */ readonly enforced: boolean;
     readonly count: number;
-    readonly firstMs: number;
-    readonly lastMs: number;
+    readonly firstMs: WallMs;
+    readonly lastMs: WallMs;
     readonly remedy: string;
   }
   interface RefusedFilter { readonly topic: string; readonly reason: string; }
@@ -1130,7 +1131,7 @@ export declare namespace adminProto {
     /** The number of damaged places; at least 1. */ readonly count: number;
   }
   interface ScrubPass {
-    /** In Unix milliseconds. */ readonly startedAtMs: number;
+    /** Identifies the pass. It is group time, in Unix milliseconds, so a clock correction does not change it. */ readonly startedAtMs: number;
     /** Whether StartScrub started it. */ readonly requested: boolean;
     readonly verifiedBytes: number;
     /** An estimate, made at the start of the pass. */ readonly totalBytes: number;
@@ -1229,11 +1230,14 @@ export declare namespace adminProto {
     /** Accepts figures that were computed this long ago; at most 35,000. */ readonly maxAgeMs: number;
   }
   interface SummarizeTopicsResponse { readonly result: AdminResult | null; readonly topics: readonly TopicSummary[]; }
-  interface TimerName { readonly dueMs: number; readonly id: number; }
+  interface TimerName {
+    /** The delivery time in ListDelayedMessages. Elsewhere it is group time, as in PendingTimer. */ readonly dueMs: number;
+    readonly id: number;
+  }
   /** At most 1,024. */
   interface TimerNames { readonly timers: readonly TimerName[]; }
   /** due_ms is the delivery time, including the clock correction. */
-  interface TimerRecord { readonly dueMs: number; readonly id: number; readonly record: Buffer; }
+  interface TimerRecord { readonly dueMs: WallMs; readonly id: number; readonly record: Buffer; }
   interface Topic {
     readonly name: string;
     /** NORMAL, FIFO, DELAY, TRANSACTION, MIXED, LITE, PRIORITY. */ readonly type: string;
@@ -1249,7 +1253,7 @@ export declare namespace adminProto {
     /** none, keep or strict. */ readonly order: string;
     /** The consumer groups that get no messages of the topic from RaftMQ yet. */ readonly heldGroups: readonly string[];
     /** The permissions at the old broker groups before the switch. */ readonly oldPermissions: readonly BrokerGroupPermission[];
-    /** Set by the broker, in Unix milliseconds. */ readonly changedAtMs: number;
+    /** Set by the broker, in Unix milliseconds. */ readonly changedAtMs: WallMs;
     /** After this time, a paused phase ends, and RaftMQ takes the sends. */ readonly pauseMs: number;
   }
   interface TopicName { readonly topic: string; }
@@ -1307,7 +1311,7 @@ export declare namespace adminProto {
   /** The estimated space of a topic on one replica, and in the bucket. */
   interface TopicTiers { readonly logBytes: number; readonly archiveBytes: number; readonly s3Bytes: number; }
   interface TraceEvent {
-    readonly timestamp: number;
+    readonly timestamp: WallMs;
     /** DELIVERED, ACKED, INVISIBLE_CHANGED, DEAD_LETTERED; COMMITTED, ROLLED_BACK of a half message. */ readonly what: string;
     readonly group: string;
     /** The client that received the message. */ readonly clientId: string;
@@ -1335,11 +1339,11 @@ export declare namespace adminProto {
     /** pending, parked, committed, rolled-back. */ readonly state: string;
     /** Who sent the message. */ readonly clientId: string;
     readonly bodySizeBytes: number;
-    /** Times are Unix milliseconds, 0 = none. */ readonly storedAtMs: number;
+    /** Times are Unix milliseconds, 0 = none. */ readonly storedAtMs: WallMs;
     /** The number of transaction checks so far. */ readonly checks: number;
-    readonly nextCheckAtMs: number;
-    readonly parkedAtMs: number;
-    readonly decidedAtMs: number;
+    readonly nextCheckAtMs: WallMs;
+    readonly parkedAtMs: WallMs;
+    readonly decidedAtMs: WallMs;
     /** Whether the decision was the response to a transaction check. */ readonly decidedByCheck: boolean;
     /** Of open transactions, and only from GetTransaction. */ readonly message: TransactionMessage | null;
     /** Only from ListTransactions, which reads the keys of up to 500 messages or 4 MiB. Separated by spaces. */ readonly keys: string;
@@ -1350,7 +1354,7 @@ export declare namespace adminProto {
     readonly keys: readonly string[];
     readonly userProperties: Record<string, string>;
     readonly messageGroup: string;
-    readonly bornTimestampMs: number;
+    readonly bornTimestampMs: WallMs;
     readonly bornHost: string;
     readonly body: Buffer;
   }
@@ -1362,8 +1366,8 @@ export declare namespace adminProto {
     readonly name: string;
     /** Normal or Super. */ readonly type: string;
     readonly enabled: boolean;
-    readonly createdAtMs: number;
-    readonly passwordChangedAtMs: number;
+    readonly createdAtMs: WallMs;
+    readonly passwordChangedAtMs: WallMs;
     /** False if no cluster secret of the leader decrypts the password, so the user cannot log in. */ readonly passwordReadable: boolean;
     readonly aclEntries: number;
   }

@@ -1,4 +1,5 @@
 // Generated from proto/ by `npm run generate:proto`. Do not edit.
+import type { WallMs } from '@raftmq/base';
 export declare namespace peerProto {
   interface ArchiveGap { readonly fromPosition: number; readonly endPosition: number; }
   interface AskClientRequest {
@@ -228,7 +229,7 @@ export declare namespace peerProto {
     /** host:port for clients. */ readonly address: string;
     /** As in raftmq.namesrv.v1.BrokerRegistration. */ readonly dataId: string;
     /** Random for each start. */ readonly startId: string;
-    /** 2^53 - 1 until the broker has passed its checks at startup. */ readonly startedAtMs: number;
+    /** 2^53 - 1 until the broker has passed its checks at startup. */ readonly startedAtMs: WallMs;
     /** Its data directory is new or restored, and it does not wait for a leader to admit it. */ readonly isFounder: boolean;
     /** Its broker group has no other member. */ readonly isAlone: boolean;
     readonly isLeader: boolean;
@@ -269,7 +270,7 @@ export declare namespace peerProto {
   }
   interface NoteRemotingGroupsResponse { }
   interface NoteSampleRequest {
-    /** In Unix milliseconds; a multiple of 30,000. */ readonly timeMs: number;
+    /** In Unix milliseconds; a multiple of 30,000. */ readonly timeMs: WallMs;
     /** At most 501. */ readonly rows: readonly SampleRow[];
     /** Whether every subject without a row had no traffic and no lag. */ readonly complete: boolean;
   }
@@ -350,7 +351,7 @@ export declare namespace peerProto {
     readonly messageModel: string;
     readonly consumeFromWhere: string;
     readonly subscriptions: readonly RemotingSubscription[];
-    /** Its last heartbeat, Unix milliseconds. */ readonly seenAtMs: number;
+    /** Its last heartbeat, Unix milliseconds. */ readonly seenAtMs: WallMs;
   }
   interface RemotingFrame {
     /** A frame as in docs/internals/formats/remoting.md; empty if there was no response. */ readonly frame: Buffer;

@@ -1,5 +1,5 @@
 import { onGroup, onTopic, onSome, shareUserOf } from '@raftmq/auth';
-import { MqError, Slicer } from '@raftmq/base';
+import { MqError, Slicer, type WallMs } from '@raftmq/base';
 import {
   checkTopicName,
   compileBodyFilter,
@@ -168,7 +168,7 @@ export const MESSAGE_OPERATIONS = operations({
       const { messages, next } = await stored.guarded(shareUserOf(caller), () =>
         delayed.list(query),
       );
-      const shown = <T extends TimerName>(one: T): T => ({
+      const shown = <T extends TimerName>(one: T): Omit<T, 'dueMs'> & { dueMs: WallMs } => ({
         ...one,
         dueMs: corrections.toWallMs(one.dueMs),
       });
@@ -320,7 +320,10 @@ function wireMessage(
   };
 }
 
-function timerName({ dueMs, id }: TimerName, corrections: ClockCorrections): TimerName {
+function timerName(
+  { dueMs, id }: { readonly dueMs: WallMs; readonly id: number },
+  corrections: ClockCorrections,
+): TimerName {
   if (dueMs >= 0 && id >= 0) return { dueMs: corrections.toGroupMs(dueMs), id };
   throw new MqError(
     'BAD_REQUEST',

@@ -1,5 +1,5 @@
 import { type Caller, type AuditLog, type Change, type RequiredPermissions } from '@raftmq/auth';
-import { type DebugInfo, type Clock } from '@raftmq/base';
+import { type DebugInfo, type Clock, type GroupMs } from '@raftmq/base';
 import { type DataFormat } from '@raftmq/broker-store';
 import { type HealthFinding } from '@raftmq/protocol';
 import { type RaftDriver } from '@raftmq/raft';
@@ -38,7 +38,7 @@ export interface AdminServices extends ApiServices {
     /** See `FloatingAddress.held`. */
     readonly held: string;
   };
-  readonly groupClock: Clock;
+  readonly groupClock: Clock<GroupMs>;
   readonly copyGuard: Pick<CopyGuard, 'mayName'>;
   readonly progress: ConsumerProgress;
   readonly summaries: Summaries;

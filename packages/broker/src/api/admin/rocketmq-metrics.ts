@@ -12,6 +12,7 @@ import {
   type ProbedMetric,
   type Sample,
   within,
+  type GroupMs,
 } from '@raftmq/base';
 import { type CommitLog } from '@raftmq/broker-store';
 import { clientType, isSystemTopic, responseCode, retryTopic } from '@raftmq/protocol';
@@ -291,7 +292,7 @@ export function rocketMqMetrics(
 class StoredFigures {
   backlogs: readonly Backlog[] = [];
   timers: ReadonlyMap<string, number> = new Map();
-  firstMs: number | null = null;
+  firstMs: GroupMs | null = null;
   readonly #services: AdminServices;
   #reading: Promise<void> | null = null;
 

@@ -1,5 +1,5 @@
 import { shareUserOf } from '@raftmq/auth';
-import { MqError } from '@raftmq/base';
+import { MqError, type WallMs } from '@raftmq/base';
 import {
   clientType,
   consumeLimits,
@@ -191,7 +191,7 @@ function timeToWaitMs({ clock }: ApiServices, call: ApiCall): number {
 }
 
 /** Writes a response without messages: a status and the delivery timestamp. */
-function writeFailure(writer: StreamWriter<Buffer>, status: Status, nowMs: number): void {
+function writeFailure(writer: StreamWriter<Buffer>, status: Status, nowMs: WallMs): void {
   writer.write(encodeStatusResponse(status));
   writer.write(encodeReceiveDeliveryTimestamp(nowMs));
 }

@@ -1,5 +1,5 @@
 import { onGroup, onTopic, type Caller, shareUserOf } from '@raftmq/auth';
-import { MqError, type Slicer } from '@raftmq/base';
+import { MqError, type Slicer, type WallMs } from '@raftmq/base';
 import {
   checkGroupName,
   groupOfGroupTopic,
@@ -45,7 +45,7 @@ export interface RemotingServices extends ApiServices {
   >;
   readonly ownSettings: Pick<OwnSettings, 'change'>;
   readonly raftStatus: () => RaftStatus;
-  readonly startedAtMs: number;
+  readonly startedAtMs: WallMs;
   readonly stored: MessageQueries;
   readonly tables: Pick<Tables, 'topics' | 'divergences' | 'groups' | 'lite' | 'shared'>;
   /** Does now what this replica otherwise does periodically. Resolves when the files are gone. */

@@ -88,7 +88,8 @@ export async function cancelTimer(
   const key = properties.get(name)!;
   const messageId = key.startsWith(`${topic}+`) ? key.slice(topic.length + 1) : key;
   const dueMs = wait.deliveryTimestampMs ?? clock.wallMs() + wait.delayMs!;
-  const timers = await stored.timersOf(topic, messageId, dueMs, user);
+  const aboutMs = messaging.clockCorrections.toGroupMs(dueMs);
+  const timers = await stored.timersOf(topic, messageId, aboutMs, user);
   if (timers === null) {
     const error = new MqError(
       'RECALL_FAILED',

@@ -106,13 +106,9 @@ export async function startOffset(
   if (choice === null) return null;
   const sinceStart = await groupOffsets.offsetSinceStart(queue);
   // Until now, the queue may have belonged to a member that does not subscribe to the topic.
-  const timestampMs = overlaps.subscribedSinceMs(group, topic);
-  if (timestampMs === null) return sinceStart;
-  const subscribed = await groupOffsets.query(topic, queueId, {
-    kind: 'timestamp',
-    timestampMs,
-    isGroupTime: true,
-  });
+  const timeMs = overlaps.subscribedSinceMs(group, topic);
+  if (timeMs === null) return sinceStart;
+  const subscribed = await groupOffsets.query(topic, queueId, { kind: 'group-time', timeMs });
   return Math.min(subscribed, sinceStart ?? subscribed);
 }
 

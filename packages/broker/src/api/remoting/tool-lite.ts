@@ -6,7 +6,7 @@
  */
 
 import { onGroup, onTopic, shareUserOf } from '@raftmq/auth';
-import { MqError, Slicer, type Steps } from '@raftmq/base';
+import { MqError, Slicer, type Steps, type WallMs } from '@raftmq/base';
 import {
   joinedText,
   jsonMember,
@@ -287,7 +287,7 @@ async function groupInfo(services: RemotingServices, call: Call): Promise<FrameC
 interface LagInfo {
   readonly liteTopic: string;
   readonly lagCount: number;
-  readonly earliestUnconsumedTimestamp: number;
+  readonly earliestUnconsumedTimestamp: WallMs;
 }
 
 type Order = (a: LiteCount, b: LiteCount) => number;

@@ -1,4 +1,4 @@
-import { MqError, type Meter, type MeterWindow } from '@raftmq/base';
+import { MqError, type Meter, type MeterWindow, type WallMs } from '@raftmq/base';
 import { fieldsResponse, jsonResponse } from '@raftmq/protocol';
 import { REMOTING_VERSION, type FrameContent } from '@raftmq/rpc';
 import { DAY, HOUR, MINUTE } from '../../leader/common/statistics-windows.js';
@@ -114,7 +114,7 @@ async function runtimeInfo(services: RemotingServices): Promise<FrameContent> {
 
 function trafficInfo(
   { sent, traces, received, missed }: Traffic,
-  nowMs: number,
+  nowMs: WallMs,
 ): Record<string, string | number> {
   const rates = (figure: Figure, ...meters: Meter[]): string =>
     BROKER_WINDOWS.map((window) =>

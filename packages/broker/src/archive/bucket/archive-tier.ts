@@ -19,6 +19,7 @@ import {
   type CancelTimer,
   type Clock,
   type Logger,
+  type GroupMs,
 } from '@raftmq/base';
 import {
   hasRecords,
@@ -75,7 +76,7 @@ export interface ArchiveTierOptions {
   /** Returns letters and digits that no call in any cluster has returned before. */
   readonly newId: () => string;
   /** Tells the time of the group. */
-  readonly clock: Clock;
+  readonly clock: Clock<GroupMs>;
   readonly logger: Logger;
   readonly limits?: Partial<typeof LIMITS>;
 }
@@ -90,7 +91,7 @@ interface Failure {
 /** A file that needs an upload, from a time in Unix milliseconds on. */
 interface Candidate {
   readonly file: ArchiveFileInfo;
-  readonly dueAtMs: number;
+  readonly dueAtMs: GroupMs;
 }
 
 type Operation = 'upload' | 'delete';
@@ -115,7 +116,7 @@ export class ArchiveTier {
   #awaited: {
     readonly term: number;
     readonly index: number;
-    readonly obsoleteAtMs: number;
+    readonly obsoleteAtMs: GroupMs;
   } | null = null;
   /** The slave, if there is one, knows of every location that was obsolete at this time. */
   #deletableAtMs = -Infinity;
@@ -274,7 +275,7 @@ export class ArchiveTier {
     );
   }
 
-  #dueAtMs(file: ArchiveFileInfo, isDiskShort: boolean): number {
+  #dueAtMs(file: ArchiveFileInfo, isDiskShort: boolean): GroupMs {
     const { table, settings } = this.#options;
     const { location, data } = file;
     if (!hasRecords(file)) return Infinity;
@@ -399,7 +400,7 @@ export class ArchiveTier {
     while (!(await stored.next()).done);
   }
 
-  #overdueAtMs(): number {
+  #overdueAtMs(): GroupMs {
     return this.#options.clock.wallMs() - this.#limits.deleteAfterMs;
   }
 

@@ -1,4 +1,4 @@
-import { MqError, type Clock } from '@raftmq/base';
+import { MqError, type SchedulingClock } from '@raftmq/base';
 import { type ArchiveFileInfo, type ArchivePart } from '@raftmq/broker-store';
 
 export const PARTS: readonly ArchivePart[] = ['data', 'index'];
@@ -45,11 +45,11 @@ export class BucketTimeout extends MqError {
 /** Gives each request to the bucket a deadline. */
 export class BucketCalls {
   isClosed = false;
-  readonly #clock: Clock;
+  readonly #clock: SchedulingClock;
   readonly #timeoutMs: number;
   readonly #aborts = new Set<(error: Error) => void>();
 
-  constructor(clock: Clock, timeoutMs: number) {
+  constructor(clock: SchedulingClock, timeoutMs: number) {
     this.#clock = clock;
     this.#timeoutMs = timeoutMs;
   }

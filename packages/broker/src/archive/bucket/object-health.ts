@@ -9,7 +9,7 @@
  * a wrong endpoint sees every object as absent. archive-tier.test.ts checks both.
  */
 
-import { MqError, PeriodicTask, type Clock, type Logger } from '@raftmq/base';
+import { MqError, PeriodicTask, type Logger, type SchedulingClock } from '@raftmq/base';
 import {
   isInBucket,
   matchesPart,
@@ -58,7 +58,7 @@ export interface ObjectHealthOptions {
   readonly propose: (command: Command) => Promise<unknown>;
   /** Calls {@link ObjectHealth.serve}; `unknown` if the replica does not respond. */
   readonly ask: (nodeId: NodeId, check: ObjectCheck) => Promise<ObjectState>;
-  readonly clock: Clock;
+  readonly clock: SchedulingClock;
   readonly logger: Logger;
   readonly limits?: Partial<typeof LIMITS>;
 }

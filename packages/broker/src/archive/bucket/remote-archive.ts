@@ -4,8 +4,8 @@ import {
   Listeners,
   MqError,
   type CancelTimer,
-  type Clock,
   type Logger,
+  type SchedulingClock,
 } from '@raftmq/base';
 import { type ArchiveBucket, type ArchiveFileInfo, type ArchivePart } from '@raftmq/broker-store';
 import { type ArchiveTable } from '../../state/tables/archive-table.js';
@@ -44,7 +44,7 @@ export interface RemoteArchiveOptions {
   readonly settings: { readonly archiveBucket: string };
   /** Unique among all replicas that share the bucket. */
   readonly replicaId: string;
-  readonly clock: Clock;
+  readonly clock: SchedulingClock;
   readonly logger: Logger;
   readonly limits?: Partial<typeof LIMITS>;
 }

@@ -1,4 +1,4 @@
-import { type Clock, type Logger } from '@raftmq/base';
+import { type Logger, type Clock, type GroupMs } from '@raftmq/base';
 import {
   type ArchiveFileInfo,
   type ArchiveFiles,
@@ -128,7 +128,7 @@ export interface ArchiveSyncOptions {
   >;
   readonly limits?: Partial<typeof SYNC_LIMITS>;
   /** Tells the time of the group. */
-  readonly clock: Clock;
+  readonly clock: Clock<GroupMs>;
   readonly logger: Logger;
   /** A segment could not be closed or deleted: the process has to stop. */
   readonly onFatal: (error: unknown) => void;

@@ -1,4 +1,4 @@
-import { errorText, type Clock } from '@raftmq/base';
+import { errorText, type SchedulingClock } from '@raftmq/base';
 import { type ArchiverLimits } from './options.js';
 
 /** Work of the archiver whose last attempt has failed. */
@@ -15,11 +15,11 @@ const FORGET_AFTER_BACKOFFS = 5;
 
 /** Exponential backoff for each file, so that a bad file does not delay other work. */
 export class Failures {
-  readonly #clock: Clock;
+  readonly #clock: SchedulingClock;
   readonly #limits: ArchiverLimits;
   readonly #byFile = new Map<string, ArchiverFailure & { readonly retryAtMs: number }>();
 
-  constructor(clock: Clock, limits: ArchiverLimits) {
+  constructor(clock: SchedulingClock, limits: ArchiverLimits) {
     this.#clock = clock;
     this.#limits = limits;
   }

@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { Worker } from 'node:worker_threads';
-import { MqError, nodeDisk, type Clock, type ErrorCode, type Logger } from '@raftmq/base';
+import { MqError, nodeDisk, type ErrorCode, type Logger, type SchedulingClock } from '@raftmq/base';
 import { writeArchiveFile, type ArchiveFileInfo, type ArchiveJob } from '@raftmq/broker-store';
 import { selectRecords } from './select-records.js';
 
@@ -16,7 +16,7 @@ export type JobOutcome =
     };
 
 interface JobThreadOptions {
-  readonly clock: Clock;
+  readonly clock: SchedulingClock;
   readonly logger: Logger;
   /** Default: `archive-worker.js` beside this module or its bundle. */
   readonly program?: string;

@@ -1,4 +1,4 @@
-import { assert, Cached, eachInSteps, isMqError, type Steps } from '@raftmq/base';
+import { assert, Cached, eachInSteps, isMqError, type Steps, type GroupMs } from '@raftmq/base';
 import {
   mayBePending,
   type ArchiveCatalog,
@@ -62,7 +62,7 @@ export class Liveness {
   #topics = new Map<string, TopicView>();
   #commandsFromPosition = 0;
   /** No pending timer is due before this time. */
-  #dueFromMs = 0;
+  #dueFromMs: GroupMs = 0;
   /** Nothing before this position is live. */
   #firstPosition = 0;
 
@@ -187,7 +187,7 @@ export class Liveness {
 
   *#view(
     row: TopicRow,
-    nowMs: number,
+    nowMs: GroupMs,
     halfTimes: ReadonlySet<number> | undefined,
   ): Steps<TopicView> {
     const { state, settings } = this.#options;
@@ -251,7 +251,7 @@ export class Liveness {
   }
 
   /** The start of the first file with entries from this time on. */
-  #positionAt(timeMs: number): number {
+  #positionAt(timeMs: GroupMs): number {
     const { files, endPosition } = this.#options.state.tables.archive.catalog;
     const first = firstWhere(0, files.length, (i) => files[i]!.throughMs >= timeMs);
     return files[first]?.fromPosition ?? endPosition;

@@ -1,4 +1,4 @@
-import { MqError, Slicer } from '@raftmq/base';
+import { MqError, Slicer, type GroupMs } from '@raftmq/base';
 import { type PositionRange } from '@raftmq/broker-store';
 import { entryEnd, type Entry } from '@raftmq/raft';
 import { type Liveness } from './liveness.js';
@@ -25,7 +25,7 @@ export class LogPlanner {
   /** The log before this position was found to be due. It can take several jobs. */
   #duePosition = 0;
   /** The first entry that is worth a file; `atMs` is null while the log before `position` has none. */
-  #oldest: { position: number; atMs: number | null } = { position: 0, atMs: null };
+  #oldest: { position: number; atMs: GroupMs | null } = { position: 0, atMs: null };
   /** The entry that completes a full job. */
   #full = { position: 0, atMs: 0 };
   /** The start of the range, since when it is there, and where the last idle period left it. */
@@ -98,7 +98,7 @@ export class LogPlanner {
     { fromPosition, endPosition }: PositionRange,
     ignoredBytesMax: number,
     entryAt: EntryReader,
-  ): Promise<number | null> {
+  ): Promise<GroupMs | null> {
     if (this.#oldest.position < fromPosition) this.#oldest = { position: fromPosition, atMs: null };
     const oldest = this.#oldest;
     while (oldest.atMs === null && oldest.position < endPosition) {

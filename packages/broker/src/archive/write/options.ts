@@ -1,4 +1,4 @@
-import { type Clock, type Disk, type Logger } from '@raftmq/base';
+import { type Clock, type Disk, type Logger, type GroupMs } from '@raftmq/base';
 import {
   type ArchiveFiles,
   type ArchiveStore,
@@ -76,7 +76,7 @@ export interface ArchiverOptions {
   /** The size of the smallest reported disk, which must have space for each file. Default: no limit. */
   readonly smallestDiskBytes?: () => number;
   /** Tells the time of the group. */
-  readonly clock: Clock;
+  readonly clock: Clock<GroupMs>;
   readonly logger: Logger;
   readonly limits?: Partial<ArchiverLimits>;
 }

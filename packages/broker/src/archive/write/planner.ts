@@ -1,6 +1,6 @@
 /* Decides which archive files to drop, rewrite and merge. It is pure: time and space are inputs. */
 
-import { eachInSteps, type Steps } from '@raftmq/base';
+import { eachInSteps, type Steps, type GroupMs } from '@raftmq/base';
 import { type ArchiveFileInfo } from '@raftmq/broker-store';
 import { type ArchiverLimits } from './options.js';
 
@@ -26,7 +26,7 @@ export interface FileFacts {
 }
 
 export interface Conditions {
-  readonly nowMs: number;
+  readonly nowMs: GroupMs;
   readonly isDiskShort: boolean;
   /** Of the leader's disk. */
   readonly freeBytes: number;
@@ -86,7 +86,7 @@ export function* planFiles(
  * The earliest time at which {@link planFiles} can find work that it does not find now, if nothing else
  * changes; Infinity if never.
  */
-export function* nextPlanMs(files: readonly FileFacts[], conditions: Conditions): Steps<number> {
+export function* nextPlanMs(files: readonly FileFacts[], conditions: Conditions): Steps<GroupMs> {
   let nextMs = Infinity;
   yield* eachInSteps(files, (one) => {
     const { file, usage } = one;

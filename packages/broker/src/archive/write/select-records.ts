@@ -1,4 +1,4 @@
-import { readUInt32 } from '@raftmq/base';
+import { readUInt32, type GroupMs } from '@raftmq/base';
 import { mayBePending, type ArchiveJob, type ArchiveSink } from '@raftmq/broker-store';
 import { isStoredMessage, storedTopic, StoredView } from '@raftmq/protocol';
 import { ENTRY_HEADER_SIZE_BYTES, entryType, type Entry } from '@raftmq/raft';
@@ -100,7 +100,7 @@ function selectMessage(
 }
 
 /** A half message has no due time, so the time at which it was stored identifies it. */
-function dueMsOf(command: ArchivedCommand, { storeTimestampMs }: Entry): number {
+function dueMsOf(command: ArchivedCommand, { storeTimestampMs }: Entry): GroupMs {
   if (command.kind === 'put-timer') return command.dueMs;
   return command.kind === 'put-half' ? storeTimestampMs : 0;
 }

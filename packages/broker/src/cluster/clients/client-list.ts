@@ -1,4 +1,4 @@
-import { type Steps } from '@raftmq/base';
+import { type Steps, type GroupMs } from '@raftmq/base';
 import { clientType } from '@raftmq/protocol';
 import { addressOfConnection, type adminProto } from '@raftmq/rpc';
 import { type DeliveryRow } from '../../state/tables/tables.js';
@@ -14,7 +14,7 @@ interface ClientSource {
   /** Delivery state per group and queue; empty unless this replica is the leader. */
   readonly deliveries: Iterable<DeliveryRow>;
   /** The broker group's time. */
-  readonly nowMs: number;
+  readonly nowMs: GroupMs;
   /** Whether the caller may see a consumer group or a topic. */
   readonly shows: Readonly<Record<'group' | 'topic', (name: string) => boolean>>;
 }

@@ -1,5 +1,13 @@
 import { onGroup, onTopic, type Caller, type Permission, shareUserOf } from '@raftmq/auth';
-import { Listeners, MqError, UserShares, type ShareUser, type Clock, Slicer } from '@raftmq/base';
+import {
+  Listeners,
+  MqError,
+  UserShares,
+  type ShareUser,
+  type Clock,
+  Slicer,
+  type WallMs,
+} from '@raftmq/base';
 import { clientType, remotingSdk, requestCode, retryTopic } from '@raftmq/protocol';
 import { type RemotingConnection, type peerProto } from '@raftmq/rpc';
 import { RECONNECT_MARGIN_MS } from '../../leader/consumers/timings.js';
@@ -28,7 +36,7 @@ interface Identity {
   readonly language: string;
   readonly version: number;
   /** Unix milliseconds. */
-  readonly seenAtMs: number;
+  readonly seenAtMs: WallMs;
 }
 
 /** A client as the member of one group; `raftmq.peer.v1.RemotingClientInfo`. */

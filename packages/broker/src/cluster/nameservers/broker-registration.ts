@@ -1,4 +1,4 @@
-import { formatHostPort } from '@raftmq/base';
+import { formatHostPort, type WallMs } from '@raftmq/base';
 import { type BrokerRegistration, type RouteTopic } from '@raftmq/protocol';
 import { type GroupAddresses } from './addresses.js';
 import { type TopicConfig } from '../../messaging.js';
@@ -10,7 +10,7 @@ export interface RegistrationSource {
   readonly settings: BrokerSettings;
   readonly addresses: GroupAddresses;
   readonly messaging: MessagingService;
-  readonly startedAtMs: number;
+  readonly startedAtMs: WallMs;
   readonly dataId: string;
   readonly metricsPort: number;
   readonly lists: TopicLists;

@@ -1,3 +1,4 @@
+import { type WallMs } from '@raftmq/base';
 import {
   followerBrokerId,
   isPaused,
@@ -30,7 +31,7 @@ export function migrationRegistration(
   source: Source,
   changes: number,
   backupIndex: number,
-  nowMs: number,
+  nowMs: WallMs,
 ): RocketMqRegistration | null {
   const { settings, addresses, messaging, lists } = source;
   const { cluster, brokerGroup, nodeId } = settings;
@@ -60,7 +61,7 @@ export function migrationRegistration(
   };
 }
 
-function* shownTopics(source: Source, nowMs: number): RocketMqRegistration['topics'] {
+function* shownTopics(source: Source, nowMs: WallMs): RocketMqRegistration['topics'] {
   const { cluster, brokerGroup, autoCreateTopic } = source.settings;
   const { table } = source.messaging.cluster;
   // Apache's proxy finds a broker group through the topic of that name.

@@ -10,7 +10,14 @@
 import { createHash, randomUUID } from 'node:crypto';
 import { rm } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { formatHostPort, MqError, nodeDisk, type Clock, type Logger } from '@raftmq/base';
+import {
+  formatHostPort,
+  MqError,
+  nodeDisk,
+  type Clock,
+  type Logger,
+  type WallMs,
+} from '@raftmq/base';
 import { type ClusterSecret } from '@raftmq/auth';
 import {
   markedNameConflict,
@@ -34,7 +41,7 @@ interface NameGuardOptions {
   readonly settings: BrokerSettings;
   readonly addresses: GroupAddresses;
   readonly copyGuard: Pick<CopyGuard, 'note'>;
-  readonly startedAtMs: number;
+  readonly startedAtMs: WallMs;
   readonly secret: ClusterSecret | null;
   readonly tls: Pick<NodeTls, 'outgoing'>;
   readonly clock: Clock;
@@ -78,7 +85,7 @@ export class NameGuard {
   readonly #name: string;
   readonly #startId = randomUUID();
   /** A broker that is starting is later than all others, whatever its clock says. */
-  #startedAtMs = Number.MAX_SAFE_INTEGER;
+  #startedAtMs: WallMs = Number.MAX_SAFE_INTEGER;
   #data = (): DataClaim => NO_DATA;
   #lastConflict = { address: '', startId: '', atMs: -Infinity };
   #isYielding = false;

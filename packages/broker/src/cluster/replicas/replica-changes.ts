@@ -3,7 +3,7 @@
  * replica, and master-slave pairs. The membership in the log takes precedence over the settings.
  */
 
-import { errorText, formatHostPort, MqError, type Clock } from '@raftmq/base';
+import { errorText, formatHostPort, MqError, type SchedulingClock } from '@raftmq/base';
 import {
   type ChangeRefusal,
   type MemberChange,
@@ -54,7 +54,7 @@ export interface ReplicaChangesOptions {
   readonly addresses: GroupAddresses;
   readonly channel: (address: string) => RpcChannel;
   /** The Raft driver's clock. */
-  readonly clock: Clock;
+  readonly clock: SchedulingClock;
 }
 
 /**

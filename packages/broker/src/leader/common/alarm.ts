@@ -1,4 +1,4 @@
-import { type CancelTimer, type Clock } from '@raftmq/base';
+import { type CancelTimer, type SchedulingClock } from '@raftmq/base';
 import { DueQueue, type DueItem } from '../../state/common/due-queue.js';
 
 /** The minimum interval between two runs. Items that are due in between fire together. */
@@ -12,14 +12,14 @@ const ITEMS_PER_RING_MAX = 16;
  * that has fired is removed until it is set again.
  */
 export class Alarm<T extends DueItem> {
-  readonly #clock: Clock;
+  readonly #clock: SchedulingClock;
   readonly #fire: (item: T) => void;
   readonly #items = new DueQueue<T>();
   #armedForMs = Infinity;
   #rangAtMs = -Infinity;
   #cancel: CancelTimer = () => undefined;
 
-  constructor(clock: Clock, fire: (item: T) => void) {
+  constructor(clock: SchedulingClock, fire: (item: T) => void) {
     this.#clock = clock;
     this.#fire = fire;
   }

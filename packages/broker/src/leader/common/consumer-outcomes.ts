@@ -1,4 +1,4 @@
-import { Meter, type Clock } from '@raftmq/base';
+import { Meter, type Clock, type GroupMs } from '@raftmq/base';
 import { type adminProto } from '@raftmq/rpc';
 import { type GroupRow, type Tables } from '../../state/tables/tables.js';
 import { HOUR, MINUTE } from './statistics-windows.js';
@@ -17,7 +17,7 @@ class GroupOutcomes {
   sentBack = 0;
   /** The longest hold that ended in a success, in the last two hours that had a success. */
   readonly holds = { sinceMs: -Infinity, longestMs: 0, longestBeforeMs: 0 };
-  refused: { readonly filter: adminProto.RefusedFilter; readonly atMs: number } | null = null;
+  refused: { readonly filter: adminProto.RefusedFilter; readonly atMs: GroupMs } | null = null;
 }
 
 /**
@@ -34,10 +34,10 @@ class GroupOutcomes {
  */
 export class ConsumerOutcomes {
   readonly #tables: Pick<Tables, 'groups'>;
-  readonly #clock: Pick<Clock, 'wallMs'>;
+  readonly #clock: Pick<Clock<GroupMs>, 'wallMs'>;
   readonly #groups = new WeakMap<GroupRow, GroupOutcomes>();
 
-  constructor(tables: Pick<Tables, 'groups'>, clock: Pick<Clock, 'wallMs'>) {
+  constructor(tables: Pick<Tables, 'groups'>, clock: Pick<Clock<GroupMs>, 'wallMs'>) {
     this.#tables = tables;
     this.#clock = clock;
   }

@@ -1,4 +1,4 @@
-import { type Clock, type Logger } from '@raftmq/base';
+import { type Clock, type Logger, type GroupMs } from '@raftmq/base';
 import { type StoredHost } from '@raftmq/protocol';
 import { type Tables } from '../../state/tables/tables.js';
 import { type ConsumerOutcomes } from './consumer-outcomes.js';
@@ -14,7 +14,7 @@ export interface LeaderContext {
   readonly proposer: RecordsProposer;
   readonly leadership: Leadership;
   /** The broker group's clock. */
-  readonly clock: Clock;
+  readonly clock: Clock<GroupMs>;
   readonly logger: Logger;
   readonly settings: MessagingSettings;
   readonly probe: MessagingProbe;

@@ -22,9 +22,9 @@ import {
   PeriodicTask,
   Slicer,
   UserShares,
-  type Clock,
   type ShareUser,
   type Steps,
+  type SchedulingClock,
 } from '@raftmq/base';
 import { type GroupQueue } from '../../messaging.js';
 import { type TopicCursors } from './cursor.js';
@@ -32,7 +32,7 @@ import { LOCK_HELD_MS, LOCK_OWNED_MS, SWEEP_INTERVAL_MS, WARNING_INTERVAL_MS } f
 import { getOrInsert } from '../common/maps.js';
 
 export interface ConsumerTableOptions {
-  readonly clock: Clock;
+  readonly clock: SchedulingClock;
   /** The limit on members; further ones may not read. */
   readonly maxClients: number;
   /** A member that is silent for this long has left. */

@@ -1,4 +1,4 @@
-import { assert, BoundedMap, type ShareUser } from '@raftmq/base';
+import { assert, BoundedMap, type ShareUser, type GroupMs } from '@raftmq/base';
 import { isBroadcasting, type ClientKind } from './client-kind.js';
 
 /** For each group and topic. A consumer that is evicted gets messages again after a failover. */
@@ -125,7 +125,7 @@ export class TopicCursors {
   /** Until this monotonic time, a consumer that got no cursor may hold an offset. */
   untrackedUntilMs = -Infinity;
   /** The wall-clock time of the last change or first broadcast; -Infinity if it needs no record. */
-  changedAtMs = -Infinity;
+  changedAtMs: GroupMs = -Infinity;
   /** Until this monotonic time, consumers of the previous leader may return with any offset. */
   awaitedUntilMs = -Infinity;
   /** Resolves when the reset in flight is applied or cannot be applied, or the term has ended. */

@@ -9,7 +9,7 @@
  */
 
 import { hash } from 'node:crypto';
-import { isMqError } from '@raftmq/base';
+import { isMqError, type GroupMs } from '@raftmq/base';
 import {
   copyStoredMessage,
   deadLetterProperty,
@@ -58,8 +58,8 @@ export interface DeadLetterCause {
 
 /** The times of the first and the last delivery, in Unix milliseconds. */
 interface DeliveryTimes {
-  readonly firstAtMs: number;
-  readonly lastAtMs: number;
+  readonly firstAtMs: GroupMs;
+  readonly lastAtMs: GroupMs;
 }
 
 type Properties = Record<string, string | null>;
@@ -162,7 +162,7 @@ export class FailedCopies {
     group: string,
     origin: Origin,
     reconsumeTimes: number,
-    deferredAtMs?: number,
+    deferredAtMs?: GroupMs,
   ): Buffer {
     const isLetter = storedTopic(record) === deadLetterTopic(group);
     return this.#copy(record, retryTopic(group), reconsumeTimes, origin, {

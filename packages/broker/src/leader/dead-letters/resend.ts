@@ -1,5 +1,5 @@
 import { type adminProto } from '@raftmq/rpc';
-import { isMqError, MqError, Slicer } from '@raftmq/base';
+import { isMqError, MqError, Slicer, type WallMs } from '@raftmq/base';
 import { type CommitLogReader } from '@raftmq/broker-store';
 import {
   deadLetterProperty,
@@ -127,7 +127,7 @@ export class DeadLetterResend {
     const topic = row.config.name;
     const { reason, originTopic, fromMs, throughMs, waitingOnly } = selection;
     const clockCorrections = this.#options.tables.clock.corrections;
-    const offsetAt = (ms: number): Promise<number> =>
+    const offsetAt = (ms: WallMs): Promise<number> =>
       offsetByTimestamp(this.#options, topic, 0, clockCorrections.toGroupMs(ms));
     const first = fromMs > 0 ? await offsetAt(fromMs) : consumeQueues.minOffset(topic, 0);
     const endOffset =

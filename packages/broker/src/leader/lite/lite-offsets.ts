@@ -1,4 +1,4 @@
-import { MqError, schedulerOf, type Clock } from '@raftmq/base';
+import { MqError, schedulerOf, type Clock, type GroupMs } from '@raftmq/base';
 import { type CommitLogReader } from '@raftmq/broker-store';
 import { javaStringHashCode, storedLiteTopic } from '@raftmq/protocol';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';
@@ -7,7 +7,7 @@ import { type LiteTopicRow } from '../../state/lite/lite-rows.js';
 export interface LiteOffsetSource {
   readonly queues: Pick<ReadableQueues, 'read' | 'minOffset'>;
   readonly log: Pick<CommitLogReader, 'readRecord'>;
-  readonly clock: Clock;
+  readonly clock: Clock<GroupMs>;
 }
 
 /** ConsumeQueue entries read per turn of the event loop. */

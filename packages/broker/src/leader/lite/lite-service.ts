@@ -8,7 +8,14 @@
  * Callers: receive/consumer-calls.ts. The replicated side is state/lite.
  */
 
-import { errorText, MqError, type CancelTimer, type Steps, Slicer } from '@raftmq/base';
+import {
+  errorText,
+  MqError,
+  type CancelTimer,
+  type Steps,
+  Slicer,
+  type GroupMs,
+} from '@raftmq/base';
 import { decodeStart, encodeStart, startKey } from '@raftmq/broker-store/schema';
 import { liteAction, type LiteStart, type TopicReader } from '@raftmq/protocol';
 import { type LiteSubscriptionChange } from '../../messaging.js';
@@ -35,7 +42,7 @@ export interface LiteServiceOptions extends LeaderContext, LiteOffsetSource {
   readonly liteShares: LiteShares;
   readonly consumerTable: Pick<ConsumerTable, 'silentMs'>;
   /** First offset of a queue stored at or after a time. */
-  readonly offsetByTime: (topic: string, queueId: number, timestampMs: number) => Promise<number>;
+  readonly offsetByTime: (topic: string, queueId: number, timestampMs: GroupMs) => Promise<number>;
   readonly settings: MessagingSettings & LiteSettings;
 }
 
@@ -319,7 +326,7 @@ export class LiteService {
    */
   *#expirable(
     topic: string,
-    beforeMs: number,
+    beforeMs: GroupMs,
     readers: readonly GroupRow[],
     subscribed: ReadonlySet<string>,
   ): Steps<number[]> {
@@ -361,7 +368,7 @@ export class LiteService {
   }
 
   /** Proposes one command at a time, so that each is applied in its own turn. */
-  async #expire(topic: string, all: number[], beforeMs: number, idsMax: number): Promise<void> {
+  async #expire(topic: string, all: number[], beforeMs: GroupMs, idsMax: number): Promise<void> {
     const next = this.#cancelScan;
     while (all.length > 0 && this.#cancelScan === next) {
       const ids = all.splice(0, idsMax);

@@ -1,3 +1,4 @@
+import { type GroupMs, type WallMs } from '@raftmq/base';
 import { CLOCKS_DIFFER_MS, type ClockCorrections } from '@raftmq/protocol';
 import { type LeaderContext } from '../common/context.js';
 
@@ -10,7 +11,7 @@ export class GroupTime {
   }
 
   /** Group time in Unix milliseconds. Compare the times in the log with it, and never with the machine's clock. */
-  get nowMs(): number {
+  get nowMs(): GroupMs {
     return this.#options.clock.wallMs();
   }
 
@@ -23,7 +24,7 @@ export class GroupTime {
    * Makes the times that users see continue from `wallMs`.
    * @returns by how much they move; 0 for a difference that group time makes up for by itself
    */
-  async correct(wallMs: number, dryRun = false): Promise<number> {
+  async correct(wallMs: WallMs, dryRun = false): Promise<number> {
     const { clock, proposer, leadership, logger } = this.#options;
     leadership.requireLeader();
     const offsetMs = Math.round(wallMs - clock.wallMs());

@@ -4,7 +4,7 @@
  * Invariant: a migration never changes the permission that a broker enforces. It only decides what
  * the old cluster's routes show, so a send with a stale route is accepted.
  */
-import { MqError } from '@raftmq/base';
+import { MqError, type WallMs } from '@raftmq/base';
 import {
   type ClusterMigration,
   isGroupTopic,
@@ -54,7 +54,7 @@ export function topicMigration(table: MetadataTable, topic: string): TopicMigrat
 }
 
 /** The records as they apply at a time, in Unix milliseconds. */
-export function* topicMigrations(table: MetadataTable, nowMs: number): Iterable<TopicMigration> {
+export function* topicMigrations(table: MetadataTable, nowMs: WallMs): Iterable<TopicMigration> {
   for (const { key } of table.records(MIGRATION_KIND)) {
     const one =
       key.startsWith(TOPIC_PREFIX) && topicMigration(table, key.slice(TOPIC_PREFIX.length));
@@ -104,7 +104,7 @@ export function hasSwitchedTopic(table: MetadataTable): boolean {
 /** @returns a function like `shownQueues`, also for retry and dead-letter topics */
 export function shownQueuesAt(
   table: MetadataTable,
-  nowMs: number,
+  nowMs: WallMs,
 ): (topic: string) => ShownQueues | null {
   const cluster = clusterMigration(table) ?? { isFinishing: false, except: [] };
   const showsGroupTopics = cluster.isFinishing || hasSwitchedTopic(table);

@@ -4,7 +4,7 @@
  * the outcome in the cursor.
  */
 
-import { assert, isMqError, MqError, Slicer, type ShareUser } from '@raftmq/base';
+import { assert, isMqError, MqError, Slicer, type ShareUser, type GroupMs } from '@raftmq/base';
 import { retryTopic, TOOLS_GROUP } from '@raftmq/protocol';
 import {
   type GroupQueue,
@@ -531,7 +531,7 @@ export class ClientManagedOffsets {
   }
 
   /** The time of the last divergence; null if consumers can no longer have missed one. */
-  #divergedAtMs(): number | null {
+  #divergedAtMs(): GroupMs | null {
     const { tables, clock } = this.#options;
     const atMs = tables.divergences.list.at(-1)?.atMs;
     return atMs !== undefined && clock.wallMs() < atMs + ABSENT_MS ? atMs : null;

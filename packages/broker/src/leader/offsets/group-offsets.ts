@@ -344,8 +344,10 @@ export class GroupOffsets {
     // The clocks of two broker groups may differ, so prefer the log order where it decides.
     if (epoch > start.index) return { kind: 'beginning' };
     const { corrections } = this.#options.tables.clock;
-    const timestampMs = decodeStart(start.record.value, start.index, corrections);
-    return { kind: 'timestamp', timestampMs, isGroupTime: true };
+    return {
+      kind: 'group-time',
+      timeMs: decodeStart(start.record.value, start.index, corrections),
+    };
   }
 
   /** Whether {@link open} must fix the start of the group before it reads a topic. */
@@ -410,10 +412,12 @@ export class GroupOffsets {
       case 'end':
         return end;
       case 'timestamp': {
-        const { timestampMs, isGroupTime } = target;
-        const timeMs = isGroupTime ? timestampMs : tables.clock.corrections.toGroupMs(timestampMs);
+        const { timestampMs } = target;
+        const timeMs = tables.clock.corrections.toGroupMs(timestampMs);
         return offsetByTimestamp(this.#options, topic, queueId, timeMs);
       }
+      case 'group-time':
+        return offsetByTimestamp(this.#options, topic, queueId, target.timeMs);
       case 'offset':
         if (target.offset >= 0 && target.offset <= end) return Math.max(min, target.offset);
         throw new MqError(

@@ -1,3 +1,4 @@
+import { type GroupMs } from '@raftmq/base';
 import { type CommitLogReader, type ConsumeQueueStore } from '@raftmq/broker-store';
 import { storedStoreTimestampMs } from '@raftmq/protocol';
 import { type TrimmedQueues } from '../../state/trimmed-queues.js';
@@ -23,7 +24,7 @@ export async function offsetByTimestamp(
   { consumeQueues, log }: OffsetByTimeSource,
   topic: string,
   queueId: number,
-  timestampMs: number,
+  timestampMs: GroupMs,
 ): Promise<number> {
   let { low, high } = consumeQueues.rangeAt?.(topic, queueId, timestampMs) ?? {
     low: consumeQueues.minOffset(topic, queueId),
@@ -60,7 +61,7 @@ export async function timestampAt(
   topic: string,
   queueId: number,
   offset: number,
-): Promise<number | null> {
+): Promise<GroupMs | null> {
   try {
     const slice = consumeQueues.read(topic, queueId, Math.max(0, offset), 1);
     if (slice.count === 0 || slice.fromOffset !== offset) return null;

@@ -12,6 +12,7 @@ import {
   UserShares,
   type ShareUser,
   type Steps,
+  type GroupMs,
 } from '@raftmq/base';
 import { type GroupQueue } from '../../messaging.js';
 import { type PlacedQueue } from '../../state/commands/index.js';
@@ -234,7 +235,7 @@ export class PullCursors {
   }
 
   /** Records that a consumer's offset is valid after the divergence at `atMs`. */
-  verified({ group, topic, queueId }: GroupQueue, clientId: string, atMs: number): void {
+  verified({ group, topic, queueId }: GroupQueue, clientId: string, atMs: GroupMs): void {
     if (!this.#options.tables.groups.has(group)) return;
     const entry = this.open(group, topic);
     const { verified } = entry;

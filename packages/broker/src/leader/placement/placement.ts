@@ -10,7 +10,7 @@
  * Callers: the send path (`refusal`), the receive planner (`openEnd`) and leader/reassignment.
  */
 
-import { MqError, type Clock } from '@raftmq/base';
+import { MqError, type SchedulingClock } from '@raftmq/base';
 import { decodeClusterTopic } from '@raftmq/broker-store/schema';
 import { fifoBrokerGroup, groupOfGroupTopic } from '@raftmq/protocol';
 import {
@@ -74,11 +74,11 @@ export class Placement {
   #brokerGroupState: BrokerGroupState | null = null;
   #isDrained: boolean | null = null;
   #memberGroups: readonly string[] | null = null;
-  readonly #clock: Clock;
+  readonly #clock: SchedulingClock;
   /** When this replica started, or last saw its broker group drained or resumed. */
   #drainChangedAtMs: number;
 
-  constructor(tables: Tables, clock: Clock) {
+  constructor(tables: Tables, clock: SchedulingClock) {
     this.staleRouteGrace = new StaleRouteGrace(clock);
     this.#clock = clock;
     this.#drainChangedAtMs = clock.monotonicMs();

@@ -1,4 +1,4 @@
-import { type Clock } from '@raftmq/base';
+import { type SchedulingClock } from '@raftmq/base';
 import { type BrokerGroupState, type SentMessage } from '../../messaging.js';
 
 /** Remoting clients refresh their routes every 30 s. */
@@ -13,11 +13,11 @@ export const GRACE_MS = 35_000;
  * again.
  */
 export class StaleRouteGrace {
-  readonly #clock: Clock;
+  readonly #clock: SchedulingClock;
   #hasSenders = false;
   #untilMs = -Infinity;
 
-  constructor(clock: Clock) {
+  constructor(clock: SchedulingClock) {
     this.#clock = clock;
   }
 

@@ -1,13 +1,17 @@
 import { type adminProto } from '@raftmq/rpc';
-import { MqError, Slicer, type SchedulingClock } from '@raftmq/base';
+import { MqError, Slicer, type SchedulingClock, type GroupMs } from '@raftmq/base';
 import { decodeStoredMessage, isGroupTopic, storedTopic } from '@raftmq/protocol';
 import { type TimerName } from '../../state/tables/timers-row.js';
 import { type RecordReader } from '../copies/record-reader.js';
 import { type TimerService } from '../timers/timer-service.js';
 import { type ReadTest } from './found-message.js';
 
-interface DelayedQuery extends adminProto.ListDelayedMessagesRequest {
+type DelayedMessage = Omit<adminProto.DelayedMessage, keyof TimerName> & TimerName;
+
+interface DelayedQuery extends Omit<adminProto.ListDelayedMessagesRequest, 'throughMs'> {
   readonly from: TimerName;
+  /** 0 means no limit. */
+  readonly throughMs: GroupMs;
   readonly mayRead: ReadTest;
 }
 
@@ -34,10 +38,10 @@ export class DelayedMessages {
   /** One page, ordered by delivery time. `next` is null after the last page. */
   async list(
     query: DelayedQuery,
-  ): Promise<{ messages: readonly adminProto.DelayedMessage[]; next: TimerName | null }> {
+  ): Promise<{ messages: readonly DelayedMessage[]; next: TimerName | null }> {
     const countMax = Math.min(query.countMax || PAGE_MAX, PAGE_MAX);
     const throughMs = query.throughMs || Infinity;
-    const messages: adminProto.DelayedMessage[] = [];
+    const messages: DelayedMessage[] = [];
     const slicer = new Slicer(this.#clock);
     let next: TimerName | null = query.from;
     for (let reads = 0; reads < READS_PER_CALL && next !== null; reads++) {
@@ -75,7 +79,7 @@ export class DelayedMessages {
 function matching(
   { topic: wanted, text, mayRead }: DelayedQuery,
   record: Buffer,
-): Omit<adminProto.DelayedMessage, keyof TimerName> | null {
+): Omit<DelayedMessage, keyof TimerName> | null {
   const topic = storedTopic(record);
   if ((wanted === '' ? isGroupTopic(topic) : topic !== wanted) || !mayRead(record)) return null;
   const { messageId, tag, keys, bornTimestampMs, body } = decodeStoredMessage(record);

@@ -1,4 +1,4 @@
-import { Slicer, type SchedulingClock } from '@raftmq/base';
+import { Slicer, type SchedulingClock, type GroupMs } from '@raftmq/base';
 import {
   decodeStoredMessage,
   encodeOffsetMessageId,
@@ -47,7 +47,7 @@ export interface FoundMessage {
   /** RocketMQ's offset message id: the store host and `position`. */
   readonly offsetMessageId: string;
   /** Delivery time of a timer; 0 for other messages. */
-  readonly dueMs: number;
+  readonly dueMs: GroupMs;
   /** The transaction's outcome while it is retained; null for other messages. */
   readonly outcome: TransactionOutcome | null;
   /** The message or the command, and the store time of its entry. */

@@ -10,7 +10,7 @@
  */
 
 import { type adminProto } from '@raftmq/rpc';
-import { Slicer, type ShareUser } from '@raftmq/base';
+import { Slicer, type ShareUser, type GroupMs, type WallMs } from '@raftmq/base';
 import { keyTerm, messageIdTerm, type Term } from '@raftmq/broker-store';
 import {
   decodeOffsetMessageId,
@@ -66,8 +66,8 @@ export interface KeyQuery {
   readonly topic: string;
   readonly key: string;
   /** Store time as users see it, both inclusive. */
-  readonly fromMs: number;
-  readonly throughMs: number;
+  readonly fromMs: WallMs;
+  readonly throughMs: WallMs;
   /** Only messages below this position, which is the previous `nextPosition`; null at first. */
   readonly beforePosition: number | null;
   readonly countMax: number;
@@ -79,7 +79,7 @@ interface Search {
   /** The `nextPosition` of the previous page; null for the first page. */
   readonly continueAt: number | null;
   /** Archive files that end before this store time are not searched. */
-  readonly fromMs?: number;
+  readonly fromMs?: GroupMs;
   /** Oldest first. */
   readonly ascending: boolean;
   readonly countMax: number;
@@ -115,7 +115,7 @@ export class MessageQueries {
     () => this.#source.settings.maxQueries,
   );
   readonly userShares = this.#local.shares;
-  #first: { readonly position: number; readonly atMs: number } | null = null;
+  #first: { readonly position: number; readonly atMs: GroupMs } | null = null;
   #reading: Promise<unknown> = Promise.resolve();
   /** The ends of the latest reads of single records, oldest first. */
   readonly #recordReads = Array.from({ length: RECORD_READS_MAX }, () => Promise.resolve());
@@ -168,7 +168,7 @@ export class MessageQueries {
   timersOf(
     topic: string,
     messageId: string,
-    aboutMs: number,
+    aboutMs: GroupMs,
     user: ShareUser = null,
   ): Promise<TimerName[] | null> {
     return this.guarded(user, async (source) => {
@@ -186,14 +186,13 @@ export class MessageQueries {
       // A complete search misses only the timers that are older than the log.
       const isComplete = nextPosition === null && missingBytes === 0;
       const storedThroughMs = (isComplete ? await this.#logStartMs() : null) ?? Infinity;
-      const scan = (dueMs: number, throughMs: number): Promise<void> => {
+      const scan = (dueMs: GroupMs, throughMs: GroupMs): Promise<void> => {
         const range = { from: { dueMs, id: 0 }, throughMs, storedThroughMs };
         return collect(scanTimers(source, { topic, messageId, ...range }));
       };
       for (const dueMs of new Set(messages.map((found) => found.dueMs))) await scan(dueMs, dueMs);
-      const nearMs = source.tables.clock.corrections.toGroupMs(aboutMs);
       if (timers.size === 0 || !isComplete)
-        await scan(Math.max(0, nearMs - TIMER_PRECISION_MS), nearMs + TIMER_PRECISION_MS);
+        await scan(Math.max(0, aboutMs - TIMER_PRECISION_MS), aboutMs + TIMER_PRECISION_MS);
       if (timers.size > 0) return [...timers.values()];
       // Timers never fire early.
       return (messages[0]?.dueMs ?? 0) > source.tables.timers.firedThroughMs ? [] : null;
@@ -355,13 +354,13 @@ export class MessageQueries {
   }
 
   /** When a message was stored, as users see it; 0 if it is deleted or unavailable. */
-  async storedAtMs(topic: string, queueId: number, offset: number): Promise<number> {
+  async storedAtMs(topic: string, queueId: number, offset: number): Promise<WallMs> {
     const timeMs = (await timestampAt(this.#source, topic, queueId, offset)) ?? 0;
     return this.#source.tables.clock.corrections.toWallMs(timeMs);
   }
 
   /** The positions of the archive and the log, and the store time of the first entry, if any. */
-  async extent(): Promise<{ firstPosition: number; endPosition: number; firstMs: number | null }> {
+  async extent(): Promise<{ firstPosition: number; endPosition: number; firstMs: GroupMs | null }> {
     const { log } = this.#source;
     const { firstPosition, endPosition } = log;
     const firstMs = log.fileOf(firstPosition)?.fromMs ?? (await this.#logStartMs());
@@ -410,7 +409,7 @@ export class MessageQueries {
   }
 
   /** The store time of the log's first entry; null if the log is empty. */
-  async #logStartMs(): Promise<number | null> {
+  async #logStartMs(): Promise<GroupMs | null> {
     const { log } = this.#source;
     const position = log.logPosition;
     if (position >= log.endPosition) return null;

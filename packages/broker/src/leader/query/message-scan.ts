@@ -1,4 +1,4 @@
-import { MqError, Slicer, type Clock } from '@raftmq/base';
+import { MqError, Slicer, type Clock, type WallMs } from '@raftmq/base';
 import { type QueueSlice, type MessageIndex } from '@raftmq/broker-store';
 import { type MessageFilter, passesFilter, type StoredHost } from '@raftmq/protocol';
 import { type adminProto } from '@raftmq/rpc';
@@ -39,7 +39,7 @@ export interface ListQuery {
   readonly start:
     | { readonly kind: 'offset'; readonly offset: number }
     | { readonly kind: 'offsets'; readonly offsets: readonly number[] }
-    | { readonly kind: 'time'; readonly timestampMs: number }
+    | { readonly kind: 'time'; readonly timestampMs: WallMs }
     | { readonly kind: 'newest' | 'end' };
   readonly countMax: number;
   /** Reads the messages before the start, newest first. */
@@ -51,8 +51,8 @@ export interface ListQuery {
   /** Applied to the messages that pass `filters`. */
   readonly bodyTest?: BodyTest | undefined;
   /** Store time, both inclusive; 0 = no limit. */
-  readonly fromMs?: number;
-  readonly throughMs?: number;
+  readonly fromMs?: WallMs;
+  readonly throughMs?: WallMs;
   /** The number of messages to examine; 0 = the default. */
   readonly scanMax?: number;
 }
@@ -334,7 +334,7 @@ async function openWalk(
 ): Promise<QueueWalk> {
   const { consumeQueues } = source;
   const { topic, start, newestFirst = false, fromMs = 0, throughMs = 0 } = query;
-  const offsetAt = (ms: number): Promise<number> =>
+  const offsetAt = (ms: WallMs): Promise<number> =>
     offsetByTimestamp(source, topic, queueId, source.tables.clock.corrections.toGroupMs(ms));
   const end = consumeQueues.maxOffset(topic, queueId);
   let low = fromMs > 0 ? await offsetAt(fromMs) : consumeQueues.minOffset(topic, queueId);

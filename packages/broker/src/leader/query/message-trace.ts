@@ -1,4 +1,4 @@
-import { MqError, Slicer, type ShareUser } from '@raftmq/base';
+import { MqError, Slicer, type ShareUser, type GroupMs } from '@raftmq/base';
 import { queueRangeTerm, STRIPE_SIZE_BYTES } from '@raftmq/broker-store';
 import { ENTRY_HEADER_SIZE_BYTES, entryEnd, entryType, type Entry } from '@raftmq/raft';
 import { decodeCommand, isCommandMagic } from '../../state/commands/index.js';
@@ -19,7 +19,7 @@ import { type QuerySource } from './message-scan.js';
 /** Something that happened to a message. */
 export interface TraceEvent extends CommandNote {
   /** Store timestamp of the command's entry. */
-  readonly timeMs: number;
+  readonly timeMs: GroupMs;
   readonly position: number;
 }
 

@@ -7,7 +7,7 @@
  * before their entry is sealed. A copy therefore never proves that a timer is absent.
  */
 
-import { Slicer, type SchedulingClock } from '@raftmq/base';
+import { Slicer, type SchedulingClock, type GroupMs } from '@raftmq/base';
 import {
   decodeOrigin,
   storedMessageId,
@@ -35,9 +35,9 @@ interface TimerScan {
   readonly messageId: string | null;
   readonly from: TimerName;
   /** The last due time. */
-  readonly throughMs: number;
+  readonly throughMs: GroupMs;
   /** The scan may skip timers whose entries were stored after this time. */
-  readonly storedThroughMs: number;
+  readonly storedThroughMs: GroupMs;
 }
 
 /** The rows of one step of the binary search. */
@@ -51,7 +51,7 @@ const PAGE = { rowsMin: 64, rowsMax: 1_024, bytesMax: 4 * 1024 * 1024 } as const
  */
 export async function* timersOfCommand(
   source: TimerSource,
-  dueMs: number,
+  dueMs: GroupMs,
   record: Buffer,
 ): AsyncGenerator<TimerName> {
   const storedMs = storedStoreTimestampMs(record);
@@ -90,8 +90,8 @@ export async function* scanTimers(
  */
 async function firstStoredAt(
   { cold, timers }: TimerTables,
-  dueMs: number,
-  storedMs: number,
+  dueMs: GroupMs,
+  storedMs: GroupMs,
 ): Promise<{ id: number; isExact: boolean }> {
   let id = 0;
   let endId = timers.lastId + 1;

@@ -86,7 +86,7 @@ async function openIndex(): Promise<MessageIndex> {
     log,
     appliedIndex: state.appliedIndex,
     collect: collectTerms,
-    clock: { ...clock, monotonicMs: () => 0, wallMs: () => 0, setTimer: fastTimer },
+    clock: { ...clock, monotonicMs: () => 0, setTimer: fastTimer },
     logger: silentLogger,
   });
   state.setTermSink(opened);
@@ -179,7 +179,7 @@ describe('queries', () => {
     const second = await queries.byKey({ ...base, beforePosition: nextPosition, countMax: 4 });
     expect(ids(second.messages)).toEqual(['m2', 'm0']);
     expect(second.nextPosition).toBeNull();
-    const startMs = first.messages[3]!.message.storeTimestampMs;
+    const startMs: number = first.messages[3]!.message.storeTimestampMs;
     const between = { ...base, fromMs: startMs, throughMs: startMs + 20, countMax: 4 };
     expect(ids((await queries.byKey(between)).messages)).toEqual(['m6', 'm4']);
     expect(
@@ -230,8 +230,9 @@ describe('queries', () => {
       'm3',
     ]);
     expect(ids((await list({ kind: 'newest' }, 3)).messages)).toEqual(['m6', 'm7', 'm8']);
-    const { storeTimestampMs } = (await queries.byId('m5', '')).messages[0]!.message;
-    const fromTime = await list({ kind: 'time', timestampMs: storeTimestampMs }, 5);
+    const timestampMs: number = (await queries.byId('m5', '')).messages[0]!.message
+      .storeTimestampMs;
+    const fromTime = await list({ kind: 'time', timestampMs }, 5);
     expect(ids(fromTime.messages)).toEqual(['m5', 'm6', 'm7', 'm8']);
     expect(fromTime.nextPosition).toBeNull();
     const one = {
@@ -290,6 +291,9 @@ describe('queries', () => {
     const unindexed = new MessageQueries(source);
     expect(await unindexed.timersOf('D', 'late', dueMs + 500)).toEqual([{ dueMs, id: 1 }]);
     expect(await unindexed.timersOf('T', 'late', dueMs)).toBeNull();
+    // A recall handle has the due time in group time, which a correction does not change.
+    await service.groupTime.correct(clock.nowMs - 3_600_000);
+    expect(await unindexed.timersOf('D', 'late', dueMs)).toEqual([{ dueMs, id: 1 }]);
   });
 });
 

@@ -1,3 +1,4 @@
+import { type GroupMs } from '@raftmq/base';
 import { retryTopic, storedQueueId, storedQueueOffset } from '@raftmq/protocol';
 import { type DeliveredMessage, type RetryAccess } from '../../messaging.js';
 import { type LeaderContext } from '../common/context.js';
@@ -33,7 +34,7 @@ export class DeniedRetries {
   }
 
   /** If a call would lease only retries that it may not read, the origin of one; otherwise null. */
-  blockingOrigin(group: string, access: RetryAccess, nowMs: number): string | null {
+  blockingOrigin(group: string, access: RetryAccess, nowMs: GroupMs): string | null {
     const { tables, consumeQueues, settings } = this.#options;
     const topic = retryTopic(group);
     const denied = new Set<string>();

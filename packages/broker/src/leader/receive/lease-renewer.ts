@@ -1,4 +1,4 @@
-import { PeriodicTask, Slicer, type Steps } from '@raftmq/base';
+import { PeriodicTask, Slicer, type Steps, type GroupMs } from '@raftmq/base';
 import { consumeLimits, defaultRetryPolicy, retryWaitMs } from '@raftmq/protocol';
 import { type RenewableLease } from '../../state/deliveries/delivery.js';
 import { type DeliveryRow } from '../../state/tables/tables.js';
@@ -88,7 +88,7 @@ export class LeaseRenewer {
   *#look(): Steps<RenewBatch> {
     const { clock, tables, consumerTable } = this.#options;
     const { renewUnseenMs: unseenMs, clientExpiryMs } = this.#options.settings;
-    const nowWallMs = clock.wallMs();
+    const groupNowMs = clock.wallMs();
     const batch = new RenewBatch();
     const responded = this.#responded;
     // Carry over only the leases that still exist and are still unconfirmed.
@@ -105,7 +105,7 @@ export class LeaseRenewer {
           batch.add(row, lease.leaseId, consumeLimits.abandonedVisibleAfterMs, 'release');
           continue;
         }
-        if (lease.leaseId <= divergedLeaseId && lease.visibleAtMs > nowWallMs + unseenMs) {
+        if (lease.leaseId <= divergedLeaseId && lease.visibleAtMs > groupNowMs + unseenMs) {
           batch.add(row, lease.leaseId, unseenMs, 'release');
           continue;
         }
@@ -114,14 +114,14 @@ export class LeaseRenewer {
         if (fresh) this.#responded.add(lease.leaseId);
         const has = (fresh || lease.known) && lease.leaseId > divergedLeaseId;
         const totalMs = has ? consumeLimits.renewTotalMsMax : unseenMs;
-        const confirm = fresh && nowWallMs - lease.grantedAtMs >= consumeLimits.renewScanMs;
+        const confirm = fresh && groupNowMs - lease.grantedAtMs >= consumeLimits.renewScanMs;
         const forMs = confirm
-          ? confirmForMs(lease, nowWallMs)
-          : renewForMs(lease, nowWallMs, totalMs);
+          ? confirmForMs(lease, groupNowMs)
+          : renewForMs(lease, groupNowMs, totalMs);
         if (forMs !== null) batch.add(row, lease.leaseId, forMs, confirm ? 'confirm' : 'renew');
-        else if (reachedRenewalLimit(lease, nowWallMs, totalMs)) {
+        else if (reachedRenewalLimit(lease, groupNowMs, totalMs)) {
           const policy = tables.groups.get(row.group)?.config.retryPolicy ?? defaultRetryPolicy;
-          const leftMs = Math.max(0, lease.visibleAtMs - nowWallMs);
+          const leftMs = Math.max(0, lease.visibleAtMs - groupNowMs);
           // No retry backoff for messages that the client may never have received.
           const waitMs = has ? retryWaitMs(policy, lease.attempt) : 0;
           batch.add(row, lease.leaseId, leftMs + waitMs, 'release');
@@ -149,7 +149,7 @@ interface Departure {
   /** The consumer groups that the client left; a null entry means all groups. */
   readonly groups: Set<string | null>;
   /** On the wall clock. */
-  readonly atMs: number;
+  readonly atMs: GroupMs;
 }
 
 /** Whether the client left the consumer group after the lease was granted. */
@@ -163,15 +163,15 @@ function leftAfterGrant(
 }
 
 /** The lease's new invisible duration, counted from now; null if it is not renewed. */
-function renewForMs(lease: RenewableLease, nowWallMs: number, totalMs: number): number | null {
-  if (lease.visibleAtMs - nowWallMs >= consumeLimits.renewAheadMs) return null;
-  const endMs = Math.min(nowWallMs + stepMs(lease), lease.grantedAtMs + totalMs);
-  return endMs > Math.max(nowWallMs, lease.visibleAtMs) ? endMs - nowWallMs : null;
+function renewForMs(lease: RenewableLease, groupNowMs: GroupMs, totalMs: number): number | null {
+  if (lease.visibleAtMs - groupNowMs >= consumeLimits.renewAheadMs) return null;
+  const endMs = Math.min(groupNowMs + stepMs(lease), lease.grantedAtMs + totalMs);
+  return endMs > Math.max(groupNowMs, lease.visibleAtMs) ? endMs - groupNowMs : null;
 }
 
 /** The duration of the early first renewal, which never shortens the lease. */
-function confirmForMs(lease: RenewableLease, nowWallMs: number): number {
-  return Math.max(stepMs(lease), lease.visibleAtMs - nowWallMs);
+function confirmForMs(lease: RenewableLease, groupNowMs: GroupMs): number {
+  return Math.max(stepMs(lease), lease.visibleAtMs - groupNowMs);
 }
 
 function stepMs(lease: RenewableLease): number {
@@ -180,9 +180,9 @@ function stepMs(lease: RenewableLease): number {
 }
 
 /** Whether the lease has reached its total renewal limit and is about to expire. */
-function reachedRenewalLimit(lease: RenewableLease, nowWallMs: number, totalMs: number): boolean {
+function reachedRenewalLimit(lease: RenewableLease, groupNowMs: GroupMs, totalMs: number): boolean {
   return (
-    lease.visibleAtMs - nowWallMs < consumeLimits.renewAheadMs &&
+    lease.visibleAtMs - groupNowMs < consumeLimits.renewAheadMs &&
     lease.visibleAtMs >= lease.grantedAtMs + totalMs
   );
 }

@@ -1,3 +1,4 @@
+import { type GroupMs } from '@raftmq/base';
 import { consumeLimits } from '@raftmq/protocol';
 import { filterFor, type QueueReader } from '../../state/lite/delivery-queues.js';
 import { type WildcardReader } from '../../state/lite/lite-table.js';
@@ -72,7 +73,7 @@ const UNAVAILABLE_COST = 100;
 interface LitePass {
   /** The number of lite topics still to examine. */
   left: number;
-  recheckAtMs: number;
+  recheckAtMs: GroupMs;
 }
 
 /** The queues that a call may read. The scan starts at index `first` and wraps around. */
@@ -96,7 +97,7 @@ export class Planner {
    * @returns the selection for each queue that has work, or else the wall-clock time of the next
    *   scan
    */
-  plan(scope: ScanScope, own: GroupQueues): readonly QueuePlan[] | number {
+  plan(scope: ScanScope, own: GroupQueues): readonly QueuePlan[] | GroupMs {
     const { call, topic, group } = scope;
     if (!readsLiteTopics(this.#options.tables, call.request))
       return this.#scan(scope, own, this.#inOrder(call, topic, own));
@@ -141,7 +142,7 @@ export class Planner {
     own: GroupQueues,
     { queues, first }: ScanOrder,
     scanBudget: ScanBudget = { left: SCAN_BUDGET },
-  ): readonly QueuePlan[] | number {
+  ): readonly QueuePlan[] | GroupMs {
     const { call, topic, group } = scope;
     const batchSize = call.batchSizeMax;
     const isLarge = queues.length > QUEUES_OF_SMALL_TOPICS;
@@ -242,7 +243,7 @@ export class Planner {
    * @returns the wall-clock time at which a message may become visible again; null if the queue
    *   must be scanned
    */
-  #idleUntil(topic: TopicRow, group: GroupRow, lock: QueueLock): number | null {
+  #idleUntil(topic: TopicRow, group: GroupRow, lock: QueueLock): GroupMs | null {
     const { clock, settings } = this.#options;
     if (lock.lite || lock.locked) return null;
     const { name } = topic.config;

@@ -5,6 +5,7 @@ import {
   type ShareUser,
   schedulerOf,
   type Scheduler,
+  type GroupMs,
 } from '@raftmq/base';
 import { type DueItem } from '../../state/common/due-queue.js';
 import { type ApplyEffects } from '../../state/tables/tables.js';
@@ -33,7 +34,7 @@ export interface Poll {
    * @returns null if the poll is being served and no longer waits; otherwise the wall-clock time of
    *   the next attempt
    */
-  attempt(): number | null;
+  attempt(): GroupMs | null;
   /** Called when the long polling timeout expires without a message. */
   timedOut(): void;
   /** Called when the poll must end with an error. */
@@ -118,7 +119,7 @@ export class PollRegistry {
   });
   /** The number of waiting polls. */
   size = 0;
-  readonly #clock: Clock;
+  readonly #clock: Clock<GroupMs>;
   readonly #scheduler: Scheduler;
   readonly #limits: PollLimits;
   readonly #topics = new Map<string, TopicWaiters>();
@@ -134,7 +135,7 @@ export class PollRegistry {
   readonly #deferred = new Map<string, Set<WaitQueue>>();
   #isDeferredQueued = false;
 
-  constructor(clock: Clock, limits: PollLimits) {
+  constructor(clock: Clock<GroupMs>, limits: PollLimits) {
     this.#clock = clock;
     this.#scheduler = schedulerOf(clock);
     this.#limits = limits;
@@ -151,7 +152,7 @@ export class PollRegistry {
    * @param recheckAtMs the wall-clock time that the poll's last attempt returned
    * @throws MqError TOO_MANY_REQUESTS if too many polls are waiting
    */
-  park(poll: Poll, deadlineMs: number, recheckAtMs: number, user: ShareUser = null): void {
+  park(poll: Poll, deadlineMs: number, recheckAtMs: GroupMs, user: ShareUser = null): void {
     // An attempt whose filter rejects all records suspends its poll again before it returns.
     this.remove(poll);
     this.userShares.check(user);
@@ -385,8 +386,8 @@ export class PollRegistry {
   }
 
   /** Converts a wall-clock time to the monotonic clock. */
-  #monotonic(atWallMs: number): number {
-    return this.#clock.monotonicMs() + Math.max(0, atWallMs - this.#clock.wallMs());
+  #monotonic(atGroupMs: GroupMs): number {
+    return this.#clock.monotonicMs() + Math.max(0, atGroupMs - this.#clock.wallMs());
   }
 
   #pollGroup({ topic, group, clientId }: Poll): PollGroup {

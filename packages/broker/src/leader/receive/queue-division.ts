@@ -1,4 +1,4 @@
-import { Listeners, sleep } from '@raftmq/base';
+import { Listeners, sleep, type GroupMs } from '@raftmq/base';
 import { storedQueueOffset } from '@raftmq/protocol';
 import { type GroupQueue, type PullRequest, type PullResult } from '../../messaging.js';
 import { type Delivery } from '../../state/deliveries/rows.js';
@@ -210,7 +210,7 @@ export class QueueDivision {
  * Whether a consumer may still be processing a message of the queue.
  * @param nowMs wall-clock time
  */
-function isAnyOut(state: Delivery | undefined, nowMs: number): boolean {
+function isAnyOut(state: Delivery | undefined, nowMs: GroupMs): boolean {
   for (const { count } of state?.holdings(nowMs) ?? []) if (count > 0) return true;
   return false;
 }

@@ -1,4 +1,4 @@
-import { type Clock, type MqError } from '@raftmq/base';
+import { type MqError, type SchedulingClock } from '@raftmq/base';
 import { type GroupRow, type TopicRow } from '../../state/tables/tables.js';
 import { type Selection, type TakenBefore } from './selection.js';
 import { creditAfterAck } from './suspects.js';
@@ -121,7 +121,7 @@ export function newLock(queueId: number, lite: boolean): QueueLock {
 }
 
 /** Has scans skip the queue for a while. @throws `error`, unless it is ARCHIVE_UNAVAILABLE */
-export function backOff(lock: QueueLock, error: unknown, clock: Clock): void {
+export function backOff(lock: QueueLock, error: unknown, clock: SchedulingClock): void {
   if (!isArchiveUnavailable(error)) throw error;
   const maxMs = lock.lite ? BACKOFF_MS.liteMax : BACKOFF_MS.max;
   const waitMs =

@@ -13,7 +13,7 @@
  * Callers: the messaging service, through consumer-calls.ts and receipt-calls.ts.
  */
 
-import { assert, isMqError, MqError, schedulerOf } from '@raftmq/base';
+import { assert, isMqError, MqError, schedulerOf, type GroupMs } from '@raftmq/base';
 import { ReadFailure } from '@raftmq/broker-store';
 import { storedQueueOffset } from '@raftmq/protocol';
 import { type QueueReader } from '../../state/lite/delivery-queues.js';
@@ -148,7 +148,7 @@ export class Receiver implements ReceiveServer {
     void responded.then(() => call.proposalSettled());
   }
 
-  attempt(call: ReceiveCall): number | null {
+  attempt(call: ReceiveCall): GroupMs | null {
     try {
       return this.#attempt(call);
     } catch (error) {
@@ -159,7 +159,7 @@ export class Receiver implements ReceiveServer {
     }
   }
 
-  #attempt(call: ReceiveCall): number | null {
+  #attempt(call: ReceiveCall): GroupMs | null {
     // After a burst of disconnects, the call can be woken before it is told. A lease would cost an attempt.
     if (call.request.signal.aborted) {
       call.handleEvent();

@@ -1,3 +1,4 @@
+import { type GroupMs } from '@raftmq/base';
 import { type QueueSlice } from '@raftmq/broker-store';
 import {
   ALL_MESSAGES,
@@ -38,7 +39,7 @@ export interface Selection {
   readonly endOffset: number;
   /** Whether there are messages to deliver, drop or dead-letter, or enough skipped ones to log. */
   readonly hasWork: boolean;
-  readonly recheckAtMs: number;
+  readonly recheckAtMs: GroupMs;
   readonly limited: boolean;
   readonly sizeBytes: number;
   /** Whether the call must not read more queues, because this one has a suspect. */
@@ -79,7 +80,7 @@ export interface SelectRequest {
   readonly bytesMax: number;
   readonly firstAlways: boolean;
   readonly openMax: number;
-  readonly nowMs: number;
+  readonly nowMs: GroupMs;
   /** Puts new messages before retries. Set periodically, so that retries cannot starve them. */
   readonly preferFresh: boolean;
   /** The number of suspects that may join the first one; see suspects.ts. */
@@ -197,7 +198,7 @@ function batchOfSuspects(
 ): Candidate[] {
   const mayJoin = ({ offset }: Candidate): boolean =>
     mayJoinSuspects(state, offset, group.maxAttempts);
-  const lastAtMs = ({ offset }: Candidate): number => state.history(offset)!.lastAtMs;
+  const lastAtMs = ({ offset }: Candidate): GroupMs => state.history(offset)!.lastAtMs;
   const oldest = suspects.reduce((a, b) => (lastAtMs(b) < lastAtMs(a) ? b : a));
   if (suspectCredit === 0 || !mayJoin(oldest)) return [oldest];
   return suspects.filter(mayJoin).slice(0, Math.min(countMax, 1 + suspectCredit));

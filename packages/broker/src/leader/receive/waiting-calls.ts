@@ -1,4 +1,4 @@
-import { LayoutKeeper, MqError, type CancelSignal } from '@raftmq/base';
+import { LayoutKeeper, MqError, type CancelSignal, type GroupMs } from '@raftmq/base';
 import { type MessageFilter } from '@raftmq/protocol';
 import { type Poll, type PollPlace, type PollRegistry } from './poll-registry.js';
 import { type DeliveredMessage, type ReceiveRequest } from '../../messaging.js';
@@ -56,7 +56,7 @@ export abstract class WaitingCall<T> implements Poll {
     signal.addEventListener('abort', this);
   }
 
-  abstract attempt(): number | null;
+  abstract attempt(): GroupMs | null;
 
   /** Sends the empty response of a call that timed out. */
   abstract timedOut(): void;
@@ -98,7 +98,7 @@ export abstract class WaitingCall<T> implements Poll {
 /** The operations that a receive call needs from the `Receiver`. */
 export interface ReceiveServer {
   /** See `Poll.attempt`. */
-  attempt(call: ReceiveCall): number | null;
+  attempt(call: ReceiveCall): GroupMs | null;
   /** Called when the call times out without a message. */
   foundNothing(call: ReceiveCall): void;
   /** Notified when the call has settled and has no proposal in flight. */
@@ -171,7 +171,7 @@ export class ReceiveCall extends WaitingCall<readonly DeliveredMessage[]> {
     return withinShare((this.view ?? this.request).filter, this.share);
   }
 
-  attempt(): number | null {
+  attempt(): GroupMs | null {
     return this.#server.attempt(this);
   }
 

@@ -1,4 +1,4 @@
-import { MqError, Slicer } from '@raftmq/base';
+import { MqError, Slicer, type GroupMs } from '@raftmq/base';
 import {
   copyStoredMessage,
   retryTopic,
@@ -135,7 +135,7 @@ export class EarlyRetries {
     return { count, nextKey: last === undefined ? null : `${last.key}~` };
   }
 
-  #nowMs(): number {
+  #nowMs(): GroupMs {
     return Math.max(Math.floor(this.#options.clock.wallMs()), this.#options.tables.appliedAtMs);
   }
 }

@@ -1,4 +1,4 @@
-import { type Clock } from '@raftmq/base';
+import { type Clock, type GroupMs } from '@raftmq/base';
 import { type CommitLog } from '@raftmq/broker-store';
 import { type Tables } from '../../state/tables/tables.js';
 import { capacityBytes } from './disk-levels.js';
@@ -13,11 +13,11 @@ export interface AgePolicy {
   /** Whether that limit is enforced now. */
   readonly isDue: boolean;
   /** No message was stored before this time. */
-  readonly oldestMs: number;
+  readonly oldestMs: GroupMs;
   /** See `findWaiting`. */
-  readonly waitingSinceMs: number;
+  readonly waitingSinceMs: GroupMs;
   /** The store time before which a message is known to be older than `ageMs`. */
-  cutoffMs(ageMs: number): number;
+  cutoffMs(ageMs: number): GroupMs;
 }
 
 interface AgePolicyOptions {
@@ -29,7 +29,7 @@ interface AgePolicyOptions {
   readonly settings: { readonly retentionHours: string };
   /** This machine's. */
   readonly clock: Clock;
-  readonly groupClock: Pick<Clock, 'wallMs'> & { readonly startOffsetMs?: number };
+  readonly groupClock: Pick<Clock<GroupMs>, 'wallMs'> & { readonly startOffsetMs?: number };
 }
 
 /** The minimum time that a message is kept after its redelivery is due. */
@@ -64,7 +64,7 @@ export function brokerAgePolicy(options: AgePolicyOptions): () => AgePolicy {
 }
 
 /** For a service without a broker's settings: only the limits of topics apply. */
-export function topicAgePolicy(clock: Pick<Clock, 'wallMs'>): AgePolicy {
-  const cutoffMs = (ageMs: number): number => clock.wallMs() - ageMs;
+export function topicAgePolicy(clock: Pick<Clock<GroupMs>, 'wallMs'>): AgePolicy {
+  const cutoffMs = (ageMs: number): GroupMs => clock.wallMs() - ageMs;
   return { defaultMs: Infinity, isDue: false, oldestMs: 0, waitingSinceMs: 0, cutoffMs };
 }

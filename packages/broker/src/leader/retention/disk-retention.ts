@@ -23,6 +23,7 @@ import {
   type Logger,
   type ProbedMetric,
   type Steps,
+  type GroupMs,
 } from '@raftmq/base';
 import { type ArchiveFiles, type CommitLog } from '@raftmq/broker-store';
 import { type RoleStatus } from '@raftmq/raft';
@@ -253,7 +254,7 @@ export class DiskRetention {
   /** @param hasAsked whether this pass has asked the other broker groups for their consumers */
   async #facts(
     topics: readonly TopicUsage[],
-    waitingSinceMs: number,
+    waitingSinceMs: GroupMs,
     hasAsked: boolean,
   ): Promise<RetentionFacts> {
     const { state, log, disks, archiver, remoteReaders, hasBucket } = this.#options;

@@ -1,4 +1,4 @@
-import { type Clock } from '@raftmq/base';
+import { type Clock, type GroupMs } from '@raftmq/base';
 
 /**
  * How long after startup the wall clock is distrusted. An unset clock looks like hours of downtime,
@@ -15,7 +15,7 @@ type Readings = Pick<Clock, 'wallMs' | 'monotonicMs'>;
  * retention of later ones.
  */
 export class RetentionGuard {
-  readonly #startLogMs: number;
+  readonly #startLogMs: GroupMs;
   readonly #startMonotonicMs: number;
   readonly #offsetMs: number;
   readonly #clock: Readings;
@@ -27,7 +27,7 @@ export class RetentionGuard {
    * @param clock this machine's, which may be wrong and may be corrected later
    * @param offsetMs see `GroupClock.startOffsetMs`
    */
-  constructor(lastStoreTimestampMs: number, clock: Readings, offsetMs = 0) {
+  constructor(lastStoreTimestampMs: GroupMs, clock: Readings, offsetMs = 0) {
     this.#offsetMs = offsetMs;
     this.#startLogMs = lastStoreTimestampMs;
     this.#startMonotonicMs = clock.monotonicMs();
@@ -39,7 +39,7 @@ export class RetentionGuard {
    * @param nowMs group time, which the entries are stamped with
    * @returns the time without the downtime, and `AgePolicy.cutoffMs`
    */
-  read(nowMs: number): { activeTimeMs: number; cutoffMs: (ageMs: number) => number } {
+  read(nowMs: GroupMs): { activeTimeMs: number; cutoffMs: (ageMs: number) => GroupMs } {
     const startMs = this.#startLogMs;
     const uptimeMs = this.#clock.monotonicMs() - this.#startMonotonicMs;
     const isTrusted = uptimeMs >= START_GUARD_MS;

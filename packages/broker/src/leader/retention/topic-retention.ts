@@ -7,7 +7,15 @@
  * Callers: the admin API, and `DiskRetention`, which decides the trims for disk space.
  */
 
-import { errorText, isMqError, LogRateLimiter, Slicer, PeriodicTask } from '@raftmq/base';
+import {
+  errorText,
+  isMqError,
+  LogRateLimiter,
+  Slicer,
+  PeriodicTask,
+  type GroupMs,
+  type WallMs,
+} from '@raftmq/base';
 import { noTopic } from '@raftmq/protocol';
 import { type Command } from '../../state/commands/index.js';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';
@@ -44,7 +52,7 @@ export interface Trim {
 /** What the last checks of a topic found. It is dropped when the topic's limits change. */
 interface Checked extends TopicLimits {
   /** The store time before which the topic has no message that may be trimmed. */
-  cutoffMs: number;
+  cutoffMs: GroupMs;
   /** The sum of the end offsets at the last check of the size. */
   sizedCount: number;
   /** Whether the last trim by size displaced one by age, which therefore is next. */
@@ -111,7 +119,7 @@ export class TopicRetention {
    * @returns the number of messages
    * @throws MqError TOPIC_NOT_FOUND, ARCHIVE_UNAVAILABLE
    */
-  async purge(name: string, beforeMs: number, dryRun: boolean): Promise<number> {
+  async purge(name: string, beforeMs: WallMs, dryRun: boolean): Promise<number> {
     const topic = this.#topic(name);
     const { tables, clock } = this.#options;
     const timeMs = tables.clock.corrections.toGroupMs(beforeMs);
@@ -226,7 +234,7 @@ export class TopicRetention {
 
   async #check(
     topic: TopicRow,
-    cutoffMs: number | null,
+    cutoffMs: GroupMs | null,
     { defaultMs }: AgePolicy,
     slicer: Slicer,
   ): Promise<Trim[]> {
@@ -255,7 +263,7 @@ export class TopicRetention {
   }
 
   /** Each queue's first offset at or after `timeMs`. */
-  async #startsAt(topic: TopicRow, timeMs: number, slicer: Slicer): Promise<number[]> {
+  async #startsAt(topic: TopicRow, timeMs: GroupMs, slicer: Slicer): Promise<number[]> {
     const starts = this.#sizes.starts(topic);
     for (const [queueId, start] of starts.entries()) {
       if (slicer.isDue) await slicer.pause();
@@ -301,7 +309,7 @@ export class TopicRetention {
 }
 
 /** The store time before which a topic is to be trimmed now; null if that is not due. */
-function dueCutoffMs(checked: Checked, policy: AgePolicy, isRequested: boolean): number | null {
+function dueCutoffMs(checked: Checked, policy: AgePolicy, isRequested: boolean): GroupMs | null {
   if (checked.retentionMs === 0 && !policy.isDue && !isRequested) return null;
   const ageMs = checked.retentionMs || policy.defaultMs;
   const cutoffMs = policy.cutoffMs(ageMs);

@@ -1,4 +1,4 @@
-import { Slicer, type Clock, type Steps } from '@raftmq/base';
+import { Slicer, type Steps, type SchedulingClock } from '@raftmq/base';
 import { type CountUnread } from '../../state/commands/unread.js';
 import { type LiteTopicRow } from '../../state/lite/lite-rows.js';
 import { type Tables, type TopicRow } from '../../state/tables/tables.js';
@@ -9,7 +9,7 @@ import { getOrInsert } from '../common/maps.js';
 interface UnreadCounterOptions {
   readonly tables: Tables;
   readonly consumeQueues: ReadableQueues;
-  readonly clock: Clock;
+  readonly clock: SchedulingClock;
 }
 
 /** Has the state machine count the unread messages that a trim deletes, in the entry of that trim (ADR 0050). */

@@ -1,4 +1,4 @@
-import { type Steps } from '@raftmq/base';
+import { type Steps, type GroupMs } from '@raftmq/base';
 import { type Tables } from '../../state/tables/tables.js';
 
 /** See {@link findWaiting}. */
@@ -10,7 +10,7 @@ export type Waiting = ReadonlyMap<string, readonly (number | undefined)[]>;
  */
 export function* findWaiting(
   tables: Pick<Tables, 'deliveries' | 'lite'>,
-  sinceMs: number,
+  sinceMs: GroupMs,
 ): Steps<Waiting> {
   const found = new Map<string, (number | undefined)[]>();
   for (const { topic, queueId, isLite, state } of tables.deliveries()) {

@@ -1,4 +1,4 @@
-import { type Clock, type Slicer, type Steps } from '@raftmq/base';
+import { type Clock, type Slicer, type Steps, type GroupMs } from '@raftmq/base';
 import { type CommitLogReader, type ConsumeQueueStore } from '@raftmq/broker-store';
 import {
   isSentAgain,
@@ -37,7 +37,7 @@ export interface SendDeduplicatorOptions extends MessageRunsOptions {
   readonly recent: RecentSends | null;
   readonly consumeQueues: Pick<ConsumeQueueStore, 'read'>;
   readonly log: Pick<CommitLogReader, 'cachedRecord' | 'readRecord'>;
-  readonly clock: Clock;
+  readonly clock: Clock<GroupMs>;
   readonly probe: MessagingProbe;
   readonly state: LogProgress;
   readonly placement: Pick<Placement, 'refusal'>;

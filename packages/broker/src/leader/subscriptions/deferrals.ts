@@ -1,4 +1,4 @@
-import { assert, isMqError } from '@raftmq/base';
+import { assert, isMqError, type GroupMs } from '@raftmq/base';
 import {
   deadLetterReason,
   deadLetterTopic,
@@ -28,7 +28,7 @@ export interface DeferralOptions extends LeaderContext {
 export interface PassedMessage {
   readonly record: Buffer;
   /** Since when it waits, in Unix milliseconds; `expired` makes it a dead letter. */
-  readonly sinceMs: number | 'expired';
+  readonly sinceMs: GroupMs | 'expired';
   /** Its deliveries under a lease. */
   readonly attempts: number;
 }

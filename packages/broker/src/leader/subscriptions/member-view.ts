@@ -1,4 +1,4 @@
-import { assert } from '@raftmq/base';
+import { assert, type GroupMs } from '@raftmq/base';
 import { type CommitLogReader } from '@raftmq/broker-store';
 import {
   ALL_MESSAGES,
@@ -115,7 +115,7 @@ export class MemberView {
         continue;
       }
       if (state?.isConsumed(offset) === true) continue;
-      let sinceMs: number | 'expired' | 'stop';
+      let sinceMs: GroupMs | 'expired' | 'stop';
       if (!leadership.serves) sinceMs = 'stop';
       else if (!isLite && (this.mode === 'defer' || isLeased))
         sinceMs = await this.#defer(queueId, record, wanted, isLeased);
@@ -162,7 +162,7 @@ export class MemberView {
   #wantedUntilMs(
     record: Buffer,
     among: ReadonlySet<string> | null = null,
-  ): number | 'own' | 'none' {
+  ): GroupMs | 'own' | 'none' {
     const { overlap, reader, retryFilters } = this.#parts;
     const topic = this.#topicOf(record);
     const own = this.#ownFilter(topic);
@@ -207,9 +207,9 @@ export class MemberView {
   async #defer(
     queueId: number,
     record: Buffer,
-    untilMs: number,
+    untilMs: GroupMs,
     isLeased: boolean,
-  ): Promise<number | 'expired' | 'stop'> {
+  ): Promise<GroupMs | 'expired' | 'stop'> {
     const { overlap, retryFilters } = this.#parts;
     const nowMs = this.#options.clock.wallMs();
     // If its members do not reconnect, the group may not need the message. A copy could not tell.
@@ -257,7 +257,7 @@ export class MemberView {
     return { searchedOffset, isFound: false };
   }
 
-  #waitInOrder(queueId: number, record: Buffer, untilMs: number): 'expired' | 'stop' {
+  #waitInOrder(queueId: number, record: Buffer, untilMs: GroupMs): 'expired' | 'stop' {
     const { overlap, reader, yielded } = this.#parts;
     // The whole queue would wait for a member that may never return.
     if (untilMs < Infinity && (this.mode === 'yield' || isLiteQueueId(queueId))) return 'expired';
@@ -296,7 +296,7 @@ export class MemberView {
     this.#parts.overlap.stops.set(this.#key(queueId), { ...message, ...wait, checkedAtMs });
   }
 
-  #waitsSinceMs(record: Buffer): number {
+  #waitsSinceMs(record: Buffer): GroupMs {
     const deferredAtMs = this.#parts.retryFilters && numberIn(record, propertyName.DEFERRED_AT);
     return deferredAtMs ?? storedStoreTimestampMs(record);
   }

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { type Steps, type ShareUser } from '@raftmq/base';
+import { type Steps, type ShareUser, type GroupMs } from '@raftmq/base';
 import { BinaryReader, BinaryWriter } from '@raftmq/broker-store/schema';
 import {
   ALL_MESSAGES,
@@ -26,18 +26,18 @@ export interface Subscription {
   readonly topic: string;
   readonly filter: MessageFilter;
   /** When it was added; in an active overlap, at most 1 ms before the activation. */
-  sinceMs: number;
+  sinceMs: GroupMs;
   /** When its last member left; Infinity until then. It selects no message stored later. */
-  endedAtMs: number;
+  endedAtMs: GroupMs;
   /** It came from the previous leader, and needs no known member until this time. */
-  assumedUntilMs: number;
+  assumedUntilMs: GroupMs;
   /** A member with this filter has stopped an ordered queue at another member's message. */
   isBlocking: boolean;
   /**
    * Since when all its members here are disconnected. If they leave, it ends at this time, and
    * otherwise it has missed nothing. Not replicated.
    */
-  disconnectedAtMs?: number | undefined;
+  disconnectedAtMs?: GroupMs | undefined;
   /** Only another broker group knows a member with this filter. */
   isRemote?: boolean;
 }
@@ -55,8 +55,8 @@ export interface Stop {
   /** The message's original topic. */
   readonly topic: string;
   readonly offset: number;
-  readonly sinceMs: number;
-  readonly checkedAtMs: number;
+  readonly sinceMs: GroupMs;
+  readonly checkedAtMs: GroupMs;
   /** The wait is over: the message is being copied, and the reader passes it. */
   readonly isPassed: boolean;
   /** In the retry topic: the reader selects nothing between `offset` and this offset. */
@@ -74,10 +74,10 @@ export class Overlap {
   /** By queue and reader. Not replicated. */
   readonly stops = new Map<string, Stop>();
   /** Until this time, a topic that the previous leader could not record counts as read with `*`. */
-  #incompleteUntilMs = 0;
+  #incompleteUntilMs: GroupMs = 0;
 
   /** Reads what {@link encode} wrote. Anything else gives an empty overlap. */
-  static decode(value: Buffer | null, assumedUntilMs: number): Overlap {
+  static decode(value: Buffer | null, assumedUntilMs: GroupMs): Overlap {
     const overlap = new Overlap();
     if (!isRecord(value)) return overlap;
     overlap.isActive = value[0] !== recordState.AGREED;
@@ -139,7 +139,7 @@ export class Overlap {
   update(
     counts: FilterCounts,
     remote: readonly TopicFilter[],
-    nowMs: number,
+    nowMs: GroupMs,
     isDisconnected: (topic: string, key: string) => boolean = () => false,
   ): void {
     if (nowMs < this.#incompleteUntilMs) {
@@ -174,14 +174,14 @@ export class Overlap {
   }
 
   /** Messages wait from now on. The existing subscriptions remain older than one that is added now. */
-  activate(nowMs: number): void {
+  activate(nowMs: GroupMs): void {
     if (this.isActive) return;
     this.isActive = true;
     for (const one of this.subscriptions()) one.sinceMs = Math.max(one.sinceMs, nowMs - 1);
   }
 
   /** Removes the subscriptions that ended before a time. */
-  forgetEnded(beforeMs: number): void {
+  forgetEnded(beforeMs: GroupMs): void {
     for (const [topic, filters] of this.topics) {
       for (const [key, { endedAtMs }] of filters) if (endedAtMs < beforeMs) filters.delete(key);
       if (filters.size === 0) this.topics.delete(topic);
@@ -227,7 +227,7 @@ export class Overlap {
     return Buffer.concat([Buffer.of(recordState.TRUNCATED), ...parts]);
   }
 
-  #add(topic: string, wanted: string, sinceMs: number): Subscription {
+  #add(topic: string, wanted: string, sinceMs: GroupMs): Subscription {
     const filters = this.#filters(topic);
     const key = filters.has(wanted) || filters.size < FILTERS_MAX ? wanted : ALL_MESSAGES.key;
     return getOrInsert(filters, key, () => ({

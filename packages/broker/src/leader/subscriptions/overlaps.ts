@@ -21,6 +21,7 @@ import {
   Slicer,
   type CancelTimer,
   type ShareUser,
+  type GroupMs,
 } from '@raftmq/base';
 import { ALL_MESSAGES, isGroupTopic, retryTopic, type MessageFilter } from '@raftmq/protocol';
 import { type PullMember, type PullRequest } from '../../messaging.js';
@@ -60,7 +61,7 @@ export class Overlaps {
   /** The groups that {@link start} has yet to load, and whether their members differ. */
   readonly #unloaded = new Map<string, boolean>();
   readonly #sweeps: PeriodicTask;
-  #startedAtMs = 0;
+  #startedAtMs: GroupMs = 0;
 
   constructor(options: OverlapsOptions) {
     this.#options = options;
@@ -446,7 +447,7 @@ export class Overlaps {
     return `${RECORD_KIND}/${group}/${brokerGroup}`;
   }
 
-  #nowMs(): number {
+  #nowMs(): GroupMs {
     return Math.max(this.#options.clock.wallMs(), this.#options.tables.appliedAtMs);
   }
 }

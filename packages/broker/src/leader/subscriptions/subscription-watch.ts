@@ -3,12 +3,12 @@ import {
   BoundedMap,
   Listeners,
   MqError,
-  type Clock,
   type Logger,
   counter,
   gauge,
   type ProbedMetric,
   type ShareUser,
+  type SchedulingClock,
 } from '@raftmq/base';
 import { ALL_MESSAGES, isGroupTopic } from '@raftmq/protocol';
 import { REFUSED_MEMBERS, type ConsumerTable, type Member } from '../consumers/consumer-table.js';
@@ -36,7 +36,7 @@ export interface SubscriptionConflict {
 export type FilterCounts = ReadonlyMap<string, ReadonlyMap<string, number>>;
 
 export interface SubscriptionWatchOptions {
-  readonly clock: Clock;
+  readonly clock: SchedulingClock;
   readonly logger: Logger;
   readonly consumerTable: ConsumerTable;
   readonly groupExists?: (group: string) => boolean;

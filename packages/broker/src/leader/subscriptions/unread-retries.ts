@@ -1,4 +1,4 @@
-import { isMqError } from '@raftmq/base';
+import { isMqError, type GroupMs } from '@raftmq/base';
 import { ReadFailure } from '@raftmq/broker-store';
 import { retryTopic } from '@raftmq/protocol';
 import { storeCopies, type PassedMessage } from './deferrals.js';
@@ -16,7 +16,7 @@ const BATCH_BYTES_MAX = 1024 * 1024;
 export class UnreadRetries {
   readonly #options: MemberViewOptions;
   /** By group. `sinceMs` is in Unix milliseconds. */
-  readonly #waits = new Map<string, { readonly sinceMs: number; isMoving: boolean }>();
+  readonly #waits = new Map<string, { readonly sinceMs: GroupMs; isMoving: boolean }>();
 
   constructor(options: MemberViewOptions) {
     this.#options = options;

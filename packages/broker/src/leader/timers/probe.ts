@@ -8,6 +8,7 @@ import {
   histogram,
   withLabels,
   type ProbedMetric,
+  type GroupMs,
 } from '@raftmq/base';
 import { STATISTICS_WINDOWS } from '../common/statistics-windows.js';
 import { DELAY_BOUNDS_SECONDS, TopicCounts } from '../common/topic-counts.js';
@@ -52,7 +53,7 @@ export function createTimerProbe(): TimerProbe {
 }
 
 /** Counts a message that was delivered `lateMs` after its due time. */
-export function countFired(probe: TimerProbe, topic: string, lateMs: number, nowMs: number): void {
+export function countFired(probe: TimerProbe, topic: string, lateMs: number, nowMs: GroupMs): void {
   probe.fired.add(topic, '', 1);
   probe.firedRate.add(nowMs, 1);
   probe.lateness.add(lateMs);

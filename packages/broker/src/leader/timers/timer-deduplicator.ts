@@ -1,5 +1,5 @@
 import { OpenProposals } from '../common/proposals.js';
-import { type ShareUser } from '@raftmq/base';
+import { type ShareUser, type GroupMs } from '@raftmq/base';
 import { type CommitLogReader, type ConsumeQueueStore } from '@raftmq/broker-store';
 import {
   isSentAgain,
@@ -46,7 +46,7 @@ export interface TimedCall {
 /** Where a message of a call is stored. */
 export interface TimedPlace {
   /** null if the message is already in its queue. */
-  readonly dueMs: number | null;
+  readonly dueMs: GroupMs | null;
   /** The timer id or the queue offset; null for a timer whose id is no longer known. */
   readonly result: number | null;
   /** The log position of the message or its command. */

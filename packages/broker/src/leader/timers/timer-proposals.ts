@@ -1,4 +1,4 @@
-import { isMqError, varintSizeBytes, writeVarint, type MqError } from '@raftmq/base';
+import { isMqError, varintSizeBytes, writeVarint, type MqError, type GroupMs } from '@raftmq/base';
 import {
   placeStoredMessage,
   writeStoredMessage,
@@ -17,7 +17,7 @@ import { type TimerName } from '../../state/tables/timers-row.js';
 /** A message of a send call and its due time; null if it goes directly to its queue. */
 export interface TimedMessage {
   readonly prepared: PreparedMessage;
-  readonly dueMs: number | null;
+  readonly dueMs: GroupMs | null;
   /** The log position of the message or its command, set when the entry is sealed. */
   position: number;
 }
@@ -131,7 +131,7 @@ export class FireProposal implements Proposal {
   readonly recordCount: number;
   readonly #messages: readonly FiredMessage[];
   readonly #command: Buffer;
-  readonly #latestDueMs: number;
+  readonly #latestDueMs: GroupMs;
   readonly #offsets: NextOffsets;
   readonly #outcome: FireOutcome;
   #skipped = false;

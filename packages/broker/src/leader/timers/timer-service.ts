@@ -10,7 +10,14 @@
  * state/commands/timers.ts.
  */
 
-import { assert, errorText, MqError, type CancelTimer, type ShareUser } from '@raftmq/base';
+import {
+  assert,
+  errorText,
+  MqError,
+  type CancelTimer,
+  type ShareUser,
+  type GroupMs,
+} from '@raftmq/base';
 import { ReadFailure } from '@raftmq/broker-store';
 import {
   deliveryDelayMs,
@@ -79,7 +86,7 @@ const RETRY_MS = 100;
 
 /** See `MessageQueries.timersOf`. */
 interface TimerHistory {
-  timersOf(topic: string, messageId: string, aboutMs: number): Promise<TimerName[] | null>;
+  timersOf(topic: string, messageId: string, aboutMs: GroupMs): Promise<TimerName[] | null>;
 }
 
 /** Timers of one proposal. */
@@ -376,7 +383,7 @@ export class TimerService {
     return this.#firing.size < IN_FLIGHT_COUNT_MAX && this.#firingBytes < IN_FLIGHT_BYTES_MAX;
   }
 
-  #claimBatch(nowMs: number): readonly WaitingTimer[] {
+  #claimBatch(nowMs: GroupMs): readonly WaitingTimer[] {
     const timers: WaitingTimer[] = [];
     let sizeBytes = 0;
     while (timers.length < BATCH_COUNT_MAX && sizeBytes < BATCH_BYTES_MAX) {
@@ -460,7 +467,7 @@ export class TimerService {
     if (--batch.left === 0) this.#firingBytes -= batch.sizeBytes;
   }
 
-  #load(nowMs: number): void {
+  #load(nowMs: GroupMs): void {
     const { logger, onFatal } = this.#options;
     if (this.#hasLoadFailed) return;
     const { term } = this.#options.leadership;
@@ -480,7 +487,7 @@ export class TimerService {
   }
 
   /** The wall-clock time of the next firing or load; Infinity if only an event can cause work. */
-  #nextCheckMs(): number {
+  #nextCheckMs(): GroupMs {
     const dueMs = this.#hasInFlightCapacity() ? this.#window.nextDueMs : Infinity;
     return Math.min(dueMs, this.#hasLoadFailed ? Infinity : this.#window.nextLoadMs);
   }

@@ -1,4 +1,4 @@
-import { type ShareUser, type UserShares } from '@raftmq/base';
+import { type ShareUser, type UserShares, type GroupMs } from '@raftmq/base';
 import { type TimerEffects, type TimersRow } from '../../state/tables/timers-row.js';
 import { BucketShares, whileCharged, type SettleCharge } from '../common/bucket-shares.js';
 
@@ -67,7 +67,7 @@ export class TimerShares {
     this.#hours.clear();
   }
 
-  #count(id: number, dueMs: number, change: number): void {
+  #count(id: number, dueMs: GroupMs, change: number): void {
     const hour = this.#hours.get(hourOf(dueMs));
     if (hour !== undefined && id > hour.afterId) hour.pending += change;
   }
@@ -77,6 +77,6 @@ export class TimerShares {
   }
 }
 
-function hourOf(dueMs: number): number {
+function hourOf(dueMs: GroupMs): number {
   return Math.floor(dueMs / HOUR_MS);
 }

@@ -1,4 +1,4 @@
-import { assert, Heap, type HeapItem } from '@raftmq/base';
+import { assert, Heap, type HeapItem, type GroupMs } from '@raftmq/base';
 import { type ColdRows } from '../../state/tables/cold-rows.js';
 import {
   timerKey,
@@ -75,12 +75,12 @@ export class TimerWindow {
   }
 
   /** The due time of the next unclaimed timer; Infinity if there is none in memory. */
-  get nextDueMs(): number {
+  get nextDueMs(): GroupMs {
     return this.#heap.peek()?.dueMs ?? Infinity;
   }
 
   /** When the next load is due; Infinity if all timers are in memory or the window is full. */
-  get nextLoadMs(): number {
+  get nextLoadMs(): GroupMs {
     if (this.#loading || this.#complete || !this.#hasCapacity) return Infinity;
     return this.#end.dueMs - PREFETCH_MS;
   }
@@ -115,7 +115,7 @@ export class TimerWindow {
   }
 
   /** Claims the next timer when it is due. */
-  claimDue(nowMs: number): WaitingTimer | null {
+  claimDue(nowMs: GroupMs): WaitingTimer | null {
     return this.nextDueMs > nowMs ? null : this.#heap.pop()!;
   }
 
@@ -148,7 +148,7 @@ export class TimerWindow {
    * Loads the timers that are due soon.
    * @returns a promise if a disk read was started, otherwise null
    */
-  cover(nowMs: number): Promise<void> | null {
+  cover(nowMs: GroupMs): Promise<void> | null {
     if (this.#loading) return null;
     if (this.#complete) {
       if (this.#end.dueMs < nowMs + AHEAD_MS) this.#end = { dueMs: nowMs + AHEAD_MS, id: 0 };
@@ -168,7 +168,7 @@ export class TimerWindow {
     return this.#heap.size * 2 <= countMax && this.bytes * 2 <= bytesMax;
   }
 
-  async #load(beforeMs: number): Promise<void> {
+  async #load(beforeMs: GroupMs): Promise<void> {
     const { cold, timers, countMax, bytesMax } = this.#options;
     const epoch = this.#epoch;
     this.#loading = true;

@@ -6,6 +6,7 @@ import {
   type CancelTimer,
   type Steps,
   type CancelSignal,
+  type GroupMs,
 } from '@raftmq/base';
 import {
   encodeRecoverOrphanedTransaction,
@@ -144,7 +145,7 @@ export class TransactionChecker {
   }
 
   /** Row times use the log's clock, which pauses while the wall clock is behind it. */
-  #logTimeMs(): number {
+  #logTimeMs(): GroupMs {
     const { clock, tables } = this.#options;
     return Math.max(clock.wallMs(), tables.appliedAtMs);
   }

@@ -1,4 +1,4 @@
-import { assert, MqError } from '@raftmq/base';
+import { assert, MqError, type WallMs } from '@raftmq/base';
 import {
   encodeReason,
   storedProperty,
@@ -86,7 +86,7 @@ export class Decisions {
     this.#options.probe.decisionsRefused++;
     if (outcome === null) throw unknownTransaction(id);
     const decidedAtMs = this.#options.tables.clock.corrections.toWallMs(outcome.decidedAtMs);
-    throw conflictingDecision({ ...outcome, decidedAtMs });
+    throw conflictingDecision(outcome, decidedAtMs);
   }
 
   #decide(row: HalfRow, commit: boolean, source: number): Promise<number> {
@@ -147,12 +147,12 @@ function unknownTransaction(id: string): MqError {
   );
 }
 
-function conflictingDecision(outcome: TransactionOutcome): MqError {
+function conflictingDecision(outcome: TransactionOutcome, decidedAtMs: WallMs): MqError {
   const description = {
     [outcomeCode.COMMITTED]: 'committed',
     [outcomeCode.ROLLED_BACK]: 'rolled back',
   }[outcome.outcome];
-  const when = new Date(outcome.decidedAtMs).toISOString();
+  const when = new Date(decidedAtMs).toISOString();
   return new MqError(
     'INVALID_TRANSACTION_ID',
     `transaction ${outcome.transactionId} was ${description} at ${when}; the first decision stands`,

@@ -7,6 +7,7 @@
  */
 
 import { hash } from 'node:crypto';
+import { type WallMs } from '@raftmq/base';
 import {
   parseAclEntry,
   parsePolicyType,
@@ -35,12 +36,12 @@ export interface UserId {
 
 /** The value of a `user` record. */
 export interface Account extends Pick<User, 'type' | 'status'> {
-  readonly createdAtMs: number;
+  readonly createdAtMs: WallMs;
 }
 
 /** The value of a `password` record. */
 export interface StoredPassword {
-  readonly changedAtMs: number;
+  readonly changedAtMs: WallMs;
   /** The same password under one key, or under two during a rotation of the cluster secret. */
   readonly ciphertexts: readonly Buffer[];
 }

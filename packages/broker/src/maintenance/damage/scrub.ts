@@ -17,6 +17,7 @@ import {
   type Clock,
   type Logger,
   type ProbedMetric,
+  type GroupMs,
 } from '@raftmq/base';
 import {
   type ScrubFile,
@@ -50,7 +51,7 @@ interface ScrubOptions {
   /** Call {@link Scrub.reschedule} after a change. */
   readonly settings: Pick<BrokerSettings, 'scrubIntervalMs' | 'maxScrubBytesPerSecond'>;
   /** Tells the time of the group, which does not jump. */
-  readonly clock: Clock;
+  readonly clock: Clock<GroupMs>;
   readonly logger: Logger;
 }
 
@@ -216,7 +217,7 @@ export class Scrub {
   }
 
   /** When the next background slice is planned, in Unix milliseconds. */
-  #plannedAtMs(): number {
+  #plannedAtMs(): GroupMs {
     const { scrubIntervalMs } = this.#options.settings;
     const { current, last, verifiedAtMs } = this.#progress;
     if (current === null) return last === null ? 0 : last.startedAtMs + scrubIntervalMs;

@@ -15,9 +15,9 @@ import {
   withLabels,
   PeriodicTask,
   within,
-  type Clock,
   type Logger,
   type ProbedMetric,
+  type SchedulingClock,
 } from '@raftmq/base';
 import { type CommitLog, type LocalSnapshot, type SavedStateSource } from '@raftmq/broker-store';
 import { finding, type HealthFinding } from '@raftmq/protocol';
@@ -32,7 +32,7 @@ export interface SnapshotWriterOptions {
   readonly state: Pick<BrokerStateMachine, 'tables' | 'tablesIndex'>;
   readonly log: Pick<CommitLog, 'firstIndex' | 'firstPosition' | 'damage'>;
   readonly faults: Pick<StorageFaults, 'record' | 'snapshotRepaired'>;
-  readonly clock: Clock;
+  readonly clock: SchedulingClock;
   readonly logger: Logger;
 }
 

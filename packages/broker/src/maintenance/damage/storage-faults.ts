@@ -24,6 +24,7 @@ import {
   type Clock,
   type Logger,
   type ProbedMetric,
+  type WallMs,
 } from '@raftmq/base';
 import {
   ReadFailure,
@@ -213,7 +214,7 @@ export class StorageFaults {
   }
 
   metrics(brokerGroup: string): ProbedMetric[] {
-    const seconds = (event: { atMs: number } | null): number => (event?.atMs ?? 0) / 1000;
+    const seconds = (event: { atMs: WallMs } | null): number => (event?.atMs ?? 0) / 1000;
     return withLabels({ broker_group: brokerGroup }, [
       gauge(
         'raftmq_store_rebuilding',

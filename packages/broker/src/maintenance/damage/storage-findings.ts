@@ -1,3 +1,4 @@
+import { type WallMs } from '@raftmq/base';
 import { type DerivedStore, type FaultRecord } from '@raftmq/broker-store';
 import { finding, type HealthFinding } from '@raftmq/protocol';
 
@@ -24,9 +25,9 @@ export function* storageFindings(vitals: StorageVitals): Iterable<HealthFinding>
 }
 
 /** The recent faults that are over. */
-export function* storageNotices(record: FaultRecord, nowMs: number): Iterable<HealthFinding> {
+export function* storageNotices(record: FaultRecord, nowMs: WallMs): Iterable<HealthFinding> {
   const { lastRepair, lastError, lastLossAtMs, lastPossibleLossAtMs } = record;
-  const timeOf = (atMs: number): string => new Date(atMs).toISOString().replace(/\.\d+/, '');
+  const timeOf = (atMs: WallMs): string => new Date(atMs).toISOString().replace(/\.\d+/, '');
   if (lastLossAtMs !== undefined && nowMs - lastLossAtMs < NOTICE_MS) {
     const time = timeOf(lastLossAtMs);
     yield finding(

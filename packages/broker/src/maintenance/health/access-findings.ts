@@ -1,4 +1,4 @@
-import { type UserShares } from '@raftmq/base';
+import { type UserShares, type WallMs } from '@raftmq/base';
 import { type RefusalRow } from '@raftmq/auth';
 import { finding, type HealthFinding } from '@raftmq/protocol';
 import { type TlsRefusal } from '@raftmq/rpc';
@@ -20,7 +20,7 @@ const ADVISED_PASSWORD_LENGTH = 12;
  */
 export function* refusalFindings(
   rows: Iterable<RefusalRow>,
-  nowMs: number,
+  nowMs: WallMs,
   allowsAnonymous: boolean,
 ): Iterable<HealthFinding> {
   const clients = new Map<string, { count: number; row: RefusalRow }>();

@@ -1,4 +1,4 @@
-import { type Clock, gauge, type ProbedMetric } from '@raftmq/base';
+import { type Clock, gauge, type ProbedMetric, type WallMs } from '@raftmq/base';
 import {
   finding,
   type HealthFinding,
@@ -14,7 +14,7 @@ const UNFINISHED_MS = 5 * 60_000;
 const TOPICS_NAMED_MAX = 10;
 
 /** Names the topics whose switch or rollback has lost its command, or makes no progress. */
-export function migrationFindings(table: MetadataTable, nowMs: number): HealthFinding[] {
+export function migrationFindings(table: MetadataTable, nowMs: WallMs): HealthFinding[] {
   const isRunning = isLeased(migrationLease(table), nowMs);
   const unfinished = [...topicMigrations(table, nowMs)].filter(
     ({ phase, changedAtMs }) =>

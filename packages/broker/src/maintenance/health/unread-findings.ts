@@ -1,3 +1,4 @@
+import { type GroupMs } from '@raftmq/base';
 import { finding, type HealthFinding, ClockCorrections } from '@raftmq/protocol';
 import { type UnreadTable } from '../../state/tables/unread-table.js';
 
@@ -9,7 +10,7 @@ const FINDINGS_MAX = 20;
 /** The consumer groups that have recently lost unread messages to retention, highest count first. */
 export function unreadFindings(
   table: Pick<UnreadTable, 'all'>,
-  nowMs: number,
+  nowMs: GroupMs,
   kind: keyof typeof AGES_MS,
   corrections = ClockCorrections.NONE,
 ): HealthFinding[] {

@@ -1,3 +1,4 @@
+import { type GroupMs } from '@raftmq/base';
 import { type TermSink } from '@raftmq/broker-store';
 import { type BinaryReader, type BinaryWriter } from '@raftmq/broker-store/schema';
 import { type Tables } from '../tables/tables.js';
@@ -10,7 +11,7 @@ export interface ApplyContext {
   /** The log position of the command. */
   readonly position: number;
   /** The entry's store timestamp, which is the only clock that a command may use. */
-  readonly nowMs: number;
+  readonly nowMs: GroupMs;
   /** Whether the previous record of the entry was a message that was stored in its queue. */
   readonly followsStored: boolean;
   /** Reports that a topic was created, updated or deleted. */

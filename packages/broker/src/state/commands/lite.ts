@@ -1,4 +1,4 @@
-import { MqError } from '@raftmq/base';
+import { MqError, type GroupMs } from '@raftmq/base';
 import { newDelivery } from '../deliveries/rows.js';
 import { type ApplyContext, type CommandKind } from './command-kind.js';
 
@@ -45,7 +45,7 @@ export interface LiteExpire {
   readonly topic: string;
   readonly ids: readonly number[];
   /** Only lite topics whose newest message is older than this time are deleted. */
-  readonly beforeMs: number;
+  readonly beforeMs: GroupMs;
 }
 
 const changes = ['add', 'remove', 'replace'] as const;

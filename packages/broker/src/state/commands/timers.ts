@@ -1,4 +1,4 @@
-import { assert, MqError, writeInt64 } from '@raftmq/base';
+import { assert, MqError, writeInt64, type GroupMs } from '@raftmq/base';
 import { storedMessageId, storedTopic } from '@raftmq/protocol';
 import { type CommandKind } from './command-kind.js';
 import { timerKey, type TimerName } from '../tables/timers-row.js';
@@ -9,7 +9,7 @@ import { timerKey, type TimerName } from '../tables/timers-row.js';
  */
 export interface PutTimer {
   readonly kind: 'put-timer';
-  readonly dueMs: number;
+  readonly dueMs: GroupMs;
   readonly record: Buffer;
 }
 

@@ -1,4 +1,4 @@
-import { assert } from '@raftmq/base';
+import { assert, type GroupMs } from '@raftmq/base';
 import { type BinaryReader } from '@raftmq/broker-store/schema';
 import {
   DeliverySnapshot,
@@ -132,7 +132,7 @@ export class ConcurrentDelivery implements DeliveryState {
   deliver(
     order: DeliveryOrder,
     leaseId: number,
-    nowMs: number,
+    nowMs: GroupMs,
     maxAttempts = Infinity,
   ): DeliveryGrant {
     const lease = newLease(leaseId, leaseId, order, nowMs, nowMs + order.invisibleMs, false);
@@ -218,7 +218,7 @@ export class ConcurrentDelivery implements DeliveryState {
   changeInvisible(
     offsets: readonly number[],
     leaseId: number,
-    visibleAtMs: number,
+    visibleAtMs: GroupMs,
     suspend: boolean,
     sequence: LeaseSequence,
   ): { readonly outcome: DeliveryOutcome; readonly leaseId: number } {
@@ -253,7 +253,7 @@ export class ConcurrentDelivery implements DeliveryState {
     return leaseId < slot.lease.firstId ? 'stale' : 'open';
   }
 
-  renew(leaseIds: readonly number[], visibleAtMs: number, release: boolean, known: boolean): void {
+  renew(leaseIds: readonly number[], visibleAtMs: GroupMs, release: boolean, known: boolean): void {
     for (const id of leaseIds) {
       const lease = this.#leases.get(id);
       if (lease?.expiry.autoRenew !== true) continue;
@@ -276,12 +276,12 @@ export class ConcurrentDelivery implements DeliveryState {
     return lease.offsets.filter((offset) => this.#open.get(offset)?.lease === lease);
   }
 
-  *holdings(nowMs: number): Iterable<Holding> {
+  *holdings(nowMs: GroupMs): Iterable<Holding> {
     for (const { clientId, grantedAtMs, dueMs, openCount } of this.#leases.values())
       yield { clientId, grantedAtMs, count: dueMs > nowMs ? openCount : 0 };
   }
 
-  *openDeliveries(nowMs: number): Iterable<OpenDelivery> {
+  *openDeliveries(nowMs: GroupMs): Iterable<OpenDelivery> {
     for (const [offset, { lease, attempt: attempts, firstAtMs }] of this.#open) {
       const { clientId, grantedAtMs: lastAtMs, dueMs: visibleAtMs } = lease;
       const times = { firstAtMs, lastAtMs, visibleAtMs };
@@ -297,7 +297,7 @@ export class ConcurrentDelivery implements DeliveryState {
     }
   }
 
-  retryingCount(nowMs: number): number {
+  retryingCount(nowMs: GroupMs): number {
     let count = 0;
     for (const lease of this.#leases.values())
       if (isRetrying(lease, nowMs)) count += lease.openCount;
@@ -319,12 +319,12 @@ export class ConcurrentDelivery implements DeliveryState {
     }
   }
 
-  firstWaiting(sinceMs: number): number | null {
+  firstWaiting(sinceMs: GroupMs): number | null {
     for (const [offset, { lease }] of this.#open) if (lease.dueMs >= sinceMs) return offset;
     return null;
   }
 
-  earliestVisibleAtMs(): number {
+  earliestVisibleAtMs(): GroupMs {
     return this.#due.peek()?.dueMs ?? Infinity;
   }
 
@@ -408,7 +408,7 @@ export class ConcurrentDelivery implements DeliveryState {
   }
 }
 
-function isRetrying({ id, firstId, dueMs, expiry }: Lease, nowMs: number): boolean {
+function isRetrying({ id, firstId, dueMs, expiry }: Lease, nowMs: GroupMs): boolean {
   return dueMs <= nowMs || id !== firstId || (expiry.renewals > 0 && !expiry.autoRenew);
 }
 
@@ -420,8 +420,8 @@ function newLease(
   id: number,
   firstId: number,
   owner: Pick<DeliveryOrder, 'clientId' | 'autoRenew' | 'attemptId'>,
-  grantedAtMs: number,
-  visibleAtMs: number,
+  grantedAtMs: GroupMs,
+  visibleAtMs: GroupMs,
   suspended: boolean,
 ): Lease {
   return {

@@ -1,9 +1,9 @@
-import { type Steps } from '@raftmq/base';
+import { type Steps, type GroupMs } from '@raftmq/base';
 import { type BinaryWriter } from '@raftmq/broker-store/schema';
 
 /** The expiry and renewal state of a lease. It is immutable, so that snapshots can share it. */
 export interface LeaseExpiry {
-  readonly visibleAtMs: number;
+  readonly visibleAtMs: GroupMs;
   readonly autoRenew: boolean;
   readonly renewals: number;
   readonly known: boolean;
@@ -17,7 +17,7 @@ export interface SavedLease {
   /** Receipt handles from this id on are valid: the delivery's and those of later changes. */
   readonly firstId: number;
   readonly clientId: string;
-  readonly grantedAtMs: number;
+  readonly grantedAtMs: GroupMs;
   /** The next delivery does not count as one more attempt. */
   readonly suspended: boolean;
   readonly expiry: LeaseExpiry;
@@ -28,7 +28,7 @@ export interface SavedSlot {
   readonly lease: SavedLease;
   readonly attempt: number;
   /** Time of attempt 1. */
-  readonly firstAtMs: number;
+  readonly firstAtMs: GroupMs;
 }
 
 /** A point-in-time copy of a concurrent delivery: parallel lists over its open offsets. */

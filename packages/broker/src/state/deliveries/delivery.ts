@@ -10,6 +10,8 @@
  * Callers: state/commands changes the state; leader/receive reads it to plan deliveries.
  */
 
+import { type GroupMs } from '@raftmq/base';
+
 /** Some consecutive offsets of a delivery command. */
 export interface DeliveryRun {
   readonly fromOffset: number;
@@ -56,7 +58,7 @@ export interface DeliveryPlan {
   readonly newFromOffset: number;
   readonly newMax: number;
   /** The wall-clock time at which the plan may change; Infinity if only an event can change it. */
-  readonly recheckAtMs: number;
+  readonly recheckAtMs: GroupMs;
   /** New messages are held back because too many are unacknowledged. */
   readonly limited: boolean;
 }
@@ -65,16 +67,16 @@ export interface DeliveryPlan {
 export interface DeliveryHistory {
   /** The number of deliveries, including the current delivery. */
   readonly attempts: number;
-  readonly firstAtMs: number;
-  readonly lastAtMs: number;
+  readonly firstAtMs: GroupMs;
+  readonly lastAtMs: GroupMs;
 }
 
 /** A lease that is renewed automatically. */
 export interface RenewableLease {
   readonly leaseId: number;
   readonly clientId: string;
-  readonly grantedAtMs: number;
-  readonly visibleAtMs: number;
+  readonly grantedAtMs: GroupMs;
+  readonly visibleAtMs: GroupMs;
   readonly renewals: number;
   /** Whether the client has the messages, as confirmed by an ack or by the granting leader. */
   readonly known: boolean;
@@ -87,7 +89,7 @@ export interface RenewableLease {
 /** Messages of one lease that are neither acknowledged nor visible again. */
 export interface Holding {
   readonly clientId: string;
-  readonly grantedAtMs: number;
+  readonly grantedAtMs: GroupMs;
   /** May be 0. */
   readonly count: number;
 }
@@ -97,7 +99,7 @@ export interface OpenDelivery extends DeliveryHistory {
   readonly offset: number;
   /** The client of the last delivery. */
   readonly clientId: string;
-  readonly visibleAtMs: number;
+  readonly visibleAtMs: GroupMs;
   /** Its lease expired or its invisible duration was changed, which is how a client rejects it. */
   readonly isRetrying: boolean;
   /** The client has asked for the time until `visibleAtMs`, and the broker does not renew it. */
@@ -110,7 +112,7 @@ export interface LeaseSequence {
 }
 
 export interface PlanRequest {
-  readonly nowMs: number;
+  readonly nowMs: GroupMs;
   readonly batchSize: number;
   readonly attemptId: string | null;
   readonly maxAttempts: number;
@@ -150,7 +152,7 @@ export interface DeliveryState {
   deliver(
     order: DeliveryOrder,
     leaseId: number,
-    nowMs: number,
+    nowMs: GroupMs,
     maxAttempts?: number,
   ): DeliveryGrant;
   ack(offset: number, leaseId: number): DeliveryOutcome;
@@ -162,7 +164,7 @@ export interface DeliveryState {
   changeInvisible(
     offsets: readonly number[],
     leaseId: number,
-    visibleAtMs: number,
+    visibleAtMs: GroupMs,
     suspend: boolean,
     sequence: LeaseSequence,
   ): { readonly outcome: DeliveryOutcome; readonly leaseId: number };
@@ -179,15 +181,15 @@ export interface DeliveryState {
    * @param release whether this is the last renewal
    * @param known whether the client is confirmed to have the messages
    */
-  renew(leaseIds: readonly number[], visibleAtMs: number, release: boolean, known: boolean): void;
+  renew(leaseIds: readonly number[], visibleAtMs: GroupMs, release: boolean, known: boolean): void;
   /** The unacknowledged offsets that the lease still holds. */
   openOffsets(leaseId: number): readonly number[];
   /** The messages that each lease holds at this time. */
-  holdings(nowMs: number): Iterable<Holding>;
+  holdings(nowMs: GroupMs): Iterable<Holding>;
   /** The messages that {@link openCount} counts, by ascending offset. */
-  openDeliveries(nowMs: number): Iterable<OpenDelivery>;
+  openDeliveries(nowMs: GroupMs): Iterable<OpenDelivery>;
   /** How many of {@link openDeliveries} are retrying. */
-  retryingCount(nowMs: number): number;
+  retryingCount(nowMs: GroupMs): number;
   /** Whether the lease exists and is renewed automatically. */
   isRenewed(leaseId: number): boolean;
   /** The leases that are renewed automatically. */
@@ -196,7 +198,7 @@ export interface DeliveryState {
    * The first offset that is in flight, or has awaited redelivery only since `sinceMs` or later;
    * null if there is none.
    */
-  firstWaiting(sinceMs: number): number | null;
+  firstWaiting(sinceMs: GroupMs): number | null;
   /** The earliest time at which something in flight becomes visible; Infinity when nothing is. */
-  earliestVisibleAtMs(): number;
+  earliestVisibleAtMs(): GroupMs;
 }

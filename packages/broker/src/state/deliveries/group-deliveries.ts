@@ -1,4 +1,4 @@
-import { type Steps } from '@raftmq/base';
+import { type Steps, type GroupMs } from '@raftmq/base';
 import { type DroppedRows } from '@raftmq/broker-store/schema';
 import { isLiteQueueId } from '../lite/lite-queue-ids.js';
 import { deliveryRowSteps, newDelivery, writeDeliveryRow, type Delivery } from './rows.js';
@@ -14,7 +14,7 @@ export class DeliveryRow {
   touched = false;
   state: Delivery;
   /** When the row was created or its committed offset last moved. Not saved, and only reported. */
-  movedAtMs = 0;
+  movedAtMs: GroupMs = 0;
   #notedOffset: number;
 
   constructor(group: string, topic: string, queueId: number, state: Delivery) {
@@ -27,7 +27,7 @@ export class DeliveryRow {
   }
 
   /** Updates {@link movedAtMs} after a change. */
-  noteOffset(nowMs: number): void {
+  noteOffset(nowMs: GroupMs): void {
     const { committedOffset } = this.state;
     if (committedOffset === this.#notedOffset) return;
     this.#notedOffset = committedOffset;

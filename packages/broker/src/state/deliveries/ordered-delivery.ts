@@ -1,3 +1,4 @@
+import { type GroupMs } from '@raftmq/base';
 import { type BinaryReader, type BinaryWriter } from '@raftmq/broker-store/schema';
 import {
   type DeliveryGrant,
@@ -18,9 +19,9 @@ interface Item {
   readonly offset: number;
   readonly attempt: number;
   /** Time of attempt 1. */
-  readonly firstAtMs: number;
+  readonly firstAtMs: GroupMs;
   acked: boolean;
-  visibleAtMs: number;
+  visibleAtMs: GroupMs;
   /** Whether its invisible duration was changed explicitly, which excludes it from auto-renew. */
   changed: boolean;
   suspended: boolean;
@@ -34,7 +35,7 @@ interface Batch {
   readonly attemptId: string | null;
   readonly clientId: string;
   autoRenew: boolean;
-  readonly grantedAtMs: number;
+  readonly grantedAtMs: GroupMs;
   renewals: number;
   known: boolean;
   /** Ascending. */
@@ -131,7 +132,7 @@ export class OrderedDelivery implements DeliveryState {
   deliver(
     order: DeliveryOrder,
     leaseId: number,
-    nowMs: number,
+    nowMs: GroupMs,
     maxAttempts = Infinity,
   ): DeliveryGrant {
     const before = this.#batch;
@@ -238,7 +239,7 @@ export class OrderedDelivery implements DeliveryState {
   changeInvisible(
     offsets: readonly number[],
     leaseId: number,
-    visibleAtMs: number,
+    visibleAtMs: GroupMs,
     suspend: boolean,
     sequence: LeaseSequence,
   ): { readonly outcome: DeliveryOutcome; readonly leaseId: number } {
@@ -268,7 +269,7 @@ export class OrderedDelivery implements DeliveryState {
     return item.acked ? 'done' : 'open';
   }
 
-  renew(leaseIds: readonly number[], visibleAtMs: number, release: boolean, known: boolean): void {
+  renew(leaseIds: readonly number[], visibleAtMs: GroupMs, release: boolean, known: boolean): void {
     const batch = this.#batch;
     if (batch === null || !batch.autoRenew || !leaseIds.includes(batch.leaseId)) return;
     batch.renewals++;
@@ -283,14 +284,14 @@ export class OrderedDelivery implements DeliveryState {
     return batch.items.filter((item) => !item.acked).map((item) => item.offset);
   }
 
-  *holdings(nowMs: number): Iterable<Holding> {
+  *holdings(nowMs: GroupMs): Iterable<Holding> {
     if (this.#batch === null) return;
     const { clientId, grantedAtMs, items } = this.#batch;
     const count = items.filter((item) => !item.acked && item.visibleAtMs > nowMs).length;
     yield { clientId, grantedAtMs, count };
   }
 
-  *openDeliveries(nowMs: number): Iterable<OpenDelivery> {
+  *openDeliveries(nowMs: GroupMs): Iterable<OpenDelivery> {
     if (this.#batch === null) return;
     const { clientId, grantedAtMs: lastAtMs, items, renewals, autoRenew } = this.#batch;
     const isClientTimed = !autoRenew && renewals === 0;
@@ -310,7 +311,7 @@ export class OrderedDelivery implements DeliveryState {
     }
   }
 
-  retryingCount(nowMs: number): number {
+  retryingCount(nowMs: GroupMs): number {
     return [...this.openDeliveries(nowMs)].filter(({ isRetrying }) => isRetrying).length;
   }
 
@@ -328,13 +329,13 @@ export class OrderedDelivery implements DeliveryState {
     yield { leaseId, clientId, grantedAtMs, visibleAtMs, renewals, known, attemptId, attempt };
   }
 
-  firstWaiting(sinceMs: number): number | null {
+  firstWaiting(sinceMs: GroupMs): number | null {
     if (this.#blockedUntilMs() >= sinceMs) return this.#committedOffset;
     for (const [offset, { lastAtMs }] of this.#counts) if (lastAtMs >= sinceMs) return offset;
     return null;
   }
 
-  earliestVisibleAtMs(): number {
+  earliestVisibleAtMs(): GroupMs {
     return this.#batch === null ? Infinity : this.#blockedUntilMs();
   }
 
@@ -429,7 +430,7 @@ export class OrderedDelivery implements DeliveryState {
   }
 
   /** When the last unacknowledged message becomes visible; -1 if nothing is in flight. */
-  #blockedUntilMs(): number {
+  #blockedUntilMs(): GroupMs {
     let untilMs = -1;
     for (const item of this.#batch?.items ?? []) {
       if (!item.acked) untilMs = Math.max(untilMs, item.visibleAtMs);

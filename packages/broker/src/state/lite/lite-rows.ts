@@ -1,3 +1,4 @@
+import { type GroupMs } from '@raftmq/base';
 import { BinaryWriter, openRow, rowVersion } from '@raftmq/broker-store/schema';
 
 /** The number of newest offsets remembered per lite topic. */
@@ -19,14 +20,14 @@ export class LiteTopicRow {
   /** The offset after its newest message. */
   endOffset = 0;
   /** The store time of its newest message, or its creation time. */
-  lastMs: number;
+  lastMs: GroupMs;
   messages = 0;
   /** Never modified in place, because lite topics with the same subscriber share the list. */
   subscribers: readonly LiteClientRow[] = NO_SUBSCRIBERS;
   /** See {@link tail}; null while there is at most one message, as in most lite topics. */
   #tail: number[] | null = null;
 
-  constructor(topic: string, id: number, queueId: number, name: string, nowMs: number) {
+  constructor(topic: string, id: number, queueId: number, name: string, nowMs: GroupMs) {
     this.topic = topic;
     this.id = id;
     this.queueId = queueId;
@@ -38,7 +39,7 @@ export class LiteTopicRow {
     return `lite-topic/${this.topic}/${this.id}/${this.queueId}`;
   }
 
-  append(offset: number, nowMs: number): void {
+  append(offset: number, nowMs: GroupMs): void {
     if (this.messages === 0) this.firstOffset = offset;
     else if (this.#tail === null) this.#tail = [this.firstOffset, offset];
     else if (this.#tail.length < TAIL_MAX) this.#tail = this.#tail.concat(offset);
@@ -52,7 +53,7 @@ export class LiteTopicRow {
   }
 
   /** Like {@link append} for `count` consecutive offsets, in constant time. */
-  appendRange(fromOffset: number, count: number, nowMs: number): void {
+  appendRange(fromOffset: number, count: number, nowMs: GroupMs): void {
     this.append(fromOffset, nowMs);
     const skipped = Math.max(0, count - 1 - TAIL_MAX);
     this.messages += skipped;

@@ -8,7 +8,7 @@
  * Callers: the state machine and state/commands/lite.ts; leader/lite and leader/receive read it.
  */
 
-import { Listeners } from '@raftmq/base';
+import { Listeners, type GroupMs } from '@raftmq/base';
 import { type DroppedRows } from '@raftmq/broker-store/schema';
 import { fifoQueueId } from '@raftmq/protocol';
 import { LiteHashCache } from './lite-hash-cache.js';
@@ -147,7 +147,7 @@ export class LiteTable {
   }
 
   /** Returns the lite topic, creating it if necessary. */
-  open(topic: string, queues: number, name: string, nowMs: number): LiteTopicRow {
+  open(topic: string, queues: number, name: string, nowMs: GroupMs): LiteTopicRow {
     const parent = this.#open(topic);
     const known = parent.byName.get(name);
     if (known !== undefined) return known;
@@ -162,7 +162,7 @@ export class LiteTable {
   }
 
   /** A message of a lite topic was stored. */
-  append(lite: LiteTopicRow, offset: number, nowMs: number): void {
+  append(lite: LiteTopicRow, offset: number, nowMs: GroupMs): void {
     lite.append(offset, nowMs);
     this.#tracker.changed(lite);
     this.markReady(lite);
@@ -216,7 +216,7 @@ export class LiteTable {
   }
 
   /** Ends one subscription, because another client of the group has it exclusively. */
-  evict(client: LiteClientRow, lite: LiteTopicRow, nowMs: number): void {
+  evict(client: LiteClientRow, lite: LiteTopicRow, nowMs: GroupMs): void {
     this.#countSubscriptions(this.#parents.get(lite.topic)!, -1);
     leave(this.#parents.get(lite.topic)!, client, lite.id);
     this.#tracker.changed(client);

@@ -1,3 +1,4 @@
+import { type GroupMs } from '@raftmq/base';
 import { isLocation } from '@raftmq/broker-store';
 import { BinaryWriter, openRow, rowVersion } from '@raftmq/broker-store/schema';
 import { type RowTracker } from './metadata-table.js';
@@ -23,10 +24,10 @@ class OwnerRow implements Row {
 
 class ObsoleteRow implements Row {
   readonly key: string;
-  readonly sinceMs: number;
+  readonly sinceMs: GroupMs;
   changed = false;
 
-  constructor(location: string, sinceMs: number) {
+  constructor(location: string, sinceMs: GroupMs) {
     this.key = OBSOLETE_PREFIX + location;
     this.sinceMs = sinceMs;
   }
@@ -76,7 +77,7 @@ export class BucketTable {
   }
 
   /** Up to `countMax` locations that were obsolete at `timeMs`, oldest first. It visits no others. */
-  obsoleteAt(timeMs: number, countMax: number): string[] {
+  obsoleteAt(timeMs: GroupMs, countMax: number): string[] {
     if (!this.#isSorted)
       this.#obsolete = new Map([...this.#obsolete].sort(([, a], [, b]) => a.sinceMs - b.sinceMs));
     this.#isSorted = true;
@@ -87,7 +88,7 @@ export class BucketTable {
   }
 
   /** Abandons the previous upload. `location` may be ''. */
-  startUpload(owner: string, location: string, nowMs: number): void {
+  startUpload(owner: string, location: string, nowMs: GroupMs): void {
     this.release(this.upload, nowMs);
     this.#row.owner = owner;
     this.#row.upload = location;
@@ -100,7 +101,7 @@ export class BucketTable {
   }
 
   /** Makes a location obsolete, if this broker group {@link owns} it. */
-  release(location: string, nowMs: number): void {
+  release(location: string, nowMs: GroupMs): void {
     if (!this.owns(location)) return;
     const row = new ObsoleteRow(location, nowMs);
     this.#obsolete.set(location, row);

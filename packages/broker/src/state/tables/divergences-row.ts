@@ -1,3 +1,4 @@
+import { type GroupMs } from '@raftmq/base';
 import { BinaryWriter, openRow, rowVersion } from '@raftmq/broker-store/schema';
 import { entryType, isAfterLoss, type Entry } from '@raftmq/raft';
 import { type Row, type SharedRow } from './table-rows.js';
@@ -11,7 +12,7 @@ const DIVERGENCES_MAX = 256;
  */
 export interface Divergence {
   /** When a leader continued the log, in Unix milliseconds. It identifies the divergence. */
-  readonly atMs: number;
+  readonly atMs: GroupMs;
   /** The log position at which that leader continued. */
   readonly position: number;
   readonly lastLeaseId: number;
@@ -47,7 +48,7 @@ export class DivergencesRow implements Row {
   }
 
   /** The time of the last divergence before a lease was granted; 0 if there is none. */
-  beforeLease(leaseId: number): number {
+  beforeLease(leaseId: number): GroupMs {
     const { list } = this;
     for (let i = list.length - 1; i >= 0; i--)
       if (list[i]!.lastLeaseId < leaseId) return list[i]!.atMs;

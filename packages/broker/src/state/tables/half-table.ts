@@ -1,4 +1,4 @@
-import { assert } from '@raftmq/base';
+import { assert, type GroupMs } from '@raftmq/base';
 import { type BinaryReader, BinaryWriter, openRow, rowVersion } from '@raftmq/broker-store/schema';
 import { type DueItem } from '../common/due-queue.js';
 import { type ColdRows } from './cold-rows.js';
@@ -13,7 +13,7 @@ export interface HalfMessage {
   readonly clientId: string;
   readonly bodySizeBytes: number;
   /** The store timestamp of its log entry. */
-  readonly storedAtMs: number;
+  readonly storedAtMs: GroupMs;
   /** Orphaned transaction recovery duration as sent; 0 = not given. */
   readonly recoveryMs: number;
 }
@@ -27,7 +27,7 @@ export interface TransactionOutcome extends HalfMessage {
   /** Wire number of TransactionSource: who decided. */
   readonly source: number;
   readonly checks: number;
-  readonly decidedAtMs: number;
+  readonly decidedAtMs: GroupMs;
 }
 
 /** The in-memory part of an undecided half message. The message itself is a cold row. */
@@ -39,7 +39,7 @@ export class HalfRow implements DueItem, HalfMessage {
   readonly transactionId: string;
   readonly clientId: string;
   readonly bodySizeBytes: number;
-  readonly storedAtMs: number;
+  readonly storedAtMs: GroupMs;
   readonly recoveryMs: number;
   changed = false;
   touched = false;
@@ -47,10 +47,10 @@ export class HalfRow implements DueItem, HalfMessage {
   removed = false;
   /** The number of transaction checks since the message was stored or resumed. */
   checks = 0;
-  nextCheckMs = 0;
+  nextCheckMs: GroupMs = 0;
   /** Place in the order of parking; 0 = not parked. */
   parkedNumber = 0;
-  parkedAtMs = 0;
+  parkedAtMs: GroupMs = 0;
   /** See `PutHalf.user`. */
   user: string | null = null;
   /** The leader's timer for the next check. Not replicated. */
@@ -192,7 +192,7 @@ export class HalfTable {
   }
 
   /** @param message the encoded message; the table takes ownership of it */
-  add(half: HalfMessage, nextCheckMs: number, message: Buffer): HalfRow {
+  add(half: HalfMessage, nextCheckMs: GroupMs, message: Buffer): HalfRow {
     const row = new HalfRow(++this.numbers.lastNumber, half);
     row.nextCheckMs = nextCheckMs;
     this.#owner.changed(this.numbers);
@@ -203,7 +203,7 @@ export class HalfTable {
   }
 
   /** Ends the transaction and stores its outcome. */
-  decide(row: HalfRow, outcome: number, source: number, nowMs: number): void {
+  decide(row: HalfRow, outcome: number, source: number, nowMs: GroupMs): void {
     this.#remove(row);
     const { numbers } = this;
     const key = outcomeKey(row.topic, row.transactionId);
@@ -216,13 +216,13 @@ export class HalfTable {
   }
 
   /** Records a transaction check. */
-  checked(row: HalfRow, nextCheckMs: number): void {
+  checked(row: HalfRow, nextCheckMs: GroupMs): void {
     row.checks++;
     row.nextCheckMs = nextCheckMs;
     this.#touch(row);
   }
 
-  park(row: HalfRow, nowMs: number): void {
+  park(row: HalfRow, nowMs: GroupMs): void {
     row.parkedNumber = ++this.numbers.lastParked;
     row.parkedAtMs = nowMs;
     this.#parked.set(row.parkedNumber, row);
@@ -231,7 +231,7 @@ export class HalfTable {
   }
 
   /** Unparks a half message and resets its check count. */
-  resume(row: HalfRow, nextCheckMs: number): void {
+  resume(row: HalfRow, nextCheckMs: GroupMs): void {
     this.#parked.delete(row.parkedNumber);
     row.parkedNumber = 0;
     row.parkedAtMs = 0;
@@ -316,7 +316,7 @@ function padded(number: number): string {
   return String(number).padStart(16, '0');
 }
 
-function encodeAge(key: string, decidedAtMs: number): Buffer {
+function encodeAge(key: string, decidedAtMs: GroupMs): Buffer {
   const writer = new BinaryWriter(0, 80);
   writer.byte(rowVersion);
   writer.varint(decidedAtMs);
@@ -325,7 +325,7 @@ function encodeAge(key: string, decidedAtMs: number): Buffer {
 }
 
 /** Decodes the row stored under {@link ageKey}. */
-export function decodeAge(row: Buffer): { readonly key: string; readonly decidedAtMs: number } {
+export function decodeAge(row: Buffer): { readonly key: string; readonly decidedAtMs: GroupMs } {
   const reader = openRow(row, 'txn-age');
   const decidedAtMs = reader.varint();
   const key = reader.text();

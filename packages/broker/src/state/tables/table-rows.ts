@@ -1,4 +1,9 @@
-import { checkFormatVersion, FORMAT_VERSION_MIN, FORMAT_VERSION_UNSET } from '@raftmq/base';
+import {
+  checkFormatVersion,
+  FORMAT_VERSION_MIN,
+  FORMAT_VERSION_UNSET,
+  type GroupMs,
+} from '@raftmq/base';
 import {
   BinaryReader,
   BinaryWriter,
@@ -94,7 +99,7 @@ export class TopicRow implements Row {
   /** The index of the entry that created the topic. It distinguishes recreated topics. */
   readonly epoch: number;
   /** The store timestamp of that entry, or of the first `set-format` command if that is later. */
-  createdAtMs = 0;
+  createdAtMs: GroupMs = 0;
   /** By queue id; holes for queues without a message. */
   readonly queues: (QueueRow | undefined)[] = [];
   /** For a dead-letter topic, the offsets of the dead letters that were resent or discarded. */

@@ -17,6 +17,7 @@ import {
   withLabels,
   type ProbedMetric,
   type Steps,
+  type GroupMs,
 } from '@raftmq/base';
 import { type RowChanges } from '@raftmq/broker-store';
 import { type DroppedRows, openRow, readGroup, readTopic } from '@raftmq/broker-store/schema';
@@ -109,7 +110,7 @@ export class Tables {
   readonly lanes: LaneTable;
   readonly archive: ArchiveTable;
   /** Store timestamp of the last entry applied since the start; 0 before the first one. */
-  appliedAtMs = 0;
+  appliedAtMs: GroupMs = 0;
   readonly unsaved = new UnsavedRows();
   #arrived: QueueRow[] = [];
   #touched: Touchable[] = [];

@@ -1,10 +1,10 @@
-import { assert } from '@raftmq/base';
+import { assert, type GroupMs } from '@raftmq/base';
 import { BinaryWriter, openRow, rowVersion } from '@raftmq/broker-store/schema';
 
 /** Identifies a timer. */
 export interface TimerName {
   /** The earliest delivery time, in Unix milliseconds. */
-  readonly dueMs: number;
+  readonly dueMs: GroupMs;
   /** Ascending in the order of the log, from 1. */
   readonly id: number;
 }
@@ -25,12 +25,12 @@ export interface TimerEffects {
 }
 
 /** The key of a delayed message's cold row. Keys sort by due time, then by log order. */
-export function timerKey(dueMs: number, id: number): string {
+export function timerKey(dueMs: GroupMs, id: number): string {
   return `${timerKeyFrom(dueMs)}/${hex16(id)}`;
 }
 
 /** The first key that a timer of this due time, or a later one, may have. */
-export function timerKeyFrom(dueMs: number): string {
+export function timerKeyFrom(dueMs: GroupMs): string {
   return `timer/${hex16(dueMs)}`;
 }
 
@@ -52,14 +52,14 @@ export class TimersRow {
   /** Id of the last timer that was put. */
   lastId = 0;
   /** The latest due time of any fired timer. A missing timer with a later due time was recalled. */
-  firedThroughMs = 0;
+  firedThroughMs: GroupMs = 0;
   /** An upper bound on the size of pending messages, which bounds the size of a bulk read. */
   recordBytesMax = 0;
   /** The changes since this field was last taken; null if there are none. */
   effects: {
     readonly put: StoredTimer[];
     readonly over: number[];
-    readonly overDueMs: number[];
+    readonly overDueMs: GroupMs[];
   } | null = null;
 
   /** Counts a new timer. */
@@ -70,7 +70,7 @@ export class TimersRow {
   }
 
   /** Counts a timer that fired or was recalled. */
-  over(id: number, dueMs: number): void {
+  over(id: number, dueMs: GroupMs): void {
     assert(this.pending > 0, 'there is a timer to end');
     if (--this.pending === 0) this.recordBytesMax = 0;
     (this.effects ??= { put: [], over: [], overDueMs: [] }).over.push(id);

@@ -1,3 +1,4 @@
+import { type GroupMs } from '@raftmq/base';
 import { BinaryWriter, openRow, rowVersion } from '@raftmq/broker-store/schema';
 import { type RowTracker } from './metadata-table.js';
 import { type Row, type TopicRow } from './table-rows.js';
@@ -7,7 +8,7 @@ export interface DeletedUnread {
   readonly topic: string;
   readonly count: number;
   /** When the last of them were counted. */
-  readonly lastAtMs: number;
+  readonly lastAtMs: GroupMs;
 }
 
 /** The counts of one consumer group. */
@@ -88,7 +89,7 @@ export class UnreadTable {
     this.#tracker.changed(row);
   }
 
-  add(group: string, topic: string, count: number, nowMs: number): void {
+  add(group: string, topic: string, count: number, nowMs: GroupMs): void {
     if (count === 0) return;
     const row = this.#groups.get(group) ?? new CountsRow(group);
     this.#groups.set(group, row);

@@ -1,4 +1,4 @@
-import { assert, atOnce, type Clock, type Prng } from '@raftmq/base';
+import { assert, atOnce, type Clock, type Prng, type GroupMs } from '@raftmq/base';
 import {
   FileConsumeQueueStore,
   KvStateStore,
@@ -179,7 +179,7 @@ export class BrokerApplication implements Application {
   readonly sync: MetadataSync | null;
   /** Null if all clients use gRPC. */
   readonly remoting: RemotingServer | null;
-  readonly clock: Clock;
+  readonly clock: Clock<GroupMs>;
   readonly #parts: Parts;
   readonly #snapshot: LocalSnapshot;
   readonly #log: CommitLog;

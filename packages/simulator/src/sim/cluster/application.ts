@@ -15,7 +15,7 @@ import { type SimProcess } from '../event-heap.js';
 /** What an application gets at startup, after the log is open and before the driver exists. */
 export interface ApplicationContext {
   readonly simProcess: SimProcess;
-  readonly clock: Clock;
+  readonly clock: Clock<number>;
   /** The same as `clock`, unless a mutation replaces that. */
   readonly groupClock: GroupClock;
   readonly disk: Disk;

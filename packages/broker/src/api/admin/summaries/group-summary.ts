@@ -1,4 +1,4 @@
-import { type Clock, type MeterWindow, type Slicer } from '@raftmq/base';
+import { type Clock, type MeterWindow, type Slicer, type GroupMs } from '@raftmq/base';
 import {
   ALL_MESSAGES,
   deadLetterTopic,
@@ -73,7 +73,7 @@ export interface GroupSummarySource {
   /** The clock of `traffic`. */
   readonly clock: Pick<Clock, 'wallMs'>;
   /** The clock of the log's timestamps. */
-  readonly groupClock: Pick<Clock, 'wallMs'>;
+  readonly groupClock: Pick<Clock<GroupMs>, 'wallMs'>;
 }
 
 /** What the summaries of one response share. */
@@ -85,7 +85,7 @@ export interface Pass {
   readonly stalledAfterMs: number;
   readonly delayedRetries: Pick<PendingTimers, 'countOf'>;
   /** When this leader was elected, by the clock of the log. */
-  readonly electedAtMs: number;
+  readonly electedAtMs: GroupMs;
 }
 
 /** A consumer group's lag in one topic. An age is -1 if it is unknown. */
@@ -103,7 +103,7 @@ export interface Backlog {
 }
 
 /** By group and topic: the store time of the oldest message, while the offsets stay the same. */
-type OldestTimes = WeakMap<GroupRow, Map<string, { key: string; atMs: number | null }>>;
+type OldestTimes = WeakMap<GroupRow, Map<string, { key: string; atMs: GroupMs | null }>>;
 
 interface Queue {
   readonly progress: GroupProgress;
@@ -115,7 +115,7 @@ interface Queue {
 /** Summarizes consumer groups: their lag, their rates, and the messages that block them. */
 export class GroupSummaries {
   readonly #source: GroupSummarySource;
-  readonly #startedAtMs: number;
+  readonly #startedAtMs: GroupMs;
   readonly #oldest: OldestTimes = new WeakMap();
   readonly #oldestReady: OldestTimes = new WeakMap();
 
@@ -294,7 +294,7 @@ export class GroupSummaries {
     { group }: DeliveryRow,
     progress: GroupProgress,
     open: OpenDelivery,
-    nowMs: number,
+    nowMs: GroupMs,
     { members }: Pass,
   ): adminProto.OpenMessage {
     const member = members.get(group)?.members.find((one) => one.connectionId === open.clientId);
@@ -551,7 +551,7 @@ export class GroupSummaries {
   }
 
   /** -1 if the time is unknown. */
-  #ageMs(atMs: number | null, nowMs = this.#source.groupClock.wallMs()): number {
+  #ageMs(atMs: GroupMs | null, nowMs = this.#source.groupClock.wallMs()): number {
     return atMs === null ? -1 : Math.max(0, Math.round(nowMs - atMs));
   }
 }

@@ -1,4 +1,4 @@
-import { type Slicer } from '@raftmq/base';
+import { type Slicer, type GroupMs } from '@raftmq/base';
 import { type MessageFilter } from '@raftmq/protocol';
 import { type GroupProgress } from '../../common/consumer-progress.js';
 import { isLiteQueueId } from '../../../state/lite/lite-queue-ids.js';
@@ -46,7 +46,7 @@ export class QueueMessages {
     queues: readonly GroupProgress[],
     filters: readonly MessageFilter[],
     slicer: Slicer,
-  ): Promise<number | null> {
+  ): Promise<GroupMs | null> {
     const { queues: consumeQueues, log } = this.#messaging;
     const tagHashes = filters.length === 0 ? null : tagHashesOf(filters);
     let oldest: RecordLocation | null = null;

@@ -1,3 +1,4 @@
+import { type GroupMs } from '@raftmq/base';
 import { type TopicRow } from '../../../state/tables/tables.js';
 
 /** See `GroupSummary.recent_dead_letters`. */
@@ -24,7 +25,7 @@ export class RecentDeadLetters {
     topic: TopicRow,
     fromOffset: number,
     endOffset: number,
-    nowMs: number,
+    nowMs: GroupMs,
   ): Promise<number> {
     const fromMs = nowMs - RECENT_DEAD_LETTERS_MS;
     const last = this.#starts.get(topic);

@@ -1,3 +1,4 @@
+import { type WallMs } from '@raftmq/base';
 import { type adminProto, type peerProto } from '@raftmq/rpc';
 
 export const SAMPLE_INTERVAL_MS = 30_000;
@@ -8,7 +9,7 @@ export const SERIES_MAX = 1_000;
 const SLOTS = 120;
 const FIELDS = 3;
 
-const slotOf = (timeMs: number): number => (timeMs / SAMPLE_INTERVAL_MS) % SLOTS;
+const slotOf = (timeMs: WallMs): number => (timeMs / SAMPLE_INTERVAL_MS) % SLOTS;
 
 /** The samples of the last hour. At the limit, the series that was updated least recently is dropped. */
 export class SampleTable {
@@ -43,7 +44,7 @@ export class SampleTable {
   }
 
   /** The known samples of a subject, oldest first. */
-  read(subject: string, nowMs: number): adminProto.HistorySample[] {
+  read(subject: string, nowMs: WallMs): adminProto.HistorySample[] {
     const series = this.#series.get(subject);
     const samples: adminProto.HistorySample[] = [];
     for (const [slot, timeMs] of this.#timesMs.entries()) {

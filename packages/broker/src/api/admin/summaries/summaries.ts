@@ -11,7 +11,7 @@
  * Callers: the admin operations, on the leader. `AdminClient` adds up the broker groups.
  */
 
-import { Slicer, type Clock, type Steps } from '@raftmq/base';
+import { Slicer, type Clock, type Steps, type GroupMs } from '@raftmq/base';
 import { type CommitLogReader } from '@raftmq/broker-store';
 import { isGroupTopic, isSystemTopic, noGroup, noTopic } from '@raftmq/protocol';
 import { type adminProto, type ProtoComplete } from '@raftmq/rpc';
@@ -82,7 +82,7 @@ interface SummariesOptions {
   readonly replica: {
     readonly state: { readonly tables: Tables };
     readonly log: Pick<CommitLogReader, 'cachedRecord'>;
-    readonly driver: { readonly leaderChanges: readonly { readonly electedAtMs: number }[] };
+    readonly driver: { readonly leaderChanges: readonly { readonly electedAtMs: GroupMs }[] };
   };
   readonly messaging: MessagingService;
   readonly services: Pick<ApiServices, 'memberList' | 'probe' | 'quotas'>;
@@ -90,7 +90,7 @@ interface SummariesOptions {
   readonly tierBytes: TierBytes;
   readonly defaultRetentionMs: () => number;
   readonly clock: Clock;
-  readonly groupClock: Pick<Clock, 'wallMs'>;
+  readonly groupClock: Pick<Clock<GroupMs>, 'wallMs'>;
 }
 
 /** Computes and caches the summaries of one broker group. */
