@@ -216,11 +216,14 @@ test('a commit that a commit in flight covers writes nothing', async () => {
 });
 
 test.each([
-  ['delayed_messages', 'T'],
-  ['lite_topics', 'L'],
+  ['delayed_messages', 0, 'T'],
+  ['delayed_messages', 8, 'T'],
+  ['lite_topics', 0, 'L'],
 ])(
-  'copies count for the share of %s, and a refusal leaves their progress',
-  async (table, topic) => {
+  'copies count for the share of %s after a correction by %i hours, and a refusal leaves their progress',
+  async (table, hours, topic) => {
+    const nowMs = f.clock.wallMs() + hours * 3_600_000;
+    await f.service.groupTime.correct(nowMs);
     const held = lowered(table);
     await putTopic('L');
     await f.receive({});
@@ -232,7 +235,7 @@ test.each([
         record,
         queueId: 0,
         sourceOffset,
-        dueMs: topic === 'L' ? 0 : f.clock.wallMs() + 1_000,
+        dueMs: topic === 'L' ? 0 : nowMs + 1_000,
       };
     });
     const generation = generationOf(tables, tables.topics.get(topic)!);

@@ -131,6 +131,9 @@ export class RecordAppender {
     const count = copies.filter(({ dueMs }) => dueMs === 0).length;
     if (copies.length > 0) this.#admit(row, request, copies.length - count);
     const records = copies.map((copy, i) => this.#recordOf(row, copy, rewritten[i]!));
+    const timed = records.flatMap((one) =>
+      'command' in one && one.command.kind === 'put-timer' ? one.command : [],
+    );
     const kind = 'advance-copy';
     records.push({ command: { kind, topic, name, source, nextOffset, count, note } });
     const propose = (): Promise<readonly unknown[]> =>
@@ -141,7 +144,7 @@ export class RecordAppender {
     const lite =
       row.config.type === 'LITE' ? copies.map(({ record }) => storedLiteTopic(record) ?? '') : [];
     const outcome = liteShares.admit(user, topic, lite, 0, () =>
-      timers.shares.charge(user, copies, propose),
+      timers.shares.charge(user, timed, propose),
     );
     this.#open.add([[openKey(request), outcome]], outcome);
     const progress = (await outcome).at(-1) as CopyProgressRow | null;

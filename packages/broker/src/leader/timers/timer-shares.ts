@@ -29,11 +29,11 @@ export class TimerShares {
 
   /**
    * Counts the timers that `propose` stores. Check the share first.
-   * @param messages those whose `dueMs` is null or 0 become no timer
+   * @param messages those whose `dueMs` is null become no timer
    */
   charge<T>(
     user: ShareUser,
-    messages: readonly { readonly dueMs: number | null }[],
+    messages: readonly { readonly dueMs: GroupMs | null }[],
     propose: () => Promise<T>,
   ): Promise<T> {
     if (user === null) return propose();
