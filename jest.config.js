@@ -1,6 +1,7 @@
 /*
- * The Jest projects, or suites. `scripts/test.mjs` combines them into tiers, and CONTRIBUTING.md says
- * where a new test belongs. Each project compiles the sources again, so keep their number small.
+ * The Jest projects, or suites. `scripts/test.mjs` combines them into tiers, and
+ * docs/internals/suites.md says where a new test belongs. Each project compiles the sources again, so
+ * keep their number small.
  */
 const swc = [
   '@swc/jest',

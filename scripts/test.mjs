@@ -1,4 +1,4 @@
-// Runs Jest suites, and ends with one line of totals. CONTRIBUTING.md describes suites and tiers.
+// Runs Jest suites, and ends with one line of totals. See docs/internals/suites.md.
 //
 //   npm test -- [SUITE | change | extended ...] [JEST ARGUMENT ...]
 //

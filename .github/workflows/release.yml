@@ -1,5 +1,5 @@
 # A tag such as v0.1.0 publishes the npm packages, the container image and a GitHub release.
-# Each npm package must name this workflow as its trusted publisher: see CONTRIBUTING.md.
+# Each npm package must name this workflow as its trusted publisher: see docs/internals/release.md.
 # If the last job fails, rerun only that job: it publishes the same files, and repeats no package.
 name: Release
 

@@ -48,8 +48,8 @@ const sections = [
   section(
     'Internals',
     'internals',
-    `index code-map message-path event-loop archiver raft-rules testing verification measurements simulator chaos wine bad-input formats/index
-     adr/index`,
+    `index code-map design-rules message-path event-loop archiver raft-rules admin-tools writing suites testing verification measurements
+     simulator chaos wine bad-input release formats/index adr/index`,
     true,
   ),
 ];

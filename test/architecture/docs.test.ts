@@ -41,6 +41,10 @@ test.each(['storage', 'guarantees', 'threat-model'])(
   },
 );
 
+test('CONTRIBUTING.md has at most 700 words; details go into docs/internals', () => {
+  expect(readPage('CONTRIBUTING.md').match(/\S+/g)!.length).toBeLessThanOrEqual(700);
+});
+
 test.each(markdownFiles('docs/zh'))('%s has as many sections as its English original', (page) => {
   const sections = (path: string) => readPage(path).match(/^##+ /gm)?.length;
   expect(sections(page)).toBe(sections(page.replace('/zh/', '/')));
