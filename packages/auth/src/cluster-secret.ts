@@ -21,6 +21,8 @@ export const FORWARDED_AGE_HEADER = 'x-raftmq-age-ms';
 export const FORWARDED_GROUP_HEADER = 'x-raftmq-group';
 /** Header with the identity of a forwarded request's caller; see identity.ts. */
 export const FORWARDED_USER_HEADER = 'x-raftmq-user';
+/** Header with the envelope of a forwarded gRPC call, unless it is empty. */
+export const FORWARDED_ENVELOPE_HEADER = 'x-raftmq-envelope';
 /** Header with which a broker says that its data directory may be a copy (ADR 0103). */
 export const COPY_HEADER = 'x-raftmq-copy';
 /** Header with the signature that authenticates a broker. */
@@ -34,12 +36,13 @@ export const BROKER_TOKEN_HEADER = 'x-raftmq-token';
 
 /** Differs from every other signed text, which has a line feed or names a replica. */
 const TOKEN_TEXT = 'token';
-/** The headers that identify the original caller. All broker versions must sign the same list. */
+/** The headers that describe the original caller. All broker versions must sign the same list. */
 const SIGNED_HEADERS = [
   FORWARDED_HEADER,
   FORWARDED_PEER_HEADER,
   FORWARDED_AGE_HEADER,
   FORWARDED_GROUP_HEADER,
+  FORWARDED_ENVELOPE_HEADER,
   'x-mq-client-id',
   'x-mq-namespace',
 ];

@@ -11,6 +11,7 @@ export { type AuthRequest, type GrpcRequest } from './auth-requests.js';
 export {
   COPY_HEADER,
   FORWARDED_AGE_HEADER,
+  FORWARDED_ENVELOPE_HEADER,
   FORWARDED_GROUP_HEADER,
   FORWARDED_HEADER,
   FORWARDED_PEER_HEADER,

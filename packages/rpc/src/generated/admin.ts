@@ -919,7 +919,6 @@ export declare namespace adminProto {
     /** enable (the default) or disable. */ readonly status: string;
     /** Only for CreateUser. */ readonly acl: readonly AclEntry[];
     /** Permits disabling or demoting the last enabled Super user. */ readonly force: boolean;
-    /** Replaces the password when a broker forwards the request. Ignored from clients. */ readonly encryptedPassword: Buffer;
     /** Only for CreateUser: responds as if the request were made, and changes nothing. */ readonly dryRun: boolean;
   }
   interface QueryMessagesRequest {

@@ -95,6 +95,8 @@ export declare namespace peerProto {
     /** What the forwarding follower has read for a pull. */ readonly followerRead: FollowerRead | null;
     /** The maxReconsumeTimes of a POP consumer: infinite if it enforces none, and absent if unknown. */ readonly retryLimit?: number;
     /** The POP consumer must get one message at a time. */ readonly popsSingly: boolean;
+    /** The gRPC client that asks for a route or an assignment uses TLS. */ readonly usesTls: boolean;
+    /** Of a gRPC client that receives from a LITE topic: a number of apache.rocketmq.v2.ClientType. */ readonly clientType: number;
   }
   interface FindProducersRequest {
     /** Full name. */ readonly topic: string;

@@ -23,7 +23,8 @@ import {
   type ProtoMethod,
   type RawMethod,
 } from '@raftmq/rpc';
-import { apiCall, requireOwnGroup } from '../../cluster/forwarding/api-call.js';
+import { EMPTY_ENVELOPE } from '../../cluster/forwarding/envelope.js';
+import { apiCall, requireOwnGroup, withEnvelope } from '../../cluster/forwarding/api-call.js';
 import {
   type MetadataExchange,
   type SyncMetadataRequest,
@@ -146,14 +147,14 @@ export function adminMethods(services: AdminServices): readonly RawMethod[] {
 /** Charges the changes of Normal users. */
 function charged(operation: AnyOperation): AnyOperation {
   if (operation.audit === null) return operation;
-  const handle: AnyOperation['handle'] = async (services, request, caller) => {
+  const handle: AnyOperation['handle'] = async (services, request, caller, envelope) => {
     const { writes } = services.quotas;
     const user = shareUserOf(caller);
     writes.inFlight.take(user);
     try {
       // A write budget must not keep its user from removing the quota.
       if (!Object.hasOwn(QUOTA_OPERATIONS, caller.method)) writes.admit(user);
-      return await operation.handle(services, request, caller);
+      return await operation.handle(services, request, caller, envelope);
     } finally {
       writes.inFlight.add(user, -1);
     }
@@ -189,7 +190,7 @@ function leaderMethod<Request extends object>(
     path: method.path,
     handler: async (bytes, context) => {
       const startedMs = clock.monotonicMs();
-      const call = apiCall(context, clock, settings.maxRequestTimeoutMs);
+      let call = apiCall(context, clock, settings.maxRequestTimeoutMs);
       const isSliced = isLargeRequest(bytes);
       let request = (isSliced ? null : decodeCounted(services, method, bytes)) as Request;
       let result = OK;
@@ -198,14 +199,16 @@ function leaderMethod<Request extends object>(
         if (isSliced)
           request = (await decodeLargeRequest(method, bytes, clock, valuesMax)) as Request;
         if (beforeForwarding !== undefined && call.hops === 0) {
-          request = beforeForwarding(services, request);
+          const moved = beforeForwarding(services, request);
+          request = moved.request;
+          call = withEnvelope(call, moved.envelope);
           bytes = isSliced
             ? await writeLongResponse(method.request, request, clock)
             : method.request.encode(request);
         }
         requireOwnGroup(call, ownGroup);
         response = await forwarder.unary(call, bytes, ownGroup, async () => {
-          const reply = await handle(services, request, call.caller);
+          const reply = await handle(services, request, call.caller, call.envelope);
           return writeLongResponse(method.response, responseOf(method, OK, reply), clock);
         });
       } catch (error) {
@@ -240,7 +243,7 @@ function replicaMethod(
       let code = OK.code;
       let fields: object;
       try {
-        fields = responseOf(method, OK, await handle(services, request, caller));
+        fields = responseOf(method, OK, await handle(services, request, caller, EMPTY_ENVELOPE));
       } catch (error) {
         code = statusOf(error, 'RAFTMQ').code;
         if (!hasField(method, 'result') && !hasField(method, 'code')) throw error;
@@ -264,7 +267,12 @@ function streamMethod(
     handler: async (bytes, writer, context) => {
       const request = decodeCounted(services, method, bytes);
       try {
-        const replies = handle(services, request, callerOf(context)) as AsyncIterable<object>;
+        const replies = handle(
+          services,
+          request,
+          callerOf(context),
+          EMPTY_ENVELOPE,
+        ) as AsyncIterable<object>;
         for await (const reply of replies) {
           if (writer.closed) return;
           if (!writer.write(method.response.encode({ result: OK, ...reply })))

@@ -5,6 +5,7 @@ import { type HealthFinding } from '@raftmq/protocol';
 import { type RaftDriver } from '@raftmq/raft';
 import { type adminProto } from '@raftmq/rpc';
 import { type Users, type ApiServices } from '../common/services.js';
+import { type Envelope } from '../../cluster/forwarding/envelope.js';
 import { type GroupAddresses } from '../../cluster/nameservers/addresses.js';
 import { type PairChanges } from '../../cluster/replicas/pair-changes.js';
 import { type ReplicaChanges } from '../../cluster/replicas/replica-changes.js';
@@ -92,10 +93,18 @@ export interface Operation<Request, Response, Output> {
    * pause, so `permission` must then have no parameter.
    */
   readonly valuesMax?: number;
-  /** Rewrites a request for the leader once, at the replica that the client called. */
-  readonly beforeForwarding?: (services: AdminServices, request: Request) => Request;
+  /** Moves a part of a request into its envelope, at the replica that the client called. */
+  readonly beforeForwarding?: (
+    services: AdminServices,
+    request: Request,
+  ) => { readonly request: Request; readonly envelope: Partial<Envelope> };
   /** A thrown error becomes the `AdminResult`, or the gRPC status if the response has none. */
-  readonly handle: (services: AdminServices, request: Request, caller: Caller) => Output;
+  readonly handle: (
+    services: AdminServices,
+    request: Request,
+    caller: Caller,
+    envelope: Envelope,
+  ) => Output;
 }
 
 type Admin = adminProto.Admin;

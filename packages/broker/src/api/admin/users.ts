@@ -17,6 +17,7 @@ import {
 } from '@raftmq/auth';
 import { MqError, Slicer, type Steps } from '@raftmq/base';
 import { type adminProto, type ProtoComplete } from '@raftmq/rpc';
+import { type Envelope } from '../../cluster/forwarding/envelope.js';
 import {
   eachAction,
   granting,
@@ -77,8 +78,9 @@ export const USER_OPERATIONS = operations({
     permission: () => [onCluster('Update')],
     audit: userChange,
     beforeForwarding: encryptPassword,
-    handle: async ({ users: { changes }, clock }, request, caller) => {
-      const { name, encryptedPassword: ciphertext } = request;
+    handle: async ({ users: { changes }, clock }, request, caller, envelope) => {
+      const { name } = request;
+      const ciphertext = envelope.encryptedPassword;
       if (ciphertext.length === 0) throw new MqError('BAD_REQUEST', 'password can not be blank');
       const type = parseUserType(request.type || 'Normal');
       const status = parseUserStatus(request.status || 'enable');
@@ -92,8 +94,8 @@ export const USER_OPERATIONS = operations({
     permission: () => [onCluster('Update')],
     audit: userChange,
     beforeForwarding: encryptPassword,
-    handle: async ({ users: { changes } }, request, caller) => {
-      const { name, type, status, encryptedPassword, force } = request;
+    handle: async ({ users: { changes } }, request, caller, { encryptedPassword }) => {
+      const { name, type, status, force } = request;
       const wanted = {
         type: type === '' ? null : parseUserType(type),
         status: status === '' ? null : parseUserStatus(status),
@@ -190,11 +192,12 @@ function userChange(request: adminProto.PutUserRequest): Change {
 function encryptPassword(
   { users }: AdminServices,
   request: adminProto.PutUserRequest,
-): adminProto.PutUserRequest {
+): { request: adminProto.PutUserRequest; envelope: Partial<Envelope> } {
   const { name, password } = request;
-  const encryptedPassword =
-    password === '' ? Buffer.alloc(0) : users.changes.encrypt(name, password);
-  return { ...request, password: '', encryptedPassword };
+  return {
+    request: { ...request, password: '' },
+    envelope: password === '' ? {} : { encryptedPassword: users.changes.encrypt(name, password) },
+  };
 }
 
 function requireUser(store: UserStore, name: string): StoredUser {

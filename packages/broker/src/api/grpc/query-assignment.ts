@@ -9,7 +9,7 @@ import {
 import { type RawMethod } from '@raftmq/rpc';
 import { type TopicGroup } from '../../cluster/nameservers/group-directory.js';
 import { unaryMethod } from './pipeline.js';
-import { addressFormOf, assignedQueues, assignedGroups } from './route-entries.js';
+import { addressFormOf, assignedQueues, assignedGroups, withTlsUse } from './route-entries.js';
 import { groupBehavior, groupOf, topicOf, type ApiServices } from '../common/services.js';
 
 /**
@@ -31,7 +31,7 @@ export function queryAssignment(services: ApiServices): RawMethod {
     };
     const groups = await services.directory.groupsOf(name);
     if (groups.length > 0) return respond(groups);
-    return services.forwarder.unary(call, request, services.ownGroup, async () => {
+    return services.forwarder.unary(withTlsUse(call), request, services.ownGroup, async () => {
       const own = services.directory.own(name);
       if (own === null) throw topicNotFound(name);
       return respond([own]);

@@ -16,6 +16,7 @@ import {
   shownGroups,
   usableGroups,
   withSharedWrites,
+  withTlsUse,
 } from './route-entries.js';
 import { topicOf, type ApiServices } from '../common/services.js';
 
@@ -44,7 +45,7 @@ export function queryRoute(services: ApiServices): RawMethod {
       metadata.topic(name) === null &&
       metadata.clusterTopic(name) === null;
     if (groups.length > 0 && !mayLag) return respond(groups);
-    return services.forwarder.unary(call, request, services.ownGroup, async () => {
+    return services.forwarder.unary(withTlsUse(call), request, services.ownGroup, async () => {
       // A user who may only look at topics creates none.
       if (groups.length === 0 && call.caller.may(onTopic(name, 'Pub', 'Sub', 'Create')))
         await createOnDemand(services, call.caller, name, 'NORMAL');

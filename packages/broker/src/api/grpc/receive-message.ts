@@ -19,7 +19,7 @@ import {
 import { type RawMethod, type StreamWriter } from '@raftmq/rpc';
 import { READABLE, type DeliveredMessage } from '../../messaging.js';
 import { UndeliveredReturns, ForwardingWriter } from './undelivered-returns.js';
-import { CLIENT_TYPE_HEADER, type ApiCall } from '../../cluster/forwarding/api-call.js';
+import { withEnvelope, type ApiCall } from '../../cluster/forwarding/api-call.js';
 import { isNotAvailable } from '../../cluster/forwarding/forwarder.js';
 import { groupWithTopic } from '../common/find-topic.js';
 import { forwardableDeliveries } from '../common/forwarded-deliveries.js';
@@ -154,9 +154,9 @@ function withClientType(
   topic: string,
 ): ApiCall {
   if ((messaging.metadata.topic(topic)?.type ?? 'LITE') !== 'LITE') return call;
-  const forwarded = call.hops > 0 ? Number(call.context.header(CLIENT_TYPE_HEADER)) : 0;
+  if (call.envelope.clientType !== clientType.UNSPECIFIED) return call;
   const known = registry.grpc.describe(call.clientId)?.clientType ?? clientType.UNSPECIFIED;
-  return { ...call, clientType: forwarded > 0 ? forwarded : known };
+  return withEnvelope(call, { clientType: known });
 }
 
 function exists(
@@ -292,8 +292,8 @@ function poll(
     invisibleMs: checked.invisibleMs,
     autoRenew: checked.autoRenew,
     isOrdinary:
-      call.clientType === clientType.SIMPLE_CONSUMER ||
-      call.clientType === clientType.PUSH_CONSUMER,
+      call.envelope.clientType === clientType.SIMPLE_CONSUMER ||
+      call.envelope.clientType === clientType.PUSH_CONSUMER,
     retryAccess: call.caller.isChecked
       ? retryAccessOf(services, call.caller, checked.group)
       : undefined,

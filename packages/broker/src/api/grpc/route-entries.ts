@@ -10,7 +10,7 @@ import {
   type RouteQueue,
 } from '@raftmq/protocol';
 import { READABLE, WRITABLE, type ReplicaAddress } from '../../messaging.js';
-import { usesTls, type ApiCall } from '../../cluster/forwarding/api-call.js';
+import { withEnvelope, type ApiCall } from '../../cluster/forwarding/api-call.js';
 import { type GroupReplicas, type TopicGroup } from '../../cluster/nameservers/group-directory.js';
 import { routeAddressOf } from '../../config/node-settings.js';
 import { type ApiServices } from '../common/services.js';
@@ -28,6 +28,16 @@ export interface ShownBroker {
 
 /** How a client needs several IP addresses: as a list, with the scheme before it, or one by one. */
 type AddressForm = 'list' | 'scheme-in-host' | 'separate';
+
+/** Whether the client's own connection uses TLS. */
+function usesTls({ hops, envelope, context }: ApiCall): boolean {
+  return hops > 0 ? envelope.usesTls : context.isSecure === true;
+}
+
+/** The call to forward, so that {@link addressFormOf} has the same result at the leader. */
+export function withTlsUse(call: ApiCall): ApiCall {
+  return usesTls(call) ? withEnvelope(call, { usesTls: true }) : call;
+}
 
 export function addressFormOf(call: ApiCall): AddressForm {
   if (grpcSdk.needsSchemeInHost(call)) return 'scheme-in-host';

@@ -3,6 +3,7 @@ import {
   callerOf,
   type Caller,
   FORWARDED_AGE_HEADER,
+  FORWARDED_ENVELOPE_HEADER,
   FORWARDED_GROUP_HEADER,
   FORWARDED_HEADER,
   FORWARDED_PEER_HEADER,
@@ -11,6 +12,7 @@ import {
 } from '@raftmq/auth';
 import { parseClientLanguage, type ClientLanguage } from '@raftmq/protocol';
 import { type CallContext } from '@raftmq/rpc';
+import { decodeEnvelope, EMPTY_ENVELOPE, encodeEnvelope, type Envelope } from './envelope.js';
 
 /** A request is forwarded once, from the client's replica to the leader. */
 export const FORWARD_HOPS_MAX = 1;
@@ -38,21 +40,15 @@ export interface ApiCall {
   /** The client, also when another replica forwarded the call. */
   readonly caller: Caller;
   readonly context: CallContext;
-  /** The wire number of the client's type, if the leader needs it and this replica knows it. */
-  readonly clientType?: number;
+  /** What the client's replica knows about the call; see {@link withEnvelope}. */
+  readonly envelope: Envelope;
   /** Recognizes a refusal at a limit, in a response that has no gRPC status. */
   readonly isBusy?: ((response: Buffer) => boolean) | undefined;
 }
 
-/** Carries {@link ApiCall.clientType} in a forwarded call. */
-export const CLIENT_TYPE_HEADER = 'x-mq-forwarded-client-type';
-
-/** Set in a forwarded call if its client uses TLS. */
-const TLS_HEADER = 'x-mq-forwarded-tls';
-
-/** Whether the client's own connection uses TLS. */
-export function usesTls({ hops, context }: ApiCall): boolean {
-  return hops > 0 ? context.header(TLS_HEADER) !== null : context.isSecure === true;
+/** The same call with more in its envelope. */
+export function withEnvelope(call: ApiCall, more: Partial<Envelope>): ApiCall {
+  return { ...call, envelope: { ...call.envelope, ...more } };
 }
 
 /**
@@ -60,6 +56,7 @@ export function usesTls({ hops, context }: ApiCall): boolean {
  * only from brokers.
  * @param timeoutMaxMs caps the timeout, and applies if the caller set no deadline
  * @param nowMs the monotonic time, if the caller has just read it
+ * @throws MqError BAD_REQUEST for a malformed envelope
  */
 export function apiCall(
   context: CallContext,
@@ -81,18 +78,19 @@ export function apiCall(
     peer: (hops > 0 ? context.header(FORWARDED_PEER_HEADER) : null) ?? context.peer,
     caller: callerOf(context),
     context,
+    envelope: hops > 0 ? decodeEnvelope(context.header(FORWARDED_ENVELOPE_HEADER)) : EMPTY_ENVELOPE,
   };
 }
 
-/** The headers that tell the leader of `group` who made a call that is forwarded to it. */
+/** The headers that tell the leader of `group` who made a forwarded call, and its envelope. */
 export function identityHeaders(call: ApiCall, group: string): Record<string, string> {
-  const { identity } = call.caller;
+  const { caller, envelope } = call;
   return {
     [FORWARDED_HEADER]: String(call.hops + 1),
     [FORWARDED_GROUP_HEADER]: group,
     [FORWARDED_PEER_HEADER]: call.peer,
-    ...(usesTls(call) && { [TLS_HEADER]: '1' }),
-    ...(identity !== '' && { [FORWARDED_USER_HEADER]: identity }),
+    ...(envelope !== EMPTY_ENVELOPE && { [FORWARDED_ENVELOPE_HEADER]: encodeEnvelope(envelope) }),
+    ...(caller.identity !== '' && { [FORWARDED_USER_HEADER]: caller.identity }),
   };
 }
 

@@ -148,6 +148,7 @@ function isSameClient(a: ApiCall, b: ApiCall): boolean {
   return (
     a.peer === b.peer &&
     a.caller.identity === b.caller.identity &&
+    a.envelope === b.envelope &&
     a.clientId === b.clientId &&
     a.namespace === b.namespace &&
     a.language === b.language &&

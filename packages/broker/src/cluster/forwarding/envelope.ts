@@ -6,7 +6,8 @@
  * is decoded only from the call of a broker.
  */
 
-import { type peerProto } from '@raftmq/rpc';
+import { errorText, MqError } from '@raftmq/base';
+import { loadMessage, type MessageCodec, type peerProto } from '@raftmq/rpc';
 
 export type Envelope = peerProto.Envelope;
 
@@ -22,4 +23,27 @@ export const EMPTY_ENVELOPE: Envelope = {
   startsAtEnd: false,
   followerRead: null,
   popsSingly: false,
+  usesTls: false,
+  clientType: 0,
 };
+
+const MESSAGE = 'raftmq.peer.v1.Envelope';
+let codec: MessageCodec<Envelope> | undefined;
+
+/** The value of `FORWARDED_ENVELOPE_HEADER`. A gRPC request is forwarded without being encoded again. */
+export function encodeEnvelope(envelope: Envelope): string {
+  return (codec ??= loadMessage(MESSAGE)).encode(envelope).toString('base64url');
+}
+
+/** @throws MqError BAD_REQUEST */
+export function decodeEnvelope(header: string | null): Envelope {
+  if (header === null) return EMPTY_ENVELOPE;
+  try {
+    return (codec ??= loadMessage(MESSAGE)).decode(Buffer.from(header, 'base64url'));
+  } catch (error) {
+    throw new MqError(
+      'BAD_REQUEST',
+      `the envelope of a forwarded call is malformed: ${errorText(error)}; only brokers may forward calls`,
+    );
+  }
+}

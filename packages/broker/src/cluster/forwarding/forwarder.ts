@@ -29,7 +29,7 @@ import { isRpcError, rpcErrorToMqError, type RpcChannel, type StreamWriter } fro
 import { type BrokerSettings } from '../../config/settings.js';
 import { SLAVE_FAILURE_TEXTS } from '../../messaging.js';
 import { type GroupDirectory } from '../nameservers/group-directory.js';
-import { CLIENT_TYPE_HEADER, FORWARD_HOPS_MAX, identityHeaders, type ApiCall } from './api-call.js';
+import { FORWARD_HOPS_MAX, identityHeaders, type ApiCall } from './api-call.js';
 import { Bundle, type CallListener } from './bundle.js';
 import { type LeaderWatch } from './leader-watch.js';
 
@@ -692,7 +692,6 @@ export function forwardedHeaders(
   for (const [name, value] of Object.entries(call.context.headers())) {
     if (name.startsWith('x-mq-')) headers[name] = value;
   }
-  if (call.clientType !== undefined) headers[CLIENT_TYPE_HEADER] = String(call.clientType);
   headers[FORWARDED_AGE_HEADER] = String(Math.round(nowMs - call.receivedAtMs));
   return headers;
 }
