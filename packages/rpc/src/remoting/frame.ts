@@ -186,7 +186,9 @@ export function encodeFrame(
   content: FrameContent,
   framing: Framing = { opaque: 0, flag: 0, compact: false },
 ): Buffer {
-  return Buffer.concat([frameHead(content, framing), content.body ?? NO_BODY].flat());
+  const { body = NO_BODY } = content;
+  const head = frameHead(content, framing);
+  return Buffer.concat(Buffer.isBuffer(body) ? [head, body] : [head, ...body]);
 }
 
 /** All of a frame that comes before its body. */
