@@ -88,13 +88,13 @@ export interface Call {
 }
 
 /** A response, and what the leader tells only the client's replica. */
-export interface Reply extends FrameContent {
+export interface LeaderResponse extends FrameContent {
   readonly envelope?: Partial<peerProto.ResponseEnvelope> | undefined;
 }
 
-type Response = Reply | Promise<Reply>;
+type Response = LeaderResponse | Promise<LeaderResponse>;
 
-export type RunAt = (brokerGroup: string, call: Call) => Promise<Reply>;
+export type RunAt = (brokerGroup: string, call: Call) => Promise<LeaderResponse>;
 
 /** The handler of one request code. A thrown error becomes the response. */
 export type Method = {
@@ -136,7 +136,7 @@ export type Method = {
       readonly atFollower?: (
         services: RemotingServices,
         call: Call,
-        forward: () => Promise<Reply>,
+        forward: () => Promise<LeaderResponse>,
       ) => Response;
       /** The request stores messages, so it always reserves memory. */
       readonly stores?: true;

@@ -14,7 +14,7 @@ import {
   type SendHeader,
   type SendPart,
 } from '@raftmq/protocol';
-import { type Call, type RemotingServices, type Reply, type RunAt } from './call.js';
+import { type Call, type RemotingServices, type LeaderResponse, type RunAt } from './call.js';
 import { timeWait } from './send-waits.js';
 
 /** A `route` step: producers rotate over the broker groups, so any of them may have the message. */
@@ -22,7 +22,7 @@ export function routeCancellation(
   services: RemotingServices,
   call: Call,
   runAt: RunAt,
-): Promise<Reply> | null {
+): Promise<LeaderResponse> | null {
   const { fields } = call.request;
   if (!(fields['i'] ?? fields['properties'] ?? '').includes(propertyName.TIMER_CANCEL)) return null;
   const { topic, properties, isBatch } = decodeSendHeader(call.request);
@@ -39,8 +39,8 @@ export function routeCancellation(
 async function cancelEverywhere(
   { directory, ownGroup, messaging: { metadata } }: RemotingServices,
   topic: string,
-  cancelAt: (brokerGroup: string) => Promise<Reply>,
-): Promise<Reply> {
+  cancelAt: (brokerGroup: string) => Promise<LeaderResponse>,
+): Promise<LeaderResponse> {
   const routed = (await directory.groupsOf(topic)).map(({ group }) => group);
   // A broker group that is down has no route.
   const listed = metadata.clusterTopic(topic)?.brokerGroups;
@@ -52,7 +52,7 @@ async function cancelEverywhere(
     );
   const responses = await Promise.all(
     [...new Set([ownGroup, ...routed, ...known])].map((group) =>
-      cancelAt(group).catch((error: unknown): Reply => {
+      cancelAt(group).catch((error: unknown): LeaderResponse => {
         if (!isMqError(error)) throw error;
         const failure = failureResponse(error);
         return {
@@ -78,7 +78,7 @@ export async function cancelTimer(
   header: SendHeader,
   { properties }: SendPart,
   user: ShareUser,
-): Promise<Reply> {
+): Promise<LeaderResponse> {
   const { messaging, stored, clock, ownGroup } = services;
   const { topic } = header;
   const name = propertyName.TIMER_CANCEL;

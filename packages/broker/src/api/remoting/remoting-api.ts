@@ -62,7 +62,7 @@ import {
   type Method,
   type Methods,
   type RemotingServices,
-  type Reply,
+  type LeaderResponse,
   type RunAt,
 } from './call.js';
 import { clientMethods } from './clients.js';
@@ -207,7 +207,7 @@ export class RemotingApi {
   }
 
   /** @returns a response that nobody reads */
-  async #storeOneWay(first: Call, connection: RemotingConnection): Promise<Reply> {
+  async #storeOneWay(first: Call, connection: RemotingConnection): Promise<LeaderResponse> {
     const { oneWaySends, clock } = this.#services;
     const attempt = async (hasWaited: boolean): Promise<AttemptOutcome> => {
       const deadlineMs = clock.wallMs() + TIMEOUT_MS;
@@ -231,7 +231,7 @@ export class RemotingApi {
     call: Call,
     connection: RemotingConnection | null,
     hasWaited = false,
-  ): Promise<Reply> {
+  ): Promise<LeaderResponse> {
     const services = this.#services;
     const { clock, probe } = services;
     const { code, sizeBytes } = call.request;
@@ -250,7 +250,7 @@ export class RemotingApi {
     const user = shareUserOf(call.caller);
     let hasCapacity = false;
     let isCounted = false;
-    let response: Reply;
+    let response: LeaderResponse;
     try {
       if (hasWaited) call.caller.reauthorize();
       for (const refusal of refusals) checkRefusal(refusal, call.request.fields[refusal.name]);
@@ -333,12 +333,16 @@ export class RemotingApi {
     }
   }
 
-  #runInOrder(method: Method, call: Call, connection: RemotingConnection): Promise<Reply> {
-    const run = (): Promise<Reply> => this.#run(method, call, connection);
+  #runInOrder(method: Method, call: Call, connection: RemotingConnection): Promise<LeaderResponse> {
+    const run = (): Promise<LeaderResponse> => this.#run(method, call, connection);
     return this.#services.largeSends.inOrder(call.peer, call.slicer !== undefined, run);
   }
 
-  async #run(method: Method, call: Call, connection: RemotingConnection | null): Promise<Reply> {
+  async #run(
+    method: Method,
+    call: Call,
+    connection: RemotingConnection | null,
+  ): Promise<LeaderResponse> {
     const services = this.#services;
     if ('here' in method) {
       if (connection === null)
@@ -358,7 +362,7 @@ export class RemotingApi {
     const hasLeader = services.messaging.role.leaderId !== null;
     if (method.withoutMaster !== undefined && !hasLeader && services.raftStatus().isWithoutMaster)
       return method.withoutMaster(services, call);
-    const forward = (): Promise<Reply> =>
+    const forward = (): Promise<LeaderResponse> =>
       this.#forward(call, 'stores' in method, async () => method.atLeader(services, call));
     return method.atFollower?.(services, call, forward) ?? forward();
   }
@@ -366,7 +370,7 @@ export class RemotingApi {
   readonly #runAt: RunAt = (brokerGroup, call) => {
     const { method } = this.#known.get(call.request.code)!;
     const { overload, ownGroup } = this.#services;
-    const run = (): Promise<Reply> =>
+    const run = (): Promise<LeaderResponse> =>
       this.#forward(call, 'stores' in method, () => this.#run(method, call, null), brokerGroup);
     if (call.send === null || brokerGroup === ownGroup) return run();
     const to = { brokerGroup, sizeBytes: call.request.body.length };
@@ -376,9 +380,9 @@ export class RemotingApi {
   async #forward(
     { request, envelope, peer, caller, connectionId, signal, deadlineMs, slicer }: Call,
     isSend: boolean,
-    local: () => Promise<Reply>,
+    local: () => Promise<LeaderResponse>,
     brokerGroup = this.#services.ownGroup,
-  ): Promise<Reply> {
+  ): Promise<LeaderResponse> {
     const { forwarder, clock } = this.#services;
     const context: CallContext = {
       path: this.#forwarding.path,
@@ -418,7 +422,7 @@ export class RemotingApi {
   }
 
   /** Decodes the response to a forwarded frame. */
-  #unwrap(bytes: Buffer): Reply {
+  #unwrap(bytes: Buffer): LeaderResponse {
     const { frame, envelope } = this.#forwarding.response.decode(
       bytes,
     ) as peerProto.ForwardRemotingResponse;
@@ -441,7 +445,7 @@ export class RemotingApi {
       const { connectionId } = forwarded;
       const envelope = forwarded.envelope ?? EMPTY_ENVELOPE;
       const fields = new Values(request.fields);
-      const serve = (signal: CallContext['signal']): Promise<Reply> =>
+      const serve = (signal: CallContext['signal']): Promise<LeaderResponse> =>
         this.#respond(
           { request, fields, envelope, peer, caller, connectionId, signal, deadlineMs, send: null },
           null,
@@ -475,7 +479,7 @@ function outcomeOf({ code, remark }: FrameContent): SendOutcome {
   return remark === OVERLOAD_TEXT ? 'overloaded' : 'failed';
 }
 
-function wrap(response: Reply): Wrapped {
+function wrap(response: LeaderResponse): Wrapped {
   // The encoder accepts an envelope that omits fields.
   return { frame: encodeFrame(response), envelope: response.envelope as Wrapped['envelope'] };
 }
