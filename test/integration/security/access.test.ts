@@ -216,10 +216,11 @@ describe('a policy', () => {
     const forgers = [
       undefined,
       secretOf('b').signCall,
-      // A right signature, of a call with another request, path or client.
+      // A right signature, of a call with another request, path, client or envelope.
       ((path, headers) => signCall(path, headers, Buffer.from('x'))) as typeof signCall,
       ((_, headers, request) => signCall('/a/B', headers, request)) as typeof signCall,
       ((...call) => ({ ...signCall(...call), 'x-raftmq-peer': '10.8.8.8:8' })) as typeof signCall,
+      ((...call) => ({ ...signCall(...call), 'x-raftmq-envelope': 'YAE' })) as typeof signCall,
     ];
     for (const sign of forgers) {
       const channel = channelTo(broker.grpc, sign);
