@@ -153,8 +153,8 @@ export const sourceMutations = {
   ]),
   'correction-moves-time': inClocks('a correction steps group time, which ends delays and leases', [
     CORRECTION,
-    'await proposer.command(command);',
-    'clock.advanceTo(wallMs); await proposer.command(command);',
+    'await proposer.command(',
+    'clock.advanceTo(wallMs); await proposer.command(',
   ]),
   'correction-not-shown': inClocks('store times ignore a step back', [
     'protocol/src/stored/clock-corrections.ts',
