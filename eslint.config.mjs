@@ -1,4 +1,5 @@
 import tseslint from 'typescript-eslint';
+import { noMixedTimes } from './scripts/lint-times.mjs';
 
 const RESTRICTED_SYNTAX = [
   {
@@ -91,6 +92,14 @@ export default tseslint.config(
         })),
       ],
     },
+  },
+  {
+    files: ['packages/{broker,broker-store,cli,protocol,raft}/src/**/*.ts'],
+    // These two define how group time relates to the other times.
+    ignores: ['**/clock-corrections.ts', '**/group-clock.ts'],
+    linterOptions: { reportUnusedDisableDirectives: 'error' },
+    plugins: { raftmq: { rules: { 'no-mixed-times': noMixedTimes } } },
+    rules: { 'raftmq/no-mixed-times': 'error' },
   },
   {
     // Decoders compare the numbers that they read with the generated enums of protobuf tags.

@@ -1,6 +1,6 @@
 /* What a replica has, and who still needs it: the input of deletion.ts. */
 
-import { BoundedMap, errorText, LogRateLimiter, Slicer } from '@raftmq/base';
+import { BoundedMap, errorText, LogRateLimiter, Slicer, type GroupMs } from '@raftmq/base';
 import {
   type ArchiveCatalog,
   type ArchiveFileInfo,
@@ -45,7 +45,7 @@ export interface Holdings extends Pick<SyncContext, 'log' | 'archive' | 'isInUse
   /** The first entry that a follower or a snapshot install needs (R15); Infinity for none. */
   readonly followerIndex: number;
   /** A restart reads the log that follows both to rebuild the deduplication window. */
-  readonly dedupWindow: { readonly afterPosition: number; readonly afterMs: number };
+  readonly dedupWindow: { readonly afterPosition: number; readonly afterMs: GroupMs };
   readonly holds: readonly HeldData[];
   readonly fullInstall: ExpectedFiles['fullInstall'];
   /** Until then, a file that this replica proposed before a restart or as a former leader may be listed. */

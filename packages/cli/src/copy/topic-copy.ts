@@ -8,7 +8,7 @@
  * new stream begins and skips what the earlier streams have stored.
  */
 
-import { isMqError, MqError } from '@raftmq/base';
+import { isMqError, MqError, type WallMs } from '@raftmq/base';
 import {
   type AdminClient,
   type AppendRecordsOptions,
@@ -83,7 +83,7 @@ interface Item {
   readonly record: Buffer;
   readonly sourceOffset: number;
   readonly group: string | null;
-  readonly dueMs?: number;
+  readonly dueMs?: WallMs;
 }
 
 /** Whether opening the copy again and repeating the call may succeed. */

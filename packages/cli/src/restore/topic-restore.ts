@@ -7,7 +7,7 @@
  */
 import { createHash } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
-import { MqError } from '@raftmq/base';
+import { MqError, type WallMs } from '@raftmq/base';
 import { type AdminClient, type TopicInfo, type TopicRetention } from '@raftmq/client';
 import { storedQueueOffset, WRITABLE } from '@raftmq/protocol';
 import { ByteProgress } from '../backup-folder.js';
@@ -67,7 +67,7 @@ export class TopicRestore {
   readonly #options: TopicRestoreOptions;
   /** The offset of the first message that the backup has, by queue. */
   readonly #firstOffsets = new Map<string, number>();
-  #sinceMs: number;
+  #sinceMs: WallMs;
   #copy: TopicCopy | null = null;
 
   constructor(options: TopicRestoreOptions) {

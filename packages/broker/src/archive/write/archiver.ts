@@ -27,6 +27,7 @@ import {
   withLabels,
   PeriodicTask,
   type ProbedMetric,
+  type GroupMs,
 } from '@raftmq/base';
 import {
   type ArchiveFileInfo,
@@ -55,7 +56,7 @@ interface Term {
   missingSinceMs: ReadonlyMap<ArchiveFileInfo, number>;
   readonly missing: Cached<Term['missingSinceMs']>;
   /** Until this time, and while the inputs of the last plan stay the same, no file is to be changed. */
-  readonly settled: Cached<{ untilMs: number }>;
+  readonly settled: Cached<{ untilMs: GroupMs }>;
   /** `liveness` is valid for the log through this entry. */
   updated: { readonly index: number; readonly atMs: number };
   deadBytes: number;

@@ -1,4 +1,4 @@
-import { Slicer, type SchedulingClock, Cached } from '@raftmq/base';
+import { Slicer, type SchedulingClock, Cached, type WallMs } from '@raftmq/base';
 import { deadLetterTopic } from '@raftmq/protocol';
 import { type adminProto } from '@raftmq/rpc';
 import { type Tables, type TopicRow } from '../../state/tables/tables.js';
@@ -9,7 +9,7 @@ interface DeadLetterCountsOptions {
   readonly tables: Tables;
   readonly consumeQueues: Pick<ReadableQueues, 'minOffset'>;
   readonly letters: Pick<DeadLetterResend, 'page'>;
-  readonly storedAtMs: (topic: string, queueId: number, offset: number) => Promise<number>;
+  readonly storedAtMs: (topic: string, queueId: number, offset: number) => Promise<WallMs>;
   readonly clock: SchedulingClock;
 }
 

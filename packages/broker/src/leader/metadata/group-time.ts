@@ -27,6 +27,7 @@ export class GroupTime {
   async correct(wallMs: WallMs, dryRun = false): Promise<number> {
     const { clock, proposer, leadership, logger } = this.#options;
     leadership.requireLeader();
+    // eslint-disable-next-line raftmq/no-mixed-times -- the difference defines the correction
     const offsetMs = Math.round(wallMs - clock.wallMs());
     const stepMs = offsetMs - this.corrections.offsetMs;
     if (Math.abs(stepMs) < CLOCKS_DIFFER_MS) return 0;

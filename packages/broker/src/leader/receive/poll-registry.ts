@@ -149,7 +149,7 @@ export class PollRegistry {
   /**
    * Suspends a poll until it is woken or times out.
    * @param deadlineMs the long polling timeout, on the monotonic clock
-   * @param recheckAtMs the wall-clock time that the poll's last attempt returned
+   * @param recheckAtMs the time that the poll's last attempt returned
    * @throws MqError TOO_MANY_REQUESTS if too many polls are waiting
    */
   park(poll: Poll, deadlineMs: number, recheckAtMs: GroupMs, user: ShareUser = null): void {
@@ -385,7 +385,7 @@ export class PollRegistry {
     }
   }
 
-  /** Converts a wall-clock time to the monotonic clock. */
+  /** Converts group time to the monotonic clock. */
   #monotonic(atGroupMs: GroupMs): number {
     return this.#clock.monotonicMs() + Math.max(0, atGroupMs - this.#clock.wallMs());
   }

@@ -39,7 +39,7 @@ export class RetentionGuard {
    * @param nowMs group time, which the entries are stamped with
    * @returns the time without the downtime, and `AgePolicy.cutoffMs`
    */
-  read(nowMs: GroupMs): { activeTimeMs: number; cutoffMs: (ageMs: number) => GroupMs } {
+  read(nowMs: GroupMs): { activeTimeMs: GroupMs; cutoffMs: (ageMs: number) => GroupMs } {
     const startMs = this.#startLogMs;
     const uptimeMs = this.#clock.monotonicMs() - this.#startMonotonicMs;
     const isTrusted = uptimeMs >= START_GUARD_MS;

@@ -126,7 +126,7 @@ export class Overlap {
   }
 
   /** When the first subscription to a topic was added; null if there is none. */
-  sinceMs(topic: string): number | null {
+  sinceMs(topic: string): GroupMs | null {
     const all = this.subscriptions(topic);
     return all.length === 0 ? null : Math.min(...all.map(({ sinceMs }) => sinceMs));
   }

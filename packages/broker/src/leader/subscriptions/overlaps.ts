@@ -212,7 +212,7 @@ export class Overlaps {
   }
 
   /** Since when, in Unix milliseconds, a group with an overlap subscribes to a topic; or null. */
-  subscribedSinceMs(group: string, topic: string): number | null {
+  subscribedSinceMs(group: string, topic: string): GroupMs | null {
     const overlap = this.#get(group);
     return overlap?.isActive === true ? overlap.sinceMs(topic) : null;
   }

@@ -398,7 +398,7 @@ export class TimerService {
   #fire(timers: readonly WaitingTimer[]): void {
     const { proposer, offsets, clock, queueSelector } = this.#options;
     const messages: FiredMessage[] = [];
-    const dueTimesMs: number[] = [];
+    const dueTimesMs: GroupMs[] = [];
     for (const { dueMs, record } of timers) {
       const topic = this.#topicOf(record);
       if (topic === null) continue;

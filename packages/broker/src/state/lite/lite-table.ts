@@ -55,7 +55,7 @@ interface LiteParent {
 /** All lite topics and their subscribers. */
 export class LiteTable {
   /** Called during apply, on every replica, when a client loses an exclusive subscription. */
-  readonly onEvicted = new Listeners<[clientId: string, lite: LiteTopicRow, atMs: number]>();
+  readonly onEvicted = new Listeners<[clientId: string, lite: LiteTopicRow, atMs: GroupMs]>();
   /** Called during apply, when a parent topic has lost lite topics or subscriptions. */
   readonly onShrunk = new Listeners<[topic: string]>();
   /** {@link count} and {@link subscriptionCount} of all parent topics together. */

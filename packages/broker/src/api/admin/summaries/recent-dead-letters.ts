@@ -5,7 +5,7 @@ import { type TopicRow } from '../../../state/tables/tables.js';
 export const RECENT_DEAD_LETTERS_MS = 600_000;
 
 /** Resolves to null if the message is deleted or unavailable. */
-type StoredAtMs = (topic: string, offset: number) => Promise<number | null>;
+type StoredAtMs = (topic: string, offset: number) => Promise<GroupMs | null>;
 
 /**
  * Finds the recent part of a dead-letter queue from the store times, so the result is the same for
@@ -14,7 +14,7 @@ type StoredAtMs = (topic: string, offset: number) => Promise<number | null>;
 export class RecentDeadLetters {
   readonly #storedAtMs: StoredAtMs;
   /** The last result, with the store time at that offset; -Infinity at the end of the queue. */
-  readonly #starts = new WeakMap<TopicRow, { readonly offset: number; readonly atMs: number }>();
+  readonly #starts = new WeakMap<TopicRow, { readonly offset: number; readonly atMs: GroupMs }>();
 
   constructor(storedAtMs: StoredAtMs) {
     this.#storedAtMs = storedAtMs;
