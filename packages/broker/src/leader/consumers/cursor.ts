@@ -124,7 +124,7 @@ export class TopicCursors {
   hasOmittedConsumers = false;
   /** Until this monotonic time, a consumer that got no cursor may hold an offset. */
   untrackedUntilMs = -Infinity;
-  /** The wall-clock time of the last change or first broadcast; -Infinity if it needs no record. */
+  /** The group time of the last change or first broadcast; -Infinity if it needs no record. */
   changedAtMs: GroupMs = -Infinity;
   /** Until this monotonic time, consumers of the previous leader may return with any offset. */
   awaitedUntilMs = -Infinity;

@@ -148,7 +148,6 @@ export class LeaseRenewer {
 interface Departure {
   /** The consumer groups that the client left; a null entry means all groups. */
   readonly groups: Set<string | null>;
-  /** On the wall clock. */
   readonly atMs: GroupMs;
 }
 

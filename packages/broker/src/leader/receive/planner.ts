@@ -94,7 +94,7 @@ export class Planner {
 
   /**
    * Scans the queues of the topic.
-   * @returns the selection for each queue that has work, or else the wall-clock time of the next
+   * @returns the selection for each queue that has work, or else the group time of the next
    *   scan
    */
   plan(scope: ScanScope, own: GroupQueues): readonly QueuePlan[] | GroupMs {
@@ -240,7 +240,7 @@ export class Planner {
 
   /**
    * A cheap check for an idle queue, which spares most full scans in a topic with many queues.
-   * @returns the wall-clock time at which a message may become visible again; null if the queue
+   * @returns the group time at which a message may become visible again; null if the queue
    *   must be scanned
    */
   #idleUntil(topic: TopicRow, group: GroupRow, lock: QueueLock): GroupMs | null {

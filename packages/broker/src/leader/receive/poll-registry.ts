@@ -31,7 +31,7 @@ export interface Poll {
   readonly settled?: boolean;
   /**
    * Tries to serve the poll now.
-   * @returns null if the poll is being served and no longer waits; otherwise the wall-clock time of
+   * @returns null if the poll is being served and no longer waits; otherwise the group time of
    *   the next attempt
    */
   attempt(): GroupMs | null;

@@ -208,7 +208,6 @@ export class QueueDivision {
 
 /**
  * Whether a consumer may still be processing a message of the queue.
- * @param nowMs wall-clock time
  */
 function isAnyOut(state: Delivery | undefined, nowMs: GroupMs): boolean {
   for (const { count } of state?.holdings(nowMs) ?? []) if (count > 0) return true;

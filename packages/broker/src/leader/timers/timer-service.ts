@@ -99,7 +99,7 @@ interface FiringBatch {
 
 /**
  * Stores and fires delayed messages. The leader keeps the timers that are due next in memory and
- * fires them, in batches, when the wall clock reaches their due time.
+ * fires them, in batches, when group time reaches their due time.
  *
  * Firing or recalling a timer claims it. The claim lasts until the log ends the timer, the proposal
  * is known to have failed, or leadership ends, so a timer ends only once.
@@ -486,7 +486,7 @@ export class TimerService {
     );
   }
 
-  /** The wall-clock time of the next firing or load; Infinity if only an event can cause work. */
+  /** The group time of the next firing or load; Infinity if only an event can cause work. */
   #nextCheckMs(): GroupMs {
     const dueMs = this.#hasInFlightCapacity() ? this.#window.nextDueMs : Infinity;
     return Math.min(dueMs, this.#hasLoadFailed ? Infinity : this.#window.nextLoadMs);

@@ -57,7 +57,7 @@ export interface DeliveryPlan {
   /** Up to `newMax` new messages may be delivered, starting at this offset. */
   readonly newFromOffset: number;
   readonly newMax: number;
-  /** The wall-clock time at which the plan may change; Infinity if only an event can change it. */
+  /** The group time at which the plan may change; Infinity if only an event can change it. */
   readonly recheckAtMs: GroupMs;
   /** New messages are held back because too many are unacknowledged. */
   readonly limited: boolean;
