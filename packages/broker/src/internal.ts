@@ -54,12 +54,7 @@ export { RecentSends } from './state/recent-sends.js';
 export { openBrokerState } from './state/recovery.js';
 export { stateSettings, type StateSettings } from './state/settings.js';
 export { type BrokerStateMachine } from './state/state-machine.js';
-export {
-  isNewer,
-  type MetadataRecord,
-  type MetadataTable,
-  type MetadataVersion,
-} from './state/tables/metadata-table.js';
+export { type MetadataTable } from './state/tables/metadata-table.js';
 export { type TimerSettings } from './leader/timers/settings.js';
 export { brokerSettings } from './config/settings.js';
 export { openApis } from './node/apis.js';
@@ -71,5 +66,4 @@ export { PEER_SERVICE } from './cluster/peers/peer-calls.js';
 export { MessageQueries } from './leader/query/message-queries.js';
 export { INTERNAL_CALLER } from '@raftmq/auth';
 export { RocketMqLink } from './cluster/nameservers/rocketmq-link.js';
-export { modeRecord } from './leader/metadata/request-modes.js';
 export { startGroupClock } from './state/start-clock.js';

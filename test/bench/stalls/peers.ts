@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { readdirSync, statSync } from 'node:fs';
 import { ClusterSecret } from '@raftmq/auth';
 import { assert } from '@raftmq/base';
-import { encodeClusterTopic } from '@raftmq/broker-store/schema';
+import { METADATA } from '@raftmq/broker-store/schema';
 import { PEER_SERVICE } from '@raftmq/broker/internal';
 import {
   clientLimits,
@@ -117,7 +117,7 @@ async function slaveOffsets(context: RowContext) {
 async function topicRecords(context: RowContext) {
   const records = listOf(10_000, (i) => {
     const topic = { name: `t-${i}`, type: 'NORMAL', queues: 8, permission: 6 } as const;
-    const value = encodeClusterTopic({ topic, brokerGroups: null });
+    const value = METADATA.encode('topic', { topic, brokerGroups: null });
     return { key: `topic/t-${i}`, version: { counter: i + 1, brokerGroup: 'other' }, value };
   });
   const checksums = Buffer.alloc(256 * 8);

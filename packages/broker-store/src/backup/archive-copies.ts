@@ -1,27 +1,26 @@
-import { checked, crc32, MqError } from '@raftmq/base';
+import { crc32, MqError } from '@raftmq/base';
 import { type ArchiveFileInfo, type ArchivePart } from '../archive/ports.js';
 import { readBlocks } from '../install/snapshot-file.js';
 import { encodeEnd, encodeHead, encodeRows } from '../install/state-blocks.js';
 import { type KvPair } from '../ports.js';
+import { ROWS } from '../schema/index.js';
+import { ROW_PREFIX } from '../state-store/kv-state-store.js';
 import { type BackupFile, type BackupStore } from './backup-store.js';
 import {
   archiveBytesOf,
   archiveDirectoryOf,
-  damaged,
+  decoded,
   type ArchiveCopy,
   type BackupManifest,
 } from './manifest.js';
-import { RowReader } from './row-reader.js';
-import { FILE_INFO } from '../archive/file-info.js';
 
-const FILE_ROW = 'r/archive-file/';
+const FILE_ROW = ROW_PREFIX + ROWS.prefix('archive-file');
 
 /** Decodes the rows of the catalog among the rows of a snapshot. */
 export function listedFiles(rows: readonly KvPair[], path: string): ArchiveFileInfo[] {
   return rows.filter(isFileRow).map(({ value }) => {
-    const row = new RowReader(value, path);
-    const file = { ...readUpToLocation(row), location: row.text() };
-    return checked(file, FILE_INFO, (problem) => damaged(path, `in the catalog, ${problem}`));
+    const { damagedObjects: _, ...file } = decoded(path, () => ROWS.decode('archive-file', value));
+    return file;
   });
 }
 
@@ -31,12 +30,9 @@ export async function* withLocations(
   relocate: (location: string) => string,
 ): AsyncGenerator<Buffer> {
   const relocated = ({ key, value }: KvPair): KvPair => {
-    const row = new RowReader(value, state.path);
-    readUpToLocation(row);
-    const head = value.subarray(0, row.readBytes);
-    const location = Buffer.from(relocate(row.text()));
-    const rest = value.subarray(row.readBytes);
-    return { key, value: Buffer.concat([head, varint(location.length), location, rest]) };
+    const file = decoded(state.path, () => ROWS.decode('archive-file', value));
+    const location = relocate(file.location);
+    return { key, value: ROWS.encode('archive-file', { ...file, location }) };
   };
   for await (const block of readBlocks(state))
     if (block.kind === 'head') yield encodeHead(block.head);
@@ -44,26 +40,8 @@ export async function* withLocations(
     else yield encodeRows(block.rows.map((row) => (isFileRow(row) ? relocated(row) : row)));
 }
 
-function varint(value: number): Buffer {
-  if (value < 0x80) return Buffer.of(value);
-  return Buffer.concat([Buffer.of(0x80 | (value & 0x7f)), varint(value >>> 7)]);
-}
-
 function isFileRow({ key }: KvPair): boolean {
   return key.toString('latin1', 0, FILE_ROW.length) === FILE_ROW;
-}
-
-function readUpToLocation(row: RowReader): Omit<ArchiveFileInfo, 'location'> {
-  return {
-    name: row.text(),
-    fromPosition: row.next(),
-    endPosition: row.next(),
-    fromMs: row.next(),
-    throughMs: row.next(),
-    data: { sizeBytes: row.next(), checksum: row.next() },
-    index: { sizeBytes: row.next(), checksum: row.next() },
-    hasLoss: row.next() === 1,
-  };
 }
 
 export interface ArchiveSource {

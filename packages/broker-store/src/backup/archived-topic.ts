@@ -56,7 +56,7 @@ type Progress = (readBytes: number) => void;
 
 export class ArchivedTopic implements TopicSource {
   readonly queues = new Map<number, QueueRow>();
-  readonly limits = null;
+  readonly attributes = null;
   readonly clockCorrections = null;
   readonly brokerGroups = [];
   readonly wasReassigned = false;

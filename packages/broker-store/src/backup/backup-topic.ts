@@ -6,13 +6,30 @@ import {
   storedQueueId,
   storedQueueOffset,
   storedTopic,
-  topicTypes,
   ClockCorrections,
+  type TopicAttributes,
+  topicAttributes,
 } from '@raftmq/protocol';
 import { isTombstone, type Entry } from '@raftmq/raft';
 import { type ArchivedQueue } from '../archive/ports.js';
 import { scanInSteps } from '../commitlog/scan.js';
 import { readBlocks } from '../install/snapshot-file.js';
+import {
+  COLD_ROWS,
+  endingDeletion,
+  isDecodable,
+  lastDeletionOf,
+  METADATA,
+  type MetadataRecord,
+  type MetadataValue,
+  openRow,
+  queueIdOf,
+  readDeliveryHead,
+  ROWS,
+  type StoredTopic,
+  timerOfKey,
+} from '../schema/index.js';
+import { COLD_PREFIX, ROW_PREFIX } from '../state-store/kv-state-store.js';
 import { AcceptedLosses } from './accepted-losses.js';
 import { archivedRecords } from './archived-records.js';
 import { type BackupStore } from './backup-store.js';
@@ -20,13 +37,13 @@ import { type BackupSegment } from './check-backup.js';
 import {
   backupBytesOf,
   damaged,
+  decoded,
   openPart,
   stateFileOf,
   type ArchiveCopy,
   type BackupManifest,
 } from './manifest.js';
 import { type Records } from './position-merge.js';
-import { RowReader } from './row-reader.js';
 import {
   isMessageOf,
   messagesOf,
@@ -35,10 +52,6 @@ import {
   type TopicSource,
   type Unfinished,
 } from './topic-source.js';
-
-const TIMER_PREFIX = 'c/timer/';
-/** The value of a `broker-state/<broker group>` record after a decommission. */
-const HAS_LEFT = 2;
 
 /** Reads one topic from a broker group's backup. Yields stored records, a few MiB at a time. */
 export class BackupTopic implements TopicSource {
@@ -53,17 +66,14 @@ export class BackupTopic implements TopicSource {
   readonly #stateFile: string;
   readonly #name: string;
   /** The rows of this topic, and of all retry and dead-letter topics. */
-  readonly #topics = new Map<string, TopicRow>();
+  readonly #topics = new Map<string, StoredTopic>();
   readonly #queues = new Map<string, Map<number, QueueRow>>();
   /** By `retry topic/queue id`: the offset below which the group has consumed every retry. */
   readonly #consumed = new Map<string, number>();
   readonly #brokerGroups = new Set<string>();
   readonly #leftGroups = new Set<string>();
-  /** The broker groups that have the topic's queues; empty means all. */
-  #topicGroups: readonly string[] = [];
-  #limitsRecord: MetadataRecord | null = null;
-  /** Of the last topic with this name. */
-  #deletion: Version | null = null;
+  /** The metadata records of the topic itself, by key. */
+  readonly #records = new Map<string, MetadataRecord>();
   /** Of the last complete pass of {@link stored}. */
   #losses: AcceptedLosses | null = null;
 
@@ -98,8 +108,8 @@ export class BackupTopic implements TopicSource {
     progress: (readBytes: number) => void,
   ): Promise<BackupTopic | null> {
     const topic = new BackupTopic(store, directory, manifest, segments, name);
-    for await (const block of topic.#rows('r/'))
-      for (const { key, value } of block) topic.#load(key.split('/').slice(1), value);
+    for await (const block of topic.#rows(ROW_PREFIX))
+      decoded(topic.#stateFile, () => block.forEach(({ key, value }) => topic.#load(key, value)));
     if (!topic.#topics.has(name)) return null;
     // An invalid message must not leave a topic that is half restored.
     for await (const _ of topic.stored(progress));
@@ -108,20 +118,25 @@ export class BackupTopic implements TopicSource {
   }
 
   get row(): TopicRow {
-    return this.#topics.get(this.#name)!;
+    const { epoch, config, queueChanges } = this.#topics.get(this.#name)!;
+    const { type, queues, permission } = config;
+    const before = queueChanges.list.map(({ ends }) => ends.length);
+    const kept = queueChanges.list.map((change) => change.kept);
+    const queueCounts = [...new Set([...before, ...kept, queues])];
+    return { epoch, type, queues, permission, queueCounts };
   }
 
-  /** Ignores the limits of a deleted topic with the same name, as the broker does. */
-  get limits(): TopicSource['limits'] {
-    const { value = null, version = null } = this.#limitsRecord ?? {};
-    const isCurrent = value !== null && isNewer(version!, this.#deletion);
-    const row = isCurrent ? new RowReader(value, this.#stateFile, null) : null;
-    return { retentionMs: row?.next() ?? 0, retentionBytes: row?.next() ?? 0 };
+  get attributes(): TopicAttributes {
+    return topicAttributes.pick({
+      ...this.#topics.get(this.#name)!.config,
+      ...this.#current('retention'),
+      ...this.#current('options/topic'),
+    });
   }
 
   get brokerGroups(): readonly string[] {
-    const isListed = (name: string): boolean =>
-      this.#topicGroups.length === 0 || this.#topicGroups.includes(name);
+    const listed = this.#current('topic')?.brokerGroups;
+    const isListed = (name: string): boolean => listed?.includes(name) !== false;
     return [...this.#brokerGroups].filter((name) => isListed(name) && !this.#leftGroups.has(name));
   }
 
@@ -146,7 +161,7 @@ export class BackupTopic implements TopicSource {
 
   async *delayed(): AsyncGenerator<readonly { dueMs: number; record: Buffer }[], void> {
     const isOwn = (topic: string): boolean => topic === this.#name;
-    for await (const block of this.#rows(TIMER_PREFIX))
+    for await (const block of this.#rows(COLD_PREFIX, COLD_ROWS.prefix('timer')))
       yield block
         .filter(
           ({ value }) => isMessageOf(value, this.#stateFile, isOwn) && this.#isLiveTimer(value),
@@ -155,7 +170,7 @@ export class BackupTopic implements TopicSource {
   }
 
   #dueMsOf(key: string): number {
-    const dueMs = parseInt(key.slice(TIMER_PREFIX.length), 16);
+    const { dueMs } = timerOfKey(key);
     if (Number.isSafeInteger(dueMs) && dueMs >= 0) return dueMs;
     throw damaged(this.#stateFile, 'a delayed message has an invalid delivery time');
   }
@@ -174,9 +189,9 @@ export class BackupTopic implements TopicSource {
       counts.set(group, (counts.get(group) ?? 0) + 1);
     };
     let openTransactions = 0;
-    for await (const block of this.#rows('c/half/'))
+    for await (const block of this.#rows(COLD_PREFIX, COLD_ROWS.prefix('half')))
       openTransactions += block.filter(({ value }) => storedTopic(value) === this.#name).length;
-    for await (const block of this.#rows(TIMER_PREFIX))
+    for await (const block of this.#rows(COLD_PREFIX, COLD_ROWS.prefix('timer')))
       for (const { value } of block)
         if (isMessageOf(value, this.#stateFile, isOther) && this.#isLiveTimer(value)) count(value);
     if ([...this.#queues.keys()].some(isOther))
@@ -188,43 +203,48 @@ export class BackupTopic implements TopicSource {
     return { openTransactions, retries, deadLetters };
   }
 
-  #load([table, ...names]: readonly string[], row: Buffer): void {
-    if (table === 'shared' && names[0] === 'clock') return this.#loadClock(this.#open(row));
-    if (table === 'metadata') return this.#loadMetadata(names, row);
-    const [topic = '', queueId] = table === 'delivery' ? names.slice(1) : names;
-    if (topic !== this.#name && groupOfGroupTopic(topic) === null) return;
-    if (table === 'topic') this.#topics.set(topic, decodeTopicRow(this.#open(row)));
-    else if (table === 'delivery' && topic === retryTopic(names[0]!))
-      this.#consumed.set(`${topic}/${queueId}`, decodeConsumedOffset(this.#open(row)));
-    else if (table === 'queue') {
-      if (!/^\d{1,9}$/.test(queueId ?? ''))
-        this.#open(row).invalid(`topic ${topic} has a queue without an ID`);
+  #load(key: string, bytes: Buffer): void {
+    const row = ROWS.parse(key);
+    const isWanted = (topic: string): boolean =>
+      topic === this.#name || groupOfGroupTopic(topic) !== null;
+    if (row?.kind === 'shared/clock') this.clockCorrections = ROWS.decode(row.kind, bytes);
+    else if (row?.kind === 'metadata') this.#loadRecord(ROWS.decode(row.kind, bytes, key).record);
+    else if (row?.kind === 'topic' && isWanted(row.path[0]))
+      this.#topics.set(row.path[0], ROWS.decode(row.kind, bytes, key));
+    else if (row?.kind === 'queue' && isWanted(row.path[0])) {
+      const [topic, queueId] = row.path;
       const queues = this.#queues.get(topic) ?? new Map<number, QueueRow>();
-      this.#queues.set(topic, queues.set(Number(queueId), decodeQueueRow(this.#open(row))));
+      this.#queues.set(topic, queues.set(queueIdOf(queueId), ROWS.decode(row.kind, bytes, key)));
+    } else if (row?.kind === 'delivery' && row.path[1] === retryTopic(row.path[0])) {
+      // While concurrent deliveries are in flight, no retry counts as consumed.
+      const { offset, leaseCount } = readDeliveryHead(openRow(bytes, key));
+      this.#consumed.set(`${row.path[1]}/${row.path[2]}`, leaseCount === 0 ? offset : 0);
     }
   }
 
-  #loadClock(row: RowReader): void {
-    for (let left = row.count(); left > 0; left--) {
-      const [groupMs = 0, wallMs = 0, index = 0] = row.list(3);
-      this.clockCorrections = this.clockCorrections.with({ groupMs, wallMs, index });
+  #loadRecord(record: MetadataRecord): void {
+    const { key, value } = record;
+    const { kind, path: [name = ''] = [] } = METADATA.parse(key) ?? {};
+    if (kind === undefined) return;
+    if (name === this.#name) {
+      if (value !== null && !isDecodable(key, value)) throw new Error(`record ${key} is invalid`);
+      this.#records.set(key, record);
     }
-  }
-
-  #loadMetadata([kind, name = '']: readonly string[], row: Buffer): void {
     this.wasReassigned ||= kind === 'fences' && name === this.#name;
-    const record = decodeMetadataRow(this.#open(row));
-    if (kind === 'retention' && name === this.#name) this.#limitsRecord = record;
-    if (kind === 'topic' && name === this.#name) this.#deletion = record.deletion;
-    if (record.value === null) return;
-    const value = new RowReader(record.value, this.#stateFile, null);
+    if (value === null) return;
     if (kind === 'broker') this.#brokerGroups.add(name);
-    else if (kind === 'broker-state' && value.next() === HAS_LEFT) this.#leftGroups.add(name);
-    else if (kind === 'topic' && name === this.#name) this.#topicGroups = decodeTopicGroups(value);
+    if (kind === 'broker-state' && METADATA.decode(kind, value) === 'left')
+      this.#leftGroups.add(name);
   }
 
-  #open(row: Buffer): RowReader {
-    return new RowReader(row, this.#stateFile);
+  /** The value of one of the topic's records, unless it is that of a deleted topic with this name. */
+  #current<Kind extends 'topic' | 'retention' | 'options/topic'>(
+    kind: Kind,
+  ): MetadataValue<Kind> | null {
+    const record = this.#records.get(METADATA.prefix(kind) + this.#name);
+    if (record === undefined || record.value === null) return null;
+    const deletion = endingDeletion(record, (key) => lastDeletionOf(this.#records.get(key)));
+    return deletion === null ? METADATA.decode(kind, record.value) : null;
   }
 
   /** The queue offset field of a timer holds the epoch of its topic. */
@@ -288,84 +308,21 @@ export class BackupTopic implements TopicSource {
     }
   }
 
-  async *#rows(prefix: string): AsyncGenerator<readonly { key: string; value: Buffer }[], void> {
+  /** The rows of one key space whose keys start with `prefix`. */
+  async *#rows(
+    space: string,
+    prefix = '',
+  ): AsyncGenerator<readonly { key: string; value: Buffer }[], void> {
     const file = await openPart(this.#store, this.#stateFile);
     try {
       for await (const block of readBlocks(file))
         if (block.kind === 'rows')
           yield block.rows
             .map(({ key, value }) => ({ key: key.toString(), value }))
-            .filter(({ key }) => key.startsWith(prefix));
+            .filter(({ key }) => key.startsWith(space + prefix))
+            .map(({ key, value }) => ({ key: key.slice(space.length), value }));
     } finally {
       await file.close();
     }
   }
-}
-
-/** A bit of the type's byte: the minimum of read queues follows the permission. */
-const HAS_READ_QUEUES = 0x40;
-
-function decodeTopicRow(row: RowReader): TopicRow {
-  const epoch = row.next();
-  row.text();
-  const bits = row.next();
-  const type = topicTypes[bits & ~HAS_READ_QUEUES] ?? row.unsupported();
-  const queues = row.next();
-  const permission = row.next();
-  if ((bits & HAS_READ_QUEUES) !== 0) row.next();
-  row.list(2 * row.count());
-  const before = Array.from({ length: row.count() }, () => row.list(row.count()).length);
-  const kept = row.list(before.length).filter((count) => count > 0);
-  return {
-    epoch,
-    type,
-    queues,
-    permission,
-    queueCounts: [...new Set([...before, ...kept, queues])],
-  };
-}
-
-interface Version {
-  readonly counter: number;
-  readonly brokerGroup: string;
-}
-
-interface MetadataRecord {
-  readonly version: Version;
-  readonly deletion: Version | null;
-  /** null if the record is a deletion. */
-  readonly value: Buffer | null;
-}
-
-function decodeMetadataRow(row: RowReader): MetadataRecord {
-  const version = (): Version => ({ counter: row.next(), brokerGroup: row.text() });
-  row.list(2);
-  row.text();
-  return {
-    version: version(),
-    deletion: row.next() === 1 ? version() : null,
-    value: row.next() === 1 ? row.bytes() : null,
-  };
-}
-
-function isNewer(a: Version, b: Version | null): boolean {
-  if (b === null) return true;
-  return a.counter === b.counter ? a.brokerGroup > b.brokerGroup : a.counter > b.counter;
-}
-
-function decodeTopicGroups(value: RowReader): string[] {
-  value.text();
-  value.list(3);
-  return Array.from({ length: value.count() }, () => value.text());
-}
-
-function decodeQueueRow(row: RowReader): QueueRow {
-  const [endOffset = 0, , , startOffset = 0] = row.list(4);
-  return { startOffset, endOffset };
-}
-
-/** While concurrent deliveries are in flight, no retry counts as consumed. */
-function decodeConsumedOffset(row: RowReader): number {
-  const [isOrdered, , offset = 0, leases] = row.list(4);
-  return isOrdered === 1 || leases === 0 ? offset : 0;
 }

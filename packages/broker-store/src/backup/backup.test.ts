@@ -69,6 +69,8 @@ function fileRow(name: string, number: number, location: string): { key: Buffer;
     0,
     location.length,
     ...Buffer.from(location),
+    // Neither object is damaged.
+    ...[0, 0],
   ];
   const value = Buffer.from([1, name.length, ...Buffer.from(name), ...fields].flatMap(varint));
   return { key: Buffer.from(`r/archive-file/${name}`), value };

@@ -5,6 +5,7 @@ import {
   isStoredMessage,
   storedSizeBytes,
   storedTopic,
+  type TopicAttributes,
   type TopicType,
   type ClockCorrections,
 } from '@raftmq/protocol';
@@ -14,7 +15,7 @@ import { RECORD_BYTES_MIN } from '../archive/layout.js';
 import { damaged, decoded } from './manifest.js';
 import { type Records } from './position-merge.js';
 
-/** The fields of a `topic/<name>` row (`docs/internals/formats/commands.md`) that a restore needs. */
+/** The fields of a topic's row that a restore needs. */
 export interface TopicRow {
   /** Index of the entry that created the topic. Earlier messages belong to a deleted namesake. */
   readonly epoch: number;
@@ -48,8 +49,8 @@ export interface TopicSource {
   readonly row: TopicRow;
   /** The queues that have had messages, by ID. */
   readonly queues: ReadonlyMap<number, QueueRow>;
-  /** The retention limits; 0 means that the broker's settings apply. null if they are unknown. */
-  readonly limits: { readonly retentionMs: number; readonly retentionBytes: number } | null;
+  /** null if they are unknown. */
+  readonly attributes: TopicAttributes | null;
   /** For the times in its records and timers, which are group time. null if they are unknown. */
   readonly clockCorrections: ClockCorrections | null;
   /** The broker groups that had queues of the topic, as far as they are known. */

@@ -1,12 +1,14 @@
 import { checkFormatVersion, FORMAT_VERSION_UNSET, type Disk, type DiskFile } from '@raftmq/base';
 import { segmentFileName } from '../commitlog/segment-head.js';
 import { IDENTITY_FILE_NAME, storedIdentity } from '../identity.js';
+import { ROWS } from '../schema/index.js';
+import { ROW_PREFIX } from '../state-store/kv-state-store.js';
 import { readBlocks } from './snapshot-file.js';
 
 type Readable = Pick<DiskFile, 'read' | 'path' | 'sizeBytes'>;
 
 /** The row whose first byte is the format version. Only a state without any data lacks it. */
-const VERSION_ROW = Buffer.from('r/shared/values');
+const VERSION_ROW = Buffer.from(ROW_PREFIX + ROWS.key('shared/values'));
 /** The command `set-format 11`. */
 const FIRST_SET_FORMAT = Buffer.from('0000000a524d513f010b', 'hex');
 /** Only metadata precedes that command in the log of a new broker group. */

@@ -53,8 +53,18 @@ export class BinaryWriter {
 
   bytes(value: Buffer): void {
     this.varint(value.length);
+    this.rest(value);
+  }
+
+  /** Writes the last field of a value, which needs no length. */
+  rest(value: Buffer): void {
     this.#reserve(value.length);
     this.#size += value.copy(this.#bytes, this.#size);
+  }
+
+  /** The number of bytes written so far. */
+  get sizeBytes(): number {
+    return this.#size;
   }
 
   /** What was written; the writer must not be used afterwards. */

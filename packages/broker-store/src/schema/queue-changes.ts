@@ -1,5 +1,5 @@
 import { type BinaryReader, type BinaryWriter } from './binary.js';
-import { type TopicConfig } from './config-codec.js';
+import { type TopicConfig } from './definition-codecs.js';
 
 /** The limit on remembered changes. Beyond it, FIFO groups no longer wait for the oldest change. */
 const CHANGES_MAX = 64;

@@ -31,8 +31,8 @@ const FORMAT_VERSION = 1;
 const IN_JOURNAL_VERSION = 2;
 const META_KEY = Buffer.from('meta');
 const META_SIZE_BYTES = 9;
-const ROW_PREFIX = 'r/';
-const COLD_PREFIX = 'c/';
+export const ROW_PREFIX = 'r/';
+export const COLD_PREFIX = 'c/';
 /**
  * Rows per batch. The binding blocks the event loop for microseconds per row, and large batches use
  * much memory.

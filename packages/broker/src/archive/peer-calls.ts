@@ -1,7 +1,12 @@
 /* Both sides of the calls with which replicas copy archive files. */
 
 import { type ArchiveFileInfo } from '@raftmq/broker-store';
-import { BinaryReader, BinaryWriter } from '@raftmq/broker-store/schema';
+import {
+  BinaryReader,
+  BinaryWriter,
+  readFileInfo,
+  writeFileInfo,
+} from '@raftmq/broker-store/schema';
 import { type peerProto, type UnaryHandlers } from '@raftmq/rpc';
 import { type PeerCalls } from '../cluster/peers/peer-calls.js';
 import {
@@ -10,7 +15,6 @@ import {
   type ObjectHealthOptions,
   type ObjectState,
 } from './bucket/object-health.js';
-import { readFileInfo, writeFileInfo } from '../state/tables/archive-table.js';
 import { type ArchiveLoss } from './archive-loss.js';
 import { type ArchiveSync } from './archive-sync.js';
 import { type ArchivePeers } from './fetch/options.js';

@@ -8,11 +8,11 @@ import { brokerSettings } from './settings.js';
 function follow(records: Map<string, Buffer>) {
   const live = new LiveSettings(defaultsOf(brokerSettings), silentLogger);
   let notify: (name: string) => void = () => undefined;
-  const table: Pick<MetadataTable, 'value' | 'watchKind'> = {
-    value: (key) => records.get(key) ?? null,
-    watchKind: (_, changed) => void (notify = changed),
+  const table = {
+    get: (kind: string, name: string) => records.get(`${kind}/${name}`)?.toString() ?? null,
+    watchKind: (_: string, changed: typeof notify) => void (notify = changed),
   };
-  live.follow(table as MetadataTable);
+  live.follow(table as unknown as MetadataTable);
   return { live, notify };
 }
 

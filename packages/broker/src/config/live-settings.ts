@@ -1,4 +1,5 @@
 import { errorText, Listeners, type Logger, MqError, nearest } from '@raftmq/base';
+import { type MetadataEntry, metadataEntry } from '@raftmq/broker-store/schema';
 import { type adminProto } from '@raftmq/rpc';
 import { type MetadataTable } from '../state/tables/metadata-table.js';
 import { type BrokerSettings, brokerSettings } from './settings.js';
@@ -48,7 +49,7 @@ export class LiveSettings {
   follow(table: MetadataTable): void {
     const take = (name: string): void => {
       try {
-        this.#take(name, table.value(recordKey(name))?.toString() ?? '');
+        this.#take(name, table.get('setting', name) ?? '');
       } catch (error) {
         this.#logger.warn(
           { error: errorText(error) },
@@ -66,7 +67,7 @@ export class LiveSettings {
    * @returns the key and value of the metadata record
    * @throws MqError BAD_REQUEST
    */
-  recordOf(name: string, text: string): [key: string, value: Buffer | null] {
+  recordOf(name: string, text: string): MetadataEntry {
     const value = this.#parse(name, text);
     const { diskWarnPercent, diskRefusePercent }: BrokerSettings = {
       ...this.current,
@@ -77,7 +78,7 @@ export class LiveSettings {
         'BAD_REQUEST',
         `diskWarnPercent (${diskWarnPercent}) must not be above diskRefusePercent (${diskRefusePercent}); change the other one first`,
       );
-    return [recordKey(name), text === '' ? null : Buffer.from(String(value))];
+    return metadataEntry('setting', [name], text === '' ? null : String(value));
   }
 
   /**
@@ -86,14 +87,14 @@ export class LiveSettings {
    * @returns null if there is nothing to change
    * @throws MqError BAD_REQUEST
    */
-  recordFromOneBroker(name: string, text: string): [key: string, value: Buffer | null] | null {
+  recordFromOneBroker(name: string, text: string): MetadataEntry | null {
     const record = this.recordOf(name, text);
     const value = this.#parse(name, text);
     const { current } = this;
     if (name === 'retentionMs' && Number(value) >= current.retentionMs) {
       // Without a value for the whole cluster, another broker may have a longer retention.
       if (this.isClusterWide(name)) return record;
-      return [record[0], Buffer.from(AT_LEAST + String(value))];
+      return metadataEntry('setting', [name], AT_LEAST + String(value));
     }
     const canDelete =
       ['retentionMs', 'retentionBytes', 'diskRetention'].includes(name) ||
@@ -161,8 +162,4 @@ export class LiveSettings {
       throw new MqError('BAD_REQUEST', `setting ${name} ${(error as Error).message}`);
     }
   }
-}
-
-function recordKey(name: string): string {
-  return `setting/${name}`;
 }

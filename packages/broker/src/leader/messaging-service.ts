@@ -461,6 +461,7 @@ function openMetadata({ options, shared, polls }: Core, { cursors }: Groups) {
   const cluster = new ClusterMetadata(shared);
   const names = new TopicsAndGroups({
     ...shared,
+    cluster,
     nameserverMaxTopics: options.nameserverMaxTopics ?? (() => Infinity),
     routesUpdated: options.routesUpdated ?? (() => Promise.resolve()),
     metadataRefusal: options.metadataRefusal ?? (() => null),
@@ -474,8 +475,7 @@ function openMetadata({ options, shared, polls }: Core, { cursors }: Groups) {
     isOrderly: (group, topic) => shared.consumerTable.isOrderly(group, topic),
   });
   for (const kind of PLACEMENT_RECORD_KINDS)
-    shared.tables.metadata.watchKind(kind, (key) => {
-      const name = key.split('/')[0]!;
+    shared.tables.metadata.watchKind(kind, (...[name]) => {
       shared.placement.changed(kind, name);
       fences.changed(kind, name);
     });

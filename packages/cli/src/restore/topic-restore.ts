@@ -9,7 +9,7 @@ import { createHash } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import { MqError, type WallMs } from '@raftmq/base';
 import { type AdminClient, type TopicInfo, type TopicRetention } from '@raftmq/client';
-import { storedQueueOffset, WRITABLE } from '@raftmq/protocol';
+import { storedQueueOffset, topicLimits, WRITABLE } from '@raftmq/protocol';
 import { ByteProgress } from '../backup-folder.js';
 import { each } from '../copy/each.js';
 import { isTransient, TopicCopy } from '../copy/topic-copy.js';
@@ -104,7 +104,7 @@ export class TopicRestore {
     });
     if (isUnmarked) await admin.topics.createOrUpdate(this.config);
     // A long copy must not expire, and a size limit would delete messages before the comparison.
-    const retentionMs = parts[0]!.topic.limits?.retentionMs ?? 0;
+    const retentionMs = parts[0]!.topic.attributes?.retentionMs ?? 0;
     if (retentionMs > 0) await admin.topics.setRetention(name, { retentionMs, retentionBytes: 0 });
     this.#copy = null;
   }
@@ -146,7 +146,8 @@ export class TopicRestore {
    */
   async restoreLimits(): Promise<TopicRetention | null> {
     const { admin, name, parts } = this.#options;
-    const { limits } = parts[0]!.topic;
+    const { attributes } = parts[0]!.topic;
+    const limits = attributes && topicLimits.pick(attributes);
     if (limits === null || limits.retentionBytes === 0) return limits;
     // The size limit applies to each broker group, and their number may have changed.
     const targetCount = (await admin.topics.describe(name)).length;

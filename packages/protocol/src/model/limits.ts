@@ -154,3 +154,6 @@ export const brokerDefaults = {
   inboundFrameSizeBytesMax: 130 * MIB,
   queuesPerTopic: 8,
 } as const;
+
+/** The limit on the queues of a topic in one broker group. */
+export const TOPIC_QUEUES_MAX = 1_024;

@@ -2,31 +2,31 @@ import { isDeepStrictEqual } from 'node:util';
 import { onCluster, SUPER_USER } from '@raftmq/auth';
 import { MqError, tryParseHostPort } from '@raftmq/base';
 import {
+  METADATA,
+  type MetadataEntry,
+  metadataEntry,
+  VALUE_BYTES_MAX,
+} from '@raftmq/broker-store/schema';
+import {
   checkGroupName,
   checkTopicName,
   isLeased,
   MIGRATION_ORDERS,
   MIGRATION_PHASES,
+  type TopicMigration,
 } from '@raftmq/protocol';
 import { type adminProto } from '@raftmq/rpc';
 import {
-  CLUSTER_MIGRATION_KEY,
   clusterMigration,
-  MIGRATION_KIND,
-  MIGRATION_LEASE_KEY,
   migrationLease,
   topicMigration,
-  topicMigrationKey,
   topicMigrations,
 } from '../../leader/metadata/migration-records.js';
-import { newRecord } from '../../leader/placement/placement-records.js';
-import { VALUE_BYTES_MAX } from '../../state/tables/metadata-table.js';
+import { newRecord } from '../../state/tables/metadata-table.js';
 import { type AdminServices, operations } from './operation.js';
 
 const NAMESERVERS_MAX = 16;
 const RECORDS_PER_ENTRY = 64;
-
-type Change = readonly [key: string, value: Buffer | null];
 
 /** The progress of a migration from a running Apache RocketMQ cluster. */
 export const MIGRATION_OPERATIONS = operations({
@@ -55,11 +55,11 @@ export const MIGRATION_OPERATIONS = operations({
     }),
     handle: async (services, request) => {
       if (!request.end) return store(services, changesOf(services, request));
-      const keys = [...services.messaging.cluster.table.records(MIGRATION_KIND)]
-        .filter(({ key, value }) => value !== null && key !== CLUSTER_MIGRATION_KEY)
-        .map(({ key }) => key);
+      const { table } = services.messaging.cluster;
+      const rows = [...table.current('migration/topic'), ...table.current('migration/lease')];
+      const keys = rows.map(({ record }) => record.key);
       // The cluster's record is last, so that an interrupted call can be repeated.
-      keys.push(CLUSTER_MIGRATION_KEY);
+      keys.push(METADATA.key('migration/cluster'));
       while (keys.length > 0)
         await store(
           services,
@@ -73,18 +73,20 @@ export const MIGRATION_OPERATIONS = operations({
 function changesOf(
   { messaging: { cluster: metadata }, clock }: AdminServices,
   { cluster, topics, lease }: adminProto.PutMigrationRequest,
-): Change[] {
+): MetadataEntry[] {
   const { table } = metadata;
   if (topics.length > RECORDS_PER_ENTRY)
     throw invalid(`a request may change at most ${RECORDS_PER_ENTRY} topics`);
   if ((!lease || topics.length > 0) && (cluster ?? clusterMigration(table)) === null)
     throw new MqError('PRECONDITION_FAILED', 'there is no migration; run "raftmq migrate join"');
-  const changes: Change[] = [];
+  const changes: MetadataEntry[] = [];
   const changedAtMs = Math.round(clock.wallMs());
   if (lease) {
     const stored = migrationLease(table);
     if (isNext('the lease', stored, { ...lease, changedAtMs: stored?.changedAtMs }))
-      changes.push([MIGRATION_LEASE_KEY, encode('the lease', { ...lease, changedAtMs })]);
+      changes.push(
+        limited('the lease', metadataEntry('migration/lease', [], { ...lease, changedAtMs })),
+      );
   }
   if (cluster) {
     const { nameservers } = cluster;
@@ -93,7 +95,7 @@ function changesOf(
     if (nameservers.some((address) => tryParseHostPort(address) === null))
       throw invalid('give each NameServer as host:port');
     if (isNext('the migration', clusterMigration(table), cluster))
-      changes.push([CLUSTER_MIGRATION_KEY, encode('the migration', cluster)]);
+      changes.push(limited('the migration', metadataEntry('migration/cluster', [], cluster)));
   }
   for (const topic of topics) {
     const { name, phase, order, heldGroups } = topic;
@@ -107,7 +109,8 @@ function changesOf(
     const subject = `the migration of topic ${name}`;
     const stored = topicMigration(table, name);
     if (!isNext(subject, stored, { ...topic, changedAtMs: stored?.changedAtMs })) continue;
-    changes.push([topicMigrationKey(name), encode(subject, { ...topic, changedAtMs })]);
+    const value = { ...topic, changedAtMs } as TopicMigration;
+    changes.push(limited(subject, metadataEntry('migration/topic', [name], value)));
   }
   return changes;
 }
@@ -123,16 +126,15 @@ function isNext<T extends { readonly revision: number }>(
   throw conflict(subject);
 }
 
-function encode(subject: string, record: object): Buffer {
-  const value = Buffer.from(JSON.stringify(record));
-  if (value.length <= VALUE_BYTES_MAX) return value;
+function limited(subject: string, entry: MetadataEntry): MetadataEntry {
+  if (entry[1]!.length <= VALUE_BYTES_MAX) return entry;
   throw invalid(`${subject} needs more than ${VALUE_BYTES_MAX} bytes; it lists too many names`);
 }
 
 /** Writes the records in one entry, and passes them to the other broker groups. */
 async function store(
   { messaging, users }: AdminServices,
-  changes: readonly Change[],
+  changes: readonly MetadataEntry[],
 ): Promise<void> {
   const { table } = messaging.cluster;
   if (changes.length === 0) return;

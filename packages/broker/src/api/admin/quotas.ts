@@ -1,8 +1,8 @@
 import { onCluster } from '@raftmq/auth';
 import { MqError } from '@raftmq/base';
+import { type QuotaLimits } from '@raftmq/broker-store/schema';
 import { checkQuotaLimit, checkQuotaName, QUOTA_KINDS, type QuotaKind } from '@raftmq/protocol';
 import { type adminProto } from '@raftmq/rpc';
-import { type Limits } from '../quota/quota-records.js';
 import { operations } from './operation.js';
 
 /** Also bounds the label values of the metric of refusals. */
@@ -66,7 +66,7 @@ export const QUOTA_OPERATIONS = operations({
 });
 
 /** @returns the new limits; undefined for those to remove */
-function changesOf(kind: QuotaKind, { limits, remove }: adminProto.PutQuotaRequest): Limits {
+function changesOf(kind: QuotaKind, { limits, remove }: adminProto.PutQuotaRequest): QuotaLimits {
   if (limits.length + remove.length === 0)
     throw new MqError('BAD_REQUEST', 'the request changes no limit; give at least one');
   return Object.fromEntries([
@@ -75,5 +75,5 @@ function changesOf(kind: QuotaKind, { limits, remove }: adminProto.PutQuotaReque
       const max = given === UNLIMITED ? Infinity : given;
       return [checkQuotaLimit(kind, name, max), max];
     }),
-  ]) as Limits;
+  ]) as QuotaLimits;
 }

@@ -1,10 +1,9 @@
 import { expect, it } from '@jest/globals';
-import { drainedKey } from '../../leader/placement/placement-records.js';
 import { drainEffects, drainFindings } from './drain.js';
 
 /** The services of `broker-a`, which is drained, and shares the topic `orders` with `broker-b`. */
 function servicesWith(cluster: () => Promise<unknown>): Parameters<typeof drainEffects>[0] {
-  const value = (key: string) => (key === drainedKey('broker-a') ? Buffer.of(1) : undefined);
+  const get = (kind: string, name: string) => kind === 'drained' && name === 'broker-a';
   const metadata = {
     brokerGroups: () => [{ name: 'broker-a' }, { name: 'broker-b' }],
     brokerGroupState: () => 'active',
@@ -12,7 +11,7 @@ function servicesWith(cluster: () => Promise<unknown>): Parameters<typeof drainE
     topics: () => [{ name: 'orders', permission: 6, type: 'NORMAL' }],
     clusterTopic: () => undefined,
   };
-  const table = { brokerGroup: 'broker-a', value };
+  const table = { brokerGroup: 'broker-a', get };
   return { messaging: { metadata, cluster: { table } }, nameservers: { cluster } } as never;
 }
 

@@ -6,11 +6,12 @@
  */
 
 import { MqError } from '@raftmq/base';
+import { type MetadataEntry, metadataEntry } from '@raftmq/broker-store/schema';
 import { finding, isGroupTopic, isSystemTopic, type HealthFinding } from '@raftmq/protocol';
 import { WRITABLE } from '../../messaging.js';
 import { type MetadataTable } from '../../state/tables/metadata-table.js';
 import { type MessagingService } from '../../leader/messaging-service.js';
-import { drainedKey, isDrainedIn, ignoresDrain } from '../../leader/placement/placement-records.js';
+import { isDrainedIn, ignoresDrain } from '../../leader/placement/placement-records.js';
 import { type ApiServices } from './services.js';
 
 const TOPICS_NAMED_MAX = 10;
@@ -64,14 +65,14 @@ export async function drainEffects(
 export function drainRecord(
   { cluster: { table }, metadata }: MessagingService,
   isDrained: boolean,
-): [key: string, value: Buffer] | null {
+): MetadataEntry | null {
   if (!isDrained && metadata.brokerGroupState(table.brokerGroup) !== 'active')
     throw new MqError(
       'PRECONDITION_FAILED',
       `broker group ${table.brokerGroup} is being decommissioned, and so gets no messages; to cancel that, run "raftmq cluster join ${table.brokerGroup}" first`,
     );
   if (isDrained === isDrainedIn(table, table.brokerGroup)) return null;
-  return [drainedKey(table.brokerGroup), Buffer.of(Number(isDrained))];
+  return metadataEntry('drained', [table.brokerGroup], isDrained);
 }
 
 /** The error for a send that a drained broker group neither stores nor forwards. */

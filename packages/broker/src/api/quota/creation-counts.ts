@@ -1,8 +1,8 @@
 import { type Clock } from '@raftmq/base';
+import { METADATA, metadataEntry, type MetadataRecord } from '@raftmq/broker-store/schema';
 import { groupOfGroupTopic, splitFullName } from '@raftmq/protocol';
 import { type ClusterMetadata } from '../../leader/metadata/cluster-metadata.js';
-import { newRecord } from '../../leader/placement/placement-records.js';
-import { isNewer, type MetadataRecord } from '../../state/tables/metadata-table.js';
+import { newRecord, type MetadataRow } from '../../state/tables/metadata-table.js';
 import { type Tenant } from './tenants.js';
 
 /** What a tenant can create. */
@@ -20,9 +20,8 @@ interface Reservation {
 const RESERVATION_MS = 5_000;
 /** Counting reads all records, so a full quota is not counted again for every request. */
 const RECOUNT_MS = 1_000;
-/** A user's records of names that do not exist are deleted when there are more than this. */
+/** A user's records of names that were never created are deleted when there are more than this. */
 const STALE_RECORDS_MAX = 100;
-const FORMAT_VERSION = 1;
 
 /**
  * Counts the topics or consumer groups of tenants, on the leader. A namespace is part of a name. A
@@ -50,7 +49,7 @@ export class CreationCounts {
   /** Whether this is the retry or dead-letter topic of an existing group, which is not counted. */
   isExempt(name: string): boolean {
     const group = this.#what === 'topic' ? groupOfGroupTopic(name) : null;
-    return group !== null && this.#cluster.table.value(`group/${group}`) !== null;
+    return group !== null && this.#cluster.table.find('group', group) !== undefined;
   }
 
   /** @returns null unless the name is reserved; then it resolves when the name may be created */
@@ -98,49 +97,41 @@ export class CreationCounts {
       else add(kind === 'user' ? reservation.user : splitFullName(name).namespace);
     }
     if (kind === 'user') {
-      for (const { name, user, isCurrent } of this.#creators())
-        if (isCurrent && !this.isExempt(name)) add(user);
+      for (const {
+        path: [name],
+        value: user,
+      } of this.#creators())
+        if (this.exists(name) && !this.isExempt(name)) add(user);
       return counts;
     }
-    for (const { key, value } of this.#cluster.table.records(this.#what)) {
-      const name = key.slice(this.#what.length + 1);
-      if (value !== null && !this.isExempt(name)) add(splitFullName(name).namespace);
-    }
+    for (const {
+      path: [name],
+    } of this.#cluster.table.current(this.#what))
+      if (!this.isExempt(name)) add(splitFullName(name).namespace);
     return counts;
   }
 
   #recordOf(name: string): MetadataRecord | undefined {
-    return this.#cluster.table.row(`${this.#what}/${name}`)?.record;
+    return this.#cluster.table.row(METADATA.key(this.#what, name))?.record;
   }
 
   #holds(name: string, { before, untilMs }: Reservation): boolean {
     return this.#recordOf(name) === before && this.#clock.monotonicMs() < untilMs;
   }
 
-  *#creators(): Iterable<{ key: string; name: string; user: string; isCurrent: boolean }> {
-    const prefix = `creator/${this.#what}/`;
-    for (const { key, value, version } of this.#cluster.table.records('creator')) {
-      if (value?.[0] !== FORMAT_VERSION || !key.startsWith(prefix)) continue;
-      const name = key.slice(prefix.length);
-      const created = this.#recordOf(name);
-      const isCurrent = this.exists(name) && isNewer(version, created!.deletion);
-      yield { key, name, user: value.toString('utf8', 1), isCurrent };
-    }
+  #creators(): Iterable<MetadataRow<`creator/${Created}`>> {
+    return this.#cluster.table.current(`creator/${this.#what}`);
   }
 
   #recordCreator(name: string, user: string): Promise<void> {
     const { table } = this.#cluster;
     const stale = [...this.#creators()].filter(
-      (one) =>
-        one.user === user &&
-        !one.isCurrent &&
-        one.name !== name &&
-        !this.#reservations.has(one.name),
+      ({ path: [other], value }) =>
+        value === user && !this.exists(other) && other !== name && !this.#reservations.has(other),
     );
-    const value = Buffer.concat([Buffer.of(FORMAT_VERSION), Buffer.from(user)]);
-    const records = [newRecord(table, `creator/${this.#what}/${name}`, value)];
+    const records = [newRecord(table, ...metadataEntry(`creator/${this.#what}`, [name], user))];
     if (stale.length > STALE_RECORDS_MAX)
-      for (const { key } of stale) records.push(newRecord(table, key, null));
+      for (const { record } of stale) records.push(newRecord(table, record.key, null));
     return this.#cluster.merge(records, 0);
   }
 }

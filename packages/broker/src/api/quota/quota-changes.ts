@@ -1,7 +1,7 @@
+import { metadataEntry, type QuotaLimits } from '@raftmq/broker-store/schema';
 import { QUOTA_LIMITS, type QuotaKind } from '@raftmq/protocol';
 import { type Quotas } from './quotas.js';
 import { type ClusterMetadata } from '../../leader/metadata/cluster-metadata.js';
-import { encodeLimits, quotaKey, type Limits } from './quota-records.js';
 
 /** Changes quotas at the leader: sequentially, because each change reads the limits that it keeps. */
 export class QuotaChanges {
@@ -18,12 +18,12 @@ export class QuotaChanges {
   update(
     kind: QuotaKind,
     name: string,
-    change: (before: Limits | undefined) => Limits,
+    change: (before: QuotaLimits | undefined) => QuotaLimits,
   ): Promise<void> {
     const done = this.#last.then(() => {
       const limits = change(this.#table[kind].quotas.get(name));
       const isEmpty = QUOTA_LIMITS.every((limit) => limits[limit] === undefined);
-      return this.#cluster.put(quotaKey(kind, name), isEmpty ? null : encodeLimits(limits));
+      return this.#cluster.put(...metadataEntry('quota', [kind, name], isEmpty ? null : limits));
     });
     this.#last = done.catch(() => undefined);
     return done;

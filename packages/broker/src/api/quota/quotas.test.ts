@@ -1,13 +1,12 @@
 import { beforeEach, expect, test } from '@jest/globals';
 import { INTERNAL_CALLER, type Caller } from '@raftmq/auth';
 import { Cancellation } from '@raftmq/base';
+import { METADATA, type QuotaLimits } from '@raftmq/broker-store/schema';
 import { type QuotaKind } from '@raftmq/protocol';
 import { type ClientConnection } from '@raftmq/rpc';
-import { encodeLane, laneKey } from '../../leader/metadata/lane-records.js';
-import { newRecord } from '../../leader/placement/placement-records.js';
+import { newRecord } from '../../state/tables/metadata-table.js';
 import { ApiFixture } from '../../testing/api-fixture.js';
 import { settle } from '../../testing/single-node.js';
-import { decodeLimits, encodeLimits, quotaKey, type Limits } from './quota-records.js';
 import { type Quotas } from './quotas.js';
 
 const app: Caller = { ...INTERNAL_CALLER, userName: 'app' };
@@ -21,9 +20,12 @@ beforeEach(async () => {
   quotas = fixture.services.quotas;
 });
 
-function set(kind: QuotaKind, name: string, limits: Limits | null): void {
+function set(kind: QuotaKind, name: string, limits: QuotaLimits | null): void {
   const { table } = fixture.messaging.cluster;
-  table.merge(newRecord(table, quotaKey(kind, name), limits && encodeLimits(limits)), 1);
+  table.merge(
+    newRecord(table, METADATA.key('quota', kind, name), limits && METADATA.encode('quota', limits)),
+    1,
+  );
 }
 
 /** Sends `count` requests at once, and returns how many are admitted. */
@@ -125,8 +127,12 @@ test('the rate of a consumer group spans its topics, and limits no other group',
 test('a lane counts toward the rate of its group', async () => {
   set('group', 'g', { consumeMessagesPerSecond: 10 });
   const { table } = fixture.messaging.cluster;
-  const lane = encodeLane({ group: 'g', rule: { where: '', percent: 5 }, isOpen: true });
-  table.merge(newRecord(table, laneKey('lane'), lane), 1);
+  const lane = METADATA.encode('lane', {
+    group: 'g',
+    rule: { where: '', percent: 5 },
+    isOpen: true,
+  });
+  table.merge(newRecord(table, METADATA.key('lane', 'lane'), lane), 1);
   quotas.consumed(app, { ...poll, group: 'lane' }, 7, 0);
   const admitted = await quotas.admitPoll(app, { ...poll, group: 'g' }, new Cancellation());
   expect(admitted.batchSize).toBe(3);
@@ -176,7 +182,9 @@ test('refusals are delayed with one timer, and too many of them pause their conn
 
 test('a record keeps 0 apart from unlimited, and limits of a newer version are skipped', () => {
   const limits = { topics: 0, groups: Infinity, sendBytesPerSecond: 2 ** 40 };
-  expect(decodeLimits(Buffer.concat([encodeLimits(limits), Buffer.of(99, 5)]))).toEqual(limits);
+  expect(
+    METADATA.decode('quota', Buffer.concat([METADATA.encode('quota', limits), Buffer.of(99, 5)])),
+  ).toEqual(limits);
 });
 
 test('time and deliveries pay for the writes of a user that has a rate', async () => {

@@ -1,4 +1,5 @@
 import { errorText, MqError, type Clock, type Logger, shellWord } from '@raftmq/base';
+import { type QuotaLimits } from '@raftmq/broker-store/schema';
 import {
   DEFAULT_QUOTA,
   QUOTA_FLAGS,
@@ -9,7 +10,6 @@ import {
 } from '@raftmq/protocol';
 import { type ClientConnection } from '@raftmq/rpc';
 import { type MetadataTable } from '../../state/tables/metadata-table.js';
-import { decodeLimits, type Limits } from './quota-records.js';
 import { Rate } from './rate.js';
 
 /** The limit on tenants of one kind that only the default quota applies to. */
@@ -64,7 +64,7 @@ export class Tenant {
   readonly kind: QuotaKind;
   readonly name: string;
   /** The limits of the tenant's own quota. */
-  own: Limits = {};
+  own: QuotaLimits = {};
   /** The effective limits; Infinity = none. */
   limits = effective({}, {});
   readonly connections = new Set<ClientConnection>();
@@ -80,7 +80,7 @@ export class Tenant {
   }
 
   /** A changed rate starts with a full bucket, and without the debt from the previous rate. */
-  configure(own: Limits, defaults: Limits): void {
+  configure(own: QuotaLimits, defaults: QuotaLimits): void {
     const before = this.limits;
     const limits = effective(own, defaults);
     const hasChanged = (prefix: string): boolean =>
@@ -120,7 +120,7 @@ export class Tenant {
   }
 }
 
-function effective(own: Limits, defaults: Limits): Readonly<Record<QuotaLimit, number>> {
+function effective(own: QuotaLimits, defaults: QuotaLimits): Readonly<Record<QuotaLimit, number>> {
   const entries = QUOTA_LIMITS.map((limit) => [limit, own[limit] ?? defaults[limit] ?? Infinity]);
   return Object.fromEntries(entries) as Record<QuotaLimit, number>;
 }
@@ -128,7 +128,7 @@ function effective(own: Limits, defaults: Limits): Readonly<Record<QuotaLimit, n
 /** The quotas of one kind, and the tenants that they apply to. */
 class Tenants {
   /** By name, including the default. */
-  readonly quotas = new Map<string, Limits>();
+  readonly quotas = new Map<string, QuotaLimits>();
   readonly kind: QuotaKind;
   readonly #clock: Clock;
   readonly #tenants = new Map<string, Tenant>();
@@ -140,7 +140,7 @@ class Tenants {
   }
 
   /** @param limits null if the quota was deleted */
-  set(name: string, limits: Limits | null): void {
+  set(name: string, limits: QuotaLimits | null): void {
     const { quotas } = this;
     if (limits === null) quotas.delete(name);
     else quotas.set(name, limits);
@@ -200,18 +200,17 @@ export class QuotaTable implements Readonly<Record<QuotaKind, Tenants>> {
     this.namespace = new Tenants('namespace', clock);
     this.topic = new Tenants('topic', clock);
     this.group = new Tenants('group', clock);
-    const take = (path: string): void => {
-      const kind = QUOTA_KINDS.find((one) => path.startsWith(`${one}/`));
+    const take = (kindName: string, name: string): void => {
+      const kind = QUOTA_KINDS.find((one) => one === kindName);
       if (kind === undefined) return;
-      const value = table.value(`quota/${path}`);
       try {
-        this[kind].set(path.slice(kind.length + 1), value === null ? null : decodeLimits(value));
+        this[kind].set(name, table.get('quota', kind, name));
       } catch (error) {
-        logger.warn({ quota: path, error: errorText(error) }, 'ignoring an unreadable quota');
+        logger.warn({ kind, name, error: errorText(error) }, 'ignoring an unreadable quota');
       }
       this.size = QUOTA_KINDS.reduce((size, one) => size + this[one].quotas.size, 0);
     };
     table.watchKind('quota', take);
-    for (const { key } of table.records('quota')) take(key.slice('quota/'.length));
+    for (const { path } of table.current('quota')) take(...path);
   }
 }

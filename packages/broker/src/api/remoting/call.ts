@@ -1,5 +1,6 @@
 import { onGroup, onTopic, type Caller, shareUserOf } from '@raftmq/auth';
 import { MqError, type Slicer, type WallMs } from '@raftmq/base';
+import { type MetadataEntry } from '@raftmq/broker-store/schema';
 import {
   checkGroupName,
   groupOfGroupTopic,
@@ -168,7 +169,7 @@ export function changed(warnings: readonly string[]): FrameContent {
  */
 export async function putClusterWide(
   { messaging: { cluster }, users }: RemotingServices,
-  changes: readonly (readonly [key: string, value: Buffer | null])[],
+  changes: readonly MetadataEntry[],
   warnings: readonly string[] = [],
 ): Promise<FrameContent> {
   for (const change of changes) await cluster.put(...change);

@@ -9,7 +9,7 @@
 
 import { followerBrokerId } from '@raftmq/protocol';
 import { currentFollowers } from '../../cluster/peers/current-followers.js';
-import { toolOptionsOf } from '../../leader/metadata/tool-options.js';
+import { optionsOf } from '../../leader/metadata/options.js';
 import { type GroupQueue } from '../../messaging.js';
 import { type RemotingServices } from './call.js';
 
@@ -30,7 +30,7 @@ export function suggestedBrokerId(
   offset: number,
 ): number {
   if (!isFarBehind(services, queue, offset)) return 0;
-  const options = toolOptionsOf(services.messaging.cluster.table, 'group', queue.group);
+  const options = optionsOf(services.messaging.cluster.table, 'options/group', queue.group);
   const preferredId = options.whichBrokerWhenConsumeSlowly;
   if (preferredId === 0) return 0;
   const ids = currentFollowers(services.raftStatus(), services.settings.maxReadyLagEntries)

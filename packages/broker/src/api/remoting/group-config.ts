@@ -8,17 +8,14 @@ import {
   defaultRetryPolicy,
   GROUP_ATTRIBUTES,
   GROUP_FIELDS,
+  type GroupOptions,
   retryTopic,
   retryWaitsMs,
   unsupportedValue,
   Values,
   type RetryPolicy,
 } from '@raftmq/protocol';
-import {
-  putToolOptions,
-  toolOptionsOf,
-  type ToolOptions,
-} from '../../leader/metadata/tool-options.js';
+import { putOptions, optionsOf } from '../../leader/metadata/options.js';
 import { type GroupConfig } from '../../messaging.js';
 import { QUEUES_MAX } from '../common/resource-checks.js';
 import { groupBehavior } from '../common/services.js';
@@ -44,7 +41,7 @@ const EXPONENTIAL_DEFAULTS = { initial: 5_000, max: 7_200_000, multiplier: 2 };
 /** A validated request to create or update a consumer group. */
 export interface GroupChange {
   readonly config: GroupConfig;
-  readonly options: ToolOptions<'group'>;
+  readonly options: GroupOptions;
 }
 
 /**
@@ -65,7 +62,7 @@ export function groupChange(
   // In RocketMQ any value turns it on, even "false".
   if (typeof wildcard === 'string' && wildcard !== 'true')
     throw unsupportedValue(WILDCARD, wildcard, `use true, or -${WILDCARD} to turn it off`);
-  const before = toolOptionsOf(services.messaging.cluster.table, 'group', old.name);
+  const before = optionsOf(services.messaging.cluster.table, 'options/group', old.name);
   const liteBindTopic = attributes.has(BIND_TOPIC)
     ? (attributes.get(BIND_TOPIC) ?? '')
     : before.liteBindTopic;
@@ -126,19 +123,22 @@ export async function applyGroupChange(
   const queues = options.retryQueueNums;
   const retries = metadata.topic(retryTopic(name));
   // An unchanged field leaves a queue count that was set with `updateTopic`.
-  if (retries !== null && queues !== toolOptionsOf(cluster.table, 'group', name).retryQueueNums) {
+  if (
+    retries !== null &&
+    queues !== optionsOf(cluster.table, 'options/group', name).retryQueueNums
+  ) {
     const { type, permission } = retries;
     await metadata.putTopic({ name: retries.name, type, queues, permission }, { here: true });
   }
-  await putToolOptions(cluster, 'group', name, options);
+  await putOptions(cluster, 'options/group', [name], options);
 }
 
 /** The consumer group as RocketMQ's `SubscriptionGroupConfig`. */
 export function groupConfig({ messaging }: RemotingServices, group: GroupConfig): object {
   const { name, fifo, maxAttempts, consumeEnabled = true } = group;
-  const { liteBindTopic, liteExclusive, priorityFactor, ...options } = toolOptionsOf(
+  const { liteBindTopic, liteExclusive, priorityFactor, ...options } = optionsOf(
     messaging.cluster.table,
-    'group',
+    'options/group',
     name,
   );
   return {

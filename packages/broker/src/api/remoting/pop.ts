@@ -18,8 +18,7 @@ import {
 } from '@raftmq/protocol';
 import { type FrameContent } from '@raftmq/rpc';
 import { needsOldBrokers } from '../../leader/metadata/migration-records.js';
-import { chosenMode } from '../../leader/metadata/request-modes.js';
-import { toolOptionsOf } from '../../leader/metadata/tool-options.js';
+import { optionsOf } from '../../leader/metadata/options.js';
 import { READABLE, type AckTarget } from '../../messaging.js';
 import { forwardableDeliveries } from '../common/forwarded-deliveries.js';
 import { groupBehavior } from '../common/services.js';
@@ -92,7 +91,7 @@ async function assignment(
     return jsonResponse({ messageQueueAssignments: [] });
   const topic = body.topic();
   const isShared = body.text('messageModel', '') !== 'BROADCASTING';
-  const chosen = chosenMode(messaging.cluster.table, body.group(), topic);
+  const chosen = messaging.cluster.table.get('mode', body.group(), topic);
   const mode =
     isShared && !isGroupTopic(topic) ? (chosen ?? settings.defaultMessageRequestMode) : 'PULL';
   // If an older route lacked a broker group, the client would drop it, and discard what it polls there.
@@ -100,7 +99,7 @@ async function assignment(
     .filter((one) => (one.topic.permission & READABLE) !== 0)
     .sort((a, b) => (a.group < b.group ? -1 : 1));
   const { table } = messaging.cluster;
-  const { popShareQueueNum } = toolOptionsOf(table, 'mode', `${body.group()}/${topic}`);
+  const { popShareQueueNum } = optionsOf(table, 'options/mode', body.group(), topic);
   const neighbors = mode === 'POP' && chosen === 'POP' ? popShareQueueNum : 0;
   const needsMembers = isShared && (mode === 'PULL' || neighbors > 0);
   const members = needsMembers ? (await memberIds(services, body.group(), caller)).sort() : [];

@@ -1,5 +1,6 @@
 import { expect, jest, test } from '@jest/globals';
 import { INTERNAL_CALLER } from '@raftmq/auth';
+import { METADATA } from '@raftmq/broker-store/schema';
 import {
   encodeSendMessageRequest,
   messageType,
@@ -8,7 +9,6 @@ import {
   responseCode,
 } from '@raftmq/protocol';
 import { decodeFrame, encodeFrame, frameFlag, type RemotingConnection } from '@raftmq/rpc';
-import { drainedKey } from '../../leader/placement/placement-records.js';
 import { ApiFixture, callUnary } from '../../testing/api-fixture.js';
 import { sendMessage } from '../grpc/send-message.js';
 import { type RemotingServices } from './call.js';
@@ -78,13 +78,13 @@ test.each([
     const { cluster } = api.messaging;
     await cluster.open('broker-a', true);
     await api.clock.advance(40_000);
-    await cluster.put(drainedKey('broker-a'), Buffer.of(1));
+    await cluster.put(METADATA.key('drained', 'broker-a'), Buffer.of(1));
     await api.clock.advance(30_000);
     expect(await sendRemoting(api)).toMatchObject({ code: responseCode.SUCCESS });
     await api.clock.advance(5_000);
     expect(await sendRemoting(api)).toMatchObject({ code });
     await sendRemoting(api, frameFlag.ONE_WAY);
-    await cluster.put(drainedKey('broker-a'), Buffer.of(0));
+    await cluster.put(METADATA.key('drained', 'broker-a'), Buffer.of(0));
     expect(await sendRemoting(api)).toMatchObject({ fields: { queueOffset } });
   },
 );

@@ -1,5 +1,6 @@
 import { onGroup, onTopic, shareUserOf } from '@raftmq/auth';
 import { MqError } from '@raftmq/base';
+import { metadataEntry } from '@raftmq/broker-store/schema';
 import {
   isGroupTopic,
   joinedText,
@@ -12,8 +13,7 @@ import {
   Values,
 } from '@raftmq/protocol';
 import { type FrameContent } from '@raftmq/rpc';
-import { modeRecord } from '../../leader/metadata/request-modes.js';
-import { putToolOptions } from '../../leader/metadata/tool-options.js';
+import { putOptions } from '../../leader/metadata/options.js';
 import { type TopicConfig } from '../../messaging.js';
 import { putClusterWide, type Call, type Methods, type RemotingServices } from './call.js';
 import { applyGroupChange, groupChange, groupConfig } from './group-config.js';
@@ -111,8 +111,8 @@ async function putMode(
   if (metadata.topic(topic) === null && metadata.clusterTopic(topic) === null) throw noTopic(topic);
   await quotas.admitGroupOnDemand(caller, group);
   if (metadata.group(group) === null) await metadata.createGroup(group, shareUserOf(caller));
-  await putToolOptions(cluster, 'mode', `${group}/${topic}`, { popShareQueueNum });
-  return putClusterWide(services, [modeRecord(group, topic, mode)]);
+  await putOptions(cluster, 'options/mode', [group, topic], { popShareQueueNum });
+  return putClusterWide(services, [metadataEntry('mode', [group, topic], mode)]);
 }
 
 /** @param show returns null for an entry that the caller may not see */

@@ -6,10 +6,10 @@
  * test/integration/admin/side-effects.test.ts checks this.
  */
 import { MqError } from '@raftmq/base';
+import { isNewer, METADATA, metadataEntry } from '@raftmq/broker-store/schema';
 import { SUCCESS } from '@raftmq/protocol';
 import { type FrameContent } from '@raftmq/rpc';
-import { newRecord } from '../../leader/placement/placement-records.js';
-import { isNewer } from '../../state/tables/metadata-table.js';
+import { newRecord } from '../../state/tables/metadata-table.js';
 import { requireNoMembers } from '../common/resource-checks.js';
 import { changed, type Call, type RemotingServices } from './call.js';
 
@@ -86,21 +86,23 @@ async function deleteOnceAllHaveAsked(
     .filter((one) => one !== own && metadata.brokerGroupState(one) !== 'left')
     .filter((one) => brokerGroups?.includes(one) !== false);
   if (others.length === 0) return finish().then(() => SUCCESS);
-  const subject = `${kind}/${name}`;
-  const keyOf = (brokerGroup: string): string => `deleting/${subject}/${brokerGroup}`;
+  const subject = METADATA.key(kind, name);
+  const requests = `deleting/${kind}` as const;
+  const keyOf = (brokerGroup: string): string => METADATA.key(requests, name, brokerGroup);
   const hasAsked = (brokerGroup: string): boolean => {
-    const { value = null, version = null } = table.row(keyOf(brokerGroup))?.record ?? {};
+    const request = table.find(requests, name, brokerGroup);
     return (
-      clock.wallMs() - Number(value?.toString()) < REQUEST_WINDOW_MS &&
+      request !== undefined &&
+      clock.wallMs() - request.value < REQUEST_WINDOW_MS &&
       // A request from before an earlier deletion meant the predecessor.
-      isNewer(version, table.row(subject)?.record.deletion ?? null)
+      isNewer(request.record.version, table.row(subject)?.record.deletion ?? null)
     );
   };
   const propagate = (keys: readonly string[]): Promise<readonly string[]> =>
     users.sync.propagate([subject, ...keys].flatMap((key) => table.row(key)?.record ?? []));
   if (!others.every(hasAsked)) {
     await begin();
-    await cluster.put(keyOf(own), Buffer.from(String(Math.round(clock.wallMs()))));
+    await cluster.put(...metadataEntry(requests, [name, own], Math.round(clock.wallMs())));
     const isIncomplete = (await propagate([keyOf(own)])).length > 0;
     // Of simultaneous requests, at least one sees all the others now.
     const rest = others.filter((one) => !hasAsked(one)).join(', ');
@@ -114,7 +116,8 @@ async function deleteOnceAllHaveAsked(
     if (rest !== '') return changed([`${kept}; send the request there too, or ${remedy}`]);
   }
   await finish();
-  const keys = [own, ...others].map(keyOf).filter((key) => table.value(key) !== null);
-  await cluster.publish(keys.map((key) => newRecord(table, key, null)));
+  const keys = [own, ...others].map(keyOf);
+  const left = keys.filter((key) => table.value(key) !== null);
+  await cluster.publish(left.map((key) => newRecord(table, key, null)));
   return changed(await propagate(keys));
 }

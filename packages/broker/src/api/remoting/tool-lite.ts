@@ -17,7 +17,7 @@ import {
 } from '@raftmq/protocol';
 import { type FrameContent } from '@raftmq/rpc';
 import { countLiteMessages, type LiteCount } from '../../leader/lite/lite-counts.js';
-import { toolOptionsOf } from '../../leader/metadata/tool-options.js';
+import { optionsOf } from '../../leader/metadata/options.js';
 import { requireLiteTopic } from '../../leader/query/lite-topic-list.js';
 import { type LiteTopicRow } from '../../state/lite/lite-rows.js';
 import { type GroupRow } from '../../state/tables/tables.js';
@@ -96,7 +96,7 @@ function* groupsOf(
   for (const [name, { deliveries }] of tables.groups) {
     yield;
     if (!isWanted(name)) continue;
-    found.get(toolOptionsOf(messaging.cluster.table, 'group', name).liteBindTopic)?.add(name);
+    found.get(optionsOf(messaging.cluster.table, 'options/group', name).liteBindTopic)?.add(name);
     for (const [topic] of deliveries.topics()) found.get(topic)?.add(name);
   }
   const sorted = new Map<string, string[]>();

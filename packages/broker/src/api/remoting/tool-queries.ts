@@ -19,7 +19,7 @@ import {
 } from '@raftmq/protocol';
 import { addressOfConnection, encodeFrame, type FrameContent } from '@raftmq/rpc';
 import { type RemotingClientInfo } from '../../cluster/clients/remoting-clients.js';
-import { toolOptionsOf } from '../../leader/metadata/tool-options.js';
+import { optionsOf } from '../../leader/metadata/options.js';
 import { type ResetTarget } from '../../messaging.js';
 import { MINUTE } from '../../leader/common/statistics-windows.js';
 import { rateOf } from '../common/traffic.js';
@@ -204,7 +204,7 @@ async function brokerConsumeStats(services: RemotingServices, call: Call): Promi
       services,
       slicer,
       name,
-      (topic) => !isOrder || toolOptionsOf(cluster.table, 'topic', topic).order,
+      (topic) => !isOrder || optionsOf(cluster.table, 'options/topic', topic).order,
     );
     await slicer.each(rows, ([, , { brokerOffset, consumerOffset, pullOffset }]) => {
       totalDiff += brokerOffset - consumerOffset;

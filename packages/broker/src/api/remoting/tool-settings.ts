@@ -2,6 +2,7 @@ import { isIP } from 'node:net';
 import { availableParallelism } from 'node:os';
 import { SUPER_USER } from '@raftmq/auth';
 import { formatHostPort, MqError, tryParseHostPort } from '@raftmq/base';
+import { type MetadataEntry } from '@raftmq/broker-store/schema';
 import {
   acceptsValue,
   BROKER_KEYS,
@@ -159,7 +160,7 @@ export async function putSettings(
   { request: { body } }: Call,
 ): Promise<FrameContent> {
   const shown = shownSettings(services);
-  const recordsOf = (name: string, text: string): [key: string, value: Buffer | null][] => {
+  const recordsOf = (name: string, text: string): MetadataEntry[] => {
     const record = services.live.recordFromOneBroker(name, text);
     return record === null ? [] : [record];
   };

@@ -3,18 +3,16 @@ import {
   parseTopicType,
   TOPIC_ATTRIBUTES,
   TOPIC_FIELDS,
+  type TopicLimits,
+  type TopicOptions,
   topicTypes,
   UNLIMITED_RETENTION_MS,
   unsupportedValue,
   Values,
   type TopicType,
 } from '@raftmq/protocol';
-import {
-  putToolOptions,
-  toolOptionsOf,
-  type ToolOptions,
-} from '../../leader/metadata/tool-options.js';
-import { limitsOf, type TopicLimits } from '../../leader/metadata/retention-limits.js';
+import { putOptions, optionsOf } from '../../leader/metadata/options.js';
+import { limitsOf } from '../../leader/metadata/retention-limits.js';
 import { READ_WRITE, type TopicConfig } from '../../messaging.js';
 import { checkTopic, QUEUES_MAX } from '../common/resource-checks.js';
 import { type RemotingServices } from './call.js';
@@ -35,7 +33,7 @@ const EXPIRATION_MINUTES = { min: -1, max: 30 * 24 * 60, unset: -1 };
 /** A validated request to create or update a topic. */
 export interface TopicChange {
   readonly config: TopicConfig;
-  readonly options: ToolOptions<'topic'>;
+  readonly options: TopicOptions;
   /** null = unchanged. */
   readonly limits: TopicLimits | null;
 }
@@ -73,7 +71,7 @@ export function topicChange(
       `consumers would never receive the messages in the other write queues; use at least writeQueueNums (-r ${queues})`,
     );
   const permission = permissionIn(values);
-  const before = toolOptionsOf(cluster.table, 'topic', name);
+  const before = optionsOf(cluster.table, 'options/topic', name);
   return {
     config: {
       ...checkTopic({ name, type, queues, permission }, { queues, permission }),
@@ -99,7 +97,7 @@ export async function applyTopicChange(
 ): Promise<void> {
   await quotas.admitCreation(caller, 'topic', config.name);
   await messaging.metadata.putTopic(config, { here: true, user: shareUserOf(caller) });
-  await putToolOptions(messaging.cluster, 'topic', config.name, options);
+  await putOptions(messaging.cluster, 'options/topic', [config.name], options);
   if (limits !== null) await messaging.retention.limit(config.name, limits);
 }
 
@@ -109,7 +107,7 @@ export function topicConfig(
   { name, type, queues, permission }: TopicConfig,
 ): object {
   const hours = reserveHours(limitsOf(cluster.table, name));
-  const { order, liteExpirationMinutes: minutes } = toolOptionsOf(cluster.table, 'topic', name);
+  const { order, liteExpirationMinutes: minutes } = optionsOf(cluster.table, 'options/topic', name);
   return {
     topicName: name,
     readQueueNums: metadata.readQueues(name),

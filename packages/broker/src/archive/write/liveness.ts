@@ -8,10 +8,10 @@ import {
   type LiveTopic,
   type PositionRange,
 } from '@raftmq/broker-store';
+import { timerKeyFrom, timerOfKey } from '@raftmq/broker-store/schema';
 import { firstEndingAfter } from '../../state/combined-log.js';
 import { firstWhere } from '../../state/search.js';
 import { type TopicRow } from '../../state/tables/tables.js';
-import { timerKeyFrom, timerOfKey } from '../../state/tables/timers-row.js';
 import { limitsOf } from '../../leader/metadata/retention-limits.js';
 import { type ArchiverOptions } from './options.js';
 import { type Conditions, type FileUsage } from './planner.js';

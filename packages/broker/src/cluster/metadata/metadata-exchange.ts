@@ -1,15 +1,14 @@
 import { FORMAT_VERSION_MIN, MqError, type Logger } from '@raftmq/base';
-import { decodeClusterGroup, decodeClusterTopic } from '@raftmq/broker-store/schema';
-import { type peerProto } from '@raftmq/rpc';
-import { checkPlacementRecord, placementKey } from '../../leader/placement/placement-records.js';
-import { type ClusterMetadata } from '../../leader/metadata/cluster-metadata.js';
 import {
+  isDecodable,
   isNewer,
-  METADATA_BUCKETS,
+  METADATA,
   type MetadataRecord,
-  type MetadataTable,
   VALUE_BYTES_MAX,
-} from '../../state/tables/metadata-table.js';
+} from '@raftmq/broker-store/schema';
+import { type peerProto } from '@raftmq/rpc';
+import { type ClusterMetadata } from '../../leader/metadata/cluster-metadata.js';
+import { METADATA_BUCKETS, type MetadataTable } from '../../state/tables/metadata-table.js';
 
 export type SyncMetadataRequest = peerProto.SyncMetadataRequest;
 export type SyncMetadataResponse = Omit<peerProto.SyncMetadataResponse, 'result'>;
@@ -209,24 +208,21 @@ function batchEnd(records: readonly peerProto.MetadataRecord[], from: number): n
     end < records.length && end - from < BATCH_RECORDS && sizeBytes < BATCH_BYTES;
   )
     sizeBytes += records[end++]!.value.length;
-  const name = records[end - 1]?.key.slice('topic/'.length) ?? '';
-  return records[end]?.key === placementKey(name) ? end + 1 : end;
+  const last = records[end - 1]?.key ?? '';
+  return records[end]?.key === placementKeyOf(last) ? end + 1 : end;
+}
+
+/** @returns null unless the key is that of a topic */
+function placementKeyOf(key: string): string | null {
+  const path = METADATA.pathOf('topic', key);
+  return path && METADATA.key('placement', ...path);
 }
 
 /** Only records that every replica can decode may enter the log. */
 function isReadable({ key, version, value }: MetadataRecord): boolean {
   if (key.length > KEY_LENGTH_MAX || !/^[a-z-]+\/./.test(key)) return false;
   if (version.counter > COUNTER_MAX || version.brokerGroup === '') return false;
-  if (value === null) return true;
-  if (value.length > VALUE_BYTES_MAX) return false;
-  try {
-    if (key.startsWith('topic/')) return `topic/${decodeClusterTopic(value).topic.name}` === key;
-    if (key.startsWith('group/')) return `group/${decodeClusterGroup(value).name}` === key;
-    checkPlacementRecord(key, value);
-    return true;
-  } catch {
-    return false;
-  }
+  return value === null || (value.length <= VALUE_BYTES_MAX && isDecodable(key, value));
 }
 
 function encodeChecksums(checksums: Readonly<Uint32Array>): Buffer {
@@ -243,10 +239,7 @@ function withPlacement(
   table: MetadataTable,
   record: MetadataRecord,
 ): readonly peerProto.MetadataRecord[] {
-  const { key } = record;
-  const placement = key.startsWith('topic/')
-    ? table.row(placementKey(key.slice('topic/'.length)))
-    : undefined;
+  const placement = table.row(placementKeyOf(record.key) ?? '');
   return (placement === undefined ? [record] : [record, placement.record]).map(toWire);
 }
 

@@ -387,8 +387,9 @@ test('many records reach an empty broker group in several calls and entries', as
   const { lastIndex } = node.log;
   await b.sync.exchange.respond(a.sync.exchange.pushOf(recordsOf('pushed')));
   expect([largest < 1_100, node.log.lastIndex - lastIndex]).toEqual([true, 3]);
+  const keys = Array.from(service.cluster.table.rows(), ({ key }) => key);
   for (const kind of ['compared', 'pushed'])
-    expect([...service.cluster.table.records(kind)]).toHaveLength(2_500);
+    expect(keys.filter((key) => key.startsWith(`metadata/${kind}/`))).toHaveLength(2_500);
 });
 
 test('the addresses of the other broker groups do not wait for NameServers that hang', async () => {

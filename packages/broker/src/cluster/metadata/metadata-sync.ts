@@ -25,16 +25,16 @@ import {
   countersOf,
   type HostPort,
 } from '@raftmq/base';
-import { decodeBrokerGroup, encodeBrokerGroup } from '@raftmq/broker-store/schema';
+import { metadataEntry, type MetadataRecord } from '@raftmq/broker-store/schema';
 import { internalAddressOf, type GroupRoute, type NameserverClient } from '@raftmq/protocol';
 import { type RoleStatus } from '@raftmq/raft';
 import { type RpcChannel } from '@raftmq/rpc';
-import { newRecord, brokerGroupStateIn } from '../../leader/placement/placement-records.js';
+import { brokerGroupStateIn } from '../../leader/placement/placement-records.js';
 import { ClusterDeletions } from '../../leader/metadata/cluster-deletions.js';
 import { type ClusterMetadata } from '../../leader/metadata/cluster-metadata.js';
 import { type GroupFormat } from '../../leader/metadata/group-format.js';
-import { type MetadataRecord } from '../../state/tables/metadata-table.js';
 import { type ReplicaAddress } from '../../messaging.js';
+import { newRecord } from '../../state/tables/metadata-table.js';
 import { type PeerCalls } from '../peers/peer-calls.js';
 import { formatsOfOthers } from '../peers/replica-formats.js';
 import {
@@ -56,7 +56,7 @@ export interface MetadataSyncOptions {
   /** Runs on the leader after each round, once this broker group has joined. */
   readonly afterSync: () => Promise<void>;
   /** Cleans up obsolete records; called in each round. */
-  readonly sweep: () => Promise<void>;
+  readonly sweep: () => void;
   /** Whether this broker group has no topics and no consumer groups. */
   readonly isEmpty: () => boolean;
   /** null = this broker group is the whole cluster. */
@@ -233,7 +233,7 @@ export class MetadataSync {
     await metadata.follow();
     if (!metadata.table.joined) await this.#join(others, states, isComplete);
     if (metadata.table.joined) await this.#options.afterSync();
-    await this.#options.sweep();
+    this.#options.sweep();
   }
 
   async #open(): Promise<void> {
@@ -254,9 +254,8 @@ export class MetadataSync {
   async #announce(): Promise<void> {
     const { metadata, brokerGroup, replicas } = this.#options;
     const { table } = metadata;
-    const key = `broker/${brokerGroup}`;
-    const value =
-      brokerGroupStateIn(table, brokerGroup) === 'left' ? null : encodeBrokerGroup(replicas());
+    const hasLeft = brokerGroupStateIn(table, brokerGroup) === 'left';
+    const [key, value] = metadataEntry('broker', [brokerGroup], hasLeft ? null : replicas());
     const known = table.value(key);
     if (value === null ? known === null : known?.equals(value) === true) return;
     await metadata.merge([newRecord(table, key, value)], 0);
@@ -278,10 +277,11 @@ export class MetadataSync {
   #knownOthers(): readonly Other[] {
     const { metadata, brokerGroup, cluster, isFromBackup } = this.#options;
     const others = new Map<string, Other>();
-    for (const { key, value } of metadata.table.records('broker')) {
-      const name = key.slice('broker/'.length);
-      if (value === null || name === brokerGroup) continue;
-      const remembered = decodeBrokerGroup(value);
+    for (const {
+      path: [name],
+      value: remembered,
+    } of metadata.table.current('broker')) {
+      if (name === brokerGroup) continue;
       const addresses = (isFromBackup?.(remembered) === true ? [] : remembered).map(
         ({ host, port }) => formatHostPort(host, port),
       );

@@ -1,9 +1,9 @@
 import { sleep, type Clock } from '@raftmq/base';
+import { type MetadataRecord } from '@raftmq/broker-store/schema';
 import { type RoleStatus } from '@raftmq/raft';
 import { type peerProto, type UnaryHandlers } from '@raftmq/rpc';
 import { type ClusterMetadata } from '../../leader/metadata/cluster-metadata.js';
 import { type UserStore } from '../../leader/users/user-store.js';
-import { type MetadataRecord } from '../../state/tables/metadata-table.js';
 import { type PeerCalls } from '../peers/peer-calls.js';
 import { type MetadataSync, type Unconfirmed } from './metadata-sync.js';
 import { type UserCatchUp } from './user-catch-up.js';

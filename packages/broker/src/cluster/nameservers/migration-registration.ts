@@ -8,7 +8,6 @@ import {
   TEMPLATE_TOPIC,
 } from '@raftmq/protocol';
 import {
-  CLUSTER_MIGRATION_KEY,
   clusterMigration,
   hasSwitchedTopic,
   migrationLease,
@@ -55,7 +54,7 @@ export function migrationRegistration(
       : '',
     repairRevision: repairRevision(migrationLease(table), nowMs),
     topics: shownTopics(source, nowMs),
-    isJoinedInBackup: table.row(CLUSTER_MIGRATION_KEY)!.index <= backupIndex,
+    isJoinedInBackup: table.find('migration/cluster')!.index <= backupIndex,
     restoredAddrs:
       backupIndex > 0 ? addresses.forClients().map((one) => addresses.remotingAddress(one)) : null,
   };

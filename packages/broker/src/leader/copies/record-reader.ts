@@ -1,3 +1,4 @@
+import { timerKey, timerOfKey } from '@raftmq/broker-store/schema';
 import { type adminProto } from '@raftmq/rpc';
 import { createHash } from 'node:crypto';
 import { isMqError, MqError } from '@raftmq/base';
@@ -9,7 +10,7 @@ import {
   storedTopic,
 } from '@raftmq/protocol';
 import { type Tables, type TopicRow } from '../../state/tables/tables.js';
-import { timerKey, timerOfKey, type TimerName } from '../../state/tables/timers-row.js';
+import { type TimerName } from '../../state/tables/timers-row.js';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { readRecords } from '../receive/selected-records.js';
 import { type TimerService } from '../timers/timer-service.js';

@@ -330,7 +330,7 @@ export class DeadLetterResend {
     if (
       topic !== '' &&
       !tables.topics.has(topic) &&
-      tables.metadata.value(`topic/${topic}`) === null
+      tables.metadata.find('topic', topic) === undefined
     )
       throw topicGone(topic);
     if (tables.topics.get(topic)?.config.type === 'LITE') {

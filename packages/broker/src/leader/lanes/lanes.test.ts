@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
+import { type LaneRule } from '@raftmq/broker-store/schema';
 import { ALL_MESSAGES, propertyName, storedBody, tagFilter } from '@raftmq/protocol';
 import { type PullRequest } from '../../messaging.js';
-import { type LaneRule } from '../../state/tables/lane-table.js';
 import { codeOf, ServiceFixture, testMessage } from '../../testing/service-fixture.js';
 import { settle } from '../../testing/single-node.js';
 

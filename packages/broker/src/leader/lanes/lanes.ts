@@ -20,6 +20,7 @@
  */
 
 import { assert, errorText, isMqError, MqError, PeriodicTask } from '@raftmq/base';
+import { type LaneDefinition, type LaneRule, metadataEntry } from '@raftmq/broker-store/schema';
 import {
   groupOfGroupTopic,
   retryTopic,
@@ -33,16 +34,9 @@ import {
   topicsReadBy,
   type ChangeLane,
 } from '../../state/commands/lanes.js';
-import { type LaneRow, type LaneRule, type LaneState } from '../../state/tables/lane-table.js';
+import { type LaneRow, type LaneState } from '../../state/tables/lane-table.js';
 import { RECHECK_MS } from '../consumers/timings.js';
 import { type ClusterMetadata } from '../metadata/cluster-metadata.js';
-import {
-  decodeLane,
-  encodeLane,
-  LANE_KIND,
-  laneKey,
-  type LaneDefinition,
-} from '../metadata/lane-records.js';
 import { isPaused } from '../metadata/group-behavior.js';
 import { coversLane, differencesOf } from './lane-subscriptions.js';
 import { LaneReturns, type LaneReturnsOptions } from './lane-returns.js';
@@ -92,17 +86,17 @@ export class Lanes {
       run: () => this.#follow(),
     });
     const take = (name: string): void => {
-      const value = tables.metadata.value(laneKey(name));
       try {
-        if (value === null) this.#definitions.delete(name);
-        else this.#definitions.set(name, decodeLane(value));
+        const definition = tables.metadata.get('lane', name);
+        if (definition === null) this.#definitions.delete(name);
+        else this.#definitions.set(name, definition);
       } catch (error) {
         logger.warn({ lane: name, error: errorText(error) }, 'ignoring an unreadable lane');
       }
       this.#task.wake();
     };
-    tables.metadata.watchKind(LANE_KIND, take);
-    for (const { key } of tables.metadata.records(LANE_KIND)) take(key.slice(laneKey('').length));
+    tables.metadata.watchKind('lane', take);
+    for (const { path } of tables.metadata.current('lane')) take(...path);
   }
 
   /** Called when leadership begins. */
@@ -194,9 +188,9 @@ export class Lanes {
    */
   async define(name: string, definition: LaneDefinition): Promise<void> {
     const { tables, cluster } = this.#options;
-    const value = encodeLane(definition);
-    if (tables.metadata.value(laneKey(name))?.equals(value) !== true)
-      await cluster.put(laneKey(name), value);
+    const [key, value] = metadataEntry('lane', [name], definition);
+    if (tables.metadata.find('lane', name)?.record.value!.equals(value!) !== true)
+      await cluster.put(key, value);
   }
 
   #status(name: string): LaneStatus {

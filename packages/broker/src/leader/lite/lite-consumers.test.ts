@@ -1,10 +1,10 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
 import { atOnce } from '@raftmq/base';
-import { liteAction, type LiteStart } from '@raftmq/protocol';
+import { type GroupOptions, liteAction, type LiteStart, type TopicOptions } from '@raftmq/protocol';
 import { findRetained } from '../retention/retained-messages.js';
 import { bodies, Leader, settings } from '../../testing/lite-fixture.js';
 import { settle } from '../../testing/single-node.js';
-import { putToolOptions, toolOptionsOf, type ToolOptions } from '../metadata/tool-options.js';
+import { putOptions, optionsOf } from '../metadata/options.js';
 
 const { PARTIAL_ADD, PARTIAL_REMOVE, COMPLETE_ADD } = liteAction;
 
@@ -16,16 +16,14 @@ beforeEach(async () => {
   await leader.service.metadata.putTopic({ name: 'L', type: 'LITE', queues: 1, permission: 6 });
 });
 
-function configure<Kind extends 'topic' | 'group'>(
-  kind: Kind,
+function configure(
+  owner: 'topic' | 'group',
   name: string,
-  options: Partial<ToolOptions<Kind>>,
+  options: Partial<TopicOptions & GroupOptions>,
 ): Promise<void> {
   const { cluster } = leader.service;
-  return putToolOptions(cluster, kind, name, {
-    ...toolOptionsOf(cluster.table, kind, name),
-    ...options,
-  });
+  const kind = `options/${owner}` as const;
+  return putOptions(cluster, kind, [name], { ...optionsOf(cluster.table, kind, name), ...options });
 }
 
 /** The first letter of a body is its lite topic. */

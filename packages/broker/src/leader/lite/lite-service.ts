@@ -10,13 +10,12 @@
 
 import {
   errorText,
+  type GroupMs,
   MqError,
   type CancelTimer,
   type Steps,
   Slicer,
-  type GroupMs,
 } from '@raftmq/base';
-import { decodeStart, encodeStart, startKey } from '@raftmq/broker-store/schema';
 import { liteAction, type LiteStart, type TopicReader } from '@raftmq/protocol';
 import { type LiteSubscriptionChange } from '../../messaging.js';
 import {
@@ -25,12 +24,13 @@ import {
   LITE_START_OFFSET,
   type LiteSubscribe,
 } from '../../state/commands/lite.js';
+import { recordedStart, startEntry } from '../../state/commands/metadata.js';
+import { newRecord } from '../../state/tables/metadata-table.js';
 import { type GroupRow } from '../../state/tables/tables.js';
 import { type LiteClientRow, type LiteTopicRow } from '../../state/lite/lite-rows.js';
 import { type ConsumerTable } from '../consumers/consumer-table.js';
 import { LITE_SWEEP_INTERVAL_MS } from '../consumers/timings.js';
-import { toolOptionsOf } from '../metadata/tool-options.js';
-import { newRecord } from '../placement/placement-records.js';
+import { optionsOf } from '../metadata/options.js';
 import { recordedReaders } from '../subscriptions/overlap.js';
 import { offsetBefore, type LiteOffsetSource } from './lite-offsets.js';
 import { type LiteSettings } from './settings.js';
@@ -79,7 +79,7 @@ export class LiteService {
   /** How long a lite topic of this parent must be without messages before it may expire. */
   idleMs(topic: string): number {
     const { tables, settings } = this.#options;
-    const minutes = toolOptionsOf(tables.metadata, 'topic', topic).liteExpirationMinutes;
+    const minutes = optionsOf(tables.metadata, 'options/topic', topic).liteExpirationMinutes;
     return minutes > 0 ? minutes * 60_000 : settings.liteTopicIdleMs;
   }
 
@@ -103,7 +103,7 @@ export class LiteService {
         'BAD_REQUEST',
         `group ${group} receives all lite topics, so its members cannot subscribe by name; use another group, or run "raftmq group update ${group} --lite-wildcard false"`,
       );
-    const exclusive = toolOptionsOf(tables.metadata, 'group', group).liteExclusive;
+    const exclusive = optionsOf(tables.metadata, 'options/group', group).liteExclusive;
     if (tables.groups.get(group)?.config.consumeFrom?.kind === 'last')
       await this.#recordStart(change);
     if (this.#isKnown(change, kind) && !(exclusive && this.#isShared(change))) return;
@@ -176,25 +176,24 @@ export class LiteService {
    */
   async #recordStart({ group, topic }: LiteSubscriptionChange): Promise<void> {
     const { tables, proposer, clock } = this.#options;
-    const key = startKey(group, topic);
-    if (!tables.metadata.isOpen || tables.metadata.value(key) !== null) return;
+    if (!tables.metadata.isOpen || recordedStart(tables, group, topic) !== null) return;
     const hasBegun =
       tables.groups.get(group)!.deliveries.has(topic) ||
       [...tables.lite.clientsOf(topic)].some((client) => client.group === group);
-    const value = encodeStart(hasBegun ? 0 : clock.wallMs(), tables.clock.corrections);
-    const records = [newRecord(tables.metadata, key, value)];
+    const entry = startEntry(tables, group, topic, hasBegun ? 0 : clock.wallMs());
+    const records = [newRecord(tables.metadata, ...entry)];
     await proposer.command({ kind: 'merge-metadata', records, forgotten: 0 });
   }
 
   /** The group's start position as an offset option; null for the first message. */
   #groupStart({ group, topic }: LiteSubscriptionChange): LiteStart | null {
-    const { groups, metadata, clock } = this.#options.tables;
-    const from = groups.get(group)?.config.consumeFrom;
+    const { tables } = this.#options;
+    const from = tables.groups.get(group)?.config.consumeFrom;
     if (from?.kind === 'timestamp') return { kind: 'time', timestampMs: from.timestampMs };
-    const row = from?.kind === 'last' ? metadata.row(startKey(group, topic)) : undefined;
-    if (row === undefined || row.record.value === null) return null;
-    const startMs = decodeStart(row.record.value, row.index, clock.corrections);
-    return { kind: 'time', timestampMs: clock.corrections.toWallMs(startMs) };
+    const start = from?.kind === 'last' ? recordedStart(tables, group, topic) : null;
+    return (
+      start && { kind: 'time', timestampMs: tables.clock.corrections.toWallMs(start.startedAtMs) }
+    );
   }
 
   /** See {@link LiteSubscribe.starts}. */
@@ -296,7 +295,7 @@ export class LiteService {
     const declared = new Set(recorded.filter((one) => one.topic === topic).map((one) => one.group));
     const readers: GroupRow[] = [];
     for (const [name, group] of groups) {
-      const isBound = toolOptionsOf(metadata, 'group', name).liteBindTopic === topic;
+      const isBound = optionsOf(metadata, 'options/group', name).liteBindTopic === topic;
       const isDeclared = declared.has(name) && !group.deliveries.readsQueues(topic);
       if (isBound || isDeclared || subscribed.has(name) || group.deliveries.readsLiteTopics(topic))
         readers.push(group);

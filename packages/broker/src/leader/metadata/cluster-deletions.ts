@@ -10,24 +10,20 @@ import {
   deletionVersion,
   isNewer,
   isSameVersion,
-  retainsOffsets,
+  METADATA,
+  metadataEntry,
   type MetadataRecord,
-} from '../../state/tables/metadata-table.js';
-import { newRecord } from '../placement/placement-records.js';
+  retainsOffsets,
+} from '@raftmq/broker-store/schema';
+import { newRecord } from '../../state/tables/metadata-table.js';
 import { type ClusterMetadata } from './cluster-metadata.js';
-import { recordsOf, topicsOfGroup } from './group-behavior.js';
+import { topicsOfGroup } from './group-behavior.js';
 
 interface OtherBrokerGroups {
   readonly exist: () => boolean;
   /** Sends records to all of them, and returns the names of those that did not commit them. */
   readonly send: (records: readonly MetadataRecord[]) => Promise<readonly string[]>;
 }
-
-/**
- * The key of a second tombstone of a topic. A concurrent update at another broker group can replace
- * the first one, after some broker groups have already deleted their queues.
- */
-export const deletedTopicKey = (name: string): string => `deleted/${name}`;
 
 export class ClusterDeletions {
   readonly #cluster: ClusterMetadata;
@@ -46,16 +42,18 @@ export class ClusterDeletions {
   /** @throws MqError PRECONDITION_FAILED if a broker group does not respond, or a change wins */
   async delete(kind: 'topic' | 'group', name: string, retainOffsets: boolean): Promise<void> {
     const { table } = this.#cluster;
-    const key = `${kind}/${name}`;
+    const key = METADATA.key(kind, name);
     const previous = table.lastDeletion(key);
-    const reserved = newRecord(table, `clock/${table.brokerGroup}`, Buffer.of(0));
+    const reserved = newRecord(table, ...metadataEntry('clock', [table.brokerGroup], false));
     await this.#cluster.merge([reserved], 0);
     await this.#requireAll([reserved], `${kind} ${name} was not deleted`);
 
     const version = deletionVersion(reserved.version, retainOffsets);
     const topics = kind === 'group' && !retainOffsets ? topicsOfGroup(name) : [];
-    const owned = [...recordsOf(kind, name), ...topics.map((topic) => `topic/${topic}`)];
-    const keys = kind === 'topic' ? [key, deletedTopicKey(name)] : [key];
+    const owned = topics.map((topic) => METADATA.key('topic', topic));
+    // A concurrent update at another broker group can replace the first tombstone of a topic, after
+    // some broker groups have already deleted their queues.
+    const keys = kind === 'topic' ? [key, METADATA.key('deleted', name)] : [key];
     const tombstones = [...keys, ...owned.filter((one) => table.row(one) !== undefined)].map(
       (one) => ({
         key: one,

@@ -1,7 +1,8 @@
 import { beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { createPrng, type Prng } from '@raftmq/base';
+import { type MetadataRecord } from '@raftmq/broker-store/schema';
 import { type TopicConfig } from '../../messaging.js';
-import { METADATA_BUCKETS, type MetadataRecord } from '../../state/tables/metadata-table.js';
+import { METADATA_BUCKETS } from '../../state/tables/metadata-table.js';
 import { Tables } from '../../state/tables/tables.js';
 import { ServiceFixture, testMessage } from '../../testing/service-fixture.js';
 import { MemoryStateStore, settle } from '../../testing/single-node.js';

@@ -10,26 +10,24 @@
 
 import { isMqError, Listeners, MqError } from '@raftmq/base';
 import {
-  decodeClusterGroup,
-  decodeClusterTopic,
-  encodeClusterTopic,
+  METADATA,
+  type MetadataRecord,
+  pendingWork,
+  retainsOffsets,
 } from '@raftmq/broker-store/schema';
 import { groupOfGroupTopic } from '@raftmq/protocol';
 import { type GroupConfig, type TopicConfig } from '../../messaging.js';
 import { commandRefusal, type Command } from '../../state/commands/index.js';
 import { type PutTopic } from '../../state/commands/topics.js';
 import {
-  type MetadataRecord,
+  newRecord,
   type MetadataRow,
   type MetadataTable,
-  pendingWork,
-  retainsOffsets,
 } from '../../state/tables/metadata-table.js';
-import { newRecord } from '../placement/placement-records.js';
 import { topicsOfGroup } from './group-behavior.js';
 import { type LeaderContext } from '../common/context.js';
 
-/** The maximum number of topics and consumer groups reconciled in one entry. */
+/** The maximum number of records that are reconciled or removed in one entry. */
 const NAMES_PER_ENTRY = 200;
 
 /**
@@ -102,8 +100,21 @@ export class ClusterMetadata {
     await this.#options.proposer.command({ kind: 'merge-metadata', records: [], forgotten: 0 });
   }
 
-  /** Reconciles local topics and consumer groups with the pending records, where possible. */
+  /**
+   * Reconciles local topics and consumer groups with the pending records, where possible, and removes
+   * the records that have outlived their owner.
+   */
   async follow(): Promise<void> {
+    await this.#followPending();
+    if (this.table.obsoleteCount === 0) return;
+    const tombstones = [...this.table.obsoleteTombstones()];
+    while (tombstones.length > 0) {
+      const records = tombstones.splice(0, NAMES_PER_ENTRY);
+      await this.#options.proposer.command({ kind: 'merge-metadata', records, forgotten: 0 });
+    }
+  }
+
+  async #followPending(): Promise<void> {
     const { tables } = this.#options;
     const rows = [...this.table.pending];
     for (let at = 0; at < rows.length; at += NAMES_PER_ENTRY) {
@@ -125,10 +136,10 @@ export class ClusterMetadata {
     }
   }
 
-  #stepsOf({ record, pending }: MetadataRow): readonly Command[] {
+  #stepsOf({ record, pending, kind, path }: MetadataRow): readonly Command[] {
     const { key, value } = record;
-    const name = key.slice(key.indexOf('/') + 1);
-    const isTopic = key.startsWith('topic/');
+    const name = path[0]!;
+    const isTopic = kind === 'topic';
     const { tables } = this.#options;
     // Another broker group may have closed a lane sooner. Its deletion waits for the close here.
     const deletes = value === null || pending === pendingWork.RECREATE;
@@ -147,9 +158,9 @@ export class ClusterMetadata {
     ];
     if (value === null) return clear;
     const first = pending === pendingWork.RECREATE ? clear : [];
-    if (!isTopic) return [...first, putGroup(decodeClusterGroup(value))];
+    if (!isTopic) return [...first, putGroup(this.table.get('group', name)!)];
     const local = first.length > 0 ? undefined : tables.topics.get(name)?.config;
-    const { topic, brokerGroups } = decodeClusterTopic(value);
+    const { topic, brokerGroups } = this.table.get('topic', name)!;
     const isHere = brokerGroups?.includes(this.table.brokerGroup) ?? true;
     if (local === undefined && isHere) return [...first, putTopic(topic)];
     // The deletion only marks the record as followed. It must not hit a topic that is being created
@@ -179,13 +190,13 @@ export function alsoAt(
   brokerGroup: string,
   topic?: TopicConfig,
 ): MetadataRecord {
-  const known = decodeClusterTopic(record.value!);
+  const known = METADATA.decode('topic', record.value!);
   const brokerGroups = [...(known.brokerGroups ?? []), brokerGroup].sort();
   const { version } = record;
   return {
     ...record,
     version: { ...version, brokerGroup: `${version.brokerGroup}+${brokerGroup}` },
-    value: encodeClusterTopic({ topic: topic ?? known.topic, brokerGroups }),
+    value: METADATA.encode('topic', { topic: topic ?? known.topic, brokerGroups }),
   };
 }
 

@@ -3,8 +3,6 @@ import { deadLetterTopic, retryTopic } from '@raftmq/protocol';
 import { READ_WRITE, type GroupConfig } from '../../messaging.js';
 import { type PutTopic } from '../../state/commands/topics.js';
 import { type MessagingSettings } from '../common/settings.js';
-import { laneKey } from './lane-records.js';
-import { toolOptionsKey } from './tool-options.js';
 
 /** The configuration of a consumer group that is created on first use. */
 export function newGroup(
@@ -19,11 +17,6 @@ export function newGroup(
 /** The topics that belong to a consumer group, and are deleted with it. */
 export function topicsOfGroup(group: string): string[] {
   return [retryTopic(group), deadLetterTopic(group)];
-}
-
-/** The keys of the other metadata records that are deleted with a topic or a consumer group. */
-export function recordsOf(kind: 'topic' | 'group', name: string): string[] {
-  return [toolOptionsKey(kind, name), ...(kind === 'group' ? [laneKey(name)] : [])];
 }
 
 /** Creates a retry or dead-letter topic unless it exists. */

@@ -15,51 +15,26 @@ import {
   type TopicMigration,
   topicMigrationAt,
 } from '@raftmq/protocol';
-import { isNewer, type MetadataTable } from '../../state/tables/metadata-table.js';
-
-export const MIGRATION_KIND = 'migration';
-export const CLUSTER_MIGRATION_KEY = `${MIGRATION_KIND}/cluster`;
-export const MIGRATION_LEASE_KEY = `${MIGRATION_KIND}/lease`;
-const TOPIC_PREFIX = `${MIGRATION_KIND}/topic/`;
-
-export function topicMigrationKey(topic: string): string {
-  return TOPIC_PREFIX + topic;
-}
-
-/** Decoded records by their value, because pulls read them. */
-const decoded = new WeakMap<Buffer, unknown>();
-
-function decode<T>(value: Buffer): T {
-  if (!decoded.has(value)) decoded.set(value, JSON.parse(value.toString()));
-  return decoded.get(value) as T;
-}
+import { type MetadataTable } from '../../state/tables/metadata-table.js';
 
 /** @returns null unless the cluster has joined an Apache RocketMQ cluster */
 export function clusterMigration(table: MetadataTable): ClusterMigration | null {
-  const value = table.value(CLUSTER_MIGRATION_KEY);
-  return value === null ? null : decode(value);
+  return table.get('migration/cluster');
 }
 
 /** @returns null before the first command */
 export function migrationLease(table: MetadataTable): MigrationLease | null {
-  const value = table.value(MIGRATION_LEASE_KEY);
-  return value === null ? null : decode(value);
+  return table.get('migration/lease');
 }
 
-/** @returns null before the first switch. Ignores the record of a deleted topic with the same name. */
+/** @returns null before the first switch */
 export function topicMigration(table: MetadataTable, topic: string): TopicMigration | null {
-  const record = table.row(topicMigrationKey(topic))?.record;
-  if (!record?.value || !isNewer(record.version, table.lastDeletion(`topic/${topic}`))) return null;
-  return decode(record.value);
+  return table.get('migration/topic', topic);
 }
 
 /** The records as they apply at a time, in Unix milliseconds. */
 export function* topicMigrations(table: MetadataTable, nowMs: WallMs): Iterable<TopicMigration> {
-  for (const { key } of table.records(MIGRATION_KIND)) {
-    const one =
-      key.startsWith(TOPIC_PREFIX) && topicMigration(table, key.slice(TOPIC_PREFIX.length));
-    if (one) yield topicMigrationAt(one, nowMs);
-  }
+  for (const { value } of table.current('migration/topic')) yield topicMigrationAt(value, nowMs);
 }
 
 /** Whether an old broker is neither drained nor given up. @param among default: all of them */
@@ -90,7 +65,7 @@ export function requireDeletable(table: MetadataTable, topic: string): void {
 /** Whether a consumer group must first drain the topic's queues at the old brokers. */
 export function isHeld(table: MetadataTable, group: string, topic: string): boolean {
   return (
-    table.value(CLUSTER_MIGRATION_KEY) !== null &&
+    clusterMigration(table) !== null &&
     topicMigration(table, topic)?.heldGroups.includes(group) === true
   );
 }

@@ -1,7 +1,7 @@
 import { type Steps } from '@raftmq/base';
 import { type TopicReader } from '@raftmq/protocol';
 import { type Tables } from '../../state/tables/tables.js';
-import { toolOptionsOf } from './tool-options.js';
+import { optionsOf } from './options.js';
 
 /**
  * Lists the topics that each consumer group has read at this broker group, and the LITE topics
@@ -13,7 +13,7 @@ export function* readersOf(tables: Tables): Steps<TopicReader[]> {
     readers.set(`${topic}/${group}`, { topic, group });
   for (const [group, { deliveries }] of tables.groups) {
     for (const [topic] of deliveries.topics()) add(topic, group);
-    const { liteBindTopic } = toolOptionsOf(tables.metadata, 'group', group);
+    const { liteBindTopic } = optionsOf(tables.metadata, 'options/group', group);
     if (tables.topics.get(liteBindTopic)?.config.type === 'LITE') add(liteBindTopic, group);
     yield;
   }

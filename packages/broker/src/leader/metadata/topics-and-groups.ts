@@ -1,6 +1,6 @@
 import { type ConsumeQueueStore } from '@raftmq/broker-store';
 import { isMqError, MqError, type ShareUser } from '@raftmq/base';
-import { decodeBrokerGroup, decodeClusterTopic } from '@raftmq/broker-store/schema';
+import { METADATA, retainsOffsets } from '@raftmq/broker-store/schema';
 import {
   type ClusterTopic,
   type GroupConfig,
@@ -9,24 +9,23 @@ import {
   type TopicConfig,
   type TopicScope,
 } from '../../messaging.js';
-import { retainsOffsets } from '../../state/tables/metadata-table.js';
+import { newRecord } from '../../state/tables/metadata-table.js';
 import { type TopicRow } from '../../state/tables/tables.js';
 import { type Command } from '../../state/commands/index.js';
 import { laneRefusal } from '../../state/commands/lanes.js';
-import { newRecord } from '../placement/placement-records.js';
 import { type Placement } from '../placement/placement.js';
 import { initialLimits } from './retention-limits.js';
 import { type ClusterDeletions } from './cluster-deletions.js';
-import { groupGone, newGroup, recordsOf, topicsOfGroup } from './group-behavior.js';
+import { type ClusterMetadata } from './cluster-metadata.js';
+import { groupGone, newGroup, topicsOfGroup } from './group-behavior.js';
 import { TopicLimit, type TopicLimitOptions } from './topic-limit.js';
 import { NameShares } from './name-shares.js';
 import { requireDeletable } from './migration-records.js';
 
-const TOMBSTONES_PER_ENTRY = 256;
-
 export interface TopicsAndGroupsOptions extends TopicLimitOptions {
   readonly consumeQueues: Pick<ConsumeQueueStore, 'minOffset'>;
   readonly placement: Placement;
+  readonly cluster: ClusterMetadata;
   /** See {@link TopicsAndGroups.routesUpdated}. */
   readonly routesUpdated: () => Promise<void>;
   /** Returns an error while this broker group may not change its metadata. */
@@ -43,8 +42,6 @@ export class TopicsAndGroups {
   readonly topicLimit: TopicLimit;
   readonly shares: NameShares;
   readonly #options: TopicsAndGroupsOptions;
-  /** Cache of decoded topic records, keyed by their value, because every FIFO send needs one. */
-  readonly #clusterTopics = new WeakMap<Buffer, ClusterTopic>();
 
   constructor(options: TopicsAndGroupsOptions) {
     this.#options = options;
@@ -96,11 +93,7 @@ export class TopicsAndGroups {
 
   /** What the cluster knows of a topic, with or without queues here; null = nothing. */
   clusterTopic(name: string): ClusterTopic | null {
-    const value = this.#options.tables.metadata.value(`topic/${name}`);
-    if (value === null) return null;
-    let topic = this.#clusterTopics.get(value);
-    if (topic === undefined) this.#clusterTopics.set(value, (topic = decodeClusterTopic(value)));
-    return topic;
+    return this.#options.tables.metadata.get('topic', name);
   }
 
   /** The broker groups that message groups of a topic are hashed over; null = all that have it. */
@@ -128,12 +121,8 @@ export class TopicsAndGroups {
 
   /** Broker groups of the cluster, also those that are down; none before this one has met any. */
   brokerGroups(): readonly KnownBrokerGroup[] {
-    const records = [...this.#options.tables.metadata.records('broker')];
-    return records.flatMap(({ key, value }) =>
-      value === null
-        ? []
-        : [{ name: key.slice('broker/'.length), replicas: decodeBrokerGroup(value) }],
-    );
+    const rows = this.#options.tables.metadata.current('broker');
+    return Array.from(rows, ({ path: [name], value }) => ({ name, replicas: value }));
   }
 
   /** Like {@link brokerGroups}, without this one and those that have left. */
@@ -160,18 +149,7 @@ export class TopicsAndGroups {
           : `broker group ${name} cannot be forgotten: the known broker groups are ${known.join(', ')}`,
       );
     }
-    const keys = [...metadata.records('subscriptions')]
-      .filter(({ key, value }) => value !== null && key.endsWith(`/${name}`))
-      .map(({ key }) => key);
-    // This one is last, so that an interrupted call can be repeated.
-    keys.push(`broker/${name}`);
-    while (keys.length > 0) {
-      const version = { counter: metadata.clock + 1, brokerGroup: metadata.brokerGroup };
-      const records = keys
-        .splice(0, TOMBSTONES_PER_ENTRY)
-        .map((key) => ({ key, version, deletion: null, value: null }));
-      await this.#options.proposer.command({ kind: 'merge-metadata', records, forgotten: 0 });
-    }
+    await this.#options.cluster.merge([newRecord(metadata, METADATA.key('broker', name), null)], 0);
   }
 
   /**
@@ -188,7 +166,7 @@ export class TopicsAndGroups {
     const { proposer, tables, placement } = this.#options;
     this.#requireWritable();
     const { here = false, onDemand = false } = scope;
-    const record = tables.metadata.row(`topic/${topic.name}`)?.record;
+    const record = tables.metadata.row(METADATA.key('topic', topic.name))?.record;
     const deletions = this.#options.clusterDeletions();
     if (!onDemand && record?.value === null && deletions?.isNeeded === true)
       await deletions.requireComplete(topic.name, record);
@@ -277,7 +255,8 @@ export class TopicsAndGroups {
   /** Whether this or another broker group may have offsets of a deleted consumer group. */
   hasRetainedOffsets(name: string): boolean {
     const { retainedOffsets, metadata } = this.#options.tables;
-    return retainedOffsets.has(name) || retainsOffsets(metadata.lastDeletion(`group/${name}`));
+    const deletion = metadata.lastDeletion(METADATA.key('group', name));
+    return retainedOffsets.has(name) || retainsOffsets(deletion);
   }
 
   /**
@@ -341,7 +320,7 @@ export class TopicsAndGroups {
     );
   }
 
-  /** Proposes a deletion, together with that of its other metadata records. */
+  /** Resolves when the records that the topic or group owns are removed too. */
   async #delete(kind: 'topic' | 'group', name: string, retainOffsets = false): Promise<void> {
     const { tables, proposer } = this.#options;
     const refusal =
@@ -352,12 +331,9 @@ export class TopicsAndGroups {
     const topics = kind === 'topic' ? [name] : retainOffsets ? [] : topicsOfGroup(name);
     const commands = topics.map((topic): Command => ({ kind: 'delete-topic', name: topic }));
     if (kind === 'group') commands.unshift({ kind: 'delete-group', name, retainOffsets });
-    const records = recordsOf(kind, name)
-      .filter((key) => tables.metadata.value(key) !== null)
-      .map((key) => newRecord(tables.metadata, key, null));
-    if (records.length > 0) commands.push({ kind: 'merge-metadata', records, forgotten: 0 });
     const [result] = await proposer.propose(commands.map((command) => ({ command })));
     if (kind === 'group' && isMqError(result)) throw result;
+    await this.#options.cluster.follow();
   }
 
   #requireWritable(): void {

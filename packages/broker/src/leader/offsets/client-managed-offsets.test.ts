@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
-import { encodeBrokerGroup } from '@raftmq/broker-store/schema';
+import { METADATA } from '@raftmq/broker-store/schema';
 import { ALL_MESSAGES, fifoBrokerGroup, storedBody } from '@raftmq/protocol';
 import { METADATA_BUCKETS } from '../../state/tables/metadata-table.js';
 import { joinCluster, codeOf, ServiceFixture, testMessage } from '../../testing/service-fixture.js';
@@ -23,7 +23,7 @@ let term: number;
 async function brokerGroup(name: string, options = {}): Promise<ServiceFixture> {
   const fixture = await ServiceFixture.start(options);
   await fixture.service.cluster.open(name, true);
-  await fixture.service.cluster.put(`broker/${name}`, encodeBrokerGroup([]));
+  await fixture.service.cluster.put(`broker/${name}`, METADATA.encode('broker', []));
   return fixture;
 }
 
@@ -62,7 +62,7 @@ const reset = (kind: 'beginning' | 'end'): Promise<unknown> =>
 async function exchange(...all: readonly ServiceFixture[]): Promise<void> {
   for (let round = 0; round < 3; round++) {
     for (const from of all) {
-      await from.service.fences.sweep();
+      from.service.fences.sweep();
       await from.clock.advance(100);
       const { table } = from.service.cluster;
       const records = Array.from({ length: METADATA_BUCKETS }, (_, at) => [...table.inBucket(at)]);

@@ -4,7 +4,8 @@
  * the outcome in the cursor.
  */
 
-import { assert, isMqError, MqError, Slicer, type ShareUser, type GroupMs } from '@raftmq/base';
+import { assert, type GroupMs, isMqError, MqError, Slicer, type ShareUser } from '@raftmq/base';
+import { METADATA } from '@raftmq/broker-store/schema';
 import { retryTopic, TOOLS_GROUP } from '@raftmq/protocol';
 import {
   type GroupQueue,
@@ -14,7 +15,6 @@ import {
 } from '../../messaging.js';
 import { type QueuePlace } from '../../state/commands/index.js';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';
-import { deletedTopicKey } from '../metadata/cluster-deletions.js';
 import { type TopicsAndGroups } from '../metadata/topics-and-groups.js';
 import { type GroupOffsets } from './group-offsets.js';
 import { isAnonymous, isBroadcasting, isPush, type PullClient } from '../consumers/client-kind.js';
@@ -516,7 +516,7 @@ export class ClientManagedOffsets {
 
   #isRecreated(topic: string): boolean {
     const { metadata } = this.#options.tables;
-    return [`topic/${topic}`, deletedTopicKey(topic)].some(
+    return [METADATA.key('topic', topic), METADATA.key('deleted', topic)].some(
       (key) => metadata.lastDeletion(key) !== null,
     );
   }
@@ -527,7 +527,7 @@ export class ClientManagedOffsets {
     const { createdAtMs, epoch } = groupOffsets.queueRow(topic, queueId);
     if (clock.wallMs() >= createdAtMs + ABSENT_MS) return false;
     const isOlderGroup = (tables.groups.get(group)?.epoch ?? Infinity) <= epoch;
-    return isOlderGroup || tables.metadata.lastDeletion(`group/${group}`) !== null;
+    return isOlderGroup || tables.metadata.lastDeletion(METADATA.key('group', group)) !== null;
   }
 
   /** The time of the last divergence; null if consumers can no longer have missed one. */

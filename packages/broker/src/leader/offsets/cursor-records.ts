@@ -4,12 +4,24 @@
  */
 
 import { isMqError, sleep } from '@raftmq/base';
-import { BinaryReader, BinaryWriter } from '@raftmq/broker-store/schema';
+import {
+  BinaryWriter,
+  METADATA,
+  type StaleConsumer,
+  VALUE_BYTES_MAX,
+  type VerifiedConsumer,
+  writeStaleConsumer,
+  writeVerifiedConsumer,
+} from '@raftmq/broker-store/schema';
 import { type MergeMetadata } from '../../state/commands/metadata.js';
-import { VALUE_BYTES_MAX } from '../../state/tables/metadata-table.js';
 import { isBroadcasting } from '../consumers/client-kind.js';
 import { type ConsumerTable } from '../consumers/consumer-table.js';
-import { Cursor, TopicCursors, type PlacedCursor, type StoredCursors } from '../consumers/cursor.js';
+import {
+  Cursor,
+  TopicCursors,
+  type PlacedCursor,
+  type StoredCursors,
+} from '../consumers/cursor.js';
 import { IDLE_MS, RECHECK_MS, RETURN_MS } from '../consumers/timings.js';
 import { type LeaderContext } from '../common/context.js';
 import { getOrInsert } from '../common/maps.js';
@@ -18,10 +30,13 @@ export interface CursorRecordsOptions extends LeaderContext {
   readonly consumerTable: ConsumerTable;
 }
 
-const RECORD_KIND = 'cursors';
-const RECORD_VERSION = 1;
-/** Ends a record that omits stale consumers: a consumer with no name and no queues. */
-const OMISSION = Buffer.alloc(4);
+/** Ends a record that omits stale consumers. */
+const OMISSION: StaleConsumer = {
+  name: '',
+  hasClientId: false,
+  isBroadcasting: false,
+  nextOffsets: [],
+};
 
 export class CursorRecords {
   readonly #options: CursorRecordsOptions;
@@ -33,10 +48,11 @@ export class CursorRecords {
 
   /** The topics and groups that have a record, or only those with this name. */
   *list(name = ''): Iterable<readonly [group: string, topic: string]> {
-    for (const { key } of this.#options.tables.metadata.records(RECORD_KIND)) {
+    const { metadata } = this.#options.tables;
+    for (const { key } of metadata.records('cursors')) {
       if (name !== '' && !key.includes(`/${name}/`)) continue;
-      const [, topic = '', group = ''] = key.split('/');
-      if (key === this.#key(group, topic)) yield [group, topic];
+      const [topic, group, brokerGroup] = METADATA.pathOf('cursors', key)!;
+      if (brokerGroup === metadata.brokerGroup) yield [group, topic];
     }
   }
 
@@ -44,23 +60,22 @@ export class CursorRecords {
   read(group: string, topic: string): TopicCursors | null {
     const { tables, clock } = this.#options;
     const key = this.#key(group, topic);
-    const value = tables.metadata.value(key);
-    if (value?.[0] !== RECORD_VERSION) return null;
+    const bytes = tables.metadata.value(key);
+    // The table would keep the decoded value, with an object for each cursor.
+    const value = bytes && METADATA.decode('cursors', bytes, key);
+    if (value === null) return null;
     const entry = new TopicCursors(group, topic);
     if (!tables.groups.has(group)) return entry;
-    const reader = new BinaryReader(value, 1, value.length, key);
-    entry.changedAtMs = reader.varint();
+    entry.changedAtMs = value.changedAtMs;
     entry.awaitedUntilMs = clock.monotonicMs() + RETURN_MS;
-    const isSameTopic = reader.varint() === tables.topics.get(topic)?.epoch;
-    entry.startsAtFirst = reader.flag();
-    for (const [queueId, offset] of readByQueue(reader))
-      if (isSameTopic) entry.resetOffsets.set(queueId, offset);
-    for (let name = reader.text(); name !== ''; name = reader.text())
-      entry.verified.set(name, readByQueue(reader));
-    const consumers = value.subarray(value.length - reader.remainingBytes);
-    const stored = new EncodedCursors(consumers, key, clock.monotonicMs() - IDLE_MS);
+    entry.startsAtFirst = value.startsAtFirst;
+    if (value.topicEpoch === tables.topics.get(topic)?.epoch)
+      for (const [queueId, offset] of value.resetOffsets) entry.resetOffsets.set(queueId, offset);
+    for (const [clientId, queues] of value.verified) entry.verified.set(clientId, new Map(queues));
+    const size = value.stale.reduce((sum, { nextOffsets }) => sum + nextOffsets.length, 0);
+    const stored = new EncodedCursors(bytes!, size, clock.monotonicMs() - IDLE_MS);
     entry.stored = stored;
-    entry.hasOmittedConsumers = stored.hasOmission;
+    entry.hasOmittedConsumers = value.stale.at(-1)?.name === OMISSION.name;
     return entry;
   }
 
@@ -113,106 +128,84 @@ export class CursorRecords {
 
   #encode(entry: TopicCursors, reset?: ReadonlyMap<number, number>): Buffer {
     const { tables, clock, probe } = this.#options;
-    const writer = new BinaryWriter();
-    writer.byte(RECORD_VERSION);
-    writer.varint(Math.floor(reset === undefined ? entry.changedAtMs : clock.wallMs()));
-    writer.varint(tables.topics.get(entry.topic)?.epoch ?? 0);
-    writer.flag(entry.startsAtFirst);
-    const resetOffsets = new Map([...entry.resetOffsets, ...(reset ?? [])]);
-    writer.varint(resetOffsets.size);
-    for (const place of resetOffsets) for (const number of place) writer.varint(number);
+    const head = {
+      changedAtMs: reset === undefined ? entry.changedAtMs : clock.wallMs(),
+      topicEpoch: tables.topics.get(entry.topic)?.epoch ?? 0,
+      startsAtFirst: entry.startsAtFirst,
+      resetOffsets: [...new Map([...entry.resetOffsets, ...(reset ?? [])])],
+      verified: this.#newestVerified(entry),
+    };
     const consumers = new Map<string, [Cursor, number][]>();
     for (const [cursor, queueId, name] of entry.all()) {
       if (!cursor.isStale && reset?.has(queueId) !== true) continue;
       getOrInsert(consumers, name, () => []).push([cursor, queueId]);
     }
-    const head = writer.finish();
-    const verified = this.#encodeVerified(entry);
-    const parts = [head, verified];
-    let sizeBytes = head.length + verified.length + OMISSION.length;
+    const freeBytes =
+      VALUE_BYTES_MAX - METADATA.encode('cursors', { ...head, stale: [OMISSION] }).length;
+    const measured = new BinaryWriter();
+    const stale: StaleConsumer[] = [];
     for (const [name, cursors] of consumers) {
-      const part = encodeConsumer(name, cursors);
-      sizeBytes += part.length;
-      if (sizeBytes <= VALUE_BYTES_MAX) parts.push(part);
+      const consumer = staleConsumer(name, cursors);
+      writeStaleConsumer(measured, consumer);
+      if (measured.sizeBytes <= freeBytes) stale.push(consumer);
       else probe.cursorsDropped += cursors.length;
     }
     const omitsNow = reset !== undefined && clock.monotonicMs() < entry.untrackedUntilMs;
-    if (sizeBytes > VALUE_BYTES_MAX || entry.hasOmittedConsumers || omitsNow) parts.push(OMISSION);
-    return Buffer.concat(parts);
+    if (stale.length < consumers.size || entry.hasOmittedConsumers || omitsNow)
+      stale.push(OMISSION);
+    return METADATA.encode('cursors', { ...head, stale });
   }
 
-  /** The newest consumers that fit into half of a record, and an empty name. */
-  #encodeVerified({ verified }: TopicCursors): Buffer {
-    const parts: Buffer[] = [Buffer.of(0)];
-    let sizeBytes = 0;
+  /** The newest consumers that fit into half of a record, oldest first. */
+  #newestVerified({ verified }: TopicCursors): VerifiedConsumer[] {
+    const measured = new BinaryWriter();
+    const newest: VerifiedConsumer[] = [];
     for (const [clientId, queues] of [...verified].reverse()) {
-      const writer = new BinaryWriter();
-      writer.text(clientId);
-      writer.varint(queues.size);
-      for (const place of queues) for (const number of place) writer.varint(number);
-      const part = writer.finish();
-      sizeBytes += part.length;
-      if (sizeBytes <= VALUE_BYTES_MAX / 2) parts.push(part);
+      const consumer = [clientId, [...queues]] as const;
+      writeVerifiedConsumer(measured, consumer);
+      if (measured.sizeBytes <= VALUE_BYTES_MAX / 2) newest.push(consumer);
       else this.#options.probe.cursorsDropped += queues.size;
     }
-    return Buffer.concat(parts.reverse());
+    return newest.reverse();
   }
 
   #key(group: string, topic: string): string {
-    return `${RECORD_KIND}/${topic}/${group}/${this.#options.tables.metadata.brokerGroup}`;
+    return METADATA.key('cursors', topic, group, this.#options.tables.metadata.brokerGroup);
   }
 }
 
 class EncodedCursors implements StoredCursors {
-  readonly #consumers: Buffer;
-  readonly #key: string;
+  readonly #record: Buffer;
+  readonly size: number;
   readonly usedAtMs: number;
-  readonly size: number = 0;
-  hasOmission = false;
 
-  /** @param consumers the end of the record with this key, from its first stale consumer */
-  constructor(consumers: Buffer, key: string, usedAtMs: number) {
-    this.#consumers = consumers;
-    this.#key = key;
+  constructor(record: Buffer, size: number, usedAtMs: number) {
+    this.#record = record;
+    this.size = size;
     this.usedAtMs = usedAtMs;
-    for (const _cursor of this.all()) this.size++;
   }
 
   *all(): Generator<PlacedCursor> {
-    const reader = new BinaryReader(this.#consumers, 0, this.#consumers.length, this.#key);
-    while (reader.remainingBytes > 0) {
-      const name = reader.text();
-      const hasClientId = reader.flag();
-      const broadcasts = reader.flag();
-      this.hasOmission = name === '';
-      for (let left = reader.count(2); left > 0; left--) {
-        const cursor = new Cursor(broadcasts ? 'broadcasting-push' : 'unknown').invalidate();
-        cursor.hasClientId = hasClientId;
+    for (const consumer of METADATA.decode('cursors', this.#record)!.stale)
+      for (const [queueId, nextOffset] of consumer.nextOffsets) {
+        const cursor = new Cursor(consumer.isBroadcasting ? 'broadcasting-push' : 'unknown');
+        cursor.invalidate();
+        cursor.hasClientId = consumer.hasClientId;
         cursor.usedAtMs = this.usedAtMs;
-        const queueId = reader.varint();
-        cursor.nextOffset = reader.varint() - 1;
-        yield [cursor, queueId, name];
+        cursor.nextOffset = nextOffset;
+        yield [cursor, queueId, consumer.name];
       }
-    }
   }
 }
 
-function readByQueue(reader: BinaryReader): Map<number, number> {
-  const values = new Map<number, number>();
-  for (let left = reader.count(2); left > 0; left--) values.set(reader.varint(), reader.varint());
-  return values;
-}
-
-function encodeConsumer(name: string, cursors: readonly (readonly [Cursor, number])[]): Buffer {
-  const writer = new BinaryWriter();
-  writer.text(name);
-  writer.flag(cursors[0]![0].hasClientId);
-  writer.flag(cursors.some(([{ kind }]) => isBroadcasting(kind)));
-  writer.varint(cursors.length);
-  for (const [{ nextOffset }, queueId] of cursors) {
-    writer.varint(queueId);
-    // A client may pull at any offset.
-    writer.varint(Math.min(Math.max(0, nextOffset + 1), Number.MAX_SAFE_INTEGER));
-  }
-  return writer.finish();
+function staleConsumer(
+  name: string,
+  cursors: readonly (readonly [Cursor, number])[],
+): StaleConsumer {
+  return {
+    name,
+    hasClientId: cursors[0]![0].hasClientId,
+    isBroadcasting: cursors.some(([{ kind }]) => isBroadcasting(kind)),
+    nextOffsets: cursors.map(([{ nextOffset }, queueId]) => [queueId, nextOffset]),
+  };
 }

@@ -10,7 +10,7 @@
 
 import { assert, MqError } from '@raftmq/base';
 import { type CommitLogReader } from '@raftmq/broker-store';
-import { decodeStart, encodeStart, startKey } from '@raftmq/broker-store/schema';
+import { METADATA, type MetadataRecord } from '@raftmq/broker-store/schema';
 import { groupOfGroupTopic, retryTopic, topicNotFound } from '@raftmq/protocol';
 import {
   type GroupQueue,
@@ -19,6 +19,7 @@ import {
   type ResetTarget,
 } from '../../messaging.js';
 import { isClosedLane, laneRefusal, passesLaneFrom } from '../../state/commands/lanes.js';
+import { recordedStart, startEntry } from '../../state/commands/metadata.js';
 import {
   type PlacedQueue,
   type QueuePlace,
@@ -26,12 +27,11 @@ import {
 } from '../../state/commands/offsets.js';
 import { namesEpoch } from '../../state/deliveries/group-deliveries.js';
 import { offsetAtPosition } from '../../state/search.js';
-import { type MetadataRecord } from '../../state/tables/metadata-table.js';
+import { newRecord } from '../../state/tables/metadata-table.js';
 import { type GroupRow, type TopicRow } from '../../state/tables/tables.js';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { type ProposedRecord } from '../common/proposals.js';
 import { groupGone } from '../metadata/group-behavior.js';
-import { newRecord } from '../placement/placement-records.js';
 import { DeferredCommits } from './deferred-commits.js';
 import { offsetByTimestamp } from './offset-by-time.js';
 import { type LeaderContext } from '../common/context.js';
@@ -248,7 +248,7 @@ export class GroupOffsets {
     if (dryRun) return;
     await proposer.command(command);
     this.#options.cursors.offsetsDeleted(group, topic);
-    const key = startKey(group, topic);
+    const key = METADATA.key('start', group, topic);
     if (tables.metadata.value(key) === null) return;
     const records = [newRecord(tables.metadata, key, null)];
     await proposer.command({ kind: 'merge-metadata', records, forgotten: 0 });
@@ -312,12 +312,11 @@ export class GroupOffsets {
    */
   async recordStart(group: string, topic: string): Promise<MetadataRecord[]> {
     const { tables, proposer, clock } = this.#options;
-    const key = startKey(group, topic);
     const deliveries = tables.groups.get(group)?.deliveries;
     if (deliveries === undefined || !tables.metadata.joined) return [];
-    if (tables.metadata.value(key) !== null) return [];
-    const value = encodeStart(deliveries.has(topic) ? 0 : clock.wallMs(), tables.clock.corrections);
-    const records = [newRecord(tables.metadata, key, value)];
+    if (recordedStart(tables, group, topic) !== null) return [];
+    const entry = startEntry(tables, group, topic, deliveries.has(topic) ? 0 : clock.wallMs());
+    const records = [newRecord(tables.metadata, ...entry)];
     await proposer.command({ kind: 'merge-metadata', records, forgotten: 0 });
     return records;
   }
@@ -339,15 +338,11 @@ export class GroupOffsets {
    * started at another broker group.
    */
   #startOf(group: string, { config, epoch }: TopicRow): OffsetQuery {
-    const start = this.#options.tables.metadata.row(startKey(group, config.name));
-    if (start === undefined || start.record.value === null) return { kind: 'end' };
+    const start = recordedStart(this.#options.tables, group, config.name);
+    if (start === null) return { kind: 'end' };
     // The clocks of two broker groups may differ, so prefer the log order where it decides.
     if (epoch > start.index) return { kind: 'beginning' };
-    const { corrections } = this.#options.tables.clock;
-    return {
-      kind: 'group-time',
-      timeMs: decodeStart(start.record.value, start.index, corrections),
-    };
+    return { kind: 'group-time', timeMs: start.startedAtMs };
   }
 
   /** Whether {@link open} must fix the start of the group before it reads a topic. */

@@ -11,7 +11,12 @@
  */
 
 import { MqError, type SchedulingClock } from '@raftmq/base';
-import { decodeClusterTopic } from '@raftmq/broker-store/schema';
+import {
+  isSameVersion,
+  METADATA,
+  metadataEntry,
+  type MetadataRecord,
+} from '@raftmq/broker-store/schema';
 import { fifoBrokerGroup, groupOfGroupTopic } from '@raftmq/protocol';
 import {
   type ClusterTopic,
@@ -21,21 +26,9 @@ import {
   type TopicConfig,
 } from '../../messaging.js';
 import { isLiteQueueId } from '../../state/lite/lite-queue-ids.js';
-import {
-  isSameVersion,
-  type MetadataRecord,
-  type MetadataTable,
-} from '../../state/tables/metadata-table.js';
+import { newRecord, type MetadataTable } from '../../state/tables/metadata-table.js';
 import { type Tables, type TopicRow } from '../../state/tables/tables.js';
-import {
-  encodePlacement,
-  placementKey,
-  newRecord,
-  brokerGroupStateIn,
-  ignoresDrain,
-  isDrainedIn,
-  PLACEMENT_KIND,
-} from './placement-records.js';
+import { brokerGroupStateIn, ignoresDrain, isDrainedIn } from './placement-records.js';
 import { GRACE_MS, StaleRouteGrace } from './stale-route-grace.js';
 import { isGone, TopicMoves } from './topic-moves.js';
 import { getOrInsert } from '../common/maps.js';
@@ -47,7 +40,7 @@ export const PLACEMENT_RECORD_KINDS = [
   'broker',
   'broker-state',
   'drained',
-  PLACEMENT_KIND,
+  'placement',
   'fences',
   'finished',
 ] as const;
@@ -70,7 +63,7 @@ export class Placement {
   /** Cache by topic; null if the topic's message groups never moved. */
   readonly #moves = new Map<string, TopicMoves | null>();
   /** Cache of the broker groups listed in a topic record, keyed by the record's value. */
-  #named = new WeakMap<Buffer, readonly string[] | null>();
+  #named = new WeakMap<ClusterTopic, readonly string[] | null>();
   #brokerGroupState: BrokerGroupState | null = null;
   #isDrained: boolean | null = null;
   #memberGroups: readonly string[] | null = null;
@@ -103,15 +96,14 @@ export class Placement {
   of(topic: string): TopicMoves | null {
     let moves = this.#moves.get(topic);
     if (moves !== undefined) return moves;
-    const known = this.#table.row(`topic/${topic}`)?.record;
-    if (known === undefined || known.value === null) return null;
-    const record = this.#table.row(placementKey(topic))?.record;
+    const known = this.#table.find('topic', topic);
+    if (known === undefined) return null;
+    const row = this.#table.find('placement', topic);
     const holds =
-      record !== undefined &&
-      record.value !== null &&
-      isSameVersion(record.deletion, known.deletion) &&
-      hasPlacement(decodeClusterTopic(known.value).topic);
-    moves = holds ? new TopicMoves(this.#table, topic, record) : null;
+      row !== undefined &&
+      isSameVersion(row.record.deletion, known.record.deletion) &&
+      hasPlacement(known.value.topic);
+    moves = holds ? new TopicMoves(this.#table, row) : null;
     this.#moves.set(topic, moves);
     return moves;
   }
@@ -123,9 +115,8 @@ export class Placement {
   wanted(topic: string): readonly string[] | null {
     const moves = this.of(topic);
     if (moves !== null) return moves.placement.wanted;
-    const value = this.#table.value(`topic/${topic}`);
-    if (value === null) return null;
-    return getOrInsert(this.#named, value, () => this.#owners(decodeClusterTopic(value)));
+    const known = this.#table.get('topic', topic);
+    return known && getOrInsert(this.#named, known, () => this.#owners(known));
   }
 
   /** Without a move, lite topics leave a broker group as soon as it is not active. */
@@ -168,8 +159,7 @@ export class Placement {
 
   /** The names of all broker groups in the cluster, sorted. */
   get brokerGroups(): readonly string[] {
-    const records = [...this.#table.records('broker')].filter(({ value }) => value !== null);
-    return records.map(({ key }) => key.slice('broker/'.length)).sort();
+    return Array.from(this.#table.current('broker'), ({ path: [name] }) => name).sort();
   }
 
   /** Like {@link brokerGroups}, without those that have left. Cached. */
@@ -255,10 +245,9 @@ export class Placement {
 
   /** Creates the record that moves a topic's message groups from `owners` to `wanted`. */
   move(topic: string, owners: readonly string[], wanted: readonly string[]): MetadataRecord {
-    const known = this.#table.row(`topic/${topic}`)?.record;
-    const deletion = known?.value === null ? known.version : (known?.deletion ?? null);
-    const value = encodePlacement({ first: this.of(topic)?.placement.first ?? owners, wanted });
-    return newRecord(this.#table, placementKey(topic), value, deletion);
+    const deletion = this.#table.lastDeletion(METADATA.key('topic', topic));
+    const lists = { first: this.of(topic)?.placement.first ?? owners, wanted };
+    return newRecord(this.#table, ...metadataEntry('placement', [topic], lists), deletion);
   }
 
   /**

@@ -1,24 +1,19 @@
-import { fifoBrokerGroup } from '@raftmq/protocol';
 import {
-  isNewer,
-  isSameVersion,
-  type MetadataRecord,
-  type MetadataTable,
-  type MetadataVersion,
-} from '../../state/tables/metadata-table.js';
-import { decodeLitePart, liteMark, litePartName, type LitePart } from './lite-progress.js';
-import {
-  decodeFences,
-  decodePlacement,
-  decodeMove,
-  ALL_GROUPS,
   type Fence,
   type Fences,
-  fencesKey,
-  finishedKey,
+  type Finished,
+  isNewer,
+  isSameVersion,
+  METADATA,
+  type MetadataRecord,
+  type MetadataValue,
+  type MetadataVersion,
   type PlacementLists,
-  brokerGroupStateIn,
-} from './placement-records.js';
+} from '@raftmq/broker-store/schema';
+import { fifoBrokerGroup } from '@raftmq/protocol';
+import { type MetadataRow, type MetadataTable } from '../../state/tables/metadata-table.js';
+import { liteMark, litePartName } from './lite-progress.js';
+import { ALL_GROUPS, brokerGroupStateIn } from './placement-records.js';
 
 const NO_FENCES: Fences = { topicEpoch: 0, isTruncated: false, list: [] };
 
@@ -54,7 +49,6 @@ export class TopicMoves {
   readonly awaited: readonly string[];
   readonly #table: MetadataTable;
   readonly #topic: string;
-  readonly #fences = new Map<string, Fences>();
   /**
    * The owner lists of the last agreed move and all later moves; null if they are no longer known
    * because old fences were dropped.
@@ -64,12 +58,12 @@ export class TopicMoves {
   /** Cache by consumer group, because every scan of a queue needs the barrier. */
   readonly #barriers = new Map<string, Fence | null>();
 
-  constructor(table: MetadataTable, topic: string, record: MetadataRecord) {
+  constructor(table: MetadataTable, { record, path: [topic], value }: MetadataRow<'placement'>) {
     const { brokerGroup } = table;
     this.#table = table;
     this.#topic = topic;
     this.record = record;
-    this.placement = decodePlacement(record.value!);
+    this.placement = value;
     this.own = this.#fencesOf(brokerGroup);
     let binding = this.own.isTruncated ? null : [this.placement.first];
     for (const fence of this.own.list) {
@@ -131,22 +125,21 @@ export class TopicMoves {
 
   /** See lite-progress.ts. Returns null while the record that would hold the mark is missing. */
   #hasMark(other: string, move: MetadataVersion, group: string, liteTopic: string): boolean | null {
-    const partAt = (index: number): LitePart | null => {
-      const record = this.#recordOf(finishedKey(this.#topic, other, litePartName(index)));
-      return record === null ? null : decodeLitePart(record.value!);
-    };
+    const partAt = (index: number): Finished | null =>
+      this.#valueOf(this.#table.find('finished', this.#topic, other, litePartName(index)));
     const mark = liteMark(move, group, liteTopic);
-    const parts = partAt(0)?.parts ?? 1;
+    const parts = partAt(0)?.lite?.parts ?? 1;
     const part = partAt(mark % parts);
-    return part?.parts !== parts || isNewer(move, part.move) ? null : part.marks.has(mark);
+    return part?.lite?.parts !== parts || isNewer(move, part.move)
+      ? null
+      : part.lite.marks.has(mark);
   }
 
   /** The newest move whose fence the consumer group has reached at a broker group, or null. */
   finished(brokerGroup: string, group: string): MetadataVersion | null {
-    const record = this.#recordOf(finishedKey(this.#topic, brokerGroup, group));
-    const deletion = this.#table.row(`group/${group}`)?.record.deletion ?? null;
-    // Ignore the progress of a deleted consumer group with the same name.
-    return record !== null && isNewer(record.version, deletion) ? decodeMove(record.value!) : null;
+    return (
+      this.#valueOf(this.#table.find('finished', this.#topic, brokerGroup, group))?.move ?? null
+    );
   }
 
   /**
@@ -169,18 +162,16 @@ export class TopicMoves {
   }
 
   #fencesOf(brokerGroup: string): Fences {
-    let fences = this.#fences.get(brokerGroup);
-    if (fences !== undefined) return fences;
-    const record = this.#recordOf(fencesKey(this.#topic, brokerGroup));
-    fences = record === null ? NO_FENCES : decodeFences(record.value!);
-    this.#fences.set(brokerGroup, fences);
-    return fences;
+    return this.#valueOf(this.#table.find('fences', this.#topic, brokerGroup)) ?? NO_FENCES;
   }
 
-  #recordOf(key: string): MetadataRecord | null {
-    const record = this.#table.row(key)?.record;
-    if (record === undefined || record.value === null) return null;
-    return isSameVersion(record.deletion, this.record.deletion) ? record : null;
+  /** A record can arrive before the deletion of the topic that it names. */
+  #valueOf<Kind extends 'fences' | 'finished'>(
+    row: MetadataRow<Kind> | undefined,
+  ): MetadataValue<Kind> | null {
+    return row !== undefined && isSameVersion(row.record.deletion, this.record.deletion)
+      ? row.value
+      : null;
   }
 }
 
@@ -188,7 +179,7 @@ export class TopicMoves {
 export function isGone(table: MetadataTable, brokerGroup: string): boolean {
   return (
     brokerGroupStateIn(table, brokerGroup) === 'left' ||
-    table.row(`broker/${brokerGroup}`)?.record.value === null
+    table.row(METADATA.key('broker', brokerGroup))?.record.value === null
   );
 }
 

@@ -7,7 +7,8 @@
  * before their entry is sealed. A copy therefore never proves that a timer is absent.
  */
 
-import { Slicer, type SchedulingClock, type GroupMs } from '@raftmq/base';
+import { type GroupMs, Slicer, type SchedulingClock } from '@raftmq/base';
+import { timerKey, timerKeyFrom, timerOfKey } from '@raftmq/broker-store/schema';
 import {
   decodeOrigin,
   storedMessageId,
@@ -16,12 +17,7 @@ import {
   storedTopic,
 } from '@raftmq/protocol';
 import { type Tables } from '../../state/tables/tables.js';
-import {
-  timerKey,
-  timerKeyFrom,
-  timerOfKey,
-  type TimerName,
-} from '../../state/tables/timers-row.js';
+import { type TimerName } from '../../state/tables/timers-row.js';
 
 type TimerTables = Pick<Tables, 'cold' | 'timers'>;
 

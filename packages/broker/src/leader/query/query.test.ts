@@ -4,6 +4,7 @@ import { MessageIndex } from '@raftmq/broker-store';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { timerKey } from '@raftmq/broker-store/schema';
 import { ALL_MESSAGES, copyStoredMessage, liteAction, stampStoredMessage } from '@raftmq/protocol';
 import { MessagingService } from '../messaging-service.js';
 import { type PublishMessage } from '../../messaging.js';
@@ -19,7 +20,6 @@ import {
 } from '../../testing/single-node.js';
 import { type BrokerStateMachine } from '../../state/state-machine.js';
 import { collectTerms } from '../../state/index-terms.js';
-import { timerKey } from '../../state/tables/timers-row.js';
 import { timersOfCommand } from './pending-timers.js';
 import { MessageQueries } from './message-queries.js';
 import { MessageTraces, type TraceEvent } from './message-trace.js';

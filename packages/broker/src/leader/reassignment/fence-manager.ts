@@ -1,24 +1,16 @@
 import { errorText, PeriodicTask } from '@raftmq/base';
-import { decodeClusterTopic } from '@raftmq/broker-store/schema';
 import {
-  isNewer,
+  type Fence,
   isSameVersion,
+  METADATA,
+  metadataEntry,
   type MetadataRecord,
   VALUE_BYTES_MAX,
-} from '../../state/tables/metadata-table.js';
+} from '@raftmq/broker-store/schema';
+import { newRecord } from '../../state/tables/metadata-table.js';
 import { type ApplyEffects } from '../../state/tables/tables.js';
 import { alsoAt } from '../metadata/cluster-metadata.js';
-import {
-  encodeFences,
-  encodeMove,
-  ALL_GROUPS,
-  type Fence,
-  fencesKey,
-  finishedKey,
-  newRecord,
-  PLACEMENT_KIND,
-  placementTopicOf,
-} from '../placement/placement-records.js';
+import { ALL_GROUPS } from '../placement/placement-records.js';
 import { type TopicMoves } from '../placement/topic-moves.js';
 import { MovedLiteTopics, type MovedLiteTopicsOptions } from './moved-lite-topics.js';
 
@@ -48,12 +40,12 @@ export class FenceManager {
   /** The due topics in which another broker group may have lifted a barrier. */
   readonly #opened = new Set<string>();
   readonly #task: PeriodicTask;
-  #sweep: Iterator<MetadataRecord>;
+  #sweep: Iterator<string>;
 
   constructor(options: FenceManagerOptions) {
     this.#options = options;
     this.#lite = new MovedLiteTopics(options);
-    this.#sweep = this.#records();
+    this.#sweep = this.#movedTopics();
     this.#task = new PeriodicTask({
       clock: options.clock,
       intervalMs: Infinity,
@@ -69,8 +61,9 @@ export class FenceManager {
   }
 
   #checkAll(): void {
-    for (const { key } of this.#options.tables.metadata.records(PLACEMENT_KIND)) {
-      const topic = placementTopicOf(key)!;
+    for (const {
+      path: [topic],
+    } of this.#options.tables.metadata.current('placement')) {
       this.#due.add(topic);
       this.#opened.add(topic);
     }
@@ -101,44 +94,21 @@ export class FenceManager {
     this.#arm(PAUSE_MS);
   }
 
-  /**
-   * Checks the next batch of records. Detects fences that were reached because retention deleted
-   * messages, and deletes the records of deleted topics and consumer groups.
-   */
-  async sweep(): Promise<void> {
-    const dropped: MetadataRecord[] = [];
+  /** Checks the next batch of topics, for fences that were reached because retention deleted messages. */
+  sweep(): void {
     for (let left = RECORDS_PER_SWEEP; left > 0; left--) {
       const next = this.#sweep.next();
       if (next.done === true) {
-        this.#sweep = this.#records();
+        this.#sweep = this.#movedTopics();
         break;
       }
-      const { key, version, value } = next.value;
-      if (value === null) continue;
-      const topic = placementTopicOf(key);
-      // The tombstone sorts directly after this version, so that it cannot replace a newer write.
-      const after = { ...version, brokerGroup: `${version.brokerGroup}+` };
-      if (this.#isObsolete(next.value))
-        dropped.push({ ...next.value, version: after, value: null });
-      else if (topic !== null) this.#due.add(topic);
+      this.#due.add(next.value);
     }
     this.#arm(0);
-    await this.#options.cluster.publish(dropped);
   }
 
-  *#records(): Iterator<MetadataRecord> {
-    for (const kind of [PLACEMENT_KIND, 'fences', 'finished'])
-      yield* this.#options.tables.metadata.records(kind);
-  }
-
-  #isObsolete({ key, version, deletion }: MetadataRecord): boolean {
-    const { metadata } = this.#options.tables;
-    const [, topicName, , groupName] = key.split('/');
-    const group = metadata.row(`group/${groupName ?? ALL_GROUPS}`)?.record;
-    if (group?.value === null && isNewer(group.version, version)) return true;
-    const topic = metadata.row(`topic/${topicName}`)?.record;
-    if (topic === undefined) return false;
-    return isNewer(topic.value === null ? topic.version : topic.deletion, deletion);
+  *#movedTopics(): Iterator<string> {
+    for (const { path } of this.#options.tables.metadata.current('placement')) yield path[0];
   }
 
   #arm(delayMs: number): void {
@@ -199,9 +169,18 @@ export class FenceManager {
     const ends = Array.from(topic?.queues ?? [], (queue) => queue?.endOffset ?? 0);
     const list = [...this.#ownFences(name, moves), { move, owners: moves.placement.wanted, ends }];
     for (let { isTruncated: isCut } = moves.own; ; isCut = true) {
-      const value = encodeFences({ topicEpoch: topic?.epoch ?? 0, isTruncated: isCut, list });
+      const value = METADATA.encode('fences', {
+        topicEpoch: topic?.epoch ?? 0,
+        isTruncated: isCut,
+        list,
+      });
       if (list.length <= FENCES_MAX && value.length <= VALUE_BYTES_MAX)
-        return newRecord(metadata, fencesKey(name, metadata.brokerGroup), value, deletion);
+        return newRecord(
+          metadata,
+          METADATA.key('fences', name, metadata.brokerGroup),
+          value,
+          deletion,
+        );
       list.shift();
     }
   }
@@ -213,9 +192,8 @@ export class FenceManager {
   #queuesHere(name: string, { placement }: TopicMoves): readonly MetadataRecord[] {
     const { metadata } = this.#options.tables;
     const { brokerGroup } = metadata;
-    const { record } = metadata.row(`topic/${name}`)!;
-    const isMissing =
-      decodeClusterTopic(record.value!).brokerGroups?.includes(brokerGroup) === false;
+    const { record, value } = metadata.find('topic', name)!;
+    const isMissing = value.brokerGroups?.includes(brokerGroup) === false;
     return isMissing && placement.wanted.includes(brokerGroup) ? [alsoAt(record, brokerGroup)] : [];
   }
 
@@ -235,9 +213,9 @@ export class FenceManager {
         Math.min(end, queues[id]?.endOffset ?? 0);
       const reached = fences.findLast(({ ends }) => ends.every(isReached));
       if (!isSameVersion(reached?.move ?? null, moves.finished(metadata.brokerGroup, group))) {
-        const key = finishedKey(name, metadata.brokerGroup, group);
-        const value = reached === undefined ? null : encodeMove(reached.move);
-        records.push(newRecord(metadata, key, value, moves.record.deletion));
+        const value = reached === undefined ? null : { move: reached.move };
+        const entry = metadataEntry('finished', [name, metadata.brokerGroup, group], value);
+        records.push(newRecord(metadata, ...entry, moves.record.deletion));
       }
       return reached;
     };

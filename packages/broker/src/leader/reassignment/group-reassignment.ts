@@ -13,6 +13,7 @@
  */
 
 import { MqError, Slicer, type Steps } from '@raftmq/base';
+import { METADATA, metadataEntry, type MetadataRecord } from '@raftmq/broker-store/schema';
 import {
   fifoBrokerGroup,
   groupOfGroupTopic,
@@ -22,15 +23,10 @@ import {
   type BrokerGroupState,
   type TopicReader,
 } from '@raftmq/protocol';
+import { newRecord } from '../../state/tables/metadata-table.js';
 import { type TopicsAndGroups } from '../metadata/topics-and-groups.js';
-import { type MetadataRecord } from '../../state/tables/metadata-table.js';
 import { alsoAt, type ClusterMetadata } from '../metadata/cluster-metadata.js';
 import { type PullCursors } from '../offsets/pull-cursors.js';
-import {
-  encodeBrokerGroupState,
-  newRecord,
-  brokerGroupStateKey,
-} from '../placement/placement-records.js';
 import { hasPlacement, type Placement } from '../placement/placement.js';
 import { readersOf } from '../metadata/topic-readers.js';
 import { ClosedLaneScan, type ClosedLaneScanOptions } from './closed-lane-scan.js';
@@ -149,7 +145,7 @@ export class GroupReassignment {
       await this.#setState('decommissioning');
     }
     if (abandon.includes('old-routes')) placement.staleRouteGrace.end();
-    const stateRow = tables.metadata.row(brokerGroupStateKey(brokerGroup));
+    const stateRow = tables.metadata.row(METADATA.key('broker-state', brokerGroup));
     // Read the grace period before settling: if it is over, every send that it admitted is applied
     // before the remaining data is counted.
     const graceSeconds = Math.ceil(placement.staleRouteGrace.leftMs / 1_000);
@@ -173,7 +169,7 @@ export class GroupReassignment {
     // has started the grace period again.
     if (
       term === leadership.role.term &&
-      stateRow === tables.metadata.row(brokerGroupStateKey(brokerGroup)) &&
+      stateRow === tables.metadata.row(METADATA.key('broker-state', brokerGroup)) &&
       placement.brokerGroupState() !== 'active'
     )
       await this.#setState(remains.length === 0 ? 'left' : 'decommissioning');
@@ -242,7 +238,7 @@ export class GroupReassignment {
     const missing = owners.find((owner) => !withQueues.includes(owner));
     return missing === undefined
       ? []
-      : [alsoAt(tables.metadata.row(`topic/${topic}`)!.record, missing)];
+      : [alsoAt(tables.metadata.find('topic', topic)!.record, missing)];
   }
 
   /** Applies `change` to as many topics as may move at a time, except to those with very new queues. */
@@ -264,7 +260,8 @@ export class GroupReassignment {
   #noteNewQueues(records: Iterable<MetadataRecord>): void {
     const nowMs = this.#options.clock.monotonicMs();
     for (const { key } of records)
-      if (key.startsWith('topic/')) this.#queuesAddedAtMs.set(key.slice('topic/'.length), nowMs);
+      for (const topic of METADATA.pathOf('topic', key) ?? [])
+        this.#queuesAddedAtMs.set(topic, nowMs);
   }
 
   /**
@@ -276,8 +273,9 @@ export class GroupReassignment {
     const waiting: string[] = [];
     const awaited = new Set<string>();
     let inFlight = 0;
-    for (const { key } of tables.metadata.records('topic')) {
-      const topic = key.slice('topic/'.length);
+    for (const {
+      path: [topic],
+    } of tables.metadata.current('topic')) {
       const missing = placement.of(topic)?.awaited ?? [];
       if (change(topic).length > 0) waiting.push(topic);
       else if (missing.length > 0) inFlight++;
@@ -293,11 +291,7 @@ export class GroupReassignment {
     const { brokerGroup } = metadata;
     if (placement.brokerGroupState() === brokerGroupState) return;
     await cluster.publish([
-      newRecord(
-        metadata,
-        brokerGroupStateKey(brokerGroup),
-        encodeBrokerGroupState(brokerGroupState),
-      ),
+      newRecord(metadata, ...metadataEntry('broker-state', [brokerGroup], brokerGroupState)),
     ]);
     logger.info({ brokerGroupState }, 'broker group state changed');
   }

@@ -1,5 +1,5 @@
 import { beforeEach, expect, jest, test } from '@jest/globals';
-import { encodeBrokerGroup } from '@raftmq/broker-store/schema';
+import { METADATA } from '@raftmq/broker-store/schema';
 import { fifoBrokerGroup, liteAction } from '@raftmq/protocol';
 import { bodies, Leader, settings } from '../../testing/lite-fixture.js';
 import { joinCluster } from '../../testing/service-fixture.js';
@@ -19,7 +19,7 @@ async function start(name: string): Promise<Leader> {
   const leader = new Leader();
   await leader.start();
   await leader.service.cluster.open(name, true);
-  await leader.service.cluster.put(`broker/${name}`, encodeBrokerGroup([]));
+  await leader.service.cluster.put(`broker/${name}`, METADATA.encode('broker', []));
   return leader;
 }
 
@@ -65,7 +65,7 @@ test('a moved lite topic waits only for its own backlog, in each consumer group'
   expect(await consume(b, [X], 'other')).toEqual([]);
 
   await a.service.retention.purge('L', Infinity, false);
-  await a.service.fences.sweep();
+  a.service.fences.sweep();
   await exchange();
   expect(await consume(b, [X, Y])).toEqual(['y1']);
 });

@@ -1,17 +1,13 @@
 import { errorText, schedulerOf, Slicer, type Steps } from '@raftmq/base';
 import { type ConsumeQueueStore } from '@raftmq/broker-store';
+import { type Fence, isSameVersion, METADATA, VALUE_BYTES_MAX } from '@raftmq/broker-store/schema';
 import { fifoBrokerGroup } from '@raftmq/protocol';
 import { DeliveryQueues } from '../../state/lite/delivery-queues.js';
 import { type LiteTopicRow } from '../../state/lite/lite-rows.js';
-import { isSameVersion } from '../../state/tables/metadata-table.js';
+import { newRecord } from '../../state/tables/metadata-table.js';
 import { type ClusterMetadata } from '../metadata/cluster-metadata.js';
-import {
-  encodeLitePart,
-  LITE_PARTS_MAX,
-  liteMark,
-  litePartName,
-} from '../placement/lite-progress.js';
-import { ALL_GROUPS, finishedKey, newRecord, type Fence } from '../placement/placement-records.js';
+import { LITE_PARTS_MAX, liteMark, litePartName } from '../placement/lite-progress.js';
+import { ALL_GROUPS } from '../placement/placement-records.js';
 import { type Placement } from '../placement/placement.js';
 import { type LeaderContext } from '../common/context.js';
 
@@ -82,12 +78,14 @@ export class MovedLiteTopics {
       if (!isGone && index < parts) {
         if (index > 0) await schedulerOf(clock).wait('background');
         const marks = new Set(buckets.filter((_, i) => i % parts === index).flat());
-        value = encodeLitePart({ move, parts, marks });
-        if (value === null)
+        value = METADATA.encode('finished', { move, lite: { parts, marks } });
+        if (value.length > VALUE_BYTES_MAX) {
+          value = null;
           logger.warn({ topic }, 'too many lite topics moved; they wait until older ones expire');
+        }
       }
       if (term !== leadership.role.term || placement.of(topic)?.record !== moves.record) return;
-      const key = finishedKey(topic, metadata.brokerGroup, litePartName(index));
+      const key = METADATA.key('finished', topic, metadata.brokerGroup, litePartName(index));
       const known = metadata.value(key);
       if (value === null ? known !== null : known?.equals(value) !== true)
         await cluster.publish([newRecord(metadata, key, value, deletion)]);

@@ -2,7 +2,7 @@ import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { atOnce } from '@raftmq/base';
 import { ALL_MESSAGES, liteAction, mirrorGroup, type TopicReader } from '@raftmq/protocol';
 import { ServiceFixture, testMessage } from '../../testing/service-fixture.js';
-import { putToolOptions, toolOptionsOf } from '../metadata/tool-options.js';
+import { putOptions, optionsOf } from '../metadata/options.js';
 import { countRemainingData } from './remaining-data.js';
 
 let fixture: ServiceFixture;
@@ -63,8 +63,8 @@ test('a group without an offset in a LITE topic is a reader, until its members s
   await commit('g', 1);
   expect(remains()).toEqual([]);
   expect(remains([{ topic: 'T', group: 'late' }])).toEqual(['lite-topics//1']);
-  const options = { ...toolOptionsOf(cluster.table, 'group', 'late'), liteBindTopic: 'T' };
-  await putToolOptions(cluster, 'group', 'late', options);
+  const options = { ...optionsOf(cluster.table, 'options/group', 'late'), liteBindTopic: 'T' };
+  await putOptions(cluster, 'options/group', ['late'], options);
   expect(remains()).toEqual(['lite-topics//1']);
   // `apply --prune` reads this list.
   const [snapshot] = await records.snapshots.topics('T', true);

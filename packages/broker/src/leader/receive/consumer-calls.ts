@@ -13,7 +13,7 @@ import {
   type ResetQueue,
 } from '../../messaging.js';
 import { type ConsumerTable } from '../consumers/consumer-table.js';
-import { toolOptionsOf } from '../metadata/tool-options.js';
+import { optionsOf } from '../metadata/options.js';
 import { type GroupOffsets } from '../offsets/group-offsets.js';
 import { type RetryTopicDrainer } from './retry-topic-drainer.js';
 import { readsLiteTopics, requireLiteStart } from './lite-readers.js';
@@ -134,7 +134,7 @@ export class ConsumerCalls {
   }
 
   #requireBoundTopic({ group, topic }: Pick<ReceiveRequest, 'group' | 'topic'>): void {
-    const { liteBindTopic } = toolOptionsOf(this.#options.tables.metadata, 'group', group);
+    const { liteBindTopic } = optionsOf(this.#options.tables.metadata, 'options/group', group);
     if (liteBindTopic !== '' && liteBindTopic !== topic) {
       throw new MqError(
         'BAD_REQUEST',

@@ -1,4 +1,5 @@
 import { crc32 } from '@raftmq/base';
+import { type LaneRule } from '@raftmq/broker-store/schema';
 import {
   ALL_MESSAGES,
   filterOfKey,
@@ -11,7 +12,7 @@ import {
   storedProperty,
   type MessageFilter,
 } from '@raftmq/protocol';
-import { type LaneRow, type LaneRule, type LaneScope } from '../../state/tables/lane-table.js';
+import { type LaneRow, type LaneScope } from '../../state/tables/lane-table.js';
 import { getOrInsert } from '../common/maps.js';
 
 /** The messages of a topic that belong to a lane, or those that belong to its consumer group. */

@@ -4,7 +4,7 @@ import { filterFor, type QueueReader } from '../../state/lite/delivery-queues.js
 import { type WildcardReader } from '../../state/lite/lite-table.js';
 import { deliveryEpoch } from '../../state/deliveries/group-deliveries.js';
 import { type GroupRow, type TopicRow } from '../../state/tables/tables.js';
-import { toolOptionsOf } from '../metadata/tool-options.js';
+import { optionsOf } from '../metadata/options.js';
 import { type Placement } from '../placement/placement.js';
 import { readsLiteTopics } from './lite-readers.js';
 import { openEnd } from './older-queues.js';
@@ -342,7 +342,11 @@ export class Planner {
       return { queues, first: call.firstQueueId ?? own.rotation++ % queues.length };
     // A message's priority is its queue id. Of 100 scans, `priorityFactor` start at the highest
     // priority. The others, evenly spread, start at each priority in turn.
-    const { priorityFactor } = toolOptionsOf(this.#options.tables.metadata, 'group', call.group);
+    const { priorityFactor } = optionsOf(
+      this.#options.tables.metadata,
+      'options/group',
+      call.group,
+    );
     const turnAt = (scans: number): number => Math.floor((scans * (100 - priorityFactor)) / 100);
     const turn = turnAt(++own.rotation);
     const first = turn === turnAt(own.rotation - 1) ? 0 : turn % queues.length;

@@ -1,4 +1,5 @@
-import { MqError, Slicer, type GroupMs } from '@raftmq/base';
+import { type GroupMs, MqError, Slicer } from '@raftmq/base';
+import { timerKeyFrom, timerOfKey } from '@raftmq/broker-store/schema';
 import {
   copyStoredMessage,
   retryTopic,
@@ -9,7 +10,6 @@ import {
 } from '@raftmq/protocol';
 import { type Command } from '../../state/commands/index.js';
 import { type DeliveryRow } from '../../state/tables/tables.js';
-import { timerKeyFrom, timerOfKey } from '../../state/tables/timers-row.js';
 import { type LeaderContext } from '../common/context.js';
 import { notLeading } from '../common/leadership.js';
 import { groupGone } from '../metadata/group-behavior.js';

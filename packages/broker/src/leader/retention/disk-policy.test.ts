@@ -1,8 +1,8 @@
 import { expect, test } from '@jest/globals';
 import { Slicer, systemClock } from '@raftmq/base';
+import { type RetentionLimits } from '@raftmq/broker-store/schema';
 import { type TopicRow } from '../../state/tables/tables.js';
 import { planRetention, type Oldest, type RetentionFacts } from './disk-policy.js';
-import { type RetentionLimits } from './group-limits.js';
 import { type TopicUsage } from './topic-usage.js';
 
 /** One percent of a disk, and one message. */

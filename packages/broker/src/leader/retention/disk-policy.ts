@@ -9,6 +9,7 @@
  */
 
 import { assert, type Steps } from '@raftmq/base';
+import { type RetentionLimits } from '@raftmq/broker-store/schema';
 import {
   backlogPercent,
   capacityBytes,
@@ -20,7 +21,6 @@ import {
   type DiskSpace,
 } from './disk-levels.js';
 import { consumedTrims, heldBytes, isRefusable, largestHolders, totalOf } from './disk-trims.js';
-import { type RetentionLimits } from './group-limits.js';
 import { type Trim } from './topic-retention.js';
 import { type TopicUsage } from './topic-usage.js';
 import { type Waiting } from './waiting-messages.js';

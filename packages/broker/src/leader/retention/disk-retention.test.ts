@@ -1,13 +1,13 @@
 import { afterEach, expect, jest, test } from '@jest/globals';
 import { MqError, silentLogger } from '@raftmq/base';
 import { type ArchiveExtent } from '@raftmq/broker-store';
+import { type RetentionLimits } from '@raftmq/broker-store/schema';
 import { UNLIMITED_RETENTION_MS } from '@raftmq/protocol';
 import { ServiceFixture, testMessage } from '../../testing/service-fixture.js';
 import { settle } from '../../testing/single-node.js';
 import { brokerAgePolicy } from './age-policy.js';
 import { DiskRetention } from './disk-retention.js';
 import { GroupDisks } from './group-disks.js';
-import { type RetentionLimits } from './group-limits.js';
 import { UsageMeter } from './topic-usage.js';
 
 type PullPosition = { group: string; topic: string; queueId: number; offset: number };

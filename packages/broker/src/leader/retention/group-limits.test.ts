@@ -1,21 +1,24 @@
 import { expect, test } from '@jest/globals';
-import { GroupLimits, type RetentionLimits } from './group-limits.js';
+import { type RetentionLimits } from '@raftmq/broker-store/schema';
+import { MetadataTable, newRecord } from '../../state/tables/metadata-table.js';
+import { GroupLimits } from './group-limits.js';
 
 const OWN = { nodeId: 0, retentionMs: 5, retentionBytes: 100, diskRetention: 'all' } as const;
 const HIGHER = { nodeId: 2, retentionMs: 9, retentionBytes: 0, diskRetention: 'consumed' } as const;
 
 function setUp() {
   const world = { clusterWide: '', peers: [0, 1, 2].map((nodeId) => ({ nodeId })) };
-  const records = new Map<string, Buffer>();
+  const metadata = new MetadataTable({ changed: () => undefined, dropped: () => undefined });
+  metadata.open('a');
   const startReplica = (own: RetentionLimits & { nodeId: number }): GroupLimits =>
     new GroupLimits({
-      tables: { metadata: { brokerGroup: 'a', value: (key) => records.get(key) ?? null } },
+      tables: { metadata },
       live: { current: own, started: own, isClusterWide: (name) => name === world.clusterWide },
       members: world,
     });
   const leader = startReplica(OWN);
   const record = (replica: GroupLimits): unknown =>
-    records.set(...leader.recordOf(replica.unrecorded!)!);
+    metadata.merge(newRecord(metadata, ...leader.recordOf(replica.unrecorded!)!), 1);
   return { world, leader, startReplica, record, values: () => Object.values(leader.current) };
 }
 

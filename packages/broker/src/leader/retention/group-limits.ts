@@ -1,22 +1,17 @@
-import { BinaryReader, BinaryWriter } from '@raftmq/broker-store/schema';
+import { isDeepStrictEqual } from 'node:util';
+import {
+  DISK_RETENTIONS,
+  type MetadataEntry,
+  metadataEntry,
+  type RetentionLimits,
+} from '@raftmq/broker-store/schema';
 import { type peerProto } from '@raftmq/rpc';
 import { type MetadataTable } from '../../state/tables/metadata-table.js';
-
-/** The values of `diskRetention`, beginning with the one that deletes the least. Records store the index. */
-const DISK_RETENTIONS = ['off', 'consumed', 'all'] as const;
-
-/** The retention settings of a replica, or those that apply to its broker group. */
-export interface RetentionLimits {
-  readonly retentionMs: number;
-  /** 0 = no limit. */
-  readonly retentionBytes: number;
-  readonly diskRetention: (typeof DISK_RETENTIONS)[number];
-}
 
 type Report = peerProto.ReportRetentionRequest;
 
 interface GroupLimitsOptions {
-  readonly tables: { readonly metadata: Pick<MetadataTable, 'value' | 'brokerGroup'> };
+  readonly tables: { readonly metadata: Pick<MetadataTable, 'get' | 'brokerGroup'> };
   /** See `LiveSettings`. */
   readonly live: {
     readonly current: RetentionLimits;
@@ -39,8 +34,8 @@ export class GroupLimits {
   }
 
   get current(): RetentionLimits {
-    const { tables, live } = this.#options;
-    const others = this.#otherIds.flatMap((id) => decode(tables.metadata.value(this.#keyOf(id))));
+    const { live } = this.#options;
+    const others = this.#otherIds.flatMap((id) => this.#recorded(id) ?? []);
     const values = <Name extends keyof RetentionLimits>(name: Name): RetentionLimits[Name][] =>
       [live.current, ...(live.isClusterWide(name) ? [] : others)].map((one) => one[name]);
     const sizesBytes = values('retentionBytes');
@@ -59,12 +54,19 @@ export class GroupLimits {
   }
 
   /** The record that the leader writes for a report; null if it is written, or not from a member. */
-  recordOf(report: Report): [key: string, value: Buffer] | null {
+  recordOf({ nodeId, ...report }: Report): MetadataEntry | null {
     const { tables, members } = this.#options;
-    if (!members.peers.some(({ nodeId }) => nodeId === report.nodeId)) return null;
-    const key = this.#keyOf(report.nodeId);
-    const value = encode(report);
-    return tables.metadata.value(key)?.equals(value) === true ? null : [key, value];
+    if (!members.peers.some((peer) => peer.nodeId === nodeId)) return null;
+    // An unknown value counts as the one that deletes the least.
+    const diskRetention = DISK_RETENTIONS.find((one) => one === report.diskRetention) ?? 'off';
+    const { retentionMs, retentionBytes } = report;
+    const limits = { retentionMs, retentionBytes, diskRetention };
+    if (isDeepStrictEqual(limits, this.#recorded(nodeId))) return null;
+    return metadataEntry(
+      'replica-retention',
+      [tables.metadata.brokerGroup, String(nodeId)],
+      limits,
+    );
   }
 
   get #otherIds(): number[] {
@@ -72,29 +74,8 @@ export class GroupLimits {
     return members.peers.map(({ nodeId }) => nodeId).filter((id) => id !== live.started.nodeId);
   }
 
-  #keyOf(nodeId: number): string {
-    return `replica-retention/${this.#options.tables.metadata.brokerGroup}/${nodeId}`;
+  #recorded(nodeId: number): RetentionLimits | null {
+    const { metadata } = this.#options.tables;
+    return metadata.get('replica-retention', metadata.brokerGroup, String(nodeId));
   }
-}
-
-/** An unknown `diskRetention` counts as the one that deletes the least. */
-function encode({ retentionMs, retentionBytes, diskRetention }: Report): Buffer {
-  const writer = new BinaryWriter();
-  writer.varint(retentionMs);
-  writer.varint(retentionBytes);
-  writer.byte(
-    Math.max(
-      0,
-      DISK_RETENTIONS.findIndex((one) => one === diskRetention),
-    ),
-  );
-  return writer.finish();
-}
-
-function decode(value: Buffer | null): RetentionLimits[] {
-  if (value === null) return [];
-  const reader = new BinaryReader(value, 0, value.length, 'retention of a replica');
-  const retentionMs = reader.varint();
-  const retentionBytes = reader.varint();
-  return [{ retentionMs, retentionBytes, diskRetention: DISK_RETENTIONS[reader.byte()] ?? 'off' }];
 }

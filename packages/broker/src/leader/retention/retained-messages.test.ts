@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { atOnce } from '@raftmq/base';
-import { encodeBrokerGroup } from '@raftmq/broker-store/schema';
+import { METADATA } from '@raftmq/broker-store/schema';
 import { ALL_MESSAGES, liteAction, mirrorGroup } from '@raftmq/protocol';
 import { countRemainingData } from '../reassignment/remaining-data.js';
 import { ServiceFixture, testMessage } from '../../testing/service-fixture.js';
@@ -34,7 +34,7 @@ async function consume(group: string, topic: string, batchSize: number): Promise
 test('retention and decommissioning wait for a subscriber that has no offset yet', async () => {
   const { cluster, metadata, subscriptions, cursors } = fixture.service;
   await cluster.open('broker-a', true);
-  await cluster.put('broker/broker-a', encodeBrokerGroup([]));
+  await cluster.put('broker/broker-a', METADATA.encode('broker', []));
   await metadata.putTopic({ name: 'T', type: 'NORMAL', queues: 1, permission: 6 });
   await metadata.createGroup('late');
   subscriptions.declared('c', 'late', new Map([['T', '*']]));

@@ -9,20 +9,21 @@
 
 import {
   errorText,
+  type GroupMs,
   isMqError,
   LogRateLimiter,
   Slicer,
   PeriodicTask,
-  type GroupMs,
   type WallMs,
 } from '@raftmq/base';
-import { noTopic } from '@raftmq/protocol';
+import { metadataEntry } from '@raftmq/broker-store/schema';
+import { noTopic, topicLimits, type TopicLimits } from '@raftmq/protocol';
 import { type Command } from '../../state/commands/index.js';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { type TopicRow } from '../../state/tables/tables.js';
 import { type ClusterMetadata } from '../metadata/cluster-metadata.js';
 import { offsetByTimestamp, type OffsetByTimeSource } from '../offsets/offset-by-time.js';
-import { encodeLimits, limitsOf, type TopicLimits } from '../metadata/retention-limits.js';
+import { limitsOf } from '../metadata/retention-limits.js';
 import { type AgePolicy } from './age-policy.js';
 import { Rewinds } from './rewinds.js';
 import { TopicSizes } from './topic-sizes.js';
@@ -111,7 +112,9 @@ export class TopicRetention {
    */
   async limit(name: string, limits: TopicLimits): Promise<void> {
     this.#topic(name);
-    await this.#options.cluster.put(`retention/${name}`, encodeLimits(limits));
+    await this.#options.cluster.put(
+      ...metadataEntry('retention', [name], topicLimits.checked(limits)),
+    );
   }
 
   /**

@@ -1,6 +1,13 @@
 import { createHash } from 'node:crypto';
-import { type Steps, type ShareUser, type GroupMs } from '@raftmq/base';
-import { BinaryReader, BinaryWriter } from '@raftmq/broker-store/schema';
+import { type GroupMs, type Steps, type ShareUser } from '@raftmq/base';
+import {
+  BinaryWriter,
+  METADATA,
+  type StoredSubscription,
+  type StoredSubscriptions,
+  VALUE_BYTES_MAX,
+  writeSubscription,
+} from '@raftmq/broker-store/schema';
 import {
   ALL_MESSAGES,
   filterOfKey,
@@ -8,7 +15,6 @@ import {
   type MessageFilter,
   type TopicReader,
 } from '@raftmq/protocol';
-import { VALUE_BYTES_MAX } from '../../state/tables/metadata-table.js';
 import { type Tables } from '../../state/tables/tables.js';
 import { RECONNECT_MARGIN_MS, SWEEP_INTERVAL_MS, WAIT_MS_MAX } from '../consumers/timings.js';
 import { type FilterCounts } from './subscription-watch.js';
@@ -16,8 +22,6 @@ import { getOrInsert } from '../common/maps.js';
 
 /** The limit on filters per topic. A further filter counts as `*`, which skips nothing. */
 const FILTERS_MAX = 32;
-/** The first byte of a record. A truncated record has a digest in place of each topic's filters. */
-const recordState = { ACTIVE: 1, AGREED: 2, TRUNCATED: 3 } as const;
 /** More than one topic takes in a truncated record. With less space left, topics may be missing. */
 const DIGEST_ENTRY_BYTES_MAX = 256;
 
@@ -47,9 +51,6 @@ interface TopicFilter {
   readonly key: string;
 }
 
-/** A subscription as it is recorded. */
-type Entry = TopicFilter & Pick<Subscription, 'sinceMs' | 'endedAtMs' | 'isBlocking'>;
-
 /** Where a reader has stopped in a queue, because the message is for another member. */
 export interface Stop {
   /** The message's original topic. */
@@ -76,14 +77,16 @@ export class Overlap {
   /** Until this time, a topic that the previous leader could not record counts as read with `*`. */
   #incompleteUntilMs: GroupMs = 0;
 
-  /** Reads what {@link encode} wrote. Anything else gives an empty overlap. */
+  /** Reads what {@link encode} wrote. No record gives an empty overlap. */
   static decode(value: Buffer | null, assumedUntilMs: GroupMs): Overlap {
     const overlap = new Overlap();
-    if (!isRecord(value)) return overlap;
-    overlap.isActive = value[0] !== recordState.AGREED;
-    if (mayLackTopics(value)) overlap.#incompleteUntilMs = assumedUntilMs;
-    for (const { topic, key, sinceMs, endedAtMs, isBlocking } of entriesOf(value)) {
-      const filter = value[0] === recordState.TRUNCATED ? ALL_MESSAGES : lazyFilter(key);
+    if (value === null) return overlap;
+    const { state, entries } = stored(value);
+    overlap.isActive = state !== 'agreed';
+    if (mayLackTopics({ state, entries }, value.length))
+      overlap.#incompleteUntilMs = assumedUntilMs;
+    for (const { topic, key, sinceMs, endedAtMs, isBlocking } of entries) {
+      const filter = state === 'truncated' ? ALL_MESSAGES : lazyFilter(key);
       overlap.#filters(topic).set(filter.key, {
         topic,
         filter,
@@ -101,13 +104,14 @@ export class Overlap {
    * not fit count as `*`, unless the members here have the same ones.
    */
   static liveIn(value: Buffer | null, counts: FilterCounts): TopicFilter[] {
-    if (value?.[0] !== recordState.TRUNCATED) return [...entriesOf(value)].filter(isLive);
-    const digests = new Map(Array.from(entriesOf(value), ({ topic, key }) => [topic, key]));
+    if (value === null) return [];
+    const { state, entries } = stored(value);
+    if (state !== 'truncated') return entries.filter(isLive);
+    const digests = new Map(entries.map(({ topic, key }) => [topic, key]));
+    const isIncomplete = mayLackTopics({ state, entries }, value.length);
     return [...counts]
       .filter(([topic, keys]) =>
-        digests.has(topic)
-          ? digests.get(topic) !== digestOf([...keys.keys()])
-          : mayLackTopics(value),
+        digests.has(topic) ? digests.get(topic) !== digestOf([...keys.keys()]) : isIncomplete,
       )
       .map(([topic]) => ({ topic, key: ALL_MESSAGES.key }));
   }
@@ -190,17 +194,16 @@ export class Overlap {
 
   /** See `docs/internals/formats/commands.md`. */
   encode(): Buffer {
-    const state = this.isActive ? recordState.ACTIVE : recordState.AGREED;
     // Otherwise two broker groups would keep a filter live for each other.
-    const parts = this.subscriptions()
+    const entries = this.subscriptions()
       .filter((one) => one.isRemote !== true)
       // Activation sets the start, so a member that leaves and returns need not change the record.
-      .map((one) =>
-        encodeEntry({ ...one, key: one.filter.key, sinceMs: this.isActive ? one.sinceMs : 0 }),
-      );
-    if (parts.reduce((sum, part) => sum + part.length, 1) > VALUE_BYTES_MAX)
-      return this.#encodeTruncated(digestOf);
-    return Buffer.concat([Buffer.of(state), ...parts]);
+      .map((one) => ({ ...one, key: one.filter.key, sinceMs: this.isActive ? one.sinceMs : 0 }));
+    const value = METADATA.encode('subscriptions', {
+      state: this.isActive ? 'active' : 'agreed',
+      entries,
+    });
+    return value.length > VALUE_BYTES_MAX ? this.#encodeTruncated(digestOf) : value;
   }
 
   /**
@@ -208,23 +211,24 @@ export class Overlap {
    * @returns null if `saved` is such a record, or if there are no subscriptions
    */
   encodeProvisional(saved: Buffer | null): Buffer | null {
-    if (this.topics.size === 0 || isProvisional(saved)) return null;
+    if (this.topics.size === 0 || (saved !== null && isProvisional(stored(saved)))) return null;
     return this.#encodeTruncated(() => '');
   }
 
   #encodeTruncated(digest: (keys: string[]) => string): Buffer {
-    let freeBytes = VALUE_BYTES_MAX - 1;
-    const parts: Buffer[] = [];
+    const measured = new BinaryWriter();
+    const entries: StoredSubscription[] = [];
     for (const topic of this.topics.keys()) {
       const all = this.subscriptions(topic);
       const own = all.filter((one) => isLive(one) && one.isRemote !== true);
       const key = digest(own.map(({ filter }) => filter.key));
-      const part = encodeEntry({ ...all[0]!, key, endedAtMs: Infinity, isBlocking: false });
-      freeBytes -= part.length;
-      if (freeBytes < 0) break;
-      parts.push(part);
+      const entry = { ...all[0]!, key, endedAtMs: Infinity, isBlocking: false };
+      writeSubscription(measured, entry);
+      // The state takes one byte.
+      if (measured.sizeBytes >= VALUE_BYTES_MAX) break;
+      entries.push(entry);
     }
-    return Buffer.concat([Buffer.of(recordState.TRUNCATED), ...parts]);
+    return METADATA.encode('subscriptions', { state: 'truncated', entries });
   }
 
   #add(topic: string, wanted: string, sinceMs: GroupMs): Subscription {
@@ -283,55 +287,32 @@ export function isLive({ endedAtMs }: Pick<Subscription, 'endedAtMs'>): boolean 
 /** The topics to which the members of each consumer group subscribe, at any broker group. */
 export function* recordedReaders({ metadata, groups }: Tables): Steps<TopicReader[]> {
   const readers = new Map<string, TopicReader>();
-  for (const { key, value } of metadata.records('subscriptions')) {
-    const [, group = '', brokerGroup = ''] = key.split('/');
-    if (groups.has(group) && metadata.value(`broker/${brokerGroup}`) !== null)
-      for (const { topic } of [...entriesOf(value)].filter(isLive))
+  for (const {
+    path: [group, brokerGroup],
+    record,
+  } of metadata.current('subscriptions')) {
+    if (groups.has(group) && metadata.find('broker', brokerGroup) !== undefined)
+      for (const { topic } of stored(record.value!).entries.filter(isLive))
         readers.set(`${topic}/${group}`, { topic, group });
     yield;
   }
   return [...readers.values()];
 }
 
-function isRecord(value: Buffer | null): value is Buffer {
-  return value !== null && Object.values<number>(recordState).includes(value[0]!);
+/** The table would keep the decoded value of every group's record. */
+function stored(value: Buffer): StoredSubscriptions {
+  return METADATA.decode('subscriptions', value);
 }
 
-function isProvisional(value: Buffer | null): boolean {
-  if (value?.[0] !== recordState.TRUNCATED) return false;
-  const [first] = entriesOf(value);
-  return first?.key === '';
+function isProvisional({ state, entries }: StoredSubscriptions): boolean {
+  return state === 'truncated' && entries[0]?.key === '';
 }
 
-function mayLackTopics(value: Buffer): boolean {
-  if (isProvisional(value)) return true;
-  return (
-    value[0] === recordState.TRUNCATED && value.length > VALUE_BYTES_MAX - DIGEST_ENTRY_BYTES_MAX
-  );
+function mayLackTopics(record: StoredSubscriptions, sizeBytes: number): boolean {
+  const isFull = sizeBytes > VALUE_BYTES_MAX - DIGEST_ENTRY_BYTES_MAX;
+  return isProvisional(record) || (record.state === 'truncated' && isFull);
 }
 
 function digestOf(keys: string[]): string {
   return createHash('sha256').update(JSON.stringify(keys.sort())).digest('base64').slice(0, 12);
-}
-
-function* entriesOf(value: Buffer | null): Iterable<Entry> {
-  if (!isRecord(value)) return;
-  const reader = new BinaryReader(value, 1, value.length, 'subscriptions');
-  while (reader.remainingBytes > 0) {
-    const topic = reader.text();
-    const key = reader.bytes().toString();
-    const sinceMs = reader.varint();
-    const endedAtMs = reader.varint() || Infinity;
-    yield { topic, key, sinceMs, endedAtMs, isBlocking: reader.flag() };
-  }
-}
-
-function encodeEntry(one: Entry): Buffer {
-  const writer = new BinaryWriter();
-  writer.text(one.topic);
-  writer.bytes(Buffer.from(one.key));
-  writer.varint(Math.floor(one.sinceMs));
-  writer.varint(isLive(one) ? 0 : Math.ceil(one.endedAtMs));
-  writer.flag(one.isBlocking);
-  return writer.finish();
 }

@@ -1,6 +1,6 @@
 import { describe, expect, jest, test } from '@jest/globals';
 import { MqError } from '@raftmq/base';
-import { encodeBrokerGroup } from '@raftmq/broker-store/schema';
+import { METADATA } from '@raftmq/broker-store/schema';
 import { filterOfKey, storedBody } from '@raftmq/protocol';
 import { type PullMember, type PullRequest, type ReceiveRequest } from '../../messaging.js';
 import { codeOf, ServiceFixture } from '../../testing/service-fixture.js';
@@ -27,7 +27,7 @@ async function start({
 } = {}) {
   f = await ServiceFixture.start(settings);
   await f.service.cluster.open(name, true);
-  await f.service.cluster.put(`broker/${name}`, encodeBrokerGroup([]));
+  await f.service.cluster.put(`broker/${name}`, METADATA.encode('broker', []));
   await f.service.metadata.putTopic({ name: 'T', type: 'MIXED', queues: 1, permission: 6 });
   await f.service.metadata.putGroup({ name: 'g', fifo, maxAttempts: 5 });
   join('old', filters[0]!);
@@ -169,7 +169,7 @@ describe.each([true, false])('a member whose connections have closed (FIFO: %s)'
   test('has left since then, although another broker group learns that later', async () => {
     await start({ fifo });
     const { cluster } = f.service;
-    await cluster.put('broker/broker-b', encodeBrokerGroup([]));
+    await cluster.put('broker/broker-b', METADATA.encode('broker', []));
     await cluster.put('subscriptions/g/broker-b', cluster.table.value(RECORD));
     await disconnect();
     await f.clock.advance(14_000);
@@ -460,7 +460,7 @@ describe('a group whose members agree', () => {
 
   test('makes no dead letters at another broker group when it restarts with another filter', async () => {
     const { cluster } = (await start({ filters, fifo: true })).service;
-    await cluster.put('broker/broker-b', encodeBrokerGroup([]));
+    await cluster.put('broker/broker-b', METADATA.encode('broker', []));
     leave('old');
     await settle();
     leave('new');

@@ -23,11 +23,11 @@ import {
   type ShareUser,
   type GroupMs,
 } from '@raftmq/base';
+import { METADATA, type MetadataRecord } from '@raftmq/broker-store/schema';
 import { ALL_MESSAGES, isGroupTopic, retryTopic, type MessageFilter } from '@raftmq/protocol';
 import { type PullMember, type PullRequest } from '../../messaging.js';
-import { type MetadataRecord } from '../../state/tables/metadata-table.js';
+import { newRecord } from '../../state/tables/metadata-table.js';
 import { type ConsumerTable } from '../consumers/consumer-table.js';
-import { newRecord } from '../placement/placement-records.js';
 import { MemberView, type MemberViewOptions, type Reader } from './member-view.js';
 import { isLive, Overlap } from './overlap.js';
 import { UnreadRetries } from './unread-retries.js';
@@ -43,8 +43,6 @@ export interface OverlapsOptions extends MemberViewOptions {
   /** Charges a record to a user. While this is false, the group's polls wait. */
   readonly admitsRecord: (user: ShareUser, sizeBytes: number, isForced?: boolean) => boolean;
 }
-
-const RECORD_KIND = 'subscriptions';
 
 /** The {@link Overlap} of each consumer group that has subscriptions. */
 export class Overlaps {
@@ -77,8 +75,7 @@ export class Overlaps {
       if (overlap !== undefined) overlap.changedBy = user;
     });
     options.watch.onUnknownMember.add((group) => this.#extendAssumed(group));
-    options.tables.metadata.watchKind(RECORD_KIND, (name) => {
-      const group = name.split('/')[0]!;
+    options.tables.metadata.watchKind('subscriptions', (group) => {
       if (this.#groups.has(group)) this.#update(group);
     });
   }
@@ -89,11 +86,10 @@ export class Overlaps {
     this.stop();
     this.#sweeps.start();
     this.#startedAtMs = this.#nowMs();
-    for (const { key, value } of tables.metadata.records(RECORD_KIND)) {
-      const group = key.split('/')[1]!;
-      if (value === null || key !== this.#key(group)) continue;
-      this.#unloaded.set(group, false);
-    }
+    for (const {
+      path: [group, brokerGroup],
+    } of tables.metadata.current('subscriptions'))
+      if (brokerGroup === tables.metadata.brokerGroup) this.#unloaded.set(group, false);
     for (const group of watch.subscribedGroups()) this.#unloaded.set(group, false);
     for (const group of watch.inconsistentGroupNames()) this.#unloaded.set(group, true);
     void new Slicer(this.#options.clock).each(this.#unloaded.keys(), (group) => this.#get(group));
@@ -433,9 +429,9 @@ export class Overlaps {
   /** The group's records from the other broker groups of the cluster. */
   #remoteRecords(group: string): (Buffer | null)[] {
     const { metadata } = this.#options.tables;
-    return [...metadata.records('broker')]
-      .filter(({ key, value }) => value !== null && key !== `broker/${metadata.brokerGroup}`)
-      .map(({ key }) => metadata.value(this.#key(group, key.slice('broker/'.length))));
+    return Array.from(metadata.current('broker'), ({ path: [name] }) => name)
+      .filter((name) => name !== metadata.brokerGroup)
+      .map((name) => metadata.value(this.#key(group, name)));
   }
 
   #saved(key: string): Overlap {
@@ -444,7 +440,7 @@ export class Overlaps {
   }
 
   #key(group: string, brokerGroup = this.#options.tables.metadata.brokerGroup): string {
-    return `${RECORD_KIND}/${group}/${brokerGroup}`;
+    return METADATA.key('subscriptions', group, brokerGroup);
   }
 
   #nowMs(): GroupMs {

@@ -1,12 +1,8 @@
 import { Slicer, type SchedulingClock } from '@raftmq/base';
+import { timerKey, timerKeyFrom, timerOfKey } from '@raftmq/broker-store/schema';
 import { storedQueueOffset, storedTopic } from '@raftmq/protocol';
 import { type Tables, type TopicRow } from '../../state/tables/tables.js';
-import {
-  timerKey,
-  timerKeyFrom,
-  timerOfKey,
-  type StoredTimer,
-} from '../../state/tables/timers-row.js';
+import { type StoredTimer } from '../../state/tables/timers-row.js';
 
 const PAGE = { rowsMax: 256, bytesMax: 1024 * 1024 } as const;
 /** Of the timers that exist at the start, only about the next 100,000 are counted. */

@@ -1,4 +1,5 @@
 import { MqError } from '@raftmq/base';
+import { timerKey } from '@raftmq/broker-store/schema';
 import { RecallHandles, storedMessageId, storedTopic, type RecallHandle } from '@raftmq/protocol';
 import { notLeading } from '../common/leadership.js';
 import {
@@ -7,7 +8,7 @@ import {
   type RecordsProposer,
   OpenProposals,
 } from '../common/proposals.js';
-import { timerKey, type TimerName, type StoredTimer } from '../../state/tables/timers-row.js';
+import { type TimerName, type StoredTimer } from '../../state/tables/timers-row.js';
 import { type TimerProbe } from './probe.js';
 import { type TimerWindow, type WaitingTimer } from './timer-window.js';
 import { type LeaderContext } from '../common/context.js';

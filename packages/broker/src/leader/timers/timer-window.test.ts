@@ -1,9 +1,10 @@
 import { beforeEach, expect, test } from '@jest/globals';
 import { atOnce } from '@raftmq/base';
 import { type ColdRow } from '@raftmq/broker-store';
+import { timerKey } from '@raftmq/broker-store/schema';
 import { ColdRows } from '../../state/tables/cold-rows.js';
 import { MemoryStateStore, settle } from '../../testing/single-node.js';
-import { timerKey, TimersRow, type StoredTimer } from '../../state/tables/timers-row.js';
+import { TimersRow, type StoredTimer } from '../../state/tables/timers-row.js';
 import { TimerWindow } from './timer-window.js';
 
 const NOW_MS = 1_000_000;

@@ -1,13 +1,7 @@
-import { assert, Heap, type HeapItem, type GroupMs } from '@raftmq/base';
+import { assert, type GroupMs, Heap, type HeapItem } from '@raftmq/base';
+import { timerKey, timerKeyFrom, timerOfKey } from '@raftmq/broker-store/schema';
 import { type ColdRows } from '../../state/tables/cold-rows.js';
-import {
-  timerKey,
-  timerKeyFrom,
-  timerOfKey,
-  type StoredTimer,
-  type TimerName,
-  type TimersRow,
-} from '../../state/tables/timers-row.js';
+import { type StoredTimer, type TimerName, type TimersRow } from '../../state/tables/timers-row.js';
 
 /** How far ahead timers are loaded. */
 const AHEAD_MS = 5_000;

@@ -10,9 +10,10 @@ import {
   type SettingsOf,
 } from '@raftmq/base';
 import { checkPassword, checkUserName, type ClusterSecret } from '@raftmq/auth';
+import { METADATA } from '@raftmq/broker-store/schema';
 import { type ClusterMetadata } from '../metadata/cluster-metadata.js';
 import { type UserChanges } from './user-changes.js';
-import { accountKey, encodeAccount, encodePassword, passwordKey } from './user-records.js';
+import { accountKey, passwordKey } from './user-records.js';
 import { type UserStore } from './user-store.js';
 
 /** The settings for users. The admin password is no setting, because settings can be listed. */
@@ -135,7 +136,11 @@ export class AdminBootstrap {
     const id = { name, generation: 0 };
     const brokerGroup = `${END_OF_TIME_MS - nowMs}-${metadata.table.brokerGroup}`;
     const common = { version: { counter: 0, brokerGroup }, deletion: null };
-    const account = encodeAccount({ type: 'Super', status: 'enable', createdAtMs: nowMs });
+    const account = METADATA.encode('user', {
+      type: 'Super',
+      status: 'enable',
+      createdAtMs: nowMs,
+    });
     const ciphertexts = [changes.encrypt(name, password)];
     try {
       await metadata.publish([
@@ -143,7 +148,7 @@ export class AdminBootstrap {
         {
           ...common,
           key: passwordKey(id),
-          value: encodePassword({ changedAtMs: nowMs, ciphertexts }),
+          value: METADATA.encode('password', { changedAtMs: nowMs, ciphertexts }),
         },
       ]);
     } finally {

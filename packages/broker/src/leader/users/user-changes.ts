@@ -8,16 +8,13 @@ import {
   type Caller,
   type User,
 } from '@raftmq/auth';
-import { type MetadataRecord } from '../../state/tables/metadata-table.js';
+import { METADATA, type MetadataRecord } from '@raftmq/broker-store/schema';
 import { type ClusterMetadata } from '../metadata/cluster-metadata.js';
 import { type AclEdit } from './acl-edits.js';
 import {
   accountKey,
   DELETION_MARKER,
   deletionKey,
-  encodeAccount,
-  encodeEntry,
-  encodePassword,
   entryKey,
   passwordKey,
   type PolicyEntry,
@@ -124,7 +121,7 @@ export class UserChanges {
       const id = { name, generation: counter };
       const createdAtMs = Math.round(clock.wallMs());
       return [
-        [accountKey(id), encodeAccount({ type, status, createdAtMs })],
+        [accountKey(id), METADATA.encode('user', { type, status, createdAtMs })],
         this.#passwordWrite(id, ciphertext),
         ...(await this.#editAcl(id, [], acl)),
       ];
@@ -144,7 +141,7 @@ export class UserChanges {
       if (!isEnabledSuperUser(account)) this.#keepSuperUser(old, authority);
       const writes: Write[] = [];
       if (update.type !== null || update.status !== null)
-        writes.push([accountKey(old), encodeAccount(account)]);
+        writes.push([accountKey(old), METADATA.encode('user', account)]);
       if (update.ciphertext !== null) {
         this.#decrypt(name, update.ciphertext);
         writes.push(this.#passwordWrite(old, update.ciphertext));
@@ -246,7 +243,10 @@ export class UserChanges {
 
   #passwordWrite(id: UserId, ciphertext: Buffer): Write {
     const changedAtMs = Math.round(this.#options.clock.wallMs());
-    return [passwordKey(id), encodePassword({ changedAtMs, ciphertexts: [ciphertext] })];
+    return [
+      passwordKey(id),
+      METADATA.encode('password', { changedAtMs, ciphertexts: [ciphertext] }),
+    ];
   }
 
   #editAcl(
@@ -280,7 +280,10 @@ export class UserChanges {
       else byResource.set(position, after);
       if (byResource.size > Math.max(ENTRIES_PER_USER_MAX, entries.length))
         throw limitReached(`${ENTRIES_PER_USER_MAX} ACL entries per user`);
-      writes.set(entryKey(id, edit), after === null ? DELETION_MARKER : encodeEntry(after));
+      writes.set(
+        entryKey(id, edit),
+        after === null ? DELETION_MARKER : METADATA.encode('acl', after),
+      );
     }
     if (store.get(id.name) !== user) throw changedConcurrently();
     // Every replica applies the writes in one turn of its event loop.

@@ -13,23 +13,23 @@
 import { keyIdOf, type PasswordCipher, type User, type UserDirectory } from '@raftmq/auth';
 import { gauge, Slicer, systemClock, type ProbedMetric, type Steps } from '@raftmq/base';
 import {
+  type Account,
   isNewer,
+  METADATA,
   type MetadataRecord,
-  type MetadataTable,
-} from '../../state/tables/metadata-table.js';
+  type MetadataValue,
+  type StoredPassword,
+} from '@raftmq/broker-store/schema';
+import { type MetadataTable } from '../../state/tables/metadata-table.js';
 import {
   accountKey,
-  decodeAccount,
   decodeEntry,
-  decodePassword,
   DELETION_MARKER,
   deletionKey,
   parseKey,
   passwordKey,
   USER_KINDS,
-  type Account,
   type PolicyEntry,
-  type StoredPassword,
   type UserId,
 } from './user-records.js';
 
@@ -93,7 +93,7 @@ export class UserStore implements UserDirectory {
     this.#table = table;
     this.cipher = cipher;
     for (const kind of USER_KINDS) {
-      table.watchKind(kind, (rest) => this.#changed(`${kind}/${rest}`));
+      table.watchKind(kind, (...path) => this.#changed(METADATA.key(kind, ...path)));
       for (const { key } of table.records(kind)) this.#changed(key);
     }
     this.#current();
@@ -299,15 +299,13 @@ export class UserStore implements UserDirectory {
       learned === undefined
         ? this.keysOf(name)
         : [...new Set([...this.keysOf(name), ...learned.keys()])].filter(valueOf);
-    const generations = keys
-      .filter((key) => key.startsWith('user/'))
-      .map((key) => parseKey(key).generation);
+    const generations = keys.flatMap((key) => METADATA.pathOf('user', key)?.[1] ?? []).map(Number);
     const generation = Math.max(-1, ...generations);
     if (!(generation > generationsEndedBy(recordOf(deletionKey(name))))) return null;
     const id = { name, generation };
-    const account = tryDecode(decodeAccount, valueOf(accountKey(id)));
-    const password = tryDecode(decodePassword, valueOf(passwordKey(id))) ?? NO_PASSWORD;
-    const prefix = `acl/${name}/${generation}/`;
+    const account = decodeIfAny('user', valueOf(accountKey(id)));
+    const password = decodeIfAny('password', valueOf(passwordKey(id))) ?? NO_PASSWORD;
+    const prefix = METADATA.prefix('acl', name, String(generation));
     const decoded = keys
       .flatMap((key) => (key.startsWith(prefix) ? recordOf(key)! : []))
       .filter(({ value }) => isEntry(value))
@@ -332,7 +330,7 @@ export class UserStore implements UserDirectory {
   }
 
   #entryOf(record: MetadataRecord): PolicyEntry | null {
-    if (!this.#entries.has(record)) this.#entries.set(record, tryDecode(decodeEntry, record.value));
+    if (!this.#entries.has(record)) this.#entries.set(record, decodeEntry(record.value!));
     return this.#entries.get(record) ?? null;
   }
 }
@@ -359,12 +357,11 @@ function include(set: Set<string>, key: string, isMember: boolean): void {
   else set.delete(key);
 }
 
-function tryDecode<T>(decode: (value: Buffer) => T, value: Buffer | null): T | null {
-  try {
-    return value === null ? null : decode(value);
-  } catch {
-    return null;
-  }
+function decodeIfAny<Kind extends 'user' | 'password'>(
+  kind: Kind,
+  value: Buffer | null,
+): MetadataValue<Kind> | null {
+  return value && METADATA.decode(kind, value);
 }
 
 function byPolicyAndResource(a: PolicyEntry, b: PolicyEntry): number {

@@ -1,9 +1,9 @@
 import { schedulerOf, Slicer, systemClock } from '@raftmq/base';
 import { keyIdOf } from '@raftmq/auth';
-import { type MetadataRecord, type MetadataTable } from '../../state/tables/metadata-table.js';
+import { METADATA, type MetadataRecord } from '@raftmq/broker-store/schema';
+import { newRecord, type MetadataTable } from '../../state/tables/metadata-table.js';
 import { type ClusterMetadata } from '../metadata/cluster-metadata.js';
-import { newRecord } from '../placement/placement-records.js';
-import { encodePassword, parseKey, passwordKey } from './user-records.js';
+import { parseKey, passwordKey } from './user-records.js';
 import { type UserStore } from './user-store.js';
 
 /** Beyond this number, the oldest deletion markers become tombstones, which expire. */
@@ -83,7 +83,7 @@ function reencrypted(store: UserStore, table: MetadataTable, name: string): Meta
   const hasFirst = ciphertexts.some((ciphertext) => keyIdOf(ciphertext) === keyIds[0]);
   if (hasFirst && ciphertexts.length === old.length) return [];
   if (!hasFirst) ciphertexts.push(cipher.encrypt(name, user.login.password));
-  const value = encodePassword({ ...user.password, ciphertexts });
+  const value = METADATA.encode('password', { ...user.password, ciphertexts });
   return [revised(table.row(passwordKey(user))!.record, value, table.brokerGroup)];
 }
 

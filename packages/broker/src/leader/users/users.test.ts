@@ -3,11 +3,8 @@ import { beforeEach, describe, expect, test } from '@jest/globals';
 import { hash } from 'node:crypto';
 import { createPrng, silentLogger, systemClock } from '@raftmq/base';
 import { PasswordCipher, type AclEntry } from '@raftmq/auth';
-import {
-  METADATA_BUCKETS,
-  MetadataTable,
-  type MetadataRecord,
-} from '../../state/tables/metadata-table.js';
+import { type MetadataRecord } from '@raftmq/broker-store/schema';
+import { METADATA_BUCKETS, MetadataTable } from '../../state/tables/metadata-table.js';
 import { granting, revoking } from './acl-edits.js';
 import { AdminBootstrap, type FirstAdmin } from './first-admin.js';
 import { UserChanges, type UserUpdate } from './user-changes.js';

@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { MIGRATION_LEASE_KEY, topicMigrationKey } from '../../leader/metadata/migration-records.js';
+import { METADATA } from '@raftmq/broker-store/schema';
 import { MetadataTable } from '../../state/tables/metadata-table.js';
 import { migrationFindings } from './migration-findings.js';
 
@@ -22,8 +22,13 @@ test.each([
     const put = (key: string, record: object): void =>
       table.put(key, Buffer.from(JSON.stringify(record)), 1);
     const nowMs = minutes * MINUTE_MS;
-    put(topicMigrationKey('orders'), { phase, order, pauseMs: 2 * MINUTE_MS, changedAtMs: 0 });
-    put(MIGRATION_LEASE_KEY, { holder, changedAtMs: nowMs });
+    put(METADATA.key('migration/topic', 'orders'), {
+      phase,
+      order,
+      pauseMs: 2 * MINUTE_MS,
+      changedAtMs: 0,
+    });
+    put(METADATA.key('migration/lease'), { holder, changedAtMs: nowMs });
     expect(migrationFindings(table, nowMs).map((one) => one.failing)).toEqual(failing);
   },
 );

@@ -1,6 +1,6 @@
 import { MqError } from '@raftmq/base';
 import { type ArchiveFileInfo, type ArchivePart } from '@raftmq/broker-store';
-import { readFileInfo, writeFileInfo } from '../tables/archive-table.js';
+import { readFileInfo, writeFileInfo } from '@raftmq/broker-store/schema';
 import { type ApplyContext, type CommandKind } from './command-kind.js';
 
 type ArchiveContext = Pick<ApplyContext, 'term' | 'nowMs'> & {

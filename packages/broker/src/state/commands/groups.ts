@@ -82,7 +82,7 @@ function putGroup(context: ApplyContext, command: PutGroup): MqError | null {
   const { group: config, ifMissing, scope } = command;
   const row = tables.groups.get(config.name);
   const note = (): void => {
-    if (scope === 'followed') noteFollowed(tables.metadata, `group/${config.name}`, config);
+    if (scope === 'followed') noteFollowed(tables.metadata, 'group', config.name, config);
     else noteGroup(context, config, { onDemand: ifMissing });
   };
   if (row === undefined) {

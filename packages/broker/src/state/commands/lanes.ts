@@ -1,13 +1,7 @@
 import { checkFormatVersion, MqError } from '@raftmq/base';
+import { type LaneRule, METADATA, readLaneRule, writeLaneRule } from '@raftmq/broker-store/schema';
 import { groupOfGroupTopic } from '@raftmq/protocol';
-import {
-  LaneRow,
-  NO_MESSAGES,
-  readLaneRule,
-  writeLaneRule,
-  type LaneRule,
-  type LaneState,
-} from '../tables/lane-table.js';
+import { LaneRow, NO_MESSAGES, type LaneState } from '../tables/lane-table.js';
 import { type Tables } from '../tables/tables.js';
 import { type ApplyContext, type CommandKind } from './command-kind.js';
 
@@ -247,7 +241,9 @@ export function topicsReadBy({ groups }: Tables, name: string): string[] {
 export function isClosedLane({ lanes, metadata }: Tables, group: string, topic: string): boolean {
   const lane = lanes.get(group);
   const isClosed =
-    lane === undefined ? metadata.value(`lane/${group}`) !== null : lane.state === 'closed';
+    lane === undefined
+      ? metadata.value(METADATA.key('lane', group)) !== null
+      : lane.state === 'closed';
   return isClosed && groupOfGroupTopic(topic) !== group;
 }
 

@@ -1,12 +1,16 @@
+import { type GroupMs } from '@raftmq/base';
 import {
   type BinaryReader,
   type BinaryWriter,
-  decodeClusterGroup,
-  decodeClusterTopic,
-  encodeClusterGroup,
-  encodeClusterTopic,
-  encodeStart,
-  startKey,
+  isSameGroup,
+  isSameTopic,
+  METADATA,
+  type MetadataEntry,
+  metadataEntry,
+  type MetadataRecord,
+  pendingWork,
+  readRecord,
+  writeRecord,
 } from '@raftmq/broker-store/schema';
 import { groupOfGroupTopic } from '@raftmq/protocol';
 import {
@@ -15,14 +19,8 @@ import {
   type TopicConfig,
   type TopicType,
 } from '../../messaging.js';
-import {
-  isNewer,
-  type MetadataRecord,
-  type MetadataTable,
-  pendingWork,
-  readRecord,
-  writeRecord,
-} from '../tables/metadata-table.js';
+import { type MetadataTable } from '../tables/metadata-table.js';
+import { type Tables } from '../tables/tables.js';
 import { type ApplyContext, type CommandKind } from './command-kind.js';
 
 /**
@@ -96,7 +94,11 @@ export const mergeMetadataKind: CommandKind<MergeMetadata> = {
     const { tables, index } = context;
     const { metadata } = tables;
     // These records affect the routes of all topics.
-    const routeKeys = [`broker-state/${metadata.brokerGroup}`, `drained/${metadata.brokerGroup}`];
+    const { brokerGroup } = metadata;
+    const routeKeys = [
+      METADATA.key('broker-state', brokerGroup),
+      METADATA.key('drained', brokerGroup),
+    ];
     for (const record of records) {
       const isTaken = metadata.merge(record, index);
       if (isTaken && routeKeys.includes(record.key)) context.topicChanged('', false);
@@ -147,14 +149,13 @@ export function noteTopic(
 ): void {
   const { metadata } = tables;
   if (!metadata.isOpen) return;
-  const key = `topic/${topic.name}`;
-  const value = metadata.value(key);
-  const known = value === null ? null : decodeClusterTopic(value);
+  const known = metadata.get('topic', topic.name);
   const isHere = scope === 'here' || groupOfGroupTopic(topic.name) !== null;
   const isEverywhere = known === null ? !isHere : known.brokerGroups === null || !isHere;
   const brokerGroups =
     isEverywhere && !orderedTypes.has(topic.type) ? null : namesOf(metadata, known, isEverywhere);
-  metadata.put(key, encodeClusterTopic({ topic, brokerGroups }), index, onDemand);
+  const value = METADATA.encode('topic', { topic, brokerGroups });
+  metadata.put(METADATA.key('topic', topic.name), value, index, onDemand);
 }
 
 function namesOf(
@@ -164,11 +165,7 @@ function namesOf(
 ): readonly string[] {
   const names = new Set(known?.brokerGroups);
   names.add(metadata.brokerGroup);
-  if (all) {
-    for (const { key, value } of metadata.records('broker')) {
-      if (value !== null) names.add(key.slice('broker/'.length));
-    }
-  }
+  if (all) for (const { path } of metadata.current('broker')) names.add(path[0]);
   return [...names].sort();
 }
 
@@ -179,25 +176,24 @@ function namesOf(
  */
 export function noteFollowed(
   metadata: MetadataTable,
-  key: string,
+  kind: 'topic' | 'group',
+  name: string,
   actual: TopicConfig | GroupConfig | null,
 ): void {
+  const key = METADATA.key(kind, name);
   const row = metadata.row(key);
   if (row === undefined) return;
-  const wanted = wantedHere(metadata, row.record);
+  const wanted = kind === 'group' ? metadata.get(kind, name) : topicWantedHere(metadata, name);
   // The old topic or group must still be deleted first, whatever its configuration is now.
   if (actual !== null && row.pending === pendingWork.RECREATE) return;
   metadata.follow(key, isSame(actual, wanted) ? pendingWork.NONE : pendingWork.CHANGE);
 }
 
-function wantedHere(
-  { brokerGroup }: MetadataTable,
-  { key, value }: MetadataRecord,
-): TopicConfig | GroupConfig | null {
-  if (value === null) return null;
-  if (key.startsWith('group/')) return decodeClusterGroup(value);
-  const { topic, brokerGroups } = decodeClusterTopic(value);
-  return brokerGroups?.includes(brokerGroup) === false ? null : topic;
+function topicWantedHere(metadata: MetadataTable, name: string): TopicConfig | null {
+  const known = metadata.get('topic', name);
+  return known?.brokerGroups?.includes(metadata.brokerGroup) === false
+    ? null
+    : (known?.topic ?? null);
 }
 
 function isSame(
@@ -205,16 +201,10 @@ function isSame(
   wanted: TopicConfig | GroupConfig | null,
 ): boolean {
   if (actual === null || wanted === null) return actual === wanted;
-  if (!('type' in actual))
-    return encodeClusterGroup(actual).equals(encodeClusterGroup(wanted as GroupConfig));
-  const { type, permission, queues, minReadQueues } = wanted as TopicConfig;
+  if (!('type' in actual)) return isSameGroup(actual, wanted as GroupConfig);
+  const topic = wanted as TopicConfig;
   // A topic of type LITE keeps its queue count.
-  return (
-    actual.type === type &&
-    actual.permission === permission &&
-    actual.minReadQueues === minReadQueues &&
-    (type === 'LITE' || actual.queues === queues)
-  );
+  return isSameTopic(actual, topic.type === 'LITE' ? { ...topic, queues: actual.queues } : topic);
 }
 
 /**
@@ -225,12 +215,35 @@ export function noteStart(
   { tables, index, nowMs }: ApplyContext,
   { group, topic }: { readonly group: string; readonly topic: string },
 ): void {
-  const key = startKey(group, topic);
-  if (tables.metadata.value(key) !== null) return;
-  tables.metadata.put(key, encodeStart(nowMs, tables.clock.corrections), index);
+  const [key, value] = startEntry(tables, group, topic, nowMs);
+  if (tables.metadata.value(key) === null) tables.metadata.put(key, value!, index);
 }
 
-/** Records the deletion of a topic or group, and removes its start and retention records. */
+/** Other broker groups read the record, so its time is corrected. */
+export function startEntry(
+  { clock }: Tables,
+  group: string,
+  topic: string,
+  startedAtMs: GroupMs,
+): MetadataEntry {
+  return metadataEntry('start', [group, topic], clock.corrections.toWallMs(startedAtMs));
+}
+
+/** The recorded start as a time of this broker group, and the index of the entry that brought it. */
+export function recordedStart(
+  { metadata, clock }: Tables,
+  group: string,
+  topic: string,
+): { readonly startedAtMs: GroupMs; readonly index: number } | null {
+  const row = metadata.find('start', group, topic);
+  if (row === undefined) return null;
+  return { startedAtMs: clock.corrections.earliestGroupMs(row.value, row.index), index: row.index };
+}
+
+/**
+ * Records the deletion of a topic or group. In format version 11, the command itself removes two
+ * kinds of their records. The leader removes the others: see `ClusterMetadata.follow`.
+ */
 export function noteDeletion(
   { tables, index }: Pick<ApplyContext, 'tables' | 'index'>,
   kind: 'topic' | 'group',
@@ -239,21 +252,11 @@ export function noteDeletion(
   retainOffsets = false,
 ): void {
   const { metadata } = tables;
-  const key = `${kind}/${name}`;
-  const before = metadata.row(key)?.record;
-  if (scope === 'followed') noteFollowed(metadata, key, null);
+  const key = METADATA.key(kind, name);
+  if (scope === 'followed') noteFollowed(metadata, kind, name, null);
   else metadata.remove(key, index, retainOffsets);
-  const after = metadata.row(key)?.record;
-  if (before === undefined || after === undefined) return;
-  const deletion = after.value === null ? after.version : after.deletion;
-  const limits = kind === 'topic' ? metadata.row(`retention/${name}`)?.record : undefined;
-  if (limits !== undefined && isNewer(deletion, limits.version)) metadata.remove(limits.key, index);
-  const starts = new Map<string, MetadataRecord>();
-  const [prefix, suffix] = kind === 'group' ? [`start/${name}/`, ''] : ['', `/${name}`];
-  for (const start of metadata.records('start'))
-    if (start.key.startsWith(prefix) && start.key.endsWith(suffix)) starts.set(start.key, start);
-  for (const start of byName(starts))
-    if (isNewer(deletion, start.version)) metadata.remove(start.key, index);
+  for (const owned of ['retention', 'start'] as const)
+    for (const one of metadata.keysBeforeDeletion(key, owned)) metadata.remove(one, index);
 }
 
 /** Records a local creation or update of a consumer group in the shared metadata. */
@@ -263,5 +266,6 @@ export function noteGroup(
   { onDemand }: Change,
 ): void {
   if (!tables.metadata.isOpen) return;
-  tables.metadata.put(`group/${group.name}`, encodeClusterGroup(group), index, onDemand);
+  const key = METADATA.key('group', group.name);
+  tables.metadata.put(key, METADATA.encode('group', group), index, onDemand);
 }

@@ -1,7 +1,8 @@
-import { assert, MqError, writeInt64, type GroupMs } from '@raftmq/base';
+import { assert, type GroupMs, MqError, writeInt64 } from '@raftmq/base';
+import { timerKey } from '@raftmq/broker-store/schema';
 import { storedMessageId, storedTopic } from '@raftmq/protocol';
 import { type CommandKind } from './command-kind.js';
-import { timerKey, type TimerName } from '../tables/timers-row.js';
+import { type TimerName } from '../tables/timers-row.js';
 
 /**
  * Stores a delayed message. `record` is an encoded message that gets its queue, offset, position

@@ -76,7 +76,7 @@ function putTopic(context: ApplyContext, command: PutTopic): MqError | null {
   const { name } = command.topic;
   const row = tables.topics.get(name);
   const note = (config: TopicConfig): void => {
-    if (scope === 'followed') noteFollowed(tables.metadata, `topic/${name}`, config);
+    if (scope === 'followed') noteFollowed(tables.metadata, 'topic', name, config);
     else noteTopic(context, config, { onDemand: ifMissing, scope });
   };
   if (row === undefined) {

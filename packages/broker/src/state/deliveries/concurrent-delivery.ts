@@ -1,5 +1,5 @@
 import { assert, type GroupMs } from '@raftmq/base';
-import { type BinaryReader } from '@raftmq/broker-store/schema';
+import { type BinaryReader, type DeliveryHead } from '@raftmq/broker-store/schema';
 import {
   DeliverySnapshot,
   type SavedLease,
@@ -341,11 +341,10 @@ export class ConcurrentDelivery implements DeliveryState {
   }
 
   /** Reads what `writeSnapshot` wrote. */
-  static read(reader: BinaryReader): ConcurrentDelivery {
-    const epoch = reader.varint();
-    const state = new ConcurrentDelivery(reader.varint(), epoch);
+  static read(head: DeliveryHead, reader: BinaryReader): ConcurrentDelivery {
+    const state = new ConcurrentDelivery(head.offset, head.epoch);
     const leases: Lease[] = [];
-    for (let left = reader.count(7); left > 0; left--) leases.push(readLease(reader));
+    for (let left = head.leaseCount; left > 0; left--) leases.push(readLease(reader));
     let offset = 0;
     for (let left = reader.count(5); left > 0; left--) {
       offset += reader.varint();

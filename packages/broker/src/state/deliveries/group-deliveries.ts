@@ -1,5 +1,5 @@
-import { type Steps, type GroupMs } from '@raftmq/base';
-import { type DroppedRows } from '@raftmq/broker-store/schema';
+import { type GroupMs, type Steps } from '@raftmq/base';
+import { type DroppedRows, ROWS } from '@raftmq/broker-store/schema';
 import { isLiteQueueId } from '../lite/lite-queue-ids.js';
 import { deliveryRowSteps, newDelivery, writeDeliveryRow, type Delivery } from './rows.js';
 
@@ -49,7 +49,7 @@ export class DeliveryRow {
 }
 
 function deliveryKey(group: string, topic: string, queueId: number): string {
-  return `delivery/${group}/${topic}/${queueId}`;
+  return ROWS.key('delivery', group, topic, String(queueId));
 }
 
 /** A row that can be written to the state store. */

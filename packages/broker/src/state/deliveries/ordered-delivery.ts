@@ -1,5 +1,9 @@
 import { type GroupMs } from '@raftmq/base';
-import { type BinaryReader, type BinaryWriter } from '@raftmq/broker-store/schema';
+import {
+  type BinaryReader,
+  type BinaryWriter,
+  type DeliveryHead,
+} from '@raftmq/broker-store/schema';
 import {
   type DeliveryGrant,
   type DeliveryHistory,
@@ -389,9 +393,8 @@ export class OrderedDelivery implements DeliveryState {
   }
 
   /** Reads what {@link write} wrote. */
-  static read(reader: BinaryReader): OrderedDelivery {
-    const epoch = reader.varint();
-    const state = new OrderedDelivery(reader.varint(), epoch);
+  static read(start: DeliveryHead, reader: BinaryReader): OrderedDelivery {
+    const state = new OrderedDelivery(start.offset, start.epoch);
     if (reader.flag()) {
       const leaseId = reader.varint();
       const head = {

@@ -1,13 +1,11 @@
-import { atOnce, MqError, type Steps } from '@raftmq/base';
-import { BinaryReader, BinaryWriter } from '@raftmq/broker-store/schema';
+import { atOnce, type Steps } from '@raftmq/base';
+import { BinaryWriter, openRow, readDeliveryHead, rowVersion } from '@raftmq/broker-store/schema';
 import { ConcurrentDelivery } from './concurrent-delivery.js';
 import { writeSnapshot } from './concurrent-row.js';
 import { OrderedDelivery } from './ordered-delivery.js';
 
 /** A concurrent or a FIFO delivery state. */
 export type Delivery = ConcurrentDelivery | OrderedDelivery;
-
-const ROW_VERSION = 1;
 
 /**
  * A delivery state as a row: version, kind (0 concurrent, 1 ordered), then what the state writes.
@@ -24,7 +22,7 @@ export function writeDeliveryRow(delivery: Delivery): Buffer {
  */
 export function deliveryRowSteps(delivery: Delivery, isLazy = false): Steps<Buffer> {
   const writer = new BinaryWriter();
-  writer.byte(ROW_VERSION);
+  writer.byte(rowVersion);
   writer.byte(delivery.kind === 'ordered' ? 1 : 0);
   if (delivery.kind === 'concurrent')
     return finished(writer, writeSnapshot(writer, delivery.snapshot(isLazy)));
@@ -43,16 +41,9 @@ function* finished(writer: BinaryWriter, steps?: Steps<void>): Steps<Buffer> {
  * @throws MqError VERSION_UNSUPPORTED or LOG_CORRUPTED
  */
 export function readDeliveryRow(row: Buffer, what: string): Delivery {
-  const reader = new BinaryReader(row, 0, row.length, what);
-  const version = reader.byte();
-  if (version !== ROW_VERSION) {
-    throw new MqError(
-      'VERSION_UNSUPPORTED',
-      `${what} has version ${version}: written by a newer version of RaftMQ`,
-    );
-  }
-  const ordered = reader.flag();
-  const delivery = ordered ? OrderedDelivery.read(reader) : ConcurrentDelivery.read(reader);
+  const reader = openRow(row, what);
+  const head = readDeliveryHead(reader);
+  const delivery = (head.isOrdered ? OrderedDelivery : ConcurrentDelivery).read(head, reader);
   reader.finish();
   return delivery;
 }

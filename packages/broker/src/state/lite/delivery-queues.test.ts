@@ -1,5 +1,6 @@
 import { expect, jest, test } from '@jest/globals';
 import { createPrng } from '@raftmq/base';
+import { ROWS } from '@raftmq/broker-store/schema';
 import { javaStringHashCode } from '@raftmq/protocol';
 import { MemoryConsumeQueueStore } from '../../testing/single-node.js';
 import { DeliveryQueues } from './delivery-queues.js';
@@ -72,7 +73,12 @@ test.each([1, 2, 3, 5, 8, 1_000])(
       } else if (random.withProbability(0.005)) {
         const rows = [...table.rows()];
         table = new LiteTable(tracker, new LiteHashCache(blocksMax));
-        for (const row of rows) table.load(row.key, row.encode());
+        for (const row of rows) {
+          const { kind } = ROWS.parse(row.key)!;
+          if (kind === 'lite-parent') table.loadParent(row.key, row.encode());
+          else if (kind === 'lite-topic') table.loadTopic(row.key, row.encode());
+          else table.loadClient(row.key, row.encode());
+        }
       }
       const lite = table.byName(topic, random.pick(NAMES));
       if (lite !== undefined) compare(lite);

@@ -1,5 +1,5 @@
 import { type GroupMs } from '@raftmq/base';
-import { BinaryWriter, openRow, rowVersion } from '@raftmq/broker-store/schema';
+import { BinaryWriter, openRow, ROWS, rowVersion } from '@raftmq/broker-store/schema';
 
 /** The number of newest offsets remembered per lite topic. */
 const TAIL_MAX = 4;
@@ -36,7 +36,7 @@ export class LiteTopicRow {
   }
 
   get key(): string {
-    return `lite-topic/${this.topic}/${this.id}/${this.queueId}`;
+    return ROWS.key('lite-topic', this.topic, String(this.id), String(this.queueId));
   }
 
   append(offset: number, nowMs: GroupMs): void {
@@ -136,7 +136,7 @@ export class LiteClientRow {
   }
 
   get key(): string {
-    return `lite-client/${this.topic}/${this.group}/${encodeURIComponent(this.clientId)}`;
+    return ROWS.key('lite-client', this.topic, this.group, encodeURIComponent(this.clientId));
   }
 
   encode(): Buffer {
@@ -169,7 +169,7 @@ export class LiteParentRow {
   }
 
   get key(): string {
-    return `lite-parent/${this.topic}`;
+    return ROWS.key('lite-parent', this.topic);
   }
 
   encode(): Buffer {

@@ -279,26 +279,25 @@ export class LiteTable {
     }
   }
 
-  /** Loads a saved row; false if it belongs to another table. Load clients after lite topics. */
-  load(key: string, row: Buffer): boolean {
-    if (key.startsWith('lite-parent/')) {
-      const saved = LiteParentRow.decode(key, row);
-      this.#parent(saved.topic).row.nextId = saved.nextId;
-    } else if (key.startsWith('lite-topic/')) {
-      const lite = LiteTopicRow.decode(key, row);
-      const parent = this.#parent(lite.topic);
-      parent.byName.set(lite.name, lite);
-      parent.byId.set(lite.id, lite);
-      this.totals.topics++;
-    } else if (key.startsWith('lite-client/')) {
-      const client = LiteClientRow.decode(key, row);
-      const parent = this.#parent(client.topic);
-      this.#addClient(parent, client);
-      for (const id of client.ids) {
-        addSubscriber(parent, client, id);
-      }
-    } else return false;
-    return true;
+  loadParent(key: string, row: Buffer): void {
+    const saved = LiteParentRow.decode(key, row);
+    this.#parent(saved.topic).row.nextId = saved.nextId;
+  }
+
+  loadTopic(key: string, row: Buffer): void {
+    const lite = LiteTopicRow.decode(key, row);
+    const parent = this.#parent(lite.topic);
+    parent.byName.set(lite.name, lite);
+    parent.byId.set(lite.id, lite);
+    this.totals.topics++;
+  }
+
+  /** Call it after the lite topics are loaded. */
+  loadClient(key: string, row: Buffer): void {
+    const client = LiteClientRow.decode(key, row);
+    const parent = this.#parent(client.topic);
+    this.#addClient(parent, client);
+    for (const id of client.ids) addSubscriber(parent, client, id);
   }
 
   #countSubscriptions(parent: LiteParent, change: number): void {

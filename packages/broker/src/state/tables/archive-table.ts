@@ -1,45 +1,11 @@
-import { checked } from '@raftmq/base';
-import {
-  FILE_INFO,
-  type ArchiveCatalog,
-  type ArchiveFileInfo,
-  type ArchivePart,
-} from '@raftmq/broker-store';
-import { type BinaryReader, BinaryWriter, openRow, rowVersion } from '@raftmq/broker-store/schema';
+import { type ArchiveCatalog, type ArchiveFileInfo, type ArchivePart } from '@raftmq/broker-store';
+import { BinaryWriter, openRow, ROWS, rowVersion } from '@raftmq/broker-store/schema';
 import { isAfterLoss, membershipAfter, type Entry } from '@raftmq/raft';
 import { BucketTable } from './bucket-table.js';
 import { type RowTracker } from './metadata-table.js';
 import { type Row } from './table-rows.js';
 
 const PARTS: readonly ArchivePart[] = ['data', 'index'];
-
-/** Omits `damagedObjects`, which only the row of a listed file has. */
-export function writeFileInfo(writer: BinaryWriter, file: ArchiveFileInfo): void {
-  const { fromPosition, endPosition, fromMs, throughMs, data, index } = file;
-  writer.text(file.name);
-  for (const value of [fromPosition, endPosition, fromMs, throughMs]) writer.varint(value);
-  for (const { sizeBytes, checksum } of [data, index]) {
-    writer.varint(sizeBytes);
-    writer.varint(checksum);
-  }
-  writer.flag(file.hasLoss);
-  writer.text(file.location);
-}
-
-export function readFileInfo(reader: BinaryReader): ArchiveFileInfo {
-  const file = {
-    name: reader.text(),
-    fromPosition: reader.varint(),
-    endPosition: reader.varint(),
-    fromMs: reader.varint(),
-    throughMs: reader.varint(),
-    data: { sizeBytes: reader.varint(), checksum: reader.varint() },
-    index: { sizeBytes: reader.varint(), checksum: reader.varint() },
-    hasLoss: reader.flag(),
-    location: reader.text(),
-  };
-  return checked(file, FILE_INFO, (problem) => reader.fail(`has an archive file whose ${problem}`));
-}
 
 function withDamage(file: ArchiveFileInfo, parts: readonly ArchivePart[]): ArchiveFileInfo {
   const { damagedObjects: _, ...intact } = file;
@@ -52,22 +18,18 @@ class FileRow implements Row {
   file: ArchiveFileInfo;
 
   constructor(file: ArchiveFileInfo) {
-    this.key = `archive-file/${file.name}`;
+    this.key = ROWS.key('archive-file', file.name);
     this.file = file;
   }
 
   encode(): Buffer {
-    const writer = new BinaryWriter();
-    writer.byte(rowVersion);
-    writeFileInfo(writer, this.file);
-    for (const part of PARTS) writer.flag(this.file.damagedObjects?.includes(part) === true);
-    return writer.finish();
+    return ROWS.encode('archive-file', this.file);
   }
 }
 
 /** Exists only once the position is above 0. */
 class StartRow implements Row {
-  readonly key = 'archive/start';
+  readonly key = ROWS.key('archive/start');
   changed = false;
   position = 0;
 
@@ -168,19 +130,14 @@ export class ArchiveTable {
     yield* this.bucket.rows();
   }
 
-  /** @returns false if the row belongs to another table */
-  load(key: string, bytes: Buffer): boolean {
-    if (key !== this.#start.key && !key.startsWith('archive-file/'))
-      return this.bucket.load(key, bytes);
-    const reader = openRow(bytes, key);
-    if (key === this.#start.key) this.#start.position = reader.varint();
-    else {
-      const file = readFileInfo(reader);
-      const damaged = PARTS.filter(() => reader.flag());
-      this.#list(new FileRow(withDamage(file, damaged)));
-    }
-    reader.finish();
+  /** Loads one of the rows that {@link rows} yields. */
+  load(key: string, bytes: Buffer): void {
     this.#catalog = null;
-    return true;
+    if (ROWS.pathOf('archive-file', key) !== null)
+      return this.#list(new FileRow(ROWS.decode('archive-file', bytes, key)));
+    if (key !== this.#start.key) return this.bucket.load(key, bytes);
+    const reader = openRow(bytes, key);
+    this.#start.position = reader.varint();
+    reader.finish();
   }
 }

@@ -1,14 +1,12 @@
 import { type GroupMs } from '@raftmq/base';
 import { isLocation } from '@raftmq/broker-store';
-import { BinaryWriter, openRow, rowVersion } from '@raftmq/broker-store/schema';
+import { BinaryWriter, openRow, ROWS, rowVersion } from '@raftmq/broker-store/schema';
 import { type RowTracker } from './metadata-table.js';
 import { type Row } from './table-rows.js';
 
-const OBSOLETE_PREFIX = 'archive-obsolete/';
-
 /** Exists only while there is an owner. */
 class OwnerRow implements Row {
-  readonly key = 'archive/bucket';
+  readonly key = ROWS.key('archive/bucket');
   changed = false;
   owner = '';
   upload = '';
@@ -28,7 +26,7 @@ class ObsoleteRow implements Row {
   changed = false;
 
   constructor(location: string, sinceMs: GroupMs) {
-    this.key = OBSOLETE_PREFIX + location;
+    this.key = ROWS.key('archive-obsolete', location);
     this.sinceMs = sinceMs;
   }
 
@@ -128,18 +126,17 @@ export class BucketTable {
     yield* this.#obsolete.values();
   }
 
-  /** @returns false if the row belongs to another table */
-  load(key: string, bytes: Buffer): boolean {
-    if (key !== this.#row.key && !key.startsWith(OBSOLETE_PREFIX)) return false;
+  /** Loads one of the rows that {@link rows} yields. */
+  load(key: string, bytes: Buffer): void {
     const reader = openRow(bytes, key);
-    if (key === this.#row.key) [this.#row.owner, this.#row.upload] = [reader.text(), reader.text()];
+    const [location] = ROWS.pathOf('archive-obsolete', key) ?? [];
+    if (location === undefined)
+      [this.#row.owner, this.#row.upload] = [reader.text(), reader.text()];
     else {
-      const location = key.slice(OBSOLETE_PREFIX.length);
       if (!isLocation(location)) reader.fail('names no location in S3');
       this.#obsolete.set(location, new ObsoleteRow(location, reader.varint()));
       this.#isSorted = false;
     }
     reader.finish();
-    return true;
   }
 }

@@ -1,6 +1,6 @@
 import { type Steps } from '@raftmq/base';
 import { type ColdRow, type RowChanges, type StateStore } from '@raftmq/broker-store';
-import { BinaryWriter, openRow, rowVersion } from '@raftmq/broker-store/schema';
+import { BinaryWriter, openRow, ROWS, rowVersion } from '@raftmq/broker-store/schema';
 
 /** The part of the store that holds cold rows. */
 export type ColdStore = Pick<StateStore, 'coldGet' | 'coldRange'>;
@@ -14,7 +14,7 @@ export type ColdStore = Pick<StateStore, 'coldGet' | 'coldRange'>;
  * key: the checksums that represent these rows in the state digest depend on that.
  */
 export class ColdRows {
-  readonly key = 'shared/cold-rows';
+  readonly key = ROWS.key('shared/cold-rows');
   /** Set by the tables while this row is in their list of changed rows. */
   changed = false;
   readonly #store: ColdStore;

@@ -1,4 +1,4 @@
-import { BinaryWriter, openRow, rowVersion } from '@raftmq/broker-store/schema';
+import { BinaryWriter, openRow, ROWS, rowVersion } from '@raftmq/broker-store/schema';
 
 /** How far a tool has copied one source into a topic. It is deleted with the topic. */
 export class CopyProgressRow {
@@ -17,16 +17,16 @@ export class CopyProgressRow {
   note = '';
 
   constructor(topic: string, id: number, name: string, source: string) {
-    this.key = `cursor/${topic}/${id}`;
+    this.key = ROWS.key('cursor', topic, String(id));
     this.id = id;
     this.name = name;
     this.source = source;
   }
 
   static decode(key: string, row: Buffer): CopyProgressRow {
-    const [, topic, id] = key.split('/');
+    const [topic, id] = ROWS.pathOf('cursor', key)!;
     const reader = openRow(row, key);
-    const progress = new CopyProgressRow(topic!, Number(id), reader.text(), reader.text());
+    const progress = new CopyProgressRow(topic, Number(id), reader.text(), reader.text());
     progress.version = reader.varint();
     progress.nextOffset = reader.varint();
     progress.count = reader.varint();

@@ -1,26 +1,14 @@
 import { type GroupMs } from '@raftmq/base';
-import { BinaryWriter, openRow, rowVersion } from '@raftmq/broker-store/schema';
+import { type Divergence, ROWS } from '@raftmq/broker-store/schema';
 import { entryType, isAfterLoss, type Entry } from '@raftmq/raft';
 import { type Row, type SharedRow } from './table-rows.js';
 
 /** Beyond this limit, the oldest divergence is forgotten. */
 const DIVERGENCES_MAX = 256;
 
-/**
- * A point from which the log may differ from one that clients have seen. The offsets, positions and
- * lease ids after it may have been given out before, for messages that are lost. See ADR 0067.
- */
-export interface Divergence {
-  /** When a leader continued the log, in Unix milliseconds. It identifies the divergence. */
-  readonly atMs: GroupMs;
-  /** The log position at which that leader continued. */
-  readonly position: number;
-  readonly lastLeaseId: number;
-}
-
 /** The divergences of the log. The row exists only after the first loss. */
 export class DivergencesRow implements Row {
-  readonly key = 'shared/divergences';
+  readonly key = ROWS.key('shared/divergences');
   changed = false;
   /** Oldest first. */
   readonly list: Divergence[] = [];
@@ -56,24 +44,12 @@ export class DivergencesRow implements Row {
   }
 
   encode(): Buffer {
-    const writer = new BinaryWriter();
-    writer.byte(rowVersion);
-    writer.flag(this.#isPending);
-    writer.varint(this.list.length);
-    for (const { atMs, position, lastLeaseId } of this.list)
-      for (const number of [atMs, position, lastLeaseId]) writer.varint(number);
-    return writer.finish();
+    return ROWS.encode('shared/divergences', { isPending: this.#isPending, list: this.list });
   }
 
   decode(row: Buffer): void {
-    const reader = openRow(row, this.key);
-    this.#isPending = reader.flag();
-    for (let left = reader.count(3); left > 0; left--) {
-      const atMs = reader.varint();
-      const position = reader.varint();
-      const lastLeaseId = reader.varint();
-      this.list.push({ atMs, position, lastLeaseId });
-    }
-    reader.finish();
+    const { isPending, list } = ROWS.decode('shared/divergences', row);
+    this.#isPending = isPending;
+    for (const divergence of list) this.list.push(divergence);
   }
 }

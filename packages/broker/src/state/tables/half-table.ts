@@ -1,5 +1,12 @@
 import { assert, type GroupMs } from '@raftmq/base';
-import { type BinaryReader, BinaryWriter, openRow, rowVersion } from '@raftmq/broker-store/schema';
+import {
+  type BinaryReader,
+  BinaryWriter,
+  COLD_ROWS,
+  openRow,
+  ROWS,
+  rowVersion,
+} from '@raftmq/broker-store/schema';
 import { type DueItem } from '../common/due-queue.js';
 import { type ColdRows } from './cold-rows.js';
 import { outcomeKey } from './transaction-ids.js';
@@ -58,7 +65,7 @@ export class HalfRow implements DueItem, HalfMessage {
   heapIndex = -1;
 
   constructor(number: number, half: HalfMessage) {
-    this.key = `half/${number}`;
+    this.key = ROWS.key('half', String(number));
     this.number = number;
     this.topic = half.topic;
     this.transactionId = half.transactionId;
@@ -102,7 +109,7 @@ export class HalfRow implements DueItem, HalfMessage {
  * `firstOutcome` on are retained.
  */
 class TransactionNumbersRow {
-  readonly key = 'shared/transactions';
+  readonly key = ROWS.key('shared/transactions');
   changed = false;
   lastNumber = 0;
   lastParked = 0;
@@ -304,12 +311,12 @@ export class HalfTable {
 
 /** Key of the cold row with the message. */
 export function halfKey(number: number): string {
-  return `half/${padded(number)}`;
+  return COLD_ROWS.key('half', padded(number));
 }
 
 /** The key of the cold row that holds an outcome's key and time, for expiry in order. */
 export function ageKey(outcomeNumber: number): string {
-  return `txn-age/${padded(outcomeNumber)}`;
+  return COLD_ROWS.key('txn-age', padded(outcomeNumber));
 }
 
 function padded(number: number): string {

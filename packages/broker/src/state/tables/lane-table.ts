@@ -1,15 +1,15 @@
 import { assert } from '@raftmq/base';
-import { type BinaryReader, BinaryWriter, openRow, rowVersion } from '@raftmq/broker-store/schema';
+import {
+  BinaryWriter,
+  type LaneRule,
+  openRow,
+  readLaneRule,
+  ROWS,
+  rowVersion,
+  writeLaneRule,
+} from '@raftmq/broker-store/schema';
 import { type RowTracker } from './metadata-table.js';
 import { type Row } from './table-rows.js';
-
-/** Selects the messages of a lane. */
-export interface LaneRule {
-  /** An SQL92 expression; '' if `percent` decides. */
-  readonly where: string;
-  /** 0 to 100. */
-  readonly percent: number;
-}
 
 /** The messages of one topic to which the rules of a lane apply. All others belong to its group. */
 export interface LaneScope {
@@ -24,15 +24,6 @@ export const NO_MESSAGES: LaneRule = { where: '', percent: 0 };
 
 const LANE_STATES = ['open', 'closing', 'closed'] as const;
 export type LaneState = (typeof LANE_STATES)[number];
-
-export function writeLaneRule(writer: BinaryWriter, { where, percent }: LaneRule): void {
-  writer.text(where);
-  writer.byte(percent);
-}
-
-export function readLaneRule(reader: BinaryReader): LaneRule {
-  return { where: reader.text(), percent: reader.byte() };
-}
 
 /** No consumer group has this character in its name. */
 const REMNANT_MARK = '@';
@@ -61,7 +52,7 @@ export class LaneRow implements Row {
   readonly scopes = new Map<string, LaneScope>();
 
   constructor(name: string, group: string) {
-    this.key = `lane/${name}`;
+    this.key = ROWS.key('lane', name);
     this.name = name;
     this.group = group;
   }
@@ -117,7 +108,7 @@ export class LaneRow implements Row {
   }
 
   static decode(name: string, bytes: Buffer): LaneRow {
-    const reader = openRow(bytes, `lane/${name}`);
+    const reader = openRow(bytes, ROWS.key('lane', name));
     const row = new LaneRow(name, reader.text());
     row.state = LANE_STATES[reader.byte()] ?? reader.fail('has an unknown state');
     row.closedAtIndex = reader.varint();

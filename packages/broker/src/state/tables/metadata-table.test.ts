@@ -1,12 +1,7 @@
 import { describe, expect, test } from '@jest/globals';
 import { createPrng, type Prng } from '@raftmq/base';
-import {
-  DELETIONS_MAX,
-  METADATA_BUCKETS,
-  MetadataTable,
-  pendingWork,
-  type MetadataRecord,
-} from './metadata-table.js';
+import { type MetadataRecord, pendingWork } from '@raftmq/broker-store/schema';
+import { DELETIONS_MAX, METADATA_BUCKETS, MetadataTable } from './metadata-table.js';
 
 const tracker = { changed: () => undefined, dropped: () => undefined };
 

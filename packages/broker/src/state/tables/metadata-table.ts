@@ -1,84 +1,37 @@
-import { type BinaryReader, BinaryWriter, openRow, rowVersion } from '@raftmq/broker-store/schema';
+import {
+  BinaryWriter,
+  deletionVersion,
+  endingDeletion,
+  isNewer,
+  isSameVersion,
+  lastDeletionOf,
+  METADATA,
+  type MetadataKind,
+  type MetadataPath,
+  type MetadataRecord,
+  type MetadataValue,
+  type MetadataVersion,
+  openRow,
+  ownerKey,
+  type PendingWork,
+  pendingWork,
+  retainsOffsets,
+  ROWS,
+  rowVersion,
+} from '@raftmq/broker-store/schema';
 import { type RowTracker as LiteRowTracker } from '../lite/lite-table.js';
 import { IdHash, nameSalt } from './id-table.js';
-
-/**
- * The version of a metadata record: a Lamport clock, with the broker group's name as tiebreaker.
- */
-export interface MetadataVersion {
-  readonly counter: number;
-  readonly brokerGroup: string;
-}
-
-/**
- * One record of the cluster's shared metadata. Of two records with the same key, the newer version
- * wins regardless of arrival order (last writer wins). Broker groups therefore need no common
- * leader, and converge once they have exchanged all records.
- */
-export interface MetadataRecord {
-  /** Kind and name: `topic/orders`. */
-  readonly key: string;
-  readonly version: MetadataVersion;
-  /**
-   * The last deletion of this key before this record, or null. A topic or group from before that
-   * deletion is a different object with the same name.
-   */
-  readonly deletion: MetadataVersion | null;
-  /** null for a tombstone. Fields added by a newer RaftMQ are preserved and forwarded. */
-  readonly value: Buffer | null;
-}
-
-/**
- * The local work needed to match a record from another broker group: none, a create, update or
- * delete, or a deletion followed by a creation.
- */
-export const pendingWork = { NONE: 0, CHANGE: 1, RECREATE: 2 } as const;
-export type PendingWork = (typeof pendingWork)[keyof typeof pendingWork];
 
 /** The number of buckets whose checksums broker groups compare to find differing records. */
 export const METADATA_BUCKETS = 256;
 /** The limit on tombstones. Beyond it, all broker groups discard the oldest quarter. */
 export const DELETIONS_MAX = 20_000;
 
-/** The largest value that other broker groups accept. */
-export const VALUE_BYTES_MAX = 64 * 1024;
-
 /** Record kinds that need reconciliation: the local topic or group must match the record. */
-const followedKinds: ReadonlySet<string> = new Set(['topic', 'group']);
-
-function kindOf(key: string): string {
-  return key.slice(0, key.indexOf('/'));
-}
+const followedKinds: ReadonlySet<MetadataKind | null> = new Set(['topic', 'group'] as const);
 
 /** The seed is fixed, because broker groups compare checksums of these hashes. */
 const recordHash = new IdHash(Buffer.from('metadata'));
-
-/** Whether `a` replaces `b`. */
-export function isNewer(a: MetadataVersion | null, b: MetadataVersion | null): boolean {
-  if (a === null || b === null) return a !== null;
-  return a.counter === b.counter ? a.brokerGroup > b.brokerGroup : a.counter > b.counter;
-}
-
-export function isSameVersion(a: MetadataVersion | null, b: MetadataVersion | null): boolean {
-  return a?.counter === b?.counter && a?.brokerGroup === b?.brokerGroup;
-}
-
-/**
- * Ends the tiebreaker of a deletion that retains a consumer group's offsets. As part of the version,
- * the mark reaches other broker groups with the tombstone, and with a record that has replaced it.
- */
-const RETAINS_OFFSETS = '/offsets';
-
-export function deletionVersion(
-  { counter, brokerGroup }: MetadataVersion,
-  retainOffsets: boolean,
-): MetadataVersion {
-  return { counter, brokerGroup: brokerGroup + (retainOffsets ? RETAINS_OFFSETS : '') };
-}
-
-export function retainsOffsets(deletion: MetadataVersion | null): boolean {
-  return deletion?.brokerGroup.endsWith(RETAINS_OFFSETS) === true;
-}
 
 /** The callbacks through which the table reports its row changes. */
 export type RowTracker = Pick<LiteRowTracker, 'changed' | 'dropped'>;
@@ -90,10 +43,12 @@ interface Row {
 }
 
 /** A record as this broker group keeps it. */
-export class MetadataRow implements Row {
+export class MetadataRow<Kind extends MetadataKind = MetadataKind> implements Row {
   readonly key: string;
   changed = false;
   readonly record: MetadataRecord;
+  /** null for a kind of a newer version. */
+  readonly kind: Kind | null;
   readonly pending: PendingWork;
   /** The index of the entry that wrote the record. */
   readonly index: number;
@@ -102,6 +57,7 @@ export class MetadataRow implements Row {
   /** The two halves of the record's share of its bucket's checksum, as signed integers. */
   readonly hashHigh: number;
   readonly hashLow: number;
+  #value: MetadataValue<Kind> | undefined;
 
   constructor(record: MetadataRecord, pending: PendingWork, index: number) {
     const { key, version } = record;
@@ -110,19 +66,29 @@ export class MetadataRow implements Row {
     this.bucket = (salt >>> 0) % METADATA_BUCKETS;
     this.hashHigh = recordHash.high | 0;
     this.hashLow = recordHash.low | 0;
-    this.key = `metadata/${key}`;
+    this.key = ROWS.key('metadata', key);
     this.record = record;
+    this.kind = (METADATA.parse(key)?.kind ?? null) as Kind | null;
     this.pending = pending;
     this.index = index;
   }
 
+  /** The parts of the record's key. */
+  get path(): MetadataPath<Kind> {
+    return METADATA.pathOf(this.kind!, this.record.key)!;
+  }
+
+  /**
+   * The value of a record that is no tombstone. It is decoded once, and shared by all readers.
+   * @throws MqError LOG_CORRUPTED
+   */
+  get value(): MetadataValue<Kind> {
+    const { key, value } = this.record;
+    return (this.#value ??= METADATA.decode(this.kind!, value!, key));
+  }
+
   encode(): Buffer {
-    const writer = new BinaryWriter();
-    writer.byte(rowVersion);
-    writer.byte(this.pending);
-    writer.varint(this.index);
-    writeRecord(writer, this.record);
-    return writer.finish();
+    return ROWS.encode('metadata', this);
   }
 }
 
@@ -132,16 +98,21 @@ export class MetadataRow implements Row {
  * changes only during apply.
  */
 export class MetadataTable implements Row {
-  readonly key = 'shared/metadata';
+  readonly key = ROWS.key('shared/metadata');
   changed = false;
   readonly #tracker: RowTracker;
-  /** By key, for each kind. */
-  readonly #kinds = new Map<string, Map<string, MetadataRow>>();
+  /** By the key of the record. */
+  readonly #rows = new Map<string, MetadataRow>();
+  readonly #kinds = new Map<MetadataKind | null, Set<MetadataRow>>();
+  /** The records that have a value, by the key of each of their owners. */
+  readonly #owned = new Map<string, Set<MetadataRow>>();
+  /** With the deletion that has made each obsolete. */
+  readonly #obsolete = new Map<MetadataRow, MetadataVersion>();
   readonly #buckets = Array.from({ length: METADATA_BUCKETS }, () => new Set<MetadataRow>());
   readonly #checksums = new Uint32Array(METADATA_BUCKETS * 2);
   readonly #pending = new Set<MetadataRow>();
   readonly #tombstones = new Set<MetadataRow>();
-  readonly #watchers = new Map<string, (name: string) => void>();
+  readonly #watchers = new Map<MetadataKind | null, (...path: string[]) => void>();
   #brokerGroup = '';
   #joined = false;
   #clock = 0;
@@ -190,23 +161,74 @@ export class MetadataTable implements Row {
     return this.#clock;
   }
 
-  row(key: string): MetadataRow | undefined {
-    return this.#kinds.get(kindOf(key))?.get(key);
+  /** The number of records that outlive their owner, until the leader removes them. */
+  get obsoleteCount(): number {
+    return this.#obsolete.size;
   }
 
-  /** The value; null when there is none, or it was deleted. */
+  /** The record that readers see: undefined if there is none, or it is deleted or obsolete. */
+  find<Kind extends MetadataKind>(
+    kind: Kind,
+    ...path: MetadataPath<Kind>
+  ): MetadataRow<Kind> | undefined {
+    // Pulls ask for kinds that most clusters never use.
+    if ((this.#kinds.get(kind)?.size ?? 0) === 0) return undefined;
+    const row = this.#rows.get(METADATA.key(kind, ...path));
+    return row !== undefined && this.#isCurrent(row) ? (row as MetadataRow<Kind>) : undefined;
+  }
+
+  /** The value of the record that {@link find} returns, or null. */
+  get<Kind extends MetadataKind>(
+    kind: Kind,
+    ...path: MetadataPath<Kind>
+  ): MetadataValue<Kind> | null {
+    return this.find(kind, ...path)?.value ?? null;
+  }
+
+  /** All records of a kind that {@link find} returns. */
+  *current<Kind extends MetadataKind>(kind: Kind): Iterable<MetadataRow<Kind>> {
+    for (const row of this.#kinds.get(kind) ?? [])
+      if (this.#isCurrent(row)) yield row as MetadataRow<Kind>;
+  }
+
+  /** Also returns a tombstone or an obsolete record. */
+  row(key: string): MetadataRow | undefined {
+    return this.#rows.get(key);
+  }
+
+  /** The bytes of a record, even if it is obsolete; null when there is none, or it was deleted. */
   value(key: string): Buffer | null {
     return this.row(key)?.record.value ?? null;
   }
 
   /** The version of the last deletion of this key; null if none is known. */
   lastDeletion(key: string): MetadataVersion | null {
-    const record = this.row(key)?.record;
-    return (record?.value === null ? record.version : record?.deletion) ?? null;
+    return lastDeletionOf(this.row(key)?.record);
   }
 
-  *records(kind: string): Iterable<MetadataRecord> {
-    for (const { record } of this.#kinds.get(kind)?.values() ?? []) yield record;
+  /** Includes tombstones and obsolete records. */
+  *records(kind: MetadataKind): Iterable<MetadataRecord> {
+    for (const { record } of this.#kinds.get(kind) ?? []) yield record;
+  }
+
+  /** The sorted keys of an owner's records of one kind that are older than its last deletion. */
+  keysBeforeDeletion(owner: string, kind: MetadataKind): string[] {
+    const rows = [...(this.#owned.get(owner) ?? [])].filter((row) => row.kind === kind);
+    const deletion = this.lastDeletion(owner);
+    return rows
+      .flatMap(({ record }) => (isNewer(deletion, record.version) ? record.key : []))
+      .sort();
+  }
+
+  /**
+   * A tombstone for each obsolete record. Every broker group computes the same one, and it loses
+   * against any record that is written for a successor of the owner.
+   */
+  *obsoleteTombstones(): Iterable<MetadataRecord> {
+    for (const [{ record }, deletion] of this.#obsolete) {
+      const next = { ...record.version, brokerGroup: `${record.version.brokerGroup}+` };
+      yield { ...record, version: isNewer(deletion, next) ? deletion : next, value: null };
+    }
   }
 
   *inBucket(bucket: number): Iterable<MetadataRecord> {
@@ -214,8 +236,11 @@ export class MetadataTable implements Row {
   }
 
   /** Sets the only watcher of a kind. It runs during apply, and must not throw or change tables. */
-  watchKind(kind: string, changed: (name: string) => void): void {
-    this.#watchers.set(kind, changed);
+  watchKind<Kind extends MetadataKind>(
+    kind: Kind,
+    changed: (...path: MetadataPath<Kind>) => void,
+  ): void {
+    this.#watchers.set(kind, changed as (...path: string[]) => void);
   }
 
   /** Begins to keep records. */
@@ -276,7 +301,8 @@ export class MetadataTable implements Row {
     const isSame = isLive && value !== null && before.value.equals(value) && !isAnother;
     const work = isAnother && value !== null ? pendingWork.RECREATE : pendingWork.CHANGE;
     const pending = isSame ? row!.pending : work;
-    this.#set(record, followedKinds.has(kindOf(key)) ? pending : pendingWork.NONE, index);
+    const isFollowed = followedKinds.has(METADATA.parse(key)?.kind ?? null);
+    this.#set(record, isFollowed ? pending : pendingWork.NONE, index);
     if (value === null) this.#forgetOld();
     return true;
   }
@@ -301,7 +327,7 @@ export class MetadataTable implements Row {
   *rows(): Iterable<Row> {
     if (!this.isOpen) return;
     yield this;
-    for (const rows of this.#kinds.values()) yield* rows.values();
+    for (const rows of this.#kinds.values()) yield* rows;
   }
 
   encode(): Buffer {
@@ -314,25 +340,23 @@ export class MetadataTable implements Row {
     return writer.finish();
   }
 
-  /** @returns whether the row belongs to this table */
-  load(key: string, bytes: Buffer): boolean {
-    if (key === this.key) {
-      const reader = openRow(bytes, key);
-      this.#brokerGroup = reader.text();
-      this.#joined = reader.flag();
-      this.#clock = reader.varint();
-      this.#forgotten = reader.varint();
-      reader.finish();
-      return true;
+  /** Loads one of the rows that {@link rows} yields. */
+  load(key: string, bytes: Buffer): void {
+    if (key !== this.key) {
+      const { record, pending, index } = ROWS.decode('metadata', bytes, key);
+      this.#add(new MetadataRow(record, pending, index));
+      return this.#checkOwned(record.key);
     }
-    if (!key.startsWith('metadata/')) return false;
     const reader = openRow(bytes, key);
-    const pending = reader.byte();
-    if (pending > pendingWork.RECREATE) reader.fail(`has pending work ${pending}`);
-    const index = reader.varint();
-    this.#add(new MetadataRow(readRecord(reader), pending as PendingWork, index));
+    this.#brokerGroup = reader.text();
+    this.#joined = reader.flag();
+    this.#clock = reader.varint();
+    this.#forgotten = reader.varint();
     reader.finish();
-    return true;
+  }
+
+  #isCurrent(row: MetadataRow): boolean {
+    return row.record.value !== null && !this.#obsolete.has(row);
   }
 
   #version(onDemand: boolean): MetadataVersion {
@@ -352,32 +376,50 @@ export class MetadataTable implements Row {
     const row = new MetadataRow(record, pending, index);
     this.#add(row);
     this.#tracker.changed(row);
-    const kind = kindOf(record.key);
-    this.#watchers.get(kind)?.(record.key.slice(kind.length + 1));
+    if (!isSameVersion(lastDeletionOf(before?.record), lastDeletionOf(record)))
+      this.#checkOwned(record.key);
+    this.#watchers.get(row.kind)?.(...row.path);
   }
 
   #drop(row: MetadataRow): void {
     this.#take(row);
+    this.#checkOwned(row.record.key);
     this.#tracker.dropped(row);
   }
 
   #add(row: MetadataRow): void {
-    const { key } = row.record;
-    let rows = this.#kinds.get(kindOf(key));
-    if (rows === undefined) this.#kinds.set(kindOf(key), (rows = new Map<string, MetadataRow>()));
-    rows.set(key, row);
+    this.#rows.set(row.record.key, row);
+    addTo(this.#kinds, row.kind, row);
+    for (const owner of ownerKeys(row.record)) addTo(this.#owned, owner, row);
     if (row.record.value === null) this.#tombstones.add(row);
+    else this.#check(row);
     if (row.pending !== pendingWork.NONE) this.#pending.add(row);
     this.#buckets[row.bucket]!.add(row);
     this.#updateChecksum(row, 1);
   }
 
   #take(row: MetadataRow): void {
-    this.#kinds.get(kindOf(row.record.key))!.delete(row.record.key);
-    if (row.record.value === null) this.#tombstones.delete(row);
+    this.#rows.delete(row.record.key);
+    this.#kinds.get(row.kind)!.delete(row);
+    for (const owner of ownerKeys(row.record)) {
+      const owned = this.#owned.get(owner)!;
+      if (owned.delete(row) && owned.size === 0) this.#owned.delete(owner);
+    }
+    this.#tombstones.delete(row);
+    this.#obsolete.delete(row);
     this.#pending.delete(row);
     this.#buckets[row.bucket]!.delete(row);
     this.#updateChecksum(row, -1);
+  }
+
+  #checkOwned(owner: string): void {
+    for (const row of this.#owned.get(owner) ?? []) this.#check(row);
+  }
+
+  #check(row: MetadataRow): void {
+    const deletion = endingDeletion(row.record, (key) => this.lastDeletion(key));
+    if (deletion === null) this.#obsolete.delete(row);
+    else this.#obsolete.set(row, deletion);
   }
 
   #updateChecksum({ bucket, hashHigh, hashLow }: MetadataRow, sign: 1 | -1): void {
@@ -395,31 +437,35 @@ export class MetadataTable implements Row {
   }
 }
 
+/** A tombstone has no owners. */
+function ownerKeys({ key, value }: MetadataRecord): string[] {
+  const parsed = value === null ? null : METADATA.parse(key);
+  return parsed === null
+    ? []
+    : METADATA.ownersOf(parsed).map(({ owner, name }) => ownerKey(owner, name));
+}
+
+function addTo<Key>(sets: Map<Key, Set<MetadataRow>>, key: Key, row: MetadataRow): void {
+  sets.set(key, (sets.get(key) ?? new Set()).add(row));
+}
+
+/**
+ * Creates a record whose version is newer than every version in the table.
+ * @param deletion for a kind whose records name the last deletion of their topic
+ */
+export function newRecord(
+  table: MetadataTable,
+  key: string,
+  value: Buffer | null,
+  deletion: MetadataVersion | null = null,
+): MetadataRecord {
+  const version = { counter: table.clock + 1, brokerGroup: table.brokerGroup };
+  return { key, version, deletion, value };
+}
+
 /** The pending work that a new record inherits from a deletion that is not yet reconciled. */
 function leftover(row: MetadataRow | undefined): PendingWork {
   return row === undefined || row.pending === pendingWork.NONE
     ? pendingWork.NONE
     : pendingWork.RECREATE;
-}
-
-/** Key, version, deletion, value: shared by the command and the row. */
-export function writeRecord(writer: BinaryWriter, record: MetadataRecord): void {
-  const { key, version, deletion, value } = record;
-  writer.text(key);
-  writer.varint(version.counter);
-  writer.text(version.brokerGroup);
-  writer.flag(deletion !== null);
-  if (deletion !== null) {
-    writer.varint(deletion.counter);
-    writer.text(deletion.brokerGroup);
-  }
-  writer.flag(value !== null);
-  if (value !== null) writer.bytes(value);
-}
-
-export function readRecord(reader: BinaryReader): MetadataRecord {
-  const key = reader.text();
-  const version = { counter: reader.varint(), brokerGroup: reader.text() };
-  const deletion = reader.flag() ? { counter: reader.varint(), brokerGroup: reader.text() } : null;
-  return { key, version, deletion, value: reader.flag() ? reader.bytes() : null };
 }

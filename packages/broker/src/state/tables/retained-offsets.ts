@@ -1,4 +1,4 @@
-import { BinaryWriter, openRow, rowVersion } from '@raftmq/broker-store/schema';
+import { BinaryWriter, openRow, ROWS, rowVersion } from '@raftmq/broker-store/schema';
 import { type GroupRow, type Row } from './table-rows.js';
 
 /**
@@ -13,7 +13,7 @@ export class RetainedOffsetsRow implements Row {
   readonly topics = new Map<string, Map<number, number>>();
 
   private constructor(group: string) {
-    this.key = `retained/${group}`;
+    this.key = ROWS.key('retained', group);
     this.group = group;
   }
 

@@ -1,8 +1,7 @@
 import { expect, test } from '@jest/globals';
-import { BinaryWriter } from '@raftmq/broker-store/schema';
+import { BinaryWriter, writeFileInfo } from '@raftmq/broker-store/schema';
 import { MemoryStateStore } from '../../testing/single-node.js';
 import { GroupRow, Tables, TopicRow } from './tables.js';
-import { writeFileInfo } from './archive-table.js';
 
 test('the row of a group has its epoch', () => {
   const config = { name: 'g', fifo: true, maxAttempts: 3 };

@@ -20,7 +20,13 @@ import {
   type GroupMs,
 } from '@raftmq/base';
 import { type RowChanges } from '@raftmq/broker-store';
-import { type DroppedRows, openRow, readGroup, readTopic } from '@raftmq/broker-store/schema';
+import {
+  type DroppedRows,
+  openRow,
+  queueIdOf,
+  type RowKind,
+  ROWS,
+} from '@raftmq/broker-store/schema';
 import { readDeliveryRow } from '../deliveries/rows.js';
 import { LiteTable } from '../lite/lite-table.js';
 import { ArchiveTable } from './archive-table.js';
@@ -429,6 +435,11 @@ export class Tables {
         () => metadata.deletions,
       ),
       gauge(
+        'raftmq_metadata_obsolete',
+        'Records of deleted topics, consumer groups and broker groups that the leader has yet to remove.',
+        () => metadata.obsoleteCount,
+      ),
+      gauge(
         'raftmq_metadata_retained_groups',
         'Deleted consumer groups whose offsets are retained. The limit is 10,000.',
         () => retainedOffsets.size,
@@ -448,56 +459,79 @@ export class Tables {
   }
 
   #loadRow(key: string, row: Buffer): void {
-    const [table, name = '', topicOrQueue = '', queue = ''] = key.split('/');
-    if (key === this.shared.key) this.shared.decode(row);
-    else if (key === this.cold.key) this.cold.decode(row);
-    else if (key === this.timers.key) this.timers.decode(row);
-    else if (key === this.clock.key) this.clock.decode(row);
-    else if (key === this.divergences.key) this.divergences.decode(row);
-    else if (key === this.terms.key) this.terms.decode(row);
-    else if (this.metadata.load(key, row)) return;
-    else if (this.lite.load(key, row) || this.archive.load(key, row)) return;
-    else if (key === this.halves.numbers.key) this.halves.numbers.decode(row);
-    else if (table === 'half') this.halves.load(key, Number(name), row);
-    else if (table === 'unread' || table === 'counted') this.deletedUnread.load(table, name, row);
-    else if (table === 'lane') this.lanes.load(name, row);
-    else if (table === 'retained')
-      this.retainedOffsets.set(name, RetainedOffsetsRow.decode(name, row));
-    else if (table === 'topic') {
-      const reader = openRow(row, key);
-      const epoch = reader.varint();
-      const topic = new TopicRow(readTopic(reader), epoch);
-      topic.resolved.read(reader);
-      topic.queueChanges.read(reader);
-      // A row that was saved before the first `set-format` command can end early.
-      if (reader.remainingBytes > 0) topic.discarded.read(reader);
-      if (reader.remainingBytes > 0) topic.createdAtMs = reader.varint();
-      if (topic.config.name !== name) reader.fail('belongs to another topic');
-      reader.finish();
-      this.topics.set(name, topic);
-    } else if (table === 'group') {
-      const reader = openRow(row, key);
-      const config = readGroup(reader);
-      const epoch = reader.varint();
-      this.groups.set(name, new GroupRow(config, epoch));
-      reader.finish();
-    } else if (table === 'queue') {
-      const topic = this.topics.get(name) ?? openRow(row, key).fail('belongs to no topic');
-      if (!/^\d{1,9}$/.test(topicOrQueue)) openRow(row, key).fail('has an invalid queue ID');
-      const queueRow = new QueueRow(topic.config.name, Number(topicOrQueue));
-      queueRow.decode(row);
-      topic.queues[queueRow.queueId] = queueRow;
-    } else if (table === 'cursor') {
-      const topic = this.topics.get(name) ?? openRow(row, key).fail('belongs to no topic');
-      const progress = CopyProgressRow.decode(key, row);
-      topic.copies.set(copyProgressName(progress.name, progress.source), progress);
-    } else if (table === 'delivery') {
-      const group = this.groups.get(name) ?? openRow(row, key).fail('belongs to no group');
-      const delivery = this.openDelivery(group, topicOrQueue, Number(queue));
-      delivery.state = readDeliveryRow(row, key);
-      group.deliveries.compact(delivery);
-      if (!delivery.state.quiet) this.#busy.add(delivery);
-    } else openRow(row, key).fail('belongs to an unknown table');
+    const fail = (problem: string): never => openRow(row, key).fail(problem);
+    const topicOf = (name: string): TopicRow =>
+      this.topics.get(name) ?? fail('belongs to no topic');
+    const { kind, path } = ROWS.parse(key) ?? fail('belongs to an unknown table');
+    switch (kind) {
+      case 'shared/values':
+        return this.shared.decode(row);
+      case 'shared/cold-rows':
+        return this.cold.decode(row);
+      case 'shared/timers':
+        return this.timers.decode(row);
+      case 'shared/clock':
+        return this.clock.decode(row);
+      case 'shared/divergences':
+        return this.divergences.decode(row);
+      case 'shared/terms':
+        return this.terms.decode(row);
+      case 'shared/transactions':
+        return this.halves.numbers.decode(row);
+      case 'shared/metadata':
+      case 'metadata':
+        return this.metadata.load(key, row);
+      case 'archive/start':
+      case 'archive/bucket':
+      case 'archive-file':
+      case 'archive-obsolete':
+        return this.archive.load(key, row);
+      case 'lite-parent':
+        return this.lite.loadParent(key, row);
+      case 'lite-topic':
+        return this.lite.loadTopic(key, row);
+      case 'lite-client':
+        return this.lite.loadClient(key, row);
+      case 'half':
+        return this.halves.load(key, Number(path[0]), row);
+      case 'unread':
+      case 'counted':
+        return this.deletedUnread.load(kind, path[0], row);
+      case 'lane':
+        return this.lanes.load(path[0], row);
+      case 'retained':
+        return void this.retainedOffsets.set(path[0], RetainedOffsetsRow.decode(path[0], row));
+      case 'topic': {
+        const topic = TopicRow.decode(key, row);
+        if (topic.key !== key) fail('belongs to another topic');
+        return void this.topics.set(path[0], topic);
+      }
+      case 'group': {
+        const { config, epoch } = ROWS.decode(kind, row, key);
+        return void this.groups.set(path[0], new GroupRow(config, epoch));
+      }
+      case 'queue': {
+        const topic = topicOf(path[0]);
+        const queue = new QueueRow(topic.config.name, queueIdOf(path[1]));
+        topic.queues[queue.queueId] = queue;
+        return queue.decode(row);
+      }
+      case 'cursor': {
+        const progress = CopyProgressRow.decode(key, row);
+        const name = copyProgressName(progress.name, progress.source);
+        return void topicOf(path[0]).copies.set(name, progress);
+      }
+      case 'delivery': {
+        const group = this.groups.get(path[0]) ?? fail('belongs to no group');
+        const delivery = this.openDelivery(group, path[1], Number(path[2]));
+        delivery.state = readDeliveryRow(row, key);
+        group.deliveries.compact(delivery);
+        if (!delivery.state.quiet) this.#busy.add(delivery);
+        return;
+      }
+      default:
+        return kind satisfies never;
+    }
   }
 
   #dropAll(all: readonly DroppedRows[]): void {
@@ -516,9 +550,15 @@ export class Tables {
   }
 }
 
-/** The load order: rows that other rows depend on come first. */
+/** The load order: rows that other rows depend on come first. Rank 2 is the default. */
+const LOAD_RANKS: Partial<Record<RowKind, number>> = {
+  'shared/values': 0,
+  topic: 1,
+  group: 1,
+  'lite-client': 3,
+};
+
 function loadRank(key: string): number {
-  if (key === 'shared/values') return 0;
-  if (key.startsWith('topic/') || key.startsWith('group/')) return 1;
-  return key.startsWith('lite-client/') ? 3 : 2;
+  const kind = ROWS.parse(key)?.kind;
+  return (kind && LOAD_RANKS[kind]) ?? 2;
 }

@@ -1,5 +1,5 @@
 import { type PositionRange } from '@raftmq/broker-store';
-import { BinaryWriter, openRow, rowVersion } from '@raftmq/broker-store/schema';
+import { BinaryWriter, openRow, ROWS, rowVersion } from '@raftmq/broker-store/schema';
 import { type Entry } from '@raftmq/raft';
 import { type Row } from './table-rows.js';
 
@@ -11,7 +11,7 @@ const TERMS_MAX = 256;
  * in the log of any replica was committed: only one entry ever has a given term and position.
  */
 export class TermsRow implements Row {
-  readonly key = 'shared/terms';
+  readonly key = ROWS.key('shared/terms');
   changed = false;
   /** Oldest first. */
   readonly #starts: { readonly term: number; readonly position: number }[] = [];

@@ -1,5 +1,5 @@
 import { assert, type GroupMs } from '@raftmq/base';
-import { BinaryWriter, openRow, rowVersion } from '@raftmq/broker-store/schema';
+import { BinaryWriter, openRow, ROWS, rowVersion } from '@raftmq/broker-store/schema';
 
 /** Identifies a timer. */
 export interface TimerName {
@@ -24,28 +24,9 @@ export interface TimerEffects {
   readonly overDueMs: readonly number[];
 }
 
-/** The key of a delayed message's cold row. Keys sort by due time, then by log order. */
-export function timerKey(dueMs: GroupMs, id: number): string {
-  return `${timerKeyFrom(dueMs)}/${hex16(id)}`;
-}
-
-/** The first key that a timer of this due time, or a later one, may have. */
-export function timerKeyFrom(dueMs: GroupMs): string {
-  return `timer/${hex16(dueMs)}`;
-}
-
-/** Reads {@link timerKey}. */
-export function timerOfKey(key: string): TimerName {
-  return { dueMs: parseInt(key.slice(6, 22), 16), id: parseInt(key.slice(23), 16) };
-}
-
-function hex16(value: number): string {
-  return value.toString(16).padStart(16, '0');
-}
-
 /** The counters of all timers. The delayed messages themselves are cold rows. */
 export class TimersRow {
-  readonly key = 'shared/timers';
+  readonly key = ROWS.key('shared/timers');
   changed = false;
   /** The number of pending timers. */
   pending = 0;

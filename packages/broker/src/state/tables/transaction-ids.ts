@@ -1,4 +1,5 @@
 import { hash } from 'node:crypto';
+import { COLD_ROWS } from '@raftmq/broker-store/schema';
 import { type PublishMessage } from '../../messaging.js';
 
 /** The hash suffix that follows the message id in a transaction id. */
@@ -36,7 +37,7 @@ export function outcomeKey(topic: string, transactionId: string): string {
 
 /** The common key prefix of all outcomes for this message id, across topics and producers. */
 export function outcomeKeyPrefix(transactionId: string): string {
-  return `txn/${hash('md5', messageIdOf(transactionId), 'hex')}/`;
+  return COLD_ROWS.prefix('txn', hash('md5', messageIdOf(transactionId), 'hex'));
 }
 
 /** Whether it is the key of an outcome. */

@@ -1,5 +1,5 @@
 import { type GroupMs } from '@raftmq/base';
-import { BinaryWriter, openRow, rowVersion } from '@raftmq/broker-store/schema';
+import { BinaryWriter, openRow, ROWS, rowVersion } from '@raftmq/broker-store/schema';
 import { type RowTracker } from './metadata-table.js';
 import { type Row, type TopicRow } from './table-rows.js';
 
@@ -18,7 +18,7 @@ class CountsRow implements Row {
   readonly topics = new Map<string, DeletedUnread>();
 
   constructor(group: string) {
-    this.key = `unread/${group}`;
+    this.key = ROWS.key('unread', group);
   }
 
   sorted(): DeletedUnread[] {
@@ -45,7 +45,7 @@ class CountedRow implements Row {
   readonly endOffsets: (number | undefined)[] = [];
 
   constructor(topic: string) {
-    this.key = `counted/${topic}`;
+    this.key = ROWS.key('counted', topic);
   }
 
   encode(): Buffer {
@@ -120,7 +120,7 @@ export class UnreadTable {
   }
 
   load(table: 'unread' | 'counted', name: string, bytes: Buffer): void {
-    const reader = openRow(bytes, `${table}/${name}`);
+    const reader = openRow(bytes, ROWS.key(table, name));
     if (table === 'counted') {
       const row = new CountedRow(name);
       while (reader.remainingBytes > 0) row.endOffsets.push(reader.varint());

@@ -1,6 +1,6 @@
 /* The `modes` workload: remoting groups with client rebalancing, server-side PULL and POP. */
 import { type Prng } from '@raftmq/base';
-import { modeRecord } from '@raftmq/broker/internal';
+import { metadataEntry } from '@raftmq/broker-store/schema';
 import { type BrokerScenario, type SimGroup } from './broker-scenario.js';
 import { SimClient } from './clients.js';
 
@@ -58,7 +58,7 @@ export class ModeOperator extends SimClient {
         const mode = popping.has(group) ? 'PULL' : 'POP';
         const { kind } = await this.call({
           label: `set ${config.name} to ${mode}`,
-          run: ({ cluster }) => cluster.put(...modeRecord(config.name, topic, mode)),
+          run: ({ cluster }) => cluster.put(...metadataEntry('mode', [config.name, topic], mode)),
         });
         if (kind !== 'ok') continue;
         toSwitch.delete(group);

@@ -1,12 +1,10 @@
 import { isMqError } from '@raftmq/base';
+import { isNewer, type MetadataRecord, type MetadataVersion } from '@raftmq/broker-store/schema';
 import {
   decodeCommand,
   isCommandMagic,
-  isNewer,
   type Command,
-  type MetadataRecord,
   type MetadataTable,
-  type MetadataVersion,
 } from '@raftmq/broker/internal';
 import { ENTRY_HEADER_SIZE_BYTES, entryType, type Entry } from '@raftmq/raft';
 

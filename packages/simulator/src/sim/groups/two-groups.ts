@@ -7,8 +7,8 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import { type Prng } from '@raftmq/base';
-import { decodeClusterGroup, decodeClusterTopic } from '@raftmq/broker-store/schema';
-import { type Command, type MetadataRecord } from '@raftmq/broker/internal';
+import { METADATA, type MetadataRecord } from '@raftmq/broker-store/schema';
+import { type Command } from '@raftmq/broker/internal';
 import { isGroupTopic } from '@raftmq/protocol';
 import { type BrokerApplication } from '../broker/broker-application.js';
 import { BrokerLoad, clientNetwork, type ClusterContext } from '../broker/broker-load.js';
@@ -270,11 +270,13 @@ function leaderOf(nodes: readonly BrokerNode[]): BrokerNode | undefined {
 function wantedAt(brokerGroup: string, { key, value }: MetadataRecord): object | null {
   const isTopic = value !== null && key.startsWith('topic/');
   const isOnOtherGroups =
-    isTopic && decodeClusterTopic(value).brokerGroups?.includes(brokerGroup) === false;
+    isTopic && METADATA.decode('topic', value).brokerGroups?.includes(brokerGroup) === false;
   return isOnOtherGroups ? null : settingsOf(key, value);
 }
 
 function settingsOf(key: string, value: Buffer | null): object | null {
   if (value === null) return null;
-  return key.startsWith('group/') ? decodeClusterGroup(value) : decodeClusterTopic(value).topic;
+  return key.startsWith('group/')
+    ? METADATA.decode('group', value)
+    : METADATA.decode('topic', value).topic;
 }

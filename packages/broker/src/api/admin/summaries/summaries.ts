@@ -322,9 +322,10 @@ function* countTopics({ topics, metadata }: Tables): Steps<number> {
     if (isOwn(name)) count++;
     yield;
   }
-  for (const { key, value } of metadata.records('topic')) {
-    const name = key.slice('topic/'.length);
-    if (value !== null && !topics.has(name) && isOwn(name)) count++;
+  for (const {
+    path: [name],
+  } of metadata.current('topic')) {
+    if (!topics.has(name) && isOwn(name)) count++;
     yield;
   }
   return count;

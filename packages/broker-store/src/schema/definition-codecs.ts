@@ -1,11 +1,15 @@
-import { type GroupMs, type WallMs } from '@raftmq/base';
+/* The definitions of topics, consumer groups and lanes, as commands, rows and records store them. */
+
+import { type WallMs } from '@raftmq/base';
 import {
   isWellFormedName,
-  type ClockCorrections,
   type RetryPolicy,
+  type TopicLimits,
   type TopicType,
 } from '@raftmq/protocol';
-import { BinaryReader, BinaryWriter } from './binary.js';
+import { type BinaryReader, type BinaryWriter } from './binary.js';
+import { binaryCodec } from './kinds.js';
+import { readTexts, writeTexts } from './value-codecs.js';
 
 /**
  * A topic of this broker group, in the replicated state. Names are full names (`namespace%name`).
@@ -18,13 +22,6 @@ export interface TopicConfig {
   readonly permission: number;
   /** This many queues stay readable even if they are consumed. Above `queues`, or absent. */
   readonly minReadQueues?: number;
-}
-
-/** An address of one replica: its internal or its advertised one. */
-export interface ReplicaAddress {
-  readonly nodeId: number;
-  readonly host: string;
-  readonly port: number;
 }
 
 /** A topic as the whole cluster knows it. */
@@ -111,81 +108,31 @@ function readQueues(reader: BinaryReader): number {
   return queues;
 }
 
-/** The value of a metadata record `topic/<name>`. */
-export function encodeClusterTopic({ topic, brokerGroups }: ClusterTopic): Buffer {
-  const writer = new BinaryWriter();
-  writeTopic(writer, topic);
-  writer.varint(brokerGroups?.length ?? 0);
-  for (const name of brokerGroups ?? []) writer.text(name);
-  return writer.finish();
-}
+export const clusterTopicCodec = binaryCodec<ClusterTopic>(
+  (writer, { topic, brokerGroups }) => {
+    writeTopic(writer, topic);
+    writeTexts(writer, brokerGroups ?? []);
+  },
+  (reader) => {
+    const topic = readTopic(reader);
+    const brokerGroups = readTexts(reader);
+    return { topic, brokerGroups: brokerGroups.length === 0 ? null : brokerGroups };
+  },
+);
 
 /**
- * Ignores trailing fields added by a newer RaftMQ.
- * @throws MqError LOG_CORRUPTED
+ * The absence of limits is a value too, because a tombstone can be discarded while another broker
+ * group still has the old limits.
  */
-export function decodeClusterTopic(value: Buffer): ClusterTopic {
-  const reader = new BinaryReader(value, 0, value.length, 'topic of the cluster');
-  const topic = readTopic(reader);
-  const brokerGroups: string[] = [];
-  for (let left = reader.count(1); left > 0; left--) brokerGroups.push(reader.text());
-  return { topic, brokerGroups: brokerGroups.length === 0 ? null : brokerGroups };
-}
+export const topicLimitsCodec = binaryCodec<TopicLimits>(
+  (writer, { retentionMs, retentionBytes }) => {
+    writer.varint(retentionMs);
+    writer.varint(retentionBytes);
+  },
+  (reader) => ({ retentionMs: reader.varint(), retentionBytes: reader.varint() }),
+);
 
-/** The value of a metadata record `group/<name>`. */
-export function encodeClusterGroup(group: GroupConfig): Buffer {
-  const writer = new BinaryWriter();
-  writeGroup(writer, group);
-  return writer.finish();
-}
-
-/** Ignores trailing fields, like {@link decodeClusterTopic}. */
-export function decodeClusterGroup(value: Buffer): GroupConfig {
-  return readGroup(new BinaryReader(value, 0, value.length, 'consumer group of the cluster'));
-}
-
-/** The key of the metadata record with the time at which a "last" group started in a topic. */
-export function startKey(group: string, topic: string): string {
-  return `start/${group}/${topic}`;
-}
-
-/** Encodes a group time for a {@link startKey} record. Other broker groups read it, so it is corrected. */
-export function encodeStart(startedAtMs: GroupMs, corrections: ClockCorrections): Buffer {
-  const writer = new BinaryWriter();
-  writer.varint(corrections.toWallMs(startedAtMs));
-  return writer.finish();
-}
-
-/**
- * Decodes the start as a time of this broker group, and ignores trailing fields.
- * @param index of the entry that wrote the record here
- */
-export function decodeStart(value: Buffer, index: number, corrections: ClockCorrections): GroupMs {
-  const reader = new BinaryReader(value, 0, value.length, 'start of a consumer group');
-  return corrections.earliestGroupMs(reader.varint(), index);
-}
-
-/** The value of a metadata record `broker/<name>`: where the replicas of a broker group are. */
-export function encodeBrokerGroup(replicas: readonly ReplicaAddress[]): Buffer {
-  const writer = new BinaryWriter();
-  writer.varint(replicas.length);
-  for (const { nodeId, host, port } of replicas) {
-    writer.varint(nodeId);
-    writer.text(host);
-    writer.varint(port);
-  }
-  return writer.finish();
-}
-
-/** Ignores trailing fields, like {@link decodeClusterTopic}. */
-export function decodeBrokerGroup(value: Buffer): readonly ReplicaAddress[] {
-  const reader = new BinaryReader(value, 0, value.length, 'broker group of the cluster');
-  return Array.from({ length: reader.count(3) }, () => ({
-    nodeId: reader.varint(),
-    host: reader.text(),
-    port: reader.varint(),
-  }));
-}
+export const clusterGroupCodec = binaryCodec(writeGroup, readGroup);
 
 const groupFlag = { FIFO: 1, PAUSED: 2, LITE_WILDCARD: 4 } as const;
 const retryKinds = ['default', 'list', 'exponential'] as const;
@@ -254,4 +201,49 @@ function readConsumeFrom(reader: BinaryReader): ConsumeFrom | null {
   if (kind === undefined) reader.fail('has an unknown start');
   if (kind === 'first') return null;
   return kind === 'last' ? { kind } : { kind, timestampMs: reader.varint() };
+}
+
+/** Selects the messages of a lane. */
+export interface LaneRule {
+  /** An SQL92 expression; '' if `percent` decides. */
+  readonly where: string;
+  /** 0 to 100. */
+  readonly percent: number;
+}
+
+/** A lane as an operator wants it at every broker group: the value of its metadata record. */
+export interface LaneDefinition {
+  readonly group: string;
+  readonly rule: LaneRule;
+  readonly isOpen: boolean;
+}
+
+export function writeLaneRule(writer: BinaryWriter, { where, percent }: LaneRule): void {
+  writer.text(where);
+  writer.byte(percent);
+}
+
+export function readLaneRule(reader: BinaryReader): LaneRule {
+  return { where: reader.text(), percent: reader.byte() };
+}
+
+export const laneCodec = binaryCodec<LaneDefinition>(
+  (writer, { group, rule, isOpen }) => {
+    writer.text(group);
+    writeLaneRule(writer, rule);
+    writer.flag(isOpen);
+  },
+  (reader) => ({ group: reader.text(), rule: readLaneRule(reader), isOpen: reader.flag() }),
+);
+
+/** Compares all attributes, by their stored bytes. */
+export function isSameTopic(a: TopicConfig, b: TopicConfig): boolean {
+  const bytesOf = (topic: TopicConfig): Buffer =>
+    clusterTopicCodec.encode({ topic, brokerGroups: null });
+  return bytesOf(a).equals(bytesOf(b));
+}
+
+/** Like {@link isSameTopic}. An absent attribute counts as its default. */
+export function isSameGroup(a: GroupConfig, b: GroupConfig): boolean {
+  return clusterGroupCodec.encode(a).equals(clusterGroupCodec.encode(b));
 }
