@@ -264,7 +264,6 @@ export function decoded<T>(path: string, decode: () => T): T {
   try {
     return decode();
   } catch (error) {
-    if (isMqError(error) && error.code === 'VERSION_UNSUPPORTED') throw error;
     throw damaged(path, errorText(error));
   }
 }

@@ -1,6 +1,6 @@
 /* The rows that a backup is read for, and so have readers outside the broker. */
 
-import { checked, checkFormatVersion, FORMAT_VERSION_MIN, type GroupMs } from '@raftmq/base';
+import { checked, type GroupMs } from '@raftmq/base';
 import { ClockCorrections } from '@raftmq/protocol';
 import { FILE_INFO } from '../archive/file-info.js';
 import { type ArchiveFileInfo, type ArchivePart } from '../archive/ports.js';
@@ -182,9 +182,6 @@ export const sharedValuesCodec = binaryCodec<SharedValues>(
   },
   (reader) => {
     const formatVersion = reader.byte();
-    // A checkpoint can be older than the `set-format` command that gave the directory its version.
-    if (formatVersion > FORMAT_VERSION_MIN)
-      checkFormatVersion('the state of this broker group', formatVersion);
     const lastLeaseId = reader.varint();
     const secret = reader.bytes();
     const skipped =

@@ -1,4 +1,9 @@
-import { FORMAT_VERSION_UNSET, type GroupMs } from '@raftmq/base';
+import {
+  checkFormatVersion,
+  FORMAT_VERSION_MIN,
+  FORMAT_VERSION_UNSET,
+  type GroupMs,
+} from '@raftmq/base';
 import {
   OffsetRanges,
   QueueChanges,
@@ -166,6 +171,10 @@ export class SharedRow implements Row, LeaseSequence, SharedValues {
   }
 
   decode(row: Buffer): void {
+    const [formatVersion = FORMAT_VERSION_UNSET] = row;
+    // A checkpoint can be older than the `set-format` command that gave the directory its version.
+    if (formatVersion > FORMAT_VERSION_MIN)
+      checkFormatVersion('the state of this broker group', formatVersion);
     Object.assign(this, ROWS.decode('shared/values', row));
   }
 }
