@@ -1,7 +1,7 @@
 /* Static checks of the documentation. `test/integration/docs/docs-site.slow.test.ts` builds the site. */
 import { expect, test } from '@jest/globals';
 import { existsSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { isDead, linksOf, markdownFiles, readPage } from './pages.js';
 import { root } from './sources.js';
 import { readRepository } from './tiers.js';
@@ -31,6 +31,24 @@ test('the pages that comments, scripts and deployment files name exist', () => {
       .map(([page]) => `${file}: ${page}`),
   );
   expect(dead).toEqual([]);
+});
+
+test('a file of the broker that states an invariant has an assertion, or names what checks it', () => {
+  const files = readRepository();
+  const unchecked = [...files]
+    .filter(([path]) => /^packages\/broker\/src\/(api|cluster|archive|maintenance)\//.test(path))
+    .filter(([, text]) => /^ \* Invariants?:/m.test(text))
+    .filter(([path, text]) => {
+      const named = (text.match(/^ \* Invariants?:[^]*?\*\//m)![0].match(/[\w/.-]+\.ts\b/g) ?? [])
+        .flatMap((name) => [name, `${dirname(path)}/${name}`])
+        .filter((one) => files.has(one));
+      const sources = [text, ...named.map((one) => files.get(one)!)];
+      return (
+        !named.some((one) => one.endsWith('.test.ts')) &&
+        !sources.some((one) => one.includes('assert('))
+      );
+    });
+  expect(unchecked.map(([path]) => path)).toEqual([]);
 });
 
 test.each(['storage', 'guarantees', 'threat-model'])(

@@ -211,6 +211,19 @@ test('sends that wait only for a slave are neither an outage nor an overload', (
   expect(run(15_000, 0, step).refused).toBe(0);
 });
 
+test('a send for another broker group leaves the count of this one only once', async () => {
+  const send = sendOf({ user: 'ann' });
+  overload.enter(send);
+  const part = { brokerGroup: 'broker-b', sizeBytes: SIZE_BYTES };
+  await overload.forward<SendOutcome>(
+    send,
+    part,
+    () => Promise.resolve('stored'),
+    (one) => one,
+  );
+  expect(() => overload.leave(send, 'stored')).not.toThrow();
+});
+
 test('another broker group whose master waits for its slave is not down', async () => {
   for (let i = 0; i < SHARE - 1; i++) void forward();
   await forward('slave-timeout');

@@ -3,6 +3,7 @@
  * which other replicas ask for, is in the `ClientRegistry`.
  *
  * Invariant: a session is reachable only through its connection, and so ends with it.
+ * test/integration/security/envelope.test.ts checks this.
  */
 
 import { BoundedMap, type Clock } from '@raftmq/base';

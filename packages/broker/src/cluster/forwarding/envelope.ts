@@ -4,6 +4,7 @@
  *
  * Invariant: a client can set nothing in it. Its request starts with `EMPTY_ENVELOPE`, and an envelope
  * is decoded only from the call of a broker.
+ * test/integration/security/envelope.test.ts checks this.
  */
 
 import { errorText, MqError } from '@raftmq/base';
