@@ -3,7 +3,11 @@ import { type Clock, type ShareUser, within } from '@raftmq/base';
 import { type MessagingService } from '../../leader/messaging-service.js';
 import { type GroupQueue } from '../../messaging.js';
 import { type PeerCalls } from './peer-calls.js';
-import { LOCK_OWNED_MS, REQUEST_TIMEOUT_MS, SHORT_WAIT_MS } from '../../leader/consumers/timings.js';
+import {
+  LOCK_OWNED_MS,
+  REQUEST_TIMEOUT_MS,
+  SHORT_WAIT_MS,
+} from '../../leader/consumers/timings.js';
 
 /** Queues that a client wants to lock or unlock. */
 export type QueueClaim = Omit<peerProto.NoteQueueOwnerRequest, 'owns'>;

@@ -562,7 +562,11 @@ export const sourceMutations = {
   ]),
   'lock-too-short': withRemoting(
     'a queue lock ends 35 s after its renewal, while the listener of its owner may still run',
-    ['broker/src/leader/consumers/consumer-table.ts', 'nowMs + ownedMs', 'nowMs + ownedMs * 35 / 60'],
+    [
+      'broker/src/leader/consumers/consumer-table.ts',
+      'nowMs + ownedMs',
+      'nowMs + ownedMs * 35 / 60',
+    ],
   ),
   'other-filters-ignored': inSubscriptions(
     'a member skips the messages that only another member selects',
