@@ -234,10 +234,10 @@ describe.each(['outage', 'hang', 'missing index'] as const)('during a fault: %s'
     await fault();
     const reads = jest.spyOn(archived.store, 'readQueue');
     // Holding the queue after 50 reads ends a busy loop.
-    const heldFor = jest
-      .spyOn(QueueDivision.prototype, 'heldFor')
-      .mockReturnValue(() => (reads.mock.calls.length < 50 ? -1 : 1_000));
-    await codeOf(during(receive({ pollingMs: 900 }), 2_000)).finally(() => heldFor.mockRestore());
+    const heldMs = jest
+      .spyOn(QueueDivision.prototype, 'heldMs')
+      .mockImplementation(() => (reads.mock.calls.length < 50 ? -1 : 1_000));
+    await codeOf(during(receive({ pollingMs: 900 }), 2_000)).finally(() => heldMs.mockRestore());
     expect(reads.mock.calls.length).toBeLessThan(20);
   });
 

@@ -18,7 +18,7 @@ const inAllGroups = (work: (group: string) => unknown) => Promise.all(GROUPS.map
 function pull(group: string, offset: number) {
   const { signal } = new AbortController();
   const request = { group, topic: 'T', queueId: 0, offset, batchSize: 1, pollingMs: 0, signal };
-  return a.service.clientManagedOffsets.pull({ ...request, filter: ALL_MESSAGES }, CLIENT, null);
+  return a.service.pulls.pull({ ...request, filter: ALL_MESSAGES }, CLIENT, null);
 }
 
 beforeEach(async () => {

@@ -67,6 +67,8 @@ import { NextOffsets, RecordsProposer, type Proposer } from './common/proposals.
 import { offsetByTimestamp } from './offsets/offset-by-time.js';
 import { SendDeduplicator } from './send/send-deduplicator.js';
 import { createMessagingProbe, type MessagingProbe } from './common/probe.js';
+import { PullCalls } from './receive/pull-calls.js';
+import { ReadRules } from './receive/read-rules.js';
 import { Puller } from './receive/puller.js';
 import { QueueSelector } from './send/queue-selector.js';
 import { QueueDivision } from './receive/queue-division.js';
@@ -175,7 +177,9 @@ export class MessagingService implements StateListener {
   readonly moves: GroupReassignment;
   readonly transactions: Transactions;
   readonly consumers: ConsumerCalls;
+  readonly pulls: PullCalls;
   readonly receipts: ReceiptCalls;
+  readonly readRules: ReadRules;
   readonly clientManagedOffsets: ClientManagedOffsets;
   readonly cursors: PullCursors;
   readonly groupOffsets: GroupOffsets;
@@ -264,6 +268,8 @@ export class MessagingService implements StateListener {
     this.consumers = consuming.consumers;
     this.clientManagedOffsets = consuming.clientManagedOffsets;
     this.replicaReads = consuming.replicaReads;
+    this.pulls = consuming.pulls;
+    this.readRules = consuming.rules;
     this.receipts = consuming.receipts;
     this.#receiver = consuming.receiver;
 
@@ -571,11 +577,12 @@ function openConsuming(
   const deadLetters = new DeadLetters({ ...delivering, copies });
   const renewals = new LeaseRenewer(shared);
   const attempts = new ReceiveDeduplicator(shared);
+  const rules = new ReadRules({ ...shared, division, overlaps, subscriptions, lanes, skips });
   const receiver = new Receiver({
     ...delivering,
     division,
     overlaps,
-    lanes,
+    rules,
     deadLetters,
     secret,
     polls,
@@ -587,7 +594,7 @@ function openConsuming(
     queues: consumeQueues,
     offsetByTime: (...query) => offsetByTimestamp({ consumeQueues, log }, ...query),
   });
-  const pulling = { ...shared, polls, overlaps, lanes, skips };
+  const pulling = { ...shared, polls, overlaps, rules };
   const consumers = new ConsumerCalls({
     ...shared,
     names,
@@ -630,7 +637,9 @@ function openConsuming(
     receiver,
     lite,
     consumers,
+    rules,
     clientManagedOffsets,
+    pulls: new PullCalls({ offsets: clientManagedOffsets, consumers }),
     replicaReads,
     receipts,
   };

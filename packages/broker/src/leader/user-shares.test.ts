@@ -42,7 +42,7 @@ function changeTerm(): void {
 }
 
 const pull = (clientId: string, user: string, offset = 0) =>
-  f.service.clientManagedOffsets.pullAs(
+  f.service.pulls.pullAs(
     {
       user,
       group: 'g',

@@ -23,8 +23,8 @@ beforeEach(async () => {
   source = {
     tables: state.tables,
     consumeQueues,
-    lanes: { shareOf: () => null },
-    subscriptions: { filtersOf: () => filters.map(({ key }) => key), isUnsubscribed: () => false },
+    rules: { filtersOf: () => filters },
+    subscriptions: { isUnsubscribed: () => false },
     backlog: new FilteredBacklog({ consumeQueues, log: node.log }),
   };
 });

@@ -8,14 +8,13 @@ import {
   type ProbedMetric,
 } from '@raftmq/base';
 import { type CommitLogReader } from '@raftmq/broker-store';
-import { ALL_MESSAGES, filterOfKey, tagFilter, type MessageFilter } from '@raftmq/protocol';
+import { ALL_MESSAGES, tagFilter, type MessageFilter } from '@raftmq/protocol';
 import { isLiteQueueId } from '../../state/lite/lite-queue-ids.js';
 import { type Delivery } from '../../state/deliveries/rows.js';
 import { type Tables, type TopicRow } from '../../state/tables/tables.js';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { filterFor } from '../../state/lite/delivery-queues.js';
-import { laneFilter, withinShare } from '../../leader/receive/lane-share.js';
-import { type Lanes } from '../../leader/lanes/lanes.js';
+import { type ReadRules } from '../../leader/receive/read-rules.js';
 import { type SubscriptionWatch } from '../../leader/subscriptions/subscription-watch.js';
 import { FilteredBacklog, ReadBudget, tagHashesOf, type QueueRun } from './filtered-backlog.js';
 import { type MessagingService } from '../../leader/messaging-service.js';
@@ -30,23 +29,9 @@ export type GroupProgress = adminProto.GroupProgress;
 export interface ProgressSource {
   readonly tables: Tables;
   readonly consumeQueues: Pick<ReadableQueues, 'minOffset' | 'countTags'>;
-  readonly subscriptions: Pick<SubscriptionWatch, 'filtersOf' | 'isUnsubscribed'>;
+  readonly subscriptions: Pick<SubscriptionWatch, 'isUnsubscribed'>;
   readonly backlog: FilteredBacklog;
-  readonly lanes: Pick<Lanes, 'shareOf'>;
-}
-
-/** The filters that select what a group consumes in a topic; none if they are not known. */
-export function filtersOf(source: ProgressSource, group: string, topic: string): MessageFilter[] {
-  const of = (name: string): MessageFilter[] =>
-    source.subscriptions.filtersOf(name, topic).map(filterOfKey);
-  const share = source.lanes.shareOf(group, topic);
-  if (share === null) return of(group);
-  // The messages of a lane wait, whatever the canary subscribes to.
-  const own = share.isLane ? laneFilter(share.lanes[0]!, topic) : null;
-  if (own !== null) return [withinShare(own, share)];
-  const ofGroup = of(share.lanes[0]!.group);
-  const filters = new Set(ofGroup.length === 0 ? [ALL_MESSAGES] : [...ofGroup, ...of(group)]);
-  return Array.from(filters, (one) => withinShare(one, share));
+  readonly rules: Pick<ReadRules, 'filtersOf'>;
 }
 
 /** Whether a group no longer reads a topic. The messages of a lane wait until it is closed. */
@@ -79,7 +64,9 @@ export function* groupProgress(
     // Only the lite topics with something in flight have a row.
     if (tables.groups.get(group)?.deliveries.readsQueues(name) === true)
       for (let queueId = 0; queueId < topic.readQueues; queueId++) queueIds.add(queueId);
-    const filters = filtersOf(source, group, name).map((one) => filterFor(topic.config.type, one));
+    const filters = source.rules
+      .filtersOf(group, name)
+      .map((one) => filterFor(topic.config.type, one));
     for (const queueId of [...queueIds].sort((a, b) => a - b)) {
       yield;
       const state = states.get(queueId);
@@ -171,10 +158,10 @@ export class ConsumerProgress {
     },
     messaging: MessagingService,
   ) {
-    const { queues: consumeQueues, subscriptions, lanes } = messaging;
+    const { queues: consumeQueues, subscriptions, readRules: rules } = messaging;
     this.#messaging = messaging;
     const backlog = new FilteredBacklog({ consumeQueues, log: replica.log });
-    this.source = { tables: replica.state.tables, consumeQueues, subscriptions, backlog, lanes };
+    this.source = { tables: replica.state.tables, consumeQueues, subscriptions, backlog, rules };
   }
 
   /**

@@ -50,3 +50,7 @@ export function isBroadcasting(kind: ClientKind): boolean {
 export function isAnonymous(kind: ClientKind): boolean {
   return kind === 'unknown' || kind === 'tool';
 }
+
+export function grpcClient(clientId: string, user: ShareUser = null): PullClient {
+  return { clientId, connectionId: '', user, kind: 'grpc-pull' };
+}

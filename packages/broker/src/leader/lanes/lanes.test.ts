@@ -343,7 +343,7 @@ test('a lane refuses a seek, by commit and by pull', async () => {
   await open();
   await send('c1');
   await consume('lane');
-  const { clientManagedOffsets } = fixture.service;
+  const { clientManagedOffsets, pulls } = fixture.service;
   const queue = { group: 'lane', topic: 'T', queueId: 0 };
   const client = { clientId: 'c', connectionId: 'c', kind: 'clustering-pull' } as const;
   expect(await clientManagedOffsets.commit(queue, 0, client, () => Promise.resolve(true))).toBe(
@@ -351,7 +351,7 @@ test('a lane refuses a seek, by commit and by pull', async () => {
   );
   const { signal } = new AbortController();
   const request = { ...queue, offset: 0, batchSize: 1, pollingMs: 0, filter: ALL_MESSAGES, signal };
-  expect(await clientManagedOffsets.pull(request, client, null)).toMatchObject({
+  expect(await pulls.pull(request, client, null)).toMatchObject({
     misplaced: 'behind',
     nextOffset: 1,
   });

@@ -16,7 +16,7 @@
  * An operator changes the lane's metadata record, which all broker groups share. The leader of each
  * brings its own `LaneRow` into line, so no change depends on the command that began it.
  *
- * Callers: the receiver and the puller, before every scan; the admin API.
+ * Callers: receive/read-rules.ts, before every scan; the admin API.
  */
 
 import { assert, errorText, isMqError, MqError, PeriodicTask } from '@raftmq/base';
@@ -128,11 +128,18 @@ export class Lanes {
     }
     const lane = lanes.of(group);
     if (lane?.state !== 'open') return false;
-    if (lane.topics.has(topic) || !this.#isDivided(lane, topic)) return false;
+    return !lane.topics.has(topic) && this.#isDivided(lane, topic);
+  }
+
+  /** Called for a member that {@link mustWait}. The lane of its group then divides the topic. */
+  noteWaiting(group: string, topic: string, filter: MessageFilter | null): void {
+    const { lanes } = this.#options.tables;
+    const lane = lanes.of(group);
+    if (lane === undefined || lanes.get(group) !== undefined || this.#definitions.has(group))
+      return;
     if (filter !== null)
       getOrInsert(this.#awaited, lane, () => new Map<string, string>()).set(topic, filter.key);
     this.#task.wake(this.#problems.has(lane.name) ? RECHECK_MS : 0);
-    return true;
   }
 
   /**

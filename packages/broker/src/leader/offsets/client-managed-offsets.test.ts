@@ -38,7 +38,7 @@ beforeEach(async () => {
 async function pull(client: PullClient, offset: number, { at = a, queueId = 0 } = {}) {
   const { signal } = new AbortController();
   const request = { ...QUEUE, queueId, offset, batchSize: 8, pollingMs: 0, filter: ALL_MESSAGES };
-  const result = await at.service.clientManagedOffsets.pull({ ...request, signal }, client, null);
+  const result = await at.service.pulls.pull({ ...request, signal }, client, null);
   if (result.records.length > 0) return result.records.map((one) => storedBody(one)).join('');
   return `${result.misplaced === null ? 'continue at' : 'moved to'} ${result.nextOffset}`;
 }
@@ -292,7 +292,7 @@ describe.each([
     await pull(TOOL, 0);
     const { signal } = new AbortController();
     const one = { ...QUEUE, offset: 0, batchSize: 1, pollingMs: 0, filter: ALL_MESSAGES, signal };
-    await a.service.clientManagedOffsets.pull(one, TOOL, null);
+    await a.service.pulls.pull(one, TOOL, null);
     expect(await setByTool(3)).toBe(true);
   });
 
@@ -451,13 +451,13 @@ test('consumers stop waiting for a reset when the leader steps down, and stay if
 });
 
 test('a gRPC member holds what it has not been sent for as long as it subscribes to the topic', async () => {
-  const { cursors, clientManagedOffsets, subscriptions } = a.service;
+  const { cursors, pulls, subscriptions } = a.service;
   const held = () => [...cursors.uncommitted()].filter(Boolean);
   await a.send('a', 'b');
   subscriptions.declared('c', 'g', new Map([['T', '*']]));
   const { signal } = new AbortController();
   const request = { ...QUEUE, offset: 0, batchSize: 8, pollingMs: 0, filter: ALL_MESSAGES, signal };
-  await clientManagedOffsets.pullAs(request, 'c', (result) => ({ ...result, nextOffset: 1 }));
+  await pulls.pullAs(request, 'c', (result) => ({ ...result, nextOffset: 1 }));
   subscriptions.declared('c', 'g', new Map(Object.entries({ T: '*', U: '*' })));
   a.clock.nowMs += 11 * 60_000;
   subscriptions.seen('c', 'g');

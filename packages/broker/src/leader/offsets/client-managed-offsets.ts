@@ -7,17 +7,18 @@
 import { assert, type GroupMs, isMqError, MqError, Slicer, type ShareUser } from '@raftmq/base';
 import { METADATA } from '@raftmq/broker-store/schema';
 import { retryTopic, TOOLS_GROUP } from '@raftmq/protocol';
-import {
-  type GroupQueue,
-  type PreparePull,
-  type PullRequest,
-  type PullResult,
-} from '../../messaging.js';
+import { type GroupQueue, type PullRequest, type PullResult } from '../../messaging.js';
 import { type QueuePlace } from '../../state/commands/index.js';
 import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { type TopicsAndGroups } from '../metadata/topics-and-groups.js';
 import { type GroupOffsets } from './group-offsets.js';
-import { isAnonymous, isBroadcasting, isPush, type PullClient } from '../consumers/client-kind.js';
+import {
+  grpcClient,
+  isAnonymous,
+  isBroadcasting,
+  isPush,
+  type PullClient,
+} from '../consumers/client-kind.js';
 import { type ConsumerTable } from '../consumers/consumer-table.js';
 import { Cursor, type TopicCursors } from '../consumers/cursor.js';
 import {
@@ -50,7 +51,6 @@ export interface ClientManagedOffsetsOptions extends LeaderContext {
   readonly groupOffsets: GroupOffsets;
   /** See `ConsumerCalls`. */
   readonly consumers: {
-    pull(request: PullRequest): Promise<PullResult>;
     committedOffset(queue: GroupQueue): Promise<number | null>;
     updateOffset(queue: GroupQueue, offset: number, user?: ShareUser): Promise<number>;
   };
@@ -98,7 +98,7 @@ export class ClientManagedOffsets {
       await names.createGroup(group, client.user);
     const hasStart = groupOffsets.hasStart(group);
     if (offset === null && hasStart) await groupOffsets.open(group, topic);
-    while (this.#resetting(queue)) await this.#resetting(queue);
+    while (this.resetting(queue)) await this.resetting(queue);
     const visit = this.#visit(queue, client);
     const { entry, cursor } = visit;
     // A reset may have changed the offset in the meantime.
@@ -115,19 +115,17 @@ export class ClientManagedOffsets {
   }
 
   /**
-   * Like `ConsumerCalls.pull`, but moves a consumer whose offset may predate a change.
+   * Checks the offset of a pull. No reset may be in flight: see {@link resetting}.
    * @param commitOffset the offset that the consumer commits with this pull, if any
+   * @returns the response if the consumer must move, or else the argument for {@link endPull}
    */
-  async pull(
+  beginPull(
     request: PullRequest,
     client: PullClient,
     commitOffset: number | null,
-    prepare: PreparePull = (result) => result,
-  ): Promise<PullResult> {
-    const { consumers, consumerTable, cursors, groupOffsets, clock } = this.#options;
+  ): Visit | PullResult {
+    const { consumerTable, cursors, clock } = this.#options;
     const { group, offset } = request;
-    if (group === TOOLS_GROUP) return prepare(await consumers.pull(request));
-    while (this.#resetting(request)) await this.#resetting(request);
     const visit = this.#visit(request, client);
     if (visit.cursor.phase === 'new') this.#recognize(visit, offset);
     const { entry, cursor } = visit;
@@ -148,17 +146,22 @@ export class ClientManagedOffsets {
     cursor.fromOffset = Math.min(cursor.fromOffset, offset);
     this.#advance(visit, offset);
     if (commitOffset !== null) this.#commitInBackground(request, commitOffset, client);
-    const isOrdered = this.#isOrdered(request, client);
     const isOrderly = this.#isOrderly(request, cursor);
     if (request.member !== undefined) request.member.isOrderly = isOrderly;
     consumerTable.noteRead(client.clientId, group, isOrderly === false);
-    let result = prepare(await consumers.pull(isOrdered ? { ...request, isOrdered } : request));
-    if (result instanceof Promise) result = await result;
-    if (request.signal.aborted) return result;
-    while (entry.resetting !== null) await entry.resetting;
+    return visit;
+  }
+
+  /**
+   * Records the next offset after a pull from `offset`. No reset may be in flight.
+   * @returns `result`, or a move if a change was applied during the read
+   */
+  endPull(visit: Visit, offset: number, result: PullResult): PullResult {
+    const { groupOffsets, clock } = this.#options;
+    const { queue, cursor } = visit;
     if (cursor.isStale) return this.#move(cursor, offset, moveOf(cursor, this.#stateOf(visit)));
     this.#advance(visit, result.nextOffset);
-    if (result.nextOffset > offset && offset <= (groupOffsets.committed(request) ?? offset))
+    if (result.nextOffset > offset && offset <= (groupOffsets.committed(queue) ?? offset))
       cursor.firstPulledAtMs = clock.monotonicMs();
     return result;
   }
@@ -181,7 +184,7 @@ export class ClientManagedOffsets {
     const { groupOffsets, consumers, division } = this.#options;
     if (groupOffsets.isClosedLane(queue.group, queue.topic)) return false;
     for (;;) {
-      if (this.#resetting(queue)) await this.#resetting(queue);
+      if (this.resetting(queue)) await this.resetting(queue);
       else if (isAwaited && this.#isDeferred(queue, offset)) await groupOffsets.flush(queue);
       else break;
     }
@@ -198,7 +201,7 @@ export class ClientManagedOffsets {
       return isPush(client.kind);
     } else if (committed > offset && (await mayGoBack?.()) === true) {
       const isStale = visit !== null && visit.cursor.isStale && commitsPosition(visit);
-      if (groupOffsets.committed(queue) === committed && !isStale && !this.#resetting(queue))
+      if (groupOffsets.committed(queue) === committed && !isStale && !this.resetting(queue))
         await groupOffsets.goBack(queue, offset);
     }
     return true;
@@ -214,11 +217,6 @@ export class ClientManagedOffsets {
     return (
       kind !== 'clustering-pull' && groupOffsets.isBehindLane(queue, isPush(kind) ? 0 : offset)
     );
-  }
-
-  /** {@link pull} for a gRPC client. */
-  pullAs(request: PullRequest, clientId: string, prepare?: PreparePull): Promise<PullResult> {
-    return this.pull(request, grpcClient(clientId, request.user), null, prepare);
   }
 
   /** Whether a gRPC client may commit this offset, which may predate a change. */
@@ -243,7 +241,7 @@ export class ClientManagedOffsets {
   async #commitTogether(offsets: readonly SlaveOffset[]): Promise<void> {
     const { groupOffsets, cursors, leadership } = this.#options;
     const commits = offsets.map(async ({ offset, baseOffset, topicEpoch, ...queue }) => {
-      while (this.#resetting(queue)) await this.#resetting(queue);
+      while (this.resetting(queue)) await this.resetting(queue);
       const { epoch } = groupOffsets.queueRow(queue.topic, queue.queueId);
       if (topicEpoch !== epoch) return;
       if ((groupOffsets.committed(queue) ?? -1) !== baseOffset) return;
@@ -343,7 +341,8 @@ export class ClientManagedOffsets {
     return offset <= (groupOffsets.committed(queue) ?? replicated);
   }
 
-  #resetting({ group, topic }: GroupQueue): Promise<void> | null {
+  /** The reset of the group's offsets that is in flight, if any. */
+  resetting({ group, topic }: GroupQueue): Promise<void> | null {
     return this.#options.cursors.find(group, topic)?.resetting ?? null;
   }
 
@@ -547,7 +546,7 @@ export class ClientManagedOffsets {
   }
 
   /** Whether message groups that moved into the queue must wait for their earlier messages. */
-  #isOrdered({ group, topic }: GroupQueue, { kind }: PullClient): boolean {
+  isOrdered({ group, topic }: GroupQueue, { kind }: PullClient): boolean {
     const { names, consumerTable } = this.#options;
     if (isBroadcasting(kind)) return false;
     if (consumerTable.isOrderly(group, topic) || (isPush(kind) && consumerTable.mayMissLocks))
@@ -580,10 +579,6 @@ function assertSkipsNothing({ offset }: Move, request: OffsetRequest, queue: Que
 /** Whether a client's commits tell where it consumes, as those of a running remoting consumer do. */
 function commitsPosition({ client: { kind }, cursor }: Visit): boolean {
   return kind === 'tool' ? cursor.hasPulled : kind !== 'grpc-pull';
-}
-
-function grpcClient(clientId: string, user: ShareUser = null): PullClient {
-  return { clientId, connectionId: '', user, kind: 'grpc-pull' };
 }
 
 function unknownClient({ group, topic }: GroupQueue): MqError {

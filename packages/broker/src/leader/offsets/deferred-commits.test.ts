@@ -22,7 +22,7 @@ const replicated = (): number | null => fixture.service.groupOffsets.replicated(
 async function pullAt(offset: number): Promise<void> {
   const { signal } = new AbortController();
   const request = { ...QUEUE, offset, batchSize: 1, pollingMs: 0, filter: ALL_MESSAGES, signal };
-  await fixture.service.clientManagedOffsets.pull(request, PUSH, offset);
+  await fixture.service.pulls.pull(request, PUSH, offset);
   await settle();
 }
 

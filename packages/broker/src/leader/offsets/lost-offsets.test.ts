@@ -29,7 +29,7 @@ function requestAt(offset: number, group = 'g') {
 }
 
 async function pull(client: PullClient, offset: number): Promise<string> {
-  const result = await a.service.clientManagedOffsets.pull(requestAt(offset), client, null);
+  const result = await a.service.pulls.pull(requestAt(offset), client, null);
   if (result.records.length > 0) return result.records.map((one) => storedBody(one)).join('');
   return `${result.misplaced === null ? 'continue at' : 'moved to'} ${result.nextOffset}`;
 }
@@ -79,7 +79,7 @@ test('a broadcasting consumer returns once, to the first divergence that it has 
 
 test('after a restart, the backlog of a broadcasting group is needed for two minutes', async () => {
   await a.send('a', 'b');
-  await a.service.clientManagedOffsets.pull(requestAt(0, 'new'), BROADCASTING, null);
+  await a.service.pulls.pull(requestAt(0, 'new'), BROADCASTING, null);
   await a.send('c');
   a = await a.successor();
   expect([...a.service.cursors.uncommitted()].filter(Boolean)).toEqual([
@@ -93,7 +93,7 @@ test('a refused write of the cursors is repeated', async () => {
   await a.send('a', 'b');
   await a.service.metadata.putGroup({ name: 'new', fifo: false, maxAttempts: 3 });
   a.node.refuse = 'overloaded';
-  await a.service.clientManagedOffsets.pull(requestAt(0, 'new'), BROADCASTING, null);
+  await a.service.pulls.pull(requestAt(0, 'new'), BROADCASTING, null);
   await a.clock.advance(1_500);
   a.node.refuse = null;
   await a.clock.advance(1_500);
@@ -208,11 +208,7 @@ function modelConsumer(client: PullClient, i: number) {
   const seen = new Set<string>();
   let offset = 0;
   const read = async (): Promise<void> => {
-    const result = await a.service.clientManagedOffsets.pull(
-      requestAt(offset, queue.group),
-      client,
-      null,
-    );
+    const result = await a.service.pulls.pull(requestAt(offset, queue.group), client, null);
     for (const record of result.records) seen.add(storedBody(record).toString());
     offset = result.nextOffset;
   };

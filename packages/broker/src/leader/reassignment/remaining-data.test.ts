@@ -23,7 +23,7 @@ const commit = (group: string, offset: number): Promise<number> =>
   fixture.service.consumers.updateOffset({ group, topic: 'T', queueId: 0 }, offset);
 
 test('a decommission waits for the slowest running member of a broadcasting group', async () => {
-  const { metadata, clientManagedOffsets } = fixture.service;
+  const { metadata, pulls } = fixture.service;
   await metadata.putTopic({ name: 'T', type: 'NORMAL', queues: 1, permission: 6 });
   await fixture.send('a', 'b', 'c');
   await commit('g', 3);
@@ -31,7 +31,7 @@ test('a decommission waits for the slowest running member of a broadcasting grou
   const queue = { group: 'all', topic: 'T', queueId: 0 };
   const member = { kind: 'broadcasting-push' } as const;
   const pull = (clientId: string, offset: number) =>
-    clientManagedOffsets.pull(
+    pulls.pull(
       { ...queue, offset, batchSize: 1, pollingMs: 0, filter: ALL_MESSAGES, signal },
       { ...member, clientId, connectionId: clientId },
       null,

@@ -168,7 +168,7 @@ export class ConsumerCalls {
 
   /** Reads from an offset on, without a lease. */
   async pull(request: PullRequest): Promise<PullResult> {
-    const { names, leadership, groupOffsets, puller } = this.#options;
+    const { names, leadership, groupOffsets, puller, division } = this.#options;
     leadership.requireLeader();
     const { config } = groupOffsets.queueRow(request.topic, request.queueId);
     if ((config.permission & READABLE) === 0) throw notAllowed(request.topic, 'readable');
@@ -177,7 +177,7 @@ export class ConsumerCalls {
       await names.createGroup(request.group, request.user);
       leadership.requireLeader();
     }
-    return await this.#options.division.pull(request, puller);
+    return await puller.pull(request, division.notePull(request));
   }
 
   /**

@@ -28,6 +28,7 @@ export interface LaneShare {
 export interface LaneShares {
   shareOf(group: string, topic: string, canSeek?: boolean): LaneShare | null;
   mustWait(group: string, topic: string, filter: MessageFilter | null): boolean;
+  noteWaiting(group: string, topic: string, filter: MessageFilter | null): void;
 }
 
 const HASH_COST_NS = 1_000;

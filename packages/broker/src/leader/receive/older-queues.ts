@@ -3,18 +3,23 @@ import { type QueueReader } from '../../state/lite/delivery-queues.js';
 import { deliveryEpoch } from '../../state/deliveries/group-deliveries.js';
 import { type GroupRow, type TopicRow } from '../../state/tables/tables.js';
 import { type Placement } from '../placement/placement.js';
-import { type QueueLock } from './queue-locks.js';
 import { scanQueue } from './selection.js';
 import { ifAvailable } from '../../state/combined-log.js';
 
-export interface OlderQueuesRequest {
+/** See `QueueLock`. */
+export interface ScanPosition {
+  readonly epoch: number;
+  readonly scanFrom: number;
+}
+
+interface OlderQueuesRequest {
   readonly topic: TopicRow;
   readonly group: GroupRow;
   readonly consumeQueues: QueueReader;
   readonly filter: MessageFilter;
   readonly placement: Pick<Placement, 'openEnd'>;
-  /** The consumer group's locks for all queues of the topic; empty for a pull. */
-  readonly locks: readonly QueueLock[];
+  /** By queue id; empty for a pull. */
+  readonly scans: readonly ScanPosition[];
 }
 
 /**
@@ -50,9 +55,9 @@ function isDone(request: OlderQueuesRequest, queueId: number, end: number): bool
   const committedOffset = state?.committedOffset ?? 0;
   if (committedOffset >= end) return true;
   if (state !== undefined && !state.quiet) return false;
-  const lock = request.locks[queueId];
-  const isCurrent = lock?.epoch === deliveryEpoch(topic, group, row);
-  const from = Math.max(committedOffset, isCurrent ? lock.scanFrom : 0);
+  const scan = request.scans[queueId];
+  const isCurrent = scan?.epoch === deliveryEpoch(topic, group, row);
+  const from = Math.max(committedOffset, isCurrent ? scan.scanFrom : 0);
   // Retention may have deleted all of these messages.
   const first = consumeQueues.read(name, queueId, from, 1);
   if (first.count === 0 || first.fromOffset >= end) return true;

@@ -7,7 +7,6 @@ import { type GroupRow, type TopicRow } from '../../state/tables/tables.js';
 import { optionsOf } from '../metadata/options.js';
 import { type Placement } from '../placement/placement.js';
 import { readsLiteTopics } from './lite-readers.js';
-import { openEnd } from './older-queues.js';
 import { type FilterSkipTracker } from './filter-skip-tracker.js';
 import {
   backOff,
@@ -18,6 +17,7 @@ import {
   type QueuePlan,
 } from './queue-locks.js';
 import { type QueueDivision } from './queue-division.js';
+import { filterOf, type Access, type ReadRules } from './read-rules.js';
 import {
   SCAN_BUDGET,
   SKIP_RECORD_MIN,
@@ -29,13 +29,13 @@ import {
 } from './selection.js';
 import { type ReceiveCall } from './waiting-calls.js';
 import { type LeaderContext } from '../common/context.js';
-import { RECHECK_MS } from '../consumers/timings.js';
 
 export interface PlannerOptions extends LeaderContext {
   readonly consumeQueues: QueueReader;
-  readonly placement: Placement;
+  readonly placement: Pick<Placement, 'isAwaited'>;
   readonly skipped: FilterSkipTracker;
-  readonly division: QueueDivision;
+  readonly division: Pick<QueueDivision, 'noteReceive'>;
+  readonly rules: ReadRules;
 }
 
 /** What stays the same during a scan for one call. */
@@ -44,6 +44,8 @@ interface ScanScope {
   readonly topic: TopicRow;
   readonly group: GroupRow;
   readonly cachedRecordLookup: CachedRecordLookup;
+  /** See `ReadRules.inTopic`. */
+  readonly inTopic: Access;
 }
 
 /** The running totals of a multi-queue scan when it reaches the next queue. */
@@ -52,8 +54,7 @@ interface ScanTotals {
   readonly messages: number;
   readonly sizeBytes: number;
   readonly behind: TakenBefore | null;
-  /** See {@link openEnd}. */
-  readonly openEnd: number;
+  readonly access: Access;
 }
 
 /** Above this number of queues, scanning every queue is expensive, so idle queues are skipped. */
@@ -100,7 +101,7 @@ export class Planner {
   plan(scope: ScanScope, own: GroupQueues): readonly QueuePlan[] | GroupMs {
     const { call, topic, group } = scope;
     if (!readsLiteTopics(this.#options.tables, call.request))
-      return this.#scan(scope, own, this.#inOrder(call, topic, own));
+      return this.#scan(scope, this.#inOrder(call, topic, own));
     const { lite } = this.#options.tables;
     const wildcard =
       group.config.liteWildcard === true ? lite.wildcard(call.topic, call.group) : undefined;
@@ -125,7 +126,7 @@ export class Planner {
       const queues = this.#readyLiteTopics(call.topic, ready, group, own, budget);
       pass.left -= queues.length + sizeBefore - ready.size;
       const scanBudget = { left: SCAN_BUDGET };
-      const found = this.#scan(scope, own, { queues, first: 0 }, scanBudget);
+      const found = this.#scan(scope, { queues, first: 0 }, scanBudget);
       // Lite topics that a full batch did not reach must not move behind those that are blocked.
       const isPartial = typeof found !== 'number' && queues.length < ready.size;
       rotate(ready, queues, isPartial ? found.at(-1)!.lock : null);
@@ -139,14 +140,14 @@ export class Planner {
 
   #scan(
     scope: ScanScope,
-    own: GroupQueues,
     { queues, first }: ScanOrder,
     scanBudget: ScanBudget = { left: SCAN_BUDGET },
   ): readonly QueuePlan[] | GroupMs {
     const { call, topic, group } = scope;
     const batchSize = call.batchSizeMax;
     const isLarge = queues.length > QUEUES_OF_SMALL_TOPICS;
-    const heldFor = this.#options.division.heldFor(call);
+    const { rules, division, clock } = this.#options;
+    division.noteReceive(call);
     // A FIFO push consumer processes a batch sequentially, so a hung listener would block every
     // queue in the batch.
     const { autoRenew, isSequential = false } = call.request;
@@ -160,9 +161,9 @@ export class Planner {
     let limitedQueues = 0;
     for (let i = 0; i < queues.length && messages < batchSize && scanBudget.left > 0; i++) {
       const lock = queues[(first + i) % queues.length]!;
-      const heldMs = Math.max(0, heldFor?.(lock.queueId) ?? 0) || this.#backoffMs(call, lock);
-      if (heldMs > 0) {
-        recheckAtMs = Math.min(recheckAtMs, this.#options.clock.wallMs() + heldMs);
+      const backoffMs = this.#backoffMs(call, lock);
+      if (backoffMs > 0) {
+        recheckAtMs = Math.min(recheckAtMs, clock.wallMs() + backoffMs);
         continue;
       }
       const idleUntilMs = isLarge ? this.#idleUntil(topic, group, lock) : null;
@@ -175,21 +176,14 @@ export class Planner {
         call.sawLocked = true;
         continue;
       }
-      const end = this.#openEnd(scope, own, lock);
-      if (end !== Infinity) {
-        // Acknowledgments in the older queues wake the poll, but messages skipped by a filter do not.
-        const checkAtMs = this.#options.clock.wallMs() + RECHECK_MS;
-        recheckAtMs = Math.min(recheckAtMs, checkAtMs);
-        // A lite topic can also stop at a redelivery, which `openEnd` does not hold back.
-        if (lock.lite && (call.view?.stopOffset(lock.queueId) ?? Infinity) !== Infinity) continue;
-      }
-      const totals = { scanBudget, messages, sizeBytes, behind, openEnd: end };
+      const access = rules.decide(call, lock.queueId, scope.inTopic);
+      if (access.recheckMs < Infinity)
+        recheckAtMs = Math.min(recheckAtMs, clock.wallMs() + access.recheckMs);
+      if (access.waitsFor !== null) continue;
+      const totals = { scanBudget, messages, sizeBytes, behind, access };
       const plan = this.#planQueue(scope, lock, totals);
       if (plan === null) {
-        recheckAtMs = Math.min(
-          recheckAtMs,
-          this.#options.clock.wallMs() + this.#backoffMs(call, lock),
-        );
+        recheckAtMs = Math.min(recheckAtMs, clock.wallMs() + this.#backoffMs(call, lock));
         continue;
       }
       const { selection } = plan;
@@ -217,18 +211,26 @@ export class Planner {
     if (unread !== null) return [unread];
     call.isUnfinished ||= scanBudget.left <= 0;
     // If the filter used up the scan budget, serve other calls and then continue immediately.
-    return scanBudget.left <= 0 ? this.#options.clock.wallMs() : recheckAtMs;
+    return scanBudget.left <= 0 ? clock.wallMs() : recheckAtMs;
   }
 
-  /** Scans a locked queue again after more records were loaded for the filter. */
-  planAgain(call: ReceiveCall, plan: QueuePlan, cachedRecordLookup: CachedRecordLookup): void {
-    const { lock, topic, group, openEnd: end } = plan;
+  /**
+   * Scans a locked queue again after more records were loaded for the filter.
+   * @returns false if the call must now wait
+   */
+  planAgain(call: ReceiveCall, plan: QueuePlan, cachedRecordLookup: CachedRecordLookup): boolean {
+    const { tables, rules } = this.#options;
+    const { lock, topic, group } = plan;
+    const access = rules.decide(call, lock.queueId);
+    if (access.waitsFor !== null) return false;
     const scanBudget = { left: SCAN_BUDGET };
-    const totals = { scanBudget, messages: 0, sizeBytes: 0, behind: null, openEnd: end };
+    const totals = { scanBudget, messages: 0, sizeBytes: 0, behind: null, access };
     const request = this.#request({ call, topic, group, cachedRecordLookup }, lock, totals);
-    const row = this.#options.tables.delivery(call.group, call.topic, lock.queueId);
-    plan.selection = select(request, row?.state ?? null, lock.scanFrom);
+    const row = tables.delivery(call.group, call.topic, lock.queueId);
+    plan.access = access;
+    plan.selection = select(request, row?.state ?? null, scanStart(lock, access));
     if (!plan.selection.hasWork) this.#scanned(call, lock, plan.selection.endOffset);
+    return true;
   }
 
   /** Records that no message below `endOffset` matches the filter. */
@@ -260,17 +262,6 @@ export class Planner {
     return dueMs > clock.wallMs() ? dueMs : null;
   }
 
-  #openEnd(scope: ScanScope, own: GroupQueues, { lite, queueId }: QueueLock): number {
-    const { call, topic, group } = scope;
-    const stop = call.view?.stopOffset(queueId) ?? Infinity;
-    const { consumeQueues, placement } = this.#options;
-    if (lite) return Math.min(stop, placement.openEnd(topic, call.group, queueId));
-    if (!group.config.fifo) return stop;
-    const { filter } = call;
-    const request = { topic, group, consumeQueues, placement, filter, locks: own.queues };
-    return Math.min(stop, openEnd(request, queueId));
-  }
-
   /** The time for which scans still skip the queue because of an unavailable archive file. */
   #backoffMs(call: ReceiveCall, { backoff }: QueueLock): number {
     if (backoff === null) return 0;
@@ -289,11 +280,12 @@ export class Planner {
     if (epoch !== lock.epoch) lock.scanFrom = 0;
     lock.epoch = epoch;
     const state = row?.state ?? null;
-    const shareable = !fifo && state?.kind !== 'ordered' && !lock.lite && call.view === null;
+    const { access } = totals;
+    const shareable = !fifo && state?.kind !== 'ordered' && !lock.lite && access.view === null;
     const request = this.#request(scope, lock, totals);
     try {
-      const selection = select(request, state, lock.scanFrom);
-      return { lock, topic, group, epoch, shareable, openEnd: totals.openEnd, selection };
+      const selection = select(request, state, scanStart(lock, access));
+      return { lock, topic, group, epoch, shareable, access, selection };
     } catch (error) {
       backOff(lock, error, this.#options.clock);
       totals.scanBudget.left -= UNAVAILABLE_COST;
@@ -301,11 +293,10 @@ export class Planner {
     }
   }
 
-  #request(scope: ScanScope, lock: QueueLock, totals: ScanTotals): SelectRequest {
+  #request(scope: Omit<ScanScope, 'inTopic'>, lock: QueueLock, totals: ScanTotals): SelectRequest {
     const { call, topic, group } = scope;
     const { tables, consumeQueues, clock, settings, placement } = this.#options;
-    const { filter } = call;
-    const { attemptId } = call.request;
+    const { attemptId, filter } = call.request;
     const { committedOffset } = group.deliveries.progress(call.topic, lock.queueId);
     return {
       consumeQueues,
@@ -313,9 +304,9 @@ export class Planner {
       queueId: lock.queueId,
       group: group.config,
       behind: totals.behind,
-      filter: filterFor(topic.config.type, filter),
+      filter: filterFor(topic.config.type, filterOf(totals.access, filter)),
       cachedRecordLookup: scope.cachedRecordLookup,
-      openEnd: totals.openEnd,
+      openEnd: totals.access.endOffset,
       skipRecordMin:
         isBeingRemoved(topic, lock) || placement.isAwaited(topic, lock.queueId, committedOffset)
           ? 1
@@ -390,6 +381,10 @@ export class Planner {
     }
     return ready;
   }
+}
+
+function scanStart({ scanFrom }: QueueLock, { fromOffset }: Access): number {
+  return Math.max(scanFrom, fromOffset);
 }
 
 /** Moves `queues`, up to and including `last`, to the end, so that the next scan starts with others. */

@@ -1,12 +1,9 @@
-import { Listeners, sleep, type GroupMs } from '@raftmq/base';
-import { storedQueueOffset } from '@raftmq/protocol';
-import { type GroupQueue, type PullRequest, type PullResult } from '../../messaging.js';
+import { Listeners } from '@raftmq/base';
+import { type GroupQueue, type PullRequest, type ReceiveRequest } from '../../messaging.js';
 import { type Delivery } from '../../state/deliveries/rows.js';
 import { type ConsumerTable } from '../consumers/consumer-table.js';
 import { type PollRegistry } from './poll-registry.js';
-import { type Puller } from './puller.js';
-import { type ReceiveCall } from './waiting-calls.js';
-import { RECHECK_MS, RETURN_MS } from '../consumers/timings.js';
+import { RETURN_MS } from '../consumers/timings.js';
 import { type LeaderContext } from '../common/context.js';
 
 export interface QueueDivisionOptions extends LeaderContext {
@@ -94,21 +91,31 @@ export class QueueDivision {
     ).length;
   }
 
-  /**
-   * Registers a receive call, and reports which queues remoting consumers hold.
-   * @returns a function from queue id to the remaining hold time in milliseconds (0 or less if the
-   *   queue is free); null if the group has no remoting consumers
-   */
-  heldFor(call: ReceiveCall): ((queueId: number) => number) | null {
-    const division = this.#of(call.group, call.topic);
-    if (division === undefined) return null;
+  /** Records that the group consumes a topic by lease. `deadlineMs` ends the long polling. */
+  noteReceive({ request, deadlineMs }: { request: ReceiveRequest; deadlineMs: number }): void {
+    const division = this.#of(request.group, request.topic);
+    if (division === undefined) return;
     const { clock, settings } = this.#options;
     const nowMs = clock.monotonicMs();
-    const untilMs = Math.max(nowMs, call.deadlineMs) + RECEIVER_HOLDS * settings.pulledQueueHoldMs;
+    const untilMs = Math.max(nowMs, deadlineMs) + RECEIVER_HOLDS * settings.pulledQueueHoldMs;
     division.mixedUntilMs = Math.max(division.mixedUntilMs, untilMs + RETURN_MS);
-    if (call.request.isRemoting !== true) this.#noteReceiver(call, nowMs, untilMs);
-    const { group, topic } = call;
-    return (queueId) => this.#heldUntilMs(division, { group, topic, queueId }) - nowMs;
+    if (request.isRemoting !== true) this.#noteReceiver(request, nowMs, untilMs);
+  }
+
+  /** Renews the hold of a pull. @returns the time for which it may long poll */
+  notePull(request: PullRequest): number {
+    const { pollingMs } = request;
+    this.used(request);
+    if (!this.sharesWithLeases(request)) return pollingMs;
+    return Math.min(pollingMs, this.#options.settings.pulledQueueHoldMs / PULLS_PER_HOLD);
+  }
+
+  /** The time for which remoting consumers still hold a queue; 0 or less if it is free. */
+  heldMs(group: string, topic: string, queueId: number): number {
+    const division = this.#of(group, topic);
+    if (division === undefined) return 0;
+    const untilMs = this.#heldUntilMs(division, { group, topic, queueId });
+    return untilMs - this.#options.clock.monotonicMs();
   }
 
   /** Renews the hold on a queue that a remoting consumer has just used. */
@@ -133,32 +140,23 @@ export class QueueDivision {
     return nowMs < division.mixedUntilMs;
   }
 
-  /** Like `Puller.pull`, but in a topic with both kinds of consumers it omits messages that were consumed by lease. */
-  pull(request: PullRequest, puller: Puller): Promise<PullResult> {
-    const division = this.#of(request.group, request.topic);
-    const hold = division === undefined ? null : this.#hold(division, request);
-    return hold !== null && this.isMixed(request)
-      ? this.#pullMixed(request, hold, puller)
-      : puller.pull(request);
+  /** Whether a pull has a hold on a queue that the group also consumes by lease. */
+  sharesWithLeases(request: PullRequest): boolean {
+    return this.#holdOf(request) !== undefined && this.isMixed(request);
   }
 
-  async #pullMixed(request: PullRequest, hold: Hold, puller: Puller): Promise<PullResult> {
+  /** Whether a queue was acquired recently, and a consumer may still be processing a lease of it. */
+  awaitsLeases(queue: GroupQueue): boolean {
     const { tables, clock, settings } = this.#options;
-    const { group, topic, queueId } = request;
-    const holdMs = settings.pulledQueueHoldMs;
-    const pollingMs = Math.min(request.pollingMs, holdMs / PULLS_PER_HOLD);
-    const stateNow = (): Delivery | undefined => tables.delivery(group, topic, queueId)?.state;
-    const before = stateNow();
-    if (clock.monotonicMs() < hold.sinceMs + holdMs && isAnyOut(before, clock.wallMs())) {
-      await sleep(clock, Math.min(pollingMs, RECHECK_MS));
-      return { records: [], nextOffset: request.offset, misplaced: null };
-    }
-    const offset = firstUnconsumed(before, request.offset);
-    const result = await puller.pull({ ...request, offset, pollingMs, followerRead: undefined });
-    const state = stateNow();
-    const isLeft = (record: Buffer): boolean =>
-      state?.isConsumed(storedQueueOffset(record)) !== true;
-    return { ...result, records: result.records.filter(isLeft) };
+    const sinceMs = this.#holdOf(queue)?.sinceMs ?? -Infinity;
+    if (clock.monotonicMs() >= sinceMs + settings.pulledQueueHoldMs) return false;
+    const state = tables.delivery(queue.group, queue.topic, queue.queueId)?.state;
+    for (const { count } of state?.holdings(clock.wallMs()) ?? []) if (count > 0) return true;
+    return false;
+  }
+
+  #holdOf({ group, topic, queueId }: GroupQueue): Hold | undefined {
+    return this.#of(group, topic)?.holds[queueId];
   }
 
   #heldUntilMs({ holds }: TopicDivision, queue: GroupQueue): number {
@@ -166,22 +164,20 @@ export class QueueDivision {
     return Math.max(holds[queue.queueId]?.untilMs ?? -Infinity, lock?.heldUntilMs ?? -Infinity);
   }
 
-  /** @returns null when there is no such queue */
-  #hold(division: TopicDivision, queue: GroupQueue): Hold | null {
+  #hold(division: TopicDivision, queue: GroupQueue): void {
     const { tables, clock, settings } = this.#options;
     const { topic, queueId } = queue;
     const nowMs = clock.monotonicMs();
     let hold = division.holds[queueId];
     if (hold === undefined) {
-      if (!(queueId >= 0 && queueId < tables.topics.get(topic)!.readQueues)) return null;
+      if (!(queueId >= 0 && queueId < tables.topics.get(topic)!.readQueues)) return;
       hold = division.holds[queueId] = { sinceMs: nowMs, untilMs: nowMs };
     } else if (this.#heldUntilMs(division, queue) <= nowMs) hold.sinceMs = nowMs;
     hold.untilMs = nowMs + settings.pulledQueueHoldMs;
-    return hold;
   }
 
-  #noteReceiver({ group, topic, request }: ReceiveCall, nowMs: number, untilMs: number): void {
-    const member = this.#options.consumerTable.member(request.clientId, group);
+  #noteReceiver({ group, topic, clientId }: ReceiveRequest, nowMs: number, untilMs: number): void {
+    const member = this.#options.consumerTable.member(clientId, group);
     if (member === undefined) return;
     member.receivesUntilMs ??= new Map();
     const knownUntilMs = member.receivesUntilMs.get(topic) ?? 0;
@@ -206,16 +202,8 @@ export class QueueDivision {
   }
 }
 
-/**
- * Whether a consumer may still be processing a message of the queue.
- */
-function isAnyOut(state: Delivery | undefined, nowMs: GroupMs): boolean {
-  for (const { count } of state?.holdings(nowMs) ?? []) if (count > 0) return true;
-  return false;
-}
-
-function firstUnconsumed(state: Delivery | undefined, fromOffset: number): number {
-  if (state === undefined) return fromOffset;
+/** Skips a limited number of the messages that were consumed under a lease. */
+export function firstUnconsumed(state: Delivery, fromOffset: number): number {
   let offset = Math.max(fromOffset, state.committedOffset);
   for (let left = SKIP_MAX; left > 0 && state.isConsumed(offset); left--) offset++;
   return offset;

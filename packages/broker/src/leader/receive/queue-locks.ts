@@ -1,5 +1,6 @@
 import { type MqError, type SchedulingClock } from '@raftmq/base';
 import { type GroupRow, type TopicRow } from '../../state/tables/tables.js';
+import { type Access } from './read-rules.js';
 import { type Selection, type TakenBefore } from './selection.js';
 import { creditAfterAck } from './suspects.js';
 import { type ReceiveCall } from './waiting-calls.js';
@@ -57,8 +58,7 @@ export interface QueuePlan {
   readonly epoch: number;
   /** Whether later calls may join this delivery. False for FIFO queues and lite topics. */
   readonly shareable: boolean;
-  /** New messages at or after this offset may not be delivered yet; see `openEnd`. */
-  readonly openEnd: number;
+  access: Access;
   selection: Selection;
 }
 

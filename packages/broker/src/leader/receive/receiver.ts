@@ -16,23 +16,18 @@
 import { assert, isMqError, MqError, schedulerOf, type GroupMs } from '@raftmq/base';
 import { ReadFailure } from '@raftmq/broker-store';
 import { storedQueueOffset } from '@raftmq/protocol';
-import { type QueueReader } from '../../state/lite/delivery-queues.js';
 import { type DeliveredMessage, type ReceiveRequest } from '../../messaging.js';
 import { responseMs } from '../common/delivery-cost.js';
 import { type ReceiptSecret } from '../common/receipt-secret.js';
 import { type DeadLetters } from '../dead-letters/dead-letters.js';
-import { type Placement } from '../placement/placement.js';
-import { type LaneShares } from './lane-share.js';
 import { type MemberView } from '../subscriptions/member-view.js';
 import { type Overlaps } from '../subscriptions/overlaps.js';
-import { groupGone, isPaused } from '../metadata/group-behavior.js';
-import { isHeld } from '../metadata/migration-records.js';
-import { RECHECK_MS } from '../consumers/timings.js';
+import { groupGone } from '../metadata/group-behavior.js';
 import { type ReceiveDeduplicator } from './receive-deduplicator.js';
 import { Leases, type LoadedCall, type LoadedPlan } from './leases.js';
 import { FilterSkipTracker } from './filter-skip-tracker.js';
 import { readsLiteTopics } from './lite-readers.js';
-import { Planner } from './planner.js';
+import { Planner, type PlannerOptions } from './planner.js';
 import { type PollRegistry } from './poll-registry.js';
 import {
   backOff,
@@ -41,24 +36,19 @@ import {
   type QueueLock,
   type QueuePlan,
 } from './queue-locks.js';
-import { type QueueDivision } from './queue-division.js';
+import { filterOf } from './read-rules.js';
 import { type LeaseRenewer } from './lease-renewer.js';
 import { SelectedRecords, type RecordLog } from './selected-records.js';
 import { type CachedRecordLookup } from './selection.js';
 import { ReceiveCall, type ReceiveServer } from './waiting-calls.js';
-import { type LeaderContext } from '../common/context.js';
 
-export interface ReceiverOptions extends LeaderContext {
-  readonly consumeQueues: QueueReader;
+export interface ReceiverOptions extends Omit<PlannerOptions, 'skipped'> {
   readonly log: RecordLog;
   readonly deadLetters: DeadLetters;
   readonly secret: ReceiptSecret;
   readonly attempts: ReceiveDeduplicator;
   readonly renewals: LeaseRenewer;
-  readonly placement: Placement;
-  readonly division: QueueDivision;
-  readonly overlaps: Overlaps;
-  readonly lanes: LaneShares;
+  readonly overlaps: Pick<Overlaps, 'recorded'>;
   readonly polls: PollRegistry;
 }
 
@@ -165,7 +155,7 @@ export class Receiver implements ReceiveServer {
       call.handleEvent();
       return null;
     }
-    const { tables } = this.#options;
+    const { tables, rules, clock } = this.#options;
     const topic = tables.topics.get(call.topic);
     const group = tables.groups.get(call.group);
     if (topic === undefined || group === undefined) {
@@ -176,27 +166,17 @@ export class Receiver implements ReceiveServer {
     call.sawLimit = false;
     call.unavailable = null;
     call.isUnfinished = false;
-    // An update of the consumer group, such as resuming it, wakes its polls.
-    if (isPaused(group.config)) return Infinity;
-    if (isHeld(tables.metadata, call.group, call.topic) || !this.#prepareScan(call))
-      return this.#options.clock.wallMs() + RECHECK_MS;
+    const inTopic = rules.inTopic(call);
+    if (inTopic.waitsFor !== null) return call.heldBack(inTopic, clock);
     const queues = this.locks.of(call.group, call.topic, topic.readQueues);
+    call.scans = queues.queues;
     const plans = this.#planner.plan(
-      { call, topic, group, cachedRecordLookup: this.#cached },
+      { call, topic, group, cachedRecordLookup: this.#cached, inTopic },
       queues,
     );
     if (typeof plans === 'number') return plans;
     this.#take(call, plans);
     return null;
-  }
-
-  /** Finds what the call may take. @returns false if a lane makes it wait */
-  #prepareScan(call: ReceiveCall): boolean {
-    const { lanes } = this.#options;
-    if (lanes.mustWait(call.group, call.topic, call.request.filter)) return false;
-    call.share = lanes.shareOf(call.group, call.topic);
-    call.view = this.#options.overlaps.ofReceive(call.request);
-    return true;
   }
 
   /**
@@ -336,17 +316,17 @@ export class Receiver implements ReceiveServer {
           // Only now is it known that these exhausted messages match the filter.
           await this.#moveExhausted(call, [plan], skip);
         }
-        const { lock, selection } = plan;
+        const { lock, selection, access } = plan;
         if (selection.exhausted.length > 0 || !selection.hasWork) continue;
         const wanted = {
           topic: call.topic,
           lite: lock.lite ? tables.lite.byId(call.topic, lock.queueId)?.name : null,
-          filter: call.filter,
+          filter: filterOf(access, call.request.filter),
           nowMs: Math.max(clock.wallMs(), tables.appliedAtMs),
         };
         const { records: found, dropped } = await records.load(selection, wanted);
         const all = { lock, selection, epoch: plan.epoch, records: found, dropped };
-        const own = call.view === null ? all : await ownPart(call.view, all);
+        const own = access.view === null ? all : await ownPart(access.view, all);
         if (own !== null) loaded.push(own);
         lock.backoff = null;
       } catch (error) {
@@ -354,7 +334,7 @@ export class Receiver implements ReceiveServer {
       }
     }
     // The call may stop in thousands of lite topics in a row, so let other calls run in between.
-    if (call.view !== null && loaded.length === 0 && plans[0]!.lock.lite)
+    if (loaded.length === 0 && plans[0]!.lock.lite && plans[0]!.access.view !== null)
       await schedulerOf(clock).wait('deliveries');
     return { call, plans: loaded };
   }
@@ -367,8 +347,7 @@ export class Receiver implements ReceiveServer {
       const { unread, hasWork } = plan.selection;
       if (unread.length === 0 || hasWork || call.settled) return;
       await records.read(unread);
-      if (!this.#prepareScan(call)) return;
-      this.#planner.planAgain(call, plan, records.lookUpCached);
+      if (!this.#planner.planAgain(call, plan, records.lookUpCached)) return;
     }
   }
 

@@ -12,13 +12,19 @@ import { type ReadableQueues } from '../../state/trimmed-queues.js';
 import { groupGone } from '../metadata/group-behavior.js';
 import { type SlaveOffset } from '../offsets/client-managed-offsets.js';
 import { type GroupOffsets } from '../offsets/group-offsets.js';
+import { type Puller } from './puller.js';
 import { type LeaderContext } from '../common/context.js';
 
 export interface ReplicaReadsOptions extends LeaderContext {
   readonly consumeQueues: Pick<ReadableQueues, 'maxOffset'>;
   readonly groupOffsets: GroupOffsets;
   /** Serves in any role, and allows unknown groups. */
-  readonly puller: { pull(request: PullRequest): Promise<PullResult> };
+  readonly puller: Puller;
+}
+
+interface ReplicaRead extends PullResult {
+  /** The epoch of the topic that was read. */
+  readonly topicEpoch: number;
 }
 
 const OFFSETS_MAX = 100_000;
@@ -45,17 +51,25 @@ export class ReplicaReads {
 
   /**
    * Reads without long polling.
-   * @returns also the epoch of the topic that was read
    * @throws MqError TOPIC_NOT_FOUND, FORBIDDEN, CONSUMER_GROUP_NOT_FOUND
    */
-  async pull(request: PullRequest): Promise<PullResult & { readonly topicEpoch: number }> {
+  async pull(request: PullRequest): Promise<ReplicaRead> {
     const { tables, groupOffsets, puller } = this.#options;
     const { config, epoch } = groupOffsets.queueRow(request.topic, request.queueId);
     if ((config.permission & READABLE) === 0) throw notAllowed(request.topic, 'readable');
     this.#checkGroup(request.group);
     const order = tables.groups.get(request.group)?.config.fifo ? { isOrdered: true as const } : {};
-    const result = await puller.pull({ ...request, ...order, pollingMs: 0 });
+    const result = await puller.pull({ ...request, ...order }, 0);
     return { ...result, topicEpoch: epoch };
+  }
+
+  /**
+   * Like {@link pull}, for a pull that the leader then checks.
+   * @returns null if a rule restricts it here. The leader, whose state is newer, may decide otherwise.
+   */
+  async readForLeader(given: PullRequest): Promise<ReplicaRead | null> {
+    const request = { ...given, member: undefined };
+    return this.pull(request);
   }
 
   /** @throws MqError as {@link pull} */

@@ -405,7 +405,7 @@ export function scanQueue(request: ScanRequest): {
   const candidates: Candidate[] = [];
   const budget = new Budget({ bytesMax: request.bytesMax, firstAlways: true });
   const scanBudget = { left: SCAN_BUDGET };
-  const chunk = filter === ALL_MESSAGES ? countMax : SCAN_CHUNK;
+  const chunk = filter.tagHashes === null ? countMax : SCAN_CHUNK;
   let endOffset = request.fromOffset;
   while (scanBudget.left > 0) {
     const slice = consumeQueues.read(topic, queueId, endOffset, chunk);

@@ -1,9 +1,8 @@
-import { LayoutKeeper, MqError, type CancelSignal, type GroupMs } from '@raftmq/base';
-import { type MessageFilter } from '@raftmq/protocol';
+import { LayoutKeeper, MqError, type CancelSignal, type Clock, type GroupMs } from '@raftmq/base';
 import { type Poll, type PollPlace, type PollRegistry } from './poll-registry.js';
 import { type DeliveredMessage, type ReceiveRequest } from '../../messaging.js';
-import { withinShare, type LaneShare } from './lane-share.js';
-import { type MemberView } from '../subscriptions/member-view.js';
+import { type ScanPosition } from './older-queues.js';
+import { type Access, type ReceivingReader } from './read-rules.js';
 
 /**
  * How long a call without long polling keeps scanning if its scans make progress but find no
@@ -76,6 +75,13 @@ export abstract class WaitingCall<T> implements Poll {
     if (this.#settle()) this.#caller.reject(error);
   }
 
+  /** Ends an attempt of a call that may not read. @returns see `Poll.attempt` */
+  heldBack({ refusal, recheckMs }: Access, clock: Clock<GroupMs>): GroupMs | null {
+    if (refusal === null) return clock.wallMs() + recheckMs;
+    this.failed(refusal);
+    return null;
+  }
+
   /** Removes the call from the poll registry. */
   protected leave(): void {
     this.#polls.remove(this);
@@ -106,11 +112,16 @@ export interface ReceiveServer {
 }
 
 const layout = new LayoutKeeper();
+const NO_SCANS: readonly ScanPosition[] = [];
 
 /**
  * One receive call. If a delivery commits after the call has settled, its messages are returned.
  */
-export class ReceiveCall extends WaitingCall<readonly DeliveredMessage[]> {
+export class ReceiveCall
+  extends WaitingCall<readonly DeliveredMessage[]>
+  implements ReceivingReader
+{
+  readonly kind = 'receive';
   readonly request: ReceiveRequest;
   /** The estimated time at which the client created the call, on the monotonic clock. */
   readonly createdAtMs: number;
@@ -133,10 +144,7 @@ export class ReceiveCall extends WaitingCall<readonly DeliveredMessage[]> {
   unavailable: MqError | null = null;
   /** The last attempt used up its budget before it had scanned everything. */
   isUnfinished = false;
-  /** Set if, at the last attempt, other members selected messages that this call does not. */
-  view: MemberView | null = null;
-  /** Set if, at the last attempt, the group was or had a lane. */
-  share: LaneShare | null = null;
+  scans = NO_SCANS;
   /** The number of in-flight proposals that grant or return this call's leases. */
   inFlight = 0;
   readonly #server: ReceiveServer;
@@ -164,11 +172,6 @@ export class ReceiveCall extends WaitingCall<readonly DeliveredMessage[]> {
     this.filterKey = `${request.queueId ?? ''}/${request.filter.key}`;
     this.workUntilMs = sinceMs + Math.max(request.pollingMs, WORK_MS_MIN);
     this.#server = server;
-  }
-
-  /** The filter to scan with. */
-  get filter(): MessageFilter {
-    return withinShare((this.view ?? this.request).filter, this.share);
   }
 
   attempt(): GroupMs | null {

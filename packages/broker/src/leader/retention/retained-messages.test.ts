@@ -45,10 +45,7 @@ test('retention and decommissioning wait for a subscriber that has no offset yet
   expect(atOnce(countRemainingData(store, []))).toMatchObject([{ group: 'late', count: 1 }]);
   const { signal } = new AbortController();
   const queue = { group: 'late', topic: 'T', queueId: 0, offset: 0, batchSize: 1, pollingMs: 0 };
-  await fixture.service.clientManagedOffsets.pullAs(
-    { ...queue, filter: ALL_MESSAGES, signal },
-    'c',
-  );
+  await fixture.service.pulls.pullAs({ ...queue, filter: ALL_MESSAGES, signal }, 'c');
   expect([holders(), atOnce(countRemainingData(store, []))]).toEqual([[], []]);
 });
 
@@ -64,13 +61,13 @@ test('a copy by a mirror is awaited, but does not make a message consumed', asyn
 test.each(['broadcasting-push', 'clustering-push'] as const)(
   'a running %s consumer without offsets holds what it has not pulled',
   async (kind) => {
-    const { metadata, clientManagedOffsets } = fixture.service;
+    const { metadata, pulls } = fixture.service;
     await metadata.putTopic({ name: 'T', type: 'NORMAL', queues: 1, permission: 6 });
     await fixture.send('a', 'b');
     await consume('g', 'T', 2);
     const { signal } = new AbortController();
     const queue = { group: 'slow', topic: 'T', queueId: 0 };
-    await clientManagedOffsets.pull(
+    await pulls.pull(
       { ...queue, offset: 0, batchSize: 1, pollingMs: 0, filter: ALL_MESSAGES, signal },
       { clientId: 'c', connectionId: '1', kind },
       null,

@@ -10,7 +10,7 @@
  * replicates them, and member-view.ts applies them to messages. A group whose members agree is
  * recorded too, because the next leader or another broker group may meet a different member first.
  *
- * Callers: the planner of receive calls and the puller, before every scan.
+ * Callers: receive/read-rules.ts, before every scan.
  */
 
 import {

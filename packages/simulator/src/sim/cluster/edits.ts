@@ -690,9 +690,9 @@ export const sourceMutations = {
     ['broker/src/state/commands/lanes.ts', 'lanes.put(lane.toRemnant());', ';'],
   ),
   'undone-close-repeats': inLanes('after an undone close, a canary pulls what its group has got', [
-    'broker/src/leader/receive/puller.ts',
-    '.isPush !== true && !this.#isLane(',
-    '.isPush !== true || this.#isLane(',
+    'broker/src/leader/receive/read-rules.ts',
+    'isSeekRefused && tables.lanes.get(group) ===',
+    'isSeekRefused || tables.lanes.get(group) !==',
   ]),
   'lane-follows-filter': inLanes('a canary need only cover the current filter of its group', [
     lanes('lane-subscriptions'),

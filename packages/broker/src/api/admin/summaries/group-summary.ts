@@ -13,7 +13,6 @@ import {
 import { addressOfConnection, type adminProto, type ProtoComplete } from '@raftmq/rpc';
 import { type Reply } from '../wire/response.js';
 import {
-  filtersOf,
   isUnsubscribed,
   type GroupProgress,
   groupProgress,
@@ -410,7 +409,7 @@ export class GroupSummaries {
     worst: Blocker | undefined,
     pass: Pass,
   ): Promise<adminProto.SubscriptionSummary> {
-    const { progress: source, traffic, clock } = this.#source;
+    const { progress: source, messaging, traffic, clock } = this.#source;
     const { name } = group.config;
     const filters = this.#filters(name, topic);
     const lagging = queues.map(({ progress }) => progress).filter(({ lag }) => lag > 0);
@@ -427,10 +426,10 @@ export class GroupSummaries {
       outRate: rateOf(traffic.reader(topic, name)?.received, RECENT, nowMs),
       unreadable:
         ((source.tables.topics.get(topic)?.config.permission ?? READABLE) & READABLE) === 0,
-      filter: source.subscriptions.filtersOf(name, topic)[0]?.slice(0, FILTER_LENGTH_MAX) ?? '',
+      filter: messaging.subscriptions.filtersOf(name, topic)[0]?.slice(0, FILTER_LENGTH_MAX) ?? '',
       // A lane may rightly select none of the newest messages.
       unmatched:
-        source.lanes.shareOf(name, topic) === null
+        messaging.lanes.shareOf(name, topic) === null
           ? await this.#unmatched(topic, queues, filters, pass)
           : 0,
       blocker: worst?.message ?? null,
@@ -547,7 +546,7 @@ export class GroupSummaries {
   }
 
   #filters(group: string, topic: string): readonly MessageFilter[] {
-    return filtersOf(this.#source.progress, group, topic);
+    return this.#source.progress.rules.filtersOf(group, topic);
   }
 
   /** -1 if the time is unknown. */
