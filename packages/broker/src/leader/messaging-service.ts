@@ -263,13 +263,13 @@ export class MessagingService implements StateListener {
     this.skips = copying.skips;
     this.earlyRetries = copying.earlyRetries;
     this.lanes = copying.lanes;
+    this.readRules = copying.rules;
 
     this.lite = consuming.lite;
     this.consumers = consuming.consumers;
     this.clientManagedOffsets = consuming.clientManagedOffsets;
     this.replicaReads = consuming.replicaReads;
     this.pulls = consuming.pulls;
-    this.readRules = consuming.rules;
     this.receipts = consuming.receipts;
     this.#receiver = consuming.receiver;
 
@@ -554,11 +554,20 @@ function openCopying(
   const deadLetterResend = new DeadLetterResend({ ...copying, log: shared.log });
   const skips = new Skips({
     ...copying,
+    filtersOf: (group, topic) => rules.filtersOf(group, topic),
     isPulled: ({ group, topic }) => shared.consumerTable.isOrderly(group, topic),
   });
   const earlyRetries = new EarlyRetries({ ...copying, timers });
   const lanes = new Lanes({ ...copying, overlaps, retries: earlyRetries });
-  return { copies, overlaps, deadLetterResend, skips, earlyRetries, lanes };
+  const rules: ReadRules = new ReadRules({
+    ...shared,
+    division,
+    overlaps,
+    subscriptions,
+    lanes,
+    skips,
+  });
+  return { copies, overlaps, deadLetterResend, skips, earlyRetries, lanes, rules };
 }
 
 /** Creates the services that deliver messages and handle acknowledgments. */
@@ -566,7 +575,7 @@ function openConsuming(
   { options, shared, polls, secret, timeLimitedLog, confirmLeading }: Core,
   { division, subscriptions, cursors, groupOffsets }: Groups,
   { names }: Metadata,
-  { copies, overlaps, lanes, skips }: Copying,
+  { copies, overlaps, rules }: Copying,
 ) {
   const { tables, clock, consumeQueues, log } = shared;
   const delivering = {
@@ -577,7 +586,6 @@ function openConsuming(
   const deadLetters = new DeadLetters({ ...delivering, copies });
   const renewals = new LeaseRenewer(shared);
   const attempts = new ReceiveDeduplicator(shared);
-  const rules = new ReadRules({ ...shared, division, overlaps, subscriptions, lanes, skips });
   const receiver = new Receiver({
     ...delivering,
     division,
@@ -620,6 +628,7 @@ function openConsuming(
   const replicaReads = new ReplicaReads({
     ...shared,
     groupOffsets,
+    rules,
     puller: new Puller({
       ...pulling,
       // The leader counts the messages.
@@ -637,7 +646,6 @@ function openConsuming(
     receiver,
     lite,
     consumers,
-    rules,
     clientManagedOffsets,
     pulls: new PullCalls({ offsets: clientManagedOffsets, consumers }),
     replicaReads,

@@ -105,6 +105,7 @@ export class QueueDivision {
   /** Renews the hold of a pull. @returns the time for which it may long poll */
   notePull(request: PullRequest): number {
     const { pollingMs } = request;
+    if (request.isBroadcasting === true) return pollingMs;
     this.used(request);
     if (!this.sharesWithLeases(request)) return pollingMs;
     return Math.min(pollingMs, this.#options.settings.pulledQueueHoldMs / PULLS_PER_HOLD);

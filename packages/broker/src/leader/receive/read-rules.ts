@@ -197,7 +197,8 @@ const RULES: Record<ReadRule, Rule> = {
         return heldMs > 0 ? waiting(access, 'division', heldMs) : access;
       }
       // For an observer, one side or the other reads each queue.
-      if (reader.kind === 'observer' || !division.sharesWithLeases(reader.request)) return access;
+      if (reader.kind === 'observer' || isBroadcasting(reader)) return access;
+      if (!division.sharesWithLeases(reader.request)) return access;
       if (division.awaitsLeases(reader.request)) return waiting(access, 'division');
       const leases = tables.delivery(group, topic, queueId)?.state;
       if (leases === undefined) return access;
@@ -361,7 +362,7 @@ function nextOffsetOf(reader: Reader, { fromOffset }: Access): number {
   return reader.kind === 'receive' ? fromOffset : Math.max(reader.nextOffset, fromOffset);
 }
 
-/** A broadcasting consumer has its own offsets, so no lane takes anything from it. */
+/** A broadcasting consumer has its own offsets, so no lane or lease takes anything from it. */
 function isBroadcasting(reader: Reader): boolean {
   return reader.kind === 'pull' && reader.request.isBroadcasting === true;
 }
@@ -372,7 +373,7 @@ function canSeek(reader: Reader): boolean {
 }
 
 function isOrdered(reader: Reader, { tables, consumerTable }: ReadRulesOptions): boolean {
-  if (reader.kind === 'pull') return reader.request.isOrdered === true;
+  if (reader.kind === 'pull') return reader.request.isOrdered === true && !isBroadcasting(reader);
   const { group, topic } = reader.request;
   if (tables.groups.get(group)?.config.fifo === true) return true;
   return reader.kind === 'observer' && consumerTable.isOrderly(group, topic);

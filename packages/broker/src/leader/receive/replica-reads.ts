@@ -13,11 +13,13 @@ import { groupGone } from '../metadata/group-behavior.js';
 import { type SlaveOffset } from '../offsets/client-managed-offsets.js';
 import { type GroupOffsets } from '../offsets/group-offsets.js';
 import { type Puller } from './puller.js';
+import { UNRESTRICTED, type ReadRules } from './read-rules.js';
 import { type LeaderContext } from '../common/context.js';
 
 export interface ReplicaReadsOptions extends LeaderContext {
   readonly consumeQueues: Pick<ReadableQueues, 'maxOffset'>;
   readonly groupOffsets: GroupOffsets;
+  readonly rules: ReadRules;
   /** Serves in any role, and allows unknown groups. */
   readonly puller: Puller;
 }
@@ -69,7 +71,9 @@ export class ReplicaReads {
    */
   async readForLeader(given: PullRequest): Promise<ReplicaRead | null> {
     const request = { ...given, member: undefined };
-    return this.pull(request);
+    const reader = { kind: 'pull', request, nextOffset: request.offset } as const;
+    const access = this.#options.rules.decide(reader, request.queueId);
+    return access === UNRESTRICTED ? this.pull(request) : null;
   }
 
   /** @throws MqError as {@link pull} */

@@ -3,7 +3,6 @@ import {
   ALL_MESSAGES,
   deadLetterReason,
   deadLetterTopic,
-  filterOfKey,
   passesFilter,
   shownMessageId,
   storedExpiryMs,
@@ -21,7 +20,6 @@ import { type GroupOffsets } from '../offsets/group-offsets.js';
 import { readRecords, type RecordLog } from '../receive/selected-records.js';
 import { scanQueue } from '../receive/selection.js';
 import { anyOf } from '../subscriptions/member-view.js';
-import { type SubscriptionWatch } from '../subscriptions/subscription-watch.js';
 import { proposedCopy, type FailedCopies } from '../dead-letters/failed-copies.js';
 
 export interface SkipsOptions extends LeaderContext {
@@ -29,7 +27,8 @@ export interface SkipsOptions extends LeaderContext {
   readonly log: RecordLog;
   readonly copies: FailedCopies;
   readonly groupOffsets: Pick<GroupOffsets, 'committed' | 'reset' | 'queueRow'>;
-  readonly watch: Pick<SubscriptionWatch, 'filtersOf'>;
+  /** See `ReadRules.filtersOf`. */
+  readonly filtersOf: (group: string, topic: string) => readonly MessageFilter[];
   /** Whether an orderly remoting consumer pulls the queue. */
   readonly isPulled: (queue: GroupQueue) => boolean;
 }
@@ -173,7 +172,7 @@ export class Skips {
   }
 
   #filterOf({ group, topic }: GroupQueue): MessageFilter {
-    const filters = this.#options.watch.filtersOf(group, topic).map(filterOfKey);
+    const filters = this.#options.filtersOf(group, topic);
     return filters.length === 0 ? ALL_MESSAGES : anyOf(filters);
   }
 
