@@ -53,7 +53,7 @@ export const RELEASE: Readonly<Record<string, Row>> = {
   ],
   upgrade: [
     'untimed',
-    7,
+    3.5,
     'proto',
     ...broker('state/commands'),
     'packages/broker-store',
