@@ -7,7 +7,7 @@
  * test/integration/security/envelope.test.ts checks this.
  */
 
-import { errorText, MqError } from '@raftmq/base';
+import { MqError } from '@raftmq/base';
 import { loadMessage, type MessageCodec, type peerProto } from '@raftmq/rpc';
 
 export type Envelope = peerProto.Envelope;
@@ -41,10 +41,10 @@ export function decodeEnvelope(header: string | null): Envelope {
   if (header === null) return EMPTY_ENVELOPE;
   try {
     return (codec ??= loadMessage(MESSAGE)).decode(Buffer.from(header, 'base64url'));
-  } catch (error) {
+  } catch {
     throw new MqError(
       'BAD_REQUEST',
-      `the envelope of a forwarded call is malformed: ${errorText(error)}; only brokers may forward calls`,
+      'the envelope of a forwarded call is malformed; only brokers may forward calls',
     );
   }
 }
