@@ -115,8 +115,10 @@ async function remotingOutcome(node: ClusterNode, topic: string, more: Fields) {
       return atLeader(services, call);
     });
   }
-  await cluster.createTopic(topic);
   const client = cluster.remoting(node);
+  // Only a client that is older than the first message is moved back from the end of a queue.
+  await client.ok('HEART_BEAT', more, { clientID: 'member' });
+  await cluster.createTopic(topic);
   const fields = { ...pullFields(topic), ...more };
   const outcomeOf = (response: Frame) => ({
     code: response.code,
