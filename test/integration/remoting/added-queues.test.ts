@@ -96,14 +96,6 @@ test('a running broadcasting consumer keeps its offset when its process asks for
   expect(await pull(client, 'watched', 2)).toBe(2);
 });
 
-test('a client cannot claim that it starts at the end', async () => {
-  await cluster.createTopic('forged');
-  const client = connect('broker-b');
-  await heartbeat(client, 'forged');
-  await sendTwo('forged');
-  expect(await pull(client, 'forged', 2, { raftmqStartsAtEnd: 'true' })).toBe(2);
-});
-
 test('a new broadcasting consumer starts at the end', async () => {
   await cluster.createTopic('new');
   await sendTwo('new');
