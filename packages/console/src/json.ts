@@ -7,9 +7,11 @@ export type Json<T> = T extends Uint8Array | bigint | Date
     ? { readonly code: MqError['code']; readonly message: string }
     : T extends ReadonlyMap<string, infer V>
       ? Readonly<Record<string, Json<V>>>
-      : T extends object
-        ? { readonly [K in keyof T]: Json<T[K]> }
-        : T;
+      : T extends number // a WallMs also extends object
+        ? number
+        : T extends object
+          ? { readonly [K in keyof T]: Json<T[K]> }
+          : T;
 
 /**
  * Serializes a response. Bytes become Base64, a bigint becomes a decimal string so that no JSON

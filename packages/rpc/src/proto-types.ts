@@ -10,8 +10,12 @@ export type ProtoInput<T> = T extends Buffer
   : T extends readonly (infer Element)[]
     ? readonly ProtoInput<Element>[]
     : T extends object
-      ? { readonly [Field in keyof T]?: ProtoInput<T[Field]> | undefined }
+      ? { readonly [Field in keyof T]?: FieldInput<T[Field]> | undefined }
       : T;
+
+// A `WallMs` also extends `object`, but is not a message.
+type FieldInput<T> = T extends number ? T : ProtoInput<T>;
+type FieldComplete<T> = T extends number ? T : ProtoComplete<T>;
 
 /** The names of the methods of one kind. */
 export type MethodOf<S, Kind extends 'unary' | 'serverStream' = 'unary'> = {
@@ -28,7 +32,7 @@ export type ProtoComplete<T> = T extends Buffer
   : T extends readonly (infer Element)[]
     ? readonly ProtoComplete<Element>[]
     : T extends object
-      ? { readonly [Field in keyof T]: ProtoComplete<T[Field]> | undefined }
+      ? { readonly [Field in keyof T]: FieldComplete<T[Field]> | undefined }
       : T;
 
 /** The constraint for a generated service. */

@@ -4,7 +4,7 @@
 import { expect, test } from '@jest/globals';
 import { systemClock, type Clock, type GroupMs } from '@raftmq/base';
 import { type Entry } from '@raftmq/raft';
-import { type adminProto } from '@raftmq/rpc';
+import { type adminProto, type ProtoInput } from '@raftmq/rpc';
 import { type OffsetQuery } from '../../messaging.js';
 import { ServiceFixture } from '../../testing/service-fixture.js';
 
@@ -34,6 +34,10 @@ test('the compiler refuses a missing or a doubled conversion', async () => {
   expect(corrections.toGroupMs(laterMs)).toBe(groupMs + STEP_MS);
   // @ts-expect-error The service converts this time.
   void ({ kind: 'timestamp', timestampMs: groupMs } satisfies OffsetQuery);
+  // @ts-expect-error A response may leave out a time, but keeps its type.
+  void ({ storedMs: groupMs } satisfies ProtoInput<adminProto.DeadLetter>);
+  // @ts-expect-error A time is a number.
+  void ({ storedMs: 'now' } satisfies ProtoInput<adminProto.DeadLetter>);
   // @ts-expect-error The clock of a machine does not give group time.
   void (systemClock satisfies Clock<GroupMs>);
 });
