@@ -133,6 +133,16 @@ const CASES: Record<Exclude<GroupDiagnosisCode, Unreported>, Record<string, Cons
     'remoting-orderly takes long for its first message': holdsFirstMessage,
     'grpc-fifo fails a message once': failsOn(3),
   },
+  'held-back': {
+    async 'grpc-fifo reads a topic that gets more queues'(group) {
+      const { topics } = group.site.cluster.admin;
+      const topic = { name: group.name, type: 'MIXED', permission: 6 } as const;
+      await topics.createOrUpdate({ ...topic, queues: 1 });
+      await consumes({})(group);
+      await topics.createOrUpdate({ ...topic, queues: 4 });
+      await group.send();
+    },
+  },
   'idle-members': {
     async 'remoting-push has left a topic'(group) {
       const { name, site } = group;

@@ -77,6 +77,21 @@ test.each(['PULL_MESSAGE', 'POP_MESSAGE'] as const)(
   },
 );
 
+test('the diagnosis of a held group names the migration', async () => {
+  await cluster.createTopic('held');
+  await cluster.admin.migration.put({ topics: [stateOf('held', { heldGroups: ['held'] })] });
+  const client = cluster.remoting(cluster.node(0, 'broker-b'));
+  await client.send('held', 'a');
+  await client.ok('HEART_BEAT', {}, heartbeatOf('member', 'held'));
+  await client.ok('UPDATE_CONSUMER_OFFSET', pullFields('held'));
+  const diagnosis = async () =>
+    (await cluster.admin.consumerGroups.inspect('held', { stalledAfterMs: 1 })).summary.diagnosis;
+  await cluster.eventually('it is held back', async () => (await diagnosis()).code === 'held-back');
+  expect((await diagnosis()).params).toEqual({ topic: 'held', reason: 'migration', lag: 1 });
+  await cluster.admin.migration.put({ topics: [stateOf('held', { revision: 2 })] });
+  expect((await diagnosis()).code).toBe('idle-members');
+});
+
 test('a lease follows its revision, and a pause runs out by itself', async () => {
   const { migration } = cluster.admin;
   const lease = { revision: 1, firstRevision: 1, holder: 'first' };

@@ -34,6 +34,7 @@ const FINDINGS: Partial<Record<GroupDiagnosisCode, Describe>> = {
   'ordered-lane': ofLane,
   'blocked-queue': stuck,
   'stuck-consumer': stuck,
+  'held-back': stuck,
   'idle-members': stuck,
   'unreadable-topic': stuck,
   'invalid-filter': stuck,

@@ -33,6 +33,7 @@ function factsOf(changes: Partial<GroupFacts>, inTopic: Partial<Subscription> = 
     unservedMs: -1,
     lateAfterMs: 0,
     unsubscribed: false,
+    waitReason: '',
     ...inTopic,
   };
   return {
@@ -103,6 +104,8 @@ test.each<[string, GroupFacts, GroupDiagnosisCode]>([
     factsOf({ unsubscribed: factsOf({}, late).subscriptions }),
     'unsubscribed-topic',
   ],
+  ['held by a migration', factsOf({}, { ...late, waitReason: 'migration' }), 'held-back'],
+  ['held only briefly', factsOf({}, { lag: 1, lagMs: 10, waitReason: 'fence' }), 'healthy'],
   ['still idle much later', factsOf({}, { ...late, unservedMs: 200_000 }), 'idle-members'],
   [
     'held since before a failover',

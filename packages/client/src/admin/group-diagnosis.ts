@@ -72,6 +72,8 @@ export interface OpenMessage {
  * - `reconnecting`: the leader has changed in the last 3 minutes, and the consumers have not
  *   continued yet. It replaces `no-members`, and any cause that began before the change.
  *   Parameters: `lag`, `sinceMs`.
+ * - `held-back`: the brokers make the members wait in every queue of a topic that has lag.
+ *   Parameters: `topic`, `reason` (such as `migration`, `fence`, `skip` or `lane-wait`), `lag`.
  * - `failing-messages`: the oldest message keeps failing. Parameters: `topic`, `message`,
  *   `clientId`, `attempt`, `maxAttempts`.
  * - `rate-limited`: the members are behind, because a quota limits their rate. Parameters: `lag`,
@@ -106,6 +108,7 @@ export type GroupDiagnosisCode =
   | 'dead-lettering'
   | 'mismatched-filter'
   | 'reconnecting'
+  | 'held-back'
   | 'failing-messages'
   | 'rate-limited'
   | 'idle-members'
@@ -207,6 +210,7 @@ export function diagnoseGroup(facts: GroupFacts): GroupDiagnosis {
     held(facts) ??
     mismatched(facts) ??
     reconnecting(facts) ??
+    heldBack(facts) ??
     behind(facts) ??
     noCause(facts);
   const isHalted = cause.severity === 'error' || stop?.severity === 'warning';
@@ -454,6 +458,43 @@ function mismatched({ subscriptions, tags: found }: GroupFacts): Cause | undefin
     message: `None of the last ${count} messages in topic ${topic} matches the filter "${filter}"${tags === '' ? '' : ` (their tags include ${tags})`}.`,
     remedy:
       'Check the spelling and the case of the filter. Skipped messages count as consumed: after the fix, reset the offsets to receive them.',
+  };
+}
+
+/** By `Subscription.waitReason`. A newer broker may give other reasons. */
+const WAITS: Readonly<Record<string, { readonly until: string; readonly remedy: string }>> = {
+  migration: {
+    until: 'the group has drained the topic at the old brokers',
+    remedy: 'Keep the consumers running, and finish the switch: see "raftmq migrate status".',
+  },
+  fence: {
+    until: 'the group has consumed the earlier messages of the message groups that have moved',
+    remedy: 'Check that every broker group is up, and that the consumers read all queues.',
+  },
+  skip: {
+    until: 'the skip of a message is finished',
+    remedy: 'Run "raftmq consumer skip" again, or wait for a minute.',
+  },
+  'lane-wait': {
+    until: "the group's lane has divided the topic",
+    remedy: 'See the problem of the lane with "raftmq lane list".',
+  },
+};
+
+function heldBack({ subscriptions, stalledAfterMs }: GroupFacts): Cause | undefined {
+  const one = subscriptions.find(
+    ({ waitReason, lagMs, lateAfterMs }) =>
+      waitReason !== '' && lagMs >= Math.max(stalledAfterMs, lateAfterMs),
+  );
+  if (one === undefined) return undefined;
+  const { topic, waitReason: reason, lag } = one;
+  const { until = `the rule "${reason}" ends`, remedy = '' } = WAITS[reason] ?? {};
+  return {
+    code: 'held-back',
+    severity: 'error',
+    params: { topic, reason, lag },
+    message: `In topic ${topic}, ${waitingText(lag)} until ${until}.`,
+    remedy,
   };
 }
 

@@ -289,6 +289,7 @@ function mergeSubscription(parts: readonly Part<adminProto.SubscriptionSummary>[
     ({ row: a }, { row: b }) =>
       b.blockerKind - a.blockerKind || (b.blocker?.openMs ?? 0) - (a.blocker?.openMs ?? 0),
   )[0]!;
+  const waitReasons = rows.filter(({ lag }) => lag > 0).map(({ waitReason }) => waitReason);
   const filled = rows.filter(({ unmatched }) => unmatched >= 0);
   return {
     topic: worst.topic,
@@ -308,6 +309,7 @@ function mergeSubscription(parts: readonly Part<adminProto.SubscriptionSummary>[
     lateAfterMs: Math.max(...rows.map(({ lateAfterMs }) => lateAfterMs)),
     // A broker group to which no member is connected cannot tell.
     unsubscribed: rows.some(({ unsubscribed }) => unsubscribed),
+    waitReason: waitReasons.includes('') ? '' : (waitReasons[0] ?? ''),
   };
 }
 

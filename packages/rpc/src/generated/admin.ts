@@ -1215,6 +1215,7 @@ export declare namespace adminProto {
     /** The time since the last election, if a queue with lag has made no progress since; otherwise -1. */ readonly unservedMs: number;
     /** The age from which a message is late, by what the group has asked for or usually takes. */ readonly lateAfterMs: number;
     /** The group has members, and none of them subscribes to the topic. */ readonly unsubscribed: boolean;
+    /** The rule that makes the members wait in every queue with lag, such as "migration"; empty = none. */ readonly waitReason: string;
   }
   interface SummarizeGroupsRequest {
     /** Only the groups that read this topic, with their figures in it; empty = all. */ readonly topic: string;

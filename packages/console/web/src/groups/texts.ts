@@ -465,6 +465,15 @@ export const diagnosisTexts = defineTexts('diagnosis', {
     'If the lag keeps growing, raise the quota on the Access page.',
     '如果堆积持续增长，请在“访问控制”页面调高配额。',
   ],
+  'held-back': ['Held back', '暂缓投递'],
+  'held-back-text': [
+    'The brokers hold back the messages of topic {{topic}}, for the reason "{{reason}}". The lag is {{lag}}.',
+    'Broker 暂缓投递主题 {{topic}} 的消息，原因为“{{reason}}”，堆积 {{lag}} 条消息。',
+  ],
+  'held-back-remedy': [
+    'Run "raftmq group describe" to see what the group waits for.',
+    '请运行 "raftmq group describe" 查看分组在等待什么。',
+  ],
   'idle-members': ['Not receiving', '未接收消息'],
   'idle-members-text': [
     'Members are connected, but none of them receives from topic {{topic}}, whose oldest message has waited for {{lagMs}}.',

@@ -437,7 +437,23 @@ export class GroupSummaries {
       unservedMs: this.#unservedMs(queues, pass),
       lateAfterMs: lateAfterMs(queues, this.#limits(group, pass)),
       unsubscribed: isUnsubscribed(source, name, topic),
+      waitReason: await this.#waitReason(name, lagging, pass),
     };
+  }
+
+  /** See `SubscriptionSummary.wait_reason`. */
+  async #waitReason(group: string, lagging: readonly GroupProgress[], pass: Pass): Promise<string> {
+    let reason = '';
+    for (const { topic, queueId, committedOffset } of lagging) {
+      const rule = this.#source.messaging.readRules.waitAt(
+        { group, topic, queueId },
+        committedOffset,
+      );
+      if (rule === null) return '';
+      reason ||= rule;
+      if (pass.slicer.isDue) await pass.slicer.pause();
+    }
+    return reason;
   }
 
   #limits(group: GroupRow, { stalledAfterMs }: Pass): StallLimits {
