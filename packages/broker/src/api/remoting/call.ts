@@ -20,7 +20,7 @@ import {
   type peerProto,
   type RemotingConnection,
 } from '@raftmq/rpc';
-import { type Envelope } from '../../cluster/forwarding/envelope.js';
+import { EMPTY_ENVELOPE, type Envelope } from '../../cluster/forwarding/envelope.js';
 import { type OrderlyLocks } from '../../cluster/peers/orderly-locks.js';
 import { type LiveSettings } from '../../config/live-settings.js';
 import { type MessageQueries } from '../../leader/query/message-queries.js';
@@ -270,9 +270,10 @@ export async function openGroupTopic(
   await createOnDemand(services, caller, topic, 'NORMAL');
 }
 
-/** Replaces the envelope instead of changing it, because requests share the empty one. */
+/** A request gets its own envelope with the first field, because all share the empty one. */
 export function addToEnvelope(call: Call, more: Partial<Envelope>): void {
-  call.envelope = { ...call.envelope, ...more };
+  if (call.envelope === EMPTY_ENVELOPE) call.envelope = { ...EMPTY_ENVELOPE };
+  Object.assign(call.envelope, more);
 }
 
 /** Adds to the envelope what the client's last heartbeat says about its consumer group. */
