@@ -404,12 +404,12 @@ export class RemotingApi {
     const mayWait =
       request.code === requestCode.CONSUMER_SEND_MSG_BACK && this.#services.quotas.isActive;
     const bytes = await forwarder[isSend && !mayWait ? 'bundled' : 'unary'](
-      {
-        ...apiCall(context, clock, TIMEOUT_MS),
+      // Adding fields to a spread copy takes several microseconds in V8.
+      Object.assign(apiCall(context, clock, TIMEOUT_MS), {
         isBusy: isSend ? this.#isBusy : undefined,
         isPoll: isPoll(request),
         takesLeases: request.code === requestCode.POP_MESSAGE,
-      },
+      }),
       this.#forwarding.request.encode(forwarded),
       brokerGroup,
       async () => this.#forwarding.response.encode(wrap(await local())),
