@@ -73,6 +73,9 @@ export function responseSchemas(): ResponseSchemas {
     if (type.isStringLiteral() || type.isNumberLiteral()) return { const: type.value };
     if (flags & (ts.TypeFlags.StringLike | ts.TypeFlags.BigIntLike)) return STRING;
     if (flags & ts.TypeFlags.NumberLike) return { type: 'number' };
+    // A time such as `WallMs` is a number with a mark that only the compiler sees.
+    if (type.isIntersection() && type.types.some((one) => one.flags & ts.TypeFlags.Number))
+      return { type: 'number' };
     if (type.isUnion()) return unionOf(type.types);
     if (!(flags & (ts.TypeFlags.Object | ts.TypeFlags.Intersection)))
       throw new Error(`a response has the type ${checker.typeToString(type)}`);

@@ -1,51 +1,43 @@
-/* Every kind of stored state has a decision for each operation that copies or removes state. */
+/* The schema is the only declaration of each kind of stored state, and the format pages specify all of it. */
 import { describe, expect, test } from '@jest/globals';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { COLD_ROWS, METADATA, ROWS } from '@raftmq/broker-store/schema';
+import { groupOptions, topicOptions } from '@raftmq/protocol';
+import { withoutComments } from '../jobs/references.js';
 import { isForTests, ofPackage, root } from './sources.js';
 
-const OPERATIONS = ['Mirror', 'Backup', 'Export', 'Decommission'];
-const DECISION = /^(carries|names|waits|omits|own)(: |$)/;
-/** How the code makes or finds a key: `kind/${name}`, a constant, or a search by kind. */
-const KINDS_IN_CODE = [
-  /(?:key = |key: |return |=> )`([a-z][a-z-]+)\/\$\{/g,
-  /key = '([a-z][a-z-]+)\//g,
-  /_KIND = '([a-z][a-z-]+)'/g,
-  /\.(?:records|watchKind)\('([a-z][a-z-]+)'/g,
-];
+const KINDS = [METADATA, ROWS, COLD_ROWS].flatMap(({ kinds }) => Object.keys(kinds));
+const firstSegment = (key: string): string => key.split('/')[0]!;
 
-const matchesOf = (text: string, pattern: RegExp): string[] =>
-  Array.from(text.matchAll(pattern), ([, kind]) => kind!);
-
-/** The cells of each table row of a page. */
-function rowsOf(page: string): string[][] {
-  return readFileSync(join(root, 'docs', 'internals', 'formats', page), 'utf8')
-    .split(/\r?\n/)
-    .filter((line) => line.startsWith('| '))
-    .map((line) => line.slice(2, -2).split(' | '));
-}
+/** The start of a key that is put together or cut by hand: `kind/${name}`, or 'kind/' by itself. */
+const HANDWRITTEN_KEY = new RegExp(`(\`(${KINDS.join('|')})/\\$\\{|'(${KINDS.join('|')})/')`, 'g');
 
 describe('the kinds of stored state', () => {
-  const rows = rowsOf('copies.md');
-  const decisions = rows.filter(([kinds]) => kinds!.startsWith('`'));
-  const decided = decisions.flatMap(([kinds]) => matchesOf(kinds!, /`([a-z-]+)`/g));
-  const specified = rowsOf('commands.md').flatMap(([keys]) => matchesOf(keys!, /`([a-z-]+)\//g));
+  test('are those that the format page specifies', () => {
+    const specified = readFileSync(join(root, 'docs/internals/formats/commands.md'), 'utf8')
+      .split(/\r?\n/)
+      .flatMap((line) => /^\| (`.*?) \|/.exec(line)?.[1]?.match(/(?<=`)[a-z-]+\/[a-z-]*/g) ?? []);
+    const isSpecified = (kind: string): boolean =>
+      specified.some((key) => key === kind || key === `${kind}/`);
+    expect(KINDS.filter((kind) => !isSpecified(kind))).toEqual([]);
+    expect(new Set(specified.map(firstSegment))).toEqual(new Set(KINDS.map(firstSegment)));
+  });
 
-  test('are specified, if the code has a key of that kind', () => {
-    const inCode = ofPackage('broker')
+  test('have keys that only the schema builds and parses', () => {
+    expect("`topic/${name}` + key.slice('broker/'.length)".match(HANDWRITTEN_KEY)).toHaveLength(2);
+    const handwritten = ['broker', 'broker-store']
+      .flatMap(ofPackage)
       .filter((source) => !isForTests(source))
-      .flatMap(({ text }) => KINDS_IN_CODE.flatMap((pattern) => matchesOf(text, pattern)));
-    expect(inCode).toEqual(expect.arrayContaining(['lane', 'shared', 'subscriptions', 'timer']));
-    expect(inCode.filter((kind) => !specified.includes(kind))).toEqual([]);
+      .flatMap(({ path, text }) =>
+        (withoutComments(path, text).match(HANDWRITTEN_KEY) ?? []).map((key) => `${path}: ${key}`),
+      );
+    expect(handwritten).toEqual([]);
   });
+});
 
-  test('each have one row of decisions', () => {
-    expect([...decided].sort()).toEqual([...new Set(specified)].sort());
-  });
-
-  test('have a decision for every operation', () => {
-    expect(rows).toContainEqual(['Kinds', 'State', ...OPERATIONS]);
-    for (const [, , ...cells] of decisions)
-      expect(cells).toEqual(OPERATIONS.map(() => expect.stringMatching(DECISION)));
-  });
+test('the guide to `raftmq apply` names every attribute of a topic and a consumer group', () => {
+  const guide = readFileSync(join(root, 'docs/operate/apply.md'), 'utf8');
+  const names = [...topicOptions.names, ...groupOptions.names];
+  expect(names.filter((name) => !guide.includes(`\`${name}\``))).toEqual([]);
 });

@@ -226,7 +226,7 @@ export {
   type TopicMigration,
 } from '@raftmq/protocol';
 export { type Quota, type QuotaList, type QuotasApi, type QuotaUsage } from './admin/quotas-api.js';
-export { UNLIMITED_RETENTION_MS } from '@raftmq/protocol';
+export { UNLIMITED_RETENTION_MS, type GroupOptions, type TopicAttributes } from '@raftmq/protocol';
 export { QUOTA_KINDS, QUOTA_LIMITS, type QuotaKind, type QuotaLimit } from '@raftmq/protocol';
 export { type SettingValue, type SettingValues, type SettingsApi } from './admin/settings-api.js';
 export {

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { CHECKOUT } from '../../checkout.js';
 import { adminApiPage } from '../../../scripts/reference/admin-api-page.js';
 import { cliPage } from '../../../scripts/reference/cli-page.js';
+import { copiesPage } from '../../../scripts/reference/copies-page.js';
 import { errorsPage } from '../../../scripts/reference/errors-page.js';
 import { fieldsPage } from '../../../scripts/reference/fields-page.js';
 import { httpApiPage, openApiDocument } from '../../../scripts/reference/http-api-page.js';
@@ -30,6 +31,7 @@ test.each<[string, () => string | Promise<string>]>([
   ['docs/reference/http-api.md', httpApiPage],
   ['packages/console/openapi.json', openApiDocument],
   ['docs/reference/client-events.md', clientEventsPage],
+  ['docs/internals/formats/copies.md', copiesPage],
   ...BENCHMARK_FILES,
 ])('%s is up to date (to update it: npm run docs:generate)', async (path, generate) => {
   const expected = await generate();

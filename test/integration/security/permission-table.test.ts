@@ -614,12 +614,11 @@ describe('the handlers', () => {
         const described = await ask(leader, 'DescribeQueues', { topic, withOffsets: true });
         // The placement of topics changes by itself, while the broker groups exchange metadata.
         return (described as adminProto.DescribeQueuesResponse).topics.map(
-          ({ topic: config, queues: ends, readers, cursors, retention }) => ({
+          ({ topic: config, queues: ends, readers, cursors }) => ({
             config,
             ends,
             readers,
             cursors,
-            retention,
           }),
         );
       }),

@@ -384,8 +384,13 @@ async function rowsOf(dataDir: string): Promise<Record<string, string>> {
 
 /** For each codec of commands, rows and metadata values: the types that it writes, in order. */
 function codecs(): string {
-  const root = join(CHECKOUT, 'packages/broker/src');
-  const lines = readdirSync(root, { recursive: true, encoding: 'utf8' })
+  const root = join(CHECKOUT, 'packages');
+  const lines = ['broker/src', 'broker-store/src/schema']
+    .flatMap((folder) =>
+      readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' }).map(
+        (path) => `${folder}/${path}`,
+      ),
+    )
     .filter((path) => /(?<!\.test)\.ts$/.test(path))
     .sort()
     .flatMap((path) => {

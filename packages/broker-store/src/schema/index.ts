@@ -66,7 +66,7 @@ export {
   type ReplicaAddress,
   type RetentionLimits,
 } from './placement-codecs.js';
-export { QueueChanges, type QueueChange } from './queue-changes.js';
+export { QueueChanges } from './queue-changes.js';
 export {
   readDeliveryHead,
   readFileInfo,

@@ -99,7 +99,7 @@ const KINDS = {
     path: ['group'],
     owners: [],
     codec: clusterGroupCodec,
-    copies: DEFINITION,
+    copies: { ...DEFINITION, mirror: 'carries: without the start position' },
   }),
   'options/group': kind({
     description: 'The other attributes of a consumer group',

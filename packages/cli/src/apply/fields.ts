@@ -12,18 +12,21 @@ import {
   roleEntries,
   ROLES,
   type TopicInfo,
-  type TopicRetention,
   UNLIMITED_RETENTION_MS,
 } from '@raftmq/client';
 import {
+  type AttributeSet,
   checkGroupName,
   checkRetryPolicy,
   checkTopicName,
   consumeLimits,
+  groupOptions,
   isGroupTopic,
   QUOTA_KINDS,
   QUOTA_LIMITS,
   type RetryPolicy,
+  TOPIC_QUEUES_MAX,
+  topicOptions,
   topicTypes,
 } from '@raftmq/protocol';
 import { bytesOf } from '../output.js';
@@ -40,16 +43,13 @@ export interface Field<T> {
 
 export type Fields<Spec> = { readonly [Name in keyof Required<Spec>]: Field<Spec[Name]> };
 
-export interface TopicSpec extends TopicInfo, TopicRetention {
-  /** 0 = none. */
-  readonly minReadQueues: number;
+export interface TopicSpec extends Required<TopicInfo> {
   readonly brokerGroups: readonly string[] | 'all';
 }
 export type UserSpec = Required<Omit<NewUser, 'password' | 'acl'>> & {
   readonly acl: readonly AclEntry[];
 };
 
-const QUEUES_MAX = 1_024;
 const PERMISSIONS = new Map([
   [6, 'rw'],
   [4, 'r'],
@@ -94,6 +94,27 @@ function retentionLimit(key: string, amount: typeof size, unlimited: number): Fi
   };
 }
 
+/** Spells each attribute of a set as its name and its plain value. */
+function plainFields<Values extends object>(set: AttributeSet<Values>): Fields<Values> {
+  const fields = set.names.map((name) => {
+    const {
+      initial,
+      min = 0,
+      max = 0,
+    }: { initial: unknown; min?: number; max?: number } = set.attributes[name];
+    const field: Field<unknown> = {
+      read: (value) => {
+        if (typeof initial === 'boolean') return value.boolean();
+        if (typeof initial === 'number') return value.integer(min, max);
+        return value.raw === '' ? '' : value.text();
+      },
+      write: (given) => given ?? initial,
+    };
+    return [name, field] as const;
+  });
+  return Object.fromEntries(fields) as Fields<Values>;
+}
+
 function nameField(check: (name: string) => void): Field<string> {
   return {
     read: (value) => {
@@ -113,9 +134,9 @@ export const TOPIC_FIELDS: Fields<TopicSpec> = {
         : nameField(checkTopicName).read(value),
   },
   type: { read: (value) => value.choice(topicTypes) },
-  queues: { read: (value) => value.integer(1, QUEUES_MAX) },
+  queues: { read: (value) => value.integer(1, TOPIC_QUEUES_MAX) },
   minReadQueues: {
-    read: (value) => (value.raw === 'none' ? 0 : value.integer(1, QUEUES_MAX)),
+    read: (value) => (value.raw === 'none' ? 0 : value.integer(1, TOPIC_QUEUES_MAX)),
     write: (count) => count || 'none',
   },
   permission: {
@@ -126,6 +147,7 @@ export const TOPIC_FIELDS: Fields<TopicSpec> = {
   },
   retentionMs: retentionLimit('retention', duration, UNLIMITED_RETENTION_MS),
   retentionBytes: retentionLimit('retentionSize', size, 0),
+  ...plainFields(topicOptions),
   brokerGroups: {
     read: (value) => {
       if (value.raw === 'all') return 'all';
@@ -171,6 +193,7 @@ export const GROUP_FIELDS: Fields<ConsumerGroupInfo> = {
   },
   consumeEnabled: { ...flag, write: (isEnabled) => isEnabled ?? true },
   liteWildcard: { ...flag, write: (isWildcard) => isWildcard ?? false },
+  ...plainFields(groupOptions),
 };
 
 function retryPolicyOf(value: Value): RetryPolicy {

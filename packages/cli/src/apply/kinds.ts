@@ -1,5 +1,4 @@
 /* How each kind of resource is read from a cluster, checked against it, and changed. */
-import pMap from 'p-map';
 import { isMqError, MqError } from '@raftmq/base';
 import {
   type MetadataChange,
@@ -21,6 +20,8 @@ import {
   isSystemTopic,
   parseMessageFilter,
   QUOTA_LIMITS,
+  topicAttributes,
+  topicLimits,
 } from '@raftmq/protocol';
 import { countFailed } from '../failed-messages.js';
 import { groupContents, topicContents, unconsumedIn } from '../losses.js';
@@ -38,7 +39,6 @@ import {
   type UserSpec,
 } from './fields.js';
 
-export const CONCURRENT_READS = 8;
 const NEW_TOPIC = { type: 'NORMAL', queues: 8, permission: 6 } as const;
 const LOSS_REMEDY = 'to accept that, add --allow-message-loss';
 
@@ -88,8 +88,6 @@ export interface Kind<
 }
 
 interface StoredTopic extends TopicSpec {
-  /** The definition, which all broker groups share. */
-  readonly config: TopicInfo;
   readonly messages: number;
 }
 
@@ -106,32 +104,20 @@ const topics: Kind<TopicSpec, StoredTopic> = {
       );
   },
   load: async (cluster, isWanted) => {
-    const found = new Map<
-      string,
-      { config: TopicInfo; minReadQueues: number; owners: string[]; messages: number }
-    >();
-    for (const status of await cluster.admin.topics.list()) {
-      const { brokerGroup, topic, queues, minReadQueues = 0 } = status;
+    const found = new Map<string, { topic: TopicInfo; owners: string[]; messages: number }>();
+    for (const { brokerGroup, topic, queues } of await cluster.admin.topics.list()) {
       if (isSystemTopic(topic.name) || isGroupTopic(topic.name) || !isWanted(topic.name)) continue;
-      const one = found.get(topic.name) ?? {
-        config: topic,
-        minReadQueues,
-        owners: [],
-        messages: 0,
-      };
+      const one = found.get(topic.name) ?? { topic, owners: [], messages: 0 };
       found.set(topic.name, one);
       one.owners.push(brokerGroup);
       for (const { minOffset, maxOffset } of queues) one.messages += maxOffset - minOffset;
     }
-    return pMap(
-      found.values(),
-      async ({ config, owners, ...rest }) => {
-        const { retentionMs, retentionBytes } = await cluster.admin.topics.getStorage(config.name);
-        const brokerGroups = placementOf(cluster, owners.sort());
-        return { ...config, retentionMs, retentionBytes, brokerGroups, config, ...rest };
-      },
-      { concurrency: CONCURRENT_READS },
-    );
+    return Array.from(found.values(), ({ topic, owners, messages }) => ({
+      ...topic,
+      ...topicAttributes.pick(topic),
+      brokerGroups: placementOf(cluster, owners.sort()),
+      messages,
+    }));
   },
   normalize: (cluster, given) =>
     given.brokerGroups === undefined
@@ -162,28 +148,23 @@ const topics: Kind<TopicSpec, StoredTopic> = {
     ];
   },
   put: async (cluster, stored, changed) => {
-    const { retentionMs, retentionBytes, brokerGroups, minReadQueues, ...config } = changed;
     const { topics: api } = cluster.admin;
-    const targets = targetsOf(cluster, stored, changed);
-    const topic = { ...(stored?.config ?? NEW_TOPIC), ...config };
-    const isChanged =
-      (brokerGroups ?? minReadQueues) !== undefined || Object.keys(config).length > 1;
-    if (stored === null || isChanged) {
-      const options = {
-        minReadQueues: Math.max(topic.queues, minReadQueues ?? stored?.minReadQueues ?? 0),
-      };
-      if (placementOf(cluster, targets) === 'all') await api.createOrUpdate(topic, options);
-      else
-        for (const brokerGroup of targets)
-          await api.createOrUpdate(topic, { ...options, brokerGroup });
-    }
-    const before = stored ?? { retentionMs: 0, retentionBytes: 0 };
-    const after = {
-      retentionMs: retentionMs ?? before.retentionMs,
-      retentionBytes: retentionBytes ?? before.retentionBytes,
+    const { name, ...fields } = changed;
+    // A user who may only update a topic can change its limits.
+    if (stored !== null && Object.keys(fields).every((field) => field in topicLimits.defaults))
+      return api.setRetention(name, topicLimits.pick(changed, stored));
+    const { type, queues, permission, minReadQueues = 0 } = { ...NEW_TOPIC, ...stored, ...changed };
+    const topic = {
+      ...changed,
+      type,
+      queues,
+      permission,
+      minReadQueues: Math.max(queues, minReadQueues),
     };
-    if (after.retentionMs !== before.retentionMs || after.retentionBytes !== before.retentionBytes)
-      await api.setRetention(changed.name, after);
+    const targets = targetsOf(cluster, stored, changed);
+    for (const brokerGroup of placementOf(cluster, targets) === 'all' ? [undefined] : targets)
+      await api.createOrUpdate(topic, { brokerGroup });
+    return null;
   },
   remove: ({ admin }, { name }) => admin.topics.delete(name),
 };

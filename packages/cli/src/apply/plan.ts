@@ -9,7 +9,9 @@ import pMap from 'p-map';
 import { MqError } from '@raftmq/base';
 import { type Declared, fieldsOf, idOf, type Resource } from './declared.js';
 import { type Field, type UserSpec } from './fields.js';
-import { type Cluster, CONCURRENT_READS, type Kind, KINDS, users } from './kinds.js';
+import { type Cluster, type Kind, KINDS, users } from './kinds.js';
+
+export const CONCURRENT_READS = 8;
 
 /** Values are spelled as in YAML. `before` is absent for a new resource. */
 export interface FieldChange {

@@ -4,8 +4,14 @@ import { Document, isScalar, stringify, visit } from 'yaml';
 import { errorText } from '@raftmq/base';
 import { declaredIn } from '../apply/declared.js';
 import { readDocuments } from '../apply/input.js';
-import { type Cluster, CONCURRENT_READS, KINDS, users } from '../apply/kinds.js';
-import { type Change, exportResources, type FieldChange, planChanges } from '../apply/plan.js';
+import { type Cluster, KINDS, users } from '../apply/kinds.js';
+import {
+  CONCURRENT_READS,
+  type Change,
+  exportResources,
+  type FieldChange,
+  planChanges,
+} from '../apply/plan.js';
 import {
   type Command,
   type CommandContext,

@@ -85,7 +85,7 @@ async function restore(admin: AdminClient, context: CommandContext): Promise<num
     throw error;
   });
   const verification = await restore.verify();
-  const retention = await restore.restoreLimits();
+  const retention = await restore.restoreAttributes();
   const leftOut = await restore.leftOut();
   const { messages, expired, config } = restore;
 
@@ -97,7 +97,7 @@ async function restore(admin: AdminClient, context: CommandContext): Promise<num
     output.note(`${name} has ${config.queues} queues, including those that were being removed`);
   if (archived !== null)
     output.note(
-      'archive files do not record the retention limits, purges, pending delayed messages or open transactions of a topic: ' +
+      'archive files do not record the attributes, retention limits, purges, pending delayed messages or open transactions of a topic: ' +
         `${name} has the default retention, and only the messages that had reached its queues, including expired ones`,
     );
   if (archived !== null && text !== '')

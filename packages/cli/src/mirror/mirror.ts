@@ -17,6 +17,7 @@ import { type ClientOptions } from '@raftmq/client';
 import {
   deadLetterTopic,
   groupOfGroupTopic,
+  groupOptions,
   isMirrorGroup,
   mirrorGroup,
   retryTopic,
@@ -132,8 +133,8 @@ export class Mirror {
     const round = { report, before, pending, pass, mirrors, failed: new Set<string>() };
     await this.#eachTopic(round, async (mirror) => {
       await mirror.run();
-      await mirror.copyRetention().catch((error: unknown) => {
-        reportFailure(report, `the standby refuses the retention of topic ${mirror.topic}`, error);
+      await mirror.copyAttributes().catch((error: unknown) => {
+        reportFailure(report, `the standby refuses the attributes of topic ${mirror.topic}`, error);
       });
       if (isRetryTopic(mirror.topic)) await copyRetryTimers(pass, mirror, pending, retryGraceMs);
       if (this.#toAccept.has(mirror.topic) && !isOver()) {
@@ -259,7 +260,7 @@ export class Mirror {
         ...targetGroups.get(name),
       });
       try {
-        if (!isSame) await to.createOrUpdate(group);
+        if (!isSame) await to.createOrUpdate({ ...groupOptions.defaults, ...group });
         present.add(name);
       } catch (error) {
         reportFailure(report, `the standby refuses consumer group ${name}`, error);

@@ -10,6 +10,7 @@ import {
 import { type SourceQueue, TIMER_QUEUE_ID, TopicCopy } from '../copy/topic-copy.js';
 import { type ClusterView, type TopicPart } from './cluster-view.js';
 import { changeNote, type ProgressNote, noteOf } from './progress-note.js';
+import { copyAttributes } from '../copy/attributes.js';
 import { each } from '../copy/each.js';
 import { type Phase, phaseOf } from './source-order.js';
 
@@ -115,20 +116,20 @@ export class TopicMirror {
     } while (!isOver());
   }
 
-  /** Gives the standby's topic the same age limit, and the same size limit over all broker groups. */
-  async copyRetention(): Promise<void> {
+  /** Gives the standby's topic the same attributes, and the same size limit over all broker groups. */
+  async copyAttributes(): Promise<void> {
     const { to, active, standby } = this.#pass;
     const sources = this.parts.filter(({ group }) => group.state !== 'left');
-    const limits = sources[0]?.retention;
-    if (!limits || this.#copy === null || active.down.length > 0) return;
-    const targets = standby.parts(this.topic).filter(({ group }) => group.state === 'active');
-    const { retentionMs } = limits;
-    const retentionBytes = Math.ceil(
-      (limits.retentionBytes * sources.length) / (targets.length || 1),
-    );
-    const current = targets[0]?.retention ?? { retentionMs: 0, retentionBytes: 0 };
-    if (current.retentionMs !== retentionMs || current.retentionBytes !== retentionBytes)
-      await to.topics.setRetention(this.topic, { retentionMs, retentionBytes });
+    if (sources.length === 0 || this.#copy === null || active.down.length > 0) return;
+    const isActive = (name: string): boolean =>
+      standby.groups.some(({ brokerGroup, state }) => brokerGroup === name && state === 'active');
+    const targets = Array.from(this.#copy.targets, ([brokerGroup, { topic }]) => ({
+      brokerGroup,
+      topic,
+    }));
+    const accepting = targets.filter(({ brokerGroup }) => isActive(brokerGroup));
+    if (accepting.length > 0)
+      await copyAttributes(to, sources[0]!.topic, sources.length, accepting);
   }
 
   /** Forgets the gaps, and the source queues that no longer exist. */
@@ -163,7 +164,12 @@ export class TopicMirror {
     );
     const same = names.filter((name) => activeIn(standby).includes(name));
     if (this.#copy === null) {
-      const config = { ...topic, permission: READ_WRITE };
+      const config = {
+        name: topic.name,
+        type: topic.type,
+        queues: topic.queues,
+        permission: READ_WRITE,
+      };
       const isPartial = names.length > 0 && names.length < activeIn(active).length;
       if (isPartial && same.length === names.length) await this.#put(config, same);
       else await to.topics.create(config).then(() => this.#reopen());
@@ -191,8 +197,10 @@ export class TopicMirror {
     if (config.queues < queues || mayShrink) await this.#put({ ...config, queues });
   }
 
+  /** Without the attributes, which {@link copyAttributes} sets. */
   #config(): TopicInfo {
-    return [...this.#copy!.targets.values()][0]!.topic;
+    const { name, type, queues, permission } = [...this.#copy!.targets.values()][0]!.topic;
+    return { name, type, queues, permission };
   }
 
   async #put(config: TopicInfo, names = [...this.#copy!.targets.keys()]): Promise<void> {

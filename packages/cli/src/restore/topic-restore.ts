@@ -11,6 +11,7 @@ import { MqError, type WallMs } from '@raftmq/base';
 import { type AdminClient, type TopicInfo, type TopicRetention } from '@raftmq/client';
 import { storedQueueOffset, topicLimits, WRITABLE } from '@raftmq/protocol';
 import { ByteProgress } from '../backup-folder.js';
+import { copyAttributes } from '../copy/attributes.js';
 import { each } from '../copy/each.js';
 import { isTransient, TopicCopy } from '../copy/topic-copy.js';
 import { type Report } from '../verify/report.js';
@@ -141,19 +142,15 @@ export class TopicRestore {
   }
 
   /**
-   * Gives the topic the retention limits of its source. Call it after `verify`.
-   * @returns null if they are unknown
+   * Gives the topic the attributes of its source. Call it after `verify`.
+   * @returns its retention limits; null if the attributes are unknown
    */
-  async restoreLimits(): Promise<TopicRetention | null> {
+  async restoreAttributes(): Promise<TopicRetention | null> {
     const { admin, name, parts } = this.#options;
     const { attributes } = parts[0]!.topic;
-    const limits = attributes && topicLimits.pick(attributes);
-    if (limits === null || limits.retentionBytes === 0) return limits;
-    // The size limit applies to each broker group, and their number may have changed.
-    const targetCount = (await admin.topics.describe(name)).length;
-    const retentionBytes = Math.ceil((limits.retentionBytes * parts.length) / targetCount);
-    await admin.topics.setRetention(name, { ...limits, retentionBytes });
-    return { ...limits, retentionBytes };
+    if (attributes === null) return null;
+    const targets = await admin.topics.describe(name);
+    return topicLimits.pick(await copyAttributes(admin, attributes, parts.length, targets));
   }
 
   async leftOut(): Promise<LeftOut> {

@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { MqError } from '@raftmq/base';
+import { groupOptions, type GroupOptions } from '@raftmq/protocol';
 import { type adminProto, type ProtoInput } from '@raftmq/rpc';
 import {
   type AdminCalls,
@@ -239,7 +240,10 @@ export class ConsumerGroupsApi {
     return this.#calls.change('PutGroup', { group: toProto(config), createOnly: true });
   }
 
-  /** Creates a consumer group, or replaces the configuration of an existing consumer group. */
+  /**
+   * Creates a consumer group, or replaces the configuration of an existing one. The attributes of
+   * `GroupOptions` that are absent keep their values.
+   */
   createOrUpdate(config: ConsumerGroupInfo): Promise<MetadataChange> {
     return this.#calls.change('PutGroup', { group: toProto(config) });
   }
@@ -428,6 +432,7 @@ function toProto(group: ConsumerGroupInfo): ProtoInput<adminProto.Group> {
     consumeFromTimestampMs: consumeFrom?.kind === 'timestamp' ? consumeFrom.timestampMs : 0,
     paused: consumeEnabled === false,
     liteWildcard: group.liteWildcard === true,
+    ...groupOptions.given(group),
   };
 }
 
@@ -435,6 +440,7 @@ function toProto(group: ConsumerGroupInfo): ProtoInput<adminProto.Group> {
 function fromProto(group: adminProto.Group): ConsumerGroupInfo {
   const { name, fifo, maxAttempts, retryPolicy, consumeFrom, consumeFromTimestampMs } = group;
   const waitsMs = retryPolicy?.waitsMs ?? [];
+  const options: Pick<adminProto.Group, keyof GroupOptions> = group;
   return {
     name,
     fifo,
@@ -458,5 +464,6 @@ function fromProto(group: adminProto.Group): ConsumerGroupInfo {
       : {}),
     ...(group.paused ? { consumeEnabled: false } : {}),
     ...(group.liteWildcard ? { liteWildcard: true } : {}),
+    ...groupOptions.changed(options),
   };
 }

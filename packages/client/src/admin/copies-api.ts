@@ -1,7 +1,6 @@
 import {
   checkedRecords,
   decodeOrigin,
-  parseTopicType,
   type BrokerGroupState,
   type CopyOrigin,
 } from '@raftmq/protocol';
@@ -23,6 +22,7 @@ import {
   type TimerName,
 } from './copies-model.js';
 import { type BrokerGroupInfo } from './model.js';
+import { topicFromProto } from './topics-api.js';
 import { leaderFirst } from './replica-view.js';
 
 const TIMERS_PER_CALL = 1_024;
@@ -83,7 +83,7 @@ export class CopiesApi {
         topics: (response?.topics ?? []).map(({ topic, cursors, ...rest }) => ({
           ...rest,
           copies: cursors,
-          topic: { ...topic!, type: parseTopicType(topic!.type) ?? 'NORMAL' },
+          topic: topicFromProto(topic!),
         })),
         groupCreatedIndexes: new Map(response?.groups.map((one) => [one.name, one.createdIndex])),
       };

@@ -1,7 +1,6 @@
 import { type BrokerGroupState, type CopyOrigin } from '@raftmq/protocol';
 import { type adminProto } from '@raftmq/rpc';
 import { type TopicInfo } from './model.js';
-import { type TopicRetention } from './topics-api.js';
 
 /** One broker group, as {@link CopiesApi.describe} reports it. */
 export interface BrokerGroupQueues {
@@ -62,8 +61,6 @@ export interface TopicQueues {
   readonly lastPositions: readonly number[];
   /** The number of pending and parked transactions. */
   readonly openTransactions: number;
-  /** The topic's own limits. */
-  readonly retention?: TopicRetention | null;
   /** With `withOffsets`: the consumer groups that read the topic. */
   readonly readers: readonly {
     /** The name of the consumer group. */

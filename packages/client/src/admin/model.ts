@@ -1,5 +1,10 @@
 import { type MqError } from '@raftmq/base';
-import { type RetryPolicy, type TopicType } from '@raftmq/protocol';
+import {
+  type GroupOptions,
+  type RetryPolicy,
+  type TopicAttributes,
+  type TopicType,
+} from '@raftmq/protocol';
 
 /** One replica of a broker group. */
 export interface ReplicaInfo {
@@ -37,8 +42,11 @@ export interface BrokerGroupInfo {
   readonly isDown?: true;
 }
 
-/** The configuration of a topic. */
-export interface TopicInfo {
+/**
+ * The definition of a topic. In a response, an optional attribute is absent if it has its default.
+ * In a request, an absent one keeps its value, except that a change of `queues` resets `minReadQueues`.
+ */
+export interface TopicInfo extends Partial<TopicAttributes> {
   /** The name of the topic. */
   readonly name: string;
   /** The type of message that the topic accepts, such as `NORMAL` or `FIFO`. */
@@ -69,8 +77,6 @@ export interface TopicStatus {
   readonly brokerGroup: string;
   /** The configuration on this broker group. */
   readonly topic: TopicInfo;
-  /** RocketMQ's `readQueueNums`, if it is above `topic.queues`. */
-  readonly minReadQueues?: number;
   /** The queues, ordered by ID. */
   readonly queues: readonly {
     /** The number of the queue, from 0. */
@@ -82,8 +88,8 @@ export interface TopicStatus {
   }[];
 }
 
-/** The configuration of a consumer group. */
-export interface ConsumerGroupInfo {
+/** The definition of a consumer group. In a response, an optional attribute is absent if it has its default. */
+export interface ConsumerGroupInfo extends Partial<GroupOptions> {
   /** The name of the consumer group. */
   readonly name: string;
   /** Whether the messages of each message group are consumed in order. */

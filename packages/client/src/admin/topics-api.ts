@@ -1,4 +1,11 @@
-import { noTopic, parseTopicType } from '@raftmq/protocol';
+import { type adminProto } from '@raftmq/rpc';
+import {
+  noTopic,
+  parseTopicType,
+  type TopicAttributes,
+  topicAttributes,
+  type TopicLimits,
+} from '@raftmq/protocol';
 import {
   type AdminCalls,
   type AdminRequest,
@@ -23,23 +30,10 @@ import {
 export interface TopicOptions {
   /** Puts the queues on this broker group only. Default: every broker group. */
   readonly brokerGroup?: string | undefined;
-  /**
-   * RocketMQ's `readQueueNums`: consumers read at least this many queues, from `queues` to 1024.
-   * Default: unchanged, or `queues` if that changes.
-   */
-  readonly minReadQueues?: number | undefined;
 }
 
 /** The retention limits of a topic. */
-export interface TopicRetention {
-  /**
-   * Maximum age of a message in milliseconds. 0 selects the broker's `retentionMs`, and
-   * `UNLIMITED_RETENTION_MS` means no limit.
-   */
-  readonly retentionMs: number;
-  /** Maximum size of the topic on each broker group in bytes; 0 means no limit. */
-  readonly retentionBytes: number;
-}
+export type TopicRetention = TopicLimits;
 
 /** The size and the retention limits of a topic. */
 export interface TopicStorage extends TopicRetention {
@@ -129,7 +123,7 @@ export class TopicsApi {
     }
     return {
       summary,
-      config: { ...topic!, type: summary.type },
+      config: topicFromProto(topic!),
       retention: { retentionMs, retentionBytes },
       defaultRetentionMs: Math.min(...parts.map(({ row }) => row.defaultRetentionMs)),
       tiers,
@@ -157,7 +151,7 @@ export class TopicsApi {
     return this.#put({ topic, createOnly: true }, options);
   }
 
-  /** Creates a topic, or replaces the configuration of an existing topic. */
+  /** Creates a topic, or changes an existing one. Optional attributes that are absent keep their values. */
   createOrUpdate(topic: TopicInfo, options: TopicOptions = {}): Promise<MetadataChange> {
     return this.#put({ topic }, options);
   }
@@ -227,28 +221,36 @@ export class TopicsApi {
   async #list(request: AdminRequest<'ListTopics'>): Promise<readonly TopicStatus[]> {
     const responses = await this.#calls.broadcast('ListTopics', request, OPTIONAL);
     return responses.flatMap(({ brokerGroup, response }) =>
-      response.topics.map(({ topic, queues, minReadQueues }) => ({
+      response.topics.map(({ topic, queues }) => ({
         brokerGroup,
-        topic: { ...topic!, type: parseTopicType(topic!.type) ?? 'NORMAL' },
-        ...(minReadQueues > 0 ? { minReadQueues } : {}),
+        topic: topicFromProto(topic!),
         queues: [...queues].sort((a, b) => a.queueId - b.queueId),
       })),
     );
   }
 
-  #put(
-    request: AdminRequest<'PutTopic'>,
-    { brokerGroup, minReadQueues }: TopicOptions,
-  ): Promise<MetadataChange> {
+  #put(request: AdminRequest<'PutTopic'>, { brokerGroup }: TopicOptions): Promise<MetadataChange> {
     return this.#calls.change(
       'PutTopic',
       {
         ...request,
-        minReadQueues,
         here: brokerGroup !== undefined,
         noPermission: request.topic?.permission === 0,
       },
       { brokerGroup },
     );
   }
+}
+
+/** @internal */
+export function topicFromProto(topic: adminProto.Topic): TopicInfo {
+  const { name, type, queues, permission } = topic;
+  const attributes: Pick<adminProto.Topic, keyof TopicAttributes> = topic;
+  return {
+    name,
+    type: parseTopicType(type) ?? 'NORMAL',
+    queues,
+    permission,
+    ...topicAttributes.changed(attributes),
+  };
 }

@@ -77,8 +77,8 @@ export const topicRoutes = area('Topics', {
     body: settings,
     example: { queues: 16 },
     handle: async ({ admin, params, body }) => {
-      const { config } = await admin.topics.inspect(params.topic);
-      return admin.topics.createOrUpdate({ ...config, ...body });
+      const { name, type, queues, permission } = (await admin.topics.inspect(params.topic)).config;
+      return admin.topics.createOrUpdate({ name, type, queues, permission, ...body });
     },
   }),
   'PUT /topics/:topic/retention': route({

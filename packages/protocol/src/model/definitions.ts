@@ -109,6 +109,20 @@ export class AttributeSet<Values extends object> {
     return values;
   }
 
+  /** Those of these attributes that a larger object has. */
+  given(values: SomeOf<Values>): Partial<Values> {
+    const given: Partial<Values> = {};
+    for (const name of this.names) if (values[name] !== undefined) given[name] = values[name];
+    return given;
+  }
+
+  /** Like {@link given}, without those that have their default. */
+  changed(values: SomeOf<Values>): Partial<Values> {
+    const changed = this.given(values);
+    for (const name of this.names) if (changed[name] === this.defaults[name]) delete changed[name];
+    return changed;
+  }
+
   /** Whether two objects agree in these attributes. An absent one counts as its default. */
   agree(a: SomeOf<Values>, b: SomeOf<Values>): boolean {
     const { defaults } = this;

@@ -500,6 +500,13 @@ export declare namespace adminProto {
     /** With timestamp: Unix milliseconds. */ readonly consumeFromTimestampMs: WallMs;
     /** Delivery is paused. */ readonly paused: boolean;
     /** The members share all lite topics of a topic of type LITE, without subscribing to them. */ readonly liteWildcard: boolean;
+    /** Brokers only report it. Default: true. */ readonly consumeFromMinEnable?: boolean;
+    /** Whether remoting push consumers may broadcast. Default: true. */ readonly consumeBroadcastEnable?: boolean;
+    /** The number of queues of the retry topic. Default: 1. */ readonly retryQueueNums?: number;
+    /** For follower reads: 0 is the leader, 1 is any follower, and others are preferred node IDs. Default: 1. */ readonly whichBrokerWhenConsumeSlowly?: number;
+    /** The only topic whose lite topics the group may subscribe to. A change needs the permission to read it. */ readonly liteBindTopic?: string;
+    /** The newest subscriber of a lite topic evicts the group's previous one. */ readonly liteExclusive?: boolean;
+    /** The percentage of receives from a PRIORITY topic that start at the highest priority. Default: 100. */ readonly priorityFactor?: number;
   }
   interface GroupConsumeStatus {
     readonly group: string;
@@ -904,7 +911,6 @@ export declare namespace adminProto {
     /** Queues on this broker group only. */ readonly here: boolean;
     /** Created on first use. A topic that was created explicitly at another broker group wins. */ readonly onDemand: boolean;
     /** Sets the permission 0: the topic is neither readable nor writable. */ readonly noPermission: boolean;
-    /** RocketMQ's readQueueNums: at least the number of queues. 0 keeps it until the number of queues changes. */ readonly minReadQueues: number;
   }
   interface PutTopicRetentionRequest {
     readonly topic: string;
@@ -1243,9 +1249,12 @@ export declare namespace adminProto {
     /** NORMAL, FIFO, DELAY, TRANSACTION, MIXED, LITE, PRIORITY. */ readonly type: string;
     /** 0 keeps the current number, or selects the default for a new topic. */ readonly queues: number;
     /** Bits: 4 readable, 2 writable. In a request, 0 keeps the current permission, or selects 6 for a new topic. */ readonly permission: number;
+    /** RocketMQ's readQueueNums: this many queues stay readable. At least queues, or 0 for none. If it is absent, a change of queues resets it. */ readonly minReadQueues?: number;
+    /** See PutTopicRetentionRequest. A change of either limit needs the permission Update. */ readonly retentionMs?: number;
+    readonly retentionBytes?: number;
+    /** RocketMQ's order, which brokers only report. */ readonly order?: boolean;
+    /** Replaces the setting liteTopicIdleMs if it is positive. Default: -1. */ readonly liteExpirationMinutes?: number;
   }
-  /** See PutTopicRetentionRequest. */
-  interface TopicLimits { readonly retentionMs: number; readonly retentionBytes: number; }
   interface TopicMigration {
     readonly name: string;
     /** Counts the changes, from 1. A change must have the next number. */ readonly revision: number;
@@ -1276,14 +1285,12 @@ export declare namespace adminProto {
     /** Pending or parked. */ readonly openTransactions: number;
     readonly readers: readonly ReaderOffsets[];
     /** With with_offsets: the log position of each queue's newest message; -1 if it has none. */ readonly lastPositions: readonly number[];
-    /** The topic's own limits. */ readonly retention: TopicLimits | null;
     /** With with_pullers. */ readonly pullers: readonly TopicPuller[];
   }
   interface TopicReader { readonly topic: string; readonly group: string; }
   interface TopicStats {
     readonly topic: Topic | null;
     /** Queues with an ID of topic.queues or more accept no messages, and are removed once consumed. */ readonly queues: readonly QueueStats[];
-    /** RocketMQ's readQueueNums if it is above topic.queues, else 0. That many queues remain, even if they are consumed. */ readonly minReadQueues: number;
   }
   interface TopicStorage {
     readonly result: AdminResult | null;

@@ -1,13 +1,24 @@
-import { onGroup, onOffsets, onSome, shareUserOf } from '@raftmq/auth';
+import { onGroup, onOffsets, onSome } from '@raftmq/auth';
 import { MqError } from '@raftmq/base';
-import { checkGroupName, checkTopicName, consumeLimits, noGroup, noTopic } from '@raftmq/protocol';
+import { isSameGroup } from '@raftmq/broker-store/schema';
+import {
+  checkGroupName,
+  checkTopicName,
+  consumeLimits,
+  groupOptions,
+  noGroup,
+  noTopic,
+} from '@raftmq/protocol';
 import { type adminProto } from '@raftmq/rpc';
+import { optionsOf } from '../../leader/metadata/options.js';
 import { type GroupConfig, type ResetTarget } from '../../messaging.js';
+import { checkBinding, putGroup, type GroupChange } from '../common/definitions.js';
 import { requireNoMembers } from '../common/resource-checks.js';
 import { readTestOf } from '../common/retry-permissions.js';
+import { type ApiServices } from '../common/services.js';
 import { operations } from './operation.js';
 import { visibleTo } from './summaries/summaries.js';
-import { groupFromWire, groupToWire, sameGroup, wireConflicts } from './wire/group.js';
+import { groupFromWire, groupToWire, wireConflicts } from './wire/group.js';
 import { sortedByName } from './wire/response.js';
 
 export const CONSUMER_GROUP_OPERATIONS = operations({
@@ -21,13 +32,16 @@ export const CONSUMER_GROUP_OPERATIONS = operations({
         paused: group?.paused,
         consumeFrom: group?.consumeFrom,
         retryPolicy: group?.retryPolicy ? JSON.stringify(group.retryPolicy) : undefined,
+        ...groupOptions.given(group ?? {}),
       },
     }),
-    handle: async ({ messaging, quotas, settings }, { group, createOnly }, caller) => {
-      const config = checkGroup(group, settings.groupMaxAttempts);
-      checkGroupChange(messaging.metadata.group(config.name), config, createOnly);
-      await quotas.admitCreation(caller, 'group', config.name);
-      await messaging.metadata.putGroup(config, shareUserOf(caller));
+    handle: (services, { group, createOnly }, caller) => {
+      const config = checkGroup(group, services.settings.groupMaxAttempts);
+      const before = optionsOf(services.messaging.cluster.table, 'options/group', config.name);
+      const change = { config, options: groupOptions.checked(group!, before) };
+      checkBinding(services, caller, change);
+      if (createOnly) requireSame(services, change);
+      return putGroup(services, caller, change);
     },
   },
   DeleteGroup: {
@@ -45,7 +59,7 @@ export const CONSUMER_GROUP_OPERATIONS = operations({
     permission: ({ name }) => [name === '' ? onSome('Group', 'List') : onGroup(name, 'Get')],
     audit: null,
     handle: async (
-      { messaging: { metadata }, subscriptions, progress, clock },
+      { messaging: { metadata, cluster }, subscriptions, progress, clock },
       { name },
       caller,
     ) => {
@@ -53,14 +67,24 @@ export const CONSUMER_GROUP_OPERATIONS = operations({
         // With the progress of all groups, the response would be too large.
         const groups = await sortedByName(metadata.groups(), visibleTo(caller).group, clock);
         return {
-          groups: groups.map((one) => ({ group: groupToWire(one), progress: [], conflicts: [] })),
+          groups: groups.map((one) => ({
+            group: groupToWire(cluster.table, one),
+            progress: [],
+            conflicts: [],
+          })),
         };
       }
       const group = metadata.group(name);
       if (group === null) throw noGroup(name);
       const conflicts = wireConflicts(subscriptions.conflicts(name));
       return {
-        groups: [{ group: groupToWire(group), progress: await progress.of(name), conflicts }],
+        groups: [
+          {
+            group: groupToWire(cluster.table, group),
+            progress: await progress.of(name),
+            conflicts,
+          },
+        ],
       };
     },
   },
@@ -131,9 +155,10 @@ function checkGroup(group: adminProto.Group | null, defaultMaxAttempts: number):
   return groupFromWire(group, maxAttempts);
 }
 
-function checkGroupChange(old: GroupConfig | null, config: GroupConfig, createOnly: boolean): void {
-  if (old === null || !createOnly) return;
-  if (sameGroup(old, config)) return;
+function requireSame({ messaging }: ApiServices, { config, options }: GroupChange): void {
+  const old = messaging.metadata.group(config.name);
+  const oldOptions = optionsOf(messaging.cluster.table, 'options/group', config.name);
+  if (old === null || (isSameGroup(old, config) && groupOptions.agree(oldOptions, options))) return;
   throw new MqError(
     'PRECONDITION_FAILED',
     `group ${config.name} exists with other settings: fifo ${old.fifo}, ${old.maxAttempts} attempts`,

@@ -1,11 +1,24 @@
 import { onTopic, onSome, shareUserOf } from '@raftmq/auth';
 import { MqError, Slicer } from '@raftmq/base';
-import { brokerDefaults, checkTopicName, noTopic } from '@raftmq/protocol';
+import { isSameTopic } from '@raftmq/broker-store/schema';
+import {
+  brokerDefaults,
+  checkTopicName,
+  noTopic,
+  TOPIC_QUEUES_MAX,
+  topicAttributes,
+  topicLimits,
+  topicOptions,
+} from '@raftmq/protocol';
 import { type adminProto, type ProtoComplete } from '@raftmq/rpc';
+import { optionsOf, topicDefinition } from '../../leader/metadata/options.js';
+import { limitsOf } from '../../leader/metadata/retention-limits.js';
 import { listLiteTopics } from '../../leader/query/lite-topic-list.js';
 import { READ_WRITE, type TopicConfig } from '../../messaging.js';
+import { type MetadataTable } from '../../state/tables/metadata-table.js';
 import { type ConsumerProgress } from '../common/consumer-progress.js';
-import { checkTopic, QUEUES_MAX } from '../common/resource-checks.js';
+import { putTopic } from '../common/definitions.js';
+import { checkTopic } from '../common/resource-checks.js';
 import { operations } from './operation.js';
 import { visibleTo } from './summaries/summaries.js';
 import { sortedByName } from './wire/response.js';
@@ -13,17 +26,19 @@ import { sortedByName } from './wire/response.js';
 export const TOPIC_OPERATIONS = operations({
   PutTopic: {
     permission: ({ topic }) => [onTopic(topic?.name ?? '', 'Create')],
-    audit: ({ topic, onDemand, minReadQueues }) => ({
+    audit: ({ topic, onDemand }) => ({
       resource: `Topic:${topic?.name ?? ''}`,
       details: {
         type: topic?.type,
         queues: topic?.queues || undefined,
-        minReadQueues: minReadQueues || undefined,
         permission: topic?.permission || undefined,
+        ...topicAttributes.given(topic ?? {}),
         onDemand: onDemand || undefined,
       },
     }),
-    handle: async ({ messaging, quotas }, request, caller) => {
+    handle: async (services, request, caller) => {
+      const { messaging, quotas } = services;
+      const { table } = messaging.cluster;
       const { topic, createOnly, here: isHere, onDemand, noPermission } = request;
       const old = messaging.metadata.topic(topic?.name ?? '');
       if (noPermission && topic?.permission !== 0)
@@ -32,18 +47,30 @@ export const TOPIC_OPERATIONS = operations({
         queues: old?.queues ?? brokerDefaults.queuesPerTopic,
         permission: noPermission ? 0 : (old?.permission ?? READ_WRITE),
       });
-      const config = withReadQueues(requested, old, request.minReadQueues);
+      const { name } = requested;
+      const config = withReadQueues(requested, old, topic!.minReadQueues);
+      const oldLimits = limitsOf(table, name);
+      const limits = topicLimits.checked(topic!, oldLimits);
+      const options = topicOptions.checked(topic!, optionsOf(table, 'options/topic', name));
+      // A limit can delete messages.
+      if (!topicLimits.agree(limits, oldLimits)) caller.require(onTopic(name, 'Update'));
       // The topic may exist on other broker groups only.
-      const shared = isHere || onDemand ? null : messaging.metadata.clusterTopic(config.name);
-      checkTopicChange(old ?? shared?.topic ?? null, config, createOnly);
+      const shared = isHere || onDemand ? null : messaging.metadata.clusterTopic(name);
+      const existing = old ?? shared?.topic;
+      if (createOnly && existing !== undefined)
+        requireSame(topicDefinition(table, existing), { ...config, ...limits, ...options });
       // The broker group that spreads a new topic has admitted it.
       if (!(onDemand && caller.isBroker && caller.userName === null))
-        await quotas.admitCreation(caller, 'topic', config.name);
-      await messaging.metadata.putTopic(config, {
-        here: isHere,
-        onDemand,
-        user: shareUserOf(caller),
-      });
+        await quotas.admitCreation(caller, 'topic', name);
+      await putTopic(
+        services,
+        { config, limits, options },
+        {
+          here: isHere,
+          onDemand,
+          user: shareUserOf(caller),
+        },
+      );
     },
   },
   DeleteTopic: {
@@ -67,7 +94,7 @@ export const TOPIC_OPERATIONS = operations({
         name === ''
           ? await sortedByName(metadata.topics(), visibleTo(caller).topic, clock)
           : [metadata.topic(name)!];
-      return { topics: withQueues(progress, topics) };
+      return { topics: withQueues(messaging.cluster.table, progress, topics) };
     },
   },
   SummarizeTopics: {
@@ -117,45 +144,41 @@ export const TOPIC_OPERATIONS = operations({
   },
 });
 
-/** @param minReadQueues 0 keeps the topic's count, unless its number of queues changes */
+/** @param minReadQueues undefined keeps the topic's count, unless its number of queues changes */
 function withReadQueues(
   requested: TopicConfig,
   old: TopicConfig | null,
-  minReadQueues: number,
+  minReadQueues: number | undefined,
 ): TopicConfig {
-  if (minReadQueues === 0)
+  if (minReadQueues === undefined)
     return requested.queues === old?.queues ? { ...old, ...requested } : requested;
-  if (minReadQueues < requested.queues || minReadQueues > QUEUES_MAX)
+  if (minReadQueues === 0 || minReadQueues === requested.queues) return requested;
+  if (minReadQueues < requested.queues || minReadQueues > TOPIC_QUEUES_MAX)
     throw new MqError(
       'BAD_REQUEST',
-      `minReadQueues must be from the number of queues, ${requested.queues}, to ${QUEUES_MAX}, not ${minReadQueues}`,
+      `minReadQueues must be 0, or from the number of queues, ${requested.queues}, to ${TOPIC_QUEUES_MAX}, not ${minReadQueues}`,
     );
-  return minReadQueues === requested.queues ? requested : { ...requested, minReadQueues };
+  return { ...requested, minReadQueues };
 }
 
-function checkTopicChange(old: TopicConfig | null, config: TopicConfig, createOnly: boolean): void {
-  if (old === null) return;
-  const same =
-    old.type === config.type &&
-    old.queues === config.queues &&
-    old.minReadQueues === config.minReadQueues &&
-    old.permission === config.permission;
-  if (createOnly && !same) {
-    throw new MqError(
-      'PRECONDITION_FAILED',
-      `topic ${config.name} exists with other settings: type ${old.type}, ${old.queues} queues, permission ${old.permission}`,
-    );
-  }
+type Definition = ReturnType<typeof topicDefinition>;
+
+function requireSame(old: Definition, wanted: Definition): void {
+  if (isSameTopic(old, wanted) && topicAttributes.agree(old, wanted)) return;
+  const attributes = Object.entries(topicAttributes.changed(old)).map(
+    ([name, value]) => `, ${name} ${value}`,
+  );
+  throw new MqError(
+    'PRECONDITION_FAILED',
+    `topic ${old.name} exists with other settings: type ${old.type}, ${old.queues} queues, permission ${old.permission}${attributes.join('')}`,
+  );
 }
 
 function* withQueues(
+  table: MetadataTable,
   progress: ConsumerProgress,
   topics: readonly TopicConfig[],
 ): Iterable<ProtoComplete<adminProto.TopicStats>> {
   for (const topic of topics)
-    yield {
-      topic,
-      queues: progress.queueStats(topic.name),
-      minReadQueues: topic.minReadQueues ?? 0,
-    };
+    yield { topic: topicDefinition(table, topic), queues: progress.queueStats(topic.name) };
 }

@@ -1,10 +1,7 @@
 import { MqError } from '@raftmq/base';
-import { checkTopicName, parseTopicType } from '@raftmq/protocol';
+import { checkTopicName, parseTopicType, TOPIC_QUEUES_MAX } from '@raftmq/protocol';
 import { type ConnectedClient } from '../../cluster/clients/connected-client.js';
 import { READ_WRITE, type TopicConfig } from '../../messaging.js';
-
-/** The limit on the queues of a topic in one broker group. */
-export const QUEUES_MAX = 1_024;
 
 /** @param defaults replace the fields that are 0 in the request */
 export function checkTopic(
@@ -21,8 +18,8 @@ export function checkTopic(
     );
   }
   const queues = topic.queues === 0 ? defaults.queues : topic.queues;
-  if (queues < 1 || queues > QUEUES_MAX)
-    throw new MqError('BAD_REQUEST', `a topic has 1 to ${QUEUES_MAX} queues, not ${queues}`);
+  if (queues < 1 || queues > TOPIC_QUEUES_MAX)
+    throw new MqError('BAD_REQUEST', `a topic has 1 to ${TOPIC_QUEUES_MAX} queues, not ${queues}`);
   const permission = topic.permission === 0 ? defaults.permission : topic.permission;
   if ((permission & ~READ_WRITE) !== 0) {
     throw new MqError(

@@ -1,23 +1,22 @@
 import { isDeepStrictEqual } from 'node:util';
-import { type Caller, onOffsets, shareUserOf } from '@raftmq/auth';
+import { type Caller } from '@raftmq/auth';
 import { errorText } from '@raftmq/base';
 import {
   checkRetryPolicy,
-  checkTopicName,
   consumeLimits,
   defaultRetryPolicy,
   GROUP_ATTRIBUTES,
   GROUP_FIELDS,
-  type GroupOptions,
+  groupOptions,
   retryTopic,
   retryWaitsMs,
   unsupportedValue,
   Values,
   type RetryPolicy,
 } from '@raftmq/protocol';
-import { putOptions, optionsOf } from '../../leader/metadata/options.js';
+import { optionsOf } from '../../leader/metadata/options.js';
 import { type GroupConfig } from '../../messaging.js';
-import { QUEUES_MAX } from '../common/resource-checks.js';
+import { checkBinding, putGroup, type GroupChange } from '../common/definitions.js';
 import { groupBehavior } from '../common/services.js';
 import { openGroupTopic, type RemotingServices } from './call.js';
 import {
@@ -32,17 +31,10 @@ const POLICY = 'groupRetryPolicy';
 const BIND_TOPIC = 'lite.bind.topic';
 const WILDCARD = 'lite.sub.wildcard';
 const PRIORITY_FACTOR = 'priority.factor';
-const FACTORS = { min: 0, max: 100, unset: 100 };
 const SUB_MODEL = 'lite.sub.model';
 
 /** The values of the fields that RocketMQ's `ExponentialRetryPolicy` omits. */
 const EXPONENTIAL_DEFAULTS = { initial: 5_000, max: 7_200_000, multiplier: 2 };
-
-/** A validated request to create or update a consumer group. */
-export interface GroupChange {
-  readonly config: GroupConfig;
-  readonly options: GroupOptions;
-}
 
 /**
  * Validates RocketMQ's `SubscriptionGroupConfig`, and changes nothing. Fields that older tools do
@@ -66,18 +58,16 @@ export function groupChange(
   const liteBindTopic = attributes.has(BIND_TOPIC)
     ? (attributes.get(BIND_TOPIC) ?? '')
     : before.liteBindTopic;
-  if (liteBindTopic !== '') checkTopicName(liteBindTopic);
-  // A bound group is a reader, for which the expiry of lite topics and a reassignment wait.
-  if (liteBindTopic !== '' && liteBindTopic !== before.liteBindTopic)
-    for (const permission of onOffsets(old.name, liteBindTopic)) caller.require(permission);
   const { retryPolicy: _, ...rest } = old;
   const retryPolicy = retryPolicyOf(values, old);
   const retriesMax = consumeLimits.groupAttemptsMax - 1;
   const flag = (name: 'consumeFromMinEnable' | 'consumeBroadcastEnable'): boolean =>
     values.boolean(name, before[name]);
-  const count = (name: 'retryQueueNums' | 'whichBrokerWhenConsumeSlowly', min: number): number =>
-    values.between(name, min, QUEUES_MAX, before[name]);
-  return {
+  const count = (name: 'retryQueueNums' | 'whichBrokerWhenConsumeSlowly'): number => {
+    const { min, max } = groupOptions.attributes[name];
+    return values.between(name, min, max, before[name]);
+  };
+  const change = {
     config: {
       ...rest,
       ...(wildcard === undefined ? {} : { liteWildcard: wildcard !== null }),
@@ -87,19 +77,21 @@ export function groupChange(
       ...(retryPolicy === undefined ? {} : { retryPolicy }),
     },
     options: {
-      ...before,
       consumeFromMinEnable: flag('consumeFromMinEnable'),
       consumeBroadcastEnable: flag('consumeBroadcastEnable'),
-      retryQueueNums: count('retryQueueNums', 1),
-      whichBrokerWhenConsumeSlowly: count('whichBrokerWhenConsumeSlowly', 0),
+      retryQueueNums: count('retryQueueNums'),
+      whichBrokerWhenConsumeSlowly: count('whichBrokerWhenConsumeSlowly'),
       liteBindTopic,
+      liteExclusive: attributes.has(SUB_MODEL)
+        ? isExclusive(attributes.get(SUB_MODEL)!)
+        : before.liteExclusive,
       priorityFactor:
-        integerAttribute(attributes, PRIORITY_FACTOR, FACTORS) ?? before.priorityFactor,
-      ...(attributes.has(SUB_MODEL) && {
-        liteExclusive: isExclusive(attributes.get(SUB_MODEL)!),
-      }),
+        integerAttribute(attributes, PRIORITY_FACTOR, groupOptions.attributes.priorityFactor) ??
+        before.priorityFactor,
     },
   };
+  checkBinding(services, caller, change);
+  return change;
 }
 
 function isExclusive(model: string | null): boolean {
@@ -112,25 +104,12 @@ function isExclusive(model: string | null): boolean {
 export async function applyGroupChange(
   services: RemotingServices,
   caller: Caller,
-  { config, options }: GroupChange,
+  change: GroupChange,
 ): Promise<void> {
-  const { metadata, cluster } = services.messaging;
-  const { name } = config;
-  await services.quotas.admitCreation(caller, 'group', name);
-  await metadata.putGroup(config, shareUserOf(caller));
+  const { name } = change.config;
+  await putGroup(services, caller, change);
   // Admin tools discover a group through its retry topic.
   await openGroupTopic(services, { caller }, name, retryTopic(name));
-  const queues = options.retryQueueNums;
-  const retries = metadata.topic(retryTopic(name));
-  // An unchanged field leaves a queue count that was set with `updateTopic`.
-  if (
-    retries !== null &&
-    queues !== optionsOf(cluster.table, 'options/group', name).retryQueueNums
-  ) {
-    const { type, permission } = retries;
-    await metadata.putTopic({ name: retries.name, type, queues, permission }, { here: true });
-  }
-  await putOptions(cluster, 'options/group', [name], options);
 }
 
 /** The consumer group as RocketMQ's `SubscriptionGroupConfig`. */
@@ -150,7 +129,9 @@ export function groupConfig({ messaging }: RemotingServices, group: GroupConfig)
     ...options,
     attributes: {
       ...(liteBindTopic === '' ? {} : { [BIND_TOPIC]: liteBindTopic }),
-      ...(priorityFactor === FACTORS.unset ? {} : { [PRIORITY_FACTOR]: String(priorityFactor) }),
+      ...(priorityFactor === groupOptions.defaults.priorityFactor
+        ? {}
+        : { [PRIORITY_FACTOR]: String(priorityFactor) }),
       ...(liteExclusive ? { [SUB_MODEL]: 'Exclusive' } : {}),
       ...(group.liteWildcard === true ? { [WILDCARD]: 'true' } : {}),
     },

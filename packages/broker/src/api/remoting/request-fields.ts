@@ -68,10 +68,10 @@ export function attributeChanges(
 export function integerAttribute(
   changes: ReadonlyMap<string, string | null>,
   name: string,
-  { min, max, unset }: Readonly<Record<'min' | 'max' | 'unset', number>>,
+  { min, max, initial }: Readonly<Record<'min' | 'max' | 'initial', number>>,
 ): number | undefined {
   if (!changes.has(name)) return undefined;
-  return new Values({ [name]: changes.get(name) }).between(name, min, max, unset);
+  return new Values({ [name]: changes.get(name) }).between(name, min, max, initial);
 }
 
 function attributePairs(values: Values): (readonly [key: string, value: string])[] {

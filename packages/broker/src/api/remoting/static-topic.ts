@@ -5,11 +5,11 @@ import {
   parseJsonBody,
   SUCCESS,
   TOPIC_FIELDS,
+  TOPIC_QUEUES_MAX,
   unsupportedValue,
   Values,
 } from '@raftmq/protocol';
 import { type Frame, type FrameContent } from '@raftmq/rpc';
-import { QUEUES_MAX } from '../common/resource-checks.js';
 import { type Call, type RemotingServices } from './call.js';
 import { requireAcceptedValues } from './request-fields.js';
 import { permissionIn } from './topic-config.js';
@@ -29,7 +29,7 @@ export async function createStaticTopic(
   { request, fields, caller }: Call,
 ): Promise<FrameContent> {
   const name = fields.topic();
-  const queues = fields.between('writeQueueNums', 0, QUEUES_MAX);
+  const queues = fields.between('writeQueueNums', 0, TOPIC_QUEUES_MAX);
   const permission = permissionIn(fields);
   requireAcceptedValues(fields, {
     ...TOPIC_FIELDS,

@@ -3,18 +3,20 @@ import {
   parseTopicType,
   TOPIC_ATTRIBUTES,
   TOPIC_FIELDS,
+  TOPIC_QUEUES_MAX,
   type TopicLimits,
-  type TopicOptions,
+  topicOptions,
   topicTypes,
   UNLIMITED_RETENTION_MS,
   unsupportedValue,
   Values,
   type TopicType,
 } from '@raftmq/protocol';
-import { putOptions, optionsOf } from '../../leader/metadata/options.js';
+import { optionsOf } from '../../leader/metadata/options.js';
 import { limitsOf } from '../../leader/metadata/retention-limits.js';
 import { READ_WRITE, type TopicConfig } from '../../messaging.js';
-import { checkTopic, QUEUES_MAX } from '../common/resource-checks.js';
+import { putTopic, type TopicChange } from '../common/definitions.js';
+import { checkTopic } from '../common/resource-checks.js';
 import { type RemotingServices } from './call.js';
 import {
   attributeChanges,
@@ -28,15 +30,6 @@ const HOUR_MS = 3_600_000;
 const TYPE = 'message.type';
 const RESERVE_TIME = 'reserve.time';
 const LITE_EXPIRATION = 'lite.topic.expiration';
-const EXPIRATION_MINUTES = { min: -1, max: 30 * 24 * 60, unset: -1 };
-
-/** A validated request to create or update a topic. */
-export interface TopicChange {
-  readonly config: TopicConfig;
-  readonly options: TopicOptions;
-  /** null = unchanged. */
-  readonly limits: TopicLimits | null;
-}
 
 /**
  * Validates a topic's configuration, and changes nothing.
@@ -57,13 +50,13 @@ export function topicChange(
   const old = metadata.topic(name) ?? metadata.clusterTopic(name)?.topic;
   const type = attributes.has(TYPE) ? typeOf(attributes.get(TYPE)!) : (old?.type ?? 'MIXED');
   const queues = values.integer('writeQueueNums');
-  if (queues < 1 || queues > QUEUES_MAX)
+  if (queues < 1 || queues > TOPIC_QUEUES_MAX)
     throw unsupportedValue(
       'writeQueueNums',
       queues,
-      `use 1 to ${QUEUES_MAX}; to stop sends, set perm to 4`,
+      `use 1 to ${TOPIC_QUEUES_MAX}; to stop sends, set perm to 4`,
     );
-  const minReadQueues = values.between('readQueueNums', 0, QUEUES_MAX, queues);
+  const minReadQueues = values.between('readQueueNums', 0, TOPIC_QUEUES_MAX, queues);
   if (minReadQueues < queues)
     throw unsupportedValue(
       'readQueueNums',
@@ -72,6 +65,7 @@ export function topicChange(
     );
   const permission = permissionIn(values);
   const before = optionsOf(cluster.table, 'options/topic', name);
+  const limits = limitsOf(cluster.table, name);
   return {
     config: {
       ...checkTopic({ name, type, queues, permission }, { queues, permission }),
@@ -80,25 +74,26 @@ export function topicChange(
     options: {
       order: values.boolean('order', before.order),
       liteExpirationMinutes:
-        integerAttribute(attributes, LITE_EXPIRATION, EXPIRATION_MINUTES) ??
-        before.liteExpirationMinutes,
+        integerAttribute(
+          attributes,
+          LITE_EXPIRATION,
+          topicOptions.attributes.liteExpirationMinutes,
+        ) ?? before.liteExpirationMinutes,
     },
     limits: attributes.has(RESERVE_TIME)
-      ? limitsFor(services, name, attributes.get(RESERVE_TIME)!)
-      : null,
+      ? limitsFor(limits, attributes.get(RESERVE_TIME)!)
+      : limits,
   };
 }
 
 /** Creates or updates the topic. Its queues are created at this broker group only. */
 export async function applyTopicChange(
-  { messaging, quotas }: RemotingServices,
+  services: RemotingServices,
   caller: Caller,
-  { config, options, limits }: TopicChange,
+  change: TopicChange,
 ): Promise<void> {
-  await quotas.admitCreation(caller, 'topic', config.name);
-  await messaging.metadata.putTopic(config, { here: true, user: shareUserOf(caller) });
-  await putOptions(messaging.cluster, 'options/topic', [config.name], options);
-  if (limits !== null) await messaging.retention.limit(config.name, limits);
+  await services.quotas.admitCreation(caller, 'topic', change.config.name);
+  await putTopic(services, change, { here: true, user: shareUserOf(caller) });
 }
 
 /** The topic as RocketMQ's `TopicConfig`. */
@@ -120,7 +115,9 @@ export function topicConfig(
       // The Dashboard hides topics of type MIXED.
       [TYPE]: type === 'MIXED' ? 'UNSPECIFIED' : type,
       ...(hours === 0 ? {} : { [RESERVE_TIME]: String(hours) }),
-      ...(minutes === EXPIRATION_MINUTES.unset ? {} : { [LITE_EXPIRATION]: String(minutes) }),
+      ...(minutes === topicOptions.defaults.liteExpirationMinutes
+        ? {}
+        : { [LITE_EXPIRATION]: String(minutes) }),
     },
   };
 }
@@ -147,17 +144,12 @@ function reserveHours({ retentionMs }: TopicLimits): number {
 }
 
 /** @param text in hours, or `unlimited`; -1, 0 and null select the broker's `retentionMs` */
-function limitsFor(
-  { messaging }: RemotingServices,
-  name: string,
-  text: string | null,
-): TopicLimits | null {
+function limitsFor(old: TopicLimits, text: string | null): TopicLimits {
   const requested = new Values({
     [RESERVE_TIME]: text === 'unlimited' ? `${UNLIMITED_RETENTION_MS}` : text,
   });
   const hours = Math.max(0, requested.between(RESERVE_TIME, -1, Number.MAX_SAFE_INTEGER, -1));
-  const old = limitsOf(messaging.cluster.table, name);
   // Tools write back what they read, which was rounded.
-  if (hours === reserveHours(old)) return null;
+  if (hours === reserveHours(old)) return old;
   return { ...old, retentionMs: Math.min(hours * HOUR_MS, UNLIMITED_RETENTION_MS) };
 }

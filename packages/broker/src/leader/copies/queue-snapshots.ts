@@ -11,7 +11,7 @@ import { readersOf } from '../metadata/topic-readers.js';
 import { type Placement } from '../placement/placement.js';
 import { generationOf, queueBounds, requireGeneration } from './record-reader.js';
 import { ifAvailable, type CombinedLog } from '../../state/combined-log.js';
-import { limitsOf } from '../metadata/retention-limits.js';
+import { topicDefinition } from '../metadata/options.js';
 import { type LeaderContext } from '../common/context.js';
 import { type ConsumerTable } from '../consumers/consumer-table.js';
 import { type PollRegistry } from '../receive/poll-registry.js';
@@ -129,7 +129,7 @@ export class QueueSnapshots {
         ...queueBounds(this.#options, row, queueId),
       }));
       yield {
-        topic: row.config,
+        topic: topicDefinition(tables.metadata, row.config),
         generation: generationOf(tables, row),
         createdIndex: row.epoch,
         queues,
@@ -148,7 +148,6 @@ export class QueueSnapshots {
           ends: moves!.own.topicEpoch === row.epoch ? ends : [],
         })),
         cursors: [...row.copies.values()].map(progressSnapshot),
-        retention: limitsOf(tables.metadata, name),
         openTransactions: halves.get(name) ?? 0,
         readers: (readers?.get(name) ?? []).flatMap((group) => this.#offsetsOf(group, row)),
         pullers,

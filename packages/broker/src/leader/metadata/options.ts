@@ -1,6 +1,17 @@
 import { isDeepStrictEqual } from 'node:util';
-import { metadataEntry, type MetadataPath, type MetadataValue } from '@raftmq/broker-store/schema';
-import { groupOptions, modeOptions, topicOptions } from '@raftmq/protocol';
+import {
+  metadataEntry,
+  type MetadataPath,
+  type MetadataValue,
+  type TopicConfig,
+} from '@raftmq/broker-store/schema';
+import {
+  groupOptions,
+  modeOptions,
+  type TopicAttributes,
+  topicAttributes,
+  topicOptions,
+} from '@raftmq/protocol';
 import { type MetadataTable } from '../../state/tables/metadata-table.js';
 import { type ClusterMetadata } from './cluster-metadata.js';
 
@@ -31,4 +42,14 @@ export async function putOptions<Kind extends OptionsKind>(
   if (isDeepStrictEqual(options, optionsOf(cluster.table, kind, ...path))) return;
   const isDefault = isDeepStrictEqual(options, DEFAULTS[kind]);
   await cluster.put(...metadataEntry(kind, path, isDefault ? null : options));
+}
+
+/** A topic with all its attributes. Those that have their default are absent. */
+export function topicDefinition(
+  table: MetadataTable,
+  config: TopicConfig,
+): TopicConfig & Partial<TopicAttributes> {
+  const { name } = config;
+  const stored = { ...table.get('retention', name), ...table.get('options/topic', name) };
+  return { ...config, ...topicAttributes.changed(stored) };
 }

@@ -1,5 +1,5 @@
-import { expect, test } from '@jest/globals';
-import { BinaryWriter, writeFileInfo } from '@raftmq/broker-store/schema';
+import { describe, expect, test } from '@jest/globals';
+import { BinaryWriter, ROWS, writeFileInfo } from '@raftmq/broker-store/schema';
 import { MemoryStateStore } from '../../testing/single-node.js';
 import { GroupRow, Tables, TopicRow } from './tables.js';
 
@@ -67,4 +67,48 @@ test('a row from a snapshot is refused if it names a path, or too many queues', 
     expect(load('archive-file/a', file({ location }))).toThrow('not a location in S3');
     expect(load(`archive-obsolete/${location}`, Buffer.of(1, 0))).toThrow('no location in S3');
   }
+});
+
+describe('the rows that a topic or a consumer group owns', () => {
+  const row = (...fields: (number | string)[]): Buffer => {
+    const writer = new BinaryWriter();
+    for (const field of [1, ...fields])
+      if (typeof field === 'string') writer.text(field);
+      else writer.varint(field);
+    return writer.finish();
+  };
+  const LITE_ID = 1_048_576;
+  const rows = new Map([
+    ['topic/T', new TopicRow({ name: 'T', type: 'LITE', queues: 1, permission: 6 }, 1).encode()],
+    ['group/g', new GroupRow({ name: 'g', fifo: false, maxAttempts: 3 }, 2).encode()],
+    ['queue/T/0', row(1, 0, 0)],
+    ['delivery/g/T/0', row(0, 0, 1, 0, 0)],
+    ['counted/T', row(1)],
+    ['unread/g', row('T', 1, 1)],
+    ['lane/g', row('parent', 2, 3, 1, 0, '', 0)],
+    ['lite-parent/T', row(LITE_ID + 1)],
+    [`lite-topic/T/${LITE_ID}/0`, row('lite', 0, 0)],
+    ['lite-client/T/g/c', row(1, LITE_ID)],
+    ['cursor/T/1', row('copy', 'source', 1, 1, 1, '')],
+  ]);
+  const ownedBy = (keys: Iterable<string>, wanted: string): string[] =>
+    [...keys].filter((key) =>
+      ROWS.ownersOf(ROWS.parse(key)!).some(({ owner }) => owner === wanted),
+    );
+
+  test('have a sample of each kind here', () => {
+    const owned = Object.entries(ROWS.kinds).filter(([, { owners }]) => owners.length > 0);
+    const kinds = Array.from(rows.keys(), (key) => ROWS.parse(key)!.kind);
+    expect(kinds.sort()).toEqual(owned.map(([kind]) => kind).sort());
+  });
+
+  test.each(['topic', 'group'])('are deleted with the %s', (owner) => {
+    const tables = new Tables(new MemoryStateStore());
+    const keys = (): string[] => Array.from(tables.rows(), ({ key }) => key);
+    tables.load(rows);
+    expect(ownedBy(keys(), owner).sort()).toEqual(ownedBy(rows.keys(), owner).sort());
+    if (owner === 'topic') tables.deleteTopic(tables.topics.get('T')!);
+    else tables.deleteGroup(tables.groups.get('g')!);
+    expect(ownedBy(keys(), owner)).toEqual([]);
+  });
 });

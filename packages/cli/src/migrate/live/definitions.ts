@@ -1,10 +1,8 @@
-import { READ_WRITE, READABLE } from '@raftmq/protocol';
+import { READ_WRITE, READABLE, TOPIC_QUEUES_MAX } from '@raftmq/protocol';
 import { queuesOf, readCatalog } from '../catalog.js';
 import { groupObstacle, makeGroup, putTopic } from '../definitions.js';
 import { type Survey } from './clusters.js';
 import { type TopicEntry } from '../responses.js';
-
-const QUEUES_MAX = 1_024;
 
 /** The entries of a topic at the old brokers that have it. */
 export function entriesOf({ old }: Survey, topic: string): TopicEntry[] {
@@ -17,7 +15,7 @@ export function entriesOf({ old }: Survey, topic: string): TopicEntry[] {
  */
 export function newQueueCount(survey: Survey, topic: string): number {
   const total = entriesOf(survey, topic).reduce((sum, entry) => sum + queuesOf(entry), 0);
-  return Math.min(QUEUES_MAX, Math.max(1, Math.ceil(total / survey.fresh.length)));
+  return Math.min(TOPIC_QUEUES_MAX, Math.max(1, Math.ceil(total / survey.fresh.length)));
 }
 
 /**

@@ -344,7 +344,7 @@ export class GroupSummaries {
     const letters = progress.tables.topics.get(deadLetterTopic(name));
     const { waiting, recent } = letters ? await this.#deadLetters(letters) : NO_DEAD_LETTERS;
     return {
-      group: groupToWire(group.config),
+      group: groupToWire(progress.tables.metadata, group.config),
       clientIds: [...new Set(pass.members.get(name)?.members.map(({ clientId }) => clientId))],
       sharedClientId: [...(pass.members.get(name)?.sharedIds ?? [])][0] ?? '',
       refusedFilter: messaging.outcomes.refusedFilterOf(group, SILENT_MS),

@@ -1,9 +1,10 @@
-import { isDeepStrictEqual } from 'node:util';
 import { MqError } from '@raftmq/base';
-import { checkRetryPolicy, type RetryPolicy } from '@raftmq/protocol';
+import { checkRetryPolicy, groupOptions, type RetryPolicy } from '@raftmq/protocol';
 import { type adminProto, type ProtoComplete } from '@raftmq/rpc';
+import { optionsOf } from '../../../leader/metadata/options.js';
 import { type SubscriptionConflict } from '../../../leader/subscriptions/subscription-watch.js';
 import { type ConsumeFrom, type GroupConfig } from '../../../messaging.js';
+import { type MetadataTable } from '../../../state/tables/metadata-table.js';
 
 /** @throws MqError BAD_REQUEST for a policy or a start that cannot be used */
 export function groupFromWire(group: adminProto.Group, maxAttempts: number): GroupConfig {
@@ -21,6 +22,7 @@ export function groupFromWire(group: adminProto.Group, maxAttempts: number): Gro
 }
 
 export function groupToWire(
+  table: MetadataTable,
   group: GroupConfig,
 ): ProtoComplete<adminProto.Group> & { readonly name: string } {
   const { name, fifo, maxAttempts, retryPolicy, consumeFrom } = group;
@@ -39,6 +41,7 @@ export function groupToWire(
     consumeFromTimestampMs: consumeFrom?.kind === 'timestamp' ? consumeFrom.timestampMs : 0,
     paused: group.consumeEnabled === false,
     liteWildcard: group.liteWildcard === true,
+    ...groupOptions.changed(optionsOf(table, 'options/group', name)),
   };
 }
 
@@ -54,11 +57,6 @@ export function wireConflicts(
       clientIds,
     })),
   }));
-}
-
-/** Whether two configurations behave the same, left-out fields counting as their defaults. */
-export function sameGroup(a: GroupConfig, b: GroupConfig): boolean {
-  return isDeepStrictEqual(groupToWire(a), groupToWire(b));
 }
 
 function retryPolicyOf({ retryPolicy: wire }: adminProto.Group): RetryPolicy | null {
