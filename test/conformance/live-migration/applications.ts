@@ -18,6 +18,8 @@ import { type OldCluster, type OldOptions, PROXY } from './old-cluster.js';
 const GO_PROGRAM = join(CHECKOUT, '.build', 'go-remoting-live');
 const CLIENT_VERSIONS = { '4.9': '4.9.8', '5.5': '5.5.0' } as const;
 const KEYS = 7;
+/** The queues of a topic at each old broker. */
+const OLD_QUEUES = 4;
 const TIMEOUT_MS = 240_000;
 const POLL_MS = 250;
 const PLAIN_GROUPS = ['billing', 'cache', 'batch', 'monthly'];
@@ -73,6 +75,7 @@ export class Applications {
   /** Creates the topics and starts the clients. The group `monthly` consumes a little, and stops. */
   async start(old: OldCluster, { release, routeIntervalMs }: ApplicationOptions): Promise<void> {
     for (const topic of ['plain', 'ordered', 'shared', 'go']) await old.updateTopic(topic);
+    await startAtFirstMessage(old, 'batch', 'plain');
     const start = async (command: string, ...words: string[]): Promise<void> => {
       const program = launch(command, words, old.namesrvAddr, process.cwd());
       this.#programs.push(program);
@@ -180,12 +183,29 @@ async function expectLine({ lines }: Running, line: string, from = 0): Promise<v
   });
 }
 
+/**
+ * A lite pull consumer asks for the offset of a queue and, if there is none, for its end. It would
+ * skip a message that arrives in between. It still has no offsets in the queues of the new cluster.
+ */
+async function startAtFirstMessage(
+  old: OldCluster,
+  consumerGroup: string,
+  topic: string,
+): Promise<void> {
+  await old.createGroup(consumerGroup);
+  for (const address of old.masters.values())
+    for (let queueId = 0; queueId < OLD_QUEUES; queueId++)
+      await old
+        .at(address)
+        .call('UPDATE_CONSUMER_OFFSET', { consumerGroup, topic, queueId, commitOffset: 0 });
+}
+
 async function hasQueues(old: OldCluster, consumerGroup: string): Promise<boolean> {
   const broker = old.at([...old.masters.values()][0]!);
   const { body } = await broker.invoke('GET_CONSUMER_CONNECTION_LIST', { consumerGroup });
   const clientId = /"clientId":"([^"]+)"/.exec(String(body))?.[1] ?? '';
   const info = await broker.invoke('GET_CONSUMER_RUNNING_INFO', { consumerGroup, clientId });
-  return String(info.body).split('"commitOffset"').length > 4 * old.masters.size;
+  return String(info.body).split('"commitOffset"').length > OLD_QUEUES * old.masters.size;
 }
 
 function outcomeOf(events: readonly Event[], isAcknowledged: (stream: string) => boolean): Outcome {
