@@ -42,7 +42,7 @@ export { mayBePending } from './archive/live-commands.js';
 export { writeArchiveFile } from './archive/write-archive-file.js';
 export { isInBucket } from './archive/ports.js';
 export { CacheBudget } from './archive/cache.js';
-export { FILE_INFO, isLocation } from './archive/file-info.js';
+export { isLocation } from './archive/file-info.js';
 export { FileIndex } from './archive/file-index.js';
 export { hasRecords } from './archive/data-format.js';
 export { readDataPart, type DataDamage, type ReadCopy } from './archive/data-reader.js';

@@ -2,6 +2,7 @@
  * Stores the definition of a topic or a consumer group, for the admin API and for RocketMQ's tools.
  *
  * Invariant: a change is validated and authorized in full before any of its records is written.
+ * `test/integration/copying/every-attribute.test.ts` checks it.
  */
 
 import { onOffsets, shareUserOf, type Caller } from '@raftmq/auth';

@@ -527,9 +527,9 @@ export const sourceMutations = {
     'false &&',
   ]),
   'creation-time-not-loaded': withRemoting('a restart loses the creation times of topics', [
-    'broker/src/state/tables/tables.ts',
-    'topic.createdAtMs = reader.varint();',
-    'reader.varint();',
+    'broker/src/state/tables/table-rows.ts',
+    'stored.epoch), stored)',
+    'stored.epoch), stored, { createdAtMs: 0 })',
   ]),
   'last-attempt-shared': inBroker('a reported failure puts even a last attempt into a batch', [
     'broker/src/leader/receive/suspects.ts',
@@ -574,7 +574,7 @@ export const sourceMutations = {
   ),
   'overlap-forgotten': inSubscriptions(
     'a new leader knows only the members that have called it',
-    [OVERLAPS, 'value === null || key !==', 'true || key !=='],
+    [OVERLAPS, 'if (brokerGroup === tables.metadata.brokerGroup)', 'if (false)'],
     [OVERLAPS, 'this.#groups.set(group, this.#saved(...);', ''],
   ),
   'lost-offsets-trusted': inWorkload('deployments')(
@@ -855,8 +855,8 @@ export const sourceMutations = {
   ]),
   'object-damage-forgotten': inArchive('a restart forgets that an object is damaged', [
     'broker/src/state/tables/archive-table.ts',
-    'withDamage(file, damaged)',
-    'file',
+    'ROWS.decode("archive-file", bytes, key)',
+    'withDamage(ROWS.decode("archive-file", bytes, key), [])',
   ]),
   'object-not-verified': inArchive('a replica deletes its copy without reading the object', [
     CLEANER,
