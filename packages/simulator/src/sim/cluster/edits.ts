@@ -32,6 +32,7 @@ const DECISION = 'broker/src/leader/offsets/decision.ts';
 const DEFERRED = 'broker/src/leader/offsets/deferred-commits.ts';
 const lanes = (name: string): string => `broker/src/leader/lanes/${name}.ts`;
 const LANE_RETURNS = lanes('lane-returns');
+const READ_RULES = 'broker/src/leader/receive/read-rules.ts';
 const inLanes = inWorkload('lanes');
 const inClocks = inWorkload('clocks');
 const CORRECTION = 'broker/src/leader/metadata/group-time.ts';
@@ -689,11 +690,11 @@ export const sourceMutations = {
     'a lane that is deleted or opened again takes its rules with it',
     ['broker/src/state/commands/lanes.ts', 'lanes.put(lane.toRemnant());', ';'],
   ),
-  'undone-close-repeats': inLanes('after an undone close, a canary pulls what its group has got', [
-    'broker/src/leader/receive/read-rules.ts',
-    'isSeekRefused && tables.lanes.get(group) ===',
-    'isSeekRefused || tables.lanes.get(group) !==',
-  ]),
+  'undone-close-repeats': inLanes(
+    'after an undone close, a canary pulls what its group has got',
+    [READ_RULES, 'if (isSeekRefused &&', 'if (isSeekRefused ||'],
+    [READ_RULES, ') === void 0) return', ') !== void 0) return'],
+  ),
   'lane-follows-filter': inLanes('a canary need only cover the current filter of its group', [
     lanes('lane-subscriptions'),
     'laneFilter(lane, topic)',
