@@ -26,7 +26,9 @@ const store = below('packages/broker-store/src');
 const NATIVE = ['packages/broker-store/native', 'package-lock.json'];
 const ARCHIVES = ['scripts/release-archive.mjs', 'scripts/archive-formats.mjs'];
 const IMAGE = ['deploy/Dockerfile', 'packages/cli/bin'];
-const MIGRATION = cli('migrate', 'commands/migrate.ts');
+const TOOL_REQUESTS = ['config', 'deletions', 'metadata', 'queries', 'status'].flatMap((name) =>
+  api(`remoting/tool-${name}.ts`),
+);
 
 /** The checks that a release needs. They start in this order. */
 export const RELEASE: Readonly<Record<string, Row>> = {
@@ -42,7 +44,7 @@ export const RELEASE: Readonly<Record<string, Row>> = {
   'older-linux': ['untimed', 0.5, ...NATIVE, ...ARCHIVES],
   arm64: ['untimed', 1.5, ...NATIVE, ...ARCHIVES],
   windows: ['untimed', 2.5, ...NATIVE, ...ARCHIVES, ...base('os'), 'test/wine'],
-  mqadmin: ['untimed', 2.5, ...api('remoting'), ...packages('namesrv', 'start-scripts')],
+  mqadmin: ['untimed', 2.5, ...TOOL_REQUESTS, 'packages/start-scripts'],
   'secured-clients': ['untimed', 2.5, 'packages/auth', ...rpc('tls'), ...leader('users')],
   'remoting-java': ['untimed', 5, ...rpc('remoting'), ...conformance('remoting', 'java-remoting')],
   'guarantee-matrix': [
@@ -60,7 +62,11 @@ export const RELEASE: Readonly<Record<string, Row>> = {
     'test/baseline.ts',
   ],
   chaos: ['untimed', 12, 'packages/raft', ...store('commitlog', 'install'), 'chaos'],
-  'chaos-pair': ['untimed', 4, ...cluster('replicas')],
+  'chaos-pair': [
+    'untimed',
+    4,
+    ...cluster('replicas/pair-changes.ts', 'replicas/pair-supervisor.ts'),
+  ],
   'chaos-witness': ['untimed', 4, ...broker('witness')],
   'chaos-archive': [
     'untimed',
@@ -69,8 +75,13 @@ export const RELEASE: Readonly<Record<string, Row>> = {
     ...broker('archive', 'maintenance/damage'),
   ],
   mutations: ['untimed', 7.5, 'packages/simulator'],
-  seeds: ['untimed', 11, 'packages/raft', ...broker('state')],
-  'migration-seeds': ['untimed', 5, ...MIGRATION, 'test/sim/migration'],
+  seeds: [
+    'untimed',
+    11,
+    'packages/raft/src/core',
+    ...broker('state/deliveries', 'state/recovery.ts', 'state/checkpoints.ts'),
+  ],
+  'migration-seeds': ['untimed', 5, ...cli('migrate', 'commands/migrate.ts'), 'test/sim/migration'],
 
   'soak-client-events-killed-leader': [
     'timed',
@@ -91,21 +102,20 @@ export const RELEASE: Readonly<Record<string, Row>> = {
   'soak-client-events-broker-group-down': [
     'timed',
     4,
-    'packages/namesrv',
-    ...cluster('forwarding'),
+    ...cluster('nameservers/group-liveness.ts', 'nameservers/group-directory.ts'),
   ],
   'soak-client-events-nameserver-down': ['timed', 2, 'packages/namesrv', ...cluster('nameservers')],
-  'soak-client-events-rolling-restart': [
-    'timed',
-    5.5,
-    ...broker('maintenance/stopping', 'node'),
-    ...api('remoting'),
-  ],
+  'soak-client-events-rolling-restart': ['timed', 5.5, ...broker('maintenance/stopping')],
   'soak-client-events-drain': ['timed', 3, ...leader('placement')],
   'soak-client-events-saturating-producer': ['timed', 1.5, ...base('shares'), ...leader('send')],
-  'soak-client-events-more-queues': ['timed', 2.5, ...leader('consumers', 'offsets', 'metadata')],
-  'soak-client-events-join': ['timed', 3, ...leader('reassignment'), ...cluster('metadata')],
-  'soak-client-events-decommission': ['timed', 2.5, ...leader('reassignment', 'placement')],
+  'soak-client-events-more-queues': [
+    'timed',
+    2.5,
+    ...api('remoting/added-queues.ts'),
+    ...leader('receive/older-queues.ts'),
+  ],
+  'soak-client-events-join': ['timed', 3, ...cluster('metadata')],
+  'soak-client-events-decommission': ['timed', 2.5, ...leader('reassignment')],
   'soak-client-events-lane-release': ['timed', 1.5, ...leader('lanes')],
   install: ['timed', 11.5, ...cli('init'), 'packages/cli/templates', 'deploy/systemd'],
   testcontainers: ['timed', 0.5, ...IMAGE, 'examples/testcontainers'],
@@ -122,15 +132,20 @@ export const RELEASE: Readonly<Record<string, Row>> = {
   ],
 
   // Its Apache RocketMQ cluster and its clients need both cores.
-  'live-migration': ['exclusive', 22, ...MIGRATION, ...conformance('live-migration')],
+  'live-migration': [
+    'exclusive',
+    22,
+    ...cli('migrate/live/old-brokers.ts', 'migrate/live/nameserver.ts'),
+    ...cluster('nameservers/rocketmq-link.ts'),
+    ...conformance('live-migration'),
+  ],
   'soak-overload-java-remoting': ['exclusive', 3.5, ...rpc('remoting'), ...base('shares')],
-  'soak-overload-follower': ['exclusive', 3.5, ...rpc('http2', 'server'), ...base('shares')],
+  'soak-overload-follower': ['exclusive', 3.5, ...rpc('http2'), ...base('shares')],
   'bench-regression': [
     'exclusive',
     8.5,
     ...leader('send'),
-    ...store('commitlog', 'consumequeue'),
-    ...base('shares'),
+    ...store('commitlog/log-writer.ts', 'consumequeue'),
   ],
 };
 
