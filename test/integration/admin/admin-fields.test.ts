@@ -682,9 +682,16 @@ const GRPC: Record<string, RequestRows> = {
       'topic.name': [selects(topicHas({ writeQueueNums: 2, perm: 4 }))],
       'topic.type': [applies('FIFO', topicHas({ attributes: { 'message.type': 'FIFO' } }))],
       'topic.queues': [applies(3, topicHas({ writeQueueNums: 3 })), refuses(-1)],
-      minReadQueues: [
+      'topic.minReadQueues': [
         applies(5, topicHas({ readQueueNums: 5, writeQueueNums: 2 })),
-        fails({ minReadQueues: 1 }, 'minReadQueues'),
+        refuses(1),
+      ],
+      'topic.retentionMs': [applies(90_000, keeps({ retentionMs: 90_000 })), refuses(-1)],
+      'topic.retentionBytes': [applies(1_000, keeps({ retentionBytes: 1_000 })), refuses(-1)],
+      'topic.order': [applies(true, topicHas({ order: true }))],
+      'topic.liteExpirationMinutes': [
+        applies(5, topicHas({ attributes: { 'lite.topic.expiration': '5' } })),
+        refuses(-2),
       ],
       'topic.permission': [applies(2, topicHas({ perm: 2 })), refuses(7)],
       noPermission: [
@@ -719,6 +726,27 @@ const GRPC: Record<string, RequestRows> = {
         ),
       ],
       'group.consumeFromTimestampMs': [refuses(5)],
+      'group.consumeFromMinEnable': [applies(false, groupHas({ consumeFromMinEnable: false }))],
+      'group.consumeBroadcastEnable': [applies(false, groupHas({ consumeBroadcastEnable: false }))],
+      'group.retryQueueNums': [
+        applies(3, (name) => topicHas({ writeQueueNums: 3 })(`%RETRY%${name}`)),
+        refuses(0),
+      ],
+      'group.whichBrokerWhenConsumeSlowly': [
+        applies(0, groupHas({ whichBrokerWhenConsumeSlowly: 0 })),
+        refuses(-1),
+      ],
+      'group.liteBindTopic': [
+        applies('bound', groupHas({ attributes: { 'lite.bind.topic': 'bound' } })),
+        fails({ 'group.liteBindTopic': 'no name' }, 'topic'),
+      ],
+      'group.liteExclusive': [
+        applies(true, groupHas({ attributes: { 'lite.sub.model': 'Exclusive' } })),
+      ],
+      'group.priorityFactor': [
+        applies(0, groupHas({ attributes: { 'priority.factor': '0' } })),
+        refuses(101),
+      ],
       createOnly: [fails({ createOnly: true, 'group.fifo': true }, 'exists with')],
     },
   },
