@@ -233,6 +233,7 @@ describe.each(['outage', 'hang', 'missing index'] as const)('during a fault: %s'
     await receive({ invisibleMs: 1 });
     await fault();
     const reads = jest.spyOn(archived.store, 'readQueue');
+    f.service.division.setRemoting('g', true);
     // Holding the queue after 50 reads ends a busy loop.
     const heldMs = jest
       .spyOn(QueueDivision.prototype, 'heldMs')

@@ -148,6 +148,7 @@ export class Planner {
     const isLarge = queues.length > QUEUES_OF_SMALL_TOPICS;
     const { rules, division, clock } = this.#options;
     division.noteReceive(call);
+    const queueSteps = rules.queueSteps(call, scope.inTopic);
     // A FIFO push consumer processes a batch sequentially, so a hung listener would block every
     // queue in the batch.
     const { autoRenew, isSequential = false } = call.request;
@@ -176,7 +177,7 @@ export class Planner {
         call.sawLocked = true;
         continue;
       }
-      const access = rules.decide(call, lock.queueId, scope.inTopic);
+      const access = rules.decide(call, lock.queueId, scope.inTopic, queueSteps);
       if (access.recheckMs < Infinity)
         recheckAtMs = Math.min(recheckAtMs, clock.wallMs() + access.recheckMs);
       if (access.waitsFor !== null) continue;
@@ -384,7 +385,7 @@ export class Planner {
 }
 
 function scanStart({ scanFrom }: QueueLock, { fromOffset }: Access): number {
-  return Math.max(scanFrom, fromOffset);
+  return fromOffset > scanFrom ? fromOffset : scanFrom;
 }
 
 /** Moves `queues`, up to and including `last`, to the end, so that the next scan starts with others. */

@@ -59,6 +59,10 @@ export class QueueDivision {
     this.#options.polls.wakeGroup(group);
   }
 
+  hasRemoting(group: string): boolean {
+    return this.#groups.has(group);
+  }
+
   forgetTopic(topic: string): void {
     for (const topics of this.#groups.values()) topics.delete(topic);
   }

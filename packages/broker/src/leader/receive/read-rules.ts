@@ -117,16 +117,21 @@ export const UNRESTRICTED: Access = {
   leases: null,
 };
 
-/** A rule has a step that is the same in all queues of a topic, a step for one queue, or both. */
-interface Rule {
-  readonly inTopic?: (access: Access, reader: Reader, from: ReadRulesOptions) => Access;
-  readonly inQueue?: (
+type TopicStep<Result> = (access: Access, reader: Reader, from: ReadRulesOptions) => Result;
+
+interface QueueStep {
+  /** Whether `inQueue` can narrow the access to any queue of the topic. */
+  readonly concerns: TopicStep<boolean>;
+  readonly inQueue: (
     access: Access,
     reader: Reader,
     from: ReadRulesOptions,
     queueId: number,
   ) => Access;
 }
+
+/** A rule has a step that is the same in all queues of a topic, a step for one queue, or both. */
+type Rule = { readonly inTopic?: TopicStep<Access> } & (QueueStep | { readonly inQueue?: never });
 
 /** The steps for the topic run first, and then those for the queue, each in this order. */
 const RULES: Record<ReadRule, Rule> = {
@@ -180,8 +185,9 @@ const RULES: Record<ReadRule, Rule> = {
       if (view === null) return access;
       return isMqError(view) ? refused(access, 'subscriptions', view) : narrowed(access, { view });
     },
+    concerns: ({ view }) => view !== null,
     inQueue(access, reader, _, queueId) {
-      const stopOffset = access.view?.stopOffset(queueId) ?? Infinity;
+      const stopOffset = access.view!.stopOffset(queueId);
       if (stopOffset === Infinity || stopOffset < nextOffsetOf(reader, access)) return access;
       // A lite topic can also stop at a redelivery.
       if (isLiteQueueId(queueId)) return waiting(access, 'subscriptions');
@@ -190,14 +196,17 @@ const RULES: Record<ReadRule, Rule> = {
   },
 
   division: {
+    // For an observer, one side or the other reads each queue.
+    concerns: (_, reader, { division }) =>
+      reader.kind !== 'observer' &&
+      !isBroadcasting(reader) &&
+      division.hasRemoting(reader.request.group),
     inQueue(access, reader, { tables, division }, queueId) {
       const { group, topic } = reader.request;
-      if (reader.kind === 'receive') {
+      if (reader.kind !== 'pull') {
         const heldMs = division.heldMs(group, topic, queueId);
         return heldMs > 0 ? waiting(access, 'division', heldMs) : access;
       }
-      // For an observer, one side or the other reads each queue.
-      if (reader.kind === 'observer' || isBroadcasting(reader)) return access;
       if (!division.sharesWithLeases(reader.request)) return access;
       if (division.awaitsLeases(reader.request)) return waiting(access, 'division');
       const leases = tables.delivery(group, topic, queueId)?.state;
@@ -207,9 +216,9 @@ const RULES: Record<ReadRule, Rule> = {
   },
 
   'lane-floor': {
+    // Other readers start at the committed offset, which is never below the floor.
+    concerns: (_, { kind }) => kind === 'pull',
     inQueue(access, reader, { tables }, queueId) {
-      // Other readers start at the committed offset, which is never below the floor.
-      if (reader.kind !== 'pull') return access;
       const { group, topic } = reader.request;
       const isSeekRefused = canSeek(reader);
       // A pull consumer of the group may ask for the messages below the floor.
@@ -221,16 +230,17 @@ const RULES: Record<ReadRule, Rule> = {
   },
 
   fence: {
+    concerns: (_, reader, from) => isOrdered(reader, from) || mayReadLiteTopics(reader, from),
     inQueue(access, reader, from, queueId) {
+      if (access.waitsFor !== null) return access;
       const { tables, consumeQueues, placement } = from;
       const { request } = reader;
-      const isLite = isLiteQueueId(queueId);
-      if (access.waitsFor !== null || !(isLite || isOrdered(reader, from))) return access;
       const topic = tables.topics.get(request.topic);
       const group = tables.groups.get(request.group);
       if (topic === undefined || group === undefined) return access;
-      if (isLite)
+      if (isLiteQueueId(queueId))
         return endingAt(access, reader, 'fence', placement.openEnd(topic, request.group, queueId));
+      if (topic.config.type === 'LITE' && !isOrdered(reader, from)) return access;
       const filter = filterFor(topic.config.type, filterOf(access, request.filter));
       const scans = reader.kind === 'receive' ? reader.scans : [];
       const endOffset = openEnd({ topic, group, consumeQueues, placement, filter, scans }, queueId);
@@ -239,9 +249,9 @@ const RULES: Record<ReadRule, Rule> = {
   },
 
   skip: {
+    // A message that keeps failing under a lease ends up alone in its batch without a stop.
+    concerns: (_, reader, from) => reader.kind !== 'receive' && isOrdered(reader, from),
     inQueue(access, reader, from, queueId) {
-      // A message that keeps failing under a lease ends up alone in its batch without a stop.
-      if (reader.kind === 'receive' || !isOrdered(reader, from)) return access;
       const { group, topic } = reader.request;
       const queue = reader.kind === 'pull' ? reader.request : { group, topic, queueId };
       return endingAt(access, reader, 'skip', from.skips.stopOffset(queue));
@@ -250,7 +260,7 @@ const RULES: Record<ReadRule, Rule> = {
 };
 
 const TOPIC_STEPS = Object.values(RULES).flatMap(({ inTopic }) => inTopic ?? []);
-const QUEUE_STEPS = Object.values(RULES).flatMap(({ inQueue }) => inQueue ?? []);
+const QUEUE_STEPS = Object.values(RULES).filter((rule) => rule.inQueue !== undefined);
 
 /** Applies the rules. It runs on every replica. */
 export class ReadRules {
@@ -262,13 +272,28 @@ export class ReadRules {
 
   /**
    * What a reader may get from a queue.
-   * @param inTopic a call that scans many queues computes it only once
+   * A call that scans many queues computes the last two arguments only once.
    * @throws ReadFailure if a ConsumeQueue cannot be read
    */
-  decide(reader: Reader, queueId: number, inTopic = this.inTopic(reader)): Access {
+  decide(
+    reader: Reader,
+    queueId: number,
+    inTopic = this.inTopic(reader),
+    queueSteps = this.queueSteps(reader, inTopic),
+  ): Access {
     let access = inTopic;
-    for (const step of QUEUE_STEPS) access = step(access, reader, this.#options, queueId);
+    for (let i = 0, left = queueSteps; left !== 0; i++, left >>= 1)
+      if ((left & 1) !== 0)
+        access = QUEUE_STEPS[i]!.inQueue(access, reader, this.#options, queueId);
     return access;
+  }
+
+  /** The steps that {@link decide} must run for each queue of the topic, as a bit set. */
+  queueSteps(reader: Reader, inTopic: Access): number {
+    let steps = 0;
+    for (let i = 0; i < QUEUE_STEPS.length; i++)
+      if (QUEUE_STEPS[i]!.concerns(inTopic, reader, this.#options)) steps |= 1 << i;
+    return steps;
   }
 
   /** The part of {@link decide} that is the same in all queues of the topic. */
@@ -377,6 +402,10 @@ function isOrdered(reader: Reader, { tables, consumerTable }: ReadRulesOptions):
   const { group, topic } = reader.request;
   if (tables.groups.get(group)?.config.fifo === true) return true;
   return reader.kind === 'observer' && consumerTable.isOrderly(group, topic);
+}
+
+function mayReadLiteTopics({ kind, request }: Reader, { tables }: ReadRulesOptions): boolean {
+  return kind !== 'pull' && tables.topics.get(request.topic)?.config.type === 'LITE';
 }
 
 function broadcastingLane(group: string): MqError {
