@@ -114,6 +114,8 @@ test('send-backs are charged to the send quota, and a refused one can be repeate
     SYSTEM_BUSY,
   ]);
   await cluster.admin.quotas.delete('user', 'a');
+  // The follower applies quotas to sends itself.
+  await cluster.converged();
   expect(await sendBack()).toBe(SUCCESS);
   expect((await cluster.admin.topics.inspect('%DLQ%failing')).summary.messages).toBe(2);
 });
