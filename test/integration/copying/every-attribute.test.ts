@@ -122,7 +122,8 @@ describe('with one broker group', () => {
   });
 
   test('a standby has them, except the permission and the start position, and follows their changes', async () => {
-    const [active, standby] = [await define(await startCluster()), await startCluster()];
+    const active = await define(await startCluster());
+    const standby = await startCluster();
     const mirror = (): Promise<string> =>
       active.run(
         'mirror',

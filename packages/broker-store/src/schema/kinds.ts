@@ -107,7 +107,7 @@ export class Schema<Kinds extends Record<string, Kind>> {
   /** @returns null for a key of another kind */
   pathOf<Name extends keyof Kinds & string>(name: Name, key: string): PathOf<Kinds[Name]> | null {
     const parsed = key.startsWith(name) ? this.parse(key) : null;
-    return parsed?.kind === name ? (parsed.path as PathOf<Kinds[Name]>) : null;
+    return parsed?.kind === name ? parsed.path : null;
   }
 
   /** The objects with whose deletion the state under a key ends. */

@@ -72,7 +72,8 @@ export const topicRowCodec = rowCodec<StoredTopic>(
   (reader) => {
     const epoch = reader.varint();
     const config = readTopic(reader);
-    const [resolved, discarded] = [new OffsetRanges(), new OffsetRanges()];
+    const resolved = new OffsetRanges();
+    const discarded = new OffsetRanges();
     const queueChanges = new QueueChanges();
     resolved.read(reader);
     queueChanges.read(reader);

@@ -8,7 +8,7 @@ test('a backlog of slow frames is handled over several turns', async () => {
   let frames = 0;
   const socket = new PassThrough();
   const clock = { monotonicMs: () => 5 * frames, setTimer: () => () => undefined };
-  const connection = new Connection(socket as never, { clock: clock as never, keepaliveMs: 1_000 });
+  const connection = new Connection(socket as never, { clock, keepaliveMs: 1_000 });
   connection.listen({ frame: () => void frames++, closed: () => undefined });
   for (let i = 0; i < 6; i++) socket.write(sealFrame(newFrame(frameKind.hello, 0, 0)));
   const counts = new Set<number>();

@@ -74,7 +74,7 @@ async function start(name: string, options: Partial<MetadataSyncOptions> = {}): 
     role: () => service.role,
     metadata: service.cluster,
     afterSync: () => Promise.resolve(),
-    sweep: () => Promise.resolve(),
+    sweep: () => undefined,
     isEmpty: () => topics.size + groups.size === 0,
     nameservers,
     peers: { askOthers: async () => [] },

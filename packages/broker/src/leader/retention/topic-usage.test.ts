@@ -33,7 +33,7 @@ function start(count: number, type: TopicConfig['type'] = 'NORMAL') {
     queue.endOffset = Math.max(queue.endOffset, 10 * (i + 1));
   };
   for (let i = 0; i < count; i++) list(i);
-  const tables = { archive, topics: new Map([['T', topic]]), metadata: { row: () => undefined } };
+  const tables = { archive, topics: new Map([['T', topic]]), metadata: { get: () => null } };
   const logQueues = { minOffset: () => queue.endOffset, maxOffset: () => queue.endOffset };
   const meter = new UsageMeter(
     tables as unknown as Tables,

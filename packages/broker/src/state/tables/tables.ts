@@ -500,15 +500,18 @@ export class Tables {
       case 'lane':
         return this.lanes.load(path[0], row);
       case 'retained':
-        return void this.retainedOffsets.set(path[0], RetainedOffsetsRow.decode(path[0], row));
+        this.retainedOffsets.set(path[0], RetainedOffsetsRow.decode(path[0], row));
+        return;
       case 'topic': {
         const topic = TopicRow.decode(key, row);
         if (topic.key !== key) fail('belongs to another topic');
-        return void this.topics.set(path[0], topic);
+        this.topics.set(path[0], topic);
+        return;
       }
       case 'group': {
         const { config, epoch } = ROWS.decode(kind, row, key);
-        return void this.groups.set(path[0], new GroupRow(config, epoch));
+        this.groups.set(path[0], new GroupRow(config, epoch));
+        return;
       }
       case 'queue': {
         const topic = topicOf(path[0]);
@@ -519,7 +522,8 @@ export class Tables {
       case 'cursor': {
         const progress = CopyProgressRow.decode(key, row);
         const name = copyProgressName(progress.name, progress.source);
-        return void topicOf(path[0]).copies.set(name, progress);
+        topicOf(path[0]).copies.set(name, progress);
+        return;
       }
       case 'delivery': {
         const group = this.groups.get(path[0]) ?? fail('belongs to no group');
