@@ -106,7 +106,7 @@ function plainFields<Values extends object>(set: AttributeSet<Values>): Fields<V
       read: (value) => {
         if (typeof initial === 'boolean') return value.boolean();
         if (typeof initial === 'number') return value.integer(min, max);
-        return value.raw === '' ? '' : value.text();
+        return value.text();
       },
       write: (given) => given ?? initial,
     };
@@ -194,6 +194,10 @@ export const GROUP_FIELDS: Fields<ConsumerGroupInfo> = {
   consumeEnabled: { ...flag, write: (isEnabled) => isEnabled ?? true },
   liteWildcard: { ...flag, write: (isWildcard) => isWildcard ?? false },
   ...plainFields(groupOptions),
+  liteBindTopic: {
+    read: (value) => (value.raw === '' ? '' : nameField(checkTopicName).read(value)),
+    write: (topic) => topic ?? '',
+  },
 };
 
 function retryPolicyOf(value: Value): RetryPolicy {

@@ -8,6 +8,7 @@ import {
   type Lane,
   type Quota,
   type TopicInfo,
+  type TopicStatus,
   requireComplete,
 } from '@raftmq/client';
 import {
@@ -211,27 +212,35 @@ async function hasPendingMessages(admin: AdminClient, topic: string): Promise<bo
   }
 }
 
-/** Whether the topic has messages, and the change lowers its retention. */
+/** Whether the topic has messages, and the change lowers its retention, or that of its lite topics. */
 async function keepsLess(
   cluster: Cluster,
   stored: StoredTopic,
   changed: Given<TopicSpec>,
 ): Promise<boolean> {
   if (stored.messages === 0) return false;
+  const after = { ...stored, ...changed };
+  const idleMs = ({ liteExpirationMinutes }: TopicSpec): number =>
+    stored.type === 'LITE' ? Math.max(0, liteExpirationMinutes) * 60_000 : 0;
   return (
-    (changed.retentionBytes || Infinity) < (stored.retentionBytes || Infinity) ||
-    isAgeLowered(cluster, stored.retentionMs, changed.retentionMs)
+    (after.retentionBytes || Infinity) < (stored.retentionBytes || Infinity) ||
+    (await isAgeLowered(cluster, 'retentionMs', stored.retentionMs, after.retentionMs)) ||
+    isAgeLowered(cluster, 'liteTopicIdleMs', idleMs(stored), idleMs(after))
   );
 }
 
-/** 0 stands for the default of the brokers. If the caller may not read that, any change can lower it. */
-async function isAgeLowered({ admin }: Cluster, fromMs: number, toMs = fromMs): Promise<boolean> {
+/** 0 stands for the setting of the brokers. If the caller may not read that, any change can lower it. */
+async function isAgeLowered(
+  { admin }: Cluster,
+  setting: string,
+  fromMs: number,
+  toMs: number,
+): Promise<boolean> {
   if (toMs === fromMs || (fromMs > 0 && toMs > 0)) return toMs < fromMs;
   try {
     const { settings } = await admin.settings.list();
     return settings.some(
-      ({ name, value }) =>
-        name === 'retentionMs' && (toMs || Number(value)) < (fromMs || Number(value)),
+      ({ name, value }) => name === setting && (toMs || Number(value)) < (fromMs || Number(value)),
     );
   } catch (error) {
     if (isMqError(error) && ['FORBIDDEN', 'UNAUTHORIZED'].includes(error.code)) return true;
@@ -253,7 +262,7 @@ const consumerGroups: Kind<ConsumerGroupInfo, ConsumerGroupInfo> = {
     return [...groups.values()].filter(({ name }) => !isMirrorGroup(name) && !isReserved(name));
   },
   refusal: async ({ admin, allowsLoss }, stored, changed) => {
-    if (changed !== null) return null;
+    if (changed !== null) return allowsLoss ? null : rebindingRefusal(admin, stored, changed);
     const { members, deadLetters, lag, lane } = requireComplete(
       await admin.consumerGroups.inspect(stored!.name),
     ).summary;
@@ -327,12 +336,26 @@ async function lanesOf(admin: AdminClient): Promise<readonly Lane[]> {
   return requireComplete(await admin.lanes.list()).lanes;
 }
 
+/** A bound group keeps the lite topics that it has not read from expiring. */
+async function rebindingRefusal(
+  admin: AdminClient,
+  stored: ConsumerGroupInfo | null,
+  changed: Given<ConsumerGroupInfo>,
+): Promise<string | null> {
+  const bound = stored?.liteBindTopic;
+  if (bound === undefined || changed.liteBindTopic === undefined) return null;
+  return (await admin.topics.describe(bound)).some(hasLiteMessages)
+    ? `it may have a backlog in the lite topics of ${bound}, which could then expire; ${LOSS_REMEDY}`
+    : null;
+}
+
+function hasLiteMessages({ topic, queues }: TopicStatus): boolean {
+  return topic.type === 'LITE' && queues.some((one) => one.maxOffset > one.minOffset);
+}
+
 /** A LITE topic with messages that the group may read. Its lag omits idle lite topics. */
 async function liteParentOf(admin: AdminClient, group: ConsumerGroupInfo): Promise<string | null> {
-  const filled = (await admin.topics.list()).filter(
-    ({ topic, queues }) =>
-      topic.type === 'LITE' && queues.some((one) => one.maxOffset > one.minOffset),
-  );
+  const filled = (await admin.topics.list()).filter(hasLiteMessages);
   for (const topic of new Set(filled.map((one) => one.topic.name))) {
     if (group.liteWildcard === true) return topic;
     for (const part of await admin.copies.describe({ topic, withOffsets: true })) {
