@@ -255,8 +255,10 @@ export function noteDeletion(
   const key = METADATA.key(kind, name);
   if (scope === 'followed') noteFollowed(metadata, kind, name, null);
   else metadata.remove(key, index, retainOffsets);
-  for (const owned of ['retention', 'start'] as const)
-    for (const one of metadata.keysBeforeDeletion(key, owned)) metadata.remove(one, index);
+  // A removal can discard the owner's tombstone, so find all keys first.
+  const kinds = ['retention', 'start'] as const;
+  for (const owned of kinds.flatMap((one) => metadata.keysBeforeDeletion(key, one)))
+    metadata.remove(owned, index);
 }
 
 /** Records a local creation or update of a consumer group in the shared metadata. */
