@@ -231,6 +231,8 @@ export class MetadataSync {
     const states = await Promise.all(others.map((other) => this.#exchangeWith(other)));
     this.probe.silent = states.filter((state) => state === null).length;
     await metadata.follow();
+    if (this.probe.silent === 0 && metadata.table.obsoleteCount > 0)
+      await metadata.removeObsolete();
     if (!metadata.table.joined) await this.#join(others, states, isComplete);
     if (metadata.table.joined) await this.#options.afterSync();
     this.#options.sweep();

@@ -102,15 +102,31 @@ export class ClusterMetadata {
 
   /**
    * Reconciles local topics and consumer groups with the pending records, where possible, and removes
-   * the records that have outlived their owner.
+   * the records that are older than a deletion of their owner.
    */
   async follow(): Promise<void> {
     await this.#followPending();
-    if (this.table.obsoleteCount === 0) return;
-    const tombstones = [...this.table.obsoleteTombstones()];
-    while (tombstones.length > 0) {
-      const records = tombstones.splice(0, NAMES_PER_ENTRY);
+    if (this.table.obsoleteCount > 0) await this.#remove([...this.table.obsoleteTombstones(false)]);
+  }
+
+  /**
+   * Also removes the records whose writer did not know of a deletion. Call it after an exchange:
+   * during one, a current record looks the same until the record of its topic has arrived.
+   */
+  removeObsolete(): Promise<void> {
+    return this.#remove([...this.table.obsoleteTombstones(true)]);
+  }
+
+  async #remove(tombstones: readonly MetadataRecord[]): Promise<void> {
+    const { table } = this;
+    for (let at = 0; at < tombstones.length; at += NAMES_PER_ENTRY) {
+      const records = tombstones.slice(at, at + NAMES_PER_ENTRY);
       await this.#options.proposer.command({ kind: 'merge-metadata', records, forgotten: 0 });
+    }
+    // Other broker groups refuse a tombstone that is as old as those that were discarded.
+    if (tombstones.some(({ version }) => version.counter <= table.forgotten)) {
+      const forgotten = table.forgotten + 1;
+      await this.#options.proposer.command({ kind: 'merge-metadata', records: [], forgotten });
     }
   }
 

@@ -139,3 +139,47 @@ test('a leader that was replaced before the removal leaves a hidden record, whic
   await cluster.follow();
   expect([cluster.table.value('mode/g/T'), cluster.table.obsoleteCount]).toEqual([null, 0]);
 });
+
+describe('after the tombstone of a topic was discarded', () => {
+  test("a broker group that still has it keeps the successor's placement, which arrives first", async () => {
+    const { cluster } = a.service;
+    await OWNERS.topic.remove();
+    await send(a, b);
+    await cluster.merge([], cluster.table.clock);
+    await OWNERS.topic.create();
+    const placement = newRecord(cluster.table, 'placement/T', VALUES.placement!);
+    await cluster.merge([placement], 0);
+
+    await b.service.cluster.merge([placement], 0);
+    await send(a, b);
+    await b.service.cluster.removeObsolete();
+    await send(b, a);
+    for (const { service } of [a, b])
+      expect(service.cluster.table.get('placement', 'T')).not.toBeNull();
+  });
+
+  test('a record that arrives late leaves no tombstone that other broker groups refuse', async () => {
+    const { cluster } = a.service;
+    const late = newRecord(cluster.table, 'mode/g/T', VALUES.mode!);
+    await cluster.put('setting/any', Buffer.of());
+    await OWNERS.topic.remove();
+    await OWNERS.topic.create();
+    await cluster.merge([], cluster.table.clock);
+
+    await cluster.merge([late], 0);
+    await b.service.cluster.merge([], cluster.table.forgotten);
+    await send(a, b);
+    expect(cluster.table.value(late.key)).toBeNull();
+    expect(b.service.cluster.table.checksums).toEqual(cluster.table.checksums);
+  });
+});
+
+test('a record whose writer did not know of a deletion is hidden, and removed after the exchange', async () => {
+  const { cluster } = a.service;
+  await OWNERS.topic.remove();
+  await OWNERS.topic.create();
+  await cluster.merge([newRecord(cluster.table, 'fences/T/b', VALUES.fences!)], 0);
+  expect(cluster.table.get('fences', 'T', 'b')).toBeNull();
+  await cluster.removeObsolete();
+  expect(cluster.table.value('fences/T/b')).toBeNull();
+});

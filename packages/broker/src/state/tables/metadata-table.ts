@@ -223,9 +223,11 @@ export class MetadataTable implements Row {
   /**
    * A tombstone for each obsolete record. Every broker group computes the same one, and it loses
    * against any record that is written for a successor of the owner.
+   * @param includesNewer also for the records that are newer than the deletion, which they do not name
    */
-  *obsoleteTombstones(): Iterable<MetadataRecord> {
+  *obsoleteTombstones(includesNewer: boolean): Iterable<MetadataRecord> {
     for (const [{ record }, deletion] of this.#obsolete) {
+      if (!includesNewer && isNewer(record.version, deletion)) continue;
       const next = { ...record.version, brokerGroup: `${record.version.brokerGroup}+` };
       yield { ...record, version: isNewer(deletion, next) ? deletion : next, value: null };
     }
