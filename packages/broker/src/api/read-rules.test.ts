@@ -258,6 +258,21 @@ test("the message that blocks a group's queue is never one of its lane", async (
   expect(offsetsOf([storedBody((await api.messaging.skips.head(queue))!)])).toEqual([5]);
 });
 
+test('a lane is not the reason for the lag in a topic that no member asks for', async () => {
+  const { metadata, groupOffsets, readRules, lanes } = api.messaging;
+  await arrange('gRPC receive', ['lane-share']);
+  await metadata.putTopic({ name: 'U', type: 'NORMAL', queues: 1, permission: 6 });
+  await groupOffsets.open('g', 'U');
+  await api.messaging.sends.send('U', [testMessage('unread')]);
+  await api.clock.advance(60_000);
+  const queue = { group: 'g', topic: 'U', queueId: 0 };
+  expect(lagOf(queue)).toBe(1);
+  expect(lanes.statusOf('g')).toMatchObject({ state: 'open', problem: '' });
+  expect(readRules.waitAt(queue, 0)).toBeNull();
+  subscribe('reader', 'g', MINE.key, 'U');
+  expect(readRules.waitAt(queue, 0)).toBe('lane-wait');
+});
+
 test('a follower reads for an orderly consumer that no rule restricts', async () => {
   const { queue } = await arrange('follower read', []);
   api.messaging.consumerTable.lock(queue, 'reader');
@@ -349,8 +364,8 @@ function pause(group: string): Promise<unknown> {
   return metadata.putGroup({ ...metadata.group(group)!, consumeEnabled: false });
 }
 
-function subscribe(clientId: string, group: string, filterKey: string): void {
-  api.messaging.subscriptions.declared(clientId, group, new Map([['T', filterKey]]));
+function subscribe(clientId: string, group: string, filterKey: string, topic = 'T'): void {
+  api.messaging.subscriptions.declared(clientId, group, new Map([[topic, filterKey]]));
 }
 
 function lagOf({ group, topic, queueId }: GroupQueue): number | undefined {

@@ -321,6 +321,8 @@ export class ReadRules {
     for (const filter of known.length > 0 ? known : [ALL_MESSAGES]) {
       const request = { group, topic, filter };
       const { waitsFor } = this.decide({ kind: 'observer', request, nextOffset }, queueId);
+      // A lane divides a topic as soon as a member asks for it with a filter.
+      if (waitsFor === 'lane-wait' && known.length === 0) return null;
       if (waitsFor !== null) return waitsFor;
     }
     return null;
