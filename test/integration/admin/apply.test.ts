@@ -308,24 +308,18 @@ test('--prune keeps a consumer group that may have a backlog in an idle lite top
   expect(stdout).toContain('1 deleted');
 });
 
-test('a change that lets lite topics with messages expire sooner needs --allow-message-loss', async () => {
+test('a consumer group stays bound to a LITE topic with messages, unless their loss is allowed', async () => {
   const to = await startCluster({ secure: true });
-  const declare = (minutes: number, bound: string, flags = ''): Promise<CommandResult> =>
-    apply(
-      `topics: [{ name: chat, type: LITE, liteExpirationMinutes: ${minutes} }]\n` +
-        `consumerGroups: [{ name: later, liteBindTopic: '${bound}' }]`,
-      `--yes ${flags}`.trim(),
-      { to },
-    );
-  const refused = { code: 1, stderr: expect.stringContaining('--allow-message-loss') };
-  expect(await declare(-1, 'chat')).toMatchObject({ code: 0 });
+  await to.createTopic('chat', 'LITE');
+  const bind = (topic: string, flags = ''): Promise<CommandResult> =>
+    apply(`consumerGroups: [{ name: later, liteBindTopic: '${topic}' }]`, flags, { to });
+  for (const topic of ['chat', '', 'chat']) expect(await bind(topic)).toMatchObject({ code: 0 });
   await (await to.producer()).send({ topic: 'chat', liteTopic: 'a', body: 'x' });
-  // -1 stands for the setting liteTopicIdleMs, which is 3 days.
-  expect(await declare(60, 'chat')).toMatchObject(refused);
-  expect(await declare(10_000, 'chat')).toMatchObject({ code: 0 });
-  expect(await declare(-1, 'chat')).toMatchObject(refused);
-  expect(await declare(10_000, '')).toMatchObject(refused);
-  expect(await declare(60, '', '--allow-message-loss')).toMatchObject({ code: 0 });
+  expect(await bind('')).toMatchObject({
+    code: 1,
+    stderr: expect.stringMatching(/later: .*lite topics of chat/),
+  });
+  expect(await bind('', '--allow-message-loss')).toMatchObject({ code: 0 });
 });
 
 test('an invalid liteBindTopic is found before anything changes', async () => {

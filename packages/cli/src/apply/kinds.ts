@@ -212,35 +212,27 @@ async function hasPendingMessages(admin: AdminClient, topic: string): Promise<bo
   }
 }
 
-/** Whether the topic has messages, and the change lowers its retention, or that of its lite topics. */
+/** Whether the topic has messages, and the change lowers its retention. */
 async function keepsLess(
   cluster: Cluster,
   stored: StoredTopic,
   changed: Given<TopicSpec>,
 ): Promise<boolean> {
   if (stored.messages === 0) return false;
-  const after = { ...stored, ...changed };
-  const idleMs = ({ liteExpirationMinutes }: TopicSpec): number =>
-    stored.type === 'LITE' ? Math.max(0, liteExpirationMinutes) * 60_000 : 0;
   return (
-    (after.retentionBytes || Infinity) < (stored.retentionBytes || Infinity) ||
-    (await isAgeLowered(cluster, 'retentionMs', stored.retentionMs, after.retentionMs)) ||
-    isAgeLowered(cluster, 'liteTopicIdleMs', idleMs(stored), idleMs(after))
+    (changed.retentionBytes || Infinity) < (stored.retentionBytes || Infinity) ||
+    isAgeLowered(cluster, stored.retentionMs, changed.retentionMs)
   );
 }
 
-/** 0 stands for the setting of the brokers. If the caller may not read that, any change can lower it. */
-async function isAgeLowered(
-  { admin }: Cluster,
-  setting: string,
-  fromMs: number,
-  toMs: number,
-): Promise<boolean> {
+/** 0 stands for the default of the brokers. If the caller may not read that, any change can lower it. */
+async function isAgeLowered({ admin }: Cluster, fromMs: number, toMs = fromMs): Promise<boolean> {
   if (toMs === fromMs || (fromMs > 0 && toMs > 0)) return toMs < fromMs;
   try {
     const { settings } = await admin.settings.list();
     return settings.some(
-      ({ name, value }) => name === setting && (toMs || Number(value)) < (fromMs || Number(value)),
+      ({ name, value }) =>
+        name === 'retentionMs' && (toMs || Number(value)) < (fromMs || Number(value)),
     );
   } catch (error) {
     if (isMqError(error) && ['FORBIDDEN', 'UNAUTHORIZED'].includes(error.code)) return true;
