@@ -14,7 +14,7 @@ export interface Baseline {
 
 /** The build that froze the format, and every release. Upgrade tests start from each of them. */
 export const BASELINES: readonly [Baseline, ...Baseline[]] = [
-  { name: 'the oldest format', commit: 'fe46cca34', formatVersion: 11 },
+  { name: 'the oldest format', commit: '4edb9e70f', formatVersion: 11 },
 ];
 
 /** The latest baseline, with which benchmarks compare. */
