@@ -528,9 +528,9 @@ export const sourceMutations = {
     'false &&',
   ]),
   'creation-time-not-loaded': withRemoting('a restart loses the creation times of topics', [
-    'broker/src/state/tables/table-rows.ts',
-    'stored.epoch), stored)',
-    'stored.epoch), stored, { createdAtMs: 0 })',
+    'broker-store/src/schema/row-codecs.ts',
+    'const createdAtMs =',
+    'const createdAtMs = 0, ignored =',
   ]),
   'last-attempt-shared': inBroker('a reported failure puts even a last attempt into a batch', [
     'broker/src/leader/receive/suspects.ts',
