@@ -856,8 +856,8 @@ export const sourceMutations = {
   ]),
   'object-damage-forgotten': inArchive('a restart forgets that an object is damaged', [
     'broker/src/state/tables/archive-table.ts',
-    'ROWS.decode("archive-file", bytes, key)',
-    'withDamage(ROWS.decode("archive-file", bytes, key), [])',
+    'new FileRow(ROWS.decode(',
+    '((loaded) => new FileRow(withDamage(loaded, [])))(ROWS.decode(',
   ]),
   'object-not-verified': inArchive('a replica deletes its copy without reading the object', [
     CLEANER,
