@@ -156,7 +156,10 @@ async function expectReport({ site, name }: Group, report: Report): Promise<void
   };
   const { remedies, ...actual } = reportOf(await site.observe(matches));
   expect(actual).toEqual(report);
-  expect(remedies).not.toMatch(/skip|reset|delete|purge/i);
+  // A blocked queue has one last resort, which keeps the message. No other advice may pass a message.
+  const lastResort = `If the message can never succeed, make it a dead letter with "raftmq consumer skip ${name}`;
+  expect(remedies.includes(lastResort)).toBe(report.state === 'blocked-queue');
+  expect(remedies.replaceAll(lastResort, '')).not.toMatch(/skip|reset|delete|purge/i);
 }
 
 // The failover comes first, because its state ends after three minutes.
