@@ -46,3 +46,7 @@ it('a seed of the archive repeats exactly', async () => {
   const { hash } = await expectClean('archive', 0);
   expect((await expectClean('archive', 0)).hash).toBe(hash);
 });
+
+it('retention deletes the last message of a queue while a pull waits for it at a fence', async () => {
+  await expectClean('archive', 7104021);
+});

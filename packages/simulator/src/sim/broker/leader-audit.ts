@@ -115,6 +115,7 @@ export class LeaderAudit {
       // Pulls with the same offset and tags share one scan, so only the first passes other tags.
       const hasMessage = (): boolean =>
         nextOffset < endOffset &&
+        messaging.queues.minOffset(topic, queueId!) < endOffset &&
         (tagHashes === null ||
           messaging.queues.countTags(topic, queueId!, nextOffset, endOffset, tagHashes) > 0);
       if (place === null) this.#pulls.delete(poll);
