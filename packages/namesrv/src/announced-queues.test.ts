@@ -74,3 +74,27 @@ test('the routes of closed connections are forgotten', () => {
   for (const nowMs of [60_000, 301_000, 330_000]) announced.announce('d', 'orders', [], [], nowMs);
   expect(announced.size).toBe(1);
 });
+
+test('a client that asks the NameServers in turn gets no new queue in its first route from one of them', () => {
+  const announced = new AnnouncedQueues();
+  const growths = { a: { fromQueues: 4, atMs: 100_000 }, b: { fromQueues: 0, atMs: 100_000 } };
+  const queues = ['a', 'b'].map((brokerName) => ({
+    brokerName,
+    perm: READ_WRITE,
+    readQueueNums: 8,
+    writeQueueNums: 8,
+  }));
+  const writable = (host: string, seconds: number): number[] =>
+    announced
+      .announce(host, 'orders', queues, ['a', 'b'], seconds * 1_000, [growths.a, growths.b])
+      .map(({ perm, writeQueueNums }) => ((perm & WRITABLE) === 0 ? 0 : writeQueueNums));
+  expect([writable('early', 110), writable('early', 149), writable('early', 150)]).toEqual([
+    [4, 0],
+    [4, 0],
+    [8, 8],
+  ]);
+  expect(writable('late', 150)).toEqual([8, 8]);
+  // A new topic has no older queues to wait in.
+  growths.a.fromQueues = 0;
+  expect(writable('new', 110)).toEqual([8, 8]);
+});

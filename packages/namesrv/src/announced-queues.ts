@@ -5,11 +5,13 @@
  * Invariant: a connection is given a queue for writing if the queue was in its first route of the
  * topic, or has been in its routes for `DISCOVERY_MS`. A whole broker group is withheld only while the
  * connection can write to another that fails over, because operators restart single masters in turn.
- * Tools connect for each command, and so see the topic as it is.
+ * Tools connect for each command, and so see the topic as it is. A client that asks the NameServers in
+ * turn has no first route, because its previous one may be from another NameServer.
  */
 
 import { BoundedMap, gauge, type ProbedMetric } from '@raftmq/base';
 import { remotingSdk, WRITABLE, isGroupTopic } from '@raftmq/protocol';
+import { type Growth } from './route-table.js';
 
 /** An element of `queueDatas` in a route. */
 export interface QueueData {
@@ -49,6 +51,7 @@ export class AnnouncedQueues {
 
   /**
    * @param failsOver the names of the broker groups that stay writable when one broker stops
+   * @param growths for a client that asks the NameServers in turn: that of each element of `queues`
    * @returns `queues`, without the write permission for those that consumers may not know yet
    */
   announce<Q extends QueueData>(
@@ -57,11 +60,13 @@ export class AnnouncedQueues {
     queues: readonly Q[],
     failsOver: readonly string[],
     nowMs: number,
+    growths: readonly Growth[] = [],
   ): readonly Q[] {
     if (isGroupTopic(topic)) return queues;
     this.#dropUnused(nowMs);
     const key = `${connectionId} ${topic}`;
-    const before = this.#routes.get(key)?.groups ?? [];
+    const before =
+      this.#routes.get(key)?.groups ?? growths.map((one, i) => sinceGrowth(queues[i]!, one));
     const delayed = queues.map((one) => following(before, one, nowMs));
     const mayWithhold = queues.some(
       ({ brokerName, perm }, i) =>
@@ -93,13 +98,27 @@ export class AnnouncedQueues {
   }
 }
 
+/** The announcement of a client that has had a route at all times. */
+function sinceGrowth(queues: QueueData, { fromQueues, atMs }: Growth): Announcement {
+  return {
+    brokerName: queues.brokerName,
+    known: fromQueues,
+    listed: listedIn(queues),
+    listedAtMs: atMs,
+  };
+}
+
+function listedIn({ readQueueNums, writeQueueNums }: QueueData): number {
+  return Math.max(readQueueNums, writeQueueNums);
+}
+
 function following(
   before: readonly Announcement[],
   queues: QueueData,
   nowMs: number,
 ): Announcement {
   const { brokerName } = queues;
-  const listed = Math.max(queues.readQueueNums, queues.writeQueueNums);
+  const listed = listedIn(queues);
   const last = before.find((one) => one.brokerName === brokerName);
   if (last === undefined) return { brokerName, known: 0, listed, listedAtMs: nowMs };
   const known = Math.min(

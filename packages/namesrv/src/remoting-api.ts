@@ -62,6 +62,7 @@ interface ApiParts {
 /** The sender of a request. */
 interface Client {
   readonly id: string;
+  readonly rotatesNameServers: boolean;
   readonly network: Network;
 }
 
@@ -91,12 +92,13 @@ export function remotingApi(parts: ApiParts): GuardedRemotingHandler {
       const network = parts.networkAt(localPort);
       if (parts.config.internalPort !== 0) parts.clientNetworks.note(peer, network);
       // Such a client may have its route from another NameServer, so its host stands for it.
-      const host = remotingSdk.rotatesNameServers(request) ? tryParseHostPort(peer)?.host : null;
+      const rotatesNameServers = remotingSdk.rotatesNameServers(request);
+      const host = rotatesNameServers ? tryParseHostPort(peer)?.host : null;
       const response = respond(
         parts,
         request,
         verdict?.isNormalUser === true ? verdict.userName : null,
-        { id: host ?? id, network },
+        { id: host ?? id, rotatesNameServers, network },
       );
       if ('code' in response) return response;
       return await longResponse(slicer, response, () => {
@@ -250,7 +252,7 @@ function routeOf(table: RouteTable, name: string, nowMs: number, network: Networ
 function routeResponse(
   { table, clock, config, kv, announced }: ApiParts,
   name: string,
-  { id, network }: Client,
+  { id, rotatesNameServers, network }: Client,
 ): FrameContent {
   const nowMs = clock.monotonicMs();
   const groups = routeOf(table, name, nowMs, network);
@@ -265,13 +267,14 @@ function routeResponse(
   const failsOver = groups
     .filter(({ replicas }) => replicas.filter(({ pairRole }) => !pairRole).length > 1)
     .map(({ brokerGroup }) => brokerGroup);
+  const growths = rotatesNameServers ? groups.map((route) => table.lastGrowth(route)) : [];
   return jsonResponse({
     brokerDatas: groups.map(brokerData),
     filterServerTable: {},
     orderTopicConf: config.orderMessageEnable
       ? kv.namespace(ORDER_NAMESPACE)?.get(name)?.value
       : undefined,
-    queueDatas: announced.announce(id, name, queues, failsOver, nowMs),
+    queueDatas: announced.announce(id, name, queues, failsOver, nowMs, growths),
   });
 }
 

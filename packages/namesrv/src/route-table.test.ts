@@ -384,3 +384,23 @@ test('the table is complete once it has the topics of every broker group that a 
   }
   expect(seen).toEqual([false, false, false, false, true]);
 });
+
+test('remembers when a broker group was first listed, and when it last got more queues of a topic', () => {
+  const growths = (): unknown[] =>
+    ['t', 'u'].flatMap((name) => table.topicRoute(name, 0).map((route) => table.lastGrowth(route)));
+  register({}, streams[0], 100);
+  expect(growths()).toEqual([{ fromQueues: 0, atMs: 100 }]);
+  const topics = [topic('t', 8), topic('u')];
+  register({ topicsVersion: 11, topics }, streams[0], 200);
+  register({ nodeId: 1, topicsVersion: 11, topics }, streams[1], 300);
+  expect(growths()).toEqual([
+    { fromQueues: 4, atMs: 200 },
+    { fromQueues: 0, atMs: 200 },
+  ]);
+  const change = { topicsUnchanged: true, changedTopics: ['u'], changedSinceVersion: 11 };
+  register({ ...change, topicsVersion: 12, topics: [topic('u', 6)] }, streams[0], 400);
+  expect(growths()).toEqual([
+    { fromQueues: 4, atMs: 200 },
+    { fromQueues: 4, atMs: 400 },
+  ]);
+});

@@ -20,6 +20,15 @@ export interface IndexedRegistration extends BrokerRegistration {
   readonly topicsByName?: Map<string, RouteTopic>;
 }
 
+/** When a broker group got more queues of a topic, in monotonic time, and how many it had before. */
+export interface Growth {
+  readonly fromQueues: number;
+  readonly atMs: number;
+}
+
+/** Of all broker groups together. The queues of a growth that was dropped count as old. */
+const GROWTHS_MAX = 10_000;
+
 interface ReplicaRecord {
   /** Stored without its topics, which are in `topics`. */
   registration: BrokerRegistration;
@@ -34,6 +43,8 @@ interface ReplicaRecord {
 interface GroupRecord {
   readonly cluster: string;
   readonly brokerGroup: string;
+  /** When it first registered, or returned. */
+  readonly listedAtMs: number;
   /** The highest term reported by any replica, and the first leader reported for it (-1 = none). */
   term: number;
   leaderId: number;
@@ -73,6 +84,8 @@ export class RouteTable {
   readonly #groups = new Map<string, GroupRecord>();
   /** Pairs without a registered replica, oldest first; at most `maxGroups`. */
   readonly #absentPairs: BoundedMap<string, GroupRoute>;
+  /** By {@link growthKey}. */
+  readonly #growths = new BoundedMap<string, Growth>(GROWTHS_MAX);
 
   constructor(limits: RegistrationLimits) {
     this.#limits = limits;
@@ -112,7 +125,7 @@ export class RouteTable {
     const fault = validateRegistration(registration);
     if (fault !== null) return refused(fault);
     const key = `${registration.cluster}\n${registration.brokerGroup}`;
-    const group = this.#groups.get(key) ?? newGroup(registration);
+    const group = this.#groups.get(key) ?? newGroup(registration, nowMs);
     const { nodeId, brokerGroup, startedAtMs } = registration;
     const others = [...group.replicas.values()]
       .map((replica) => replica.registration)
@@ -174,6 +187,8 @@ export class RouteTable {
     });
     takeLeader(group, registration);
     if (registration.term === group.term) group.isPair = Boolean(registration.pairRole);
+    if (group.topicsVersion >= 0 && topicsVersion > group.topicsVersion)
+      this.#noteGrowths(group, registration.topics, nowMs);
     takeTopics(group, (list) => {
       if (list === registration.topics && topicsByName !== undefined) return topicsByName;
       const isChange = list === all && registration.topicsUnchanged && list !== group.topicList;
@@ -182,6 +197,23 @@ export class RouteTable {
       return indexOf(registration.topics, group.topics);
     });
     return { topicsVersion, refused: '', maxTopics, omittedTopics };
+  }
+
+  #noteGrowths(group: GroupRecord, topics: readonly RouteTopic[], atMs: number): void {
+    let left = GROWTHS_MAX;
+    for (const { name, readQueues } of topics) {
+      const fromQueues = group.topics.get(name)?.readQueues ?? 0;
+      if (readQueues <= fromQueues) continue;
+      this.#growths.renew(growthKey(group, name), { fromQueues, atMs });
+      if (--left === 0) return;
+    }
+  }
+
+  /** @param route from {@link topicRoute} */
+  lastGrowth(route: GroupRoute): Growth {
+    const atMs = this.#groups.get(`${route.cluster}\n${route.brokerGroup}`)!.listedAtMs;
+    const growth = this.#growths.get(growthKey(route, route.topic!.name));
+    return growth !== undefined && growth.atMs >= atMs ? growth : { fromQueues: 0, atMs };
   }
 
   /** Removes the replicas of a closed stream, unless they have registered on a newer stream. */
@@ -283,10 +315,18 @@ export class RouteTable {
   }
 }
 
-function newGroup({ cluster, brokerGroup, pairRole }: BrokerRegistration): GroupRecord {
+function growthKey({ cluster, brokerGroup }: GroupRecord | GroupRoute, topic: string): string {
+  return `${cluster}\n${brokerGroup}\n${topic}`;
+}
+
+function newGroup(
+  { cluster, brokerGroup, pairRole }: BrokerRegistration,
+  nowMs: number,
+): GroupRecord {
   return {
     cluster,
     brokerGroup,
+    listedAtMs: nowMs,
     term: 0,
     leaderId: -1,
     topicsVersion: -1,
