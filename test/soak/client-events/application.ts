@@ -136,7 +136,7 @@ export class Application {
     const group = this.#nameOf(service, mode);
     const kinds = MODES[mode].filter((kind) => service.kinds.includes(kind));
     const topics = kinds.map((kind) => this.#nameOf(service, kind));
-    const fromMs = mode === 'broadcasting' ? Date.now() + BROADCASTING_START_MS : 0;
+    const fromMs = mode === 'broadcasting' ? Infinity : 0;
     for (const [i, kind] of kinds.entries())
       this.ledger.subscribe(
         group,
@@ -144,8 +144,13 @@ export class Application {
         `${service.label}${mode} consumer (${kind})`,
         fromMs,
       );
-    for (const member of service.modes)
-      if (member === mode) await this.#start(`consumer ${group} ${mode} ${topics.join(' ')}`);
+    for (const member of service.modes) {
+      if (member !== mode) continue;
+      // A start fails if the client picks a NameServer that is down. Until then, there is no consumer.
+      const startedAtMs = await this.#start(`consumer ${group} ${mode} ${topics.join(' ')}`);
+      for (const topic of topics)
+        this.ledger.expectFrom(group, topic, startedAtMs + BROADCASTING_START_MS);
+    }
   }
 
   #produce(service: Service, kind: Kind, signal: AbortSignal): void {
@@ -169,14 +174,20 @@ export class Application {
     for (let key = 0; key < keys; key++) void sendAll(key);
   }
 
-  async #start(command: string): Promise<void> {
-    await this.#persist(command);
+  /** @returns see {@link #persist} */
+  async #start(command: string): Promise<number> {
+    const attemptedAtMs = await this.#persist(command);
     this.#starts.push(command);
+    return attemptedAtMs;
   }
 
-  /** Repeats a command until it succeeds. */
-  async #persist(command: string): Promise<void> {
-    while (this.#isRestarting || !(await this.#call(command))) await pause(RETRY_MS);
+  /** Repeats a command until it succeeds. @returns when the last attempt began */
+  async #persist(command: string): Promise<number> {
+    for (;;) {
+      const attemptedAtMs = Date.now();
+      if (!this.#isRestarting && (await this.#call(command))) return attemptedAtMs;
+      await pause(RETRY_MS);
+    }
   }
 
   async #call(command: string): Promise<boolean> {

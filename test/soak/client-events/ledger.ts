@@ -78,7 +78,7 @@ interface Subscription {
   readonly group: string;
   readonly role: string;
   /** Earlier messages precede the consumer's start position. */
-  readonly fromMs: number;
+  fromMs: number;
   readonly receipts: Map<Message, Receipt>;
   /** By key. */
   readonly highestNumbers: Map<number, number>;
@@ -142,6 +142,12 @@ export class Ledger {
     const groups = this.#subscriptions.get(topic) ?? new Map<string, Subscription>();
     groups.set(group, { group, role, fromMs, receipts: new Map(), highestNumbers: new Map() });
     this.#subscriptions.set(topic, groups);
+  }
+
+  /** Lowers the `fromMs` of a subscription. */
+  expectFrom(group: string, topic: string, fromMs: number): void {
+    const subscription = this.#subscriptions.get(topic)!.get(group)!;
+    subscription.fromMs = Math.min(subscription.fromMs, fromMs);
   }
 
   /** Records the first attempt to send a message. @returns its body */
