@@ -88,7 +88,10 @@ describeWith('chromium')('the console: topics and consumer groups', () => {
 
   const run = (command: string): Promise<string> =>
     app.cluster.run(
-      ...command.split(' ').slice(1),
+      ...command
+        .split(' ')
+        .slice(1)
+        .map((word) => word.replace(/^"(.*)"$/, '$1')),
       ...(/ (delete|purge|reset|retention) /.test(command) ? ['--yes'] : []),
     );
 
