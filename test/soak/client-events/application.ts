@@ -101,10 +101,10 @@ export class Application {
   }
 
   /** Starts one more member like those of a group in its lane. Its deliveries count for the group. */
-  startCanary(group: string, lane: string): Promise<void> {
+  async startCanary(group: string, lane: string): Promise<void> {
     const command = this.#starts.find((one) => one.startsWith(`consumer ${group} `))!;
     this.#groupOfLane.set(lane, group);
-    return this.#persist(command.replace(group, lane));
+    await this.#persist(command.replace(group, lane));
   }
 
   /** Stops the process if its client cannot take a new password. Its sends wait. */
@@ -118,7 +118,10 @@ export class Application {
   }
 
   async afterPasswordChange(password: string): Promise<void> {
-    if (!this.client.restartsForPassword) return this.#persist(`password ${password}`);
+    if (!this.client.restartsForPassword) {
+      await this.#persist(`password ${password}`);
+      return;
+    }
     this.#variables = { ...this.#variables, SECRET_KEY: password };
     this.#process = this.#spawn();
     const started = await Promise.all(this.#starts.map((command) => this.#call(command)));
