@@ -119,6 +119,7 @@ function missesSection({ misses }: Results): string[] {
     '## Every miss',
     `A miss stays on this page, even if later runs are within the limits. A missed pause is measured ${REPETITIONS} more times with that client alone. A bold repetition misses the limit too.`,
     ...(misses.length > 0 ? [table(columns, misses.map(row))] : []),
+    'Two of these misses have a cause that is now corrected. With more queues, a NameServer gave the new queues to a Go producer before the consumers knew them. With a NameServer down, the test counted 29 messages as lost that were sent before the start of a broadcasting consumer had succeeded.',
     'These misses are from runs that had all events on one cluster, and no repetitions. They depend on the timing of the event.',
     table(['Event', 'Client', 'Seen', 'Cause'], EARLIER_MISSES),
     'Instead of changing a password, you can create a [second user](../operate/users.md), move the application to it one instance at a time, and then delete the first user.',
