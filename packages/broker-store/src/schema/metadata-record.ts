@@ -68,7 +68,10 @@ export function lastDeletionOf(record: MetadataRecord | undefined): MetadataVers
   return (record?.value === null ? record.version : record?.deletion) ?? null;
 }
 
-export function writeVersion(writer: BinaryWriter, { counter, brokerGroup }: MetadataVersion): void {
+export function writeVersion(
+  writer: BinaryWriter,
+  { counter, brokerGroup }: MetadataVersion,
+): void {
   writer.varint(counter);
   writer.text(brokerGroup);
 }
