@@ -15,6 +15,7 @@ import {
   type BrokerGroupQueues,
   type CopyProgress,
   type TimerName,
+  type TopicInfo,
   type TopicQueues,
 } from '@raftmq/client';
 import {
@@ -151,6 +152,23 @@ export class TopicCopy {
       for (const copy of copies) if (copy.name === this.#name) count -= copy.count;
     }
     return count;
+  }
+
+  /** A broker group that accepts copies, with its topic. */
+  get firstWritable(): { readonly brokerGroup: string; readonly topic: TopicInfo } {
+    const brokerGroup = this.#writable[0]!;
+    return { brokerGroup, topic: this.#target(brokerGroup).topic };
+  }
+
+  /** The largest number of these source broker groups whose messages go to the same broker group. */
+  sourcesPerTargetMax(sourceGroups: readonly string[]): number {
+    const sources = this.sources();
+    const targets = sourceGroups.flatMap((name) => {
+      const begun = sources.filter(({ brokerGroup }) => brokerGroup === name);
+      if (begun.length === 0) return mapBrokerGroup(name, this.#writable);
+      return [...new Set(begun.map((source) => this.#route(source).defaultGroup))];
+    });
+    return Math.max(...this.#writable.map((name) => targets.filter((one) => one === name).length));
   }
 
   /** Every source queue that has a progress record. */

@@ -116,20 +116,13 @@ export class TopicMirror {
     } while (!isOver());
   }
 
-  /** Gives the standby's topic the same attributes, and the same size limit over all broker groups. */
+  /** Gives the standby's topic the same attributes, and a size limit that keeps the same messages. */
   async copyAttributes(): Promise<void> {
-    const { to, active, standby } = this.#pass;
+    const { to, active } = this.#pass;
     const sources = this.parts.filter(({ group }) => group.state !== 'left');
     if (sources.length === 0 || this.#copy === null || active.down.length > 0) return;
-    const isActive = (name: string): boolean =>
-      standby.groups.some(({ brokerGroup, state }) => brokerGroup === name && state === 'active');
-    const targets = Array.from(this.#copy.targets, ([brokerGroup, { topic }]) => ({
-      brokerGroup,
-      topic,
-    }));
-    const accepting = targets.filter(({ brokerGroup }) => isActive(brokerGroup));
-    if (accepting.length > 0)
-      await copyAttributes(to, sources[0]!.topic, sources.length, accepting);
+    const names = sources.map(({ group }) => group.brokerGroup);
+    await copyAttributes(to, sources[0]!.topic, names, this.#copy);
   }
 
   /** Forgets the gaps, and the source queues that no longer exist. */

@@ -146,11 +146,15 @@ export class TopicRestore {
    * @returns its retention limits; null if the attributes are unknown
    */
   async restoreAttributes(): Promise<TopicRetention | null> {
-    const { admin, name, parts } = this.#options;
+    const { admin, parts } = this.#options;
     const { attributes } = parts[0]!.topic;
     if (attributes === null) return null;
-    const targets = await admin.topics.describe(name);
-    return topicLimits.pick(await copyAttributes(admin, attributes, parts.length, targets));
+    const names = parts.map(({ brokerGroup }) => brokerGroup);
+    // The topic may have been changed since the copy was opened.
+    this.#copy = null;
+    return topicLimits.pick(
+      await this.#withCopy((copy) => copyAttributes(admin, attributes, names, copy)),
+    );
   }
 
   async leftOut(): Promise<LeftOut> {
