@@ -52,6 +52,7 @@ export class PeerLink {
   #connection: Connection | null = null;
   #up = false;
   #session: string | null = null;
+  #version: number | null = null;
   /** The address of the last attempt. */
   #address: string | null = null;
   /** The replica state last announced on this connection. */
@@ -72,6 +73,11 @@ export class PeerLink {
   /** Session of the process at the other end; null while not connected. */
   get session(): string | null {
     return this.#session;
+  }
+
+  /** The version that the handshake negotiated; null while not connected. */
+  get version(): number | null {
+    return this.#version;
   }
 
   /** Begins to dial. */
@@ -163,6 +169,7 @@ export class PeerLink {
     this.#cancelTimer();
     this.#up = true;
     this.#session = response.session;
+    this.#version = response.version;
     this.#pauseMs = this.#options.reconnectMinMs;
     probe.connects++;
     logger.info({ peer, session: response.session }, 'connected to peer');
@@ -177,6 +184,7 @@ export class PeerLink {
     const wasUp = this.#up;
     this.#up = false;
     this.#session = null;
+    this.#version = null;
     if (wasUp && !this.#stopped) {
       const { logger, peer } = this.#options;
       logger.warn({ peer, reason: closeReason(failure) }, 'connection to peer lost');

@@ -164,6 +164,21 @@ describe('two replicas', () => {
     expect(b.transport.probes.get(0)?.receivedBytes).toBe(a.transport.probes.get(1)?.sentBytes);
   });
 
+  test('know the newest version that both support, while they are connected', async () => {
+    const { a, b, addresses } = await startPair({ versions: () => ({ min: 1, max: 3 }) });
+    expect([a.transport.versionOf(1), b.transport.versionOf(0)]).toEqual([3, 3]);
+    await b.transport.stop();
+    await waitFor(() => a.events.includes('-1'), 'a heard of it');
+    expect([a.transport.versionOf(1), a.transport.versionOf(2)]).toEqual([null, null]);
+    const older = await startNode(1, addresses[1]!, { versions: () => ({ min: 1, max: 2 }) });
+    addresses[0]!.set(1, address(older));
+    await waitFor(
+      () => a.transport.isConnected(1) && older.transport.isConnected(0),
+      'connected again',
+    );
+    expect([a.transport.versionOf(1), older.transport.versionOf(0)]).toEqual([2, 2]);
+  });
+
   test('detect a disconnect at once, drop messages meanwhile, and reconnect', async () => {
     const { a, b, addresses } = await startPair();
     await b.transport.stop();

@@ -245,6 +245,15 @@ export class TcpTransport implements Transport {
     return peer !== this.#foreignId && (this.#links.get(peer)?.isConnected ?? false);
   }
 
+  /**
+   * The version of the connection to a peer, which is the newest that both ends support. It may be
+   * above the format version of the broker group.
+   * @returns null unless {@link isConnected}
+   */
+  versionOf(peer: NodeId): number | null {
+    return this.isConnected(peer) ? this.#links.get(peer)!.version : null;
+  }
+
   async stop(): Promise<void> {
     this.#stopped = true;
     for (const link of this.#links.values()) link.stop();
