@@ -66,6 +66,7 @@ const PENDING_UPGRADE: UpgradeStatus = {
   targetFormatVersion: 2,
   finalizedGroups: [],
   obstacles: [],
+  witnesses: [],
   replicas: [
     { brokerGroup: 'broker-a', nodeId: 1, version: '1.2.3', formatVersion: 1, formatVersionMax: 2 },
   ],

@@ -49,7 +49,7 @@ export {
   type RaftStatusOptions,
 } from './admin/cluster-api.js';
 export { type NodeDebugInfo } from './admin/debug-nodes.js';
-export { type ReplicaVersions, type UpgradeStatus } from './admin/upgrade.js';
+export { type ReplicaVersions, type UpgradeStatus, type WitnessVersions } from './admin/upgrade.js';
 export {
   type DeliveryOutcomes,
   type GroupDiagnosis,

@@ -525,6 +525,7 @@ export class Servers {
       archiveSync: parts.archive.sync,
       stopCheck: this.stopCheck,
       floating: this.floating,
+      transport: replica.transport,
       faults: replica.faults,
       isDiskHanging: () => replica.diskLatency.waitMs >= HANGING_MS,
       backups: new BackupReader({

@@ -46,6 +46,8 @@ export const clusterUpgradeCommand: Command = {
       one.formatVersion ?? '-',
       one.formatVersionMax ?? '-',
     ]);
+    for (const one of status.witnesses)
+      rows.push([one.brokerGroup, one.nodeId, 'witness', '-', one.formatVersionMax ?? '-']);
     for (const line of table(['BROKER GROUP', 'ID', 'VERSION', 'FORMAT', 'READS UP TO'], rows))
       output.data(line);
     output.data(upgradeText(status));
@@ -64,6 +66,6 @@ export function upgradeText(status: UpgradeStatus): string {
     finalized: `${head}; nothing to finalize`,
     unknown: `${head}, except for broker groups that are down`,
     pending: `${head}; all brokers support ${targetFormatVersion}: run "raftmq cluster upgrade finalize" once you no longer need to go back`,
-    incomplete: `${head}; the upgrade to ${targetFormatVersion} can be finalized once all brokers are upgraded and running`,
+    incomplete: `${head}; the upgrade to ${targetFormatVersion} can be finalized once all brokers and witnesses are upgraded and running`,
   }[state];
 }

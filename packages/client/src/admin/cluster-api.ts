@@ -92,7 +92,7 @@ export class ClusterApi {
   /**
    * Raises the format version of all broker groups to the newest that the brokers support. Older
    * brokers refuse the data from then on. If the call is interrupted, repeat it.
-   * @throws MqError `PRECONDITION_FAILED` if a replica is down or older; nothing was changed then
+   * @throws MqError `PRECONDITION_FAILED` if a replica or witness is down or older; nothing was changed then
    */
   async finalizeUpgrade({ dryRun = false }: FinalizeUpgradeOptions = {}): Promise<FormatChange> {
     const status = await this.upgradeStatus();

@@ -139,10 +139,17 @@ function* ofVersions(groups: readonly Replicas[]): Iterable<Finding> {
   const isServing = (replicas: Replicas): boolean =>
     replicas.some(({ status }) => (status?.leaderId ?? -1) >= 0) &&
     !replicas.some(({ response }) => response?.findings.some(({ code }) => code === 'joining'));
-  const { state, formatVersion, targetFormatVersion, replicas } = upgradeStatusOf(
+  const { state, formatVersion, targetFormatVersion, replicas, witnesses } = upgradeStatusOf(
     groups.filter(isServing),
   );
-  const versions = [...new Set(replicas.flatMap(({ version }) => version ?? []))].sort();
+  const builds = [
+    ...replicas.flatMap(({ version }) => version ?? []),
+    // A witness does not report its build.
+    ...witnesses.flatMap(({ formatVersionMax: max }) =>
+      max !== null && max < targetFormatVersion ? `witness (format ${max})` : [],
+    ),
+  ];
+  const versions = [...new Set(builds)].sort();
   if (versions.length > 1)
     yield {
       ...cluster,

@@ -8,16 +8,22 @@ import { upgradeStatusOf } from './upgrade.js';
 /** In these tests, 7 stands for the format version of this build. */
 const versionOf = (number: string | number): number => Number(number) - 7 + FORMAT_VERSION_MAX;
 
-/** @param text for each replica: `down`, or its format version and the newest that it reads */
+/**
+ * @param text for each replica: `down`, or its format version, the newest that it reads, and
+ * optionally the version of its connection to the witness (`-` without one)
+ */
 function groupsOf(
   text: string,
   findings: readonly string[] = [],
 ): ReplicaResponse<adminProto.GetHealthResponse>[][] {
   return text.split(' | ').map((group, at) =>
     group.split(' ').map((replica, nodeId) => {
-      const [formatVersion = 0, formatVersionMax = 0] = replica.split('/').map(versionOf);
+      const [formatVersion = 0, formatVersionMax = 0, ofWitness] = replica
+        .split('/')
+        .map(versionOf);
+      const witness = ofWitness === undefined ? null : { id: 2, formatVersionMax: ofWitness || 0 };
       const version = `v${formatVersionMax}`;
-      const status = { leaderId: 0, version, formatVersion, formatVersionMax };
+      const status = { leaderId: 0, version, formatVersion, formatVersionMax, witness };
       const response = { findings: findings.map((code) => ({ code })), leaderChanges: [] };
       return {
         brokerGroup: `g${at}`,
@@ -40,6 +46,12 @@ test.each([
   ['7/8 7/8 7/7', 'incomplete', 7, ['versions-differ']],
   ['7/8 7/8 down', 'incomplete', 7, ['replica-down']],
   ['7/8 | 7/7', 'incomplete', 7, ['versions-differ']],
+  ['7/8/8 7/8/8', 'pending', 7, ['upgrade-pending']],
+  ['7/8/7 7/8/7', 'incomplete', 7, ['versions-differ']],
+  ['7/8/- 7/8/-', 'incomplete', 7, []],
+  ['7/8/8 7/7/7', 'incomplete', 7, ['versions-differ']],
+  ['7/8 | 7/7/-', 'incomplete', 7, ['versions-differ']],
+  ['8/8/- 8/8/-', 'finalized', 8, []],
   ['8/8 | down', 'unknown', 8, ['group-down', 'replica-down']],
 ])('%s is %s at format version %d', (text, state, formatVersion, codes) => {
   const status = upgradeStatusOf(groupsOf(text));

@@ -15,12 +15,22 @@ export interface ReplicaVersions {
   readonly formatVersionMax: number | null;
 }
 
+/** The version of one witness, as the replicas of its broker group see it. */
+export interface WitnessVersions {
+  /** The broker group. */
+  readonly brokerGroup: string;
+  /** The ID of the witness within its broker group. */
+  readonly nodeId: number;
+  /** The newest format version that it shares with a replica; null if no replica reports one. */
+  readonly formatVersionMax: number | null;
+}
+
 /** The result of `AdminClient.cluster.upgradeStatus`. */
 export interface UpgradeStatus {
   /**
    * - `finalized`: the cluster has the newest format version that any running broker supports.
-   * - `pending`: all brokers support a newer format version, and the upgrade can be finalized.
-   * - `incomplete`: some brokers support a newer format version, and others are older or down.
+   * - `pending`: all brokers and witnesses support a newer format version, and the upgrade can be finalized.
+   * - `incomplete`: some brokers support a newer format version, and another broker or a witness is older or down.
    * - `unknown`: the running brokers need no finalization, but a whole broker group is down.
    */
   readonly state: 'finalized' | 'pending' | 'incomplete' | 'unknown';
@@ -34,6 +44,8 @@ export interface UpgradeStatus {
   readonly obstacles: readonly string[];
   /** Every replica, by broker group and node ID. */
   readonly replicas: readonly ReplicaVersions[];
+  /** Every witness that a responding replica names, by broker group. */
+  readonly witnesses: readonly WitnessVersions[];
 }
 
 /** Reads the versions from the Raft status of a replica. */
@@ -51,6 +63,17 @@ export function versionsOf({
   };
 }
 
+/** Returns one witness, or two while the replicas disagree about its replacement. */
+function witnessesOf(group: readonly ReplicaResponse<object>[]): WitnessVersions[] {
+  const views = group.flatMap(({ status }) => status?.witness ?? []);
+  return [...new Set(views.map(({ id }) => id))].map((nodeId) => ({
+    brokerGroup: group[0]!.brokerGroup,
+    nodeId,
+    formatVersionMax:
+      Math.max(...views.map((one) => (one.id === nodeId ? one.formatVersionMax : 0))) || null,
+  }));
+}
+
 /** @param groups the replicas of each broker group */
 export function upgradeStatusOf(
   groups: readonly (readonly ReplicaResponse<object>[])[],
@@ -64,10 +87,18 @@ export function upgradeStatusOf(
   );
   const formatVersion = Math.min(target, ...versions.filter((version) => version > 0));
   const isDone = formatVersion === target;
-  const obstacles = byGroup
-    .filter((_, at) => versions[at]! < target)
-    .flat()
-    .flatMap((replica) => obstacleOf(replica, target));
+  const witnesses = groups.map(witnessesOf);
+  const obstacles = byGroup.flatMap((group, at) => {
+    if (versions[at]! >= target) return [];
+    // Only an upgraded replica can tell whether the witness is upgraded.
+    const isWitnessKnown = group.some((one) => one.formatVersionMax === target);
+    return [
+      ...group.flatMap((one) => obstacleOf('replica', one, target)),
+      ...(isWitnessKnown ? witnesses[at]! : []).flatMap((one) =>
+        obstacleOf('witness', one, target),
+      ),
+    ];
+  });
   const [clear, blocked] = isDone
     ? (['finalized', 'unknown'] as const)
     : (['pending', 'incomplete'] as const);
@@ -82,15 +113,17 @@ export function upgradeStatusOf(
     finalizedGroups,
     obstacles,
     replicas,
+    witnesses: witnesses.flat(),
   };
 }
 
 function obstacleOf(
-  { brokerGroup, nodeId, formatVersionMax }: ReplicaVersions,
+  kind: 'replica' | 'witness',
+  { brokerGroup, nodeId, formatVersionMax }: ReplicaVersions | WitnessVersions,
   target: number,
 ): string[] {
-  const replica = `replica ${nodeId} of ${brokerGroup}`;
-  if (formatVersionMax === null) return [`${replica} does not respond: start it, or remove it`];
+  const member = `${kind} ${nodeId} of ${brokerGroup}`;
+  if (formatVersionMax === null) return [`${member} does not respond: start it, or remove it`];
   if (formatVersionMax >= target) return [];
-  return [`${replica} reads format versions up to ${formatVersionMax}: upgrade it`];
+  return [`${member} reads format versions up to ${formatVersionMax}: upgrade it`];
 }

@@ -73,7 +73,7 @@ export declare namespace adminProto {
     /** Continues without damaged log entries. Refused while a repair may still succeed. If a replica has a copy that fits but cannot be proven, accepts that copy instead. */ AcceptLoss: { kind: 'unary'; request: AcceptLossRequest; response: AcceptLossResponse };
     /** Starts a pass of the scrub at this replica. If a requested pass is in progress, only its rate changes. */ StartScrub: { kind: 'unary'; request: StartScrubRequest; response: ScrubStatus };
     /** The progress of the scrub at this replica. */ GetScrubStatus: { kind: 'unary'; request: GetScrubStatusRequest; response: ScrubStatus };
-    /** Raises the format version of the broker group, irreversibly. Refused unless all its replicas are running and support the version. */ FinalizeUpgrade: { kind: 'unary'; request: FinalizeUpgradeRequest; response: AdminResult };
+    /** Raises the format version of the broker group, irreversibly. Refused unless all its replicas and its witness are running and support the version. */ FinalizeUpgrade: { kind: 'unary'; request: FinalizeUpgradeRequest; response: AdminResult };
     /** Finds messages by message ID or offset message ID. */ GetMessage: { kind: 'unary'; request: GetMessageRequest; response: MessagesResponse };
     /** Finds the messages of a topic by key. */ QueryMessages: { kind: 'unary'; request: QueryMessagesRequest; response: MessagesResponse };
     /** Finds messages by ID or key in all topics that the caller may read. */ SearchMessages: { kind: 'unary'; request: SearchMessagesRequest; response: SearchMessagesResponse };
@@ -1411,5 +1411,6 @@ export declare namespace adminProto {
     /** From the leader: it responds, and its vote counts. */ readonly isActive: boolean;
     /** From the leader: the other replica could be elected now. */ readonly canFailOver: boolean;
     /** The only replica that has the newest messages; -1 = both have them, or this replica cannot tell. */ readonly soleId: number;
+    /** The newest format version that both it and this replica support; 0 without a connection. */ readonly formatVersionMax: number;
   }
 }

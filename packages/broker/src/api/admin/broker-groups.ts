@@ -143,12 +143,13 @@ export const BROKER_GROUP_OPERATIONS = operations({
 
 /**
  * Raises the format version of this broker group, and waits until every replica has marked its data
- * directory. Every replica must be running, because only a running one shows which build it has.
+ * directory. Every member must be running, because only a running one shows which build it has.
  */
 async function finalizeUpgrade(
-  { ownGroup: brokerGroup, messaging, addresses, dataFormat, peers, clock }: AdminServices,
+  services: AdminServices,
   { formatVersion, dryRun }: adminProto.FinalizeUpgradeRequest,
 ): Promise<void> {
+  const { ownGroup: brokerGroup, messaging, addresses, dataFormat, peers, clock } = services;
   const { format, cluster } = messaging;
   checkFormatVersion('the request', formatVersion);
   const others = (): readonly number[] =>
@@ -158,18 +159,24 @@ async function finalizeUpgrade(
       throw refused(
         `broker group ${brokerGroup} has not joined its cluster yet; see "raftmq doctor"`,
       );
+    const check = (member: string, formatVersionMax: number | null): void => {
+      if (formatVersionMax === null)
+        throw refused(
+          `${member} of ${brokerGroup} does not respond to its leader; start it, or remove it with "raftmq raft remove"`,
+        );
+      if (formatVersionMax < formatVersion)
+        throw refused(
+          `${member} of ${brokerGroup} reads format versions up to ${formatVersionMax}; upgrade it`,
+        );
+    };
     const replicas = await formatsOfOthers(peers);
-    for (const id of others()) {
-      const replica = replicas.find(({ nodeId }) => nodeId === id);
-      if (replica === undefined)
-        throw refused(
-          `replica ${id} of ${brokerGroup} does not respond to its leader; start it, or remove it with "raftmq raft remove"`,
-        );
-      if (replica.formatVersionMax < formatVersion)
-        throw refused(
-          `replica ${id} of ${brokerGroup} reads format versions up to ${replica.formatVersionMax}; upgrade it`,
-        );
-    }
+    for (const id of others())
+      check(
+        `replica ${id}`,
+        replicas.find(({ nodeId }) => nodeId === id)?.formatVersionMax ?? null,
+      );
+    const { witness } = services.driver.status();
+    if (witness !== null) check(`witness ${witness.id}`, services.transport.versionOf(witness.id));
   }
   if (dryRun) return;
   await format.raise(formatVersion);

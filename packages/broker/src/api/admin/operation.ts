@@ -2,7 +2,7 @@ import { type Caller, type AuditLog, type Change, type RequiredPermissions } fro
 import { type DebugInfo, type Clock, type GroupMs } from '@raftmq/base';
 import { type DataFormat } from '@raftmq/broker-store';
 import { type HealthFinding } from '@raftmq/protocol';
-import { type RaftDriver } from '@raftmq/raft';
+import { type RaftDriver, type TcpTransport } from '@raftmq/raft';
 import { type adminProto } from '@raftmq/rpc';
 import { type Users, type ApiServices } from '../common/services.js';
 import { type Envelope } from '../../cluster/forwarding/envelope.js';
@@ -32,6 +32,7 @@ import { type Reply } from './wire/response.js';
 export interface AdminServices extends ApiServices {
   readonly live: LiveSettings;
   readonly driver: RaftDriver;
+  readonly transport: Pick<TcpTransport, 'versionOf'>;
   readonly state: BrokerStateMachine;
   readonly dataFormat: DataFormat;
   readonly addresses: GroupAddresses;

@@ -127,7 +127,11 @@ async function raftStatus(
     stopObstacle: stopObstacle ?? '',
     pairMode: status.slaveId === null ? '' : (status.slaveMode ?? ''),
     slaveId: status.slaveId ?? 0,
-    witness: status.witness && { ...status.witness, soleId: status.witness.soleId ?? -1 },
+    witness: status.witness && {
+      ...status.witness,
+      soleId: status.witness.soleId ?? -1,
+      formatVersionMax: services.transport.versionOf(status.witness.id) ?? 0,
+    },
     version: VERSION,
     formatVersion: state.tables.shared.formatVersion,
     formatVersionMax: FORMAT_VERSION_MAX,

@@ -137,6 +137,7 @@ const WITNESS = {
   isActive: true,
   isConnected: true,
   canFailOver: true,
+  formatVersionMax: 0,
 };
 const AT_LEADER = { ...WITNESS, soleId: -1 };
 const FOLLOWER = { leaderId: 1, witness: { ...WITNESS, isActive: false, canFailOver: false } };
