@@ -38,13 +38,13 @@ export function buildCommit(revision: string): string {
 }
 
 /**
- * Copies this build, and lets the copy support one more format version, so that processes have an
+ * Copies this build, and gives the copy another newest format version, so that processes have an
  * upgrade to finalize.
  *
  * @returns the `raftmq` command of the copy
  */
-export function nextFormatLauncher(): string {
-  const checkout = join(CHECKOUT, '.build', 'jobs', 'next-format');
+export function launcherWithFormat(formatVersionMax: number): string {
+  const checkout = join(CHECKOUT, '.build', 'jobs', `format-${formatVersionMax}`);
   rmSync(checkout, { recursive: true, force: true });
   for (const path of [
     'packages/cli/bin',
@@ -58,8 +58,8 @@ export function nextFormatLauncher(): string {
   const definition = (version: number): string => `FORMAT_VERSION_MAX = ${version};`;
   for (const name of readdirSync(bundles).filter((one) => one.endsWith('.js'))) {
     const code = readFileSync(join(bundles, name), 'utf8');
-    const raised = code.replace(definition(FORMAT_VERSION_MAX), definition(FORMAT_VERSION_MAX + 1));
-    writeFileSync(join(bundles, name), raised);
+    const changed = code.replace(definition(FORMAT_VERSION_MAX), definition(formatVersionMax));
+    writeFileSync(join(bundles, name), changed);
   }
   return launcherOf(checkout);
 }

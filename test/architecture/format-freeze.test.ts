@@ -11,6 +11,7 @@ import { filesOf } from '../harness/files.js';
 /** The SHA-256 digest of the golden data of each format version. Add lines, but never change one. */
 const GOLDEN_DIGESTS: Readonly<Record<number, string>> = {
   11: '55c40f3e844f546349f498ea4bf759d724210cf81eb898c3241eba5a34befe0a',
+  12: 'a076385ed18f88b0f3e50b794ce205df29f7b90ce7913f5ae7e486873e7224f7',
 };
 
 test('this build supports every format version since the first release', () => {

@@ -10,7 +10,7 @@ import { FORMAT_VERSION_MAX } from '@raftmq/base';
 import { waitFor } from '@raftmq/base/testing';
 import { AdminClient, type MessageView, type SimpleConsumer } from '@raftmq/client';
 import { messagesIn } from '@raftmq/protocol';
-import { BASELINES, buildCommit, launcherOf, nextFormatLauncher } from '../baseline.js';
+import { BASELINES, buildCommit, launcherOf, launcherWithFormat } from '../baseline.js';
 import { CHECKOUT } from '../checkout.js';
 import { archiveLog } from '../harness/archive-log.js';
 import { ADMIN } from '../harness/grpc-caller.js';
@@ -44,7 +44,7 @@ let isConsuming = true;
 
 beforeAll(() => {
   for (const { commit } of BASELINES) launchers.set(commit, launcherOf(buildCommit(commit)));
-  next = nextFormatLauncher();
+  next = launcherWithFormat(NEXT);
 });
 beforeEach(async () => {
   isLoaded = isConsuming = true;
@@ -287,6 +287,28 @@ fromEach(
     await expectVersions(6, 0);
     await restart(b[0]!, old);
     expect(await b[0]!.exited()).toBe(1);
+  },
+);
+
+fromEach(
+  '$name: a broker group is finalized only after its witness is upgraded',
+  async ({ commit, formatVersion }) => {
+    const group = await cluster.createGroup('broker-a', { witness: true });
+    const witness = cluster.witness();
+    await restartAll([witness, ...group], launchers.get(commit)!);
+    await cluster.createTopic('plain');
+    const producer = await cluster.producer();
+    await producer.send({ topic: 'plain', body: 'old' });
+
+    await restartAll(group, next);
+    const finalize = (): Promise<string> =>
+      raftmq('cluster', 'upgrade', 'finalize', '--endpoints', cluster.endpoints);
+    const refusal = `witness 2 of broker-a reads format versions up to ${formatVersion}: upgrade it`;
+    await waitFor(async () => (await finalize()).includes(refusal), 'the witness is named');
+    await restartAll([witness], next);
+    await waitFor(async () => (await finalize()).startsWith('0: '), 'the upgrade is finalized');
+    await restartAll([witness], next);
+    await expectStored('plain', ['old'], 'g');
   },
 );
 

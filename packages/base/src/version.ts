@@ -28,7 +28,7 @@ export const FORMAT_VERSION_UNSET = 8;
  * The newest format version that this build reads and writes. A format version covers everything
  * that a broker group stores and replicates; `docs/internals/formats/index.md` lists the versions.
  */
-export const FORMAT_VERSION_MAX = 11;
+export const FORMAT_VERSION_MAX = 12;
 
 /**
  * @param subject what has the version, such as a path

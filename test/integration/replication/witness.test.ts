@@ -1,8 +1,10 @@
 /* Two replicas and a witness (W1 to W6). `witness.slow.test.ts` kills processes. */
 import { cpSync, rmSync } from 'node:fs';
 import { expect, test } from '@jest/globals';
-import { FORMAT_VERSION_UNSET } from '@raftmq/base';
-import { startCluster } from '../../harness/index.js';
+import { FORMAT_VERSION_MAX, FORMAT_VERSION_MIN, FORMAT_VERSION_UNSET } from '@raftmq/base';
+import { launcherWithFormat } from '../../baseline.js';
+import { ADMIN } from '../../harness/grpc-caller.js';
+import { createCluster, RAFTMQ, startCluster } from '../../harness/index.js';
 import { messagingClient, PROTOCOLS } from '../../harness/messaging.js';
 import { writeIdentityVersion } from '../storage/identity-version.js';
 import { doctorAt, inSync, sendThrough, TOPIC } from './witness.js';
@@ -104,6 +106,41 @@ test('a pair converts with one command, and its witness can be replaced', async 
   await cluster.node(0).start();
   await inSync(cluster);
   expect(await messagingClient(cluster, 'remoting').consume(TOPIC, 3)).toHaveLength(3);
+});
+
+test('an upgrade is finalized only with a witness that runs and is upgraded', async () => {
+  const settings = { initialFormatVersion: FORMAT_VERSION_MIN };
+  const cluster = await createCluster({ witness: true, settings });
+  const witness = cluster.witness();
+  witness.launcher = launcherWithFormat(FORMAT_VERSION_MIN);
+  const [leader] = await inSync(await cluster.start());
+  const expectRefusal = async (reason: string, remedy: string): Promise<void> => {
+    const refusal = new RegExp(`witness 2 of broker-a ${reason}.* ${remedy}`);
+    await cluster.eventually('the status names the witness', async () =>
+      refusal.test(await cluster.run('cluster', 'upgrade', 'status')),
+    );
+    await expect(cluster.admin.cluster.finalizeUpgrade()).rejects.toThrow(refusal);
+    // The leader checks for itself, because an older command does not.
+    const request = { formatVersion: FORMAT_VERSION_MAX };
+    const call = cluster.grpc(leader).open('FinalizeUpgrade', request, ADMIN);
+    await call.first;
+    expect(call.responses).toMatchObject([{ message: expect.stringMatching(refusal) }]);
+    expect(await leader.metric('raftmq_format_version')).toBe(FORMAT_VERSION_MIN);
+  };
+  await expectRefusal(`reads format versions up to ${FORMAT_VERSION_MIN}`, 'upgrade it');
+  expect(await doctorAt(cluster, leader)).toContain(`witness (format ${FORMAT_VERSION_MIN})`);
+  await witness.stop();
+  await expectRefusal('does not respond', 'start it, or remove it');
+
+  witness.launcher = RAFTMQ;
+  await (await witness.start()).ready();
+  await inSync(cluster);
+  expect(await cluster.run('cluster', 'upgrade', 'status')).toMatch(
+    new RegExp(`broker-a +2 +witness +- +${FORMAT_VERSION_MAX}\n.*: run "raftmq cluster upgrade`),
+  );
+  expect(await cluster.run('cluster', 'upgrade', 'finalize')).toContain('is finalized');
+  await witness.restart();
+  await inSync(cluster);
 });
 
 test('a witness is refused for three replicas', async () => {

@@ -1,5 +1,4 @@
 import { expect, test } from '@jest/globals';
-import '../testing/next-format.js';
 import { FORMAT_VERSION_MAX, FORMAT_VERSION_MIN, FORMAT_VERSION_UNSET } from '@raftmq/base';
 import { RecordsProposer, NextOffsets } from '../leader/common/proposals.js';
 import { ServiceFixture } from '../testing/service-fixture.js';

@@ -1,5 +1,4 @@
 import { afterEach, expect, test } from '@jest/globals';
-import '../../testing/next-format.js';
 import {
   FORMAT_VERSION_MAX as NEXT,
   FORMAT_VERSION_MIN as OLDEST,
