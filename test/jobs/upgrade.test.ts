@@ -313,6 +313,27 @@ fromEach(
 );
 
 fromEach(
+  '$name: replicas and broker groups of the old build accept the records of a join',
+  async ({ commit }) => {
+    const old = launchers.get(commit)!;
+    await (await cluster.createNameserver()).start();
+    await restartAll(await createGroup('broker-a', 1), old);
+    await cluster.ready();
+    await cluster.createTopic('ordered', 'FIFO');
+    const group = await createGroup('broker-b', 3);
+    await restartAll(group, old);
+    for (const node of group.slice(0, 2)) await restartAll([node], next);
+    await cluster.converged(group);
+    await cluster.admin.brokerGroups.transferLeadership('broker-b', { to: 0 });
+
+    await waitFor(() => cluster.admin.brokerGroups.join('broker-b').catch(() => false), 'a step');
+    await cluster.converged(group);
+    await cluster.run('cluster', 'join', 'broker-b');
+    await cluster.converged(group);
+  },
+);
+
+fromEach(
   '$name: the old build starts from a backup that this build took before finalizing',
   async ({ commit }) => {
     const old = launchers.get(commit)!;

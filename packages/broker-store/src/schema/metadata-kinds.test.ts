@@ -88,6 +88,7 @@ const SAMPLES: { [Kind in MetadataKind]: [value: MetadataValue<Kind>, hex: strin
   'migration/topic': [{ revision: 1 } as TopicMigration, text('{"revision":1}')],
   broker: [[{ nodeId: 1, host: 'h', port: 300 }], '01 01 0168 ac02'],
   'broker-state': ['left', '02'],
+  'broker-goal': ['left', '02'],
   drained: [true, '01'],
   'replica-retention': [
     { retentionMs: 300, retentionBytes: 1, diskRetention: 'all' },

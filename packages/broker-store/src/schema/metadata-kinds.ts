@@ -241,9 +241,16 @@ const KINDS = {
     codec: replicasCodec,
     copies: CLUSTER,
   }),
-  // The next three outlive `broker`, because a broker group that has left or was forgotten can return.
+  // The next four outlive `broker`, because a broker group that has left or was forgotten can return.
   'broker-state': kind({
     description: 'Whether a broker group is active, is being decommissioned, or has left',
+    path: ['brokerGroup'],
+    owners: [],
+    codec: brokerGroupStateCodec,
+    copies: CLUSTER,
+  }),
+  'broker-goal': kind({
+    description: 'The state to which an unfinished join or decommission takes a broker group',
     path: ['brokerGroup'],
     owners: [],
     codec: brokerGroupStateCodec,

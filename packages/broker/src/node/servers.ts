@@ -545,6 +545,7 @@ export class Servers {
         ...parts.copyGuard.findings(),
         ...this.#ownSettings.findings(),
         ...(messaging.role.writable ? await drainFindings(services) : []),
+        ...(messaging.role.writable ? messaging.moves.findings() : []),
         ...this.floating.findings(messaging.role.writable),
         ...(messaging.role.writable ? namesrvFindings(parts.registration()) : []),
         ...(messaging.role.writable

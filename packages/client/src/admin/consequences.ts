@@ -33,6 +33,12 @@ const RULES: readonly Rule[] = [
     consequences: ['readers-unknown'],
     applies: (cause, one) => cause.brokerGroup === one.parameters['brokerGroups'],
   },
+  {
+    // Both commands wait while any broker group is down.
+    causes: ['group-down', 'master-down'],
+    consequences: ['join-unfinished', 'decommission-unfinished'],
+    applies: () => true,
+  },
   { causes: ['no-leader'], consequences: ['catching-up'], applies: onSameReplicas },
   {
     causes: ['replica-down', 'no-leader', 'disk-hanging', 'installing', 'slave-paused'],

@@ -1,4 +1,5 @@
 import { expect, test } from '@jest/globals';
+import { finding } from '@raftmq/protocol';
 import { type adminProto } from '@raftmq/rpc';
 import { diagnose } from './diagnosis.js';
 import { type ReplicaResponse } from './every-replica.js';
@@ -142,6 +143,15 @@ test.each([
   const { findings, isDown } = diagnose([replicas]);
   expect(findings.map((one) => (one.isConsequence ? '-' : '') + one.code).join(' ')).toBe(outline);
   expect(isDown).toBe(outline.startsWith('group-down'));
+});
+
+test('a join that may only wait for a broker group that is down follows from that', () => {
+  const unfinished = finding('join-unfinished', { brokerGroup: 'b' }, 'what', 'remedy');
+  const joining = { ...replica(0, { findings: [unfinished] }), brokerGroup: 'b' };
+  expect(diagnose([[down(0)], [joining]]).findings).toContainEqual(
+    expect.objectContaining({ code: 'join-unfinished', isConsequence: true }),
+  );
+  expect(diagnose([[joining]]).findings[0]!.isConsequence).not.toBe(true);
 });
 
 test('the cluster is not down while one broker group has a leader', () => {

@@ -45,6 +45,8 @@ export const FINDING_PARAMETERS = {
   'no-members': ['groups'],
   drained: ['brokerGroup'],
   'drained-unwritable': ['brokerGroup', 'count', 'topic'],
+  'join-unfinished': ['brokerGroup'],
+  'decommission-unfinished': ['brokerGroup'],
   'floating-address-unheld': ['address'],
   'floating-address-duplicated': ['address', 'replicas'],
   'floating-address-unreachable': ['address'],

@@ -16,8 +16,10 @@ import { MqError, Slicer, type Steps } from '@raftmq/base';
 import { METADATA, metadataEntry, type MetadataRecord } from '@raftmq/broker-store/schema';
 import {
   fifoBrokerGroup,
+  finding,
   groupOfGroupTopic,
   grpcSdk,
+  type HealthFinding,
   type MoveProgress,
   type Remainder,
   type BrokerGroupState,
@@ -43,6 +45,8 @@ export interface GroupReassignmentOptions extends LeaderContext, ClosedLaneScanO
   readonly queuesFoundMs?: number | undefined;
 }
 
+/** The state in which a join or a decommission ends. */
+type Goal = Exclude<BrokerGroupState, 'decommissioning'>;
 type KindFilter = (kind: Remainder['kind']) => boolean;
 type TopicsProgress = Pick<MoveProgress, 'topicsMoving' | 'awaited'>;
 /** Returns the records that update a topic; empty if the topic needs no change. */
@@ -53,6 +57,8 @@ const TOPICS_MOVING_MAX = 64;
 const REMAINS_MAX = 100;
 /** Until all brokers know new queues, and their push consumers have asked for an assignment again. */
 export const QUEUES_FOUND_MS = 1_000 + grpcSdk.assignmentIntervalMs;
+/** A command asks for a step every second, except while another broker group elects a leader. */
+export const INTERRUPTED_AFTER_MS = 30_000;
 
 /**
  * Joins this broker group to the cluster or decommissions it. Each call makes whatever progress the
@@ -64,6 +70,9 @@ export class GroupReassignment {
   readonly #closedLanes: ClosedLaneScan;
   /** The topics whose new queues consumers may not have found yet. Order does not depend on it. */
   readonly #queuesAddedAtMs = new Map<string, number>();
+  #stepsRunning = 0;
+  /** When the last step ended, or leadership began. */
+  #idleSinceMs = 0;
 
   constructor(options: GroupReassignmentOptions) {
     this.#options = options;
@@ -72,8 +81,36 @@ export class GroupReassignment {
 
   /** Called when leadership begins. */
   start(): void {
-    const { placement, tables } = this.#options;
+    const { placement, tables, clock } = this.#options;
+    this.#idleSinceMs = clock.monotonicMs();
     if (tables.topics.size > 0) placement.staleRouteGrace.takeOver(placement.brokerGroupState());
+  }
+
+  /** On the leader: reports a join or a decommission that no command continues. */
+  findings(): HealthFinding[] {
+    const { placement, tables, clock } = this.#options;
+    const { brokerGroup } = tables.metadata;
+    if (this.#stepsRunning > 0 || clock.monotonicMs() - this.#idleSinceMs < INTERRUPTED_AFTER_MS)
+      return [];
+    // An earlier build records no goal.
+    const goal = this.#goal ?? (placement.brokerGroupState() === 'decommissioning' ? 'left' : null);
+    if (goal === null) return [];
+    const join = `"raftmq cluster join ${brokerGroup}"`;
+    return [
+      goal === 'active'
+        ? finding(
+            'join-unfinished',
+            { brokerGroup },
+            `the join of broker group ${brokerGroup} was interrupted, so it may lack its part of the ordered topics`,
+            `run ${join} again`,
+          )
+        : finding(
+            'decommission-unfinished',
+            { brokerGroup },
+            `the decommission of broker group ${brokerGroup} was interrupted, so its replicas must keep running`,
+            `run "raftmq cluster decommission ${brokerGroup}" again, or cancel it with ${join}`,
+          ),
+    ];
   }
 
   /**
@@ -87,31 +124,8 @@ export class GroupReassignment {
    * Adds this broker group to the owners of every topic that has message groups, and drops the
    * owners that have left the cluster. The join is complete when `topicsMoving` is 0.
    */
-  async join(): Promise<MoveProgress> {
-    const { metadata } = this.#options.tables;
-    const { brokerGroup } = metadata;
-    this.#requireJoined();
-    const successors = this.#successors();
-    // This broker group left earlier, and may still be listed as an owner. Until the other broker
-    // groups learn that it is active again, they do not wait for its fences, so two broker groups
-    // could store the same message group. It therefore gives up all topics before it becomes active.
-    if (this.#options.placement.brokerGroupState() === 'left' && successors.length > 0) {
-      const progress = await this.#changeTopics((topic) => this.#handOver(topic, successors));
-      if (progress.topicsMoving > 0) return { brokerGroupState: 'left', ...progress, remains: [] };
-      // Consumers have dropped all its queues.
-      this.#noteNewQueues(metadata.records('topic'));
-    }
-    await this.#setState('active');
-    // While this broker group counts as removed, the others would not wait for its fences.
-    if (isGone(metadata, brokerGroup))
-      return { brokerGroupState: 'active', topicsMoving: 1, awaited: [brokerGroup], remains: [] };
-    const progress = await this.#changeTopics((topic) =>
-      this.#move(topic, (owners) => [
-        brokerGroup,
-        ...owners.filter((owner) => !isGone(metadata, owner)),
-      ]),
-    );
-    return { brokerGroupState: 'active', ...progress, remains: [] };
+  join(): Promise<MoveProgress> {
+    return this.#step('active', () => this.#join());
   }
 
   /**
@@ -121,28 +135,76 @@ export class GroupReassignment {
    * @param abandon the kinds of remaining data that may be lost
    * @throws MqError PRECONDITION_FAILED if there is no other active broker group
    */
-  async decommission(
+  decommission(readers: readonly TopicReader[], abandon: readonly string[]): Promise<MoveProgress> {
+    return this.#step('left', () => this.#decommission(readers, abandon));
+  }
+
+  /** Runs one step, and deletes the recorded goal after the last one. */
+  async #step(goal: Goal, run: () => Promise<MoveProgress>): Promise<MoveProgress> {
+    const { cluster, clock } = this.#options;
+    this.#requireJoined();
+    this.#stepsRunning++;
+    try {
+      const progress = await run();
+      if (progress.brokerGroupState === goal && progress.topicsMoving === 0)
+        await cluster.publish(this.#recordGoal(null));
+      return progress;
+    } finally {
+      this.#stepsRunning--;
+      this.#idleSinceMs = clock.monotonicMs();
+    }
+  }
+
+  async #join(): Promise<MoveProgress> {
+    const { metadata } = this.#options.tables;
+    const { brokerGroup } = metadata;
+    const successors = this.#successors();
+    // This broker group left earlier, and may still be listed as an owner. Until the other broker
+    // groups learn that it is active again, they do not wait for its fences, so two broker groups
+    // could store the same message group. It therefore gives up all topics before it becomes active.
+    if (this.#options.placement.brokerGroupState() === 'left' && successors.length > 0) {
+      const progress = await this.#changeTopics('active', (topic) =>
+        this.#handOver(topic, successors),
+      );
+      if (progress.topicsMoving > 0) return { brokerGroupState: 'left', ...progress, remains: [] };
+      // Consumers have dropped all its queues.
+      this.#noteNewQueues(metadata.records('topic'));
+    }
+    await this.#setState('active', 'active');
+    // While this broker group counts as removed, the others would not wait for its fences.
+    if (isGone(metadata, brokerGroup))
+      return { brokerGroupState: 'active', topicsMoving: 1, awaited: [brokerGroup], remains: [] };
+    const progress = await this.#changeTopics('active', (topic) =>
+      this.#move(topic, (owners) => [
+        brokerGroup,
+        ...owners.filter((owner) => !isGone(metadata, owner)),
+      ]),
+    );
+    return { brokerGroupState: 'active', ...progress, remains: [] };
+  }
+
+  async #decommission(
     readers: readonly TopicReader[],
     abandon: readonly string[],
   ): Promise<MoveProgress> {
     const { placement, tables, cluster, leadership } = this.#options;
     const { brokerGroup } = tables.metadata;
-    this.#requireJoined();
     const successors = this.#successors();
     if (successors.length === 0) {
       // The last two broker groups may have started to decommission at the same time.
-      if (placement.brokerGroupState() === 'decommissioning') await this.#setState('active');
+      if (placement.brokerGroupState() === 'decommissioning')
+        await this.#setState('left', 'active');
       throw new MqError(
         'PRECONDITION_FAILED',
         `broker group ${brokerGroup} cannot be decommissioned: there is no other active broker group; start another broker group first`,
       );
     }
-    const progress = await this.#changeTopics((topic) => this.#handOver(topic, successors));
+    const progress = await this.#changeTopics('left', (topic) => this.#handOver(topic, successors));
     if (progress.topicsMoving > 0)
       return { brokerGroupState: placement.brokerGroupState(), ...progress, remains: [] };
     if (placement.brokerGroupState() === 'active') {
       placement.staleRouteGrace.begin();
-      await this.#setState('decommissioning');
+      await this.#setState('left', 'decommissioning');
     }
     if (abandon.includes('old-routes')) placement.staleRouteGrace.end();
     const stateRow = tables.metadata.row(METADATA.key('broker-state', brokerGroup));
@@ -172,7 +234,7 @@ export class GroupReassignment {
       stateRow === tables.metadata.row(METADATA.key('broker-state', brokerGroup)) &&
       placement.brokerGroupState() !== 'active'
     )
-      await this.#setState(remains.length === 0 ? 'left' : 'decommissioning');
+      await this.#setState('left', remains.length === 0 ? 'left' : 'decommissioning');
     return { brokerGroupState: placement.brokerGroupState(), ...progress, remains };
   }
 
@@ -242,16 +304,16 @@ export class GroupReassignment {
   }
 
   /** Applies `change` to as many topics as may move at a time, except to those with very new queues. */
-  async #changeTopics(change: TopicChange): Promise<TopicsProgress> {
+  async #changeTopics(goal: Goal, change: TopicChange): Promise<TopicsProgress> {
     const { waiting, inFlight, awaited } = await this.#runInSlices(this.#survey(change));
-    const { clock, cluster, queuesFoundMs = QUEUES_FOUND_MS } = this.#options;
+    const { clock, queuesFoundMs = QUEUES_FOUND_MS } = this.#options;
     for (const [topic, atMs] of this.#queuesAddedAtMs)
       if (clock.monotonicMs() - atMs >= queuesFoundMs) this.#queuesAddedAtMs.delete(topic);
     const next = waiting
       .filter((topic) => !this.#queuesAddedAtMs.has(topic))
       .slice(0, Math.max(0, TOPICS_MOVING_MAX - inFlight));
     const records = next.flatMap(change);
-    await cluster.publish(records);
+    await this.#publish(goal, records);
     this.#noteNewQueues(records);
     return { topicsMoving: waiting.length + inFlight, awaited };
   }
@@ -285,15 +347,33 @@ export class GroupReassignment {
     return { waiting, inFlight, awaited: [...awaited].sort() };
   }
 
-  async #setState(brokerGroupState: BrokerGroupState): Promise<void> {
-    const { placement, tables, cluster, logger } = this.#options;
+  async #setState(goal: Goal, brokerGroupState: BrokerGroupState): Promise<void> {
+    const { placement, tables, logger } = this.#options;
     const { metadata } = tables;
     const { brokerGroup } = metadata;
     if (placement.brokerGroupState() === brokerGroupState) return;
-    await cluster.publish([
+    await this.#publish(goal, [
       newRecord(metadata, ...metadataEntry('broker-state', [brokerGroup], brokerGroupState)),
     ]);
     logger.info({ brokerGroupState }, 'broker group state changed');
+  }
+
+  /** Every change comes with its goal: the other records cannot tell a join from a decommission. */
+  async #publish(goal: Goal, records: readonly MetadataRecord[]): Promise<void> {
+    if (records.length > 0)
+      await this.#options.cluster.publish([...this.#recordGoal(goal), ...records]);
+  }
+
+  get #goal(): BrokerGroupState | null {
+    const { metadata } = this.#options.tables;
+    return metadata.get('broker-goal', metadata.brokerGroup);
+  }
+
+  /** The record that sets or deletes the goal; empty if it would change nothing. */
+  #recordGoal(goal: Goal | null): MetadataRecord[] {
+    const { metadata } = this.#options.tables;
+    if (this.#goal === goal) return [];
+    return [newRecord(metadata, ...metadataEntry('broker-goal', [metadata.brokerGroup], goal))];
   }
 
   #requireJoined(): void {

@@ -209,6 +209,14 @@ const PROBLEMS: Texts = {
     'Broker group {{brokerGroup}} is drained, so producers do not send to it.',
     'Broker 组 {{brokerGroup}} 已停止接收新消息，生产者不会向它发送。',
   ],
+  'join-unfinished': [
+    'The join of broker group {{brokerGroup}} was interrupted, so it may lack its part of the ordered topics.',
+    'Broker 组 {{brokerGroup}} 的加入操作已中断，它可能尚未分担顺序主题的消息。',
+  ],
+  'decommission-unfinished': [
+    'The decommission of broker group {{brokerGroup}} was interrupted, so its replicas must keep running.',
+    'Broker 组 {{brokerGroup}} 的下线操作已中断，它的副本必须继续运行。',
+  ],
   'unsubscribed-topic': [
     'No member of consumer group {{group}} subscribes to topic {{topic}} any more, and messages wait there.',
     '消费者分组 {{group}} 已没有成员订阅主题 {{topic}}，该主题中仍有消息在等待。',
@@ -557,6 +565,14 @@ const REMEDIES: Texts = {
   drained: [
     'After the maintenance, run "raftmq cluster resume {{brokerGroup}}".',
     '维护结束后，请运行 "raftmq cluster resume {{brokerGroup}}"。',
+  ],
+  'join-unfinished': [
+    'Run "raftmq cluster join {{brokerGroup}}" again.',
+    '请重新运行 "raftmq cluster join {{brokerGroup}}"。',
+  ],
+  'decommission-unfinished': [
+    'Run "raftmq cluster decommission {{brokerGroup}}" again, or cancel it with "raftmq cluster join {{brokerGroup}}".',
+    '请重新运行 "raftmq cluster decommission {{brokerGroup}}"，或运行 "raftmq cluster join {{brokerGroup}}" 取消下线。',
   ],
   'unsubscribed-topic': [
     'If the group has left the topic permanently, run "raftmq consumer delete-offsets --group {{group}} --topic {{topic}}".',
