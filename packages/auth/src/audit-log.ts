@@ -22,6 +22,7 @@ import { type Caller } from './caller.js';
 import { ChangeJournal } from './change-journal.js';
 import { sourceIpOf } from './evaluate.js';
 import { EventLimiter } from './event-limiter.js';
+import { BROKER_IDENTITY } from './identity.js';
 import { RefusalTable } from './refusal-table.js';
 
 /** The audit settings of brokers and NameServers. */
@@ -70,6 +71,8 @@ export interface AuditLogOptions {
   readonly logger: Logger;
 }
 
+/** Stands for a tool that signs with the cluster secret. No user name contains a space. */
+const CLUSTER_SECRET_USER = '(cluster secret)';
 /** Of each kind. */
 const RECENT_EVENTS_MAX = 5_000;
 const LOG_INTERVAL_MS = 10_000;
@@ -135,7 +138,7 @@ export class AuditLog {
     const given = Object.entries(details).filter(([, value]) => (value ?? '') !== '');
     const event: EventContent = {
       kind: 'change',
-      user: caller.userName ?? '',
+      user: caller.identity === BROKER_IDENTITY ? CLUSTER_SECRET_USER : (caller.userName ?? ''),
       address: caller.address,
       api: caller.api,
       action: caller.method,

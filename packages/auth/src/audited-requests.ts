@@ -20,6 +20,7 @@ import {
 } from '@raftmq/rpc';
 import { type AuditLog, type Change, type Outcome } from './audit-log.js';
 import { callerOf, type Caller } from './caller.js';
+import { FORWARDED_HEADER } from './cluster-secret.js';
 import { REMOTING_AUDIT } from './remoting-audit.js';
 
 /** How to read the requests and responses of a gRPC method that the audit log records. */
@@ -65,8 +66,10 @@ export function auditedMethod(log: AuditLog, raw: RawMethod, audit: GrpcAudit): 
     context: CallContext,
     call: () => Promise<T> | T,
   ): Promise<T> => {
-    // A broker forwards the request, or spreads a topic that a client created on first use.
-    if (callerOf(context).isBroker) return call();
+    // A broker forwards the request, or spreads a topic that a client created on first use. A tool
+    // that signs with the cluster secret differs from a broker by its client ID.
+    const { isBroker, clientId } = callerOf(context);
+    if (isBroker && (clientId === '' || context.header(FORWARDED_HEADER) !== null)) return call();
     let outcome = DISCONNECTED;
     let response: T | null = null;
     try {

@@ -1,5 +1,11 @@
+import { ClusterSecret } from '@raftmq/auth';
 import { errorText } from '@raftmq/base';
-import { AdminClient, type ClientCredentials, type ClientOptions } from '@raftmq/client';
+import {
+  AdminClient,
+  type AdminClientOptions,
+  type ClientCredentials,
+  type ClientOptions,
+} from '@raftmq/client';
 import { ClientDialer, type ClientTls } from '@raftmq/rpc';
 import { type OptionTable, type ParsedOptions, UsageError, type Variables } from './command.js';
 import { type Context, contextNamed, readContexts } from './contexts.js';
@@ -83,7 +89,18 @@ export const CONTEXT_OPTIONS: OptionTable = {
 };
 
 /** Flags of the commands that connect to one cluster. */
-export const ADMIN_OPTIONS: OptionTable = { ...CONTEXT_OPTION, ...CONTEXT_OPTIONS };
+export const CLIENT_OPTIONS: OptionTable = { ...CONTEXT_OPTION, ...CONTEXT_OPTIONS };
+
+/** Flags of the commands that connect only through {@link withAdmin}. */
+export const ADMIN_OPTIONS: OptionTable = {
+  ...CLIENT_OPTIONS,
+  // No variable: a broker's container sets it, and a command there must still run as its user.
+  'cluster-secret-file': {
+    value: 'FILE',
+    doc: 'sign requests with the cluster secret instead of as a user; this has all permissions, and works while a broker cannot check users',
+    heading,
+  },
+};
 
 const SIDE_VARIABLES = {
   from: {
@@ -160,9 +177,11 @@ function sideOptions(side: Side): OptionTable {
  * Flags override the context, and the context replaces the variables. The current context applies
  * only if no address is given, so that its credentials never reach another cluster by accident.
  *
- * @throws UsageError if the context is unknown
+ * @throws UsageError if the context is unknown, or the flags name a user and the cluster secret
  */
 export function withConnection(options: ParsedOptions, variables: Variables): ParsedOptions {
+  if (options.isFlag('cluster-secret-file') && options.isFlag('user'))
+    throw new UsageError('--user and --cluster-secret-file cannot be used together');
   const hasAddress = options.isGiven('endpoints') || options.isGiven('namesrv');
   if (hasAddress && !options.has('context')) return withPassword(options, variables);
   const contexts = readContexts(variables);
@@ -349,12 +368,19 @@ export function addressesOf(
   return { namesrv: namesrv === '' ? DEFAULT_NAMESRV : namesrv };
 }
 
+/** The cluster secret replaces the user of a context or of the variables. */
+function adminSecurityOf(options: ParsedOptions): AdminClientOptions {
+  if (!options.isFlag('cluster-secret-file')) return securityOf(options);
+  const file = options.required('cluster-secret-file');
+  return { tls: tlsOf(options), sign: new ClusterSecret(file).signCall };
+}
+
 /** Runs `work` with an administration client and closes it. */
 export async function withAdmin<T>(
   options: ParsedOptions,
   work: (admin: AdminClient) => Promise<T>,
 ): Promise<T> {
-  const admin = new AdminClient({ ...addressesOf(options), ...securityOf(options) });
+  const admin = new AdminClient({ ...addressesOf(options), ...adminSecurityOf(options) });
   try {
     return await work(admin);
   } finally {

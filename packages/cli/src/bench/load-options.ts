@@ -5,7 +5,7 @@ import {
   type ParsedOptions,
   UsageError,
 } from '../command.js';
-import { ADMIN_OPTIONS, clientOptionsOf } from '../connection.js';
+import { CLIENT_OPTIONS, clientOptionsOf } from '../connection.js';
 import { type LoadEnd, type SendPace } from './loads.js';
 import { RECEIVE_BATCH_MAX } from './receiver.js';
 import { MESSAGE_FIELDS, type MessageField } from './send-template.js';
@@ -35,7 +35,7 @@ export function topicOptions(defaultName: string): OptionTable {
 
 /** Flags of all benchmarks. */
 export const LOAD_OPTIONS: OptionTable = {
-  ...ADMIN_OPTIONS,
+  ...CLIENT_OPTIONS,
   protocol: { value: 'NAME', doc: 'client protocol; only grpc is supported', default: 'grpc' },
   headers: {
     value: 'CLIENT',

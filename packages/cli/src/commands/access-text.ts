@@ -1,6 +1,6 @@
 import { type MetadataChange, type AclEntry } from '@raftmq/client';
 import { type CommandContext, printChange } from '../command.js';
-import { addressesOf, securityOf } from '../connection.js';
+import { addressesOf, tlsOf } from '../connection.js';
 import { table } from '../output.js';
 
 const LOOPBACK = /^(localhost|127(\.\d+){3}|\[::1\]):/;
@@ -34,6 +34,6 @@ export function aclLines(
 /** Warns before a new password crosses the network without TLS. */
 export function warnOfPlainText({ options, output }: CommandContext): void {
   const addresses = Object.values(addressesOf(options)).flatMap((list) => list.split(';'));
-  if (securityOf(options).tls || addresses.every((address) => LOOPBACK.test(address))) return;
+  if (tlsOf(options) || addresses.every((address) => LOOPBACK.test(address))) return;
   output.note('warning: without --tls, new passwords cross the network in plain text');
 }

@@ -4,13 +4,13 @@ import { createLogger, keepHeapSmall, lowerPriority } from '@raftmq/base';
 import type * as Console from '@raftmq/console';
 import { aborted, type Command, type CommandContext, UsageError } from '../command.js';
 import { checkConnection } from '../connection-check.js';
-import { addressesOf, ADMIN_OPTIONS, tlsOf } from '../connection.js';
+import { addressesOf, CLIENT_OPTIONS, tlsOf } from '../connection.js';
 
 /** The server is a bundle of its own, so that the other commands do not load it. */
 const BUNDLES = resolve(__dirname, '../bundle');
 
 /** People log in as themselves, so the console takes no user. */
-const { user: _user, 'password-file': _file, ...CLUSTER_OPTIONS } = ADMIN_OPTIONS;
+const { user: _user, 'password-file': _file, ...CLUSTER_OPTIONS } = CLIENT_OPTIONS;
 
 /** `raftmq console`. */
 export const consoleCommand: Command = {

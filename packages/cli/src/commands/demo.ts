@@ -2,7 +2,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { errorText } from '@raftmq/base';
 import { Shop } from '../dev/shop.js';
 import { type Command } from '../command.js';
-import { ADMIN_OPTIONS, clientOptionsOf } from '../connection.js';
+import { CLIENT_OPTIONS, clientOptionsOf } from '../connection.js';
 
 const ORDER_INTERVAL_MS = 400;
 /** The first orders come at once, so that every page has something to show. */
@@ -11,7 +11,7 @@ const FIRST_ORDERS = 60;
 /** `raftmq demo`. */
 export const demoCommand: Command = {
   positionals: [],
-  options: { ...ADMIN_OPTIONS },
+  options: { ...CLIENT_OPTIONS },
   notes: [
     'Creates the topics and consumer groups whose names start with "shop-", and sends a few messages per second until Ctrl-C. "raftmq dev --demo" runs this command on a local cluster.',
   ],

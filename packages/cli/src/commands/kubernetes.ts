@@ -1,7 +1,6 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import { ClusterSecret } from '@raftmq/auth';
 import { errorText, MqError } from '@raftmq/base';
-import { AdminClient } from '@raftmq/client';
+import { type AdminClient } from '@raftmq/client';
 import { remainderKinds } from '@raftmq/protocol';
 import {
   type Command,
@@ -10,7 +9,7 @@ import {
   type OptionTable,
   printChange,
 } from '../command.js';
-import { ADMIN_OPTIONS, addressesOf, tlsOf } from '../connection.js';
+import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
 import { planAdditions, planRemovals, type ReplicaChange } from '../kubernetes/membership.js';
 import { readReports, type Release } from '../kubernetes/release.js';
 import { growVolumes, inClusterApi, replaceStuckPods } from '../kubernetes/workloads.js';
@@ -25,7 +24,6 @@ const RELEASE_OPTIONS: OptionTable = {
   domain: { value: 'DOMAIN', doc: "the DNS domain of the release's namespace" },
   'broker-group': { value: 'NAME', doc: 'a broker group of the release', multiple: true },
   replicas: { value: 'COUNT', doc: 'replicas per broker group' },
-  'cluster-secret-file': { value: 'FILE', doc: 'the cluster secret, which signs the changes' },
   timeout: { value: 'DURATION', default: '4m', doc: 'fail after waiting this long' },
   ...ADMIN_OPTIONS,
   ...JSON_OPTION,
@@ -177,7 +175,6 @@ async function asBroker<T>(
   { options }: CommandContext,
   work: (admin: AdminClient) => Promise<T>,
 ): Promise<T> {
-  const { signCall: sign } = new ClusterSecret(options.required('cluster-secret-file'));
-  const admin = new AdminClient({ ...addressesOf(options), tls: tlsOf(options), sign });
-  return work(admin).finally(() => admin.close());
+  options.required('cluster-secret-file');
+  return await withAdmin(options, work);
 }

@@ -19,7 +19,13 @@ import {
   UsageError,
   printJson,
 } from '../command.js';
-import { ADMIN_OPTIONS, endpointsOf, securityOf, withAdmin } from '../connection.js';
+import {
+  ADMIN_OPTIONS,
+  CLIENT_OPTIONS,
+  endpointsOf,
+  securityOf,
+  withAdmin,
+} from '../connection.js';
 import { MEMBER_OPTIONS, memberOf, noteOthers } from '../member-options.js';
 import {
   bodyPreview,
@@ -58,7 +64,7 @@ export const messageSendCommand: Command = {
       value: 'DECISION',
       doc: 'for topics of type TRANSACTION: commit, rollback, or open to leave it undecided',
     },
-    ...ADMIN_OPTIONS,
+    ...CLIENT_OPTIONS,
     ...JSON_OPTION,
   },
   run: async ({ options, output }) => {

@@ -18,7 +18,7 @@ import {
 import { confirm } from '../confirm.js';
 import {
   addressesOf,
-  ADMIN_OPTIONS,
+  CLIENT_OPTIONS,
   OLD_CLUSTER_OPTIONS,
   oldSecurityOf,
   securityOf,
@@ -58,7 +58,7 @@ const COMMON_OPTIONS: OptionTable = {
     doc: 'a risk that an obstacle has named, such as release:4.9.4; later steps remember it',
     multiple: true,
   },
-  ...ADMIN_OPTIONS,
+  ...CLIENT_OPTIONS,
   ...OLD_CLUSTER_OPTIONS,
   ...JSON_OPTION,
 };

@@ -9,10 +9,10 @@ import {
   SimpleConsumer,
 } from '@raftmq/client';
 import { type Command, type CommandContext, type OptionTable } from '../command.js';
-import { addressesOf, ADMIN_OPTIONS, clientOptionsOf, securityOf } from '../connection.js';
+import { addressesOf, CLIENT_OPTIONS, clientOptionsOf, securityOf } from '../connection.js';
 
 const OPTIONS: OptionTable = {
-  ...ADMIN_OPTIONS,
+  ...CLIENT_OPTIONS,
   topic: { value: 'NAME', doc: 'topic', default: 'TopicTest' },
   count: { value: 'N', doc: 'number of messages', default: '1000' },
   print: { doc: "print a line for each message, like RocketMQ's quickstart" },
