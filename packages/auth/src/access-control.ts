@@ -57,7 +57,7 @@ export class AccessControl {
 
   /** Whether the users are known well enough for this request. */
   canDecide(request: CheckedRequest): boolean {
-    if (!this.directory.isReady) return false;
+    if (!this.directory.isReady) return this.#getsReport(request);
     const freshness = this.#freshness();
     if (freshness === 'current' || request.acceptsOutdatedUsers) return true;
     return freshness === 'trusted' && !request.isChange;
@@ -112,6 +112,20 @@ export class AccessControl {
       if (typeof found !== 'string') request.user = found;
     }
     return 'not_ready';
+  }
+
+  /**
+   * A replica that has had no leader since its start reports on itself to the users that it has. It
+   * may lack the newest user or password, so every other caller waits, and gets a retryable status.
+   */
+  #getsReport(request: CheckedRequest): boolean {
+    if (!this.isEnforced || !request.acceptsOutdatedUsers || request.isChange) return false;
+    // A held request asks many times, and each wrong password counts as a guess.
+    if (request.isLastKnownUser === null && this.directory.hasUsers === true) {
+      const found = this.#identify(request);
+      request.isLastKnownUser = typeof found !== 'string' && found.status === 'enable';
+    }
+    return request.isLastKnownUser === true;
   }
 
   /** Uses the directory as it is, so that a list is not cut short if the replica falls behind. */
@@ -233,7 +247,12 @@ export class AccessControl {
     // Audit mode would report clients whose credentials are right.
     if (reason === 'not_ready' && !this.isEnforced) return null;
     const hasToken = 'SecurityToken' in request.credentials();
-    const error = authenticationError(reason, request.claimedUser, hasToken);
+    const error = authenticationError(
+      reason,
+      request.claimedUser,
+      hasToken,
+      request.api === 'admin',
+    );
     return { reason, error, permission, isEnforced: this.isEnforced };
   }
 }

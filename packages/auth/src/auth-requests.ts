@@ -77,6 +77,8 @@ export abstract class CheckedRequest implements AuthRequest {
   identity = NO_IDENTITY;
   /** See `GrpcApi.acceptOutdatedUsers`. */
   acceptsOutdatedUsers = false;
+  /** Whether the users of a replica that is not ready accept the caller; null until checked. */
+  isLastKnownUser: boolean | null = null;
   /** Why `user` is null; null before authentication. */
   failure: AuthenticationFailure | null = null;
   readonly #checker: RequestChecker;

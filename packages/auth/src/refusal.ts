@@ -45,11 +45,15 @@ export const USERS_DIFFER = new MqError(
   encodeReason('users-differ', 'retry, and if this persists run "raftmq doctor"'),
 );
 
-/** @param hasToken the remoting request has a security token */
+/**
+ * @param hasToken the remoting request has a security token
+ * @param isAdmin the request is one of the admin API
+ */
 export function authenticationError(
   failure: AuthenticationFailure,
   userName: string,
   hasToken: boolean,
+  isAdmin: boolean,
 ): MqError {
   switch (failure) {
     case 'no_credentials':
@@ -77,7 +81,12 @@ export function authenticationError(
     case 'not_ready':
       return new MqError(
         'HA_NOT_AVAILABLE',
-        'this broker cannot check credentials now, because it is starting or has lost contact with its broker group; retry, or use another broker',
+        encodeReason(
+          'users-unknown',
+          `because it is starting or has lost contact with its broker group; retry, or use another broker${
+            isAdmin ? '. With --cluster-secret-file FILE, the raftmq command needs no user' : ''
+          }`,
+        ),
       );
   }
 }

@@ -56,6 +56,8 @@ export type UserFreshness = 'current' | 'trusted' | 'outdated';
 export interface UserDirectory {
   /** False while the users are unknown. Clients are then refused with a retryable status. */
   readonly isReady: boolean;
+  /** Whether it has any user, even an outdated one. Default: false. */
+  readonly hasUsers?: boolean;
   /** Called for every request. Returns the same object until the user or their ACL changes. */
   find(name: string): User | null;
   /**

@@ -1,4 +1,4 @@
-import { formatHostPort } from '@raftmq/base';
+import { formatHostPort, PeriodicTask } from '@raftmq/base';
 import { PasswordCipher, type Authorizer } from '@raftmq/auth';
 import { type MetadataSync } from '../cluster/metadata/metadata-sync.js';
 import { UserCatchUp } from '../cluster/metadata/user-catch-up.js';
@@ -12,6 +12,10 @@ import { type LogFreshness } from '../maintenance/health/log-freshness.js';
 import { type Replica } from './replica.js';
 import { type ApiServices, type Users } from '../api/common/services.js';
 import { type NodeContext } from './context.js';
+
+/** Changes of users that follow each other within this time share a checkpoint. */
+const CHECKPOINT_DELAY_MS = 50;
+const CHECKPOINT_RETRY_MS = 5_000;
 
 export interface UsersParts extends NodeContext {
   readonly admin: FirstAdmin | null;
@@ -75,7 +79,7 @@ export function openUsers(parts: UsersParts): { users: Users; maintain: () => Pr
   const bootstrap =
     admin && new AdminBootstrap({ ...common, admin, changes, logger, show: parts.showPassword });
   const maintain = async (): Promise<void> => {
-    await publishLearned(store, metadata);
+    if (store.isReady) await publishLearned(store, metadata);
     await bootstrap?.run();
     if (!store.isReady) store.setReady();
     await sweepUsers(store, metadata);
@@ -83,6 +87,29 @@ export function openUsers(parts: UsersParts): { users: Users; maintain: () => Pr
   if (settings.accessControl !== 'off') {
     void sync.start();
     catchUp.task.start();
+    checkpointUsers(parts, store);
   }
   return { users: { store, changes, sync, catchUp }, maintain };
+}
+
+/**
+ * Writes a durable checkpoint after each change of users. A replica that starts without a leader
+ * applies no entry beyond its checkpoint, and must still recognize the operator.
+ */
+function checkpointUsers({ replica, clock, lifecycle }: UsersParts, store: UserStore): void {
+  const { checkpoints, state } = replica;
+  let changedIndex = 0;
+  const task = new PeriodicTask({
+    clock,
+    intervalMs: CHECKPOINT_RETRY_MS,
+    run: () => (checkpoints.savedIndex < changedIndex ? checkpoints.saveDurably() : undefined),
+    // The replica has already handled the failure.
+    onError: () => task.stop(),
+  });
+  store.watch(() => {
+    changedIndex = state.appliedIndex;
+    task.wake(CHECKPOINT_DELAY_MS);
+  });
+  task.start();
+  lifecycle.opened('checkpoints of users', () => task.stop());
 }

@@ -514,6 +514,7 @@ export class Servers {
         clock: services.clock,
       }),
       audit,
+      knowsUsers: () => parts.authorizer.isReady,
       quotaChanges: new QuotaChanges(services.quotas.table, messaging.cluster),
       replicaChanges: this.#replicaChanges,
       losses: new LossAcceptance({

@@ -15,6 +15,8 @@ const PREFIXES = {
   'slave-not-available': 'SLAVE_NOT_AVAILABLE:',
   /** A forwarded request was not executed, because two brokers disagree about its user. */
   'users-differ': 'a change of this user has not reached all brokers yet;',
+  /** The broker runs, but does not have the current users. */
+  'users-unknown': 'this broker cannot check credentials now,',
   /** The offset is in a part of the queue that was lost and written again. */
   'lost-offset': 'lost history:',
   /** With OK: the broker has forwarded the message. The detail is the broker group that stored it. */

@@ -2,6 +2,7 @@ import { SUPER_USER, onCluster, onGroup, onTopic } from '@raftmq/auth';
 import { MqError, measureProcess, errorText, type DebugInfo } from '@raftmq/base';
 import { NAMESRV_SERVICE } from '@raftmq/protocol';
 import { type adminProto } from '@raftmq/rpc';
+import { ownHealth } from '../../maintenance/health/own-health.js';
 import { unreadFindings } from '../../maintenance/health/unread-findings.js';
 import { operations } from './operation.js';
 
@@ -14,13 +15,15 @@ export const BROKER_OPERATIONS = operations({
     permission: () => [onCluster('Get')],
     isDiagnostic: true,
     audit: null,
-    handle: async ({ findings, notices, facts, driver, groupClock, messaging, state }) => {
+    handle: async (services, _, caller) => {
+      const { findings, notices, facts, driver, groupClock, messaging, state } = services;
+      const mayBeRevoked = caller.isChecked && !services.knowsUsers();
       const { corrections } = state.tables.clock;
       const unread = (kind: 'findings' | 'notices'): ReturnType<typeof unreadFindings> =>
         messaging.role.writable
           ? unreadFindings(state.tables.deletedUnread, groupClock.wallMs(), kind, corrections)
           : [];
-      return {
+      const health = {
         findings: [...(await findings()), ...unread('findings')],
         notices: [...notices(), ...unread('notices')],
         leaderChanges: driver.leaderChanges.map((change) => ({
@@ -30,6 +33,7 @@ export const BROKER_OPERATIONS = operations({
         facts: facts(),
         nowMs: Math.round(corrections.toWallMs(groupClock.wallMs())),
       };
+      return mayBeRevoked ? { ...health, ...ownHealth(health) } : health;
     },
   },
   GetStats: {
@@ -44,7 +48,6 @@ export const BROKER_OPERATIONS = operations({
       if (topic !== '') return [onTopic(topic, 'Get', 'List')];
       return [group === '' ? onCluster('Get') : onGroup(group, 'Get', 'List')];
     },
-    isDiagnostic: true,
     audit: null,
     handle: ({ history, clock }, { topic, group }, caller) => {
       const read = (subject: string): adminProto.HistorySample[] =>

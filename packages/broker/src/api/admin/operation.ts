@@ -51,6 +51,8 @@ export interface AdminServices extends ApiServices {
   readonly deadLetterCounts: DeadLetterCounts;
   readonly users: Users;
   readonly audit: AuditLog;
+  /** See `Authorizer.isReady`. */
+  readonly knowsUsers: () => boolean;
   readonly quotaChanges: QuotaChanges;
   readonly replicaChanges: ReplicaChanges;
   readonly pairChanges: PairChanges;
@@ -75,7 +77,10 @@ export interface Operation<Request, Response, Output> {
    */
   readonly runsOn?: Output extends AsyncIterable<unknown> ? 'replica' : 'leader' | 'replica';
   readonly permission: RequiredPermissions<Request>;
-  /** Only reads, and helps to explain why there is no leader. It accepts outdated users. */
+  /**
+   * Is part of the replica's report, which explains why there is no leader. It accepts outdated
+   * users, so it must name no topic, consumer group, other user or client, and change nothing.
+   */
   readonly isDiagnostic?: true;
   /**
    * Why this change cannot wait for current users, as all others do. It must run on the `replica`,

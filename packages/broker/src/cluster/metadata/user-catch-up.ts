@@ -1,6 +1,7 @@
 /*
- * A replica without a leader, such as a slave whose master is down, gets no changes of users from
- * its log. It reads them from every broker that it reaches, and keeps them in memory (ADR 0037).
+ * A replica without a leader, such as a slave whose master is down or one that has just started,
+ * gets no changes of users from its log. It reads them from every broker that it reaches, and keeps
+ * them in memory (ADR 0037).
  *
  * Invariant: neither side writes to its log, so neither needs a leader.
  * test/integration/security/users-cluster.slow.test.ts checks this with a slave whose master is down.
@@ -39,7 +40,7 @@ export class UserCatchUp {
     const { clock, store, freshness } = options;
     this.#options = options;
     const run = (): Promise<void> | undefined =>
-      store.isReady && !freshness.isCurrent ? this.run() : undefined;
+      store.isReady && freshness.isCurrent ? undefined : this.run();
     this.task = new PeriodicTask({ clock, intervalMs: INTERVAL_MS, run });
   }
 

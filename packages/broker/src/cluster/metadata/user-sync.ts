@@ -58,7 +58,7 @@ export class UserSync {
       }
       const usesOwnUsers = isWithoutMaster?.() === true || isUnrepaired?.() === true;
       if (usesOwnUsers) await this.#options.catchUp.run();
-      if (appliedIndex() >= readyAt || usesOwnUsers) store.setReady();
+      if (appliedIndex() >= readyAt || usesOwnUsers) store.setReady(usesOwnUsers);
       else await sleep(this.#options.clock, READY_POLL_MS);
     }
   }

@@ -99,10 +99,19 @@ export class UserStore implements UserDirectory {
     this.#current();
   }
 
-  /** Called once this replica has the current users. */
-  setReady(): void {
+  /**
+   * Called once this replica has the current users.
+   *
+   * @param keepsLearned false if its log has them, which then replaces what {@link learn} took
+   */
+  setReady(keepsLearned = false): void {
+    if (!keepsLearned) this.#learned.clear();
     this.isReady = true;
     this.#notify();
+  }
+
+  get hasUsers(): boolean {
+    return this.#keys.size + this.#learned.size > 0;
   }
 
   find(name: string): User | null {
