@@ -13,6 +13,7 @@ const SHARED_OPTIONS = [
     command: 'topic list',
     only: /^--(context|namesrv|endpoints|user|password-file|tls\S*|insecure) /,
   },
+  { title: 'Cluster secret option', command: 'topic list', only: /^--cluster-secret-file / },
   {
     title: 'Options for two clusters',
     command: 'mirror',

@@ -313,7 +313,9 @@ export class Cluster {
       const { leader, replicas } = await this.raftStatus(nodes);
       const areEqual =
         replicas.map(({ id }) => id).join() === ids.join() &&
-        replicas.every(({ up, recovery, learner }) => up && (recovery ?? learner) === undefined) &&
+        replicas.every(
+          (one) => one.up && (one.refusal ?? one.recovery ?? one.learner) === undefined,
+        ) &&
         new Set(replicas.map(({ appliedIndex, digest }) => `${appliedIndex} ${digest}`)).size === 1;
       if (!areEqual) throw new Error(JSON.stringify(replicas));
       return nodes.find(({ id }) => id === leader);

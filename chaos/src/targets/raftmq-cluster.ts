@@ -175,6 +175,7 @@ export class RaftMqCluster implements Cluster {
     for (const { id, server } of this.#replicas) {
       const replica = replicas.find((one) => one.id === id);
       if (replica?.up !== true) throw new Error(`${server.name} does not respond`);
+      if (replica.refusal !== undefined) throw new Error(`${server.name}: ${replica.refusal}`);
       if (replica.recovery !== undefined)
         throw new Error(`${server.name} is recovering (${replica.recovery})`);
       if (replica.superseded === true)

@@ -1,11 +1,12 @@
 import { ClusterSecret } from '@raftmq/auth';
-import { errorText } from '@raftmq/base';
+import { errorText, isMqError, MqError } from '@raftmq/base';
 import {
   AdminClient,
   type AdminClientOptions,
   type ClientCredentials,
   type ClientOptions,
 } from '@raftmq/client';
+import { decodeReason } from '@raftmq/protocol';
 import { ClientDialer, type ClientTls } from '@raftmq/rpc';
 import { type OptionTable, type ParsedOptions, UsageError, type Variables } from './command.js';
 import { type Context, contextNamed, readContexts } from './contexts.js';
@@ -383,6 +384,15 @@ export async function withAdmin<T>(
   const admin = new AdminClient({ ...addressesOf(options), ...adminSecurityOf(options) });
   try {
     return await work(admin);
+  } catch (error) {
+    // A broker takes a call with an invalid signature for that of an anonymous client.
+    const isAnonymous = isMqError(error) && decodeReason(error).reason === 'no-credentials';
+    if (!isAnonymous || !options.isFlag('cluster-secret-file')) throw error;
+    throw new MqError(
+      'UNAUTHORIZED',
+      `the broker does not accept the secret in ${options.text('cluster-secret-file')}; use the brokers' clusterSecretFile. With tlsMode=enforcing, also give a node certificate with --tls-cert and --tls-key`,
+      { cause: error },
+    );
   } finally {
     admin.close();
   }

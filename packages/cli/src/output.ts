@@ -151,3 +151,6 @@ export function bytesOf(text: string): number | null {
   const power = SIZE_UNITS.indexOf(unit);
   return power < 0 ? null : Math.round(Number(number) * 1024 ** power);
 }
+
+/** Stands in a table for the role of a replica that has refused to tell it. */
+export const REFUSING_ROLE = 'running (refuses this client)';

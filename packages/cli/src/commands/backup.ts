@@ -140,7 +140,8 @@ async function backUp(
   const status = (await admin.cluster.raftStatus({ digest: false })).find(
     (one) => one.group === group,
   );
-  const up = status?.replicas.filter((replica) => replica.up) ?? [];
+  const up =
+    status?.replicas.filter((replica) => replica.up && replica.refusal === undefined) ?? [];
   // A replica that is recovering or installing a snapshot may lack committed entries.
   const whole = up.filter(
     ({ recovery, installedBytes }) => (recovery ?? installedBytes) === undefined,
@@ -150,7 +151,11 @@ async function backUp(
       Number(a.role === 'leader') - Number(b.role === 'leader') || b.appliedIndex - a.appliedIndex,
   );
   const committedIndex = Math.max(0, ...whole.map((replica) => replica.commitIndex));
-  let failure: unknown = new MqError('HA_NOT_AVAILABLE', `no replica of ${group} is up`);
+  let failure: unknown = new MqError(
+    'HA_NOT_AVAILABLE',
+    status?.replicas.find(({ refusal }) => refusal !== undefined)?.refusal ??
+      `no replica of ${group} is up`,
+  );
   for (const { id, role } of followersFirst) {
     const address = replicas.find(({ nodeId }) => nodeId === id)?.grpcAddress ?? '';
     if (address === '') continue;

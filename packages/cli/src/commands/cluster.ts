@@ -4,7 +4,7 @@ import { type NodeFacts, type ReplicaInfo, type ReplicaVersions } from '@raftmq/
 import { type Command, JSON_OPTION, printChange, printJson } from '../command.js';
 import { confirm, YES_OPTION } from '../confirm.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
-import { table } from '../output.js';
+import { REFUSING_ROLE, table } from '../output.js';
 import { upgradeText } from './cluster-upgrade.js';
 
 const VERSIONS_TIMEOUT_MS = 3_000;
@@ -91,7 +91,7 @@ export const clusterNodesCommand: Command = {
     const rows = nodes.map(({ brokerGroup, nodeId, up, role, lagEntries, facts }) => [
       brokerGroup,
       nodeId,
-      up ? role : 'down',
+      !up ? 'down' : role === 'unknown' ? REFUSING_ROLE : role,
       lagEntries ?? '-',
       ...(facts === null ? ['-', '-', '-', '-'] : factCells(facts)),
     ]);

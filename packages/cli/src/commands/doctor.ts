@@ -5,6 +5,7 @@ import {
   type Finding,
   type LeaderChange,
 } from '@raftmq/client';
+import { decodeReason } from '@raftmq/protocol';
 import { type Command, JSON_OPTION, type ParsedOptions, printJson } from '../command.js';
 import { checkConnection, START_REMEDY } from '../connection-check.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
@@ -53,7 +54,14 @@ export const doctorCommand: Command = {
 /** Turns an unreachable cluster into a failing diagnosis. */
 async function unreachable(error: unknown, options: ParsedOptions): Promise<Diagnosis> {
   if (!isMqError(error) || error.code === 'UNAUTHORIZED') throw error;
-  const problem = await checkConnection(options);
+  const problem =
+    decodeReason(error).reason === 'users-unknown'
+      ? {
+          isListening: true,
+          what: `a broker runs, but refuses this client (${error.message})`,
+          remedy: 'add --cluster-secret-file FILE',
+        }
+      : await checkConnection(options);
   const { what, remedy } = problem?.isListening
     ? problem
     : { what: error.message, remedy: START_REMEDY };
@@ -102,7 +110,7 @@ function linesOf(diagnosis: Diagnosis, wholeHistory: boolean): readonly string[]
 function versionLines(nodes: Diagnosis['nodes']): readonly string[] {
   const distinct = (values: readonly (string | number)[]): string =>
     [...new Set(values)].sort().join(', ');
-  const running = nodes.filter(({ up }) => up);
+  const running = nodes.filter(({ formatVersion }) => formatVersion !== null);
   if (running.length === 0) return [];
   const builds = distinct(running.map(({ facts }) => facts?.version ?? 'unknown'));
   return [

@@ -5,7 +5,7 @@ import { type Command, JSON_OPTION, printChange, printJson, UsageError } from '.
 import { confirm, YES_OPTION } from '../confirm.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
 import { timeText } from '../message-text.js';
-import { counted, table, warnMissing } from '../output.js';
+import { counted, printable, REFUSING_ROLE, table, warnMissing } from '../output.js';
 
 const DIGEST_LENGTH_SHOWN = 12;
 const EXIT_MUST_NOT_STOP = 3;
@@ -27,7 +27,7 @@ export const raftStatusCommand: Command = {
         replica.id,
         roleOf(replica, group),
         ...[replica.lastIndex, replica.commitIndex, replica.appliedIndex].map((index) =>
-          replica.up ? index : '-',
+          index < 0 ? '-' : index,
         ),
         replica.digest.slice(0, DIGEST_LENGTH_SHOWN),
       ]),
@@ -35,6 +35,10 @@ export const raftStatusCommand: Command = {
     ]);
     const heads = ['BROKER GROUP', 'TERM', 'ID', 'ROLE', 'LAST', 'COMMITTED', 'APPLIED', 'DIGEST'];
     for (const line of table(heads, rows)) output.data(line);
+    for (const { group, replicas } of groups)
+      for (const { id, refusal } of replicas)
+        if (refusal !== undefined)
+          output.note(printable(`replica ${id} of ${group} refuses this client: ${refusal}`));
     return 0;
   },
 };
@@ -47,6 +51,7 @@ function witnessRows({ group, term, witness }: RaftGroupStatus): (string | numbe
 
 function roleOf(replica: RaftReplicaStatus, { pairMode, witness }: RaftGroupStatus): string {
   const { up, learner, pairRole, recovery, installedBytes } = replica;
+  if (replica.refusal !== undefined) return REFUSING_ROLE;
   const role = pairRole ?? replica.role;
   if (!up && pairRole !== undefined) return `down (${pairRole})`;
   const notes = learner ? ['learner'] : [];

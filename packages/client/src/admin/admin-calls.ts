@@ -22,6 +22,7 @@ import { GrpcTransport } from './grpc-transport.js';
 import { type AdminResponses, listPacer } from './long-lists.js';
 import { type Pacer } from './pacer.js';
 import { type BrokerGroupInfo, type MissingBrokerGroup, type MetadataChange } from './model.js';
+import { isRefusal } from './refusal.js';
 import { brokerGroupOf, downBrokerGroup, leaderFirst } from './replica-view.js';
 
 /**
@@ -273,7 +274,8 @@ export class AdminCalls {
             found.set(response.brokerGroup, brokerGroupOf(response, address));
           }
         } catch (error) {
-          failure = error;
+          // A broker that runs says more than one that does not respond.
+          if (!isRefusal(failure)) failure = error;
         }
       }),
     );

@@ -8,6 +8,7 @@ import { diagnose, type Diagnosis } from './diagnosis.js';
 import { callEveryReplica, missingGroups } from './every-replica.js';
 import { type BrokerGroupInfo, type RaftGroupStatus } from './model.js';
 import { totalOf } from './group-diagnosis.js';
+import { isRefusal } from './refusal.js';
 import { mostUpToDate, summarize } from './replica-view.js';
 import { mergeSamples } from './summaries.js';
 import {
@@ -152,7 +153,8 @@ export class ClusterApi {
   }
 
   /**
-   * Returns the rates and lag of the last hour, with one sample per 30 seconds. It needs no leader.
+   * Returns the rates and lag of the last hour, with one sample per 30 seconds. It needs a
+   * leader only while access control is enforced.
    * Each broker group samples its 250 most active topics, and as many consumer groups. A name that
    * did not exist counts as idle.
    * @throws MqError `UNAUTHORIZED` without Get or List on the topic or group, or Get on the cluster;
@@ -168,13 +170,31 @@ export class ClusterApi {
     return { samples: mergeSamples(samples), missing: missingGroups(groups) };
   }
 
-  /** Returns the Raft status of every broker group. An unreachable replica has `up: false`. */
+  /**
+   * Returns the Raft status of every broker group. An unreachable replica has `up: false`, and one
+   * that refuses this client has a `refusal`.
+   * @throws MqError `UNAUTHORIZED` if a replica refuses the credentials, and none accepts them
+   */
   async raftStatus({ digest = true }: RaftStatusOptions = {}): Promise<readonly RaftGroupStatus[]> {
     const groups = await this.#calls.brokerGroups({ bestEffort: true });
-    return Promise.all(groups.map((group) => this.#raftStatusOf(group, !digest)));
+    const refusals = groups.map(() => new Map<number, MqError>());
+    const statuses = await Promise.all(
+      groups.map((group, at) => this.#raftStatusOf(group, !digest, refusals[at]!)),
+    );
+    const denial = refusals
+      .flatMap((byId) => [...byId.values()])
+      .find(({ code }) => code === 'UNAUTHORIZED');
+    const replicas = statuses.flatMap((status) => status.replicas);
+    if (denial !== undefined && replicas.every(({ role }) => role === 'unknown')) throw denial;
+    return statuses;
   }
 
-  async #raftStatusOf(group: BrokerGroupInfo, withoutDigest: boolean): Promise<RaftGroupStatus> {
+  /** @param refusals receives the error of each replica that refuses this client */
+  async #raftStatusOf(
+    group: BrokerGroupInfo,
+    withoutDigest: boolean,
+    refusals: Map<number, MqError>,
+  ): Promise<RaftGroupStatus> {
     const addresses = new Map(
       group.replicas.map((replica) => [replica.nodeId, replica.grpcAddress]),
     );
@@ -187,7 +207,8 @@ export class ClusterApi {
           response = await this.#calls.unaryAt(address, 'GetRaftStatus', {}, DIGEST_TIMEOUT_MS);
         if (response.nodeId === id) responses.set(id, response);
       } catch (error) {
-        if (!isTransportFailure(error)) throw callFailure(error);
+        if (isRefusal(error)) refusals.set(id, callFailure(error));
+        else if (!isTransportFailure(error)) throw callFailure(error);
       }
     };
     await Promise.all([...addresses].map(([id, address]) => fetchStatus(id, address)));
@@ -208,6 +229,7 @@ export class ClusterApi {
       group,
       [...ids].sort((a, b) => a - b),
       responses,
+      refusals,
     );
   }
 }

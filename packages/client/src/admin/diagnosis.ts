@@ -259,6 +259,18 @@ function* ofGroup(replicas: Replicas): Iterable<Finding> {
           CORRECT_ADDRESS,
         ),
       };
+    if (replica.refusal !== undefined) {
+      yield {
+        ...one,
+        ...finding(
+          'replica-refuses',
+          { address, reason: replica.refusal },
+          `the replica runs at ${address}, but refuses this client (${replica.refusal})`,
+          'correct the credentials or the TLS options. If the replica does not have your user yet, add --cluster-secret-file FILE',
+        ),
+      };
+      continue;
+    }
     if (response !== null || connectedAt !== undefined) continue;
     yield status === null
       ? {

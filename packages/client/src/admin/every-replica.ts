@@ -8,19 +8,25 @@ import {
   type AdminResponse,
 } from './admin-calls.js';
 import { type BrokerGroupInfo, type MissingBrokerGroup, type ReplicaInfo } from './model.js';
+import { isRefusal } from './refusal.js';
 
 /** The response of one replica. */
 export interface ReplicaResponse<T> {
   readonly brokerGroup: string;
   readonly nodeId: number;
   readonly address: string;
-  /** null if the replica is unreachable. */
+  /** null if the replica is unreachable, or has refused even this call. */
   readonly status: adminProto.RaftStatusResponse | null;
   /** null if the call failed; `failure` then has the reason. */
   readonly response: T | null;
   readonly failure: string;
   /** The error of the call, if it was made and failed. */
   readonly error?: MqError;
+  /**
+   * Set if the replica runs, but refuses the caller: the reason, such as its credentials, its
+   * permissions or TLS. Such a replica is not down, even if `status` is null.
+   */
+  readonly refusal?: string;
   /** Whether a NameServer lists the replica. */
   readonly isRegistered?: boolean;
   /** The address that the replica advertises, if it has responded only at another one. */
@@ -30,6 +36,11 @@ export interface ReplicaResponse<T> {
 }
 
 const RESPONSE_TIMEOUT_MS = 10_000;
+
+/** Whether the replica has responded, if only with a refusal. */
+export function isRunning({ status, refusal }: ReplicaResponse<object>): boolean {
+  return status !== null || refusal !== undefined;
+}
 
 /**
  * Calls every replica of every broker group, including replicas that no NameServer lists.
@@ -68,7 +79,8 @@ export async function callEveryReplica<M extends AdminMethod>(
       };
     } catch (error) {
       const failure = callFailure(error);
-      return { ...replica, status, failure: failure.message, error: failure };
+      const refusal = isRefusal(error) && { refusal: failure.message };
+      return { ...replica, status, failure: failure.message, error: failure, ...refusal };
     }
   };
   const callListed = async (brokerGroup: string, one: ReplicaInfo): Promise<ReplicaResponse<T>> => {
@@ -76,7 +88,7 @@ export async function callEveryReplica<M extends AdminMethod>(
     const first = await callReplica(brokerGroup, nodeId, grpcAddress);
     const other = reachedAt ?? internalAddress;
     // Outside its network, an internal address may belong to another cluster, so it gets no changes.
-    if (first.status === null && other !== '' && method === 'GetHealth') {
+    if (!isRunning(first) && other !== '' && method === 'GetHealth') {
       const second = await callReplica(brokerGroup, nodeId, other);
       if (second.status !== null) return { ...second, unreachableAddress: grpcAddress };
     }
@@ -112,9 +124,9 @@ export async function callEveryReplica<M extends AdminMethod>(
     const mayRun = all.some(({ status }) => status !== null)
       ? peer !== undefined
       : first.error?.code === 'REQUEST_TIMEOUT';
-    if (first.status !== null || first.error?.retryable === false || !mayRun) return first;
+    if (isRunning(first) || first.error?.retryable === false || !mayRun) return first;
     const second = await callReplica(brokerGroup, nodeId, address);
-    if (second.status !== null) return second;
+    if (isRunning(second)) return second;
     if (peer === undefined) return first;
     // By now, the peer has noticed a replica that hangs or has disappeared.
     const { status } = await callReplica(brokerGroup, peer.nodeId, peer.address);
@@ -135,14 +147,18 @@ export function missingGroups(
 ): MissingBrokerGroup[] {
   return groups
     .filter((replicas) => replicas.every(({ response }) => response === null))
-    .flatMap(([one]) => (one ? { brokerGroup: one.brokerGroup, reason: one.failure } : []));
+    .flatMap((replicas) => replicas.find(isRunning) ?? replicas[0] ?? [])
+    .map(({ brokerGroup, failure }) => ({ brokerGroup, reason: failure }));
 }
 
 /** One message for each replica that did not respond. */
 export function describeFailures(replicas: readonly ReplicaResponse<object>[]): readonly string[] {
   return replicas
     .filter(({ response }) => response === null)
-    .map((one) => `replica ${one.nodeId} of ${one.brokerGroup} did not respond: ${one.failure}`);
+    .map(({ nodeId, brokerGroup, failure, refusal }) => {
+      const verb = refusal === undefined ? 'did not respond' : 'refused the request';
+      return `replica ${nodeId} of ${brokerGroup} ${verb}: ${failure}`;
+    });
 }
 
 /**

@@ -18,6 +18,7 @@ import {
 } from '@raftmq/rpc';
 import { type CallHeaders } from '../headers.js';
 import { decodeResponse } from './long-lists.js';
+import { HandshakeError } from './refusal.js';
 
 const SERVICE = 'raftmq.admin.v1.Admin';
 
@@ -44,6 +45,9 @@ const CONNECT_FAILURE =
 /** The causes that grpc-js reports when the server closes the connection or is not HTTP/2. */
 const HANDSHAKE_FAILURE = /^(Failed to connect|Protocol error)\b/;
 
+/** These codes do not prove that a server runs: a proxy without one also resets the connection. */
+const SOCKET_ERROR = /^(E[A-Z]+)?$/;
+
 let library: typeof Grpc | undefined;
 
 function grpc(): typeof Grpc {
@@ -58,6 +62,8 @@ export class GrpcTransport {
   readonly #sign: CallSigner | undefined;
   readonly #clients = new Map<string, Grpc.Client>();
   readonly #sockets = new Set<Socket>();
+  /** By address: the message of the last TLS handshake that the server took part in, if it failed. */
+  readonly #handshakeFailures = new Map<string, string>();
   #closed = false;
 
   constructor(tls: ClientTls | null, headers: CallHeaders, sign?: CallSigner) {
@@ -72,7 +78,7 @@ export class GrpcTransport {
       this.#client(address).makeUnaryRequest(
         ...this.#arguments(method, request, timeoutMs),
         (error, response) =>
-          error === null ? resolve(response!) : reject(toRpcError(address, error)),
+          error === null ? resolve(response!) : reject(this.#toRpcError(address, error)),
       );
     });
   }
@@ -90,7 +96,7 @@ export class GrpcTransport {
     try {
       yield* call as AsyncIterable<object>;
     } catch (error) {
-      throw toRpcError(address, error as Grpc.ServiceError);
+      throw this.#toRpcError(address, error as Grpc.ServiceError);
     } finally {
       // A cancelled call emits an error, which would otherwise be unhandled.
       call.on('error', () => undefined).cancel();
@@ -171,14 +177,22 @@ export class GrpcTransport {
     const secured = this.#tls.dial({ socket, host, ALPNProtocols: ['h2'] });
     return new Promise((resolve, reject) => {
       secured.once('secureConnect', () => resolve(secured)).on('error', reject);
+      secured.once('error', ({ code = '', message }: NodeJS.ErrnoException) => {
+        if (!SOCKET_ERROR.test(code)) this.#handshakeFailures.set(address, message);
+      });
     });
   }
-}
 
-function toRpcError(address: string, error: Grpc.ServiceError): RpcError {
-  const status = rpcStatusName(error.code);
-  const options = { cause: error, neverBegun: CONNECT_FAILURE.test(error.details) };
-  return new RpcError(status, describeFailure(address, status, error.details), options);
+  #toRpcError(address: string, error: Grpc.ServiceError): RpcError {
+    const { code, details } = error;
+    const status = rpcStatusName(code);
+    const options = { cause: error, neverBegun: CONNECT_FAILURE.test(details) };
+    // grpc-js keeps only the text of an error that ends a connection attempt.
+    const handshake = this.#handshakeFailures.get(address);
+    const Failure =
+      handshake !== undefined && details.includes(handshake) ? HandshakeError : RpcError;
+    return new Failure(status, describeFailure(address, status, details), options);
+  }
 }
 
 /** Rewords the failures that grpc-js itself reports, which lack the address and advice. */

@@ -163,14 +163,16 @@ export interface SubscriptionConflict {
 /** The Raft role of a replica; `unknown` if the replica did not respond. */
 export type ReplicaRole = 'leader' | 'follower' | 'candidate' | 'pre-candidate' | 'unknown';
 
-/** The Raft status of one replica. If it did not respond, the indexes are -1. */
+/** The Raft status of one replica. If it did not respond or refused, the indexes are -1. */
 export interface RaftReplicaStatus {
   /** The node ID. */
   readonly id: number;
   /** The Raft role. */
   readonly role: ReplicaRole;
-  /** Whether the replica responded. */
+  /** Whether the replica responded, if only with a refusal. */
   readonly up: boolean;
+  /** Set if the replica runs, but refuses this client: the reason. Its role is then `unknown`. */
+  readonly refusal?: string;
   /** The index of its last log entry. */
   readonly lastIndex: number;
   /** The highest index that it knows to be committed. */

@@ -1,5 +1,5 @@
 import { type adminProto } from '@raftmq/rpc';
-import { type ReplicaResponse } from './every-replica.js';
+import { isRunning, type ReplicaResponse } from './every-replica.js';
 import { type ReplicaRole } from './model.js';
 import { versionsOf } from './upgrade.js';
 
@@ -14,8 +14,10 @@ export interface NodeInfo {
   readonly nodeId: number;
   /** The gRPC address as `host:port`. */
   readonly address: string;
-  /** Whether the replica responded. */
+  /** Whether the replica responded, if only with a refusal. */
   readonly up: boolean;
+  /** Set if the replica runs, but refuses this client: the reason. */
+  readonly refusal?: string;
   /** The Raft role. */
   readonly role: ReplicaRole;
   /** The floating IP address of the broker group, if this replica holds it. */
@@ -40,13 +42,14 @@ export function nodesOf(
 ): readonly NodeInfo[] {
   const commitIndex = Math.max(...replicas.map(({ status }) => status?.commitIndex ?? 0));
   return replicas.map((replica) => {
-    const { brokerGroup, nodeId, address, status, response } = replica;
+    const { brokerGroup, nodeId, address, status, response, refusal } = replica;
     const { formatVersion, formatVersionMax } = versionsOf(replica);
     return {
       brokerGroup,
       nodeId,
       address,
-      up: status !== null,
+      up: isRunning(replica),
+      ...(refusal !== undefined && { refusal }),
       role: (status?.role ?? 'unknown') as ReplicaRole,
       heldAddress: status?.heldAddress || null,
       term: status?.term ?? null,

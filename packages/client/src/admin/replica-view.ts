@@ -86,6 +86,7 @@ export function summarize(
   group: BrokerGroupInfo,
   ids: readonly number[],
   responses: ReadonlyMap<number, adminProto.RaftStatusResponse>,
+  refusals: ReadonlyMap<number, Error> = new Map(),
 ): RaftGroupStatus {
   let term = -1;
   let leaderId = -1;
@@ -112,6 +113,7 @@ export function summarize(
     ...(best?.pairMode ? { pairMode: best.pairMode as 'sync' | 'async' } : {}),
     replicas: ids.map((id) => ({
       ...replicaStatus(id, responses.get(id), responses.get(leaderId)),
+      ...(refusals.has(id) && { up: true, refusal: refusals.get(id)!.message }),
       ...pairRoleOf(best, id),
       ...(responses.get(id)?.heldAddress ? { heldAddress: responses.get(id)!.heldAddress } : {}),
       ...(isSuperseded(id) ? { superseded: true as const } : {}),

@@ -3,7 +3,7 @@ import { MqError } from '@raftmq/base';
 import { type adminProto } from '@raftmq/rpc';
 import { callFailure, isTransportFailure } from '../status-error.js';
 import { type AdminCalls, CHANGE_TIMEOUT_MS, checkResult } from './admin-calls.js';
-import { callEveryReplica, type ReplicaResponse } from './every-replica.js';
+import { callEveryReplica, isRunning, type ReplicaResponse } from './every-replica.js';
 import { type MissingBrokerGroup } from './model.js';
 
 /** Options of {@link ReplicasApi.scrub}. */
@@ -104,7 +104,7 @@ async function select(
       `${brokerGroup} has no replica ${nodeId}; known are ${all.map((one) => one.nodeId).join(', ')}`,
     );
   const missing = names
-    .filter((name) => !all.some((one) => one.brokerGroup === name && one.status !== null))
+    .filter((name) => !all.some((one) => one.brokerGroup === name && isRunning(one)))
     .map((name) => ({ brokerGroup: name, reason: 'all of its replicas are down or unreachable' }));
   return { selected, missing };
 }

@@ -93,7 +93,7 @@ export function upgradeStatusOf(
     // Only an upgraded replica can tell whether the witness is upgraded.
     const isWitnessKnown = group.some((one) => one.formatVersionMax === target);
     return [
-      ...group.flatMap((one) => obstacleOf('replica', one, target)),
+      ...groups[at]!.flatMap((one) => obstacleOf('replica', versionsOf(one), target, one.refusal)),
       ...(isWitnessKnown ? witnesses[at]! : []).flatMap((one) =>
         obstacleOf('witness', one, target),
       ),
@@ -121,8 +121,11 @@ function obstacleOf(
   kind: 'replica' | 'witness',
   { brokerGroup, nodeId, formatVersionMax }: ReplicaVersions | WitnessVersions,
   target: number,
+  refusal?: string,
 ): string[] {
   const member = `${kind} ${nodeId} of ${brokerGroup}`;
+  if (formatVersionMax === null && refusal !== undefined)
+    return [`${member} refuses this client: ${refusal}`];
   if (formatVersionMax === null) return [`${member} does not respond: start it, or remove it`];
   if (formatVersionMax >= target) return [];
   return [`${member} reads format versions up to ${formatVersionMax}: upgrade it`];

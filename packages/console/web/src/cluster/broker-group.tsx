@@ -28,20 +28,22 @@ export const byBrokerGroup = (nodes: readonly NodeInfo[]): [string, NodeInfo[]][
   ]);
 
 export function Availability({ nodes }: { nodes: readonly NodeInfo[] }): ReactNode {
-  if (!nodes.some(({ role }) => role === 'leader'))
+  if (!nodes.some(({ role }) => role === 'leader')) {
+    // A replica that refuses the console may be the leader.
+    if (nodes.every(({ up }) => up) && nodes.some((node) => roleOf(node) === 'refuses'))
+      return <Status tone="warn">{t('leaderUnknown')}</Status>;
     return <Status tone="bad">{t('unavailable')}</Status>;
+  }
   if (nodes.some(({ up }) => !up)) return <Status tone="warn">{t('degraded')}</Status>;
   return <Status tone="good">{t('available')}</Status>;
 }
 
-export const roleTone = ({ role }: NodeInfo): Tone =>
-  role === 'leader'
-    ? 'good'
-    : role === 'follower'
-      ? 'neutral'
-      : role === 'unknown'
-        ? 'bad'
-        : 'warn';
+/** The key of the text for the role. `unknown` is a replica that is down. */
+export const roleOf = ({ up, role }: NodeInfo): NodeInfo['role'] | 'refuses' =>
+  up && role === 'unknown' ? 'refuses' : role;
+
+export const roleTone = ({ up, role }: NodeInfo): Tone =>
+  role === 'leader' ? 'good' : role === 'follower' ? 'neutral' : up ? 'warn' : 'bad';
 
 export function BrokerGroup({
   name,
@@ -77,7 +79,7 @@ export function BrokerGroup({
 function Replica({ node }: { node: NodeInfo }): ReactNode {
   const { facts } = node;
   return (
-    <li data-role={node.role}>
+    <li data-role={roleOf(node)}>
       <div className="replica-head">
         <div>
           <b>{t('replica', { id: node.nodeId })}</b>
@@ -88,8 +90,9 @@ function Replica({ node }: { node: NodeInfo }): ReactNode {
             <div className="description">{t('holds', { address: node.heldAddress })}</div>
           )}
         </div>
-        <Status tone={roleTone(node)}>{t(node.role)}</Status>
+        <Status tone={roleTone(node)}>{t(roleOf(node))}</Status>
       </div>
+      {node.refusal !== undefined && <div className="description">{node.refusal}</div>}
       <Facts
         items={[
           [t('behind'), <Count value={node.lagEntries} />],

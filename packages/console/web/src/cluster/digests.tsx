@@ -22,7 +22,7 @@ export function CompareReplicas(): ReactNode {
 }
 
 function Outcome({ group, replicas }: RaftGroupStatus): ReactNode {
-  const up = replicas.filter((replica) => replica.up);
+  const up = replicas.filter((replica) => replica.appliedIndex >= 0);
   if (up.some((a) => up.some((b) => a.appliedIndex === b.appliedIndex && a.digest !== b.digest)))
     return (
       <Notice tone="bad" title={group}>
@@ -65,7 +65,7 @@ function Comparison({ status }: { status: RaftGroupStatus }): ReactNode {
             id: 'index',
             header: t('appliedIndex'),
             numeric: true,
-            cell: (row) => <Count value={row.up ? row.appliedIndex : null} />,
+            cell: (row) => <Count value={row.appliedIndex < 0 ? null : row.appliedIndex} />,
           },
           {
             id: 'digest',

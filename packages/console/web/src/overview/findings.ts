@@ -343,6 +343,14 @@ const PROBLEMS: Texts = {
     'Broker 组没有 Leader，无法接收消息；{{replicas}} 个副本中有 {{responding}} 个响应。',
   ],
   'replica-down': ['The replica does not respond at {{address}}.', '副本在 {{address}} 没有响应。'],
+  'replica-refuses': [
+    'The replica runs at {{address}}, but refuses the console: {{reason}}',
+    '副本运行在 {{address}}，但拒绝了控制台的请求：{{reason}}',
+  ],
+  'findings-withheld': [
+    'The replica withholds findings that are not about itself, because its users may be outdated.',
+    '副本的用户信息可能已过时，因此只显示与其自身有关的诊断结果。',
+  ],
   'address-unreachable': [
     'The replica runs at {{reachedAt}}, but advertises {{address}}, which the console cannot reach.',
     '副本运行在 {{reachedAt}}，但它公布的地址 {{address}} 从控制台无法访问。',
@@ -696,6 +704,14 @@ const REMEDIES: Texts = {
   'replica-down': [
     'Restart the replica, and do not stop another one until then. Replace it only if no other replica has damaged log entries.',
     '请重启该副本，在此之前不要停止其他副本。仅当其他副本没有损坏的日志条目时，才可替换它。',
+  ],
+  'replica-refuses': [
+    'Correct the credentials or the TLS options. If the replica does not have your user yet, run "raftmq doctor --cluster-secret-file FILE".',
+    '请更正凭据或 TLS 选项。如果该副本还没有你的用户，请运行 "raftmq doctor --cluster-secret-file FILE"。',
+  ],
+  'findings-withheld': [
+    'To see them, run "raftmq doctor --cluster-secret-file FILE".',
+    '要查看全部结果，请运行 "raftmq doctor --cluster-secret-file FILE"。',
   ],
   'address-unreachable': [
     "Correct advertisedHost (brokerIP1), advertisedPort or the firewall. If the address is only for clients outside, connect the console to the NameServer's internalPort.",

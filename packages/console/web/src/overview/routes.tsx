@@ -1,6 +1,6 @@
 import type { NodeInfo } from '@raftmq/client';
 import { Fragment, useState, type ReactNode } from 'react';
-import { Availability, byBrokerGroup, roleTone } from '../cluster/broker-group.js';
+import { Availability, byBrokerGroup, roleOf, roleTone } from '../cluster/broker-group.js';
 import { Elections } from '../cluster/elections.js';
 import { t as cluster } from '../cluster/texts.js';
 import { DiagnosisBadge, diagnosisText } from '../groups/diagnosis.js';
@@ -297,7 +297,7 @@ function BrokerGroups({ nodes }: { nodes: readonly NodeInfo[] }): ReactNode {
               <div className="row replica-roles">
                 {replicas.map((node) => (
                   <Status key={node.nodeId} tone={roleTone(node)}>
-                    #{node.nodeId} {cluster(node.role)}
+                    #{node.nodeId} {cluster(roleOf(node))}
                   </Status>
                 ))}
               </div>
