@@ -138,7 +138,7 @@ export class AuditLog {
     const given = Object.entries(details).filter(([, value]) => (value ?? '') !== '');
     const event: EventContent = {
       kind: 'change',
-      user: caller.identity === BROKER_IDENTITY ? CLUSTER_SECRET_USER : (caller.userName ?? ''),
+      user: caller.userName ?? (caller.identity === BROKER_IDENTITY ? CLUSTER_SECRET_USER : ''),
       address: caller.address,
       api: caller.api,
       action: caller.method,
