@@ -17,6 +17,7 @@ import {
   type Cluster,
   type ClusterOptions,
 } from '../../harness/index.js';
+import { reservePorts } from '../../harness/ports.js';
 
 const CANNOT_CHECK = /^UNAVAILABLE: this broker cannot check credentials now/;
 
@@ -172,10 +173,10 @@ test('a deleted user gets only the report from a replica that missed the deletio
   expect(refused).toContain(': 0 nodes');
   expect(await followAdvice(cluster, bundle('signed.tar.gz'), refused)).toContain(': 1 node,');
 
-  // A peer that runs passes the deletion on, although the two elect no leader.
+  // A peer that runs passes the deletion on, even if the two cannot reach their Raft ports.
   await node.stop();
-  await others[0]!.start({ electionTimeoutMs: '60s' });
-  await node.start({ electionTimeoutMs: '60s' });
+  for (const one of [others[0]!, node])
+    await one.start({ raftPort: autoClose(await reservePorts()).raft });
   await cluster.eventually('the replica has learned the deletion', async () => {
     const caller = cluster.grpc(node, credentialsOf('leaver'));
     return CANNOT_CHECK.test(
