@@ -34,6 +34,7 @@ export {
   membershipThrough,
   canRecoverLog,
   namedMembers,
+  raftAddressOf,
   slaveOf,
   type Member,
   type Membership,

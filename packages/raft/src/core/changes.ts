@@ -74,6 +74,8 @@ export function refusalOf(
   if (change.kind !== 'remove' && change.address.length > ADDRESS_LENGTH_MAX)
     return 'address-too-long';
   const member = members.find((each) => each.id === id);
+  if (change.kind === 'move')
+    return member === undefined && id !== replica.witness?.id ? 'unknown-id' : null;
   if (change.kind === 'add-witness' || id === replica.witness?.id)
     return witnessRefusalOf(replica, leader, change);
   if (replica.witness !== null && (change.kind === 'add' || change.kind === 'remove'))
@@ -104,7 +106,7 @@ export function refusalOf(
     : 'not-ready';
 }
 
-/** A witness is added or removed. To move one, remove it and add another. */
+/** A witness is added or removed, and never replaced. */
 function witnessRefusalOf(
   replica: Replica,
   leader: LeaderState,
@@ -154,6 +156,10 @@ export function changeMembers(
   }
   if (change.kind === 'add-witness') {
     const witness = { id, voter: false, address: change.address };
+    return appendMembership(replica, leader, known, removed, { witness });
+  }
+  if (id === replica.witness?.id) {
+    const witness = { ...replica.witness, address: change.address };
     return appendMembership(replica, leader, known, removed, { witness });
   }
   const member = known.find((each) => each.id === id) ?? { id, voter: false };

@@ -16,6 +16,11 @@ export interface Member {
 /** A voter without a log, beside exactly two replicas (W1 to W6). `voter` is false while it joins. */
 export type WitnessMember = Omit<Member, 'slave'>;
 
+/** Returns `host:port` of the Raft port in a member's address. The rest belongs to the application. */
+export function raftAddressOf(address: string): string {
+  return address.split('@')[0]!;
+}
+
 /** Returns the slave among the members, or null if they are not a master-slave pair. */
 export function slaveOf(members: readonly Member[] | undefined): Member | null {
   return members?.find(({ slave }) => slave !== undefined) ?? null;

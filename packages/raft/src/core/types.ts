@@ -270,6 +270,8 @@ export type MemberChange =
       readonly address: string;
       readonly mode: SlaveMode;
     }
+  /** Records the new address of a running member, which may be the leader or the witness. */
+  | { readonly kind: 'move'; readonly id: NodeId; readonly address: string }
   /** Moves the ID of a lost replica to a new machine at another address. */
   | { readonly kind: 'replace'; readonly id: NodeId; readonly address: string };
 

@@ -1,4 +1,5 @@
 import { MqError, tryParseHostPort, writeInt64 } from '@raftmq/base';
+import { raftAddressOf } from '../core/membership.js';
 import { type NodeId } from '../core/types.js';
 import { PEER_EPOCH_TEXT_SIZE_BYTES_MAX, type PeerEpoch } from '../log/peer-record.js';
 import {
@@ -21,8 +22,10 @@ const FIRST_VERSION: VersionRange = { min: 1, max: 1 };
 
 /** The address that a replica advertises, and how up to date the log that names it is (R13). */
 export interface Claim {
-  /** `host:port` of the replica's Raft port; '' if not advertised. */
+  /** `host:port` of the replica's Raft port in its log, or else in `peers`; '' if not advertised. */
   readonly address: string;
+  /** Its member address by its own settings; '' if it keeps the logged one, and from earlier builds. */
+  readonly ownAddress: string;
   readonly lastTerm: number;
   readonly lastIndex: number;
   /** Whether the replica's log has a membership entry. */
@@ -32,6 +35,7 @@ export interface Claim {
 /** The claim of a replica that advertises no address. */
 export const NO_CLAIM: Claim = {
   address: '',
+  ownAddress: '',
   lastTerm: 0,
   lastIndex: 0,
   hasMembershipEntry: false,
@@ -59,6 +63,8 @@ export interface Hello extends PeerEpoch {
   readonly signature: string;
   /** See {@link Identity.copyNote}. */
   readonly copyNote: string;
+  /** The `host:port` that the sender has dialed; '' from earlier builds, which dial the logged one. */
+  readonly calledAddress: string;
 }
 
 /** Authenticates peers by signing and verifying the handshake. */
@@ -118,9 +124,15 @@ export interface Identity extends PeerEpoch {
 }
 
 /** @returns the first frame of a connection from `self` to `to` */
-export function encodeHello(self: Identity, to: NodeId, claim = NO_CLAIM, signature = ''): Buffer {
+export function encodeHello(
+  self: Identity,
+  to: NodeId,
+  claim = NO_CLAIM,
+  signature = '',
+  calledAddress = '',
+): Buffer {
   const texts = [self.cluster, self.group, self.incarnation, self.session, self.clientAddress];
-  const optional = [signature, self.copyNote ?? ''];
+  const optional = [signature, self.copyNote ?? '', claim.ownAddress, calledAddress];
   while (optional.at(-1) === '') optional.pop();
   const sizeBytes = 28 + textsSizeBytes(texts) + claimSizeBytes(claim) + textsSizeBytes(optional);
   const frame = newFrame(frameKind.hello, sizeBytes, 0);
@@ -153,9 +165,11 @@ export function decodeHello(kind: number, control: Buffer): Hello {
   const incarnation = reader.text();
   const session = reader.text();
   const clientAddress = reader.text();
-  const claim = readClaim(reader);
+  const logged = readClaim(reader);
   const signature = reader.ended ? '' : reader.text();
   const copyNote = reader.ended ? '' : reader.text();
+  const claim = { ...logged, ownAddress: readAddress(reader) };
+  const calledAddress = readAddress(reader);
   const peerEpoch = { incarnation, session, admittedAt, starts };
   return {
     cluster,
@@ -168,6 +182,7 @@ export function decodeHello(kind: number, control: Buffer): Hello {
     claim,
     signature,
     copyNote,
+    calledAddress,
     ...peerEpoch,
   };
 }
@@ -243,15 +258,18 @@ export function decodeResponse(kind: number, control: Buffer): HelloResponse {
 
 /** Encodes the notice, for an open connection, that this replica was admitted or has moved. */
 export function encodeReplicaState(admittedAt: number, claim = NO_CLAIM): Buffer {
-  const frame = newFrame(frameKind.replicaState, 8 + claimSizeBytes(claim), 0);
-  writeClaim(frame, claim, writeInt64(frame, admittedAt, FRAME_PREFIX_SIZE_BYTES));
+  const sizeBytes = 8 + claimSizeBytes(claim) + textSizeBytes(claim.ownAddress);
+  const frame = newFrame(frameKind.replicaState, sizeBytes, 0);
+  const at = writeClaim(frame, claim, writeInt64(frame, admittedAt, FRAME_PREFIX_SIZE_BYTES));
+  writeText(frame, claim.ownAddress, at);
   return sealFrame(frame);
 }
 
 /** @throws MqError BAD_REQUEST */
 export function decodeReplicaState(control: Buffer): Pick<Hello, 'admittedAt' | 'claim'> {
   const reader = new ControlReader(control);
-  return { admittedAt: reader.number(), claim: readClaim(reader) };
+  const admittedAt = reader.number();
+  return { admittedAt, claim: { ...readClaim(reader), ownAddress: readAddress(reader) } };
 }
 
 function claimSizeBytes({ address }: Claim): number {
@@ -265,15 +283,20 @@ function writeClaim(frame: Buffer, claim: Claim, from: number): number {
   return writeText(frame, claim.address, at);
 }
 
-function readClaim(reader: ControlReader): Claim {
+function readClaim(reader: ControlReader): Omit<Claim, 'ownAddress'> {
   const lastTerm = reader.number();
   const lastIndex = reader.number();
   const hasMembershipEntry = reader.byte() !== 0;
-  const address = reader.text();
+  return { address: readAddress(reader), lastTerm, lastIndex, hasMembershipEntry };
+}
+
+/** @returns '' at the end of the frame */
+function readAddress(reader: ControlReader): string {
+  const address = reader.ended ? '' : reader.text();
   // This node may dial the address later.
-  if (address !== '' && tryParseHostPort(address) === null)
+  if (address !== '' && tryParseHostPort(raftAddressOf(address)) === null)
     throw new MqError('BAD_REQUEST', 'the address of the peer is not host:port');
-  return { address, lastTerm, lastIndex, hasMembershipEntry };
+  return address;
 }
 
 function textsSizeBytes(texts: readonly string[]): number {

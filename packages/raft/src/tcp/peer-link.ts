@@ -19,8 +19,8 @@ export interface PeerLinkOptions {
   readonly claim: () => Claim;
   readonly guard?: HelloGuard | undefined;
   readonly peer: NodeId;
-  /** Returns the peer's current address, or null if unknown. Called before each attempt. */
-  readonly address: () => string | null;
+  /** Returns the addresses at which the peer may be. Each failed attempt moves on to the next. */
+  readonly candidates: () => readonly string[];
   readonly dial: (address: string) => Connection;
   readonly clock: SchedulingClock;
   readonly logger: Logger;
@@ -55,6 +55,8 @@ export class PeerLink {
   #version: number | null = null;
   /** The address of the last attempt. */
   #address: string | null = null;
+  /** Attempts since the last connection or {@link rewind}. */
+  #attempts = 0;
   /** The replica state last announced on this connection. */
   #lastAnnouncement = '';
   #pauseMs: number;
@@ -102,9 +104,14 @@ export class PeerLink {
     connection.send(encodeHead(message), bodyOf(message));
   }
 
-  /** Whether the peer's address has changed since the last attempt. */
-  get hasStaleAddress(): boolean {
-    return this.#address !== this.#options.address();
+  /** The address of the last attempt; null if there was no candidate. */
+  get address(): string | null {
+    return this.#address;
+  }
+
+  /** Makes the next attempt use the first candidate. */
+  rewind(): void {
+    this.#attempts = 0;
   }
 
   /** Announces an admission or a new address. A disconnected peer learns it from the next hello. */
@@ -133,7 +140,8 @@ export class PeerLink {
 
   #dial(): void {
     const { self, claim, guard, peer, dial, clock, helloTimeoutMs } = this.#options;
-    const address = this.#options.address();
+    const candidates = this.#options.candidates();
+    const address = candidates[this.#attempts++ % candidates.length] ?? null;
     if (this.#stopped) return;
     this.#address = address;
     if (address === null) {
@@ -150,7 +158,7 @@ export class PeerLink {
     this.#lastAnnouncement = this.#currentAnnouncement();
     const caller = self();
     const signature = guard?.sign(helloSignedText(caller, caller.nodeId, peer));
-    connection.send(encodeHello(caller, peer, claim(), signature), []);
+    connection.send(encodeHello(caller, peer, claim(), signature, address), []);
   }
 
   #responded(connection: Connection, kind: number, control: Buffer): void {
@@ -161,18 +169,19 @@ export class PeerLink {
     if (response.refused !== '') {
       probe.refused++;
       const suppressed = this.#logLimiter.pass(this.#options.clock.monotonicMs());
-      if (suppressed !== null)
-        logger.error({ peer, reason: response.refused, suppressed }, 'peer refused our connection');
+      const fields = { peer, address: this.#address, reason: response.refused, suppressed };
+      if (suppressed !== null) logger.error(fields, 'peer refused our connection');
       connection.close();
       return;
     }
     this.#cancelTimer();
     this.#up = true;
+    this.rewind();
     this.#session = response.session;
     this.#version = response.version;
     this.#pauseMs = this.#options.reconnectMinMs;
     probe.connects++;
-    logger.info({ peer, session: response.session }, 'connected to peer');
+    logger.info({ peer, address: this.#address, session: response.session }, 'connected to peer');
     this.#options.connected(response);
     this.announce();
   }

@@ -1,4 +1,4 @@
-import { MEMBERS_MAX, namedMembers, type Member } from '../core/membership.js';
+import { MEMBERS_MAX, namedMembers, raftAddressOf, type Member } from '../core/membership.js';
 import { type NodeId } from '../core/types.js';
 import { type PeerRegistry } from '../log/peer-registry.js';
 import { type GroupView } from '../ports.js';
@@ -7,22 +7,43 @@ import { NO_CLAIM, type Claim, type Hello, type Refusal } from './hello.js';
 /** Enough for the members in an outdated log, plus as many that it does not list. */
 const CALLERS_MAX = 2 * MEMBERS_MAX;
 
+/** Each address is that of a member: `host:port` of its Raft port, and optionally `@` and more. */
 export interface RosterOptions {
   readonly nodeId: NodeId;
-  /** `host:port` of the Raft ports of members whose address is not in the log. */
+  /** The addresses in this node's settings. Read on each use, so the caller may update it. */
   readonly peers: ReadonlyMap<NodeId, string>;
+  /** More addresses at which a member may be, as from the NameServers. */
+  readonly hints?: (id: NodeId) => readonly string[];
+  /** See {@link Claim.ownAddress}. */
+  readonly ownAddress?: () => string;
+  /** See `Identity.copyNote`. */
+  readonly copyNote?: () => string;
   readonly peerRegistry: Pick<PeerRegistry, 'participates' | 'isReplaced'>;
 }
 
+/** One process of a peer, and its Raft address. */
+interface Reached {
+  readonly session: string;
+  readonly address: string;
+}
+
 /**
- * Decides which peers to connect to, and at which addresses. The log is the primary source, but it
- * may be too old to list the current leader. The address that a connecting peer claims is therefore
- * trusted while that peer's log is more up to date, as compared in elections.
+ * Decides which peers to connect to, and at which addresses (ADR 0110). The log, the peer's
+ * handshake, the settings and the NameServers each propose an address. They are tried in that order,
+ * and a member is where it has been reached.
+ *
+ * The log may be too old to list the current leader. A connecting peer is therefore trusted while
+ * its log is more up to date, as compared in elections.
  */
 export class Roster {
   readonly #options: RosterOptions;
-  readonly #claims = new Map<NodeId, Claim>();
+  readonly #callers = new Map<NodeId, Pick<Hello, 'session' | 'claim'>>();
+  readonly #reached = new Map<NodeId, Reached>();
+  /** What the current search for each peer is based on. */
+  readonly #searches = new Map<NodeId, string>();
   #group: GroupView | null = null;
+  /** The members in the log that this process started with. */
+  #membersAtStart: readonly Member[] | undefined;
 
   constructor(options: RosterOptions) {
     this.#options = options;
@@ -30,34 +51,39 @@ export class Roster {
 
   follow(group: GroupView): void {
     this.#group = group;
+    this.#membersAtStart ??= this.#members;
     // A recovering replica keeps its connections, so that it can learn of its own removal.
     if (!this.#options.peerRegistry.participates) return;
-    for (const [id, claim] of this.#claims) {
+    for (const [id, { claim }] of this.#callers) {
       if (group.isRemoved(id) || !(this.isMember(id) || this.#isTrusted(claim)))
-        this.#claims.delete(id);
+        this.#callers.delete(id);
     }
   }
 
   /**
-   * This replica's claim. It omits the address during recovery, when the log may still have the
-   * address of the replaced replica.
+   * This replica's claim. It omits the logged address where that may belong to another replica: to
+   * the replaced one during recovery, or to the original of a copied or moved data directory.
    */
   get claim(): Claim {
-    const { nodeId, peerRegistry } = this.#options;
+    const { nodeId, peerRegistry, peers } = this.#options;
     if (this.#group === null) return NO_CLAIM;
     const { lastTerm, lastIndex, membership } = this.#group;
-    const address = peerRegistry.participates ? (this.#loggedAddress(nodeId) ?? '') : '';
-    return { address, lastTerm, lastIndex, hasMembershipEntry: membership !== null };
+    const logged = addressIn(this.#members, nodeId);
+    const isInherited = logged !== '' && logged === addressIn(this.#membersAtStart, nodeId);
+    const isOwn = peerRegistry.participates && !(isInherited && (this.#isCopy || this.#wasMoved));
+    return {
+      address: isOwn ? raftAddressOf(logged || (peers.get(nodeId) ?? '')) : '',
+      ownAddress: this.#options.ownAddress?.() ?? '',
+      lastTerm,
+      lastIndex,
+      hasMembershipEntry: membership !== null,
+    };
   }
 
-  /**
-   * The peers to dial. A recovering replica whose log has a membership entry dials only peers that
-   * connected to it, because the logged addresses may now belong to other replicas.
-   */
+  /** The peers to dial. */
   get wanted(): ReadonlySet<NodeId> {
     const { nodeId } = this.#options;
-    const members = this.#mayBeOutdated ? [] : this.#memberIds;
-    return new Set([...members, ...this.#claims.keys()].filter((id) => id !== nodeId));
+    return new Set([...this.#memberIds, ...this.#callers.keys()].filter((id) => id !== nodeId));
   }
 
   isMember(id: NodeId): boolean {
@@ -70,12 +96,43 @@ export class Roster {
     return witness?.id === id && !witness.voter;
   }
 
-  /** Returns `host:port` of the peer's Raft port, or null if unknown. */
-  addressOf(id: NodeId): string | null {
-    const claim = this.#claims.get(id);
-    if (claim !== undefined && this.#isTrusted(claim)) return claim.address;
-    const isAddressUnreliable = claim?.address === '' && this.#mayBeOutdated;
-    return isAddressUnreliable ? null : this.#loggedAddress(id);
+  /** Returns `host:port` of each Raft port at which the peer may be, in the order to try them. */
+  candidatesOf(id: NodeId): readonly string[] {
+    const reached = this.#reachedAt(id);
+    // A process does not move. After a partition, it must not be found at a second address.
+    const addresses =
+      reached === null ? this.#proposals(id, true) : [reached, ...this.#proposals(id, false)];
+    return [...new Set(addresses.map(raftAddressOf))];
+  }
+
+  /**
+   * Whether the peer has restarted or its logged address has changed since the last call. If so, the
+   * search for it starts again with the first candidate.
+   */
+  startsSearch(id: NodeId): boolean {
+    const basis = `${this.#callers.get(id)?.session} ${this.#loggedAddress(id)}`;
+    if (this.#searches.get(id) === basis) return false;
+    this.#searches.set(id, basis);
+    this.#reached.delete(id);
+    return true;
+  }
+
+  /** Records that a peer has accepted a connection. */
+  recordReached(id: NodeId, reached: Reached): void {
+    this.#reached.set(id, reached);
+  }
+
+  /** The member address of each peer whose latest process was connected in both directions. */
+  get addresses(): ReadonlyMap<NodeId, string> {
+    const found = new Map<NodeId, string>();
+    for (const [id, { claim }] of this.#callers) {
+      // A peer knows its other ports best, unless it is new and has not seen its entry yet.
+      const all = [claim.address === '' ? '' : claim.ownAddress, ...this.#proposals(id, true)];
+      const matches = all.filter((one) => raftAddressOf(one) === this.#reachedAt(id));
+      const address = matches.find((one) => one.includes('@')) ?? matches[0];
+      if (address !== undefined) found.set(id, address);
+    }
+    return found;
   }
 
   /** Returns why a peer of this group is rejected, or null if it is accepted. */
@@ -84,31 +141,78 @@ export class Roster {
     const { from, claim } = hello;
     if (this.#group?.isRemoved(from) === true)
       return { reason: `replica ${from} was removed from its group`, permanent: true };
-    if (this.#isTrusted(claim) && (this.#claims.has(from) || this.#claims.size < CALLERS_MAX))
+    if (this.#isTrusted(claim) && (this.#callers.has(from) || this.#callers.size < CALLERS_MAX))
       return null;
     if (!this.isMember(from)) {
       const reason = `node ${from} is not in the peers list of node ${nodeId}: a new replica needs "raftmq raft add"`;
       return { reason, permanent: false };
     }
-    const address = this.#loggedAddress(from);
-    const isElsewhere =
-      this.#hasMembershipEntry && claim.address !== '' && claim.address !== address;
-    if (!isElsewhere || !peerRegistry.participates || !peerRegistry.isReplaced(from, hello))
-      return null;
+    if (!this.#missedOwnChange(from, claim) || !peerRegistry.isReplaced(from, hello)) return null;
+    const address = raftAddressOf(this.#listedAddress(from));
     return { reason: `replica ${from} was replaced by the one at ${address}`, permanent: true };
   }
 
-  /** Records the claim of an accepted peer. */
-  recordClaim(id: NodeId, claim: Claim): void {
-    this.#claims.set(id, claim);
+  /** Records the hello of an accepted peer. */
+  recordCaller({ from, session, claim }: Hello): void {
+    this.#callers.set(from, { session, claim });
   }
 
-  /** Whether the addresses come from a log that is still being recovered. */
-  get #mayBeOutdated(): boolean {
-    return (
-      !this.#options.peerRegistry.participates &&
-      namedMembers(this.#group?.membership ?? null) !== null
-    );
+  /** @param mayHaveMoved whether to include the addresses that only a move makes necessary */
+  #proposals(id: NodeId, mayHaveMoved: boolean): readonly string[] {
+    const { peers, hints } = this.#options;
+    const claim = this.#callers.get(id)?.claim ?? NO_CLAIM;
+    const configured = peers.get(id) ?? '';
+    const logged = this.#loggedAddress(id);
+    const isTrusted = this.#isTrusted(claim);
+    // If the membership has never changed, the settings define it.
+    if (!isTrusted && namedMembers(this.#group?.membership ?? null) === null)
+      return configured === '' ? [] : [configured];
+    // This may be the machine that "raft replace" has replaced, so it cannot move the member.
+    if (!isTrusted && logged !== '' && this.#missedOwnChange(id, claim)) return [logged];
+    const claimed = (isTrusted || logged === '') && !this.#isCopy ? claim.address : '';
+    const all = mayHaveMoved
+      ? [claimed, logged, claim.ownAddress, configured, ...(hints?.(id) ?? [])]
+      : [claimed, logged, configured];
+    return all.filter((address) => address !== '');
+  }
+
+  /** The address in the log; '' if there is none, or it may be that of another machine by now. */
+  #loggedAddress(id: NodeId): string {
+    const { peers, peerRegistry } = this.#options;
+    const address = addressIn(this.#members, id);
+    // A recovering replica replays the addresses of the past.
+    if (address !== addressIn(this.#membersAtStart, id))
+      return peerRegistry.participates ? address : '';
+    const prefersSettings = peers.has(id) && (!peerRegistry.participates || this.#wasMoved);
+    return this.#isCopy || prefersSettings ? '' : address;
+  }
+
+  /** Whether `peers` has placed this replica elsewhere than the log that it started with. */
+  get #wasMoved(): boolean {
+    const { nodeId, peers } = this.#options;
+    const [configured, logged] = [peers.get(nodeId), addressIn(this.#membersAtStart, nodeId)];
+    return configured !== undefined && raftAddressOf(configured) !== raftAddressOf(logged);
+  }
+
+  /** Whether the peer's log has another address for the peer than this replica's log. */
+  #missedOwnChange(id: NodeId, { address }: Claim): boolean {
+    if (!this.#hasMembershipEntry || !this.#options.peerRegistry.participates) return false;
+    return address !== '' && address !== raftAddressOf(this.#listedAddress(id));
+  }
+
+  #listedAddress(id: NodeId): string {
+    return addressIn(this.#members, id) || (this.#options.peers.get(id) ?? '');
+  }
+
+  /** The Raft address of the process that called last; null if it has not been reached. */
+  #reachedAt(id: NodeId): string | null {
+    const reached = this.#reached.get(id);
+    if (reached === undefined) return null;
+    return reached.session === this.#callers.get(id)?.session ? reached.address : null;
+  }
+
+  get #isCopy(): boolean {
+    return (this.#options.copyNote?.() ?? '') !== '';
   }
 
   get #hasMembershipEntry(): boolean {
@@ -124,17 +228,15 @@ export class Roster {
     return this.#members?.map(({ id }) => id) ?? [...this.#options.peers.keys()];
   }
 
-  #loggedAddress(id: NodeId): string | null {
-    const address = this.#members?.find((member) => member.id === id)?.address ?? '';
-    // The part after an @ belongs to the application.
-    return address === '' ? (this.#options.peers.get(id) ?? null) : address.split('@')[0]!;
-  }
-
   /** If the membership has never changed, only the configuration is trusted. */
-  #isTrusted({ address, hasMembershipEntry, lastTerm, lastIndex }: Claim): boolean {
+  #isTrusted({ address, ownAddress, hasMembershipEntry, lastTerm, lastIndex }: Claim): boolean {
     const group = this.#group;
-    if (group === null || address === '' || !(hasMembershipEntry || this.#hasMembershipEntry))
-      return false;
+    if (group === null || address + ownAddress === '') return false;
+    if (!hasMembershipEntry && !this.#hasMembershipEntry) return false;
     return lastTerm === group.lastTerm ? lastIndex > group.lastIndex : lastTerm > group.lastTerm;
   }
+}
+
+function addressIn(members: readonly Member[] | undefined, id: NodeId): string {
+  return members?.find((member) => member.id === id)?.address ?? '';
 }

@@ -43,12 +43,11 @@ import {
 import { PeerLink } from './peer-link.js';
 import { RaftPort } from './port.js';
 import { newPeerProbe, type PeerProbe } from './probe.js';
-import { Roster } from './roster.js';
+import { Roster, type RosterOptions } from './roster.js';
 
-export interface TcpTransportOptions {
+export interface TcpTransportOptions extends RosterOptions {
   readonly cluster: string;
   readonly group: string;
-  readonly nodeId: NodeId;
   /** The epochs of this replica and its peers. The transport does not close the registry. */
   readonly peerRegistry: PeerRegistry;
   /**
@@ -58,11 +57,10 @@ export interface TcpTransportOptions {
   readonly host: string;
   /** 0 = any free port; see `port`. */
   readonly port: number;
-  /**
-   * `host:port` of the Raft ports that are not in the log. Read on each connection attempt, so the
-   * caller may update it.
-   */
-  readonly peers: ReadonlyMap<NodeId, string>;
+  /** Called with the member address of each peer that has been reached, when they may have changed. */
+  readonly onReached?: (addresses: ReadonlyMap<NodeId, string>) => void;
+  /** Called with `Hello.calledAddress` of each accepted peer. */
+  readonly onCalled?: (address: string) => void;
   /** `host:port` at which clients reach this replica; advertised to peers. */
   readonly clientAddress?: () => string;
   /** Called with a peer's advertised client address each time the peer connects. */
@@ -72,8 +70,6 @@ export interface TcpTransportOptions {
    * reads. A peer without a common version gets no connection. Default: only version 1.
    */
   readonly versions?: () => VersionRange;
-  /** See `Identity.copyNote`. */
-  readonly copyNote?: () => string;
   /** If omitted, peers are not authenticated. */
   readonly guard?: HelloGuard;
   /** If omitted, the port accepts plaintext only. */
@@ -180,9 +176,9 @@ export class TcpTransport implements Transport {
     });
   }
 
-  /** The listening port; valid only after listening has started. */
+  /** The listening port, or the configured one while the port is closed. */
   get port(): number {
-    return (this.#server.address() as AddressInfo).port;
+    return (this.#server.address() as AddressInfo | null)?.port ?? this.#options.port;
   }
 
   /** A random ID of this process, by which peers detect restarts. */
@@ -254,6 +250,11 @@ export class TcpTransport implements Transport {
     return this.isConnected(peer) ? this.#links.get(peer)!.version : null;
   }
 
+  /** `host:port` at which the peer was reached, or is looked for first; null if there is none. */
+  addressOf(peer: NodeId): string | null {
+    return this.#roster.candidatesOf(peer)[0] ?? null;
+  }
+
   async stop(): Promise<void> {
     this.#stopped = true;
     for (const link of this.#links.values()) link.stop();
@@ -275,8 +276,8 @@ export class TcpTransport implements Transport {
     );
   }
 
-  #recordClaim({ from, claim }: Hello): void {
-    this.#roster.recordClaim(from, claim);
+  #recordClaim(hello: Hello): void {
+    this.#roster.recordCaller(hello);
     this.#relink();
   }
 
@@ -285,7 +286,7 @@ export class TcpTransport implements Transport {
     if (!this.#started || this.#stopped) return;
     const { wanted } = this.#roster;
     for (const [peer, link] of this.#links) {
-      if (wanted.has(peer) && !link.hasStaleAddress) continue;
+      if (wanted.has(peer) && this.#keeps(peer, link)) continue;
       link.stop();
       this.#links.delete(peer);
       if (!wanted.has(peer)) this.#acceptor.disconnect(peer);
@@ -295,6 +296,22 @@ export class TcpTransport implements Transport {
       if (link === undefined) this.#link(peer).start();
       else link.announce();
     }
+    this.#reportReached();
+  }
+
+  /** Whether a link is at a candidate. A new search allows only the first one. */
+  #keeps(peer: NodeId, link: PeerLink): boolean {
+    const startsSearch = this.#roster.startsSearch(peer);
+    if (startsSearch) link.rewind();
+    const candidates = this.#roster.candidatesOf(peer);
+    if (link.address === null) return candidates.length === 0;
+    return startsSearch ? link.address === candidates[0] : candidates.includes(link.address);
+  }
+
+  #reportReached(): void {
+    for (const [peer, { session, address }] of this.#links)
+      if (session !== null) this.#roster.recordReached(peer, { session, address: address! });
+    this.#options.onReached?.(this.#roster.addresses);
   }
 
   #dismissed(reason: string): void {
@@ -311,12 +328,13 @@ export class TcpTransport implements Transport {
   #link(peer: NodeId): PeerLink {
     const { reconnectMinMs, reconnectMaxMs, helloTimeoutMs, pendingBytesMax, keepaliveMs } =
       this.#limits;
+    this.#roster.startsSearch(peer);
     const link = new PeerLink({
       self: () => this.#self,
       peer,
       guard: this.#options.guard,
       claim: () => this.#roster.claim,
-      address: () => this.#roster.addressOf(peer),
+      candidates: () => this.#roster.candidatesOf(peer),
       dismissed: (reason) => this.#dismissed(reason),
       dial: (address) => dial(address, { clock: this.#clock, keepaliveMs }, this.#options.connect),
       clock: this.#clock,
@@ -349,12 +367,14 @@ export class TcpTransport implements Transport {
     this.#options.peerRegistry.responded(peer, known, hasLog, (participates) => {
       if (!this.#stopped) this.#receiver?.replicaState(participates);
     });
+    this.#reportReached();
     this.#receiver?.peerConnected(peer);
   }
 
   async #accepted(hello: Hello): Promise<Pick<HelloResponse, 'known' | 'hasLog'>> {
     const { peerRegistry, logger, hasLog, clientAddressOf } = this.#options;
     clientAddressOf?.(hello.from, hello.clientAddress);
+    this.#options.onCalled?.(hello.calledAddress);
     this.#recordClaim(hello);
     const link = this.#links.get(hello.from);
     if (link?.session !== null && link?.session !== hello.session) link?.peerRestarted();
