@@ -25,6 +25,7 @@ import {
   type ClusterNode,
 } from '../harness/index.js';
 import { pullFields } from '../harness/remoting-client.js';
+import { relocate, statusAt } from '../integration/replication/moves.js';
 import { say } from '../say.js';
 import { TEST_SEED } from '../seed.js';
 import { runTool } from '../tools.js';
@@ -551,6 +552,33 @@ fromEach(
     cluster.node().launcher = next;
     await finalizeAndOperate(await cluster.start(), formatVersion);
     await expectStored('traffic', backedUp, 'restored');
+  },
+);
+
+fromEach(
+  '$name: logged addresses survive an upgrade, and the old build follows a replica that moves',
+  async ({ commit }) => {
+    const old = launchers.get(commit)!;
+    const group = await createGroup('broker-a', 3);
+    await restartAll(group, old);
+    const added = await cluster.createBroker(3);
+    added.settings = { ...added.settings, join: true };
+    await restart(added, old);
+    // The settings of this replica name another host.
+    const named = added.peer.replaceAll(added.host, 'localhost');
+    await cluster.run('raft', 'add', 'broker-a', named);
+    for (const node of [added, group[0]!, group[1]!]) await restartAll([node], RAFTMQ);
+    const leader = await cluster.converged();
+    if (leader !== group[0]) await cluster.run('raft', 'transfer', 'broker-a', '--to', '0');
+
+    const [moved] = (await relocate(cluster, [group[1]!])) as [ClusterNode];
+    await moved.start({ join: true });
+    await cluster.converged();
+    for (const node of cluster.brokers()) {
+      const { replicas } = await statusAt(cluster, node);
+      const shown = replicas.map((one) => `${one.nodeId}@${one.raftAddress}@${one.grpcAddress}`);
+      expect(shown).toEqual([group[0]!.peer, moved.peer, group[2]!.peer, named]);
+    }
   },
 );
 

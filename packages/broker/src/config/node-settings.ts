@@ -73,13 +73,13 @@ export const nodeSettings = {
         'The initial replicas of the broker group, including this one: id@raftHost:raftPort@grpcHost:grpcPort. ' +
         'With auto in place of grpcHost:grpcPort, the replicas use the port that each of them listens on. ' +
         'List 1, 3 or 5, or 2 and a witness as id@host:port@witness, identically on every replica. Empty = a single replica. Once `raftmq raft add`, `remove` ' +
-        'or `replace` has changed the group, the membership in its log applies instead.',
+        'or `replace` has changed the group, its log defines the members, and this list only says where to look for them.',
     }),
     join: flag({
       default: false,
       doc:
         'With an empty data directory, do not form a new group: wait for `raftmq raft add` or `replace`, or for a group that has this ' +
-        'replica already. peers is ignored. Keep this on for all replicas after a membership change.',
+        'replica already. peers then only says where to look for members. Keep this on for all replicas after a membership change.',
     }),
     autoMembership: flag({
       default: false,
@@ -598,6 +598,17 @@ export function readWitness(item: string): WitnessPeer | null {
 /** What follows the id in a line of `peers`: the address of a member, as the log has it. */
 export function memberAddress({ raftHost, raftPort, grpcHost, grpcPort }: Peer): string {
   return `${formatHostPort(raftHost, raftPort)}@${formatHostPort(grpcHost, grpcPort)}`;
+}
+
+/** The addresses of the replicas and the witness in `peers`, as the log has them, by node ID. */
+export function memberAddresses(items: readonly string[]): ReadonlyMap<number, string> {
+  const addresses = new Map<number, string>();
+  for (const item of items) {
+    const [peer, witness] = [readPeer(item), readWitness(item)];
+    if (peer !== null) addresses.set(peer.nodeId, memberAddress(peer));
+    if (witness !== null) addresses.set(witness.nodeId, formatHostPort(witness.host, witness.port));
+  }
+  return addresses;
 }
 
 export const PEER_FORM =

@@ -71,7 +71,7 @@ function checkPairSettings(settings: BrokerSettings): void {
     throw invalid(`and "brokerId" is ${brokerId}: only a SLAVE has a brokerId above 0`);
   if (brokerRole === 'SLAVE' && namesrvAddr.length === 0)
     throw invalid('and a slave finds its master through a NameServer: set "namesrvAddr"');
-  if (isPairRole(brokerRole) && peers.length > 0)
+  if (isPairRole(brokerRole) && peers.length > 0 && !settings.join)
     throw invalid('which is for a master-slave pair: remove "peers", or use SYNC_DOUBLE_WRITE');
 }
 

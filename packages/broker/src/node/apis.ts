@@ -36,7 +36,7 @@ export interface ApisOptions {
   readonly secret: ClusterSecret | null;
   /** Opens the connections to brokers and NameServers. Default: plaintext. */
   readonly tls?: TlsDialer | null;
-  readonly copyGuard?: Pick<CopyGuard, 'note' | 'mayName'>;
+  readonly copyGuard?: Pick<CopyGuard, 'note'>;
   /** See `ApiServices.trustsAddresses`. Default: all. */
   readonly trustsAddresses?: ApiServices['trustsAddresses'];
   /** Records the refusals of quotas. Default: they are only counted. */
@@ -87,8 +87,7 @@ export function openApis(options: ApisOptions): ApiServices {
   };
   const directory = new GroupDirectory({
     ...common,
-    ownReplicas: () =>
-      addresses.forRoutes().filter(({ nodeId }) => options.copyGuard?.mayName(nodeId) ?? true),
+    ownReplicas: () => addresses.forRoutes(),
     ownPeers: () => addresses.forPeers(),
     ownFloatingHost: () => addresses.floating?.host,
     metadata: messaging.metadata,

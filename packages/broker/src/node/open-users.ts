@@ -57,7 +57,7 @@ export function openUsers(parts: UsersParts): { users: Users; maintain: () => Pr
     brokerGroup: settings.brokerGroup,
     store,
     catchUp,
-    otherIds: () => otherReplicas().map(({ nodeId }) => nodeId),
+    otherIds: () => parts.addresses.otherIds,
     metadata,
     sync: metadataSync,
     peers: parts.api.peers,

@@ -3,7 +3,6 @@ import { writeFileSync } from 'node:fs';
 import {
   createPrng,
   FORMAT_VERSION_MAX,
-  formatHostPort,
   isMqError,
   MqError,
   nodeDisk,
@@ -50,7 +49,7 @@ import {
   type HardStateStore,
   type PeerRegistryOptions,
 } from '@raftmq/raft';
-import { type Peer } from '../config/node-settings.js';
+import { memberAddresses, type Peer } from '../config/node-settings.js';
 import { acceptsLoss } from '../config/settings.js';
 import { archivedAt } from '../archive/fetch/inventory.js';
 import { memoryBudget } from '../config/memory-budget.js';
@@ -82,6 +81,10 @@ export interface ReplicaOptions extends NodeContext {
   readonly tls: NodeTls;
   /** Ascending by id; empty for a group of one. */
   readonly peers: readonly Peer[];
+  /** See `AddressWatch.hintsOf`. */
+  readonly hints: (nodeId: number) => readonly string[];
+  /** A member was reached at another address than before. */
+  readonly moved: () => void;
   readonly nameGuard: Pick<NameGuard, 'checkFounder'>;
   readonly onFatal: (error: unknown) => void;
   readonly onLogWritten: (sizeBytes: number) => void;
@@ -470,7 +473,8 @@ function openTransport(
   dataFormat: DataFormat,
   hasLog: (incarnation: string) => boolean,
 ): TcpTransport {
-  const { settings, authorizer, tls, peers, addresses, logger, groupClock: clock } = options;
+  const { settings, authorizer, tls, addresses, logger, groupClock: clock } = options;
+  const configured = memberAddresses(options.copyGuard.peers);
   return new TcpTransport({
     cluster: settings.cluster,
     group: settings.brokerGroup,
@@ -479,9 +483,16 @@ function openTransport(
     hasLog,
     host: settings.host,
     port: settings.raftPort,
-    peers: new Map(
-      peers.map((peer) => [peer.nodeId, formatHostPort(peer.raftHost, peer.raftPort)]),
-    ),
+    peers: settings.join ? new Map() : configured,
+    // With `join`, `peers` may be outdated.
+    hints: (id) => [configured.get(id) ?? [], options.hints(id)].flat(),
+    ownAddress: () => addresses.claimed,
+    onReached: (reached) => {
+      if (addresses.reach(reached)) options.moved();
+    },
+    onCalled: (address) => {
+      if (addresses.calledAt(address)) options.moved();
+    },
     versions: () => ({ min: dataFormat.version, max: FORMAT_VERSION_MAX }),
     clientAddress: () => addresses.introduction,
     guard: {

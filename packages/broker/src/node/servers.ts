@@ -181,7 +181,8 @@ export class Servers {
       ...parts,
       witness: () => {
         const witness = parts.replica.log.membership?.witness;
-        return witness?.voter === true ? tryParseHostPort(witness.address) : null;
+        if (witness?.voter !== true) return null;
+        return tryParseHostPort(parts.replica.transport.addressOf(witness.id) ?? '');
       },
       hasLeader: () => parts.messaging.role.leaderId !== null,
       probePort,

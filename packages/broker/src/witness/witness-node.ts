@@ -25,6 +25,7 @@ import { createIdentity, readIdentity } from '@raftmq/broker-store';
 import { FileWitnessStore, PeerRegistry, TcpTransport, WitnessDriver } from '@raftmq/raft';
 import { checkTlsSettings, NodeTls } from '@raftmq/rpc';
 import { machineOf, WITNESS_ON } from '../cluster/replicas/witness-watch.js';
+import { WitnessCopyGuard } from './copy-guard.js';
 import { quorumEndpoints } from './quorum-endpoints.js';
 import { type WitnessSettings } from './settings.js';
 
@@ -76,6 +77,8 @@ async function open(
   const tls = new NodeTls({ settings, fallback: { selfSignedDirectory: null }, logger, clock });
   lifecycle.opened('TLS files', () => tls.close());
   const { store, record, peerRegistry } = await openData(options, lifecycle);
+  const copyGuard = await WitnessCopyGuard.open(settings, logger);
+  lifecycle.opened('host record', () => copyGuard.close());
   const transport = new TcpTransport({
     cluster,
     group,
@@ -90,7 +93,7 @@ async function open(
     guard: {
       sign: (words) => authorizer.secret?.sign(words, null) ?? '',
       refusalOf: (address, signature, words, copyNote) =>
-        authorizer.authorizeHello(address, signature, words) ?? refusalOfCopy(copyNote),
+        authorizer.authorizeHello(address, signature, words) ?? copyGuard.refusalOf(copyNote),
     },
     tls: tls.port('raft'),
     connect: tls.outgoing?.dial,
@@ -156,14 +159,6 @@ async function openData({ settings, logger, onFatal }: WitnessNodeOptions, lifec
   lifecycle.opened('peer registry', () => peerRegistry.close());
   const identity = known ?? (await createIdentity(nodeDisk, dataDir, expected, clock.wallMs()));
   return { store, record, peerRegistry };
-}
-
-/** A witness has no NameServers that it could compare with those of a copy (ADR 0103). */
-function refusalOfCopy(copyNote: string): Error | null {
-  if (copyNote === '') return null;
-  return new Error(
-    'this replica may run on a copy of a data directory, so the witness does not serve it; see "raftmq doctor"',
-  );
 }
 
 function notReady(driver: WitnessDriver): string[] {

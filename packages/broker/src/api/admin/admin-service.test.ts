@@ -81,7 +81,6 @@ beforeEach(async () => {
     isDiskHanging: () => false,
     floating: { held: '' },
     trustsAddresses: () => true,
-    copyGuard: { mayName: () => true },
     driver: {
       status: () => ({
         role: 'leader',

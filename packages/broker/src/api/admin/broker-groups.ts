@@ -23,7 +23,7 @@ export const BROKER_GROUP_OPERATIONS = operations({
     isDiagnostic: true,
     audit: null,
     handle: async (services, { calledAddress }) => {
-      const { settings, messaging, addresses, nameservers, trustsAddresses, copyGuard } = services;
+      const { settings, messaging, addresses, nameservers, trustsAddresses } = services;
       // The metadata has the internal addresses, and the NameServers also the advertised ones.
       const needsAdvertised = addresses.hasTwoAddresses && !addresses.isInternal(calledAddress);
       const known = messaging.metadata.brokerGroups();
@@ -34,14 +34,12 @@ export const BROKER_GROUP_OPERATIONS = operations({
         const route = routes?.find(
           ({ cluster, brokerGroup }) => cluster === settings.cluster && brokerGroup === name,
         );
-        const ownReplicas = (): typeof remembered =>
-          addresses.forInternalRoutes().filter(({ nodeId }) => copyGuard.mayName(nodeId));
-        const current = (): typeof remembered =>
-          name === settings.brokerGroup ? ownReplicas() : route ? internalReplicas(route) : [];
+        const ofOtherGroup = (): typeof remembered =>
+          trustsAddresses(remembered) ? remembered : route ? internalReplicas(route) : [];
         const advertised = route && needsAdvertised ? advertisedReplicas(route) : undefined;
         const shown = withAddressesOf(
           advertised,
-          trustsAddresses(remembered) ? remembered : current(),
+          name === settings.brokerGroup ? addresses.forInternalRoutes() : ofOtherGroup(),
         );
         return {
           name,
@@ -152,8 +150,7 @@ async function finalizeUpgrade(
   const { ownGroup: brokerGroup, messaging, addresses, dataFormat, peers, clock } = services;
   const { format, cluster } = messaging;
   checkFormatVersion('the request', formatVersion);
-  const others = (): readonly number[] =>
-    addresses.forPeers().flatMap(({ nodeId }) => (nodeId === peers.nodeId ? [] : nodeId));
+  const others = (): readonly number[] => addresses.otherIds;
   if (formatVersion > format.version) {
     if (!cluster.table.joined)
       throw refused(

@@ -18,7 +18,6 @@ import { type Scrub } from '../../maintenance/damage/scrub.js';
 import { type ArchiveSync } from '../../archive/archive-sync.js';
 import { type LossAcceptance } from '../../maintenance/damage/loss-acceptance.js';
 import { type StopCheck } from '../../maintenance/stopping/stop-check.js';
-import { type CopyGuard } from '../../cluster/replicas/copy-guard.js';
 import { type StorageFaults } from '../../maintenance/damage/storage-faults.js';
 import { type BrokerStateMachine } from '../../state/state-machine.js';
 import { type ConsumerProgress } from '../common/consumer-progress.js';
@@ -41,7 +40,6 @@ export interface AdminServices extends ApiServices {
     readonly held: string;
   };
   readonly groupClock: Clock<GroupMs>;
-  readonly copyGuard: Pick<CopyGuard, 'mayName'>;
   readonly progress: ConsumerProgress;
   readonly summaries: Summaries;
   readonly history: TrafficHistory;

@@ -94,7 +94,6 @@ async function raftStatus(
   const replicas = addresses.isInternal(calledAddress)
     ? addresses.forPeers()
     : addresses.forClients();
-  const named = replicas.filter(({ nodeId }) => services.copyGuard.mayName(nodeId));
   return {
     cluster: settings.cluster,
     brokerGroup: settings.brokerGroup,
@@ -115,7 +114,7 @@ async function raftStatus(
     recovering: status.peers.flatMap(({ id: nodeId, recovery }) =>
       recovery === 'none' ? [] : { nodeId, recovery },
     ),
-    replicas: named.map(({ nodeId, host, port }) => ({
+    replicas: replicas.map(({ nodeId, host, port }) => ({
       nodeId,
       grpcAddress: formatHostPort(host, port),
       raftAddress: addresses.raft(nodeId),

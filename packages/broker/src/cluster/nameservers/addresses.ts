@@ -1,6 +1,6 @@
 import { isIP } from 'node:net';
-import { formatHostPort, tryParseHostPort, type HostPort } from '@raftmq/base';
-import { slaveOf, type Member } from '@raftmq/raft';
+import { BoundedMap, formatHostPort, tryParseHostPort, type HostPort } from '@raftmq/base';
+import { raftAddressOf, slaveOf, type Member } from '@raftmq/raft';
 
 import { brokerDefaults, parseStoredHost, type StoredHost } from '@raftmq/protocol';
 import { type ReplicaAddress } from '../../messaging.js';
@@ -8,6 +8,7 @@ import {
   advertisedHost,
   internalHost,
   listedGrpcPort,
+  memberAddress,
   readPeer,
   routeAddressOf,
   storeAddress,
@@ -21,15 +22,37 @@ import { type BrokerSettings } from '../../config/settings.js';
  */
 type Network = 'internal' | 'advertised' | 'unknown';
 
+const CALLED_ADDRESSES_MAX = 16;
+
+/** What the addresses depend on once the data directory is open. */
+interface RaftSide {
+  /** The port that the Raft transport listens on. */
+  readonly port: () => number;
+  /** Whether the data directory is a suspected copy. */
+  readonly isCopy: () => boolean;
+}
+
 /**
  * The addresses of this broker group's replicas (ADR 0083). Each has an internal address, the only
- * one that brokers use: that in the Raft log, or in `peers` until the log has any. Clients outside
- * use the address that each replica advertises when it connects, or the internal one until then.
+ * one that brokers use. Clients outside use the address that each replica advertises when it connects,
+ * or the internal one until then.
+ *
+ * The internal addresses follow ADR 0110. This replica is where its settings say, and a peer is where
+ * the Raft transport has reached it. A suspected copy uses no other address.
  */
 export class GroupAddresses {
   readonly #settings: BrokerSettings;
   readonly #configured: readonly Peer[];
+  /** The addresses in the log, or in `peers` until the log has any. */
+  #listed: readonly Peer[];
+  /** The member addresses at which the peers were reached. */
+  #reached: ReadonlyMap<number, string> = new Map();
+  /** Raft addresses of this replica at which a peer has reached it. */
+  readonly #calledAt = new BoundedMap<string, true>(CALLED_ADDRESSES_MAX);
   #peers: readonly Peer[];
+  /** See {@link #findKeptLine}. */
+  #keptLine: Peer | undefined;
+  readonly #raft: RaftSide;
   #voters: readonly number[];
   #slaveId: number | null = null;
   readonly #grpcPort: () => number;
@@ -47,7 +70,14 @@ export class GroupAddresses {
   #isFloatingRouted = false;
 
   /** @param grpcPort the port that this replica listens on, once it does */
-  constructor(settings: BrokerSettings, peers: readonly Peer[], grpcPort: () => number) {
+  constructor(
+    settings: BrokerSettings,
+    peers: readonly Peer[],
+    grpcPort: () => number,
+    raft: RaftSide = { port: () => settings.raftPort, isCopy: () => false },
+  ) {
+    this.#raft = raft;
+    this.#listed = peers;
     this.#settings = settings;
     this.#configured = peers;
     this.#peers = peers;
@@ -83,17 +113,102 @@ export class GroupAddresses {
 
   /** Applies a membership change. */
   follow(members: readonly Member[]): void {
-    this.#storeHost = null;
     this.#voters = members.filter(({ voter }) => voter).map(({ id }) => id);
     this.#slaveId = slaveOf(members)?.id ?? null;
     // A single replica uses its configured address, not the one in the log.
     const isSingleReplica = members.every(({ id }) => id === this.#settings.nodeId);
-    this.#peers = members.flatMap(
+    this.#listed = members.flatMap(
       ({ id, address }) =>
         (isSingleReplica ? null : readPeer(`${id}@${address}`)) ??
         lineOf(this.#configured, id) ??
         [],
     );
+    this.#update();
+  }
+
+  /**
+   * Records the member addresses at which the Raft transport has reached the peers.
+   * @returns whether one has changed
+   */
+  reach(addresses: ReadonlyMap<number, string>): boolean {
+    // A copy has no other address for a peer that is restarting.
+    const reached = this.#raft.isCopy() ? new Map([...this.#reached, ...addresses]) : addresses;
+    if (JSON.stringify([...reached]) === JSON.stringify([...this.#reached])) return false;
+    this.#reached = reached;
+    this.#update();
+    return true;
+  }
+
+  /**
+   * Records that a peer has reached this replica.
+   * @param address the `host:port` that it has dialed; '' = the logged one
+   * @returns whether that address is new
+   */
+  calledAt(address: string): boolean {
+    const called = address || raftOf(lineOf(this.#listed, this.#settings.nodeId));
+    if (this.#calledAt.has(called)) return false;
+    this.#calledAt.set(called, true);
+    this.#update();
+    return true;
+  }
+
+  /**
+   * The current address of a member, as a membership entry stores it: of this replica, or of a replica
+   * or witness that it has been connected to in both directions. null for any other.
+   */
+  memberAddressOf(nodeId: number): string | null {
+    if (nodeId !== this.#settings.nodeId) return this.#reached.get(nodeId) ?? null;
+    return memberAddress(this.#keptLine ?? this.#lineBySettings);
+  }
+
+  /** For the Raft handshake: the member address by the settings; '' if the logged one applies. */
+  get claimed(): string {
+    return this.#keptLine === undefined ? memberAddress(this.#lineBySettings) : '';
+  }
+
+  /** Whether this replica's address is not the one in its log, and no peer has reached it there. */
+  get isUnconfirmed(): boolean {
+    const { nodeId } = this.#settings;
+    const listed = raftOf(lineOf(this.#listed, nodeId));
+    const current = raftAddressOf(this.memberAddressOf(nodeId)!);
+    return listed !== '' && listed !== current && !this.#calledAt.has(current);
+  }
+
+  #update(): void {
+    this.#storeHost = null;
+    this.#keptLine = this.#findKeptLine();
+    const own = this.#keptLine ?? this.#lineBySettings;
+    // If this replica has moved, `peers` is newer than the log.
+    const newer = raftOf(own) === raftOf(lineOf(this.#listed, own.nodeId)) ? [] : this.#configured;
+    this.#peers = this.#listed.map((listed) => {
+      const { nodeId } = listed;
+      if (nodeId === own.nodeId) return own;
+      const reached = readPeer(`${nodeId}@${this.#reached.get(nodeId) ?? ''}`);
+      return reached ?? lineOf(newer, nodeId) ?? listed;
+    });
+  }
+
+  get #lineBySettings(): Peer {
+    return this.#configuredLine ?? this.ownPeer(this.#raft.port());
+  }
+
+  /** A master-slave pair does not use `peers`. */
+  get #configuredLine(): Peer | undefined {
+    return this.#slaveId === null ? lineOf(this.#configured, this.#settings.nodeId) : undefined;
+  }
+
+  /**
+   * This replica's address in the log, if it is known to lead here. Without `peers`, the settings
+   * cannot express all that "raft add" can, such as a mapped port. A pair logs its settings.
+   */
+  #findKeptLine(): Peer | undefined {
+    const { nodeId } = this.#settings;
+    if (this.#configured.length > 0 || this.#slaveId !== null || this.#raft.isCopy())
+      return undefined;
+    const logged = lineOf(this.#listed, nodeId);
+    const address = raftOf(logged);
+    const leadsHere = address === raftOf(this.#lineBySettings) || this.#calledAt.has(address);
+    return leadsHere ? logged : undefined;
   }
 
   /** Ids of the replicas that vote, ascending. */
@@ -123,9 +238,21 @@ export class GroupAddresses {
     return { nodeId, raftHost: host, raftPort, grpcHost: host, grpcPort: this.#internalPort };
   }
 
-  /** All replicas, learners too; none in a group of one without `peers`. */
+  /** All replicas, learners too; none in a group of one without `peers`. To call one, see {@link forPeers}. */
   get peers(): readonly Peer[] {
     return this.#peers;
+  }
+
+  /** Ids of the other replicas, learners too. */
+  get otherIds(): readonly number[] {
+    return this.#peers.map(({ nodeId }) => nodeId).filter((id) => id !== this.#settings.nodeId);
+  }
+
+  /** The replicas whose addresses may be used. Even the `peers` of a copy may be its original's. */
+  get #located(): readonly Peer[] {
+    if (!this.#raft.isCopy()) return this.#peers;
+    const { nodeId: ownId } = this.#settings;
+    return this.#peers.filter(({ nodeId }) => nodeId === ownId || this.#reached.has(nodeId));
   }
 
   /** The advertised address of this replica. */
@@ -157,9 +284,8 @@ export class GroupAddresses {
     return !isAmong(this.own, [this.internal], []);
   }
 
-  /** The log of a master-slave pair follows the settings of its brokers, so it may be outdated. */
   get #ownLine(): Peer | undefined {
-    return this.#slaveId === null ? lineOf(this.#peers, this.#settings.nodeId) : undefined;
+    return this.#configuredLine ?? this.#keptLine;
   }
 
   get #hasGivenHost(): boolean {
@@ -181,12 +307,11 @@ export class GroupAddresses {
   get advertised(): string {
     const { nodeId, advertisedPort } = this.#settings;
     const peer = lineOf(this.#configured, nodeId);
-    const isConfigured = peer !== undefined && this.#peers.includes(peer);
-    const isListed = listedGrpcPort(lineOf(this.#peers, nodeId)) !== undefined;
+    const isListed = listedGrpcPort(peer ?? lineOf(this.#listed, nodeId)) !== undefined;
     const isKnown = isListed || this.#peers.length === 0;
     const isGiven =
       this.#hasGivenHost || advertisedPort !== 0 || Object.keys(this.#changed).length > 0;
-    if (!isConfigured && isKnown && !isGiven) return '';
+    if (peer === undefined && isKnown && !isGiven) return '';
     const port =
       this.#changed.port ??
       (advertisedPort === 0 ? (listedGrpcPort(peer) ?? this.#grpcPort()) : advertisedPort);
@@ -295,10 +420,10 @@ export class GroupAddresses {
     );
   }
 
-  /** All replicas of the group at their internal addresses, ascending by id. */
+  /** The replicas at their internal addresses, ascending by id: all, or those that a copy has reached. */
   forPeers(): readonly ReplicaAddress[] {
     if (this.#peers.length === 0) return [this.internal];
-    return this.#peers.map((peer) => {
+    return this.#located.map((peer) => {
       const { nodeId, grpcHost: host, grpcPort } = peer;
       if (nodeId === this.#settings.nodeId) return this.internal;
       const port = listedGrpcPort(peer) ?? this.#internalPorts.get(nodeId) ?? grpcPort;
@@ -346,8 +471,7 @@ export class GroupAddresses {
 
   /** `host:port` of a replica's raft port; '' in a group of one. */
   raft(nodeId: number): string {
-    const peer = lineOf(this.#peers, nodeId);
-    return peer === undefined ? '' : formatHostPort(peer.raftHost, peer.raftPort);
+    return raftOf(lineOf(this.#located, nodeId));
   }
 }
 
@@ -376,6 +500,10 @@ export function isAmong(
 
 function numeric(host: string): string {
   return host === 'localhost' ? '127.0.0.1' : host;
+}
+
+function raftOf(peer: Peer | undefined): string {
+  return peer === undefined ? '' : formatHostPort(peer.raftHost, peer.raftPort);
 }
 
 function lineOf(peers: readonly Peer[], nodeId: number): Peer | undefined {

@@ -50,7 +50,6 @@ test.each<[string[], string, boolean]>([
   const guard = new CopyGuard({
     settings: { ...BEFORE, dataDir: 'data', namesrvAddr },
     addresses: { internal: { host: 'receiver', port: 1 } },
-    isConnected: () => false,
     clock: systemClock,
     logger: silentLogger,
   });
@@ -65,7 +64,6 @@ test('a copy does not take the floating address, also after a start without a le
     const guard = new CopyGuard({
       settings: { ...BEFORE, dataDir, namesrvAddr, floatingAddress: '192.0.2.100' },
       addresses: { internal: { host: name, port: 1 } },
-      isConnected: () => false,
       clock: systemClock,
       logger: silentLogger,
     });
@@ -114,7 +112,6 @@ test.each([
       const guard = new CopyGuard({
         settings,
         addresses,
-        isConnected: () => false,
         clock,
         logger: silentLogger,
       });

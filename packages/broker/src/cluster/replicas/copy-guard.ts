@@ -33,6 +33,7 @@ import {
   type HostLocation,
 } from '@raftmq/broker-store';
 import { finding, type HealthFinding } from '@raftmq/protocol';
+import { readWitness } from '../../config/node-settings.js';
 import { type BrokerSettings } from '../../config/settings.js';
 
 interface CopyGuardOptions {
@@ -42,8 +43,6 @@ interface CopyGuardOptions {
     'cluster' | 'dataDir' | 'namesrvAddr' | 'peers' | 'floatingAddress'
   >;
   readonly addresses: { readonly internal: HostPort };
-  /** See `ApiServices.isConnected`. */
-  readonly isConnected: (nodeId: number) => boolean;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -100,9 +99,14 @@ export class CopyGuard implements AccessObserver {
     return new URLSearchParams({ address, namesrv: settings.namesrvAddr.join(';') }).toString();
   }
 
-  /** Whether clients may get the address of a replica. A copy's peers may be those of its original. */
-  mayName(nodeId: number): boolean {
-    return !this.#isCopy || this.#options.isConnected(nodeId);
+  /**
+   * The items of `peers` that this broker may dial. A copy leaves the witness of its original alone,
+   * because a witness has no NameServers by which it could refuse the copy.
+   */
+  get peers(): readonly string[] {
+    const isOriginalWitness = (item: string): boolean =>
+      this.#isCopy && readWitness(item) !== null && this.#record!.peers.includes(item);
+    return this.#options.settings.peers.filter((item) => !isOriginalWitness(item));
   }
 
   /**

@@ -130,15 +130,16 @@ export class PairChanges {
         `replica ${settings.nodeId} of ${brokerGroup} needs a snapshot of its master, or the log that belongs to it: start the master. If the master is lost, copy the messages from the archive files of this replica with "raftmq restore topic"`,
       );
     this.#check(refusal);
-    const master = addresses.forPeers().find(({ nodeId }) => addresses.voters.includes(nodeId))!;
+    const oldMasterId = addresses.voters[0]!;
+    const master = addresses.ofPeer(oldMasterId);
     // Only the path between the Raft ports may be broken.
-    const found = await raftStatusAt(channel(formatHostPort(master.host, master.port)));
+    const found = master && (await raftStatusAt(channel(formatHostPort(master.host, master.port))));
     if (found?.brokerGroup === brokerGroup && found.role === 'leader' && found.pairMode !== '')
       this.#check('master-alive');
     const { lastIndex, recovery, members, slaveId } = driver.status();
     const promotion = {
       nodeId: settings.nodeId,
-      oldMasterId: master.nodeId,
+      oldMasterId,
       synchronous: members.find(({ id }) => id === slaveId)?.slave === 'sync',
       lastIndex,
       lastStoredAtMs: this.#options.tables.clock.corrections.toWallMs(log.lastStoreTimestampMs),

@@ -7,8 +7,8 @@ export const CHINESE_DESCRIPTIONS: Readonly<Record<string, string>> = {
   nodeId: '本副本在组内的编号，与 peers 中的一致。',
   brokerId: '主从模式下，0 为主节点，大于 0 为从节点。新数据目录以它代替 nodeId。',
   peers:
-    'Broker 组的初始副本（含本副本）：id@raftHost:raftPort@grpcHost:grpcPort。列出 1、3 或 5 个，或 2 个加一个见证节点（id@host:port@witness），各副本须一致。留空表示单副本。成员变更后以日志中的成员为准。',
-  join: '数据目录为空时不创建新组，而是等待加入现有的组，并忽略 peers。成员变更后，所有副本都应保持开启。',
+    'Broker 组的初始副本（含本副本）：id@raftHost:raftPort@grpcHost:grpcPort。列出 1、3 或 5 个，或 2 个加一个见证节点（id@host:port@witness），各副本须一致。留空表示单副本。成员变更后以日志中的成员为准，此列表仅用于查找成员的地址。',
+  join: '数据目录为空时不创建新组，而是等待加入现有的组，此时 peers 仅用于查找成员的地址。成员变更后，所有副本都应保持开启。',
   autoMembership:
     '用于 Helm Chart：nodeId 仅表示在 peers 中的位置，节点 ID 取自数据目录或其他副本。被移除的副本会删除自己的数据，之后可重新加入。',
   dataDir: '本副本的数据目录。同一时间只能由一个进程使用。',
