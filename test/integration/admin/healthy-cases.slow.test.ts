@@ -267,8 +267,9 @@ beforeAll(async () => {
     onCleanup(() => group.gate.open());
     await group.create();
     await stage(group);
-    // The observation that is in flight began before the case was staged.
-    await sleep(1_000);
+    // The last observation, and the one that is in flight, began before the case was staged.
+    let observations = 0;
+    await site.observe(() => ++observations > 2);
     await watch(site, title, group);
     group.gate.open();
   });
