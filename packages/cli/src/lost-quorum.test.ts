@@ -22,14 +22,11 @@ const group = (
 });
 const broken = group('unknown', 'follower', 'unknown');
 const text =
-  'broker group broker-a has no leader: 1 of its 3 replicas respond, 2 are needed; start replicas 0, 2 again';
+  'broker group broker-a has no leader, and 1 of its 3 replicas respond; if this persists, run "raftmq doctor"';
 
-test('the diagnosis says why a broker group has no leader', () => {
+test('the diagnosis names a broker group that has no leader', () => {
   expect(describeLeaderless([group('leader', 'follower', 'unknown')])).toBeNull();
   expect(describeLeaderless([group('leader'), broken])).toBe(text);
-  expect(describeLeaderless([group('candidate', 'follower', 'unknown')])).toContain(
-    '2 of its 3 replicas respond; an election',
-  );
 });
 
 test('a command that waits for a majority says so while it waits, and when it gives up', async () => {

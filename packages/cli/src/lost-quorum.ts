@@ -15,8 +15,8 @@ interface ExplainOptions {
 }
 
 /**
- * Waits for `work`. If it is slow because a broker group has lost its quorum, prints which replicas
- * are down.
+ * Waits for `work`. If it is slow because a broker group has lost its quorum, prints how many
+ * replicas respond.
  *
  * @throws the error of `work`, extended with the missing replicas if they may be the cause
  */
@@ -47,20 +47,12 @@ export async function explainLostQuorum<T>(work: Promise<T>, options: ExplainOpt
   }
 }
 
-/** Describes the broker groups that have no leader, with a fix. Returns null if there are none. */
+/** Names the broker groups that have no leader; only `doctor` knows what they need. Returns null if there are none. */
 export function describeLeaderless(groups: readonly RaftGroupStatus[]): string | null {
-  const sentences = groups.flatMap(({ group, replicas, witness }) => {
+  const sentences = groups.flatMap(({ group, replicas }) => {
     if (replicas.some(({ role }) => role === 'leader')) return [];
-    const down = replicas.filter(({ up }) => !up).map(({ id }) => id);
-    const majority = Math.floor(replicas.length / 2) + 1;
-    const upCount = replicas.length - down.length;
-    const counted = `broker group ${group} has no leader: ${upCount} of its ${replicas.length} replicas`;
-    if (witness?.state === 'down')
-      return [`${counted} respond, and its witness is down; start witness ${witness.id} again`];
-    if (upCount >= majority)
-      return [`${counted} respond; an election should follow, otherwise see "raftmq raft status"`];
-    const which = `replica${down.length === 1 ? '' : 's'} ${down.join(', ')}`;
-    return [`${counted} respond, ${majority} are needed; start ${which} again`];
+    const upCount = replicas.filter(({ up }) => up).length;
+    return `broker group ${group} has no leader, and ${upCount} of its ${replicas.length} replicas respond; if this persists, run "raftmq doctor"`;
   });
   return sentences.length === 0 ? null : sentences.join('\n');
 }

@@ -295,7 +295,7 @@ describe('failures', () => {
   });
 });
 
-test('a change that finds no majority names the replicas that are missing', async () => {
+test('a change that finds no majority counts the replicas, and refers to doctor', async () => {
   const replica = { lastIndex: 9, commitIndex: 9, appliedIndex: 9, digest: '' };
   const replicas = [
     { ...replica, id: 0, role: 'follower', up: true },
@@ -308,7 +308,7 @@ test('a change that finds no majority names the replicas that are missing', asyn
   [fake.failure, fake.raft] = [null, []];
   expect(code).toBe(1);
   expect(notes).toContain('no leader responded');
-  expect(notes).toContain('start replicas 1, 2 again');
+  expect(notes).toMatch(/1 of its 3 replicas respond.*raftmq doctor/);
 });
 
 test('a mistyped environment variable is named, and changes nothing', async () => {

@@ -633,7 +633,7 @@ export class Forwarder {
   #noLeader(group: string): MqError {
     return new MqError(
       'HA_NOT_AVAILABLE',
-      `no leader of group ${group} responded in time; the request is not known to have been executed: retry, and if this persists see "raftmq raft status"`,
+      `no leader of group ${group} responded in time; the request is not known to have been executed: retry, and if this persists run "raftmq doctor"`,
     );
   }
 }
