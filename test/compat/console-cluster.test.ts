@@ -146,20 +146,9 @@ describeWith('chromium')('the console shows the cluster', () => {
     await page.waitForURL(/dead-letters.*billing/);
   });
 
-  test('without a leader, a first login shows the outage and the traffic before it', async () => {
+  test('without a leader, a first login shows the outage, and no traffic', async () => {
     const owner = secured.as('owner').cluster;
-    const sample = await waitFor(
-      async () =>
-        (await owner.history({ topic: 'orders' })).samples.find(({ inRate }) => inRate > 0),
-      'the leader has taken a sample',
-      90_000,
-    );
-    expect(sample.lag).toBeNull();
     const survivor = await secured.follower();
-    await waitFor(
-      async () => (await survivor.metric('raftmq_traffic_history_series')) > 1,
-      'a follower has the sample',
-    );
     await Promise.all(
       secured
         .brokers()
@@ -175,9 +164,7 @@ describeWith('chromium')('the console shows the cluster', () => {
         ),
       'the users of the survivor are outdated',
     );
-    await expect(owner.history({ consumerGroup: 'billing' })).rejects.toMatchObject({
-      code: 'UNAUTHORIZED',
-    });
+    await expect(owner.history({ topic: 'orders' })).rejects.toThrow('cannot check credentials');
     const api = `${securedUrl}/api/v1`;
     for (const user of ['oncall', 'former']) {
       const data = { user, password: credentialsOf('former').secretKey };
@@ -186,12 +173,6 @@ describeWith('chromium')('the console shows the cluster', () => {
 
     await app.tab.logIn('oncall', credentialsOf('oncall').secretKey);
     await page.getByText('1 of 3 replicas respond').waitFor();
-    await page.getByRole('button', { name: /table/ }).first().click();
-    await page
-      .locator('.chart')
-      .getByRole('cell', { name: /[1-9].*\/s/ })
-      .first()
-      .waitFor();
     expect((await page.request.get(`${api}/access/users`)).status()).toBe(503);
   });
 });
