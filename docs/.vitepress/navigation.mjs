@@ -28,14 +28,14 @@ const sections = [
     `install rocketmq-scripts compose kubernetes console failover addresses load-balancers
      production security users tls audit quotas consumer-groups lanes apply
      monitoring scaling tiered-storage master-slave witness upgrade
-     backup staging-copy disk-faults disaster-recovery mirror migration on-call troubleshooting debug-bundle`,
+     backup staging-copy disk-faults replace-replica disaster-recovery mirror migration on-call troubleshooting debug-bundle`,
     true,
   ),
   section(
     'Reference',
     'reference',
     `cli settings rocketmq-keys metrics errors permissions client-api/index admin-api http-api compatibility client-events remoting consume-modes
-    mqadmin admin-fields fields guarantee-conditions message-rules message-properties filter-rules retention repair pairs quota-rules
+    mqadmin admin-fields fields guarantee-conditions message-rules message-properties filter-rules retention repair recovery pairs quota-rules
     threats diagnosis helm-chart migration-rules migrate-copy benchmark-method limitations limits glossary`,
     true,
   ),

@@ -5,7 +5,7 @@ import { tierOf } from './tiers.js';
 
 /* The files and test titles that the pages in docs/internals link to exist. */
 
-const RULES = 41;
+const RULES = 43;
 const WITNESS_RULES = ['W1', 'W2', 'W3', 'W4', 'W5', 'W6'];
 const docs = join(__dirname, '..', '..', 'docs', 'internals');
 const rows = readFileSync(join(docs, 'raft-rules.md'), 'utf8')

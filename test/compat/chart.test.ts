@@ -454,7 +454,6 @@ testWith('helm')('values with which a witness cannot work are refused', async ()
   for (const [broker, message] of [
     [{}, 'set broker.replicas=2'],
     [{ replicas: 2, groups: ['a', 'a-witness'] }, 'the name of the witness of a'],
-    [{ replicas: 2, survivors: { 'broker-a': { pod: 1, term: 7 } } }, 'witness.nodeIds.broker-a'],
   ] as const)
     expect(() => render({ broker, witness: { enabled: true } })).toThrow(message);
   const upgrade = (name: string, spec: object, ...flags: string[]): Promise<string> => {

@@ -54,9 +54,8 @@ describeWith('minio')('a clone of a master with S3', () => {
       const tester = await staging.producer();
       for (let n = 0; n < 4; n++) await tester.send({ topic: 'old', body: body() });
     };
-    // A clone of a whole machine keeps its inodes, and leads without these settings.
-    const trusted = { trustDataCopy: true, trustLogAfterPowerLoss: true };
-    await (await copy.start(trusted)).ready();
+    // A clone of a whole machine keeps its inodes.
+    await (await copy.start({ stableInodes: false })).ready();
     await archiveMore();
     expect(await changeEverything(staging, cluster)).toContain('topic delete orders --yes');
     await staging.eventually('the copy says why it does not use the bucket', async () =>

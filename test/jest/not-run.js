@@ -69,11 +69,6 @@ const EXCLUSIONS = [
     applies: () => isWine,
     tests: [['server/interop.test.ts', 'large ones, and many at once']],
   },
-  {
-    reason: 'fault of Wine: a connect fails if keepalive is set meanwhile, as fetch() does',
-    applies: () => isWine,
-    tests: [['replicas/auto-membership.test.ts', 'an empty replica joins the survivor']],
-  },
 ];
 
 /** Current versions of Windows remove the name at once, so these tests run there. */

@@ -16,7 +16,7 @@ const GUIDE = [
   'docs/operate/install.md',
   'docs/operate/failover.md',
   'docs/operate/upgrade.md',
-  'docs/operate/disaster-recovery.md',
+  'docs/operate/replace-replica.md',
 ]
   .map((page) => readFileSync(join(CHECKOUT, page), 'utf8'))
   .join('\n');

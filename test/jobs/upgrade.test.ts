@@ -26,6 +26,7 @@ import {
 } from '../harness/index.js';
 import { pullFields } from '../harness/remoting-client.js';
 import { relocate, statusAt } from '../integration/replication/moves.js';
+import { moveToCopy } from '../integration/replication/recovery.js';
 import { say } from '../say.js';
 import { TEST_SEED } from '../seed.js';
 import { runTool } from '../tools.js';
@@ -374,6 +375,36 @@ fromEach(
     expect(await tooNew!.exited()).toBe(1);
     expect(tooNew!.output).toContain(`has format version ${NEXT}`);
     await restartAll([tooNew!], next);
+  },
+);
+
+fromEach(
+  '$name: a recovery waits until the replicas that run are upgraded, and the old build continues it',
+  async ({ commit }) => {
+    const old = launchers.get(commit)!;
+    const group = await createGroup('broker-a', 3);
+    const [first, second, lost] = group as [ClusterNode, ClusterNode, ClusterNode];
+    await restartAll(group, old);
+    await cluster.createTopic('orders');
+    await (await cluster.producer()).send({ topic: 'orders', body: 'before' });
+    await cluster.converged(group);
+    await Promise.all(group.map((node) => node.stop()));
+    [first, second].forEach(moveToCopy);
+    await restart(first, next);
+    await restart(second, old);
+    const recover = (): Promise<string> =>
+      raftmq('raft', 'recover', 'broker-a', '--yes', '--endpoints', `${first.grpc};${second.grpc}`);
+    await waitFor(() => first.output.includes('run the same version'), 'the advice to upgrade');
+    expect(await recover()).toMatch(/^1: .*run the same version/s);
+    expect(second.output).not.toContain('invalid frame');
+
+    await restart(second, next);
+    await waitFor(() => second.output.includes('raft recover'), 'the advice to recover');
+    expect(await recover()).toMatch(/^0: .*is recovered/s);
+    await lost.start();
+    expect(await lost.exited()).toBe(1);
+    await restartAll([first, second], old);
+    await expectStored('orders', ['before'], 'readers');
   },
 );
 

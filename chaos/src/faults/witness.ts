@@ -20,7 +20,7 @@ export const witnessFaults: FaultKinds<Machine> = {
   'sole-copy-power-loss': {
     what: 'with --witness: a leader that commits alone and its witness lose power, and the outdated replica returns first',
     needs: ['witness', 'disk'],
-    namedBy: ['sole-copy-down'],
+    namedBy: ['group-down'],
     async inject({ cluster, leader, followers: [follower], waitForSends, hold }) {
       const machines = [leader, cluster.witness as Machine];
       await follower.kill();

@@ -124,8 +124,6 @@ broker:
   maxStopWaitSeconds: 2592000
   # What a removed broker group may discard instead of waiting for it, such as [dead-letters, unread].
   abandon: []
-  # To continue with one replica after the permanent loss of a majority, such as { broker-a: { pod: 1, term: 7 } }.
-  survivors: {}
 
   # The values from here on also work for namesrv, witness, console, jobs, backup and mirror.
   podLabels: {}
@@ -153,7 +151,7 @@ witness:
     className: ''
   # How long a terminating witness waits while only one replica has the newest messages. Then its broker group pauses until it is back.
   maxStopWaitSeconds: 600
-  # The node ID is 2. With broker.survivors, give the witness an unused one, and keep it: 7, then 12, 17 and so on, such as { broker-a: 7 }.
+  # The node ID is 2. If a recovery has removed the witness, give it an unused one, and keep it: 7, then 12, 17 and so on, such as { broker-a: 7 }.
   nodeIds: {}
   resources:
     requests: { cpu: 50m, memory: 256Mi }

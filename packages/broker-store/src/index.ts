@@ -139,6 +139,7 @@ export {
   type HostRecord,
 } from './host-file.js';
 export { markedNameConflict, markNameConflict, NAME_CONFLICT_FILE_NAME } from './name-conflict.js';
+export { EXCLUDED_FILE_NAME, isMarkedExcluded, markExcluded } from './excluded.js';
 export { type SegmentRange } from './commitlog/segment-list.js';
 export { TermHash } from './messageindex/term-hash.js';
 export { requireSupportedData } from './install/stored-format.js';

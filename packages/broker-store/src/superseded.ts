@@ -1,10 +1,10 @@
 /*
- * Sets aside the data of a master whose slave was promoted (R35). Its log and state may contain
- * entries that the broker group lost, so it joins again with an empty data directory.
+ * Sets aside the data of a replica that has entries which its broker group lost in a promotion or a
+ * recovery (R35, R43). It then joins again with an empty data directory.
  *
  *   rejoin        the node ID under which an empty data directory joins
  *   superseding/  exists while the files are being moved; the next start continues
- *   superseded/   the moved files; after further promotions also superseded.2/ and so on
+ *   superseded/   the moved files; later also superseded.2/ and so on
  *
  * Invariant: nothing here is deleted, except an archive file of which `archive/` has a verified copy.
  */
@@ -69,7 +69,7 @@ export async function setAsideSuperseded(
     for (let n = 2; await disk.exists(kept); n++) kept = `${dataDir}/${KEPT}.${n}`;
     await disk.rename(moving, kept);
     await disk.syncDirectory(dataDir);
-    logger.warn({ directory: kept }, 'data of the old master was set aside');
+    logger.warn({ directory: kept }, 'data that the broker group has lost was set aside');
   }
   return disk.exists(`${dataDir}/${REJOIN}`);
 }

@@ -1,4 +1,3 @@
-import { setTimeout as pause } from 'node:timers/promises';
 import { parentPort, workerData } from 'node:worker_threads';
 import {
   createLogger,
@@ -106,13 +105,7 @@ async function run(
 ): Promise<number> {
   if (!spec.settings.autoMembership) return serve(spec, signalled, hooks);
   const logger = await loggerOf(spec.settings, hooks);
-  const leadOnce = async (settings: BrokerSettings): Promise<void> => {
-    const onFatal = (error: unknown): void => die(logger, 'fatal replica error', error);
-    const broker = await Broker.start({ settings, logger, onFatal });
-    while (!broker.role.writable) await pause(READY_POLL_MS);
-    await broker.stop();
-  };
-  return Promise.race([resolveMembership({ ...spec, logger, leadOnce }), signalled]).then(
+  return Promise.race([resolveMembership({ ...spec, logger }), signalled]).then(
     (settings) =>
       typeof settings === 'string' ? 0 : serve({ ...spec, settings }, signalled, hooks),
     (error: unknown) => startFailed(error, logger, hooks),

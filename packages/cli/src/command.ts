@@ -31,7 +31,7 @@ export interface Command extends Pick<
 > {
   /** The handler watches `signal` and returns by itself. Others are abandoned on a signal. */
   readonly endsBySignal?: true;
-  /** The command measures the cluster, so no diagnostic requests are sent while it runs. */
+  /** The command measures or examines the cluster, so no other diagnostic requests are sent while it runs. */
   readonly measures?: true;
   /** The command takes connection flags but does not connect, so no context applies. */
   readonly isOffline?: true;

@@ -267,3 +267,14 @@ export {
   type TransactionResolution,
 } from './producer/transaction.js';
 export { type BrokerTarget, type Route } from './route-cache.js';
+export {
+  type AssessOptions,
+  type RecoverOptions,
+  type RecoveryAssessment,
+} from './admin/group-recovery.js';
+export {
+  type MemberReport,
+  type Recovery,
+  type RecoveryPlan,
+  type RecoveryVerdict,
+} from '@raftmq/protocol';

@@ -27,6 +27,7 @@ export function validateRegistration(registration: BrokerRegistration): string |
   if (!inRange(nodeId, 0, NODE_ID_MAX)) return `node id ${nodeId} is not in 0 .. ${NODE_ID_MAX}`;
   if (!inRange(leaderId, -1, NODE_ID_MAX))
     return `leader id ${leaderId} is not in -1 .. ${NODE_ID_MAX}`;
+  if ((registration.memberIds?.length ?? 0) > NODE_ID_MAX + 1) return 'it lists too many members';
   if (!inRange(startedAtMs, 1, Number.MAX_SAFE_INTEGER)) return 'the start time is missing';
   if (!inRange(term, 0, Number.MAX_SAFE_INTEGER)) return `term ${term} is out of range`;
   if (!inRange(topicsVersion, 0, Number.MAX_SAFE_INTEGER))

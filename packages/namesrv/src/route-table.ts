@@ -48,6 +48,8 @@ interface GroupRecord {
   /** The highest term reported by any replica, and the first leader reported for it (-1 = none). */
   term: number;
   leaderId: number;
+  /** The replicas according to the leader of that term; empty until it has registered. */
+  memberIds: readonly number[];
   /** The newest topic list of a leader, and its version. Kept during elections. */
   topicsVersion: number;
   topics: Map<string, RouteTopic>;
@@ -196,7 +198,15 @@ export class RouteTable {
       for (const name of registration.changedTopics) group.topics.delete(name);
       return indexOf(registration.topics, group.topics);
     });
-    return { topicsVersion, refused: '', maxTopics, omittedTopics };
+    const { term, memberIds } = group;
+    const isOmitted = memberIds.length > 0 && !memberIds.includes(nodeId);
+    return {
+      topicsVersion,
+      refused: '',
+      maxTopics,
+      omittedTopics,
+      ...(isOmitted && { term, memberIds }),
+    };
   }
 
   #noteGrowths(group: GroupRecord, topics: readonly RouteTopic[], atMs: number): void {
@@ -329,6 +339,7 @@ function newGroup(
     listedAtMs: nowMs,
     term: 0,
     leaderId: -1,
+    memberIds: [],
     topicsVersion: -1,
     topics: new Map(),
     topicList: [],
@@ -355,6 +366,7 @@ function hasOtherData(a: BrokerRegistration, b: BrokerRegistration): boolean {
 function evict(group: GroupRecord, nodeId: number): void {
   group.replicas.delete(nodeId);
   group.term = 0;
+  group.memberIds = [];
   group.leaderId = group.topicsVersion = -1;
   group.topics = new Map();
   group.topicList = [];
@@ -400,13 +412,16 @@ function limitedTopics(
   return kept.concat(added.slice(0, Math.max(0, maxTopics - kept.length)));
 }
 
-function takeLeader(group: GroupRecord, { term, leaderId }: BrokerRegistration): void {
+function takeLeader(group: GroupRecord, registration: BrokerRegistration): void {
+  const { nodeId, term, leaderId, memberIds = [] } = registration;
   if (term > group.term) {
     group.term = term;
     group.leaderId = leaderId;
+    group.memberIds = [];
   } else if (term === group.term && group.leaderId === -1) {
     group.leaderId = leaderId;
   }
+  if (term === group.term && nodeId === group.leaderId) group.memberIds = memberIds;
 }
 
 /**
@@ -484,6 +499,7 @@ function routeOf(
     term: group.term,
     leaderId,
     replicas,
+    ...(topic === null && group.memberIds.length > 0 && { memberIds: group.memberIds }),
     topic,
     ...floatingAddressOf(group, network),
   };

@@ -39,7 +39,8 @@ export {
   type Member,
   type Membership,
 } from './core/membership.js';
-export { isPromotedSince, type PromotionRefusal } from './core/pair.js';
+export { isPromotedSince, nextEpochTerm } from './core/epoch.js';
+export { type PromotionRefusal } from './core/pair.js';
 export { type PeerStatus } from './core/raft-core.js';
 export {
   type HardState,
@@ -82,7 +83,7 @@ export { type SlaveOutcome } from './driver/slave-acks.js';
 export { WitnessDriver } from './driver/witness-driver.js';
 export { FileWitnessStore } from './log/file-witness-store.js';
 export { BootManifest } from './log/boot-manifest.js';
-export { forceMembership, forceSingleMember } from './log/force-membership.js';
+export { forceMembership } from './log/force-membership.js';
 export { isDismissed, PeerRegistry, type PeerRegistryOptions } from './log/peer-registry.js';
 export { FileHardStateStore } from './log/file-hard-state-store.js';
 export { messageSizeBytes } from './tcp/codec.js';

@@ -277,4 +277,6 @@ export interface ReplicaStateStore {
    * A leader admitted this replica with the entry at `index`. Resolves when that is durable.
    */
   admitted(index: number): Promise<void>;
+  /** Makes this replica wait for an admission (R42). Resolves when that is durable. */
+  stopVoting(): Promise<void>;
 }

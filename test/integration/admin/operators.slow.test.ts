@@ -7,6 +7,7 @@ import {
   type TopicInfo,
 } from '@raftmq/client';
 import { startCluster, type Cluster } from '../../harness/index.js';
+import { untilVerdict } from '../replication/recovery.js';
 
 /* The commands of operators, against three replicas. */
 
@@ -196,9 +197,9 @@ test('doctor reports each stage as all replicas stop', async () => {
     ),
   );
   await (await cluster.follower()).stop();
-  await untilFound('group-down');
+  await untilVerdict(cluster, 'wait');
   expect(await cluster.transcript('doctor')).toMatch(
-    /^1 FAILING: the cluster is down. \[group-down\] broker-a: .*1 of 3 replicas respond. To do: start replica \d, \d again\n/,
+    /^1 FAILING: the cluster is down. \[group-down\] broker-a: .*1 of 3 replicas respond.* To do: start members \d, \d, /,
   );
   await second.stop();
   expect(await cluster.transcript('doctor --json')).toMatch(

@@ -36,7 +36,7 @@ const DESTRUCTIVE: Readonly<Record<string, readonly [args: string, shown: string
 // prettier-ignore
 const TESTED_SEPARATELY = [
   // These need a damaged cluster: see below, and the tests of disk faults.
-  'raft promote', 'raft accept-loss',
+  'raft promote', 'raft recover', 'raft accept-loss',
   // It needs a stopped broker: see `test/integration/replication/copies.slow.test.ts`.
   'detach',
   // It needs a wrong clock: see `test/integration/messaging/clock-correction.test.ts`.

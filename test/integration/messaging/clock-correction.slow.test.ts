@@ -93,7 +93,7 @@ describe.each([8, -8])('after a start with a clock that is %i hours off', (hours
   test('all replicas crash before a checkpoint, and then rebuild their state', async () => {
     const cluster = await corrected(hours, {
       replicas: 3,
-      settings: { checkpointIntervalMs: '10m', trustDataCopy: true },
+      settings: { checkpointIntervalMs: '10m', stableInodes: false },
     });
     // The files of a running broker are what a crash leaves.
     for (const { dataDir } of cluster.brokers())

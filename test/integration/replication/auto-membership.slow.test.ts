@@ -13,6 +13,7 @@ import {
   type ClusterNode,
   type Settings,
 } from '../../harness/index.js';
+import { recoverAsAdvised } from './recovery.js';
 
 let cluster: Cluster;
 let pods: ClusterNode[];
@@ -106,19 +107,20 @@ test('positions keep working through growth, removal, a lost disk and a lost maj
   await ready(2);
   expect(await idOf(2)).toBe(7);
 
-  const { term } = (await membershipAt(2))!;
   await Promise.all([0, 1, 2].map((i) => pods[i]!.kill()));
   empty(0);
-  const survivor = { survivor: `2@${term}` };
-  await start(3, [0, 1, 2], survivor);
-  await ready(2);
+  await start(3, [2]);
+  await recoverAsAdvised(cluster, 'wait');
+  await start(3, [0, 1]);
+  // The pod that still has data learns of its exclusion, and is restarted.
+  await pods[1]!.exited();
+  await start(3, [1]);
   expect([await idOf(0), await idOf(1)]).toEqual([5, 6]);
   expect(existsSync(`${pods[1]!.dataDir}.1/commitlog`)).toBe(true);
   await add(0, 2);
   await add(1, 2);
-  // The setting applies only once.
   await stop(2);
-  await start(3, [2], survivor);
+  await start(3, [2]);
   await ready(2);
   expect((await membershipAt(2))!.members).toHaveLength(3);
 });
@@ -138,12 +140,12 @@ test('two positions keep a witness through a lost disk, and get a new one after 
   await ready(0, 1);
   expect(await membershipAt(1)).toMatchObject({ nodeId: 1, witness: { id: 2, voter: true } });
 
-  const { term } = (await membershipAt(1))!;
   await Promise.all([pods[0]!, pods[1]!, first.witness].map((node) => node.kill()));
   empty(0);
   const next = await startWitness(7);
-  await start(2, [0, 1], { peers: next.peers, survivor: `1@${term}` });
-  await ready(1);
+  await start(2, [1], { peers: next.peers });
+  await recoverAsAdvised(cluster, 'wait');
+  await start(2, [0], { peers: next.peers });
   await add(0, 1);
   await next.witness.ready();
   await waitFor(async () => (await pods[1]!.get('/stopz')).status === 200);

@@ -57,7 +57,7 @@ test('a clone of one replica is refused, also while its original is down', async
   const cluster = await production(RAFT);
   const staging = await startCluster({ ...RAFT, groups: 0 });
   const original = await cluster.follower();
-  const copy = await cloneOf(original, staging, { trustDataCopy: true });
+  const copy = await cloneOf(original, staging, { stableInodes: false });
   const before = await stateOf(cluster);
   await original.stop();
   await copy.start();
@@ -80,7 +80,7 @@ test('a clone of a whole broker group works, and changes nothing at the original
   await cluster.start();
   const before = await stateOf(cluster);
   const peers = copies.map(({ peer }) => peer).join(';');
-  for (const copy of copies) copy.settings = { ...copy.settings, peers, trustDataCopy: true };
+  for (const copy of copies) copy.settings = { ...copy.settings, peers, stableInodes: false };
   await staging.start();
   await untilNamed(cluster, await staging.leader());
   expect(await findingsOf(staging, 'data-copy')).toContain('raftmq detach');

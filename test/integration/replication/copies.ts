@@ -46,6 +46,7 @@ export const CHANGES = [
   'raft scrub broker-a',
   'raft accept-loss broker-a --yes',
   'raft promote broker-a --yes',
+  'raft recover broker-a --yes',
   'raft transfer broker-a --to 1',
   'raft add broker-a 5@127.0.0.1:1@127.0.0.1:1',
   'raft replace broker-a 2@127.0.0.1:1@127.0.0.1:1',

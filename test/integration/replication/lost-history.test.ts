@@ -1,6 +1,6 @@
-/* What clients keep from the log entries that a promotion, a restore or `forgetPeers` loses. */
+/* What clients keep from the log entries that a promotion, a restore or a recovery loses. */
 
-import { cpSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from '@jest/globals';
 import { TopicCopy } from '@raftmq/cli';
@@ -8,6 +8,7 @@ import { responseCode } from '@raftmq/protocol';
 import { startCluster, type Cluster, type ClusterNode } from '../../harness/index.js';
 import { pullFields } from '../../harness/remoting-client.js';
 import { ASYNC, pull, run, send, TOPIC } from './pairs.js';
+import { moveToCopy, recoverAsAdvised } from './recovery.js';
 
 /** Loses what `work` writes at the leader, and returns the node that continues. */
 type Loss = (
@@ -42,34 +43,35 @@ const restore: Loss = async (cluster, work) => {
   return node.start();
 };
 
-const forgetPeers: Loss = async (cluster, work) => {
+const loseMajority: Loss = async (cluster, work) => {
   const leader = await cluster.leader();
   const survivor = await cluster.follower();
   await survivor.stop();
   await work(leader);
   await Promise.all(cluster.brokers().map((node) => node.stop()));
-  return survivor.start({ forgetPeers: true, peers: undefined });
+  await survivor.start();
+  await recoverAsAdvised(cluster, 'wait');
+  return survivor;
 };
 
 /** Writes nothing, which to the survivors is the same as a write that they have lost. */
-const trustLog: Loss = async (cluster) => {
+const losePower: Loss = async (cluster) => {
   await Promise.all(cluster.brokers().map((node) => node.stop()));
   const survivors = cluster.brokers().slice(1);
   // Without its boot manifest, a replica with ASYNC_FLUSH assumes a power loss.
   for (const name of ['boot-a', 'boot-b']) rmSync(join(survivors[0]!.dataDir, 'raft', name));
-  const settings = { flushDiskType: 'ASYNC_FLUSH', trustLogAfterPowerLoss: true } as const;
+  const settings = { flushDiskType: 'ASYNC_FLUSH' } as const;
   await Promise.all(survivors.map((node) => node.start(settings)));
+  await recoverAsAdvised(cluster, 'wait', '0');
   return cluster.leader();
 };
 
-/** As {@link trustLog}. */
-const trustCopy: Loss = async (cluster) => {
+/** As {@link losePower}. A single broker has nothing to wait for. */
+const startOnCopies: Loss = async (cluster) => {
   await Promise.all(cluster.brokers().map((node) => node.stop()));
-  for (const { dataDir } of cluster.brokers()) {
-    renameSync(dataDir, `${dataDir}.lost`);
-    cpSync(`${dataDir}.lost`, dataDir, { recursive: true });
-  }
-  await Promise.all(cluster.brokers().map((node) => node.start({ trustDataCopy: true })));
+  cluster.brokers().forEach(moveToCopy);
+  await Promise.all(cluster.brokers().map((node) => node.start()));
+  if (cluster.brokers().length > 1) await recoverAsAdvised(cluster, 'recover');
   return cluster.leader();
 };
 
@@ -93,9 +95,10 @@ test.each([
   ['a damaged last write', { processes: true }, damageLastWrite],
   ['a promotion', { pair: 'ASYNC_MASTER' }, promote],
   ['a restore', {}, restore],
-  ['forgetPeers', { replicas: 3 }, forgetPeers],
-  ['trustLogAfterPowerLoss', { replicas: 3 }, trustLog],
-  ['trustDataCopy', { replicas: 3 }, trustCopy],
+  ['a recovery from a lost majority', { replicas: 3 }, loseMajority],
+  ['a recovery from a power loss', { replicas: 3 }, losePower],
+  ['a recovery from copies', { replicas: 3 }, startOnCopies],
+  ['the start of a single broker on a copy', {}, startOnCopies],
 ] as const)(
   'after %s, an old offset or position names no new message',
   async (_, options, loss) => {

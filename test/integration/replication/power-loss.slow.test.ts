@@ -83,7 +83,7 @@ test('a replica that lost power elects no leader together with a lagging replica
       const roles = await replicas(cluster, observer);
       expect(roles.filter(({ id, role }) => id !== leader.id && role === 'leader')).toEqual([]);
     }
-    expect(await readyz(victim!)).toContain(`not there: ${leader.id}`);
+    expect(await readyz(victim!)).toContain(`member ${leader.id}`);
   } finally {
     leader.signal('SIGCONT');
   }

@@ -10,6 +10,7 @@ import {
   type Cluster,
   type ClusterNode,
 } from '../../harness/index.js';
+import { recoverAsAdvised } from './recovery.js';
 
 const TOPIC = 'orders';
 let cluster: Cluster;
@@ -127,12 +128,13 @@ test('a lost machine gets a successor, and the survivor of a majority becomes a 
   expect(lost.output).toContain('was replaced');
 
   await Promise.all([a, b, successor].map((one) => one.kill()));
-  await sendToGroup(await a.start({ forgetPeers: true, peers: undefined }));
+  await a.start();
+  await recoverAsAdvised(cluster, 'wait');
+  await sendToGroup(a);
   const [c, d] = await Promise.all([newcomer(3), newcomer(4)]);
-  await expect(change(a, 'add', c.peer)).rejects.toThrow('forgetPeers');
-  await a.stop();
-  await raft(await a.start({ join: true, peers: undefined }), 'add', c.peer, d.peer);
+  await raft(a, 'add', c.peer, d.peer);
   expect(await (await b.start()).exited()).toBe(0);
+  expect(b.output).toContain('was recovered without this replica');
   await sendToGroup(a, c, d);
   await a.kill();
   expect(await change(c, 'remove', String(a.id))).toEqual([3, 4]);

@@ -1,8 +1,8 @@
 /* Two replicas and a witness as processes, which are killed, frozen and wiped under traffic. */
 import { rmSync } from 'node:fs';
 import { expect, test } from '@jest/globals';
-import { startCluster, type Cluster } from '../../harness/index.js';
-import { messagingClient } from '../../harness/messaging.js';
+import { startCluster, type Cluster, type ClusterNode } from '../../harness/index.js';
+import { bodiesOf, moveToCopy, recoverAsAdvised, untilVerdict } from './recovery.js';
 import { inSync, sendThrough, TOPIC } from './witness.js';
 
 /** Sends until the returned function is called, which checks that no acknowledged message is lost. */
@@ -56,8 +56,9 @@ test.each(['SYNC_FLUSH', 'ASYNC_FLUSH'])(
   },
 );
 
-test('after the sole copy is lost, only forgetPeers lets the other replica lead', async () => {
-  const cluster = await startCluster({ witness: true, processes: true });
+/** Stops both replicas, of which only the first has the message `alone`. */
+async function soleCopy(): Promise<[Cluster, ClusterNode, ClusterNode]> {
+  const cluster = await startCluster({ witness: true, processes: true, nameserver: true });
   await cluster.createTopic(TOPIC);
   const [leader, follower] = await inSync(cluster);
   await sendThrough(cluster, leader, ['both']);
@@ -65,14 +66,49 @@ test('after the sole copy is lost, only forgetPeers lets the other replica lead'
   await follower.stop('SIGKILL');
   await sendThrough(cluster, leader, ['alone']);
   await leader.stop('SIGKILL');
-  rmSync(leader.dataDir, { recursive: true });
-  await Promise.all([leader.start(), follower.start()]);
-  await cluster.eventually('the status names the sole copy', async () => {
-    const { witness, leader: leaderId } = await cluster.raftStatus([follower], false);
-    expect(leaderId).toBe(-1);
-    return witness?.soleId === leader.id;
-  });
-  await leader.stop('SIGKILL');
-  await follower.restart({ forgetPeers: true, peers: undefined });
-  expect(await messagingClient(cluster, 'gRPC').consume(TOPIC, 1)).toEqual(['both']);
+  return [cluster, leader, follower];
+}
+
+test.each([
+  ['moved to another disk', moveToCopy, ['both', 'alone']],
+  ['lost', ({ dataDir }: ClusterNode) => rmSync(dataDir, { recursive: true }), ['both']],
+])('after the sole copy is %s, a recovery keeps all members', async (_, change, bodies) => {
+  const [cluster, sole, follower] = await soleCopy();
+  change(sole);
+  await follower.start();
+  await untilVerdict(cluster, 'wait', String(sole.id));
+  await sole.start();
+  await recoverAsAdvised(cluster, 'recover');
+  const [leader, other] = await inSync(cluster);
+  await leader.kill();
+  await sendThrough(cluster, other, ['last']);
+  expect(await bodiesOf(cluster, other, TOPIC)).toEqual([...bodies, 'last']);
+});
+
+test('a sole copy that returns with its witness after a recovery does not lead again', async () => {
+  const [cluster, sole, follower] = await soleCopy();
+  await cluster.witness().stop('SIGKILL');
+  await follower.start();
+  await recoverAsAdvised(cluster, 'wait');
+  await sendThrough(cluster, follower, ['new']);
+  await cluster.witness().start();
+  expect(await (await sole.start()).exited()).toBe(1);
+  expect(sole.output).toContain('was recovered without this replica');
+  await follower.restart();
+  expect(await bodiesOf(cluster, follower, TOPIC)).toEqual(['both', 'new']);
+});
+
+test('a leader that was frozen during a recovery stops when it continues', async () => {
+  const nameserver = { brokerExpiryMs: 35_000, scanIntervalMs: 500 };
+  const cluster = await startCluster({ witness: true, processes: true, nameserver });
+  await cluster.createTopic(TOPIC);
+  const [leader, follower] = await inSync(cluster);
+  const frozen = [leader, cluster.witness()];
+  for (const node of frozen) node.signal('SIGSTOP');
+  await untilVerdict(cluster, 'disconnected', String(leader.id));
+  await recoverAsAdvised(cluster, 'wait');
+  for (const node of frozen) node.signal('SIGCONT');
+  expect(await leader.exited()).toBe(0);
+  expect(leader.output).toContain('was recovered without this replica');
+  await sendThrough(cluster, follower, ['new']);
 });

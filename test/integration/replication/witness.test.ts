@@ -35,7 +35,7 @@ test('one copy is reported and protected, and an outdated replica does not lead'
   await leader.stop();
   await follower.start();
   await cluster.eventually('doctor names the replica to start', async () => {
-    expect(await doctorAt(cluster, follower)).toContain(`start replica ${leader.id}. If its`);
+    expect(await doctorAt(cluster, follower)).toContain(`To do: start member ${leader.id},`);
     return true;
   });
   expect(follower.broker.role.role).not.toBe('leader');
@@ -162,7 +162,7 @@ test('a witness serves with an identity that has no format version, as its first
   await sendThrough(cluster, leader, ['alone']);
 });
 
-test('an override does not elect the outdated replica, nor does an old record of the witness', async () => {
+test('the witness does not elect the outdated replica, also on an old record', async () => {
   const cluster = await startCluster({ witness: true });
   await cluster.createTopic(TOPIC);
   const [leader, follower] = await inSync(cluster);
@@ -172,7 +172,7 @@ test('an override does not elect the outdated replica, nor does an old record of
   await follower.stop();
   await sendThrough(cluster, leader, ['alone']);
   await leader.stop();
-  await follower.start({ trustDataCopy: true });
+  await follower.start();
   await cluster.eventually('the witness has responded', async () => {
     expect(follower.broker.role.leaderId).toBeNull();
     return (await cluster.raftStatus([follower], false)).witness?.soleId === leader.id;
@@ -221,7 +221,7 @@ test('doctor names a witness that is down beside a replica, and a broker leaves 
   const witness = cluster.witness();
   await Promise.all([follower.stop(), witness.stop()]);
   await cluster.eventually('doctor names both', async () =>
-    (await doctorAt(cluster, leader)).includes(`${follower.id} again, and start witness 2`),
+    (await doctorAt(cluster, leader)).includes(`To do: start members ${follower.id}, 2,`),
   );
   const broker = await cluster.createBroker(2, 'broker-a');
   await expect(broker.start({ dataDir: witness.dataDir, join: true })).rejects.toThrow(

@@ -161,6 +161,7 @@ const ADMIN_ROWS: Record<string, Row> = {
   TransferLeadership: '',
   ChangeReplicas: '',
   PromoteSlave: '',
+  RecoverGroup: 'B',
   AcceptLoss: '',
   StartScrub: '',
   GetScrubStatus: 'R+',

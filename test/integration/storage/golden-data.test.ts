@@ -351,7 +351,8 @@ async function open(dataDir: string, nowMs: number, secure = true): Promise<Clus
     setTimer: (delayMs, fire) => systemClock.setTimer(delayMs, fire),
   };
   const settings = { dataDir, diskRefusePercent: 99, adminPasswordFile: undefined };
-  return startCluster({ secure, settings, inject: { clock } });
+  // Each test has a copy of the data, and a detected copy would add a divergence.
+  return startCluster({ secure, settings: { ...settings, stableInodes: false }, inject: { clock } });
 }
 
 /** Commits the open transactions, and returns the sorted bodies that the consumer groups get. */

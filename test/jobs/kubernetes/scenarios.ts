@@ -24,10 +24,13 @@ const RELEASE_PODS = 'app.kubernetes.io/name=raftmq';
 const SMALL = '--set=broker.groups={broker-a},namesrv.replicas=1,console.enabled=false';
 /** Longer than a pod takes to stop, if nothing delays it. */
 const HOLD_MS = 30_000;
-/** Sends SIGKILL to the broker. Its pod shares the PID namespace, so the broker is not PID 1. */
-const KILL_BROKER = `for (const pid of fs.readdirSync('/proc').filter(Number))
+
+/** A script that signals the broker. Its pod shares the PID namespace, so the broker is not PID 1. */
+function signalBroker(signal: NodeJS.Signals): string {
+  return `for (const pid of fs.readdirSync('/proc').filter(Number))
   if (fs.readFileSync('/proc/' + pid + '/cmdline', 'utf8').split('\\0').includes('broker'))
-    process.kill(Number(pid), 'SIGKILL');`;
+    process.kill(Number(pid), '${signal}');`;
+}
 
 /** Runs `work` while no pod can start on the node of `pod`. */
 async function withCordon(at: Installation, pod: string, work: () => Promise<void>): Promise<void> {
@@ -39,7 +42,7 @@ async function withCordon(at: Installation, pod: string, work: () => Promise<voi
 /** The pod must share its PID namespace. */
 async function killPod(at: Installation, pod: string): Promise<void> {
   // The container's end also ends this command.
-  await at.kubectl('exec', pod, '--', 'node', '-e', KILL_BROKER).catch(() => undefined);
+  await at.kubectl('exec', pod, '--', 'node', '-e', signalBroker('SIGKILL')).catch(() => undefined);
   await at.kubectl('delete', 'pod', pod, '--force', '--grace-period=0');
 }
 
@@ -333,6 +336,49 @@ async function spread(_: Installation, site: Site): Promise<void> {
   });
 }
 
+/** Waits until `doctor` in this pod asks for nothing but a recovery, and runs that command. */
+async function recoverAsAdvised(at: Installation, pod: string): Promise<void> {
+  const command = await until('doctor advises a recovery', async () => {
+    const output = await at.raftmq(pod, 'doctor').catch((error: Error) => error.message);
+    return /To do: run "raftmq (raft recover .*?)"/.exec(output)?.[1];
+  });
+  say(await at.raftmq(pod, ...command.split(' '), '--yes'));
+  await at.settle();
+}
+
+/** Every volume returns to a copy that was taken under traffic, a second after the previous one. */
+async function snapshots(_: Installation, site: Site): Promise<void> {
+  await separately(site, 'snapshots', async (at) => {
+    await at.install(SMALL, '--set=broker.extraPodSpec.shareProcessNamespace=true', '--wait');
+    const pods = [0, 1, 2].map((position) => `raftmq-broker-a-${position}`);
+    const inPod = (pod: string, script: string): Promise<string> =>
+      at.kubectl('exec', pod, '-c', 'broker', '--', 'node', '-e', script);
+    const data = '/var/lib/raftmq/data';
+    // Without the check of inodes, a copy looks like a snapshot of the whole volume.
+    for (const stableInodes of [true, false]) {
+      await at.upgrade(`--set=broker.settings.stableInodes=${stableInodes}`, '--wait');
+      await at.settle();
+      await at.startJava(250);
+      await until('the client sends', async () => (await at.events('java', 'sent')).length > 20);
+      const sent = (await at.events('java', 'sent')).map(({ subject }) => subject);
+      const copy = `fs.cpSync('${data}', '${data}.copy', { recursive: true, filter: (path) => !path.includes('lock.') });`;
+      for (const pod of pods) {
+        await inPod(pod, signalBroker('SIGSTOP') + copy + signalBroker('SIGCONT'));
+        await pause(1_000);
+      }
+      await at.kubectl('delete', 'pod', 'java');
+      const restore = `fs.rmSync('${data}', { recursive: true }); fs.renameSync('${data}.copy', '${data}');`;
+      await Promise.all(pods.map((pod) => inPod(pod, signalBroker('SIGSTOP') + restore)));
+      await Promise.all(pods.map((pod) => killPod(at, pod)));
+      if (stableInodes) await recoverAsAdvised(at, 'broker-a-0');
+      await at.settle();
+      assert.equal((await at.raft('broker-a')).ids, '0,1,2');
+      await at.startNode('audit', '--read');
+      await expectReceived(at, sent);
+    }
+  });
+}
+
 async function lostMajority(_: Installation, site: Site): Promise<void> {
   await separately(site, 'majority', async (at) => {
     await at.install(SMALL, '--set=broker.replicas=1', '--wait');
@@ -340,25 +386,11 @@ async function lostMajority(_: Installation, site: Site): Promise<void> {
     await at.startJava(250);
     await until('the client sends', async () => (await at.events('java', 'sent')).length > 20);
     const sent = (await at.events('java', 'sent')).map(({ subject }) => subject);
-    const { term } = await at.raft('broker-a');
     const lost = ['raftmq-broker-a-0', 'raftmq-broker-a-2'];
     await at.kubectl('delete', 'pvc', '--wait=false', ...lost.map((pod) => `data-${pod}`));
     await at.kubectl('delete', 'pod', '--force', '--grace-period=0', ...lost);
-    await until(
-      'no pod is ready',
-      async () => (await at.field('statefulset/raftmq-broker-a', '.status.readyReplicas')) === '',
-    );
-    const now = await until('the survivor reports its term', () => at.raft('broker-a', 1));
-    assert(now.term >= term);
-    await at.upgrade(
-      `--set=broker.survivors.broker-a.pod=1,broker.survivors.broker-a.term=${now.term}`,
-      '--wait',
-    );
-    assert.equal((await at.raft('broker-a')).ids, '1,5,7');
-    // With the value still set, a restart must not repeat the recovery.
-    await at.kubectl('delete', 'pod', 'raftmq-broker-a-1');
-    await at.settle();
-    assert.equal((await at.raft('broker-a')).ids, '1,5,7');
+    await recoverAsAdvised(at, 'broker-a-1');
+    assert.equal((await at.raft('broker-a')).ids, '0,1,2');
     await at.startNode('audit', '--read');
     await expectReceived(at, sent);
   });
@@ -424,5 +456,6 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   pauses: { run: pauses, isSeparate: true, isMeasurement: true },
   spread: { run: spread, isSeparate: true },
   'lost-majority': { run: lostMajority, isSeparate: true },
+  snapshots: { run: snapshots, isSeparate: true },
   witness: { run: witness, isSeparate: true },
 };

@@ -32,6 +32,8 @@
 # The broker creates this user once. `kubectl exec POD -- raftmq ...` logs in with it.
 - { name: RAFTMQ_ADMIN_USER, value: {{ quote .Values.auth.adminUser }} }
 - { name: RAFTMQ_ADMIN_PASSWORD_FILE, value: /run/raftmq/admin/password }
+# For `kubectl exec POD -- raftmq raft recover`.
+- { name: RAFTMQ_CLUSTER_SECRET_FILE, value: /run/raftmq/cluster/secret }
 {{- include "raftmq.nodeTlsEnv" . }}
 {{- end }}
 

@@ -1,9 +1,4 @@
 {{- include "raftmq.checkEarlierChart" . }}
-{{- range $group, $_ := .Values.broker.survivors }}
-{{- if not (has $group $.Values.broker.groups) }}
-{{- fail (printf "broker.survivors names %s, which is not in broker.groups" $group) }}
-{{- end }}
-{{- end }}
 {{- range $group := .Values.broker.groups }}
 {{- $part := dict "root" $ "part" $group "component" "broker" }}
 {{- $storage := include "raftmq.storage" $part | fromYaml }}
@@ -23,9 +18,6 @@ kind: ConfigMap
 metadata: {{- include "raftmq.metadata" $part | nindent 2 }}
 data:
   RAFTMQ_PEERS: {{ include "raftmq.peers" $part | quote }}
-  {{- with get $.Values.broker.survivors $group }}
-  RAFTMQ_SURVIVOR: {{ printf "%d@%d" (int .pod) (int64 .term) | quote }}
-  {{- end }}
 ---
 {{ include "raftmq.statefulSet" $part }}
   template: {{- include "raftmq.pod" (list $part (include "raftmq.brokerSpec" $part)) | nindent 4 }}

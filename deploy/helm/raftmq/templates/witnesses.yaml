@@ -51,9 +51,6 @@ volumes: {{ toJson $volumes }}
 {{- if has $part.part $broker.groups }}
 {{- fail (printf "broker.groups has %s, which is the name of the witness of %s: rename one of these broker groups" $part.part $group) }}
 {{- end }}
-{{- if and (hasKey $broker.survivors $group) (not (hasKey $witness.nodeIds $group)) }}
-{{- fail (printf "broker.survivors removes the witness of %s, whose node ID cannot be used again: set witness.nodeIds.%s=7" $group $group) }}
-{{- end }}
 {{- with lookup "apps/v1" "StatefulSet" $.Release.Namespace $name }}
 {{- $claim := (first .spec.volumeClaimTemplates).spec }}
 {{- $size := $claim.resources.requests.storage }}

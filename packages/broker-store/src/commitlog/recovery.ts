@@ -342,7 +342,13 @@ async function openLast(recovery: Recovery, found: FoundSegment): Promise<Segmen
   const hasPeers = peers?.hasPeers(segment.membership, hasLostEnd) === true;
   // Without peers, a hole waits for an operator (R41). Nothing could stand in for a lost tail.
   const isEndKnown = !hasLostEnd && marks.length > 0;
-  const awaitsOperator = peers?.mayAwaitOperator === true && holes.length > 0 && isEndKnown;
+  // An intact membership entry after the holes, such as that of a recovery, proves that there are no peers.
+  const isAlone = (segment.membership?.index ?? 0) > (holes.at(-1)?.throughIndex ?? Infinity);
+  const awaitsOperator =
+    peers !== undefined &&
+    (peers.mayAwaitOperator === true || isAlone) &&
+    holes.length > 0 &&
+    isEndKnown;
   if (recovery.damage !== null && !hasPeers && !awaitsOperator) throw recovery.damage;
   if (holes.length > 0) {
     const { fromIndex: index } = holes[0]!;

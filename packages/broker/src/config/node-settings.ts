@@ -123,36 +123,17 @@ export const nodeSettings = {
         'File with the boot id of the machine; empty = ask the operating system. With ASYNC_FLUSH, a replica that was not stopped cleanly and ' +
         'finds a new boot id may have lost acknowledged entries, and catches up before its vote counts.',
     }),
-    trustLogAfterPowerLoss: flag({
-      default: false,
-      doc:
-        'For a group with ASYNC_FLUSH that lost power and permanently lost a replica: start the others once with this, so that ' +
-        'a majority of them elects a leader. Entries that only the missing replica had are lost.',
-    }),
     joinAlone: flag({
       default: false,
       doc:
         'For a new broker group whose cluster has permanently lost its other broker groups: start it once with this, and it serves ' +
         'without their topics and consumer groups.',
     }),
-    forgetPeers: flag({
-      default: false,
+    stableInodes: flag({
+      default: true,
       doc:
-        'For a group that permanently lost a majority of its disks: start the survivors once with this, and without the lost replicas ' +
-        'in peers. Entries that only the lost replicas had are lost, and those replicas must not rejoin.',
-    }),
-    survivor: text({
-      default: '',
-      pattern: /^([0-4]@\d{1,15})?$/,
-      doc:
-        'Replaces forgetPeers with autoMembership: POSITION@TERM, on all replicas. The replica at this position continues alone, and entries ' +
-        'that only the others had are lost. It has no effect once the broker group is in a later term.',
-    }),
-    trustDataCopy: flag({
-      default: false,
-      doc:
-        'For a group whose replicas all run on copies of their data directories, as after restoring backups: start each once ' +
-        'with this. Leave it on only where files get new inodes with each mount.',
+        'Set it to false only for a volume on which files get new inodes with each mount, such as some FUSE file systems. The ' +
+        'replica then cannot detect that its data directory is a copy, so never start it on an old one.',
     }),
   }),
   ...subject('Network', {
@@ -688,11 +669,6 @@ export function checkNodeSettings(settings: NodeSettings): void {
     throw new MqError(
       'CONFIG_INVALID',
       'setting "peers" lists a witness, which serves one broker group; remove "groups"',
-    );
-  if (settings.survivor !== '' && !settings.autoMembership)
-    throw new MqError(
-      'CONFIG_INVALID',
-      'setting "survivor" needs "autoMembership"; otherwise use "forgetPeers"',
     );
   if (settings.diskWarnPercent > settings.diskRefusePercent) {
     throw new MqError(

@@ -74,8 +74,3 @@ function checkPairSettings(settings: BrokerSettings): void {
   if (isPairRole(brokerRole) && peers.length > 0 && !settings.join)
     throw invalid('which is for a master-slave pair: remove "peers", or use SYNC_DOUBLE_WRITE');
 }
-
-/** Whether the operator lets this replica lead although the end of the log may be lost. */
-export function acceptsLoss(settings: BrokerSettings): boolean {
-  return settings.trustLogAfterPowerLoss || settings.trustDataCopy;
-}

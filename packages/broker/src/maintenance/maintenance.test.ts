@@ -85,7 +85,7 @@ describe('the disk watermark', () => {
 describe('readiness', () => {
   let role: RoleStatus = follower;
   let recovery: RecoveryKind = 'none';
-  let missing: number[] = [];
+  let advice: { reason: string; remedy: string } | null = null;
   let installedBytes: number | null = null;
   let installObstacle: string | null = null;
   let commitIndex = 0;
@@ -99,7 +99,7 @@ describe('readiness', () => {
     role: () => role,
     raft,
     isVoter: () => true,
-    missing: () => missing,
+    advice: () => advice,
     joinsAfter: () => joinsAfter,
     diskRefusing: () => full,
     draining: () => draining,
@@ -171,11 +171,12 @@ describe('readiness', () => {
     role = follower;
     expect(reasons()).toEqual(['recovering']);
     expect(details()[0]).toContain('the leader brings this replica up to date');
-    [role, missing] = [{ ...follower, leaderId: null }, [2, 3]];
+    advice = { reason: 'it waits for member 2', remedy: 'start member 2' };
     expect(reasons()).toEqual(['no-leader', 'recovering']);
-    expect(details()[1]).toContain('when all replicas are there (not there: 2, 3)');
-    missing = [];
-    expect(details()[1]).toContain('(all are there)');
+    expect(publicText(readiness.reasons()[0]!)).toMatch(
+      /waits for member 2. To do: start member 2$/,
+    );
+    advice = null;
     [role, recovery] = [follower, 'lost-disk'];
     expect(details()).toEqual([expect.stringContaining('it waits for a leader to admit it')]);
     [role, recovery] = [known, 'none'];

@@ -23,6 +23,7 @@ import {
   FaultFile,
   type FileConsumeQueueStore,
   InstallInbox,
+  isMarkedExcluded,
   type KvStateStore,
   type LocalSnapshot,
   MessageIndex,
@@ -42,6 +43,7 @@ import {
   FileHardStateStore,
   FileWitnessStore,
   isPairRole,
+  isPromotedSince,
   namedMembers,
   PeerRegistry,
   RaftDriver,
@@ -50,7 +52,6 @@ import {
   type PeerRegistryOptions,
 } from '@raftmq/raft';
 import { memberAddresses, type Peer } from '../config/node-settings.js';
-import { acceptsLoss } from '../config/settings.js';
 import { archivedAt } from '../archive/fetch/inventory.js';
 import { memoryBudget } from '../config/memory-budget.js';
 import { startGroupClock } from '../state/start-clock.js';
@@ -64,8 +65,8 @@ import { RecentSends } from '../state/recent-sends.js';
 import { openBrokerState } from '../state/recovery.js';
 import { type BrokerStateMachine } from '../state/state-machine.js';
 import { collectTerms } from '../state/index-terms.js';
+import { exclusionError } from '../cluster/replicas/exclusion.js';
 import {
-  continueAlone,
   joinsGroup,
   leaveBackedUpGroup,
   namedPeers,
@@ -94,12 +95,16 @@ export interface ReplicaOptions extends NodeContext {
   readonly reopen: (() => void) | undefined;
   /** See `RaftDriverOptions`. */
   readonly beforeTransfer: () => boolean;
-  /** This replica's slave was promoted: discard the data and join again (R35). */
+  /** The broker group has lost entries of this replica: set the data aside, and join again (R35, R43). */
   readonly superseded: () => void;
   /** The witness has connected, and named its machine. */
   readonly witnessRunsOn: (machine: string) => void;
   /** This replica was removed from its group, or replaced. */
   readonly dismissed: (reason: string) => void;
+  /** A peer has said that a recovery has removed this replica (R42). */
+  readonly excluded: () => void;
+  /** See `GroupRecovery.reporter`. */
+  readonly reporter: (stopsVoting: boolean) => Promise<string>;
 }
 
 /** One replica's data and its part in Raft, opened and not yet taking part. */
@@ -128,6 +133,8 @@ export interface Replica {
   readonly peerRegistry: PeerRegistry;
   readonly transport: TcpTransport;
   readonly driver: RaftDriver;
+  /** The Raft term, also before the driver has started. */
+  readonly term: () => number;
   /** Whether the driver waits for `hold(false)` before it leads. */
   readonly startsHeld: boolean;
   readonly reopen: () => void;
@@ -150,6 +157,7 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
       `${dataDir} is the data directory of a witness; give the broker a directory of its own`,
     );
   await requireSupportedData(nodeDisk, dataDir);
+  if (await isMarkedExcluded(nodeDisk, dataDir)) throw exclusionError(settings);
   const rejoins = await setAsideSuperseded(nodeDisk, dataDir, logger);
   const supersededFiles = await SupersededFiles.open(nodeDisk, dataDir);
   const expected = { cluster, group, nodeId };
@@ -195,17 +203,16 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
     onWritten: options.onLogWritten,
     peers: {
       hasPeers: (membership, hasLostEnd) => {
-        if (!mustExist || settings.forgetPeers) return false;
+        if (!mustExist) return false;
         const members = namedMembers(membership);
         if (members === null) return given.peers.length > 1;
         return canRecoverLog(settings.nodeId, members, hasLostEnd);
       },
       // A replica that joined, or belongs to a pair, may have peers that only a damaged entry names.
-      mayAwaitOperator:
-        mustExist && (settings.forgetPeers || !(settings.join || isPairRole(settings.brokerRole))),
+      mayAwaitOperator: mustExist && !(settings.join || isPairRole(settings.brokerRole)),
       tailLost: (last) => manifest.markLogUnverified(last),
       lastWriteLost: async () => {
-        if (mustExist && !settings.forgetPeers) await manifest.markLastWriteLost();
+        if (mustExist) await manifest.markLastWriteLost();
       },
     },
     onDamage: faults.logChanged,
@@ -224,10 +231,14 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
     mustExist,
     named: namedPeers(start),
     joins:
-      !mustExist && backup === '' && (rejoins || (await joinsGroup(start, options.tls.outgoing))),
+      !mustExist &&
+      backup === '' &&
+      ((rejoins && given.peers.length <= 1) || (await joinsGroup(start, options.tls.outgoing))),
     incarnation: () => identity.incarnation,
+    // The copy may be an old one, so the election must record a divergence.
+    onSoleCopy: () => manifest.markLastWriteLost(),
   });
-  await continueAlone(start, peerRegistry, (await hardState.load()).term);
+  const savedTerm = (await hardState.load()).term;
   // Only a directory that has all three, log, votes and peers, gets an identity: from then on none
   // may be missing.
   const identity: Identity =
@@ -308,6 +319,8 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
     peerRegistry,
     dataFormat,
     (caller) => log.lastIndex > sharedBackupIndex(identity.incarnation, caller),
+    // Removed replicas learn of their removal at the Raft port.
+    peerRegistry.isAlone && (log.membership?.removed.length ?? 0) === 0,
   );
   log.setHasReaders(false);
   state.onRoute.add(() => {
@@ -332,7 +345,6 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
   const reopen = (): void => options.reopen?.();
   const driver = new RaftDriver({
     isHeld,
-    acceptsLoss: acceptsLoss(settings),
     beforeTransfer: options.beforeTransfer,
     onSuperseded: options.superseded,
     onPossibleLoss: faults.lossPossible,
@@ -393,14 +405,19 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
     peerRegistry,
     transport,
     driver,
+    term: () => Math.max(savedTerm, log.termAt(log.lastIndex), driver.role.term),
     startsHeld: isHeld,
     reopen,
   };
 }
 
 /** What {@link NameGuard} compares with other brokers of the same name. */
-export function dataClaimOf({ identity, state, peerRegistry, log }: Replica): DataClaim {
+export function dataClaimOf({ identity, state, peerRegistry, log, term }: Replica): DataClaim {
+  // A replica that stays in a recovery has the new term before it has the new members.
+  const isCurrent = !isPromotedSince(log.termAt(log.lastIndex), term());
   return {
+    term: term(),
+    memberIds: isCurrent ? (namedMembers(log.membership)?.map(({ id }) => id) ?? []) : [],
     dataId: dataIdOf(state.tables.shared.secret),
     isFounder: sharedBackupIndex(identity.incarnation, identity.incarnation) > 0,
     isAlone: peerRegistry.isAlone && (namedMembers(log.membership)?.length ?? 1) === 1,
@@ -421,10 +438,6 @@ async function openManifest(options: ReplicaOptions, isKnown: boolean): Promise<
     mark: (path, text) => writeFileSync(path, text),
   });
   lifecycle.opened('boot manifest', () => manifest.close());
-  // A copy lacks the end of the log, so the election must record a divergence.
-  if (isKnown && settings.trustDataCopy) await manifest.markLogUnverified(null);
-  if (settings.trustLogAfterPowerLoss)
-    logger.error({}, 'trustLogAfterPowerLoss is set; remove it once the broker group has a leader');
   return manifest;
 }
 
@@ -449,7 +462,7 @@ async function openHardState(
 /** Opens the peer registry, which detects replicas that lost or copied their data directory. */
 async function openPeerRegistry(
   options: ReplicaOptions,
-  found: Pick<PeerRegistryOptions, 'mustExist' | 'named' | 'joins' | 'incarnation'>,
+  found: Pick<PeerRegistryOptions, 'mustExist' | 'named' | 'joins' | 'incarnation' | 'onSoleCopy'>,
 ): Promise<PeerRegistry> {
   const { settings, peers, logger, lifecycle, onFatal } = options;
   const peerRegistry = await PeerRegistry.open({
@@ -457,8 +470,7 @@ async function openPeerRegistry(
     directory: `${settings.dataDir}/raft`,
     logger,
     peers: peers.map((peer) => peer.nodeId).filter((id) => id !== settings.nodeId),
-    forgetPeers: settings.forgetPeers,
-    trustCopy: settings.trustDataCopy,
+    hasStableInodes: settings.stableInodes,
     ...found,
     session: randomBytes(8).toString('hex'),
     onFailure: onFatal,
@@ -472,6 +484,7 @@ function openTransport(
   peerRegistry: PeerRegistry,
   dataFormat: DataFormat,
   hasLog: (incarnation: string) => boolean,
+  listensLater: boolean,
 ): TcpTransport {
   const { settings, authorizer, tls, addresses, logger, groupClock: clock } = options;
   const configured = memberAddresses(options.copyGuard.peers);
@@ -486,7 +499,7 @@ function openTransport(
     peers: settings.join ? new Map() : configured,
     // With `join`, `peers` may be outdated.
     hints: (id) => [configured.get(id) ?? [], options.hints(id)].flat(),
-    ownAddress: () => addresses.claimed,
+    ownAddress: () => addresses.memberAddressOf(settings.nodeId)!,
     onReached: (reached) => {
       if (addresses.reach(reached)) options.moved();
     },
@@ -504,8 +517,10 @@ function openTransport(
     copyNote: () => options.copyGuard.note,
     tls: tls.port('raft'),
     connect: tls.outgoing?.dial,
-    listensLater: peerRegistry.isAlone,
+    listensLater,
     onDismissed: options.dismissed,
+    onExcluded: options.excluded,
+    reporter: options.reporter,
     clientAddressOf: (peer, address) => {
       if (address.startsWith(WITNESS_ON)) options.witnessRunsOn(address.slice(WITNESS_ON.length));
       else addresses.learn(peer, address);

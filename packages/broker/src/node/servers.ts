@@ -17,7 +17,7 @@ import {
   type WallMs,
 } from '@raftmq/base';
 import { GuardedServer, type Authorizer } from '@raftmq/auth';
-import { parseDelayLevels, type HealthFinding } from '@raftmq/protocol';
+import { adviceOf, parseDelayLevels, type HealthFinding } from '@raftmq/protocol';
 import { supersededDirectories } from '@raftmq/broker-store';
 import { isPairRole, raftMetrics } from '@raftmq/raft';
 import {
@@ -36,6 +36,7 @@ import {
 import { type LiveSettings } from '../config/live-settings.js';
 import { BUNDLE_PATH } from '../cluster/forwarding/bundle.js';
 import { PEER_SERVICE } from '../cluster/peers/peer-calls.js';
+import { type GroupRecovery } from '../cluster/replicas/group-recovery.js';
 import { type NameGuard } from '../cluster/replicas/name-guard.js';
 import { type PairChanges } from '../cluster/replicas/pair-changes.js';
 import { WitnessWatch } from '../cluster/replicas/witness-watch.js';
@@ -122,6 +123,7 @@ interface ServedParts extends NodeContext {
   readonly users: Users;
   readonly nameGuard: NameGuard;
   readonly pairChanges: PairChanges;
+  readonly recovery: GroupRecovery;
   /** See `PairSupervisor.obstacle`. */
   readonly pairObstacle: () => string | null;
   /** See `WitnessWatchOptions`. */
@@ -383,11 +385,9 @@ export class Servers {
       isPaired: () => isPairRole(settings.brokerRole),
       isIsolated: () => this.#isolation.isIsolated,
       pairObstacle: this.#parts.pairObstacle,
-      missing: () => {
-        const { peersConnected, witness } = driver.status();
-        return addresses.voters
-          .filter((id) => id !== settings.nodeId && !peersConnected.includes(id))
-          .concat(witness?.isConnected === false ? witness.id : []);
+      advice: () => {
+        const { plan } = this.#parts.recovery;
+        return plan && adviceOf(plan, settings.brokerGroup);
       },
       shortfall: () => this.#parts.archive.sync.completeness.awaited(),
       joinsAfter: () => metadataSync.waitsFor,

@@ -27,6 +27,7 @@ import { checkTlsSettings, NodeTls } from '@raftmq/rpc';
 import { machineOf, WITNESS_ON } from '../cluster/replicas/witness-watch.js';
 import { WitnessCopyGuard } from './copy-guard.js';
 import { quorumEndpoints } from './quorum-endpoints.js';
+import { witnessReport } from './report.js';
 import { type WitnessSettings } from './settings.js';
 
 /** Only a hanging disk delays a stop. */
@@ -79,7 +80,7 @@ async function open(
   const { store, record, peerRegistry } = await openData(options, lifecycle);
   const copyGuard = await WitnessCopyGuard.open(settings, logger);
   lifecycle.opened('host record', () => copyGuard.close());
-  const transport = new TcpTransport({
+  const transport: TcpTransport = new TcpTransport({
     cluster,
     group,
     nodeId,
@@ -98,6 +99,8 @@ async function open(
     tls: tls.port('raft'),
     connect: tls.outgoing?.dial,
     onDismissed,
+    reporter: () =>
+      Promise.resolve(JSON.stringify(witnessReport(nodeId, driver, transport.connectedIds))),
     logger,
   });
   const driver = new WitnessDriver({
@@ -150,8 +153,6 @@ async function openData({ settings, logger, onFatal }: WitnessNodeOptions, lifec
     ...place,
     peers: [],
     joins: true,
-    forgetPeers: false,
-    trustCopy: false,
     incarnation: () => identity.incarnation,
     session: randomBytes(8).toString('hex'),
     onFailure: onFatal,

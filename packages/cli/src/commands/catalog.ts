@@ -475,6 +475,12 @@ const SECTIONS: Readonly<Record<string, readonly Entry[]>> = {
       load: async () => (await import('./raft.js')).raftPromoteCommand,
     },
     {
+      name: 'raft recover',
+      summary: 'Bring back a broker group that cannot elect a leader',
+      example: 'raftmq raft recover broker-a --dry-run',
+      load: async () => (await import('./raft-recover.js')).raftRecoverCommand,
+    },
+    {
       name: 'raft scrub',
       summary: 'Verify the stored data of the replicas now, and repair damage',
       example: 'raftmq raft scrub broker-a',

@@ -25,7 +25,15 @@ const aboutSameReplica: Rule['applies'] = (cause, one) =>
 const RULES: readonly Rule[] = [
   {
     causes: ['group-down', 'master-down'],
-    consequences: ['replica-down', 'no-leader', 'catching-up', 'behind', 'users-unknown'],
+    consequences: [
+      'replica-down',
+      'no-leader',
+      'recovering',
+      'learning',
+      'catching-up',
+      'behind',
+      'users-unknown',
+    ],
     applies: inSameGroup,
   },
   {

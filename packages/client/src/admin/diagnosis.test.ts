@@ -13,7 +13,16 @@ const replica = (
   address: '',
   failure: '',
   status: { leaderId: 0 } as adminProto.RaftStatusResponse,
-  response: { findings: [], notices: [], leaderChanges: [], nowMs: 1_000, facts: null, ...health },
+  response: {
+    findings: [],
+    notices: [],
+    leaderChanges: [],
+    nowMs: 1_000,
+    facts: null,
+    reports: [],
+    registeredIds: [],
+    ...health,
+  },
 });
 const change = {
   term: 5,

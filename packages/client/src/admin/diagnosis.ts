@@ -2,10 +2,10 @@ import { finding, type FindingCode, type HealthFinding } from '@raftmq/protocol'
 import { type adminProto } from '@raftmq/rpc';
 import { foldConsequences } from './consequences.js';
 import { consumerFindings, consumerNotices } from './consumer-findings.js';
-import { missingGroups, type ReplicaResponse } from './every-replica.js';
+import { isRunning, missingGroups, type ReplicaResponse } from './every-replica.js';
+import { assessmentOf } from './group-recovery.js';
 import { type ConsumerGroupSummary } from './summary-model.js';
 import { nodesOf, type NodeInfo } from './nodes.js';
-import { pairRoleOf } from './replica-view.js';
 import { upgradeStatusOf } from './upgrade.js';
 import { type MissingBrokerGroup } from './model.js';
 
@@ -172,70 +172,62 @@ function* ofVersions(groups: readonly Replicas[]): Iterable<Finding> {
     };
 }
 
+/** The one finding for a broker group without a leader. Its advice is that of the recovery plan. */
+function ofLeaderless(replicas: Replicas): HealthFinding | null {
+  const { brokerGroup } = replicas[0]!;
+  const assessment = assessmentOf(replicas);
+  // A leader that is unreachable only from this client still has followers that name it.
+  const isLed = replicas.some(
+    ({ status, response }) => ((response?.reports[0] ?? status)?.leaderId ?? -1) >= 0,
+  );
+  if (isLed || assessment?.verdict === 'led') return null;
+  if (assessment?.verdict === 'promote')
+    return finding(
+      'master-down',
+      { brokerGroup },
+      'the master is down; its slave serves remoting consumers, and accepts no messages',
+      assessment.remedy,
+      true,
+    );
+  const { verdict = 'unknown', memberIds = [], recovery = null, reason = '' } = assessment ?? {};
+  const responding = replicas.filter(isRunning).length;
+  const parameters = {
+    responding,
+    replicas: replicas.length,
+    verdict,
+    members: memberIds.join(', '),
+    loss: recovery === null ? '' : recovery.isLossless ? 'none' : 'possible',
+    time: recovery === null ? '' : new Date(recovery.lastStoredAtMs).toISOString(),
+  };
+  return finding(
+    'group-down',
+    parameters,
+    `the broker group has no leader and accepts no messages; ${responding} of ${replicas.length} replicas respond${reason && `, and ${reason}`}`,
+    assessment?.remedy ?? remedyWithoutReports(replicas),
+    true,
+  );
+}
+
+function remedyWithoutReports(replicas: Replicas): string {
+  if (replicas.some(({ refusal }) => refusal !== undefined))
+    return 'run "raftmq doctor --cluster-secret-file FILE", which the replicas do not refuse';
+  const down = replicas.filter(({ status }) => status === null);
+  if (down.length === 0) return 'read the logs of its replicas';
+  const start = `start replica ${down.map(({ nodeId }) => nodeId).join(', ')} again`;
+  if (down.some(({ isRegistered }) => isRegistered)) return `${CHECK_ADDRESS}; otherwise ${start}`;
+  if (down.length < replicas.length) return start;
+  return `${start}, or run "raftmq cluster forget ${replicas[0]!.brokerGroup}" if it is permanently lost`;
+}
+
 function* ofGroup(replicas: Replicas): Iterable<Finding> {
   if (replicas.length === 0) return;
   const { brokerGroup } = replicas[0]!;
   const whole = { brokerGroup, nodeIds: [] };
-  // A leader that is unreachable only from this client still has followers that name it.
-  const isLed = replicas.some(({ status }) => status !== null && status.leaderId >= 0);
-  const hasSlave = replicas.some(
-    ({ nodeId, status }) =>
-      pairRoleOf(status, nodeId).pairRole === 'slave' && status?.recovery !== 'lost-disk',
-  );
   const damage = replicas
     .flatMap(({ response }) => response?.findings ?? [])
     .find(({ code }) => code === 'log-damaged' || code === 'log-lost');
-  const soleId = replicas.map(({ status }) => status?.witness?.soleId ?? -1).find((id) => id >= 0);
-  if (!isLed && soleId !== undefined)
-    yield {
-      ...whole,
-      ...finding(
-        'sole-copy-down',
-        { nodeId: soleId },
-        `only replica ${soleId} may have the newest messages, so the other one cannot lead`,
-        `start replica ${soleId}. If its disk is lost, see "The only copy is lost" in the guide "Fail over with two copies"`,
-        true,
-      ),
-    };
-  if (!isLed && hasSlave) {
-    yield {
-      ...whole,
-      ...finding(
-        'master-down',
-        { brokerGroup },
-        'the master is down; its slave serves remoting consumers, and accepts no messages',
-        `start the master, or run "raftmq raft promote ${brokerGroup}"`,
-        true,
-      ),
-    };
-  } else if (!isLed) {
-    const down = replicas.filter(({ status }) => status === null);
-    const responding = replicas.length - down.length;
-    const witness = replicas.find(({ status }) => status?.witness?.isConnected === false)?.status
-      ?.witness;
-    const startWitness = witness ? `, and start witness ${witness.id}` : '';
-    const start = `start replica ${down.map(({ nodeId }) => nodeId).join(', ')} again${startWitness}`;
-    const reconnect = witness
-      ? `start witness ${witness.id}, and check that the replicas reach it and each other on their Raft ports`
-      : 'check that the replicas can reach each other on their Raft ports';
-    const isRegistered = down.some((one) => one.isRegistered);
-    const forget =
-      down.length === replicas.length && !isRegistered
-        ? `, or run "raftmq cluster forget ${brokerGroup}" if it is permanently lost`
-        : '';
-    yield {
-      ...whole,
-      ...finding(
-        'group-down',
-        { responding, replicas: replicas.length },
-        `the broker group has no leader and accepts no messages; ${responding} of ${replicas.length} replicas respond`,
-        down.length === 0
-          ? (damage?.remedy ?? reconnect)
-          : (isRegistered ? `${CHECK_ADDRESS}; otherwise ` : '') + start + forget,
-        true,
-      ),
-    };
-  }
+  const leaderless = ofLeaderless(replicas);
+  if (leaderless !== null) yield { ...whole, ...leaderless };
   for (const replica of replicas) {
     const { nodeId, address, status, response, failure, unreachableAddress, connectedAt } = replica;
     const one = { brokerGroup, nodeIds: [nodeId] };

@@ -37,7 +37,7 @@ export function brokerGroupOf(
 }
 
 /** The role of a replica in a master-slave pair according to a status; nothing in other groups. */
-export function pairRoleOf(
+function pairRoleOf(
   status: adminProto.RaftStatusResponse | null | undefined,
   nodeId: number,
 ): Pick<RaftReplicaStatus, 'pairRole'> {

@@ -8,6 +8,13 @@ import {
   CHANGE_TIMEOUT_MS,
   checkResult,
 } from './admin-calls.js';
+import {
+  assess,
+  recover,
+  type AssessOptions,
+  type RecoverOptions,
+  type RecoveryAssessment,
+} from './group-recovery.js';
 import { type ReplicaUse } from './model.js';
 import { leaderFirst } from './replica-view.js';
 import { scrub, type ScrubOptions, type ScrubReport } from './scrub.js';
@@ -184,6 +191,27 @@ export class ReplicasApi {
     );
     checkResult(result);
     return promotion;
+  }
+
+  /**
+   * Collects the reports of a broker group's members, and returns what it needs in order to have a
+   * leader. Changes nothing.
+   * @throws MqError `BAD_REQUEST` if the broker group is unknown; `HA_NOT_AVAILABLE` if none of its
+   * replicas responds
+   */
+  assess({ brokerGroup }: AssessOptions): Promise<RecoveryAssessment> {
+    return assess(this.#calls, brokerGroup);
+  }
+
+  /**
+   * Applies a recovery, and waits for the new leader. It can lose acknowledged messages, and cannot be
+   * undone. If the cluster has a secret, only `raftmq raft recover` can make this call.
+   * @returns the assessment afterward
+   * @throws MqError `PRECONDITION_FAILED` if the plan is outdated, or no NameServer responds;
+   * `UNAUTHORIZED` without the cluster secret; `REQUEST_TIMEOUT` if the leader does not start
+   */
+  recover(options: RecoverOptions): Promise<RecoveryAssessment> {
+    return recover(this.#calls, options);
   }
 
   /**

@@ -44,6 +44,8 @@ export interface BrokerRegistration {
   readonly isDrained?: boolean;
   /** The number of broker groups in the cluster, as far as this replica knows; 0 or absent = not reported. */
   readonly brokerGroupCount?: number;
+  /** The node IDs of all replicas; empty or absent = not reported. */
+  readonly memberIds?: readonly number[];
   readonly term: number;
   /** -1 = none known. */
   readonly leaderId: number;
@@ -111,6 +113,9 @@ export interface RegistrationAck {
   readonly omittedTopics?: number;
   /** The gRPC addresses of the brokers that this registration has replaced, or was refused for. */
   readonly conflicts?: readonly string[];
+  /** As in {@link GroupRoute}; set only if the members omit the caller. */
+  readonly term?: number;
+  readonly memberIds?: readonly number[];
   readonly reachedShares?: readonly ReachedShare[];
   readonly tlsRefusals?: readonly TlsRefusal[];
   /** If set, the message acknowledges nothing. */
@@ -152,6 +157,8 @@ export interface GroupRoute {
   /** -1 while no leader is known. */
   readonly leaderId: number;
   readonly replicas: readonly RouteReplica[];
+  /** All replicas according to the leader of `term`; empty or absent = unknown, as in a topic's route. */
+  readonly memberIds?: readonly number[];
   /** The queried topic; null in a response about the whole cluster. */
   readonly topic: RouteTopic | null;
   /** As in {@link BrokerRegistration}. Remoting clients get it as the master. */

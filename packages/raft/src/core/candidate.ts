@@ -1,5 +1,5 @@
 import { becomeLeader } from './leader.js';
-import { voteResult, type Vote, type VoteResult } from './quorum.js';
+import { voteResult, type Vote } from './quorum.js';
 import { type Replica } from './replica.js';
 import { type Message, type NodeId, type VoteResponse } from './types.js';
 
@@ -59,7 +59,7 @@ function ownVote(replica: Replica): Vote {
 function recordVote(replica: Replica, pre: boolean, from: NodeId, vote: Vote): void {
   const votes = pre ? replica.preVotes : replica.votes;
   votes.set(from, vote);
-  const result = tally(replica, votes);
+  const result = voteResult(votes.values(), replica.electors.length);
   if (result === 'pending') return;
   votes.clear();
   // Losing does not reset the randomized election deadline.
@@ -67,19 +67,6 @@ function recordVote(replica: Replica, pre: boolean, from: NodeId, vote: Vote): v
     if (pre || replica.role === 'candidate') replica.setRole('follower', null);
   } else if (pre) campaign(replica, false);
   else becomeLeader(replica, result === 'won-by-all');
-}
-
-/**
- * An operator's override vouches only for the candidate's own log. It needs the vote of the other
- * replica, or a mark that this log covers (W5).
- */
-function tally(replica: Replica, votes: ReadonlyMap<NodeId, Vote>): VoteResult {
-  const { electors, voters, acceptsLoss } = replica;
-  if (electors === voters) return voteResult(votes.values(), voters.length, acceptsLoss);
-  const result = voteResult(votes.values(), electors.length, false);
-  const haveBothVoted = voters.every((id) => (votes.get(id) ?? 'no') !== 'no');
-  const isCovered = votes.get(replica.witness!.id) === 'yes';
-  return acceptsLoss && (haveBothVoted || isCovered) && result !== 'won' ? 'won-by-all' : result;
 }
 
 function voteRequest(
@@ -90,8 +77,7 @@ function voteRequest(
   transfer: boolean,
 ): Message {
   const { lastIndex, lastTerm } = replica.log;
-  const { id: from, acceptsLoss, witness } = replica;
-  const logUnverified = replica.logUnverified && !(acceptsLoss && to === witness?.id);
+  const { id: from, logUnverified } = replica;
   return {
     kind: 'vote-request',
     from,

@@ -198,7 +198,7 @@ export function maybePromoteWitness(replica: Replica, leader: LeaderState): void
   if (witness?.voter !== false) return;
   if (leader.transferTarget !== null || !mayChangeMembers(replica, leader)) return;
   if (slave !== null) return promoteReplica(replica, leader, slave);
-  if (!isCaughtUp(replica, leader, peers[0]!)) return;
+  if (members.some(isJoining) || !isCaughtUp(replica, leader, peers[0]!)) return;
   const promoted = { witness: { ...witness, voter: true } };
   appendMembership(replica, leader, members, membership!.removed, promoted);
 }

@@ -1,7 +1,7 @@
 import { beforeEach, expect, test } from '@jest/globals';
 import { createPrng } from '@raftmq/base';
 import { raftCoreConfig } from './config.js';
-import { entryType, isAfterLoss, sealEntry } from './entry.js';
+import { entryType, sealEntry } from './entry.js';
 import { RaftCore } from './raft-core.js';
 import { MemoryLog } from './testing/memory-log.js';
 import { type Input, type Message } from './types.js';
@@ -146,15 +146,13 @@ test('producers wait one election timeout for a follower that stops while it cat
 });
 
 test.each([
-  ['the sole copy', 0, true, 'leader'],
-  ['the sole copy, without the override', 0, false, 'pre-candidate'],
-  ['the outdated replica', 1, true, 'pre-candidate'],
-])("an unverified log and the witness elect only by the operator's override: %s", (...row) => {
-  const [, id, acceptsLoss, role] = row;
+  ['the sole copy', 0],
+  ['the outdated replica', 1],
+])('the witness does not elect the unverified log of %s', (_, id) => {
   run(2 * TIMEOUT_MS, 1, 0);
   network = [];
   const hardState = { term: leader.term, votedFor: 0 };
-  const restart = { id, voters: [0, 1], config, hardState, random: createPrng(2), acceptsLoss };
+  const restart = { id, voters: [0, 1], config, hardState, random: createPrng(2) };
   cores[id] = new RaftCore({ ...restart, log: logs[id]!, logUnverified: true });
   for (const endMs = nowMs + 5 * TIMEOUT_MS; nowMs < endMs; nowMs += STEP_MS) {
     step(id, { kind: 'tick' });
@@ -163,6 +161,5 @@ test.each([
       else if (message.to === id) step(id, { kind: 'message', message });
     }
   }
-  expect(cores[id].role).toBe(role);
-  expect(isAfterLoss(logs[id]!.at(logs[id]!.lastIndex))).toBe(role === 'leader');
+  expect(cores[id].role).toBe('pre-candidate');
 });

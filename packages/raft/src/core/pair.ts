@@ -14,12 +14,10 @@
  */
 
 import { sealMembership } from './changes.js';
+import { nextEpochTerm } from './epoch.js';
 import { becomeLeader } from './leader.js';
 import { type Member } from './membership.js';
 import { type Replica } from './replica.js';
-
-/** Each promotion moves to the next multiple of this term. Below the transport's `termJumpMax`. */
-const PROMOTION_TERMS = 1_000_000;
 
 /** Why a replica cannot be promoted. Nothing was changed. */
 export type PromotionRefusal =
@@ -28,11 +26,6 @@ export type PromotionRefusal =
   | 'master-alive'
   /** The slave has not finished its first copy of the log. */
   | 'incomplete';
-
-/** Whether a promotion happened between these two terms of one broker group. */
-export function isPromotedSince(ownTerm: number, otherTerm: number): boolean {
-  return otherTerm - ownTerm >= PROMOTION_TERMS / 2;
-}
 
 /** @returns null if this replica can be promoted now */
 export function promotionRefusalOf(replica: Replica): PromotionRefusal | null {
@@ -55,8 +48,7 @@ export function promote(replica: Replica): void {
     { ...own, id: master.id, address: master.address },
   ];
   // Count from the log: an interrupted promotion may have raised the term already.
-  const term = (Math.floor(log.lastTerm / PROMOTION_TERMS) + 1) * PROMOTION_TERMS;
-  replica.enterTerm(Math.max(term, replica.term + 1));
+  replica.enterTerm(Math.max(nextEpochTerm(log.lastTerm), replica.term + 1));
   replica.vote(id);
   replica.append(sealMembership(replica, swapped, membership!.removed, { followsLoss: true }));
   becomeLeader(replica, false);

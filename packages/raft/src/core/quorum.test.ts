@@ -62,15 +62,6 @@ function votesOf(yes: number, logUnverified: number, no: number): Vote[] {
 }
 
 describe('voteResult', () => {
-  test.each([
-    [2, 0, 0, 'won'],
-    [1, 1, 0, 'won-by-all'],
-    [0, 1, 1, 'pending'],
-    [0, 1, 2, 'lost'],
-  ])('with an accepted loss, %d yes, %d unverified and %d no is %s', (yes, unverified, no, to) => {
-    expect(voteResult(votesOf(yes, unverified, no), 3, true)).toBe(to);
-  });
-
   test('is decided exactly when the missing votes cannot change it', () => {
     for (let voters = 1; voters <= 7; voters++) {
       for (let granted = 0; granted <= voters; granted++) {
@@ -79,7 +70,7 @@ describe('voteResult', () => {
           const canWin = (granted + missing) * 2 > voters;
           const hasWon = granted * 2 > voters;
           const expected = hasWon ? 'won' : canWin ? 'pending' : 'lost';
-          expect(voteResult(votesOf(granted, 0, refused), voters, false)).toBe(expected);
+          expect(voteResult(votesOf(granted, 0, refused), voters)).toBe(expected);
         }
       }
     }
@@ -95,7 +86,7 @@ describe('voteResult', () => {
             const canWin = (yes + missing) * 2 > voters || no === 0;
             const expected =
               yes * 2 > voters ? 'won' : all ? 'won-by-all' : canWin ? 'pending' : 'lost';
-            expect(voteResult(votesOf(yes, logUnverified, no), voters, false)).toBe(expected);
+            expect(voteResult(votesOf(yes, logUnverified, no), voters)).toBe(expected);
           }
         }
       }
@@ -103,6 +94,6 @@ describe('voteResult', () => {
   });
 
   test('more votes than voters are impossible', () => {
-    expect(() => voteResult(votesOf(2, 0, 2), 3, false)).toThrow('each voter votes at most once');
+    expect(() => voteResult(votesOf(2, 0, 2), 3)).toThrow('each voter votes at most once');
   });
 });

@@ -35,13 +35,8 @@ export type VoteResult = 'won' | 'won-by-all' | 'lost' | 'pending';
  *
  * A candidate wins with a majority of voters whose logs are verified. It also wins with all votes,
  * because then no log in the group is more up to date than its own (R23).
- * @param acceptsLoss any majority wins, whether or not its logs are verified
  */
-export function voteResult(
-  votes: Iterable<Vote>,
-  voterCount: number,
-  acceptsLoss: boolean,
-): VoteResult {
+export function voteResult(votes: Iterable<Vote>, voterCount: number): VoteResult {
   let yes = 0;
   let logUnverified = 0;
   let no = 0;
@@ -52,8 +47,7 @@ export function voteResult(
   }
   assert(yes + logUnverified + no <= voterCount, 'each voter votes at most once');
   if (yes >= majority(voterCount)) return 'won';
-  const needed = acceptsLoss ? majority(voterCount) : voterCount;
-  if (yes + logUnverified >= needed) return 'won-by-all';
-  if (voterCount - no >= needed) return 'pending';
+  if (yes + logUnverified === voterCount) return 'won-by-all';
+  if (no === 0) return 'pending';
   return voterCount - no - logUnverified < majority(voterCount) ? 'lost' : 'pending';
 }

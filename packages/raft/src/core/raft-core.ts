@@ -11,6 +11,7 @@
  *   store-lag.ts                 finds the replicas whose disks are far slower than the majority
  *   changes.ts, membership.ts    single-server membership change, learners
  *   pair.ts                      master-slave pairs: promotion of the slave
+ *   epoch.ts                     the terms of leaders that an operator has chosen
  *   marks.ts, witness.ts         two replicas and a voter without a log
  *   recovery.ts                  readmission of a replica that lost data
  *
@@ -276,6 +277,11 @@ export class RaftCore {
   /** This replica's own ID if it leads; null while no leader of this term is known. */
   get leaderId(): NodeId | null {
     return this.#replica.leaderId;
+  }
+
+  /** Whether this replica leads, or has heard the leader within an election timeout. */
+  get hasLeader(): boolean {
+    return this.#replica.leaderId !== null && this.#replica.hasRecentLeaderContact;
   }
 
   /** Whether this replica has group time, which it gets by leading or by hearing from a leader. */

@@ -45,8 +45,6 @@ export interface RaftCoreOptions {
   readonly logUnverified?: boolean;
   /** With an unverified log: the last entry that can be missing, if that is known (R40). */
   readonly lastLostEntry?: EntryId | null;
-  /** Operator override of R23: unverified logs count toward its election. Default: false. */
-  readonly acceptsLoss?: boolean;
   /** The input 'synced' does not mean that entries survive a power loss. Default: false. */
   readonly flushesLater?: boolean;
   /** See the input 'hold'. Default: false. */
@@ -84,8 +82,6 @@ export class Replica {
   isHeld: boolean;
   /** See `RaftCoreOptions.lastLostEntry`. */
   readonly lastLostEntry: EntryId | null;
-  /** See `RaftCoreOptions.acceptsLoss`. */
-  readonly acceptsLoss: boolean;
   /** See `RaftCoreOptions.flushesLater`. */
   readonly flushesLater: boolean;
   /** When another replica last sent a message or connected; -Infinity after it disconnected (W2). */
@@ -147,7 +143,6 @@ export class Replica {
     this.log = new LogView(options.log);
     this.#random = options.random;
     this.isHeld = options.isHeld ?? false;
-    this.acceptsLoss = options.acceptsLoss ?? false;
     this.flushesLater = options.flushesLater ?? false;
     this.lastLostEntry = options.lastLostEntry ?? null;
     this.membership = options.log.membership ?? null;

@@ -18,7 +18,7 @@ import {
   readEntryHeader,
   type Entry,
 } from '../core/entry.js';
-import { isPromotedSince } from '../core/pair.js';
+import { isPromotedSince } from '../core/epoch.js';
 import { majority } from '../core/quorum.js';
 import { type RaftCore } from '../core/raft-core.js';
 import {

@@ -29,11 +29,9 @@ export interface RaftDriverOptions {
   readonly onMembers?: (members: readonly Member[]) => void;
   /** Whether the replica starts held; see `RaftDriver.hold`. Default: false. */
   readonly isHeld?: boolean;
-  /** See `RaftCoreOptions.acceptsLoss`. */
-  readonly acceptsLoss?: boolean;
   /**
-   * Called when a promoted slave has taken over from this replica (R35). The log and the state may
-   * have entries that the group lost: the callee must discard both, and join again.
+   * Called when the log or the state has entries that the group has lost (R35, R43). The callee must
+   * set both aside, and join again. Without it, such a conflict is fatal.
    */
   readonly onSuperseded?: () => void;
   /** Called when this replica is elected although its log may lack acknowledged entries (R23). */
@@ -84,6 +82,8 @@ export interface RaftDriverOptions {
 export interface RaftStatus extends RoleStatus {
   readonly id: NodeId;
   readonly votedFor: NodeId | null;
+  /** It leads, or has heard the leader within an election timeout. `leaderId` can be older. */
+  readonly hasLeader: boolean;
   /**
    * With an unverified log and no leader, a replica may need all replicas for an election (R23).
    */
@@ -97,6 +97,11 @@ export interface RaftStatus extends RoleStatus {
   /** The last known commit index of the leader; 0 until one has sent it. Shows a follower's lag. */
   readonly leaderCommitIndex: number;
   readonly appliedIndex: number;
+  /**
+   * The last entry that the state reflects. After a snapshot install, the log has yet to receive it.
+   * Null if the state is missing, or a snapshot is about to replace it.
+   */
+  readonly stateIndex: number | null;
   /** Snapshot bytes received so far; null if no snapshot is being installed (R14). */
   readonly installedBytes: number | null;
   /** Why the snapshot install is blocked, and the fix; null if it is not blocked. */

@@ -30,9 +30,12 @@ import {
 } from '@raftmq/base';
 import { type ChangeRefusal } from '../core/changes.js';
 import { raftCoreConfig } from '../core/config.js';
-import { isPromotedSince, type PromotionRefusal } from '../core/pair.js';
+import { isPromotedSince } from '../core/epoch.js';
+import { type PromotionRefusal } from '../core/pair.js';
 import { RaftCore } from '../core/raft-core.js';
 import {
+  type AppendPart,
+  type AppendRequest,
   type Effects,
   type HardState,
   type Input,
@@ -41,6 +44,7 @@ import {
   type NodeId,
   type PeerMessage,
 } from '../core/types.js';
+import { forceMembership, type ForcedMembership } from '../log/force-membership.js';
 import {
   type LogStorage,
   type Proposal,
@@ -50,6 +54,7 @@ import {
 } from '../ports.js';
 import { Applier } from './applier.js';
 import { CommitWatch } from './commit-watch.js';
+import { firstConflictIndex } from './conflict.js';
 import { DiskWork } from './disk-work.js';
 import { EarlyAcks } from './early-acks.js';
 import { InstallSnapshot } from './install-snapshot.js';
@@ -125,7 +130,7 @@ export class RaftDriver {
   #state: State = 'new';
   #core: RaftCore | null = null;
   #role: RoleStatus = { role: 'follower', term: 0, leaderId: null, writable: false };
-  /** A replica in a term after a promotion has been heard; see {@link #supersede}. */
+  /** This replica's data belongs to a history that the group has left; see {@link #supersede}. */
   #isSuperseded = false;
   #stepping = false;
   #committedThrough = 0;
@@ -182,7 +187,6 @@ export class RaftDriver {
       probe,
       send: (messages) =>
         this.#guarded(() => this.#send(messages.filter(({ term }) => term === this.#core!.term))),
-      isConnected: (peer) => options.transport.isConnected(peer),
       failed: (error) => this.#fail(error),
     });
     this.#members = new MemberWatch(options);
@@ -230,7 +234,6 @@ export class RaftDriver {
       random,
       flushesLater: this.#soleFlush !== undefined,
       isHeld: this.#options.isHeld ?? false,
-      acceptsLoss: this.#options.acceptsLoss === true,
       participates: replicaState?.participates ?? true,
       logUnverified: logVerification?.logUnverified ?? false,
       lastLostEntry: logVerification?.lastLostEntry ?? null,
@@ -368,17 +371,47 @@ export class RaftDriver {
    * @returns why this replica cannot be promoted, or null
    */
   promote(dryRun = false): PromotionRefusal | null {
-    const { stateMissing, appliedIndex } = this.#applier;
-    const isInstalling = this.#installSnapshot?.isFinal === true;
-    // After a snapshot install, the state reflects entries that the log has yet to receive.
-    const stateIndex = this.#options.stateMachine.tablesIndex ?? appliedIndex;
-    if (!this.#takesPart() || stateMissing || isInstalling || stateIndex > this.#log.lastIndex)
+    if (!this.#takesPart() || (this.#stateIndex ?? Infinity) > this.#log.lastIndex)
       return 'incomplete';
     const refusal = this.#core!.promotionRefusal;
     if (refusal !== null || dryRun) return refusal;
     this.#installSnapshot?.cancel();
     this.#input({ kind: 'promote' });
     return null;
+  }
+
+  /**
+   * Durably stops voting and counting until a leader admits this replica, so that it cannot help
+   * the old members to a majority while another replica recovers the group (R42). Does nothing
+   * while this replica has a leader.
+   */
+  async stopVoting(): Promise<void> {
+    if (!this.#running() || this.#core!.hasLeader) return;
+    this.#input({ kind: 'replica-state', participates: false });
+    await this.#options.replicaState!.stopVoting();
+  }
+
+  /**
+   * Stops this driver, and makes this replica the only voter (R42). The caller must then open the
+   * data directory again. A crash leaves the old membership, or a replica that does not vote, or
+   * the whole change.
+   * @param lastIndex where the log must still end
+   * @returns false if it does not; nothing was changed then
+   * @throws MqError DISK_FAILED; the process must stop (R25)
+   */
+  async recover(forced: ForcedMembership, lastIndex: number): Promise<boolean> {
+    const { id, log, flush, replicaState, logVerification, onPossibleLoss } = this.#options;
+    const voters = forced.members.filter(({ voter }) => voter);
+    assert(voters.length === 1 && voters[0]!.id === id, 'a recovery has one voter');
+    assert(forced.term > this.#core!.term, 'a recovery starts a new term');
+    await this.stop();
+    if (log.lastIndex !== lastIndex || this.#installSnapshot?.isFinal === true) return false;
+    if (forced.followsLoss) onPossibleLoss?.();
+    await forceMembership(log, forced);
+    await flush?.();
+    if (logVerification?.logUnverified === true) await logVerification.markLogVerified();
+    if (replicaState?.participates === false) await replicaState.admitted(log.lastIndex);
+    return true;
   }
 
   /** Keeps this replica from leading, while its slave may have been promoted; false ends that. */
@@ -470,6 +503,7 @@ export class RaftDriver {
       writable,
       id,
       votedFor: core?.votedFor ?? null,
+      hasLeader: this.#running() && core!.hasLeader,
       recovery: core?.recovery ?? 'none',
       firstIndex: this.#log.firstIndex,
       lastIndex: this.#log.lastIndex,
@@ -477,6 +511,7 @@ export class RaftDriver {
       commitIndex: core?.commitIndex ?? 0,
       leaderCommitIndex: core?.leaderCommitIndex ?? 0,
       appliedIndex: this.#applier.appliedIndex,
+      stateIndex: this.#stateIndex,
       installedBytes: this.#installSnapshot?.receivedBytes ?? null,
       installObstacle: this.#installSnapshot?.obstacle ?? null,
       repair: this.#repair?.status ?? null,
@@ -496,6 +531,12 @@ export class RaftDriver {
         .filter((peer) => peer !== id && this.#transport.isConnected(peer)),
       peers: core?.progress ?? [],
     };
+  }
+
+  /** See `RaftStatus.stateIndex`. */
+  get #stateIndex(): number | null {
+    if (this.#applier.stateMissing || this.#installSnapshot?.isFinal === true) return null;
+    return this.#options.stateMachine.tablesIndex ?? this.#applier.appliedIndex;
   }
 
   #isWithoutMaster(core: RaftCore): boolean {
@@ -522,13 +563,42 @@ export class RaftDriver {
       if (this.#takesPart()) this.#installSnapshot?.received(message);
     } else if (message.kind === 'repair-request' || message.kind === 'repair-response') {
       this.#guarded(() => this.#repair?.received(message));
-    } else this.#input({ kind: 'message', message });
+    } else if (isAppend && this.#hasDiverged(message)) {
+      this.#isSuperseded = true;
+      this.hold(true);
+      this.#options.onSuperseded!();
+    } else if (isAppend || !this.#isFromLaterEpoch(message)) {
+      this.#input({ kind: 'message', message });
+    }
   }
 
-  #isFromPromoted({ term }: PeerMessage): boolean {
-    const core = this.#core!;
-    if (!isPromotedSince(core.term, term) || this.#log.lastIndex === 0) return false;
-    return core.slave !== null || isPairRole(this.#config.brokerRole);
+  /** Only its leader brings a replica into a later epoch, so an excluded one never enters it (R42). */
+  #isFromLaterEpoch({ term }: PeerMessage): boolean {
+    return isPromotedSince(this.#core!.term, term) && this.#log.lastIndex > 0;
+  }
+
+  #isFromPromoted(message: PeerMessage): boolean {
+    if (!this.#isFromLaterEpoch(message)) return false;
+    const { slave, voters } = this.#core!;
+    return slave !== null || (isPairRole(this.#config.brokerRole) && voters.length <= 1);
+  }
+
+  /**
+   * Whether following this leader would discard entries that may have been acknowledged (R43): any
+   * entry from before a recovery, or one that this replica knows to be committed.
+   */
+  #hasDiverged(request: AppendRequest | AppendPart): boolean {
+    const log = this.#log;
+    const { term, lastTerm, commitIndex } = this.#core!;
+    if (request.term === lastTerm || request.term < term || !this.#takesPart()) return false;
+    if (this.#options.onSuperseded === undefined) return false;
+    const stateIndex = this.#stateIndex ?? 0;
+    // The log cannot show whether the new leader has the entries that such a state reflects.
+    if (stateIndex > log.lastIndex && this.#isFromLaterEpoch(request)) return true;
+    const keptIndex = isPromotedSince(lastTerm, request.term)
+      ? log.lastIndex
+      : Math.max(commitIndex, this.#applier.appliedIndex);
+    return firstConflictIndex(log, request) <= keptIndex;
   }
 
   /**
@@ -840,7 +910,7 @@ export class RaftDriver {
     this.#role = now;
     countRole(this.probe, before, now);
     if (role === 'leader') this.#options.time?.advanceTo(this.#log.lastStoreTimestampMs);
-    if (role !== before.role) this.#recovery.roleChanged(core, this.#clock.monotonicMs());
+    if (role !== before.role) this.#recovery.roleChanged(core);
     this.#options.logger.info({ ...now }, 'role changed');
     if (before.role === 'leader' && (role !== 'leader' || term !== before.term)) {
       // An unchanged term means that check quorum failed (R30). The queued proposals were not

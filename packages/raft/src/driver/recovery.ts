@@ -1,11 +1,9 @@
-import { LogRateLimiter, type Logger } from '@raftmq/base';
+import { type Logger } from '@raftmq/base';
 import { type RaftCore } from '../core/raft-core.js';
-import { type Effects, type Message, type NodeId } from '../core/types.js';
+import { type Effects, type Message } from '../core/types.js';
 import { type LogVerificationStore, type ReplicaStateStore } from '../ports.js';
 import { type RaftProbe } from './probe.js';
 
-/** How often a replica logs that it is waiting for other replicas. */
-const WAIT_LOG_INTERVAL_MS = 10_000;
 /** Responses beyond this limit are dropped, which Raft tolerates like packet loss. */
 const HELD_MAX = 1_024;
 
@@ -14,7 +12,6 @@ export interface RecoveryOptions {
   readonly logVerification: LogVerificationStore | undefined;
   readonly logger: Logger;
   readonly probe: RaftProbe;
-  readonly isConnected: (peer: NodeId) => boolean;
   /** Sends what was held back. */
   readonly send: (messages: readonly Message[]) => void;
   readonly onPossibleLoss: (() => void) | undefined;
@@ -25,7 +22,6 @@ export interface RecoveryOptions {
 /** Persists the end of a recovery (R22, R23), and logs its progress and any risk of data loss. */
 export class Recovery {
   readonly #options: RecoveryOptions;
-  readonly #logLimiter = new LogRateLimiter(WAIT_LOG_INTERVAL_MS);
   /** Non-null while an admission is being persisted. */
   #held: Message[] | null = null;
   #isVerificationPending = false;
@@ -54,10 +50,8 @@ export class Recovery {
   }
 
   /** A new role was published. */
-  roleChanged(core: RaftCore, nowMs: number): void {
+  roleChanged(core: RaftCore): void {
     if (core.role === 'leader' && core.electedByAll) this.#electedByAll(core);
-    else if (core.role === 'pre-candidate' && core.recovery === 'log-unverified')
-      this.#waits(core, nowMs);
   }
 
   #admitted(index: number): void {
@@ -91,18 +85,6 @@ export class Recovery {
       'possible data loss: too many replicas lost the end of their log in a power loss or ' +
         'through a disk fault. The most up-to-date remaining log was elected; acknowledged ' +
         'messages are lost only if no replica had them any more',
-    );
-  }
-
-  #waits({ id, electors }: RaftCore, nowMs: number): void {
-    const { logger, isConnected } = this.#options;
-    const missing = electors.filter((peer) => peer !== id && !isConnected(peer));
-    if (missing.length === 0) return;
-    const suppressed = this.#logLimiter.pass(nowMs);
-    if (suppressed === null) return;
-    logger.warn(
-      { missing, suppressed },
-      'log unverified and no leader; waiting for a leader, or for all replicas of the group',
     );
   }
 }

@@ -66,7 +66,9 @@ export class SlaveAcks {
    * can be promoted without them: a later slave is admitted only when it has copied them.
    */
   confirmsAlone(core: RaftCore): boolean {
-    const hadSlave = core.slave !== null || (core.membership?.removed.length ?? 0) > 0;
+    // A replica that a recovery has removed cannot be promoted, and its entry has no `before`.
+    const { removed = [], before = null } = core.membership ?? {};
+    const hadSlave = core.slave !== null || (removed.length > 0 && before !== null);
     return !hadSlave && !this.#config.requireSlave && this.modeOf(core) === 'sync';
   }
 

@@ -29,8 +29,6 @@ const open = (options: Partial<PeerRegistryOptions> = {}): Promise<PeerRegistry>
     logger: silentLogger,
     mustExist: false,
     peers: [1, 2],
-    forgetPeers: false,
-    trustCopy: false,
     incarnation: () => 'me',
     session: 'now',
     onFailure: (error) => {
@@ -102,7 +100,7 @@ async function aMoment(): Promise<void> {
 
 const peerEpoch: PeerEpoch = { incarnation: 'first', admittedAt: 0, starts: 3, session: 's3' };
 
-test('a group keeps its initial replicas unless an operator removes some', async () => {
+test('a group keeps its initial replicas until its log names others', async () => {
   await (await open({ peers: [1, 2] })).close();
   const withMore = await open({ peers: [1, 2, 3, 4], mustExist: true });
   expect(withMore.founders).toEqual([1, 2]);
@@ -112,10 +110,6 @@ test('a group keeps its initial replicas unless an operator removes some', async
     message: expect.stringContaining('are 1, 2, and the configuration names 1, 3.'),
   });
   await expect(open({ peers: [], mustExist: true })).rejects.toThrow('names none.');
-  await (await open({ peers: [], mustExist: true, forgetPeers: true })).close();
-  await expect(open({ peers: [1, 2], mustExist: true, forgetPeers: true })).rejects.toThrow(
-    'are none,',
-  );
 });
 
 describe('the identity of a peer', () => {
@@ -297,16 +291,24 @@ describe('a copy of the data directory', () => {
     await peerRegistry.close();
   });
 
-  test('participates if an operator confirms that nothing is missing, or as a single replica', async () => {
+  test('is not detected on a volume without stable inodes', async () => {
     await told(await open(), all);
-    let peerRegistry = await openCopy({ trustCopy: true });
+    let peerRegistry = await openCopy({ hasStableInodes: false });
     expect(peerRegistry.participates).toBe(true);
     peerRegistry = await again(peerRegistry);
     expect(peerRegistry.participates).toBe(true);
     await peerRegistry.close();
-    peerRegistry = await openCopy({ peers: [], forgetPeers: true });
+  });
+
+  test('of a single replica participates, and is reported once', async () => {
+    let reports = 0;
+    const alone = { peers: [], onSoleCopy: () => Promise.resolve(void reports++) };
+    await (await open(alone)).close();
+    const peerRegistry = await openCopy(alone);
     expect(peerRegistry.participates).toBe(true);
     await peerRegistry.close();
+    await (await open({ ...alone, mustExist: true })).close();
+    expect(reports).toBe(1);
   });
 
   test('is noticed when it was written over later files, also one of the same run', async () => {

@@ -32,10 +32,10 @@ export interface PeerRegistryOptions {
    * If true, a new data directory does not bootstrap a group but waits for admission by a leader.
    */
   readonly joins?: boolean;
-  /** The setting `trustDataCopy`: treat a copied directory as complete. */
-  readonly trustCopy: boolean;
-  /** Operator override: founding members absent from `peers` are lost permanently; drop them. */
-  readonly forgetPeers: boolean;
+  /** False for a file system on which files get new inodes with each mount. Default: true. */
+  readonly hasStableInodes?: boolean;
+  /** Awaited if a replica without peers runs on a copy, which may lack the end of its log. */
+  readonly onSoleCopy?: () => Promise<void>;
   /**
    * See {@link PeerEpoch}. A function, because the registry is opened before the data directory
    * gets its identity.
@@ -66,7 +66,6 @@ export class PeerRegistry implements ReplicaStateStore {
   readonly #peers = new Map<NodeId, Peer>();
   #replicaState: ReplicaState = 'new';
   #joined = false;
-  #forgotten: readonly NodeId[] = [];
   #admittedAt = 0;
   #starts = 0;
   #fingerprint: FileFingerprint = { inodes: 0, creationTimes: 0 };
@@ -130,11 +129,6 @@ export class PeerRegistry implements ReplicaStateStore {
     return [...this.#peers].filter(([, { isFounder }]) => isFounder).map(([id]) => id);
   }
 
-  /** Founding members that `forgetPeers` dropped at this start. */
-  get forgotten(): readonly NodeId[] {
-    return this.#forgotten;
-  }
-
   /** The peers that this replica has been configured with, or connected to. Some may be removed. */
   get known(): readonly NodeId[] {
     return [...this.#peers.keys()];
@@ -145,8 +139,7 @@ export class PeerRegistry implements ReplicaStateStore {
    * a part of the log from a time when the group had one member.
    */
   get isAlone(): boolean {
-    const { named, peers, forgetPeers } = this.#options;
-    if (forgetPeers && peers.length === 0 && !this.#joined) return true;
+    const { named } = this.#options;
     if (named === undefined) return this.founders?.length === 0;
     return named.length === 0 && this.participates;
   }
@@ -243,6 +236,11 @@ export class PeerRegistry implements ReplicaStateStore {
     return this.#save();
   }
 
+  stopVoting(): Promise<void> {
+    this.#replicaState = 'recovering';
+    return this.#save();
+  }
+
   /**
    * Makes earlier copies of this directory detectable as stale. Advances the copy marker, which
    * exposes a copy made over the directory, and touches a slot file, so that tools that copy only
@@ -265,7 +263,7 @@ export class PeerRegistry implements ReplicaStateStore {
 
   /** Detects a copied directory by changed inodes or creation times, or by several copy markers. */
   async #detectCopy(): Promise<void> {
-    const { directory, logger, trustCopy } = this.#options;
+    const { directory, logger, hasStableInodes = true, onSoleCopy } = this.#options;
     const before = this.#fingerprint;
     let now = await this.#readFingerprint();
     if (now.creationTimes === 0) {
@@ -274,23 +272,17 @@ export class PeerRegistry implements ReplicaStateStore {
       now = await this.#readFingerprint();
     }
     this.#fingerprint = now;
-    const isCopy = (await this.#copyMarker.hasMultipleMarkers()) || fingerprintChanged(before, now);
-    if (!isCopy || this.isAlone) return;
-    if (trustCopy) {
-      logger.error(
-        { directory },
-        'data directory is a copy, but is trusted because trustDataCopy is set. Remove the ' +
-          'setting now.',
-      );
-    } else if (this.#replicaState === 'takes-part') {
-      this.#replicaState = 'recovering';
-      logger.warn(
-        { directory },
-        'data directory is a copy and may lack acknowledged entries; this replica does not ' +
-          'vote until a leader admits it. If all replicas of the group run on copies, start ' +
-          'each of them once with trustDataCopy. For a separate cluster, run "raftmq detach" instead.',
-      );
-    }
+    const hasChanged = hasStableInodes && fingerprintChanged(before, now);
+    const isMixed = await this.#copyMarker.hasMultipleMarkers();
+    if (!hasChanged && !isMixed) return;
+    if (this.isAlone) return onSoleCopy?.();
+    if (this.#replicaState !== 'takes-part') return;
+    this.#replicaState = 'recovering';
+    logger.warn(
+      { directory },
+      'data directory is a copy and may lack acknowledged entries; this replica does not ' +
+        'vote until a leader admits it. For a separate cluster, run "raftmq detach".',
+    );
   }
 
   async #readFingerprint(): Promise<FileFingerprint> {
@@ -326,15 +318,14 @@ export class PeerRegistry implements ReplicaStateStore {
 
   /** @throws MqError DATA_DIRECTORY_MISMATCH if the record contradicts the configuration */
   #restore(record: PeerRecord): void {
-    const { peers, named, forgetPeers } = this.#options;
     this.#replicaState = record.replicaState;
-    this.#joined = record.joined && !forgetPeers;
+    this.#joined = record.joined;
     this.#fingerprint = record.fingerprint;
     this.#admittedAt = record.admittedAt;
     this.#starts = record.starts;
     this.#peers.clear();
     for (const [id, peer] of record.peers) this.#peers.set(id, peer);
-    if (record.replicaState === 'dismissed' && !(forgetPeers && this.isAlone)) {
+    if (record.replicaState === 'dismissed') {
       throw new MqError(
         'DATA_DIRECTORY_MISMATCH',
         'this node was removed from its group, or replaced, and its data directory can be ' +
@@ -343,10 +334,7 @@ export class PeerRegistry implements ReplicaStateStore {
       );
     }
     const { founders } = this;
-    if (founders === null) return;
-    if (named === undefined) this.#checkPeers(founders);
-    if (forgetPeers) this.#forgotten = founders.filter((id) => !peers.includes(id));
-    for (const id of this.#forgotten) this.#peers.delete(id);
+    if (founders !== null && this.#options.named === undefined) this.#checkPeers(founders);
   }
 
   /**
@@ -357,13 +345,12 @@ export class PeerRegistry implements ReplicaStateStore {
     const named = this.#options.peers;
     const added = named.some((id) => !known.includes(id));
     const missing = known.some((id) => !named.includes(id));
-    const { forgetPeers, logger } = this.#options;
-    if (added && !missing && !forgetPeers)
-      return logger.warn(
+    if (added && !missing)
+      return this.#options.logger.warn(
         { members: known, configured: named },
         'peers lists replicas that are not members; they are ignored until "raftmq raft add"',
       );
-    if (!added && (!missing || forgetPeers)) return;
+    if (!missing) return;
     const list = (ids: readonly NodeId[]): string => (ids.length === 0 ? 'none' : ids.join(', '));
     throw new MqError(
       'DATA_DIRECTORY_MISMATCH',

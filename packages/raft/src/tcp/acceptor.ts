@@ -22,6 +22,7 @@ import {
   type Identity,
 } from './hello.js';
 import { type PeerProbe } from './probe.js';
+import { type ReportCalls } from './reports.js';
 import { type Roster } from './roster.js';
 
 export interface AcceptorOptions {
@@ -48,6 +49,7 @@ export interface AcceptorOptions {
   /** Called with the updated hello when a peer is admitted or reports a new address. */
   readonly amended: (hello: Hello) => void;
   readonly received: (message: PeerMessage) => void;
+  readonly reports: Pick<ReportCalls, 'received'>;
 }
 
 const LOG_INTERVAL_MS = 10_000;
@@ -136,6 +138,7 @@ export class Acceptor {
         encodeResponse({
           ...fields,
           permanent: rosterRefusal?.permanent ?? false,
+          isExcluded: rosterRefusal?.isExcluded ?? false,
         }),
         [],
       );
@@ -166,10 +169,12 @@ export class Acceptor {
     control: Buffer,
     body: Buffer,
   ): void {
-    const { probeOf, term, termJumpMax, received, amended } = this.#options;
+    const { probeOf, term, termJumpMax, received, amended, reports } = this.#options;
     if (this.#live.get(hello.from)?.connection !== connection) return;
     if (kind === frameKind.replicaState)
       return amended({ ...hello, ...decodeReplicaState(control) });
+    if (kind === frameKind.reportRequest || kind === frameKind.report)
+      return reports.received(hello.from, kind, control);
     const message = decodeMessage(kind, control, body);
     if (message.from !== hello.from || message.to !== hello.to) {
       throw new MqError(

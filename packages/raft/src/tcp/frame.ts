@@ -29,6 +29,9 @@ export const frameKind = {
   alive: 4,
   /** Updates the sender's hello after an admission or an address change. */
   replicaState: 5,
+  /** See `reports.ts`. */
+  reportRequest: 6,
+  report: 7,
   'vote-request': 16,
   'vote-response': 17,
   'append-request': 18,

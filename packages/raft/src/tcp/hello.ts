@@ -24,7 +24,7 @@ const FIRST_VERSION: VersionRange = { min: 1, max: 1 };
 export interface Claim {
   /** `host:port` of the replica's Raft port in its log, or else in `peers`; '' if not advertised. */
   readonly address: string;
-  /** Its member address by its own settings; '' if it keeps the logged one, and from earlier builds. */
+  /** Its current member address; '' from a witness, and from earlier builds. */
   readonly ownAddress: string;
   readonly lastTerm: number;
   readonly lastIndex: number;
@@ -46,6 +46,8 @@ export interface Refusal {
   readonly reason: string;
   /** The peer was removed or replaced, and must shut down. */
   readonly permanent: boolean;
+  /** A recovery removed it, so its data may have messages that no member has (R42). */
+  readonly isExcluded?: boolean;
 }
 
 /** The handshake, sent as the first frame. Identifies the sender and the intended receiver. */
@@ -99,6 +101,8 @@ export interface HelloResponse {
   readonly refused: string;
   /** See {@link Refusal.permanent}. */
   readonly permanent: boolean;
+  /** See {@link Refusal.isExcluded}. */
+  readonly isExcluded?: boolean;
   readonly incarnation: string;
   readonly session: string;
   readonly version: number;
@@ -219,6 +223,7 @@ export function commonVersion(hello: Hello, self: Identity): number {
 const KNOWN = 1;
 const HAS_LOG = 2;
 const FOR_GOOD = 4;
+const EXCLUDED = 8;
 
 /** Encodes the response to a hello. */
 export function encodeResponse(response: HelloResponse): Buffer {
@@ -228,7 +233,8 @@ export function encodeResponse(response: HelloResponse): Buffer {
   frame[at++] =
     (response.known ? KNOWN : 0) |
     (response.hasLog ? HAS_LOG : 0) |
-    (response.permanent ? FOR_GOOD : 0);
+    (response.permanent ? FOR_GOOD : 0) |
+    (response.isExcluded === true ? EXCLUDED : 0);
   for (const text of texts) at = writeText(frame, text, at);
   return sealFrame(frame);
 }
@@ -248,6 +254,7 @@ export function decodeResponse(kind: number, control: Buffer): HelloResponse {
   return {
     refused,
     permanent,
+    ...((flags & EXCLUDED) !== 0 && { isExcluded: true }),
     incarnation,
     session: reader.text(),
     version,

@@ -37,7 +37,7 @@ export interface PeerLinkOptions {
   /** Called when an established connection breaks. */
   readonly lost: () => void;
   /** Called when the peer reports that this replica was removed or replaced. */
-  readonly dismissed: (reason: string) => void;
+  readonly dismissed: (response: HelloResponse) => void;
 }
 
 const LOG_INTERVAL_MS = 10_000;
@@ -104,6 +104,18 @@ export class PeerLink {
     connection.send(encodeHead(message), bodyOf(message));
   }
 
+  /**
+   * Sends a frame without a body, if the connection has at least this format version.
+   * @returns whether it was sent
+   */
+  sendFrame(frame: Buffer, version: number): boolean {
+    const connection = this.#connection;
+    if (connection === null || (this.#version ?? 0) < version) return false;
+    if (connection.pendingBytes > this.#options.pendingBytesMax) return false;
+    connection.send(frame, []);
+    return true;
+  }
+
   /** The address of the last attempt; null if there was no candidate. */
   get address(): string | null {
     return this.#address;
@@ -165,7 +177,7 @@ export class PeerLink {
     if (this.#up || this.#stopped || connection !== this.#connection) return;
     const { logger, peer, probe } = this.#options;
     const response = decodeResponse(kind, control);
-    if (response.permanent) return this.#options.dismissed(response.refused);
+    if (response.permanent) return this.#options.dismissed(response);
     if (response.refused !== '') {
       probe.refused++;
       const suppressed = this.#logLimiter.pass(this.#options.clock.monotonicMs());

@@ -1,3 +1,4 @@
+import { isPromotedSince } from '../core/epoch.js';
 import { MEMBERS_MAX, namedMembers, raftAddressOf, type Member } from '../core/membership.js';
 import { type NodeId } from '../core/types.js';
 import { type PeerRegistry } from '../log/peer-registry.js';
@@ -139,8 +140,11 @@ export class Roster {
   refusalOf(hello: Hello): Refusal | null {
     const { nodeId, peerRegistry } = this.#options;
     const { from, claim } = hello;
-    if (this.#group?.isRemoved(from) === true)
-      return { reason: `replica ${from} was removed from its group`, permanent: true };
+    if (this.#group?.isRemoved(from) === true) {
+      const isExcluded =
+        claim.lastIndex > 0 && isPromotedSince(claim.lastTerm, this.#group.lastTerm);
+      return { reason: `replica ${from} was removed from its group`, permanent: true, isExcluded };
+    }
     if (this.#isTrusted(claim) && (this.#callers.has(from) || this.#callers.size < CALLERS_MAX))
       return null;
     if (!this.isMember(from)) {

@@ -8,6 +8,7 @@
  *   roster.ts      which peers to connect to, and their addresses
  *   connection.ts  framing, keepalive and dead peer detection
  *   codec.ts       the encoding of Raft messages
+ *   reports.ts     what the members tell each other while they have no leader
  *
  * Invariants: delivery is at most once, and in order within a connection. No message reaches the
  * driver before the handshake and the checksums are validated, and `send` never blocks.
@@ -43,6 +44,7 @@ import {
 import { PeerLink } from './peer-link.js';
 import { RaftPort } from './port.js';
 import { newPeerProbe, type PeerProbe } from './probe.js';
+import { ReportCalls, REPORTS_VERSION, type Reporter } from './reports.js';
 import { Roster, type RosterOptions } from './roster.js';
 
 export interface TcpTransportOptions extends RosterOptions {
@@ -80,6 +82,13 @@ export interface TcpTransportOptions extends RosterOptions {
   readonly listensLater?: boolean;
   /** Called once, after this replica has persisted its removal or replacement and disconnected. */
   readonly onDismissed?: (reason: string) => void;
+  /**
+   * Called instead of `onDismissed` if a recovery has removed this replica (R42). Nothing is
+   * persisted, because its data may be needed.
+   */
+  readonly onExcluded?: () => void;
+  /** If omitted, peers get no response to `askReport`. */
+  readonly reporter?: Reporter;
   readonly logger: Logger;
   readonly clock?: SchedulingClock;
   readonly limits?: Partial<TcpTransportLimits>;
@@ -107,7 +116,8 @@ const tcpTransportLimits: TcpTransportLimits = {
   keepaliveMs: 2_000,
   pendingBytesMax: 64 * 1024 * 1024,
   bodySizeBytesMax: ENTRY_SIZE_BYTES_MAX + 8 * 1024 * 1024,
-  termJumpMax: 2 ** 20,
+  // A replica can miss several epochs.
+  termJumpMax: 2 ** 25,
 };
 
 const CONNECTIONS_MAX = 64;
@@ -125,6 +135,7 @@ export class TcpTransport implements Transport {
   readonly #probes = new Map<NodeId, PeerProbe>();
   /** A joining witness whose data is from another history of this group. It gets no messages. */
   #foreignId: NodeId | null = null;
+  readonly #reports: ReportCalls;
   readonly #acceptor: Acceptor;
   readonly #port: RaftPort;
   readonly #server: Server;
@@ -142,7 +153,15 @@ export class TcpTransport implements Transport {
     this.#clock = options.clock ?? systemClock;
     const { helloTimeoutMs, termJumpMax, bodySizeBytesMax, keepaliveMs } = this.#limits;
     const clock = this.#clock;
+    this.#reports = new ReportCalls({
+      reporter: options.reporter,
+      send: (peer, frame) => this.#links.get(peer)?.sendFrame(frame, REPORTS_VERSION) ?? false,
+      timeoutMs: helloTimeoutMs,
+      clock,
+      logger,
+    });
     this.#acceptor = new Acceptor({
+      reports: this.#reports,
       self: () => this.#self,
       roster: this.#roster,
       guard: options.guard,
@@ -173,6 +192,8 @@ export class TcpTransport implements Transport {
     this.#server.maxConnections = CONNECTIONS_MAX;
     peerRegistry.onAdmitted.add(() => {
       for (const link of this.#links.values()) link.announce();
+      // A witness that knew an earlier directory of this replica accepts the admitted one.
+      if (this.#foreignId !== null) this.#links.get(this.#foreignId)?.peerRestarted();
     });
   }
 
@@ -241,6 +262,19 @@ export class TcpTransport implements Transport {
     return peer !== this.#foreignId && (this.#links.get(peer)?.isConnected ?? false);
   }
 
+  /** The peers that have accepted this replica's connection, whether or not its log lists them. */
+  get connectedIds(): readonly NodeId[] {
+    return [...this.#links].flatMap(([peer, link]) => (link.isConnected ? peer : []));
+  }
+
+  /**
+   * Asks a peer's {@link Reporter}.
+   * @returns null if the peer does not respond in time, or its build has no reports. Never rejects.
+   */
+  askReport(peer: NodeId, stopsVoting: boolean): Promise<string | null> {
+    return this.#reports.ask(peer, stopsVoting);
+  }
+
   /**
    * The version of the connection to a peer, which is the newest that both ends support. It may be
    * above the format version of the broker group.
@@ -257,6 +291,7 @@ export class TcpTransport implements Transport {
 
   async stop(): Promise<void> {
     this.#stopped = true;
+    this.#reports.close();
     for (const link of this.#links.values()) link.stop();
     this.#port.close();
     this.#acceptor.close();
@@ -314,10 +349,11 @@ export class TcpTransport implements Transport {
     this.#options.onReached?.(this.#roster.addresses);
   }
 
-  #dismissed(reason: string): void {
+  #dismissed({ refused: reason, isExcluded }: HelloResponse): void {
     if (this.#stopped) return;
-    const { peerRegistry, onDismissed } = this.#options;
+    const { peerRegistry, onDismissed, onExcluded } = this.#options;
     void this.stop();
+    if (isExcluded === true && onExcluded !== undefined) return onExcluded();
     // The registry reports its own failures.
     peerRegistry.dismiss().then(
       () => onDismissed?.(reason),
@@ -335,7 +371,7 @@ export class TcpTransport implements Transport {
       guard: this.#options.guard,
       claim: () => this.#roster.claim,
       candidates: () => this.#roster.candidatesOf(peer),
-      dismissed: (reason) => this.#dismissed(reason),
+      dismissed: (response) => this.#dismissed(response),
       dial: (address) => dial(address, { clock: this.#clock, keepaliveMs }, this.#options.connect),
       clock: this.#clock,
       logger: this.#options.logger,

@@ -70,6 +70,7 @@ export declare namespace adminProto {
     /** Transfers the leadership to another replica. */ TransferLeadership: { kind: 'unary'; request: TransferLeadershipRequest; response: AdminResult };
     /** Starts a membership change if necessary, and returns its progress. Repeat it until it is done. */ ChangeReplicas: { kind: 'unary'; request: ChangeReplicasRequest; response: ChangeReplicasResponse };
     /** Makes the called slave the master of its pair. Refused while the master is alive. */ PromoteSlave: { kind: 'unary'; request: PromoteSlaveRequest; response: PromoteSlaveResponse };
+    /** Makes the called replica the leader of a broker group that cannot elect one. The call must be signed with the cluster secret. */ RecoverGroup: { kind: 'unary'; request: RecoverGroupRequest; response: AdminResult };
     /** Continues without damaged log entries. Refused while a repair may still succeed. If a replica has a copy that fits but cannot be proven, accepts that copy instead. */ AcceptLoss: { kind: 'unary'; request: AcceptLossRequest; response: AcceptLossResponse };
     /** Starts a pass of the scrub at this replica. If a requested pass is in progress, only its rate changes. */ StartScrub: { kind: 'unary'; request: StartScrubRequest; response: ScrubStatus };
     /** The progress of the scrub at this replica. */ GetScrubStatus: { kind: 'unary'; request: GetScrubStatusRequest; response: ScrubStatus };
@@ -447,6 +448,8 @@ export declare namespace adminProto {
     /** The broker group's current time as users see it, in Unix milliseconds. */ readonly nowMs: WallMs;
     readonly facts: NodeFacts | null;
     /** Recent problems that are over, such as damage that was repaired. */ readonly notices: readonly Finding[];
+    /** Its own report. Without a leader, also those of the members that it reaches. */ readonly reports: readonly MemberReport[];
+    /** Without a leader: the replicas of its broker group that a NameServer lists. */ readonly registeredIds: readonly number[];
   }
   /** Names a topic or a consumer group; with neither, the totals are returned. */
   interface GetHistoryRequest { readonly topic: string; readonly group: string; }
@@ -787,6 +790,34 @@ export declare namespace adminProto {
     /** CPU time, of all threads. */ readonly cpuMs: number;
     /** The longest time that the event loop was blocked, with a resolution of about 1 ms. */ readonly longestPauseMs: number;
   }
+  /** What a running replica or witness knows about itself. In a field that is a node ID, -1 means none. */
+  interface MemberReport {
+    /** The node ID of this member. */ readonly nodeId: number;
+    /** Whether it is the witness, which has a mark instead of a log. */ readonly isWitness: boolean;
+    /** The current address of a replica, as raftHost:raftPort@grpcHost:grpcPort. */ readonly address: string;
+    /** Its Raft term. */ readonly term: number;
+    /** The leader that it has heard within an election timeout. */ readonly leaderId: number;
+    /** The members to which it has a Raft connection. */ readonly connectedIds: readonly number[];
+    /** Why its vote does not count fully: none; log-unverified after a power loss; or lost-disk if its data directory is new or a copy. */ readonly recovery: string;
+    /** The index of the first entry of its log. */ readonly firstIndex: number;
+    /** The index of the last entry; 0 if it has never had one. */ readonly lastIndex: number;
+    /** The term of that entry. */ readonly lastTerm: number;
+    /** When that entry was stored, in Unix milliseconds. */ readonly lastStoredAtMs: WallMs;
+    /** Whether damage in its log keeps it from taking part in elections. */ readonly isDamaged: boolean;
+    /** The last entry that its state reflects; -1 if it needs a snapshot. */ readonly stateIndex: number;
+    /** The number of archive files that it lacks, or has only in damaged form. */ readonly missingArchiveFiles: number;
+    /** Whether it acknowledges messages before it replicates them (brokerRole ASYNC). */ readonly acknowledgesEarly: boolean;
+    /** Whether it is the master of a pair, and is not allowed to lead. */ readonly isHeld: boolean;
+    /** The replicas that vote, according to its log. */ readonly voters: readonly number[];
+    /** The replicas that are being added. */ readonly learners: readonly number[];
+    /** The slave, if the broker group is a master-slave pair. */ readonly slaveId: number;
+    /** The witness. */ readonly witnessId: number;
+    /** Whether the witness votes. */ readonly isWitnessVoter: boolean;
+    /** The former members. */ readonly removedIds: readonly number[];
+    /** From a witness: the term of its mark. */ readonly markTerm: number;
+    /** From a witness: the entry of that term that every leader must have. */ readonly markIndex: number;
+    /** From a witness: the only replica that has the newest messages. */ readonly soleId: number;
+  }
   interface MessageProperty { readonly name: string; readonly value: string; }
   interface MessagesResponse {
     readonly result: AdminResult | null;
@@ -1056,6 +1087,10 @@ export declare namespace adminProto {
     /** Ignored for timers, and on LITE topics, where the lite topic decides. */ readonly queueId: number;
     readonly sourceOffset: number;
     /** Stores the record as a timer with this delivery time, in Unix milliseconds; 0 = no timer. */ readonly dueMs: WallMs;
+  }
+  interface RecoverGroupRequest {
+    readonly brokerGroup: string;
+    /** The ID of the recovery that follows from the reports in GetHealthResponse. Any other is refused. */ readonly planId: string;
   }
   interface RefusedClient {
     /** Empty for an anonymous client. */ readonly user: string;

@@ -235,6 +235,8 @@ export declare namespace peerProto {
     /** Its data directory is new or restored, and it does not wait for a leader to admit it. */ readonly isFounder: boolean;
     /** Its broker group has no other member. */ readonly isAlone: boolean;
     readonly isLeader: boolean;
+    /** Its Raft term, and the replicas that its log lists; empty if it lists none. See ADR 0109. */ readonly term: number;
+    readonly memberIds: readonly number[];
   }
   interface NoteAdvertisedRequest {
     readonly nodeId: number;

@@ -3,6 +3,7 @@ import {
   messageSizeBytes,
   type NodeId,
   type PeerMessage,
+  type TcpTransport,
   type Transport,
   type TransportReceiver,
 } from '@raftmq/raft';
@@ -27,7 +28,15 @@ export interface NetworkTimes {
 /** What a one-way link does with messages: deliver, drop, or hold them until it is open again. */
 export type LinkMode = 'open' | 'drop' | 'hold';
 
+/** A transport that also carries the reports of members. */
+export type SimTransport = Transport & Pick<TcpTransport, 'connectedIds' | 'askReport'>;
+
+/** See `TcpTransportOptions.reporter`. */
+type Reporter = (stopsVoting: boolean) => Promise<string>;
+
 const HELD_MAX = 200;
+/** As in the TCP transport. */
+const REPORT_TIMEOUT_MS = 2_000;
 
 interface Link {
   mode: LinkMode;
@@ -46,6 +55,7 @@ interface Link {
 interface Endpoint {
   readonly simProcess: SimProcess;
   readonly receiver: TransportReceiver;
+  readonly reporter: Reporter | undefined;
 }
 
 /**
@@ -82,11 +92,16 @@ export class SimNetwork {
   }
 
   /** The transport of one process. */
-  transport(simProcess: SimProcess): Transport {
+  transport(simProcess: SimProcess, reporter?: Reporter): SimTransport {
     const id = simProcess.node;
+    const connectedIds = (): NodeId[] => this.#nodes.filter((peer) => this.#link(id, peer).up);
     return {
+      get connectedIds() {
+        return connectedIds();
+      },
+      askReport: (peer, stopsVoting) => this.#askReport(simProcess, peer, stopsVoting),
       start: async (receiver) => {
-        this.#endpoints.set(id, { simProcess, receiver });
+        this.#endpoints.set(id, { simProcess, receiver, reporter });
         for (const peer of this.#nodes) if (peer !== id) this.#connectSoon(id, peer);
       },
       send: (message) => this.#send(message),
@@ -231,9 +246,38 @@ export class SimNetwork {
       this.#carry(link, message);
   }
 
+  #askReport(caller: SimProcess, peer: NodeId, stopsVoting: boolean): Promise<string | null> {
+    const id = caller.node;
+    if (!this.#link(id, peer).up) return Promise.resolve(null);
+    return new Promise((resolve) => {
+      const respond = (report: string): void => this.#carryReport(peer, id, () => resolve(report));
+      this.#world.schedule(REPORT_TIMEOUT_MS, caller, 'timer', () => resolve(null));
+      // A store reports its own failures.
+      this.#carryReport(id, peer, ({ reporter }) => {
+        reporter?.(stopsVoting).then(respond, () => undefined);
+      });
+    });
+  }
+
+  /** Carries a report, or the request for one. Only an open link delivers it. */
+  #carryReport(from: NodeId, to: NodeId, deliver: (endpoint: Endpoint) => void): void {
+    const link = this.#link(from, to);
+    const endpoint = this.#endpoints.get(to);
+    if (endpoint === undefined || !link.up || link.mode !== 'open') return;
+    const { session } = link;
+    this.#world.schedule(this.#latencyMs(), endpoint.simProcess, 'report', () => {
+      if (link.session === session) deliver(endpoint);
+    });
+  }
+
+  #latencyMs(): number {
+    const { latencyMinMs, latencyMeanMs } = this.#times;
+    return latencyMinMs - latencyMeanMs * Math.log(1 - this.#random.next());
+  }
+
   #carry(link: Link, message: PeerMessage): void {
-    const { latencyMinMs, latencyMeanMs, reorders } = this.#times;
-    const latencyMs = latencyMinMs - latencyMeanMs * Math.log(1 - this.#random.next());
+    const { reorders } = this.#times;
+    const latencyMs = this.#latencyMs();
     const bytesPerMs = Math.min(link.bytesPerMs, this.#times.bytesPerMs);
     if (bytesPerMs !== Infinity) {
       const fromMs = Math.max(this.#world.nowMs, link.freeAtMs);

@@ -120,6 +120,21 @@ export const CLUSTER_ROWS: Rows = {
       return prepared(slave, 'PromoteSlave', request);
     },
   },
+  RecoverGroup: {
+    cluster: { replicas: 1 },
+    async prepare(context) {
+      const { cluster } = context;
+      await orderedTopics(context);
+      const second = await secondGroup(context, { replicas: 3 });
+      for (const node of cluster.brokers('broker-b')) if (node !== second.leader) await node.kill();
+      const request = { brokerGroup: 'broker-b' };
+      const recovery = await cluster.eventually(
+        'a recovery is possible',
+        async () => (await cluster.admin.replicas.assess(request)).recovery ?? false,
+      );
+      return prepared(second, 'RecoverGroup', { ...request, planId: recovery.id });
+    },
+  },
   AcceptLoss: {
     cluster: { replicas: 1, groups: 2 },
     async prepare(context) {

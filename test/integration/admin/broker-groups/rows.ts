@@ -202,6 +202,7 @@ export const COMMAND_ROWS: readonly Row[] = [
 
   ['raft transfer broker-b --to 5', /5 is not in this group/, 'fails', REFUSED],
   ['raft promote broker-b', /broker-b has no running slave/, 'fails', REFUSED],
+  ['raft recover broker-b', /broker-b has a leader/, 'fails'],
   ['raft accept-loss broker-b', /no replica of broker-b has found damaged/, 'fails'],
   ['raft add broker-b 0@127.0.0.1:1@127.0.0.1:2', /has a replica 0/, 'fails', REFUSED],
   ['raft remove broker-b 0', /0 is the last one/, 'fails', REFUSED],

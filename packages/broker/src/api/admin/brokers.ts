@@ -18,6 +18,7 @@ export const BROKER_OPERATIONS = operations({
     handle: async (services, _, caller) => {
       const { findings, notices, facts, driver, groupClock, messaging, state } = services;
       const mayBeRevoked = caller.isChecked && !services.knowsUsers();
+      const { reports, listing } = await services.recovery.survey();
       const { corrections } = state.tables.clock;
       const unread = (kind: 'findings' | 'notices'): ReturnType<typeof unreadFindings> =>
         messaging.role.writable
@@ -31,6 +32,8 @@ export const BROKER_OPERATIONS = operations({
           electedAtMs: corrections.toWallMs(change.electedAtMs),
         })),
         facts: facts(),
+        reports,
+        registeredIds: listing?.nodeIds ?? [],
         nowMs: Math.round(corrections.toWallMs(groupClock.wallMs())),
       };
       return mayBeRevoked ? { ...health, ...ownHealth(health) } : health;

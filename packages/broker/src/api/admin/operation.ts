@@ -7,6 +7,7 @@ import { type adminProto } from '@raftmq/rpc';
 import { type Users, type ApiServices } from '../common/services.js';
 import { type Envelope } from '../../cluster/forwarding/envelope.js';
 import { type GroupAddresses } from '../../cluster/nameservers/addresses.js';
+import { type GroupRecovery } from '../../cluster/replicas/group-recovery.js';
 import { type PairChanges } from '../../cluster/replicas/pair-changes.js';
 import { type ReplicaChanges } from '../../cluster/replicas/replica-changes.js';
 import { type LiveSettings } from '../../config/live-settings.js';
@@ -54,6 +55,7 @@ export interface AdminServices extends ApiServices {
   readonly quotaChanges: QuotaChanges;
   readonly replicaChanges: ReplicaChanges;
   readonly pairChanges: PairChanges;
+  readonly recovery: Pick<GroupRecovery, 'survey' | 'apply'>;
   readonly losses: LossAcceptance;
   readonly archiveSync: ArchiveSync;
   readonly stopCheck: StopCheck;

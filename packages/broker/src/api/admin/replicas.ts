@@ -62,6 +62,20 @@ export const REPLICA_OPERATIONS = operations({
     }),
     handle: ({ pairChanges }, request) => pairChanges.promote(request),
   },
+  RecoverGroup: {
+    runsOn: 'replica',
+    // Without a leader, a replica cannot know whether a user has been deleted.
+    permission: 'broker',
+    audit: ({ brokerGroup, planId }) => ({
+      resource: `BrokerGroup:${brokerGroup}`,
+      details: { plan: planId },
+    }),
+    handle: async ({ settings, recovery }, { brokerGroup, planId }) => {
+      if (brokerGroup !== settings.brokerGroup)
+        throw new MqError('BAD_REQUEST', `this broker belongs to ${settings.brokerGroup}`);
+      await recovery.apply(planId);
+    },
+  },
   AcceptLoss: {
     runsOn: 'replica',
     permission: () => [SUPER_USER],

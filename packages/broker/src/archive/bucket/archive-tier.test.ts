@@ -308,7 +308,12 @@ test('a restored broker group uses its own folder, and leaves the objects of the
   const original = [...f.objects.keys()];
   const append = ([entry]: Entry[]) => f.tables.archive.apply(entry!);
   const log = { lastIndex: 1, endPosition: 0, lastStoreTimestampMs: 0, termAt: () => 1, append };
-  await forceMembership(log as unknown as LogStorage, 0, { members: [], removed: [] });
+  await forceMembership(log as unknown as LogStorage, {
+    term: 2,
+    members: [],
+    removed: [],
+    followsLoss: true,
+  });
   f.local.delete('b.data');
   expect([...tierNotices(f.tier)]).toMatchObject([{ code: 's3-foreign-objects' }]);
   await f.after();

@@ -161,11 +161,6 @@ export class GroupAddresses {
     return memberAddress(this.#keptLine ?? this.#lineBySettings);
   }
 
-  /** For the Raft handshake: the member address by the settings; '' if the logged one applies. */
-  get claimed(): string {
-    return this.#keptLine === undefined ? memberAddress(this.#lineBySettings) : '';
-  }
-
   /** Whether this replica's address is not the one in its log, and no peer has reached it there. */
   get isUnconfirmed(): boolean {
     const { nodeId } = this.#settings;

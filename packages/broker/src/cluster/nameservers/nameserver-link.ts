@@ -40,6 +40,9 @@ export interface NameserverLinkOptions {
   readonly access?:
     | { readonly mode: string; readonly decide: (question: AccessQuestion) => AccessVerdict }
     | undefined;
+  /** Called if the leader of this term has registered members that omit this replica. */
+  readonly onOmitted?:
+    ((known: { term: number; memberIds: readonly number[] }) => void) | undefined;
   /** Called with `RegistrationAck.conflicts`, unless that is empty. */
   readonly onConflicts?: ((addresses: readonly string[]) => void) | undefined;
   readonly logger: Logger;
@@ -215,7 +218,9 @@ export class NameserverLink {
 
   #acked(ack: RegistrationAck): void {
     const { topicsVersion, refused, maxTopics = 0, omittedTopics = 0, conflicts = [] } = ack;
-    const { address, logger, clock, onConflicts } = this.#options;
+    const { address, logger, clock, onConflicts, onOmitted } = this.#options;
+    const { term = 0, memberIds = [] } = ack;
+    if (memberIds.length > 0 && !this.#closed) onOmitted?.({ term, memberIds });
     if (conflicts.length > 0 && !this.#closed) {
       onConflicts?.(conflicts);
       this.#cancelTimer();

@@ -83,6 +83,7 @@ beforeEach(async () => {
     accessControl: '',
     pairRole: '',
     machineName: '',
+    memberIds: [],
     zone: '',
     dataId: '',
     verdict: null,

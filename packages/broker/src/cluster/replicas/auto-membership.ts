@@ -7,9 +7,9 @@
  * The reports of other replicas are not authenticated. They never cause the deletion of a replica's
  * data, and the Raft handshake still decides whether the replica may vote.
  */
-import { setTimeout as pause } from 'node:timers/promises';
-import { LogRateLimiter, MqError, nodeDisk, type Logger, lockDataDirectory } from '@raftmq/base';
+import { MqError, nodeDisk, type Logger, lockDataDirectory } from '@raftmq/base';
 import {
+  isMarkedExcluded,
   readIdentity,
   requireSupportedData,
   readRestoredBackupId,
@@ -22,7 +22,7 @@ import {
   positionOf,
   type MembershipReport,
 } from '@raftmq/protocol';
-import { FileHardStateStore, isDismissed } from '@raftmq/raft';
+import { isDismissed } from '@raftmq/raft';
 import {
   advertisedHost,
   configuredPeers,
@@ -32,21 +32,9 @@ import {
 } from '../../config/node-settings.js';
 import { type BrokerSettings } from '../../config/settings.js';
 
-const RESOLVED = { autoMembership: false, survivor: '' };
-const RETRY_MS = 1_000;
-const LOG_INTERVAL_MS = 30_000;
-
 export interface AutoMembershipOptions {
   readonly settings: BrokerSettings;
   readonly logger: Logger;
-  /** Starts a broker with these settings, and stops it once it is the leader. */
-  readonly leadOnce: (settings: BrokerSettings) => Promise<void>;
-}
-
-/** What a data directory says about its replica. */
-interface Stored {
-  readonly nodeId: number;
-  readonly term: number;
 }
 
 /**
@@ -54,15 +42,14 @@ interface Stored {
  * @throws MqError CONFIG_INVALID, or an error of the data directory
  */
 export async function resolveMembership(options: AutoMembershipOptions): Promise<BrokerSettings> {
-  return { ...(await resolve(options)), ...RESOLVED };
+  return { ...(await resolve(options)), autoMembership: false };
 }
 
 async function resolve(options: AutoMembershipOptions): Promise<BrokerSettings> {
   const { settings } = options;
-  const { stored, survivor } = await recover(options, await readStored(options));
-  if (stored !== null) return as(settings, stored.nodeId, stored.nodeId !== settings.nodeId);
-  // The survivor restarts after its first election, so it may not respond a second time.
-  const group = survivor ?? (await findGroup(settings));
+  const storedId = await readStoredId(options);
+  if (storedId !== null) return as(settings, storedId, storedId !== settings.nodeId);
+  const group = await findGroup(settings);
   if (group === undefined) return settings;
   // A backup only forms a broker group. This one has formed already, and has newer data.
   const { dataDir, cluster, brokerGroup, nodeId: position } = settings;
@@ -92,66 +79,36 @@ function as(settings: BrokerSettings, nodeId: number, joins: boolean): BrokerSet
   return { ...settings, ...hosts, nodeId, join: true };
 }
 
-/** Returns null for an empty directory. The data of a removed replica is deleted. */
-async function readStored({ settings, logger }: AutoMembershipOptions): Promise<Stored | null> {
+/**
+ * Returns null for an empty directory. The data of a removed replica is deleted, and that of one which
+ * a recovery has excluded is moved to `DATA_DIR.ID`.
+ */
+async function readStoredId({ settings, logger }: AutoMembershipOptions): Promise<number | null> {
   const { dataDir, cluster, brokerGroup: group } = settings;
   const lock = await lockDataDirectory(dataDir);
+  let movedTo: string | null = null;
   try {
     const nodeId = await storedNodeId(nodeDisk, dataDir);
     if (nodeId === null) return null;
     await requireSupportedData(nodeDisk, dataDir);
-    await readIdentity(nodeDisk, dataDir, { cluster, group, nodeId });
+    const identity = await readIdentity(nodeDisk, dataDir, { cluster, group, nodeId });
     if (positionOf(nodeId) !== settings.nodeId)
       throw invalid(`${dataDir} belongs to position ${positionOf(nodeId)}; correct nodeId`);
-    const files = { disk: nodeDisk, directory: `${dataDir}/raft`, logger, mustExist: true };
-    if (!(await isDismissed(files))) {
-      const votes = new FileHardStateStore(files);
-      const { term } = await votes.load().finally(() => votes.close());
-      return { nodeId, term };
-    }
-    logger.warn({ removedId: nodeId }, 'deleting the data of a removed replica');
+    const mustExist = identity !== null;
+    if (await isMarkedExcluded(nodeDisk, dataDir)) {
+      movedTo = `${dataDir}.${nodeId}`;
+      logger.warn({ movedTo }, 'the broker group continues without the data of this replica');
+    } else if (
+      await isDismissed({ disk: nodeDisk, directory: `${dataDir}/raft`, logger, mustExist })
+    ) {
+      logger.warn({ removedId: nodeId }, 'deleting the data of a removed replica');
+    } else return nodeId;
   } finally {
     await lock.release();
   }
   // The lock may be an open file, with which Windows cannot rename the directory.
-  await clear(dataDir);
+  await (movedTo === null ? clear(dataDir) : nodeDisk.rename(dataDir, movedTo));
   return null;
-}
-
-/**
- * Applies the setting `survivor`. Returns what the data directory holds afterwards, and the report
- * of the survivor if this replica has waited for it.
- */
-async function recover(
-  { settings, logger, leadOnce }: AutoMembershipOptions,
-  stored: Stored | null,
-): Promise<{ stored: Stored | null; survivor?: MembershipReport }> {
-  if (settings.survivor === '') return { stored };
-  const [position, term] = settings.survivor.split('@').map(Number) as [number, number];
-  if (stored !== null && stored.term > term) {
-    logger.warn({ term: stored.term }, 'survivor ignored: this replica is in a later term');
-    return { stored };
-  }
-  if (stored !== null && position === settings.nodeId) {
-    const alone = { ...RESOLVED, peers: [], join: false, forgetPeers: true };
-    await leadOnce({ ...as(settings, stored.nodeId, true), ...alone });
-    return { stored };
-  }
-  // Two of the other replicas could otherwise form a second broker group.
-  const limiter = new LogRateLimiter(LOG_INTERVAL_MS);
-  for (; ; await pause(RETRY_MS)) {
-    const group = await findGroup(settings);
-    if (group !== undefined && group.term > term && group.leaderId !== null) {
-      if (stored === null || !group.removed.includes(stored.nodeId))
-        return { stored, survivor: group };
-      const movedTo = `${settings.dataDir}.${stored.nodeId}`;
-      logger.warn({ movedTo }, 'the broker group continues without the data of this replica');
-      await nodeDisk.rename(settings.dataDir, movedTo);
-      return { stored: null, survivor: group };
-    }
-    if (limiter.pass(performance.now()) !== null)
-      logger.warn({ survivor: settings.survivor }, 'waiting for the survivor to become the leader');
-  }
 }
 
 /** The membership according to the other positions; undefined if none belongs to a formed group. */

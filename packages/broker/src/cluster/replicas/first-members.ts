@@ -1,10 +1,9 @@
-import { errorText, MqError, nodeDisk, type Logger } from '@raftmq/base';
+import { errorText, nodeDisk, type Logger } from '@raftmq/base';
 import { storedNodeId } from '@raftmq/broker-store';
 import { NameserverClient } from '@raftmq/protocol';
 import { type TlsDialer } from '@raftmq/rpc';
 import {
   forceMembership,
-  forceSingleMember,
   isPairRole,
   namedMembers,
   slaveOf,
@@ -31,8 +30,10 @@ interface Start {
  */
 export async function leaveBackedUpGroup(log: LogStorage, backupName: string): Promise<string> {
   // An interrupted start may have appended the entry already.
-  if (namedMembers(log.membership) !== null || log.membership?.index !== log.lastIndex)
-    await forceMembership(log, 0, { members: [], removed: [] });
+  if (namedMembers(log.membership) !== null || log.membership?.index !== log.lastIndex) {
+    const term = log.termAt(log.lastIndex) + 1;
+    await forceMembership(log, { term, members: [], removed: [], followsLoss: true });
+  }
   return backupName.replace(/^\d+/, String(log.lastIndex));
 }
 
@@ -65,21 +66,13 @@ export async function joinsGroup(
   return true;
 }
 
-/**
- * The other replicas as the log names them; undefined = it names none.
- * @throws MqError CONFIG_INVALID when some of them are to be forgotten, and not all
- */
+/** The other replicas as the log names them; undefined = it names none. */
 export function namedPeers({ settings, log, logger }: Start): readonly number[] | undefined {
   const members = namedMembers(log.membership);
   if (members === null) return undefined;
   const configured = configuredPeers(settings).map(
     (peer) => `${peer.nodeId}@${memberAddress(peer)}`,
   );
-  if (settings.forgetPeers && configured.length > 1)
-    throw new MqError(
-      'CONFIG_INVALID',
-      'with "forgetPeers" this replica continues alone: leave "peers" empty, or remove "forgetPeers"',
-    );
   const replicas = members.map(({ id, address }) => `${id}@${address}`);
   if (
     !settings.join &&
@@ -92,24 +85,6 @@ export function namedPeers({ settings, log, logger }: Start): readonly number[] 
       'membership in the log differs from peers and takes precedence; set join to true',
     );
   return members.map(({ id }) => id).filter((id) => id !== settings.nodeId);
-}
-
-/**
- * With `forgetPeers`, logs a membership of only this replica; lost replicas that return are
- * dismissed.
- */
-export async function continueAlone(
-  { settings, log, logger }: Start,
-  peerRegistry: PeerRegistry,
-  term: number,
-): Promise<void> {
-  if (!settings.forgetPeers || !peerRegistry.isAlone) return;
-  const lost = await forceSingleMember(log, term, settings.nodeId, peerRegistry.forgotten);
-  if (lost.length === 0) return;
-  logger.warn(
-    { lost },
-    'replica continues alone, and entries that only the others had are lost; restart it without forgetPeers, then add replicas',
-  );
 }
 
 /**
@@ -126,7 +101,7 @@ export async function nodeIdOf(settings: BrokerSettings): Promise<number> {
 
 /** Whether a replica that could lead alone must first let `PairSupervisor` check that it may. */
 export function startsHeld({ settings, log }: Start, peerRegistry: PeerRegistry): boolean {
-  if (!peerRegistry.participates || settings.forgetPeers) return false;
+  if (!peerRegistry.participates) return false;
   const slave = slaveOf(log.membership?.members);
   if (slave === null) return settings.brokerRole === 'SLAVE' && peerRegistry.isAlone;
   return slave.id !== settings.nodeId;

@@ -4,7 +4,7 @@
  * Invariants: a broker gives up its name only to a broker that responds or renews its registration,
  * because a registration can outlast its process. The broker group that has run longer keeps the
  * name. A refusal is stored, so that an automatic restart does not take the name while its owner
- * restarts. test/integration/routing/name-conflicts.test.ts checks these across brokers.
+ * restarts. A replica that a recovery has excluded never has the name (ADR 0109). test/integration/routing/name-conflicts.test.ts checks these across brokers.
  */
 
 import { createHash, randomUUID } from 'node:crypto';
@@ -21,21 +21,33 @@ import {
 import { type ClusterSecret } from '@raftmq/auth';
 import {
   markedNameConflict,
+  markExcluded,
   markNameConflict,
   markSuperseded,
   NAME_CONFLICT_FILE_NAME,
 } from '@raftmq/broker-store';
-import { internalAddressOf, finding, NameserverClient, type HealthFinding } from '@raftmq/protocol';
+import {
+  internalAddressOf,
+  finding,
+  NameserverClient,
+  type GroupRoute,
+  type HealthFinding,
+} from '@raftmq/protocol';
 import { type NodeTls, type peerProto, type UnaryHandlers, type UnaryStub } from '@raftmq/rpc';
 import { type BrokerSettings } from '../../config/settings.js';
 import { type GroupAddresses } from '../nameservers/addresses.js';
 import { PEER_SERVICE, PeerChannels } from '../peers/peer-calls.js';
 import { detachCommand, type CopyGuard } from './copy-guard.js';
+import { exclusionError, isExcludedBy, type KnownMembers } from './exclusion.js';
+import { type Listing } from './group-recovery.js';
 
 type Claim = peerProto.NameClaim;
 
 /** The part of a claim that depends on the data directory. */
-export type DataClaim = Pick<Claim, 'dataId' | 'isFounder' | 'isAlone' | 'isLeader'>;
+export type DataClaim = Pick<
+  Claim,
+  'dataId' | 'isFounder' | 'isAlone' | 'isLeader' | 'term' | 'memberIds'
+>;
 
 interface NameGuardOptions {
   readonly settings: BrokerSettings;
@@ -50,10 +62,12 @@ interface NameGuardOptions {
   readonly register: () => void;
   /** Called at most once, when this running broker must stop. */
   readonly onRefused: (error: unknown) => void;
+  /** Called when this running broker learns that a recovery has excluded it. */
+  readonly onExcluded: () => void;
 }
 
 /** A broker of this name, as one NameServer lists it. */
-interface Registered extends Pick<Claim, 'address' | 'nodeId' | 'isLeader'> {
+interface Registered extends Pick<Claim, 'address' | 'nodeId' | 'isLeader' | 'term'> {
   /** The time since it last renewed its registration. */
   readonly ageMs: number;
 }
@@ -61,7 +75,14 @@ interface Registered extends Pick<Claim, 'address' | 'nodeId' | 'isLeader'> {
 /** The broker that has the name. Its data ID is unknown if it does not respond. */
 type Owner = Pick<Claim, 'address'> & Partial<Pick<Claim, 'dataId'>>;
 
-const NO_DATA: DataClaim = { dataId: '', isFounder: false, isAlone: false, isLeader: false };
+const NO_DATA: DataClaim = {
+  dataId: '',
+  isFounder: false,
+  isAlone: false,
+  isLeader: false,
+  term: 0,
+  memberIds: [],
+};
 const CALL_TIMEOUT_MS = 2_000;
 const POLL_MS = 500;
 const REPORT_MS = 600_000;
@@ -128,6 +149,19 @@ export class NameGuard {
     for (const other of await this.#exchange(addresses)) this.#compare(other);
   }
 
+  /** Compares this running broker with the members that a NameServer has from the leader. */
+  checkMembers(known: KnownMembers): void {
+    if (isExcludedBy(this.#claim(), known)) this.#options.onExcluded();
+  }
+
+  /** What the NameServers know about this name; null if there are some, and none responds. */
+  async listing(): Promise<Listing | null> {
+    const routes = await this.#routes(true);
+    if (routes === null) return null;
+    const nodeIds = routes.flatMap(({ replicas }) => replicas.map(({ nodeId }) => nodeId));
+    return { term: Math.max(0, ...routes.map(({ term }) => term)), nodeIds };
+  }
+
   peerHandlers(): UnaryHandlers<peerProto.Peer> {
     return {
       CompareClaims: {
@@ -189,15 +223,21 @@ export class NameGuard {
     let sinceMs = Infinity;
     for (;;) {
       const waitedMs = clock.monotonicMs() - sinceMs;
-      const registered = (
-        await Promise.all(settings.namesrvAddr.map((one) => this.#registeredAt(one)))
-      ).flat();
-      const others = await this.#exchange(registered.map(({ address }) => address));
-      await this.#joinIfCopyOf(others);
+      const routes = (await this.#routes(false)) ?? [];
+      const registered = routes.flatMap(registeredIn);
+      const all = await this.#exchange(registered.map(({ address }) => address));
+      await this.#joinIfCopyOf(all);
       const own = this.#claim();
+      const others = all.filter((other) => !isExcluded(other, own));
+      const isForeign = others.some((other) => hasOtherData(other, own));
+      if (!isForeign && [...others, ...routes].some((known) => isExcludedBy(own, known))) {
+        await markExcluded(nodeDisk, settings.dataDir);
+        throw exclusionError(settings);
+      }
       const silent = registered.filter(
         (one) =>
-          [own, ...others].every(({ address }) => address !== one.address) &&
+          [own, ...all].every(({ address }) => address !== one.address) &&
+          !isExcludedBy(one, own) &&
           conflicts({ ...own, ...NO_DATA, ...one }, own),
       );
       const owner =
@@ -217,8 +257,10 @@ export class NameGuard {
   }
 
   #compare(other: Claim): void {
-    const { clock, logger, register, onRefused } = this.#options;
+    const { clock, logger, register, onRefused, onExcluded } = this.#options;
     const own = this.#claim();
+    if (isExcluded(own, other)) return onExcluded();
+    if (isExcluded(other, own)) return;
     const isLater = isEarlier(other, own);
     if (!(isLater ? conflicts(other, own) : conflicts(own, other))) return;
     const { address, startId } = other;
@@ -269,26 +311,25 @@ export class NameGuard {
     return `${cluster}/${brokerGroup}` === this.#name && startId !== this.#startId;
   }
 
-  async #registeredAt(nameserver: string): Promise<Registered[]> {
-    const { secret, tls } = this.#options;
-    const client = new NameserverClient({
-      addresses: [nameserver],
-      sign: secret?.signCall,
-      tls: tls.outgoing,
-      timeoutMs: CALL_TIMEOUT_MS,
-    });
-    const groups = await client.cluster().catch(() => []);
-    client.close();
-    return groups
-      .filter(({ cluster, brokerGroup }) => `${cluster}/${brokerGroup}` === this.#name)
-      .flatMap(({ replicas, leaderId }) =>
-        replicas.map((replica) => ({
-          address: internalAddressOf(replica),
-          nodeId: replica.nodeId,
-          ageMs: replica.ageMs,
-          isLeader: replica.nodeId === leaderId,
-        })),
-      );
+  /** This name at each NameServer that lists it; null if there are NameServers, and none responds. */
+  async #routes(withAbsentPairs: boolean): Promise<GroupRoute[] | null> {
+    const { settings, secret, tls } = this.#options;
+    const ask = async (nameserver: string): Promise<readonly GroupRoute[] | null> => {
+      const client = new NameserverClient({
+        addresses: [nameserver],
+        sign: secret?.signCall,
+        tls: tls.outgoing,
+        timeoutMs: CALL_TIMEOUT_MS,
+      });
+      const groups = await client.cluster(withAbsentPairs).catch(() => null);
+      client.close();
+      return groups;
+    };
+    const responses = await Promise.all(settings.namesrvAddr.map(ask));
+    if (responses.length > 0 && responses.every((groups) => groups === null)) return null;
+    return responses
+      .flatMap((groups) => groups ?? [])
+      .filter(({ cluster, brokerGroup }) => `${cluster}/${brokerGroup}` === this.#name);
   }
 
   /** The claims of the other brokers of this name that respond at these addresses. */
@@ -308,13 +349,31 @@ export class NameGuard {
   }
 }
 
+function registeredIn({ replicas, leaderId, term }: GroupRoute): Registered[] {
+  return replicas.map((replica) => ({
+    address: internalAddressOf(replica),
+    nodeId: replica.nodeId,
+    ageMs: replica.ageMs,
+    isLeader: replica.nodeId === leaderId,
+    term,
+  }));
+}
+
+function hasOtherData(a: Claim, b: Claim): boolean {
+  return a.dataId !== b.dataId && a.dataId !== '' && b.dataId !== '';
+}
+
+function isExcluded(claim: Claim, by: Claim): boolean {
+  return !hasOtherData(claim, by) && isExcludedBy(claim, by);
+}
+
 function isEarlier(a: Claim, b: Claim): boolean {
   return a.startedAtMs === b.startedAtMs ? a.startId < b.startId : a.startedAtMs < b.startedAtMs;
 }
 
 /** Whether two running brokers cannot be replicas of one broker group. */
 function conflicts(earlier: Claim, later: Claim): boolean {
-  if (earlier.dataId !== later.dataId && earlier.dataId !== '' && later.dataId !== '') return true;
+  if (hasOtherData(earlier, later)) return true;
   // A copy has the data ID of its original. Raft resolves a replica that replaces another.
   if (earlier.nodeId === later.nodeId) return later.isFounder || later.isAlone;
   return later.isAlone && earlier.isLeader;

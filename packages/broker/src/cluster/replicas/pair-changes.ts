@@ -123,7 +123,7 @@ export class PairChanges {
       throw new MqError('BAD_REQUEST', `this broker belongs to ${settings.brokerGroup}`);
     const refusal = driver.promote(true);
     const own = driver.status();
-    // With forgetPeers, it would write other entries than those that its state reflects.
+    // A recovery cannot help: its state reflects entries that its log lacks.
     if (refusal === 'incomplete' && own.recovery !== 'lost-disk' && own.repair === null)
       throw new MqError(
         'PRECONDITION_FAILED',
@@ -172,7 +172,7 @@ export class PairChanges {
     const reasons = {
       'not-a-slave': `replica ${nodeId} of ${brokerGroup} is not a slave: see "raftmq raft status"`,
       'master-alive': `the master of ${brokerGroup} is alive: stop it first, so that there are never two masters`,
-      incomplete: `replica ${nodeId} of ${brokerGroup} has not finished copying its master's log, and may lack acknowledged messages: start the master. If the master is lost, restart this replica once with forgetPeers`,
+      incomplete: `replica ${nodeId} of ${brokerGroup} has not finished copying its master's log, and may lack acknowledged messages: start the master. If the master is lost, run "raftmq raft recover ${brokerGroup}"`,
     };
     throw new MqError('PRECONDITION_FAILED', reasons[refusal]);
   }

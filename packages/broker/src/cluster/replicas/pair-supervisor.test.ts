@@ -46,7 +46,7 @@ test.each([
 
 test.each([
   ['waits for a new replica that has more entries', 'log-unverified', 11, /copying .* replica 2/],
-  ['waits for a new replica that is down', 'log-unverified', null, /start replica 2/],
+  ['waits for a new replica that is down', 'log-unverified', null, /waits for replica 2/],
   ['leads if the new replica has no more entries', 'log-unverified', 10, null],
   ['leads without the new replica if its own log is complete', 'none', null, null],
 ])('the master of a growing pair %s', async (_, recovery, addedLastIndex, obstacle) => {

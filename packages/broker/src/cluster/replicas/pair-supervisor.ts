@@ -13,7 +13,7 @@ import { raftStatusAt, type PairChanges } from './pair-changes.js';
 import { type GroupAddresses } from '../nameservers/addresses.js';
 import { PEER_SERVICE } from '../peers/peer-calls.js';
 import { memberAddress } from '../../config/node-settings.js';
-import { acceptsLoss, type BrokerSettings } from '../../config/settings.js';
+import { type BrokerSettings } from '../../config/settings.js';
 import { type MessagingService } from '../../leader/messaging-service.js';
 
 export interface PairSupervisorOptions {
@@ -60,6 +60,11 @@ export class PairSupervisor {
   constructor(options: PairSupervisorOptions) {
     this.#options = options;
     this.#isHeld = options.replica.startsHeld;
+  }
+
+  /** Whether this master may not lead, and knows why. */
+  get isHeld(): boolean {
+    return this.#isHeld && this.obstacle !== null;
   }
 
   /** Does nothing in a broker group that is not a pair. */
@@ -117,12 +122,12 @@ export class PairSupervisor {
     });
   }
 
-  #withoutMaster({ id, slaveId, recovery }: RaftStatus): string | null {
+  #withoutMaster({ lastIndex }: RaftStatus): string | null {
     const { brokerGroup } = this.#options.settings;
     if (this.#isReplaced)
       return 'the slave was promoted, so this broker can only be its slave: start the new master';
-    // A slave that serves consumers is not blocked.
-    if (id === slaveId && recovery !== 'lost-disk') return null;
+    // With a log, the replica knows the members, and its recovery plan says what they need.
+    if (lastIndex > 0) return null;
     return `no master of ${brokerGroup} is registered at the NameServers: start it, or run "raftmq raft promote ${brokerGroup}" if its slave has the data`;
   }
 
@@ -176,11 +181,11 @@ export class PairSupervisor {
   ): Promise<string | null> {
     if (recovery !== 'log-unverified') return null;
     const added = members.find((member) => member.id !== id && member.id !== slaveId);
-    if (added === undefined || acceptsLoss(this.#options.settings)) return null;
+    if (added === undefined) return null;
     const found = await this.#statusOf(added.id, group);
     if (found === null) return mayHaveLostEnd(`replica ${added.id}`);
     return found.lastIndex > lastIndex
-      ? `this master lost the end of its log, and is copying those entries from replica ${added.id}. If this lasts, accept the loss by starting once with trustLogAfterPowerLoss`
+      ? `this master lost the end of its log, and is copying those entries from replica ${added.id}`
       : null;
   }
 
@@ -202,8 +207,7 @@ export class PairSupervisor {
       return slaveLastIndex > lastIndex
         ? `this master lost the end of its log, and its slave has those entries: ${recovery === 'log-unverified' ? 'it is copying them. If this lasts, ' : ''}${promote}`
         : null;
-    if (recovery === 'log-unverified' && !acceptsLoss(this.#options.settings))
-      return mayHaveLostEnd('its slave');
+    if (recovery === 'log-unverified') return mayHaveLostEnd('its slave');
     return hasNameserver
       ? null
       : 'the slave may have been promoted, and neither the slave nor a NameServer responds: start one of them';
@@ -247,5 +251,5 @@ export class PairSupervisor {
 }
 
 function mayHaveLostEnd(replica: string): string {
-  return `this master may have lost the end of its log: start ${replica}, or accept the loss by starting once with trustLogAfterPowerLoss`;
+  return `this master may have lost the end of its log, and waits for ${replica}`;
 }

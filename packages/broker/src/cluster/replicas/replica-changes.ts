@@ -143,7 +143,7 @@ export class ReplicaChanges {
     peer: Peer,
     allowsLoss: boolean,
   ): Promise<ChangeProgress> {
-    const { driver, settings, removed } = this.#options;
+    const { driver, removed } = this.#options;
     const id = peer.nodeId;
     const address = memberAddress(peer);
     const member = driver.status().members.find((each) => each.id === id);
@@ -155,10 +155,6 @@ export class ReplicaChanges {
     if (slaveId !== null && member === undefined && !peersConnected.includes(slaveId))
       throw refused(`slave ${slaveId} is down and has to become a voter too: start or remove it`);
     if (member?.address === address) return this.#progressWithArchive(id);
-    if (settings.forgetPeers)
-      throw refused(
-        `replica ${settings.nodeId} runs with forgetPeers, and would forget the new replica at its next start; restart it without forgetPeers first`,
-      );
     if (removed().includes(id)) throw this.#refusal('id-used-before', id);
     if (kind === 'add' && member?.voter === true) throw this.#refusal('known-id', id);
     if (kind === 'replace' && member === undefined) throw this.#refusal('unknown-id', id);

@@ -42,7 +42,7 @@ export function* storageNotices(record: FaultRecord, nowMs: WallMs): Iterable<He
     yield finding(
       'loss-possible',
       { time },
-      `it was elected at ${time} after a majority had lost the end of its log in a power loss or a disk fault, so the last acknowledged messages may be lost`,
+      `it became the leader at ${time} after a recovery, or after a majority had lost the end of its log, so the last acknowledged messages may be lost`,
       'compare the last messages before that failure with the records of your producers, and send the missing ones again',
     );
   }

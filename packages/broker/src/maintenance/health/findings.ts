@@ -17,7 +17,7 @@ export interface Vitals {
     >;
   /** Why the replica does not take its part in a master-slave pair. */
   readonly pairObstacle?: string | null;
-  /** Where the data of this old master was set aside. */
+  /** Where this replica has set aside data that its broker group lost. */
   readonly supersededDirectories?: readonly string[];
   /** See `ArchiveSync.replacesDamagedLog`. */
   readonly replacesDamagedLog?: boolean;
@@ -64,7 +64,6 @@ const FEWER_TOPICS =
 const ADD_SLAVE = 'start its slave, or restart this broker with brokerRole ASYNC_MASTER';
 const WAIT = 'wait, and stop no other replica meanwhile';
 const REMEDIES: Partial<Record<UnreadyReason['reason'], string>> = {
-  'no-leader': 'check that the replicas reach each other at their Raft ports',
   joining:
     'start the other broker groups; if they are permanently lost, start it with --join-alone true',
   behind: 'give it more CPU or a faster disk',
@@ -85,7 +84,7 @@ export function* findings(vitals: Vitals): Iterable<HealthFinding> {
   yield* ofPair(vitals);
   const { id, slaveId = null } = vitals.raft;
   const hasPairFinding = slaveId === id || (vitals.pairObstacle ?? null) !== null;
-  for (const { reason, detail } of vitals.unready) {
+  for (const { reason, detail, remedy: advice } of vitals.unready) {
     // The findings about the log and the archive say what is missing.
     if (reason === 'incomplete') continue;
     // It comes with `no-leader`, which has the remedy.
@@ -99,7 +98,7 @@ export function* findings(vitals: Vitals): Iterable<HealthFinding> {
       continue;
     const failing = reason === 'disk-full' && vitals.raft.writable;
     const remedy = reason === 'disk-full' ? diskRemedy(vitals.disk, true) : REMEDIES[reason];
-    yield finding(reason, {}, detail, remedy ?? WAIT, failing);
+    yield finding(reason, {}, detail, advice ?? remedy ?? WAIT, failing);
   }
   yield* ofMachine(vitals);
   if (!vitals.raft.writable) return;
@@ -173,8 +172,8 @@ function* ofPair(vitals: Vitals): Iterable<HealthFinding> {
     yield finding(
       'superseded-data',
       { directory },
-      `its data from before the promotion is kept in ${directory}`,
-      'delete that directory when no archive file is reported as missing, and you no longer need the messages that only the old master had',
+      `its broker group has continued without the end of its log, and its earlier data is kept in ${directory}`,
+      'delete that directory when no archive file is reported as missing, and you no longer need the messages that only this replica had',
     );
 }
 

@@ -6,7 +6,7 @@
  * tasks; `node/servers.ts` exposes readiness and findings.
  */
 
-import { type NodeId, type RoleStatus, type RaftStatus } from '@raftmq/raft';
+import { type RoleStatus, type RaftStatus } from '@raftmq/raft';
 import { gauge, type ProbedMetric } from '@raftmq/base';
 
 /** The inputs of the readiness check. */
@@ -21,8 +21,8 @@ export interface ReadinessSource {
   readonly isIsolated?: () => boolean;
   /** See `PairSupervisor.obstacle`. */
   readonly pairObstacle?: () => string | null;
-  /** Replicas of the group that this one is not connected to. */
-  readonly missing: () => readonly NodeId[];
+  /** See `GroupRecovery.plan`. Default: null. */
+  readonly advice?: () => { readonly reason: string; readonly remedy: string } | null;
   /** See `Completeness.awaited`. Default: null. */
   readonly shortfall?: () => { readonly kind: string; readonly detail: string } | null;
   /** Why a new broker group does not serve yet; null = it does. */
@@ -52,11 +52,18 @@ export interface UnreadyReason {
   readonly detail: string;
   /** Replaces `detail` at `/readyz`, if that may have a path or the text of another server. */
   readonly publicDetail?: string;
+  /** What to do, if that depends on the other members. */
+  readonly remedy?: string;
 }
 
 /** The text of a reason for `/readyz`, which needs no credentials. */
-export function publicText({ reason, detail, publicDetail = detail }: UnreadyReason): string {
-  return `${reason}: ${publicDetail}`;
+export function publicText({
+  reason,
+  detail,
+  publicDetail = detail,
+  remedy,
+}: UnreadyReason): string {
+  return `${reason}: ${publicDetail}${remedy === undefined ? '' : `. To do: ${remedy}`}`;
 }
 
 /**
@@ -85,9 +92,15 @@ export class Readiness {
     const leaderIndex = raft().leaderCommitIndex;
     this.#firstLeaderIndex = Math.min(this.#firstLeaderIndex || leaderIndex, leaderIndex);
     const startLag = Math.max(lag, this.#firstLeaderIndex - appliedIndex);
-    const led = status.role === 'leader' ? status.writable : status.leaderId !== null;
+    const advice = this.#source.advice?.() ?? null;
+    const led =
+      status.role === 'leader' ? status.writable : status.leaderId !== null && advice === null;
     if (!led) {
-      reasons.push({ reason: 'no-leader', ...this.#withoutLeader(status) });
+      reasons.push({
+        reason: 'no-leader',
+        ...this.#withoutLeader(status, advice?.reason),
+        ...(advice && { remedy: advice.remedy }),
+      });
       if (this.#source.isIsolated?.() === true)
         reasons.push({ reason: 'isolated', detail: 'a majority of the hosts is unreachable' });
     } else if (startLag === 0 && leaderIndex > 0) {
@@ -144,7 +157,7 @@ export class Readiness {
       reasons.push({ reason: 'joining', detail: `${publicDetail}: ${joinsAfter}`, publicDetail });
     }
     if (this.#source.knowsUsers?.() === false) {
-      const detail = 'this replica does not know the current users, so it cannot check credentials';
+      const detail = 'this replica does not know the current users, so it serves only its own diagnosis';
       reasons.push({ reason: 'users-unknown', detail });
     }
     if (diskRefusing())
@@ -164,11 +177,14 @@ export class Readiness {
     ];
   }
 
-  #withoutLeader({ role, term }: RoleStatus): Omit<UnreadyReason, 'reason'> {
+  #withoutLeader({ role, term }: RoleStatus, cause?: string): Omit<UnreadyReason, 'reason'> {
     if (role === 'leader')
       return { detail: 'this replica is elected, and serves when it has applied its log' };
     const detail = this.#source.pairObstacle?.() ?? null;
-    if (detail === null) return { detail: `no leader is known in term ${term}` };
+    if (detail === null)
+      return {
+        detail: `no leader is known in term ${term}${cause === undefined ? '' : `: ${cause}`}`,
+      };
     return { detail, publicDetail: 'the pair has no active master; see the log of this broker' };
   }
 
@@ -181,9 +197,6 @@ export class Readiness {
     if (recovery === 'lost-disk')
       return 'this replica is new to its group, lost its disk, or runs on a copy of it: it waits for a leader to admit it';
     const why = 'the end of the log may be missing after a power loss or a disk error';
-    if (led) return `${why}: the leader brings this replica up to date`;
-    const missing = this.#source.missing();
-    const which = missing.length === 0 ? 'all are there' : `not there: ${missing.join(', ')}`;
-    return `${why}: without a leader, one is elected when all replicas are there (${which})`;
+    return led ? `${why}: the leader brings this replica up to date` : why;
   }
 }

@@ -157,8 +157,8 @@ const PROBLEMS: Texts = {
     '{{count}} 个归档文件正在等待上传到 S3，最早的已等待 {{age}}。',
   ],
   'loss-possible': [
-    'The leader was elected at {{time}} after a majority had lost the end of its log. The last acknowledged messages may be lost.',
-    '多数副本丢失日志末尾后，Leader 于 {{time}} 当选。最后确认的消息可能已丢失。',
+    'The replica became the leader at {{time}} with a log that may lack the last acknowledged messages.',
+    '此副本于 {{time}} 成为 Leader，其日志可能缺少最后确认的消息。',
   ],
   'disk-error': [
     'A disk operation failed at {{time}}: {{reason}}',
@@ -281,10 +281,6 @@ const PROBLEMS: Texts = {
     'Sends are refused, because minInSyncReplicas is 2 and replica {{otherId}} is not in sync.',
     'minInSyncReplicas 为 2，而副本 {{otherId}} 未同步，因此发送被拒绝。',
   ],
-  'sole-copy-down': [
-    'Only replica {{nodeId}} may have the newest messages, so the other one cannot lead.',
-    '最新消息可能只在副本 {{nodeId}} 上，因此另一个副本无法成为 Leader。',
-  ],
   'witness-inactive': [
     'Witness {{nodeId}} does not respond or is not admitted yet. The broker group stops if a replica fails.',
     '见证节点 {{nodeId}} 无响应或尚未被接纳。任一副本故障都会使该 Broker 组停止服务。',
@@ -303,8 +299,8 @@ const PROBLEMS: Texts = {
   ],
   'pair-blocked': ['The master-slave pair is blocked: {{reason}}', '主从复制受阻：{{reason}}'],
   'superseded-data': [
-    'The data from before the promotion is kept in {{directory}}.',
-    '主从切换之前的数据保留在 {{directory}}。',
+    'The broker group has continued without the end of this replica’s log. Its earlier data is kept in {{directory}}.',
+    'Broker 组已在缺少此副本日志末尾的情况下继续运行，其原有数据保留在 {{directory}}。',
   ],
   'master-down': [
     'The master of {{brokerGroup}} is down. Its slave accepts no messages.',
@@ -433,8 +429,8 @@ const REMEDIES: Texts = {
     '请启动其他 Broker 组。如果它们已永久丢失，请用 --join-alone true 启动本组。',
   ],
   'no-leader': [
-    'Check that the replicas reach each other at their Raft ports.',
-    '请检查各副本的 Raft 端口是否互通。',
+    'Run "raftmq raft recover {{brokerGroup}} --dry-run" to see which members it reaches.',
+    '请运行 "raftmq raft recover {{brokerGroup}} --dry-run"，查看它能连接哪些成员。',
   ],
   learning: WAIT,
   recovering: WAIT,
@@ -640,10 +636,6 @@ const REMEDIES: Texts = {
     'Start replica {{otherId}} or let it catch up. To accept one copy, restart this replica with minInSyncReplicas=1.',
     '请启动副本 {{otherId}} 或等待其追平。如果可以接受只有一份数据，请用 minInSyncReplicas=1 重启此副本。',
   ],
-  'sole-copy-down': [
-    'Start replica {{nodeId}}. If its disk is lost, see the guide to the witness.',
-    '请启动副本 {{nodeId}}。如果其磁盘已丢失，请参阅见证节点指南。',
-  ],
   'witness-inactive': [
     'Start the witness and both replicas, and read the log of the witness.',
     '请启动见证节点和两个副本，并查看见证节点的日志。',
@@ -662,8 +654,8 @@ const REMEDIES: Texts = {
   ],
   'pair-blocked': ['See the guide to master-slave pairs.', '请参阅主从部署指南。'],
   'superseded-data': [
-    'Delete that directory when you no longer need the messages that only the old master had.',
-    '不再需要仅存于原 Master 的消息后，请删除该目录。',
+    'Delete that directory when you no longer need the messages that only this replica had.',
+    '不再需要仅存于此副本的消息后，请删除该目录。',
   ],
   'master-down': [
     'Start the master, or run "raftmq raft promote {{brokerGroup}}".',
@@ -698,8 +690,8 @@ const REMEDIES: Texts = {
     '请完成发布，或将这些成员分到不同的分组。等待 30 分钟的消息会成为死信。',
   ],
   'group-down': [
-    'Start the replicas and any witness that are down, and check that they reach each other at their Raft ports.',
-    '请启动已停止的副本和见证节点，并检查各副本的 Raft 端口是否互通。',
+    'Start the replicas and any witness that are down.',
+    '请启动已停止的副本和见证节点。',
   ],
   'replica-down': [
     'Restart the replica, and do not stop another one until then. Replace it only if no other replica has damaged log entries.',
@@ -777,6 +769,41 @@ const REMEDIES: Texts = {
   ],
 };
 
+/** The remedy of `group-down` for each verdict of the recovery plan, and what a recovery loses. */
+const plan = defineTexts('recoveryPlans', {
+  electing: [
+    'Wait for the election. If it takes more than a minute, check the disks and CPU of the replicas.',
+    '请等待选举完成。如果超过一分钟，请检查各副本的磁盘和 CPU。',
+  ],
+  disconnected: [
+    'Start member {{members}} if it is down, and check that all members reach each other at their Raft ports and run the same version. If a machine is lost, wait until the NameServers drop it (2 minutes by default).',
+    '如果成员 {{members}} 已停止，请启动它，并检查所有成员的 Raft 端口是否互通、版本是否一致。如果机器已丢失，请等待 NameServer 将其移除（默认 2 分钟）。',
+  ],
+  wait: [
+    'Start member {{members}}, with an empty data directory only if the disk is lost.',
+    '请启动成员 {{members}}；仅当磁盘已丢失时才使用空的数据目录。',
+  ],
+  otherwise: [
+    ' If that is impossible, run "raftmq raft recover {{brokerGroup}}".',
+    '如果无法启动，请运行 "raftmq raft recover {{brokerGroup}}"。',
+  ],
+  repair: [
+    'Wait for the repair of the log of member {{members}}. If no replica has an intact copy, run "raftmq raft accept-loss {{brokerGroup}}".',
+    '请等待成员 {{members}} 的日志修复完成。如果没有副本持有完好的数据，请运行 "raftmq raft accept-loss {{brokerGroup}}"。',
+  ],
+  recover: [
+    'Run "raftmq raft recover {{brokerGroup}}".',
+    '请运行 "raftmq raft recover {{brokerGroup}}"。',
+  ],
+  'no-data': [
+    'No replica has data that it can serve. "raftmq doctor" says how to restore it.',
+    '没有副本持有可用的数据。"raftmq doctor" 会说明如何恢复。',
+  ],
+  possible: [
+    ' Whatever was acknowledged after {{time}} is then lost.',
+    '{{time}} 之后确认的消息将会丢失。',
+  ],
+});
 const problem = defineTexts('findings', PROBLEMS);
 const remedy = defineTexts('remedies', REMEDIES);
 const detail = defineTexts('findingDetails', {
@@ -804,7 +831,11 @@ export function describeFinding(finding: Finding): { problem: string; remedy: st
   // A failed login has no action and no resource, which would leave a comma before the period.
   const text = problem(code, values).replace(/[,，]\s*([.。])$/, '$1');
   const heldBy = parameters['topic'] && parameters['groups'] ? detail('heldBy', parameters) : '';
-  return { problem: text + heldBy, remedy: remedy(code, values) };
+  const { verdict = '', loss = '' } = parameters;
+  if (!plan.has(verdict)) return { problem: text + heldBy, remedy: remedy(code, values) };
+  const fallback = verdict === 'wait' && loss !== '' ? plan('otherwise', values) : '';
+  const lost = loss === 'possible' ? plan('possible', values) : '';
+  return { problem: text, remedy: plan(verdict, values) + fallback + lost };
 }
 
 /** Replaces `1m` with the words of the user's language. `time` can also be a point in time. */

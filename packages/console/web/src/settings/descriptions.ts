@@ -19,16 +19,10 @@ export const CHINESE_DESCRIPTIONS: Readonly<Record<string, string>> = {
   leaderBalanceIntervalMs: '检查是否应将 Leader 转移到 Leader 较少的机器的平均间隔。0 表示不检查。',
   bootIdFile:
     '保存机器启动 ID 的文件，留空则从操作系统获取。使用 ASYNC_FLUSH 时，未正常停止且发现启动 ID 变化的副本须先追平日志，其投票才有效。',
-  trustLogAfterPowerLoss:
-    '使用 ASYNC_FLUSH 的组断电并永久丢失一个副本后，用此项启动其余副本一次，以选出 Leader。仅存于丢失副本的日志会丢失。',
   joinAlone:
     '集群的其他 Broker 组永久丢失后，用此项启动新组一次，使其在没有原有主题和消费者分组的情况下提供服务。',
-  forgetPeers:
-    '多数磁盘永久丢失后，从 peers 中去掉丢失的副本，并用此项启动幸存副本一次。仅存于丢失副本的日志会丢失，这些副本不得重新加入。',
-  survivor:
-    '使用 autoMembership 时代替 forgetPeers：在所有副本上设为 POSITION@TERM。该位置的副本单独继续运行，仅存于其他副本的日志会丢失。进入更高任期后不再生效。',
-  trustDataCopy:
-    '所有副本都使用数据目录的拷贝时（如恢复备份后），用此项各启动一次。仅在每次挂载都会改变 inode 时保持开启。',
+  stableInodes:
+    '仅当数据卷每次挂载都会为文件分配新的 inode（如某些 FUSE 文件系统）时才设为 false。此后副本无法发现其数据目录是副本拷贝，因此切勿用旧的拷贝启动它。',
   host: '所有端口的监听地址。',
   internalHost:
     '其他 Broker 和集群网络内的客户端访问本副本所用的主机，peers 中已列出时以其为准。留空时，若 advertisedHost 是域名或本机地址则取它，否则依次取监听地址、本机第一个 IPv4 地址。',

@@ -20,6 +20,7 @@ import { SimNode } from './node.js';
 import { Operator } from './operator.js';
 import { PairOperator } from './pair-operator.js';
 import { type Mutation } from './mutations.js';
+import { RecoveryTool } from './recovery-tool.js';
 import { damagesLogs, nodeIds, WITNESS_IDS, type Scenario } from './scenario.js';
 import { SyncPairOperator } from './sync-pair-operator.js';
 import { WitnessOperator } from './witness-operator.js';
@@ -43,16 +44,18 @@ export class Cluster<A extends Application = Application> {
   readonly nemesis: Nemesis;
   readonly operator: Operator | WitnessOperator | null;
   readonly pairOperator: PairOperator | SyncPairOperator | null;
+  readonly recoveryTool: RecoveryTool;
   readonly committed = new CommittedHistory();
   readonly #witness: WitnessOperator | null;
   readonly #lastingFault: LastingFault | null;
-  readonly #invariants: readonly Invariant[];
+  #invariants: readonly Invariant[];
   /** The nodes that clients know, which must converge at the end. */
   readonly #members: SimNode<A>[];
   readonly #random: Prng;
   readonly #retention: Prng;
   #ackedIndex = 0;
   #losses = 0;
+  #hasRecovered = false;
 
   constructor(
     world: World,
@@ -90,9 +93,7 @@ export class Cluster<A extends Application = Application> {
             onElected: () => this.nemesis.leaderElected(this.nodes[i]!),
             onDeath: () => this.load.nodeDied(this.nodes[i]!),
             mayLoseWrites: () => this.#mayLoseWrites(this.nodes[i]!),
-            onSuperseded: (node) => {
-              if (this.pairOperator instanceof PairOperator) this.pairOperator.superseded(node);
-            },
+            onSuperseded: (node) => this.#superseded(node),
           },
           this.load.host(id),
           random.fork(`node ${id}`),
@@ -103,6 +104,7 @@ export class Cluster<A extends Application = Application> {
     const lost = mayLose ? (index: number): void => this.lostBehind(index) : null;
     this.#members = [...this.nodes];
     this.nemesis = new Nemesis(world, random.fork('nemesis'), scenario, this.nodes, network);
+    this.recoveryTool = new RecoveryTool(world, () => this.#recovering());
     const isPair = scenario.pair !== undefined;
     this.pairOperator = !isPair
       ? null
@@ -220,16 +222,16 @@ export class Cluster<A extends Application = Application> {
       flushDiskType === 'SYNC_FLUSH' &&
       (!damagesLogs(this.scenario) || faults.includes('old-copy'))
     )
-      this.#trustLogsIfNeeded();
+      this.#recoverIfNeeded();
   }
 
   /**
-   * Follows the guide for a group that waits for all replicas after a torn write, while one has
+   * Follows the plan for a group that waits for all replicas after a torn write, while one has
    * lost its disk (R22, R40). The torn entries were never acknowledged, or the third replica has them.
    */
-  #trustLogsIfNeeded(): void {
+  #recoverIfNeeded(): void {
     this.world.schedule(10 * this.scenario.core.minElectionTimeoutMs!, null, 'operator', () => {
-      this.#trustLogsIfNeeded();
+      this.#recoverIfNeeded();
       const voters = this.nodes.filter(({ id }) =>
         this.nodes.some(({ driver }) =>
           driver?.status().members.some((member) => member.id === id && member.voter),
@@ -237,11 +239,40 @@ export class Cluster<A extends Application = Application> {
       );
       if (this.#leader() !== null || voters.every((node) => node.driver && node.takesPart)) return;
       if (!voters.some((node) => node.driver?.status().recovery === 'log-unverified')) return;
-      for (const node of voters) {
-        if (node.trustsLog || !node.driver || !node.takesPart) continue;
-        node.trustsLog = true;
-        node.kill();
-      }
+      this.recoveryTool.follow(voters, (id) => this.#startAwaited(id));
+    });
+  }
+
+  /** Starts a replacement that waited for a leader. The members that the operator gave up stay down. */
+  #startAwaited(id: number): boolean {
+    const node = this.nodes.find((one) => one.id === id);
+    if (node === undefined) return true;
+    if (this.operator?.members.includes(node) === false) return false;
+    node.nodeConfig.isEmpty = false;
+    node.boot();
+    return true;
+  }
+
+  /** A recovered group has one voter at first, which needs no responses. */
+  #recovering(): void {
+    this.#hasRecovered = true;
+    this.#invariants = this.#invariants.filter(
+      (one) => !(one instanceof CheckQuorum || one instanceof BackedByMajority),
+    );
+  }
+
+  /** Only a promotion or a recovery gives a replica a reason to set its data aside (R35, R43). */
+  #superseded(node: SimNode): void {
+    const { world, pairOperator } = this;
+    if (pairOperator instanceof PairOperator) return pairOperator.superseded(node);
+    if (!this.#hasRecovered)
+      return world.report(
+        'no-divergence',
+        `n${node.id} has committed entries that its leader lacks`,
+      );
+    world.schedule(0, node.simProcess, 'superseded', () => {
+      node.replaceDisk();
+      node.boot();
     });
   }
 

@@ -750,7 +750,7 @@ export const sourceMutations = {
   ]),
   'promotion-in-next-term': inPairs(
     'a promoted slave takes the next term, so its old master does not notice the promotion',
-    [core('pair'), 'Math.max(term, replica.term + 1)', 'replica.term + 1'],
+    [core('pair'), 'Math.max(nextEpochTerm(log.lastTerm), replica.term + 1)', 'replica.term + 1'],
   ),
   'archive-not-synced': inArchive('a part of an archive file is renamed before it is synced', [
     archive('part'),

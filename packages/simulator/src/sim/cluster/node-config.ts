@@ -1,7 +1,5 @@
 import { silentLogger, type Disk } from '@raftmq/base';
 import {
-  FileHardStateStore,
-  forceSingleMember,
   namedMembers,
   PeerRegistry,
   type LogStorage,
@@ -26,9 +24,10 @@ export class NodeConfig {
   isReplicaStateSaved = true;
   /** The machine is out of service: no process starts on it. */
   isEmpty = false;
-  /** Like the broker settings `join` and `forgetPeers`. */
+  /** Like the broker setting `join`. */
   join: boolean;
-  forgetPeers = false;
+  /** What the replica reports, and a recovery stores. The simulated network does not use it. */
+  address = '';
   readonly #id: NodeId;
   readonly #scenario: Scenario;
   readonly #mutation: Mutation | null;
@@ -55,7 +54,6 @@ export class NodeConfig {
   async openPeerRegistry({ log, hasBegun, ...place }: PeerRegistryContext): Promise<PeerRegistry> {
     const isOther = (id: NodeId): boolean => id !== this.#id;
     const peers = this.voters.filter(isOther);
-    const { forgetPeers } = this;
     const peerRegistry = await PeerRegistry.open({
       ...place,
       logger: silentLogger,
@@ -65,8 +63,7 @@ export class NodeConfig {
         ?.map(({ id }) => id)
         .filter(isOther),
       joins: this.join,
-      forgetPeers,
-      trustCopy: this.#mutation === 'copies-trusted',
+      hasStableInodes: this.#mutation !== 'copies-trusted',
       incarnation: () => 'same',
       session: 'same',
     });
@@ -74,10 +71,6 @@ export class NodeConfig {
     for (const peer of peers)
       peerRegistry.responded(peer, true, hasBegun(), () => (this.isReplicaStateSaved = true));
     this.isReplicaStateSaved = peerRegistry.participates === tookPart;
-    if (forgetPeers) {
-      const { term } = await new FileHardStateStore({ ...place, logger: silentLogger }).load();
-      await forceSingleMember(log, term, this.#id, peerRegistry.forgotten);
-    }
     return peerRegistry;
   }
 
@@ -86,6 +79,7 @@ export class NodeConfig {
     if (this.#mutation !== 'admission-not-synced') return peerRegistry;
     return {
       participates: peerRegistry.participates,
+      stopVoting: () => peerRegistry.stopVoting(),
       admitted: async (index) => void peerRegistry.admitted(index),
     };
   }

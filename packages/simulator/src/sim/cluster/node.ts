@@ -1,5 +1,5 @@
 import { errorText, silentLogger, type Disk, type Prng } from '@raftmq/base';
-import { RetentionGuard } from '@raftmq/broker/internal';
+import { GroupRecovery, RetentionGuard } from '@raftmq/broker/internal';
 import {
   type CommitLog,
   InstallInbox,
@@ -66,7 +66,7 @@ interface NodeContext {
   /** A process exited; its pending calls will get no response. */
   readonly onDeath: (node: SimNode) => void;
   /** See `RaftDriverOptions.onSuperseded`. */
-  readonly onSuperseded?: (node: SimNode) => void;
+  readonly onSuperseded: (node: SimNode) => void;
 }
 
 /** One simulated machine: a disk, and at most one process that runs the production code. */
@@ -85,6 +85,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
   readonly #directory: string;
   #simProcess: SimProcess | null = null;
   #driver: RaftDriver | null = null;
+  #recovery: GroupRecovery | null = null;
   #log: CommitLog | null = null;
   #application: A | null = null;
   #cutoffMs: ((maxAgeMs: number) => number) | null = null;
@@ -112,8 +113,6 @@ export class SimNode<A extends Application = Application> implements WatchedNode
   /** The first entry that is intact on disk, but that a restart would truncate with a damaged batch. */
   #atRiskFromIndex = Infinity;
   #isRejoining = false;
-  /** Like the broker setting `trustLogAfterPowerLoss`, from the next start on. */
-  trustsLog = false;
   /**
    * In scenarios that damage logs: see `CommittedHistory.appended`. The checks
    * read these entries, so that only the code under test finds the damage.
@@ -169,6 +168,11 @@ export class SimNode<A extends Application = Application> implements WatchedNode
   /** The driver once the process has started up. */
   get driver(): RaftDriver | null {
     return this.#driver;
+  }
+
+  /** What responds to `raftmq raft recover`; null unless the node is {@link serving}. */
+  get recovery(): GroupRecovery | null {
+    return this.serving ? this.#recovery : null;
   }
 
   /** What runs on the driver, null while there is none. */
@@ -505,7 +509,6 @@ export class SimNode<A extends Application = Application> implements WatchedNode
       onFailure: (error) => this.#failed('no-crash', error),
       peers: {
         hasPeers: (membership, hasLostEnd) => {
-          if (this.nodeConfig.forgetPeers) return false;
           const members = namedMembers(membership);
           if (members === null) return this.nodeConfig.voters.length > 1;
           return canRecoverLog(this.id, members, hasLostEnd);
@@ -563,6 +566,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
     const isHeld =
       this.isReplaced ||
       ((isSyncPair || mayLackEntries) && slaveOf(log.membership?.members) !== null);
+    const transport = network.transport(simProcess, (stopsVoting) => recovery.reporter(stopsVoting));
     const driver = new RaftDriver({
       id: this.id,
       voters: this.nodeConfig.voters,
@@ -600,10 +604,9 @@ export class SimNode<A extends Application = Application> implements WatchedNode
         reopen: () => this.#restartProcess(),
         archivedAt: (range) => application.archivedAt?.(range, log) ?? null,
       },
-      acceptsLoss: this.trustsLog,
       isHeld,
-      onSuperseded: () => (isSyncPair ? this.#rejoin(disk) : this.#shared.onSuperseded?.(this)),
-      transport: network.transport(simProcess),
+      onSuperseded: () => (isSyncPair ? this.#rejoin(disk) : this.#shared.onSuperseded(this)),
+      transport,
       stateMachine: machine,
       clock,
       random: this.#random.fork(`election ${world.nowMs}`),
@@ -611,7 +614,25 @@ export class SimNode<A extends Application = Application> implements WatchedNode
       onFatal: (error) => this.#failed('no-crash', error),
       atTurnEnd: (run) => void world.schedule(0, simProcess, 'turn end', run),
     });
+    const recovery: GroupRecovery = new GroupRecovery({
+      brokerGroup: 'simulated',
+      driver,
+      log,
+      transport,
+      facts: () => ({
+        address: this.nodeConfig.address,
+        lastStoredAtMs: Math.round(log.lastStoreTimestampMs),
+        missingArchiveFiles: 0,
+        isHeld,
+      }),
+      listing: async () => ({ term: 0, nodeIds: [] }),
+      reopen: () => this.#restartProcess(),
+      onFatal: (error) => this.#failed('no-crash', error),
+      clock: machineClock,
+      logger,
+    });
     this.#driver = driver;
+    this.#recovery = recovery;
     application.attach(driver);
     await driver.start();
     if (this.#stopping) return;

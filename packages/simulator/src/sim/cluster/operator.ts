@@ -12,6 +12,7 @@ import { type World } from '../world.js';
 import { type CommittedHistory, type Invariant, type WatchedNode } from './invariants.js';
 import { type Nemesis } from './nemesis.js';
 import { type SimNode } from './node.js';
+import { type RecoveryTool } from './recovery-tool.js';
 import { type Scenario } from './scenario.js';
 
 /** A coroutine that advances at each poll, and yields what it is waiting for. */
@@ -23,6 +24,7 @@ interface OperatedGroup {
   readonly nodes: readonly SimNode[];
   readonly committed: CommittedHistory;
   readonly nemesis: Nemesis;
+  readonly recoveryTool: RecoveryTool;
 }
 
 /**
@@ -121,7 +123,8 @@ export class Operator implements Invariant {
       const node = this.#spares.shift()!;
       node.nodeConfig.isEmpty = false;
       node.boot();
-      yield* this.#applyChange(node, { kind: 'add', id: node.id, address: 'first' });
+      const address = (node.nodeConfig.address = 'first');
+      yield* this.#applyChange(node, { kind: 'add', id: node.id, address });
       this.members = [...this.members, node];
     }
     while (this.members.length > count) {
@@ -137,16 +140,13 @@ export class Operator implements Invariant {
     const node = this.#random.pick(this.members);
     node.nodeConfig.isEmpty = node.nodeConfig.join = true;
     node.restore(new Map());
-    yield* this.#applyChange(node, {
-      kind: 'replace',
-      id: node.id,
-      address: `next ${this.changes}`,
-    });
+    const address = (node.nodeConfig.address = `next ${this.changes}`);
+    yield* this.#applyChange(node, { kind: 'replace', id: node.id, address });
   }
 
   /** The survivor has all committed entries, so that client guarantees can still be checked. */
   *#loseMajority(): Work {
-    const { committed, world } = this.#group;
+    const { committed, world, recoveryTool } = this.#group;
     const hasAll = (node: SimNode): boolean =>
       node.serving &&
       node.hasState &&
@@ -160,11 +160,12 @@ export class Operator implements Invariant {
       node.kill();
     }
     this.members = [(this.#subject = survivor)];
-    survivor.nodeConfig.forgetPeers = true;
     survivor.boot();
     this.#maybeInjectFault(survivor);
-    while (!survivor.role.writable) yield `n${survivor.id} to lead alone`;
-    survivor.nodeConfig.forgetPeers = false;
+    while (!survivor.role.writable) {
+      recoveryTool.follow([survivor], () => false);
+      yield `n${survivor.id} to lead alone`;
+    }
     this.changes++;
   }
 

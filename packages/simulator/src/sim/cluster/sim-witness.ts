@@ -1,10 +1,11 @@
 import { crc32, errorText, readInt64, silentLogger, type Prng } from '@raftmq/base';
+import { witnessReport } from '@raftmq/broker/internal';
 import { FileWitnessStore, PeerRegistry, WitnessDriver, type NodeId } from '@raftmq/raft';
 import { SimClock } from '../clock.js';
 import { type Scenario } from './scenario.js';
 import { SimDisk } from '../disk.js';
 import { type SimProcess } from '../event-heap.js';
-import { type SimNetwork } from '../network.js';
+import { type SimNetwork, type SimTransport } from '../network.js';
 import { type World } from '../world.js';
 
 const DIRECTORY = '/witness';
@@ -114,20 +115,21 @@ export class SimWitness {
       mustExist: false,
       peers: [],
       joins: true,
-      forgetPeers: false,
-      trustCopy: false,
       incarnation: () => 'same',
       session: 'same',
       onFailure: onFatal,
     });
     this.#registry = registry;
+    const transport: SimTransport = this.#network.transport(simProcess, async () =>
+      JSON.stringify(witnessReport(this.id, this.#driver!, transport.connectedIds)),
+    );
     this.#driver = new WitnessDriver({
       id: this.id,
       config: this.#scenario.core,
       record,
       store,
       replicaState: registry,
-      transport: this.#network.transport(simProcess),
+      transport,
       clock: new SimClock(this.#world, simProcess, { rate: 1, wallOffsetMs: 0 }, 0),
       random: this.#random.fork(`start ${this.#world.nowMs}`),
       logger,

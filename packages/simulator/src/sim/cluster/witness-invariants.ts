@@ -29,9 +29,7 @@ export class WitnessInvariants implements Invariant {
     if (this.#witnessOf(to) !== undefined && kind !== 'witness-request' && kind !== 'vote-request')
       this.#world.violate('witness-has-no-log', `n${from} sends ${kind} to the witness`);
     if (kind !== 'vote-request' || message.pre) return;
-    const { driver, trustsLog } = this.#nodes[from]!;
-    // With the operator's override, the candidate's own vote flags the election.
-    const isUnverified = driver!.status().recovery === 'log-unverified' && !trustsLog;
+    const isUnverified = this.#nodes[from]!.driver!.status().recovery === 'log-unverified';
     this.#wasUnverified.set(`${from}/${term}`, isUnverified);
   }
 

@@ -136,6 +136,8 @@ export class WitnessOperator {
       if (polls === 400) return this.#bringBack(node);
       yield 'the other replica to lead alone';
     }
+    node.nodeConfig.isEmpty = true;
+    node.nodeConfig.address = 'next';
     node.replaceDisk();
     const isMoved = ({ members }: RaftStatus): boolean => members[node.id]!.address === 'next';
     yield* this.#change({ kind: 'replace', id: node.id, address: 'next' }, isMoved);

@@ -1,0 +1,246 @@
+/*
+ * What a replica does while its broker group has no leader (R42, ADR 0109): it collects the reports of
+ * the other members, publishes the plan that follows from them, and applies it for an operator.
+ *
+ * Invariants: a plan is applied only if fresh reports still give it, and only after every replica
+ * that stays has stopped voting. The simulator's `recovery` workload and
+ * test/integration/replication/recovery.test.ts check them.
+ */
+import { MqError, PeriodicTask, type Clock, type Logger } from '@raftmq/base';
+import {
+  adviceOf,
+  decodeMemberReport,
+  EMPTY_REPORT,
+  planRecovery,
+  type MemberReport,
+  type Recovery,
+  type RecoveryPlan,
+} from '@raftmq/protocol';
+import {
+  nextEpochTerm,
+  type LogStorage,
+  type Member,
+  type RaftDriver,
+  type TcpTransport,
+} from '@raftmq/raft';
+
+/** What the NameServers know about this broker group. */
+export interface Listing {
+  /** The highest term that has been registered. */
+  readonly term: number;
+  /** The replicas that are registered. */
+  readonly nodeIds: readonly number[];
+}
+
+export interface GroupRecoveryOptions {
+  readonly brokerGroup: string;
+  readonly driver: Pick<RaftDriver, 'status' | 'acknowledgesEarly' | 'stopVoting' | 'recover'>;
+  readonly log: Pick<LogStorage, 'membership' | 'termAt'>;
+  readonly transport: Pick<TcpTransport, 'connectedIds' | 'askReport'>;
+  /** The parts of the report that Raft does not know. */
+  readonly facts: () => Pick<
+    MemberReport,
+    'address' | 'lastStoredAtMs' | 'missingArchiveFiles' | 'isHeld'
+  >;
+  /** Resolves with null if this broker has NameServers, and none responds. Never rejects. */
+  readonly listing: () => Promise<Listing | null>;
+  /** Closes the replica, and opens its data directory again. */
+  readonly reopen: () => void;
+  /** A write has failed; the process must stop. */
+  readonly onFatal: (error: unknown) => void;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+/** The reports that a replica could collect, with its own first. */
+export interface GroupSurvey {
+  readonly reports: readonly MemberReport[];
+  readonly listing: Listing | null;
+}
+
+const INTERVAL_MS = 1_000;
+
+/** One replica's part in the diagnosis and the recovery of its broker group. */
+export class GroupRecovery {
+  /** Keeps {@link plan} up to date. */
+  readonly task: PeriodicTask;
+  readonly #options: GroupRecoveryOptions;
+  #plan: RecoveryPlan | null = null;
+  #hadLeader = true;
+  #loggedRemedy = '';
+  #survey: Promise<GroupSurvey> | null = null;
+  #isApplying = false;
+
+  constructor(options: GroupRecoveryOptions) {
+    const { clock } = options;
+    this.#options = options;
+    this.task = new PeriodicTask({ clock, intervalMs: INTERVAL_MS, run: () => this.#check() });
+  }
+
+  /**
+   * The plan according to what this replica reaches. Null while it has a leader, during the first
+   * seconds without one, and while it waits to be added.
+   */
+  get plan(): RecoveryPlan | null {
+    return this.#options.driver.status().hasLeader ? null : this.#plan;
+  }
+
+  /** For the transport; see `Reporter`. */
+  readonly reporter = async (stopsVoting: boolean): Promise<string> => {
+    if (stopsVoting) await this.#options.driver.stopVoting();
+    return JSON.stringify(this.#report());
+  };
+
+  /** Collects reports now. A replica with a leader gives only its own. Never rejects. */
+  survey(): Promise<GroupSurvey> {
+    const own = this.#report();
+    if (own.leaderId >= 0) return Promise.resolve({ reports: [own], listing: null });
+    return (this.#survey ??= this.#collect().finally(() => (this.#survey = null)));
+  }
+
+  /**
+   * Makes this replica the leader, and reopens it.
+   * @param id of the recovery that the operator has confirmed
+   * @throws MqError PRECONDITION_FAILED if the group needs no recovery, or another one
+   */
+  async apply(id: string): Promise<Recovery> {
+    if (this.#isApplying) throw refused('a recovery is already in progress');
+    this.#isApplying = true;
+    try {
+      return await this.#apply(id);
+    } finally {
+      this.#isApplying = false;
+    }
+  }
+
+  async #apply(id: string): Promise<Recovery> {
+    const { brokerGroup, driver, log, logger, reopen, onFatal } = this.#options;
+    const { reports, listing } = await this.#collect();
+    if (listing === null)
+      throw refused(
+        `no NameServer responds, so other members of ${brokerGroup} may run unnoticed: start a NameServer`,
+      );
+    const own = reports[0]!;
+    const { recovery } = planRecovery(reports, listing.nodeIds);
+    if (recovery?.id !== id || recovery.leaderId !== own.nodeId) throw outdated(brokerGroup);
+    const { followerIds, witnessId, excludedIds, isLossless } = recovery;
+    const stopped = await Promise.all(followerIds.map((peer) => this.#ask(peer, true)));
+    const isUnchanged = (now: MemberReport | null): boolean => {
+      const before = reports.find(({ nodeId }) => nodeId === now?.nodeId);
+      return now?.leaderId === -1 && now.lastIndex === before!.lastIndex;
+    };
+    if (![this.#report(), ...stopped].every(isUnchanged)) throw outdated(brokerGroup);
+
+    const { witness, removed = [] } = log.membership ?? {};
+    const terms = [listing.term, driver.status().term, ...reports.map(({ term }) => term)];
+    const forced = {
+      term: nextEpochTerm(Math.max(...terms)),
+      members: this.#membersOf(recovery, reports),
+      witness: witnessId < 0 ? undefined : { ...witness!, voter: false },
+      removed: [...removed, ...excludedIds],
+      followsLoss: !isLossless,
+    };
+    const isApplied = await driver.recover(forced, own.lastIndex).catch((error: unknown) => {
+      onFatal(error);
+      throw error;
+    });
+    reopen();
+    if (!isApplied) throw outdated(brokerGroup);
+    logger.warn({ ...recovery, term: forced.term }, 'broker group recovered by an operator');
+    return recovery;
+  }
+
+  /** The leader votes alone at first, so that the new membership needs no other replica's write. */
+  #membersOf(recovery: Recovery, reports: readonly MemberReport[]): Member[] {
+    const { leaderId, followerIds, slaveId } = recovery;
+    const { members } = this.#options.driver.status();
+    const mode = members.find(({ slave }) => slave !== undefined)?.slave;
+    return [leaderId, ...followerIds, ...(slaveId < 0 ? [] : [slaveId])]
+      .sort((a, b) => a - b)
+      .map((id) => ({
+        id,
+        voter: id === leaderId,
+        address:
+          reports.find(({ nodeId }) => nodeId === id)?.address ??
+          members.find((member) => member.id === id)!.address,
+        ...(id === slaveId && { slave: mode! }),
+      }));
+  }
+
+  async #check(): Promise<void> {
+    const { brokerGroup, driver, logger } = this.#options;
+    const { hasLeader, members } = driver.status();
+    // An ordinary election ends before the second check.
+    const isLasting = !hasLeader && !this.#hadLeader && members.length > 0;
+    this.#hadLeader = hasLeader;
+    if (!isLasting) {
+      this.#plan = null;
+      this.#loggedRemedy = '';
+      return;
+    }
+    const { reports, listing } = await this.survey();
+    this.#plan = planRecovery(reports, listing?.nodeIds);
+    const { verdict } = this.#plan;
+    const advice = adviceOf(this.#plan, brokerGroup);
+    if (verdict === 'electing' || advice.remedy === this.#loggedRemedy || !this.task.isStarted)
+      return;
+    this.#loggedRemedy = advice.remedy;
+    if (this.plan !== null) logger.warn({ verdict, ...advice }, 'replica has no leader');
+  }
+
+  async #collect(): Promise<GroupSurvey> {
+    const { transport, listing } = this.#options;
+    const asked = Promise.all(transport.connectedIds.map((peer) => this.#ask(peer, false)));
+    const [others, listed] = await Promise.all([asked, listing()]);
+    return { reports: [this.#report(), ...others.flatMap((one) => one ?? [])], listing: listed };
+  }
+
+  async #ask(peer: number, stopsVoting: boolean): Promise<MemberReport | null> {
+    const json = await this.#options.transport.askReport(peer, stopsVoting);
+    try {
+      const report = json === null ? null : decodeMemberReport(json);
+      return report?.nodeId === peer ? report : null;
+    } catch {
+      // The plan then names this member as one that runs without a usable connection.
+      return null;
+    }
+  }
+
+  #report(): MemberReport {
+    const { driver, log, transport, facts } = this.#options;
+    const status = driver.status();
+    const { members, term, recovery, firstIndex, lastIndex } = status;
+    const { witness, removed = [] } = log.membership ?? {};
+    const idsOf = (matches: (member: Member) => boolean): number[] =>
+      members.filter(matches).map(({ id }) => id);
+    return {
+      ...EMPTY_REPORT,
+      ...facts(),
+      nodeId: status.id,
+      term,
+      leaderId: status.hasLeader ? status.leaderId! : -1,
+      connectedIds: transport.connectedIds,
+      recovery,
+      firstIndex,
+      lastIndex,
+      lastTerm: log.termAt(lastIndex),
+      isDamaged: status.repair?.isBlocking === true,
+      stateIndex: status.stateIndex ?? -1,
+      acknowledgesEarly: driver.acknowledgesEarly,
+      voters: idsOf(({ voter }) => voter),
+      learners: idsOf(({ voter, slave }) => !voter && slave === undefined),
+      slaveId: idsOf(({ slave }) => slave !== undefined)[0] ?? -1,
+      witnessId: witness?.id ?? -1,
+      isWitnessVoter: witness?.voter === true,
+      removedIds: removed,
+    };
+  }
+}
+
+function refused(reason: string): MqError {
+  return new MqError('PRECONDITION_FAILED', reason);
+}
+
+function outdated(brokerGroup: string): MqError {
+  return refused(`the plan is outdated, because ${brokerGroup} has changed: run the command again`);
+}
