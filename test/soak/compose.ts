@@ -1,7 +1,8 @@
 /*
  * Runs `deploy/compose.yaml`. The official Node.js SDK sends from the host and from a container
  * while the leader of one broker group is killed, and then the leader of the other is disconnected
- * from the network. Afterwards each side receives what the other side sent.
+ * from the network. Then one broker group loses two of its three volumes, and is recovered as
+ * `raftmq doctor` says. Afterwards each side receives what the other side sent.
  *
  *   npm run soak -- compose [--fault-seconds 10] [--image NAME] [--dashboard | --witness]
  *
@@ -102,6 +103,19 @@ function leaderOf(admin: AdminClient, group: string, former = ''): Promise<strin
   }, `${group} has a leader`);
 }
 
+/** Waits until `doctor` advises a recovery, and runs the command that it prints. */
+async function recoverAsAdvised(service: string): Promise<void> {
+  const run = (script: string): Promise<string> =>
+    docker('exec', containerOf(service), 'bash', '-c', script);
+  const [report, command] = await waitFor(async () => {
+    const printed = await run('raftmq doctor 2>&1 || true');
+    const advised = /To do: run "(raftmq raft recover .*?)"/i.exec(printed)?.[1];
+    return advised !== undefined && [printed, advised];
+  }, 'doctor advises a recovery');
+  say(report!);
+  say(await run(`${command} --yes`));
+}
+
 async function main(): Promise<void> {
   const image = values.image ?? (await buildImage());
   say(
@@ -111,7 +125,11 @@ async function main(): Promise<void> {
   const startMs = performance.now();
   const brokers = ['a', 'b'].flatMap((group) => [0, 1, 2].map((id) => `broker-${group}-${id}`));
   const overrides = values.witness ? ['deploy/compose.witness.yaml'] : [];
-  await composeUp(image, values.dashboard ? [] : [...brokers, 'console'], ...overrides);
+  const loseVolumes = await composeUp(
+    image,
+    values.dashboard ? [] : [...brokers, 'console'],
+    ...overrides,
+  );
   say(`all containers are healthy after ${secondsSince(startMs).toFixed(1)} s`);
   await docker('exec', containerOf('broker-a-0'), 'raftmq', 'quickstart');
 
@@ -169,6 +187,9 @@ async function main(): Promise<void> {
   await Promise.all(stops.map((stop) => stop()));
   admin.close();
 
+  await compareReplicas(ENDPOINTS.join(';'));
+  await loseVolumes(['broker-a-1', 'broker-a-2']);
+  await recoverAsAdvised('broker-a-0');
   await compareReplicas(ENDPOINTS.join(';'));
   await Promise.all([host.receiveFrom(container), container.receiveFrom(host)]);
   if (values.dashboard) await checkDashboard();

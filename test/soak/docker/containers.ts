@@ -62,12 +62,13 @@ export async function buildImage(): Promise<string> {
  * after a failure, the end of each container's log is printed first.
  * @param args for `up`, such as services
  * @param overrides further Compose files
+ * @returns a function that starts services again, with empty volumes
  */
 export async function composeUp(
   image: string,
   args: readonly string[],
   ...overrides: string[]
-): Promise<void> {
+): Promise<(services: readonly string[]) => Promise<void>> {
   process.env['RAFTMQ_IMAGE'] = image;
   // The senders have no credentials. In audit mode, the brokers still check each request.
   process.env['RAFTMQ_ACCESS_CONTROL'] = 'audit';
@@ -91,6 +92,11 @@ export async function composeUp(
   });
   for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => process.exit(1));
   await docker(...compose, 'up', '--wait', ...args);
+  return async (services) => {
+    await docker('rm', '--force', ...services.map(containerOf));
+    await docker('volume', 'rm', ...services.map((service) => `${PROJECT}_${service}`));
+    await docker(...compose, 'up', '--detach', ...services);
+  };
 }
 
 /** @param format a template of `docker inspect` */
