@@ -12,6 +12,8 @@ export function adviceOf(plan: RecoveryPlan, brokerGroup: string): RecoveryAdvic
   const { verdict, memberIds, recovery } = plan;
   const members = membersText(memberIds);
   const recover = `run "raftmq raft recover ${brokerGroup}"`;
+  // A replica without data knows at most the founding members.
+  const added = recovery === null ? ' and any that were added later' : '';
   switch (verdict) {
     case 'led':
       return { reason: `${members} is the leader`, remedy: 'check the Raft connections to it' };
@@ -30,7 +32,7 @@ export function adviceOf(plan: RecoveryPlan, brokerGroup: string): RecoveryAdvic
       return {
         reason: `it waits for ${members}`,
         remedy:
-          `start ${members}, with an empty data directory only if the disk is lost` +
+          `start ${members}${added}, with an empty data directory only if the disk is lost` +
           (recovery === null ? '' : `. If that is impossible, ${recover}: ${lossOf(recovery)}`),
       };
     case 'promote':
@@ -55,8 +57,9 @@ export function adviceOf(plan: RecoveryPlan, brokerGroup: string): RecoveryAdvic
             remedy: `stop ${members}, move the directory "state" out of the data directory, and start again`,
           }
         : {
-            reason: 'no replica has data that it can serve',
-            remedy: 'restore a backup with "raftmq restore"',
+            reason: 'no replica that runs has data that it can serve',
+            remedy:
+              'start the members that are down. If none has data, restore a backup with "raftmq restore"',
           };
   }
 }

@@ -196,6 +196,12 @@ test('the advice names the members, the command and the loss', () => {
   });
 });
 
+test('empty replicas, which do not know the later members, advise starting those before a restore', () => {
+  const remedyOf = (group: Fields): string => adviceOf(planOf(group, { 0: EMPTY }), 'a').remedy;
+  expect(remedyOf(THREE)).toMatch(/^start members 1, 2 and any that were added later/);
+  expect(remedyOf({ voters: [] })).toMatch(/^start the members that are down\. If none has data/);
+});
+
 test('a report is validated when it is decoded', () => {
   expect(decodeMemberReport(JSON.stringify(EMPTY_REPORT))).toEqual(EMPTY_REPORT);
   expect(() => decodeMemberReport(JSON.stringify({ ...EMPTY_REPORT, voters: 1 }))).toThrow(
