@@ -28,7 +28,10 @@ export interface MemberReport {
   readonly lastIndex: number;
   /** The term of that entry. */
   readonly lastTerm: number;
-  /** When that entry was stored, in Unix milliseconds. */
+  /**
+   * One leader lease before that entry was stored, in Unix milliseconds. The log has every message
+   * that was acknowledged until then.
+   */
   readonly lastStoredAtMs: number;
   /** Whether damage in its log keeps it from taking part in elections. */
   readonly isDamaged: boolean;

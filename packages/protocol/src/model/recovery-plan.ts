@@ -19,7 +19,7 @@ import { type MemberReport } from './member-report.js';
  * - `promote`: its master, or else the promotion of its slave.
  * - `repair`: the repair of a damaged log, for which all members run.
  * - `recover`: the recovery of the plan, because no member that is down could help.
- * - `no-data`: a backup, because no member has data that it can serve.
+ * - `no-data`: a member that no report names, or a backup, because none that runs can serve data.
  */
 export type RecoveryVerdict =
   'led' | 'electing' | 'disconnected' | 'wait' | 'promote' | 'repair' | 'recover' | 'no-data';
@@ -40,7 +40,7 @@ export interface Recovery {
   readonly excludedIds: readonly number[];
   /** The last entry of the log that continues. */
   readonly lastIndex: number;
-  /** When that entry was stored, in Unix milliseconds. */
+  /** That log has every message that was acknowledged until then, in Unix milliseconds. */
   readonly lastStoredAtMs: number;
   /** Whether that log has every acknowledged message. Otherwise, later ones may be lost. */
   readonly isLossless: boolean;

@@ -444,6 +444,11 @@ export class RaftDriver {
     return this.#early !== null;
   }
 
+  /** For how long a leader appends entries without a response from a majority. */
+  get leaseMs(): number {
+    return raftCoreConfig(this.#options.config.core).leaseMs;
+  }
+
   /** Whether a proposal is queued, or is in the log without its outcome. */
   get hasProposals(): boolean {
     return this.#queue.size > 0 || this.#waiting.size > 0;

@@ -802,7 +802,7 @@ export declare namespace adminProto {
     /** The index of the first entry of its log. */ readonly firstIndex: number;
     /** The index of the last entry; 0 if it has never had one. */ readonly lastIndex: number;
     /** The term of that entry. */ readonly lastTerm: number;
-    /** When that entry was stored, in Unix milliseconds. */ readonly lastStoredAtMs: WallMs;
+    /** One leader lease before that entry was stored, in Unix milliseconds. */ readonly lastStoredAtMs: WallMs;
     /** Whether damage in its log keeps it from taking part in elections. */ readonly isDamaged: boolean;
     /** The last entry that its state reflects; -1 if it needs a snapshot. */ readonly stateIndex: number;
     /** The number of archive files that it lacks, or has only in damaged form. */ readonly missingArchiveFiles: number;

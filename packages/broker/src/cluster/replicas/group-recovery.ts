@@ -34,7 +34,10 @@ export interface Listing {
 
 export interface GroupRecoveryOptions {
   readonly brokerGroup: string;
-  readonly driver: Pick<RaftDriver, 'status' | 'acknowledgesEarly' | 'stopVoting' | 'recover'>;
+  readonly driver: Pick<
+    RaftDriver,
+    'status' | 'acknowledgesEarly' | 'leaseMs' | 'stopVoting' | 'recover'
+  >;
   readonly log: Pick<LogStorage, 'membership' | 'termAt'>;
   readonly transport: Pick<TcpTransport, 'connectedIds' | 'askReport'>;
   /** The parts of the report that Raft does not know. */
@@ -213,9 +216,12 @@ export class GroupRecovery {
     const { witness, removed = [] } = log.membership ?? {};
     const idsOf = (matches: (member: Member) => boolean): number[] =>
       members.filter(matches).map(({ id }) => id);
+    const known = facts();
     return {
       ...EMPTY_REPORT,
-      ...facts(),
+      ...known,
+      // A deposed leader appends until its lease ends, while its successor already acknowledges.
+      lastStoredAtMs: Math.max(0, Math.floor(known.lastStoredAtMs - driver.leaseMs)),
       nodeId: status.id,
       term,
       leaderId: status.hasLeader ? status.leaderId! : -1,
