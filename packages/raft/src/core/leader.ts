@@ -127,12 +127,14 @@ export function onAppendResponse(
 ): void {
   const progress = leader.progressOf(response.from);
   if (progress === undefined) return;
+  // The follower has committed entries that this log lost. It notices that at the last entry (R43).
+  if (response.success && response.matchIndex > replica.log.lastIndex)
+    return onFollowerConnected(replica, leader, response.from);
   const didCount = progress.countsTowardQuorum;
   progress.updateRecovery(response.recovery, response.recovery === 0 || response.logUnverified);
   progress.responded(Math.min(response.sentAtMs, replica.nowMs), response.readRound);
   progress.link.responded(response.sentBytes, replica.nowMs);
   if (response.success) {
-    assert(response.matchIndex <= replica.log.lastIndex, 'only sent entries are acknowledged');
     progress.storeLag.stored(response.matchIndex, replica.nowMs);
     const { inflightBytes } = progress;
     const hasAdvanced = progress.accepted(response.matchIndex, replica.log.firstIndex);

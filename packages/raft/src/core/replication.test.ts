@@ -149,3 +149,32 @@ test.each([
     );
   expect([sizes(0), sizes(0), sizes(64)]).toEqual([[64], meanwhile, [64]]);
 });
+
+test('a follower that reports more entries than the leader has is probed at the last one (R43)', () => {
+  const setups = new Map<NodeId, NodeSetup>([1, 2, 3].map((id) => [id, { terms: [1], term: 1 }]));
+  const cluster = new Cluster(raftCoreConfig(), setups, 1, () => undefined);
+  cluster.crash(2);
+  while (cluster.core(1).role !== 'leader') {
+    cluster.nowMs++;
+    cluster.step(1, { kind: 'tick' });
+    cluster.settle();
+  }
+  const { term, lastIndex } = cluster.core(1);
+  cluster.receive({
+    kind: 'append-response',
+    from: 2,
+    to: 1,
+    term,
+    success: true,
+    matchIndex: lastIndex + 5,
+    conflictTerm: 0,
+    conflictFirstIndex: 0,
+    lastIndex: lastIndex + 5,
+    sentBytes: 0,
+    sentAtMs: 0,
+    readRound: 0,
+    recovery: 0,
+    logUnverified: false,
+  });
+  expect(cluster.core(1).progressOf(2)).toMatchObject({ matchIndex: 0, nextIndex: lastIndex + 1 });
+});

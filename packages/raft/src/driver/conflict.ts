@@ -8,9 +8,12 @@ export function firstConflictIndex(
 ): number {
   const previous = { index: request.prevIndex, term: request.prevTerm };
   const entries = request.kind === 'append-request' ? request.entries : [];
-  const conflict = [previous, ...entries].find(
-    ({ index, term }) =>
-      index >= log.firstIndex - 1 && index <= log.lastIndex && log.termAt(index) !== term,
+  const baseIndex = log.firstIndex - 1;
+  // A deleted entry had at most the term of the last one that was deleted.
+  const conflict = [previous, ...entries].find(({ index, term }) =>
+    index < baseIndex
+      ? term > log.termAt(baseIndex)
+      : index <= log.lastIndex && log.termAt(index) !== term,
   );
   return conflict?.index ?? Infinity;
 }
