@@ -80,6 +80,8 @@ export const RELEASE: Readonly<Record<string, Row>> = {
     11,
     'packages/raft/src/core',
     ...broker('state/deliveries', 'state/recovery.ts', 'state/checkpoints.ts'),
+    ...cluster('replicas/group-recovery.ts'),
+    'packages/protocol/src/model/recovery-plan.ts',
   ],
   'migration-seeds': ['untimed', 5, ...cli('migrate', 'commands/migrate.ts'), 'test/sim/migration'],
 

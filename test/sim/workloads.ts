@@ -41,6 +41,7 @@ const WORKLOADS: Readonly<Record<WorkloadName, Workload>> = {
     sampleSeeds: 100,
     averageAbove: { faultsInjected: 1, entriesCommitted: 20, valuesAcked: 20, readsServed: 1 },
   },
+  recovery: { sampleSeeds: 40, averageAbove: { replicaChanges: 1, losses: 0.3, valuesAcked: 20 } },
   replicas: { sampleSeeds: 16, eachAtLeast: { replicaChanges: 10 } },
   subscriptions: { sampleSeeds: 2 },
   witness: { sampleSeeds: 40, averageAbove: { faultsInjected: 1, entriesCommitted: 20 } },

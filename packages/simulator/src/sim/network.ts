@@ -71,6 +71,7 @@ export class SimNetwork {
   readonly #nodes: readonly NodeId[];
   readonly #links: Link[];
   readonly #endpoints = new Map<NodeId, Endpoint>();
+  readonly #cutOff = new Set<NodeId>();
 
   /** @param nodes consecutive ids */
   constructor(world: World, random: Prng, times: NetworkTimes, nodes: readonly NodeId[]) {
@@ -162,6 +163,17 @@ export class SimNetwork {
     this.#connectSoon(a, b);
   }
 
+  /** A node that is cut off connects only to others that are, even after {@link heal}. */
+  setCutOff(id: NodeId, isCutOff: boolean): void {
+    if (isCutOff === this.#cutOff.has(id)) return;
+    if (isCutOff) this.#cutOff.add(id);
+    else this.#cutOff.delete(id);
+    for (const peer of this.#endpoints.keys()) {
+      if (this.#cutOff.has(peer) !== isCutOff) this.reset(id, peer);
+      else if (peer !== id) this.#connectSoon(id, peer);
+    }
+  }
+
   /** Opens every link, and from now on nothing is lost, doubled, reordered or slow. */
   heal(): void {
     const reliable = { loss: 0, duplicates: 0, reorders: false, bytesPerMs: Infinity };
@@ -213,7 +225,7 @@ export class SimNetwork {
     if (here === undefined || there === undefined) return;
     const out = this.#link(a, b);
     const back = this.#link(b, a);
-    if (out.up && back.up) return;
+    if ((out.up && back.up) || this.#cutOff.has(a) !== this.#cutOff.has(b)) return;
     if (out.mode !== 'open' || back.mode !== 'open') return this.#connectSoon(a, b);
     for (const [link, endpoint, peer] of [
       [out, here, b],

@@ -48,6 +48,8 @@ const SNAPSHOTS = 'broker/src/maintenance/damage/snapshot-writer.ts';
 const PART_SERVER = 'broker/src/archive/fetch/part-server.ts';
 const JOBS = 'broker/src/archive/write/jobs.ts';
 const TIER = 'broker/src/archive/bucket/archive-tier.ts';
+const inRecovery = inWorkload('recovery');
+const PLAN = 'protocol/src/model/recovery-plan.ts';
 
 /** Bugs in the production code. To inject one, the simulator edits a copy of its own bundle. */
 export const sourceMutations = {
@@ -878,6 +880,30 @@ export const sourceMutations = {
     TIER,
     '!hasRecords(output)',
     'true',
+  ]),
+  'shorter-log-recovered': inRecovery('the recovery plan picks the shorter log', [
+    PLAN,
+    'b.lastIndex - a.lastIndex',
+    'a.lastIndex - b.lastIndex',
+  ]),
+  'stayers-keep-voting': inRecovery('the replicas that stay in a recovery do not stop voting', [
+    'broker/src/cluster/replicas/group-recovery.ts',
+    'if (stopsVoting)',
+    'if (false)',
+  ]),
+  'loss-not-announced': inRecovery('every recovery is announced as lossless', [
+    PLAN,
+    'later.length === 0 && provesNoLoss(leader, running)',
+    'true',
+  ]),
+  'diverged-log-truncated': inRecovery(
+    'after a recovery, a diverged follower truncates its log instead of setting it aside',
+    [DRIVER, 'isPromotedSince(lastTerm, request.term) ?', 'false ?'],
+  ),
+  'loss-announced-late': inRecovery('the announced loss begins with the last entry of the log', [
+    'broker/src/cluster/replicas/group-recovery.ts',
+    '- driver.leaseMs',
+    '',
   ]),
 };
 

@@ -20,7 +20,7 @@ export interface LoadCounts {
   /** Copies in retry topics that waited for another member. */
   readonly deferrals?: number;
   readonly lanes?: LaneCounts;
-  /** How often each step of the archive ran, and was hit by each fault. */
+  /** How often each step of the archive or of a recovery ran, and was hit by each fault. */
   readonly coverage?: Readonly<Record<string, number>>;
 }
 

@@ -303,6 +303,11 @@ export const mutationSeeds: Readonly<Record<Mutation, number>> = {
   'location-reused': 1,
   'abandoned-upload-kept': 1,
   'replacement-not-uploaded': 1,
+  'shorter-log-recovered': 0,
+  'stayers-keep-voting': 8,
+  'loss-not-announced': 3,
+  'diverged-log-truncated': 13,
+  'loss-announced-late': 67,
 };
 
 export function isMutation(name: string): name is Mutation {

@@ -15,6 +15,7 @@ interface PeerRegistryContext {
   readonly log: LogStorage;
   /** The group has committed something. */
   readonly hasBegun: () => boolean;
+  readonly onSoleCopy: () => Promise<void>;
   readonly onFailure: (error: unknown) => void;
 }
 
@@ -47,7 +48,8 @@ export class NodeConfig {
 
   /** Whether the scenario has events that require a persisted replica state. */
   get needsPeerRegistry(): boolean {
-    return this.#scenario.changesReplicas || this.#scenario.faults.includes('old-copy');
+    const { changesReplicas, recoveries, faults } = this.#scenario;
+    return changesReplicas || recoveries !== undefined || faults.includes('old-copy');
   }
 
   /** Opens the registry. Simulated peer handshakes add no information to it. */

@@ -65,8 +65,12 @@ interface NodeContext {
   readonly mayLoseWrites: () => boolean;
   /** A process exited; its pending calls will get no response. */
   readonly onDeath: (node: SimNode) => void;
-  /** See `RaftDriverOptions.onSuperseded`. */
+  /** See `RaftDriverOptions.onSuperseded`. Not called where a node sets its data aside itself. */
   readonly onSuperseded: (node: SimNode) => void;
+  /** The chain checksum of a deleted entry. Default: that of the committed entry at its index. */
+  readonly checksumOf?: (index: number, term: number) => number;
+  /** See `GroupRecoveryOptions.listing`. Default: there is no NameServer. */
+  readonly listing?: () => { term: number; nodeIds: NodeId[] } | null;
 }
 
 /** One simulated machine: a disk, and at most one process that runs the production code. */
@@ -472,7 +476,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
   }
 
   async #start(simProcess: SimProcess): Promise<void> {
-    const { world, scenario, network, mutation } = this.#shared;
+    const { world, scenario, network, mutation, listing } = this.#shared;
     const machineClock = new SimClock(
       world,
       simProcess,
@@ -485,7 +489,8 @@ export class SimNode<A extends Application = Application> implements WatchedNode
     const clock = mutation === 'time-jumps' ? machineClock : groupClock;
     this.hasFollowed = false;
     const isSyncPair = scenario.pair === 'synchronous';
-    if (isSyncPair) await this.#setAside(disk);
+    const setsDataAside = isSyncPair || scenario.recoveries !== undefined;
+    if (setsDataAside) await this.#setAside(disk);
     const manifest = await this.#openManifest(disk);
     const installDirectory = `${this.#directory}/install`;
     const inbox = await InstallInbox.open({ disk, directory: installDirectory, logger });
@@ -529,6 +534,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
           disk,
           directory: `${this.#directory}/raft`,
           log,
+          onSoleCopy: () => manifest.markLastWriteLost(),
           hasBegun: () => this.#shared.committed.lastIndex > 0,
           onFailure: (error) => this.#failed('no-crash', error),
         })
@@ -566,7 +572,9 @@ export class SimNode<A extends Application = Application> implements WatchedNode
     const isHeld =
       this.isReplaced ||
       ((isSyncPair || mayLackEntries) && slaveOf(log.membership?.members) !== null);
-    const transport = network.transport(simProcess, (stopsVoting) => recovery.reporter(stopsVoting));
+    const transport = network.transport(simProcess, (stopsVoting) =>
+      recovery.reporter(stopsVoting),
+    );
     const driver = new RaftDriver({
       id: this.id,
       voters: this.nodeConfig.voters,
@@ -605,7 +613,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
         archivedAt: (range) => application.archivedAt?.(range, log) ?? null,
       },
       isHeld,
-      onSuperseded: () => (isSyncPair ? this.#rejoin(disk) : this.#shared.onSuperseded(this)),
+      onSuperseded: () => (setsDataAside ? this.#rejoin(disk) : this.#shared.onSuperseded(this)),
       transport,
       stateMachine: machine,
       clock,
@@ -625,7 +633,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
         missingArchiveFiles: 0,
         isHeld,
       }),
-      listing: async () => ({ term: 0, nodeIds: [] }),
+      listing: async () => (listing === undefined ? { term: 0, nodeIds: [] } : listing()),
       reopen: () => this.#restartProcess(),
       onFatal: (error) => this.#failed('no-crash', error),
       clock: machineClock,
@@ -640,7 +648,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
     if (this.#appended !== null) this.#scrub(simProcess, log, 0);
   }
 
-  /** Has the next start set the data aside, as the broker does when its slave was promoted. */
+  /** Has the next start set the data aside, as the broker does after a promotion or a recovery. */
   #rejoin(disk: Disk): void {
     if (this.#isRejoining) return;
     this.#isRejoining = true;
@@ -654,7 +662,8 @@ export class SimNode<A extends Application = Application> implements WatchedNode
   async #setAside(disk: Disk): Promise<void> {
     const state = `${this.#directory}/state`;
     this.#isRejoining = false;
-    if (await setAsideSuperseded(disk, this.#directory, silentLogger)) this.nodeConfig.join = true;
+    const rejoins = await setAsideSuperseded(disk, this.#directory, silentLogger);
+    if (rejoins && this.nodeConfig.voters.length <= 1) this.nodeConfig.join = true;
     if (await disk.exists(state)) return;
     this.#host.wipeState();
     this.#power.copied(this.chain);
@@ -670,7 +679,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
   }
 
   #opened(log: CommitLog): void {
-    const { world, committed } = this.#shared;
+    const { world, committed, checksumOf } = this.#shared;
     if (log.isIncomplete) this.#foundDamage();
     if (this.isReplaced) {
       this.#log = log;
@@ -683,7 +692,9 @@ export class SimNode<A extends Application = Application> implements WatchedNode
     if (log.isIncomplete) return world.note(this.id, 'repairs its log before it takes part');
     const entries = this.read(log.firstIndex, log.lastIndex);
     if (this.#appended !== null) this.#held = [...entries];
-    this.chain.rebuild(log.firstIndex - 1, committed.checksumAt(log.firstIndex - 1), entries);
+    const baseIndex = log.firstIndex - 1;
+    const base = checksumOf?.(baseIndex, log.termAt(baseIndex)) ?? committed.checksumAt(baseIndex);
+    this.chain.rebuild(baseIndex, base, entries);
     this.#power.seen();
     for (const invariant of this.invariants) invariant.booted?.(this);
   }

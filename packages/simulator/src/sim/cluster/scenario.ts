@@ -87,6 +87,8 @@ export interface Scenario {
   readonly pair?: 'lossless' | 'lossy' | 'synchronous';
   /** Set if the two replicas get a witness: with random faults, or one member down at a time. */
   readonly witness?: 'faults' | 'one-down';
+  /** Set in the `recovery` workload, in which further machines join the `nodeCount` founders. */
+  readonly recoveries?: { readonly hasWitness: boolean };
   readonly scale: 'tiny' | 'default';
   readonly core: Partial<RaftCoreConfig>;
   readonly driver: Partial<RaftDriverConfig>;

@@ -27,6 +27,7 @@ const WORKLOADS: readonly WorkloadName[] = [
   'modes',
   'lanes',
   'witness',
+  'recovery',
 ];
 
 const COMMAND = {
@@ -43,7 +44,8 @@ const COMMAND = {
         'deployments (such members on pairs and on two broker groups), archive (archive files ' +
         'and the S3 tier), clocks (steps and corrections), ' +
         'modes (client rebalancing, server-side PULL and POP), lanes (releases ' +
-        'with a canary lane), witness (two replicas and a witness), or all',
+        'with a canary lane), witness (two replicas and a witness), recovery (disasters and ' +
+        '"raftmq raft recover"), or all',
       default: 'all',
       choices: [...WORKLOADS, 'all'],
     },

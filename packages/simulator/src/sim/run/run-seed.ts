@@ -33,6 +33,8 @@ import { drawScenario, withReplicaChanges, type Scenario } from '../cluster/scen
 import { onlyGroup } from '../groups/only-group.js';
 import { TwoGroups } from '../groups/two-groups.js';
 import { Pair, withPair } from '../pairs/pair.js';
+import { RecoveredGroup } from '../recovery/recovered-group.js';
+import { withRecoveries } from '../recovery/recovery-scenario.js';
 import { ValueLoad } from '../values/value-load.js';
 import { withWitness } from '../cluster/witness-scenario.js';
 import { type Violation, World } from '../world.js';
@@ -49,7 +51,7 @@ import { type Violation, World } from '../world.js';
  * broker with remoting groups in all three consume modes, and switches between them. `lanes`:
  * releases with a canary lane, on two broker groups for every fourth seed. `clocks`: the broker
  * with wall clocks that step by hours, and their correction. `witness`: the `raft` workload on two
- * replicas and a witness.
+ * replicas and a witness. `recovery`: disasters, and an operator who follows the recovery plan.
  */
 export type WorkloadName =
   | 'raft'
@@ -64,7 +66,8 @@ export type WorkloadName =
   | 'clocks'
   | 'modes'
   | 'lanes'
-  | 'witness';
+  | 'witness'
+  | 'recovery';
 
 export interface RunOptions {
   readonly seed: number;
@@ -146,6 +149,7 @@ const runners: Readonly<
 > = {
   raft: runRaft,
   witness: runRaft,
+  recovery: runRecovery,
   broker: runBroker,
   subscriptions: runBroker,
   archive: runBroker,
@@ -232,6 +236,14 @@ function runPair(options: RunOptions, world: World): Promise<RunResult> {
   const scenario = adapted(options, withPair(drawScenario(options.seed, random.fork('scenario'))));
   const pair = new Pair(world, scenario, random, options.mutation ?? null);
   return run(options, world, [pair], pair);
+}
+
+function runRecovery(options: RunOptions, world: World): Promise<RunResult> {
+  const random = createPrng(options.seed);
+  const drawn = drawScenario(options.seed, random.fork('scenario'));
+  const scenario = withRecoveries(drawn, random.fork('recoveries'));
+  const group = new RecoveredGroup(world, scenario, random, options.mutation ?? null);
+  return run(options, world, [group], group);
 }
 
 function runBroker(options: RunOptions, world: World): Promise<RunResult> {

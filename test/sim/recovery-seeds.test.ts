@@ -1,0 +1,26 @@
+import { expect, it } from '@jest/globals';
+import { expectClean } from './runs.js';
+
+it('seed 67: the log that continues ends with entries of a deposed leader', async () => {
+  await expectClean('recovery', 67);
+});
+
+it('seed 113: a learner has committed entries that the only voter lost in a power loss', async () => {
+  await expectClean('recovery', 113);
+});
+
+it('the first seeds reach each verdict that needs an operator, and crash at each write of a recovery', async () => {
+  const seen = new Set<string>();
+  for (let seed = 0; seed < 20; seed++)
+    for (const name of Object.keys((await expectClean('recovery', seed)).coverage)) seen.add(name);
+  const crashes = ['raft/peers', 'commitlog/', 'raft/boot'].flatMap((file) => [
+    `crash at write ${file}`,
+    `crash at sync ${file}`,
+  ]);
+  const wanted = ['disconnected', 'wait', 'recover', 'lossy', 'lossless', 'not applied', ...crashes];
+  expect(wanted.filter((name) => !seen.has(name))).toEqual([]);
+});
+
+it('a seed is deterministic', async () => {
+  expect(await expectClean('recovery', 2)).toEqual(await expectClean('recovery', 2));
+});
