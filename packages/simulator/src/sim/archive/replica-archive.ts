@@ -248,7 +248,7 @@ export class ReplicaArchive implements OpenedArchive {
       transport: {},
       addresses: {
         voters: [masterId],
-        forPeers: () => [{ nodeId: masterId, host: 'master', port: 1 }],
+        ofPeer: () => ({ nodeId: masterId, host: 'master', port: 1 }),
       },
       channel: () => unreachable,
     } as unknown as Pick<PairChangesOptions, 'settings' | 'transport' | 'addresses' | 'channel'>;
