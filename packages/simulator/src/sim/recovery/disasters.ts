@@ -80,7 +80,9 @@ export class Disasters {
    */
   strike(isComplete: boolean): void {
     const { world, machines, invariants } = this.#site;
-    const candidates = machines.filter((machine) => this.#hasData(machine));
+    const candidates = machines
+      .filter((machine) => machine instanceof ReplicaMachine)
+      .filter((machine) => this.#hasData(machine));
     if (candidates.length === 0 || invariants.isRecoveryUnseen) return;
     const name = this.#random.pick(Object.keys(DISASTERS));
     const [kept, others] = DISASTERS[name]!;
@@ -88,6 +90,7 @@ export class Disasters {
     world.note(keeper.id, `keeps data in the disaster: ${name}`);
     for (const machine of machines.filter(({ presence }) => presence === 'up')) {
       const fate = this.#random.pick(machine === keeper ? kept : others);
+      if (fate === 'state lost' && !canGetState(machine, keeper)) continue;
       if (fate === 'detached' && isComplete) this.#attachLater(machine, machine.copy());
       this.#inflict(machine, fate);
     }
@@ -109,8 +112,8 @@ export class Disasters {
     });
   }
 
-  #hasData(machine: Machine): boolean {
-    if (!(machine instanceof ReplicaMachine) || !machine.isKnownToRun) return false;
+  #hasData(machine: ReplicaMachine): boolean {
+    if (!machine.isKnownToRun) return false;
     const { id, hasState, serving, durableIndex, membership } = machine.process;
     const isMember = this.#site.memberIds.includes(id);
     return isMember && serving && hasState && durableIndex >= (membership?.index ?? 1);
@@ -135,4 +138,11 @@ export class Disasters {
     const delayMs = random.next() * this.#unitMs * (presence === 'down' ? 3 : 20);
     world.schedule(delayMs, null, 'returns', () => machine.return());
   }
+}
+
+/** The simulated application has no local snapshot, so the state of the keeper must reach this log. */
+function canGetState(machine: Machine, keeper: ReplicaMachine): boolean {
+  if (!(machine instanceof ReplicaMachine)) return true;
+  const firstIndex = machine.process.log?.firstIndex ?? Infinity;
+  return keeper.process.chain.lastIndex + 1 >= firstIndex;
 }
