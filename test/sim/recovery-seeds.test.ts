@@ -9,6 +9,10 @@ it('seed 113: a learner has committed entries that the only voter lost in a powe
   await expectClean('recovery', 113);
 });
 
+it('seed 70000155: the excluded members return and elect a leader while a recovery is half stored', async () => {
+  await expectClean('recovery', 70000155);
+});
+
 it('the first seeds reach each verdict that needs an operator, and crash at each write of a recovery', async () => {
   const seen = new Set<string>();
   for (let seed = 0; seed < 20; seed++)
@@ -17,7 +21,15 @@ it('the first seeds reach each verdict that needs an operator, and crash at each
     `crash at write ${file}`,
     `crash at sync ${file}`,
   ]);
-  const wanted = ['disconnected', 'wait', 'recover', 'lossy', 'lossless', 'not applied', ...crashes];
+  const wanted = [
+    'disconnected',
+    'wait',
+    'recover',
+    'lossy',
+    'lossless',
+    'not applied',
+    ...crashes,
+  ];
   expect(wanted.filter((name) => !seen.has(name))).toEqual([]);
 });
 

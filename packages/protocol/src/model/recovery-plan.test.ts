@@ -186,6 +186,13 @@ test('a recovery has another ID if a log grows or a member returns, and not if o
   expect(idOf({ 0: {}, 1: {}, 2: EMPTY })).not.toBe(id);
 });
 
+test('an interrupted recovery keeps its ID while an excluded leader appends to a replica that stays', () => {
+  const recovered = { ...COPY, voters: [0], learners: [1], removedIds: [2, 3, 4], lastTerm: 1e6 };
+  const idAt = (lastIndex: number): string =>
+    planOf(FIVE, { 0: recovered, 1: { leaderId: 4, lastIndex } }).recovery!.id;
+  expect(idAt(99)).toBe(idAt(20));
+});
+
 test('the advice names the members, the command and the loss', () => {
   const survivor = { lastStoredAtMs: Date.UTC(2027, 0, 2), missingArchiveFiles: 3 };
   expect(adviceOf(planOf(THREE, { 1: survivor }), 'broker-a')).toEqual({

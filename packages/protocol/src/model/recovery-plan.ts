@@ -223,7 +223,10 @@ function recoveryOf(
   const excludedIds = memberIds.filter((id) => !keptIds.includes(id));
   const later = replicas.filter((one) => !covers(leader, one.lastTerm, one.lastIndex));
   const isLossless = later.length === 0 && provesNoLoss(leader, running);
-  const ends = replicas.map((one) => `${one.nodeId}:${one.lastIndex}@${one.lastTerm}`);
+  // After an interrupted recovery, an excluded leader may keep appending to a log that is discarded.
+  const ends = replicas.map(({ nodeId, leaderId: followedId, ...log }) =>
+    followedId < 0 ? `${nodeId}:${log.lastIndex}@${log.lastTerm}` : `${nodeId}`,
+  );
   return {
     id: `leader=${leaderId} logs=${ends.sort().join()} excluded=${excludedIds.join()}`,
     leaderId,

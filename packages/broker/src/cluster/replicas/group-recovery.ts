@@ -128,13 +128,15 @@ export class GroupRecovery {
     if (recovery?.id !== id || recovery.leaderId !== own.nodeId) throw outdated(brokerGroup);
     const { followerIds, witnessId, excludedIds, isLossless } = recovery;
     const stopped = await Promise.all(followerIds.map((peer) => this.#ask(peer, true)));
+    const { witness, removed = [] } = log.membership ?? {};
     const isUnchanged = (now: MemberReport | null): boolean => {
+      // Only the end of an interrupted recovery stops a leader that it has excluded.
+      if (now !== null && removed.includes(now.leaderId)) return true;
       const before = reports.find(({ nodeId }) => nodeId === now?.nodeId);
       return now?.leaderId === -1 && now.lastIndex === before!.lastIndex;
     };
     if (![this.#report(), ...stopped].every(isUnchanged)) throw outdated(brokerGroup);
 
-    const { witness, removed = [] } = log.membership ?? {};
     const terms = [listing.term, driver.status().term, ...reports.map(({ term }) => term)];
     const forced = {
       term: nextEpochTerm(Math.max(...terms)),

@@ -61,7 +61,8 @@ export class RecoveryInvariants implements Invariant {
   readonly #stayers = new Map<NodeId, Stored>();
   readonly #admittedMs = new Map<NodeId, number>();
   readonly #leaders = new Map<number, NodeId>();
-  #unfinished: { readonly node: WatchedNode; readonly entry: Stored } | null = null;
+  /** A recovery whose replica has not led yet, and when it was first attempted. */
+  #unfinished: { node: WatchedNode; entry: Stored; sinceMs: number } | null = null;
 
   constructor(world: World, machines: readonly Machine[], replicas: ReadonlyMap<NodeId, SimNode>) {
     this.#world = world;
@@ -214,7 +215,9 @@ export class RecoveryInvariants implements Invariant {
     world.note(node.id, `stores a recovery at ${entry.index} in term ${entry.term}`);
     this.counts.recoveries++;
     this.#recoveries.set(stored, attempt.recovery);
-    this.#unfinished = { node, entry: stored };
+    const resumed = this.#unfinished?.node === node ? this.#unfinished : null;
+    const sinceMs = resumed?.sinceMs ?? attempt.atMs;
+    this.#unfinished = { node, entry: stored, sinceMs };
     if (isNeedless(attempt))
       world.report('needless-recovery', `n${node.id} recovers a group that can elect a leader`);
     const { members } = membershipAfter(null, entry)!;
@@ -222,12 +225,15 @@ export class RecoveryInvariants implements Invariant {
       const { nodeConfig, takesPart } = this.#replicas.get(id)!;
       if (address !== nodeConfig.address)
         world.report('current-addresses', `the recovery stores an old address of n${id}`);
-      if (id === node.id || (this.#admittedMs.get(id) ?? -1) >= attempt.atMs) continue;
+      if (id === node.id || (this.#admittedMs.get(id) ?? -1) >= sinceMs) continue;
       this.#stayers.set(id, stored);
       if (takesPart)
         world.report('stayers-do-not-count', `n${id} stays in a recovery, and can still vote`);
     }
     const log = this.histories.of(node);
+    // An interrupted recovery has announced the loss of what its excluded members acknowledge.
+    const isOwed = (one: Stored): boolean =>
+      this.#owed.has(one) && (resumed === null || !this.#announces(resumed.entry, one));
     for (const { id } of stillRunning(attempt)) {
       const replica = this.#replicas.get(id);
       if (replica === undefined) continue;
@@ -238,7 +244,7 @@ export class RecoveryInvariants implements Invariant {
       const { term: lastTerm } = this.histories.at(replica);
       // No log shows that an entry was committed in a later term (figure 8 of the Raft paper).
       const lost = [...this.histories.of(replica)].find(
-        (one) => this.#owed.has(one) && !log.has(one) && one.ack!.term <= lastTerm,
+        (one) => isOwed(one) && !log.has(one) && one.ack!.term <= lastTerm,
       );
       if (lost !== undefined)
         world.report(
