@@ -7,6 +7,7 @@ import {
   MqError,
   type Disk,
 } from '@raftmq/base';
+import { REBUILD_ADVICE } from '@raftmq/raft';
 import { readText, writeText } from './text-files.js';
 
 export const IDENTITY_FILE_NAME = 'identity.json';
@@ -197,6 +198,6 @@ function damaged(path: string): MqError {
   return new MqError(
     'DATA_DIRECTORY_MISMATCH',
     `${path} is damaged or was edited, so the owner of this data is unknown. Restore a ` +
-      'copy of this file, or start with an empty data directory.',
+      `copy of this file if you have one. ${REBUILD_ADVICE}`,
   );
 }

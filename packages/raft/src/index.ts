@@ -89,3 +89,4 @@ export { FileHardStateStore } from './log/file-hard-state-store.js';
 export { messageSizeBytes } from './tcp/codec.js';
 export { TcpTransport } from './tcp/tcp-transport.js';
 export { raftMetrics } from './driver/metrics.js';
+export { REBUILD_ADVICE } from './log/rebuild-advice.js';

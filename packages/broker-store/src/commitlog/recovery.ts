@@ -1,5 +1,5 @@
 import { errorText, isMqError, MqError, type Disk, type DiskFile } from '@raftmq/base';
-import { type Entry, type EntryId } from '@raftmq/raft';
+import { REBUILD_ADVICE, type Entry, type EntryId } from '@raftmq/raft';
 import { type LogBase } from '../ports.js';
 import { skipHole, type Hole } from './holes.js';
 import { readOrZeros } from './media-errors.js';
@@ -73,9 +73,8 @@ export async function recoverLog(options: RecoveryOptions): Promise<RecoveredLog
     if (options.mustExist) {
       throw new MqError(
         'LOG_CORRUPTED',
-        `${directory} holds no commit log, but this replica has had one. Restore the log as ` +
-          'of the last shutdown, or start this replica with an empty data directory to ' +
-          'replicate the log from its group.',
+        `${directory} holds no commit log, but this replica has had one. If it was moved, ` +
+          `put it back. ${REBUILD_ADVICE}`,
       );
     }
     return { segments: [await createLog(options)], terms: seededTerms(FIRST_ORIGIN), holes: [] };

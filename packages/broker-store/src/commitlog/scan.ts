@@ -3,6 +3,7 @@ import {
   ENTRY_HEADER_SIZE_BYTES,
   readEntry,
   readEntryHeader,
+  REBUILD_ADVICE,
   type Entry,
   type EntryHeader,
 } from '@raftmq/raft';
@@ -127,8 +128,6 @@ export function logCorrupted(
   return new MqError(
     'LOG_CORRUPTED',
     `${path}: ${what} (byte ${fileOffset} of the file, entry index ${index}). The file ` +
-      'was not changed. Keep a copy of the data directory. If the group has other ' +
-      'replicas, start this replica with an empty data directory to replicate the log from ' +
-      'them; otherwise restore a backup.',
+      `was not changed. ${REBUILD_ADVICE}`,
   );
 }

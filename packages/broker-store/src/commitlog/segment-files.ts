@@ -3,6 +3,7 @@ import {
   membershipAfter,
   readEntryHeader,
   ENTRY_HEADER_SIZE_BYTES,
+  REBUILD_ADVICE,
   type EntryId,
   type Membership,
 } from '@raftmq/raft';
@@ -84,9 +85,9 @@ export async function listSegmentFiles({
     if (sidecarOf !== undefined && sidecarOf < (segments[0] ?? '')) {
       throw new MqError(
         'LOG_CORRUPTED',
-        `${directory}/${sidecarOf} is missing, and retention has not deleted it. Restore the ` +
-          'file or, if the group has other replicas, start this replica with an empty data ' +
-          `directory. To continue without its messages, delete ${name} too.`,
+        `${directory}/${sidecarOf} is missing, and retention has not deleted it. If it was ` +
+          `moved, put it back. ${REBUILD_ADVICE} The only replica can also continue without the ` +
+          `messages of that file: delete ${name} too, start it, and accept the loss as "raftmq doctor" advises.`,
       );
     }
     changed = true;

@@ -83,7 +83,9 @@ export class ArchiveLoss {
     for (const { name, fromMs, throughMs } of archiveFiles) {
       const file = state.tables.archive.file(name);
       if (file === undefined)
-        throw refusal(`archive file ${name} was replaced; run the command again`);
+        throw refusal(
+          `archive file ${name} was replaced, or the leader still waits for a replica that has its log segments; run the command again in a minute`,
+        );
       const inputs = await peerInputsOf(this.#options, file);
       await archiver.repair(name, await this.#copiesOf(file), true, inputs);
       logger.error(

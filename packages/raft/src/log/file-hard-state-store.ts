@@ -15,6 +15,7 @@
 import { readInt64, writeInt64, type Disk, type Logger } from '@raftmq/base';
 import { type HardState } from '../core/types.js';
 import { type HardStateStore } from '../ports.js';
+import { REBUILD_ADVICE } from './rebuild-advice.js';
 import { TwoSlotFile, type TwoSlotFormat } from './two-slot-file.js';
 
 /**
@@ -32,11 +33,10 @@ const FORMAT: TwoSlotFormat = {
   content: 'term and vote',
   missingAdvice:
     'This replica has voted before, so starting with term 0 could elect two leaders. ' +
-    'Restore the directory, or start this replica with an empty data directory.',
+    REBUILD_ADVICE,
   damagedAdvice:
     'The term and vote of this replica are unknown, and starting with term 0 could elect ' +
-    'two leaders. Restore the directory, or start this replica with an empty data ' +
-    'directory.',
+    `two leaders. ${REBUILD_ADVICE}`,
 };
 
 export interface FileHardStateStoreOptions {

@@ -1,5 +1,6 @@
 import { assert, readInt64, writeInt64 } from '@raftmq/base';
 import { type NodeId } from '../core/types.js';
+import { REBUILD_ADVICE } from './rebuild-advice.js';
 import { type TwoSlotFormat } from './two-slot-file.js';
 
 /** Identifies a replica's data directory and process, so that peers detect data loss (R22). */
@@ -39,11 +40,10 @@ export const FORMAT: TwoSlotFormat = {
   content: 'the peer registry',
   missingAdvice:
     'This replica has registered peers before; without the peer registry it could vote ' +
-    'for a replica that lost its disk. Restore the directory, or start this replica with ' +
-    'an empty data directory.',
+    `for a replica that lost its disk. ${REBUILD_ADVICE}`,
   damagedAdvice:
     'Without the peer registry, this replica could vote for a replica that lost its ' +
-    'disk. Restore the directory, or start this replica with an empty data directory.',
+    `disk. ${REBUILD_ADVICE}`,
 };
 const REPLICA_STATES = ['new', 'takes-part', 'recovering', 'dismissed'] as const;
 const KNOWS_US = 1;

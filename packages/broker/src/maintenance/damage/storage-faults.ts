@@ -34,7 +34,7 @@ import {
   type FaultRecord,
 } from '@raftmq/broker-store';
 import { type HealthFinding } from '@raftmq/protocol';
-import { type RaftStatus } from '@raftmq/raft';
+import { REBUILD_ADVICE, type RaftStatus } from '@raftmq/raft';
 import { storageFindings, storageNotices } from './storage-findings.js';
 
 export interface StorageFaultsOptions {
@@ -303,6 +303,6 @@ function keepsFailing(path: string, reason: string): MqError {
   return new MqError(
     'DISK_FAILED',
     `the disk keeps failing: data was damaged again after ${REOPENINGS_MAX} rebuilds in a row (${reason}). ` +
-      `Replace the disk, and start this replica with an empty data directory. To try this disk again, delete ${path}`,
+      `Replace the disk. ${REBUILD_ADVICE} To try this disk again, delete ${path}`,
   );
 }
