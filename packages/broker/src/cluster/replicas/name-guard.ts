@@ -287,11 +287,13 @@ export class NameGuard {
     const { dataDir, brokerGroup } = this.#options.settings;
     await markNameConflict(nodeDisk, dataDir, this.#name, address);
     const forCopy = `To make a copy a slave, set brokerRole=SLAVE and brokerId=1; to make it a separate cluster, run ${detachCommand(dataDir)}`;
+    // A data directory belongs to the name under which it was created.
+    const rename = `which has other data. Set another brokerGroup (brokerName in broker.conf)${this.dataId === '' ? '' : ' and a new, empty dataDir'}`;
     const remedy = this.#isCopyOf(owner)
       ? `and ${dataDir} is a copy of its data. ${forCopy}`
       : owner.dataId === undefined && this.dataId !== ''
-        ? `which has other data. Set another brokerGroup (brokerName in broker.conf), unless ${dataDir} is a copy. ${forCopy}`
-        : 'which has other data. Set another brokerGroup (brokerName in broker.conf)';
+        ? `${rename}, unless ${dataDir} is a copy. ${forCopy}`
+        : rename;
     throw new MqError(
       'CONFIG_INVALID',
       `the name ${brokerGroup} is already used by the broker at ${address}, ${remedy}. If this broker is to have the name, stop the other broker group permanently, and delete ${dataDir}/${NAME_CONFLICT_FILE_NAME}`,

@@ -201,7 +201,7 @@ export class PairSupervisor {
     const { brokerRole, brokerGroup } = this.#options.settings;
     const promote = `run "raftmq raft promote ${brokerGroup}"`;
     if (brokerRole === 'SLAVE' && !isPromotedSince(0, term))
-      return `brokerRole is SLAVE, but the data directory is that of a master: ${slaveId === null ? 'start with an empty data directory' : promote}, or correct brokerRole`;
+      return `brokerRole is SLAVE, but the data directory is that of a master: correct brokerRole, or ${slaveId === null ? 'start with a new, empty data directory, and keep this one if you need its messages' : promote}`;
     if (slaveId === null) return null;
     if (slaveLastIndex !== null)
       return slaveLastIndex > lastIndex
