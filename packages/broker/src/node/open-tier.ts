@@ -79,7 +79,7 @@ export function openTier(parts: TierParts): S3Tier {
         [tier, health, remote, bucket].forEach((one) => one.close()),
       );
     },
-    findings: () => tierFindings(all),
+    findings: () => tierFindings(all, settings.brokerGroup),
     notices: () => tierNotices(tier),
     metrics: (brokerGroup) =>
       withLabels({ broker_group: brokerGroup }, tierMetrics(all, tables.archive.bucket)),

@@ -149,7 +149,9 @@ class Fixture {
   }
 
   get findings(): string[] {
-    return [...tierFindings({ ...this.leader, tier: this.tier })].map(({ code }) => code);
+    return [...tierFindings({ ...this.leader, tier: this.tier }, 'broker-a')].map(
+      ({ code }) => code,
+    );
   }
 
   file(name: string): ArchiveFileInfo {

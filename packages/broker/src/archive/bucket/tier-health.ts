@@ -33,7 +33,7 @@ export function* tierNotices({ foreign }: ArchiveTier): Iterable<HealthFinding> 
 }
 
 /** What is wrong with the S3 tier, as one replica sees it. */
-export function* tierFindings(parts: TierParts): Iterable<HealthFinding> {
+export function* tierFindings(parts: TierParts, brokerGroup: string): Iterable<HealthFinding> {
   const { tier, health } = parts;
   const reason = failureOf(parts);
   if (reason !== null)
@@ -49,7 +49,7 @@ export function* tierFindings(parts: TierParts): Iterable<HealthFinding> {
       's3-object-missing',
       { count: missing.length, path: missing[0]! },
       `objects of the archive that are missing or damaged in S3: ${missing.length}, such as ${missing[0]}`,
-      'start all replicas, because a copy on any disk repairs an object; otherwise check the lifecycle rules of the bucket, and put the objects back; if no copy exists, see "raftmq raft accept-loss BROKER_GROUP"',
+      `start all replicas, because a copy on any disk repairs an object; otherwise check the lifecycle rules of the bucket, and put the objects back; if no copy exists, run "raftmq raft accept-loss ${brokerGroup}"`,
       true,
     );
   const { files, waitMs } = tier.backlog;

@@ -111,7 +111,7 @@ export function* userFindings(
       'passwords-unreadable',
       { count: unreadable.length, users },
       `the passwords of ${unreadable.length} users cannot be decrypted, such as ${users}`,
-      'add the previous cluster secret as the second line of clusterSecretFile, or set new passwords',
+      'add the previous cluster secret as the second line of clusterSecretFile and restart the brokers, or set new passwords',
       mode === 'enforce',
     );
   }

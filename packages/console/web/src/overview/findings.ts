@@ -515,8 +515,8 @@ const REMEDIES: Texts = {
     '请检查 S3 服务，以及该副本的端点、凭证和权限。',
   ],
   's3-object-missing': [
-    'Start all replicas, because a copy on any disk repairs an object. Otherwise, check the lifecycle rules of the bucket, and put the objects back. If no copy exists, see “raftmq raft accept-loss {{brokerGroup}}”.',
-    '请启动所有副本，任何磁盘上的拷贝都能修复对象。否则，请检查存储桶的生命周期规则，并恢复这些对象。如果没有任何拷贝，请参阅“raftmq raft accept-loss {{brokerGroup}}”。',
+    'Start all replicas, because a copy on any disk repairs an object. Otherwise, check the lifecycle rules of the bucket, and put the objects back. If no copy exists, run “raftmq raft accept-loss {{brokerGroup}}”.',
+    '请启动所有副本，任何磁盘上的拷贝都能修复对象。否则，请检查存储桶的生命周期规则，并恢复这些对象。如果没有任何拷贝，请运行“raftmq raft accept-loss {{brokerGroup}}”。',
   ],
   's3-foreign-objects': [
     'Keep those objects until this note is gone. With archiveBucket set, the leader copies them.',
@@ -732,8 +732,8 @@ const REMEDIES: Texts = {
   ],
   'tls-files': ['Correct the files before the replica restarts.', '请在副本重启之前更正这些文件。'],
   'passwords-unreadable': [
-    'Add the previous cluster secret as the second line of clusterSecretFile, or set new passwords.',
-    '请将之前的集群密钥添加为 clusterSecretFile 的第二行，或重设密码。',
+    'Add the previous cluster secret as the second line of clusterSecretFile and restart the brokers, or set new passwords.',
+    '请将之前的集群密钥添加为 clusterSecretFile 的第二行并重启 Broker，或重设密码。',
   ],
   'no-super-user': [
     'Restart the brokers with resetAdmin and an admin password.',
