@@ -5,7 +5,7 @@ import {
   type Finding,
   type LeaderChange,
 } from '@raftmq/client';
-import { decodeReason } from '@raftmq/protocol';
+import { decodeReason, finding } from '@raftmq/protocol';
 import { type Command, JSON_OPTION, type ParsedOptions, printJson } from '../command.js';
 import { checkConnection, START_REMEDY } from '../connection-check.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
@@ -65,21 +65,13 @@ async function unreachable(error: unknown, options: ParsedOptions): Promise<Diag
   const { what, remedy } = problem?.isListening
     ? problem
     : { what: error.message, remedy: START_REMEDY };
-  const finding: Finding = {
-    code: 'unreachable',
-    parameters: { error: what },
-    failing: true,
-    brokerGroup: '',
-    nodeIds: [],
-    what,
-    remedy,
-  };
+  const outage = finding('unreachable', { error: what }, what, remedy, true);
   return {
     verdict: 'failing',
     isDown: false,
     brokerGroups: 0,
     replicas: 0,
-    findings: [finding],
+    findings: [{ ...outage, brokerGroup: '', nodeIds: [] }],
     notices: [],
     leaderChanges: [],
     missing: [],

@@ -114,6 +114,39 @@ export const FINDING_PARAMETERS = {
 /** Identifies the kind of a finding. A newer broker may report a code that is not listed. */
 export type FindingCode = keyof typeof FINDING_PARAMETERS;
 
+/**
+ * The codes of the findings that can be failing. For each, a test produces the outage, follows the
+ * remedy with `followAdvice`, and sees the outage end.
+ */
+export const OUTAGE_CODES = [
+  'unreachable',
+  'group-down',
+  'master-down',
+  'slave-missing',
+  'too-few-in-sync',
+  'drained-unwritable',
+  'routes-omitted',
+  'migration-unfinished',
+  'disk-full',
+  'replica-disk-full',
+  'topic-refused',
+  'disk-hanging',
+  'rebuilding',
+  'log-lost',
+  'archive-missing',
+  'archive-damaged',
+  'archive-lost',
+  's3-object-missing',
+  'memory',
+  'overload',
+  'certificate',
+  'certificate-authority',
+  'passwords-unreadable',
+] as const satisfies readonly FindingCode[];
+
+/** The code of a finding that can be failing. */
+export type OutageCode = (typeof OUTAGE_CODES)[number];
+
 /** The values of the parameters that a code requires. */
 type FindingParameters<Code extends FindingCode> = Readonly<
   Record<(typeof FINDING_PARAMETERS)[Code][number], string | number>
@@ -133,13 +166,16 @@ export interface HealthFinding {
   readonly remedy: string;
 }
 
-/** Creates a finding. The compiler checks that it has the parameters of its code. */
+/**
+ * Creates a finding. The compiler checks that it has the parameters of its code, and that it is
+ * failing only with one of the {@link OUTAGE_CODES}.
+ */
 export function finding<Code extends FindingCode>(
   code: Code,
   values: FindingParameters<Code>,
   what: string,
   remedy: string,
-  failing = false,
+  failing: [Code] extends [OutageCode] ? boolean : false = false,
 ): HealthFinding {
   const entries = Object.entries(values).map(([name, value]) => [name, String(value)] as const);
   return { code, parameters: Object.fromEntries(entries), failing, what, remedy };

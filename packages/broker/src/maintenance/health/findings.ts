@@ -96,9 +96,9 @@ export function* findings(vitals: Vitals): Iterable<HealthFinding> {
       isLeaderless(vitals)
     )
       continue;
-    const failing = reason === 'disk-full' && vitals.raft.writable;
-    const remedy = reason === 'disk-full' ? diskRemedy(vitals.disk, true) : REMEDIES[reason];
-    yield finding(reason, {}, detail, advice ?? remedy ?? WAIT, failing);
+    yield reason === 'disk-full'
+      ? finding(reason, {}, detail, diskRemedy(vitals.disk, true), vitals.raft.writable)
+      : finding(reason, {}, detail, advice ?? REMEDIES[reason] ?? WAIT);
   }
   yield* ofMachine(vitals);
   if (!vitals.raft.writable) return;
