@@ -7,6 +7,7 @@ import { afterEach, beforeAll, expect, test } from '@jest/globals';
 import { hasRecords } from '@raftmq/broker-store';
 import {
   createCluster,
+  followAdvice,
   onCleanup,
   raftmq,
   type Cluster,
@@ -144,9 +145,10 @@ for (const kind of ['minio', 'garage'] as const)
       const Key = (await server.keys()).find((key) => /^mq\/broker-a-.*\.data$/.test(key));
       await server.client.send(new s3.DeleteObjectCommand({ Bucket: server.bucket, Key }));
       expect(await cluster.transcript('raft scrub --timeout 1s')).toMatch(/^1 .*damaged.*s3/s);
-      await untilFinding('s3-object-missing');
-      await cluster.run('raft', 'accept-loss', 'broker-a', '--yes');
-      await untilFinding('s3-object-missing', false);
+      await followAdvice(cluster, 's3-object-missing', {
+        says: '"raftmq raft accept-loss broker-a"',
+        request: () => cluster.remoting().pull('old'),
+      });
     });
   });
 

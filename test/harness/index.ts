@@ -2,6 +2,7 @@
  * The test harness: the one way in which tests, soak tests and benchmarks start servers. Nothing
  * that is exported here depends on Jest. docs/internals/testing.md is the guide.
  */
+export { followAdvice } from './advice.js';
 export { autoClose, onCleanup, temporaryDirectory } from './cleanup.js';
 export {
   addressesOf,

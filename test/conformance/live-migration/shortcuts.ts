@@ -8,7 +8,7 @@ import { appendFileSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
 import { waitFor } from '@raftmq/base/testing';
 import { messagesIn, READ_WRITE, READABLE, responseCode, WRITABLE } from '@raftmq/protocol';
-import { createCluster, startCluster } from '../../harness/index.js';
+import { createCluster, followAdvice, startCluster } from '../../harness/index.js';
 import { heartbeatOf, pullFields, sendFields } from '../../harness/remoting-client.js';
 import { say } from '../../say.js';
 import { workWithHosts } from './namespace.js';
@@ -290,6 +290,20 @@ const CHECKS: Record<string, () => Promise<void>> = {
       ['4/6', '4/4', '2/4', '6/4'],
     );
     assert(back.get('2/4')! - back.get('4/4')! > INTERVAL_MS);
+  },
+
+  async 'a step whose command has died is run again, as doctor advises'() {
+    await create('resumed');
+    const order = ['--order', 'strict'];
+    (await stepUntil(/sends are paused/, 'switch', '--topic', 'resumed', ...order)).kill();
+    const terminal = { cli: (args: readonly string[]) => cli(...args) };
+    await followAdvice(terminal, 'migration-unfinished', {
+      says: 'see "raftmq migrate status", and run the step again',
+      action: () => step('switch', 'resumed', ...order),
+      request: () => send(NEW_GROUP, 'resumed', 'after the step'),
+    });
+    await ok('topic', 'delete', 'resumed', '--yes');
+    await (await at(OLD)).call('DELETE_TOPIC_IN_BROKER', { topic: 'resumed' });
   },
 
   async 'a second command is refused, and a pause ends although its command has died'() {

@@ -8,6 +8,7 @@ import { NAMESRV_SERVICE, type RegistrationAck } from '@raftmq/protocol';
 import { encodeFrame, RpcChannel } from '@raftmq/rpc';
 import {
   autoClose,
+  followAdvice,
   onCleanup,
   startCluster,
   type Cluster,
@@ -188,9 +189,10 @@ describe('the number of topics', () => {
     await waitFor(async () => (await routedTopics(names)).length > 0, 'routes');
     expect(await routedTopics(names)).toEqual(['a', 'b']);
     expect(await metric(namesrv, /namesrv_topics_omitted/)).toBe(1);
-    await waitFor(async () => (await findingsOf(broker)).includes('routes-omitted'), 'a finding');
-    await client.ok('DELETE_TOPIC_IN_BROKER', { topic: 'a' });
-    await waitFor(async () => (await routedTopics(names)).join() === 'b,c', 'the omitted route');
-    await waitFor(async () => !(await findingsOf(broker)).includes('routes-omitted'), 'no finding');
+    await followAdvice(cluster, 'routes-omitted', {
+      says: 'delete unused topics',
+      action: () => client.ok('DELETE_TOPIC_IN_BROKER', { topic: 'a' }),
+      request: async () => expect(await routedTopics(names)).toEqual(['b', 'c']),
+    });
   });
 });

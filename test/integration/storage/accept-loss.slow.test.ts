@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { describe, expect, test } from '@jest/globals';
 import { ENTRY_HEADER_SIZE_BYTES, readEntryHeader } from '@raftmq/raft';
 import {
+  followAdvice,
   startCluster,
   temporaryDirectory,
   type Cluster,
@@ -100,7 +101,11 @@ test.each(TOPOLOGIES)('in %s, consumers wait until a loss is accepted', async (_
   await transcriptOf(cluster, 'doctor', /no replica has an intact copy[^]*accept-loss broker-a/);
   await transcriptOf(cluster, `${ACCEPT} --dry-run`, /^0 No replica of broker-a/);
   await transcriptOf(cluster, ACCEPT, /^2 [^]*nothing was changed/);
-  await accept(cluster, /^0 [^]*orders +0 +3 +3 +1\nLost: 1 message\./);
+  const report = await followAdvice(cluster, 'log-lost', {
+    says: `run "raftmq ${ACCEPT}"`,
+    request: () => cluster.run('message', 'list', '--topic', 'orders'),
+  });
+  expect(report).toMatch(/orders +0 +3 +3 +1\nLost: 1 message\.[^]*broker-a continues without/);
   await expectAllBut(cluster, [3]);
 
   expect(await cluster.run('audit')).toMatch(/AcceptLoss.*orders\/0:3-3/);

@@ -1,21 +1,23 @@
 import { randomBytes } from 'node:crypto';
-import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { basename } from 'node:path';
 import { expect, test } from '@jest/globals';
 import { readDataPart } from '@raftmq/broker-store';
 import { archiveLog } from '../../harness/archive.js';
 import {
+  followAdvice,
   startCluster,
   temporaryDirectory,
   type Cluster,
   type ClusterNode,
+  type ClusterOptions,
 } from '../../harness/index.js';
 
 /** Each fills a block. */
 const BODIES = Array.from({ length: 4 }, () => randomBytes(70_000));
 
-async function archived(replicas: number): Promise<Cluster> {
-  const cluster = await startCluster({ replicas });
+async function archived(options: ClusterOptions): Promise<Cluster> {
+  const cluster = await startCluster(options);
   await cluster.createTopic('orders');
   for (const body of BODIES) await cluster.remoting().send('orders', body);
   await archiveLog(cluster);
@@ -59,7 +61,7 @@ async function expectMessages(cluster: Cluster, offsets: readonly number[]): Pro
 }
 
 test('a single broker rebuilds a damaged index part', async () => {
-  const cluster = await archived(1);
+  const cluster = await archived({});
   const path = largestDataPart(cluster.node()).replace(/data$/, 'index');
   const intact = readFileSync(path);
   await cluster.node().stop();
@@ -70,8 +72,29 @@ test('a single broker rebuilds a damaged index part', async () => {
   expect(readFileSync(path).equals(intact)).toBe(true);
 });
 
+test('a master gets a damaged or missing file back when its slave starts', async () => {
+  const cluster = await archived({ pair: 'ASYNC_MASTER' });
+  const master = cluster.node(0);
+  const slave = cluster.node(1);
+  const advice = {
+    says: 'start those that are down',
+    action: () => slave.start(),
+    request: () => expectMessages(cluster, [0, 1, 2, 3]),
+  };
+  await slave.stop();
+  await damageMessages(master, [1]);
+  await expect(cluster.remoting(master).pull('orders', { queueOffset: 1 })).rejects.toThrow();
+  await followAdvice(cluster, 'archive-damaged', advice);
+
+  await slave.stop();
+  await master.stop();
+  rmSync(largestDataPart(master));
+  await master.start();
+  await followAdvice(cluster, 'archive-missing', advice);
+});
+
 test('replicas combine their damaged copies, and give up only a block that none has', async () => {
-  const cluster = await archived(3);
+  const cluster = await archived({ replicas: 3 });
   const damage = async (...offsets: number[][]): Promise<void> => {
     for (const [i, node] of cluster.brokers().entries()) await damageMessages(node, offsets[i]!);
     await cluster.cli('raft scrub --timeout 1s');
@@ -88,8 +111,10 @@ test('replicas combine their damaged copies, and give up only a block that none 
   );
   const { queues } = await cluster.admin.replicas.findLoss({ brokerGroup: 'broker-a' });
   expect(queues).toEqual([{ topic: 'orders', queueId: 0, fromOffset: 1, endOffset: 2 }]);
-  await cluster.run('raft', 'accept-loss', 'broker-a', '--yes');
-  await expectMessages(cluster, [0, 2, 3]);
+  await followAdvice(cluster, 'archive-lost', {
+    says: 'run "raftmq raft accept-loss broker-a"',
+    request: () => expectMessages(cluster, [0, 2, 3]),
+  });
 
   const backup = temporaryDirectory();
   await cluster.run('backup', '--to', backup);

@@ -6,7 +6,7 @@ import { waitFor } from '@raftmq/base/testing';
 import { type SimpleConsumer } from '@raftmq/client';
 import { filesBelow } from '../../../chaos/src/machines/power-loss.js';
 import { AdjustableClock } from '../../harness/clocks.js';
-import { startCluster, type Cluster, type ClusterNode } from '../../harness/index.js';
+import { followAdvice, startCluster, type Cluster, type ClusterNode } from '../../harness/index.js';
 
 // Damage in the stores that derive from the log (docs/internals/adr/0064-storage-faults.md).
 
@@ -146,8 +146,15 @@ test('a master without a state store and a local snapshot waits for its slave, a
   await cluster.eventually('the master waits for its slave', async () =>
     /^1 FAILING: .* rebuilding its "state"/.test(await cluster.transcript('doctor')),
   );
-  expect(await master.metric('raftmq_store_rebuilding')).toBe(1);
-  await slave.start();
+  // The master closes its ports while it reopens its data.
+  await cluster.eventually('the metric shows the rebuild', async () => {
+    return (await master.metric('raftmq_store_rebuilding')) === 1;
+  });
+  await followAdvice(cluster, 'rebuilding', {
+    says: 'start those that are down',
+    action: () => slave.start(),
+    request: async () => (await cluster.producer()).send({ topic: 'filler', body: 'x' }),
+  });
   await expectResolved(cluster, master, 'state');
   expect([await cluster.converged(), await countDelayed(cluster)]).toEqual([master, TIMERS]);
 });
@@ -201,6 +208,11 @@ test('a single replica with a short log repairs its state store and its snapshot
   const before = readdirSync(join(node.dataDir, 'state'));
   await expect(node.start()).rejects.toThrow('raftmq restore topic');
   expect(readdirSync(join(node.dataDir, 'state'))).toEqual(expect.arrayContaining(before));
+  const fresh = await startCluster();
+  await fresh.run('restore', 'topic', 'filler', '--from-archive', node.dataDir);
+  expect(await fresh.run('message', 'query', '--topic', 'filler', '--key', 'late')).toContain(
+    'late',
+  );
 });
 
 test('a damaged ConsumeQueue is rebuilt, and its messages arrive as first attempts', async () => {

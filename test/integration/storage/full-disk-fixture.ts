@@ -43,6 +43,9 @@ export class Filler {
     }
   }
 
+  /** Sends a message, and fails if it is refused. */
+  readonly request = (): Promise<unknown> => this.producer.send({ topic: 'orders', body: 'paid' });
+
   /** Waits until a send succeeds. */
   async resumes(): Promise<void> {
     await waitFor(async () => (await this.send()) === null, 'sends resume');

@@ -1,6 +1,7 @@
 import { expect, test } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
 import { type SimpleConsumer } from '@raftmq/client';
+import { followAdvice } from '../../harness/index.js';
 import { type Filler, MIB, startWithDisks } from './full-disk-fixture.js';
 
 const HOUR_MS = 3_600_000;
@@ -40,16 +41,50 @@ test.each<[string, (filler: Filler, clock: { aheadMs: number }) => Promise<unkno
   await filler.resumes();
 });
 
+test('a topic that fills the disk accepts sends again when retention may delete its backlog', async () => {
+  const { cluster, filler } = await startWithDisks();
+  await filler.fill();
+  await followAdvice(cluster, 'topic-refused', {
+    says: 'run "raftmq config set diskRetention all"',
+    request: filler.request,
+  });
+});
+
+test('a disk that is full of consumed messages accepts sends again when retention is turned on', async () => {
+  const { cluster, filler } = await startWithDisks();
+  await filler.admin.settings.set('diskRetention', 'off');
+  const consumer = await filler.consumer('billing');
+  while ((await filler.send()) === null) await consume(consumer, 1);
+  await followAdvice(cluster, 'disk-full', {
+    says: '"raftmq config set diskRetention consumed"',
+    request: filler.request,
+  });
+});
+
+test('a master accepts sends again when the full disk of its slave is enlarged', async () => {
+  const { cluster, filler } = await startWithDisks(1024 * MIB, { pair: 'ASYNC_MASTER' });
+  while (filler.sent < 58) await filler.send();
+  await cluster.converged();
+  const slave = cluster.node(1);
+  slave.disk = { totalBytes: Math.round((await slave.metric('raftmq_store_log_bytes')) / 0.92) };
+  await followAdvice(cluster, 'replica-disk-full', {
+    says: 'enlarge that disk',
+    action: () => (slave.disk = { totalBytes: 1024 * MIB }),
+    request: filler.request,
+  });
+});
+
 test('a disk that one large segment filled earlier recovers, and reports what was deleted', async () => {
-  const { broker, filler } = await startWithDisks(1024 * MIB);
+  const { cluster, broker, filler } = await startWithDisks(1024 * MIB);
   while (filler.sent < 116) await filler.send();
   await broker.stop();
   broker.disk = { totalBytes: 32 * MIB };
   await broker.start();
   await waitFor(() => broker.broker.role.writable, 'the broker leads');
-  expect((await filler.finding('disk-full')).remedy).toContain('config set diskRetention all');
-  await filler.admin.settings.set('diskRetention', 'all');
-  await filler.resumes();
+  await followAdvice(cluster, 'disk-full', {
+    says: 'run "raftmq config set diskRetention all"',
+    request: filler.request,
+  });
   expect((await filler.finding('unconsumed-deleted')).parameters).toEqual({ topics: 'orders' });
   expect(await broker.metric('raftmq_disk_unconsumed_deletions_total')).toBeGreaterThan(0);
 });

@@ -1,5 +1,6 @@
 import { expect, test } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
+import { followAdvice } from '../../harness/index.js';
 import { sendFields } from '../../harness/remoting-client.js';
 import { MIB, startWithDisks } from './full-disk-fixture.js';
 
@@ -10,7 +11,6 @@ test('a backlog that fills the disk stops only its topic, in both protocols, unt
   broker.disk = { totalBytes: 64 * MIB, otherBytes: 51 * MIB };
   const refused = await filler.finding('topic-refused');
   expect(refused).toMatchObject({ failing: true, parameters: { topic: 'orders', groups: '' } });
-  expect(refused.remedy).toContain('"raftmq topic purge orders"');
   const text = /sends to topic orders are refused, because it fills the disk; try again later/;
   expect(await filler.send()).toMatch(text);
   const client = cluster.remoting(broker);
@@ -28,8 +28,10 @@ test('a backlog that fills the disk stops only its topic, in both protocols, unt
     0, 1,
   ]);
 
-  await filler.admin.topics.purge('orders');
-  await filler.resumes();
+  await followAdvice(cluster, 'topic-refused', {
+    says: '"raftmq topic purge orders"',
+    request: filler.request,
+  });
 });
 
 test('a master refuses sends while its backlog fills the smaller disk of its slave', async () => {
