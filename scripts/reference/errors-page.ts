@@ -62,8 +62,7 @@ const CLIENT_REMEDIES = {
     'Retry. If it persists, `raftmq doctor` names the archive file or the S3 bucket, and the remedy.',
   RECALL_FAILED:
     'Expect the message to be delivered, unless it was recalled before. A recall works only before the delivery time.',
-  HA_NOT_AVAILABLE:
-    'Retry; an election is short. If it persists, run `raftmq doctor`.',
+  HA_NOT_AVAILABLE: 'Retry; an election is short. If it persists, run `raftmq doctor`.',
   NOT_IMPLEMENTED: 'See [limitations](limitations.md).',
   REQUEST_TIMEOUT:
     'Retry, and assume that the first attempt may have succeeded. See [duplicates](../concepts/guarantees.md#duplicates).',

@@ -218,7 +218,9 @@ describe('the command changes nothing', () => {
     await follower.stop();
     const peers = cluster
       .brokers()
-      .map((node) => (node === follower ? node.peer : `${node.id}@127.0.0.1:1${node.id}@127.0.0.1:2${node.id}`));
+      .map((node) =>
+        node === follower ? node.peer : `${node.id}@127.0.0.1:1${node.id}@127.0.0.1:2${node.id}`,
+      );
     await follower.start({ peers: peers.join(';'), raftPort: 0 });
     const args = [...RECOVER.split(' '), '--yes', '--endpoints', follower.grpc];
     expect(await cluster.transcript(args)).toMatch(

@@ -141,9 +141,7 @@ test('a deleted user gets only the report from a replica that missed the deletio
   await Promise.all(others.map((other) => other.stop()));
   await node.start({ resetAdmin: 'true' });
   for (let i = 0; i < 5; i++)
-    await cluster
-      .grpc(node, null)
-      .outcome('SendMessage', sendRequest('salaries'));
+    await cluster.grpc(node, null).outcome('SendMessage', sendRequest('salaries'));
 
   const leaver = cluster.grpc(node, credentialsOf('leaver'));
   const report = await cluster.as('leaver').cluster.diagnose();
@@ -179,9 +177,7 @@ test('a deleted user gets only the report from a replica that missed the deletio
     await one.start({ raftPort: autoClose(await reservePorts()).raft });
   await cluster.eventually('the replica has learned the deletion', async () => {
     const caller = cluster.grpc(node, credentialsOf('leaver'));
-    return CANNOT_CHECK.test(
-      await caller.outcome('GetHealth', {}, ADMIN),
-    );
+    return CANNOT_CHECK.test(await caller.outcome('GetHealth', {}, ADMIN));
   });
 });
 

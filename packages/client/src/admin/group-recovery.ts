@@ -10,7 +10,12 @@ import {
 } from '@raftmq/protocol';
 import { type adminProto } from '@raftmq/rpc';
 import { CHANGE_TIMEOUT_MS, checkResult, type AdminCalls } from './admin-calls.js';
-import { callEveryReplica, describeFailures, isRunning, type ReplicaResponse } from './every-replica.js';
+import {
+  callEveryReplica,
+  describeFailures,
+  isRunning,
+  type ReplicaResponse,
+} from './every-replica.js';
 
 /** What a broker group needs, according to its members that run. */
 export interface RecoveryAssessment extends RecoveryPlan {

@@ -24,7 +24,12 @@ function groupsOf(
       const witness = ofWitness === undefined ? null : { id: 2, formatVersionMax: ofWitness || 0 };
       const version = `v${formatVersionMax}`;
       const status = { leaderId: 0, version, formatVersion, formatVersionMax, witness };
-      const response = { findings: findings.map((code) => ({ code })), leaderChanges: [], reports: [], registeredIds: [] };
+      const response = {
+        findings: findings.map((code) => ({ code })),
+        leaderChanges: [],
+        reports: [],
+        registeredIds: [],
+      };
       return {
         brokerGroup: `g${at}`,
         nodeId,

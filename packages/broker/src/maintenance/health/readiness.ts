@@ -157,7 +157,8 @@ export class Readiness {
       reasons.push({ reason: 'joining', detail: `${publicDetail}: ${joinsAfter}`, publicDetail });
     }
     if (this.#source.knowsUsers?.() === false) {
-      const detail = 'this replica does not know the current users, so it serves only its own diagnosis';
+      const detail =
+        'this replica does not know the current users, so it serves only its own diagnosis';
       reasons.push({ reason: 'users-unknown', detail });
     }
     if (diskRefusing())
