@@ -1,4 +1,4 @@
-import { errorText, MqError, Slicer, type Clock, type DebugInfo, type Logger } from '@raftmq/base';
+import { BoundedMap, errorText, MqError, Slicer, type Clock, type DebugInfo, type Logger } from '@raftmq/base';
 import {
   type CallContext,
   CodecStream,
@@ -47,11 +47,15 @@ interface ServiceParts extends ReaderParts {
 
 /** A response with more broker groups is encoded in slices. */
 const FEW_GROUPS_MAX = 64;
+/** Beyond this many recovered broker groups, the oldest reservation is forgotten. */
+const RESERVED_TERMS_MAX = 1_024;
+const RESERVED_NAME_LENGTH_MAX = 512;
 
 const NEEDS: Readonly<Record<string, RequiredPermissions<GrpcRequest>>> = {
   Register: 'broker',
   GetDebugInfo: 'broker',
   GetClientNetwork: 'broker',
+  ReserveTerm: 'broker',
   GetTopicRoute: ({ bytes }) => [onTopic(topicIn(bytes), 'Pub', 'Sub', 'Get')],
   GetCluster: () => [onCluster('Get')],
 };
@@ -71,6 +75,14 @@ function topicIn(bytes: Buffer): string {
 /** The RPCs of a NameServer over its route table. */
 export function namesrvMethods(parts: ServiceParts): RawMethod[] {
   const { table, clock, probe } = parts;
+  const reservedTerms = new BoundedMap<string, number>(RESERVED_TERMS_MAX);
+  const reserveTerm = ({ name, term }: { name: string; term: number }): object => {
+    if (name.length > RESERVED_NAME_LENGTH_MAX)
+      throw new MqError('BAD_REQUEST', `a name has at most ${RESERVED_NAME_LENGTH_MAX} characters`);
+    const earlierTerm = reservedTerms.get(name) ?? 0;
+    reservedTerms.set(name, Math.max(term, earlierTerm));
+    return { earlierTerm };
+  };
   return [
     registerMethod(parts),
     routeMethod('GetTopicRoute', parts, ({ topic }: { readonly topic: string }, network) => {
@@ -85,6 +97,7 @@ export function namesrvMethods(parts: ServiceParts): RawMethod[] {
     ...protoMethods(NAMESRV_SERVICE, {
       GetDebugInfo: { unary: parts.debugInfo },
       GetClientNetwork: { unary: ({ host }: { host: string }) => parts.clientNetworks.of(host) },
+      ReserveTerm: { unary: reserveTerm },
     }),
   ];
 }

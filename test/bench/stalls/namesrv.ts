@@ -209,6 +209,7 @@ export const NAMESRV_ROWS: Rows = {
   'namesrv/GetTopicRoute': withRoutes(mostGroups, grpc('GetTopicRoute', { topic: longName(0) })),
   'namesrv/GetCluster': withRoutes(mostGroups, grpc('GetCluster', { withAbsentPairs: true })),
   'namesrv/GetClientNetwork': withRoutes(mostGroups, grpc('GetClientNetwork')),
+  'namesrv/ReserveTerm': withRoutes(mostGroups, grpc('ReserveTerm')),
   'namesrv/GetDebugInfo': withRoutes(mostGroups, grpc('GetDebugInfo')),
   ...Object.fromEntries(
     REMOTING.map(([name, routes, ...request]) => [

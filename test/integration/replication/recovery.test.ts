@@ -2,6 +2,7 @@
 import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from '@jest/globals';
+import { NameserverClient } from '@raftmq/protocol';
 import {
   startCluster,
   type Cluster,
@@ -143,6 +144,16 @@ describe('after the loss of a majority', () => {
     await lost.start();
     await recoverAsAdvised(cluster, 'wait');
     expect(await bodiesOf(cluster, lost, TOPIC)).toEqual(['first', 'later']);
+  });
+
+  test('a recovery gets a later epoch than one that another replica may have stored', async () => {
+    const cluster = await started();
+    const [survivor] = await loseMajority(cluster);
+    const nameservers = new NameserverClient({ addresses: [cluster.nameserver.grpc] });
+    const name = 'DefaultCluster/broker-a';
+    await nameservers.reserveTerm(name, 1_000_000).finally(() => nameservers.close());
+    await recoverAsAdvised(cluster, 'wait');
+    expect(survivor.broker.role.term).toBeGreaterThan(2_000_000);
   });
 
   test('a replica that returns without a NameServer is stopped by the survivor', async () => {

@@ -222,6 +222,7 @@ const NAMESRV_ROWS: Record<string, Row> = {
   Register: 'B',
   GetDebugInfo: 'B',
   GetClientNetwork: 'B',
+  ReserveTerm: 'B',
   GetTopicRoute: '*',
   GetCluster: '*',
 };

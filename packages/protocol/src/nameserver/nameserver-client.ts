@@ -88,6 +88,24 @@ export class NameserverClient {
   }
 
   /**
+   * Records at every NameServer that responds that a recovery is about to start with this term.
+   * @param name the cluster and the broker group, as `CLUSTER/GROUP`
+   * @returns the highest term that was reserved before, or 0; null if no NameServer has recorded it
+   */
+  async reserveTerm(name: string, term: number): Promise<number | null> {
+    const settings = { deadlineMs: Date.now() + this.#timeoutMs };
+    const responses = await Promise.allSettled(
+      this.#nameservers.map(({ service }) =>
+        service.unary<{ earlierTerm: number }>('ReserveTerm', { name, term }, settings),
+      ),
+    );
+    const terms = responses.flatMap((one) =>
+      one.status === 'fulfilled' ? one.value.earlierTerm : [],
+    );
+    return terms.length === 0 ? null : Math.max(...terms);
+  }
+
+  /**
    * The groups that have a topic, leader first in each; [] = no NameServer knows it.
    * @throws MqError HA_NOT_AVAILABLE if no NameServer responds
    */

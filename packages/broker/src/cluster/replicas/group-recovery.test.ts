@@ -29,6 +29,7 @@ function survivor(lastStoredAtMs: number): GroupRecovery {
     transport: { connectedIds: [], askReport: () => Promise.resolve(null) },
     facts: () => ({ address: '', lastStoredAtMs, missingArchiveFiles: 0, isHeld: false }),
     listing: () => Promise.resolve({ term: 2, nodeIds: [0] }),
+    reserveTerm: () => Promise.resolve(0),
     reopen: () => undefined,
     onFatal: () => undefined,
     clock: systemClock,

@@ -47,6 +47,11 @@ export interface GroupRecoveryOptions {
   >;
   /** Resolves with null if this broker has NameServers, and none responds. Never rejects. */
   readonly listing: () => Promise<Listing | null>;
+  /**
+   * Records a term at the NameServers. Resolves with the highest one that was reserved before, or 0;
+   * with null if this broker has NameServers, and none has recorded it. Never rejects.
+   */
+  readonly reserveTerm: (term: number) => Promise<number | null>;
   /** Closes the replica, and opens its data directory again. */
   readonly reopen: () => void;
   /** A write has failed; the process must stop. */
@@ -127,6 +132,8 @@ export class GroupRecovery {
     const { recovery } = planRecovery(reports, listing.nodeIds);
     if (recovery?.id !== id || recovery.leaderId !== own.nodeId) throw outdated(brokerGroup);
     const { followerIds, witnessId, excludedIds, isLossless } = recovery;
+    const terms = [listing.term, driver.status().term, ...reports.map(({ term }) => term)];
+    const term = await this.#reserveEpochAfter(Math.max(...terms));
     const stopped = await Promise.all(followerIds.map((peer) => this.#ask(peer, true)));
     const { witness, removed = [] } = log.membership ?? {};
     const isUnchanged = (now: MemberReport | null): boolean => {
@@ -137,9 +144,8 @@ export class GroupRecovery {
     };
     if (![this.#report(), ...stopped].every(isUnchanged)) throw outdated(brokerGroup);
 
-    const terms = [listing.term, driver.status().term, ...reports.map(({ term }) => term)];
     const forced = {
-      term: nextEpochTerm(Math.max(...terms)),
+      term,
       members: this.#membersOf(recovery, reports),
       witness: witnessId < 0 ? undefined : { ...witness!, voter: false },
       removed: [...removed, ...excludedIds],
@@ -151,8 +157,20 @@ export class GroupRecovery {
     });
     reopen();
     if (!isApplied) throw outdated(brokerGroup);
-    logger.warn({ ...recovery, term: forced.term }, 'broker group recovered by an operator');
+    logger.warn({ ...recovery, term }, 'broker group recovered by an operator');
     return recovery;
+  }
+
+  /**
+   * A replica may crash after it has stored a recovery, before any other knows of that. The next
+   * recovery must get a later epoch, which excludes that replica.
+   */
+  async #reserveEpochAfter(knownTerm: number): Promise<number> {
+    const term = nextEpochTerm(knownTerm);
+    const earlierTerm = await this.#options.reserveTerm(term);
+    if (earlierTerm === null)
+      throw refused('no NameServer has recorded the recovery: start one, with this version');
+    return earlierTerm < term ? term : this.#reserveEpochAfter(earlierTerm);
   }
 
   /** The leader votes alone at first, so that the new membership needs no other replica's write. */

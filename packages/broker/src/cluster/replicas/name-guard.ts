@@ -162,6 +162,14 @@ export class NameGuard {
     return { term: Math.max(0, ...routes.map(({ term }) => term)), nodeIds };
   }
 
+  /** See `GroupRecoveryOptions.reserveTerm`. */
+  async reserveTerm(term: number): Promise<number | null> {
+    const addresses = this.#options.settings.namesrvAddr;
+    if (addresses.length === 0) return 0;
+    const client = this.#clientOf(addresses);
+    return client.reserveTerm(this.#name, term).finally(() => client.close());
+  }
+
   peerHandlers(): UnaryHandlers<peerProto.Peer> {
     return {
       CompareClaims: {
@@ -315,14 +323,9 @@ export class NameGuard {
 
   /** This name at each NameServer that lists it; null if there are NameServers, and none responds. */
   async #routes(withAbsentPairs: boolean): Promise<GroupRoute[] | null> {
-    const { settings, secret, tls } = this.#options;
+    const { settings } = this.#options;
     const ask = async (nameserver: string): Promise<readonly GroupRoute[] | null> => {
-      const client = new NameserverClient({
-        addresses: [nameserver],
-        sign: secret?.signCall,
-        tls: tls.outgoing,
-        timeoutMs: CALL_TIMEOUT_MS,
-      });
+      const client = this.#clientOf([nameserver]);
       const groups = await client.cluster(withAbsentPairs).catch(() => null);
       client.close();
       return groups;
@@ -332,6 +335,12 @@ export class NameGuard {
     return responses
       .flatMap((groups) => groups ?? [])
       .filter(({ cluster, brokerGroup }) => `${cluster}/${brokerGroup}` === this.#name);
+  }
+
+  #clientOf(addresses: readonly string[]): NameserverClient {
+    const { secret, tls } = this.#options;
+    const security = { sign: secret?.signCall, tls: tls.outgoing };
+    return new NameserverClient({ addresses, ...security, timeoutMs: CALL_TIMEOUT_MS });
   }
 
   /** The claims of the other brokers of this name that respond at these addresses. */

@@ -71,6 +71,8 @@ interface NodeContext {
   readonly checksumOf?: (index: number, term: number) => number;
   /** See `GroupRecoveryOptions.listing`. Default: there is no NameServer. */
   readonly listing?: () => { term: number; nodeIds: NodeId[] } | null;
+  /** See `GroupRecoveryOptions.reserveTerm`. Default: there is no NameServer. */
+  readonly reserveTerm?: (term: number) => number | null;
 }
 
 /** One simulated machine: a disk, and at most one process that runs the production code. */
@@ -476,7 +478,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
   }
 
   async #start(simProcess: SimProcess): Promise<void> {
-    const { world, scenario, network, mutation, listing } = this.#shared;
+    const { world, scenario, network, mutation, listing, reserveTerm = () => 0 } = this.#shared;
     const machineClock = new SimClock(
       world,
       simProcess,
@@ -634,6 +636,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
         isHeld,
       }),
       listing: async () => (listing === undefined ? { term: 0, nodeIds: [] } : listing()),
+      reserveTerm: async (term) => reserveTerm(term),
       reopen: () => this.#restartProcess(),
       onFatal: (error) => this.#failed('no-crash', error),
       clock: machineClock,

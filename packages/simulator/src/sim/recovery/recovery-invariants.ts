@@ -70,7 +70,7 @@ export class RecoveryInvariants implements Invariant {
     this.#replicas = replicas;
   }
 
-  /** Whether a replica may have stored a recovery that no other member or NameServer knows of. */
+  /** Whether a replica may have stored a recovery that no other member knows of. */
   get isRecoveryUnseen(): boolean {
     return this.#unfinished !== null;
   }

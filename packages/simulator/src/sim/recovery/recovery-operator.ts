@@ -74,8 +74,6 @@ export class RecoveryOperator {
     const recovery = needed ?? (isCareless ? plan.recovery : null);
     if (recovery === null) return;
     if (isCareless) await this.#sleep(3);
-    // Two recoveries that know nothing of each other would start the same epoch.
-    if (needed === null && this.#site.invariants.isRecoveryUnseen) return;
     const isApplied = await this.#tool.apply(this.#reachable(), recovery);
     this.#checkCall();
     this.#checkCall = () => undefined;

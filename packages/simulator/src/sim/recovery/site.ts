@@ -36,6 +36,7 @@ export class Site {
   readonly #mutation: Mutation | null;
   /** What the NameServer knows: the highest term, and the replicas according to its leader. */
   #registered = { term: 0, memberIds: [] as readonly NodeId[] };
+  #reservedTerm = 0;
 
   constructor(world: World, scenario: Scenario, random: Prng, mutation: Mutation | null) {
     this.world = world;
@@ -96,6 +97,8 @@ export class Site {
       onSuperseded: () => undefined,
       checksumOf: (index: number, term: number) => invariants.histories.checksumOf(index, term),
       listing: () => (this.machines[id]!.presence === 'up' ? this.#listing() : null),
+      reserveTerm: (term: number) =>
+        this.machines[id]!.presence === 'up' ? this.#reserve(term) : null,
     };
     const host = new HashHost(this.#random.fork(`host ${id}`), scenario.checkpointProbability);
     const node = new SimNode(id, shared, host, this.#random.fork(`node ${id}`));
@@ -142,6 +145,12 @@ export class Site {
   #listing(): { term: number; nodeIds: NodeId[] } {
     const registered = this.nodes.filter(({ id }) => this.machines[id]!.isKnownToRun);
     return { term: this.#registered.term, nodeIds: registered.map(({ id }) => id) };
+  }
+
+  #reserve(term: number): number {
+    const earlierTerm = this.#reservedTerm;
+    this.#reservedTerm = Math.max(term, earlierTerm);
+    return earlierTerm;
   }
 
   #register({ id, membership, nodeConfig }: WatchedNode, { role, term }: RoleStatus): void {
