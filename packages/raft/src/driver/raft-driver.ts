@@ -132,6 +132,8 @@ export class RaftDriver {
   #role: RoleStatus = { role: 'follower', term: 0, leaderId: null, writable: false };
   /** This replica's data belongs to a history that the group has left; see {@link #supersede}. */
   #isSuperseded = false;
+  /** The writes of {@link recover}, which must end before the log is closed. */
+  #storingRecovery: Promise<unknown> | null = null;
   #stepping = false;
   #committedThrough = 0;
   #turnEndScheduled = false;
@@ -267,6 +269,11 @@ export class RaftDriver {
    * proposals with "stopped" and sealed ones with "unknown". Resolves when no write is in flight.
    */
   async stop(): Promise<void> {
+    await this.#halt();
+    if (this.#storingRecovery !== null) await this.#storingRecovery;
+  }
+
+  async #halt(): Promise<void> {
     if (this.#isStopped()) return;
     const dead = this.#state === 'dead';
     this.#state = 'stopping';
@@ -396,15 +403,22 @@ export class RaftDriver {
    * data directory again. A crash leaves the old membership, or a replica that does not vote, or
    * the whole change.
    * @param lastIndex where the log must still end
-   * @returns false if it does not; nothing was changed then
+   * @returns false if it does not, or this driver has stopped; nothing was changed then
    * @throws MqError DISK_FAILED; the process must stop (R25)
    */
-  async recover(forced: ForcedMembership, lastIndex: number): Promise<boolean> {
+  recover(forced: ForcedMembership, lastIndex: number): Promise<boolean> {
+    if (this.#isStopped()) return Promise.resolve(false);
+    const stored = this.#storeRecovery(forced, lastIndex);
+    this.#storingRecovery = stored.catch(() => undefined);
+    return stored;
+  }
+
+  async #storeRecovery(forced: ForcedMembership, lastIndex: number): Promise<boolean> {
     const { id, log, flush, replicaState, logVerification, onPossibleLoss } = this.#options;
     const voters = forced.members.filter(({ voter }) => voter);
     assert(voters.length === 1 && voters[0]!.id === id, 'a recovery has one voter');
     assert(forced.term > this.#core!.term, 'a recovery starts a new term');
-    await this.stop();
+    await this.#halt();
     if (log.lastIndex !== lastIndex || this.#installSnapshot?.isFinal === true) return false;
     if (forced.followsLoss) onPossibleLoss?.();
     await forceMembership(log, forced);
