@@ -1,3 +1,4 @@
+import { ENTRY_HEADER_SIZE_BYTES, readEntryHeader, type EntryId } from '../core/entry.js';
 import { type AppendPart, type AppendRequest } from '../core/types.js';
 import { type LogStorage } from '../ports.js';
 
@@ -7,7 +8,7 @@ export function firstConflictIndex(
   request: AppendRequest | AppendPart,
 ): number {
   const previous = { index: request.prevIndex, term: request.prevTerm };
-  const entries = request.kind === 'append-request' ? request.entries : [];
+  const entries = request.kind === 'append-request' ? request.entries : beginningOf(request);
   const baseIndex = log.firstIndex - 1;
   // A deleted entry had at most the term of the last one that was deleted.
   const conflict = [previous, ...entries].find(({ index, term }) =>
@@ -16,4 +17,11 @@ export function firstConflictIndex(
       : index <= log.lastIndex && log.termAt(index) !== term,
   );
   return conflict?.index ?? Infinity;
+}
+
+/** The entry that a part begins, if it has the header. */
+function beginningOf({ entries: [{ offset, frame }] }: AppendPart): readonly EntryId[] {
+  const hasHeader = offset === 0 && frame.length >= ENTRY_HEADER_SIZE_BYTES;
+  const header = hasHeader ? readEntryHeader(frame) : null;
+  return header === null ? [] : [header];
 }
