@@ -36,3 +36,11 @@ it('the first seeds reach each verdict that needs an operator, and crash at each
 it('a seed is deterministic', async () => {
   expect(await expectClean('recovery', 2)).toEqual(await expectClean('recovery', 2));
 });
+
+it.each([
+  [80000733, 'a recovery follows one that only its crashed replica knows of'],
+  [80000709, 'the entry at which a follower has diverged arrives in parts'],
+  [80000240, 'a replica is stopped while it stores a recovery'],
+])('seed %i: %s', async (seed) => {
+  await expectClean('recovery', seed);
+});
