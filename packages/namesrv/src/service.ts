@@ -1,4 +1,12 @@
-import { BoundedMap, errorText, MqError, Slicer, type Clock, type DebugInfo, type Logger } from '@raftmq/base';
+import {
+  BoundedMap,
+  errorText,
+  MqError,
+  Slicer,
+  type Clock,
+  type DebugInfo,
+  type Logger,
+} from '@raftmq/base';
 import {
   type CallContext,
   CodecStream,

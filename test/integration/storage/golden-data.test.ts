@@ -352,7 +352,11 @@ async function open(dataDir: string, nowMs: number, secure = true): Promise<Clus
   };
   const settings = { dataDir, diskRefusePercent: 99, adminPasswordFile: undefined };
   // Each test has a copy of the data, and a detected copy would add a divergence.
-  return startCluster({ secure, settings: { ...settings, stableInodes: false }, inject: { clock } });
+  return startCluster({
+    secure,
+    settings: { ...settings, stableInodes: false },
+    inject: { clock },
+  });
 }
 
 /** Commits the open transactions, and returns the sorted bodies that the consumer groups get. */
