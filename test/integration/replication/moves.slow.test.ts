@@ -14,6 +14,7 @@ import {
   statusAt,
   watchPorts,
 } from './moves.js';
+import { recoverAsAdvised } from './recovery.js';
 import { inSync, sendThrough, TOPIC } from './witness.js';
 
 const FAST = { settings: { electionTimeoutMs: '2s' }, clusterSecret: true };
@@ -164,6 +165,20 @@ describe('a site with other NameServers', () => {
       expect(called).toEqual([]);
     },
   );
+
+  test('keeps a member that the leader of a recovery has not reached yet', async () => {
+    const cluster = await startCluster({ ...FAST, pair: 'SYNC_MASTER' });
+    await cluster.createTopic(TOPIC);
+    await sendThrough(cluster, cluster.node(), ['before']);
+    await cluster.converged();
+    const site = await startCluster(NEW_SITE);
+    const [master, slave] = await relocate(cluster, cluster.brokers(), site, 'copy');
+    await master!.start();
+    await recoverAsAdvised(site, 'wait');
+    await site.eventually('the master is registered', () => master!.broker.isRegistered);
+    await slave!.start();
+    await site.converged();
+  });
 
   test('does not disturb its running original, also with the peers of that', async () => {
     const cluster = await startChangedGroup(FAST);

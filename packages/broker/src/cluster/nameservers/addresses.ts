@@ -53,6 +53,7 @@ export class GroupAddresses {
   /** See {@link #findKeptLine}. */
   #keptLine: Peer | undefined;
   readonly #raft: RaftSide;
+  #memberIds: readonly number[];
   #voters: readonly number[];
   #slaveId: number | null = null;
   readonly #grpcPort: () => number;
@@ -82,6 +83,7 @@ export class GroupAddresses {
     this.#configured = peers;
     this.#peers = peers;
     this.#voters = peers.length === 0 ? [settings.nodeId] : peers.map(({ nodeId }) => nodeId);
+    this.#memberIds = this.#voters;
     this.#grpcPort = grpcPort;
     this.#advertisedHost = advertisedHost(settings, peers);
     this.#internalHost = internalHost(settings, peers);
@@ -113,6 +115,7 @@ export class GroupAddresses {
 
   /** Applies a membership change. */
   follow(members: readonly Member[]): void {
+    this.#memberIds = members.map(({ id }) => id);
     this.#voters = members.filter(({ voter }) => voter).map(({ id }) => id);
     this.#slaveId = slaveOf(members)?.id ?? null;
     // A single replica uses its configured address, not the one in the log.
@@ -204,6 +207,11 @@ export class GroupAddresses {
     const address = raftOf(logged);
     const leadsHere = address === raftOf(this.#lineBySettings) || this.#calledAt.has(address);
     return leadsHere ? logged : undefined;
+  }
+
+  /** Ids of all replicas, including those whose address is unknown or may not be used. */
+  get memberIds(): readonly number[] {
+    return this.#memberIds;
   }
 
   /** Ids of the replicas that vote, ascending. */

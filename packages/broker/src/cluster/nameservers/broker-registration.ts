@@ -93,7 +93,7 @@ export function brokerRegistration(source: RegistrationSource): Registration {
     floatingAddress: floating === null ? '' : formatHostPort(floating.host, floating.port),
     isDrained:
       metadata.isDrained(brokerGroup) || metadata.brokerGroupState(brokerGroup) !== 'active',
-    memberIds: addresses.forPeers().map((peer) => peer.nodeId),
+    memberIds: addresses.memberIds,
     brokerGroupCount: metadata.memberGroups().length,
     metricsAddress: formatHostPort(internal.host, source.metricsPort),
     raftAddress: addresses.raft(nodeId),
