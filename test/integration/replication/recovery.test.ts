@@ -294,3 +294,28 @@ test('a master that has lost power continues without its lost slave', async () =
   await cluster.node(1).start();
   await cluster.converged();
 });
+
+test('a promoted slave that returns after a recovery of the old master becomes its slave', async () => {
+  const cluster = await started({ pair: 'ASYNC_MASTER' });
+  const master = cluster.node(0);
+  const slave = cluster.node(1);
+  await master.stop();
+  await cluster.run('raft', 'promote', 'broker-a', '--yes');
+  // Each restart starts a term, so the slave gets ahead of the first terms of its epoch.
+  for (const body of ['a', 'b']) {
+    await slave.restart();
+    await sendThrough(cluster, await cluster.leader(), [body]);
+  }
+  await slave.stop();
+  // Nothing that runs knows of the promotion.
+  await cluster.nameserver.restart();
+  moveToCopy(master);
+  await master.start();
+  await recoverAsAdvised(cluster, 'wait', '1');
+  await sendThrough(cluster, master, ['second']);
+  await slave.start();
+  await cluster.eventually('it has set its data aside', () =>
+    existsSync(join(slave.dataDir, 'superseded')),
+  );
+  expect(await bodiesOf(cluster, await cluster.converged(), TOPIC)).toEqual(['first', 'second']);
+});

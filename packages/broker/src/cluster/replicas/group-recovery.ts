@@ -133,6 +133,8 @@ export class GroupRecovery {
     if (recovery?.id !== id || recovery.leaderId !== own.nodeId) throw outdated(brokerGroup);
     const { followerIds, witnessId, excludedIds, isLossless } = recovery;
     const terms = [listing.term, driver.status().term, ...reports.map(({ term }) => term)];
+    // A slave that is down may have been promoted into the next epoch, unknown to all who run.
+    if (own.slaveId >= 0 && own.slaveId !== own.nodeId) terms.push(nextEpochTerm(own.term));
     const term = await this.#reserveEpochAfter(Math.max(...terms));
     const stopped = await Promise.all(followerIds.map((peer) => this.#ask(peer, true)));
     const { witness, removed = [] } = log.membership ?? {};
