@@ -12,7 +12,8 @@ export function hintFor(error: MqError, options: ParsedOptions | null): string |
   // A failed TLS handshake names its own remedy.
   const usesTls = TLS_OPTIONS.some((name) => options?.has(name));
   for (let cause: unknown = error; cause; cause = (cause as Error).cause) {
-    if (decodeReason({ message: errorText(cause) }).reason === 'no-credentials')
+    const isAnonymous = decodeReason({ message: errorText(cause) }).reason === 'no-credentials';
+    if (isAnonymous && options?.isFlag('cluster-secret-file') !== true)
       return 'Set RAFTMQ_USER and RAFTMQ_PASSWORD, or save a user with "raftmq context set".';
     if (isRpcError(cause) && cause.status === 'UNAVAILABLE' && cause.neverBegun && !usesTls)
       return '`raftmq dev` starts a local cluster. To reach another cluster, use --namesrv or --endpoints.';

@@ -241,10 +241,11 @@ describe('the command changes nothing', () => {
   });
 
   test('without the cluster secret, even for a Super user', async () => {
-    const cluster = await started({ secure: true });
+    const cluster = await started({ secure: true, users: [{ name: 'app', type: 'Normal' }] });
     await loseMajority(cluster);
     await untilVerdict(cluster, 'wait');
     expect(await cluster.transcript(`${RECOVER} --yes`)).toMatch(/^1 .*needs the cluster secret/s);
+    expect((await cluster.cli(RECOVER, 'app')).stderr).toContain('needs the cluster secret');
     await recoverAsAdvised(cluster, 'wait');
     expect(await cluster.run('audit')).toMatch(/cluster secret.*RecoverGroup/);
   });

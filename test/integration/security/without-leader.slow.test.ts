@@ -237,7 +237,7 @@ test('a change that is signed with the cluster secret is audited once, and only 
   expect((await raftmqInProcess(['topic', 'list'], variables)).stderr).toContain('credentials');
   const otherFile = join(cluster.directory, 'other-secret');
   writeFileSync(otherFile, 'another-dummy-secret-0123456789abcdef');
-  expect(await create(otherFile)).toMatch(/^1 .*does not accept the secret/);
+  expect(await create(otherFile)).toMatch(/^1 .*does not accept the secret.*\n$/);
   expect(
     await cluster.transcript(`topic list --user admin --cluster-secret-file ${otherFile}`),
   ).toMatch(/^2 .*cannot be used together/);

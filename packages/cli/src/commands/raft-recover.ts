@@ -36,7 +36,9 @@ export const raftRecoverCommand: Command = {
       if (!isJson) for (const line of lines) output.data(line);
     };
     return withAdmin(options, async ({ replicas }) => {
-      const plan = await replicas.assess({ brokerGroup });
+      const assessed = replicas.assess({ brokerGroup });
+      // The usual advice, to grant a permission, needs a leader.
+      const plan = await (file ? assessed : assessed.catch(explainRefusal));
       const { verdict, recovery } = plan;
       print(verdict === 'led' ? outcomeLines(plan, null) : planLines(plan));
       if (recovery === null || options.flag('dry-run')) {
