@@ -49,6 +49,7 @@ test('handlers of decoded messages get camelCase keys, numbers and defaults', as
         replicas: [],
         topic: null,
         floatingAddress: '',
+        memberIds: [],
       },
     ],
   });

@@ -83,7 +83,7 @@ describe('shell completion', () => {
     ['broker', ['broker']],
     ['broker --log-format ', ['text', 'json']],
     ['broker --join --node-i', ['--node-id']],
-    ['sim --workload r', ['raft', 'replicas']],
+    ['sim --workload r', ['raft', 'replicas', 'recovery']],
     ['chaos --mix network,kill-l', ['network,kill-leader']],
   ])('"%s"', async (line, words) => expect(await complete(line)).toEqual(words));
 

@@ -68,6 +68,8 @@ describe('a NameServer', () => {
     expect(acks).toEqual([
       {
         topicsVersion: 1,
+        term: 0,
+        memberIds: [],
         refused: '',
         maxTopics: 50_000,
         omittedTopics: 0,
