@@ -294,14 +294,20 @@ const CHECKS: Record<string, () => Promise<void>> = {
 
   async 'a step whose command has died is run again, as doctor advises'() {
     await create('resumed');
-    const order = ['--order', 'strict'];
-    (await stepUntil(/sends are paused/, 'switch', '--topic', 'resumed', ...order)).kill();
+    const words = ['switch', '--topic', 'resumed', '--order', 'strict'];
+    (await stepUntil(/sends are paused/, ...words)).kill();
     const terminal = { cli: (args: readonly string[]) => cli(...args) };
     await followAdvice(terminal, 'migration-unfinished', {
-      says: 'see "raftmq migrate status", and run the step again',
-      action: () => step('switch', 'resumed', ...order),
+      says: 'run the step again',
+      // The status names the step, and exits with code 1.
+      action: async () => {
+        const { stdout } = await cli('migrate', 'status');
+        const [, command] = /would release resumed: run "raftmq (.+?)"/.exec(stdout)!;
+        await ok(...command!.split(' '), ...FLAGS);
+      },
       request: () => send(NEW_GROUP, 'resumed', 'after the step'),
     });
+    await step('rollback', 'resumed', '--order', 'none');
     await ok('topic', 'delete', 'resumed', '--yes');
     await (await at(OLD)).call('DELETE_TOPIC_IN_BROKER', { topic: 'resumed' });
   },
