@@ -208,6 +208,11 @@ export class SimNode<A extends Application = Application> implements WatchedNode
     return application.appliedIndex + 1 >= log.firstIndex;
   }
 
+  /** Whether it also has the log through that state, which a snapshot install copies last. */
+  get canServe(): boolean {
+    return this.hasState && (this.#application?.appliedIndex ?? 0) <= this.chain.lastIndex;
+  }
+
   /** See {@link ApplicationHost.rebuildsState}. */
   get rebuildsState(): boolean {
     return this.#host.rebuildsState ?? false;

@@ -59,6 +59,7 @@ export class Disasters {
   takeCopies(probability: number): void {
     for (const machine of this.#site.machines) {
       if (!machine.isReachable || !this.#random.withProbability(probability)) continue;
+      if (machine instanceof ReplicaMachine && !this.#hasData(machine)) continue;
       this.#copies.set(machine, [...(this.#copies.get(machine) ?? []), machine.copy()].slice(-3));
     }
   }
@@ -114,9 +115,9 @@ export class Disasters {
 
   #hasData(machine: ReplicaMachine): boolean {
     if (!machine.isKnownToRun) return false;
-    const { id, hasState, serving, durableIndex, membership } = machine.process;
+    const { id, canServe, serving, durableIndex, membership } = machine.process;
     const isMember = this.#site.memberIds.includes(id);
-    return isMember && serving && hasState && durableIndex >= (membership?.index ?? 1);
+    return isMember && serving && canServe && durableIndex >= (membership?.index ?? 1);
   }
 
   #inflict(machine: Machine, fate: Fate): void {

@@ -44,6 +44,16 @@ interface Attempt {
   readonly couldElect: boolean;
 }
 
+/** A stored recovery whose replica has not led yet. */
+interface Unfinished {
+  readonly node: WatchedNode;
+  readonly entry: Stored;
+  /** When it was first attempted. */
+  readonly sinceMs: number;
+  /** The one that it resumes, which remains if a power loss removes `entry`. */
+  readonly resumed: Unfinished | null;
+}
+
 export class RecoveryInvariants implements Invariant {
   readonly name = 'recovery';
   readonly histories = new Histories();
@@ -61,8 +71,7 @@ export class RecoveryInvariants implements Invariant {
   readonly #stayers = new Map<NodeId, Stored>();
   readonly #admittedMs = new Map<NodeId, number>();
   readonly #leaders = new Map<number, NodeId>();
-  /** A recovery whose replica has not led yet, and when it was first attempted. */
-  #unfinished: { node: WatchedNode; entry: Stored; sinceMs: number } | null = null;
+  #unfinished: Unfinished | null = null;
 
   constructor(world: World, machines: readonly Machine[], replicas: ReadonlyMap<NodeId, SimNode>) {
     this.#world = world;
@@ -131,9 +140,8 @@ export class RecoveryInvariants implements Invariant {
   }
 
   booted(node: WatchedNode): void {
-    const unfinished = this.#unfinished;
-    if (unfinished?.node === node && !this.histories.of(node).has(unfinished.entry))
-      this.#unfinished = null;
+    while (this.#unfinished?.node === node && !this.histories.of(node).has(this.#unfinished.entry))
+      this.#unfinished = this.#unfinished.resumed;
   }
 
   applied(node: WatchedNode, { index }: Entry, digest: string): void {
@@ -217,7 +225,7 @@ export class RecoveryInvariants implements Invariant {
     this.#recoveries.set(stored, attempt.recovery);
     const resumed = this.#unfinished?.node === node ? this.#unfinished : null;
     const sinceMs = resumed?.sinceMs ?? attempt.atMs;
-    this.#unfinished = { node, entry: stored, sinceMs };
+    this.#unfinished = { node, entry: stored, sinceMs, resumed };
     if (isNeedless(attempt))
       world.report('needless-recovery', `n${node.id} recovers a group that can elect a leader`);
     const { members } = membershipAfter(null, entry)!;
@@ -239,8 +247,8 @@ export class RecoveryInvariants implements Invariant {
       if (replica === undefined) continue;
       if (!members.some((member) => member.id === id))
         world.report('needless-recovery', `the recovery excludes n${id}, which runs`);
-      // A log that begins after its state cannot be served. The operator must have been told.
-      if (!replica.hasState && attempt.recovery.discardedIds.includes(id)) continue;
+      // A log that does not reach its state cannot be served. The operator must have been told.
+      if (!replica.canServe && attempt.recovery.discardedIds.includes(id)) continue;
       const { term: lastTerm } = this.histories.at(replica);
       // No log shows that an entry was committed in a later term (figure 8 of the Raft paper).
       const lost = [...this.histories.of(replica)].find(

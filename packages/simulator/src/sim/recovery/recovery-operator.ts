@@ -63,6 +63,8 @@ export class RecoveryOperator {
 
   async #step(): Promise<void> {
     const { nemesis, machines } = this.#site;
+    // A broker registers, and stops if it is excluded, sooner than an operator can ask it.
+    this.#site.heartbeat();
     const plan = await this.#tool.assess(this.#reachable());
     this.#count(plan?.verdict ?? 'no response');
     // Without data, no replica knows all members, so the advice is to start whichever exist.

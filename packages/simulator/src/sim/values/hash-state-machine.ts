@@ -81,9 +81,13 @@ export class HashStateMachine implements Application {
     this.#appliedIndex = appliedIndex;
     this.#digest = digest;
     const takenIndex = (): number => this.#takenIndex;
+    const tablesIndex = (): number => this.#appliedIndex;
     this.stateMachine = {
       get appliedIndex() {
         return takenIndex();
+      },
+      get tablesIndex() {
+        return tablesIndex();
       },
       apply: (entry, results) => this.#apply(entry, results),
       roleChanged: () => undefined,
