@@ -340,6 +340,28 @@ describe('a master-slave pair', () => {
   });
 });
 
+describe('the members after a recovery', () => {
+  const members = { term: 1_000_001, memberIds: [1] };
+  const old = { dataId: 'a', term: 5, memberIds: [0, 1, 2] };
+  const ackOf = (change: Partial<BrokerRegistration>) =>
+    table.register(registration(change), streams[change.nodeId ?? 0]!, 0);
+  beforeEach(() => {
+    register({ dataId: 'a', nodeId: 1, leaderId: 1, ...members });
+    table.streamClosed(streams[1]);
+  });
+
+  test('outlast the replicas, also if an excluded one registers as the leader', () => {
+    expect(ackOf(old)).toMatchObject(members);
+    expect(ackOf({ ...old, nodeId: 2 })).toMatchObject(members);
+  });
+
+  test('do not apply to a new broker group with that name, which replaces them', () => {
+    expect(ackOf({ ...old, dataId: '' }).memberIds).toBeUndefined();
+    expect(ackOf({ ...old, dataId: 'b' }).memberIds).toBeUndefined();
+    expect(ackOf({ ...old, dataId: 'b', nodeId: 2 }).memberIds).toBeUndefined();
+  });
+});
+
 describe('brokers with different data under one name', () => {
   const owner = { dataId: 'a' };
   const second = { startedAtMs: 2_000, grpcAddress: 'second:1', term: 9, topics: [topic('u')] };

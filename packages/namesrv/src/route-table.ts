@@ -40,6 +40,9 @@ interface ReplicaRecord {
   seenMs: number;
 }
 
+/** The replicas of a broker group, as one of its leaders has registered them. */
+type Members = Required<Pick<BrokerRegistration, 'dataId' | 'term' | 'memberIds'>>;
+
 interface GroupRecord {
   readonly cluster: string;
   readonly brokerGroup: string;
@@ -77,21 +80,25 @@ interface GroupRecord {
  * enters the routes, and its version never decreases. A closed stream removes its replica at once;
  * `expire` removes replicas that stopped registering. A group without replicas is removed. A
  * topic that has a route never loses it to `maxTopics`. The term of a master-slave pair outlasts
- * its replicas, so that an old master learns of a promotion while the new master is down. Of
- * brokers with different data under one name, only those with the earliest start have a route,
- * whatever the order of their registrations (ADR 0068).
+ * its replicas, so that an old master learns of a promotion while the new master is down. So do the
+ * members of a broker group, for the replicas that a recovery has excluded (ADR 0109). Of brokers
+ * with different data under one name, only those with the earliest start have a route, whatever the
+ * order of their registrations (ADR 0068).
  */
 export class RouteTable {
   readonly #limits: RegistrationLimits;
   readonly #groups = new Map<string, GroupRecord>();
   /** Pairs without a registered replica, oldest first; at most `maxGroups`. */
   readonly #absentPairs: BoundedMap<string, GroupRoute>;
+  /** According to the last leader of each broker group that they include; at most `maxGroups`. */
+  readonly #members: BoundedMap<string, Members>;
   /** By {@link growthKey}. */
   readonly #growths = new BoundedMap<string, Growth>(GROWTHS_MAX);
 
   constructor(limits: RegistrationLimits) {
     this.#limits = limits;
     this.#absentPairs = new BoundedMap(limits.maxGroups);
+    this.#members = new BoundedMap(limits.maxGroups);
   }
 
   get groupCount(): number {
@@ -198,15 +205,20 @@ export class RouteTable {
       for (const name of registration.changedTopics) group.topics.delete(name);
       return indexOf(registration.topics, group.topics);
     });
-    const { term, memberIds } = group;
-    const isOmitted = memberIds.length > 0 && !memberIds.includes(nodeId);
-    return {
-      topicsVersion,
-      refused: '',
-      maxTopics,
-      omittedTopics,
-      ...(isOmitted && { term, memberIds }),
-    };
+    const omitting = this.#checkMembers(key, registration);
+    return { topicsVersion, refused: '', maxTopics, omittedTopics, ...omitting };
+  }
+
+  /** Returns the members of a later term if they omit this replica. Otherwise, records a leader's. */
+  #checkMembers(key: string, registration: BrokerRegistration): Omit<Members, 'dataId'> | null {
+    const { nodeId, leaderId, term, dataId = '', memberIds = [] } = registration;
+    const known = this.#members.get(key);
+    if (known?.dataId === dataId && known.term > term && !known.memberIds.includes(nodeId))
+      return { term: known.term, memberIds: known.memberIds };
+    const isLeader = nodeId === leaderId && term === this.#groups.get(key)!.term;
+    if (isLeader && dataId !== '' && memberIds.length > 0)
+      this.#members.renew(key, { dataId, term, memberIds });
+    return null;
   }
 
   #noteGrowths(group: GroupRecord, topics: readonly RouteTopic[], atMs: number): void {

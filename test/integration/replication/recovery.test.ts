@@ -140,10 +140,25 @@ describe('after the loss of a majority', () => {
     const { message } = (await lost.start().catch((error: unknown) => error)) as Error;
 
     // The other remedy of that message: the survivor is lost too.
-    rmSync(/delete (\S+) instead/.exec(message)![1]!);
+    await cluster.nameserver.restart();
+    rmSync(/restart the NameServers and delete (\S+) instead/.exec(message)![1]!);
     await lost.start();
     await recoverAsAdvised(cluster, 'wait');
     expect(await bodiesOf(cluster, lost, TOPIC)).toEqual(['first', 'later']);
+  });
+
+  test('the excluded majority stops although it returns while the survivor is down', async () => {
+    const cluster = await started();
+    const [survivor, ...lost] = await loseMajority(cluster);
+    await recoverAsAdvised(cluster, 'wait');
+    await cluster.eventually('the survivor is registered', () => survivor.broker.isRegistered);
+    await survivor.stop();
+    await Promise.allSettled(lost.map((node) => node.start()));
+    await cluster.eventually('they are excluded', () =>
+      lost.every(({ dataDir }) => existsSync(join(dataDir, 'excluded'))),
+    );
+    await survivor.start();
+    expect(await bodiesOf(cluster, survivor, TOPIC)).toEqual(['first']);
   });
 
   test('a recovery gets a later epoch than one that another replica may have stored', async () => {

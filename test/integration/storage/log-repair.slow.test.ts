@@ -178,7 +178,7 @@ test('a replica that lost the end of its log waits for the replica that has it',
     await node.start();
   }
   await cluster.eventually('the replicas wait', async () =>
-    (await a.get('/readyz')).body.includes('To do: start member 2,'),
+    (await a.get('/readyz')).body.includes('To do: start member 2 '),
   );
   await c.start();
   await expectAllMessages(cluster);

@@ -113,7 +113,7 @@ export interface RegistrationAck {
   readonly omittedTopics?: number;
   /** The gRPC addresses of the brokers that this registration has replaced, or was refused for. */
   readonly conflicts?: readonly string[];
-  /** As in {@link GroupRoute}; set only if the members omit the caller. */
+  /** The term and the members of the last leader; set only if they omit the caller. */
   readonly term?: number;
   readonly memberIds?: readonly number[];
   readonly reachedShares?: readonly ReachedShare[];

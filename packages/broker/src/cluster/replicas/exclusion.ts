@@ -24,6 +24,6 @@ export function exclusionError(settings: { brokerGroup: string; dataDir: string 
   const { brokerGroup, dataDir } = settings;
   return new MqError(
     'DATA_DIRECTORY_MISMATCH',
-    `${brokerGroup} was recovered without this replica, and ${dataDir} may have messages that it lost. To use this machine again, start it with an empty data directory, a new nodeId and --join true, and run "raftmq raft add". If the recovered replicas are permanently lost, delete ${dataDir}/${EXCLUDED_FILE_NAME} instead`,
+    `${brokerGroup} was recovered without this replica, and ${dataDir} may have messages that it lost. To use this machine again, start it with an empty data directory, a new nodeId and --join true, and run "raftmq raft add". If the recovered replicas are permanently lost, restart the NameServers and delete ${dataDir}/${EXCLUDED_FILE_NAME} instead`,
   );
 }
