@@ -1,4 +1,4 @@
-import { formatDuration, isMqError } from '@raftmq/base';
+import { FORMAT_VERSION_UNSET, formatDuration, isMqError } from '@raftmq/base';
 import {
   type Diagnosis,
   type ElectionCause,
@@ -105,9 +105,10 @@ function versionLines(nodes: Diagnosis['nodes']): readonly string[] {
   const running = nodes.filter(({ formatVersion }) => formatVersion !== null);
   if (running.length === 0) return [];
   const builds = distinct(running.map(({ facts }) => facts?.version ?? 'unknown'));
-  return [
-    `  RaftMQ ${builds}; format version ${distinct(running.flatMap((node) => node.formatVersion ?? []))}`,
-  ];
+  const formats = running
+    .map(({ formatVersion }) => formatVersion!)
+    .filter((version) => version !== FORMAT_VERSION_UNSET);
+  return [`  RaftMQ ${builds}; format version ${distinct(formats) || 'unknown'}`];
 }
 
 function findingText(finding: Finding): string {
