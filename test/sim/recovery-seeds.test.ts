@@ -41,6 +41,7 @@ it.each([
   [80000733, 'a recovery follows one that only its crashed replica knows of'],
   [80000709, 'the entry at which a follower has diverged arrives in parts'],
   [80000240, 'a replica is stopped while it stores a recovery'],
+  [92000155, 'several replicas without a state pass the leadership to each other'],
   [90000357, 'a replica has a snapshot, but not yet the log through it'],
 ])('seed %i: %s', async (seed) => {
   await expectClean('recovery', seed);

@@ -54,11 +54,6 @@ export class Applier {
     return this.#isAtLostEntry || this.#appliedIndex + 1 < this.#options.log.firstIndex;
   }
 
-  /** Whether a tombstone is the reason for {@link stateMissing}. */
-  get isAtLostEntry(): boolean {
-    return this.#isAtLostEntry;
-  }
-
   /** Position after the last entry that this process applied; 0 before the first. */
   get appliedEndPosition(): number {
     return this.#appliedEndPosition;

@@ -972,9 +972,9 @@ export class RaftDriver {
       this.#resignation.reason =
         successor === null ? null : 'damaged entries that others have deleted';
     if (this.#running() && this.#resignation.isDue(this.#core!, nowMs)) {
-      // Other replicas may be stuck at the same tombstone, so each gets its turn (R41).
-      if (this.#applier.isAtLostEntry) this.#startTransfer(nextVoter(this.#core!));
-      this.#startTransfer(successor);
+      // Other replicas may lack a state too, so each gets its turn (R41).
+      const lacksState = this.#resignation.reason === 'no usable state';
+      this.#startTransfer(lacksState ? nextVoter(this.#core!) : successor);
     }
     if (this.#running() && this.#slowDisk.isDue(this.#core!.storeLagMs, nowMs)) {
       this.probe.slowDiskTransfers++;

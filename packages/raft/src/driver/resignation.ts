@@ -78,8 +78,15 @@ export class SlowDiskResignation {
   }
 }
 
-/** The voter with the next higher ID; after the highest, the lowest. */
-export function nextVoter({ id, voters }: Pick<RaftCore, 'id' | 'voters'>): NodeId {
-  const higher = voters.filter((voter) => voter > id);
-  return Math.min(...(higher.length > 0 ? higher : voters));
+/**
+ * The voter with the next higher ID that follows the log; after the highest, the lowest. Null if
+ * none follows it.
+ */
+export function nextVoter(core: Pick<RaftCore, 'id' | 'voters' | 'progress'>): NodeId | null {
+  const ids = core.progress
+    .filter(({ state, recovery }) => state === 'replicate' && recovery === 'none')
+    .map(({ id }) => id)
+    .filter((id) => core.voters.includes(id))
+    .sort((a, b) => a - b);
+  return ids.find((id) => id > core.id) ?? ids[0] ?? null;
 }

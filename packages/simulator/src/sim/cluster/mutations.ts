@@ -304,10 +304,10 @@ export const mutationSeeds: Readonly<Record<Mutation, number>> = {
   'abandoned-upload-kept': 1,
   'replacement-not-uploaded': 1,
   'shorter-log-recovered': 0,
-  'stayers-keep-voting': 8,
+  'stayers-keep-voting': 9,
   'loss-not-announced': 3,
-  'diverged-log-truncated': 13,
-  'loss-announced-late': 67,
+  'diverged-log-truncated': 47,
+  'loss-announced-late': 87,
 };
 
 export function isMutation(name: string): name is Mutation {
