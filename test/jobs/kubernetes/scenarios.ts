@@ -375,6 +375,8 @@ async function snapshots(_: Installation, site: Site): Promise<void> {
       assert.equal((await at.raft('broker-a')).ids, '0,1,2');
       await at.startNode('audit', '--read');
       await expectReceived(at, sent);
+      // It would otherwise consume the messages of the next round before the copy.
+      await at.kubectl('delete', 'pod', 'node');
     }
   });
 }
