@@ -73,16 +73,22 @@ describe('a drained broker group', () => {
     await expectWritable('plain', 'broker-a=6 broker-b=6');
   });
 
+  test('counts for the drain of another broker group as soon as its command returns', async () => {
+    const { brokerGroups } = cluster.admin;
+    const unwritable = async (): Promise<readonly string[]> =>
+      (await brokerGroups.drain('broker-a', { dryRun: true })).unwritableTopics;
+    for (let round = 0; round < 10; round++) {
+      await brokerGroups.drain('broker-b');
+      expect(await unwritable()).toHaveLength(2);
+      await brokerGroups.resume('broker-b');
+      expect(await unwritable()).toEqual([]);
+    }
+  });
+
   test('the command asks before it takes the last writable queues of a topic', async () => {
     expect(await cluster.transcript('cluster drain broker-a')).toContain(
       'ordered messages of 1 topic (ordered)',
     );
-    await cluster.eventually('broker-b knows of it', async () => {
-      const { unwritableTopics } = await cluster.admin.brokerGroups.drain('broker-b', {
-        dryRun: true,
-      });
-      return unwritableTopics.length === 2;
-    });
     expect(await cluster.cli('cluster drain broker-b')).toMatchObject({
       code: 2,
       stderr: expect.stringContaining('sends fail until you resume'),

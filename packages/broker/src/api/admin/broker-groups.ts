@@ -101,11 +101,13 @@ export const BROKER_GROUP_OPERATIONS = operations({
     permission: () => [onCluster('Update')],
     audit: ({ drained }) => ({ resource: 'Cluster', details: { drained } }),
     handle: async (services, { drained, dryRun }) => {
-      const { messaging } = services;
+      const { messaging, users } = services;
       const record = drainRecord(messaging, drained);
       if (record !== null && !dryRun) {
         await messaging.cluster.put(...record);
-        await messaging.metadata.routesUpdated();
+        // The next drain of another broker group decides from its own copy of this record.
+        const stored = messaging.cluster.table.row(record[0])!.record;
+        await Promise.all([users.sync.propagate([stored]), messaging.metadata.routesUpdated()]);
       }
       return drainEffects(services);
     },
