@@ -112,7 +112,7 @@ async function recoverAsAdvised(service: string): Promise<void> {
     const advised = /To do: run "(raftmq raft recover .*?)"/i.exec(printed)?.[1];
     return advised !== undefined && [printed, advised];
   }, 'doctor advises a recovery');
-  say(report!);
+  say(report);
   say(await run(`${command} --yes`));
 }
 

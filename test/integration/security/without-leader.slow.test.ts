@@ -95,7 +95,8 @@ test('a replica that starts alone after a crash reports to its newest user', asy
 
 test('a replica without users is shown as running, and learns them from a peer', async () => {
   const cluster = await start({ nameserver: true });
-  const [empty, intact] = [cluster.node(0), cluster.node(1)];
+  const empty = cluster.node(0);
+  const intact = cluster.node(1);
   await Promise.all(cluster.brokers().map((node) => node.stop()));
   rmSync(empty.dataDir, { recursive: true });
   await empty.start();

@@ -585,7 +585,8 @@ export function memberAddress({ raftHost, raftPort, grpcHost, grpcPort }: Peer):
 export function memberAddresses(items: readonly string[]): ReadonlyMap<number, string> {
   const addresses = new Map<number, string>();
   for (const item of items) {
-    const [peer, witness] = [readPeer(item), readWitness(item)];
+    const peer = readPeer(item);
+    const witness = readWitness(item);
     if (peer !== null) addresses.set(peer.nodeId, memberAddress(peer));
     if (witness !== null) addresses.set(witness.nodeId, formatHostPort(witness.host, witness.port));
   }

@@ -194,7 +194,8 @@ export class Roster {
   /** Whether `peers` has placed this replica elsewhere than the log that it started with. */
   get #wasMoved(): boolean {
     const { nodeId, peers } = this.#options;
-    const [configured, logged] = [peers.get(nodeId), addressIn(this.#membersAtStart, nodeId)];
+    const configured = peers.get(nodeId);
+    const logged = addressIn(this.#membersAtStart, nodeId);
     return configured !== undefined && raftAddressOf(configured) !== raftAddressOf(logged);
   }
 
