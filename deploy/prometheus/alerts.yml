@@ -191,6 +191,13 @@ groups:
         annotations:
           summary: A replica falls further behind its leader {{ $labels.instance }}
           description: The replica is down or too slow.
+      - alert: RaftmqFailoverAtRisk
+        expr: raftmq_raft_critical_members > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: Broker group {{ $labels.broker_group }} would not survive one more failure
+          description: A member or a Raft connection is faulty. `raftmq doctor` names it. Stop no member until it is repaired.
       - alert: RaftmqSoleCopy
         expr: raftmq_raft_sole_copy == 1
         for: 1m

@@ -24,4 +24,5 @@ export {
 export { type ClusterNode, type Settings } from './node.js';
 export { acceptsConnections, reservePorts } from './ports.js';
 export { filesOf } from './files.js';
+export { CUT_LINK_VARIABLES, cutLink } from './cut-link.js';
 export { delaySyncs, SLOW_DISK_VARIABLES } from './slow-disk.js';

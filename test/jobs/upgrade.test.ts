@@ -314,6 +314,17 @@ fromEach(
   },
 );
 
+fromEach('$name: the stop check counts the members of the old build', async ({ commit }) => {
+  const group = await cluster.createGroup('broker-a', { replicas: 3 });
+  await restartAll(group, launchers.get(commit)!);
+  const [upgraded, old] = group as [ClusterNode, ClusterNode];
+  await restartAll([upgraded], next);
+  const mayStop = async (): Promise<boolean> => (await upgraded.get('/stopz')).status === 200;
+  await waitFor(mayStop, 'the upgraded replica may stop');
+  await old.kill();
+  await waitFor(async () => !(await mayStop()), 'the upgraded replica is needed');
+});
+
 fromEach(
   '$name: replicas and broker groups of the old build accept the records of a join',
   async ({ commit }) => {

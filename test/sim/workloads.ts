@@ -33,6 +33,7 @@ const WORKLOADS: Readonly<Record<WorkloadName, Workload>> = {
   clocks: { sampleSeeds: 8, averageAbove: { entriesCommitted: 50 } },
   deployments: { sampleSeeds: 4 },
   disks: { sampleSeeds: 8, averageAbove: { faultsInjected: 1 } },
+  failover: { sampleSeeds: 20, averageAbove: { replicaChanges: 2, valuesAcked: 50 } },
   groups: { sampleSeeds: 20, averageAbove: { readsServed: 1 } },
   lanes: { sampleSeeds: 4 },
   modes: { sampleSeeds: 10, averageAbove: { pops: 10, remotingDeliveries: 10 } },

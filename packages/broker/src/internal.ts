@@ -27,14 +27,17 @@ export { messagingServiceSettings, type MessagingServiceSettings } from './leade
 export { producerGroupOf, type ProducerLink } from './leader/transactions/producers.js';
 export { type DeliveryGrant, type DeliveryOutcome } from './state/deliveries/delivery.js';
 export { isExcludedBy } from './cluster/replicas/exclusion.js';
+export { FailoverCheck } from './cluster/replicas/failover-check.js';
+export { MemberReports, replicaReport } from './cluster/replicas/member-reports.js';
 export { GroupRecovery } from './cluster/replicas/group-recovery.js';
-export { witnessReport } from './witness/report.js';
+export { witnessReports } from './witness/report.js';
 export { PairChanges, type PairChangesOptions } from './cluster/replicas/pair-changes.js';
 export { ArchiveSync } from './archive/archive-sync.js';
 export { archivedAt } from './archive/fetch/inventory.js';
 export { type ArchivePeers, type ArchiveSyncOptions } from './archive/fetch/options.js';
 export { RetentionGuard } from './leader/retention/retention-guard.js';
 export { SnapshotWriter } from './maintenance/damage/snapshot-writer.js';
+export { HANGING_MS } from './maintenance/health/disk-findings.js';
 export { DiskWatermark } from './maintenance/health/disk-watermark.js';
 export { LiveSettings } from './config/live-settings.js';
 export {

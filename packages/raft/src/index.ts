@@ -90,3 +90,4 @@ export { messageSizeBytes } from './tcp/codec.js';
 export { TcpTransport } from './tcp/tcp-transport.js';
 export { raftMetrics } from './driver/metrics.js';
 export { REBUILD_ADVICE } from './log/rebuild-advice.js';
+export { REPORTS_VERSION } from './tcp/reports.js';

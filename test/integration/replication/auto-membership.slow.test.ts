@@ -69,7 +69,7 @@ test('a stop waits for the quorum, unless the whole broker group stops', async (
   await waitFor(async () => (await pods[2]!.get('/stopz')).status === 503);
   expect(await raft('may-stop', 'broker-a', '2')).toMatchObject({
     code: 3,
-    stdout: expect.stringContaining('replica 1 does not respond'),
+    stdout: expect.stringContaining('member 1 does not respond'),
   });
   const stopped = stop(2);
   await waitFor(() => pods[2]!.output.includes('stop delayed'));

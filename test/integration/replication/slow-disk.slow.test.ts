@@ -38,7 +38,7 @@ test('a leader whose disk hangs is replaced, and reports the disk until it respo
   expect(await hanging.metric('raftmq_disk_wait_seconds')).toBeGreaterThanOrEqual(5);
   const healthy = cluster.brokers().find((node) => node !== hanging)!;
   await cluster.eventually('no other replica may stop', async () =>
-    (await healthy.get('/stopz')).body.includes(`replica ${hanging.id} has a hanging disk`),
+    (await healthy.get('/stopz')).body.includes(`member ${hanging.id} has a hanging disk`),
   );
 
   delaySyncs([hanging], 0);

@@ -7,8 +7,9 @@ export const TOPIC = 'orders';
 export async function inSync(cluster: Cluster): Promise<[ClusterNode, ClusterNode]> {
   await cluster.eventually('the leader may stop', async () => {
     const { witness } = await cluster.raftStatus(undefined, false);
-    const { status } = await (await cluster.leader()).get('/stopz');
-    return witness?.state === 'active' && witness.soleId < 0 && status === 200;
+    const { status, body } = await (await cluster.leader()).get('/stopz');
+    const hasNoDefect = status === 200 || body.includes('because minInSyncReplicas is 2');
+    return witness?.state === 'active' && witness.soleId < 0 && hasNoDefect;
   });
   return [await cluster.leader(), await cluster.follower()];
 }

@@ -109,7 +109,7 @@ async function pendingPod(main: Installation): Promise<void> {
     assert(await isTerminating(main, 'raftmq-broker-a-2'), 'pod 2 was replaced');
     await assert.rejects(
       main.raftmq('broker-a-1', 'raft', 'may-stop', 'broker-a', '2'),
-      /must not stop.*replica 0 does not respond/,
+      /must not stop.*member 0 does not respond/,
     );
   });
 }

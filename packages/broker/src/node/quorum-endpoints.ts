@@ -3,6 +3,8 @@ import { MEMBERSHIP_PATH, type MembershipReport } from '@raftmq/protocol';
 import { namedMembers } from '@raftmq/raft';
 import { type adminProto } from '@raftmq/rpc';
 import { adminStub } from '../cluster/peers/peer-calls.js';
+import { type FailoverCheck } from '../cluster/replicas/failover-check.js';
+import { type MemberReports } from '../cluster/replicas/member-reports.js';
 import { type MessagingService } from '../leader/messaging-service.js';
 import { type ApiServices } from '../api/common/services.js';
 import { StopCheck } from '../maintenance/stopping/stop-check.js';
@@ -15,6 +17,8 @@ interface QuorumParts extends NodeContext {
   readonly replica: Replica;
   readonly messaging: MessagingService;
   readonly services: ApiServices;
+  readonly reports: MemberReports;
+  readonly failover: FailoverCheck;
   readonly draining: () => boolean;
 }
 
@@ -38,6 +42,8 @@ export function openStopCheck(parts: QuorumParts): StopCheck {
   return new StopCheck({
     status: () => replica.driver.status(),
     statusOf: (nodeId) => replicaStatus(parts, nodeId),
+    reports: () => parts.failover.collect(),
+    olderIds: () => parts.reports.olderIds,
     draining,
     maxLagEntries: settings.maxReadyLagEntries,
     clock,

@@ -36,6 +36,8 @@ import {
 import { type LiveSettings } from '../config/live-settings.js';
 import { BUNDLE_PATH } from '../cluster/forwarding/bundle.js';
 import { PEER_SERVICE } from '../cluster/peers/peer-calls.js';
+import { type FailoverCheck } from '../cluster/replicas/failover-check.js';
+import { type MemberReports } from '../cluster/replicas/member-reports.js';
 import { type GroupRecovery } from '../cluster/replicas/group-recovery.js';
 import { type NameGuard } from '../cluster/replicas/name-guard.js';
 import { type PairChanges } from '../cluster/replicas/pair-changes.js';
@@ -123,7 +125,9 @@ interface ServedParts extends NodeContext {
   readonly users: Users;
   readonly nameGuard: NameGuard;
   readonly pairChanges: PairChanges;
+  readonly reports: MemberReports;
   readonly recovery: GroupRecovery;
+  readonly failover: FailoverCheck;
   /** See `PairSupervisor.obstacle`. */
   readonly pairObstacle: () => string | null;
   /** See `WitnessWatchOptions`. */
@@ -422,6 +426,7 @@ export class Servers {
       this.#server,
       this.readiness,
       this.stopCheck,
+      parts.failover,
       this.#isolation,
       this.floating,
       services.registry,

@@ -1,20 +1,28 @@
 import { EMPTY_REPORT, type MemberReport } from '@raftmq/protocol';
 import { type WitnessDriver } from '@raftmq/raft';
+import { MemberReports, type MemberReportsOptions } from '../cluster/replicas/member-reports.js';
+import { HANGING_MS } from '../maintenance/health/disk-findings.js';
 
-/** What a witness tells a replica that has no leader. */
-export function witnessReport(
+/** The reports of a witness. Each of its own also makes it test its disk now and then. */
+export function witnessReports(
   nodeId: number,
-  driver: Pick<WitnessDriver, 'status'>,
-  connectedIds: readonly number[],
-): MemberReport {
-  const { term, leaderId, participates, mark } = driver.status();
+  driver: WitnessDriver,
+  { transport, clock }: Pick<MemberReportsOptions, 'transport' | 'clock'>,
+): MemberReports {
+  const own = (): MemberReport => witnessReport(nodeId, driver);
+  return new MemberReports({ own, transport, leaseMs: driver.leaseMs, clock });
+}
+
+function witnessReport(nodeId: number, driver: WitnessDriver): MemberReport {
+  driver.probeDisk();
+  const { term, leaderId, participates, mark, diskWaitMs } = driver.status();
   return {
     ...EMPTY_REPORT,
     nodeId,
     isWitness: true,
     term,
     leaderId: leaderId ?? -1,
-    connectedIds,
+    isDiskHanging: diskWaitMs >= HANGING_MS,
     recovery: participates ? 'none' : 'lost-disk',
     markTerm: mark.term,
     markIndex: mark.index,

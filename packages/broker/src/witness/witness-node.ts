@@ -24,10 +24,12 @@ import {
 import { createIdentity, readIdentity } from '@raftmq/broker-store';
 import { FileWitnessStore, PeerRegistry, TcpTransport, WitnessDriver } from '@raftmq/raft';
 import { checkTlsSettings, NodeTls } from '@raftmq/rpc';
+import { FailoverCheck } from '../cluster/replicas/failover-check.js';
 import { machineOf, WITNESS_ON } from '../cluster/replicas/witness-watch.js';
+import { HANGING_MS } from '../maintenance/health/disk-findings.js';
 import { WitnessCopyGuard } from './copy-guard.js';
 import { quorumEndpoints } from './quorum-endpoints.js';
-import { witnessReport } from './report.js';
+import { witnessReports } from './report.js';
 import { type WitnessSettings } from './settings.js';
 
 /** Only a hanging disk delays a stop. */
@@ -99,8 +101,7 @@ async function open(
     tls: tls.port('raft'),
     connect: tls.outgoing?.dial,
     onDismissed,
-    reporter: () =>
-      Promise.resolve(JSON.stringify(witnessReport(nodeId, driver, transport.connectedIds))),
+    reporter: () => Promise.resolve(JSON.stringify(reports.own())),
     logger,
   });
   const driver = new WitnessDriver({
@@ -115,8 +116,12 @@ async function open(
     logger,
     onFatal,
   });
+  const reports = witnessReports(nodeId, driver, { transport, clock });
   lifecycle.opened('raft', () => driver.stop());
   await driver.start();
+  const { task } = new FailoverCheck({ reports, lagEntriesMax: Infinity, clock });
+  task.start();
+  lifecycle.opened('failover check', () => task.stop());
   const registry = createMetricsRegistry();
   const observability = new ObservabilityServer({
     host,
@@ -124,7 +129,7 @@ async function open(
     orNext: options.anyMetricsPort,
     registry,
     notReady: () => notReady(driver),
-    endpoints: quorumEndpoints(driver),
+    endpoints: quorumEndpoints(reports),
     tls: tls.port('metrics'),
     logger,
   });
@@ -163,7 +168,8 @@ async function openData({ settings, logger, onFatal }: WitnessNodeOptions, lifec
 }
 
 function notReady(driver: WitnessDriver): string[] {
-  const { participates, leaderId } = driver.status();
+  const { participates, leaderId, diskWaitMs } = driver.status();
+  if (diskWaitMs >= HANGING_MS) return ['the disk of the witness hangs'];
   if (!participates) return ['the witness waits for "raftmq raft add", or for both replicas'];
   return leaderId === null ? ['the witness has no contact with a leader'] : [];
 }

@@ -54,6 +54,21 @@ const RULES: readonly Rule[] = [
     applies: aboutSameReplica,
   },
   {
+    causes: [
+      'replica-down',
+      'witness-inactive',
+      'sole-copy',
+      'slave-missing',
+      'disk-hanging',
+      'recovering',
+      'installing',
+      'log-damaged',
+      'archive-missing',
+    ],
+    consequences: ['failover-at-risk'],
+    applies: inSameGroup,
+  },
+  {
     causes: ['topic-refused'],
     consequences: ['disk-held'],
     applies: (cause, one) =>

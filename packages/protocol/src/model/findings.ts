@@ -80,6 +80,8 @@ export const FINDING_PARAMETERS = {
   'topic-limit': [],
   'follower-silent': ['nodeId'],
   'follower-behind': ['nodeId', 'lagEntries'],
+  'failover-at-risk': ['members', 'causes'],
+  'single-failure': ['members'],
   'sole-copy': ['nodeId', 'otherId'],
   'too-few-in-sync': ['otherId'],
   'witness-inactive': ['nodeId'],

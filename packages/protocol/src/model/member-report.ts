@@ -17,6 +17,8 @@ export interface MemberReport {
   readonly leaderId: number;
   /** The members to which it has a Raft connection. */
   readonly connectedIds: readonly number[];
+  /** Those of them that have not missed its last requests for a report. */
+  readonly reachedIds: readonly number[];
   /**
    * Why its vote does not count fully: `none`; `log-unverified` after a power loss; or `lost-disk` if
    * its data directory is new or a copy.
@@ -35,12 +37,20 @@ export interface MemberReport {
   readonly lastStoredAtMs: number;
   /** Whether damage in its log keeps it from taking part in elections. */
   readonly isDamaged: boolean;
+  /** Whether it is receiving a snapshot. */
+  readonly isInstalling: boolean;
+  /** Whether a write or sync has not returned for 5 s. */
+  readonly isDiskHanging: boolean;
+  /** Whether it would refuse sends as the leader, because its disk is full. */
+  readonly isDiskFull: boolean;
   /** The last entry that its state reflects; -1 if it needs a snapshot. */
   readonly stateIndex: number;
   /** The number of archive files that it lacks, or has only in damaged form. */
   readonly missingArchiveFiles: number;
   /** Whether it acknowledges messages before it replicates them (`brokerRole` ASYNC). */
   readonly acknowledgesEarly: boolean;
+  /** 2 if its settings make sends fail while only one replica stores them; otherwise 1. */
+  readonly copiesMin: number;
   /** Whether it is the master of a pair, and is not allowed to lead. */
   readonly isHeld: boolean;
   /** The replicas that vote, according to its log. */
@@ -59,7 +69,7 @@ export interface MemberReport {
   readonly markTerm: number;
   /** From a witness: the entry of that term that every leader must have. */
   readonly markIndex: number;
-  /** From a witness: the only replica that has the newest messages. */
+  /** From a witness or a leader: the only replica that has the newest messages. */
   readonly soleId: number;
 }
 
@@ -71,15 +81,20 @@ export const EMPTY_REPORT: MemberReport = {
   term: 0,
   leaderId: -1,
   connectedIds: [],
+  reachedIds: [],
   recovery: 'lost-disk',
   firstIndex: 1,
   lastIndex: 0,
   lastTerm: 0,
   lastStoredAtMs: 0,
   isDamaged: false,
+  isInstalling: false,
+  isDiskHanging: false,
+  isDiskFull: false,
   stateIndex: 0,
   missingArchiveFiles: 0,
   acknowledgesEarly: false,
+  copiesMin: 1,
   isHeld: false,
   voters: [],
   learners: [],
@@ -102,15 +117,20 @@ const REPORT = shape.object<MemberReport>({
   term: count,
   leaderId: countOrNone,
   connectedIds: ids,
+  reachedIds: ids,
   recovery: text,
   firstIndex: count,
   lastIndex: count,
   lastTerm: count,
   lastStoredAtMs: count,
   isDamaged: flag,
+  isInstalling: flag,
+  isDiskHanging: flag,
+  isDiskFull: flag,
   stateIndex: countOrNone,
   missingArchiveFiles: count,
   acknowledgesEarly: flag,
+  copiesMin: count,
   isHeld: flag,
   voters: ids,
   learners: ids,

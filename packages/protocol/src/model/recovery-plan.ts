@@ -134,11 +134,13 @@ function covers(log: MemberReport, lastTerm: number, lastIndex: number): boolean
   return log.lastTerm === lastTerm ? log.lastIndex >= lastIndex : log.lastTerm > lastTerm;
 }
 
-function membersOf({ voters, learners, slaveId, witnessId }: MemberReport): number[] {
+/** The replicas and the witness, according to one report. */
+export function membersOf({ voters, learners, slaveId, witnessId }: MemberReport): number[] {
   return [...voters, ...learners, slaveId, witnessId].filter((id) => id >= 0);
 }
 
-function electorsOf({ voters, witnessId, isWitnessVoter }: MemberReport): readonly number[] {
+/** The members that vote, according to one report. */
+export function electorsOf({ voters, witnessId, isWitnessVoter }: MemberReport): readonly number[] {
   return isWitnessVoter ? [...voters, witnessId] : voters;
 }
 
@@ -172,7 +174,7 @@ function grants(voter: MemberReport, candidate: MemberReport): boolean {
 }
 
 /** Whether the vote counts without those of all other members. */
-function vouchesFor(voter: MemberReport, candidate: MemberReport): boolean {
+export function vouchesFor(voter: MemberReport, candidate: MemberReport): boolean {
   const { recovery, isWitness, markTerm, markIndex, soleId } = voter;
   if (recovery !== 'none' || !isWitness) return recovery === 'none';
   if (soleId < 0) return covers(candidate, markTerm, markIndex);

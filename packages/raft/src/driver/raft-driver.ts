@@ -453,6 +453,14 @@ export class RaftDriver {
     return this.#config.minInSyncReplicas > 1 && this.#core?.isSole === true;
   }
 
+  /** 2 if sends fail while this replica leads and no other stores them; otherwise 1. */
+  get copiesMin(): number {
+    const core = this.#core;
+    if (core === null) return 1;
+    if (core.witness?.voter === true) return this.#config.minInSyncReplicas;
+    return this.#slaveAcks.modeOf(core) === 'sync' && !this.#slaveAcks.confirmsAlone(core) ? 2 : 1;
+  }
+
   /** Whether {@link Proposal.storedByLeader} is called. */
   get acknowledgesEarly(): boolean {
     return this.#early !== null;

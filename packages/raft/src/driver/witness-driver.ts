@@ -39,7 +39,12 @@ export interface WitnessDriverStatus extends WitnessRecord {
   readonly leaderId: NodeId | null;
   /** Records saved since the start. */
   readonly saves: number;
+  /** For how long the oldest save or probe in flight has waited for the disk; 0 if there is none. */
+  readonly diskWaitMs: number;
 }
+
+/** In election timeouts. */
+const PROBE_INTERVAL = 5;
 
 /** Connects the witness to its disk and the network. It closes only the transport. */
 export class WitnessDriver {
@@ -47,6 +52,11 @@ export class WitnessDriver {
   readonly #witness: Witness;
   #saving = Promise.resolve();
   #saves = 0;
+  /** Until the witness has adopted the saved record, a probe would write the previous one. */
+  #isSaving = false;
+  /** When each write in flight began, oldest first. */
+  readonly #writingSinceMs: number[] = [];
+  #writtenAtMs = -Infinity;
   #isStopped = false;
 
   constructor(options: WitnessDriverOptions) {
@@ -82,10 +92,29 @@ export class WitnessDriver {
     await this.#saving;
   }
 
+  /** The lease of a leader with this witness's timeouts. */
+  get leaseMs(): number {
+    return raftCoreConfig(this.#options.config).leaseMs;
+  }
+
   status(): WitnessDriverStatus {
     const { record, participates } = this.#witness;
-    const leaderId = this.#witness.leaderAt(this.#options.clock.monotonicMs());
-    return { ...record, participates, leaderId, saves: this.#saves };
+    const nowMs = this.#options.clock.monotonicMs();
+    const leaderId = this.#witness.leaderAt(nowMs);
+    const diskWaitMs = nowMs - (this.#writingSinceMs[0] ?? nowMs);
+    return { ...record, participates, leaderId, saves: this.#saves, diskWaitMs };
+  }
+
+  /**
+   * Writes the record again, unless a write is recent or in flight. A witness otherwise writes only
+   * during a failover, and would notice a failed disk only then.
+   */
+  probeDisk(): void {
+    const { clock, config } = this.#options;
+    const intervalMs = PROBE_INTERVAL * raftCoreConfig(config).minElectionTimeoutMs;
+    const isDue = clock.monotonicMs() - this.#writtenAtMs >= intervalMs;
+    if (!isDue || this.#isStopped || this.#isSaving || this.#writingSinceMs.length > 0) return;
+    this.#saving = this.#write(this.#witness.record).catch((error) => this.#fail(error));
   }
 
   #received(message: PeerMessage): void {
@@ -107,11 +136,12 @@ export class WitnessDriver {
   }
 
   async #save(record: WitnessRecord, admits: boolean): Promise<void> {
-    const { store, replicaState, logger } = this.#options;
+    const { replicaState, logger } = this.#options;
     const { term, mark } = record;
     const wasSoleId = this.#witness.record.mark.soleId;
     this.#saves++;
-    await store.save(record);
+    this.#isSaving = true;
+    await this.#write(record);
     // An older record that is copied over this one must not vote (R22).
     replicaState.advanceCopyMarker();
     if (admits) await replicaState.admitted(mark.index);
@@ -119,7 +149,17 @@ export class WitnessDriver {
     if (mark.soleId !== null && mark.soleId !== wasSoleId)
       logger.warn({ term, replica: mark.soleId }, 'only one replica has the newest messages');
     else if (mark.soleId !== wasSoleId) logger.info({ term }, 'both replicas are in sync');
+    this.#isSaving = false;
     this.#step({ kind: 'saved' });
+  }
+
+  /** The store completes its writes in order. */
+  async #write(record: WitnessRecord): Promise<void> {
+    const { store, clock } = this.#options;
+    this.#writingSinceMs.push(clock.monotonicMs());
+    await store.save(record);
+    this.#writingSinceMs.shift();
+    this.#writtenAtMs = clock.monotonicMs();
   }
 
   #fail(error: unknown): void {

@@ -8,7 +8,7 @@
  *   roster.ts      which peers to connect to, and their addresses
  *   connection.ts  framing, keepalive and dead peer detection
  *   codec.ts       the encoding of Raft messages
- *   reports.ts     what the members tell each other while they have no leader
+ *   reports.ts     what the members tell each other about their state
  *
  * Invariants: delivery is at most once, and in order within a connection. No message reaches the
  * driver before the handshake and the checksums are validated, and `send` never blocks.

@@ -816,7 +816,12 @@ export declare namespace adminProto {
     /** The former members. */ readonly removedIds: readonly number[];
     /** From a witness: the term of its mark. */ readonly markTerm: number;
     /** From a witness: the entry of that term that every leader must have. */ readonly markIndex: number;
-    /** From a witness: the only replica that has the newest messages. */ readonly soleId: number;
+    /** From a witness or a leader: the only replica that has the newest messages. */ readonly soleId: number;
+    /** Those of connected_ids that have not missed its last requests for a report. */ readonly reachedIds: readonly number[];
+    /** Whether it is receiving a snapshot. */ readonly isInstalling: boolean;
+    /** Whether a write or sync has not returned for 5 s. */ readonly isDiskHanging: boolean;
+    /** Whether it would refuse sends as the leader, because its disk is full. */ readonly isDiskFull: boolean;
+    /** 2 if its settings make sends fail while only one replica stores them; otherwise 1. */ readonly copiesMin: number;
   }
   interface MessageProperty { readonly name: string; readonly value: string; }
   interface MessagesResponse {

@@ -26,6 +26,7 @@ export type DiskCopy = ReadonlyMap<string, Buffer>;
 
 interface Pending {
   readonly label: string;
+  readonly startedMs: number;
   readonly apply: () => void;
 }
 
@@ -46,6 +47,8 @@ export class SimDisk {
   #slowUntilMs = 0;
   #slowness = 1;
   #planned: DiskError | null = null;
+  /** Whether it is above the level at which a leader refuses sends. Writes still succeed. */
+  isNearlyFull = false;
   /** Called when an injected error is reported to the process. */
   onError: (simProcess: SimProcess, label: string, error: Error) => void = () => undefined;
   /** Called when a process starts an operation. */
@@ -65,6 +68,12 @@ export class SimDisk {
   /** Nothing reaches the disk until then; what is waiting is done afterwards. */
   stallUntil(atMs: number): void {
     this.#stalledUntilMs = Math.max(this.#stalledUntilMs, atMs);
+  }
+
+  /** For how long the oldest operation in flight has waited; 0 if there is none. */
+  get waitMs(): number {
+    const [oldest] = this.#pending;
+    return oldest === undefined ? 0 : this.#world.nowMs - oldest.startedMs;
   }
 
   /** The end of the last stall or slowness. */
@@ -148,6 +157,7 @@ export class SimDisk {
   heal(): void {
     this.#stalledUntilMs = 0;
     this.#slowUntilMs = 0;
+    this.isNearlyFull = false;
     this.#planned = null;
   }
 
@@ -223,7 +233,7 @@ export class SimDisk {
     const latencyMs = (minMs + this.#random.next() * (maxMs - minMs)) * slow;
     const startMs = Math.max(0, this.#stalledUntilMs - this.#world.nowMs);
     return new Promise<void>((resolve, reject) => {
-      const pending: Pending = { label, apply: effect };
+      const pending: Pending = { label, startedMs: this.#world.nowMs, apply: effect };
       this.#pending.add(pending);
       this.onStart(label);
       this.#world.schedule(startMs + latencyMs, null, label, () => {

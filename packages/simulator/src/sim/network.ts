@@ -1,6 +1,7 @@
 import { type Prng } from '@raftmq/base';
 import {
   messageSizeBytes,
+  REPORTS_VERSION,
   type NodeId,
   type PeerMessage,
   type TcpTransport,
@@ -29,7 +30,8 @@ export interface NetworkTimes {
 export type LinkMode = 'open' | 'drop' | 'hold';
 
 /** A transport that also carries the reports of members. */
-export type SimTransport = Transport & Pick<TcpTransport, 'connectedIds' | 'askReport'>;
+export type SimTransport = Transport &
+  Pick<TcpTransport, 'connectedIds' | 'askReport' | 'versionOf'>;
 
 /** See `TcpTransportOptions.reporter`. */
 type Reporter = (stopsVoting: boolean) => Promise<string>;
@@ -100,6 +102,7 @@ export class SimNetwork {
       get connectedIds() {
         return connectedIds();
       },
+      versionOf: (peer) => (this.#link(id, peer).up ? REPORTS_VERSION : null),
       askReport: (peer, stopsVoting) => this.#askReport(simProcess, peer, stopsVoting),
       start: async (receiver) => {
         this.#endpoints.set(id, { simProcess, receiver, reporter });
@@ -262,24 +265,38 @@ export class SimNetwork {
     const id = caller.node;
     if (!this.#link(id, peer).up) return Promise.resolve(null);
     return new Promise((resolve) => {
-      const respond = (report: string): void => this.#carryReport(peer, id, () => resolve(report));
+      const respond = (report: string): void =>
+        this.#carryReport(peer, id, report.length, () => resolve(report));
       this.#world.schedule(REPORT_TIMEOUT_MS, caller, 'timer', () => resolve(null));
       // A store reports its own failures.
-      this.#carryReport(id, peer, ({ reporter }) => {
+      this.#carryReport(id, peer, 0, ({ reporter }) => {
         reporter?.(stopsVoting).then(respond, () => undefined);
       });
     });
   }
 
   /** Carries a report, or the request for one. Only an open link delivers it. */
-  #carryReport(from: NodeId, to: NodeId, deliver: (endpoint: Endpoint) => void): void {
+  #carryReport(
+    from: NodeId,
+    to: NodeId,
+    sizeBytes: number,
+    deliver: (endpoint: Endpoint) => void,
+  ): void {
     const link = this.#link(from, to);
     const endpoint = this.#endpoints.get(to);
     if (endpoint === undefined || !link.up || link.mode !== 'open') return;
     const { session } = link;
-    this.#world.schedule(this.#latencyMs(), endpoint.simProcess, 'report', () => {
+    const sendMs =
+      link.bytesPerMs === Infinity ? 0 : this.#occupy(link, sizeBytes / link.bytesPerMs);
+    this.#world.schedule(sendMs + this.#latencyMs(), endpoint.simProcess, 'report', () => {
       if (link.session === session) deliver(endpoint);
     });
+  }
+
+  /** @returns the time until a message that takes so long has left, after those before it */
+  #occupy(link: Link, lengthMs: number): number {
+    link.freeAtMs = Math.max(this.#world.nowMs, link.freeAtMs) + lengthMs;
+    return link.freeAtMs - this.#world.nowMs;
   }
 
   #latencyMs(): number {
@@ -291,10 +308,7 @@ export class SimNetwork {
     const { reorders } = this.#times;
     const latencyMs = this.#latencyMs();
     const bytesPerMs = Math.min(link.bytesPerMs, this.#times.bytesPerMs);
-    if (bytesPerMs !== Infinity) {
-      const fromMs = Math.max(this.#world.nowMs, link.freeAtMs);
-      link.freeAtMs = fromMs + messageSizeBytes(message) / bytesPerMs;
-    }
+    if (bytesPerMs !== Infinity) this.#occupy(link, messageSizeBytes(message) / bytesPerMs);
     let arrivesMs = Math.max(this.#world.nowMs, link.freeAtMs) + latencyMs;
     if (!reorders) {
       arrivesMs = Math.max(arrivesMs, link.lastArrivalMs);

@@ -18,15 +18,18 @@ export const BROKER_OPERATIONS = operations({
     handle: async (services, _, caller) => {
       const { findings, notices, facts, driver, groupClock, messaging, state } = services;
       const mayBeRevoked = caller.isChecked && !services.knowsUsers();
-      const { reports, listing } = await services.recovery.survey();
+      const [{ reports, listing }, risks] = await Promise.all([
+        services.recovery.survey(),
+        services.failover.health(),
+      ]);
       const { corrections } = state.tables.clock;
       const unread = (kind: 'findings' | 'notices'): ReturnType<typeof unreadFindings> =>
         messaging.role.writable
           ? unreadFindings(state.tables.deletedUnread, groupClock.wallMs(), kind, corrections)
           : [];
       const health = {
-        findings: [...(await findings()), ...unread('findings')],
-        notices: [...notices(), ...unread('notices')],
+        findings: [...(await findings()), ...risks.findings, ...unread('findings')],
+        notices: [...notices(), ...risks.notices, ...unread('notices')],
         leaderChanges: driver.leaderChanges.map((change) => ({
           ...change,
           electedAtMs: corrections.toWallMs(change.electedAtMs),

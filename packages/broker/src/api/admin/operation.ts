@@ -7,6 +7,7 @@ import { type adminProto } from '@raftmq/rpc';
 import { type Users, type ApiServices } from '../common/services.js';
 import { type Envelope } from '../../cluster/forwarding/envelope.js';
 import { type GroupAddresses } from '../../cluster/nameservers/addresses.js';
+import { type FailoverCheck } from '../../cluster/replicas/failover-check.js';
 import { type GroupRecovery } from '../../cluster/replicas/group-recovery.js';
 import { type PairChanges } from '../../cluster/replicas/pair-changes.js';
 import { type ReplicaChanges } from '../../cluster/replicas/replica-changes.js';
@@ -58,6 +59,7 @@ export interface AdminServices extends ApiServices {
   readonly recovery: Pick<GroupRecovery, 'survey' | 'apply'>;
   readonly losses: LossAcceptance;
   readonly archiveSync: ArchiveSync;
+  readonly failover: Pick<FailoverCheck, 'health'>;
   readonly stopCheck: StopCheck;
   readonly scrub: Scrub;
   readonly faults: Pick<StorageFaults, 'condition'>;

@@ -9,20 +9,13 @@
 import { MqError, PeriodicTask, type Clock, type Logger } from '@raftmq/base';
 import {
   adviceOf,
-  decodeMemberReport,
-  EMPTY_REPORT,
   planRecovery,
   type MemberReport,
   type Recovery,
   type RecoveryPlan,
 } from '@raftmq/protocol';
-import {
-  nextEpochTerm,
-  type LogStorage,
-  type Member,
-  type RaftDriver,
-  type TcpTransport,
-} from '@raftmq/raft';
+import { nextEpochTerm, type LogStorage, type Member, type RaftDriver } from '@raftmq/raft';
+import { type MemberReports } from './member-reports.js';
 
 /** What the NameServers know about this broker group. */
 export interface Listing {
@@ -34,17 +27,9 @@ export interface Listing {
 
 export interface GroupRecoveryOptions {
   readonly brokerGroup: string;
-  readonly driver: Pick<
-    RaftDriver,
-    'status' | 'acknowledgesEarly' | 'leaseMs' | 'stopVoting' | 'recover'
-  >;
-  readonly log: Pick<LogStorage, 'membership' | 'termAt'>;
-  readonly transport: Pick<TcpTransport, 'connectedIds' | 'askReport'>;
-  /** The parts of the report that Raft does not know. */
-  readonly facts: () => Pick<
-    MemberReport,
-    'address' | 'lastStoredAtMs' | 'missingArchiveFiles' | 'isHeld'
-  >;
+  readonly driver: Pick<RaftDriver, 'status' | 'stopVoting' | 'recover'>;
+  readonly log: Pick<LogStorage, 'membership'>;
+  readonly reports: MemberReports;
   /** Resolves with null if this broker has NameServers, and none responds. Never rejects. */
   readonly listing: () => Promise<Listing | null>;
   /**
@@ -96,12 +81,12 @@ export class GroupRecovery {
   /** For the transport; see `Reporter`. */
   readonly reporter = async (stopsVoting: boolean): Promise<string> => {
     if (stopsVoting) await this.#options.driver.stopVoting();
-    return JSON.stringify(this.#report());
+    return JSON.stringify(this.#options.reports.own());
   };
 
   /** Collects reports now. A replica with a leader gives only its own. Never rejects. */
   survey(): Promise<GroupSurvey> {
-    const own = this.#report();
+    const own = this.#options.reports.own();
     if (own.leaderId >= 0) return Promise.resolve({ reports: [own], listing: null });
     return (this.#survey ??= this.#collect().finally(() => (this.#survey = null)));
   }
@@ -136,7 +121,9 @@ export class GroupRecovery {
     // A slave that is down may have been promoted into the next epoch, unknown to all who run.
     if (own.slaveId >= 0 && own.slaveId !== own.nodeId) terms.push(nextEpochTerm(own.term));
     const term = await this.#reserveEpochAfter(Math.max(...terms));
-    const stopped = await Promise.all(followerIds.map((peer) => this.#ask(peer, true)));
+    const stopped = await Promise.all(
+      followerIds.map((peer) => this.#options.reports.ask(peer, true)),
+    );
     const { witness, removed = [] } = log.membership ?? {};
     const isUnchanged = (now: MemberReport | null): boolean => {
       // Only the end of an interrupted recovery stops a leader that it has excluded.
@@ -144,7 +131,7 @@ export class GroupRecovery {
       const before = reports.find(({ nodeId }) => nodeId === now?.nodeId);
       return now?.leaderId === -1 && now.lastIndex === before!.lastIndex;
     };
-    if (![this.#report(), ...stopped].every(isUnchanged)) throw outdated(brokerGroup);
+    if (![this.#options.reports.own(), ...stopped].every(isUnchanged)) throw outdated(brokerGroup);
 
     const forced = {
       term,
@@ -214,54 +201,9 @@ export class GroupRecovery {
   }
 
   async #collect(): Promise<GroupSurvey> {
-    const { transport, listing } = this.#options;
-    const asked = Promise.all(transport.connectedIds.map((peer) => this.#ask(peer, false)));
-    const [others, listed] = await Promise.all([asked, listing()]);
-    return { reports: [this.#report(), ...others.flatMap((one) => one ?? [])], listing: listed };
-  }
-
-  async #ask(peer: number, stopsVoting: boolean): Promise<MemberReport | null> {
-    const json = await this.#options.transport.askReport(peer, stopsVoting);
-    try {
-      const report = json === null ? null : decodeMemberReport(json);
-      return report?.nodeId === peer ? report : null;
-    } catch {
-      // The plan then names this member as one that runs without a usable connection.
-      return null;
-    }
-  }
-
-  #report(): MemberReport {
-    const { driver, log, transport, facts } = this.#options;
-    const status = driver.status();
-    const { members, term, recovery, firstIndex, lastIndex } = status;
-    const { witness, removed = [] } = log.membership ?? {};
-    const idsOf = (matches: (member: Member) => boolean): number[] =>
-      members.filter(matches).map(({ id }) => id);
-    const known = facts();
-    return {
-      ...EMPTY_REPORT,
-      ...known,
-      // A deposed leader appends until its lease ends, while its successor already acknowledges.
-      lastStoredAtMs: Math.max(0, Math.floor(known.lastStoredAtMs - driver.leaseMs)),
-      nodeId: status.id,
-      term,
-      leaderId: status.hasLeader ? status.leaderId! : -1,
-      connectedIds: transport.connectedIds,
-      recovery,
-      firstIndex,
-      lastIndex,
-      lastTerm: log.termAt(lastIndex),
-      isDamaged: status.repair?.isBlocking === true,
-      stateIndex: status.stateIndex ?? -1,
-      acknowledgesEarly: driver.acknowledgesEarly,
-      voters: idsOf(({ voter }) => voter),
-      learners: idsOf(({ voter, slave }) => !voter && slave === undefined),
-      slaveId: idsOf(({ slave }) => slave !== undefined)[0] ?? -1,
-      witnessId: witness?.id ?? -1,
-      isWitnessVoter: witness?.voter === true,
-      removedIds: removed,
-    };
+    const { reports, listing } = this.#options;
+    const [others, listed] = await Promise.all([reports.ofPeers(), listing()]);
+    return { reports: [reports.own(), ...others], listing: listed };
   }
 }
 

@@ -19,6 +19,8 @@ const OWN_CODES: ReadonlySet<FindingCode> = new Set<FindingCode>([
   // Its place in the broker group
   'follower-silent',
   'follower-behind',
+  'failover-at-risk',
+  'single-failure',
   'sole-copy',
   'too-few-in-sync',
   'witness-inactive',

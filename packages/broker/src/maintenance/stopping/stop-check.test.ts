@@ -1,11 +1,15 @@
 import { expect, test } from '@jest/globals';
 import { silentLogger, type Clock } from '@raftmq/base';
 import { waitFor } from '@raftmq/base/testing';
+import { EMPTY_REPORT, type MemberReport } from '@raftmq/protocol';
 import { StopCheck, type OtherReplica, type StopCheckOptions } from './stop-check.js';
 
 type Own = Partial<ReturnType<StopCheckOptions['status']>>;
 const UP: OtherReplica = {
+  term: 1,
   leaderId: 0,
+  lastIndex: 1_000,
+  connectedIds: [0, 1, 2, 3, 4],
   recovery: 'none',
   installedBytes: 0,
   appliedIndex: 1_000,
@@ -29,6 +33,7 @@ function fastClock(): Clock {
   };
 }
 
+/** The other members run a build without reports, so that their status decides. `failover.slow.test.ts` has reports. */
 function checkOf(
   size: number,
   statusOf: (id: number) => OtherReplica | null,
@@ -36,17 +41,28 @@ function checkOf(
   clock = fastClock(),
 ): StopCheck {
   const members = Array.from({ length: size }, (_, id) => ({ id, voter: true, address: '' }));
+  const { id = 0, leaderId = 0, witness = null } = own;
+  const otherIds = [...members, ...(witness === null ? [] : [witness])]
+    .map((member) => member.id)
+    .filter((other) => other !== id);
+  const report: MemberReport = {
+    ...EMPTY_REPORT,
+    ...{ nodeId: id, leaderId: leaderId ?? -1, recovery: 'none', stateIndex: 1_000 },
+    ...{ voters: members.map((member) => member.id), reachedIds: otherIds },
+    ...(witness && { witnessId: witness.id, isWitnessVoter: true, soleId: witness.soleId ?? -1 }),
+  };
   return new StopCheck({
     status: () => ({
-      id: 0,
+      id,
       members,
-      leaderId: 0,
+      leaderId,
       recovery: 'none',
-      commitIndex: 1_000,
       peersConnected: [],
-      witness: null,
+      witness,
       ...own,
     }),
+    reports: () => Promise.resolve([report]),
+    olderIds: () => otherIds,
     statusOf: (id) => Promise.resolve(statusOf(id)),
     draining: () => false,
     maxLagEntries: 100,
@@ -79,12 +95,15 @@ test.each<[string, Partial<OtherReplica> | null, Own?]>([
   ['is recovering', { recovery: 'lost-disk' }],
   ['is installing a snapshot', { installedBytes: 1 }],
   ['has a hanging disk', { isDiskHanging: true }],
-  ['is 101 entries behind', { appliedIndex: 899 }],
-  ['knows no leader', { leaderId: -1 }, { leaderId: null }],
+  ['is far behind', { appliedIndex: 899 }],
 ])('one of three replicas must not stop while another %s', async (...[problem, other, own]) => {
   expect(await obstacleWith([{}, other], own)).toBe(
-    `only 1 of 3 replicas would remain, and 2 are needed: replica 2 ${problem}`,
+    `there would be no leader without it, because member 2 ${problem}`,
   );
+});
+
+test('a replica must not stop while the others do not reach each other', async () => {
+  expect(await obstacleWith([{}, { connectedIds: [0] }])).toContain('members 1 and 2 do not reach');
 });
 
 const PAIR: Own = {
@@ -143,27 +162,32 @@ const AT_LEADER = { ...WITNESS, soleId: -1 };
 const FOLLOWER = { leaderId: 1, witness: { ...WITNESS, isActive: false, canFailOver: false } };
 
 test.each<[string, Partial<OtherReplica> | null, Own, string | null]>([
-  ['a leader whose follower can take over', {}, { witness: WITNESS }, null],
-  ['a follower', { witness: AT_LEADER }, FOLLOWER, null],
-  ['an outdated follower', { witness: { ...AT_LEADER, soleId: 1 } }, FOLLOWER, null],
+  ['a leader whose follower can take over', { witness: AT_LEADER }, { witness: WITNESS }, null],
+  ['a follower', { witness: AT_LEADER, leaderId: 1 }, FOLLOWER, null],
+  [
+    'an outdated follower',
+    { witness: { ...AT_LEADER, soleId: 1, canFailOver: false }, leaderId: 1 },
+    FOLLOWER,
+    null,
+  ],
   ['a leader in a group that is stopping', { stopState: 'waiting' }, { witness: WITNESS }, null],
   [
     'a sole copy',
     null,
     { witness: { ...WITNESS, soleId: 0 } },
-    'only this replica has the newest messages: replica 1 does not respond',
+    'there would be no leader without it, because member 1 does not respond',
   ],
   [
     'a leader whose last mark is not stored',
-    {},
+    { witness: AT_LEADER },
     { witness: { ...WITNESS, canFailOver: false } },
-    'replica 1 cannot take over yet',
+    'there would be no leader without it, because member 1 lacks the newest messages',
   ],
   [
     'a follower whose leader lacks the witness',
     { witness: { ...AT_LEADER, isActive: false } },
     FOLLOWER,
-    'witness 2 does not respond, or is not admitted',
+    'there would be no leader without it, because member 2 does not respond',
   ],
 ])('with a witness, the obstacle for %s', async (...[, other, own, obstacle]) => {
   expect(await obstacleWith([other], own)).toBe(obstacle);

@@ -6,6 +6,7 @@ import {
   type ProbedMetric,
   sleep,
 } from '@raftmq/base';
+import { EMPTY_REPORT, failureRisks, stopObstacleOf, type MemberReport } from '@raftmq/protocol';
 import { type RaftStatus } from '@raftmq/raft';
 import { type adminProto } from '@raftmq/rpc';
 
@@ -20,7 +21,10 @@ type StopState = 'running' | 'waiting' | 'stopping';
 /** The status of another replica. */
 export type OtherReplica = Pick<
   adminProto.RaftStatusResponse,
+  | 'term'
   | 'leaderId'
+  | 'lastIndex'
+  | 'connectedIds'
   | 'recovery'
   | 'installedBytes'
   | 'appliedIndex'
@@ -33,10 +37,14 @@ export type OtherReplica = Pick<
 export interface StopCheckOptions {
   readonly status: () => Pick<
     RaftStatus,
-    'id' | 'members' | 'leaderId' | 'recovery' | 'commitIndex' | 'peersConnected' | 'witness'
+    'id' | 'members' | 'leaderId' | 'recovery' | 'peersConnected' | 'witness'
   >;
   /** Resolves with null if the replica does not respond. */
   readonly statusOf: (nodeId: number) => Promise<OtherReplica | null>;
+  /** See `FailoverCheck.collect`. */
+  readonly reports: () => Promise<readonly MemberReport[]>;
+  /** See `MemberReports.olderIds`. */
+  readonly olderIds: () => readonly number[];
   readonly draining: () => boolean;
   readonly maxLagEntries: number;
   readonly clock: Clock;
@@ -50,9 +58,8 @@ interface Obstacle {
 }
 
 /**
- * Decides whether this replica may stop: whether its broker group keeps a majority without it, or
- * has none to keep (docs/internals/adr/0048-kubernetes-changes.md), and whether no other replica
- * may need its data for a repair.
+ * Decides whether this replica may stop: whether its broker group survives its failure (ADR 0111), or
+ * has no quorum to keep (ADR 0048), and whether no other replica may need its data for a repair.
  */
 export class StopCheck {
   readonly #options: StopCheckOptions;
@@ -121,14 +128,11 @@ export class StopCheck {
     const isPair = own.members.some(({ slave }) => slave !== undefined);
     const holders = isPair ? own.members.map(({ id }) => id) : voters;
     if (!holders.includes(own.id) || own.recovery === 'lost-disk') return null;
-    const majority = Math.floor(voters.length / 2) + 1;
+    const collecting = this.#options.reports();
     const others = await Promise.all(
       holders
         .filter((id) => id !== own.id && (!isPair || own.peersConnected.includes(id)))
-        .map(async (id) => {
-          const other = await statusOf(id);
-          return { id, other, problem: this.#problemOf(other, own.commitIndex) };
-        }),
+        .map(async (id) => ({ id, other: await statusOf(id) })),
     );
     const present = others.filter(
       ({ id, other }) => other !== null || own.peersConnected.includes(id),
@@ -144,49 +148,58 @@ export class StopCheck {
         isUnconfirmed: false,
       };
     if (isPair || voters.length <= 1) return null;
-    if (own.witness?.voter === true) {
-      const reason = witnessObstacle(own, others[0]!);
-      return reason === null ? null : { reason, isUnconfirmed: !own.witness.isConnected };
-    }
-    const healthyCount = others.filter(({ problem }) => problem === null).length;
-    if (healthyCount >= majority) return null;
     const electors = present.filter(({ other }) => other?.recovery !== 'lost-disk').length + 1;
-    if (own.leaderId === null && electors < majority) return null;
-    const problems = others.flatMap(({ id, problem }) =>
-      problem === null ? [] : `replica ${id} ${problem}`,
-    );
-    return {
-      reason: `only ${healthyCount} of ${voters.length} replicas would remain, and ${majority} are needed: ${problems.join('; ')}`,
-      isUnconfirmed: remaining.every(({ other }) => other === null),
-    };
-  }
+    const hasWitness = own.witness?.voter === true;
+    if (own.leaderId === null && !hasWitness && 2 * electors <= voters.length) return null;
 
-  /** Why the quorum cannot rely on another replica; null if it can. */
-  #problemOf(other: OtherReplica | null, commitIndex: number): string | null {
-    if (other === null) return 'does not respond';
-    if (other.stopState === 'stopping') return 'is stopping';
-    if (other.recovery !== 'none') return 'is recovering';
-    if (other.installedBytes > 0) return 'is installing a snapshot';
-    // It still applies the entries that the others commit, so it has no lag.
-    if (other.isDiskHanging) return 'has a hanging disk';
-    if (other.leaderId < 0) return 'knows no leader';
-    const lag = commitIndex - other.appliedIndex;
-    return lag > this.#options.maxLagEntries ? `is ${lag} entries behind` : null;
+    const collected = await collecting;
+    const derived = [...new Set([...others.map(({ id }) => id), ...this.#options.olderIds()])]
+      .filter((id) => !collected.some(({ nodeId }) => nodeId === id))
+      .flatMap((id) => reportFromStatus(id, collected[0]!, own, others));
+    const stoppingIds = others.flatMap(({ id, other }) =>
+      other?.stopState === 'stopping' ? id : [],
+    );
+    const reports = [...collected, ...derived].filter(({ nodeId }) => !stoppingIds.includes(nodeId));
+    const risks = failureRisks(reports, this.#options.maxLagEntries);
+    const reason = stopObstacleOf(
+      risks.find(({ nodeId }) => nodeId === own.id),
+      stoppingIds,
+    );
+    const isUnconfirmed = hasWitness
+      ? !own.witness.isConnected
+      : remaining.every(({ other }) => other === null);
+    return reason === null ? null : { reason, isUnconfirmed };
   }
 }
 
-/** Why the other replica and the witness could not go on without this replica; null if they could. */
-function witnessObstacle(
-  { id: ownId, leaderId, witness }: ReturnType<StopCheckOptions['status']>,
-  { id, other, problem }: { id: number; other: OtherReplica | null; problem: string | null },
-): string | null {
-  const isLeader = leaderId === ownId;
-  const view = isLeader ? witness : other?.witness;
-  if (isLeader && witness?.soleId === ownId)
-    return `only this replica has the newest messages: replica ${id} ${problem ?? 'is catching up'}`;
-  if (problem !== null) return `only the witness would remain: replica ${id} ${problem}`;
-  if (view?.isActive !== true) return `witness ${witness?.id} does not respond, or is not admitted`;
-  return isLeader && !view.canFailOver ? `replica ${id} cannot take over yet` : null;
+/** For a replica that this one reaches only at its client port, and a member of an older build. */
+function reportFromStatus(
+  nodeId: number,
+  ownReport: MemberReport,
+  own: ReturnType<StopCheckOptions['status']>,
+  others: readonly { id: number; other: OtherReplica | null }[],
+): MemberReport[] {
+  const statusOf = (id: number | null): OtherReplica | null =>
+    others.find((one) => one.id === id)?.other ?? null;
+  if (nodeId === own.witness?.id) {
+    const view = own.leaderId === own.id ? own.witness : statusOf(own.leaderId)?.witness;
+    if (view?.isActive !== true) return [];
+    const soleId = view.canFailOver ? -1 : own.leaderId!;
+    const reachedIds = ownReport.voters;
+    return [{ ...EMPTY_REPORT, nodeId, isWitness: true, recovery: 'none', reachedIds, soleId }];
+  }
+  const other = statusOf(nodeId);
+  if (other === null) return [];
+  const { term, leaderId, lastIndex, recovery, isDiskHanging, connectedIds, witness } = other;
+  return [
+    {
+      ...ownReport,
+      ...{ nodeId, leaderId, lastIndex, recovery, isDiskHanging, lastTerm: term },
+      stateIndex: other.appliedIndex,
+      isInstalling: other.installedBytes > 0,
+      reachedIds: [...connectedIds, ...(witness?.isConnected === true ? [witness.id] : [])],
+    },
+  ];
 }
 
 function repairOf(id: number, other: OtherReplica | null): string | null {

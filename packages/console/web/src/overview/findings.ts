@@ -273,6 +273,14 @@ const PROBLEMS: Texts = {
     'The limit on topics has stopped automatic creation.',
     '主题数量已达上限，自动创建已停止。',
   ],
+  'failover-at-risk': [
+    'The failure of member {{members}} would stop the broker group or lose acknowledged messages, because {{causes}}.',
+    '成员 {{members}} 一旦故障，Broker 组将停止服务或丢失已确认的消息，原因：{{causes}}。',
+  ],
+  'single-failure': [
+    'With these members and settings, the failure of member {{members}} would stop sends or can lose acknowledged messages.',
+    '按当前的成员和配置，成员 {{members}} 一旦故障，发送将中断，或可能丢失已确认的消息。',
+  ],
   'sole-copy': [
     'Only replica {{nodeId}} has the newest messages. Replica {{otherId}} cannot take over.',
     '只有副本 {{nodeId}} 拥有最新消息，副本 {{otherId}} 无法接管。',
@@ -627,6 +635,14 @@ const REMEDIES: Texts = {
   'migration-unfinished': [
     'See "raftmq migrate status", and run the step again if it has stopped.',
     '请查看“raftmq migrate status”；如果该步骤已中断，请重新执行。',
+  ],
+  'failover-at-risk': [
+    'Repair the members and the Raft connections that are named. Until then, keep member {{members}} running.',
+    '请修复上述成员和 Raft 连接。在此之前，请保持成员 {{members}} 运行。',
+  ],
+  'single-failure': [
+    'If the broker group must survive any single failure, use three replicas with brokerRole SYNC_DOUBLE_WRITE.',
+    '如果该 Broker 组必须能承受任意单点故障，请使用三个副本，并将 brokerRole 设为 SYNC_DOUBLE_WRITE。',
   ],
   'sole-copy': [
     'Start replica {{otherId}} or let it catch up. Keep replica {{nodeId}} and the witness running.',

@@ -49,6 +49,8 @@ const PART_SERVER = 'broker/src/archive/fetch/part-server.ts';
 const JOBS = 'broker/src/archive/write/jobs.ts';
 const TIER = 'broker/src/archive/bucket/archive-tier.ts';
 const inRecovery = inWorkload('recovery');
+const inFailover = inWorkload('failover');
+const RISKS = 'protocol/src/model/failure-risks.ts';
 const PLAN = 'protocol/src/model/recovery-plan.ts';
 
 /** Bugs in the production code. To inject one, the simulator edits a copy of its own bundle. */
@@ -901,9 +903,29 @@ export const sourceMutations = {
     [DRIVER, 'isPromotedSince(lastTerm, request.term) ?', 'false ?'],
   ),
   'loss-announced-late': inRecovery('the announced loss begins with the last entry of the log', [
-    'broker/src/cluster/replicas/group-recovery.ts',
+    'broker/src/cluster/replicas/member-reports.ts',
     '- driver.leaseMs',
     '',
+  ]),
+  'links-not-exercised': inFailover('a connection counts although its peer does not respond', [
+    'broker/src/cluster/replicas/member-reports.ts',
+    '< MISSES_MAX',
+    '< Infinity',
+  ]),
+  'witness-disk-not-probed': inFailover('a witness writes only during a failover', [
+    'broker/src/witness/report.ts',
+    'driver.probeDisk();',
+    '',
+  ]),
+  'hanging-disk-counts': inFailover('a member whose disk hangs counts for a failover', [
+    RISKS,
+    'if (one.isDiskHanging)',
+    'if (false)',
+  ]),
+  'full-disk-may-lead': inFailover('a replica with a full disk is taken for a fit leader', [
+    RISKS,
+    'return mayElectFull ||',
+    'return',
   ]),
 };
 

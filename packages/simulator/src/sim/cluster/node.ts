@@ -1,5 +1,12 @@
 import { errorText, silentLogger, type Disk, type Prng } from '@raftmq/base';
-import { GroupRecovery, RetentionGuard } from '@raftmq/broker/internal';
+import {
+  FailoverCheck,
+  GroupRecovery,
+  HANGING_MS,
+  MemberReports,
+  replicaReport,
+  RetentionGuard,
+} from '@raftmq/broker/internal';
 import {
   type CommitLog,
   InstallInbox,
@@ -42,6 +49,8 @@ import { WatchedLog } from './watched-log.js';
 import { WatchedMachine } from './watched-machine.js';
 import { type World } from '../world.js';
 
+/** As `maxReadyLagEntries`, for the few entries of a simulation. */
+const LAG_ENTRIES_MAX = 20;
 const IDLE: RoleStatus = { role: 'follower', term: 0, leaderId: null, writable: false };
 
 /** How much of its log a node verifies at a time, in scenarios that damage logs. */
@@ -92,6 +101,7 @@ export class SimNode<A extends Application = Application> implements WatchedNode
   #simProcess: SimProcess | null = null;
   #driver: RaftDriver | null = null;
   #recovery: GroupRecovery | null = null;
+  #failover: FailoverCheck | null = null;
   #log: CommitLog | null = null;
   #application: A | null = null;
   #cutoffMs: ((maxAgeMs: number) => number) | null = null;
@@ -179,6 +189,11 @@ export class SimNode<A extends Application = Application> implements WatchedNode
   /** What responds to `raftmq raft recover`; null unless the node is {@link serving}. */
   get recovery(): GroupRecovery | null {
     return this.serving ? this.#recovery : null;
+  }
+
+  /** That of the last process. */
+  get failover(): FailoverCheck | null {
+    return this.#failover;
   }
 
   /** What runs on the driver, null while there is none. */
@@ -629,17 +644,25 @@ export class SimNode<A extends Application = Application> implements WatchedNode
       onFatal: (error) => this.#failed('no-crash', error),
       atTurnEnd: (run) => void world.schedule(0, simProcess, 'turn end', run),
     });
+    const facts = () => ({
+      address: this.nodeConfig.address,
+      lastStoredAtMs: Math.round(log.lastStoreTimestampMs),
+      missingArchiveFiles: 0,
+      isHeld,
+      isDiskHanging: this.disk.waitMs >= HANGING_MS,
+      isDiskFull: this.disk.isNearlyFull,
+    });
+    const reports = new MemberReports({
+      own: () => replicaReport({ driver, log, facts }),
+      transport,
+      leaseMs: driver.leaseMs,
+      clock: machineClock,
+    });
     const recovery: GroupRecovery = new GroupRecovery({
       brokerGroup: 'simulated',
       driver,
       log,
-      transport,
-      facts: () => ({
-        address: this.nodeConfig.address,
-        lastStoredAtMs: Math.round(log.lastStoreTimestampMs),
-        missingArchiveFiles: 0,
-        isHeld,
-      }),
+      reports,
       listing: async () => (listing === undefined ? { term: 0, nodeIds: [] } : listing()),
       reserveTerm: async (term) => reserveTerm(term),
       reopen: () => this.#restartProcess(),
@@ -649,6 +672,12 @@ export class SimNode<A extends Application = Application> implements WatchedNode
     });
     this.#driver = driver;
     this.#recovery = recovery;
+    this.#failover = new FailoverCheck({
+      reports,
+      lagEntriesMax: LAG_ENTRIES_MAX,
+      clock: machineClock,
+    });
+    if (scenario.checksFailover === true) this.#failover.task.start();
     application.attach(driver);
     await driver.start();
     if (this.#stopping) return;

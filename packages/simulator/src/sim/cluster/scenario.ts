@@ -89,6 +89,8 @@ export interface Scenario {
   readonly witness?: 'faults' | 'one-down';
   /** Set in the `recovery` workload, in which further machines join the `nodeCount` founders. */
   readonly recoveries?: { readonly hasWitness: boolean };
+  /** Set in the `failover` workload, in which the replicas exchange reports all the time. */
+  readonly checksFailover?: boolean;
   readonly scale: 'tiny' | 'default';
   readonly core: Partial<RaftCoreConfig>;
   readonly driver: Partial<RaftDriverConfig>;

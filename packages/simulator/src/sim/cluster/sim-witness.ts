@@ -1,9 +1,9 @@
 import { crc32, errorText, readInt64, silentLogger, type Prng } from '@raftmq/base';
-import { witnessReport } from '@raftmq/broker/internal';
+import { FailoverCheck, witnessReports } from '@raftmq/broker/internal';
 import { FileWitnessStore, PeerRegistry, WitnessDriver, type NodeId } from '@raftmq/raft';
 import { SimClock } from '../clock.js';
 import { type Scenario } from './scenario.js';
-import { SimDisk } from '../disk.js';
+import { SimDisk, type DiskError } from '../disk.js';
 import { type SimProcess } from '../event-heap.js';
 import { type SimNetwork, type SimTransport } from '../network.js';
 import { type World } from '../world.js';
@@ -34,6 +34,7 @@ export class SimWitness {
   #simProcess: SimProcess | null = null;
   #driver: WitnessDriver | null = null;
   #registry: PeerRegistry | null = null;
+  #diskErrorPlanned = false;
 
   constructor(id: NodeId, world: World, network: SimNetwork, scenario: Scenario, random: Prng) {
     this.id = id;
@@ -96,6 +97,13 @@ export class SimWitness {
     if (this.#simProcess !== null) this.#simProcess.pausedUntilMs = this.#world.nowMs + lengthMs;
   }
 
+  /** The next operation of the kind fails, and the process exits. */
+  planDiskError(error: DiskError): void {
+    if (this.#simProcess === null) return;
+    this.#diskErrorPlanned = true;
+    this.disk.failNext(error);
+  }
+
   replaceDisk(): void {
     this.kill();
     this.#world.note(this.id, 'witness loses its disk');
@@ -121,8 +129,9 @@ export class SimWitness {
     });
     this.#registry = registry;
     const transport: SimTransport = this.#network.transport(simProcess, async () =>
-      JSON.stringify(witnessReport(this.id, this.#driver!, transport.connectedIds)),
+      JSON.stringify(reports.own()),
     );
+    const clock = new SimClock(this.#world, simProcess, { rate: 1, wallOffsetMs: 0 }, 0);
     this.#driver = new WitnessDriver({
       id: this.id,
       config: this.#scenario.core,
@@ -130,21 +139,27 @@ export class SimWitness {
       store,
       replicaState: registry,
       transport,
-      clock: new SimClock(this.#world, simProcess, { rate: 1, wallOffsetMs: 0 }, 0),
+      clock,
       random: this.#random.fork(`start ${this.#world.nowMs}`),
       logger,
       onFatal,
     });
+    const reports = witnessReports(this.id, this.#driver, { transport, clock });
     await this.#driver.start();
+    if (this.#scenario.checksFailover === true)
+      new FailoverCheck({ reports, lagEntriesMax: Infinity, clock }).task.start();
   }
 
   #failed({ alive }: SimProcess, error: unknown): void {
-    if (alive) this.#world.report('no-crash', `witness n${this.id}: ${errorText(error)}`);
+    if (alive && this.#diskErrorPlanned)
+      this.#world.schedule(0, null, 'disk error', () => this.kill());
+    else if (alive) this.#world.report('no-crash', `witness n${this.id}: ${errorText(error)}`);
   }
 
   #die(reason: string, noticed: boolean): void {
     if (this.#simProcess === null) return;
     this.#world.note(this.id, `witness: ${reason}`);
+    this.#diskErrorPlanned = false;
     this.#simProcess.alive = false;
     this.#simProcess = null;
     this.#driver = null;

@@ -70,7 +70,7 @@ export class RecoveryOperator {
     // Without data, no replica knows all members, so the advice is to start whichever exist.
     const lacksData = plan?.recovery === null && ['wait', 'no-data'].includes(plan.verdict);
     if (plan === null || lacksData) return machines.forEach(({ id }) => this.#start(id));
-    if (plan.verdict === 'led') return this.#restoreRedundancy();
+    if (plan.verdict === 'led') return this.restoreRedundancy();
     const isCareless = nemesis.running && this.#random.withProbability(0.2);
     const needed = neededRecovery(plan, (id) => this.#start(id));
     const recovery = needed ?? (isCareless ? plan.recovery : null);
@@ -120,7 +120,7 @@ export class RecoveryOperator {
   }
 
   /** Makes at most one membership change. Meanwhile, the lost machines return. */
-  #restoreRedundancy(): void {
+  restoreRedundancy(): void {
     const { world, leader, machines } = this.#site;
     if (leader === undefined) return;
     for (const machine of machines) if (this.#random.withProbability(0.3)) machine.return();

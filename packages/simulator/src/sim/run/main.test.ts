@@ -5,7 +5,7 @@ test.each([
   ['--sed', 'did you mean --seed?'],
   [
     '--workload=disk',
-    'must be raft, broker, groups, replicas, pairs, disks, subscriptions, deployments, archive, clocks, modes, lanes, witness, recovery or all',
+    'must be raft, broker, groups, replicas, pairs, disks, subscriptions, deployments, archive, clocks, modes, lanes, witness, recovery, failover or all',
   ],
 ])('%s is wrong usage', async (flag, text) => {
   const stderr = jest.spyOn(process.stderr, 'write').mockReturnValue(true);

@@ -28,6 +28,7 @@ const WORKLOADS: readonly WorkloadName[] = [
   'lanes',
   'witness',
   'recovery',
+  'failover',
 ];
 
 const COMMAND = {
@@ -45,7 +46,7 @@ const COMMAND = {
         'and the S3 tier), clocks (steps and corrections), ' +
         'modes (client rebalancing, server-side PULL and POP), lanes (releases ' +
         'with a canary lane), witness (two replicas and a witness), recovery (disasters and ' +
-        '"raftmq raft recover"), or all',
+        '"raftmq raft recover"), failover (what "raftmq doctor" says about single failures), or all',
       default: 'all',
       choices: [...WORKLOADS, 'all'],
     },

@@ -33,6 +33,7 @@ import { drawScenario, withReplicaChanges, type Scenario } from '../cluster/scen
 import { onlyGroup } from '../groups/only-group.js';
 import { TwoGroups } from '../groups/two-groups.js';
 import { Pair, withPair } from '../pairs/pair.js';
+import { CheckedGroup, failoverScenario } from '../failover/checked-group.js';
 import { RecoveredGroup } from '../recovery/recovered-group.js';
 import { withRecoveries } from '../recovery/recovery-scenario.js';
 import { ValueLoad } from '../values/value-load.js';
@@ -52,6 +53,7 @@ import { type Violation, World } from '../world.js';
  * releases with a canary lane, on two broker groups for every fourth seed. `clocks`: the broker
  * with wall clocks that step by hours, and their correction. `witness`: the `raft` workload on two
  * replicas and a witness. `recovery`: disasters, and an operator who follows the recovery plan.
+ * `failover`: lasting faults, and the failure of each member that the group is said to survive.
  */
 export type WorkloadName =
   | 'raft'
@@ -67,7 +69,8 @@ export type WorkloadName =
   | 'modes'
   | 'lanes'
   | 'witness'
-  | 'recovery';
+  | 'recovery'
+  | 'failover';
 
 export interface RunOptions {
   readonly seed: number;
@@ -150,6 +153,7 @@ const runners: Readonly<
   raft: runRaft,
   witness: runRaft,
   recovery: runRecovery,
+  failover: runFailover,
   broker: runBroker,
   subscriptions: runBroker,
   archive: runBroker,
@@ -243,6 +247,13 @@ function runRecovery(options: RunOptions, world: World): Promise<RunResult> {
   const drawn = drawScenario(options.seed, random.fork('scenario'));
   const scenario = withRecoveries(drawn, random.fork('recoveries'));
   const group = new RecoveredGroup(world, scenario, random, options.mutation ?? null);
+  return run(options, world, [group], group);
+}
+
+function runFailover(options: RunOptions, world: World): Promise<RunResult> {
+  const random = createPrng(options.seed);
+  const scenario = failoverScenario(options.seed, random.fork('scenario'));
+  const group = new CheckedGroup(world, scenario, random, options.mutation ?? null);
   return run(options, world, [group], group);
 }
 
