@@ -14,7 +14,9 @@ const TEMPLATE = join(CHECKOUT, 'packages', 'cli', 'templates', 'check-broker.sh
 interface Broker {
   /** The status line and the body of its response. */
   readonly response?: string;
-  /** The time that its response takes, on the clock of the script. A negative time prolongs the check. */
+  /** Its response from the second request on. */
+  readonly laterResponse?: string;
+  /** The time that each response takes, on the clock of the script. */
   readonly responseSeconds?: number;
   /** What it does when the script connects again after the response. */
   readonly then?: 'exits' | 'closes the connection';
@@ -23,20 +25,21 @@ interface Broker {
 /** @returns the exit code of the script, and the number of its connections */
 async function check(
   kind: 'runs' | 'ready',
-  { response = 'HTTP/1.1 200 OK', responseSeconds = 0, then }: Broker,
+  { response = 'HTTP/1.1 200 OK', laterResponse = response, responseSeconds = 0.3, then }: Broker,
 ): Promise<{ code: number; connections: number }> {
   const directory = temporaryDirectory();
   const uptime = join(directory, 'uptime');
   const setUptime = (seconds: number): void => writeFileSync(uptime, `${seconds.toFixed(2)} 0\n`);
   setUptime(1_000);
   let connections = 0;
+  let requests = 0;
   const server = createServer((socket: Socket) => {
     socket.on('error', () => undefined);
-    if (++connections === 1) {
-      setUptime(1_000 + responseSeconds);
-      socket.once('data', () => socket.end(response));
-      return;
-    }
+    socket.once('data', () => {
+      setUptime(1_000 + ++requests * responseSeconds);
+      socket.end(requests === 1 ? response : laterResponse);
+    });
+    if (++connections !== 2) return;
     if (then === 'exits') server.close();
     if (then !== undefined) socket.destroy();
   });
@@ -56,12 +59,17 @@ describeWith('keepalived')('the check of keepalived', () => {
   });
 
   test('fails if the broker exits before the next check', async () => {
-    expect(await check('runs', { responseSeconds: -60, then: 'exits' })).toMatchObject({ code: 1 });
+    expect(await check('runs', { then: 'exits' })).toMatchObject({ code: 1 });
   });
 
   test('passes if the broker closes only the idle connection', async () => {
-    const broker = { responseSeconds: -60, then: 'closes the connection' } as const;
+    const broker = { then: 'closes the connection' } as const;
     expect(await check('runs', broker)).toMatchObject({ code: 0 });
+  });
+
+  test('fails if the broker is cut off before the next check', async () => {
+    const laterResponse = 'HTTP/1.1 503 \r\n\r\n"isolated: "';
+    expect(await check('runs', { laterResponse })).toEqual({ code: 1, connections: 2 });
   });
 
   test('does not wait after a slow response, which would delay the next check', async () => {

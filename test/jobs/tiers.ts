@@ -101,6 +101,12 @@ export const RELEASE: Readonly<Record<string, Row>> = {
   ],
   'soak-client-events-frozen-leader': ['timed', 1.5, ...cluster('forwarding')],
   'soak-client-events-cut-from-peers': ['timed', 1.5, ...cluster('peers', 'floating-address')],
+  'soak-client-events-cut-link': [
+    'timed',
+    1.5,
+    ...cluster('floating-address'),
+    'packages/cli/templates',
+  ],
   'soak-client-events-cut-from-clients': ['timed', 1.5, ...cluster('clients')],
   'soak-client-events-broker-group-down': [
     'timed',

@@ -20,24 +20,33 @@ connect() {
   exit
 }
 
+# Sets `response`, on the open connection.
+ask() {
+  # A broker with a full disk still delivers, and one that is about to stop serves until its clients have left.
+  printf 'GET /readyz?exclude=disk-full&exclude=draining HTTP/1.0\r\n\r\n' >&3
+  # A broker that does not respond for 2 s is frozen. By then, the others replace it as the leader too.
+  read -r -t 2 -d '' response <&3
+}
+
 connect
-# A broker with a full disk still delivers, and one that is about to stop serves until its clients have left.
-printf 'GET /readyz?exclude=disk-full&exclude=draining HTTP/1.0\r\n\r\n' >&3
-# A broker that does not respond for 2 s is frozen. By then, the others replace it as the leader too.
-read -r -t 2 -d '' response <&3
 if [[ $1 == ready ]]; then
+  ask
   [[ $response == HTTP/1.?' 200 '* ]]
   exit
 fi
-[[ $response == HTTP/* && $response != *'"isolated:'* ]] || exit 1
 
-# The address must move within a second of the broker's exit: a gRPC client then connects again, and
-# waits another 1.6 s if it is refused. keepalived starts a check only once a second, so this one
-# watches an idle connection until 0.8 s after its start.
-read -r now _ </proc/uptime
-left_cs=$((80 + 10#${started/./} - 10#${now/./}))
-((left_cs > 0)) || exit 0
-printf -v left_s %d.%02d $((left_cs / 100)) $((left_cs % 100))
-connect
-read -r -t "$left_s" <&3
-(($? > 128)) || connect
+# keepalived starts a check only once a second, so this one asks every 0.2 s until 0.8 s after its start.
+# A broker that is cut off must fail it before keepalived replaces the silent holder.
+while true; do
+  ask
+  [[ $response == HTTP/* && $response != *'"isolated:'* ]] || exit 1
+  read -r now _ </proc/uptime
+  left_cs=$((80 + 10#${started/./} - 10#${now/./}))
+  ((left_cs > 0)) || exit 0
+  printf -v wait_s 0.%02d $((left_cs < 20 ? left_cs : 20))
+  # The address must move within a second of the broker's exit: a gRPC client then connects again, and
+  # waits another 1.6 s if it is refused. The exit closes this idle connection.
+  connect
+  read -r -t "$wait_s" <&3
+  (($? > 128)) || connect
+done

@@ -10,6 +10,7 @@ import { type ClusterEvent } from './event.js';
 import { brokerGroupDown } from './events/broker-group-down.js';
 import { cutFromClients } from './events/cut-from-clients.js';
 import { cutFromPeers } from './events/cut-from-peers.js';
+import { cutLink } from './events/cut-link.js';
 import { decommission } from './events/decommission.js';
 import { drain } from './events/drain.js';
 import { frozenLeader } from './events/frozen-leader.js';
@@ -39,6 +40,7 @@ export const EVENTS: readonly ClusterEvent[] = [
   lostHost,
   frozenLeader,
   cutFromPeers,
+  cutLink,
   cutFromClients,
   brokerGroupDown,
   nameServerDown,

@@ -122,6 +122,13 @@ export class Machine {
     shell(others.flatMap((other) => [entry(this, other), entry(other, this)]).join('\n'));
   }
 
+  /** Makes this machine send the packets for `address` to `holder`, as a gratuitous ARP does. */
+  learnAddress(address: string, holder: Machine): void {
+    shell(
+      `ip -n ${this.name} neighbor replace ${address} dev eth0 lladdr ${holder.#mac} nud reachable`,
+    );
+  }
+
   /** @param hasIpc whether the command, which must be Node.js, can send messages */
   start(command: readonly string[], variables: NodeJS.ProcessEnv = {}, hasIpc = false): Process {
     const child = spawn('nsenter', [`--net=/run/netns/${this.name}`, ...command], {

@@ -100,6 +100,7 @@ import { type NodeContext } from './context.js';
 import { Isolation } from '../cluster/peers/isolation.js';
 import { probePort } from '../cluster/peers/probe-port.js';
 import { FloatingAddress } from '../cluster/floating-address/floating-address.js';
+import { LeaderLink } from '../cluster/floating-address/leader-link.js';
 import { OwnSettings } from '../cluster/nameservers/own-settings.js';
 import { drainFindings, drainNotices } from '../api/common/drain.js';
 import { type RegistrationClient } from '../cluster/nameservers/registration-client.js';
@@ -203,6 +204,12 @@ export class Servers {
       resets: () => this.#server.resets,
       probePort,
       isIsolated: () => this.#isolation.isIsolated,
+      leaderLink: new LeaderLink({
+        status: () => parts.replica.driver.status(),
+        connectedIds: () => parts.replica.transport.connectedIds,
+        reportOf: (nodeId) => parts.recovery.reportOf(nodeId),
+        clock: parts.clock,
+      }),
       onRouteChanged: () => parts.registration()?.changed(),
     });
     this.readiness = this.#readiness();
@@ -388,6 +395,7 @@ export class Servers {
       isVoter: () => addresses.serves(settings.nodeId),
       isPaired: () => isPairRole(settings.brokerRole),
       isIsolated: () => this.#isolation.isIsolated,
+      isCutOff: () => this.floating.isCutOff,
       pairObstacle: this.#parts.pairObstacle,
       advice: () => {
         const { plan } = this.#parts.recovery;

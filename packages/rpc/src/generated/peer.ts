@@ -259,6 +259,7 @@ export declare namespace peerProto {
   }
   interface NoteHolderResponse {
     /** This replica does not hold the address, and has just connected to it. */ readonly hasReached: boolean;
+    /** The replicas that have just told this one that they hold the address. */ readonly holderIds: readonly number[];
   }
   interface NoteQueueOwnerRequest {
     readonly group: string;

@@ -21,16 +21,23 @@ let reset: number[];
 let isReachable: boolean;
 let isIsolated: boolean;
 let isAlone: boolean;
+let settings: { floatingAddress: string; nodeId: number };
+let leaderLink: { isCut: boolean; check: () => void };
+/** The holders that the other replica hears. */
+let holderIds: number[];
 
 beforeEach(() => {
   [clock, sent, reset, isReachable, isIsolated] = [new ManualClock(), [], [], true, false];
-  isAlone = false;
+  [isAlone, holderIds] = [false, []];
+  settings = { floatingAddress: ADDRESS, nodeId: 0 };
+  leaderLink = { isCut: false, check: () => undefined };
   own = { holds: false, isDraining: false, isRouted: false, connections: [] };
   jest
     .spyOn(os, 'networkInterfaces')
     .mockImplementation(() => ({ eth0: own.holds ? [{ address: ADDRESS }] : [] }) as never);
   floating = new FloatingAddress({
-    settings: { floatingAddress: ADDRESS, nodeId: 0 },
+    settings,
+    leaderLink,
     addresses: {
       peers: [{ nodeId: 0 }, { nodeId: 1 }, { nodeId: 2 }] as never,
       own: { port: 8081 } as never,
@@ -39,7 +46,7 @@ beforeEach(() => {
     peers: {
       async askOthers(_, note) {
         sent.push(note as never);
-        return isAlone ? [] : [{ nodeId: 1, response: { hasReached: isReachable } }];
+        return isAlone ? [] : [{ nodeId: 1, response: { hasReached: isReachable, holderIds } }];
       },
     },
     probePort: async () => (isReachable ? 'open' : 'unreachable'),
@@ -218,4 +225,44 @@ test('an isolated replica keeps the address in its routes, but does not add it',
   expect(own.isRouted).toBe(true);
   await pass(6);
   expect(own.isRouted).toBe(false);
+});
+
+test('a holder that loses its link to the leader is cut off, and closes its connections', async () => {
+  own.holds = true;
+  own.connections = [connection(1)];
+  await pass(2);
+  leaderLink.isCut = true;
+  await clock.advance(100);
+  expect([floating.isCutOff, own.connections]).toEqual([true, []]);
+});
+
+test('of two holders that only a third replica hears, the second is cut off until it hears the first', async () => {
+  own.holds = true;
+  holderIds = [0, 2];
+  await pass(3);
+  expect(floating.isCutOff).toBe(false);
+  settings.nodeId = 2;
+  await pass(5);
+  expect(floating.isCutOff).toBe(true);
+  own.holds = false;
+  await pass(10);
+  expect(floating.isCutOff).toBe(true);
+  await pass(2, 0);
+  expect(floating.isCutOff).toBe(false);
+});
+
+test('a new holder keeps the address although a third replica has not yet heard of the move', async () => {
+  [settings.nodeId, own.holds, holderIds] = [2, true, [0]];
+  hear(0, { holds: false });
+  await pass(1);
+  expect(floating.isCutOff).toBe(false);
+});
+
+test('a replica does not name a holder that has missed a note, because its successor would give way', async () => {
+  const note = { nodeId: 2, address: ADDRESS, holds: true, isLeaving: false, connections: [] };
+  const respond = () => floating.peerHandlers().NoteHolder!.unary(note, null as never);
+  await pass(1, 1);
+  expect(await respond()).toMatchObject({ holderIds: [1, 2] });
+  await pass(1);
+  expect(await respond()).toMatchObject({ holderIds: [2] });
 });

@@ -1,7 +1,8 @@
 /*
  * The floating address of a broker group (ADR 0092). keepalived gives it to one host, and this replica
  * only observes that. The holder tells the other replicas about its connections, and the next holder
- * resets them. Any replica serves any request, so safety does not depend on who holds the address.
+ * resets them. A replica that is cut off fails the check of keepalived, and so does not hold the
+ * address. Any replica serves any request, so safety does not depend on who holds the address.
  */
 
 import { networkInterfaces } from 'node:os';
@@ -28,6 +29,7 @@ import { type GroupAddresses } from '../nameservers/addresses.js';
 import { type PeerCalls } from '../peers/peer-calls.js';
 import { type PortState } from '../peers/probe-port.js';
 import { Holders, MOVE_MS, NOTE_INTERVAL_MS } from './holders.js';
+import { type LeaderLink } from './leader-link.js';
 
 const CHECK_INTERVAL_MS = 100;
 /** New connections are reported after at most this time. */
@@ -45,6 +47,7 @@ export interface FloatingAddressOptions {
   readonly probePort: (address: HostPort, timeoutMs: number) => Promise<PortState>;
   /** See `Isolation`. */
   readonly isIsolated: () => boolean;
+  readonly leaderLink: Pick<LeaderLink, 'isCut' | 'check'>;
   /** Whether this replica is about to stop. */
   readonly draining: () => boolean;
   /** Routes must now name the address, or no longer. */
@@ -62,6 +65,8 @@ export class FloatingAddress {
   #ownHosts: ReadonlySet<string> = new Set();
   #holds = false;
   #isRouted = false;
+  /** A third replica hears a holder with a lower node ID, and this replica does not. */
+  #missesHolder = false;
   /** The last note that was sent. */
   #sent = { atMs: -Infinity, isLeaving: false, connections: [] as readonly TcpConnection[] };
   #comparedAtMs = -Infinity;
@@ -93,6 +98,14 @@ export class FloatingAddress {
     return this.#isRouted && ids.length === 1 ? ids[0]! : null;
   }
 
+  /**
+   * Whether this replica must not hold the address, because it has lost its link to a leader or a holder
+   * that a third member still hears. keepalived would take that silence for a lost host.
+   */
+  get isCutOff(): boolean {
+    return this.#options.leaderLink.isCut || this.#missesHolder;
+  }
+
   start(): void {
     if (this.#options.settings.floatingAddress !== '') this.#task.start(0);
   }
@@ -109,17 +122,19 @@ export class FloatingAddress {
       const isPeer =
         note.nodeId !== settings.nodeId &&
         addresses.peers.some(({ nodeId }) => nodeId === note.nodeId);
-      if (!isPeer || note.address !== settings.floatingAddress) return { hasReached: false };
+      if (!isPeer || note.address !== settings.floatingAddress)
+        return { hasReached: false, holderIds: [] };
       const connections = note.connections.slice(0, CONNECTIONS_MAX).filter(isValid);
       this.#holders.note({ ...note, connections }, clock.monotonicMs());
       // Two replicas have held the address, and the other one has given it up.
       if (this.#holds && !note.holds) this.#resetOthers();
-      if (this.#holds || !note.holds) return { hasReached: false };
+      const holderIds = this.#holders.freshIds(clock.monotonicMs());
+      if (this.#holds || !note.holds) return { hasReached: false, holderIds };
       // The replicas of a broker group with a floating address have the same ports.
       const address = { host: note.address, port: addresses.own.port };
       const hasReached = (await probePort(address, NOTE_INTERVAL_MS / 2)) === 'open';
       if (hasReached) this.#holders.reached(clock.monotonicMs());
-      return { hasReached };
+      return { hasReached, holderIds };
     };
     return { NoteHolder: { unary } };
   }
@@ -199,6 +214,7 @@ export class FloatingAddress {
     const { settings, addresses, clock, logger, resets, draining, isIsolated } = this.#options;
     const { floatingAddress: address, nodeId } = settings;
     const nowMs = clock.monotonicMs();
+    this.#options.leaderLink.check();
     const interfaces = Object.values(networkInterfaces()).flatMap((all) => all ?? []);
     this.#ownHosts = new Set(interfaces.map((one) => one.address));
     const holds = this.#ownHosts.has(address);
@@ -216,10 +232,11 @@ export class FloatingAddress {
       const isNew = JSON.stringify(connections.at(-1)) !== JSON.stringify(sent.connections.at(-1));
       if (isNew || draining() !== sent.isLeaving || nowMs - sent.atMs >= NOTE_INTERVAL_MS)
         this.#report(connections, nowMs);
-    }
+    } else if (this.#missesHolder && nowMs - this.#sent.atMs >= NOTE_INTERVAL_MS)
+      this.#report([], nowMs);
     this.#holders.note({ nodeId, holds, isLeaving: draining(), connections: [] }, nowMs);
     if (holds && addresses.peers.length <= 1) this.#holders.reached(nowMs);
-    if (isIsolated()) {
+    if (isIsolated() || this.isCutOff) {
       // Without the address, this host could no longer send the resets.
       if (holds) resets().closeAt(address);
       // The NameServer on this side must keep sending clients to the holder on the other side.
@@ -243,6 +260,10 @@ export class FloatingAddress {
       connections: connections.slice(0, CONNECTIONS_MAX),
     };
     void peers.askOthers('NoteHolder', note, NOTE_INTERVAL_MS).then((all) => {
+      const isSilent = (id: number): boolean => this.#holders.isSilent(id, clock.monotonicMs());
+      this.#missesHolder = all.some(({ response }) =>
+        response.holderIds.some((id) => id < settings.nodeId && isSilent(id)),
+      );
       if (all.length === 0) this.#observeAlone(connections);
       else if (all.some(({ response }) => response.hasReached))
         this.#holders.reached(clock.monotonicMs());

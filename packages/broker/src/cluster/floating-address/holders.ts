@@ -59,6 +59,16 @@ export class Holders {
       .sort((a, b) => a - b);
   }
 
+  /** The holders that have not missed a note. They are not silent at a replica that they reach. */
+  freshIds(nowMs: number): number[] {
+    return this.ids(nowMs).filter((id) => nowMs - this.#notes.get(id)!.atMs < SILENT_MS / 2);
+  }
+
+  /** Whether a replica has said nothing lately, not even that it has given up the address. */
+  isSilent(nodeId: number, nowMs: number): boolean {
+    return nowMs - (this.#notes.get(nodeId)?.atMs ?? -Infinity) >= SILENT_MS;
+  }
+
   /** Whether the address has one holder, or is still moving to the next. */
   isHeld(nowMs: number): boolean {
     return nowMs - this.#singleAtMs < MOVE_MS;

@@ -87,7 +87,7 @@ export function* findings(vitals: Vitals): Iterable<HealthFinding> {
   for (const { reason, detail, remedy: advice } of vitals.unready) {
     // The findings about the log and the archive say what is missing.
     if (reason === 'incomplete') continue;
-    // It comes with `no-leader`, which has the remedy.
+    // It comes with `no-leader`, which has the remedy, unless it only concerns the floating address.
     if (reason === 'isolated') continue;
     // The usual remedies are for elections. `master-down` and `pair-blocked` describe a pair.
     if (

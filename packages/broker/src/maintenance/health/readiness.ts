@@ -19,6 +19,8 @@ export interface ReadinessSource {
   readonly isPaired?: () => boolean;
   /** See `Isolation`. Default: false. */
   readonly isIsolated?: () => boolean;
+  /** See `FloatingAddress.isCutOff`. Default: false. */
+  readonly isCutOff?: () => boolean;
   /** See `PairSupervisor.obstacle`. */
   readonly pairObstacle?: () => string | null;
   /** See `GroupRecovery.plan`. Default: null. */
@@ -105,6 +107,10 @@ export class Readiness {
         reasons.push({ reason: 'isolated', detail: 'a majority of the hosts is unreachable' });
     } else if (startLag === 0 && leaderIndex > 0) {
       this.#caughtUp = true;
+    }
+    if (this.#source.isCutOff?.() === true) {
+      const detail = 'the leader or the holder of the floating address runs, but is unreachable';
+      reasons.push({ reason: 'isolated', detail });
     }
     if (!this.#source.isVoter() && this.#source.isPaired?.() !== true) {
       const detail = led
