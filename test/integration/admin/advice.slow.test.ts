@@ -127,7 +127,6 @@ test('two replicas with a witness continue with both, or accept one copy', async
   await cluster.eventually('the witness is active', async () => {
     return (await cluster.raftStatus()).witness?.state === 'active';
   });
-  const leader = await cluster.leader();
   const follower = await cluster.follower();
   await follower.stop();
   await followAdvice(cluster, 'too-few-in-sync', {
@@ -137,8 +136,7 @@ test('two replicas with a witness continue with both, or accept one copy', async
   });
   await follower.stop();
   await followAdvice(cluster, 'too-few-in-sync', {
-    says: 'restart this replica with minInSyncReplicas=1',
-    action: () => leader.restart({ minInSyncReplicas: 1, electionTimeoutMs: '1s' }),
+    says: 'run "raftmq config set minInSyncReplicas 1"',
     request,
   });
 });

@@ -78,6 +78,11 @@ export class LiveSettings {
         'BAD_REQUEST',
         `diskWarnPercent (${diskWarnPercent}) must not be above diskRefusePercent (${diskRefusePercent}); change the other one first`,
       );
+    if (name === 'minInSyncReplicas' && value === 2 && this.current.brokerRole === 'ASYNC')
+      throw new MqError(
+        'BAD_REQUEST',
+        'minInSyncReplicas cannot be 2 with brokerRole ASYNC, which acknowledges one copy; use SYNC_DOUBLE_WRITE',
+      );
     return metadataEntry('setting', [name], text === '' ? null : String(value));
   }
 

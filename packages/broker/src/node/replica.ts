@@ -357,6 +357,7 @@ export async function openReplica(given: ReplicaOptions): Promise<Replica> {
       options.changed();
     },
     config: { ...settings, core: settings },
+    minInSyncReplicas: () => settings.minInSyncReplicas,
     log,
     hardState,
     flush: settings.flushDiskType === 'ASYNC_FLUSH' ? () => log.makeDurable() : undefined,

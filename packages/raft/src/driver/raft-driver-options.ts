@@ -36,6 +36,8 @@ export interface RaftDriverOptions {
   readonly onSuperseded?: () => void;
   /** Called when this replica is elected although its log may lack acknowledged entries (R23). */
   readonly onPossibleLoss?: () => void;
+  /** The current value of this setting, which can change at any time. Default: that of `config`. */
+  readonly minInSyncReplicas?: () => number;
   /** Whether a lack of CPU time explains why the leader's writes end late (R28). Default: never. */
   readonly lacksCpu?: () => boolean;
   /**

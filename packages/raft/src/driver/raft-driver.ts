@@ -365,8 +365,7 @@ export class RaftDriver {
    * @returns null if there is nothing to wait for, as in every other group
    */
   awaitSlave(): Promise<SlaveOutcome> | null {
-    if (this.#config.minInSyncReplicas > 1 && this.#core!.hasSoleCommits)
-      return Promise.resolve('unavailable');
+    if (this.#needsTwoCopies && this.#core!.hasSoleCommits) return Promise.resolve('unavailable');
     const outcome = this.#slaveAcks.wait(this.#core!);
     if (outcome !== null) this.#armTick(this.#clock.monotonicMs());
     return outcome;
@@ -450,7 +449,11 @@ export class RaftDriver {
 
   /** Whether sends must be refused, because they would get fewer copies than `minInSyncReplicas`. */
   get lacksReplicas(): boolean {
-    return this.#config.minInSyncReplicas > 1 && this.#core?.isSole === true;
+    return this.#needsTwoCopies && this.#core?.isSole === true;
+  }
+
+  get #needsTwoCopies(): boolean {
+    return (this.#options.minInSyncReplicas?.() ?? this.#config.minInSyncReplicas) > 1;
   }
 
   /** 2 if sends fail while this replica leads and no other stores them; otherwise 1. */

@@ -25,6 +25,7 @@ export const raftDriverSettings = subject('Replication and elections', {
     min: 1,
     max: 2,
     scope: 'cluster',
+    live: true,
     doc:
       'For a broker group with a witness. 1: while one replica is down, the other acknowledges ' +
       'sends with one copy. 2: it refuses them instead.',

@@ -8,6 +8,7 @@ import { operations } from './operation.js';
 
 const MEASURE_MS_MAX = 10_000;
 const NAMESERVER_TIMEOUT_MS = 5_000;
+const LIVE_MIN_IN_SYNC_FORMAT_VERSION = 12;
 
 export const BROKER_OPERATIONS = operations({
   GetHealth: {
@@ -94,7 +95,11 @@ export const BROKER_OPERATIONS = operations({
       details: response === null ? {} : { value: value || '(unset)' },
     }),
     handle: async ({ messaging, live, users }, { name, value }) => {
-      await messaging.cluster.put(...live.recordOf(name, value));
+      const record = live.recordOf(name, value);
+      // An older replica would ignore the record, and acknowledge one copy.
+      if (name === 'minInSyncReplicas' && Number(value) > 1)
+        messaging.format.require(LIVE_MIN_IN_SYNC_FORMAT_VERSION, `raise ${name} at run time`);
+      await messaging.cluster.put(...record);
       await users.sync.awaitFollowers();
     },
   },

@@ -178,6 +178,11 @@ export async function putSettings(
     if (rule.kind === 'setting' && LIVE_SETTINGS.some((live) => live === rule.setting))
       return recordsOf(rule.setting, scaledValue(rule, value));
     if (shown[name] === value || (rule.kind === 'fixed' && acceptsValue(rule, value))) return [];
+    if (LIVE_SETTINGS.some((live) => live === name))
+      throw new MqError(
+        'BAD_REQUEST',
+        `${name} cannot be changed for one broker; for all, use "raftmq config set ${name}"`,
+      );
     const reason =
       rule.kind === 'unneeded'
         ? rule.reason

@@ -87,7 +87,7 @@ export class WitnessWatch {
         'too-few-in-sync',
         { otherId },
         `sends are refused, because minInSyncReplicas is 2 and replica ${otherId} is not in sync`,
-        `start replica ${otherId} or let it catch up. To accept one copy, restart this replica with minInSyncReplicas=1`,
+        `start replica ${otherId} or let it catch up. To accept one copy, run "raftmq config set minInSyncReplicas 1"`,
         true,
       );
     if (witness.soleId === id)

@@ -649,8 +649,8 @@ const REMEDIES: Texts = {
     '请启动副本 {{otherId}} 或等待其追平，并保持副本 {{nodeId}} 和见证节点运行。',
   ],
   'too-few-in-sync': [
-    'Start replica {{otherId}} or let it catch up. To accept one copy, restart this replica with minInSyncReplicas=1.',
-    '请启动副本 {{otherId}} 或等待其追平。如果可以接受只有一份数据，请用 minInSyncReplicas=1 重启此副本。',
+    'Start replica {{otherId}} or let it catch up. To accept one copy, run "raftmq config set minInSyncReplicas 1".',
+    '请启动副本 {{otherId}} 或等待其追平。如果可以接受只有一份数据，请运行 "raftmq config set minInSyncReplicas 1"。',
   ],
   'witness-inactive': [
     'Start the witness and both replicas, and read the log of the witness.',
