@@ -96,7 +96,7 @@ test('positions keep working through growth, removal, a lost disk and a lost maj
   await start(3, [1, 2]);
   await add(1);
   await add(2);
-  expect(await raft('remove', 'broker-a', '2')).toMatchObject({ code: 0 });
+  expect(await raft('remove', 'broker-a', '2', '--yes')).toMatchObject({ code: 0 });
   expect(await pods[2]!.exited()).toBe(0);
   await start(3, [2]);
   expect(await idOf(2)).toBe(7);

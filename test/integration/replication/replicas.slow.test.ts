@@ -83,7 +83,7 @@ test('a group grows from one replica to five, shrinks to another one, and is res
   const [d, e] = await Promise.all([newcomer(3), newcomer(4)]);
   await c.kill();
   expect(await raft(b, 'add', d.peer, e.peer)).toContain('are 0, 1, 2, 3, 4');
-  expect(await raft(a, 'remove', '0', '1')).toContain('are 2, 3, 4');
+  expect(await raft(a, 'remove', '0', '1', '--yes')).toContain('are 2, 3, 4');
   expect([await a.exited(), await b.exited()]).toEqual([0, 0]);
   await expect(change(d, 'remove', '4')).rejects.toThrow('not be a majority');
   await sendToGroup(await c.start({ join: true }), d, e);
@@ -91,7 +91,7 @@ test('a group grows from one replica to five, shrinks to another one, and is res
   expect(a.output).toContain('was removed from its group');
   await expect(change(d, 'add', a.peer)).rejects.toThrow('cannot be reused');
 
-  await raft(e, 'remove', '2', '3');
+  await raft(e, 'remove', '2', '3', '--yes');
   await e.kill();
   await sendToGroup(await e.start({ join: true }));
   const backup = temporaryDirectory();

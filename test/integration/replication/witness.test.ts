@@ -94,7 +94,7 @@ test('a pair converts with one command, and its witness can be replaced', async 
   await sendThrough(cluster, leader!, ['no witness']);
   await (await witness.start()).ready();
 
-  await cluster.run('raft', 'remove', 'broker-a', '2');
+  await cluster.run('raft', 'remove', 'broker-a', '2', '--yes');
   expect(await witness.exited()).toBe(0);
   const next = await (await cluster.createWitness(3)).start({ machineName: undefined });
   await cluster.run('raft', 'add', 'broker-a', next.peer);

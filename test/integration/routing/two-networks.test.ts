@@ -135,7 +135,7 @@ test('the address of a removed replica is not taken for a published port', async
   const removed = await cluster.follower();
   const producer = await cluster.producer({ endpoints: removed.grpc });
   await producer.send({ topic: 'before', body: 'paid' });
-  await cluster.run('raft', 'remove', 'broker-a', String(removed.id));
+  await cluster.run('raft', 'remove', 'broker-a', String(removed.id), '--yes');
   await removed.stop();
   expect(await producer.send({ topic: 'after', body: 'paid' })).toMatchObject({ queueOffset: 0 });
 });

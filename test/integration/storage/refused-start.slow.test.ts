@@ -259,7 +259,7 @@ describe('a data directory does not fit the settings', () => {
   test('the machine of a removed replica is used again', async () => {
     const cluster = await filled({ replicas: 3 });
     const removed = await cluster.follower();
-    await cluster.run('raft', 'remove', 'broker-a', String(removed.id));
+    await cluster.run('raft', 'remove', 'broker-a', String(removed.id), '--yes');
     await removed.stop();
     expect(await refusalOf(removed)).toMatch(
       /empty data directory and a new nodeId \(a broker also with --join true\), then run "raftmq raft add"/,

@@ -76,7 +76,11 @@ export const initReplaceCommand: Command = {
 };
 
 function connectionOf({ variables }: CommandContext, { context }: Layout): ParsedOptions {
-  const values = new Map([['context', [context]]]);
+  // The operator has declared the host lost, even if its witness returns for a moment.
+  const values = new Map([
+    ['context', [context]],
+    ['yes', ['true']],
+  ]);
   return withConnection(new ParsedOptions(raftReplaceCommand.options, values), variables);
 }
 

@@ -2,6 +2,7 @@ import { type ReplicaProgress } from '@raftmq/client';
 import { type Command, JSON_OPTION, printChange } from '../command.js';
 import { confirm, YES_OPTION } from '../confirm.js';
 import { ADMIN_OPTIONS, withAdmin } from '../connection.js';
+import { lostFailover } from '../lost-failover.js';
 import { counted, sizeText, type Output } from '../output.js';
 
 const NOTE_INTERVAL_MS = 2_000;
@@ -10,7 +11,7 @@ const DONE = { add: 'added', remove: 'removed', replace: 'replaced' } as const;
 const ARCHIVE_NOTE =
   'The command does not wait for archive files. It says how many the replica still lacks; run it again to check.';
 const FORM =
-  'REPLICA has the format of an entry of the peers setting: id@raftHost:raftPort@grpcHost:grpcPort.';
+  'REPLICA has the format of an entry of the peers setting: id@raftHost:raftPort@grpcHost:grpcPort. For mqbroker without --enable-proxy, grpcPort is its listenPort.';
 
 type LackedArchive = NonNullable<ReplicaProgress['lackedArchive']>;
 
@@ -30,6 +31,7 @@ export const raftRemoveCommand = changeCommand('remove', {
   positionals: ['BROKER_GROUP', 'ID', '[ID]'],
   notes: [
     'A leader transfers its leadership first. The removed process exits, and its node ID cannot be reused.',
+    'If one failure could stop the broker group afterward, as without its witness or its third replica, the command asks first.',
   ],
 });
 
@@ -69,10 +71,11 @@ function changeCommand(
       const timeoutMs = options.durationMs('timeout', 100, TIMEOUT_MS_MAX);
       const allowMessageLoss = kind !== 'add' && options.flag('allow-message-loss');
       const ids = replicas.map(idOf).join(' and ');
-      if (allowMessageLoss)
-        await confirm({ options, output }, `${kind} replica ${ids} of ${group}`, () => [
-          'the messages of which no other replica has a copy. Without --allow-message-loss, the command names their archive files',
-        ]);
+      const losses = allowMessageLoss
+        ? [
+            'the messages of which no other replica has a copy. Without --allow-message-loss, the command names their archive files',
+          ]
+        : [];
       const printProgress = progressNotes(output);
       /** By node ID; null if it is unknown. */
       const lackedArchive: Record<string, LackedArchive | null> = {};
@@ -81,6 +84,13 @@ function changeCommand(
           lackedArchive[idOf(replica)] = progress.lackedArchive ?? null;
       };
       const voters = await withAdmin(options, async (admin) => {
+        if (kind === 'remove' && !options.flag('yes')) {
+          const statuses = await admin.cluster.raftStatus({ digest: false });
+          const status = statuses.find((one) => one.group === group);
+          if (status !== undefined) losses.push(...lostFailover(status, replicas.map(Number)));
+        }
+        if (losses.length > 0)
+          await confirm({ options, output }, `${kind} member ${ids} of ${group}`, () => losses);
         const change = { brokerGroup: group, replicas, timeoutMs, allowMessageLoss };
         const onProgress = (replica: string, progress: ReplicaProgress): void => {
           record(replica, progress);
@@ -101,7 +111,7 @@ function changeCommand(
         output.note(archiveSummary(id, lacked));
       if (replicas.some(isWitness))
         output.note(
-          `${group} now fails over by itself. While one replica is down, the other acknowledges sends with one copy, unless minInSyncReplicas is 2.`,
+          `${group} now fails over by itself. While one replica is down, the other acknowledges sends with one copy, unless minInSyncReplicas is 2. Without a floating address or a load balancer, remoting clients need up to a minute to find a new leader.`,
         );
       else if (voters.length % 2 === 0 && kind !== 'replace')
         output.note(

@@ -171,6 +171,8 @@ export interface RaftReplicaStatus {
   readonly role: ReplicaRole;
   /** Whether the replica responded, if only with a refusal. */
   readonly up: boolean;
+  /** Set if the replica does not respond to this client, but is connected to the leader. */
+  readonly connected?: true;
   /** Set if the replica runs, but refuses this client: the reason. Its role is then `unknown`. */
   readonly refusal?: string;
   /** The index of its last log entry. */

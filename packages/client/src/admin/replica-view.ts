@@ -119,15 +119,18 @@ export function summarize(
       ...(isSuperseded(id) ? { superseded: true as const } : {}),
       ...(isLearner(id) ? { learner: true as const } : {}),
     })),
-    ...witnessOf(responses.get(leaderId) ?? best),
+    ...witnessOf(responses.get(leaderId) ?? best, [...responses.values()]),
   };
 }
 
+/** A witness runs if any replica is connected to it. */
 function witnessOf(
   status: adminProto.RaftStatusResponse | undefined,
+  all: readonly adminProto.RaftStatusResponse[],
 ): Pick<RaftGroupStatus, 'witness'> {
   if (!status?.witness) return {};
-  const { id, address, isActive, isConnected, soleId } = status.witness;
+  const { id, address, isActive, soleId } = status.witness;
+  const isConnected = all.some(({ witness }) => witness?.id === id && witness.isConnected);
   const reached = isConnected ? 'connected' : 'down';
   return { witness: { id, address, state: isActive ? 'active' : reached, soleId } };
 }
@@ -147,6 +150,7 @@ function replicaStatus(
       commitIndex: -1,
       appliedIndex: -1,
       digest: '',
+      ...(leader?.connectedIds.includes(id) === true && { connected: true as const }),
     };
   }
   const { role, lastIndex, commitIndex, appliedIndex, digest, installedBytes } = response;
