@@ -59,7 +59,7 @@ const HARMLESS = [
   'context set', 'context use', 'context delete', 'init', 'init add', 'init replace', 'init renew', 'init secure', 'topic create', 'message send', 'message verify',
   'transaction resume', 'transaction commit', 'group create', 'group update', 'dlq resend', 'cluster upgrade', 'cluster join',
   'cluster resume', 'consumer retry', 'lane open', 'lane close',
-  'raft transfer', 'raft scrub', 'raft add', 'user create', 'user password', 'user update',
+  'config keepalived', 'raft transfer', 'raft scrub', 'raft add', 'user create', 'user password', 'user update',
   'user enable', 'user disable', 'user keys', 'acl grant', 'acl deny', 'acl revoke', 'acl import', 'quota set', 'quota delete',
   // Servers, clients and jobs, which run unattended. The values of the Helm chart confirm its steps.
   'dev', 'broker', 'namesrv', 'witness', 'console', 'demo', 'quickstart', 'quickstart producer', 'quickstart consumer', 'backup', 'restore',

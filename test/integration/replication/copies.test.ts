@@ -8,7 +8,7 @@ const OTHERS = [
   /^(completion|doctor|debug|audit|export|backup)\b/,
   / (list|describe|get|search|query|tail|trace|lite|progress|in-flight|stack|counts|nodes|status|elections|may-stop|whoami|keys|check)$/,
   // They start a server, or write local files.
-  /^(dev|broker|namesrv|witness|console|context|init|detach)\b/, /^(restore|config convert)$/,
+  /^(dev|broker|namesrv|witness|console|context|init|detach)\b/, /^(restore|config (convert|keepalived))$/,
   // They repeat calls of the listed commands until they are stopped, or for a whole workload.
   /^(demo|bench|kubernetes)\b/, /^quickstart( consumer)?$/,
   // The operator names a second cluster, or a backup.

@@ -160,7 +160,7 @@ export const nodeSettings = {
       default: '',
       doc:
         'An IP address that keepalived moves between the hosts of this broker group. Remoting clients use it as the master, and then pause for seconds after a failure, ' +
-        'instead of up to a minute. Must be the same on all replicas. "raftmq init --floating-address" sets it up.',
+        'instead of up to a minute. Must be the same on all replicas. "raftmq init --floating-address" or "raftmq config keepalived" sets it up.',
     }),
     routeAddress: list({
       default: [],

@@ -540,6 +540,12 @@ const SECTIONS: Readonly<Record<string, readonly Entry[]>> = {
       example: 'raftmq config convert broker.conf --for broker',
       load: async () => (await import('./config-convert.js')).configConvertCommand,
     },
+    {
+      name: 'config keepalived',
+      summary: 'Write the keepalived files for the floating address in a broker.conf',
+      example: 'raftmq config keepalived broker.conf --hosts 10.0.0.1,10.0.0.2',
+      load: async () => (await import('./config-keepalived.js')).configKeepalivedCommand,
+    },
   ],
   'Users and permissions': [
     {

@@ -11,6 +11,12 @@ interface Converter {
   ) => Promise<{ readonly settings: object; readonly notes: readonly string[] }>;
 }
 
+/** Reads a RocketMQ properties file. Resolves with the settings that it, or its start script, sets. */
+export const convert: Converter['convert'] = (server, path) => {
+  const bundle = resolve(__dirname, '../bundle/start-scripts.js');
+  return (createRequire(__filename)(bundle) as Converter).convert(server, path);
+};
+
 /** `raftmq config convert`. */
 export const configConvertCommand: Command = {
   positionals: ['FILE'],
@@ -27,8 +33,6 @@ export const configConvertCommand: Command = {
   run: async ({ positionals: [path = ''], options, output }) => {
     const guess = /^names/i.test(basename(path)) ? 'namesrv' : 'broker';
     const server = options.has('for') ? options.choice('for', ['broker', 'namesrv']) : guess;
-    const bundle = resolve(__dirname, '../bundle/start-scripts.js');
-    const { convert } = createRequire(__filename)(bundle) as Converter;
     const { settings, notes } = await convert(server, path);
     for (const note of notes) output.note(note);
     output.data(`# Converted from ${basename(path)}, for "raftmq ${server} --config".`);

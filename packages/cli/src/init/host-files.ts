@@ -113,13 +113,30 @@ function keepalivedFiles(layout: Layout, host: Host): Files {
   const floating = floatingAddressOf(layout, host);
   if (floating === undefined) return {};
   const others = membersOf(layout, host.brokerGroup).filter(({ nodeId }) => nodeId !== host.nodeId);
+  return keepalivedFilesFor(
+    floating,
+    host.nodeId,
+    others.map(({ address }) => address),
+  );
+}
+
+/**
+ * The templates of keepalived, filled in for one replica.
+ * @param floating `IP/PREFIX`
+ * @param others the hosts of the other replicas
+ */
+export function keepalivedFilesFor(
+  floating: string,
+  nodeId: number,
+  others: readonly string[],
+): Files {
   const values: Record<string, string | number> = {
     ADDRESS: floating,
     // Two clusters in one network should have different IDs.
     ROUTER_ID: 1 + ((crc32(Buffer.from(floating)) >>> 0) % 255),
-    PRIORITY: 150 - host.nodeId,
-    OTHERS: others.map(({ address }) => address).join(' '),
-    PEERS: others.map(({ address }) => address).join('\n        '),
+    PRIORITY: 150 - nodeId,
+    OTHERS: others.join(' '),
+    PEERS: others.join('\n        '),
   };
   return {
     'keepalived.conf': readTemplate('keepalived.conf').replace(/@(\w+)@/g, (_, name: string) =>

@@ -42,6 +42,7 @@ export const EXEMPT_COMMANDS: Readonly<Record<string, string>> = {
   'context list': 'uses a local file',
   'context delete': 'uses a local file',
   'config convert': 'uses a local file',
+  'config keepalived': 'uses a local file',
   'backup list': 'reads a backup',
   'backup verify': 'reads a backup',
   detach: 'changes a local data directory',
