@@ -61,7 +61,9 @@ function checkPairSettings(settings: BrokerSettings): void {
   const invalid = (reason: string): MqError =>
     new MqError('CONFIG_INVALID', `setting "brokerRole" is ${brokerRole}, ${reason}`);
   if (isPairRole(brokerRole) && settings.floatingAddress !== '')
-    throw invalid('but a pair does not fail over by itself, so it cannot have a "floatingAddress"');
+    throw invalid(
+      'but a pair does not fail over by itself, so it cannot have a "floatingAddress". Once it has a witness or a third replica, remove "brokerRole" and "brokerId", and set "join" to true and "nodeId" to the ID that "raftmq raft status" shows',
+    );
   if (brokerRole === 'ASYNC' && settings.minInSyncReplicas > 1)
     throw invalid(
       'which acknowledges one copy: remove "minInSyncReplicas", or use SYNC_DOUBLE_WRITE',

@@ -21,7 +21,7 @@ import {
   type Logger,
   type ProbedMetric,
 } from '@raftmq/base';
-import { createIdentity, readIdentity } from '@raftmq/broker-store';
+import { createIdentity, readIdentity, storedNodeId } from '@raftmq/broker-store';
 import { FileWitnessStore, PeerRegistry, TcpTransport, WitnessDriver } from '@raftmq/raft';
 import { checkTlsSettings, NodeTls } from '@raftmq/rpc';
 import { FailoverCheck } from '../cluster/replicas/failover-check.js';
@@ -147,6 +147,12 @@ async function openData({ settings, logger, onFatal }: WitnessNodeOptions, lifec
     throw new MqError(
       'DATA_DIRECTORY_MISMATCH',
       `${dataDir} is the data directory of a broker; give the witness a directory of its own`,
+    );
+  const storedId = await storedNodeId(nodeDisk, dataDir);
+  if (storedId !== null && storedId !== nodeId)
+    throw new MqError(
+      'DATA_DIRECTORY_MISMATCH',
+      `${dataDir} belongs to witness ${storedId}, and nodeId is ${nodeId}; correct nodeId, or give the new witness an empty data directory`,
     );
   const expected = { cluster, group, nodeId };
   const known = await readIdentity(nodeDisk, dataDir, expected);

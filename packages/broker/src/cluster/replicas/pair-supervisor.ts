@@ -105,7 +105,8 @@ export class PairSupervisor {
       return this.#setHeld(false, null);
     const group = await this.#findGroup();
     const master = group?.replicas.find(({ nodeId }) => nodeId === group.leaderId);
-    if (master === undefined) return this.#report(this.#withoutMaster(status));
+    if (master === undefined)
+      return this.#report((await this.#hasGrown(group)) ? null : this.#withoutMaster(status));
     // The promoted slave has the node ID that this new slave took from its brokerId.
     if (master.nodeId === id && id > 0 && lastIndex === 0) return rejoin(0);
     const address = internalAddressOf(master);
@@ -120,6 +121,17 @@ export class PairSupervisor {
       this.#report(refused === '' ? null : `cannot attach to ${address}: ${refused}`);
       return refused === '';
     });
+  }
+
+  /** Whether the pair has become a group that elects its leader. A replica without data cannot know. */
+  async #hasGrown(group: GroupRoute | null | undefined): Promise<boolean> {
+    const { settings, replica } = this.#options;
+    if (replica.driver.status().lastIndex > 0) return false;
+    if (settings.join) return true;
+    const statuses = await Promise.all(
+      (group?.replicas ?? []).map(({ nodeId }) => this.#statusOf(nodeId, group)),
+    );
+    return statuses.some((one) => one !== null && one.voters.length > 1);
   }
 
   #withoutMaster({ lastIndex }: RaftStatus): string | null {

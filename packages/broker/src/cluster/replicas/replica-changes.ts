@@ -198,19 +198,25 @@ export class ReplicaChanges {
   }
 
   /** Verifies the new broker, so that a typo neither uses up an id nor adds a foreign log. */
-  async #checkJoiningBroker({ nodeId, grpcHost, grpcPort }: Peer, isNew: boolean): Promise<void> {
+  async #checkJoiningBroker(peer: Peer, isNew: boolean): Promise<void> {
+    const { nodeId, raftHost, raftPort, grpcHost, grpcPort } = peer;
     const { cluster, brokerGroup: group } = this.#options.settings;
     const address = formatHostPort(grpcHost, grpcPort);
-    const advice = `start it with an empty data directory and --join true --cluster ${cluster} --broker-group ${group} --node-id ${nodeId}`;
+    const advice = `start it with an empty data directory and --join true --cluster ${cluster} --broker-group ${group} --node-id ${nodeId} (in broker.conf: join=true and nodeId=${nodeId})`;
     const found = await adminStub(this.#options.channel(address))
       .unary(
         'GetRaftStatus',
         { withoutDigest: true },
         { deadlineMs: Date.now() + STATUS_TIMEOUT_MS },
       )
-      .catch((error: unknown) => {
+      .catch(async (error: unknown) => {
+        const raft = await probePort({ host: raftHost, port: raftPort }, STATUS_TIMEOUT_MS);
+        const remedy =
+          raft === 'open'
+            ? `its Raft port ${raftPort} is open, so check the last address and the firewall. mqbroker serves gRPC on listenPort (10911 by default), and on 8081 only with --enable-proxy`
+            : advice;
         throw refused(
-          `the leader cannot reach a broker at ${address} (${errorText(error)}): ${advice}`,
+          `the leader cannot reach a broker at ${address} (${errorText(error)}): ${remedy}`,
         );
       });
     if (found.cluster !== cluster || found.brokerGroup !== group || found.nodeId !== nodeId)
@@ -270,7 +276,7 @@ export class ReplicaChanges {
     const reasons = {
       'change-in-progress': `replica ${learner} is still being added: wait for it, or cancel that with "raftmq raft remove"`,
       'unknown-id': `replica ${id} is not in this group; its replicas are ${ids}`,
-      'not-two': `a witness needs exactly two replicas, and the group has the replicas ${ids}: add or remove replicas first`,
+      'not-two': `a witness needs exactly two replicas, and the group has the replicas ${ids}: first use "raftmq raft ${members.length > 2 ? 'remove' : 'add'}" until it has two`,
       'has-witness': `the group has witness ${witness?.id}: remove it first with "raftmq raft remove". For a lost machine, use "raftmq raft replace" instead`,
       'sole-copy': `witness ${id} is needed while only one replica has the newest messages: start the other replica first`,
       'known-id': `the group has a replica ${id}: give the new one another id, or use "raftmq raft replace" if it replaces a lost machine`,
