@@ -1,7 +1,9 @@
 /* The changes of docs/operate/witness.md: the third member, and `minInSyncReplicas`. */
-import { rmSync } from 'node:fs';
+import { readFileSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
 import { expect, test } from '@jest/globals';
 import { FORMAT_VERSION_MIN } from '@raftmq/base';
+import { CHECKOUT } from '../../checkout.js';
 import { startCluster, type Cluster, type ClusterNode } from '../../harness/index.js';
 import { messagingClient } from '../../harness/messaging.js';
 import { doctorAt, inSync, sendThrough, TOPIC } from './witness.js';
@@ -132,4 +134,12 @@ test('a converted pair without a leader shows its witness, and advises no promot
     return printed.includes('raft recover') && master.output.includes('verdict=recover') && printed;
   });
   expect(advice + slave.output).not.toContain('raft promote');
+});
+
+test('the unit in the guide is a part of the one that the install job runs', () => {
+  const read = (path: string): string => readFileSync(join(CHECKOUT, path), 'utf8');
+  const lines = /```ini\n(.*?)```/s.exec(read('docs/operate/witness.md'))![1]!.split('\n');
+  expect(read('packages/cli/templates/raftmq-witness.service').split('\n')).toEqual(
+    expect.arrayContaining(lines.filter((line) => !line.startsWith('ExecStart='))),
+  );
 });
