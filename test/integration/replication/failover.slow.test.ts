@@ -88,14 +88,22 @@ test('a witness whose disk hangs is reported before a failover needs it', async 
 test('with minInSyncReplicas 2, a replica may stop only after the printed change', async () => {
   const cluster = await startCluster({ witness: true, settings: { minInSyncReplicas: 2 } });
   await cluster.createTopic(TOPIC);
-  const [, follower] = await inSync(cluster);
+  const [leader, follower] = await inSync(cluster);
   expect(await follower.get('/stopz')).toMatchObject({
     status: 503,
-    body: expect.stringContaining('minInSyncReplicas is 2: set it to 1 first'),
+    body: expect.stringContaining('raftmq config set minInSyncReplicas 1'),
   });
   expect((await cluster.witness().get('/stopz')).status).toBe(200);
   // The operator chose this, so it is a notice.
   expect(await cluster.transcript('doctor')).toMatch(
     /^0 .*\[single-failure\].*member 0 or 1 would stop all sends/s,
   );
+
+  await cluster.run('config', 'set', 'minInSyncReplicas', '1');
+  await cluster.eventually(
+    'it may stop',
+    async () => (await follower.get('/stopz')).status === 200,
+  );
+  await follower.stop();
+  await sendThrough(cluster, leader, ['one copy']);
 });

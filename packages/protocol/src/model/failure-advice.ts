@@ -76,7 +76,7 @@ export function stopObstacleOf(
     return `${effect} without it, because ${defectsText(defects, stoppingIds)}`;
   return outage === 'no-leader'
     ? `${effect} without it, because too few members would remain`
-    : `${effect} without it, because minInSyncReplicas is 2: set it to 1 first`;
+    : `${effect} without it, because minInSyncReplicas is 2: to accept one copy, run "raftmq config set minInSyncReplicas 1"`;
 }
 
 function effectsText(risks: readonly FailureRisk[]): string {

@@ -460,7 +460,7 @@ export class RaftDriver {
   get copiesMin(): number {
     const core = this.#core;
     if (core === null) return 1;
-    if (core.witness?.voter === true) return this.#config.minInSyncReplicas;
+    if (core.witness?.voter === true) return this.#needsTwoCopies ? 2 : 1;
     return this.#slaveAcks.modeOf(core) === 'sync' && !this.#slaveAcks.confirmsAlone(core) ? 2 : 1;
   }
 
