@@ -119,7 +119,8 @@ test('a converted pair without a leader shows its witness, and advises no promot
     (await (await cluster.createWitness()).start()).peer,
   );
   await inSync(cluster);
-  const [master, slave] = [cluster.node(0), cluster.node(1)];
+  const master = cluster.node(0);
+  const slave = cluster.node(1);
   await master.stop();
   await sendThrough(cluster, slave, ['alone']);
   await slave.stop();
