@@ -684,6 +684,8 @@ spec:
           value: admin
         - name: RAFTMQ_ADMIN_PASSWORD_FILE
           value: /run/raftmq/admin/password
+        - name: RAFTMQ_CLUSTER_SECRET_FILE
+          value: /run/raftmq/cluster/secret
         envFrom:
         - configMapRef:
             name: raftmq-broker-a
@@ -888,6 +890,8 @@ spec:
           value: admin
         - name: RAFTMQ_ADMIN_PASSWORD_FILE
           value: /run/raftmq/admin/password
+        - name: RAFTMQ_CLUSTER_SECRET_FILE
+          value: /run/raftmq/cluster/secret
         envFrom:
         - configMapRef:
             name: raftmq-broker-b
@@ -1153,7 +1157,7 @@ spec:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: raftmq-reconcile-f76cf361
+  name: raftmq-reconcile-d4f9fc85
   namespace: raftmq
   labels:
     app.kubernetes.io/component: jobs
