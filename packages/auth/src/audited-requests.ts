@@ -1,6 +1,7 @@
 /*
  * Records administrative requests with their results. The replica that the client called writes the
- * event, also when it forwards the request, because only that replica sees every outcome.
+ * event, also when it forwards the request, because only that replica sees every outcome. A call that
+ * has only the cluster secret is recorded by every replica that it reaches, even if it only reads.
  */
 
 import { errorText, errorTable, isMqError, type CancelSignal } from '@raftmq/base';
@@ -19,19 +20,24 @@ import {
   type StreamWriter,
 } from '@raftmq/rpc';
 import { type AuditLog, type Change, type Outcome } from './audit-log.js';
+import { type CheckedRequest } from './auth-requests.js';
 import { callerOf, type Caller } from './caller.js';
 import { FORWARDED_HEADER } from './cluster-secret.js';
+import { BROKER_IDENTITY } from './identity.js';
 import { REMOTING_AUDIT } from './remoting-audit.js';
 
 /** How to read the requests and responses of a gRPC method that the audit log records. */
 export interface GrpcAudit {
   /** False if the method only reads. A change needs current users. */
   readonly isChange: boolean;
+  /** Whether the calls of clients are recorded too, and not only those with the cluster secret. */
+  readonly recordsClients: boolean;
   /**
    * @param response null unless the call succeeded
+   * @param isBroker whether the call is signed with the cluster secret
    * @returns null if this request changes nothing, such as a dry run
    */
-  readonly change: (request: Buffer, response: Buffer | null) => Change | null;
+  readonly change: (request: Buffer, response: Buffer | null, isBroker: boolean) => Change | null;
   readonly status: (response: Buffer) => Status;
 }
 
@@ -59,17 +65,26 @@ function record(log: AuditLog, caller: Caller, outcome: Outcome, read: () => Cha
   if (change !== null) log.changed(caller, change, outcome);
 }
 
+/** A call that changes nothing. Tools poll, so its repetitions are counted. */
+function readOf(request: CheckedRequest): Change {
+  const [needed] = request.neededPermissions();
+  const resource = needed === undefined ? '' : `${needed.kind}:${needed.name}`;
+  return { resource, details: { readOnly: true }, repeats: 'stream' };
+}
+
 /** Wraps a gRPC method so that its calls are recorded. */
 export function auditedMethod(log: AuditLog, raw: RawMethod, audit: GrpcAudit): RawMethod {
+  const isRecorded = (context: CallContext): boolean => {
+    const { isBroker, identity } = callerOf(context);
+    if (!isBroker) return audit.recordsClients;
+    // The call of a user was recorded by the broker that forwards it.
+    return identity === BROKER_IDENTITY || context.header(FORWARDED_HEADER) === null;
+  };
   const run = async <T extends Buffer | null>(
     request: Buffer,
     context: CallContext,
     call: () => Promise<T> | T,
   ): Promise<T> => {
-    // A broker forwards the request, or spreads a topic that a client created on first use. A tool
-    // that signs with the cluster secret differs from a broker by its client ID.
-    const { isBroker, clientId } = callerOf(context);
-    if (isBroker && (clientId === '' || context.header(FORWARDED_HEADER) !== null)) return call();
     let outcome = DISCONNECTED;
     let response: T | null = null;
     try {
@@ -81,7 +96,11 @@ export function auditedMethod(log: AuditLog, raw: RawMethod, audit: GrpcAudit): 
       throw error;
     } finally {
       const succeeded = outcome === SUCCESS ? response : null;
-      record(log, callerOf(context), outcome, () => audit.change(request, succeeded));
+      const caller = callerOf(context) as CheckedRequest;
+      record(log, caller, outcome, () => {
+        const change = audit.change(request, succeeded, caller.isBroker);
+        return change ?? (caller.isBroker ? readOf(caller) : null);
+      });
     }
   };
   if (raw.kind === 'bidi') throw new Error(`${raw.path} streams requests, and cannot be audited`);
@@ -89,11 +108,14 @@ export function auditedMethod(log: AuditLog, raw: RawMethod, audit: GrpcAudit): 
     return {
       ...raw,
       handler: (request: Buffer, context: CallContext) =>
-        run(request, context, async () => await raw.handler(request, context)),
+        isRecorded(context)
+          ? run(request, context, async () => await raw.handler(request, context))
+          : raw.handler(request, context),
     };
   return {
     ...raw,
     async handler(request, writer, context) {
+      if (!isRecorded(context)) return raw.handler(request, writer, context);
       await run(request, context, async () => {
         const watched = new LastWrite(writer);
         await raw.handler(request, watched, context);

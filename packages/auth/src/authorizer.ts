@@ -112,6 +112,8 @@ export interface AuthorizerOptions {
 const OTHER_PERMISSIONS_MAX = 100;
 const ONLY_BROKERS =
   'only brokers of this cluster may make or forward this call, and the call has no valid signature: give all brokers and NameServers the same clusterSecretFile. With tlsMode=enforcing, the caller also needs a node certificate';
+const ONLY_FOR_CLIENTS =
+  'a remoting request can be forwarded only for a client: with the cluster secret, use the admin API';
 const UNKNOWN_USERS: UserDirectory = {
   isReady: false,
   find: () => null,
@@ -284,6 +286,9 @@ export class Authorizer implements RequestChecker {
 
   /** See `Caller.reauthorize`. */
   reauthorize(request: CheckedRequest, frame: Frame | null): MqError | null {
+    // Only clients send remoting requests. This one would bypass the audit log.
+    if (frame !== null && request.identity === BROKER_IDENTITY)
+      return this.#refuse(request, 'policy', new MqError('UNAUTHORIZED', ONLY_FOR_CLIENTS));
     const refusal = this.isEnforced ? this.#control!.check(request, frame) : null;
     // A waiting request asks many times.
     return refusal?.reason === 'not_ready' ? refusal.error : this.#report(request, refusal);

@@ -135,7 +135,7 @@ export class GuardedServer {
         method,
         need,
         acceptsOutdatedUsers,
-        isAudited: audit !== null,
+        isAudited: audit?.recordsClients ?? false,
         isChange: audit?.isChange ?? false,
       };
       const guarded = this.#guarded(served, api, apiMethod);

@@ -1,9 +1,10 @@
 import { beforeAll, describe, expect, test } from '@jest/globals';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { ClusterSecret } from '@raftmq/auth';
 import { waitFor } from '@raftmq/base/testing';
 import { type AuditEvent, Producer } from '@raftmq/client';
-import { loadService } from '@raftmq/rpc';
+import { encodeFrame, loadService, RpcChannel } from '@raftmq/rpc';
 import { requestCode } from '@raftmq/protocol';
 import { REMOTING_AUDIT } from '../../../packages/auth/src/remoting-audit.js';
 import { adminApi } from '../../../packages/broker/src/api/admin/admin-service.js';
@@ -14,6 +15,7 @@ import {
   type Cluster,
   type ClusterNode,
 } from '../../harness/index.js';
+import { ADMIN } from '../../harness/grpc-caller.js';
 import { heartbeatOf, sendFields, type TestRemotingClient } from '../../harness/remoting-client.js';
 
 const orders = { name: 'orders', type: 'NORMAL', queues: 1, permission: 6 } as const;
@@ -22,12 +24,17 @@ describe('a request that is not audited', () => {
   test('of the admin API only reads', () => {
     const reads = /^(Get|List|Query|Search|Count|Summarize|Inspect|Describe|Read|Check|Trace)/;
     const methods = [...loadService('raftmq.admin.v1.Admin').keys()];
-    const unaudited = methods.filter((name) => !adminApi.auditOf!(name));
+    const unaudited = methods.filter((name) => !adminApi.auditOf!(name)?.recordsClients);
     expect(unaudited.filter((name) => !reads.test(name)).sort()).toEqual([
       'MeasureProcess',
       'PrintStack',
       'WhoAmI',
     ]);
+  });
+
+  test('with the cluster secret is only the status that replicas poll', () => {
+    const methods = [...loadService('raftmq.admin.v1.Admin').keys()];
+    expect(methods.filter((name) => !adminApi.auditOf!(name))).toEqual(['GetRaftStatus']);
   });
 
   test('of remoting only reads, or belongs to producers and consumers', () => {
@@ -235,4 +242,38 @@ describe('three replicas in audit mode', () => {
     expect(warnings).toEqual([expect.stringMatching(`replica ${follower.id} .*no permission`)]);
     expect(events.filter(({ nodeId }) => nodeId === follower.id)).toEqual([]);
   });
+});
+
+test('a call with the cluster secret is recorded, however it is sent', async () => {
+  const settings = { autoCreateTopic: true };
+  const cluster = await startCluster({ secure: true, groups: 2, settings });
+  const { signCall: sign } = new ClusterSecret(cluster.secretFile);
+  const channel = autoClose(new RpcChannel({ address: cluster.node().grpc, tls: null, sign }));
+  const call = (method: string, request: object, headers = {}, service = ADMIN) =>
+    channel.service(service).unary(method, request, { deadlineMs: null, headers });
+  const recorded = async (): Promise<string[]> =>
+    (await cluster.admin.audit.list({ kind: 'change', user: '(cluster secret)' })).events
+      .map(({ action, resource }) => `${action} ${resource}`)
+      .toReversed();
+  await cluster.run('doctor');
+  expect(await recorded()).toEqual([]);
+
+  const forwarded = { 'x-raftmq-forwarded': '1', 'x-raftmq-group': 'broker-a' };
+  const asBroker = { ...forwarded, 'x-raftmq-user': '/' };
+  await call('PutTopic', { topic: orders });
+  for (let i = 0; i < 3; i++) await call('ListMessages', { topic: 'orders', start: 'OFFSET' });
+  await expect(call('DeleteTopic', { name: 'orders' }, forwarded)).rejects.toThrow('credentials');
+  const deletion = { code: requestCode.DELETE_TOPIC_IN_BROKER, fields: { topic: 'orders' } };
+  const frame = encodeFrame(deletion, { opaque: 1, flag: 0, compact: false });
+  await expect(call('ForwardRemoting', { frame }, asBroker, 'raftmq.peer.v1.Peer')).rejects.toThrow(
+    'only for a client',
+  );
+  await call('DeleteTopic', { name: 'orders' }, asBroker);
+  const calls = ['PutTopic', 'ListMessages', 'DeleteTopic'].map((name) => `${name} Topic:orders`);
+  expect(await recorded()).toEqual(calls);
+
+  // The brokers spread these topics, and their number must not matter.
+  for (const name of ['one', 'two', 'three'])
+    await call('PutTopic', { topic: { ...orders, name }, createOnly: true, onDemand: true });
+  expect(await recorded()).toEqual([...calls, 'PutTopic Topic:*']);
 });

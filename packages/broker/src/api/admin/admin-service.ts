@@ -12,6 +12,7 @@ import {
   shareUserOf,
   type AccessObserver,
   type Caller,
+  type Change,
   type GrpcApi,
 } from '@raftmq/auth';
 import { clientMessageOf, isMqError, MqError } from '@raftmq/base';
@@ -82,6 +83,12 @@ type Result = adminProto.AdminResult;
 
 const BY_NAME = new Map(Object.entries<object>(OPERATIONS) as [string, AnyOperation][]);
 const OK: Result = { code: statusCode.OK, message: 'OK' };
+/** Counted without its name, so that the topics which clients create cannot displace other events. */
+const SPREAD_TOPIC: Change = {
+  resource: 'Topic:*',
+  details: { onDemand: true },
+  repeats: 'stream',
+};
 
 /** Authorization of the admin API. A denial is a gRPC status: not every response has a result. */
 export const adminApi: GrpcApi = {
@@ -99,14 +106,20 @@ export const adminApi: GrpcApi = {
   },
   auditOf(name) {
     const { audit, changesNothing } = BY_NAME.get(name)!;
-    if (audit === null) return null;
+    // Replicas poll each other's status.
+    if (name === 'GetRaftStatus') return null;
     const method = loadService(SERVICE).get(name)!;
     const { response } = method;
     return {
-      isChange: changesNothing !== true,
-      change(requestBytes, responseBytes) {
-        const decoded: { dryRun?: boolean } = decodeRequest(method, requestBytes);
+      isChange: audit !== null && changesNothing !== true,
+      recordsClients: audit !== null,
+      change(requestBytes, responseBytes, isBroker) {
+        if (audit === null) return null;
+        const decoded: { dryRun?: boolean; createOnly?: boolean; onDemand?: boolean } =
+          decodeRequest(method, requestBytes);
         if (decoded.dryRun === true) return null;
+        if (isBroker && decoded.createOnly === true && decoded.onDemand === true)
+          return SPREAD_TOPIC;
         return audit(decoded, responseBytes === null ? null : response.decode(responseBytes));
       },
       status(bytes) {
