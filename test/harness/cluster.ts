@@ -5,6 +5,7 @@
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { ClusterSecret, WitnessKey } from '@raftmq/auth';
 import { assert } from '@raftmq/base';
 import { waitFor } from '@raftmq/base/testing';
 import { NodeProcess } from '@raftmq/cli';
@@ -212,12 +213,18 @@ export class Cluster {
   /** Creates a witness without starting or adding it. */
   createWitness(id = 2, group = FIRST_GROUP): Promise<ClusterNode> {
     const identity = { kind: 'witness', group, id } as const;
+    const { secure = false, clusterSecret = secure } = this.#options;
+    const witnessKeyFile = join(this.directory, 'data', `witness-key-${group}-${id}`);
+    const name = { cluster: 'DefaultCluster', brokerGroup: group, nodeId: id };
+    const { text } = WitnessKey.derive(new ClusterSecret(this.secretFile), name);
+    writeFileSync(witnessKeyFile, text, { mode: 0o600 });
     return this.#createNode(identity, this.#options, ({ ports, dataDir }) => ({
       brokerGroup: group,
       nodeId: id,
       dataDir,
       raftPort: ports.raft,
       machineName: 'witness-machine',
+      ...(clusterSecret && { clusterSecretFile: undefined, witnessKeyFile }),
     }));
   }
 

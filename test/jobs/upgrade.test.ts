@@ -27,6 +27,7 @@ import {
 import { pullFields } from '../harness/remoting-client.js';
 import { relocate, statusAt } from '../integration/replication/moves.js';
 import { moveToCopy } from '../integration/replication/recovery.js';
+import { inSync, sendThrough } from '../integration/replication/witness.js';
 import { say } from '../say.js';
 import { TEST_SEED } from '../seed.js';
 import { runTool } from '../tools.js';
@@ -324,6 +325,53 @@ fromEach('$name: the stop check counts the members of the old build', async ({ c
   await old.kill();
   await waitFor(async () => !(await mayStop()), 'the upgraded replica is needed');
 });
+
+fromEach(
+  '$name: a witness votes with the cluster secret in a rolling upgrade, and then with its key',
+  async ({ commit }) => {
+    const launcher = launchers.get(commit)!;
+    cluster = await createCluster({
+      witness: true,
+      clusterSecret: true,
+      processes: true,
+      launcher,
+    });
+    const witness = cluster.witness();
+    const withKey = witness.settings;
+    const withSecret = {
+      ...withKey,
+      witnessKeyFile: undefined,
+      clusterSecretFile: cluster.secretFile,
+    };
+    witness.settings = withSecret;
+    await cluster.start();
+    await cluster.createTopic('orders');
+    const sent: string[] = [];
+    /** While a replica is down, the other one needs the witness. */
+    const replace = async (id: number, command: string): Promise<void> => {
+      await inSync(cluster);
+      await cluster.node(id).stop();
+      sent.push(`message ${sent.length}`);
+      await sendThrough(cluster, cluster.node(1 - id), sent.slice(-1));
+      await restart(cluster.node(id), command);
+      await inSync(cluster);
+    };
+    await replace(0, RAFTMQ);
+    await replace(1, launcher);
+    expect(cluster.node(0).output).toContain('witness has the cluster secret');
+    await restart(witness, RAFTMQ);
+    await replace(0, RAFTMQ);
+    expect(witness.output).toContain('witness has the cluster secret');
+
+    witness.settings = withKey;
+    await restart(witness, RAFTMQ);
+    await waitFor(() => witness.output.includes('upgrade the replica'), 'the key came too early');
+    await restart(cluster.node(1), RAFTMQ);
+    await replace(0, RAFTMQ);
+    await replace(1, RAFTMQ);
+    await expectStored('orders', sent, 'g');
+  },
+);
 
 fromEach(
   '$name: replicas and broker groups of the old build accept the records of a join',

@@ -77,9 +77,10 @@ export class ClusterSecret {
 
   /**
    * @param file contains one or two secrets, one per line
+   * @param content of a file that is yet to be written
    * @throws MqError CONFIG_INVALID
    */
-  constructor(file: string) {
+  constructor(file: string, content?: string) {
     const wrong = (reason: string): MqError =>
       new MqError(
         'CONFIG_INVALID',
@@ -87,8 +88,8 @@ export class ClusterSecret {
       );
     let secrets: readonly string[];
     try {
-      secrets = readFileSync(file, 'utf8').match(/\S+/g) ?? [];
-      this.isWorldReadable = isWorldReadable(file);
+      secrets = (content ?? readFileSync(file, 'utf8')).match(/\S+/g) ?? [];
+      this.isWorldReadable = content === undefined && isWorldReadable(file);
     } catch (error) {
       throw wrong(errorText(error));
     }
@@ -139,6 +140,14 @@ export class ClusterSecret {
       this.#derived.set(purpose, keys);
     }
     return keys;
+  }
+
+  /**
+   * Returns, for each secret, the SHA-256 of the prefix followed by the secret's own SHA-256, both in
+   * hexadecimal. Unlike {@link deriveKeys}, a template of the Helm chart can compute this.
+   */
+  digests(prefix: string): readonly string[] {
+    return this.#keys.map((key) => hash('sha256', prefix + key.export().toString('hex')));
   }
 
   /** Whether any of the secrets made this signature. */

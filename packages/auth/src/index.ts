@@ -73,3 +73,4 @@ export { isPoll, isWatchedPoll, serveWatchedPoll } from './remoting-polls.js';
 export { REMOTING_AUDIT } from './remoting-audit.js';
 export { USERS_DIFFER } from './refusal.js';
 export { isOffsetQuery } from './misread-failures.js';
+export { WitnessKey, witnessKeyCommand, type WitnessName } from './witness-key.js';

@@ -3,9 +3,11 @@
 import { MqError, type SettingsOf } from '@raftmq/base';
 import { AddressRanges } from '@raftmq/rpc';
 import { type accessControlSettings, type accessSettings } from './authorizer.js';
+import { witnessKeyCommand, type WitnessName } from './witness-key.js';
 
 type NodeSettings = SettingsOf<typeof accessSettings> & { readonly host: string };
-type Listener = Pick<NodeSettings, 'host' | 'clusterSecretFile'>;
+type WitnessSettings = WitnessName &
+  Pick<NodeSettings, 'host' | 'clusterSecretFile'> & { readonly witnessKeyFile: string };
 
 const CREATE_SECRET =
   'create a file with "openssl rand -hex 32", copy it to all brokers and NameServers, and pass --cluster-secret-file FILE';
@@ -17,20 +19,26 @@ export function isLoopback(host: string): boolean {
 }
 
 /** @throws MqError CONFIG_INVALID */
-export function checkNamesrvAccess(settings: NodeSettings): void {
-  requireSecret(settings, 'NameServer', 'replace its routes');
-}
-
-/** @throws MqError CONFIG_INVALID */
-export function checkWitnessAccess(settings: Listener): void {
-  requireSecret(settings, 'witness', 'change its vote');
-}
-
-function requireSecret({ host, clusterSecretFile }: Listener, server: string, risk: string): void {
+export function checkNamesrvAccess({ host, clusterSecretFile }: NodeSettings): void {
   if (clusterSecretFile !== '' || isLoopback(host)) return;
   throw new MqError(
     'CONFIG_INVALID',
-    `this ${server} would listen on ${host} without a cluster secret, so any host could ${risk}. Set clusterSecretFile: ${CREATE_SECRET}. ${STAY_LOCAL}`,
+    `this NameServer would listen on ${host} without a cluster secret, so any host could replace its routes. Set clusterSecretFile: ${CREATE_SECRET}. ${STAY_LOCAL}`,
+  );
+}
+
+/** @throws MqError CONFIG_INVALID */
+export function checkWitnessAccess(settings: WitnessSettings): void {
+  const { host, clusterSecretFile, witnessKeyFile } = settings;
+  if (clusterSecretFile !== '' && witnessKeyFile !== '')
+    throw new MqError(
+      'CONFIG_INVALID',
+      'a witness with witnessKeyFile needs no cluster secret: remove clusterSecretFile, and delete that file from its machine',
+    );
+  if (clusterSecretFile + witnessKeyFile !== '' || isLoopback(host)) return;
+  throw new MqError(
+    'CONFIG_INVALID',
+    `this witness would listen on ${host} without a key, so any host could change its vote. Set witnessKeyFile: run "${witnessKeyCommand(settings)}" on a broker's machine, copy the key, and pass --witness-key-file FILE. ${STAY_LOCAL}`,
   );
 }
 

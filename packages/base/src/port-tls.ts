@@ -16,4 +16,6 @@ export interface PortTls {
    * @returns null to serve the connection; otherwise the explanation for the client
    */
   refusalOf(socket: Socket): string | null;
+  /** Whether the other end has presented the certificate of the witness of this broker group. */
+  hasWitnessCertificate(socket: Socket): boolean;
 }

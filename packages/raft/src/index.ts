@@ -87,6 +87,7 @@ export { forceMembership } from './log/force-membership.js';
 export { isDismissed, PeerRegistry, type PeerRegistryOptions } from './log/peer-registry.js';
 export { FileHardStateStore } from './log/file-hard-state-store.js';
 export { messageSizeBytes } from './tcp/codec.js';
+export { type HelloGuard } from './tcp/hello.js';
 export { TcpTransport } from './tcp/tcp-transport.js';
 export { raftMetrics } from './driver/metrics.js';
 export { REBUILD_ADVICE } from './log/rebuild-advice.js';

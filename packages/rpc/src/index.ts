@@ -23,6 +23,7 @@ export {
 } from './call.js';
 export { RpcChannel, RpcService, type CallSettings, type CallSigner } from './client/channel.js';
 export { ClientDialer, type ClientTls, type TlsDialer } from './tls/client-tls.js';
+export { witnessNameOf } from './tls/x509.js';
 export { NodeTls } from './tls/node-tls.js';
 export { RefusedClients, type TlsRefusal } from './tls/refused-clients.js';
 export { checkTlsSettings, tlsSettings } from './tls/settings.js';

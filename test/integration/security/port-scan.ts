@@ -1,9 +1,12 @@
 /*
- * Sends every RPC and every remoting request code to a port, without credentials.
+ * Sends every RPC and every remoting request code to a port, without the credentials of a user.
  */
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { errorText } from '@raftmq/base';
 import { requestCode, responseCode, statusCode } from '@raftmq/protocol';
 import {
+  type CallSigner,
   type ClientTls,
   HEALTH_SERVICE,
   loadService,
@@ -11,13 +14,29 @@ import {
   RemotingClient,
   RpcChannel,
 } from '@raftmq/rpc';
+import { CHECKOUT } from '../../checkout.js';
 
-const SERVICES = [
-  'apache.rocketmq.v2.MessagingService',
-  'raftmq.admin.v1.Admin',
-  'raftmq.peer.v1.Peer',
-  'raftmq.namesrv.v1.NameServer',
-];
+const PROTO = join(CHECKOUT, 'proto');
+/** All services in `proto/`, apart from gRPC's own. */
+const SERVICES = readdirSync(PROTO, { recursive: true, encoding: 'utf8' })
+  .filter((name) => name.endsWith('.proto') && !name.startsWith('grpc'))
+  .flatMap((name) => {
+    const text = readFileSync(join(PROTO, name), 'utf8');
+    const prefix = /^package (\S+);/m.exec(text)![1];
+    return Array.from(text.matchAll(/^service (\w+)/gm), ([, service]) => `${prefix}.${service}`);
+  });
+/** What a secured cluster serves to any host. */
+export const PUBLIC_REQUESTS = {
+  broker: ['Check', 'GetLastKnownIdentity', 'WhoAmI'],
+  namesrv: [
+    'Check',
+    'GET_BROKER_CLUSTER_INFO',
+    'GET_ROUTEINFO_BY_TOPIC',
+    'GetCluster',
+    'GetTopicRoute',
+  ],
+  raft: [],
+};
 const TIMEOUT_MS = 30_000;
 const REFUSALS: readonly unknown[] = [statusCode.UNAUTHORIZED, statusCode.NOT_IMPLEMENTED];
 
@@ -29,14 +48,18 @@ export interface ScanResult {
   readonly refusals: string[];
 }
 
-/** @param name an existing topic and consumer group, which the requests ask for */
+/**
+ * @param name an existing topic and consumer group, which the requests ask for
+ * @param sign signs the RPCs as a broker does
+ */
 export async function scan(
   address: string,
   tls: ClientTls | null,
   name: string,
+  sign?: CallSigner,
 ): Promise<ScanResult> {
   const result: ScanResult = { served: [], refusals: [] };
-  const channel = new RpcChannel({ address, tls });
+  const channel = new RpcChannel({ address, tls, sign });
   const remoting = new RemotingClient({ tls });
   const refused = (error: unknown): null => (result.refusals.push(errorText(error)), null);
   try {

@@ -22,7 +22,7 @@ import {
   type ClusterNode,
   type Settings,
 } from '../../harness/index.js';
-import { scan } from './port-scan.js';
+import { PUBLIC_REQUESTS, scan } from './port-scan.js';
 
 const TOPIC = 'payments';
 const PASSWORDS = { admin: 'dummy-admin-password-4711', shop: 'dummy-shop-password-0815' };
@@ -171,17 +171,7 @@ test('without credentials, only what the guide lists is served, and nothing chan
       users: await admin.access.listUsers(),
     }));
   const before = await state();
-  const expected = {
-    broker: ['Check', 'GetLastKnownIdentity', 'WhoAmI'],
-    namesrv: [
-      'Check',
-      'GET_BROKER_CLUSTER_INFO',
-      'GET_ROUTEINFO_BY_TOPIC',
-      'GetCluster',
-      'GetTopicRoute',
-    ],
-    raft: [],
-  };
+  const expected = PUBLIC_REQUESTS;
   const guide = readFileSync(join(CHECKOUT, 'docs/operate/security.md'), 'utf8');
   for (const name of Object.values(expected).flat()) expect(guide).toContain(`\`${name}\``);
   for (const [role, port] of cluster.nodes.flatMap(portsOf)) {

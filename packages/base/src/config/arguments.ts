@@ -87,7 +87,7 @@ export const PROGRAMS = {
   witness: {
     name: 'witness',
     summary: 'Run a witness, the third voter of two replicas, in the foreground',
-    example: 'raftmq witness --broker-group broker-a --cluster-secret-file secret',
+    example: 'raftmq witness --broker-group broker-a --witness-key-file witness-key',
   },
 } as const;
 

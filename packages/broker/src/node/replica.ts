@@ -72,6 +72,7 @@ import {
   namedPeers,
   startsHeld,
 } from '../cluster/replicas/first-members.js';
+import { isWitnessReport, replicaGuard } from '../cluster/replicas/hello-guard.js';
 import { dataIdOf, type DataClaim, type NameGuard } from '../cluster/replicas/name-guard.js';
 import { WITNESS_ON } from '../cluster/replicas/witness-watch.js';
 import { openDerivedStores } from './derived-stores.js';
@@ -509,22 +510,18 @@ function openTransport(
     },
     versions: () => ({ min: dataFormat.version, max: FORMAT_VERSION_MAX }),
     clientAddress: () => addresses.introduction,
-    guard: {
-      sign: (words) => authorizer.secret?.sign(words, null) ?? '',
-      refusalOf: (address, signature, words, copyNote) =>
-        authorizer.authorizeHello(address, signature, words) ??
-        options.copyGuard.refusalOf(copyNote, true),
-    },
+    guard: replicaGuard({ settings, authorizer, copyGuard: options.copyGuard, logger }),
+    isWitnessReport,
     copyNote: () => options.copyGuard.note,
     tls: tls.port('raft'),
-    connect: tls.outgoing?.dial,
+    connect: (isWitness) => (isWitness ? tls.toWitness : tls.outgoing)?.dial,
     listensLater,
     onDismissed: options.dismissed,
     onExcluded: options.excluded,
     reporter: options.reporter,
-    clientAddressOf: (peer, address) => {
+    clientAddressOf: (peer, address, isWitness) => {
       if (address.startsWith(WITNESS_ON)) options.witnessRunsOn(address.slice(WITNESS_ON.length));
-      else addresses.learn(peer, address);
+      else if (!isWitness) addresses.learn(peer, address);
     },
     logger,
     clock,

@@ -5,7 +5,7 @@ import { tlsSettings } from '@raftmq/rpc';
 import { nodeSettings } from '../config/node-settings.js';
 
 const { cluster, brokerGroup, host } = nodeSettings;
-const { clusterSecretFile, trustUnsignedBrokers } = accessSettings;
+const { trustUnsignedBrokers } = accessSettings;
 
 /** All settings of a witness. */
 export const witnessSettings = {
@@ -39,7 +39,14 @@ export const witnessSettings = {
     doc: 'HTTP port of /metrics, /livez, /readyz and /stopz. 0 = any. Not set: 5556, or the next free one.',
   }),
   ...raftCoreSettings,
-  clusterSecretFile,
+  witnessKeyFile: text({
+    default: '',
+    doc: 'File with the key of this witness, which "raftmq init witness" writes. It is valid only for voting with this cluster, brokerGroup and nodeId.',
+  }),
+  clusterSecretFile: text({
+    default: '',
+    doc: 'Instead of witnessKeyFile, for replicas of a version without witness keys. The cluster secret gives this machine all permissions.',
+  }),
   trustUnsignedBrokers,
   ...tlsSettings,
   ...logSettings,

@@ -3,7 +3,7 @@
  * and its metrics port. It has no log, serves no clients, and does not register at a NameServer.
  */
 import { randomBytes } from 'node:crypto';
-import { Authorizer, checkWitnessAccess } from '@raftmq/auth';
+import { checkWitnessAccess } from '@raftmq/auth';
 import {
   counter,
   createMetricsRegistry,
@@ -28,6 +28,7 @@ import { FailoverCheck } from '../cluster/replicas/failover-check.js';
 import { machineOf, WITNESS_ON } from '../cluster/replicas/witness-watch.js';
 import { HANGING_MS } from '../maintenance/health/disk-findings.js';
 import { WitnessCopyGuard } from './copy-guard.js';
+import { readWitnessGuard } from './hello-guard.js';
 import { quorumEndpoints } from './quorum-endpoints.js';
 import { witnessReports } from './report.js';
 import { type WitnessSettings } from './settings.js';
@@ -76,9 +77,17 @@ async function open(
   const { cluster, brokerGroup: group, nodeId, host } = settings;
   checkWitnessAccess(settings);
   checkTlsSettings(settings, true);
-  const authorizer = new Authorizer({ settings, clock, logger });
-  const tls = new NodeTls({ settings, fallback: { selfSignedDirectory: null }, logger, clock });
+  const guardWith = readWitnessGuard(settings, logger);
+  const tls = new NodeTls({
+    settings,
+    fallback: { selfSignedDirectory: null },
+    brokerGroup: group,
+    isWitness: true,
+    logger,
+    clock,
+  });
   lifecycle.opened('TLS files', () => tls.close());
+  await tls.open();
   const { store, record, peerRegistry } = await openData(options, lifecycle);
   const copyGuard = await WitnessCopyGuard.open(settings, logger);
   lifecycle.opened('host record', () => copyGuard.close());
@@ -93,13 +102,9 @@ async function open(
     peers: new Map(),
     versions: () => ({ min: FORMAT_VERSION_MIN, max: FORMAT_VERSION_MAX }),
     clientAddress: () => WITNESS_ON + machineOf(settings),
-    guard: {
-      sign: (words) => authorizer.secret?.sign(words, null) ?? '',
-      refusalOf: (address, signature, words, copyNote) =>
-        authorizer.authorizeHello(address, signature, words) ?? copyGuard.refusalOf(copyNote),
-    },
+    guard: guardWith(copyGuard),
     tls: tls.port('raft'),
-    connect: tls.outgoing?.dial,
+    connect: () => tls.outgoing?.dial,
     onDismissed,
     reporter: () => Promise.resolve(JSON.stringify(reports.own())),
     logger,

@@ -15,19 +15,23 @@ import {
   decodeReplicaState,
   encodeResponse,
   helloSignedText,
+  NO_CLAIM,
   refusalOf,
+  type CheckedHello,
   type Hello,
   type HelloResponse,
   type HelloGuard,
   type Identity,
 } from './hello.js';
+import { type Origin } from './port.js';
 import { type PeerProbe } from './probe.js';
 import { type ReportCalls } from './reports.js';
 import { type Roster } from './roster.js';
+import { admitsFromWitness, checkWitnessFrame } from './witness-limits.js';
 
 export interface AcceptorOptions {
   readonly self: () => Identity;
-  readonly roster: Pick<Roster, 'isMember' | 'refusalOf'>;
+  readonly roster: Pick<Roster, 'claim' | 'isMember' | 'refusalOf'>;
   readonly guard?: HelloGuard | undefined;
   readonly probeOf: (peer: NodeId) => PeerProbe;
   readonly clock: SchedulingClock;
@@ -45,7 +49,7 @@ export interface AcceptorOptions {
    * @returns the response fields, once the peer's epoch is persisted; a rejection closes the
    *   connection without a response
    */
-  readonly accepted: (hello: Hello) => Promise<Pick<HelloResponse, 'known' | 'hasLog'>>;
+  readonly accepted: (hello: CheckedHello) => Promise<Pick<HelloResponse, 'known' | 'hasLog'>>;
   /** Called with the updated hello when a peer is admitted or reports a new address. */
   readonly amended: (hello: Hello) => void;
   readonly received: (message: PeerMessage) => void;
@@ -71,12 +75,9 @@ export class Acceptor {
     this.#options = options;
   }
 
-  /**
-   * Takes ownership of a new connection.
-   * @param refusal if not null, the response to the hello
-   */
-  accept(connection: Connection, peerAddress: string, refusal: string | null): void {
-    let hello: Hello | null = null;
+  /** Takes ownership of a new connection. */
+  accept(connection: Connection, origin: Origin): void {
+    let hello: CheckedHello | null = null;
     this.#open.add(connection);
     const cancelTimer = this.#options.clock.setTimer(this.#options.helloTimeoutMs, () => {
       if (hello === null) connection.fail(new MqError('BAD_REQUEST', 'handshake timed out'));
@@ -84,7 +85,7 @@ export class Acceptor {
     connection.listen({
       frame: (kind, control, body) => {
         if (hello === null) {
-          hello = this.#handleHello(connection, peerAddress, decodeHello(kind, control), refusal);
+          hello = this.#handleHello(connection, origin, decodeHello(kind, control));
           cancelTimer();
         } else {
           this.#message(connection, hello, kind, control, body);
@@ -93,7 +94,7 @@ export class Acceptor {
       closed: (failure) => {
         cancelTimer();
         this.#open.delete(connection);
-        this.#closed(connection, peerAddress, hello, failure);
+        this.#closed(connection, origin.address, hello, failure);
       },
     });
   }
@@ -109,19 +110,16 @@ export class Acceptor {
     this.#live.delete(peer);
   }
 
-  #handleHello(
-    connection: Connection,
-    peerAddress: string,
-    hello: Hello,
-    refusal: string | null,
-  ): Hello {
+  #handleHello(connection: Connection, origin: Origin, received: Hello): CheckedHello {
     const { roster, guard, probeOf } = this.#options;
     const self = this.#options.self();
-    const signedText = helloSignedText(hello, hello.from, hello.to);
-    let refused =
-      refusal ??
-      guard?.refusalOf(peerAddress, hello.signature, signedText, hello.copyNote)?.message ??
-      refusalOf(hello, self);
+    const signedText = helloSignedText(received, received.from, received.to);
+    const proof =
+      origin.refusal === null
+        ? (guard?.check(received, signedText, origin.address) ?? 'replica')
+        : new Error(origin.refusal);
+    const hello = checked(received, proof === 'witness' || origin.hasWitnessCertificate);
+    let refused = typeof proof === 'string' ? refusalOf(hello, self) : proof.message;
     const rosterRefusal = refused === null ? roster.refusalOf(hello) : null;
     refused ??= rosterRefusal?.reason ?? null;
     const live = this.#live.get(hello.from);
@@ -157,22 +155,23 @@ export class Acceptor {
     );
     // The same process reconnected before its broken connection was detected.
     live?.connection.fail(new MqError('PRECONDITION_FAILED', 'replaced by a newer connection'));
-    connection.bodySizeBytesMax = this.#options.bodySizeBytesMax;
+    if (!hello.isWitness) connection.bodySizeBytesMax = this.#options.bodySizeBytesMax;
     this.#live.set(hello.from, { session: hello.session, connection });
     return hello;
   }
 
   #message(
     connection: Connection,
-    hello: Hello,
+    hello: CheckedHello,
     kind: number,
     control: Buffer,
     body: Buffer,
   ): void {
-    const { probeOf, term, termJumpMax, received, amended, reports } = this.#options;
+    const { probeOf, roster, term, termJumpMax, received, amended, reports } = this.#options;
     if (this.#live.get(hello.from)?.connection !== connection) return;
+    if (hello.isWitness) checkWitnessFrame(kind, control);
     if (kind === frameKind.replicaState)
-      return amended({ ...hello, ...decodeReplicaState(control) });
+      return amended(checked({ ...hello, ...decodeReplicaState(control) }, hello.isWitness));
     if (kind === frameKind.reportRequest || kind === frameKind.report)
       return reports.received(hello.from, kind, control);
     const message = decodeMessage(kind, control, body);
@@ -181,6 +180,10 @@ export class Acceptor {
         'BAD_REQUEST',
         `a message from ${message.from} to ${message.to} on the connection of node ${hello.from}`,
       );
+    }
+    if (hello.isWitness && !admitsFromWitness(message, term(), roster.claim.lastTerm)) {
+      probeOf(hello.from).refused++;
+      return;
     }
     // A replica in term 0, as after a lost disk, must accept whatever term the group is in.
     if (term() !== 0 && message.term > term() + termJumpMax) {
@@ -222,4 +225,9 @@ export class Acceptor {
       this.#options.logger.warn(fields, 'closed a silent raft connection');
     else this.#options.logger.error(fields, 'refused a raft connection');
   }
+}
+
+/** A witness has no log, so it has nothing to claim. */
+function checked(hello: Hello, isWitness: boolean): CheckedHello {
+  return { ...hello, isWitness, ...(isWitness && { claim: NO_CLAIM }) };
 }

@@ -50,8 +50,18 @@ export interface Refusal {
   readonly isExcluded?: boolean;
 }
 
+/** Signatures of {@link helloSignedText}; each is '' if the sender lacks its key. */
+export interface HelloSignatures {
+  /** With the cluster secret. */
+  readonly signature: string;
+  /** With the witness key: from a witness its own, and from a replica that of the receiver's ID. */
+  readonly witnessSignature: string;
+}
+
+const UNSIGNED: HelloSignatures = { signature: '', witnessSignature: '' };
+
 /** The handshake, sent as the first frame. Identifies the sender and the intended receiver. */
-export interface Hello extends PeerEpoch {
+export interface Hello extends PeerEpoch, HelloSignatures {
   readonly cluster: string;
   readonly group: string;
   readonly from: NodeId;
@@ -61,28 +71,30 @@ export interface Hello extends PeerEpoch {
   /** `host:port` at which clients reach the sender; '' if not advertised. */
   readonly clientAddress: string;
   readonly claim: Claim;
-  /** Signature of {@link helloSignedText}; '' if unsigned. */
-  readonly signature: string;
   /** See {@link Identity.copyNote}. */
   readonly copyNote: string;
   /** The `host:port` that the sender has dialed; '' from earlier builds, which dial the logged one. */
   readonly calledAddress: string;
 }
 
+/** A hello with the result of its authentication. */
+export interface CheckedHello extends Hello {
+  /** The sender has the key or the certificate of a witness, so it may only vote (ADR 0112). */
+  readonly isWitness: boolean;
+}
+
 /** Authenticates peers by signing and verifying the handshake. */
 export interface HelloGuard {
-  /** @returns '' if no secret is configured */
-  readonly sign: (signedText: string) => string;
+  readonly sign: (signedText: string, peer: NodeId) => HelloSignatures;
   /**
    * @param address `host:port` of the connecting peer
-   * @returns null if the peer is accepted
+   * @returns what the peer has proven to be, or why it is refused
    */
-  readonly refusalOf: (
-    address: string,
-    signature: string,
+  readonly check: (
+    hello: Hello,
     signedText: string,
-    copyNote: string,
-  ) => Error | null;
+    address: string,
+  ) => 'replica' | 'witness' | Error;
 }
 
 /** Returns the text to sign. A signature is valid for one run of one replica and one receiver. */
@@ -132,11 +144,17 @@ export function encodeHello(
   self: Identity,
   to: NodeId,
   claim = NO_CLAIM,
-  signature = '',
+  { signature, witnessSignature } = UNSIGNED,
   calledAddress = '',
 ): Buffer {
   const texts = [self.cluster, self.group, self.incarnation, self.session, self.clientAddress];
-  const optional = [signature, self.copyNote ?? '', claim.ownAddress, calledAddress];
+  const optional = [
+    signature,
+    self.copyNote ?? '',
+    claim.ownAddress,
+    calledAddress,
+    witnessSignature,
+  ];
   while (optional.at(-1) === '') optional.pop();
   const sizeBytes = 28 + textsSizeBytes(texts) + claimSizeBytes(claim) + textsSizeBytes(optional);
   const frame = newFrame(frameKind.hello, sizeBytes, 0);
@@ -174,6 +192,7 @@ export function decodeHello(kind: number, control: Buffer): Hello {
   const copyNote = reader.ended ? '' : reader.text();
   const claim = { ...logged, ownAddress: readAddress(reader) };
   const calledAddress = readAddress(reader);
+  const witnessSignature = reader.ended ? '' : reader.text();
   const peerEpoch = { incarnation, session, admittedAt, starts };
   return {
     cluster,
@@ -185,6 +204,7 @@ export function decodeHello(kind: number, control: Buffer): Hello {
     clientAddress,
     claim,
     signature,
+    witnessSignature,
     copyNote,
     calledAddress,
     ...peerEpoch,

@@ -19,6 +19,8 @@ export interface PeerLinkOptions {
   readonly claim: () => Claim;
   readonly guard?: HelloGuard | undefined;
   readonly peer: NodeId;
+  /** Returns as much of the peer's response to the hello as this replica believes. */
+  readonly believed: (response: HelloResponse) => HelloResponse;
   /** Returns the addresses at which the peer may be. Each failed attempt moves on to the next. */
   readonly candidates: () => readonly string[];
   readonly dial: (address: string) => Connection;
@@ -169,14 +171,14 @@ export class PeerLink {
     });
     this.#lastAnnouncement = this.#currentAnnouncement();
     const caller = self();
-    const signature = guard?.sign(helloSignedText(caller, caller.nodeId, peer));
-    connection.send(encodeHello(caller, peer, claim(), signature, address), []);
+    const signatures = guard?.sign(helloSignedText(caller, caller.nodeId, peer), peer);
+    connection.send(encodeHello(caller, peer, claim(), signatures, address), []);
   }
 
   #responded(connection: Connection, kind: number, control: Buffer): void {
     if (this.#up || this.#stopped || connection !== this.#connection) return;
     const { logger, peer, probe } = this.#options;
-    const response = decodeResponse(kind, control);
+    const response = this.#options.believed(decodeResponse(kind, control));
     if (response.permanent) return this.#options.dismissed(response);
     if (response.refused !== '') {
       probe.refused++;

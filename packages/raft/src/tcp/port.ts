@@ -6,8 +6,16 @@ interface RaftPortOptions extends ConnectionOptions {
   readonly tls: PortTls | undefined;
   /** A connection must send its first bytes and finish its TLS handshake within this time. */
   readonly timeoutMs: number;
-  /** @param refusal why the TLS policy refuses the connection; null if it does not */
-  readonly accept: (connection: Connection, peerAddress: string, refusal: string | null) => void;
+  readonly accept: (connection: Connection, origin: Origin) => void;
+}
+
+/** What is known about a connection before its hello. */
+export interface Origin {
+  /** `host:port`. */
+  readonly address: string;
+  /** Why the TLS policy refuses the connection; null if it does not. */
+  readonly refusal: string | null;
+  readonly hasWitnessCertificate: boolean;
 }
 
 /** Applies the TLS policy to the connections that arrive at the Raft port. */
@@ -24,7 +32,12 @@ export class RaftPort {
   take(socket: Socket): void {
     const { tls, timeoutMs, clock, accept } = this.#options;
     const address = `${socket.remoteAddress ?? '?'}:${socket.remotePort ?? 0}`;
-    if (tls === undefined) return accept(new Connection(socket, this.#options), address, null);
+    const originOf = (ready: Socket): Origin => ({
+      address,
+      refusal: tls?.refusalOf(ready) ?? null,
+      hasWitnessCertificate: tls?.hasWitnessCertificate(ready) ?? false,
+    });
+    if (tls === undefined) return accept(new Connection(socket, this.#options), originOf(socket));
     const cancelTimer = clock.setTimer(timeoutMs, () => socket.destroy());
     const opened = (): void => {
       cancelTimer();
@@ -32,9 +45,9 @@ export class RaftPort {
     };
     const serve = (ready: Socket, first: Buffer | null): void => {
       opened();
-      const refusal = tls.refusalOf(ready);
+      const origin = originOf(ready);
       const connection = new Connection(ready, this.#options);
-      accept(connection, address, refusal);
+      accept(connection, origin);
       if (first !== null) connection.received(first);
     };
     this.#opening.add(socket);

@@ -66,8 +66,7 @@ export class ReportCalls {
     const reader = new ControlReader(control);
     const id = reader.number();
     if (kind === frameKind.report) return this.#waiting.get(`${peer}/${id}`)?.(reader.text());
-    const stopsVoting = reader.byte() !== 0;
-    reporter?.(stopsVoting).then(
+    reporter?.(asksToStopVoting(control)).then(
       (report) => this.#respond(peer, id, report),
       (error: unknown) => logger.debug({ peer, error: errorText(error) }, 'no report for a peer'),
     );
@@ -83,4 +82,14 @@ export class ReportCalls {
     writeText(frame, report, writeInt64(frame, id, FRAME_PREFIX_SIZE_BYTES));
     this.#options.send(peer, sealFrame(frame));
   }
+}
+
+/**
+ * Reads `stopsVoting` from the control part of a `reportRequest`.
+ * @throws MqError BAD_REQUEST if it is malformed
+ */
+export function asksToStopVoting(control: Buffer): boolean {
+  const reader = new ControlReader(control);
+  reader.number();
+  return reader.byte() !== 0;
 }

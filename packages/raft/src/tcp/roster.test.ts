@@ -89,7 +89,7 @@ test('the addresses in a hello are optional', () => {
     decodeHello(frameKind.hello, frame.subarray(FRAME_PREFIX_SIZE_BYTES));
   const claim = { ...NO_CLAIM, ownAddress: 'a:1@a:2' };
   expect(decode(encodeHello(self, 0))).toMatchObject({ claim: NO_CLAIM, calledAddress: '' });
-  expect(decode(encodeHello(self, 0, claim, '', 'b:1'))).toMatchObject({
+  expect(decode(encodeHello(self, 0, claim, undefined, 'b:1'))).toMatchObject({
     claim,
     calledAddress: 'b:1',
   });

@@ -91,6 +91,11 @@ export class Roster {
     return this.#memberIds.includes(id);
   }
 
+  /** Whether the log lists the peer as the witness. */
+  isWitness(id: NodeId): boolean {
+    return this.#group?.membership?.witness?.id === id;
+  }
+
   /** Whether the peer is a witness that does not vote yet. */
   isJoiningWitness(id: NodeId): boolean {
     const witness = this.#group?.membership?.witness;
@@ -137,13 +142,17 @@ export class Roster {
   }
 
   /** Returns why a peer of this group is rejected, or null if it is accepted. */
-  refusalOf(hello: Hello): Refusal | null {
+  refusalOf(hello: Hello & { readonly isWitness?: boolean }): Refusal | null {
     const { nodeId, peerRegistry } = this.#options;
     const { from, claim } = hello;
     if (this.#group?.isRemoved(from) === true) {
       const isExcluded =
         claim.lastIndex > 0 && isPromotedSince(claim.lastTerm, this.#group.lastTerm);
       return { reason: `replica ${from} was removed from its group`, permanent: true, isExcluded };
+    }
+    if (hello.isWitness === true && !this.isWitness(from)) {
+      const reason = `node ${from} has the key or the certificate of a witness, and is not the witness of node ${nodeId}: a new witness needs "raftmq raft add"`;
+      return { reason, permanent: false };
     }
     if (this.#isTrusted(claim) && (this.#callers.has(from) || this.#callers.size < CALLERS_MAX))
       return null;

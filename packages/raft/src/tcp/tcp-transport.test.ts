@@ -1,5 +1,5 @@
 import { mkdtempSync, rmSync } from 'node:fs';
-import { createServer, type AddressInfo } from 'node:net';
+import { createServer, type AddressInfo, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { afterEach, describe, expect, test } from '@jest/globals';
@@ -10,7 +10,7 @@ import { type AppendRequest, type PeerMessage, type NodeId } from '../core/types
 import { PeerRegistry } from '../log/peer-registry.js';
 import { encodeHead } from './codec.js';
 import { dial, type Connection } from './connection.js';
-import { newFrame, sealFrame } from './frame.js';
+import { frameKind, newFrame, sealFrame } from './frame.js';
 import {
   decodeResponse,
   encodeResponse,
@@ -462,5 +462,133 @@ describe('replica identity (R22):', () => {
   test('a new replica among others that have a log does not take part by itself', async () => {
     const { a, b } = await startPair({ hasLog: () => true });
     expect([...a.replicaStates, ...b.replicaStates]).toEqual([]);
+  });
+});
+
+describe('a hostile witness', () => {
+  const versions = { min: 12, max: 12 };
+
+  /** Replica 0 with the witness 1. `responses` are what the witness says to each hello. */
+  async function startWithWitness(responses: Partial<HelloResponse>[] = []) {
+    const sockets: Socket[] = [];
+    const server = createServer((socket) => {
+      const accepted = { refused: '', permanent: false, known: true, hasLog: false, version: 12 };
+      const response = {
+        ...accepted,
+        incarnation: 'i',
+        session: peer.session,
+        ...responses.shift(),
+      };
+      socket
+        .on('error', () => undefined)
+        .resume()
+        .write(encodeResponse(response));
+      sockets.push(socket);
+    });
+    await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+    closers.push(() => void server.close());
+    const asked: boolean[] = [];
+    const dismissals: string[] = [];
+    const node = await startNode(0, new Map(), {
+      versions: () => versions,
+      guard: { sign: () => ({ signature: '', witnessSignature: '' }), check: () => 'witness' },
+      reporter: (stopsVoting) => (asked.push(stopsVoting), Promise.resolve('own')),
+      isWitnessReport: (report) => report === 'witness',
+      onDismissed: (reason) => void dismissals.push(reason),
+    });
+    const members = [{ id: 0, address: address(node), voter: true }];
+    const witness = {
+      id: 1,
+      address: `127.0.0.1:${(server.address() as AddressInfo).port}`,
+      voter: true,
+    };
+    const membership = { index: 1, members, removed: [], witness, before: null };
+    node.transport.follow({
+      members,
+      membership,
+      lastTerm: 1,
+      lastIndex: 1,
+      isRemoved: () => false,
+    });
+    const call = async (...frames: Buffer[]) => {
+      const caller = unknownPeer(node);
+      caller.connection.send(encodeHello({ ...peer, versions }, 0), []);
+      await waitFor(() => caller.responses.length > 0, 'a response');
+      expect(caller.responses[0]!.refused).toBe('');
+      for (const frame of frames) caller.connection.send(frame, []);
+      return caller;
+    };
+    return { node, call, asked, dismissals, sockets };
+  }
+
+  function reportFrame(kind: number, id: number, rest: Buffer): Buffer {
+    const frame = newFrame(kind, 8 + rest.length, 0);
+    rest.copy(frame, frame.writeBigUInt64BE(BigInt(id), 16));
+    return sealFrame(frame);
+  }
+
+  const allowed =
+    /^(alive|goodbye|hello|replicaState|report|reportRequest|(vote|witness)-response)$/;
+  test.each(Object.entries(frameKind).filter(([name]) => !allowed.test(name)))(
+    'cannot send %s',
+    async (_name, kind) => {
+      const { node, call } = await startWithWitness();
+      const { end } = await call(sealFrame(newFrame(kind, 0, 0)));
+      await waitFor(() => end() !== undefined, 'closed');
+      expect(end()?.message).toContain('a witness may only vote');
+      expect(node.received).toEqual([]);
+    },
+  );
+
+  test('gets the report of a replica, but cannot stop its voting', async () => {
+    const { call, asked } = await startWithWitness();
+    const { end } = await call(
+      ...[0, 1].map((stops) => reportFrame(frameKind.reportRequest, 1, Buffer.of(stops))),
+    );
+    await waitFor(() => end() !== undefined, 'closed');
+    expect(end()?.message).toContain('asked a replica to stop voting');
+    expect(asked).toEqual([false]);
+  });
+
+  test('cannot report as a replica', async () => {
+    const { node, call } = await startWithWitness();
+    const { connection } = await call();
+    await waitFor(() => node.transport.isConnected(1), 'connected');
+    const reports = ['witness', 'replica'].map((text, index) => {
+      const report = node.transport.askReport(1, false);
+      const rest = Buffer.concat([Buffer.of(0, text.length), Buffer.from(text)]);
+      connection.send(reportFrame(frameKind.report, index + 1, rest), []);
+      return report;
+    });
+    expect(await Promise.all(reports)).toEqual(['witness', null]);
+  });
+
+  test('cannot set group time, or lead a replica toward another epoch', async () => {
+    const { node, call } = await startWithWitness();
+    node.term = 100_001;
+    const honest = [vote(1, 0, 100_001), { ...vote(1, 0, 100_002), pre: true }];
+    const hostile = [vote(1, 0, 100_002), { ...vote(1, 0, 1), wallMs: 5 }];
+    await call(...[...hostile, ...honest].map((message) => encodeHead(message)));
+    await waitFor(() => node.received.length >= honest.length, 'the honest votes');
+    expect(node.received).toEqual(honest);
+  });
+
+  test('cannot remove a running replica, or make it recover', async () => {
+    const lies = [{ known: false }, { refused: 'removed', permanent: true, isExcluded: true }];
+    const { node, dismissals, sockets } = await startWithWitness([{}, ...lies]);
+    await waitFor(() => node.transport.isConnected(1), 'connected');
+    sockets[0]!.destroy();
+    await waitFor(() => node.events.length === 3, 'connected again');
+    expect({ dismissals, states: node.replicaStates, dials: sockets.length }).toEqual({
+      dismissals: [],
+      states: [],
+      dials: 4,
+    });
+  });
+
+  test('is believed at the first contact, when the data directory may be outdated', async () => {
+    const { node } = await startWithWitness([{ known: false }]);
+    await waitFor(() => node.transport.isConnected(1), 'connected');
+    expect(node.replicaStates).toEqual([false]);
   });
 });

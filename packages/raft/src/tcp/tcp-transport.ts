@@ -6,6 +6,7 @@
  *   acceptor.ts    inbound connections, peer authentication and message validation
  *   hello.ts       the handshake, with protocol version negotiation
  *   roster.ts      which peers to connect to, and their addresses
+ *   witness-limits.ts  what a witness may send
  *   connection.ts  framing, keepalive and dead peer detection
  *   codec.ts       the encoding of Raft messages
  *   reports.ts     what the members tell each other about their state
@@ -35,6 +36,7 @@ import { type GroupView, type Transport, type TransportReceiver } from '../ports
 import { Acceptor } from './acceptor.js';
 import { dial, type Connect } from './connection.js';
 import {
+  type CheckedHello,
   type Hello,
   type HelloGuard,
   type HelloResponse,
@@ -66,7 +68,7 @@ export interface TcpTransportOptions extends RosterOptions {
   /** `host:port` at which clients reach this replica; advertised to peers. */
   readonly clientAddress?: () => string;
   /** Called with a peer's advertised client address each time the peer connects. */
-  readonly clientAddressOf?: (peer: NodeId, address: string) => void;
+  readonly clientAddressOf?: (peer: NodeId, address: string, isWitness: boolean) => void;
   /**
    * The versions that this replica can work with now: from that of its data to the newest that it
    * reads. A peer without a common version gets no connection. Default: only version 1.
@@ -76,8 +78,8 @@ export interface TcpTransportOptions extends RosterOptions {
   readonly guard?: HelloGuard;
   /** If omitted, the port accepts plaintext only. */
   readonly tls?: PortTls;
-  /** Opens TLS connections to peers. If omitted, they are plaintext. */
-  readonly connect?: Connect | undefined;
+  /** Returns how to open a TLS connection to a replica or the witness; undefined = plaintext. */
+  readonly connect?: (isWitness: boolean) => Connect | undefined;
   /** If true, the port stays closed until `listen` is called. For a single-member group. */
   readonly listensLater?: boolean;
   /** Called once, after this replica has persisted its removal or replacement and disconnected. */
@@ -89,6 +91,8 @@ export interface TcpTransportOptions extends RosterOptions {
   readonly onExcluded?: () => void;
   /** If omitted, peers get no response to `askReport`. */
   readonly reporter?: Reporter;
+  /** Whether a report is that of a witness. Any other one from the witness is dropped. */
+  readonly isWitnessReport?: (report: string) => boolean;
   readonly logger: Logger;
   readonly clock?: SchedulingClock;
   readonly limits?: Partial<TcpTransportLimits>;
@@ -121,6 +125,8 @@ const tcpTransportLimits: TcpTransportLimits = {
 };
 
 const CONNECTIONS_MAX = 64;
+const WITNESS_DISOWNS =
+  'the witness has met another process with the node ID of this replica: stop that process, and restart this replica. If there is none, replace the witness';
 
 /**
  * Carries Raft messages over one TCP connection from each replica to each other replica, on a
@@ -135,6 +141,7 @@ export class TcpTransport implements Transport {
   readonly #probes = new Map<NodeId, PeerProbe>();
   /** A joining witness whose data is from another history of this group. It gets no messages. */
   #foreignId: NodeId | null = null;
+  #hasMetWitness = false;
   readonly #reports: ReportCalls;
   readonly #acceptor: Acceptor;
   readonly #port: RaftPort;
@@ -184,7 +191,7 @@ export class TcpTransport implements Transport {
       timeoutMs: helloTimeoutMs,
       clock,
       keepaliveMs,
-      accept: (connection, address, refusal) => this.#acceptor.accept(connection, address, refusal),
+      accept: (connection, origin) => this.#acceptor.accept(connection, origin),
     });
     this.#server = createServer({ noDelay: true, pauseOnConnect: true }, (socket) =>
       this.#port.take(socket),
@@ -271,8 +278,10 @@ export class TcpTransport implements Transport {
    * Asks a peer's {@link Reporter}.
    * @returns null if the peer does not respond in time, or its build has no reports. Never rejects.
    */
-  askReport(peer: NodeId, stopsVoting: boolean): Promise<string | null> {
-    return this.#reports.ask(peer, stopsVoting);
+  async askReport(peer: NodeId, stopsVoting: boolean): Promise<string | null> {
+    const report = await this.#reports.ask(peer, stopsVoting);
+    if (report === null || !this.#roster.isWitness(peer)) return report;
+    return this.#options.isWitnessReport?.(report) === false ? null : report;
   }
 
   /**
@@ -368,11 +377,17 @@ export class TcpTransport implements Transport {
     const link = new PeerLink({
       self: () => this.#self,
       peer,
+      believed: (response) => this.#believed(peer, response),
       guard: this.#options.guard,
       claim: () => this.#roster.claim,
       candidates: () => this.#roster.candidatesOf(peer),
       dismissed: (response) => this.#dismissed(response),
-      dial: (address) => dial(address, { clock: this.#clock, keepaliveMs }, this.#options.connect),
+      dial: (address) =>
+        dial(
+          address,
+          { clock: this.#clock, keepaliveMs },
+          this.#options.connect?.(this.#roster.isWitness(peer)),
+        ),
       clock: this.#clock,
       logger: this.#options.logger,
       probe: this.#probeOf(peer),
@@ -387,6 +402,19 @@ export class TcpTransport implements Transport {
     });
     this.#links.set(peer, link);
     return link;
+  }
+
+  /**
+   * A witness cannot remove a replica, and can find its data directory outdated only at their first
+   * contact in this run. Later, that response counts as a refusal, so the witness gives no vote.
+   */
+  #believed(peer: NodeId, response: HelloResponse): HelloResponse {
+    if (!this.#roster.isWitness(peer)) return response;
+    const { known, refused } = response;
+    const isVoter = this.#options.peerRegistry.participates && !this.#roster.isJoiningWitness(peer);
+    const isLate = refused === '' && !known && isVoter && this.#hasMetWitness;
+    this.#hasMetWitness ||= refused === '';
+    return { ...response, permanent: false, refused: isLate ? WITNESS_DISOWNS : refused };
   }
 
   /** Apply the response to the replica state first: it may force this replica to step down. */
@@ -407,9 +435,9 @@ export class TcpTransport implements Transport {
     this.#receiver?.peerConnected(peer);
   }
 
-  async #accepted(hello: Hello): Promise<Pick<HelloResponse, 'known' | 'hasLog'>> {
+  async #accepted(hello: CheckedHello): Promise<Pick<HelloResponse, 'known' | 'hasLog'>> {
     const { peerRegistry, logger, hasLog, clientAddressOf } = this.#options;
-    clientAddressOf?.(hello.from, hello.clientAddress);
+    clientAddressOf?.(hello.from, hello.clientAddress, hello.isWitness);
     this.#options.onCalled?.(hello.calledAddress);
     this.#recordClaim(hello);
     const link = this.#links.get(hello.from);

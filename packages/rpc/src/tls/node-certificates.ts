@@ -13,15 +13,18 @@ import { type TlsSettings } from './settings.js';
 import {
   alternativeNames,
   checkKeyPair,
-  hasName,
   issuersOf,
+  memberKindOf,
   parseCertificates,
   TLS_VERSION_MIN,
+  witnessNameOf,
 } from './x509.js';
 
 interface NodeCertificatesOptions {
   readonly source: TlsSource;
   readonly settings: TlsSettings;
+  /** This node is the witness of this broker group, and may have the certificate of one. */
+  readonly witnessOf?: string | undefined;
   readonly logger: Logger;
   readonly clock: Clock;
 }
@@ -86,8 +89,9 @@ export class NodeCertificates {
    */
   load(): Promise<void> {
     this.#loading ??= this.#read().then((files) => {
-      this.current = materialOf(files, this.#options.settings);
+      this.current = materialOf(files, this.#options);
       this.#warnOfExpiry();
+      this.#warnOfNodeCertificate(files);
       if ('certificateFile' in this.#options.source || files.clientCa !== null)
         this.#scheduleReload();
     });
@@ -139,11 +143,20 @@ export class NodeCertificates {
     this.#warnOfExpiry();
   }
 
+  #warnOfNodeCertificate({ certificate }: Files): void {
+    const { witnessOf, settings, logger } = this.#options;
+    if (witnessOf === undefined) return;
+    const { subjectAltName } = parseCertificates(certificate)[0]!;
+    if (memberKindOf(subjectAltName, settings.tlsClusterNames, witnessOf) !== 'node') return;
+    const remedy = `when both replicas run this version, give it a certificate with the name ${witnessNameOf(witnessOf)}; "raftmq init witness" writes one`;
+    logger.warn({ remedy }, 'witness has a node certificate, with which it can pose as a broker');
+  }
+
   /** @throws MqError if the files are unusable, or the certificate is worse than the current one */
   #renew(files: Files): void {
-    const { clock, logger, settings } = this.#options;
+    const { clock, logger } = this.#options;
     const nowMs = clock.wallMs();
-    const found = materialOf(files, settings);
+    const found = materialOf(files, this.#options);
     if (!isValid(found, nowMs) && isValid(this.current!, nowMs)) {
       const from = isoTime(found.fromMs);
       const through = isoTime(found.throughMs);
@@ -169,7 +182,7 @@ export class NodeCertificates {
 }
 
 /** @throws MqError CONFIG_INVALID naming the setting whose file is unusable */
-function materialOf(files: Files, settings: TlsSettings): Material {
+function materialOf(files: Files, { settings, witnessOf }: NodeCertificatesOptions): Material {
   const { certificate: cert, key, clusterCa, clientCa } = files;
   const parse = (name: keyof TlsSettings, pem: Buffer | null): X509Certificate[] =>
     pem === null ? [] : attempt(`setting "${name}"`, () => parseCertificates(pem));
@@ -183,7 +196,8 @@ function materialOf(files: Files, settings: TlsSettings): Material {
   });
   const own = chain[0]!;
   const issuers = issuersOf(chain, clusterCas);
-  if (clusterCa !== null) checkNodeCertificate(own, issuers.length > 0, settings.tlsClusterNames);
+  if (clusterCa !== null)
+    checkNodeCertificate(own, issuers.length > 0, settings.tlsClusterNames, witnessOf);
   const ca = [clusterCa, clientCa].filter((pem) => pem !== null);
   // A resumed session has no certificate chain, so nodes that verify clients resume none.
   const verifying = ca.length === 0 ? {} : { ca, secureOptions: constants.SSL_OP_NO_TICKET };
@@ -207,15 +221,20 @@ function checkNodeCertificate(
   { subjectAltName, keyUsage }: X509Certificate,
   isIssued: boolean,
   clusterNames: readonly string[],
+  witnessOf: string | undefined,
 ): void {
   const subject = 'the certificate in "tlsCertFile"';
   if (!isIssued)
     throw invalid(
       `${subject} was not issued by a CA in "tlsClusterCaFile"; add the CA there first, and append any intermediate certificates to "tlsCertFile"`,
     );
-  if (!hasName(subjectAltName, clusterNames))
+  const wanted =
+    witnessOf === undefined
+      ? `has none of the "tlsClusterNames" (${clusterNames.join(', ')}), or belongs to a witness`
+      : `lacks the name ${witnessNameOf(witnessOf)}`;
+  if (memberKindOf(subjectAltName, clusterNames, witnessOf) === null)
     throw invalid(
-      `${subject} has none of the "tlsClusterNames" (${clusterNames.join(', ')}); its subject alternative names are: ${alternativeNames(subjectAltName).join(', ') || 'none'}`,
+      `${subject} ${wanted}; its subject alternative names are: ${alternativeNames(subjectAltName).join(', ') || 'none'}`,
     );
   // Despite its name, `keyUsage` has the extended key usages, and is undefined without any.
   const usages = keyUsage as readonly string[] | undefined;

@@ -4,7 +4,8 @@
  *
  * A node certificate is one that a CA in `tlsClusterCaFile` issued, and that has one of the
  * `tlsClusterNames`. Nodes connect only to holders of a node certificate. With `tlsMode=enforcing`
- * they also accept broker calls and Raft connections only from such holders.
+ * they also accept broker calls and Raft connections only from such holders. The one exception is
+ * the Raft connection to and from the witness of the node's own broker group (ADR 0112).
  */
 
 import { type PeerCertificate, type TLSSocket } from 'node:tls';
@@ -22,13 +23,16 @@ import { NodeCertificates } from './node-certificates.js';
 import { type TlsRefusal } from './refused-clients.js';
 import { tlsSettings, type TlsSettings } from './settings.js';
 import { TlsPort, type PortName } from './tls-port.js';
-import { alternativeNames, hasName } from './x509.js';
+import { alternativeNames, memberKindOf, witnessNameOf } from './x509.js';
 
 interface NodeTlsOptions {
   /** Checked by `checkTlsSettings`. Default: the defaults of the settings. */
   readonly settings?: TlsSettings;
   /** The certificate to use if `tlsCertFile` is empty. */
   readonly fallback: TlsSource;
+  /** Of a broker or a witness. */
+  readonly brokerGroup?: string;
+  readonly isWitness?: boolean;
   readonly logger: Logger;
   readonly clock: Clock;
 }
@@ -46,7 +50,9 @@ const REMEDIES: Readonly<Record<TlsFailure, string>> = {
 export class NodeTls {
   /** Opens connections to other nodes; null if they are plaintext. Use it after {@link open}. */
   readonly outgoing: TlsDialer | null;
-  readonly #options: Required<NodeTlsOptions>;
+  /** Like {@link outgoing}, but also accepts the certificate of this broker group's witness. */
+  readonly toWitness: TlsDialer | null;
+  readonly #options: NodeTlsOptions & { readonly settings: TlsSettings };
   readonly #source: TlsSource;
   readonly #certificates: NodeCertificates;
   readonly #ports = new Map<PortName, TlsPort>();
@@ -57,9 +63,17 @@ export class NodeTls {
     const { tlsCertFile: certificateFile, tlsKeyFile: keyFile } = settings;
     this.#options = { ...options, settings };
     this.#source = certificateFile === '' ? options.fallback : { certificateFile, keyFile };
-    this.#certificates = new NodeCertificates({ ...this.#options, source: this.#source });
+    const witnessOf = options.isWitness === true ? options.brokerGroup : undefined;
+    this.#certificates = new NodeCertificates({
+      ...this.#options,
+      source: this.#source,
+      witnessOf,
+    });
     const isSecure = settings.tlsOutgoing || settings.tlsMode === 'enforcing';
     this.outgoing = isSecure ? { dial: (target) => this.#dial(target) } : null;
+    this.toWitness = isSecure
+      ? { dial: (target) => this.#dial(target, options.brokerGroup) }
+      : null;
   }
 
   /** When the certificate in use expires, by the wall clock; Infinity = none is loaded. */
@@ -176,7 +190,7 @@ export class NodeTls {
     ];
   }
 
-  #dial(target: TlsTarget): TLSSocket {
+  #dial(target: TlsTarget, witnessOf?: string): TLSSocket {
     const { settings, logger, clock } = this.#options;
     return dialTls(
       {
@@ -184,10 +198,13 @@ export class NodeTls {
         secureContext: this.#certificates.current?.outgoing,
         rejectUnauthorized: true,
         // Nodes are addressed by names and IP addresses that change, so the host is not compared.
-        checkServerIdentity: (_host, peer) => nameError(peer, settings.tlsClusterNames),
+        checkServerIdentity: (_host, peer) => nameError(peer, settings.tlsClusterNames, witnessOf),
       },
       (failure, reason) => {
-        const remedy = REMEDIES[failure];
+        const remedy =
+          failure === 'name' && witnessOf !== undefined
+            ? `give the witness a certificate with the name ${witnessNameOf(witnessOf)}`
+            : REMEDIES[failure];
         const suppressed = this.#logRateLimiter.pass(clock.monotonicMs());
         this.#outgoingFailures++;
         if (suppressed !== null) {
@@ -203,8 +220,9 @@ export class NodeTls {
 function nameError(
   { subjectaltname }: PeerCertificate,
   clusterNames: readonly string[],
+  witnessOf: string | undefined,
 ): Error | undefined {
-  if (hasName(subjectaltname, clusterNames)) return undefined;
+  if (memberKindOf(subjectaltname, clusterNames, witnessOf) !== null) return undefined;
   const names = alternativeNames(subjectaltname).join(', ');
   const error = new Error(`the certificate is not a node certificate; its names are: ${names}`);
   return Object.assign(error, { code: 'ERR_TLS_CERT_ALTNAME_INVALID' });

@@ -4,7 +4,7 @@ import { errorText, LogRateLimiter, type Clock, type Logger, type PortTls } from
 import { type Material, type NodeCertificates } from './node-certificates.js';
 import { RefusedClients, type TlsRefusal } from './refused-clients.js';
 import { type TlsSettings } from './settings.js';
-import { hasName, issuersOf, peerChain } from './x509.js';
+import { hasWitnessName, issuersOf, memberKindOf, peerChain } from './x509.js';
 
 /** The kinds of listening ports. `client` is also the port of a NameServer. */
 export type PortName = 'client' | 'raft' | 'metrics';
@@ -12,6 +12,8 @@ export type PortName = 'client' | 'raft' | 'metrics';
 interface TlsPortOptions {
   readonly name: PortName;
   readonly settings: TlsSettings;
+  /** The Raft port also accepts the witness of this broker group. */
+  readonly brokerGroup?: string;
   readonly certificates: NodeCertificates;
   readonly logger: Logger;
   readonly clock: Clock;
@@ -19,7 +21,7 @@ interface TlsPortOptions {
 
 /** What the certificate of a connection proves. */
 interface Peer {
-  readonly kind: 'node' | 'client' | 'anonymous' | 'untrusted';
+  readonly kind: 'node' | 'witness' | 'client' | 'anonymous' | 'untrusted';
   /** The verification error of an untrusted certificate. */
   readonly problem?: string;
 }
@@ -92,7 +94,7 @@ export class TlsPort implements PortTls {
     if (peer === undefined) return this.#admitPlaintext(socket);
     const { name, settings } = this.#options;
     if (name === 'raft')
-      return this.lacksNodeCertificate(socket)
+      return this.lacksNodeCertificate(socket) && peer.kind !== 'witness'
         ? this.#refuse(socket, 'not_a_node', peer.problem)
         : null;
     if (peer.kind === 'untrusted' && settings.tlsClientAuth !== 'none')
@@ -105,6 +107,10 @@ export class TlsPort implements PortTls {
   /** Whether brokers need a node certificate on this port, and this connection has none. */
   lacksNodeCertificate(socket: Socket): boolean {
     return this.#mode === 'enforcing' && this.#peers.get(socket)?.kind !== 'node';
+  }
+
+  hasWitnessCertificate(socket: Socket): boolean {
+    return this.#peers.get(socket)?.kind === 'witness';
   }
 
   #admitPlaintext(socket: Socket): string | null {
@@ -151,8 +157,13 @@ export class TlsPort implements PortTls {
     if (chain.length === 0) return { kind: 'anonymous' };
     if (!socket.authorized)
       return { kind: 'untrusted', problem: String(socket.authorizationError) };
-    const isNamed = hasName(chain[0]!.subjectAltName, this.#options.settings.tlsClusterNames);
-    if (isNamed && issuersOf(chain, clusterCas).length > 0) return { kind: 'node' };
+    const { name, settings, brokerGroup } = this.#options;
+    const { subjectAltName } = chain[0]!;
+    const witnessOf = name === 'raft' ? brokerGroup : undefined;
+    const kind = memberKindOf(subjectAltName, settings.tlsClusterNames, witnessOf);
+    if (kind !== null && issuersOf(chain, clusterCas).length > 0) return { kind };
+    if (hasWitnessName(subjectAltName))
+      return { kind: 'untrusted', problem: 'a witness may only connect to its own replicas' };
     if (issuersOf(chain, clientCas).length > 0) return { kind: 'client' };
     return { kind: 'untrusted', problem: 'it has none of the tlsClusterNames' };
   }

@@ -26,7 +26,7 @@ export function alternativeNames(subjectAltName = ''): string[] {
 }
 
 /** Whether a certificate has one of the names. A wildcard in the certificate is not expanded. */
-export function hasName(subjectAltName: string | undefined, wanted: readonly string[]): boolean {
+function hasName(subjectAltName: string | undefined, wanted: readonly string[]): boolean {
   const names = alternativeNames(subjectAltName).map(lowerCaseIfDns);
   return wanted
     .map(lowerCaseIfDns)
@@ -78,4 +78,33 @@ export function peerChain(socket: TLSSocket): X509Certificate[] {
 export function checkKeyPair(certificates: Buffer, key: Buffer): void {
   if (!parseCertificates(certificates)[0]!.checkPrivateKey(createPrivateKey(key)))
     throw new Error('the key does not belong to the certificate');
+}
+
+const WITNESS_DOMAIN = '.witness.raftmq.internal';
+
+/** The subject alternative name of the certificate of a broker group's witness (ADR 0112). */
+export function witnessNameOf(brokerGroup: string): string {
+  return brokerGroup + WITNESS_DOMAIN;
+}
+
+/** Whether a certificate belongs to any witness. It is then no node or client certificate. */
+export function hasWitnessName(subjectAltName: string | undefined): boolean {
+  return alternativeNames(subjectAltName).some((name) =>
+    name.toLowerCase().endsWith(WITNESS_DOMAIN),
+  );
+}
+
+/**
+ * What the names of a certificate from a cluster CA make its holder.
+ *
+ * @param witnessOf the broker group whose witness is accepted; undefined = none is
+ */
+export function memberKindOf(
+  subjectAltName: string | undefined,
+  clusterNames: readonly string[],
+  witnessOf: string | undefined,
+): 'node' | 'witness' | null {
+  if (!hasWitnessName(subjectAltName)) return hasName(subjectAltName, clusterNames) ? 'node' : null;
+  const isOwn = witnessOf !== undefined && hasName(subjectAltName, [witnessNameOf(witnessOf)]);
+  return isOwn ? 'witness' : null;
 }

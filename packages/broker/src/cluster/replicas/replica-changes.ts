@@ -128,7 +128,7 @@ export class ReplicaChanges {
     // A typo must not use up an id.
     if ((await probePort(peer, STATUS_TIMEOUT_MS)) !== 'open')
       throw refused(
-        `the leader cannot reach ${address}: there, run "raftmq witness --cluster ${settings.cluster} --broker-group ${settings.brokerGroup} --node-id ${id} --raft-port ${port} --data-dir DIRECTORY", with the cluster secret and the TLS settings of the brokers`,
+        `the leader cannot reach ${address}: there, run "raftmq witness --cluster ${settings.cluster} --broker-group ${settings.brokerGroup} --node-id ${id} --raft-port ${port} --data-dir DIRECTORY", with the files from "raftmq init witness"`,
       );
     const progress = await this.#begin({ kind: 'add-witness', id, address }, 'connecting', false);
     if (slaveMode !== 'async' || progress.stage === 'waiting') return progress;
