@@ -329,3 +329,36 @@ testWith('systemd')(
   },
   900_000,
 );
+
+testWith('systemd')(
+  'a witness of an earlier version gives up the cluster secret, and follows a rotation',
+  async () => {
+    await startHosts(3);
+    await run(commandsOf('Install the cluster')[0]!);
+    const [init, , deploy] = commandsOf('Use two replicas and a witness');
+    await run(init!);
+    await run(`cd raftmq-cluster/hosts/10.0.0.3 && rm witness-* &&
+      cp ../10.0.0.1/cluster-secret ../10.0.0.1/tls.* . &&
+      sed -i 's|witnessKeyFile.*|clusterSecretFile: /etc/raftmq/cluster-secret|; s|witness-tls|tls|' witness.yaml`);
+    await run(deploy!);
+    const renew = async (): Promise<string[] | null> => {
+      await run('raftmq init renew --witness-keys');
+      const output = await run('sh raftmq-cluster/deploy.sh');
+      expect(output).toContain('all is well');
+      return output.match(/restarting the \w+/g);
+    };
+    expect(await renew()).toEqual(['restarting the witness']);
+    expect((await run('ssh 10.0.0.3 "ls /etc/raftmq"')).trim().split('\n').sort()).toEqual([
+      'ca.crt',
+      'witness-key',
+      'witness-tls.crt',
+      'witness-tls.key',
+      'witness.yaml',
+    ]);
+    expect(await renew()).toBeNull();
+    await run(`echo ${'n'.repeat(32)} >>raftmq-cluster/cluster-secret`);
+    expect(await renew()).toEqual(['restarting the witness']);
+    expect(await run('ssh 10.0.0.3 "wc -l </etc/raftmq/witness-key"')).toBe('2\n');
+  },
+  900_000,
+);

@@ -21,7 +21,8 @@ programs=/opt/raftmq
 state=$etc/.state
 start_timeout_s=120
 health_timeout_s=300
-settings=(*.yaml *.env *.service *.conf check-*.sh)
+# The keys of a witness change with its node ID and with the cluster secret.
+settings=(*.yaml *.env *.service *.conf check-*.sh witness-?(tls.)key)
 
 # The port that shows that a service has started.
 declare -A ports=()
@@ -60,7 +61,7 @@ path_of() { if [[ $1 == *.service ]]; then echo "/etc/systemd/system/$1"; else e
 mark_restart() {
   local service
   for service in "${!ports[@]}"; do
-    if [[ ${1:-compose.yaml} == @(compose.yaml|?(raftmq-)$service.*) ]]; then touch "$state/restart-$service"; fi
+    if [[ ${1:-compose.yaml} == @(compose.yaml|?(raftmq-)$service.*|$service-key) ]]; then touch "$state/restart-$service"; fi
   done
 }
 
@@ -87,13 +88,24 @@ check_unused() {
   done
 }
 
+witness_name() { grep -E '^(cluster|brokerGroup|nodeId):' "$1"; }
+
+# Whether this directory takes the cluster secret away from the witness that runs alone on this host.
+restricts_witness() {
+  [[ -e witness-key && ! -e broker.yaml && ! -e $etc/broker.yaml && -e $etc/witness.yaml && -e $etc/tls.key ]] &&
+    [[ $(<$etc/ca.crt) == *"$(<ca.crt)"* && $(witness_name witness.yaml) == "$(witness_name $etc/witness.yaml)" ]]
+}
+
 check_host() {
-  if [[ -e $etc/tls.key ]]; then
-    [[ $(<tls.key) == "$(<$etc/tls.key)" ]] ||
-      fail "$etc/tls.key belongs to another host or cluster; nothing was changed. Check the address of this host"
+  local key
+  for key in tls.key witness-tls.key; do
+    [[ -e $key && -e $etc/$key ]] || continue
+    is_same $key $etc/$key ||
+      fail "$etc/$key belongs to another host or cluster; nothing was changed. Check the address of this host"
     check_unused $(added_services)
     return
-  fi
+  done
+  if restricts_witness; then return; fi
   local used=($etc/@(broker|witness).yaml $etc/cluster-secre[t])
   [[ ${#used[@]} == 0 ]] ||
     fail "${used[0]} belongs to another installation; nothing was changed. Move $etc and ${data[broker]} away, or use another host"
@@ -209,10 +221,11 @@ add_user() {
 }
 
 # An operator may have edited a setting here, installed a certificate with another key, or replaced
-# the CA. Keys and secrets are never replaced.
+# the CA. The keys and secrets of a broker are never replaced.
 may_replace() {
   case $1 in
     tls.crt) [[ $(<$etc/ca.crt) == *"$(<ca.crt)"* ]] ;;
+    witness-tls.crt) [[ $(<$etc/ca.crt) == *"$(<ca.crt)"* ]] && is_same $etc/witness-tls.key witness-tls.key ;;
     console.crt) is_same $etc/console.key console.key ;;
     *) is_same "$state/$1" "$(path_of "$1")" ;;
   esac
@@ -231,7 +244,7 @@ put() {
       fi
       echo "replacing $path"
     fi
-    if [[ $file == *.@(yaml|env|service) ]]; then mark_restart "$file"; fi
+    if [[ $file == @(*.yaml|*.env|*.service|witness-key) ]]; then mark_restart "$file"; fi
     if [[ $file == keepalived.conf ]]; then touch $state/reload-keepalived; fi
     install -D -m "$1" -o root -g "$2" "$file" "$path.new"
     sync "$path.new"
@@ -242,7 +255,7 @@ put() {
 install_files() {
   add_user raftmq
   if [[ -e console.env ]]; then add_user raftmq-console; fi
-  put 640 raftmq tls.key cluster-secret admin-password broker.env
+  put 640 raftmq tls.key cluster-secret admin-password broker.env witness-key witness-tls.key
   put 640 raftmq-console console.key
   put 644 root *.crt *.yaml console.env *.service *.conf check-*.sh
   cp "${settings[@]}" $state/
@@ -349,6 +362,10 @@ install_files
 if [[ -e $etc/.installed ]]; then
   start_added_services
   restart_services
+  if restricts_witness && ! grep -q '^clusterSecretFile:' $etc/witness.yaml; then
+    echo 'deleting the cluster secret and the node certificate'
+    rm -f $etc/{cluster-secret,tls.crt,tls.key}
+  fi
   start_keepalived
   delete_old_programs
   echo 'up to date'

@@ -16,7 +16,7 @@ const OWN_BUNDLES = ['broker', 'namesrv', 'witness', 'sim', 'chaos'];
 /** Runs a command line: in this process if the CLI handles it, otherwise through the launcher. */
 async function run(line: string): Promise<{ code: number | null; out: string; err: string }> {
   const words = line.split(' ');
-  if (words.slice(0, 2).some((word) => OWN_BUNDLES.includes(word))) {
+  if (words[0] !== 'init' && words.slice(0, 2).some((word) => OWN_BUNDLES.includes(word))) {
     const child = spawnSync(process.execPath, [launcher, ...words], { encoding: 'utf8' });
     return { code: child.status, out: child.stdout, err: child.stderr };
   }

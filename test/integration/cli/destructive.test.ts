@@ -56,7 +56,7 @@ const HARMLESS = [
   'user list', 'user describe', 'user whoami', 'acl list', 'acl check', 'audit', 'audit refusals', 'quota list', 'export',
   'backup list', 'backup verify', 'mirror verify', 'migrate plan', 'migrate status',
   // They add something, or change a setting.
-  'context set', 'context use', 'context delete', 'init', 'init add', 'init replace', 'init renew', 'init secure', 'topic create', 'message send', 'message verify',
+  'context set', 'context use', 'context delete', 'init', 'init add', 'init replace', 'init renew', 'init secure', 'init witness', 'topic create', 'message send', 'message verify',
   'transaction resume', 'transaction commit', 'group create', 'group update', 'dlq resend', 'cluster upgrade', 'cluster join',
   'cluster resume', 'consumer retry', 'lane open', 'lane close',
   'config keepalived', 'raft transfer', 'raft scrub', 'raft add', 'user create', 'user password', 'user update',

@@ -1,11 +1,11 @@
 /* The files of `raftmq init`. `test/jobs/install.test.ts` deploys them. */
 import { X509Certificate } from 'node:crypto';
-import { readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeEach, expect, test } from '@jest/globals';
 import { waitFor } from '@raftmq/base/testing';
 import { parse } from 'yaml';
-import { spawn } from 'node:child_process';
+import { execFileSync, spawn } from 'node:child_process';
 import {
   filesOf,
   onCleanup,
@@ -17,6 +17,8 @@ import {
 } from '../../harness/index.js';
 
 const HOSTS = ['10.0.0.1', 'mq-2.example.com', 'fd00::3'];
+const WITNESS_HOST =
+  'ca.crt install.sh raftmq-witness.service witness-key witness-tls.crt witness-tls.key witness.yaml';
 let root: string;
 const path = (name: string): string => join(root, 'prod', name);
 const read = (name: string): string => readFileSync(path(name), 'utf8');
@@ -128,12 +130,17 @@ test('two broker groups on four hosts each have their witness on a host of the o
     readdirSync(path(file('c')))
       .sort()
       .join(' '),
-  ).toBe('ca.crt cluster-secret install.sh raftmq-witness.service tls.crt tls.key witness.yaml');
-  const kept = ['a/tls.key', 'a/broker.yaml', 'c/tls.key', 'c/witness.yaml'].map(file);
+  ).toBe(WITNESS_HOST);
+  expect(certificate(file('c/witness-tls.crt')).subjectAltName).toBe(
+    'DNS:c, DNS:broker-a.witness.raftmq.internal',
+  );
+  const kept = ['a/tls.key', 'a/broker.yaml', 'c/witness-tls.key', 'c/witness.yaml'].map(file);
   const before = kept.map(read);
   const add = 'add --hosts c,d --broker-group broker-b --floating-address 10.0.0.9/24 --witness';
   expect((await init(`${add} a`, 'four')).stdout).toMatch(/\.tgz c d a\n.*cluster join broker-b/);
   expect(kept.map(read)).toEqual(before);
+  expect(read(file('c/cluster-secret'))).toBe(read('../four/cluster-secret'));
+  expect(read(file('a/witness-key'))).toMatch(/^witness:mq:broker-b:2:\w{64}\n$/);
   expect(read(file('c/admin-password'))).toBe(read('../four/admin-password'));
   expect(certificate(file('c/tls.crt')).checkIP('10.0.0.9')).toBe('10.0.0.9');
   const settingsOf = async (program: string, host: string): Promise<unknown> => {
@@ -160,14 +167,69 @@ test('two broker groups on four hosts each have their witness on a host of the o
 
 test('a witness gets a renewed certificate, and the next one an unused node ID', async () => {
   await init('--hosts a,b --witness c', 'two');
-  const { serialNumber } = certificate('../two/hosts/c/tls.crt');
+  const { serialNumber } = certificate('../two/hosts/c/witness-tls.crt');
   await init('renew', 'two');
-  expect(certificate('../two/hosts/c/tls.crt').serialNumber).not.toBe(serialNumber);
+  expect(certificate('../two/hosts/c/witness-tls.crt').serialNumber).not.toBe(serialNumber);
   rmSync(path('../two/hosts/c'), { recursive: true });
   const add = 'add --broker-group broker-a --witness';
   expect((await init(`${add} c`, 'two')).stderr).toContain('was removed from broker-a');
   expect((await init(`${add} d`, 'two')).stdout).toContain('raft add broker-a 3@d:10922@witness');
 });
+
+test('a witness of an earlier version keeps the cluster secret until --witness-keys', async () => {
+  await init('--hosts a,b --witness c', 'two');
+  const file = (name: string): string => `../two/hosts/c/${name}`;
+  const names = (): string =>
+    readdirSync(path(file('')))
+      .sort()
+      .join(' ');
+  const settings = read(file('witness.yaml'));
+  const key = read(file('witness-key'));
+  for (const name of ['witness-key', 'witness-tls.crt', 'witness-tls.key'])
+    rmSync(path(file(name)));
+  for (const name of ['cluster-secret', 'tls.crt', 'tls.key'])
+    writeFileSync(path(file(name)), read(`../two/hosts/a/${name}`));
+  const earlier = settings
+    .replace(/witnessKeyFile.*/, 'clusterSecretFile: /etc/raftmq/cluster-secret')
+    .replaceAll('witness-tls', 'tls');
+  writeFileSync(path(file('witness.yaml')), `${earlier}logLevel: warn\n`);
+  const before = names();
+  await init('renew', 'two');
+  expect(names()).toBe(before);
+  expect(certificate(file('tls.crt')).checkHost('c')).toBe('c');
+
+  await init('renew --witness-keys', 'two');
+  expect(names()).toBe(WITNESS_HOST);
+  expect(parse(read(file('witness.yaml')))).toEqual({ ...parse(settings), logLevel: 'warn' });
+  expect(read(file('witness-key'))).toBe(key);
+
+  const tlsKey = read(file('witness-tls.key'));
+  writeFileSync(path('../two/cluster-secret'), `${read('../two/cluster-secret')}${'n'.repeat(32)}`);
+  await init('renew --witness-keys', 'two');
+  expect(read(file('witness-key'))).toMatch(new RegExp(`^${key}witness:\\S+\n$`));
+  expect(read(file('witness-tls.key'))).toBe(tlsKey);
+});
+
+test.each(['rsa:2048', 'ec -pkeyopt ec_paramgen_curve:P-384'])(
+  '"init witness" signs with a CA from openssl, and writes none of its secrets: %s',
+  async (kind) => {
+    const request = `req -x509 -newkey ${kind} -nodes -subj /O=Example/CN=CA -keyout ca.key -out ca.crt`;
+    execFileSync('openssl', request.split(' '), { cwd: root, stdio: 'ignore' });
+    const both = join(root, 'ca.pem');
+    writeFileSync(both, read('../ca.crt') + read('../ca.key'));
+    const line = `init witness --broker-group g --cluster-secret-file ${path('cluster-secret')} --ca-cert ${both} --out ${root}/out`;
+    expect((await run(line)).stderr).toContain('--ca-key');
+    expect((await run(`${line} --ca-key ${both}`)).stdout).toContain('raftmq witness --cluster');
+    expect(readdirSync(`${root}/out`).sort().join(' ')).toBe(
+      'ca.crt witness-key witness-tls.crt witness-tls.key',
+    );
+    expect(read('../out/ca.crt')).toBe(read('../ca.crt'));
+    execFileSync('openssl', ['verify', '-CAfile', 'ca.crt', 'out/witness-tls.crt'], { cwd: root });
+    const key = read('../out/witness-tls.key');
+    await run(`${line} --ca-key ${both}`);
+    expect(read('../out/witness-tls.key')).toBe(key);
+  },
+);
 
 test("renewal replaces only the hosts' certificates, which never outlive the CA", async () => {
   rmSync(path('hosts/fd00::3'), { recursive: true });

@@ -110,6 +110,13 @@ const SECTIONS: Readonly<Record<string, readonly Entry[]>> = {
       example: 'raftmq init renew --days 365',
       load: async () => (await import('./init.js')).initRenewCommand,
     },
+    {
+      name: 'init witness',
+      summary: 'Write the key and the certificate of a witness',
+      example:
+        'raftmq init witness --broker-group broker-a --cluster-secret-file secret --out witness',
+      load: async () => (await import('./init-witness.js')).initWitnessCommand,
+    },
     PROGRAMS.namesrv,
     PROGRAMS.witness,
     PROGRAMS.broker,

@@ -228,14 +228,26 @@ function removeFloatingAddress(
 /** `raftmq init renew`. */
 export const initRenewCommand: Command = {
   positionals: [],
-  options: { ...ALT_NAME_OPTION, ...COMMON_OPTIONS },
-  notes: ['The CA and the keys stay the same, so clients need no change.'],
+  options: {
+    ...ALT_NAME_OPTION,
+    'witness-keys': {
+      doc: "also write each witness's key from cluster-secret in --dir: when you rotate that secret, or to take it away from a witness of an earlier version",
+    },
+    ...COMMON_OPTIONS,
+  },
+  notes: [
+    'The CA and the keys of the certificates stay the same, so clients need no change.',
+    'Use --witness-keys only after all brokers and witnesses have been upgraded to this version.',
+  ],
   run: async (context) => {
     const directory = directoryOf(context.options);
     const before = directory.readLayout();
     const added = parseNames('alt-name', context.options.list('alt-name'));
     const layout = { ...before, altNames: [...new Set([...before.altNames, ...added])] };
-    return report(context, directory.presentMachines(layout), await directory.renew(layout), {
+    const writesKeys = context.options.flag('witness-keys');
+    const expiresAt = await directory.renew(layout, writesKeys);
+    return report(context, directory.presentMachines(layout), expiresAt, {
+      facts: writesKeys ? ['A witness whose key has changed is restarted.'] : [],
       commands: [deployScript(directory)],
       afterward: 'The services then load the certificates within a minute, without a restart.',
     });

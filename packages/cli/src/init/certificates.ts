@@ -15,7 +15,12 @@ import { UsageError } from '../command.js';
 export const NODE_NAME = 'node.raftmq.internal';
 export const CA_VALID_DAYS = 3_650;
 const DAY_MS = 86_400_000;
-const ALGORITHM = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };
+/** By the curve or the type of a CA's key. */
+const ALGORITHMS: Readonly<Record<string, { name: string; namedCurve?: string; hash: string }>> = {
+  prime256v1: { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' },
+  secp384r1: { name: 'ECDSA', namedCurve: 'P-384', hash: 'SHA-384' },
+  rsa: { name: 'RSASSA-PKCS1-v1_5', hash: 'SHA-256' },
+};
 
 export interface Authority {
   readonly certificate: string;
@@ -63,18 +68,25 @@ export class Issuer {
   }
 
   /** @param names host names and IP addresses */
-  issue(role: 'node' | 'console', key: string, names: readonly string[]): Promise<string> {
+  issue(
+    role: 'node' | 'console' | 'witness',
+    key: string,
+    names: readonly string[],
+  ): Promise<string> {
     const { serverAuth, clientAuth } = x509.ExtendedKeyUsage;
-    const isNode = role === 'node';
-    const all = [...new Set(isNode ? [...names, NODE_NAME] : names)];
+    const all = [...new Set(role === 'node' ? [...names, NODE_NAME] : names)];
+    const ca = new x509.X509Certificate(this.#authority.certificate);
     return sign(key, this.#authority.key, {
       subject: `CN=RaftMQ ${role}`,
-      issuer: new x509.X509Certificate(this.#authority.certificate).subject,
+      // As encoded, because another CA may use other string types.
+      issuer: ca.subjectName,
       notAfter: this.expiresAt,
       extensions: [
         new x509.BasicConstraintsExtension(false, undefined, true),
         new x509.KeyUsagesExtension(x509.KeyUsageFlags.digitalSignature, true),
-        new x509.ExtendedKeyUsageExtension(isNode ? [serverAuth, clientAuth] : [serverAuth]),
+        new x509.ExtendedKeyUsageExtension(
+          role === 'console' ? [serverAuth] : [serverAuth, clientAuth],
+        ),
         new x509.SubjectAlternativeNameExtension(
           all.map((value) => ({ type: isIP(value) === 0 ? 'dns' : 'ip', value })),
         ),
@@ -86,18 +98,28 @@ export class Issuer {
 async function sign(
   subjectKey: string,
   issuerKey: string,
-  fields: { subject: string; issuer: string; notAfter: Date; extensions: x509.Extension[] },
+  fields: {
+    subject: string;
+    issuer: string | x509.Name;
+    notAfter: Date;
+    extensions: x509.Extension[];
+  },
 ): Promise<string> {
   const publicOf = (key: string): x509.PublicKey =>
     new x509.PublicKey(createPublicKey(key).export({ type: 'spki', format: 'pem' }).toString());
-  const issuerDer = createPrivateKey(issuerKey).export({ type: 'pkcs8', format: 'der' });
+  const signingKey = createPrivateKey(issuerKey);
+  const kind = signingKey.asymmetricKeyDetails?.namedCurve ?? signingKey.asymmetricKeyType!;
+  const algorithm = ALGORITHMS[kind];
+  if (algorithm === undefined)
+    throw new UsageError(`the key of the CA is ${kind}; it must be RSA, P-256 or P-384`);
+  const issuerDer = signingKey.export({ type: 'pkcs8', format: 'der' });
   const certificate = await x509.X509CertificateGenerator.create({
     ...fields,
     // The clock of a host may be behind that of this machine.
     notBefore: new Date(Date.now() - DAY_MS),
     publicKey: publicOf(subjectKey),
-    signingKey: await webcrypto.subtle.importKey('pkcs8', issuerDer, ALGORITHM, false, ['sign']),
-    signingAlgorithm: ALGORITHM,
+    signingKey: await webcrypto.subtle.importKey('pkcs8', issuerDer, algorithm, false, ['sign']),
+    signingAlgorithm: algorithm,
     // Strict verifiers require the key identifiers.
     extensions: [
       ...fields.extensions,

@@ -1,13 +1,15 @@
 /*
  * The directory that `raftmq init` writes: the CA, the secrets, and one directory for each host.
  *
- * A host's directory never has the CA's key or another host's key. Nothing is written before all
- * contents are computed. The keys and secrets of a host in `cluster.json` are never replaced.
+ * A host's directory never has the CA's key or another host's key, and only that of a broker has the
+ * cluster secret. Nothing is written before all contents are computed. The keys and secrets of a
+ * broker in `cluster.json` are never replaced.
  */
 import { randomBytes } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { parseDocument } from 'yaml';
+import { ClusterSecret, WitnessKey } from '@raftmq/auth';
 import { errorText, replaceFileSync } from '@raftmq/base';
 import { UsageError } from '../command.js';
 import { createAuthority, createKey, Issuer } from './certificates.js';
@@ -21,6 +23,7 @@ import {
   withAddresses,
   withAdmissions,
   withFloatingFiles,
+  withWitnessCredentials,
 } from './host-files.js';
 import {
   brokerAt,
@@ -30,8 +33,10 @@ import {
   type Layout,
   type Machine,
   machinesOf,
+  type Witness,
   witnessAt,
 } from './layout.js';
+import { issueForWitness, WITNESS_FILES } from './witness-files.js';
 
 const LAYOUT_FILE = 'cluster.json';
 
@@ -85,10 +90,15 @@ export class ClusterDirectory {
       }
       const added = withAddedService(before, layout, host, (name) => read(pathOf(host, name)));
       Object.assign(others, below(host, added));
+      if ('witness.yaml' in added)
+        Object.assign(others, await witnessSecrets(layout, witnessAt(layout, host)!, issuer, read));
       if (!('broker.yaml' in added)) continue;
-      others[pathOf(host, 'admin-password')] = read('admin-password');
-      // The certificate of a broker also names its floating address.
-      Object.assign(others, await certificatesOf(layout, host, issuer, read));
+      // A witness that an earlier version has set up has a node's key already.
+      const hasKey = this.#has(pathOf(host, 'tls.key'));
+      Object.assign(
+        others,
+        await brokerSecrets(layout, host, issuer, read, hasKey ? read : undefined),
+      );
     }
     this.#write(files, 'create');
     this.#write({ ...others, ...layoutFile(layout) }, 'replace');
@@ -98,14 +108,39 @@ export class ClusterDirectory {
   /**
    * Keeps the keys, so that a running node never reads a certificate with the wrong key.
    *
+   * @param writesWitnessKeys also derives the key of each witness from `cluster-secret`, and takes
+   *   the cluster secret and the node certificate away from those that have them
    * @throws UsageError if a key is missing, or the CA is unusable
    */
-  async renew(layout: Layout): Promise<Date> {
+  async renew(layout: Layout, writesWitnessKeys = false): Promise<Date> {
     const issuer = this.#issuer();
     const files = layoutFile(layout);
-    for (const host of this.presentMachines(layout))
-      Object.assign(files, await certificatesOf(layout, host, issuer, (path) => this.#read(path)));
+    const read = (path: string): string => this.#read(path);
+    const obsolete: string[] = [];
+    for (const host of this.presentMachines(layout)) {
+      const witness = witnessAt(layout, host);
+      const keyPath = pathOf(host, WITNESS_FILES.tlsKey);
+      const tlsKey = this.#has(keyPath) ? read(keyPath) : undefined;
+      if (witness !== undefined && writesWitnessKeys) {
+        const settings = withWitnessCredentials(read(pathOf(host, 'witness.yaml')));
+        // An older script does not know these files.
+        const updated = { 'witness.yaml': settings, 'install.sh': readTemplate('install.sh') };
+        Object.assign(
+          files,
+          await witnessSecrets(layout, witness, issuer, read, tlsKey),
+          below(host, updated),
+        );
+      } else if (witness !== undefined && tlsKey !== undefined)
+        Object.assign(files, await witnessCertificate(witness, issuer, tlsKey));
+      if (writesWitnessKeys && brokerAt(layout, host) === undefined)
+        obsolete.push(
+          ...['cluster-secret', 'tls.crt', 'tls.key'].map((name) => pathOf(host, name)),
+        );
+      else if (brokerAt(layout, host) !== undefined || tlsKey === undefined)
+        Object.assign(files, await certificatesOf(layout, host, issuer, read));
+    }
     this.#write(files, 'replace');
+    for (const name of obsolete) rmSync(join(this.path, name), { force: true });
     return issuer.expiresAt;
   }
 
@@ -228,6 +263,10 @@ export class ClusterDirectory {
     return new Issuer(authority, this.#validDays);
   }
 
+  #has(name: string): boolean {
+    return existsSync(join(this.path, name));
+  }
+
   #requireAbsent(name: string): void {
     const path = join(this.path, name);
     if (existsSync(path))
@@ -245,14 +284,19 @@ export class ClusterDirectory {
   }
 
   #write(files: Files, how: 'create' | 'replace'): void {
-    for (const [name, text] of Object.entries(files)) {
-      const path = join(this.path, name);
-      const written = how === 'create' ? path : `${path}.${process.pid}.tmp`;
-      const mode = name.endsWith('.crt') ? 0o644 : 0o600;
-      mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
-      writeFileSync(written, text, { mode, flag: 'wx', flush: true });
-      if (how === 'replace') replaceFileSync(written, path);
-    }
+    writeFiles(this.path, files, how);
+  }
+}
+
+/** Writes files durably. Only certificates are readable for others. */
+export function writeFiles(directory: string, files: Files, how: 'create' | 'replace'): void {
+  for (const [name, text] of Object.entries(files)) {
+    const path = join(directory, name);
+    const written = how === 'create' ? path : `${path}.${process.pid}.tmp`;
+    const mode = name.endsWith('.crt') ? 0o644 : 0o600;
+    mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
+    writeFileSync(written, text, { mode, flag: 'wx', flush: true });
+    if (how === 'replace') replaceFileSync(written, path);
   }
 }
 
@@ -280,11 +324,52 @@ async function filesOf(
   readShared: (name: string) => string,
 ): Promise<Files> {
   const files = below(host, configurationOf(layout, host));
-  const shared = ['ca.crt', 'cluster-secret'];
-  if (brokerAt(layout, host) !== undefined) shared.push('admin-password');
-  for (const name of shared) files[pathOf(host, name)] = readShared(name);
+  files[pathOf(host, 'ca.crt')] = readShared('ca.crt');
+  const witness = witnessAt(layout, host);
+  return {
+    ...files,
+    ...(brokerAt(layout, host) && (await brokerSecrets(layout, host, issuer, readShared))),
+    ...(witness && (await witnessSecrets(layout, witness, issuer, readShared))),
+  };
+}
+
+/** @param keyAt gives the keys that the host has; by default, it gets new ones */
+async function brokerSecrets(
+  layout: Layout,
+  host: Machine,
+  issuer: Issuer,
+  readShared: (name: string) => string,
+  keyAt?: (path: string) => string,
+): Promise<Files> {
+  const files: Files = {};
+  for (const name of ['cluster-secret', 'admin-password'])
+    files[pathOf(host, name)] = readShared(name);
   const addKey = (path: string): string => (files[path] = createKey());
-  return Object.assign(files, await certificatesOf(layout, host, issuer, addKey));
+  return Object.assign(files, await certificatesOf(layout, host, issuer, keyAt ?? addKey));
+}
+
+async function witnessSecrets(
+  { cluster = 'DefaultCluster' }: Layout,
+  witness: Witness,
+  issuer: Issuer,
+  readShared: (name: string) => string,
+  tlsKey = createKey(),
+): Promise<Files> {
+  const secret = new ClusterSecret('cluster-secret', readShared('cluster-secret'));
+  const { text } = WitnessKey.derive(secret, { ...witness, cluster });
+  return {
+    ...below(witness, { [WITNESS_FILES.key]: text, [WITNESS_FILES.tlsKey]: tlsKey }),
+    ...(await witnessCertificate(witness, issuer, tlsKey)),
+  };
+}
+
+async function witnessCertificate(
+  witness: Witness,
+  issuer: Issuer,
+  tlsKey: string,
+): Promise<Files> {
+  const certificate = await issueForWitness(issuer, tlsKey, witness.brokerGroup, [witness.address]);
+  return below(witness, { [WITNESS_FILES.certificate]: certificate });
 }
 
 async function certificatesOf(

@@ -22,6 +22,7 @@ import {
   witnessOf,
   witnessPeerOf,
 } from './layout.js';
+import { WITNESS_FILES } from './witness-files.js';
 
 /** File contents by relative path. */
 export type Files = Record<string, string>;
@@ -31,13 +32,18 @@ type Service = 'broker' | 'namesrv' | 'console' | 'witness';
 const ETC = '/etc/raftmq';
 const DATA = '/var/lib/raftmq';
 const WITNESS_DATA = '/var/lib/raftmq-witness';
-const SECURITY = {
-  clusterSecretFile: `${ETC}/cluster-secret`,
+const TLS = {
   tlsMode: 'enforcing',
   tlsCertFile: `${ETC}/tls.crt`,
   tlsKeyFile: `${ETC}/tls.key`,
   tlsClusterCaFile: `${ETC}/ca.crt`,
   tlsClusterNames: [NODE_NAME],
+};
+const SECURITY = { clusterSecretFile: `${ETC}/cluster-secret`, ...TLS };
+const WITNESS_CREDENTIALS = {
+  witnessKeyFile: `${ETC}/${WITNESS_FILES.key}`,
+  tlsCertFile: `${ETC}/${WITNESS_FILES.certificate}`,
+  tlsKeyFile: `${ETC}/${WITNESS_FILES.tlsKey}`,
 };
 
 export function readTemplate(name: string): string {
@@ -102,7 +108,7 @@ export function inheritedWitness({ address, nodeId, replaces }: Witness, text: s
   const settings = parseDocument(text);
   settings.set('nodeId', nodeId);
   if (settings.get('host') === replaces?.address) settings.set('host', address);
-  return { 'witness.yaml': String(settings) };
+  return { 'witness.yaml': withWitnessCredentials(String(settings)) };
 }
 
 /**
@@ -269,8 +275,20 @@ function witnessSettings(layout: Layout, witness: Witness): object {
     // A broker and a NameServer on this host have 5557 and 5558.
     metricsPort: 5556,
     dataDir: WITNESS_DATA,
-    ...SECURITY,
+    ...TLS,
+    ...WITNESS_CREDENTIALS,
   };
+}
+
+/**
+ * Makes a witness use its own key and certificate, and keeps all else that the operator has edited.
+ * @param text its `witness.yaml`
+ */
+export function withWitnessCredentials(text: string): string {
+  const settings = parseDocument(text);
+  if (settings.delete('clusterSecretFile'))
+    for (const [name, value] of Object.entries(WITNESS_CREDENTIALS)) settings.set(name, value);
+  return String(settings);
 }
 
 function consoleVariables(layout: Layout, host: Host): string {

@@ -35,6 +35,7 @@ export const EXEMPT_COMMANDS: Readonly<Record<string, string>> = {
   'init add': 'writes local files',
   'init replace': 'runs deploy.sh, and `raft replace`, which has its own row',
   'init renew': 'writes local files',
+  'init witness': 'writes local files',
   'init secure': 'needs the files of an installed cluster',
   'migrate restore': 'does not connect to RaftMQ',
   'context set': 'uses a local file',
