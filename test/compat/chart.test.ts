@@ -7,6 +7,7 @@ import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:f
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from '@jest/globals';
+import { ClusterSecret, WitnessKey } from '@raftmq/auth';
 import { parse, parseAllDocuments } from 'yaml';
 import { environmentOf, parseManifests, podOf, type Selector } from './chart-manifests.js';
 import { runTool, toolEnv } from '../tools.js';
@@ -386,6 +387,7 @@ const WITNESS_VALUES = {
     ...EXTRAS,
     enabled: true,
     nodeIds: { 'broker-b': 7 },
+    tlsSecrets: { 'broker-a': 'witness-a', 'broker-b': 'witness-b' },
     storage: { className: 'small' },
   },
 };
@@ -395,7 +397,6 @@ testWith('helm')('two replicas list their witness, which has their cluster and T
     `${id}@raftmq-${group}-witness-0.raftmq-${group}-witness-pods.raftmq.svc.cluster.local:10922@witness`;
   const common = {
     cluster: 'mq',
-    clusterSecretFile: '/run/raftmq/cluster/secret',
     tlsMode: 'enforcing',
     tlsClusterNames: ['raftmq.raftmq.svc.cluster.local'],
   };
@@ -408,6 +409,101 @@ testWith('helm')('two replicas list their witness, which has their cluster and T
     { ...common, brokerGroup: 'broker-b', nodeId: 7, dataDir: '/var/lib/raftmq/witness-7' },
   ]);
 });
+
+const keyOf = (secret: string, brokerGroup: string, nodeId: number, cluster = 'mq'): string =>
+  WitnessKey.derive(new ClusterSecret('', secret), { cluster, brokerGroup, nodeId }).text;
+const decoded = (text: string): string => Buffer.from(text, 'base64').toString();
+const WITNESS_ON = '--set=broker.replicas=2,witness.enabled=true';
+
+testWith('helm')('a witness gets only its own key and certificate', () => {
+  const monitoring = { serviceMonitor: { enabled: true } };
+  const values = { ...WITNESS_VALUES, monitoring };
+  const objects = objectsOf(values);
+  const named = (wanted: string, name: string, all = objects) =>
+    all.find(({ kind, metadata }) => kind === wanted && metadata.name === name);
+  const secretsOf = (all: typeof objects): string[] =>
+    named('StatefulSet', 'raftmq-broker-b-witness', all).spec.template.spec.volumes.flatMap(
+      ({ secret }: { secret?: { secretName: string } }) => secret?.secretName ?? [],
+    );
+  expect(secretsOf(objects)).toEqual(['raftmq-broker-b-witness-key', 'witness-b']);
+  const secret = decoded(named('Secret', 'raftmq-auth').data['cluster-secret']);
+  expect(decoded(named('Secret', 'raftmq-broker-b-witness-key').data['witness-key'])).toBe(
+    keyOf(secret, 'broker-b', 7),
+  );
+  expect(settingsIn(render(values)).at(-1)).toMatchObject({
+    witnessKeyFile: '/run/raftmq/witness/witness-key',
+    clusterSecretFile: '',
+  });
+  const scrapeOf = (serverName: string, regex: string, action: string): object => ({
+    port: 'metrics',
+    tlsConfig: { serverName, ca: { secret: { name: 'nodes' } } },
+    relabelings: [{ targetLabel: 'job' }, { regex, action }],
+  });
+  expect(named('ServiceMonitor', 'raftmq').spec.endpoints).toMatchObject([
+    scrapeOf('raftmq.raftmq.svc.cluster.local', '(broker-a|broker-b)-witness', 'drop'),
+    { port: 'mirror-metrics' },
+    scrapeOf('broker-a.witness.raftmq.internal', '(broker-a)-witness', 'keep'),
+    scrapeOf('broker-b.witness.raftmq.internal', '(broker-b)-witness', 'keep'),
+  ]);
+
+  const own = (witness: object): object => ({
+    ...WITNESS_VALUES,
+    auth: { existingSecret: 'own' },
+    witness: { ...WITNESS_VALUES.witness, ...witness },
+  });
+  expect(() => render(own({}))).toThrow('set witness.keySecrets.broker-a');
+  expect(() => render(own({ tlsSecrets: {} }))).toThrow('set witness.tlsSecrets.broker-a');
+  const keySecrets = { 'broker-a': 'key-a', 'broker-b': 'key-b' };
+  expect(secretsOf(objectsOf(own({ keySecrets })))).toEqual(['key-b', 'witness-b']);
+  expect(secretsOf(objectsOf(own({ useClusterSecret: true })))).toEqual(['own', 'nodes']);
+});
+
+testWith('helm')('the key of a witness follows a rotation of your own Secret', async () => {
+  const secret = `${'a'.repeat(32)}\n${'b'.repeat(32)}\n`;
+  const data = { 'cluster-secret': Buffer.from(secret).toString('base64') };
+  const objects = {
+    '/api/v1/namespaces/raftmq/secrets/own': { apiVersion: 'v1', kind: 'Secret', data },
+  };
+  const text = await renderOnline(
+    'auth.yaml',
+    objects,
+    WITNESS_ON,
+    '--set=auth.existingSecret=own',
+  );
+  expect(decoded(/witness-key: (\S+)/.exec(text)![1]!)).toBe(
+    keyOf(secret, 'broker-a', 2, 'DefaultCluster'),
+  );
+});
+
+testWith('helm')(
+  'an installed witness keeps the cluster secret until its replicas are upgraded',
+  async () => {
+    const credentialAfter = async (installed: string, isRolling: boolean, ...flags: string[]) => {
+      const path = '/apis/apps/v1/namespaces/raftmq/statefulsets/raftmq-broker-a';
+      const set = { apiVersion: 'apps/v1', kind: 'StatefulSet' };
+      const status = { currentRevision: 'old', updateRevision: isRolling ? 'new' : 'old' };
+      const annotations = installed === '' ? {} : { 'raftmq-credential': installed };
+      const volumeClaimTemplates = [{ spec: { resources: { requests: { storage: '1Gi' } } } }];
+      const spec = { template: { metadata: { annotations } }, volumeClaimTemplates };
+      const objects = {
+        [path]: { ...set, spec: { replicas: 2 }, status },
+        [`${path}-witness`]: { ...set, spec },
+      };
+      const one = ['--set=broker.groups={broker-a}', '--take-ownership'];
+      const text = await renderOnline('witnesses.yaml', objects, WITNESS_ON, ...one, ...flags);
+      const flag = /--(witness-key|cluster-secret)-file/.exec(text)![1];
+      expect(text).toContain(`raftmq-credential: ${flag}`);
+      return flag;
+    };
+    expect(await credentialAfter('', false)).toBe('cluster-secret');
+    expect(await credentialAfter('cluster-secret', true)).toBe('cluster-secret');
+    expect(await credentialAfter('cluster-secret', false, '--set=tls.existingSecret=nodes')).toBe(
+      'cluster-secret',
+    );
+    expect(await credentialAfter('cluster-secret', false)).toBe('witness-key');
+    expect(await credentialAfter('witness-key', true)).toBe('witness-key');
+  },
+);
 
 testWith('helm')('a witness shares placement, budget and Raft ports with only its replicas', () => {
   const objects = objectsOf(WITNESS_VALUES);
@@ -461,7 +557,7 @@ testWith('helm')('values with which a witness cannot work are refused', async ()
     const path = `/apis/apps/v1/namespaces/raftmq/statefulsets/raftmq-${name}`;
     return renderOnline('witnesses.yaml', { [path]: set }, ...flags);
   };
-  const on = '--set=broker.replicas=2,witness.enabled=true';
+  const on = WITNESS_ON;
   await expect(upgrade('broker-a', { replicas: 3 }, on)).rejects.toThrow('without a witness');
   await expect(upgrade('broker-a', { replicas: 2 })).rejects.toThrow('with a witness');
   await expect(upgrade('broker-a', { replicas: 2 }, on)).resolves.toContain('--node-id=2');

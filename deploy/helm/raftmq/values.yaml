@@ -153,6 +153,14 @@ witness:
   maxStopWaitSeconds: 600
   # The node ID is 2. If a recovery has removed the witness, give it an unused one, and keep it: 7, then 12, 17 and so on, such as { broker-a: 7 }.
   nodeIds: {}
+  # By broker group: a Secret with the `witness-key` from `raftmq init witness`. By default, the chart derives it from the cluster secret.
+  # Set this with `helm template`, Argo CD and other tools that cannot read your auth.existingSecret.
+  keySecrets: {}
+  # By broker group: a Secret with tls.crt, tls.key and ca.crt, for the name GROUP.witness.raftmq.internal. Required with tls.existingSecret.
+  tlsSecrets: {}
+  # true = the witnesses get the cluster secret and the certificate of the brokers, and with them all permissions. Set this while a tool
+  # that renders the chart without access to Kubernetes upgrades from a version without witness keys.
+  useClusterSecret: false
   resources:
     requests: { cpu: 50m, memory: 256Mi }
     limits: { memory: 256Mi }

@@ -1,9 +1,10 @@
 /* Checks deploy/compose.yaml without Docker. test/soak/compose.ts runs it. */
 import { execFileSync } from 'node:child_process';
-import { readFileSync, statSync } from 'node:fs';
+import { readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from '@jest/globals';
-import { RAFTMQ, temporaryDirectory } from '../../harness/index.js';
+import { WitnessKey } from '@raftmq/auth';
+import { CLUSTER_SECRET, RAFTMQ, temporaryDirectory } from '../../harness/index.js';
 import { servicesWith } from '../../soak/docker/compose-file.js';
 
 test('ports are published on loopback, and RAFTMQ_BIND opens none that needs no password', () => {
@@ -60,8 +61,21 @@ test.each(['broker-a', 'broker-b'])('compose.witness.yaml gives %s a witness', (
       ports,
     };
   });
-  const clusterSecretFile = '/run/raftmq/cluster-secret';
-  expect(witness).toMatchObject({ brokerGroup: group, clusterSecretFile, ports: [] });
+  const credentials = { clusterSecretFile: '', witnessKeyFile: '/run/raftmq/witness-key' };
+  expect(witness).toMatchObject({ brokerGroup: group, ...credentials, ports: [] });
+  // Compose replaces the volume that has the same target.
+  expect(base[`${group}-2`]!.volumes).toEqual([
+    `${group}-2:/var/lib/raftmq`,
+    'secret:/run/raftmq:ro',
+  ]);
+  expect(overrides[`${group}-2`]!.volumes).toEqual([`${group}-key:/run/raftmq:ro`]);
+  const { command, volumes } = overrides[`${group}-key`]!;
+  expect(volumes).toEqual([`${group}-key:/var/lib/raftmq`, 'secret:/run/raftmq:ro']);
+  const cwd = temporaryDirectory();
+  writeFileSync(join(cwd, 'cluster-secret'), CLUSTER_SECRET);
+  const args = command.replace(/\/(run|var\/lib)\/raftmq/g, cwd).split(' ');
+  execFileSync(process.execPath, [RAFTMQ, ...args]);
+  expect(() => WitnessKey.read(join(cwd, 'witness-key'), witness)).not.toThrow();
   const peers = [
     ...[first, second].map(
       ({ nodeId: id, grpcPort }) => `${id}@${group}-${id}:10912@${group}-${id}:${grpcPort}`,

@@ -8,6 +8,7 @@ interface Service {
   readonly entrypoint: readonly [string, ...string[]];
   readonly environment: Record<string, string>;
   readonly ports?: readonly string[];
+  readonly volumes?: readonly string[];
 }
 
 /** The services of a Compose file in `deploy/`, with variables replaced as Compose does it. */

@@ -204,6 +204,9 @@ annotations:
   {{- if include "raftmq.metricsUseTls" .root }}
   prometheus.io/scheme: https
   {{- end }}
+  {{- if eq .component "witness" }}
+  raftmq-credential: {{ ternary "cluster-secret" "witness-key" (empty (include "raftmq.hasWitnessKey" .)) }}
+  {{- end }}
 labels: { raftmq-spread: {{ .root.Values.spread }} }
 affinity:
   podAntiAffinity:

@@ -50,7 +50,11 @@
 
 {{- define "raftmq.securityFlags" -}}
 {{- $tls := .root.Values.tls }}
+{{- if include "raftmq.hasWitnessKey" . }}
+- --witness-key-file=/run/raftmq/witness/witness-key
+{{- else }}
 - --cluster-secret-file=/run/raftmq/cluster/secret
+{{- end }}
 {{- if eq .component "broker" }}
 - --access-control={{ include "raftmq.accessControl" .root }}
 {{- end }}
@@ -80,18 +84,28 @@
 {{- define "raftmq.secretVolumes" -}}
 {{- $values := .root.Values }}
 {{- $auth := include "raftmq.authSecret" .root }}
+{{- $tls := include "raftmq.tlsSecret" .root }}
+{{- if include "raftmq.hasWitnessKey" . }}
+{{- $tls = and $tls (get $values.witness.tlsSecrets .group) }}
+- name: witness
+  secret:
+    secretName: {{ get $values.witness.keySecrets .group | default (printf "%s-key" (include "raftmq.name" .)) | quote }}
+    items: [{ key: witness-key, path: witness-key }]
+    defaultMode: 0440
+{{- else }}
 - name: cluster
   secret:
     secretName: {{ default $auth $values.clusterSecret | quote }}
     items: [{ key: {{ ternary "secret" "cluster-secret" (ne $values.clusterSecret "") }}, path: secret }]
     defaultMode: 0440
+{{- end }}
 {{- if eq .component "broker" }}
 - name: admin
   secret:
     secretName: {{ quote $auth }}
     items: [{ key: admin-password, path: password }]
 {{- end }}
-{{- with include "raftmq.tlsSecret" .root }}
+{{- with $tls }}
 - name: tls
   secret:
     secretName: {{ quote . }}

@@ -1,4 +1,5 @@
 {{- include "raftmq.checkSecurity" . }}
+{{- $secret := "" }}
 {{- if not .Values.auth.existingSecret }}
 {{- $name := include "raftmq.authSecret" . }}
 {{- $data := (lookup "v1" "Secret" .Release.Namespace $name).data }}
@@ -22,4 +23,21 @@ metadata:
 # A tool that renders new random values gets an error instead of replacing these.
 immutable: true
 data: {{- toYaml $data | nindent 2 }}
+{{- $secret = get $data "cluster-secret" | b64dec }}
+{{- end }}
+
+{{- /* The keys of the witnesses are here, because only this template knows a cluster secret that it has just generated. */}}
+{{- if .Values.witness.enabled }}
+{{- if or .Values.auth.existingSecret .Values.clusterSecret }}{{ $secret = include "raftmq.ownClusterSecret" . }}{{ end }}
+{{- range .Values.broker.groups }}
+{{- $part := merge (dict "root" $ "secret" $secret) (include "raftmq.witnessPart" . | fromJson) }}
+{{- if and $secret (not (get $.Values.witness.keySecrets .)) }}
+---
+apiVersion: v1
+kind: Secret
+metadata: {{- include "raftmq.metadata" (merge (dict "name" (printf "%s-key" (include "raftmq.name" $part))) $part) | nindent 2 }}
+data:
+  witness-key: {{ include "raftmq.witnessKey" $part | b64enc }}
+{{- end }}
+{{- end }}
 {{- end }}
