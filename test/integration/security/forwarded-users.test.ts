@@ -133,7 +133,9 @@ describe.each<[string, ClusterOptions]>([
 });
 
 test('only two changes accept outdated users', () => {
-  const changes = adminApi.acceptOutdatedUsers!.filter((name) => adminApi.auditOf!(name) !== null);
+  const changes = adminApi.acceptOutdatedUsers!.filter(
+    (name) => adminApi.auditOf!(name)?.recordsClients,
+  );
   expect(changes.sort()).toEqual(['AcceptLoss', 'PromoteSlave']);
 });
 

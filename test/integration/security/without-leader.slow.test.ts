@@ -50,7 +50,9 @@ async function overviewOf(cluster: Cluster, user: string): Promise<Diagnosis> {
 }
 
 test('only the report of a replica accepts outdated users without a stated reason', () => {
-  const reads = adminApi.acceptOutdatedUsers!.filter((name) => adminApi.auditOf!(name) === null);
+  const reads = adminApi.acceptOutdatedUsers!.filter(
+    (name) => !adminApi.auditOf!(name)?.recordsClients,
+  );
   expect(reads.sort()).toEqual([
     'GetHealth',
     'GetLastKnownIdentity',
@@ -243,7 +245,6 @@ test('a change that is signed with the cluster secret is audited once, and only 
     await cluster.transcript(`topic list --user admin --cluster-secret-file ${otherFile}`),
   ).toMatch(/^2 .*cannot be used together/);
   const { events } = await cluster.admin.audit.list({ action: 'PutTopic', kind: 'change' });
-  // The follower and the leader each record it.
-  const event = { user: '(cluster secret)', resource: 'Topic:orders' };
-  expect(events).toMatchObject([event, event]);
+  const { id: nodeId } = await cluster.leader();
+  expect(events).toMatchObject([{ user: '(cluster secret)', resource: 'Topic:orders', nodeId }]);
 });
