@@ -48,7 +48,7 @@ async function expectFailover(cluster: Cluster): Promise<void> {
 
 describe.each([
   ['three replicas', { replicas: 3 }],
-  ['two replicas and a witness', { witness: true }],
+  ['two replicas and a witness', { witness: true, clusterSecret: true }],
 ])('%s', (_, topology) => {
   test('a one-way cut between the other members is reported until it is repaired', async () => {
     const variables = CUT_LINK_VARIABLES;
