@@ -207,7 +207,7 @@ export class Servers {
       leaderLink: new LeaderLink({
         status: () => parts.replica.driver.status(),
         connectedIds: () => parts.replica.transport.connectedIds,
-        reportOf: (nodeId) => parts.recovery.reportOf(nodeId),
+        reportOf: (nodeId) => parts.reports.ask(nodeId, false),
         clock: parts.clock,
       }),
       onRouteChanged: () => parts.registration()?.changed(),

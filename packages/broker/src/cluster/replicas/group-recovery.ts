@@ -91,11 +91,6 @@ export class GroupRecovery {
     return (this.#survey ??= this.#collect().finally(() => (this.#survey = null)));
   }
 
-  /** Asks one member now. Resolves with null if it does not respond. Never rejects. */
-  reportOf(nodeId: number): Promise<MemberReport | null> {
-    return this.#ask(nodeId, false);
-  }
-
   /**
    * Makes this replica the leader, and reopens it.
    * @param id of the recovery that the operator has confirmed
