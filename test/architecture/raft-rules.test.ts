@@ -6,7 +6,7 @@ import { tierOf } from './tiers.js';
 /* The files and test titles that the pages in docs/internals link to exist. */
 
 const RULES = 43;
-const WITNESS_RULES = ['W1', 'W2', 'W3', 'W4', 'W5', 'W6'];
+const WITNESS_RULES = ['W1', 'W2', 'W3', 'W4', 'W5', 'W6', 'W7'];
 const docs = join(__dirname, '..', '..', 'docs', 'internals');
 const rows = readFileSync(join(docs, 'raft-rules.md'), 'utf8')
   .split('\n')

@@ -41,7 +41,7 @@ export {
 } from './core/membership.js';
 export { isPromotedSince, nextEpochTerm } from './core/epoch.js';
 export { type PromotionRefusal } from './core/pair.js';
-export { type PeerStatus } from './core/raft-core.js';
+export { type PeerStatus, type SlowFollower } from './core/raft-core.js';
 export {
   type HardState,
   type MemberChange,

@@ -268,6 +268,11 @@ export interface LogVerificationStore {
    * Callers need not wait: losing this write only repeats the recovery.
    */
   markLogVerified(): Promise<void>;
+  /**
+   * With ASYNC_FLUSH, records whether every acknowledged entry is synced, now and from now on (W4).
+   * Resolves when durable.
+   */
+  recordSyncing?(isSyncing: boolean): Promise<void>;
 }
 
 /** Persists whether this replica may vote and count toward quorums (R22). */

@@ -50,6 +50,8 @@ export const CORE_LIMITS = {
    * which bounds the tail behind a slow quorum.
    */
   maxUncommittedBytes: 64 * MiB,
+  /** With a witness, a follower that stores less than this is slow if sends wait for it (W2). */
+  minFollowerBytesPerMs: 4 * KiB,
   /** Maximum linearizable reads waiting for their read index. Further reads are rejected. */
   maxPendingReads: 100_000,
 };
@@ -68,6 +70,10 @@ function electionTimers(timeoutMs: number) {
     /** Check quorum: a leader steps down if no majority has responded for this long. */
     leaseMs: Math.round(0.9 * timeoutMs),
     heartbeatIntervalMs: cappedMs(0.2),
+    /** With a witness, how long a send may wait for the follower: half of the clients' timeout (W2). */
+    maxFollowerLagMs: cappedMs(1.5),
+    /** The longest time for which an excluded follower must keep up before it counts again (W3). */
+    maxProbationMs: cappedMs(60),
     /** The timeout of a fast election. Pre-vote keeps it from disrupting an existing leader. */
     minFirstElectionTimeoutMs: cappedMs(0.15),
     maxFirstElectionTimeoutMs: cappedMs(0.45),

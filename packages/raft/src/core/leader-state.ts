@@ -85,9 +85,14 @@ export class LeaderState {
    * Updates the tracked witness. Call after {@link trackMembers}.
    * @param followerHeardMs from when the follower has an election timeout to make progress (W2)
    */
-  trackWitness(member: WitnessMember | null, followerHeardMs: number, nowMs: number): void {
+  trackWitness(
+    member: WitnessMember | null,
+    followerHeardMs: number,
+    { nowMs, acceptsOneCopy }: { readonly nowMs: number; readonly acceptsOneCopy: boolean },
+  ): void {
     if (member === null) this.witness = null;
-    else if (member.id !== this.witness?.id) this.witness = new WitnessProgress(member.id, nowMs);
+    else if (member.id !== this.witness?.id)
+      this.witness = new WitnessProgress(member.id, nowMs, this.#config, acceptsOneCopy);
     if (member?.voter !== true) return;
     this.witness!.startVoting(followerHeardMs);
     this.scratch = new Float64Array(this.scratch.length + 1);

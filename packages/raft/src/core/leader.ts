@@ -13,6 +13,8 @@ import {
   sendToWitness,
   soleDeadlineMs,
   startWitnessAdmission,
+  stepDown,
+  tickMarks,
   witnessMatchIndex,
 } from './marks.js';
 import { appendNoop, appendOwn } from './own-entries.js';
@@ -51,7 +53,7 @@ export function becomeLeader(replica: Replica, byAll: boolean): void {
     config,
     byAll,
   );
-  replica.leader.trackWitness(replica.witness, replica.replicaHeardMs, nowMs);
+  replica.leader.trackWitness(replica.witness, replica.replicaHeardMs, replica);
   appendNoop(replica, replica.leader);
   sendToWitness(replica, replica.leader);
   markSoleIfDue(replica, replica.leader);
@@ -79,14 +81,15 @@ export function tickLeader(replica: Replica, leader: LeaderState): void {
     abortTransfer(leader);
   }
   sendDeferred(replica, leader, replica.nowMs);
-  markSoleIfDue(replica, leader);
+  tickMarks(replica, leader);
+  if (replica.leader === null) return;
   if (replica.nowMs >= leader.heartbeatDueMs) heartbeatAll(replica, leader);
 }
 
 /** Returns the next heartbeat, or the end of a deferral, a transfer or the lease if earlier. */
 export function leaderDeadlineMs(replica: Replica, leader: LeaderState): number {
   const leaseEndMs = quorumContactMs(replica, leader, replica.nowMs) + replica.config.leaseMs;
-  let dueMs = Math.min(leader.heartbeatDueMs, leaseEndMs, soleDeadlineMs(replica, leader));
+  let dueMs = Math.min(leader.heartbeatDueMs, leaseEndMs, soleDeadlineMs(leader));
   for (const progress of leader.progress)
     dueMs = Math.min(dueMs, deferralEndMs(replica, leader, progress));
   return leader.transferTarget === null ? dueMs : Math.min(dueMs, leader.transferDeadlineMs);
@@ -115,9 +118,7 @@ export function quorumContactMs(replica: Replica, leader: LeaderState, nowMs: nu
  */
 export function checkQuorum(replica: Replica, leader: LeaderState): void {
   const contactMs = quorumContactMs(replica, leader, replica.nowMs);
-  if (replica.nowMs - contactMs >= replica.config.leaseMs) {
-    replica.becomeFollower(replica.term, null);
-  }
+  if (replica.nowMs - contactMs >= replica.config.leaseMs) stepDown(replica, leader);
 }
 
 export function onAppendResponse(
@@ -160,6 +161,7 @@ export function onWitnessResponse(
 ): void {
   if (response.from !== leader.witness?.id) return;
   leader.witness.responded(response);
+  leader.witness.link.responded(replica.nowMs);
   advanceCommitIndex(replica, leader);
   startWitnessAdmission(replica, leader);
   maybePromoteWitness(replica, leader);
@@ -212,8 +214,7 @@ export function onFollowerLost(replica: Replica, leader: LeaderState, peer: Node
   const progress = leader.progressOf(peer);
   progress?.connectionLost();
   sendDeferred(replica, leader);
-  if (progress !== undefined && leader.witness !== null)
-    leader.witness.progressMs = leader.witness.roundBeganMs = -Infinity;
+  if (progress !== undefined) leader.witness?.follower.restart(-Infinity);
   markSoleIfDue(replica, leader);
   if (leader.transferTarget === peer) abortTransfer(leader);
 }

@@ -13,7 +13,10 @@ const config = raftCoreConfig({
   maxAppendBytes: ENTRY_BYTES,
   maxInflightAppends: 8,
   maxUncommittedBytes: 200 * ENTRY_BYTES,
+  // One entry in each step is full speed.
+  minFollowerBytesPerMs: ENTRY_BYTES / STEP_MS / 2,
 });
+const SEND_TIMEOUT_MS = 3_000;
 const TIMEOUT_MS = config.minElectionTimeoutMs;
 
 let nowMs: number;
@@ -22,6 +25,7 @@ let logs: MemoryLog[];
 let cores: RaftCore[];
 let leader: RaftCore;
 let witness: Witness;
+let isWitnessCut: boolean;
 
 /** Passes an input to a replica whose disk takes no time. */
 function step(id: number, input: Input): void {
@@ -57,6 +61,7 @@ function propose(): void {
 function deliver(entries: number): void {
   const held: Message[] = [];
   for (let message; (message = network.shift()) !== undefined;) {
+    if (message.to === 2 && isWitnessCut) continue;
     if (message.to === 2) stepWitness({ kind: 'message', message });
     else if (message.to === 1 && entries === 0) held.push(message);
     else {
@@ -67,32 +72,40 @@ function deliver(entries: number): void {
   network = held;
 }
 
+function inThisStep(rate: number): number {
+  const steps = nowMs / STEP_MS;
+  return Math.floor(rate * (steps + 1)) - Math.floor(rate * steps);
+}
+
 /**
  * Offers the leader `offered` entries in each step, while its follower can store `stored` entries.
+ * A fraction means one entry in several steps.
  * @returns how many entries the leader did not accept, and for how long it had the sole copy
  */
 function run(durationMs: number, offered: number, stored: number) {
   const result = { refused: 0, soleMs: 0 };
   for (const endMs = nowMs + durationMs; nowMs < endMs; nowMs += STEP_MS) {
     step(0, { kind: 'tick' });
-    for (let i = 0; i < offered; i++) {
+    for (let i = 0; i < inThisStep(offered); i++) {
       if (leader.canPropose) propose();
       else result.refused++;
     }
-    deliver(stored);
+    deliver(inThisStep(stored));
     if (leader.isSole) result.soleMs += STEP_MS;
   }
   return result;
 }
 
-beforeEach(() => {
+function start(acceptsOneCopy: boolean): void {
   nowMs = 0;
+  isWitnessCut = false;
   network = [];
   const random = createPrng(1);
   const hardState = { term: 0, votedFor: null };
   logs = [new MemoryLog(), new MemoryLog()];
   cores = logs.map(
-    (log, id) => new RaftCore({ id, voters: [0, 1], config, log, hardState, random }),
+    (log, id) =>
+      new RaftCore({ id, voters: [0, 1], config, log, hardState, random, acceptsOneCopy }),
   );
   leader = cores[0]!;
   witness = new Witness({ id: 2, config, record: NEW_WITNESS_RECORD, participates: false, random });
@@ -108,12 +121,76 @@ beforeEach(() => {
   });
   run(TIMEOUT_MS, 0, 8);
   expect(leader.witness).toMatchObject({ canFailOver: true });
-});
+}
+
+beforeEach(() => start(true));
 
 test('a follower that is slower than the producers slows them, and keeps its copy (W2)', () => {
   const { refused, soleMs } = run(10 * TIMEOUT_MS, 4, 1);
   expect(soleMs).toBe(0);
   expect(refused).toBeGreaterThan(0);
+});
+
+test('a follower with a slow link is excluded before a send fails, and slows no producer (W2)', () => {
+  run(SEND_TIMEOUT_MS, 0.5, 0.125);
+  expect(leader.commitIndex).toBe(leader.lastIndex);
+  expect(leader.slowFollower).toEqual({ id: 1, cause: 'network' });
+  expect(run(60 * TIMEOUT_MS, 0.5, 0.125)).toEqual({ refused: 0, soleMs: 60 * TIMEOUT_MS });
+  run(10 * TIMEOUT_MS, 0.5, 8);
+  expect([leader.oneCopy, leader.slowFollower]).toEqual(['allowed', null]);
+});
+
+test('a follower that falls far below its own best speed is excluded (W2)', () => {
+  expect(run(5 * TIMEOUT_MS, 8, 8).soleMs).toBe(0);
+  // It uses up its lead in 3 s, and then has to be 1.5 s into a round.
+  run(3 * config.maxFollowerLagMs, 8, 1);
+  expect(leader.oneCopy).toBe('in-use');
+});
+
+test('a slow follower is kept, and named, if sends need two copies (W2)', () => {
+  start(false);
+  expect(run(10 * TIMEOUT_MS, 0.5, 0.125).soleMs).toBe(0);
+  expect([leader.oneCopy, leader.slowFollower?.id]).toEqual(['no', 1]);
+});
+
+test('each exclusion lengthens the probation, until ten minutes pass without one (W3)', () => {
+  const probationSeconds = (): number => {
+    while (!leader.isSole) run(STEP_MS, 0.1, 0);
+    const sinceMs = nowMs;
+    while (leader.oneCopy === 'in-use') run(STEP_MS, 0.1, 8);
+    return Math.round((nowMs - sinceMs) / 1_000);
+  };
+  expect(Array.from({ length: 5 }, probationSeconds)).toEqual([3, 12, 48, 60, 60]);
+  run(600_000, 0, 8);
+  expect(probationSeconds()).toBe(3);
+});
+
+test('a follower that has only reconnected has no probation (W3)', () => {
+  step(0, { kind: 'peer-lost', peer: 1 });
+  run(TIMEOUT_MS, 1, 0);
+  step(0, { kind: 'peer-connected', peer: 1 });
+  run(TIMEOUT_MS, 1, 8);
+  expect(leader.isSole).toBe(false);
+});
+
+test('a probation ends under saturating producers (W3)', () => {
+  run(2 * TIMEOUT_MS, 4, 0);
+  run(60 * TIMEOUT_MS, 4, 1);
+  expect(run(60 * TIMEOUT_MS, 4, 1).soleMs).toBe(0);
+});
+
+test.each([
+  [1, 'leader', true],
+  [2, 'follower', false],
+])('after %i late responses of the witness, a stall leaves a %s (W7)', (count, role, isSole) => {
+  for (let i = 0; i < count; i++) {
+    isWitnessCut = true;
+    run(config.heartbeatIntervalMs, 1, 8);
+    isWitnessCut = false;
+    run(2 * config.heartbeatIntervalMs, 1, 8);
+  }
+  run(TIMEOUT_MS + STEP_MS, 1, 0);
+  expect([leader.role, leader.isSole]).toEqual([role, isSole]);
 });
 
 test('a follower that stores nothing delays commits by one election timeout (W2)', () => {

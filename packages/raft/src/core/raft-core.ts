@@ -35,6 +35,7 @@ import {
   rejectStaleLeader,
   tickFollower,
 } from './follower.js';
+import { type LagCause } from './in-sync.js';
 import {
   checkQuorum,
   leaderDeadlineMs,
@@ -51,7 +52,7 @@ import {
   quorumContactMs,
   tickLeader,
 } from './leader.js';
-import { waitsForCatchUp } from './marks.js';
+import { isFollowerElectable, lagCause, waitsForCatchUp } from './marks.js';
 import { type Member, type Membership, type WitnessMember } from './membership.js';
 import { hold, promote, promotionRefusalOf, type PromotionRefusal } from './pair.js';
 import { type Progress, type ProgressState } from './progress.js';
@@ -97,6 +98,12 @@ export interface WitnessStatus extends WitnessMember {
   readonly isActive: boolean;
   /** On the leader: the follower and the witness can elect a leader without it. */
   readonly canFailOver: boolean;
+}
+
+/** A follower or a slave that is too slow for sends to wait for it. */
+export interface SlowFollower {
+  readonly id: NodeId;
+  readonly cause: LagCause;
 }
 
 /**
@@ -200,18 +207,30 @@ export class RaftCore {
       const soleId = isOutdated ? peers[0]! : null;
       return { ...witness, soleId, isActive: false, canFailOver: false };
     }
-    const { countsTowardQuorum, contactMs, hasSoleMark, isMarkStored, index } = progress;
+    const { countsTowardQuorum, contactMs, hasSoleMark } = progress;
     const isActive =
       progress.hasResponded && countsTowardQuorum && nowMs - contactMs < config.leaseMs;
-    const { recovery, matchIndex } = leader!.progress[0]!;
-    const isCurrent = recovery === 0 && matchIndex >= Math.max(index, leader!.noopIndex);
-    const canFailOver = isActive && !hasSoleMark && isMarkStored && isCurrent;
+    const canFailOver = isActive && isFollowerElectable(leader!);
     return { ...witness, soleId: hasSoleMark ? this.id : null, isActive, canFailOver };
   }
 
   /** Whether this leader commits without its follower, or is about to (W2). */
   get isSole(): boolean {
     return this.#replica.leader?.witness?.isMarkSole ?? false;
+  }
+
+  /** See `RaftStatus.oneCopy`. */
+  get oneCopy(): 'no' | 'allowed' | 'in-use' {
+    const { leader, acceptsOneCopy } = this.#replica;
+    if (!acceptsOneCopy || this.witness?.isActive !== true) return 'no';
+    return leader!.witness!.countsForCommits ? 'in-use' : 'allowed';
+  }
+
+  /** Null unless this replica leads a group with a witness, and its follower is slow (W2). */
+  get slowFollower(): SlowFollower | null {
+    const { leader, peers } = this.#replica;
+    const cause = leader?.witness ? lagCause(this.#replica, leader.witness) : null;
+    return cause === null ? null : { id: peers[0]!, cause };
   }
 
   /** Whether this leader has committed entries with the witness that its follower lacks. */
@@ -244,7 +263,11 @@ export class RaftCore {
   /** The leader's live view of one follower; undefined in other roles, or if it is not a member. */
   progressOf(
     id: NodeId,
-  ): Readonly<Pick<Progress, 'state' | 'matchIndex' | 'nextIndex' | 'recovery'>> | undefined {
+  ):
+    | Readonly<
+        Pick<Progress, 'state' | 'matchIndex' | 'nextIndex' | 'recovery' | 'link' | 'contactMs'>
+      >
+    | undefined {
     return this.#replica.leader?.progressOf(id);
   }
 

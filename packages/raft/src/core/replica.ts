@@ -47,6 +47,8 @@ export interface RaftCoreOptions {
   readonly lastLostEntry?: EntryId | null;
   /** The input 'synced' does not mean that entries survive a power loss. Default: false. */
   readonly flushesLater?: boolean;
+  /** False if sends need two copies, so that a slow follower is better than none (W2). Default: true. */
+  readonly acceptsOneCopy?: boolean;
   /** See the input 'hold'. Default: false. */
   readonly isHeld?: boolean;
 }
@@ -84,8 +86,12 @@ export class Replica {
   readonly lastLostEntry: EntryId | null;
   /** See `RaftCoreOptions.flushesLater`. */
   readonly flushesLater: boolean;
+  /** See `RaftCoreOptions.acceptsOneCopy`. */
+  readonly acceptsOneCopy: boolean;
   /** When another replica last sent a message or connected; -Infinity after it disconnected (W2). */
   replicaHeardMs = -Infinity;
+  /** When this replica last stepped down because of its poor network (W7). */
+  yieldedMs = -Infinity;
   /** The witness has named the other replica as the sole copy, and no leader is known. */
   isOutdated = false;
   role: Role = 'follower';
@@ -144,6 +150,7 @@ export class Replica {
     this.#random = options.random;
     this.isHeld = options.isHeld ?? false;
     this.flushesLater = options.flushesLater ?? false;
+    this.acceptsOneCopy = options.acceptsOneCopy ?? true;
     this.lastLostEntry = options.lastLostEntry ?? null;
     this.membership = options.log.membership ?? null;
     this.#updateMembers();
@@ -323,7 +330,7 @@ export class Replica {
     this.#slave = slaveOf(this.members);
     this.#previousSlave = slaveOf(this.membership?.before?.members);
     this.leader?.trackMembers(this.members, this.id, this.log.lastIndex, this.nowMs);
-    this.leader?.trackWitness(witness, this.nowMs, this.nowMs);
+    this.leader?.trackWitness(witness, this.nowMs, this);
   }
 
   commitThrough(index: number): void {

@@ -1,3 +1,6 @@
+import { type RaftCoreConfig } from './config.js';
+import { InSync } from './in-sync.js';
+import { LinkQuality } from './link-quality.js';
 import { type NodeId, type WitnessResponse } from './types.js';
 
 /** The leader's view of the witness, and the newest mark of its term. Performs no I/O. */
@@ -16,13 +19,8 @@ export class WitnessProgress {
   sequence = 0;
   index = 0;
   admits = 0;
-  /** When the follower last made progress; -Infinity after it has disconnected (W2). */
-  progressMs = 0;
-  /** The follower keeps up if it stores this index soon after `roundBeganMs` (W3). */
-  roundEndIndex = 0;
-  roundBeganMs = 0;
-  /** How far a sole copy has exceeded its share of the follower's catch-up rate (W3). */
-  excessBytes = 0;
+  readonly follower: InSync;
+  readonly link: LinkQuality;
   /** With ASYNC_FLUSH, the leader's last entry that is known to survive a power loss (W4). */
   flushedIndex = 0;
   /** From the response with the highest sequence number. */
@@ -30,8 +28,10 @@ export class WitnessProgress {
   #storedSoleId: NodeId | null = null;
 
   /** @param nowMs counts as the first contact, as for a follower */
-  constructor(id: NodeId, nowMs: number) {
+  constructor(id: NodeId, nowMs: number, config: RaftCoreConfig, acceptsOneCopy: boolean) {
     this.id = id;
+    this.follower = new InSync(config, acceptsOneCopy);
+    this.link = new LinkQuality(config);
     this.contactMs = nowMs;
   }
 
@@ -61,7 +61,7 @@ export class WitnessProgress {
   }
 
   startVoting(followerHeardMs: number): void {
-    if (!this.isVoter) this.progressMs = this.roundBeganMs = followerHeardMs;
+    if (!this.isVoter) this.follower.restart(followerHeardMs);
     this.isVoter = true;
   }
 
@@ -70,7 +70,6 @@ export class WitnessProgress {
     this.sequence++;
     this.index = index;
     this.admits = admits;
-    this.excessBytes = 0;
   }
 
   responded({ sentAtMs, readRound, sequence, soleId, recovery }: WitnessResponse): void {

@@ -10,6 +10,8 @@ export interface DiskWorkOptions {
   readonly hardState: HardStateStore;
   readonly clock: SchedulingClock;
   readonly probe: RaftProbe;
+  /** Returns when an append counts as synced, given when the log has finished it. */
+  readonly afterAppend: (appended: Promise<void>) => Promise<void>;
   /** Sends messages that waited for fsync. `term` is the core's term when they were created. */
   readonly send: (messages: readonly Message[], term: number) => void;
   /**
@@ -109,7 +111,7 @@ export class DiskWork {
     this.#appendsInFlight++;
     this.#writesInFlight++;
     const last = entries[entries.length - 1]!;
-    const appended = log.append(entries);
+    const appended = this.#options.afterAppend(log.append(entries));
     appended.then(
       () => {
         this.#appendsInFlight--;

@@ -39,6 +39,11 @@ export function raftMetrics(driver: RaftDriver, brokerGroup: string): ProbedMetr
       'With a witness: 1 on the leader while the other replica may lack acknowledged messages.',
       () => Number(status().witness?.soleId === status().id),
     ),
+    counter(
+      'raftmq_raft_follower_exclusions_total',
+      'With a witness: times that this leader stopped waiting for an absent or slow follower.',
+      () => probe.followerExclusions,
+    ),
     gauge(
       'raftmq_raft_witness_inactive',
       '1 on the leader while its witness does not respond, or is not admitted yet.',

@@ -34,6 +34,8 @@ export interface RaftProbe {
   leadershipLost: number;
   /** Leadership transfers that this replica started because of its slow disk (R28). */
   slowDiskTransfers: number;
+  /** Times that this leader sent a `sole` mark to its witness (W2). */
+  followerExclusions: number;
   /** Changes of the known leader. */
   leaderChanges: number;
   /** Records acknowledged before a majority had them, and how many of those were then truncated. */
@@ -76,6 +78,7 @@ export function createRaftProbe(): RaftProbe {
     electionsByAll: 0,
     leadershipLost: 0,
     slowDiskTransfers: 0,
+    followerExclusions: 0,
     leaderChanges: 0,
     earlyRecords: 0,
     earlyRecordsLost: 0,

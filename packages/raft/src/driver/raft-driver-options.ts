@@ -1,7 +1,7 @@
 import { type Clock, type Logger, type Prng, type GroupMs } from '@raftmq/base';
 import { type RaftCoreConfig } from '../core/config.js';
 import { type Member } from '../core/membership.js';
-import { type PeerStatus, type WitnessStatus } from '../core/raft-core.js';
+import { type PeerStatus, type SlowFollower, type WitnessStatus } from '../core/raft-core.js';
 import { type NodeId, type RecoveryKind, type SlaveMode } from '../core/types.js';
 import {
   type HardStateStore,
@@ -119,6 +119,13 @@ export interface RaftStatus extends RoleStatus {
   readonly members: readonly Member[];
   /** Null if the group has no witness. It is in none of the lists of replicas. */
   readonly witness: (WitnessStatus & { readonly isConnected: boolean }) | null;
+  /**
+   * Whether a commit can do without the follower: `allowed` on a leader with an active witness and
+   * `minInSyncReplicas` 1, and `in-use` while the witness also excludes the follower from elections.
+   */
+  readonly oneCopy: 'no' | 'allowed' | 'in-use';
+  /** Known to a leader with a witness, and to a synchronous master; otherwise null. */
+  readonly slowFollower: SlowFollower | null;
   /** The ID of the slave; null if the group is not a master-slave pair. */
   readonly slaveId: NodeId | null;
   /** This replica is a slave that has applied its whole log and has no contact with its master. */

@@ -11,6 +11,7 @@
  *   early-acks.ts        asynchronous replication
  *   slave-acks.ts        a synchronous master's wait for its slave
  *   sole-flush.ts        with a witness and ASYNC_FLUSH, flushes a sole copy
+ *   sole-watch.ts        with a witness, logs and counts the times with one copy
  *   group-clock.ts       group time, which is immune to wall clock jumps
  *
  * Invariants: the core runs one step at a time; a vote or an acknowledgment to a peer is sent only
@@ -75,6 +76,7 @@ import {
 } from './settings.js';
 import { SlaveAcks, type SlaveOutcome } from './slave-acks.js';
 import { SoleFlush } from './sole-flush.js';
+import { SoleWatch } from './sole-watch.js';
 import { Transfer } from './transfer.js';
 import { WaitingEntries } from './waiting-entries.js';
 
@@ -114,6 +116,7 @@ export class RaftDriver {
   readonly #early: EarlyAcks | null;
   readonly #slaveAcks: SlaveAcks;
   readonly #soleFlush: SoleFlush | undefined;
+  readonly #soleWatch: SoleWatch;
   readonly #reads: ReadRequests;
   readonly #transfer = new Transfer();
   readonly #applier: Applier;
@@ -163,9 +166,13 @@ export class RaftDriver {
       options.flush &&
       new SoleFlush({
         flush: options.flush,
+        // An early acknowledgment does not wait for a flush.
+        store: this.#early === null ? options.logVerification : undefined,
+        isRunning: () => this.#running(),
         input: (input) => this.#input(input),
         failed: (error) => this.#fail(error),
       });
+    this.#soleWatch = new SoleWatch(options.logger, probe);
     this.#history = new LeaderHistory(options);
     this.#reads = new ReadRequests(maxPendingReads, config.proposalTimeoutMs);
     const { applySliceBytes, applySliceMs } = config;
@@ -203,6 +210,7 @@ export class RaftDriver {
       hardState,
       clock,
       probe,
+      afterAppend: (appended) => this.#soleFlush?.afterAppend(appended) ?? appended,
       // Drop messages from an earlier term: the entries they report may have been truncated.
       send: (messages, term) => {
         if (term === this.#core!.term) this.#send(messages);
@@ -235,6 +243,7 @@ export class RaftDriver {
       hardState,
       random,
       flushesLater: this.#soleFlush !== undefined,
+      acceptsOneCopy: this.#config.minInSyncReplicas === 1,
       isHeld: this.#options.isHeld ?? false,
       participates: replicaState?.participates ?? true,
       logUnverified: logVerification?.logUnverified ?? false,
@@ -551,6 +560,8 @@ export class RaftDriver {
       waitingReads: this.#reads.waiting,
       members,
       witness: witness && { ...witness, isConnected: this.#transport.isConnected(witness.id) },
+      oneCopy: core?.oneCopy ?? 'no',
+      slowFollower: core && (core.slowFollower ?? this.#slaveAcks.slowSlave(core)),
       slaveId: core?.slave?.id ?? null,
       isWithoutMaster: core !== null && this.#isWithoutMaster(core),
       confirmsAlone: core !== null && this.#slaveAcks.confirmsAlone(core),
@@ -765,6 +776,7 @@ export class RaftDriver {
     this.#early?.stepped(core);
     this.#slaveAcks.stepped(core, nowMs);
     this.#soleFlush?.stepped(core);
+    this.#soleWatch.stepped(core);
     this.#commits.stepped(core, this.#queue.size > 0, nowMs);
     this.#installSnapshot?.stepped(core, effects);
     if (reads.length > 0) this.#reads.applied(this.#applier.appliedIndex);

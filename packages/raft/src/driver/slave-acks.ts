@@ -1,6 +1,7 @@
 import { isMqError, RingQueue } from '@raftmq/base';
+import { lagCauseOf } from '../core/in-sync.js';
 import { slaveOf } from '../core/membership.js';
-import { type RaftCore } from '../core/raft-core.js';
+import { type RaftCore, type SlowFollower } from '../core/raft-core.js';
 import { type NodeId, type SlaveMode } from '../core/types.js';
 import { type RaftProbe } from './probe.js';
 import { type RaftDriverOptions } from './raft-driver-options.js';
@@ -25,6 +26,9 @@ const LAG_SAMPLE_MS = 200;
 /**
  * Lets a synchronous master wait until its slave has stored the committed entries (R34). Callers at
  * the same commit index share one wait, so there is at most one per entry, for `slaveTimeoutMs`.
+ *
+ * After a timeout, the slave is unavailable, like one that is down, until it has stored in half of
+ * that time all that was committed at its start. Further waits would only make clients time out.
  */
 export class SlaveAcks {
   readonly #parts: Parts;
@@ -32,6 +36,8 @@ export class SlaveAcks {
   readonly #probe: RaftProbe;
   /** Oldest first. */
   readonly #waits = new RingQueue<Wait>();
+  /** Set while the slave is too slow: the entry that it must store next, and since when. */
+  #round: { readonly index: number; readonly beganMs: number } | null = null;
   #lagBytes = 0;
   #lagSampledAtMs = -Infinity;
 
@@ -72,6 +78,15 @@ export class SlaveAcks {
     return !hadSlave && !this.#config.requireSlave && this.modeOf(core) === 'sync';
   }
 
+  /** The slave, while it is connected and too slow to be waited for. */
+  slowSlave(core: RaftCore): SlowFollower | null {
+    const { clock, transport } = this.#parts;
+    const id = core.slave?.id;
+    if (this.#round === null || id === undefined || !transport.isConnected(id)) return null;
+    const progress = core.progressOf(id);
+    return progress ? { id, cause: lagCauseOf(progress, core.config, clock.monotonicMs()) } : null;
+  }
+
   /** See `RaftDriver.awaitSlave`. */
   wait(core: RaftCore): Promise<SlaveOutcome> | null {
     if (this.modeOf(core) !== 'sync' || this.confirmsAlone(core)) return null;
@@ -93,10 +108,14 @@ export class SlaveAcks {
 
   /** Call after each step of the core. */
   stepped(core: RaftCore, nowMs: number): void {
+    if (this.#round !== null) this.#endRound(core, nowMs);
     for (let head = this.#waits.peek(); head !== undefined; head = this.#waits.peek()) {
       const isStored = this.#hasStored(core, head.slaveId, head.index);
       if (!isStored && nowMs < head.untilMs) return;
-      if (!isStored) this.#probe.slaveTimeouts++;
+      if (!isStored) {
+        this.#probe.slaveTimeouts++;
+        this.#round ??= { index: core.commitIndex, beganMs: nowMs };
+      }
       this.#waits.shift();
       head.resolve(isStored ? 'stored' : 'timeout');
     }
@@ -105,6 +124,15 @@ export class SlaveAcks {
   /** Ends all waits, because this replica stops. */
   stop(): void {
     while (this.isWaiting) this.#waits.shift()!.resolve('unavailable');
+  }
+
+  #endRound(core: RaftCore, nowMs: number): void {
+    const { slave, commitIndex } = core;
+    const { index, beganMs } = this.#round!;
+    if (slave !== null && !this.#hasStored(core, slave.id, index)) return;
+    const keepsUp = nowMs - beganMs < this.#config.slaveTimeoutMs / 2;
+    const isOver = slave === null || keepsUp || index === commitIndex;
+    this.#round = isOver ? null : { index: commitIndex, beganMs: nowMs };
   }
 
   #hasStored(core: RaftCore, slaveId: NodeId, index: number): boolean {
@@ -116,6 +144,7 @@ export class SlaveAcks {
     const { log, transport } = this.#parts;
     const progress = core.progressOf(slaveId);
     if (progress?.recovery !== 0 || !transport.isConnected(slaveId)) return false;
+    if (this.#round !== null) return false;
     // The position of a slave that has just connected is not known yet.
     if (progress.state === 'probe') return true;
     const nextIndex = progress.matchIndex + 1;

@@ -40,6 +40,19 @@ describe('the last run', () => {
     expect(await run({ isKnown: false }, 'kill')).toEqual(['none', false]);
   });
 
+  it.each([
+    [[true], ['synced', false]],
+    [
+      [true, false],
+      ['power-loss', true],
+    ],
+  ])('is judged by the last record of syncing: %j', async (records, found) => {
+    const manifest = await open({ isKnown: false });
+    for (const isSyncing of records) await manifest.recordSyncing(isSyncing);
+    await manifest.close();
+    expect(await run({ bootId: 'boot-2' }, 'kill')).toEqual(found);
+  });
+
   const cases: readonly [
     what: string,
     before: Partial<BootManifestOptions>,

@@ -159,6 +159,17 @@ export class BootManifest implements LogVerificationStore {
     return this.#save(false);
   }
 
+  async recordSyncing(isSyncing: boolean): Promise<void> {
+    this.#unsynced = !isSyncing;
+    await this.#save(false);
+    this.#options.logger.info(
+      {},
+      isSyncing
+        ? 'every entry is synced while this replica has the only copy'
+        : 'entries are flushed asynchronously again',
+    );
+  }
+
   /** The last saved lag of group time behind the wall clock, from this run or the previous run. */
   get lagMs(): number {
     return this.#lagMs;

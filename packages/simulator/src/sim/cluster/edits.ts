@@ -394,6 +394,36 @@ export const sourceMutations = {
     'return replica.flushesLater ...;',
     'return replica.durableIndex;',
   ]),
+  'lag-ignored': withWitness('a leader waits for a slow follower as long as anything commits', [
+    core('in-sync'),
+    'return Math.min(this.#stallEndMs, lagEndMs);',
+    'return this.#stallEndMs;',
+  ]),
+  'load-excludes': withWitness('a follower at full speed is excluded for its backlog', [
+    core('in-sync'),
+    'Math.max(this.#roundBeganMs + limitMs, this.#fullSpeedUntilMs)',
+    'this.#roundBeganMs + limitMs',
+  ]),
+  'slow-follower-throttles': withWitness('a sole copy slows down for a slow follower', [
+    core('in-sync'),
+    'Math.min(this.#stallEndMs, this.#fullSpeedUntilMs)',
+    'this.#stallEndMs',
+  ]),
+  'probation-skipped': withWitness('an excluded follower counts again after one good round', [
+    core('in-sync'),
+    'return nowMs - this.#slowMs < this.#probationMs;',
+    'return false;',
+  ]),
+  'lossy-leader-stays': withWitness('a leader with a poor network bars the healthy follower', [
+    core('link-quality'),
+    'return nowMs - secondLastMs ...;',
+    'return false;',
+  ]),
+  'syncing-record-kept': withWitness('a former sole copy still claims to sync every entry', [
+    'raft/src/log/boot-manifest.ts',
+    'this.#unsynced = !isSyncing;',
+    'this.#unsynced = false;',
+  ]),
   'mark-not-checked': withWitness('the witness votes without checking its mark', [
     core('witness'),
     '|| !hasCommittedEntries(...),',

@@ -72,6 +72,16 @@ export interface LastingFaultPlan {
   readonly gapMaxMs: number;
 }
 
+/** What can happen to a group with a witness in `sick-member.ts`. */
+export const SICKNESSES = [
+  'slow-link',
+  'slow-disk',
+  'lossy-follower',
+  'saturated',
+  'lossy-leader',
+  'sole-power-loss',
+] as const;
+
 /** Everything one seed decides before its first event. */
 export interface Scenario {
   readonly seed: number;
@@ -108,6 +118,7 @@ export interface Scenario {
   readonly cacheBytes: number;
   readonly faults: readonly FaultKind[];
   readonly lastingFault?: LastingFaultPlan;
+  readonly sickness?: (typeof SICKNESSES)[number];
   /** No fault justifies a leader change. */
   readonly leaderStays: boolean;
   /** Mean pause between two faults. */
@@ -277,6 +288,8 @@ export function drawScenario(seed: number, random: Prng): Scenario {
       minPreVoteRetryMs: unitMs * 0.05,
       maxPreVoteRetryMs: unitMs * 0.1,
       preVoteRetryWindowMs: unitMs * 1.5,
+      maxFollowerLagMs: unitMs * 1.5,
+      maxProbationMs: unitMs * 12,
       // Each reordered request is rejected and resent, so a wide window would cause a retry storm.
       maxInflightAppends: network.reorders ? random.pick([1, 2, 4]) : random.pick([1, 2, 4, 256]),
       maxAppendBytes,

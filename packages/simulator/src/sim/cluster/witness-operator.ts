@@ -8,11 +8,9 @@ import { type SimNode } from './node.js';
 import { type OperatedPair } from './pair-operator.js';
 import { damagesLogs, WITNESS_IDS } from './scenario.js';
 import { type SimNetwork } from '../network.js';
+import { SickMember, type Work } from './sick-member.js';
 import { SimWitness } from './sim-witness.js';
 import { WitnessInvariants } from './witness-invariants.js';
-
-/** A coroutine that advances at each poll, and yields what it is waiting for. */
-type Work = Generator<string, void>;
 
 export class WitnessOperator {
   /** The number of completed changes. */
@@ -91,7 +89,11 @@ export class WitnessOperator {
       yield* this.#replaceReplica();
       yield* this.#replaceWitness();
     }
-    while (nemesis.running) {
+    if (scenario.sickness !== undefined) {
+      while (!this.isInSync) yield 'both replicas in sync';
+      yield* new SickMember(this.#group, this.#network, this.#random, () => this.isInSync).run();
+    }
+    while (nemesis.running && scenario.sickness === undefined) {
       if (scenario.witness === 'one-down') yield* this.#stopOne();
       else if (!damagesLogs(scenario) && this.#random.withProbability(0.005))
         this.#replaceWitnessDisk();

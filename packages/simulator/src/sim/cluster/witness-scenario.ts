@@ -1,6 +1,7 @@
 import { type Prng } from '@raftmq/base';
 import { withLogDamage } from './scenario-bias.js';
 import { withReplicaChanges, type FaultKind, type Scenario } from './scenario.js';
+import { withSickMember } from './sick-member.js';
 
 /** They could take the only copy of an entry. The operator removes disks when that is safe. */
 const LOSING: readonly FaultKind[] = ['old-copy', 'lose-state'];
@@ -9,6 +10,7 @@ const LOSING: readonly FaultKind[] = ['old-copy', 'lose-state'];
  * Adapts a scenario to two replicas and a witness. The last digit of the seed selects what is added
  * to its faults: 0 has one member down at a time instead, 3 and 7 damage logs, 4 and 8 begin as a pair
  * and replace members, 5 has ASYNC_FLUSH, and 6 reorders many marks. As always, 2 and 9 need snapshots.
+ * Every second seed that ends with 0 or 1 has a sick member instead.
  */
 export function withWitness(drawn: Scenario, random: Prng): Scenario {
   const unitMs = drawn.core.minElectionTimeoutMs!;
@@ -17,11 +19,18 @@ export function withWitness(drawn: Scenario, random: Prng): Scenario {
     witness: 'faults',
     nodeCount: 2,
     leaderStays: false,
+    // The same ratio as that of the defaults.
+    core: { ...drawn.core, minFollowerBytesPerMs: drawn.core.maxUncommittedBytes! / 16 / unitMs },
     network: { ...drawn.network, loss: Math.min(drawn.network.loss, 0.1), bytesPerMs: Infinity },
     driver: { ...drawn.driver, brokerRole: 'SYNC_DOUBLE_WRITE' },
     faults: [...drawn.faults.filter((kind) => !LOSING.includes(kind)), 'kill', 'reset'],
     recordBytesMax: Math.min(drawn.recordBytesMax, 2000),
   };
+  if (drawn.seed % 20 === 10 || drawn.seed % 20 === 11)
+    return withSickMember(
+      oneDown(scenario, unitMs),
+      2 * Math.floor(drawn.seed / 20) + (drawn.seed % 2),
+    );
   switch (drawn.seed % 10) {
     case 0:
       return oneDown(scenario, unitMs);
