@@ -169,6 +169,8 @@ function start() {
     members: [0, 1, 2].map((id) => ({ id, voter: true })),
     peers: [1, 2].map(peerOf),
     installObstacle: null,
+    oneCopy: 'no',
+    slaveId: null as number | null,
   };
   const state = { tables: { archive: table }, appliedIndex: 1_000, filling: false };
   const checkpoints = {
@@ -345,6 +347,31 @@ test('keeps what the next start and the slowest follower need', async () => {
   [stateSource.keepFromIndex, settings.absentReplicaMs] = [Infinity, 20_000];
   expect(await after(15_000)).toBe('300 a');
   expect(await after(5_000)).toBe('1000 a');
+});
+
+test.each([
+  ['in-use', '1000 a'],
+  ['allowed', '0 a'],
+])('if one copy is %s, files that no other replica has leave "%s"', async (oneCopy, kept) => {
+  const { archive, status, fileGaps, list, after } = start();
+  status.oneCopy = oneCopy;
+  fileGaps.clear();
+  list(archive.add(fileOf('a', 0, 1_000)));
+  expect(await after()).toBe(kept);
+});
+
+test.each([
+  ['a sole copy', { oneCopy: 'in-use' }, true, '1000 a'],
+  ['a master', { slaveId: 1 }, true, '1000 a'],
+  ['a master whose slave keeps up', { slaveId: 1 }, false, '300 a'],
+])('%s keeps log for a slow follower only while it has space', async (_, role, isSlow, kept) => {
+  const { archive, status, disk, list, after } = start();
+  Object.assign(status, role);
+  Object.assign(status.peers[0]!, { matchIndex: 399, isSlow });
+  list(archive.add(fileOf('a', 0, 1_000)));
+  expect(await after()).toBe('300 a');
+  disk.freeBytes = 0.15 * disk.totalBytes;
+  expect(await after()).toBe(kept);
 });
 
 test.each<[string, (f: ReturnType<typeof start>) => unknown, boolean]>([

@@ -8,7 +8,8 @@ export type PeerGaps = Map<NodeId, Promise<readonly PositionRange[] | null>>;
 
 /**
  * Resolves as soon as a majority of the voters has confirmed files that this replica has. Until then,
- * a replica that needs a snapshot could find no intact copy of them.
+ * a replica that needs a snapshot could find no intact copy of them. A sole copy needs no
+ * confirmation: no other replica can lead until it has caught up from this one.
  * @param asksToFetch whether damage in the log keeps followers from learning of the files
  */
 export function majorityHas(
@@ -17,7 +18,8 @@ export function majorityHas(
   files: readonly ArchiveFileInfo[],
   asksToFetch: boolean,
 ): Promise<boolean> {
-  const { id: ownId, members, peersConnected } = driver.status();
+  const { id: ownId, members, peersConnected, oneCopy } = driver.status();
+  if (oneCopy === 'in-use') return Promise.resolve(true);
   const voters = members.filter(({ voter }) => voter).map(({ id }) => id);
   const has = async (id: NodeId): Promise<boolean> => {
     if (!responses.has(id)) responses.set(id, peers.gaps(id, true));

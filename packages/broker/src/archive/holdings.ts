@@ -77,7 +77,8 @@ export class HoldingsReader {
   read(catalog: Holdings['catalog'], steps: Holdings['steps']): Holdings {
     const { archive, log, state, driver, disk, settings, clock, isInUse } = this.#context;
     const { appliedIndex, tables } = state;
-    const { leaderId, term, peers } = driver.status();
+    const { leaderId, term, peers, oneCopy, slaveId } = driver.status();
+    const commitsAlone = oneCopy === 'in-use' || slaveId !== null;
     const isInLog = appliedIndex + 1 >= log.firstIndex && appliedIndex <= log.lastIndex;
     const isFull = usedPercent(disk) >= lastCleanupPercent(settings.diskRefusePercent);
     for (const [key, { untilMs }] of this.#holds)
@@ -94,7 +95,9 @@ export class HoldingsReader {
       table: tables.archive,
       followerIndex: Math.min(
         this.#context.stateSource.keepFromIndex,
-        ...peers.filter((peer) => this.#isWaitedFor(peer)).map(({ matchIndex }) => matchIndex + 1),
+        ...peers
+          .filter((peer) => this.#isWaitedFor(peer, commitsAlone))
+          .map(({ matchIndex }) => matchIndex + 1),
       ),
       dedupWindow: {
         afterPosition: Math.max(tables.archive.catalog.startPosition, log.endPosition - dedupBytes),
@@ -188,11 +191,15 @@ export class HoldingsReader {
     return isNeeded ? JSON.stringify([state.tablesIndex, log.damage]) : null;
   }
 
-  /** An unreachable follower is waited for up to a time and size limit while the disk has space. */
-  #isWaitedFor({ state, contactMs }: PeerStatus): boolean {
+  /**
+   * An unreachable follower is waited for up to a time and size limit while the disk has space. A
+   * slow one must not fill the disk of a leader that commits without it either.
+   */
+  #isWaitedFor({ state, contactMs, isSlow }: PeerStatus, commitsAlone: boolean): boolean {
     const { clock, log, limits, settings } = this.#context;
     // This follower needs a snapshot anyway.
     if (state === 'needs-install') return false;
+    if (commitsAlone && isSlow && this.isSpaceShort) return false;
     const silentMs = clock.monotonicMs() - contactMs;
     const logBytes = log.endPosition - log.firstPosition;
     const isAffordable = logBytes <= settings.absentReplicaBytes && !this.isSpaceShort;

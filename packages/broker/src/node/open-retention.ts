@@ -28,6 +28,8 @@ interface RetentionOptions {
     readonly archive: ArchiveFiles;
   };
   readonly disk: DiskWatermark;
+  /** See `GroupDisksOptions`. */
+  readonly allowsOneCopy?: () => boolean;
   /** Not called before the loops start. */
   readonly peers: () => Pick<PeerCalls, 'ask' | 'askAt' | 'askOthers'>;
   readonly clock: Clock;

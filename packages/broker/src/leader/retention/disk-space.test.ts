@@ -52,3 +52,26 @@ test('full followers stop sends if the log filled them, or if they are a majorit
   }
   expect(sent).toEqual([true, true, false]);
 });
+
+test.each([
+  [true, false, []],
+  [true, true, [1]],
+  [false, false, [1]],
+])(
+  'if one copy is allowed (%s) and the log filled the follower (%s), %j stop sends',
+  (isAllowed, isLog, ids) => {
+    const disks = new GroupDisks({
+      nodeId: 0,
+      disk: { refusal: null, totalBytes: 100, freeBytes: 90, usedPercent: 10 },
+      storeBytes: () => 0,
+      settings: { retentionDiskPercent: 70, diskRefusePercent: 90 },
+      logger: silentLogger,
+      members: { voters: [0, 1], serves: () => true },
+      allowsOneCopy: () => isAllowed,
+      send: () => undefined,
+      clock: { monotonicMs: () => 0 },
+    });
+    disks.take({ nodeId: 1, isFull: true, isLog, space: null });
+    expect(disks.fullReplicas).toEqual(ids);
+  },
+);

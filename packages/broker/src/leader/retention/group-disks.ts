@@ -28,6 +28,8 @@ interface GroupDisksOptions {
   /** May change at any time. */
   readonly settings: DiskSettings;
   readonly members: { readonly voters: readonly number[]; serves(nodeId: number): boolean };
+  /** Whether a witness lets this leader commit without its follower. Default: never. */
+  readonly allowsOneCopy?: () => boolean;
   /** Sends the report to the other replicas. */
   readonly send: (report: Report) => void;
   readonly clock: Pick<Clock, 'monotonicMs'>;
@@ -185,12 +187,12 @@ export class GroupDisks {
   }
 
   #decide(): void {
-    const { members, clock } = this.#options;
+    const { members, clock, allowsOneCopy } = this.#options;
     for (const [id, { atMs }] of this.#reports)
       if (!members.serves(id) || clock.monotonicMs() - atMs > REPORT_LIFETIME_MS)
         this.#reports.delete(id);
     const withSpace = members.voters.filter((id) => this.#reports.get(id)?.isFull !== true);
-    const hasMajority = withSpace.length * 2 > members.voters.length;
+    const hasMajority = withSpace.length * 2 > members.voters.length || allowsOneCopy?.() === true;
     const full = [...this.#reports].filter(
       ([, { isFull, isLog }]) => isFull && (isLog || !hasMajority),
     );
