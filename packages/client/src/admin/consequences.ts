@@ -50,7 +50,12 @@ const RULES: readonly Rule[] = [
   { causes: ['no-leader'], consequences: ['catching-up'], applies: onSameReplicas },
   {
     causes: ['replica-down', 'no-leader', 'disk-hanging', 'installing', 'slave-paused'],
-    consequences: ['follower-silent', 'follower-behind'],
+    consequences: [
+      'follower-silent',
+      'follower-behind',
+      'follower-disk-slow',
+      'follower-network-slow',
+    ],
     applies: aboutSameReplica,
   },
   {
@@ -66,6 +71,11 @@ const RULES: readonly Rule[] = [
       'archive-missing',
     ],
     consequences: ['failover-at-risk'],
+    applies: inSameGroup,
+  },
+  {
+    causes: ['follower-disk-slow', 'follower-network-slow', 'leader-network-poor'],
+    consequences: ['sole-copy'],
     applies: inSameGroup,
   },
   {

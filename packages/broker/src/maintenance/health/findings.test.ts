@@ -1,11 +1,15 @@
 import { expect, test } from '@jest/globals';
-import { type PeerStatus } from '@raftmq/raft';
+import { type PeerStatus, type SlowFollower } from '@raftmq/raft';
 import { findings, type Vitals } from './findings.js';
 
 const leading = (peer: object = {}): Vitals['raft'] => ({
   writable: true,
   commitIndex: 500,
   peers: [{ id: 1, matchIndex: 400, contactMs: 9_000, ...peer } as PeerStatus],
+});
+const withSlowFollower = (cause: SlowFollower['cause']): Vitals['raft'] => ({
+  ...leading({ matchIndex: 0 }),
+  slowFollower: { id: 1, cause },
 });
 const healthy: Vitals = {
   unready: [],
@@ -55,6 +59,9 @@ test.each<[string, Partial<Vitals>]>([
   ['nameserver', { unregistered: ['a:1'] }],
   ['follower-silent', { raft: leading({ contactMs: 0 }) }],
   ['follower-behind', { raft: leading({ matchIndex: 399 }) }],
+  ['follower-disk-slow', { raft: withSlowFollower('disk') }],
+  ['follower-network-slow', { raft: withSlowFollower('network') }],
+  ['leader-network-poor', { raft: withSlowFollower('leader-network') }],
   ['routes-omitted!', { omittedTopics: 1 }],
   ['topic-limit', { topicLimit: 'reached' }],
   ['log-damaged', { raft: repairing(null) }],
@@ -84,4 +91,9 @@ test('a finding has the values of its sentence as parameters', () => {
 test('parked transactions at the limit are named as the cause of refusals', () => {
   const [found] = findings({ ...healthy, parkedTransactions: 9, refusesTransactions: true });
   expect(JSON.stringify(found)).toContain('9; new transactions are refused');
+});
+
+test('an overload behind a slow follower is not blamed on the leader', () => {
+  const [overload] = findings({ ...healthy, isOverloaded: true, raft: withSlowFollower('disk') });
+  expect(overload!.remedy).toContain('the disk of replica 1');
 });

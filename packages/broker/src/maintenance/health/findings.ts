@@ -1,6 +1,6 @@
 import { formatDuration } from '@raftmq/base';
 import { finding, type HealthFinding } from '@raftmq/protocol';
-import { type RaftStatus, type RepairStatus } from '@raftmq/raft';
+import { type RaftStatus, type RepairStatus, type SlowFollower } from '@raftmq/raft';
 import { diskFindings, diskRemedy, latencyFindings, type DiskVitals } from './disk-findings.js';
 import { type DiskLatency } from './disk-latency.js';
 import { type UnreadyReason } from './readiness.js';
@@ -12,7 +12,13 @@ export interface Vitals {
     Partial<
       Pick<
         RaftStatus,
-        'id' | 'slaveId' | 'slaveMode' | 'confirmsAlone' | 'peersConnected' | 'repair'
+        | 'id'
+        | 'slaveId'
+        | 'slaveMode'
+        | 'confirmsAlone'
+        | 'peersConnected'
+        | 'repair'
+        | 'slowFollower'
       >
     >;
   /** Why the replica does not take its part in a master-slave pair. */
@@ -152,7 +158,10 @@ function* ofPair(vitals: Vitals): Iterable<HealthFinding> {
   if (reason !== null)
     yield finding('pair-blocked', { reason }, reason, 'see the guide to master-slave pairs');
   const slave = raft.peers.find(({ id }) => id === raft.slaveId);
-  const hasSlave = slave?.recovery === 'none' && raft.peersConnected?.includes(slave.id) === true;
+  const hasSlave =
+    slave?.recovery === 'none' &&
+    !raft.slowFollower &&
+    raft.peersConnected?.includes(slave.id) === true;
   if (raft.confirmsAlone === true)
     yield finding(
       'master-alone',
@@ -225,12 +234,15 @@ function* ofMachine(vitals: Vitals): Iterable<HealthFinding> {
   const { syncMs, waitMs } = vitals.diskLatency;
   // The completion of a sync waits for the event loop.
   yield* latencyFindings({ syncMs: vitals.lacksCpu ? 0 : syncMs, waitMs }, vitals.raft.writable);
+  const { slowFollower = null } = vitals.raft;
   if (vitals.isOverloaded)
     yield finding(
       'overload',
       {},
       'sends were refused in the last minute, because more arrive than it can store in time',
-      'reduce the send rate, give the leader more CPU or a faster disk, or add a broker group',
+      slowFollower === null
+        ? 'reduce the send rate, give the leader more CPU or a faster disk, or add a broker group'
+        : ofSlowFollower(slowFollower).remedy,
       true,
     );
   if (vitals.refusedForMemory)
@@ -268,6 +280,29 @@ function* ofMachine(vitals: Vitals): Iterable<HealthFinding> {
     );
 }
 
+function ofSlowFollower({ id: nodeId, cause }: SlowFollower): HealthFinding {
+  if (cause === 'leader-network')
+    return finding(
+      'leader-network-poor',
+      { nodeId },
+      `the responses of both replica ${nodeId} and the witness are late, so the network of this leader probably loses packets`,
+      'check the network of this replica, and then that of the other two members',
+    );
+  if (cause === 'disk')
+    return finding(
+      'follower-disk-slow',
+      { nodeId },
+      `replica ${nodeId} is too slow for sends to wait for it: it receives entries, but its disk stores them late`,
+      `repair or replace the disk of replica ${nodeId}; it counts again when it keeps up`,
+    );
+  return finding(
+    'follower-network-slow',
+    { nodeId },
+    `replica ${nodeId} is too slow for sends to wait for it: entries reach it late`,
+    `check the bandwidth and the packet loss of the network of replica ${nodeId}, and its CPU; it counts again when it keeps up`,
+  );
+}
+
 function* ofLeader(vitals: Vitals): Iterable<HealthFinding> {
   const { raft, parkedTransactions } = vitals;
   for (const { id, contactMs, matchIndex } of raft.peers) {
@@ -279,6 +314,7 @@ function* ofLeader(vitals: Vitals): Iterable<HealthFinding> {
         `no contact with replica ${id}`,
         'check that replica and the network path to its Raft port',
       );
+    else if (raft.slowFollower?.id === id) yield ofSlowFollower(raft.slowFollower);
     else if (lag > vitals.settings.maxReadyLagEntries)
       yield finding(
         'follower-behind',
