@@ -172,6 +172,11 @@ const SOAK: Readonly<Record<string, Program>> = {
     jobArgs: '--minutes 5',
     needsRoot: true,
   },
+  'witness-load': {
+    source: 'soak/witness-load.ts',
+    kind: 'check',
+    summary: 'saturating producers cost two replicas and a witness no copy',
+  },
 };
 
 const BENCH: Readonly<Record<string, Program>> = {

@@ -204,6 +204,7 @@ export const WEEKLY: Readonly<Record<string, Row>> = {
   'soak-published-ports': ['timed', 3, 'deploy/compose.yaml'],
   'soak-replicas': ['timed', 4, ...cluster('replicas')],
   'soak-silent-clients': ['timed', 5],
+  'soak-witness-load': ['exclusive', 10.5, 'packages/raft/src/core/in-sync.ts'],
 
   'bench-access-control': ['exclusive', 5, 'packages/auth'],
   'bench-console': ['exclusive', 8],
