@@ -844,8 +844,8 @@ export const sourceMutations = {
     ],
     [
       core('vote'),
-      'return covers(request,',
-      'return request.lastIndex + 1 < arguments[0].log.firstIndex || covers(request,',
+      'log.lastIndex, log.lastTerm);',
+      'arguments[0].log.lastIndex, arguments[0].log.lastTerm) || request.lastIndex + 1 < arguments[0].log.firstIndex;',
     ],
   ),
   'catalog-not-saved': inArchive('data is deleted before the catalog is in a durable checkpoint', [
