@@ -23,6 +23,11 @@ import { type Progress } from './progress.js';
  */
 export type LagCause = 'disk' | 'network' | 'leader-network';
 
+/** A live view of the input 'accept-one-copy'. */
+export interface CopyPolicy {
+  readonly acceptsOneCopy: boolean;
+}
+
 /** Full speed is at least this fraction of the highest rate that the follower has sustained. */
 const FULL_SPEED_FRACTION = 1 / 4;
 /** The first probation, in `maxFollowerLagMs`, and the factor for each further one. */
@@ -50,9 +55,7 @@ export class InSync {
   /** Whether it has finished a round since it connected to this leader. */
   hasFollowed = false;
   readonly #config: RaftCoreConfig;
-  readonly #acceptsOneCopy: boolean;
-  /** The longest round of a follower that keeps up. */
-  readonly #keepUpMs: number;
+  readonly #policy: CopyPolicy;
   /** When the follower last made progress; -Infinity after it has disconnected. */
   #progressMs = 0;
   #roundEndIndex = 0;
@@ -71,17 +74,16 @@ export class InSync {
   /** How far a sole copy has exceeded its share of the follower's rate. */
   #excessBytes = 0;
 
-  /** @param acceptsOneCopy see `RaftCoreOptions` */
-  constructor(config: RaftCoreConfig, acceptsOneCopy: boolean) {
+  constructor(config: RaftCoreConfig, policy: CopyPolicy) {
     this.#config = config;
-    this.#acceptsOneCopy = acceptsOneCopy;
-    const lagMs = acceptsOneCopy ? config.maxFollowerLagMs : Infinity;
-    this.#keepUpMs = Math.min(lagMs / 3, config.minElectionTimeoutMs / 2);
+    this.#policy = policy;
   }
 
   /** When the leader stops waiting for the follower. */
   get deadlineMs(): number {
-    const lagEndMs = this.#acceptsOneCopy ? this.#lateMs(this.#config.maxFollowerLagMs) : Infinity;
+    const lagEndMs = this.#policy.acceptsOneCopy
+      ? this.#lateMs(this.#config.maxFollowerLagMs)
+      : Infinity;
     return Math.min(this.#stallEndMs, lagEndMs);
   }
 
@@ -145,14 +147,14 @@ export class InSync {
     this.#excessBytes = 0;
     if (!this.hasFollowed) return;
     this.cause = lagCauseOf(follower, this.#config, nowMs);
-    if (!this.#acceptsOneCopy) return;
+    if (!this.#policy.acceptsOneCopy) return;
     const nextMs = PROBATION_FACTOR * this.#lastProbationMs || FIRST_PROBATION * maxFollowerLagMs;
     this.#probationMs = this.#lastProbationMs = Math.min(nextMs, maxProbationMs);
     this.#slowMs = nowMs;
   }
 
   isOnProbation(nowMs: number): boolean {
-    return nowMs - this.#slowMs < this.#probationMs;
+    return this.#policy.acceptsOneCopy && nowMs - this.#slowMs < this.#probationMs;
   }
 
   /** The follower keeps up, and counts. */
@@ -170,6 +172,12 @@ export class InSync {
   /** Whether a sole copy must hold its proposals back, so that the follower can catch up. */
   throttles(nowMs: number): boolean {
     return this.#excessBytes >= this.#config.maxUncommittedBytes && this.#isWorthWaiting(nowMs);
+  }
+
+  /** The longest round of a follower that keeps up. */
+  get #keepUpMs(): number {
+    const lagMs = this.#policy.acceptsOneCopy ? this.#config.maxFollowerLagMs : Infinity;
+    return Math.min(lagMs / 3, this.#config.minElectionTimeoutMs / 2);
   }
 
   get #stallEndMs(): number {

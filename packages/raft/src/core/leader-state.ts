@@ -1,5 +1,6 @@
 import { assert, RingQueue } from '@raftmq/base';
 import { type RaftCoreConfig } from './config.js';
+import { type CopyPolicy } from './in-sync.js';
 import { type Member, type WitnessMember } from './membership.js';
 import { Progress } from './progress.js';
 import { ReadIndex } from './read-index.js';
@@ -88,11 +89,11 @@ export class LeaderState {
   trackWitness(
     member: WitnessMember | null,
     followerHeardMs: number,
-    { nowMs, acceptsOneCopy }: { readonly nowMs: number; readonly acceptsOneCopy: boolean },
+    replica: CopyPolicy & { readonly nowMs: number },
   ): void {
     if (member === null) this.witness = null;
     else if (member.id !== this.witness?.id)
-      this.witness = new WitnessProgress(member.id, nowMs, this.#config, acceptsOneCopy);
+      this.witness = new WitnessProgress(member.id, replica.nowMs, this.#config, replica);
     if (member?.voter !== true) return;
     this.witness!.startVoting(followerHeardMs);
     this.scratch = new Float64Array(this.scratch.length + 1);

@@ -96,7 +96,7 @@ function run(durationMs: number, offered: number, stored: number) {
   return result;
 }
 
-function start(acceptsOneCopy: boolean): void {
+beforeEach(() => {
   nowMs = 0;
   isWitnessCut = false;
   network = [];
@@ -104,8 +104,7 @@ function start(acceptsOneCopy: boolean): void {
   const hardState = { term: 0, votedFor: null };
   logs = [new MemoryLog(), new MemoryLog()];
   cores = logs.map(
-    (log, id) =>
-      new RaftCore({ id, voters: [0, 1], config, log, hardState, random, acceptsOneCopy }),
+    (log, id) => new RaftCore({ id, voters: [0, 1], config, log, hardState, random }),
   );
   leader = cores[0]!;
   witness = new Witness({ id: 2, config, record: NEW_WITNESS_RECORD, participates: false, random });
@@ -121,9 +120,7 @@ function start(acceptsOneCopy: boolean): void {
   });
   run(TIMEOUT_MS, 0, 8);
   expect(leader.witness).toMatchObject({ canFailOver: true });
-}
-
-beforeEach(() => start(true));
+});
 
 test('a follower that is slower than the producers slows them, and keeps its copy (W2)', () => {
   const { refused, soleMs } = run(10 * TIMEOUT_MS, 4, 1);
@@ -148,9 +145,12 @@ test('a follower that falls far below its own best speed is excluded (W2)', () =
 });
 
 test('a slow follower is kept, and named, if sends need two copies (W2)', () => {
-  start(false);
+  step(0, { kind: 'accept-one-copy', acceptsOneCopy: false });
   expect(run(10 * TIMEOUT_MS, 0.5, 0.125).soleMs).toBe(0);
   expect([leader.oneCopy, leader.slowFollower?.id]).toEqual(['no', 1]);
+  step(0, { kind: 'accept-one-copy', acceptsOneCopy: true });
+  run(SEND_TIMEOUT_MS, 0.5, 0.125);
+  expect(leader.oneCopy).toBe('in-use');
 });
 
 test('each exclusion lengthens the probation, until ten minutes pass without one (W3)', () => {

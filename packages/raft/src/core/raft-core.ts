@@ -446,6 +446,9 @@ export class RaftCore {
         return;
       case 'promote':
         return promote(replica);
+      case 'accept-one-copy':
+        replica.acceptsOneCopy = input.acceptsOneCopy;
+        return;
       case 'hold':
         return hold(replica, input.isHeld);
       case 'transfer':

@@ -47,8 +47,6 @@ export interface RaftCoreOptions {
   readonly lastLostEntry?: EntryId | null;
   /** The input 'synced' does not mean that entries survive a power loss. Default: false. */
   readonly flushesLater?: boolean;
-  /** False if sends need two copies, so that a slow follower is better than none (W2). Default: true. */
-  readonly acceptsOneCopy?: boolean;
   /** See the input 'hold'. Default: false. */
   readonly isHeld?: boolean;
 }
@@ -86,8 +84,8 @@ export class Replica {
   readonly lastLostEntry: EntryId | null;
   /** See `RaftCoreOptions.flushesLater`. */
   readonly flushesLater: boolean;
-  /** See `RaftCoreOptions.acceptsOneCopy`. */
-  readonly acceptsOneCopy: boolean;
+  /** See the input 'accept-one-copy'. */
+  acceptsOneCopy = true;
   /** When another replica last sent a message or connected; -Infinity after it disconnected (W2). */
   replicaHeardMs = -Infinity;
   /** When this replica last stepped down because of its poor network (W7). */
@@ -150,7 +148,6 @@ export class Replica {
     this.#random = options.random;
     this.isHeld = options.isHeld ?? false;
     this.flushesLater = options.flushesLater ?? false;
-    this.acceptsOneCopy = options.acceptsOneCopy ?? true;
     this.lastLostEntry = options.lastLostEntry ?? null;
     this.membership = options.log.membership ?? null;
     this.#updateMembers();

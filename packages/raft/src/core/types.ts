@@ -317,6 +317,8 @@ export type Input =
   | { readonly kind: 'promote' }
   /** While held, a replica does not lead: another one may have been promoted (R35). */
   | { readonly kind: 'hold'; readonly isHeld: boolean }
+  /** False if sends need two copies, so that a slow follower is better than none (W2). At first true. */
+  | { readonly kind: 'accept-one-copy'; readonly acceptsOneCopy: boolean }
   /** A leadership transfer to `target`, or to the most up-to-date follower if null (R11). */
   | { readonly kind: 'transfer'; readonly target: NodeId | null };
 

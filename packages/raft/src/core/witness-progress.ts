@@ -1,5 +1,5 @@
 import { type RaftCoreConfig } from './config.js';
-import { InSync } from './in-sync.js';
+import { InSync, type CopyPolicy } from './in-sync.js';
 import { LinkQuality } from './link-quality.js';
 import { type NodeId, type WitnessResponse } from './types.js';
 
@@ -28,9 +28,9 @@ export class WitnessProgress {
   #storedSoleId: NodeId | null = null;
 
   /** @param nowMs counts as the first contact, as for a follower */
-  constructor(id: NodeId, nowMs: number, config: RaftCoreConfig, acceptsOneCopy: boolean) {
+  constructor(id: NodeId, nowMs: number, config: RaftCoreConfig, policy: CopyPolicy) {
     this.id = id;
-    this.follower = new InSync(config, acceptsOneCopy);
+    this.follower = new InSync(config, policy);
     this.link = new LinkQuality(config);
     this.contactMs = nowMs;
   }

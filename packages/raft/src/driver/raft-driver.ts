@@ -144,6 +144,8 @@ export class RaftDriver {
   #startedAtMs = 0;
   #lastTurnAtMs = 0;
   /** When the timer for `#tick` fires; Infinity if none is set. */
+  /** What the core was last told. */
+  #acceptsOneCopy = true;
   #tickAtMs = Infinity;
   #cancelTick: CancelTimer = () => undefined;
 
@@ -243,7 +245,6 @@ export class RaftDriver {
       hardState,
       random,
       flushesLater: this.#soleFlush !== undefined,
-      acceptsOneCopy: this.#config.minInSyncReplicas === 1,
       isHeld: this.#options.isHeld ?? false,
       participates: replicaState?.participates ?? true,
       logUnverified: logVerification?.logUnverified ?? false,
@@ -988,6 +989,10 @@ export class RaftDriver {
 
   readonly #tick = (): void => {
     this.#tickAtMs = Infinity;
+    if (this.#acceptsOneCopy === this.#needsTwoCopies) {
+      this.#acceptsOneCopy = !this.#acceptsOneCopy;
+      this.#input({ kind: 'accept-one-copy', acceptsOneCopy: this.#acceptsOneCopy });
+    }
     this.#input({ kind: 'tick' });
     const nowMs = this.#clock.monotonicMs();
     const successor = this.#repair?.successor ?? null;

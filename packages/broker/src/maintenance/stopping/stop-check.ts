@@ -159,7 +159,9 @@ export class StopCheck {
     const stoppingIds = others.flatMap(({ id, other }) =>
       other?.stopState === 'stopping' ? id : [],
     );
-    const reports = [...collected, ...derived].filter(({ nodeId }) => !stoppingIds.includes(nodeId));
+    const reports = [...collected, ...derived].filter(
+      ({ nodeId }) => !stoppingIds.includes(nodeId),
+    );
     const risks = failureRisks(reports, this.#options.maxLagEntries);
     const reason = stopObstacleOf(
       risks.find(({ nodeId }) => nodeId === own.id),
