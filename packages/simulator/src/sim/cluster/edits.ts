@@ -411,8 +411,8 @@ export const sourceMutations = {
   ]),
   'probation-skipped': withWitness('an excluded follower counts again after one good round', [
     core('in-sync'),
-    'return nowMs - this.#slowMs < this.#probationMs;',
-    'return false;',
+    'nowMs - this.#slowMs < this.#probationMs;',
+    'false;',
   ]),
   'lossy-leader-stays': withWitness('a leader with a poor network bars the healthy follower', [
     core('link-quality'),
