@@ -47,8 +47,12 @@ function checkOf(
     .filter((other) => other !== id);
   const report: MemberReport = {
     ...EMPTY_REPORT,
-    ...{ nodeId: id, leaderId: leaderId ?? -1, recovery: 'none', stateIndex: 1_000 },
-    ...{ voters: members.map((member) => member.id), reachedIds: otherIds },
+    nodeId: id,
+    leaderId: leaderId ?? -1,
+    recovery: 'none',
+    stateIndex: 1_000,
+    voters: members.map((member) => member.id),
+    reachedIds: otherIds,
     ...(witness && { witnessId: witness.id, isWitnessVoter: true, soleId: witness.soleId ?? -1 }),
   };
   return new StopCheck({

@@ -196,7 +196,12 @@ function reportFromStatus(
   return [
     {
       ...ownReport,
-      ...{ nodeId, leaderId, lastIndex, recovery, isDiskHanging, lastTerm: term },
+      nodeId,
+      leaderId,
+      lastIndex,
+      recovery,
+      isDiskHanging,
+      lastTerm: term,
       stateIndex: other.appliedIndex,
       isInstalling: other.installedBytes > 0,
       reachedIds: [...connectedIds, ...(witness?.isConnected === true ? [witness.id] : [])],
