@@ -121,13 +121,20 @@ export class Installation {
     await this.#apply('Namespace', this.namespace, {}, labels);
     const ca = new TestCa(join(this.#site.directory, this.namespace));
     const names = ['raftmq', 'raftmq-broker-a', 'raftmq-broker-b', 'raftmq-broker-c'];
-    const issued = ca.issue('node', { names: names.map((name) => `${name}.${this.domain}`) });
-    const tls = {
-      'ca.crt': readFileSync(ca.file, 'utf8'),
-      'tls.crt': readFileSync(issued.certificateFile, 'utf8'),
-      'tls.key': readFileSync(issued.keyFile, 'utf8'),
+    const tlsSecret = (subject: string, ...hostNames: string[]): Record<string, string> => {
+      const issued = ca.issue(subject, { names: hostNames });
+      return {
+        'ca.crt': readFileSync(ca.file, 'utf8'),
+        'tls.crt': readFileSync(issued.certificateFile, 'utf8'),
+        'tls.key': readFileSync(issued.keyFile, 'utf8'),
+      };
     };
-    for (const [name, stringData] of Object.entries({ ...SECRETS, tls }))
+    const secrets = {
+      ...SECRETS,
+      tls: tlsSecret('node', ...names.map((name) => `${name}.${this.domain}`)),
+      'witness-tls': tlsSecret('witness', 'broker-a.witness.raftmq.internal'),
+    };
+    for (const [name, stringData] of Object.entries(secrets))
       await this.#apply('Secret', name, { stringData });
     const [repository, tag] = this.#site.productImage.split(':');
     const values = join(CHECKOUT, 'test', 'jobs', 'kubernetes', 'values.yaml');

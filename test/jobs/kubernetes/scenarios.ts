@@ -401,7 +401,7 @@ async function lostMajority(_: Installation, site: Site): Promise<void> {
 /** Two replicas and a witness go through an update, a killed leader, and a lost volume of the witness. */
 async function witness(_: Installation, site: Site): Promise<void> {
   await separately(site, 'witness', async (at) => {
-    const values = 'broker.replicas=2,witness.enabled=true';
+    const values = 'broker.replicas=2,witness.enabled=true,witness.tlsSecrets.broker-a=witness-tls';
     const mayKill = '--set=broker.extraPodSpec.shareProcessNamespace=true';
     await at.install(SMALL, `--set=${values}`, mayKill, '--wait');
     await at.startJava(250);
